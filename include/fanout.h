@@ -44,11 +44,12 @@ struct fanout {
     struct timers *timers;
     struct metrics *metrics;
     struct client_bufs *bufs;
-    /* Gives a member the messages from first to last that are for it: audience_has(). It ends no channel before it
+    /* Gives a member the messages from first to last that are for it: member_gets(). It ends no channel before it
      * returns. */
     void (*deliver)(void *ctx, const struct member *m, struct message *first, const struct message *last);
     void *ctx;
     struct list active; /* audiences with messages that are not delivered yet */
+    size_t bytes;       /* of these messages */
     struct timer timer;
 };
 
@@ -70,7 +71,7 @@ struct member {
     struct list node;
     struct audience *of;
     handle_t channel;
-    uint32_t since;      /* messages that had come before it */
+    uint32_t since;      /* it has the messages up to this one, or they came before it */
     bool wants_position;
     bool behind; /* it gets everything from the history for now */
 };
@@ -96,8 +97,7 @@ static inline bool audience_idle(const struct audience *a)
     return a->count == 0 && !a->first;
 }
 
-/* Texts are copied. The caller has a reference. NULL without memory, or when as much waits for all clients as may: counted
- * and logged. */
+/* Texts are copied. The caller has a reference. NULL without memory: counted and logged. */
 struct message *message_new(struct fanout *f, enum message_kind kind, struct slice topic, struct slice event,
                             struct slice payload) MUST_CHECK;
 /* Gives a reference back. NULL is allowed. */

@@ -410,10 +410,11 @@ void phoenix_deliver(void *phoenix, const struct member *m, struct message *firs
     struct channel *ch = m->behind ? NULL : channel_by_handle(phoenix, m->channel);
     if (!ch)
         return;
-    for (struct message *msg = first; msg; msg = msg == last ? NULL : msg->next)
+    struct transport *t = ch->socket->transport;
+    for (struct message *msg = first; msg && t->state == TRANSPORT_OPEN; msg = msg == last ? NULL : msg->next)
         if (member_gets(m, msg))
             send_message(ch, m->wants_position, msg);
-    transport_flush(ch->socket->transport);
+    transport_flush(t);
 }
 
 void channel_send(struct channel *ch, struct message *m)

@@ -1,6 +1,6 @@
 /*
- * fanout.c: see fanout.h. An audience is served in passes: all messages that have come by then go to one member after
- * another, so that a client gets them in one write.
+ * fanout.c: see fanout.h. An audience is served in passes: as many messages as a client gets in one write go to one
+ * member after another.
  *
  * Invariants: an audience is in the list of active ones exactly while it has messages. `at` is a member that has not
  * been served in this pass, or the end of the list; newer members stand before it.
@@ -14,6 +14,8 @@
 enum {
     SLICE_US = 1000,
     MEMBERS_AT_ONCE = 16,
+    PASS_BYTES = CLIENT_BUF_CHUNK,
+    WAITING_PART = 4, /* messages may take a quarter of what clients may, whatever those hold */
     PUSH_SHARED = 1024 /* the payload of a push is shared from here on; a small copy is cheap, and the push stays one frame */
 };
 
@@ -34,8 +36,7 @@ struct message *message_new(struct fanout *f, enum message_kind kind, struct sli
                             struct slice payload)
 {
     size_t texts = topic.len + event.len + payload.len;
-    struct common *kept = &f->bufs->kept;
-    struct message *m = sizeof(*m) + texts <= common_free(kept) ? malloc(sizeof(*m) + texts) : NULL;
+    struct message *m = malloc(sizeof(*m) + texts);
     if (!m) {
         count_dropped(f, topic, "no memory");
         return NULL;
@@ -139,6 +140,7 @@ static void forget_first(struct audience *a)
     a->first = m->next;
     a->last = a->first ? a->last : NULL;
     a->bytes -= message_size(m);
+    a->fanout->bytes -= message_size(m);
     m->next = NULL;
     drop_frames(m);
     message_unref(m);
@@ -178,13 +180,14 @@ int audience_send(struct audience *a, struct message *m)
 {
     struct fanout *f = a->fanout;
     assert_always(!m->next && a->last != m);
-    if (a->bytes > common_free(&f->bufs->kept)) {
+    if (a->bytes + message_size(m) > f->bufs->kept.total / WAITING_PART - f->bytes) {
         count_dropped(f, m->topic, "too many wait for this audience");
         return BG_ELIMIT;
     }
     m->refs++;
     m->number = ++a->sent;
     a->bytes += message_size(m);
+    f->bytes += message_size(m);
     *(a->last ? &a->last->next : &a->first) = m;
     a->last = m;
     metric_inc(f->metrics, METRIC_BROADCASTS);
@@ -200,7 +203,9 @@ int audience_send(struct audience *a, struct message *m)
 
 static void begin_pass(struct audience *a)
 {
-    a->pass = a->last;
+    size_t bytes = message_size(a->first);
+    for (a->pass = a->first; a->pass->next && bytes + message_size(a->pass->next) <= PASS_BYTES; a->pass = a->pass->next)
+        bytes += message_size(a->pass->next);
     a->at = a->members.next;
 }
 
@@ -218,14 +223,16 @@ static void end_pass(struct audience *a)
         list_remove(&a->active);
 }
 
-/* The next few members of an audience. Nobody joins or leaves meanwhile. */
-static void serve_some(struct fanout *f, struct audience *a)
+/* The next few members of an audience, and one however late it is. Nobody joins or leaves meanwhile. */
+static void serve_some(struct fanout *f, struct audience *a, uint64_t end_us)
 {
     if (!a->pass)
         begin_pass(a);
-    for (int i = 0; i < MEMBERS_AT_ONCE && a->at != &a->members; i++) {
+    for (int i = 0; i < MEMBERS_AT_ONCE && a->at != &a->members && (i == 0 || clock_now_us() < end_us); i++) {
         struct member *m = container_of(a->at, struct member, node);
         a->at = a->at->next;
+        if (!member_gets(m, a->pass))
+            continue;
         f->deliver(f->ctx, m, a->first, a->pass);
         m->since = a->pass->number;
     }
@@ -256,7 +263,7 @@ static void on_slice(struct timer *t)
     for (bool late = false; !late && !list_empty(&f->active); late = clock_now_us() >= end) {
         struct audience *a = container_of(list_pop(&f->active), struct audience, active);
         list_append(&f->active, &a->active);
-        serve_some(f, a);
+        serve_some(f, a, end);
     }
     if (!list_empty(&f->active))
         timer_arm_in(f->timers, t, 0);

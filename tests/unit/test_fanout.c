@@ -1,6 +1,8 @@
 /* test_fanout.c: who gets which message of an audience, in what order, and who waits for whom. */
 #include "unit.h"
 
+#include <unistd.h>
+
 #include "fanout.h"
 #include "slots.h"
 
@@ -15,12 +17,15 @@ static struct {
     char log[LOG_MAX]; /* "3:a 3:b ": member 3 got a, then b */
     size_t logged;
     unsigned visits;
+    bool slow; /* each visit takes a whole slice */
 } w;
 
 static void deliver(void *ctx, const struct member *m, struct message *first, const struct message *last)
 {
     (void)ctx;
     w.visits++;
+    if (w.slow)
+        usleep(1100);
     for (struct message *msg = first; msg; msg = msg == last ? NULL : msg->next)
         if (member_gets(m, msg) && w.logged < LOG_MAX - 100)
             w.logged += (size_t)snprintf(w.log + w.logged, LOG_MAX - w.logged, "%u:%.*s ", (unsigned)m->channel,
@@ -32,7 +37,7 @@ static int setup(void **state)
     (void)state;
     memset(&w, 0, sizeof(w));
     timers_init(&w.timers, 1000);
-    client_bufs_init(&w.bufs, &w.timers, &w.metrics, 1000000);
+    client_bufs_init(&w.bufs, &w.timers, &w.metrics, 4000000);
     fanout_init(&w.fanout, &w.timers, &w.metrics, &w.bufs, deliver, NULL);
     return 0;
 }
@@ -165,7 +170,7 @@ static void a_small_audience_does_not_wait_for_a_large_one(void **state)
     join(&small, MEMBERS_MAX - 1);
     assert_int_equal(say(&large, "l"), BG_OK);
     assert_int_equal(say(&small, "s"), BG_OK);
-    turns(1);
+    turns(2);
     const char *at = strstr(w.log, "999:s ");
     assert_non_null(at);
     unsigned before = 0;
@@ -195,16 +200,79 @@ static void a_busy_audience_has_its_share_of_the_memory(void **state)
     join(&other, 2);
     while (say(&busy, text) == BG_OK)
         taken++;
-    assert_in_range(taken, 45, 52); /* half of 1,000,000 */
+    assert_in_range(taken, 45, 52); /* half of a quarter */
     assert_int_equal(say(&other, text), BG_OK);
     assert_true(w.metrics.value[METRIC_BROADCASTS_DROPPED] > 0);
-    turns(3);
+    turns(30);
     assert_int_equal(say(&busy, "again"), BG_OK);
     turns(1);
     audience_leave(&w.members[1]);
     audience_leave(&w.members[2]);
     audience_fini(&busy);
     audience_fini(&other);
+}
+
+static void join_all(struct audience *a, unsigned n)
+{
+    audience_init(a, &w.fanout);
+    for (unsigned i = 0; i < n; i++)
+        join(a, i);
+}
+
+static void leave_all(struct audience *a)
+{
+    while (a->count)
+        audience_leave(&w.members[a->count - 1]);
+    audience_fini(a);
+}
+
+/* B-202: it has got them from the history, while the others were being sent the first. */
+static void who_catches_up_during_a_pass_gets_nothing_twice(void **state)
+{
+    (void)state;
+    struct audience a;
+    join_all(&a, 40);
+    assert_int_equal(say(&a, "a"), BG_OK);
+    w.slow = true;
+    turns(1);
+    w.slow = false;
+    assert_int_equal(say(&a, "b"), BG_OK);
+    audience_is_up_to_date(&w.members[0]);
+    turns(100);
+    assert_non_null(strstr(w.log, " 1:b "));
+    assert_null(strstr(w.log, " 0:"));
+    leave_all(&a);
+}
+
+/* B-102 */
+static void a_slice_is_short_however_much_waits(void **state)
+{
+    (void)state;
+    enum { WAITING = 1000 };
+    struct audience a;
+    join_all(&a, 40);
+    for (unsigned i = 0; i < WAITING; i++)
+        assert_int_equal(say(&a, "a"), BG_OK);
+    w.slow = true;
+    turns(1);
+    assert_int_equal(w.visits, 1);
+    assert_in_range(w.logged / strlen("39:a "), 100, WAITING / 2);
+    leave_all(&a);
+}
+
+/* B-102 */
+static void what_slow_readers_hold_costs_no_message(void **state)
+{
+    (void)state;
+    struct audience a;
+    join_all(&a, 1);
+    client_bufs_keep(&w.bufs, w.bufs.kept.total);
+    assert_int_equal(say(&a, "a"), BG_OK);
+    assert_int_equal(say(&a, "b"), BG_OK);
+    turns(9);
+    expect("0:a 0:b ");
+    client_bufs_keep(&w.bufs, -w.bufs.kept.total);
+    leave_all(&a);
 }
 
 int main(void)
@@ -216,6 +284,9 @@ int main(void)
         T(each_member_gets_each_message_once_and_in_order),
         T(a_small_audience_does_not_wait_for_a_large_one),
         T(a_busy_audience_has_its_share_of_the_memory),
+        T(who_catches_up_during_a_pass_gets_nothing_twice),
+        T(a_slice_is_short_however_much_waits),
+        T(what_slow_readers_hold_costs_no_message),
     };
     return cmocka_run_group_tests_name("fanout", tests, NULL, NULL);
 }
