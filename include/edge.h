@@ -264,8 +264,6 @@ struct position edge_position(struct edge *ed);
 void edge_compare_position(struct edge *ed, const struct position *theirs, uint64_t asked_us);
 /* The same as edge_broadcasts_missed() for one topic, a text: a broadcast on it does not reach clients. */
 void edge_broadcast_lost(struct edge *ed, struct slice topic);
-/* Sends one channel an event. event: a text; payload: JSON. False: the channel has ended. */
-bool edge_push(struct edge *ed, handle_t channel, struct slice event, struct slice payload);
 /* For audiences that are no topic's: see fanout.h. */
 struct fanout *edge_fanout(struct edge *ed);
 /* Clients that hold a socket now: WebSockets, and HTTP requests in progress. */

@@ -92,9 +92,12 @@ void audience_catch_up(struct member *m);
 void audience_is_up_to_date(struct member *m);
 /* Harmless when it is in none. */
 void audience_leave(struct member *m);
-static inline bool audience_idle(const struct audience *a)
+/* All members of one go over to another, and get its messages from now on. */
+void audience_move(struct audience *from, struct audience *to);
+/* Whether everybody has been given all that was sent. */
+static inline bool audience_is_served(const struct audience *a)
 {
-    return a->count == 0 && !a->first;
+    return !a->first;
 }
 
 /* Texts are copied. The caller has a reference. NULL without memory: counted and logged. */

@@ -73,8 +73,6 @@ handle_t phoenix_socket_process(const struct phoenix_socket *s);
 void phoenix_socket_show(const struct phoenix_socket *s, struct edge_client *to);
 /* Appends the id of a user's sockets: the template (socket_config.id) with the user in it. */
 void phoenix_put_id(struct buf *out, const char *template, struct slice user);
-/* See edge_push(). */
-bool phoenix_push(struct phoenix *px, handle_t channel, struct slice event, struct slice payload);
 /* fanout.deliver. */
 void phoenix_deliver(void *phoenix, const struct member *m, struct message *first, const struct message *last);
 /* P-010: closes the sockets of that id with 1001. Returns how many that were. */

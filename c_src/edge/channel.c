@@ -387,14 +387,6 @@ static void push(struct channel *ch, struct slice event, struct slice payload, s
     transport_frame_end(t, FRAME_TEXT);
 }
 
-bool phoenix_push(struct phoenix *px, handle_t channel, struct slice event, struct slice payload)
-{
-    struct channel *ch = channel_by_handle(px, channel);
-    if (ch)
-        push(ch, event, payload, NULL);
-    return ch;
-}
-
 static void send_message(struct channel *ch, bool wants_position, struct message *msg)
 {
     struct shared_frames *frames = message_frames(msg, client_serializer(ch->socket), wants_position);

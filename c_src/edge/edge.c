@@ -671,11 +671,6 @@ void edge_broadcast_lost(struct edge *ed, struct slice topic)
     topics_gap(&ed->phoenix.topics, topic);
 }
 
-bool edge_push(struct edge *ed, handle_t channel, struct slice event, struct slice payload)
-{
-    return phoenix_push(&ed->phoenix, channel, event, payload);
-}
-
 struct fanout *edge_fanout(struct edge *ed)
 {
     return &ed->phoenix.fanout;

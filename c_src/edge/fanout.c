@@ -176,6 +176,15 @@ void audience_leave(struct member *m)
     m->of = NULL;
 }
 
+void audience_move(struct audience *from, struct audience *to)
+{
+    while (from->count) {
+        struct member *m = container_of(from->members.prev, struct member, node);
+        audience_leave(m);
+        audience_join(to, m, m->channel);
+    }
+}
+
 int audience_send(struct audience *a, struct message *m)
 {
     struct fanout *f = a->fanout;

@@ -50,6 +50,52 @@ void presence_put_json(struct presence *const *all, uint32_t n, struct buf *out)
     buf_putc(out, '}');
 }
 
+static int compare_who(const struct presence_change *a, const struct presence_change *b)
+{
+    int order = slice_compare(a->who->key, b->who->key);
+    return order ? order : slice_compare(a->who->meta, b->who->meta);
+}
+
+static int by_who_newest_first(const void *a, const void *b)
+{
+    const struct presence_change *p = *(const struct presence_change *const *)a, *q = *(const struct presence_change *const *)b;
+    int order = compare_who(p, q);
+    return order ? order : (p < q) - (p > q);
+}
+
+/* A change is outdated when a join of the same presence follows it. */
+static void find_outdated(const struct presence_change *all, uint32_t n, bool *outdated)
+{
+    const struct presence_change *sorted[PRESENCE_CHANGES_MAX], *join = NULL;
+    for (uint32_t i = 0; i < n; i++)
+        sorted[i] = &all[i];
+    if (n > 1)
+        qsort(sorted, n, sizeof(const struct presence_change *), by_who_newest_first);
+    for (uint32_t i = 0; i < n; i++) {
+        outdated[sorted[i] - all] = join && compare_who(join, sorted[i]) == 0;
+        join = sorted[i]->joined ? sorted[i] : join;
+    }
+}
+
+void presence_put_diff(const struct presence_change *all, uint32_t n, struct buf *out)
+{
+    struct presence *joins[PRESENCE_CHANGES_MAX], *leaves[PRESENCE_CHANGES_MAX];
+    bool outdated[PRESENCE_CHANGES_MAX] = {false};
+    uint32_t joined = 0, left = 0;
+    assert_always(n <= PRESENCE_CHANGES_MAX);
+    find_outdated(all, n, outdated);
+    for (uint32_t i = 0; i < n; i++)
+        if (!outdated[i])
+            *(all[i].joined ? &joins[joined++] : &leaves[left++]) = all[i].who;
+    presence_sort(joins, joined);
+    presence_sort(leaves, left);
+    buf_puts(out, "{\"joins\":");
+    presence_put_json(joins, joined, out);
+    buf_puts(out, ",\"leaves\":");
+    presence_put_json(leaves, left, out);
+    buf_putc(out, '}');
+}
+
 /* The last of {Pid, Topic, Key, Meta}. */
 static struct slice meta_term(const struct presence *p)
 {

@@ -80,7 +80,7 @@ static void on_changed(void *ctx, struct presence *p, bool joined)
 {
     const struct shard *s = ctx;
     struct room *r = room_find(s->tracker, p->topic);
-    if (r)
+    if (r && s == shard_of(s->tracker, p->topic)) /* in another shard it is in no list (T-021) */
         room_changed(r, p, joined);
 }
 
@@ -535,6 +535,7 @@ struct presences *presences_new(const struct presences_options *o, struct err *e
         ps->budget.max_bytes = o->max_bytes;
         lasting_init(&ps->shares, 0);
         map_init(&ps->channels);
+        rooms_init(ps);
         ps->watch = (struct channel_watch){.ctx = ps, .joined = on_joined, .ended = on_ended};
         ps->trackers = calloc(o->count, sizeof(*ps->trackers));
         rc = ps->trackers ? BG_OK : BG_ENOMEM;
@@ -585,6 +586,6 @@ void presences_free(struct presences *ps)
     lasting_fini(&ps->shares);
     map_fini(&ps->channels);
     buf_fini(&ps->out);
-    buf_fini(&ps->text);
+    rooms_fini(ps);
     free(ps);
 }

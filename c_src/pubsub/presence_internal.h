@@ -58,6 +58,9 @@ struct presences {
     struct channel_watch watch;
     bool ended; /* goodbye is said */
     struct buf out;
+    /* Of presence_room.c: */
+    struct list due; /* rooms that have something to tell now */
+    struct timer speak;
     struct buf text;
 };
 
@@ -76,6 +79,10 @@ static inline struct presence_replica *tracker_replica(const struct tracker *t, 
 
 struct room;
 
+/* What all rooms share; ps->o must be set. */
+void rooms_init(struct presences *ps);
+/* After the last room has gone. */
+void rooms_fini(struct presences *ps);
 /* Makes it where there is none. NULL without memory. */
 struct room *room_of(struct tracker *t, struct slice topic);
 /* Only while somebody is in it. */

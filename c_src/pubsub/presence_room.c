@@ -2,9 +2,10 @@
  * presence_room.c: the clients in one topic, and what they are told about who is there: presence_state once, then
  * presence_diff (T-001, T-002).
  *
- * The first change is told at once; what comes soon after waits a moment, so that a thousand clients that join together do
- * not cost a thousand messages to each. With `fetch` the application is asked about newcomers first, one question at a
- * time, and what happens meanwhile waits, too.
+ * A room speaks in rounds. A round takes the changes and the newcomers that are there when it begins, asks the application
+ * about them if `fetch` is on, and tells one diff and one state. What comes meanwhile waits for the next round, which begins
+ * when everybody has been told and a pause is over. So a thousand clients that join together do not cost a thousand messages
+ * to each.
  *
  * Invariant: a state is as new as the diffs before it. Those that follow may repeat what it had; by phx_ref clients
  * recognise that.
@@ -19,30 +20,36 @@
 #include "transcode.h"
 
 enum {
-    ASKED_MAX = 1000,
-    CHANGES_MAX = 10000,      /* that wait; with more the whole state is told instead */
-    STATE_BYTES_MAX = 1 << 20 /* copied in one turn of the loop */
+    ASKED_AT_ONCE = 1000,
+    CHANGES_MAX = 10000,    /* that wait; with more the whole state is told instead */
+    STATE_BYTES_A_US = 20   /* of the pause, so that a large room takes a small part of the loop's time */
 };
+#define SLICE_US UINT64_C(1000)
 #define PAUSE_US UINT64_C(50000)
 #define RETRY_US UINT64_C(1000000)
 #define FETCH_US UINT64_C(2000000)
 
-struct change {
-    struct presence *who; /* held */
-    bool joined;
+struct round {
+    bool begun;
+    bool enriched;      /* so far the application has answered */
+    uint32_t changes;   /* how many of the room's it tells */
+    struct buf asked;   /* struct presence *, held until the application has answered; it is asked about the last ones */
+    struct buf fetched; /* the term that is being encoded */
+    handle_t call;
+    uint64_t node; /* the hash of the one that is called */
 };
 
 struct room {
     struct tracker *tracker;
-    struct audience audience;
-    struct buf changes;   /* struct change, the oldest first */
-    struct buf newcomers; /* handles of channels that have not been told who is there */
-    struct buf asked;     /* struct presence *, held while call runs */
-    struct buf fetched;   /* the term that is being encoded */
-    handle_t call;
-    bool renew;
-    struct timer timer;
-    uint64_t next_us; /* not before that is anything told */
+    struct audience waiting;   /* for the next round */
+    struct audience newcomers; /* get the state of this round */
+    struct audience informed;  /* have got one */
+    struct buf changes;        /* struct presence_change, held, the oldest first */
+    bool renew;                /* everybody needs a state */
+    struct round round;
+    struct timer pause;
+    uint64_t next_us; /* when it is over */
+    struct list due;  /* among the rooms that wait for the loop */
     struct slice topic;
     struct slice topic_json;
     char text[];
@@ -65,83 +72,148 @@ static uint32_t presences_count(const struct buf *list)
     return (uint32_t)(list->len / sizeof(struct presence *));
 }
 
-static void sort_list(const struct buf *list)
+static struct presence_change *changes_in(const struct room *r)
 {
-    presence_sort(presences_in(list), presences_count(list));
+    return (struct presence_change *)(void *)r->changes.data;
 }
 
-static void release_all(struct buf *list)
+static uint32_t changes_count(const struct room *r)
 {
-    for (uint32_t i = 0; i < presences_count(list); i++)
-        presence_release(presences_in(list)[i]);
-    buf_fini(list);
+    return (uint32_t)(r->changes.len / sizeof(struct presence_change));
+}
+
+/* The first n. */
+static void forget_changes(struct room *r, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++)
+        presence_release(changes_in(r)[i].who);
+    buf_consume(&r->changes, n * sizeof(struct presence_change));
+    if (!r->changes.len)
+        buf_fini(&r->changes);
 }
 
 /* ---- when ---------------------------------------------------------------------------------------------- */
 
+static void arm(const struct presences *ps, struct timer *t, uint64_t at_us)
+{
+    struct timers *ts = ps->o.timers;
+    if (!timer_armed(t) && timer_arm(ts, t, at_us > ts->now_us ? at_us : ts->now_us) != BG_OK)
+        log_limited(LOG_ERROR, "pubsub", "no memory for a timer: presences are told with the next change", "");
+}
+
+/* Gives it a turn, if it has something to do. */
 static void plan(struct room *r)
 {
-    struct timers *ts = r->tracker->of->o.timers;
-    if (r->call != HANDLE_NONE || timer_armed(&r->timer))
+    struct presences *ps = r->tracker->of;
+    bool has_work = r->round.begun || r->renew || r->waiting.count || r->changes.len;
+    if (!has_work || r->round.call != HANDLE_NONE)
         return;
-    if (timer_arm(ts, &r->timer, r->next_us > ts->now_us ? r->next_us : ts->now_us) != BG_OK)
-        log_limited(LOG_ERROR, "pubsub", "no memory for a timer: presences are told with the next change", "topic=%s",
-                    log_text(r->topic));
+    if (r->next_us > ps->o.timers->now_us) {
+        arm(ps, &r->pause, r->next_us);
+        return;
+    }
+    if (!list_linked(&r->due))
+        list_append(&ps->due, &r->due);
+    arm(ps, &ps->speak, 0);
+}
+
+static void on_pause_over(struct timer *t)
+{
+    plan(container_of(t, struct room, pause));
 }
 
 /* ---- what the application adds ------------------------------------------------------------------------- */
 
-static void ask_about(struct room *r, struct presence *p)
+static void ask_about(struct round *round, struct presence *p)
 {
-    if (p->asked || presences_count(&r->asked) == ASKED_MAX)
+    if (p->asked)
         return;
-    p->asked = true; /* once: without an answer it is shown as it is */
-    add_presence(&r->asked, p);
-    if (buf_ok(&r->asked))
-        presence_hold(p);
+    add_presence(&round->asked, p);
+    if (buf_ok(&round->asked))
+        presence_hold(p)->asked = true;
+    else
+        round->enriched = false;
 }
 
-/* Those who are about to be told for the first time. */
+/* Those of whom this round tells. */
 static void collect_unasked(struct room *r)
 {
     const struct presence_replica *replica = tracker_replica(r->tracker, r->topic);
-    for (size_t at = 0; at < r->changes.len; at += sizeof(struct change)) {
-        struct change c;
-        memcpy(&c, r->changes.data + at, sizeof(c));
-        if (c.joined)
-            ask_about(r, c.who);
-    }
-    if (r->newcomers.len || r->renew)
+    for (uint32_t i = 0; i < r->round.changes; i++)
+        if (changes_in(r)[i].joined)
+            ask_about(&r->round, changes_in(r)[i].who);
+    if (r->newcomers.count)
         for (struct presence *p = NULL; (p = presence_replica_next(replica, r->topic, p));)
-            ask_about(r, p);
-    sort_list(&r->asked);
+            ask_about(&r->round, p);
+}
+
+/* The *n of the next call. */
+static struct presence **next_asked(const struct round *round, uint32_t *n)
+{
+    uint32_t all = presences_count(&round->asked);
+    *n = all < ASKED_AT_ONCE ? all : ASKED_AT_ONCE;
+    return presences_in(&round->asked) + (all - *n);
+}
+
+/* Those who are left are shown as they are, and asked about again for the next newcomer. */
+static void stop_asking(struct round *round)
+{
+    for (uint32_t i = 0; i < presences_count(&round->asked); i++) {
+        presences_in(&round->asked)[i]->asked = false;
+        presence_release(presences_in(&round->asked)[i]);
+        round->enriched = false;
+    }
+    buf_fini(&round->asked);
+    buf_fini(&round->fetched);
 }
 
 /* Opens a call on the first node that may have the module and takes one. */
-static struct buf *begin_call(const struct tracker *t, const char *module, const char *function, uint32_t nargs)
+static struct buf *begin_call(struct room *r, const char *module, const char *function, uint32_t nargs)
 {
+    const struct tracker *t = r->tracker;
     const struct call_ops *call = &t->of->o.call;
     struct buf *b = NULL;
     enum call_outcome why;
     for (const struct list *it = t->nodes.next; !b && it != &t->nodes; it = it->next) {
         const struct tracker_node *n = container_of(it, struct tracker_node, node);
+        r->round.node = hash_bytes(n->name.ptr, n->name.len);
         if (n->has_module || !n->answered)
             b = call->begin(call->ctx, n->name, slice_str(module), slice_str(function), nargs, &why);
     }
     return b;
 }
 
+/* The node of the last call may hang, so the others come first from now on. */
+static void fetch_failed(struct room *r)
+{
+    struct tracker *t = r->tracker;
+    metric_inc(t->of->o.metrics, METRIC_PRESENCE_FETCH_FAILURES);
+    log_limited(LOG_WARNING, "pubsub", "presences are shown without what fetch/2 adds",
+                "module=%s topic=%s hint=\"it must return maps that can be encoded as JSON, within 2 seconds\"",
+                t->settings->module, log_text(r->topic));
+    stop_asking(&r->round);
+    for (struct list *it = t->nodes.next; it != &t->nodes; it = it->next) {
+        struct slice name = container_of(it, struct tracker_node, node)->name;
+        if (hash_bytes(name.ptr, name.len) == r->round.node) {
+            list_remove(it);
+            list_append(&t->nodes, it);
+            return;
+        }
+    }
+}
+
 /* json empty: there is none. */
 static void end_fetch(struct room *r, struct slice json)
 {
-    if (!presence_take_fetched(presences_in(&r->asked), presences_count(&r->asked), json)) {
-        metric_inc(r->tracker->of->o.metrics, METRIC_PRESENCE_FETCH_FAILURES);
-        log_limited(LOG_WARNING, "pubsub", "presences are shown without what fetch/2 adds",
-                    "module=%s topic=%s hint=\"it must return maps that can be encoded as JSON, within 2 seconds\"",
-                    r->tracker->settings->module, log_text(r->topic));
+    uint32_t n;
+    struct presence **some = next_asked(&r->round, &n);
+    if (presence_take_fetched(some, n, json)) {
+        for (uint32_t i = 0; i < n; i++)
+            presence_release(some[i]);
+        buf_truncate(&r->round.asked, r->round.asked.len - n * sizeof(struct presence *));
+    } else {
+        fetch_failed(r);
     }
-    buf_fini(&r->fetched);
-    release_all(&r->asked);
     plan(r);
 }
 
@@ -151,14 +223,13 @@ static void on_encoded(void *owner, uint64_t encoder, enum call_outcome outcome,
 static void encode(struct room *r, uint64_t encoder)
 {
     const struct call_ops *call = &r->tracker->of->o.call;
-    struct buf *b = encoder < JSON_ENCODERS && buf_ok(&r->fetched)
-                        ? begin_call(r->tracker, json_encoders[encoder], "encode!", 1)
-                        : NULL;
+    bool can = encoder < JSON_ENCODERS && buf_ok(&r->round.fetched);
+    struct buf *b = can ? begin_call(r, json_encoders[encoder], "encode!", 1) : NULL;
     if (b) {
-        term_put_raw(b, buf_slice(&r->fetched));
-        r->call = call->commit(call->ctx, FETCH_US, on_encoded, r, encoder);
+        term_put_raw(b, buf_slice(&r->round.fetched));
+        r->round.call = call->commit(call->ctx, FETCH_US, on_encoded, r, encoder);
     }
-    if (r->call == HANDLE_NONE)
+    if (r->round.call == HANDLE_NONE)
         end_fetch(r, SLICE_NONE);
 }
 
@@ -167,7 +238,7 @@ static void on_encoded(void *owner, uint64_t encoder, enum call_outcome outcome,
     struct room *r = owner;
     struct term_reader t = term_reader(value);
     struct slice json;
-    r->call = HANDLE_NONE;
+    r->round.call = HANDLE_NONE;
     if (outcome == CALL_EXIT)
         encode(r, encoder + 1);
     else
@@ -180,9 +251,10 @@ static void on_fetched(void *owner, uint64_t tag, enum call_outcome outcome, str
     struct buf json = {0};
     struct slice module;
     (void)tag;
-    r->call = HANDLE_NONE;
+    r->round.call = HANDLE_NONE;
     if (outcome == CALL_RETURN && term_foreign_struct(value, &module)) {
-        buf_add_slice(&r->fetched, value);
+        buf_reset(&r->round.fetched);
+        buf_add_slice(&r->round.fetched, value);
         encode(r, 0);
         return;
     }
@@ -196,151 +268,132 @@ static void on_fetched(void *owner, uint64_t tag, enum call_outcome outcome, str
 static bool fetch(struct room *r)
 {
     const struct call_ops *call = &r->tracker->of->o.call;
-    if (!is_on(r->tracker->settings->fetch))
-        return false;
-    collect_unasked(r);
-    if (!presences_count(&r->asked))
-        return false;
-    struct buf *b = begin_call(r->tracker, r->tracker->module, "fetch", 2);
+    struct buf *b = r->round.asked.len ? begin_call(r, r->tracker->module, "fetch", 2) : NULL;
     if (b) {
+        uint32_t n;
+        struct presence **some = next_asked(&r->round, &n);
+        presence_sort(some, n);
         term_put_binary(b, r->topic);
-        presence_put_term(presences_in(&r->asked), presences_count(&r->asked), b);
-        r->call = call->commit(call->ctx, FETCH_US, on_fetched, r, 0);
+        presence_put_term(some, n, b);
+        r->round.call = call->commit(call->ctx, FETCH_US, on_fetched, r, 0);
     }
-    if (r->call != HANDLE_NONE)
-        return true;
-    for (uint32_t i = 0; i < presences_count(&r->asked); i++)
-        presences_in(&r->asked)[i]->asked = false;
-    release_all(&r->asked);
-    return false;
+    return r->round.call != HANDLE_NONE;
 }
 
 /* ---- what clients are told ----------------------------------------------------------------------------- */
 
-static void forget_changes(struct room *r, uint32_t n)
+/* False: it did not get through, and clients do not know who is there. */
+static bool tell(const struct room *r, struct audience *a, enum message_kind kind, const char *event, const struct buf *text)
 {
-    for (uint32_t i = 0; i < n; i++) {
-        struct change c;
-        memcpy(&c, r->changes.data + i * sizeof(c), sizeof(c));
-        presence_release(c.who);
-    }
-    buf_consume(&r->changes, n * sizeof(struct change));
-}
-
-/* payload: in text. False: it did not get through, and clients do not know who is there. */
-static bool tell_all(struct room *r, enum message_kind kind, struct slice event, const struct buf *text)
-{
-    struct message *m = buf_ok(text) ? message_new(r->audience.fanout, kind, r->topic_json, event, buf_slice(text)) : NULL;
-    bool sent = m && audience_send(&r->audience, m) == BG_OK;
+    if (!a->count)
+        return true;
+    struct message *m = buf_ok(text) ? message_new(a->fanout, kind, r->topic_json, slice_str(event), buf_slice(text)) : NULL;
+    bool sent = m && audience_send(a, m) == BG_OK;
     message_unref(m);
     return sent;
 }
 
-/* Those of the first n changes that have joined, or left. */
-static void put_changes(const struct room *r, uint32_t n, bool joined, struct buf *out)
+static bool tell_changes(struct room *r, struct buf *text)
 {
-    struct buf list = {0};
-    for (uint32_t i = 0; i < n; i++) {
-        struct change c;
-        memcpy(&c, r->changes.data + i * sizeof(c), sizeof(c));
-        if (c.joined == joined)
-            add_presence(&list, c.who);
-    }
-    sort_list(&list);
-    presence_put_json(presences_in(&list), presences_count(&list), out);
-    out->failed = out->failed || !buf_ok(&list);
-    buf_fini(&list);
-}
-
-static bool tell_changes(struct room *r)
-{
-    struct buf *text = &r->tracker->of->text;
-    uint32_t n = (uint32_t)(r->changes.len / sizeof(struct change));
-    if (n > PRESENCE_CHANGES_MAX)
-        n = PRESENCE_CHANGES_MAX;
-    if (!n)
+    if (!r->round.changes)
         return true;
     buf_reset(text);
-    buf_puts(text, "{\"joins\":");
-    put_changes(r, n, true, text);
-    buf_puts(text, ",\"leaves\":");
-    put_changes(r, n, false, text);
-    buf_putc(text, '}');
-    forget_changes(r, n);
-    return tell_all(r, MESSAGE_BROADCAST, SLICE_LIT("presence_diff"), text);
+    presence_put_diff(changes_in(r), r->round.changes, text);
+    forget_changes(r, r->round.changes);
+    return tell(r, &r->informed, MESSAGE_BROADCAST, "presence_diff", text) &&
+           tell(r, &r->newcomers, MESSAGE_BROADCAST, "presence_diff", text);
 }
 
-/* Everybody who is there. */
-static void put_state(const struct room *r, struct buf *out)
+/* Those who have come while the application was being asked follow in a diff, with what it says of them. */
+static bool tell_state(struct room *r, struct buf *text)
 {
     const struct presence_replica *replica = tracker_replica(r->tracker, r->topic);
     struct buf list = {0};
-    for (struct presence *p = NULL; (p = presence_replica_next(replica, r->topic, p));)
-        add_presence(&list, p);
-    buf_reset(out);
-    presence_put_json(presences_in(&list), presences_count(&list), out);
-    out->failed = out->failed || !buf_ok(&list);
-    buf_fini(&list);
-}
-
-/* As many as one turn of the loop has time for. */
-static bool tell_newcomers(struct room *r)
-{
-    const struct presences *ps = r->tracker->of;
-    struct buf *text = &r->tracker->of->text;
-    size_t told = 0, bytes = 0;
-    if (!r->newcomers.len)
+    buf_reset(text);
+    if (!r->newcomers.count)
         return true;
-    put_state(r, text);
-    for (; buf_ok(text) && told < r->newcomers.len && bytes < STATE_BYTES_MAX; told += sizeof(handle_t)) {
-        handle_t channel;
-        memcpy(&channel, r->newcomers.data + told, sizeof(channel));
-        if (edge_push(ps->o.edge, channel, SLICE_LIT("presence_state"), buf_slice(text)))
-            bytes += text->len;
-    }
-    buf_consume(&r->newcomers, told);
-    return buf_ok(text);
+    for (struct presence *p = NULL; (p = presence_replica_next(replica, r->topic, p));)
+        if (p->asked || !r->round.enriched)
+            add_presence(&list, p);
+    presence_put_json(presences_in(&list), presences_count(&list), text);
+    text->failed = text->failed || !buf_ok(&list);
+    buf_fini(&list);
+    return tell(r, &r->newcomers, MESSAGE_PUSH, "presence_state", text);
 }
 
-static bool tell_everybody(struct room *r)
+static void begin_round(struct room *r)
+{
+    if (r->renew) {
+        forget_changes(r, changes_count(r));
+        audience_move(&r->informed, &r->newcomers);
+    } else {
+        audience_move(&r->newcomers, &r->informed);
+    }
+    audience_move(&r->waiting, &r->newcomers);
+    r->renew = false;
+    r->round = (struct round){.begun = true,
+                              .enriched = is_on(r->tracker->settings->fetch),
+                              .changes = changes_count(r) < PRESENCE_CHANGES_MAX ? changes_count(r) : PRESENCE_CHANGES_MAX};
+    if (r->round.enriched)
+        collect_unasked(r);
+}
+
+/* Returns the pause that follows. */
+static uint64_t end_round(struct room *r)
 {
     struct buf *text = &r->tracker->of->text;
-    forget_changes(r, (uint32_t)(r->changes.len / sizeof(struct change)));
-    buf_fini(&r->changes);
-    buf_fini(&r->newcomers);
-    put_state(r, text);
-    return tell_all(r, MESSAGE_PUSH, SLICE_LIT("presence_state"), text);
+    stop_asking(&r->round);
+    r->round.begun = false;
+    if (tell_changes(r, text) && tell_state(r, text))
+        return PAUSE_US + text->len / STATE_BYTES_A_US;
+    r->renew = true;
+    return RETRY_US;
 }
 
-static void speak(struct timer *t)
+static void speak(struct room *r)
 {
-    struct room *r = container_of(t, struct room, timer);
     uint64_t now_us = r->tracker->of->o.timers->now_us;
-    if (fetch(r))
-        return;
-    bool told = r->renew ? tell_everybody(r) : tell_changes(r) && tell_newcomers(r);
-    r->renew = !told;
-    r->next_us = now_us + (told ? PAUSE_US : RETRY_US);
-    if (told && r->newcomers.len)
-        r->next_us = now_us;
-    if (r->renew || r->newcomers.len || r->changes.len)
-        plan(r);
+    if (!r->round.begun && audience_is_served(&r->informed) && audience_is_served(&r->newcomers))
+        begin_round(r);
+    if (!r->round.begun)
+        r->next_us = now_us + PAUSE_US;
+    else if (!fetch(r))
+        r->next_us = now_us + end_round(r);
+    plan(r);
+}
+
+/* Rooms take turns; one speaks however little time there is. */
+static void on_speak(struct timer *t)
+{
+    struct presences *ps = container_of(t, struct presences, speak);
+    uint64_t end = clock_now_us() + SLICE_US;
+    for (bool late = false; !late && !list_empty(&ps->due); late = clock_now_us() >= end)
+        speak(container_of(list_pop(&ps->due), struct room, due));
+    if (!list_empty(&ps->due))
+        arm(ps, t, 0);
+}
+
+void rooms_init(struct presences *ps)
+{
+    list_init(&ps->due);
+    ps->speak.fn = on_speak;
+}
+
+void rooms_fini(struct presences *ps)
+{
+    timer_disarm(ps->o.timers, &ps->speak);
+    buf_fini(&ps->text);
 }
 
 void room_changed(struct room *r, struct presence *p, bool joined)
 {
-    const struct change c = {p, joined};
-    plan(r);
-    if (r->renew)
-        return;
-    if (r->changes.len < CHANGES_MAX * sizeof(c))
+    const struct presence_change c = {p, joined};
+    r->renew = r->renew || changes_count(r) == CHANGES_MAX || !buf_reserve(&r->changes, sizeof(c));
+    if (!r->renew) {
         buf_add(&r->changes, &c, sizeof(c));
-    else
-        r->changes.failed = true;
-    if (buf_ok(&r->changes))
         presence_hold(p);
-    else
-        r->renew = true;
+    }
+    plan(r);
 }
 
 /* As joins: from a state clients take nothing about those whom they know already. */
@@ -378,8 +431,12 @@ static struct room *room_new(struct tracker *t, struct slice topic)
     r->topic = slice_keep(&at, topic);
     r->topic_json = slice_keep(&at, buf_slice(json));
     r->tracker = t;
-    r->timer.fn = speak;
-    audience_init(&r->audience, edge_fanout(t->of->o.edge));
+    r->pause.fn = on_pause_over;
+    list_init(&r->due);
+    struct fanout *f = edge_fanout(t->of->o.edge);
+    audience_init(&r->waiting, f);
+    audience_init(&r->newcomers, f);
+    audience_init(&r->informed, f);
     return r;
 }
 
@@ -398,9 +455,7 @@ struct room *room_of(struct tracker *t, struct slice topic)
 
 void room_enter(struct room *r, struct member *m, handle_t channel)
 {
-    audience_join(&r->audience, m, channel);
-    buf_add(&r->newcomers, &channel, sizeof(channel));
-    r->renew = r->renew || !buf_ok(&r->newcomers);
+    audience_join(&r->waiting, m, channel);
     plan(r);
 }
 
@@ -408,17 +463,17 @@ void room_leave(struct room *r, struct member *m)
 {
     const struct call_ops *call = &r->tracker->of->o.call;
     audience_leave(m);
-    if (r->audience.count)
+    if (r->waiting.count || r->newcomers.count || r->informed.count)
         return;
     map_del(&r->tracker->rooms, r->topic);
-    timer_disarm(r->tracker->of->o.timers, &r->timer);
-    if (r->call != HANDLE_NONE)
-        call->cancel(call->ctx, r->call);
-    forget_changes(r, (uint32_t)(r->changes.len / sizeof(struct change)));
-    buf_fini(&r->changes);
-    buf_fini(&r->newcomers);
-    release_all(&r->asked);
-    buf_fini(&r->fetched);
-    audience_fini(&r->audience);
+    timer_disarm(r->tracker->of->o.timers, &r->pause);
+    list_remove(&r->due);
+    if (r->round.call != HANDLE_NONE)
+        call->cancel(call->ctx, r->round.call);
+    stop_asking(&r->round);
+    forget_changes(r, changes_count(r));
+    audience_fini(&r->waiting);
+    audience_fini(&r->newcomers);
+    audience_fini(&r->informed);
     free(r);
 }

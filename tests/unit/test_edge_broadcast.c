@@ -402,14 +402,15 @@ static bool on_joining(void *ctx, handle_t channel, const struct channel_config 
     return false;
 }
 
-static void on_joined(void *edge, handle_t channel, const struct channel_config *config, const struct session *who,
+static void on_joined(void *ctx, handle_t channel, const struct channel_config *config, const struct session *who,
                       struct slice topic)
 {
+    (void)ctx;
+    (void)channel;
     (void)config;
     (void)who;
     assert_true(slice_is(topic, "room:\"a\""));
     strcat(seen, "joined ");
-    assert_true(edge_push(*(struct edge **)edge, channel, SLICE_LIT("hello"), SLICE_LIT("{}")));
 }
 
 static void on_ended(void *ctx, handle_t channel)
@@ -424,7 +425,7 @@ static void others_can_watch_and_refuse_joins(void **state)
     (void)state;
     struct rig r;
     rig_with_broadcasts(&r);
-    const struct channel_watch watch = {&r.edge, on_joining, on_joined, on_ended};
+    const struct channel_watch watch = {NULL, on_joining, on_joined, on_ended};
     seen[0] = '\0';
     edge_watch_channels(r.edge, &watch);
     int fd = ws_open(&r, V2);
@@ -433,7 +434,6 @@ static void others_can_watch_and_refuse_joins(void **state)
     assert_int_equal(say(&r, "room:no", "1"), BG_OK); /* its history stays a while */
     seen[0] = '\0';
     join_as(&r, fd, "room:\\\"a\\\"", "2", OK_REPLY);
-    expect_text(&r, fd, "[\"2\",null,\"room:\\\"a\\\"\",\"hello\",{}]");
     assert_string_equal(seen, "joining joined ");
     assert_int_equal(say(&r, "room:\"a\"", "1"), BG_OK);
     expect_text(&r, fd, "[null,null,\"room:\\\"a\\\"\",\"msg\",1]");

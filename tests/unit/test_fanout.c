@@ -101,7 +101,7 @@ static void members_get_what_comes_while_they_are_members(void **state)
     assert_int_equal(say(&a, "d"), BG_OK); /* nobody */
     turns(9);
     expect("");
-    assert_true(audience_idle(&a));
+    assert_true(audience_is_served(&a));
     audience_fini(&a);
 }
 
@@ -177,7 +177,7 @@ static void a_small_audience_does_not_wait_for_a_large_one(void **state)
     for (const char *p = w.log; p < at; p++)
         before += *p == ' ';
     assert_true(before <= 16);
-    while (!audience_idle(&small) && small.first)
+    while (!audience_is_served(&small))
         turns(1);
     turns(1000);
     for (unsigned i = 0; i < MEMBERS_MAX; i++)
