@@ -14,7 +14,8 @@
 /* What the presences of all shards may cost. */
 struct presence_budget {
     size_t bytes; /* held now */
-    size_t max_bytes;
+    size_t message_bytes; /* of messages that are not taken in yet; apart, since they may tell who has left */
+    size_t max_bytes;     /* of each of the two */
     uint64_t refused;   /* presences of other nodes that had no room */
     uint64_t malformed; /* messages found to be so in presence_replica_work() */
 };

@@ -3,7 +3,8 @@
  * taken; what a node says about others is passed over (T-050).
  *
  * A node with ten thousand users tells them in one message. Such a letter is kept and taken in piece by piece, so that no
- * turn of the loop is long; others wait behind it, since a node's messages mean something only in their order.
+ * turn of the loop is long; others wait behind it, since a node's messages mean something only in their order. They also wait
+ * until the users of a node that has gone have left, who may be back in the next message.
  */
 #include <stdlib.h>
 
@@ -500,7 +501,7 @@ static int keep_letter(struct presence_replica *r, struct slice node, struct sli
 {
     struct presence_budget *b = r->o.budget;
     size_t size = sizeof(struct letter) + node.len + msg.len;
-    if (b->bytes + size > b->max_bytes)
+    if (b->message_bytes + size > b->max_bytes)
         return BG_ELIMIT;
     struct letter *l = calloc(1, size);
     if (!l)
@@ -510,14 +511,14 @@ static int keep_letter(struct presence_replica *r, struct slice node, struct sli
     l->msg = slice_keep(&at, msg);
     l->now_us = now_us;
     l->size = size;
-    b->bytes += size;
+    b->message_bytes += size;
     list_append(&r->letters, &l->node);
     return BG_OK;
 }
 
 static void drop_letter(struct presence_replica *r, struct letter *l)
 {
-    r->o.budget->bytes -= l->size;
+    r->o.budget->message_bytes -= l->size;
     list_remove(&l->node);
     free(l);
 }
@@ -526,7 +527,7 @@ int presence_replica_receive(struct presence_replica *r, struct slice node, stru
 {
     uint32_t work = UINT32_MAX;
     struct letter l = {.from = node, .msg = msg, .now_us = now_us};
-    return msg.len <= SMALL_BYTES && list_empty(&r->letters) ? go_on(r, &l, &work) : keep_letter(r, node, msg, now_us);
+    return msg.len <= SMALL_BYTES && !presence_replica_busy(r) ? go_on(r, &l, &work) : keep_letter(r, node, msg, now_us);
 }
 
 bool presence_replica_busy(const struct presence_replica *r)
@@ -538,7 +539,7 @@ void presence_replica_work(struct presence_replica *r)
 {
     uint32_t work = WORK;
     presence_leaving(r, &work);
-    while (work && !list_empty(&r->letters)) {
+    while (work && list_empty(&r->leaving) && !list_empty(&r->letters)) {
         struct letter *l = container_of(r->letters.next, struct letter, node);
         int rc = go_on(r, l, &work);
         if (rc == BG_EMORE)

@@ -56,7 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         presence_replica_look(r, now_us);
     }
     presence_replica_free(r);
-    assert_always(budget.bytes == 0);
+    assert_always(budget.bytes + budget.message_bytes == 0);
     buf_fini(&out);
     buf_fini(&pid);
     buf_fini(&meta);

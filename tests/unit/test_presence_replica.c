@@ -117,7 +117,7 @@ static struct node *node_new(const char *name, int64_t vsn)
 static void node_free(struct node *n)
 {
     presence_replica_free(n->r);
-    assert_int_equal(n->budget.bytes, 0);
+    assert_int_equal(n->budget.bytes + n->budget.message_bytes, 0);
     for (unsigned i = 0; i < SAID_MAX; i++)
         buf_fini(&n->said[i]);
     free(n);
@@ -553,6 +553,48 @@ static void memory_is_bounded(void **state)
     node_free(b);
 }
 
+/* The message that makes room needs some itself. */
+static void a_full_replica_hears_who_has_left(void **state)
+{
+    (void)state;
+    enum { MANY = 3000, STAY = 1000 };
+    struct node *a = node_new("a@h", 1), *b = node_new("b@h", 1);
+    for (unsigned i = 0; i < MANY; i++)
+        join(a, "t", "k", i);
+    while (presence_replica_has_news(a->r))
+        heartbeat(a, b, 0);
+    b->budget.max_bytes = b->budget.bytes;
+    a->events = b->events = 0;
+    for (unsigned i = STAY; i < MANY; i++)
+        presence_replica_leave(a->r, i + 1);
+    presence_replica_greet(a->r, SLICE_LIT("b@h"));
+    hand_over(a, b);
+    assert_int_equal(count(b, "t"), STAY);
+    node_free(a);
+    node_free(b);
+}
+
+/* T-025: clients know them by phx_ref, so a leave that came late would take them away again. */
+static void those_of_a_silent_node_leave_before_they_are_back(void **state)
+{
+    (void)state;
+    enum { MANY = 1500 };
+    struct node *a = node_new("a@h", 1), *b = node_new("b@h", 1);
+    for (unsigned i = 0; i < MANY; i++)
+        join(a, "t", "k", i);
+    while (presence_replica_has_news(a->r))
+        heartbeat(a, b, 0);
+    for (unsigned i = 1; i < MANY; i++)
+        presence_replica_leave(a->r, i);
+    presence_replica_look(b->r, 45000001);
+    presence_replica_greet(a->r, SLICE_LIT("b@h"));
+    hand_over(a, b);
+    assert_int_equal(count(b, "t"), 1);
+    assert_memory_equal(b->event[b->events - 1], "joins", 5);
+    node_free(a);
+    node_free(b);
+}
+
 /* T-022, T-025. */
 static void nodes_go_and_come_back(void **state)
 {
@@ -821,6 +863,8 @@ int main(void)
         cmocka_unit_test(no_piece_is_long),
         cmocka_unit_test(those_with_one_key_stand_together),
         cmocka_unit_test(memory_is_bounded),
+        cmocka_unit_test(a_full_replica_hears_who_has_left),
+        cmocka_unit_test(those_of_a_silent_node_leave_before_they_are_back),
         cmocka_unit_test(nodes_go_and_come_back),
         cmocka_unit_test(old_answers_are_passed_over),
         cmocka_unit_test(nobody_speaks_for_others),
