@@ -1,7 +1,8 @@
 /*
- * broadcast_queue.c: see broadcast_queue.h.
+ * broadcast_queue.c: see broadcast_queue.h. Each node has a queue of its own, and is asked about several broadcasts at a time,
+ * so that their rate does not depend on how far away it is.
  *
- * Invariant: of each node the first that waits is the one about which it is being asked.
+ * Invariant: a sender exists while something of it waits, and its node is being asked about the first of that.
  */
 #include "broadcast_queue.h"
 
@@ -11,50 +12,98 @@
 
 #define ANSWER_US UINT64_C(5000000)
 
+enum { CALLS_AT_ONCE = 64 }; /* to one node */
+
 /* Elixir's own since 1.18, and the one of most applications. Both refuse what they were not told to show, so that trying the
  * other opens nothing. */
 const char *const json_encoders[JSON_ENCODERS] = {"Elixir.Jason", "Elixir.JSON"};
 
-struct waiting {
+static const char no_room[] = "too many wait for the JSON of others";
+
+/* A node of which broadcasts wait. */
+struct sender {
     struct list node;
     struct broadcast_queue *queue;
+    struct list begun;  /* those that it has been asked about, or need not be */
+    struct list behind; /* the others */
+    uint32_t calls;
+    size_t bytes;
+    struct slice name;
+};
+
+struct waiting {
+    struct list node;
+    struct sender *from;
     struct broadcast m;
-    struct slice from;
     bool encode;
     uint64_t since_us;
     handle_t call;
-    unsigned encoder;  /* that was asked first */
-    unsigned failures; /* encoders that have refused it */
+    unsigned encoder;    /* that was asked first */
+    unsigned failures;   /* encoders that have refused it */
+    const char *refusal; /* why it does not reach clients */
+    char *json;          /* the payload, once it has come */
     size_t size;
     char bytes[]; /* what the slices point to */
 };
 
+static struct waiting *first_of(const struct list *all)
+{
+    return list_empty(all) ? NULL : container_of(all->next, struct waiting, node);
+}
+
+/* A node may have as much as is still free (asker.h): one that hangs leaves room for the others. */
+static bool has_room(const struct sender *s, size_t n)
+{
+    return s->bytes + n <= s->queue->max_bytes - s->queue->bytes;
+}
+
+static void count_bytes(struct waiting *w, size_t n)
+{
+    w->size += n;
+    w->from->bytes += n;
+    w->from->queue->bytes += n;
+}
+
 static void free_waiting(struct waiting *w)
 {
+    remote_call_cancel(w->from->queue->calls, w->call);
+    count_bytes(w, -w->size);
     list_remove(&w->node);
-    w->queue->bytes -= w->size;
+    free(w->json);
     free(w);
 }
 
-/* The first of that node, or NULL. */
-static struct waiting *first_of(const struct broadcast_queue *q, struct slice node)
+static struct sender *find_sender(const struct broadcast_queue *q, struct slice node)
 {
-    for (struct list *it = q->waiting.next; it != &q->waiting; it = it->next) {
-        struct waiting *w = container_of(it, struct waiting, node);
-        if (slice_eq(w->from, node))
-            return w;
+    for (struct list *it = q->senders.next; it != &q->senders; it = it->next) {
+        struct sender *s = container_of(it, struct sender, node);
+        if (slice_eq(s->name, node))
+            return s;
     }
     return NULL;
 }
 
-static struct waiting *next_of(const struct waiting *w)
+static struct sender *new_sender(struct broadcast_queue *q, struct slice node)
 {
-    for (struct list *it = w->node.next; it != &w->queue->waiting; it = it->next) {
-        struct waiting *next = container_of(it, struct waiting, node);
-        if (slice_eq(next->from, w->from))
-            return next;
-    }
-    return NULL;
+    struct sender *s = calloc(1, sizeof(*s) + node.len);
+    if (!s)
+        return NULL;
+    char *at = (char *)(s + 1);
+    s->queue = q;
+    s->name = slice_keep(&at, node);
+    list_init(&s->begun);
+    list_init(&s->behind);
+    list_append(&q->senders, &s->node);
+    return s;
+}
+
+static void free_sender(struct sender *s)
+{
+    list_append_all(&s->begun, &s->behind);
+    while (!list_empty(&s->begun))
+        free_waiting(first_of(&s->begun));
+    list_remove(&s->node);
+    free(s);
 }
 
 static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value);
@@ -62,20 +111,48 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
 /* Encoder:'encode!'(Payload) */
 static bool ask(struct waiting *w)
 {
-    struct broadcast_queue *q = w->queue;
-    struct buf args;
-    buf_init(&args, 0);
-    term_put_list(&args, 1);
-    term_put_raw(&args, w->m.payload);
-    term_put_nil(&args);
+    struct broadcast_queue *q = w->from->queue;
+    enum call_outcome why;
     if (!w->failures)
         w->encoder = q->encoder;
-    const char *encoder = json_encoders[(w->encoder + w->failures) % JSON_ENCODERS];
-    w->call = HANDLE_NONE;
-    if (buf_ok(&args))
-        w->call = remote_call(q->calls, w->from, CALL_REX, encoder, "encode!", buf_slice(&args), ANSWER_US, on_json, w, 0);
-    buf_fini(&args);
+    struct slice encoder = slice_str(json_encoders[(w->encoder + w->failures) % JSON_ENCODERS]);
+    struct buf *args = remote_call_begin(q->calls, w->from->name, CALL_REX, encoder, SLICE_LIT("encode!"), 1, &why);
+    if (!args)
+        return false;
+    term_put_raw(args, w->m.payload);
+    w->call = remote_call_commit(q->calls, ANSWER_US, on_json, w, 0);
+    w->from->calls += w->call != HANDLE_NONE;
     return w->call != HANDLE_NONE;
+}
+
+static void ask_more(struct sender *s)
+{
+    struct waiting *w;
+    while (s->calls < CALLS_AT_ONCE && (w = first_of(&s->behind)) != NULL) {
+        if (w->encode && !ask(w)) {
+            if (s->calls)
+                return; /* there may be room after the next answer */
+            w->refusal = "its node cannot be asked for its JSON";
+        }
+        list_append(&s->begun, list_pop(&s->behind));
+    }
+}
+
+/* As far as answers have come. The sender goes with the last. */
+static void go_on(struct sender *s)
+{
+    const struct broadcast_queue *q = s->queue;
+    struct waiting *w;
+    ask_more(s);
+    while ((w = first_of(&s->begun)) != NULL && w->call == HANDLE_NONE) {
+        if (w->refusal)
+            q->refuse(q->ctx, s->name, &w->m, w->refusal);
+        else
+            q->deliver(q->ctx, &w->m);
+        free_waiting(w);
+    }
+    if (!w)
+        free_sender(s);
 }
 
 /* An object, checked as all that comes from outside. */
@@ -90,81 +167,90 @@ static bool read_json(struct slice value, struct slice *json)
            json_kind(*json) == JSON_OBJECT;
 }
 
-/* From w, which is the first of its node, to the next that has to be asked about. */
-static void go_on(struct waiting *w)
+/* The first goes out at once; others keep their JSON until it is their turn. */
+static void take_json(struct waiting *w, struct slice json)
 {
-    while (w && !(w->encode && ask(w))) {
-        struct broadcast_queue *q = w->queue;
-        struct waiting *next = next_of(w);
-        if (w->encode)
-            q->refuse(q->ctx, w->from, &w->m, "its node cannot be asked for its JSON");
-        else
-            q->deliver(q->ctx, &w->m);
-        free_waiting(w);
-        w = next;
+    w->from->queue->encoder = (w->encoder + w->failures) % JSON_ENCODERS;
+    if (w == first_of(&w->from->begun)) {
+        w->m.payload = json;
+    } else if (has_room(w->from, json.len) && (w->json = slice_dup(json)) != NULL) {
+        w->m.payload = slice_make(w->json, json.len);
+        count_bytes(w, json.len);
+    } else {
+        w->refusal = no_room;
     }
 }
 
 static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct waiting *w = owner, *next = next_of(w);
-    struct broadcast_queue *q = w->queue;
-    struct broadcast m = w->m;
+    struct waiting *w = owner;
+    struct slice json;
     (void)tag;
+    w->call = HANDLE_NONE;
+    w->from->calls--;
     if (outcome == CALL_EXIT && ++w->failures < JSON_ENCODERS && ask(w))
         return;
-    if (outcome == CALL_RETURN && read_json(value, &m.payload)) {
-        q->encoder = (w->encoder + w->failures) % JSON_ENCODERS;
-        q->deliver(q->ctx, &m);
-    } else {
-        q->refuse(q->ctx, w->from, &m, "its node has no JSON for a struct: derive Jason.Encoder for it, or broadcast a map");
-    }
-    free_waiting(w);
-    go_on(next);
+    if (outcome == CALL_RETURN && read_json(value, &json))
+        take_json(w, json);
+    else if (outcome == CALL_RETURN || outcome == CALL_EXIT)
+        w->refusal = "its node has no JSON for a struct: derive Jason.Encoder for it, or broadcast a map";
+    else
+        w->refusal = "its node was asked for its JSON and has not answered";
+    go_on(w->from);
 }
 
 bool broadcast_queue_holds(const struct broadcast_queue *q, struct slice node)
 {
-    return !list_empty(&q->waiting) && first_of(q, node);
+    return find_sender(q, node);
+}
+
+static bool add_waiting(struct sender *s, const struct broadcast *m, bool encode)
+{
+    size_t size = sizeof(struct waiting) + m->topic.len + m->event.len + m->payload.len;
+    struct waiting *w = has_room(s, size) ? malloc(size) : NULL;
+    if (!w)
+        return false;
+    char *at = w->bytes;
+    *w = (struct waiting){.from = s, .encode = encode, .since_us = s->queue->timers->now_us, .m.binary = m->binary};
+    w->m.topic = slice_keep(&at, m->topic);
+    w->m.event = slice_keep(&at, m->event);
+    w->m.payload = slice_keep(&at, m->payload);
+    list_append(&s->behind, &w->node);
+    count_bytes(w, size);
+    return true;
 }
 
 void broadcast_queue_put(struct broadcast_queue *q, struct slice node, const struct broadcast *m, bool encode)
 {
-    size_t size = sizeof(struct waiting) + node.len + m->topic.len + m->event.len + m->payload.len;
-    struct waiting *w = q->bytes + size <= q->max_bytes ? malloc(size) : NULL;
-    if (!w) {
-        q->refuse(q->ctx, node, m, "too many wait for the JSON of others");
-        return;
-    }
-    char *at = w->bytes;
-    *w = (struct waiting){.queue = q, .size = size, .encode = encode, .since_us = q->timers->now_us, .m.binary = m->binary};
-    w->from = slice_keep(&at, node);
-    w->m.topic = slice_keep(&at, m->topic);
-    w->m.event = slice_keep(&at, m->event);
-    w->m.payload = slice_keep(&at, m->payload);
-    list_append(&q->waiting, &w->node);
-    q->bytes += size;
-    if (first_of(q, node) == w)
-        go_on(w);
+    struct sender *s = find_sender(q, node);
+    if (!s)
+        s = new_sender(q, node);
+    if (!s || !add_waiting(s, m, encode))
+        q->refuse(q->ctx, node, m, no_room);
+    if (s)
+        go_on(s);
 }
 
 uint64_t broadcast_queue_since(const struct broadcast_queue *q)
 {
-    return list_empty(&q->waiting) ? UINT64_MAX : container_of(q->waiting.next, struct waiting, node)->since_us;
+    uint64_t since = UINT64_MAX;
+    for (const struct list *it = q->senders.next; it != &q->senders; it = it->next) {
+        const struct sender *s = container_of(it, const struct sender, node);
+        uint64_t first = container_of(s->begun.next, struct waiting, node)->since_us;
+        since = first < since ? first : since;
+    }
+    return since;
 }
 
 void broadcast_queue_init(struct broadcast_queue *q)
 {
-    list_init(&q->waiting);
+    list_init(&q->senders);
     q->bytes = 0;
     q->encoder = 0;
 }
 
 void broadcast_queue_fini(struct broadcast_queue *q)
 {
-    while (!list_empty(&q->waiting)) {
-        struct waiting *w = container_of(q->waiting.next, struct waiting, node);
-        remote_call_cancel(q->calls, w->call);
-        free_waiting(w);
-    }
+    while (!list_empty(&q->senders))
+        free_sender(container_of(q->senders.next, struct sender, node));
 }

@@ -23,11 +23,11 @@ struct broadcast {
 struct broadcast_queue {
     struct remote_calls *calls;
     const struct timers *timers;
-    size_t max_bytes; /* of all that wait */
+    size_t max_bytes; /* of all that wait; each node has a share */
     void (*deliver)(void *ctx, const struct broadcast *m);
     void (*refuse)(void *ctx, struct slice node, const struct broadcast *m, const char *why);
     void *ctx;
-    struct list waiting;
+    struct list senders;
     size_t bytes;
     unsigned encoder; /* that worked last */
 };

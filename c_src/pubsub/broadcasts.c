@@ -16,7 +16,7 @@
 #include "term_pairs.h"
 #include "transcode.h"
 
-enum { QUEUE_FACTOR = 16, KEEP_BYTES = 64 * 1024, BINARY_NAME_MAX = 255 /* of topic and event, in a binary frame (P-033) */ };
+enum { QUEUE_FACTOR = 64, KEEP_BYTES = 64 * 1024, BINARY_NAME_MAX = 255 /* of topic and event, in a binary frame (P-033) */ };
 #define PART "broadcasts" /* among gateways */
 #define MISSED "missed"   /* to one that has not got what we have broadcast */
 #define DISPATCHER "Elixir.Phoenix.Channel.Server"

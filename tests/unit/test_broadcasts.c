@@ -156,12 +156,16 @@ static void what_real_nodes_broadcast_reaches_clients(void **state)
     free_parts(&p);
 }
 
+static const char *forwarded(const char *payload)
+{
+    return textf("{forward_to_local,<<\"room:1\">>,#{'__struct__'=>'Elixir.Phoenix.Socket.Broadcast',event=><<\"e\">>,topic=>"
+                 "<<\"room:1\">>,payload=>%s},'Elixir.Phoenix.Channel.Server'}",
+                 payload);
+}
+
 static void from_node(const char *payload)
 {
-    feed("{6,<svc@h:20.0>,'','Elixir.MyApp.PubSub.Adapter'}",
-         textf("{forward_to_local,<<\"room:1\">>,#{'__struct__'=>'Elixir.Phoenix.Socket.Broadcast',event=><<\"e\">>,topic=>"
-               "<<\"room:1\">>,payload=>%s},'Elixir.Phoenix.Channel.Server'}",
-               payload));
+    feed("{6,<svc@h:20.0>,'','Elixir.MyApp.PubSub.Adapter'}", forwarded(payload));
 }
 
 static void what_clients_cannot_be_sent_is_counted(void **state)
@@ -214,10 +218,13 @@ static void structs_are_encoded_by_their_node_and_the_order_stays(void **state)
     from_node("#{n=>4}");
     expect_said("");
     expect_call("'Elixir.Jason','encode!',[#{u=>", UNDEFINED);
+    expect_call("'Elixir.Jason','encode!',[#{u=>", "<<\"{  }\">>"); /* the third is ready before the first */
+    expect_said("");
     expect_call("'Elixir.JSON','encode!',[#{u=>", "<<\"{ }\">>");
-    expect_said("[room:1 e { }][room:1 e {\"n\":2}]");
-    expect_call("'Elixir.JSON','encode!',[#{u=>", "<<\"{  }\">>"); /* the one that knew the last */
-    expect_said("[room:1 e {  }][room:1 e {\"n\":4}]");
+    expect_said("[room:1 e { }][room:1 e {\"n\":2}][room:1 e {  }][room:1 e {\"n\":4}]");
+    from_node(textf(USER, 5));
+    expect_call("'Elixir.JSON','encode!',[#{u=>", "<<\"{}\">>"); /* the one that knew the last */
+    expect_said("[room:1 e {}]");
     from_node("#{n=>5}");
     expect_said("[room:1 e {\"n\":5}]");
     free_parts(&p);
@@ -249,12 +256,26 @@ static void what_waits_for_json_is_bounded_and_goes_with_us(void **state)
 {
     (void)state;
     struct parts p = new_parts();
-    for (int i = 0; i < 200; i++)
+    for (int i = 0; i < 400; i++)
         from_node(textf(USER, i));
     assert_true(world.metrics.value[METRIC_BROADCASTS_REFUSED] > 20);
-    assert_int_equal(remote_calls_in_flight(world.rc), 1);
+    assert_true(remote_calls_in_flight(world.rc) > 1);
     free_parts(&p);
     assert_int_equal(remote_calls_in_flight(world.rc), 0);
+}
+
+static void a_node_that_hangs_leaves_room_for_others(void **state)
+{
+    (void)state;
+    struct parts p = new_parts();
+    struct dist_link *hangs = fake_link_up(1, "hangs@h");
+    for (int i = 0; !said[0]; i++)
+        feed_from(hangs, "{6,<hangs@h:20.0>,'','Elixir.MyApp.PubSub.Adapter'}", forwarded(i ? "#{}" : textf(USER, 1)));
+    expect_said("lost room:1;");
+    from_node(textf(USER, 2));
+    expect_call("encode!", "<<\"{}\">>");
+    expect_said("[room:1 e {}]");
+    free_parts(&p);
 }
 
 /* 'Elixir.Beamgate':broadcast("room:1", "ev", payload) */
@@ -543,6 +564,7 @@ int main(void)
         TEST(structs_are_encoded_by_their_node_and_the_order_stays),
         TEST(a_struct_without_json_is_refused_and_the_next_goes_on),
         TEST(what_waits_for_json_is_bounded_and_goes_with_us),
+        TEST(a_node_that_hangs_leaves_room_for_others),
         TEST(a_service_reaches_clients_nodes_and_gateways_once_each),
         TEST(a_gateway_that_comes_or_goes_in_order_is_no_gap),
         TEST(members_are_asked_whether_they_can_broadcast),
