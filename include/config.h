@@ -74,6 +74,7 @@ struct listener_settings {
 struct history_settings {
     uint32_t size; /* messages; 0: none */
     uint32_t ttl_s;
+    enum toggle last_only; /* each message replaces the one before; size does not count */
 };
 
 /* The relay group that clients join with a topic. */

@@ -47,6 +47,7 @@ struct channel_config {
     const char *relay_create; /* the type of one that is not there; NULL: the join is refused */
     uint32_t history_size;  /* messages that are kept for clients that come back (B-200); 0: none */
     uint32_t history_ttl_s; /* for how long */
+    bool history_last_only; /* the last of them is all that a client needs (B-209) */
 };
 
 /* What a client gets about whom a connect function has said {error, Reason}, with this Reason (P-007). */

@@ -82,6 +82,8 @@ struct missed {
 };
 /* Whether all that has come since is still there. position: text, from a client. */
 bool history_find(struct history *h, struct slice position, struct missed *missed);
+/* The same for somebody who needs only the last message (B-209), whatever his position is. */
+bool history_find_last(struct history *h, struct slice position, struct missed *missed);
 /* Whether nothing has been forgotten that came after this number. */
 bool history_reaches(const struct history *h, uint64_t number);
 /* The first message with a higher number, and the one that follows m; NULL: there is none. */

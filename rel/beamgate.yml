@@ -242,6 +242,7 @@ sockets:
         # history:
         #   size: 100
         #   ttl_s: 300
+        #   last_only: false
 
         # Clients that join a topic also join this relay group. Default: none. {topic_rest} is the part of the topic that * stands for.
         # relay:

@@ -421,7 +421,8 @@ static const cyaml_schema_value_t listeners_value = {
 
 #define HISTORY(R) \
     R##_NUMBER(history_settings, size, false, 0, 10000, 0) \
-    R##_NUMBER(history_settings, ttl_s, false, 1, 86400, 300)
+    R##_NUMBER(history_settings, ttl_s, false, 1, 86400, 300) \
+    R##_SWITCH(history_settings, last_only, TOGGLE_OFF)
 TABLES(history, HISTORY);
 
 #define RELAY(R) \

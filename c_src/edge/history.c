@@ -322,6 +322,12 @@ static bool find_elsewhere(struct history *h, const struct position *p, struct m
     return true;
 }
 
+/* One that no other gateway takes. */
+static struct position position_here(const struct history *h, uint64_t number)
+{
+    return (struct position){h->all->epoch + 1, number, 0};
+}
+
 bool history_find(struct history *h, struct slice position, struct missed *missed)
 {
     struct position p;
@@ -332,6 +338,18 @@ bool history_find(struct history *h, struct slice position, struct missed *misse
     bool found = missed->repeated ? find_elsewhere(h, &p, missed) : p.number >= gap_of(h) && p.number <= h->all->newest;
     missed->position = histories_now(h->all);
     if (found && history_after(h, missed->after))
-        missed->position = (struct position){h->all->epoch + 1, missed->after, 0};
+        missed->position = position_here(h, missed->after);
     return found;
+}
+
+bool history_find_last(struct history *h, struct slice position, struct missed *missed)
+{
+    *missed = (struct missed){0};
+    bool found = history_find(h, position, missed);
+    const struct message *last = message_at(h, h->messages.prev);
+    if (!last || last->position.number <= (found ? missed->after : gap_of(h)))
+        return found;
+    missed->after = last->position.number - 1;
+    missed->position = position_here(h, missed->after);
+    return true;
 }

@@ -156,7 +156,12 @@ struct recovery recovery_find(struct channel *ch, struct slice recover)
     if (!h)
         return r;
     r.comes_back = json_kind(recover) == JSON_STRING && recover.len > 2;
-    r.recovered = r.comes_back && json_string_plain(recover, &text) && history_find(h, text, &r.missed);
+    if (!r.comes_back || !json_string_plain(recover, &text))
+        text = SLICE_LIT("");
+    if (ch->config->history_last_only)
+        r.recovered = history_find_last(h, text, &r.missed);
+    else
+        r.recovered = r.comes_back && history_find(h, text, &r.missed);
     if (r.recovered && history_after(h, r.missed.after)) {
         r.replay = replay_new(ch, r.missed.after);
         r.recovered = r.replay;
@@ -182,7 +187,7 @@ void recovery_put(struct buf *out, const struct recovery *r, struct slice respon
     json_iter_init(&it, response);
     buf_puts(out, "{\"position\":");
     buf_add_slice(out, position_print(&r->position, position));
-    if (r->comes_back)
+    if (r->comes_back || r->recovered)
         buf_puts(out, r->recovered ? ",\"recovered\":true" : ",\"recovered\":false");
     if (r->recovered && r->missed.repeated)
         buf_puts(out, ",\"repeated\":true");

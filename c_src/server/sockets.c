@@ -106,8 +106,9 @@ static int edge_channels(struct server *s, const struct socket_settings *from, s
             .broadcasts = is_on(ch->broadcasts),
             .relay_group = ch->relay.group,
             .relay_create = ch->relay.create,
-            .history_size = is_on(ch->broadcasts) ? ch->history.size : 0,
+            .history_size = !is_on(ch->broadcasts) ? 0 : is_on(ch->history.last_only) ? 1 : ch->history.size,
             .history_ttl_s = ch->history.ttl_s,
+            .history_last_only = is_on(ch->history.last_only),
         };
         rc = ask_join(s, ch, &to[i], e);
     }

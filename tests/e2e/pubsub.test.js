@@ -21,7 +21,8 @@ before(async () => {
   await svc.run(`Node.connect(:"other@127.0.0.1")`);
   await Promise.all(nodes().map((node) => node.run("TestPubSub.start(3)")));
   text = `${config().replace("    channels:\n", '    id: "users:{user_id}"\n    channels:\n      - {topic: "news:*", broadcasts: true}\n' +
-    '      - {topic: "feed:*", broadcasts: true, history: {size: 5}}\n')}
+    '      - {topic: "feed:*", broadcasts: true, history: {size: 5}}\n' +
+    '      - {topic: "price:*", broadcasts: true, history: {last_only: true}}\n')}
 pubsub: {names: [MyApp.PubSub], max_broadcast_bytes: 100000}\n`;
   [one, two] = await Promise.all(["one", "two"].map((name) => run.gateway(text, { name })));
 });
@@ -174,6 +175,32 @@ describe("a broadcast", () => {
       for (const socket of sockets) assert.equal((await socket.closed).code, 1001);
     }
   });
+});
+
+it("a topic that keeps only its last message gives it to whoever lacks it (B-209)", async () => {
+  // Whether the client has recovered, and the prices that it gets.
+  let position = "";
+  const visit = async (gateway) => {
+    const conn = await Conn.open(gateway);
+    conn.send(["1", "1", "price:1", "phx_join", { recover: position }]);
+    const [[, , , , { response }], ...prices] = (await conn.fence()).map((frame) => JSON.parse(frame));
+    position = prices.at(-1)?.[1] ?? response.position;
+    await conn.close();
+    return [response.recovered, ...prices.map((frame) => frame[4].n)];
+  };
+  const say = (...prices) => svc.run(`for n <- [${prices}], do: TestPubSub.send_all("price:1",
+      %{__struct__: Phoenix.Socket.Broadcast, topic: "price:1", event: "price", payload: %{n: n}}, Phoenix.PubSub)
+    for node <- Node.list(:hidden), do: Node.ping(node)`);
+  assert.deepEqual(await visit(one), [undefined]);
+  await say(1, 2, 3);
+  assert.deepEqual(await visit(one), [true, 3]);
+  assert.deepEqual(await visit(one), [true]);
+  await say(4, 5);
+  assert.deepEqual(await visit(two), [true, 5]);
+  position = "";
+  assert.deepEqual(await visit(one), [true, 5]);
+  await say("self()"); // which is refused, so 5 is not the price any more
+  assert.deepEqual(await visit(one), [false]);
 });
 
 describe("a phoenix.js client that lost its connection", () => {
