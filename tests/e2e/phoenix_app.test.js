@@ -173,7 +173,7 @@ describe("the session of a page's visitor (HC-03, H-026)", { skip }, () => {
 describe("clients of functions, on two gateways", { skip }, () => {
   const text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "club:*", event: api, broadcasts: true, history: {size: 100}}]}]
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "club:*", event: api, broadcasts: true, history: {size: 100}}, {topic: "room:*", broadcasts: true}]}]
 pubsub: {names: [Demo.PubSub], nodes: [a1@127.0.0.1]}
 presence: [{module: Demo.Presence, pubsub: Demo.PubSub, topics: ["club:*"]}]\n`;
   let svc, gateways;
@@ -187,7 +187,7 @@ presence: [{module: Demo.Presence, pubsub: Demo.PubSub, topics: ["club:*"]}]\n`;
     await eventually(async () => (await members()).match(/#PID/g)?.length === 4, "three gateways and the node are members of its PubSub");
   });
 
-  it("get what any function of Phoenix broadcasts, in order (B-005, B-008)", async () => {
+  it("get what any function of Phoenix broadcasts, in order (B-005, B-006, B-008)", async () => {
     const conns = await Promise.all(gateways.map((where) => Conn.open(where, "vsn=2.0.0")));
     for (const conn of conns) {
       conn.send(["1", "1", "club:news", "phx_join", {}]);
@@ -202,6 +202,22 @@ presence: [{module: Demo.Presence, pubsub: Demo.PubSub, topics: ["club:*"]}]\n`;
     assert.equal(await phoenix("DemoWeb.Endpoint", "broadcast", '"club:news", "e", %{n: 4}'), ":ok");
     for (const conn of conns) {
       for (const n of [1, 2, 3, 4]) assert.deepEqual(await conn.recvJson(), [null, null, "club:news", "e", { n }]);
+      await conn.close();
+    }
+  });
+
+  it("get what a client of a hosted channel broadcasts, with and without itself (B-301, B-304)", async () => {
+    const [sender, ...others] = await Promise.all([gateway, gateway, apps.a1, ...gateways].map((where) => Conn.open(where, "vsn=2.0.0")));
+    for (const conn of [sender, ...others]) {
+      conn.send(room(1, "phx_join"));
+      assert.match(await conn.recv(), /"status":"ok"/);
+    }
+    sender.send(room(2, "others", { n: 1 }));
+    sender.send(room(3, "shout", { n: 2 }));
+    assert.equal((await sender.recvJson())[3], "phx_reply");
+    for (const conn of [sender, ...others]) {
+      for (const n of conn === sender ? [2] : [1, 2]) assert.deepEqual(await conn.recvJson(), [null, null, "room:1", "shout", { n }]);
+      assert.deepEqual(await conn.fence(), []);
       await conn.close();
     }
   });

@@ -21,13 +21,14 @@ const settings = config()
   .replace("services:", PRESENCE)
   .replace("channels:\n", 'channels:\n      - {topic: "room:*", event: api}\n');
 const TRACKER = `Code.prepend_path("${process.env.MIX_BUILD_PATH}/lib/phoenix_pubsub/ebin"); Code.require_file("${ROOT}/tests/hosted/tracker.exs"); `;
-const START = `${process.env.PHOENIX_APP ? TRACKER : ""}TestApp.Presence.start()`;
+// The stand-in has one shard.
+const startWith = (shards) => (process.env.PHOENIX_APP ? `${TRACKER}TestApp.Presence.start(${shards})` : "TestApp.Presence.start()");
 let run, svc, one, two, killing;
 
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
-  await svc.run(START);
+  await svc.run(startWith(1));
   [one, two] = await Promise.all(["one", "two"].map((name) => run.gateway(settings, { name })));
   killing = kill();
   killing.catch(() => {}); // its case tells
@@ -59,7 +60,7 @@ const nodeSees = (want) => eventually(async () => assert.deepEqual(await onNode(
 // since this takes most of a minute and runs beside the other cases.
 async function kill() {
   const node = await run.beam("far");
-  await node.run(START);
+  await node.run(startWith(1));
   const start = (name) => run.gateway(settings.replace("svc@", "far@"), { name });
   const [doomed, other] = await Promise.all(["doomed", "other"].map(start));
   await enter(doomed, "kim");
@@ -76,7 +77,7 @@ async function kill() {
 
 let ann, bob;
 
-it("shows a client everywhere (T-001, T-003, T-006)", async () => {
+it("shows a client everywhere (T-001, T-003, T-006, T-301)", async () => {
   ann = await enter(one, "ann");
   await sees(ann, { ann: 1 });
   const [entry] = ann.presence.list((key, value) => value);
@@ -90,8 +91,8 @@ it("shows a client everywhere (T-001, T-003, T-006)", async () => {
   await Promise.all([sees(ann, { ann: 1, bob: 1 }), sees(bob, { ann: 1, bob: 1 }), nodeSees(["ann", "bob"])]);
 });
 
-it("shows those of an Elixir node, and a user's devices as one (T-002, T-004)", async () => {
-  const here = await enter(one, "ann");
+it("shows those of an Elixir node, and a user's devices as one (T-002, T-004, T-302, T-306)", async () => {
+  const here = await enter(two, "ann");
   await svc.run(`:persistent_term.put(:ann, TestApp.Presence.track("room:1", "ann", %{via: :phoenix}))`);
   await Promise.all([ann, bob, here].map((c) => sees(c, { ann: 3, bob: 1 })));
   await svc.run("TestApp.Presence.untrack(:persistent_term.get(:ann))");
@@ -119,7 +120,7 @@ it("keeps topics apart, and loses nobody when many come and go (T-059)", async (
   assert.deepEqual(ann.list(), { ann: 1, bob: 1 });
 });
 
-it("does without the node, and takes it for a new one when it is back (T-022)", async () => {
+it("does without the node, and takes it for a new one when it is back (T-022, T-305)", async () => {
   await svc.run(`TestApp.Presence.track("room:1", "old", %{})`);
   await sees(ann, { ann: 1, bob: 1, old: 1 });
   await svc.kill();
@@ -128,13 +129,46 @@ it("does without the node, and takes it for a new one when it is back (T-022)", 
   const names = (client) => client.presence.list((_, { user }) => user?.name);
   assert.deepEqual(names(cid), [undefined, undefined]);
   svc = await run.beam("svc");
-  await svc.run(START);
+  await svc.run(startWith(4));
   await Promise.all([sees(ann, { ann: 1, bob: 1 }), nodeSees(["ann", "bob"])]);
   await eventually(() => assert.deepEqual(names(cid), ["Name of cid", "Name of dora"]) ?? true, "fetch/2 is asked again");
 });
 
+it("takes over the shards of an application that starts late, and waits for its slow fetch/2 (T-006, T-020, T-021)", async () => {
+  const node = await run.beam("late");
+  const gateways = await Promise.all(["left", "right"].map((name) => run.gateway(settings.replace("svc@", "late@"), { name })));
+  const early = await Promise.all(gateways.map((gateway, i) => enter(gateway, `early${i}`)));
+  await Promise.all(early.map((c) => sees(c, { early0: 1, early1: 1 })));
+  // A member of PubSub that keeps what it is told.
+  await node.run(`defmodule TestApp.Presence do
+      def fetch(_, all), do: (Process.sleep(200); Map.new(all, fn {key, entry} -> {key, Map.put(entry, :user, key)} end))
+    end
+    {:ok, _} = :pg.start(Phoenix.PubSub)
+    spawn(fn ->
+      :ets.insert(:ets.new(TestApp.Presence, [:named_table]), {:pool_size, 5})
+      :pg.join(Phoenix.PubSub, TestApp.PubSub.Adapter, self())
+      Process.sleep(:infinity)
+    end) |> Process.register(:member)`);
+  for (const gateway of gateways) await gateway.waitLine(/as many shards.*pool_size=5/);
+
+  const all = { early0: 1, early1: 1 };
+  const last = await enter(gateways[0]);
+  await eventually(async () => {
+    const user = `more${Object.keys(all).length}`;
+    all[user] = 1;
+    await enter(gateways[0], user);
+    return last.list().more2;
+  }, "a client is told who is there, while others keep coming");
+  await Promise.all([...early, last].map((c) => sees(c, all)));
+  assert.deepEqual(last.presence.list((_, { user }) => user).sort(), Object.keys(all).sort());
+  const shards = `for {_, topic, message, _} <- elem(Process.info(Process.whereis(:member), :messages), 1),
+    :erlang.term_to_binary(message) =~ "more2", uniq: true, do: topic`;
+  const want = await node.run(`["phx_presence:Elixir.TestApp.Presence_shard#{:erlang.phash2("room:1", 5)}"]`);
+  await eventually(async () => assert.equal(await node.run(shards), want) ?? true, "the node is told in the topic's shard");
+});
+
 it("lets thousands leave at once, while others and the nodes are served (T-055, T-307)", async () => {
-  const [CLIENTS, ROOMS] = [5000, 500];
+  const [CLIENTS, ROOMS] = [process.env.PHOENIX_APP ? 10000 : 5000, 500];
   const limits = "limits: {max_connections_per_address: 20000, connects_per_s_per_address: 20000, connects_per_s: 20000}";
   const wide = await run.gateway(`${limits}\n${settings}`, { name: "wide" });
   const client = async (n) => {

@@ -3,9 +3,10 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
 const path = require("node:path");
 const { after, afterEach, before, beforeEach, describe, it } = require("node:test");
-const { BINARY, Run, config, eventually, freePort } = require("./harness");
+const { BINARY, ROOT, Run, config, eventually, freePort, sleep } = require("./harness");
 const { Conn } = require("./client");
 const { PollConn } = require("./poller");
 const { spySocket } = require("./phoenix_client");
@@ -22,6 +23,8 @@ before(async () => {
   await Promise.all(nodes().map((node) => node.run("TestPubSub.start(3)")));
   text = `${config().replace("    channels:\n", '    id: "users:{user_id}"\n    channels:\n      - {topic: "news:*", broadcasts: true}\n' +
     '      - {topic: "feed:*", broadcasts: true, history: {size: 5}}\n' +
+    '      - {topic: "brief:*", broadcasts: true, history: {size: 5, ttl_s: 1}}\n' +
+    '      - {topic: "user:{user_id}", require_user: true, broadcasts: true}\n' +
     '      - {topic: "price:*", broadcasts: true, history: {last_only: true}}\n')}
 pubsub: {names: [MyApp.PubSub], max_broadcast_bytes: 100000}\n`;
   [one, two] = await Promise.all(["one", "two"].map((name) => run.gateway(text, { name })));
@@ -73,7 +76,7 @@ describe("a broadcast", () => {
   after(() => Promise.all(conns.map((c) => c.close())));
 
   // Each sender draws a group of the pool.
-  it("of any node reaches each client on the topic once (B-003)", async () => {
+  it("of any node reaches each client on the topic once (B-003, B-300)", async () => {
     for (const node of nodes()) {
       const each = `Task.await(Task.async(fn -> TestPubSub.broadcast("news:1", "n", %{:i => i, "from" => node()}) end))`;
       await node.run(`for i <- 1..20, do: ${each}`);
@@ -106,6 +109,22 @@ describe("a broadcast", () => {
     }
   });
 
+  it("of a function reaches its caller's topic and user, as docs/services.md shows it (B-301, B-304)", async () => {
+    const modules = fs.readFileSync(path.join(ROOT, "docs/services.md"), "utf8").match(/^defmodule MyApp\.(Clients|Chat) [^]*?^end$/gm);
+    await svc.run(`${modules.join("\n").replace(/beamgate@[\d.]+/, one.node)}
+      config = TestService.Supporter.fun("chat", :say, [{"room", :string}, {"text", :string}], request_info: true, mfa: {MyApp.Chat, :say, []})
+      :ok = :rpc.call(:"${one.node}", PhoenixGenApi.ConfigDb, :add, [%{config | service: "chat"}])`);
+    const [caller, device] = [await (await listener(one)).join(), await listener(two, "user:u1")];
+    caller.send(["1", "2", "api:lobby", "api", { service: "chat", request_type: "chat", request_id: "r", args: { room: "1", text: "hello" } }]);
+    const said = [null, null, "news:1", "said", { from: "u1", text: "hello" }];
+    for (const conn of conns.slice(0, 3)) assert.deepEqual(await conn.recvJson(), said);
+    assert.deepEqual(await device.recvJson(), [null, null, "user:u1", "sent", { room: "1" }]);
+    const own = [await caller.recvJson(), await caller.recvJson(), await caller.recvJson()];
+    assert.deepEqual(own.filter((frame) => frame[2] === "news:1"), [said]);
+    for (const conn of [...conns, caller, device]) assert.deepEqual(await conn.fence(), []);
+    await Promise.all([caller.close(), device.close()]);
+  });
+
   it("that no client can be sent is refused, and the next arrives", async () => {
     for (const bad of [`%{text: String.duplicate("x", 200_000)}`, "self()", "%{pid: self()}", "[1]"]) {
       const answer = await svc.run(`:rpc.call(:"one@127.0.0.1", Beamgate, :broadcast, ["news:1", "bad", ${bad}])`);
@@ -130,7 +149,7 @@ describe("a broadcast", () => {
       for (let i = 1; i <= 30; i++) assert.deepEqual((await conn.recvJson())[4], i % 3 === 0 ? { u: { id: i } } : { i });
   });
 
-  it("of bytes is a binary frame for V2, and nothing for V1 (P-033)", async () => {
+  it("of bytes is a binary frame for V2, and nothing for V1 (P-033, B-302)", async () => {
     const old = await listener(one, "news:1", "user_id=u1&vsn=1.0.0");
     await svc.run(`TestPubSub.broadcast("news:1", "b", {:binary, <<1, 2, 255>>})`);
     for (const conn of conns.slice(0, 3)) assert.deepEqual(await conn.recv(), Buffer.from("\x02\x06\x01news:1b\x01\x02\xff", "latin1"));
@@ -205,12 +224,12 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
 
 describe("a phoenix.js client that lost its connection", () => {
   let socket, position, got, joins;
-  const say = (n) => svc.run(`TestPubSub.broadcast("feed:1", "n", %{n: ${n}})`);
+  const say = (n, topic = "feed:1") => svc.run(`TestPubSub.broadcast("${topic}", "n", %{n: ${n}})`);
   // As docs/clients.md shows it.
-  const listen = async (gateway) => {
+  const listen = async (gateway, topic = "feed:1") => {
     ({ socket } = spySocket(gateway));
     [position, got, joins] = ["", [], []];
-    const channel = socket.channel("feed:1", () => ({ recover: position }));
+    const channel = socket.channel(topic, () => ({ recover: position }));
     channel.on("n", ({ n }, ref) => {
       position = ref || position;
       got.push(n);
@@ -234,7 +253,7 @@ describe("a phoenix.js client that lost its connection", () => {
   beforeEach(() => listen(one));
   afterEach(() => socket.disconnect());
 
-  it("gets what it has missed, once and in order (B-203)", async () => {
+  it("gets what it has missed, once and in order (B-203, B-310)", async () => {
     await say(1);
     await eventually(() => got.length === 1, "the first");
     await cut(async () => {
@@ -245,13 +264,24 @@ describe("a phoenix.js client that lost its connection", () => {
     assert.deepEqual([got, joins], [[1, 2, 3, 4, 5], [undefined, true]]);
   });
 
-  it("is told when there was too much (B-202)", async () => {
+  it("is told when there was too much (B-202, B-310)", async () => {
     await cut(async () => {
       for (const n of [1, 2, 3, 4, 5, 6]) await say(n);
     });
     await say(7);
     await eventually(() => got.length === 1, "the next");
     assert.deepEqual([got, joins], [[7], [undefined, false]]);
+  });
+
+  it("is told when it was away for too long (B-310)", async () => {
+    socket.disconnect();
+    await listen(one, "brief:1");
+    await cut(async () => {
+      for (const n of [1, 2]) await say(n, "brief:1");
+      await svc.run(`Node.ping(:"one@127.0.0.1")`);
+      await sleep(1100);
+    });
+    assert.deepEqual([got, joins], [[], [undefined, false]]);
   });
 
   it("is told of a broadcast that the gateway could not read (B-205)", async () => {
@@ -276,7 +306,7 @@ describe("whatever comes and goes", () => {
     await conn.close();
   };
 
-  it("a node's pg that is started anew has the gateways again (K-026)", async () => {
+  it("a node's pg that is started anew has the gateways again (K-026, B-305)", async () => {
     await svc.run("TestPubSub.restart_scope()");
     await allMembers(svc);
     for (const gateway of gateways()) await reaches(gateway, svc);
@@ -296,7 +326,7 @@ describe("whatever comes and goes", () => {
     await reaches(two, other);
   });
 
-  it("a gateway that has started anew knows no position from before (B-205)", async () => {
+  it("a gateway that has started anew knows no position from before (B-205, B-310)", async () => {
     const join = async (gateway, recover) => {
       const conn = await Conn.open(gateway);
       conn.send(["1", "1", "feed:1", "phx_join", { recover }]);
@@ -309,5 +339,16 @@ describe("whatever comes and goes", () => {
     await two.stop();
     two = await run.gateway(text, { name: "two" });
     assert.equal((await join(two, position)).recovered, false);
+  });
+
+  it("a node whose PubSub starts late, with a pool of its own size, is heard (B-300, B-305)", async () => {
+    for (const pool of [1, 4]) {
+      const late = await run.beam(`late${pool}`);
+      await late.run(`for node <- ~w(svc one two), do: Node.connect(:"#{node}@127.0.0.1"); Process.sleep(200); TestPubSub.start(${pool})`);
+      const last = `TestPubSub.group(${pool})`;
+      await eventually(async () => (await membersOf(late, last)).includes("one"), `the gateway is in ${last}`);
+      await reaches(one, late);
+      await late.kill();
+    }
   });
 });

@@ -111,7 +111,7 @@ const members = async (gw, group) =>
   (await relay(gw, "get_group_info", `"${group}"`)).match(/"\w+" => %\{/g)?.map((m) => m.split('"')[1]).sort().join(" ") ?? "";
 
 describe("the library's guide", () => {
-  it("a message reaches all members, the sender after his answer (R-051..R-053, R-073, R-082)", async () => {
+  it("a message reaches all members, the sender after his answer (R-051..R-053, R-073, R-082, R-0991)", async () => {
     assert.equal(await relay(1, "create_group", `"room_1", :public, "admin", ${admin}`), ":ok");
     assert.equal(await relay(1, "create_group", `"room_1", :public, "admin", ${admin}`), "{:error, :already_exists}");
     const [ann, bob] = [await client(1, "ann", "chat:room_1"), await client(1, "bob", "chat:room_1")];
@@ -344,7 +344,8 @@ describe("by rpc", () => {
     assert.equal(await relay(1, "delete_group", '"large"'), ":ok");
   });
 
-  it("tells its state (R-019, R-022)", async () => {
+  it("tells its state (R-019, R-020, R-022)", async () => {
+    assert.equal(await relay(1, "table", ""), ":phoenix_gen_api_relay_groups");
     assert.match(
       await svc.run('GenServer.call({PhoenixGenApi.RelayServer, :"gw1@127.0.0.1"}, :status)'),
       /group_count: 1, groups: \[%\{.*group_id: "room_1".*monitored_memberships: 1, status: :ok/,

@@ -222,7 +222,7 @@ static unsigned replay(const char *name)
     return messages;
 }
 
-/* T-050 to T-052. */
+/* T-050 to T-052, T-300. */
 static void two_real_nodes_are_followed(void **state)
 {
     (void)state;
@@ -595,7 +595,28 @@ static void those_of_a_silent_node_leave_before_they_are_back(void **state)
     node_free(b);
 }
 
-/* T-022, T-025. */
+/* T-303: Elixir nodes send one every 16.5 seconds. */
+static void a_lost_heartbeat_makes_nobody_leave(void **state)
+{
+    (void)state;
+    struct node *a = node_new("a@h", 1), *b = node_new("b@h", 1);
+    join(a, "t", "old", 1);
+    heartbeat(a, b, 0);
+    join(a, "t", "new", 2);
+    heartbeat(a, NULL, 16500000);
+    b->events = 0;
+    presence_replica_look(b->r, 33000000);
+    heartbeat(a, b, 33000000);
+    hand_over(b, a);
+    hand_over(a, b);
+    assert_int_equal(b->events, 2);
+    assert_string_equal(b->event[0], "ask a@h 1");
+    assert_string_equal(b->event[1], "joins t new 0000000000000002");
+    node_free(a);
+    node_free(b);
+}
+
+/* T-022, T-025, T-305. */
 static void nodes_go_and_come_back(void **state)
 {
     (void)state;
@@ -865,6 +886,7 @@ int main(void)
         cmocka_unit_test(memory_is_bounded),
         cmocka_unit_test(a_full_replica_hears_who_has_left),
         cmocka_unit_test(those_of_a_silent_node_leave_before_they_are_back),
+        cmocka_unit_test(a_lost_heartbeat_makes_nobody_leave),
         cmocka_unit_test(nodes_go_and_come_back),
         cmocka_unit_test(old_answers_are_passed_over),
         cmocka_unit_test(nobody_speaks_for_others),
