@@ -167,8 +167,8 @@ it("is told when a gateway has dropped what a service broadcast through it", asy
     await two.freeze();
     await say(60, 200000);
     two.thaw();
-    await say(1, 1);
-    while ((await conn.recvJson())[4].x !== "x");
+    const isShort = (frame) => JSON.parse(frame)[4].x === "x";
+    await eventually(async () => (await say(1, 1)) && (await conn.fence()).some(isShort), "there is room for one more");
     assert.equal((await join(two, position)).recovered, false);
     await one.stop();
   } finally {
@@ -261,7 +261,7 @@ it("is told when the other gateway's machine has just stood still", async () => 
     two.thaw();
     const answers = [];
     while (Date.now() < since + 10000) {
-      const [, position, , , { i }] = JSON.parse((await ann.conn.fence()).at(-1));
+      const [, position, , , { i }] = JSON.parse((await ann.conn.fence()).at(-1) ?? (await ann.conn.recv()));
       await sleep(30);
       const bob = await join(two, position);
       const next = bob.recovered ? (await bob.conn.recvJson())[4].i : i;
