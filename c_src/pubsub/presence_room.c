@@ -46,6 +46,7 @@ struct room {
     struct audience informed;  /* have got one */
     struct buf changes;        /* struct presence_change, held, the oldest first */
     bool renew;                /* everybody needs a state */
+    bool enrich;               /* and what the application adds, since it can be asked now */
     struct round round;
     struct timer pause;
     uint64_t next_us; /* when it is over */
@@ -82,6 +83,16 @@ static uint32_t changes_count(const struct room *r)
     return (uint32_t)(r->changes.len / sizeof(struct presence_change));
 }
 
+static void add_change(struct room *r, struct presence *p, bool joined)
+{
+    const struct presence_change c = {p, joined};
+    r->renew = r->renew || changes_count(r) == CHANGES_MAX || !buf_reserve(&r->changes, sizeof(c));
+    if (r->renew)
+        return;
+    buf_add(&r->changes, &c, sizeof(c));
+    presence_hold(p);
+}
+
 /* The first n. */
 static void forget_changes(struct room *r, uint32_t n)
 {
@@ -105,7 +116,7 @@ static void arm(const struct presences *ps, struct timer *t, uint64_t at_us)
 static void plan(struct room *r)
 {
     struct presences *ps = r->tracker->of;
-    bool has_work = r->round.begun || r->renew || r->waiting.count || r->changes.len;
+    bool has_work = r->round.begun || r->renew || r->enrich || r->waiting.count || r->changes.len;
     if (!has_work || r->round.call != HANDLE_NONE)
         return;
     if (r->next_us > ps->o.timers->now_us) {
@@ -321,6 +332,16 @@ static bool tell_state(struct room *r, struct buf *text)
     return tell(r, &r->newcomers, MESSAGE_PUSH, "presence_state", text);
 }
 
+/* As joins: from a state clients take nothing about those whom they know already. */
+static void tell_unasked_again(struct room *r)
+{
+    const struct presence_replica *replica = tracker_replica(r->tracker, r->topic);
+    r->enrich = false;
+    for (struct presence *p = NULL; (p = presence_replica_next(replica, r->topic, p));)
+        if (!p->asked)
+            add_change(r, p, true);
+}
+
 static void begin_round(struct room *r)
 {
     if (r->renew) {
@@ -331,6 +352,8 @@ static void begin_round(struct room *r)
     }
     audience_move(&r->waiting, &r->newcomers);
     r->renew = false;
+    if (r->enrich)
+        tell_unasked_again(r);
     r->round = (struct round){.begun = true,
                               .enriched = is_on(r->tracker->settings->fetch),
                               .changes = changes_count(r) < PRESENCE_CHANGES_MAX ? changes_count(r) : PRESENCE_CHANGES_MAX};
@@ -387,22 +410,14 @@ void rooms_fini(struct presences *ps)
 
 void room_changed(struct room *r, struct presence *p, bool joined)
 {
-    const struct presence_change c = {p, joined};
-    r->renew = r->renew || changes_count(r) == CHANGES_MAX || !buf_reserve(&r->changes, sizeof(c));
-    if (!r->renew) {
-        buf_add(&r->changes, &c, sizeof(c));
-        presence_hold(p);
-    }
+    add_change(r, p, joined);
     plan(r);
 }
 
-/* As joins: from a state clients take nothing about those whom they know already. */
 void room_enrich(struct room *r)
 {
-    const struct presence_replica *replica = tracker_replica(r->tracker, r->topic);
-    for (struct presence *p = NULL; (p = presence_replica_next(replica, r->topic, p));)
-        if (!p->asked)
-            room_changed(r, p, true);
+    r->enrich = true;
+    plan(r);
 }
 
 void room_renew(struct room *r)

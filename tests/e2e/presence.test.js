@@ -151,6 +151,7 @@ it("takes over the shards of an application that starts late, and waits for its 
     end) |> Process.register(:member)`);
   for (const gateway of gateways) await gateway.waitLine(/as many shards.*pool_size=5/);
 
+  await eventually(() => early.every((c) => c.presence.list((key, { user }) => key === user).every(Boolean)), "fetch/2 is asked");
   const all = { early0: 1, early1: 1 };
   const last = await enter(gateways[0]);
   await eventually(async () => {
