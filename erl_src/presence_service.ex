@@ -27,7 +27,7 @@ defmodule TestApp.Presence do
   def list(topic), do: GenServer.call(@group, {:list, topic})
 
   # As an application's own fetch/2: it knows users by their keys.
-  def fetch("room:" <> _, presences) do
+  def fetch(topic, presences) when is_binary(topic) do
     for {key, %{metas: [_ | _]} = entry} <- presences, into: %{}, do: {key, Map.put(entry, :user, %{name: "Name of " <> key})}
   end
 

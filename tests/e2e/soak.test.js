@@ -38,7 +38,7 @@ control: {socket: "${path.join(dir, way)}.sock"}
 security: {admin_actions: [enable_tracing, disable_tracing]}
 applications: [{nodes: ["app1@127.0.0.1", "app2@127.0.0.1"]}]
 pubsub: {names: [MyApp.PubSub]}
-presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"], meta: {device: "{device_id}"}}]
+presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"], meta: {device: "{device_id}"}, fetch: true}]
 push: {snapshot_file: "${path.join(dir, way)}.pushed"}
 rate_limiter:
   global_limits: [{key: user_id, max_requests: 100000, window_ms: 60000}]
