@@ -5,6 +5,7 @@ const os = require("node:os");
 const path = require("node:path");
 const WebSocket = require("ws");
 const { ROOT, Run, config, eventually, sleep } = require("../e2e/harness");
+const { watchTurns } = require("./turns");
 
 const CLIENTS = Number(process.env.CLIENTS || 10000);
 const PACE = 1000; // joins a second: applications[].rejoin_rate
@@ -43,19 +44,6 @@ class Client {
 }
 
 const all = () => eventually(() => crowd.joined === CLIENTS, "all have joined", 120000);
-
-// The longest turn of the gateway's loop until stop() is called.
-function watchTurns(peer) {
-  let [longest, on] = [0, true];
-  const watching = (async () => {
-    for (; on; await sleep(400)) longest = Math.max(longest, Number(await peer.run(":sys.get_state({:beamgate, :'beamgate@127.0.0.1'}).longest_turn_us_1s")));
-  })();
-  return async () => {
-    on = false;
-    await watching;
-    return longest / 1000;
-  };
-}
 
 (async () => {
   const run = await Run.start();

@@ -8,7 +8,7 @@
 #                took less than a tenth of a core ends the case; of several the least disturbed is shown
 #   ROUNDS=5     of the case budget
 #   ONLY="echo"  some of: ceiling echo list checked budget spawn functions heartbeat pipeline join rpc idle hosted lost_node auth start broadcast
-#                micro phoenix
+#                crowds micro phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
@@ -22,7 +22,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget spawn functions heartbeat pipeline join rpc idle hosted lost_node auth start broadcast micro phoenix}
+only=${ONLY:-ceiling echo list checked budget spawn functions heartbeat pipeline join rpc idle hosted lost_node auth start broadcast crowds micro phoenix}
 connections="1 16 64 256"
 idle_connections=10000
 starts=${quick:+3}
@@ -386,6 +386,10 @@ if wants lost_node; then
     BEAMGATE="$build/beamgate" CLIENTS=${quick:+2000} node "$here/lost_node.js" || die "case lost_node failed"
 fi
 if wants broadcast; then echo && "$build/bench/fan_out"; fi
+if wants crowds && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
+    echo
+    BEAMGATE="$build/beamgate" node "$here/crowds.js" || die "case crowds failed"
+fi
 if wants micro; then echo && "$build/bench/micro"; fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo
