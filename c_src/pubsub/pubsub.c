@@ -319,12 +319,18 @@ static void on_members(void *owner, uint64_t tag, enum call_outcome outcome, str
             on_member(p, pid.node);
 }
 
+/* Other gateways are members, too, but have no pg to call. */
+static bool can_be_asked(const struct pubsub *p, struct slice node)
+{
+    const struct dist_link *l = cluster_link(p->o.cluster, node);
+    return l && !dist_link_is_hidden(l);
+}
+
 /* pg:get_members(Scope, Group) */
 static void ask_for_members(struct pubsub *p, const struct pubsub_name *n, struct slice node)
 {
     const struct pubsub_group *g = container_of(n->groups.next, struct pubsub_group, node);
-    const struct dist_link *l = cluster_link(p->o.cluster, node);
-    if (!l || dist_link_is_hidden(l))
+    if (!can_be_asked(p, node))
         return;
     buf_reset(&p->out);
     term_put_list(&p->out, 2);
@@ -344,7 +350,7 @@ static void on_round(struct timer *t)
         struct slice node, any = SLICE_NONE;
         uint32_t seen = 0;
         for (size_t pos = 0; pubsub_next_node(p, &pos, &node);)
-            if (node_groups(p, n, node) && random_u64() % ++seen == 0)
+            if (node_groups(p, n, node) && can_be_asked(p, node) && random_u64() % ++seen == 0)
                 any = node;
         if (seen)
             ask_for_members(p, n, any);

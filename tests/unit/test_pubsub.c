@@ -188,6 +188,23 @@ static void nodes_that_a_member_knows_are_wanted(void **state)
     pubsub_free(p);
 }
 
+/* B-108: other gateways are members, but cannot tell. */
+static void a_node_is_asked_in_every_round_whatever_gateways_there_are(void **state)
+{
+    (void)state;
+    struct pubsub *p = new_pubsub();
+    struct dist_link *two = fake_link_up(1, "gw2@h");
+    two->hidden = true;
+    node_has(p, 1);
+    pubsub_link_up(p, two);
+    feed_from(two, textf("{2,'',%s}", scope_pid()), "{sync,<gw2@h:9.0>,[{" GROUP "',[<gw2@h:20.0>]}]}");
+    for (int round = 0; round < 30; round++) {
+        expect_call("pg,get_members", "[]");
+        timers_run(&world.timers, world.timers.now_us + 1000000, 0);
+    }
+    pubsub_free(p);
+}
+
 /* Otherwise the next attempt to greet its pg may be half a minute away. */
 static void a_connected_node_is_greeted_when_others_know_it_as_a_member(void **state)
 {
@@ -237,6 +254,7 @@ int main(void)
         TEST(what_is_sent_goes_once_to_each_node),
         TEST(nodes_are_told_once_however_large_their_pool),
         TEST(nodes_that_a_member_knows_are_wanted),
+        TEST(a_node_is_asked_in_every_round_whatever_gateways_there_are),
         TEST(a_connected_node_is_greeted_when_others_know_it_as_a_member),
         TEST(a_lost_node_that_others_still_have_is_told_as_gone),
     };
