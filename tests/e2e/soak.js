@@ -61,7 +61,7 @@ class Client {
     this.echoes = new Map(); // refs of events that the room has not answered
     this.entries = 0;
     this.position = "";
-    this.messages = this.told = this.said = 0;
+    this.connections = this.messages = this.told = this.said = 0;
   }
 
   wrong(what, frame) {
@@ -73,6 +73,8 @@ class Client {
     const way = this.random.chance(1 / 3) ? PollConn : Conn;
     const through = this.random.chance(0.5) ? this.ledger.gateways : [gateway];
     this.conn = await (await way.open(gateway, `user_id=${this.user}&vsn=2.0.0`, { through })).join();
+    this.connections++;
+    this.heard = new Map([...this.heard].filter(([from]) => from === "ticks")); // only they are recovered
     this.reader = this.read(this.conn);
     this.there = {};
     this.conn.send(["2", "club", CLUB, "phx_join", { recover: this.position }]);
@@ -119,7 +121,7 @@ class Client {
     else if (event === "api" && payload.success) this.told++;
     else if (event === "phx_reply" && ref === "club") {
       this.position = payload.response.position;
-      if (payload.response.repeated) this.heard.delete("ticks"); // some may come twice (B-206)
+      if (payload.response.repeated || !payload.response.recovered) this.heard.delete("ticks"); // some may come twice (B-206)
     }
     else if (event !== "phx_reply" && event !== "api" && event !== "phx_close") this.wrong("an event of the club that is none", text);
   }
@@ -157,7 +159,7 @@ class Client {
   }
 
   say() {
-    const message = { from: this.name, i: this.said++ };
+    const message = { from: `${this.name}.${this.connections}`, i: this.said++ }; // order holds within a connection (R-105)
     const args = { group_id: "soak", message };
     this.conn.send(["2", `say${message.i}`, CLUB, "api", { service: "relay", request_type: "relay_msg", request_id: `say${message.i}`, args }]);
   }
