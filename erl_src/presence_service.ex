@@ -1,5 +1,5 @@
 # What an application with Phoenix.Presence is for other nodes: a member of its PubSub, and a replica that tells who is here
-# and hears who is elsewhere (T- in docs/protocol.md). It takes only what Phoenix.Tracker takes; anything else ends it.
+# and hears who is elsewhere (T- in docs/internals/spec). It takes only what Phoenix.Tracker takes; anything else ends it.
 
 defmodule TestApp.Presence do
   @moduledoc false

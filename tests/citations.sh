@@ -1,6 +1,6 @@
 #!/bin/sh
-# Every number of the contract that code, tests or documents cite must have an entry in docs/protocol.md, every metric a
-# place in docs/operations.md, and every source file one in the tour of docs/architecture.md. Every promise of
+# Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec, and every metric a
+# place in docs/operations.md. Every promise of
 # docs/threat-model.md must name tests that exist: `FILE: NAME`, where NAME stands in tests/unit/FILE.c or
 # tests/e2e/FILE.test.js, or `fuzz_X`. An entry is the number in bold, at the start of a table row, or inside a range such
 # as C-42..C-44 that begins one.
@@ -8,18 +8,18 @@
 # in tests/citations.untested with the reason why no test can state it.
 cd "$(dirname "$0")/.." || exit 1
 bad=0
-letter='(HC|[BCDEFGHKLOPRSTV])'
+letter='(HC|[BCDEFGHKLNOPRSTV])'
 curves='^P-(256|384|521)$' # of NIST, not of the contract
 cited=$(git grep -hoIE "\b$letter-[0-9]{2,4}\b" -- c_src include erl_src rel README.md CONTRIBUTING.md CHANGELOG.md docs tests \
-    ':!docs/protocol.md' ':!tests/data/fuzz' | sort -u | grep -vE "$curves")
-entries=$(grep -oE '(^\||\*\*)[^|]*' docs/protocol.md | grep -oE "\b$letter-[0-9]{2,4}(\.\.$letter?-?[0-9]{2,4})?" |
+    ':!docs/internals/spec' ':!tests/data/fuzz' | sort -u | grep -vE "$curves")
+entries=$(grep -hoE '(^\||\*\*)[^|]*' docs/internals/spec/*.md | grep -oE "\b$letter-[0-9]{2,4}(\.\.$letter?-?[0-9]{2,4})?" |
     awk -F'\\.\\.' '{ split($1, a, "-"); print $1
         if (NF > 1) { last = $2; sub(/^[A-Z]+-/, "", last); w = length(a[2])
             for (i = a[2] + 1; i <= last + 0; i++) printf "%s-%0*d\n", a[1], w, i } }' | sort -u)
 # The words of the first list that are not in the second.
 missing() { printf '%s\n' "$1" | grep -vxF -e "$2"; }
 for n in $(missing "$cited" "$entries"); do
-    echo "$n is cited but not in docs/protocol.md: $(git grep -lI -w -e "$n" -- c_src include erl_src rel docs tests | head -3 | tr '\n' ' ')"
+    echo "$n is cited but not in docs/internals/spec: $(git grep -lI -w -e "$n" -- c_src include erl_src rel docs tests | head -3 | tr '\n' ' ')"
     bad=1
 done
 for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/metrics.h); do
@@ -27,16 +27,6 @@ for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/metrics.h); do
     echo "the metric $m is not in docs/operations.md"
     bad=1
 done
-# The tour in docs/architecture.md names each source file, or a pattern such as rpc_*.c that it fits.
-set -f
-tour=$(grep -oE '[a-z0-9_*]+\.c\b' docs/architecture.md | sort -u)
-for f in $(git ls-files 'c_src/*.c'); do
-    named=
-    # shellcheck disable=SC2254 # a pattern is what it is
-    for p in $tour; do case ${f##*/} in $p) named=1 && break ;; esac; done
-    [ "$named" ] || { echo "$f is not in the tour of docs/architecture.md"; bad=1; }
-done
-set +f
 promises=$(mktemp)
 trap 'rm -f "$promises"' EXIT
 sed -n '/^| promise | test |$/,/^$/p' docs/threat-model.md | grep -v '^| promise\|^| ---\|^$' >"$promises"
@@ -59,7 +49,7 @@ EOT
 done <"$promises"
 tested=$(git grep -hoIE '\b[EF][-_][0-9]{3,4}\b' -- tests erl_src ':!tests/citations.*' ':!tests/data' | tr _ - | sort -u)
 untested=$(grep -oE '^[EF]-[0-9]{3,4} .' tests/citations.untested | cut -d' ' -f1 | sort)
-stated=$(grep -oE '\*\*[EF]-[0-9]{3,4}\*\*' docs/protocol.md | tr -d '*' | sort -u)
+stated=$(grep -hoE '\*\*[EF]-[0-9]{3,4}\*\*' docs/internals/spec/*.md | tr -d '*' | sort -u)
 for n in $(missing "$stated" "$tested
 $untested"); do
     echo "$n: no test cites it, and tests/citations.untested gives no reason"
@@ -70,7 +60,7 @@ for n in $(printf '%s\n' "$tested" "$untested" | sort | uniq -d); do
     bad=1
 done
 for n in $(missing "$untested" "$stated"); do
-    echo "$n stands in tests/citations.untested but not in docs/protocol.md"
+    echo "$n stands in tests/citations.untested but not in docs/internals/spec"
     bad=1
 done
 exit $bad

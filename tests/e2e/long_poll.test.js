@@ -1,4 +1,4 @@
-// Long polling (L-): raw requests for what docs/protocol.md says, and phoenix.js of three generations in Node and in a browser.
+// Long polling (L-): raw requests for what docs/internals/spec says, and phoenix.js of three generations in Node and in a browser.
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
