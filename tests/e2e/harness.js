@@ -3,6 +3,7 @@
 // the run did not start is touched. A run fails when the gateway ends unexpectedly or a sanitizer reports.
 "use strict";
 const { spawn, execFileSync } = require("node:child_process");
+const dgram = require("node:dgram");
 const fs = require("node:fs");
 const http = require("node:http");
 const net = require("node:net");
@@ -47,15 +48,34 @@ async function eventually(fn, what, ms = 10000) {
   }
 }
 
-async function freePort() {
-  const server = net.createServer();
-  await new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen(0, "127.0.0.1", resolve);
+// The ports that tests choose lie outside the range from which the kernel serves connections and listeners on port 0, so
+// nobody gets one by chance before the test uses it. Browsers refuse 10080, and the benchmarks begin at 12000.
+const PORTS = 1900;
+const [KERNEL_FIRST, KERNEL_LAST] = fs.readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8").match(/\d+/g);
+const FIRST_PORT = KERNEL_FIRST < 10100 + PORTS && KERNEL_LAST < 65536 - PORTS ? 65536 - PORTS : 10100;
+
+// Claims a TCP port among all tests on this machine by binding the UDP port of the same number until this process ends.
+// free_port() of tests/unit/erl_rig.h does the same.
+const claimPort = (port) =>
+  new Promise((resolve) => {
+    const claim = dgram.createSocket("udp4").once("error", () => claim.close(() => resolve(false)));
+    claim.unref().bind(port, "127.0.0.1", () => resolve(true));
   });
-  const { port } = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return port;
+
+const canListen = (port) =>
+  new Promise((resolve) => {
+    const server = net.createServer().once("error", () => resolve(false));
+    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+  });
+
+// A TCP port that is free, and that no other call gets while this process lives, here or in another test run.
+async function freePort() {
+  const start = Math.floor(Math.random() * PORTS);
+  for (let i = 0; i < PORTS; i++) {
+    const port = FIRST_PORT + ((start + i) % PORTS);
+    if ((await claimPort(port)) && (await canListen(port))) return port;
+  }
+  throw new Error(`all ports from ${FIRST_PORT} to ${FIRST_PORT + PORTS - 1} are taken`);
 }
 
 // One child process with its output kept, line by line.

@@ -33,15 +33,35 @@ static struct erl erl_running[ERL_NODES];
     "{value, V, _} = erl_eval:exprs(E, []), V catch C:X -> {C, X} end, "                                               \
     "io:format(\"=~0p~n\", [R]), L() end end, F()."
 
+/* A socket of that type that is bound to the port on the loopback address, or -1. */
+static inline int bound_socket(int type, unsigned port)
+{
+    struct sockaddr_in a = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
+    if (bind(fd, (struct sockaddr *)&a, sizeof(a)) == 0)
+        return fd;
+    close(fd);
+    return -1;
+}
+
+/* A free TCP port outside the kernel's range. The UDP port of the same number stays bound until the program ends, which
+ * keeps other tests from choosing it: see freePort() of tests/e2e/harness.js. */
 static inline unsigned free_port(void)
 {
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof(a);
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(fd, (struct sockaddr *)&a, len), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &len), 0);
-    close(fd);
-    return ntohs(a.sin_port);
+    enum { PORTS = 1900, LOW = 10100, HIGH = 65536 - PORTS };
+    char range[32] = "", *rest;
+    FILE *f = fopen("/proc/sys/net/ipv4/ip_local_port_range", "r");
+    assert_true(f && fgets(range, sizeof(range), f) && fclose(f) == 0);
+    unsigned first = strtol(range, &rest, 10) < LOW + PORTS && strtol(rest, NULL, 10) < HIGH ? HIGH : LOW;
+    for (unsigned i = 0; i < PORTS; i++) {
+        unsigned port = first + ((unsigned)getpid() + i) % PORTS;
+        int probe = bound_socket(SOCK_DGRAM, port) < 0 ? -1 : bound_socket(SOCK_STREAM, port);
+        if (probe >= 0 && close(probe) == 0)
+            return port;
+    }
+    fail_msg("all ports from %u to %u are taken", first, first + PORTS - 1);
+    return 0;
 }
 
 static inline bool port_answers(unsigned port)
