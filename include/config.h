@@ -14,7 +14,7 @@
 /* A switch as it is loaded: 0 while the file says nothing. After config_load() only OFF and ON remain. */
 enum toggle { TOGGLE_UNSET, TOGGLE_OFF, TOGGLE_ON };
 
-enum call_way_setting { CALL_WAY_REX, CALL_WAY_SPAWN };
+enum call_way_setting { CALL_WAY_ERPC, CALL_WAY_REX, CALL_WAY_SPAWN };
 
 /* Texts are NULL where the file says nothing and there is no default. */
 struct node_settings {
@@ -88,6 +88,7 @@ struct channel_settings {
     char *event;
     enum toggle override_user_id;
     enum toggle require_verified_user_id;
+    enum toggle in_order;
     enum toggle require_user;
     char **roles;
     uint32_t roles_count;
@@ -249,6 +250,7 @@ struct requests_settings {
     uint32_t breaker_cooldown_ms;
     uint32_t nodes_cache_ms;
     uint32_t stream_grace_ms;
+    uint32_t max_stream_backlog_bytes; /* 0: max_result_bytes */
     char *hook_node; /* NULL: hooks run where the call does */
     enum toggle retry_on_error;
     enum toggle detail_error;

@@ -53,9 +53,10 @@ node:
   # with their ports, all of them if epmd is false.
   # gateways: [beamgate@10.0.0.2]
 
-  # How functions are called. rex: through the node's rpc server, cheaper for both sides. spawn: in a process of their own,
-  # as erpc does; work is stopped when its client leaves.
-  call_way: rex
+  # How functions are called. erpc: as PhoenixGenApi does; processes that are linked to a call end with it. rex: cheaper, but
+  # linked processes stay, and all calls wait for the node's one rpc server. spawn: like erpc, and a timeout or a client that
+  # leaves kills the function.
+  call_way: erpc
 
   # TLS between nodes, if the cluster runs with -proto_dist inet_tls. PEM files: this node's certificate with its chain, its
   # key without a pass phrase, and the authorities that sign the other nodes' certificates. Read again at every reload.
@@ -223,6 +224,9 @@ sockets:
 
         # Requests on a socket without a user get "Authentication required".
         require_verified_user_id: true
+
+        # A sync call waits for the earlier ones of its channel, as with PhoenixGenApi. Default: false, they run at the same time.
+        in_order: true
 
         # Only sockets with a user may join; only users with one of these roles.
         require_user: false
@@ -425,6 +429,10 @@ requests:
 
   # If the producer of a stream ends without a last message, how long to wait for another one. If it crashes, the stream ends at once.
   stream_grace_ms: 5000
+
+  # Pieces of one stream that wait for its first call or for its client; beyond that the stream ends with an error. 0: as much as
+  # max_result_bytes.
+  max_stream_backlog_bytes: 0
 
   # Node on which before_execute and after_execute run. While it is down, functions with a before hook are refused. Default: the node
   # of the call.

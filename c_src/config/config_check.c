@@ -277,8 +277,8 @@ static void check_word(struct check *c, const struct scalar *s)
     for (unsigned i = 0; i < CONFIG_CALL_WAYS; i++)
         if (strcmp(s->text, config_call_way[i].str) == 0)
             return;
-    PROBLEM(c, s->line, "%s: \"%s\" is not known; use %s or %s", c->path, shown(s->text, text, sizeof(text)),
-            config_call_way[0].str, config_call_way[1].str);
+    PROBLEM(c, s->line, "%s: \"%s\" is not known; use %s, %s or %s", c->path, shown(s->text, text, sizeof(text)),
+            config_call_way[0].str, config_call_way[1].str, config_call_way[2].str);
 }
 
 static const char *wanted(enum option_kind kind)

@@ -297,7 +297,7 @@ static const char *check_relay_function(const char *text)
 /* ---- from rows to tables ------------------------------------------------------------------------------- */
 
 static const cyaml_strval_t switch_words[] = {{"false", TOGGLE_OFF}, {"true", TOGGLE_ON}};
-const cyaml_strval_t config_call_way[] = {{"rex", CALL_WAY_REX}, {"spawn", CALL_WAY_SPAWN}};
+const cyaml_strval_t config_call_way[] = {{"erpc", CALL_WAY_ERPC}, {"rex", CALL_WAY_REX}, {"spawn", CALL_WAY_SPAWN}};
 
 enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
 #define OPTIONAL CYAML_FLAG_OPTIONAL
@@ -435,6 +435,7 @@ TABLES(relay, RELAY);
     R##_TEXT(channel_settings, event, false, 255, "phoenix_gen_api", NULL) \
     R##_SWITCH(channel_settings, override_user_id, TOGGLE_ON) \
     R##_SWITCH(channel_settings, require_verified_user_id, TOGGLE_ON) \
+    R##_SWITCH(channel_settings, in_order, TOGGLE_OFF) \
     R##_SWITCH(channel_settings, require_user, TOGGLE_OFF) \
     R##_TEXTS(channel_settings, roles, false, NULL) \
     R##_TEXT(channel_settings, join_module, false, 255, NULL, check_atom) \
@@ -594,6 +595,7 @@ TABLES(security, SECURITY);
     R##_NUMBER(requests_settings, nodes_cache_ms, false, 1, 3600000, 7000) \
     R##_NUMBER(requests_settings, max_sticky, false, 1, 100000000, NODE_STICKY_MAX) \
     R##_NUMBER(requests_settings, stream_grace_ms, false, 1, 86400000, 5000) \
+    R##_NUMBER(requests_settings, max_stream_backlog_bytes, false, 0, 1024 * MiB, 0) \
     R##_TEXT(requests_settings, hook_node, false, 255, NULL, config_check_node) \
     R##_SWITCH(requests_settings, retry_on_error, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, detail_error, TOGGLE_OFF) \

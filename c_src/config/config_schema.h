@@ -52,7 +52,7 @@ extern const cyaml_schema_value_t config_top_value; /* the same for libcyaml */
 
 /* The words of OPT_WORD (call_way is the only one): text and value. */
 extern const cyaml_strval_t config_call_way[];
-enum { CONFIG_CALL_WAYS = 2 };
+enum { CONFIG_CALL_WAYS = 3 };
 
 /* The pre-pass: checks text against the table and reports what is wrong. Fills OPT_TERMS and OPT_PAIRS into
  * terms in the order of the file. True when nothing was wrong. */

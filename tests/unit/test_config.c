@@ -140,7 +140,7 @@ static void the_smallest_file_has_every_default(void **state)
     assert_int_equal(c->node.tick_interval_s, 15);
     assert_int_equal(c->node.handshake_timeout_s, 7); /* D-02 */
     assert_int_equal(c->node.max_packet_bytes, 64 * 1024 * 1024);
-    assert_int_equal(c->node.call_way, CALL_WAY_REX);
+    assert_int_equal(c->node.call_way, CALL_WAY_ERPC);
     assert_string_equal(c->listen.address, "127.0.0.1");
     assert_int_equal(c->listen.port, 4000);
     assert_int_equal(c->sockets_count, 1);
