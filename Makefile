@@ -20,9 +20,8 @@ WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointe
         -Wformat=2 -Wno-format-zero-length -Wvla -Wimplicit-fallthrough -Wconversion -Wno-sign-conversion $(if $(WERROR),-Werror)
 HARDEN := $(if $(SANITIZE),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong -fstack-clash-protection -fPIE
 SAN := $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined)
-ALL_CFLAGS = -std=gnu11 -D_REENTRANT -pthread -fno-omit-frame-pointer -DBEAMGATE_VERSION='"$(VERSION)"' \
-             -Iinclude -isystem $(ERL_INTERFACE)/include $(PKG_CFLAGS) \
-             $(WARN) $(HARDEN) $(SAN) $(CFLAGS)
+BASE_CFLAGS = -std=gnu11 -D_REENTRANT -DBEAMGATE_VERSION='"$(VERSION)"' -Iinclude -isystem $(ERL_INTERFACE)/include $(PKG_CFLAGS)
+ALL_CFLAGS = $(BASE_CFLAGS) -pthread -fno-omit-frame-pointer $(WARN) $(HARDEN) $(SAN) $(CFLAGS)
 LIBS = -L$(ERL_INTERFACE)/lib -lei $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 
@@ -34,7 +33,7 @@ UNIT := $(patsubst tests/unit/%.c,%,$(sort $(wildcard tests/unit/test_*.c)))
 # Kept, so that a change of the program only links the tests anew.
 .SECONDARY: $(UNIT:%=$(BUILD)/unit/%.o)
 .PHONY: phoenix release systemd install uninstall deb all bench-codec clean help unit unit-build fuzz-build layers fuzz fuzz-run sim sim-run bench demo test e2e fuzz-e2e deps erl_src cli soak observer \
-        observer-clicks observer-load observer-soak torture torture-run
+        observer-clicks observer-load observer-soak torture torture-run lint lint-new format
 all: $(BUILD)/beamgate ## build the gateway
 
 $(BUILD)/beamgate: $(LIB_OBJ) $(BUILD)/server/main.o
@@ -266,9 +265,15 @@ cppcheck: ## cppcheck over the sources
 	$(Q)cppcheck --std=c11 --enable=warning,performance,portability -q -DCPPCHECK -Iinclude --library=tests/cppcheck.cfg \
 		--suppressions-list=tests/cppcheck.suppress --suppress=missingIncludeSystem --error-exitcode=1 c_src
 
-lint: cppcheck ## cppcheck and clang-tidy
-	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(SRC) -- -std=gnu11 -D_REENTRANT -Iinclude -isystem $(ERL_INTERFACE)/include \
-		$(PKG_CFLAGS) -DBEAMGATE_VERSION='"$(VERSION)"'
+lint: cppcheck ## cppcheck and clang-tidy over the program
+	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(SRC) -- $(BASE_CFLAGS)
+
+lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= -Itests/unit -Itests/fuzz
+lint-new: ## the linter of each language on the files that tests/lint/skipped.txt does not name (FILES="a.c b.js")
+	$(Q)bash tests/lint/lint.sh check $(FILES)
+
+format: ## format those files
+	$(Q)bash tests/lint/lint.sh format $(FILES)
 
 clean: ## remove what was built
 	rm -rf build

@@ -122,6 +122,8 @@ const STEPS = [
     read: tap,
   },
   { name: "lint", lane: "computes", minutes: 60, what: "cppcheck and clang-tidy", run: "nice make lint", read: one },
+  { name: "lint-new", lane: "computes", what: "linters on new files", run: "nice make lint-new", read: one },
+  { name: "lint-test", lane: "computes", what: "linters refuse bad files", run: "sh tests/lint/test_lint.sh", read: checks },
   { name: "torture", lane: "computes", minutes: 60, what: "each allocation of the lower layers fails once", run: "nice make torture", read: cmocka },
   { name: "sim", lane: "computes", minutes: 60, what: "simulator: requests, relay groups, hosted applications", run: "nice make sim", read: simulator },
   {

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs from Debian and npm what is missing, and nothing else; quick when nothing is. Usage: tests/setup.sh run|test
 #   run   what building and the demo need
-#   test  the same, and clang, valgrind, cppcheck, clang-tidy, the browser, two proxies and Prometheus for the tests
+#   test  the same, and clang, valgrind, the linters, the browser, two proxies and Prometheus for the tests
 # Needs root or sudo only to install; without, prints the exact line to run and exits 1.
 set -u
 cd "$(dirname "$0")/.." || exit 1
@@ -14,6 +14,7 @@ packages="erlang-base erlang-dev elixir libwebsockets-dev libwebsockets-evlib-uv
 if [ "$what" = test ]; then
     commands="$commands clang:clang ld.lld:lld valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy chromium:chromium openssl:openssl"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
+    commands="$commands clang-format:clang-format shellcheck:shellcheck dialyzer:erlang-dialyzer"
     packages="$packages libclang-rt-14-dev erlang-ssl erlang-observer nginx-light haproxy prometheus libfaketime"
 fi
 

@@ -1,0 +1,20 @@
+// The rules for JavaScript files that tests/lint/skipped.txt does not name.
+"use strict";
+const js = require("@eslint/js");
+const globals = require("globals");
+
+module.exports = [
+  js.configs.recommended,
+  {
+    languageOptions: { sourceType: "commonjs", globals: globals.node },
+    linterOptions: { noInlineConfig: true },
+    rules: {
+      eqeqeq: "error",
+      "max-len": ["error", { code: 120 }],
+      "no-trailing-spaces": "error",
+      "no-var": "error",
+      "prefer-const": "error",
+      semi: "error",
+    },
+  },
+];
