@@ -237,6 +237,9 @@ struct presence_settings {
 struct requests_settings {
     uint32_t max_in_flight;
     uint32_t max_in_flight_per_client;
+    uint32_t max_in_flight_per_channel; /* deprecated, as the next two: they only bound max_in_flight_per_client */
+    uint32_t max_in_flight_per_socket;
+    uint32_t max_in_flight_per_user;
     uint32_t max_kept_bytes;
     uint32_t max_payload_bytes;
     uint32_t max_result_bytes;
@@ -449,6 +452,7 @@ struct config_overrides {
     const char *cookie;      /* the environment's BEAMGATE_COOKIE */
     const char *push_token;  /* the environment's BEAMGATE_PUSH_TOKEN */
     const char *log_level;   /* --log-level */
+    const char *default_cookie_file; /* read when nothing else names a cookie */
     struct otel_environment otel;
 };
 
@@ -456,7 +460,7 @@ struct config_overrides {
  * only a warning. */
 int config_override(struct server_config *c, const struct config_overrides *o, struct config_report *report) MUST_CHECK;
 
-/* The cookie, in this order: --cookie-file, the environment, node.cookie_file, node.cookie. Never
+/* The cookie, in this order: --cookie-file, the environment, node.cookie_file, node.cookie, the default file. Never
  * written to the report or a log. BG_OK with cookie filled and terminated; BG_EINVAL when there is none
  * or its file is unusable: reported with what to do. A file that others can read is a warning.
  * file, where not NULL, is the configuration file's name for the message. */

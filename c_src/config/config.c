@@ -409,6 +409,45 @@ struct listener_settings config_listener(const struct server_config *c, uint32_t
     };
 }
 
+/* ---- deprecated options -------------------------------------------------------------------------------- */
+
+static const char client_limit[] = "requests.max_in_flight_per_client";
+static const char *const deprecated_limits[] = {"requests.max_in_flight_per_channel", "requests.max_in_flight_per_socket",
+                                                "requests.max_in_flight_per_user"};
+
+bool config_is_deprecated_limit(const char *text)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(deprecated_limits); i++)
+        if (strcmp(text, deprecated_limits[i]) == 0 || strcmp(text, strchr(deprecated_limits[i], '.') + 1) == 0)
+            return true;
+    return false;
+}
+
+/* The smallest of the four limits that the file states becomes the limit of a client. */
+static void apply_deprecated_limits(struct server_config *c, const struct whole *w)
+{
+    struct requests_settings *r = &c->requests;
+    const uint32_t values[] = {r->max_in_flight_per_channel, r->max_in_flight_per_socket, r->max_in_flight_per_user};
+    bool stated = config_line_of(w->lines, client_limit) != 0;
+    for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
+        if (values[i] && (!stated || values[i] < r->max_in_flight_per_client))
+            r->max_in_flight_per_client = values[i];
+        stated = stated || values[i];
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(values); i++)
+        if (values[i])
+            config_warning(w->report, w->name, config_line_of(w->lines, deprecated_limits[i]),
+                           "%s is deprecated; it bounds %s, which is %u. Set that option instead", deprecated_limits[i],
+                           client_limit, r->max_in_flight_per_client);
+    for (uint32_t i = 0; i < c->limits.dry_run_count; i++) {
+        if (!config_is_deprecated_limit(c->limits.dry_run[i]))
+            continue;
+        config_warning(w->report, w->name, config_line_of(w->lines, "limits.dry_run"),
+                       "limits.dry_run: %s is deprecated; %s runs dry in its place", c->limits.dry_run[i], client_limit);
+        config_replace_text(&c->limits.dry_run[i], client_limit);
+    }
+}
+
 /* ---- parse, read, free --------------------------------------------------------------------------------- */
 
 static void free_terms(struct config_terms *t)
@@ -428,7 +467,9 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
         fill_defaults(&config_section, (char *)c);
         resolve_names(c);
         unsigned before = report->errors;
-        check_whole(&(struct whole){name, c, report, &lines});
+        const struct whole whole = {name, c, report, &lines};
+        apply_deprecated_limits(c, &whole);
+        check_whole(&whole);
         if (report->errors != before) {
             config_free(c);
             c = NULL;
@@ -638,6 +679,8 @@ int config_cookie(const struct server_config *c, const struct config_overrides *
         return secret_from_file(what, c->node.cookie_file, cookie, size, report);
     if (c->node.cookie)
         return take_secret(what, "node.cookie", slice_str(c->node.cookie), cookie, size, report);
+    if (o->default_cookie_file)
+        return secret_from_file(what, o->default_cookie_file, cookie, size, report);
     config_error(report, file ? file : "cookie", 0,
                  "no cookie: set node.cookie_file to a file that holds the cluster's cookie (on an Erlang machine "
                  "~/.erlang.cookie), or give --cookie-file FILE, or set BEAMGATE_COOKIE");

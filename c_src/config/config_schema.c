@@ -267,7 +267,7 @@ static const char *check_rate_key(const char *text)
 
 static const char *check_limit(const char *text)
 {
-    return limit_by_option(slice_str(text)) != LIMIT_COUNT
+    return limit_by_option(slice_str(text)) != LIMIT_COUNT || config_is_deprecated_limit(text)
                ? NULL
                : "is not a limit; docs/operations.md lists those that can run dry, as max_connections_per_user";
 }
@@ -582,6 +582,9 @@ TABLES(security, SECURITY);
 #define REQUESTS(R) \
     R##_NUMBER(requests_settings, max_in_flight, false, 1, GATEWAY_IN_FLIGHT_MAX, 100000) \
     R##_LIVE_NUMBER(requests_settings, max_in_flight_per_client, false, 1, 1000000, 1000) \
+    R##_LIVE_NUMBER(requests_settings, max_in_flight_per_channel, false, 0, 1000000, 0) \
+    R##_LIVE_NUMBER(requests_settings, max_in_flight_per_socket, false, 0, 1000000, 0) \
+    R##_LIVE_NUMBER(requests_settings, max_in_flight_per_user, false, 0, 1000000, 0) \
     R##_NUMBER(requests_settings, max_kept_bytes, false, MiB, 2147483648, 256 * MiB) \
     R##_NUMBER(requests_settings, max_payload_bytes, false, 64, 1024 * MiB, 1000000) \
     R##_NUMBER(requests_settings, max_result_bytes, false, 1024, 1024 * MiB, 64 * MiB) \

@@ -94,6 +94,9 @@ const char *config_check_attributes(const char *text);
 /* Puts a copy of text, or NULL, in place of a text of the configuration. */
 void config_replace_text(char **where, const char *text);
 
+/* Whether text names one of the deprecated limits that requests.max_in_flight_per_client replaces. */
+bool config_is_deprecated_limit(const char *text);
+
 /* config_otel.c */
 void config_take_otel(struct opentelemetry_settings *t, const struct otel_environment *env, struct config_report *report);
 

@@ -18,6 +18,7 @@
 #include "node_identity.h"
 
 #define DEFAULT_FILE "/etc/beamgate/beamgate.yml"
+#define DEFAULT_COOKIE_FILE "/etc/beamgate/cookie"
 
 static const char usage[] =
     "Usage: beamgate [options] [FILE]\n"
@@ -50,7 +51,7 @@ struct command {
     const char *application; /* NULL: there is a file */
     const char *port;
     struct config_overrides with;
-    char home_cookie[512];
+    char cookie_path[512];
 };
 
 enum { OPT_CHECK = 1000, OPT_COOKIE_FILE, OPT_NAME, OPT_LOG_LEVEL, OPT_APPLICATION, OPT_PORT, OPT_VERSION, OPT_HELP };
@@ -149,14 +150,17 @@ static void take_environment(struct command *cmd, struct environment *e)
     cmd->with.push_token = take_variable("BEAMGATE_PUSH_TOKEN", e->push_token, sizeof(e->push_token));
 }
 
-/* Where Erlang nodes of the same user have theirs. */
-static void take_home_cookie(struct command *cmd)
+/* With --application the default is the file of the user's Erlang nodes. Otherwise it is systemd's credential "cookie"
+ * or the package's file, if one of them exists. */
+static void find_default_cookie(struct command *cmd)
 {
-    const char *home = getenv("HOME");
-    if (!cmd->application || !home || cmd->with.cookie || cmd->with.cookie_file)
-        return;
-    snprintf(cmd->home_cookie, sizeof(cmd->home_cookie), "%s/.erlang.cookie", home);
-    cmd->with.cookie_file = cmd->home_cookie;
+    const char *folder = getenv(cmd->application ? "HOME" : "CREDENTIALS_DIRECTORY");
+    if (folder)
+        snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, cmd->application ? ".erlang." : "");
+    if (folder && (cmd->application || access(cmd->cookie_path, F_OK) == 0))
+        cmd->with.default_cookie_file = cmd->cookie_path;
+    else if (access(DEFAULT_COOKIE_FILE, F_OK) == 0)
+        cmd->with.default_cookie_file = DEFAULT_COOKIE_FILE;
 }
 
 /* What --application stands for. */
@@ -175,7 +179,8 @@ static struct server_config *config_for_application(const struct command *cmd, s
 
 static bool has_cookie_source(const struct server_config *c, const struct command *cmd)
 {
-    return cmd->with.cookie_file || cmd->with.cookie || c->node.cookie_file || c->node.cookie;
+    return cmd->with.cookie_file || cmd->with.cookie || c->node.cookie_file || c->node.cookie ||
+           cmd->with.default_cookie_file;
 }
 
 /* Everything that must be right before a start. A file may be checked on another machine than it is for, so there a
@@ -294,7 +299,7 @@ int main(int argc, char **argv)
     if (rc != -1)
         return rc;
     take_environment(&cmd, &environment);
-    take_home_cookie(&cmd);
+    find_default_cookie(&cmd);
     config_report_init(&report);
     struct server_config *c = prepare(&cmd, cookie, sizeof(cookie), &report);
     if (c && config_check_files(c, &report) != BG_OK) {
