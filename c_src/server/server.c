@@ -26,6 +26,7 @@
 #include "function_check.h"
 #include "observer.h"
 #include "otlp.h"
+#include "ports.h"
 #include "request_decode.h"
 #include "telemetry_handlers.h"
 
@@ -726,11 +727,13 @@ static int (*const parts[])(struct server *s, struct err *e) = {
 
 static int start(struct server *s, const char *cookie, struct err *e)
 {
+    struct held_ports ports = ports_hold(s->config);
     int rc = certificates_start(s, e);
     if (rc == BG_OK)
         rc = start_cluster(s, cookie, e);
     for (size_t i = 0; rc == BG_OK && i < ARRAY_SIZE(parts); i++)
         rc = parts[i](s, e);
+    ports_release(&ports);
     fill_facts(s);
     return rc;
 }
