@@ -8,6 +8,7 @@ const { spawn } = require("node:child_process");
 const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
+const { tapFailures } = require("./tap_failures");
 
 const ROOT = path.resolve(__dirname, "..");
 const LOGS = path.join(ROOT, "build", "test-logs");
@@ -45,13 +46,12 @@ function cmocka(text, ok) {
   };
 }
 
-// node:test in TAP: the totals count tests without suites; a suite that only holds a failed test is not listed.
+// node:test in TAP: the totals count tests without suites. Tests that failed by one cause are listed once.
 function tap(text, ok) {
   const total = (what) => Number(new RegExp(`^# ${what} (\\d+)$`, "m").exec(text)?.[1] || 0);
-  const results = [...text.matchAll(/^ *(not )?ok \d+ - (.*)\n(?=((?:(?! *\.\.\.).*\n){0,24}))/gm)];
-  const skipped = results.filter((m) => / # SKIP/.test(m[2])).map((m) => m[2].replace(/ # SKIP ?/, ": "));
-  const failures = results.filter((m) => m[1] && !/failureType: 'subtestsFailed'/.test(m[3]))
-    .map((m) => under(m[2], m[3].slice(Math.max(0, m[3].search(/^ *error: /m))).replace(/^((?:.*\n){10})[^]*/, "$1")));
+  const skipped = [...text.matchAll(/^ *ok \d+ - (.* # SKIP.*)$/gm)].map((m) => m[1].replace(/ # SKIP ?/, ": "));
+  const failures = tapFailures(text).map(({ names, lines }) =>
+    under(names[0] + (names.length > 1 ? `, and ${names.length - 1} more` : ""), lines.join("\n"), lines.length));
   const failed = Math.max(total("fail") + total("cancelled"), failures.length);
   return { passed: total("pass"), failed: failed || (ok ? 0 : 1), skipped, failures };
 }
