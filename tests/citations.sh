@@ -1,9 +1,9 @@
 #!/bin/sh
-# Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec, and every metric a
-# place in docs/operations.md. Every promise of
-# docs/threat-model.md must name tests that exist: `FILE: NAME`, where NAME stands in tests/unit/FILE.c or
-# tests/e2e/FILE.test.js, or `fuzz_X`. An entry is the number in bold, at the start of a table row, or inside a range such
-# as C-42..C-44 that begins one.
+# Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec. An entry is
+# the number in bold, at the start of a table row, or inside a range such as C-42..C-44 that begins one.
+# Every metric must have a row in docs/metrics.md; the counters of limits have theirs in docs/limits.md.
+# Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
+# tests/unit/FILE.c or tests/e2e/FILE.test.js, or `fuzz_X`.
 # The other way round, every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
 # in tests/citations.untested with the reason why no test can state it.
 cd "$(dirname "$0")/.." || exit 1
@@ -23,14 +23,14 @@ for n in $(missing "$cited" "$entries"); do
     bad=1
 done
 for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/metrics.h); do
-    grep -q "$m" docs/operations.md && continue
-    echo "the metric $m is not in docs/operations.md"
+    grep -q "^|.*\`$m\`" docs/metrics.md docs/limits.md && continue
+    echo "the metric $m has no row in docs/metrics.md"
     bad=1
 done
 promises=$(mktemp)
 trap 'rm -f "$promises"' EXIT
-sed -n '/^| promise | test |$/,/^$/p' docs/threat-model.md | grep -v '^| promise\|^| ---\|^$' >"$promises"
-[ -s "$promises" ] || { echo "docs/threat-model.md promises nothing"; bad=1; }
+sed -n '/^| promise | test |$/,/^$/p' docs/internals/promises.md | grep -v '^| promise\|^| ---\|^$' >"$promises"
+[ -s "$promises" ] || { echo "docs/internals/promises.md promises nothing"; bad=1; }
 while IFS= read -r row; do
     tests=$(printf '%s\n' "$row" | sed 's/^| [^|]* | \(.*\) |$/\1/' | grep -o '`[^`]*`' | tr -d '`')
     [ -n "$tests" ] || { echo "no test for the promise: $row"; bad=1; }
@@ -39,7 +39,7 @@ while IFS= read -r row; do
         case $file in
         fuzz_*) [ -f "tests/fuzz/$file.c" ] && continue ;;
         test_*) grep -qsF "void $name(" "tests/unit/$file.c" && continue ;;
-        *) grep -qsF -- "$name" "tests/e2e/$file.test.js" && continue ;;
+        *) sed 's/[$]{[^}]*}/…/g' "tests/e2e/$file.test.js" | grep -qF -- "$(printf %s "$name" | sed 's/[$]{[^}]*}/…/g')" && continue ;;
         esac
         echo "the test of a promise does not exist: $t"
         bad=1

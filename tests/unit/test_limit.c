@@ -50,17 +50,17 @@ static void every_limit_is_an_option_with_the_same_default(void **state)
 }
 
 /* | `OPTION` | what happens | `COUNTER` | */
-static void every_limit_has_its_row_in_the_operations_manual(void **state)
+static void every_limit_has_its_row_in_the_manual(void **state)
 {
     (void)state;
-    const char *text = file_text("docs/operations.md");
+    const char *text = file_text("docs/limits.md");
     for (unsigned i = 0; i < LIMIT_COUNT; i++) {
         char begin[128], end[128];
         snprintf(begin, sizeof(begin), "\n| `%s` |", limit_rows[i].option);
         snprintf(end, sizeof(end), "| `%s` |\n", metric_name[limit_rows[i].counter]);
         const char *row = strstr(text, begin), *tail = row ? strstr(row + 1, end) : NULL;
         if (!row || !tail || memchr(row + 1, '\n', (size_t)(tail - row - 1)))
-            fail_msg("docs/operations.md lacks a row \"| `%s` | ... | `%s` |\"", limit_rows[i].option,
+            fail_msg("docs/limits.md lacks a row \"| `%s` | ... | `%s` |\"", limit_rows[i].option,
                      metric_name[limit_rows[i].counter]);
     }
 }
@@ -109,7 +109,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(every_limit_is_an_option_with_the_same_default, setup),
-        cmocka_unit_test_setup(every_limit_has_its_row_in_the_operations_manual, setup),
+        cmocka_unit_test_setup(every_limit_has_its_row_in_the_manual, setup),
         cmocka_unit_test_setup(every_limit_is_found_by_its_option_and_by_its_last_part, setup),
         cmocka_unit_test_setup(every_limit_counts_for_itself_and_refuses_unless_it_runs_dry, setup),
         cmocka_unit_test_setup(rates_follow_their_values, setup),
