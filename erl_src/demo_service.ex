@@ -40,7 +40,7 @@ defmodule DemoService.Api do
 
   # Sends n numbers to whoever asked, four a second, from a process of its own.
   def countdown(n, request_info) do
-    stream = StreamHelper.new(request_info)
+    stream = %StreamHelper{stream_pid: request_info.stream_pid, request_id: request_info.request_id}
     spawn(fn -> count_down(stream, min(n, 100)) end)
     {:ok, %{from: n}}
   end

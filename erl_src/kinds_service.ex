@@ -95,14 +95,14 @@ defmodule KindsService do
 
   # Streams. What is said before the call returns comes after its own frame (E-154).
   def stream(id, words, info) do
-    stream = StreamHelper.new(info)
+    stream = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
     note({:stream, id}, is_pid(info.stream_pid))
     spawn(fn -> with(:ok <- Process.sleep(50), do: Enum.each(words, &say(stream, &1))) end)
     {:ok, "begun"}
   end
 
   def stream_early(info) do
-    stream = StreamHelper.new(info)
+    stream = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
     StreamHelper.send_result(stream, 1)
     StreamHelper.send_last_result(stream, 2)
     {:ok, "begun"}
@@ -111,7 +111,7 @@ defmodule KindsService do
   def stream_error(_info), do: {:error, :cannot}
 
   def stream_dies(info) do
-    stream = StreamHelper.new(info)
+    stream = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
 
     spawn(fn ->
       Process.sleep(50)

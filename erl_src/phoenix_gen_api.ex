@@ -82,8 +82,6 @@ defmodule PhoenixGenApi.Structs.StreamHelper do
   # The gateway's stream process understands these four messages (F-130, E-148).
   defstruct stream_pid: nil, request_id: nil
 
-  def new(%{stream_pid: pid, request_id: id}), do: %__MODULE__{stream_pid: pid, request_id: id}
-
   def send_result(%__MODULE__{stream_pid: pid}, result), do: send(pid, {:result, result})
   def send_last_result(%__MODULE__{stream_pid: pid}, result), do: send(pid, {:last_result, result})
   def send_complete(%__MODULE__{stream_pid: pid}), do: send(pid, :complete)

@@ -33,7 +33,7 @@ defmodule SoakService do
   # n numbered pieces. With a pause of 0 most of them are there before the call has returned.
   def stream(v, n, ms, info) do
     note(v)
-    stream = StreamHelper.new(info)
+    stream = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
     for i <- 1..2, do: StreamHelper.send_result(stream, [v, i])
 
     spawn(fn ->
@@ -47,7 +47,7 @@ defmodule SoakService do
   # Nobody says a last word, unless the client stops it or leaves.
   def endless(v, info) do
     note(v)
-    stream = StreamHelper.new(info)
+    stream = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
     spawn(fn -> Stream.iterate(1, &(&1 + 1)) |> Enum.each(&tick(stream, v, &1)) end)
     {:ok, v}
   end

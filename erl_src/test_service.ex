@@ -96,7 +96,7 @@ defmodule TestService do
   end
 
   def stream_inline(n, info) do
-    s = StreamHelper.new(info)
+    s = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
     chunks(s, n)
     StreamHelper.send_last_result(s, %{done: true})
     {:ok, "inline_returned"}
@@ -178,7 +178,7 @@ defmodule TestService do
 
   # The function itself sends the first chunk and returns; the rest comes much later from another process.
   def stream_relay(ms, info) do
-    s = StreamHelper.new(info)
+    s = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
     chunks(s, 1)
 
     spawn(fn ->
@@ -217,7 +217,7 @@ defmodule TestService do
   defp producer(info, fun) do
     spawn(fn ->
       Process.sleep(30)
-      fun.(StreamHelper.new(info))
+      fun.(%StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id})
     end)
   end
 
