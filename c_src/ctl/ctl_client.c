@@ -23,7 +23,7 @@
 
 enum { LINE_MAX_BYTES = 64 * 1024 * 1024, READ_CHUNK = 64 * 1024, WIDTH_MAX = 10000 };
 
-/* docs/ctl.md and rel/beamgate-ctl.1 list them. */
+/* docs/cli.md and rel/beamgate-ctl.1 list them. */
 enum ctl_exit {
     CTL_EXIT_OK = 0,
     CTL_EXIT_REFUSED = 1,     /* the gateway said no, or the answer is an error */
@@ -52,11 +52,14 @@ static const char head[] =
     "\n"
     "  -s, --socket PATH   its socket, control.socket of its configuration\n"
     "                      (the environment's BEAMGATE_SOCKET, else " DEFAULT_SOCKET ")\n"
-    "      --json          answers as JSON: a value, a list, or for what goes on one document a line\n"
-    "      --help          this, or after a command what that does\n"
-    "\n"
-    "Commands:\n";
+    "      --json          print JSON: a value, a list, or for a running command one document a line\n"
+    "      --help          print this; after a command, explain that command\n";
 static const char tail[] =
+    "\n"
+    "Examples:\n"
+    "  $ beamgate ctl health\n"
+    "  $ beamgate ctl call users get_user '{\"id\":\"1\"}' --user=42\n"
+    "  $ beamgate ctl --json clients\n"
     "\n"
     "Exit codes: 0 done; 1 the gateway refused, or the answer is an error; 2 wrong usage; 3 no gateway answers;\n"
     "4 the socket is not for this user; 5 the answer broke off; 6 health: not ok.\n";
@@ -73,10 +76,14 @@ static int print_help(void)
     struct buf b;
     buf_init(&b, 0);
     buf_puts(&b, head);
-    for (size_t i = 0; i < ctl_commands_count; i++) {
-        char left[64];
-        snprintf(left, sizeof(left), "%s %s", ctl_commands[i].name, ctl_commands[i].usage);
-        buf_printf(&b, "  %-24s %s\n", left, ctl_commands[i].summary);
+    for (size_t i = 0; i < ctl_groups_count; i++) {
+        buf_printf(&b, "\n%s:\n", ctl_groups[i].title);
+        for (const char *const *name = ctl_groups[i].commands; *name; name++) {
+            const struct ctl_command *c = ctl_find(slice_str(*name));
+            char left[64];
+            snprintf(left, sizeof(left), "%s %s", c->name, c->usage);
+            buf_printf(&b, "  %-24s %s\n", left, c->summary);
+        }
     }
     buf_puts(&b, tail);
     int rc = show(&b);
@@ -113,15 +120,7 @@ static int usage_error(const char *text, const char *what)
 
 static int unknown_command(const char *name)
 {
-    const char *near = NULL;
-    unsigned best = 4; /* farther is no slip */
-    for (size_t i = 0; i < ctl_commands_count; i++) {
-        unsigned d = word_distance(name, ctl_commands[i].name);
-        if (d < best) {
-            best = d;
-            near = ctl_commands[i].name;
-        }
-    }
+    const char *near = ctl_suggest(name);
     if (near)
         fprintf(stderr, "beamgate ctl: did you mean %s?\n", near);
     return usage_error("unknown command", name);

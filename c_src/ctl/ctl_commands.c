@@ -3,8 +3,8 @@
  * table of facts has its name (fact_tables.h); one that PhoenixGenApi.Diagnostics answers, too, is run by its name in
  * the rpc table. Tables are read in steps of CTL_ROWS_A_STEP, since there may be a hundred thousand rows.
  *
- * To add a command: a row in ctl_commands[], a step function unless it is one of these, its place in docs/ctl.md,
- * rel/beamgate-ctl.1 and rel/beamgate.bash (test_ctl fails until all name it).
+ * To add a command: a row in ctl_commands[], a step function unless it is one of these, its place in ctl_index.c,
+ * docs/cli.md, rel/beamgate-ctl.1 and rel/beamgate.bash (test_ctl fails until all name it).
  */
 #include "ctl_job.h"
 
@@ -365,10 +365,10 @@ static const char *const wait_option[] = {"wait", "until the gateway has ended",
 
 const struct ctl_command ctl_commands[] = {
     {"health", "", "whether all parts work",
-     "Exit code 6 when the status is not ok. Keys are those of PhoenixGenApi.Diagnostics.health_check/0; docs/diagnostics.md\n"
-     "says what each means here.",
+     "Exit code 6 when the status is not ok. Keys are those of PhoenixGenApi.Diagnostics.health_check/0.\n"
+     "docs/internals/diagnostics.md says what each means here.",
      0, 0, all_option, VIEW_TREE, step_rpc, "health_check", false},
-    {"top", "", "what functions do just now: requests, errors, time",
+    {"top", "", "the busiest functions: requests, errors, time",
      "Counts for some seconds, then shows what has come meanwhile. MEAN and P99 are in microseconds, the latter as the bound\n"
      "that 99 of 100 requests did not exceed. The rest behind the first 200 functions is _OTHER.", 0, 0, top_options,
      VIEW_RANKING, ctl_step_top, NULL, false},
@@ -376,30 +376,30 @@ const struct ctl_command ctl_commands[] = {
     {"flows", OF_SERVICE, "the functions that clients may call", NULL, 0, 1, NULL, TABLE},
     {"call-flow", "SERVICE TYPE", "what happens to a request of this function, step by step", NULL, 2, 2, version_option,
      VIEW_TREE, step_rpc, "call_flow", false},
-    {"cluster", "", "the connected nodes and the services on them",
-     "Each node is asked for its processes and services; who does not answer in two seconds is shown without.", 0, 0, NULL,
+    {"cluster", "", "asks each connected node for its services and registered processes",
+     "Each node is asked for its processes and services; one that does not answer in two seconds is listed without them.", 0, 0, NULL,
      VIEW_TREE, step_cluster, "cluster_view", false},
-    {"nodes", "", "the nodes that are connected, or should be",
+    {"nodes", "", "which nodes are up or down, and why",
      "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer.", 0, 0, NULL, TABLE},
-    {"links", "", "the connections to other nodes", NULL, 0, 0, NULL, TABLE},
+    {"links", "", "traffic on the connections to other nodes", NULL, 0, 0, NULL, TABLE},
     {"services", "", "where functions come from: services pulled and pushed", NULL, 0, 0, NULL, TABLE},
     {"failed", OF_SERVICE, "FunConfigs that were refused, and why", "The newest first. They are kept for 24 hours.", 0, 1,
      NULL, TABLE},
     {"limits", OF_SERVICE, "rate limits, and what each has refused", NULL, 0, 1, NULL, TABLE},
-    {"counters", OF_SERVICE, "what the limits of functions have counted", NULL, 0, 1, value_option, TABLE},
-    {"global-counters", "", "what the limits of all functions together have counted", NULL, 0, 0, value_option, TABLE},
-    {"clients", "", "the WebSockets that are open",
+    {"counters", OF_SERVICE, "counters of the rate limits of functions", NULL, 0, 1, value_option, TABLE},
+    {"global-counters", "", "counters of the global rate limits", NULL, 0, 0, value_option, TABLE},
+    {"clients", "", "connected clients",
      "NODE is where a client's channels of a Phoenix application run; `channels` shows them one by one.", 0, 0, user_option,
      TABLE},
     {"groups", "", "relay groups, with members on all gateways", NULL, 0, 0, NULL, TABLE},
-    {"pools", "", "requests that run beside their channel", NULL, 0, 0, NULL, TABLE},
+    {"pools", "", "async requests and streams: running, waiting, ended", NULL, 0, 0, NULL, TABLE},
     {"applications", "", "nodes of the Phoenix applications that are served here", NULL, 0, 0, NULL, TABLE},
     {"sockets", "", "sockets of these applications, as their nodes have described them", NULL, 0, 0, NULL, TABLE},
     {"channels", "", "topics that clients have joined in these applications",
      "CLIENT is its number in `clients` and the log. Channels of functions run in the gateway itself; `clients` counts them.",
      0, 0, channel_options, TABLE},
     {"breakers", "", "circuit breakers of nodes that have not answered", NULL, 0, 0, NULL, TABLE},
-    {"sticky", "", "which node was chosen for whom", "Services, types and values are kept as hashes only.", 0, 0, NULL, TABLE},
+    {"sticky", "", "the nodes that sticky functions have chosen", "Services, types and values are kept as hashes only.", 0, 0, NULL, TABLE},
     {"call", "SERVICE TYPE [JSON]", "run a request as a client would, and print the answer",
      "JSON is the object of arguments. The request goes through the whole pipeline: permission, rate limits, arguments,\n"
      "node, hooks. Results are printed as they come; an error goes to standard error and gives exit code 1.",
@@ -408,7 +408,7 @@ const struct ctl_command ctl_commands[] = {
      "Without options all requests are shown, at most a thousand messages a second: who asks for what, where it goes and\n"
      "how it ends, without arguments and results.",
      0, 0, trace_options, VIEW_LINES, ctl_step_trace, NULL, false},
-    {"config", "", "all options as they are in force, secrets hidden",
+    {"config", "", "the effective configuration, without secrets",
      "DEFAULT says whether that is what holds when the file does not name the option.", 0, 0, NULL, TABLE},
     {"pull", OF_SERVICE, "ask services for their functions now, and wait for the answer", NULL, 0, 1, NULL, VIEW_TREE,
      step_pull, NULL, true},
@@ -421,7 +421,7 @@ const struct ctl_command ctl_commands[] = {
      1, whom_options, VIEW_TREE, step_disconnect, NULL, true},
     {"drain", "", "close all clients with 1012 and stop, as SIGTERM does", NULL, 0, 0, wait_option, VIEW_LINES, step_drain,
      NULL, true},
-    {"undrain", "", "take a drain back that still waits for drain.delay_ms", NULL, 0, 0, NULL, VIEW_LINES, step_undrain, NULL,
+    {"undrain", "", "cancel a drain that still waits for drain.delay_ms", NULL, 0, 0, NULL, VIEW_LINES, step_undrain, NULL,
      true},
     {"log-level", "[LEVEL]", "show or change the log level until the next start",
      "LEVEL is debug, info, warning or error. A reload of a file whose log.level has changed sets it again.", 0, 1, NULL,

@@ -47,4 +47,16 @@ extern const struct ctl_command ctl_commands[];
 extern const size_t ctl_commands_count;
 const struct ctl_command *ctl_find(struct slice name);
 
+/* A heading of `beamgate ctl --help` and its commands, which NULL ends. Every command is in exactly one group. */
+struct ctl_group {
+    const char *title;
+    const char *commands[8];
+};
+
+extern const struct ctl_group ctl_groups[];
+extern const size_t ctl_groups_count;
+
+/* The name of the command that somebody who typed this word probably meant, or NULL if none is near. */
+const char *ctl_suggest(const char *word);
+
 #endif
