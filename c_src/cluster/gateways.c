@@ -40,6 +40,8 @@ struct hidden_node {
     handle_t self;
     bool is_gateway;
     bool added; /* by the configuration: never forgotten */
+    bool is_other; /* it lacks the functions that every release has */
+    handle_t listed_by; /* the link to the node that listed it last */
     uint64_t listed_us;
     uint64_t ask_us; /* when it may be asked again what it is */
     size_t name_len;
@@ -131,11 +133,12 @@ static void ask_what_it_is(struct gateways *g, struct hidden_node *n, struct sli
     if (buf_ok(b) && remote_call(g->o.calls, through, CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US, on_what_it_is, g,
                                  n->self) != HANDLE_NONE) {
         n->ask_us = g->o.timers->now_us + ASK_AGAIN_US;
+        n->is_other = false;
         g->questions++;
     }
 }
 
-static void on_listed(struct gateways *g, struct slice name, struct slice through)
+static void on_listed(struct gateways *g, struct slice name, const struct dist_link *l)
 {
     struct hidden_node *n = map_get(&g->by_name, name);
     struct slice alive, host;
@@ -148,10 +151,11 @@ static void on_listed(struct gateways *g, struct slice name, struct slice throug
         return;
     }
     n->listed_us = g->o.timers->now_us;
+    n->listed_by = dist_link_handle(l);
     if (n->is_gateway)
         keep_connected(g, n);
     else if (n->listed_us >= n->ask_us)
-        ask_what_it_is(g, n, through);
+        ask_what_it_is(g, n, dist_link_node(l));
 }
 
 static void on_list(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -165,7 +169,7 @@ static void on_list(void *owner, uint64_t tag, enum call_outcome outcome, struct
     if (!l || outcome != CALL_RETURN || term_read_list(&r, &n) != BG_OK)
         return;
     for (; n > 0 && term_read_atom(&r, &name) == BG_OK; n--)
-        on_listed(g, name, dist_link_node(l));
+        on_listed(g, name, l);
 }
 
 /* erlang:nodes(hidden) */
@@ -239,6 +243,58 @@ struct rpc_group rpc_gateways(struct gateways *g)
 {
     static const struct rpc_entry entries[] = {{MODULE, "gateway", 0, is_gateway}};
     return (struct rpc_group){entries, ARRAY_SIZE(entries), g};
+}
+
+/* ---- gateways without parts ---------------------------------------------------------------------------- */
+
+/* A node on which the call raises lacks the function, and is not called again. */
+static void on_called(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct gateways *g = owner;
+    struct hidden_node *n = slots_get(&g->hidden, tag);
+    (void)value;
+    if (n && outcome == CALL_EXIT)
+        n->is_other = true;
+}
+
+/* The visible node that listed it, or any other when that one has gone. NULL: none is connected. */
+static const struct dist_link *way_to(const struct gateways *g, const struct hidden_node *n)
+{
+    const struct dist_link *l = cluster_link_by_handle(g->o.cluster, n->listed_by);
+    for (uint32_t pos = 0; !l || dist_link_is_hidden(l);)
+        if (!(l = cluster_next_link(g->o.cluster, &pos)))
+            break;
+    return l;
+}
+
+static bool call_hidden(struct gateways *g, const struct hidden_node *n, const char *function, struct slice args)
+{
+    struct buf *b = &g->args;
+    if (cluster_link(g->o.cluster, name_of(n)))
+        return remote_call(g->o.calls, name_of(n), CALL_REX, MODULE, function, args, ANSWER_US, on_called, g, n->self) !=
+               HANDLE_NONE;
+    const struct dist_link *through = way_to(g, n);
+    buf_reset(b);
+    term_put_list(b, 5);
+    term_put_atom_slice(b, name_of(n));
+    term_put_atom(b, MODULE);
+    term_put_atom(b, function);
+    term_put_raw(b, args);
+    term_put_uint(b, ANSWER_MS);
+    term_put_nil(b);
+    return through && buf_ok(b) &&
+           remote_call(g->o.calls, dist_link_node(through), CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US, on_called, g,
+                       n->self) != HANDLE_NONE;
+}
+
+void gateways_call_others(struct gateways *g, const char *name, const char *function, struct slice args)
+{
+    const struct hidden_node *n;
+    handle_t h;
+    for (uint32_t pos = 0; (n = slots_next(&g->hidden, &pos, &h));)
+        if (!n->is_other && !gateways_has(g, name_of(n), name) && !call_hidden(g, n, function, args))
+            log_limited(LOG_WARNING, "cluster", "cannot call a node that may be a gateway", "node=%s function=%s",
+                        log_text(name_of(n)), function);
 }
 
 /* ---- parts --------------------------------------------------------------------------------------------- */

@@ -176,6 +176,17 @@ static int put_message(struct buf *out, const struct broadcast *m)
     return BG_OK;
 }
 
+/* Gateways of a release without broadcasts close sockets when they are called (B-109). */
+static void disconnect_elsewhere(struct broadcasts *b, struct slice id)
+{
+    buf_reset(&b->term);
+    term_put_list(&b->term, 1);
+    term_put_binary(&b->term, id);
+    term_put_nil(&b->term);
+    if (buf_ok(&b->term))
+        gateways_call_others(b->o.gateways, PART, "disconnect", buf_slice(&b->term));
+}
+
 /* Each gateway gets it as one, the other nodes as members of PubSub: so nobody gets it twice. */
 static bool send_all(struct broadcasts *b, const struct broadcast *m)
 {
@@ -196,6 +207,8 @@ static bool send_all(struct broadcasts *b, const struct broadcast *m)
         for (size_t pos = 0; pubsub_next_node(b->o.pubsub, &pos, &node);)
             if (!gateways_has(b->o.gateways, node, PART))
                 pubsub_send_to(b->o.pubsub, slice_str(set->names[i]), node, m->topic, message, DISPATCHER);
+    if (slice_is(m->event, "disconnect"))
+        disconnect_elsewhere(b, m->topic);
     return true;
 }
 

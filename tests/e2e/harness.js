@@ -342,7 +342,7 @@ class Run {
 
   // Starts the gateway with the configuration text; @PORT@, @NAME@ and @COOKIE_FILE@ are filled in. via: a command that
   // becomes the program which it is given.
-  async gateway(config, { name = "beamgate", wait = true, args = [], env = {}, via = [] } = {}) {
+  async gateway(config, { name = "beamgate", wait = true, args = [], env = {}, via = [], binary = BINARY } = {}) {
     const port = await freePort();
     const file = path.join(this.dir, `${name}-${port}.yml`);
     const text = config
@@ -361,7 +361,7 @@ class Run {
       },
       cwd: this.dir,
     };
-    const [program, ...rest] = [...via, BINARY, ...args, file];
+    const [program, ...rest] = [...via, binary, ...args, file];
     const gateway = this.add(new Gateway(name, program, rest, options));
     Object.assign(gateway, { port, file, node: `${name}@127.0.0.1`, sanitizerLog });
     if (wait) await gateway.ready();
