@@ -101,7 +101,7 @@ struct known_topic {
     struct channel_kind *kind;
     struct buf assigns; /* empty: none of its own */
     size_t len;
-    char text[]; /* raw JSON */
+    char text[]; /* the key: the socket's path, a zero byte, and the topic as raw JSON */
 };
 
 /* What a node has told of its application, since it was connected. */

@@ -675,8 +675,20 @@ static struct channel_kind *kind_new(struct learnt *l, const char *module, struc
     return k;
 }
 
-/* H-040: the answer depends on the code alone; a minute is long for a crowd that joins, and short for who has changed
- * it. */
+/* The key of the topic cache: the socket's path, since each socket routes topics by itself (H-040), and the topic. It
+ * is valid until the scratch buffer is used again, and empty without memory. */
+static struct slice topic_key(const struct hosted_channel *ch)
+{
+    struct buf *key = &ch->guest->h->text;
+    const char *path = ch->guest->host->path;
+    buf_reset(key);
+    buf_add(key, path, strlen(path) + 1);
+    buf_add_slice(key, channel_topic(ch));
+    return buf_ok(key) ? buf_slice(key) : SLICE_LIT("");
+}
+
+/* H-040: the answer depends on the socket's code alone; a minute is long for a crowd that joins, and short for who
+ * has changed it. */
 static struct known_topic *topic_find(struct learnt *l, const struct hosted_channel *ch)
 {
     uint64_t now = ch->guest->h->o.timers->now_us;
@@ -684,21 +696,21 @@ static struct known_topic *topic_find(struct learnt *l, const struct hosted_chan
         learnt_forget_topics(l);
         l->topics_until_us = now + TOPICS_US;
     }
-    return map_get(&l->topics, channel_topic(ch));
+    return map_get(&l->topics, topic_key(ch));
 }
 
 /* Without memory it is asked about again. */
 static void topic_keep(struct learnt *l, const struct hosted_channel *ch, struct channel_kind *kind)
 {
-    struct slice topic = channel_topic(ch);
+    struct slice key = topic_key(ch);
     struct known_topic *t = NULL;
-    if (l->topics.count < TOPICS_MAX && !map_get(&l->topics, topic))
-        t = calloc(1, sizeof(*t) + topic.len);
+    if (key.len && l->topics.count < TOPICS_MAX && !map_get(&l->topics, key))
+        t = calloc(1, sizeof(*t) + key.len);
     if (!t)
         return;
     t->kind = kind;
-    t->len = topic.len;
-    memcpy(t->text, topic.ptr, topic.len);
+    t->len = key.len;
+    memcpy(t->text, key.ptr, key.len);
     buf_init(&t->assigns, 0);
     buf_add_slice(&t->assigns, buf_slice(&ch->joining->assigns));
     if (buf_ok(&t->assigns) && map_put(&l->topics, slice_make(t->text, t->len), t) == BG_OK)

@@ -65,6 +65,26 @@ static bool put_info(struct buf *out, struct slice element, const struct http_he
     return true;
 }
 
+/* An element of the option is a key, or a pair that begins with one. */
+static struct slice info_key(struct slice element)
+{
+    struct term_reader r = term_reader(element);
+    struct slice key;
+    uint32_t arity;
+    return term_read_tuple(&r, &arity) == BG_OK && arity == 2 && term_skip(&r, &key) == BG_OK ? key : element;
+}
+
+/* Whether one of the n elements that follow has the same key. The last one counts (H-025), and a node drops a link on
+ * which it gets a map with equal keys. */
+static bool is_repeated(struct slice element, struct term_reader rest, uint32_t n)
+{
+    struct slice key = info_key(element), later;
+    while (n-- > 0 && term_skip(&rest, &later) == BG_OK)
+        if (term_equal(key, info_key(later)))
+            return true;
+    return false;
+}
+
 uint32_t request_put_info(struct buf *out, struct slice options, const struct http_head *h,
                           const struct client_source *from, struct slice token, struct slice *session)
 {
@@ -77,7 +97,8 @@ uint32_t request_put_info(struct buf *out, struct slice options, const struct ht
     if (term_read_list(&r, &n) != BG_OK)
         return 0;
     while (n-- > 0 && term_skip(&r, &element) == BG_OK)
-        put += put_info(out, element, h, from, token, session);
+        if (!is_repeated(element, r, n))
+            put += put_info(out, element, h, from, token, session);
     return put;
 }
 

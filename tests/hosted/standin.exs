@@ -89,7 +89,17 @@ defmodule Phoenix.Socket.V2.JSONSerializer do
     [~s({") | pairs] ++ [?}]
   end
 
-  defp escape(s), do: [[] | String.replace(s, ["\\", "\""], &("\\" <> &1))]
+  # Like Jason, this adds a level of list for each character that it escapes.
+  defp escape(s, acc \\ []) do
+    case :binary.match(s, ["\\", "\"", "\n"]) do
+      :nomatch ->
+        [acc | s]
+
+      {at, 1} ->
+        <<plain::binary-size(at), char, rest::binary>> = s
+        escape(rest, [acc, plain | if(char == ?\n, do: "\\n", else: <<?\\, char>>)])
+    end
+  end
 end
 
 # An application's own: the fields of a text frame, and the bytes of a binary one, stand in reverse order.
@@ -154,7 +164,11 @@ defmodule Phoenix.Socket.Transport do
     defaults
     |> Keyword.merge(serializer: [{Phoenix.Socket.V2.JSONSerializer, "~> 2.0.0"}, {App.ReverseSerializer, "~> 3.0.0"}])
     |> Keyword.merge(config)
+    |> with_auth_token(config[:auth_token])
   end
+
+  defp with_auth_token(config, true), do: Keyword.update(config, :connect_info, [:auth_token], &[:auth_token | &1])
+  defp with_auth_token(config, _), do: config
 
   # a "session" is the cookie itself here; nil without a token, as in Phoenix
   def connect_info(conn, _endpoint, keys, _opts \\ []) do
