@@ -53,6 +53,9 @@
     X(LIMIT_IN_FLIGHT, "limit_in_flight_total", "requests refused: too many of all clients") \
     X(LIMIT_KEPT_BYTES, "limit_kept_bytes_total", "requests refused: too many bytes kept for others") \
     X(LIMIT_CLIENT_IN_FLIGHT, "limit_client_in_flight_total", "requests refused: too many of one client") \
+    X(LIMIT_CHANNEL_IN_FLIGHT, "limit_channel_in_flight_total", "of those: one channel had them all", "-") \
+    X(LIMIT_SOCKET_IN_FLIGHT, "limit_socket_in_flight_total", "of those: several channels of one socket", "-") \
+    X(LIMIT_USER_IN_FLIGHT, "limit_user_in_flight_total", "of those: several sockets of one user", "-") \
     X(LIMIT_BUFFERED, "limit_buffered_total", "sockets closed: too many bytes unsent")                      \
     X(LIMIT_UNREAD, "limit_unread_total", "sockets closed: the client read too little for too long")        \
     X(HTTP_REQUESTS, "http_requests_total", "HTTP requests read, upgrades included")                    \

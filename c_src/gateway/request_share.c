@@ -31,6 +31,14 @@ static size_t in_flight_of(const struct asker *a, const struct request_list *wai
     return waiting->of_socket ? *waiting->of_socket : 0;
 }
 
+/* The counter for the narrowest of channel, socket and user that has max requests in flight by itself. */
+static enum metric counter_of_scope(const struct request_list *waiting, uint32_t max)
+{
+    if (waiting->count >= max)
+        return METRIC_LIMIT_CHANNEL_IN_FLIGHT;
+    return waiting->of_socket && *waiting->of_socket >= max ? METRIC_LIMIT_SOCKET_IN_FLIGHT : METRIC_LIMIT_USER_IN_FLIGHT;
+}
+
 bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who, size_t bytes)
 {
     const struct asker *a = waiting->asker ? waiting->asker : &gw->others;
@@ -40,8 +48,10 @@ bool share_has_room(const struct gateway *gw, const struct request_list *waiting
         return false;
     if (!asker_fits(a, &gw->kept, bytes) && refuse_at(gw, LIMIT_KEPT_BYTES, who))
         return false;
-    return !gw->o.limits || in_flight_of(a, waiting) < gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT] ||
-           !refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who);
+    if (!gw->o.limits || in_flight_of(a, waiting) < gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT])
+        return true;
+    metric_inc(gw->o.limits->metrics, counter_of_scope(waiting, gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT]));
+    return !refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who);
 }
 
 static void count_in_flight(struct request *r, uint32_t by)
