@@ -29,7 +29,7 @@ struct poll_forward_options {
     /* A request from another gateway, for poll_far_answer() now or later. */
     void (*request)(void *ctx, enum poll_kind kind, struct slice path, const struct poll_token *token, handle_t far);
     /* The client of a fetch has gone. unsent: the body of an answer with give_back that it has not got; else empty, and
-     * far was its handle. */
+     * far was its handle, or HANDLE_NONE if the fetch had been answered and that answer is lost. */
     void (*gone)(void *ctx, const struct poll_token *token, handle_t far, struct slice unsent);
 };
 
@@ -50,7 +50,8 @@ bool poll_forwards_knows(const struct poll_forwards *f, struct slice path, const
  */
 bool poll_forward(struct poll_forwards *f, enum poll_kind kind, struct slice path, const struct poll_token *token,
                   struct http_response *res) MUST_CHECK;
-/* This gateway drains: who waits here for another's messages is told to ask again, elsewhere. */
+/* This gateway drains: who waits here for another's messages gets those that are on their way, or is told to
+ * ask again, elsewhere. */
 void poll_forwards_leave(struct poll_forwards *f);
 
 /* Whether a handle is that of a request from another gateway, and not http_server's. */

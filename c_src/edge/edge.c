@@ -330,7 +330,7 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
 static void serve_poller(struct edge *ed, const struct http_head *h, const struct client_source *from,
                          struct http_response *res)
 {
-    const struct upgrade *up = &ed->upgrade;
+    struct upgrade *up = &ed->upgrade;
     if (up->wish == POLL_FETCH)
         long_poll_fetch(ed->polls, up->config, &up->session, res);
     else if (up->wish == POLL_SEND)
@@ -339,6 +339,7 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
         http_poll_answer(res, 500);
     else
         open_poller(ed, from, res);
+    identity_fini(&up->who);
 }
 
 static bool on_request(void *ctx, const struct http_head *h, const struct client_source *from, bool again,

@@ -277,6 +277,15 @@ static void answer_fetch(struct poller *s, bool messages)
     buf_fini(&res.body);
 }
 
+/* Messages are lost, so the session ends. Those that wait are dropped: the client must see nothing behind the gap. */
+static void end_with_loss(struct poller *s)
+{
+    transport_close(&s->t, CLOSE_SERVER_ERROR);
+    client_buf_put(&s->t.shared->bufs, &s->t.out);
+    client_buf_put(&s->t.shared->bufs, &s->back);
+    transport_want_flush(&s->t);
+}
+
 /* An answer that did not arrive is for the next fetch. */
 static void take_back(struct poller *s, struct slice answer)
 {
@@ -284,7 +293,7 @@ static void take_back(struct poller *s, struct slice answer)
     if (!s->back)
         s->back = client_buf_get(bufs, 0);
     if (!s->back || s->back->b.len) { /* no memory; or a second one: their order is lost */
-        transport_close(&s->t, CLOSE_SERVER_ERROR);
+        end_with_loss(s);
         return;
     }
     s->back->asker = s->t.asker;
@@ -543,8 +552,10 @@ static void on_far_request(void *ctx, enum poll_kind kind, struct slice path, co
 static void on_far_gone(void *ctx, const struct poll_token *token, handle_t far, struct slice unsent)
 {
     struct long_polls *all = ctx;
-    const struct poller *s = find(all, NULL, token);
-    if (s && (unsent.len || (far != HANDLE_NONE && s->fetch == far)))
+    struct poller *s = find(all, NULL, token);
+    if (s && !unsent.len && far == HANDLE_NONE)
+        end_with_loss(s);
+    else if (s && (unsent.len || s->fetch == far))
         on_fetch_gone(all, s->self, unsent);
 }
 

@@ -4,7 +4,7 @@
  * Both sides have a table of the requests under way: `sent`, whose clients are held here, and `far`, whose clients are
  * held elsewhere. Between gateways all messages have one shape: {Kind, Ref, Path, Token, Body}, where Ref is the
  * sender's of the request. An answer that its client does not take comes back to the session's gateway, which finds the
- * session by the token.
+ * session by the token. If the client goes while its answer is between the gateways, the session ends (L-043).
  *
  * Invariant: a client that is held is answered when its answer comes, when the other gateway goes, or when it has taken
  * too long, whatever comes first.
@@ -19,6 +19,7 @@
 
 enum { UNDER_WAY_MAX = 1 << 20, PATH_LEN_MAX = 255, GATEWAYS_MAX = 1000 };
 #define LOOK_AGAIN_US UINT64_C(5000000)
+#define WITHDRAW_US UINT64_C(3000000) /* for the session's gateway to confirm that a fetch is withdrawn */
 
 /* Another gateway. */
 struct gateway_known {
@@ -36,6 +37,7 @@ struct sent_request {
     handle_t client;
     enum poll_kind kind;
     bool answered; /* but its client has not taken all of it yet */
+    bool withdrawn; /* see withdraw() */
     struct poll_token token;
     struct timer timer;
     char path[PATH_LEN_MAX + 1];
@@ -128,16 +130,23 @@ static void sent_free(struct sent_request *q)
     free(q);
 }
 
-/* Tells the session's gateway that its client has gone, or the answer to it was lost. */
-static void tell_gone(const struct sent_request *q, struct slice unsent)
+/* Sends a message about the request to the session's gateway. */
+static bool tell_about(const struct sent_request *q, enum message_kind kind, struct slice path, struct slice body)
 {
     struct buf token;
     buf_init(&token, 0);
     poll_token_put(&token, &q->token);
-    const struct message m = {GONE, q->self, slice_str(q->path), buf_slice(&token), unsent};
-    if (q->kind == POLL_FETCHES)
-        tell(q->f, name_of(q->to), &m);
+    const struct message m = {kind, q->self, path, buf_slice(&token), body};
+    bool sent = tell(q->f, name_of(q->to), &m);
     buf_fini(&token);
+    return sent;
+}
+
+/* Tells the session's gateway that its client has gone, or the answer to it was lost. */
+static void tell_gone(const struct sent_request *q, struct slice unsent)
+{
+    if (q->kind == POLL_FETCHES)
+        tell_about(q, GONE, slice_str(q->path), unsent);
 }
 
 static void on_client_gone(void *ctx, uint64_t tag, struct slice unsent)
@@ -183,17 +192,23 @@ static void on_late(struct timer *t)
     give_up(q);
 }
 
+static void send_away(struct sent_request *q);
+
 static void on_answer(struct poll_forwards *f, const struct message *m, struct slice node)
 {
     struct sent_request *q = slots_get(&f->sent, m->ref);
     struct http_response res = {.give_back = m->kind == MESSAGES};
     static const char good[] = "{\"status\":2"; /* 200 and 204, as http_poll_answer() has it */
-    if (!q || !slice_eq(name_of(q->to), node))
+    if (!q || q->answered || !slice_eq(name_of(q->to), node))
         return;
+    if (q->withdrawn && m->kind == ANSWER) {
+        send_away(q);
+        return;
+    }
     http_poll_answer(&res, 200);
     buf_reset(&res.body);
     buf_add_slice(&res.body, m->body);
-    res.keep = m->body.len > sizeof(good) && memcmp(m->body.ptr, good, sizeof(good) - 1) == 0;
+    res.keep = !q->withdrawn && m->body.len > sizeof(good) && memcmp(m->body.ptr, good, sizeof(good) - 1) == 0;
     q->answered = true;
     http_server_release(*f->o.http, q->client, &res);
     q = slots_get(&f->sent, m->ref); /* it is free if the client has gone */
@@ -256,15 +271,9 @@ bool poll_forward(struct poll_forwards *f, enum poll_kind kind, struct slice pat
         return true;
     }
     struct sent_request *q = known ? sent_new(f, kind, path, token) : NULL;
-    struct buf text;
     if (!q)
         return false;
-    buf_init(&text, 0);
-    poll_token_put(&text, token);
-    const struct message m = {as[kind], q->self, path, buf_slice(&text), http_server_body(http)};
-    bool sent = tell(f, name_of(q->to), &m);
-    buf_fini(&text);
-    if (!sent) {
+    if (!tell_about(q, as[kind], path, http_server_body(http))) {
         sent_free(q);
         return false;
     }
@@ -280,11 +289,22 @@ static void send_away(struct sent_request *q)
     struct http_server *http = *q->f->o.http;
     handle_t client = q->client;
     put_away(&res, &q->token);
-    tell_gone(q, SLICE_NONE);
     sent_free(q);
     http_server_release(http, client, &res);
     buf_fini(&res.headers);
     buf_fini(&res.body);
+}
+
+/* Messages for the fetch may be on their way here, so its client stays until we know (L-056). A GONE without a path
+ * takes the fetch back. A FETCH without a path is refused at once, and that answer comes behind any messages. Gateways
+ * of all releases treat both in this way. */
+static void withdraw(struct sent_request *q)
+{
+    q->withdrawn = true;
+    if (tell_about(q, GONE, SLICE_LIT(""), SLICE_NONE) && tell_about(q, FETCH, SLICE_LIT(""), SLICE_NONE))
+        timer_arm_in(q->f->o.timers, &q->timer, WITHDRAW_US);
+    else
+        give_up(q);
 }
 
 void poll_forwards_leave(struct poll_forwards *f)
@@ -293,8 +313,8 @@ void poll_forwards_leave(struct poll_forwards *f)
     struct sent_request *q;
     f->leaving = true;
     while ((q = slots_next(&f->sent, &pos, NULL)) != NULL)
-        if (q->kind == POLL_FETCHES && !q->answered)
-            send_away(q);
+        if (q->kind == POLL_FETCHES && !q->answered && !q->withdrawn)
+            withdraw(q);
 }
 
 /* --- requests whose client is elsewhere --------------------------------------------------------------------------- */
@@ -389,7 +409,8 @@ void poll_forwards_hear(struct poll_forwards *f, struct slice node, struct slice
     if (m.kind == GONE) {
         handle_t far = m.body.len ? HANDLE_NONE : far_find(f, node, m.ref);
         far_free(f, far);
-        f->o.gone(f->o.ctx, &token, far, m.body);
+        if (far != HANDLE_NONE || m.path.len) /* an answer to a withdrawn fetch still reaches its client */
+            f->o.gone(f->o.ctx, &token, far, m.body);
         return;
     }
     handle_t far = far_new(f, &m, &token, node);
