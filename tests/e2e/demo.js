@@ -1,4 +1,4 @@
-// `make demo`: epmd when none runs, the demo service node, the gateway with rel/beamgate.yml, and a handful of calls with
+// `make demo`: epmd when none runs, the demo service node, the gateway with demo.yml, and a handful of calls with
 // phoenix.js, each printed with its result. Then it stays up and says what to try next, until Ctrl-C; with ONCE=1 it ends,
 // with a non-zero code if any answer was wrong.
 "use strict";
@@ -57,22 +57,19 @@ const isFree = (port) =>
     server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
   });
 
-// rel/beamgate.yml as it stands, but the page gets the phoenix.js of npm in place of the small client that is built in, and
-// where somebody else has the port, Phoenix perhaps, it is another one.
+// demo.yml with its ports. Where somebody else has 4000, Phoenix perhaps, the gateway gets another one.
 async function configFile() {
-  const text = fs.readFileSync(path.join(ROOT, "rel", "beamgate.yml"), "utf8");
+  const text = fs.readFileSync(path.join(__dirname, "demo.yml"), "utf8");
   const file = path.join(DIR, "beamgate.yml");
-  const [, before, wanted] = /^(listen:\n(?: .*\n|\n)*? {2}port: )(\d+)/m.exec(text);
-  const port = (await isFree(Number(wanted))) ? Number(wanted) : await freePort();
-  if (port !== Number(wanted)) say(`gateway     port ${wanted} is taken, so it gets ${port}`);
-  const admin = (await isFree(9568)) ? 9568 : 0; // 0: none
-  const own = text.replace(before + wanted, before + port).replace("port: 9568", `port: ${admin}`);
-  fs.writeFileSync(file, own.replace(/^ {2}# phoenix_js:.*$/m, `  phoenix_js: "${PHOENIX_JS}"`));
-  return { file, port };
+  const port = (await isFree(4000)) ? 4000 : await freePort();
+  if (port !== 4000) say(`gateway     port 4000 is taken, so it gets ${port}`);
+  const admin = (await isFree(9568)) ? 9568 : await freePort();
+  fs.writeFileSync(file, text.replace("@PORT@", port).replace("@ADMIN_PORT@", admin).replace("@PHOENIX_JS@", PHOENIX_JS));
+  return { file, port, admin };
 }
 
 async function startGateway() {
-  const { file, port } = await configFile();
+  const { file, port, admin } = await configFile();
   const own = CTL_SOCKET ? { ...env, RUNTIME_DIRECTORY: DIR } : env;
   const gateway = start(new Child("beamgate", BINARY, ["--cookie-file", cookie(), file], { env: own, cwd: ROOT, detached: true }));
   gateway.exited.then(() => {
@@ -86,8 +83,8 @@ async function startGateway() {
   await eventually(ready, "the gateway is ready", 20000).catch((e) => {
     throw new Error(`${e.message}\n${gateway.log()}`);
   });
-  say(`gateway     beamgate@127.0.0.1 with rel/beamgate.yml on http://127.0.0.1:${port}/\n`);
-  return port;
+  say(`gateway     beamgate@127.0.0.1 with ${path.relative(ROOT, file)} on http://127.0.0.1:${port}/\n`);
+  return { port, admin };
 }
 
 // [request_type, args, what the Response's result or error must be, null for no Response at all]
@@ -125,6 +122,7 @@ function checkResponse(got, want) {
 // One call; prints what went and what came.
 async function call(channel, responses, [request_type, args, want], id) {
   const request = { service: "demo", request_type, request_id: id, args };
+  if (want?.error) say("   (this call is meant to fail)");
   say(`-> ${JSON.stringify(request)}`);
   const reply = await within(10000, settled(channel.push("phoenix_gen_api", request)), `reply to ${request_type}`);
   const last = () => responses.filter((r) => r.request_id === id).at(-1);
@@ -156,10 +154,11 @@ async function makeCalls(port) {
   return wrong;
 }
 
-function whatNext(port) {
+function whatNext(port, admin) {
   say(`
 What to try next:
   open    http://127.0.0.1:${port}/                 a page to join, choose a function and see the frames
+  watch   http://127.0.0.1:${admin}/                 the admin port: the same page with a Live tab, and /metrics
   socket  ws://127.0.0.1:${port}/socket/websocket   topic api:demo, event phoenix_gen_api
 ${CTL_SOCKET ? `  look    ${path.relative(ROOT, BINARY)} ctl -s ${CTL_SOCKET} health\n` : ""}  paste   into node, in this folder:
 
@@ -184,11 +183,11 @@ async function main() {
   cookie();
   await startEpmd();
   await startService();
-  const port = await startGateway();
+  const { port, admin } = await startGateway();
   const wrong = await makeCalls(port);
   await deploy({ start, say, env, dir: DIR, cookieFile: cookie() });
   if (ONCE) return stop(wrong ? 1 : 0);
-  whatNext(port);
+  whatNext(port, admin);
 }
 
 // Whatever way this ends, nothing that it started stays behind.

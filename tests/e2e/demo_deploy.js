@@ -28,7 +28,7 @@ async function startAll({ start, env, dir, cookieFile }) {
 // Says what happens; rejects when it is not what it should be.
 async function deploy(demo) {
   const { say } = demo;
-  say("\nA Phoenix application on two nodes, its clients connected to beamgate:");
+  say("\nA stand-in for a Phoenix application on two nodes, its clients connected to beamgate:");
   const { port, apps } = await startAll(demo);
   let closed = 0;
   class Counted extends WebSocket {

@@ -1,6 +1,6 @@
 // The port for operators, as its readers use it: a real Prometheus scrapes a gateway that is at work, promtool checks the
 // page and the alerts, and every expression of the dashboard and the alerts finds something. Both are set up as
-// docs/operations.md says. Its log is JSON.
+// docs/monitoring.md says. Its log is JSON.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");
@@ -15,9 +15,9 @@ const TOKEN = "open sesame";
 const bearer = { authorization: `Bearer ${TOKEN}` };
 let run, svc, gateway, admin, prometheus, prometheusPort, working = true, work;
 
-// The lines of docs/operations.md that begin so, with other values for some of theirs.
-function fromPage(start, values) {
-  let text = linesOf("docs/operations.md", start);
+// The lines of a page that begin so, with other values for some of theirs.
+function fromPage(start, values, page = "docs/monitoring.md") {
+  let text = linesOf(page, start);
   for (const [there, here] of Object.entries(values)) {
     assert.ok(text.includes(there), `${there} in ${text}`);
     text = text.replace(there, here);
@@ -152,7 +152,7 @@ function dashboardExpressions() {
 
 describe("nodes", () => {
   it("may ask for the functions", async () => {
-    const line = fromPage("iex> ", { "iex> ": "", "10.0.0.5": "127.0.0.1" });
+    const line = fromPage("iex> ", { "iex> ": "", "10.0.0.5": "127.0.0.1" }, "docs/rpc.md");
     assert.match(await svc.run(line), /^%\{"user_service" => %\{.*"echo" => \[/);
   });
 

@@ -109,8 +109,8 @@ describe("a broadcast", () => {
     }
   });
 
-  it("of a function reaches its caller's topic and user, as docs/services.md shows it (B-301, B-304)", async () => {
-    const modules = fs.readFileSync(path.join(ROOT, "docs/services.md"), "utf8").match(/^defmodule MyApp\.(Clients|Chat) [^]*?^end$/gm);
+  it("of a function reaches its caller's topic and user, as docs/broadcasts.md shows it (B-301, B-304)", async () => {
+    const modules = fs.readFileSync(path.join(ROOT, "docs/broadcasts.md"), "utf8").match(/^defmodule MyApp\.(Clients|Chat) [^]*?^end$/gm);
     await svc.run(`${modules.join("\n").replace(/beamgate@[\d.]+/, one.node)}
       config = TestService.Supporter.fun("chat", :say, [{"room", :string}, {"text", :string}], request_info: true, mfa: {MyApp.Chat, :say, []})
       :ok = :rpc.call(:"${one.node}", PhoenixGenApi.ConfigDb, :add, [%{config | service: "chat"}])`);
@@ -225,7 +225,7 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
 describe("a phoenix.js client that lost its connection", () => {
   let socket, position, got, joins;
   const say = (n, topic = "feed:1") => svc.run(`TestPubSub.broadcast("${topic}", "n", %{n: ${n}})`);
-  // As docs/clients.md shows it.
+  // As docs/broadcasts.md shows it.
   const listen = async (gateway, topic = "feed:1") => {
     ({ socket } = spySocket(gateway));
     [position, got, joins] = ["", [], []];

@@ -1,4 +1,4 @@
-// Nothing that clients and services send as a value stands in the log at its usual level (docs/operations.md, "The log"). One
+// Nothing that clients and services send as a value stands in the log at its usual level (docs/monitoring.md, "The log"). One
 // word goes wherever a secret may be, and every way to fail with it is gone; each must leave its line, and none the word.
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,0 +1,23 @@
+# The gateway of `make demo`, with the topics that the examples of the manual use. demo.js fills in the values in @.
+node: {name: beamgate@127.0.0.1, listen_address: 127.0.0.1}
+listen: {port: @PORT@}
+admin: {port: @ADMIN_PORT@}
+console: {enabled: true, phoenix_js: "@PHOENIX_JS@"}
+sockets:
+  - path: /socket
+    user_id_param: user_id
+    channels:
+      - {topic: "api:*", in_order: true}
+      - {topic: "news:*", broadcasts: true, history: {size: 100, ttl_s: 300}}
+      - {topic: "room:*"}
+      - {topic: "chat:*", event: chat, require_user: true, relay: {group: "{topic_rest}", create: public}}
+presence:
+  - {module: DemoService.Presence, pubsub: DemoService.PubSub, topics: ["room:*"], meta: {online_at: "{joined_at}"}}
+services:
+  - service: demo
+    nodes: [demo_service@127.0.0.1]
+    module: DemoService.Supporter
+    function: get_config
+    args: [demo]
+    version_module: DemoService.Supporter
+    version_function: get_config_version

@@ -1,0 +1,78 @@
+// Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
+// the README's table, name only options that exist, cite no numbered fact, and stay within the word budget.
+// Usage: node tests/pages.js [--words], which also prints the words of each page.
+"use strict";
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+
+const WORD_BUDGET = 24000;
+// The tables of these pages are checked against the code, and do not count.
+const REFERENCE = ["docs/configuration.md", "docs/metrics.md"];
+const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
+const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
+
+process.chdir(path.join(__dirname, ".."));
+const git = (...args) => execFileSync("git", args, { encoding: "utf8" }).split("\n").filter(Boolean);
+const read = (file) => fs.readFileSync(file, "utf8");
+const prose = (file) => read(file).replace(/^```[^]*?^```/gm, "");
+const pages = git("ls-files", "-co", "--exclude-standard", "*.md").filter((f) => fs.existsSync(f));
+const userPages = pages.filter((f) => /^(README|docs\/[^/]*)\.md$/.test(f));
+
+function problem(file, text) {
+  console.log(`${file}: ${text}`);
+  process.exitCode = 1;
+}
+
+// Returns the anchors that GitHub makes of the headings.
+const anchors = (file) =>
+  [...prose(file).matchAll(/^#+ (.*)$/gm)].map((m) => m[1].toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-"));
+
+function checkLinks(file) {
+  const text = prose(file).replace(/`[^`\n]*`/g, "");
+  for (const [, link] of text.matchAll(/\]\(([^)\s]+)\)/g)) {
+    if (/^https?:/.test(link)) continue;
+    const [name, anchor] = link.split("#");
+    const target = name ? path.join(path.dirname(file), name) : file;
+    if (!fs.existsSync(target)) problem(file, `the link ${link} leads to no file`);
+    else if (anchor && !anchors(target).includes(anchor)) problem(file, `the link ${link} leads to no heading`);
+  }
+}
+
+// Comments and messages name pages by their path. Recordings of releases keep the names of their time.
+function checkNamedPages() {
+  const lines = git("grep", "-IoE", "docs/[a-z/-]+\\.md", "--", ".", ":!tests/data", ":!tests/compat");
+  for (const line of new Set(lines)) {
+    const [file, page] = line.split(":");
+    if (!fs.existsSync(page)) problem(file, `it names ${page}, which does not exist`);
+  }
+}
+
+const options = [...read("docs/configuration.md").matchAll(/^\| `([a-z_]+[.[][\w.[\]]+)` \|/gm)].map((m) => m[1]);
+const sections = new Set(options.map((o) => o.split(/[.[]/)[0]));
+
+function checkOptions(file) {
+  for (const [, name, section] of prose(file).matchAll(/`(([a-z_]+)(?:\[\])?\.[\w.[\]]+)(?:`|: )/g)) {
+    const isKnown = options.some((o) => o === name || o.startsWith(`${name}.`) || o.startsWith(`${name}[`));
+    if (sections.has(section) && !isKnown) problem(file, `${name} is not an option of docs/configuration.md`);
+  }
+}
+
+function words(file) {
+  const text = REFERENCE.includes(file) ? read(file).replace(/^\|.*$/gm, "") : read(file);
+  return text.split(/\s+/).filter(Boolean).length;
+}
+
+pages.forEach(checkLinks);
+checkNamedPages();
+for (const file of userPages) {
+  checkOptions(file);
+  for (const fact of read(file).match(FACT) ?? []) if (!NO_FACT.test(fact)) problem(file, `it cites ${fact}`);
+  if (file !== "README.md" && !read("README.md").includes(`](${file})`)) problem(file, "the README does not list it");
+}
+const total = userPages.reduce((sum, file) => sum + words(file), 0);
+if (total > WORD_BUDGET) problem("docs", `the pages for users have ${total} words; the budget is ${WORD_BUDGET}`);
+if (process.argv.includes("--words")) {
+  for (const file of userPages) console.log(words(file), file);
+  console.log(total, "in all");
+}
