@@ -8,7 +8,7 @@ CC := gcc
 endif
 BUILD ?= build/$(CC)$(if $(SANITIZE),-san)
 PREFIX ?= /usr/local
-PKGS := libwebsockets libuv jansson libssl libcrypto libcyaml yaml-0.1
+PKGS := libwebsockets libuv jansson libssl libcrypto yaml-0.1
 PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) 2>/dev/null)
 PKG_LIBS := $(shell pkg-config --libs $(PKGS) 2>/dev/null)
 ERL_INTERFACE ?= /usr/lib/erlang/usr

@@ -1,6 +1,6 @@
 /*
  * config.h: the configuration file (YAML) as one checked struct, and the cookie from wherever it is
- * kept. The option table is in c_src/server/config_schema.c; rel/beamgate.yml explains every option.
+ * kept. The option table is in c_src/config/config_schema.c; docs/configuration.md explains every option.
  *
  * After config_load() every number is inside its range, every default is filled in and every text has
  * passed its check: readers of the struct check nothing again.
@@ -11,7 +11,7 @@
 #include "buf.h"
 #include "log.h"
 
-/* A switch as it is loaded: 0 while the file says nothing. After config_load() only OFF and ON remain. */
+/* After config_load() a switch is OFF or ON. */
 enum toggle { TOGGLE_UNSET, TOGGLE_OFF, TOGGLE_ON };
 
 enum call_way_setting { CALL_WAY_ERPC, CALL_WAY_REX, CALL_WAY_SPAWN };
@@ -420,6 +420,7 @@ struct listener_settings config_listener(const struct server_config *c, uint32_t
 /* Every message for the operator, one a line, "FILE:LINE: text" (no line number where none applies). */
 struct config_report {
     struct buf text;
+    struct buf advice; /* notes that only --check prints; they are neither errors nor warnings */
     unsigned errors;
     unsigned warnings;
 };
@@ -429,8 +430,8 @@ void config_report_fini(struct config_report *r);
 /* Adds one message of the caller's: an error, or a warning. */
 void config_note(struct config_report *r, bool error, const char *name, const char *text);
 
-/* Reads and checks the file. NULL when it is not usable: then report says why, all problems at once up
- * to a bound. The caller frees the result with config_free(). */
+/* Reads and checks the file, with ${NAME} taken from the environment. NULL when it is not usable: then report says
+ * why, all problems at once up to a bound. The caller frees the result with config_free(). */
 struct server_config *config_load(const char *path, struct config_report *report) MUST_CHECK;
 /* The same for text in memory; name stands for the file in messages. */
 struct server_config *config_parse(const char *name, struct slice text, struct config_report *report) MUST_CHECK;
@@ -471,7 +472,10 @@ int config_cookie(const struct server_config *c, const struct config_overrides *
  * when it holds more than max bytes. */
 int config_read_file(const char *path, struct buf *b, size_t max) MUST_CHECK;
 
-/* The bytes of a file that holds a secret, without the line end at its end, into *secret (the caller's, initialised).
+/* Removes a UTF-8 byte order mark, and turns ASCII that was saved as UTF-16 with a mark back into ASCII. */
+void config_drop_byte_order_mark(struct buf *text);
+
+/* The bytes of a file that holds a secret, without byte order mark and final line end, into *secret (initialised).
  * BG_EINVAL when it is unusable or empty: reported. A file that others can read is a warning. */
 int config_secret_file(const char *path, struct buf *secret, struct config_report *report) MUST_CHECK;
 

@@ -58,7 +58,7 @@ for i in 1 2; do
         -keyout "$tmp/key$i.pem" -out "$tmp/cert$i.pem" 2>/dev/null
 done
 printf x >"$tmp/x"
-printf 'secretkeybase\n' >"$tmp/secret" && chmod 600 "$tmp/secret"
+printf 'secretkeybase-of-the-application\n' >"$tmp/secret" && chmod 600 "$tmp/secret"
 : >"$tmp/empty"
 
 # with_file SECTION OPTIONS: the good file with options added to listen, node, auth (in place of user_id_param), console.
@@ -187,7 +187,7 @@ sockets:
     auth:
       - {type: phoenix_token, salt: s, secret_file: $tmp/unit/secret}
       - {type: jwt, algorithm: ES256, key_file: $tmp/unit/jwt.pem}
-    channels: [{topic: a}]
+    channels: [{topic: a, in_order: true}]
 UNIT
     chgrp 65534 "$tmp"/unit/* && chown 65534 "$tmp/unit/state"
     chmod 711 "$tmp" && chmod 755 "$tmp/unit" "$tmp/as_unit"

@@ -10,7 +10,7 @@ what=${1:-test}
 # Commands that may come from elsewhere than Debian (command:package), then packages.
 commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs npm:npm"
 packages="erlang-base erlang-dev elixir libwebsockets-dev libwebsockets-evlib-uv libuv1-dev libjansson-dev libssl-dev
-    libcyaml-dev libyaml-dev libcmocka-dev"
+    libyaml-dev libcmocka-dev"
 if [ "$what" = test ]; then
     commands="$commands clang:clang ld.lld:lld valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy chromium:chromium openssl:openssl"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"

@@ -73,6 +73,7 @@ static int read_keys_file(const char *path, struct buf *out, struct err *e)
     }
     bool bad = ferror(f) || !buf_ok(out);
     fclose(f);
+    config_drop_byte_order_mark(out);
     return bad ? err_set(e, BG_ESYS, 0, "%s: cannot be read, or is longer than %d bytes", path, JWKS_BYTES_MAX) : BG_OK;
 }
 

@@ -1,6 +1,6 @@
 /*
- * config.c: from a file to a struct that needs no further doubt: read, check (config_check.c), load by
- * libcyaml, fill the defaults, then what only the whole can tell (options that contradict each other, names
+ * config.c: from a file to a struct that needs no further doubt: read each option (config_read.c),
+ * then check what only the whole can tell (options that contradict each other, names
  * that occur twice), and the cookie.
  *
  * Invariant: whoever holds a struct server_config holds one that is complete and in range. The cookie's bytes
@@ -17,20 +17,52 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "map.h"
 #include "node_identity.h"
 
 enum { FILE_MAX_BYTES = 4 * 1024 * 1024, REPORT_MAX_BYTES = 64 * 1024, SECRET_FILE_MAX_BYTES = 4096, LISTENERS_MAX = 8 };
+enum { PROBLEMS_MAX = 20 };
 
 void config_report_init(struct config_report *r)
 {
     memset(r, 0, sizeof(*r));
     buf_init(&r->text, REPORT_MAX_BYTES);
+    buf_init(&r->advice, REPORT_MAX_BYTES);
 }
 
 void config_report_fini(struct config_report *r)
 {
     buf_fini(&r->text);
+    buf_fini(&r->advice);
+}
+
+static void PRINTF_LIKE(5, 0) add_line(struct config_report *r, const char *name, size_t line, const char *word,
+                                       const char *fmt, va_list ap)
+{
+    if (line)
+        buf_printf(&r->text, "%s:%zu: %s", name, line, word);
+    else
+        buf_printf(&r->text, "%s: %s", name, word);
+    buf_vprintf(&r->text, fmt, ap);
+    buf_putc(&r->text, '\n');
+}
+
+void config_error(struct config_report *r, const char *name, size_t line, const char *fmt, ...)
+{
+    va_list ap;
+    if (++r->errors > PROBLEMS_MAX)
+        return;
+    va_start(ap, fmt);
+    add_line(r, name, line, "", fmt, ap);
+    va_end(ap);
+}
+
+void config_warning(struct config_report *r, const char *name, size_t line, const char *fmt, ...)
+{
+    va_list ap;
+    r->warnings++;
+    va_start(ap, fmt);
+    add_line(r, name, line, "warning: ", fmt, ap);
+    va_end(ap);
 }
 
 void config_note(struct config_report *r, bool error, const char *name, const char *text)
@@ -77,82 +109,12 @@ int config_mfa_rule(struct slice text, char module[CONFIG_ATOM_SIZE], char funct
 
 /* ---- loading ------------------------------------------------------------------------------------------- */
 
-static void PRINTF_LIKE(3, 0) on_cyaml_log(cyaml_log_t level, void *ctx, const char *fmt, va_list ap)
-{
-    (void)level;
-    buf_vprintf(ctx, fmt, ap);
-}
-
-/* The same for loading and freeing: libcyaml frees by the schema it loaded by. log NULL: it says nothing. */
-static cyaml_config_t cyaml_settings(struct buf *log)
-{
-    return (cyaml_config_t){.log_fn = log ? on_cyaml_log : NULL, .log_ctx = log, .mem_fn = cyaml_mem,
-                            .log_level = CYAML_LOG_ERROR};
-}
-
-/* A refusal here means that config_check() and the schema disagree: say all that libcyaml says. */
-static struct server_config *load(const char *name, struct slice text, struct config_report *report)
-{
-    struct buf log;
-    cyaml_data_t *data = NULL;
-    buf_init(&log, 4096);
-    cyaml_config_t settings = cyaml_settings(&log);
-    cyaml_err_t rc = cyaml_load_data((const uint8_t *)text.ptr, text.len, &settings, &config_top_value, &data, NULL);
-    if (rc != CYAML_OK)
-        config_error(report, name, 0, "%s: %.*s", cyaml_strerror(rc), (int)log.len, log.data ? (char *)log.data : "");
-    buf_fini(&log);
-    return rc == CYAML_OK ? data : NULL;
-}
-
-/* Texts of the struct belong to libcyaml's allocator, as config_free() gives them back to it. */
-static char *owned_text(const char *text)
-{
-    size_t n = strlen(text) + 1;
-    char *copy = cyaml_mem(NULL, NULL, n);
-    assert_always(copy); /* only at start and at reload, where it is fatal */
-    return memcpy(copy, text, n);
-}
-
 void config_replace_text(char **where, const char *text)
 {
-    char *copy = text ? owned_text(text) : NULL; /* first: text may lie in *where */
-    cyaml_mem(NULL, *where, 0);
+    char *copy = text ? strdup(text) : NULL; /* first: text may lie in *where */
+    assert_always(copy || !text);            /* only at start and at reload, where it is fatal */
+    free(*where);
     *where = copy;
-}
-
-static void default_number(const struct option *o, void *member)
-{
-    if (o->size == sizeof(uint16_t) && *(uint16_t *)member == 0)
-        *(uint16_t *)member = (uint16_t)o->fallback;
-    else if (o->size == sizeof(uint32_t) && *(uint32_t *)member == 0)
-        *(uint32_t *)member = (uint32_t)o->fallback;
-}
-
-/* 0 stands for "not given" in every number: its minimum is above 0, or 0 is the default (test_config holds this). */
-static void fill_option(const struct option *o, char *member)
-{
-    if (o->kind == OPT_NUMBER)
-        default_number(o, member);
-    else if (o->kind == OPT_SWITCH && *(enum toggle *)(void *)member == TOGGLE_UNSET)
-        *(enum toggle *)(void *)member = (enum toggle)o->fallback;
-    else if (o->kind == OPT_TEXT && o->text_fallback && !*(char **)(void *)member)
-        *(char **)(void *)member = owned_text(o->text_fallback);
-}
-
-/* Depth is the table's, not the input's: three levels. */
-static void fill_defaults(const struct section *s, char *object)
-{
-    for (uint32_t i = 0; i < s->count; i++) {
-        const struct option *o = &s->options[i];
-        char *member = object + o->offset;
-        if (o->kind == OPT_SECTION)
-            fill_defaults(o->child, member);
-        else if (o->kind == OPT_SECTIONS)
-            for (uint32_t k = 0; k < *(uint32_t *)(void *)(object + o->count_offset); k++)
-                fill_defaults(o->child, *(char **)(void *)member + k * o->size);
-        else
-            fill_option(o, member);
-    }
 }
 
 static void resolve_atom(char **text)
@@ -192,18 +154,6 @@ static void resolve_names(struct server_config *c)
         resolve_atom(&c->applications[i].endpoint);
 }
 
-/* The lists of values go where the table says. */
-static void place_terms(struct server_config *c, struct config_terms *terms)
-{
-    for (uint32_t i = 0; i < terms->count; i++) {
-        struct config_term *t = &terms->at[i];
-        assert_always(t->item < *(uint32_t *)(void *)((char *)c + t->list->count_offset));
-        char *items = *(char **)(void *)((char *)c + t->list->offset);
-        *(struct buf *)(void *)(items + t->item * t->list->size + t->offset) = t->term;
-        buf_init(&t->term, 0);
-    }
-}
-
 /* ---- what only the whole can tell ---------------------------------------------------------------------- */
 
 /* What the checks of the whole look at. */
@@ -211,14 +161,39 @@ struct whole {
     const char *name;
     const struct server_config *c;
     struct config_report *report;
-    const struct config_lines *lines;
+    const struct config_source *source;
 };
+
+size_t config_line_of(const struct config_source *source, const char *path)
+{
+    const struct config_place *place = map_get(&source->places, slice_str(path));
+    return place ? place->line : 0;
+}
+
+static bool has_outer_space(struct slice text)
+{
+    return text.len && (isspace((unsigned char)text.ptr[0]) || isspace((unsigned char)text.ptr[text.len - 1]));
+}
+
+void config_check_secret(const struct config_source *source, const char *path, const char *secret, const char *risk)
+{
+    const struct config_place *place = map_get(&source->places, slice_str(path));
+    bool looks_like_variable = secret[0] == '$' && !secret[strspn(secret, "$()_0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")];
+    if (!place->from_variable && looks_like_variable)
+        config_warning(source->report, source->name, place->line,
+                       "%s: this text itself is the secret; a variable is written ${NAME}", path);
+    else if (!place->from_variable)
+        config_warning(source->report, source->name, place->line,
+                       "%s: whoever reads this file can %s; %s_file keeps it apart", path, risk, strrchr(path, '.') + 1);
+    if (has_outer_space(slice_str(secret)))
+        config_warning(source->report, source->name, place->line, "%s: begins or ends with white space", path);
+}
 
 static size_t line_at(const struct whole *w, const char *list, uint32_t i, const char *key)
 {
     char path[96];
     snprintf(path, sizeof(path), "%s[%u].%s", list, i, key);
-    return config_line_of(w->lines, path);
+    return config_line_of(w->source, path);
 }
 
 /* Each check reports and goes on: the operator wants all of it at once. */
@@ -262,7 +237,7 @@ static void check_socket(const struct whole *w, uint32_t i)
             config_error(w->report, w->name, line, "sockets[%u]: the path %s is listed twice", i, s->path);
     config_check_origin(w->c, i, w->name, line_at(w, "sockets", i, s->origins_count ? "origins" : "check_origin"), w->report);
     for (uint32_t k = 0; k < s->auth_count; k++)
-        config_check_auth(w->c, i, k, w->name, line_at(w, "sockets", i, "auth"), w->report);
+        config_check_auth(w->c, i, k, w->source, line_at(w, "sockets", i, "auth"));
     config_check_refusals(w->c, i, w->name, line_at(w, "sockets", i, "refusals"), w->report);
     for (uint32_t k = 0; k < s->channels_count; k++)
         config_check_join(w->c, i, k, w->name, line_at(w, "sockets", i, "channels"), w->report);
@@ -283,12 +258,12 @@ static void check_socket(const struct whole *w, uint32_t i)
 static void check_node_tls(const struct whole *w)
 {
     const struct node_settings *n = &w->c->node;
-    size_t line = config_line_of(w->lines, n->tls_certificate ? "node.tls_certificate" : "node.tls_key");
+    size_t line = config_line_of(w->source, n->tls_certificate ? "node.tls_certificate" : "node.tls_key");
     if (!n->tls_certificate != !n->tls_key)
         config_error(w->report, w->name, line, "node: tls_certificate and tls_key go together; %s is missing",
                      n->tls_key ? "tls_certificate" : "tls_key");
     else if (n->tls_ca && !n->tls_certificate)
-        config_error(w->report, w->name, config_line_of(w->lines, "node.tls_ca"),
+        config_error(w->report, w->name, config_line_of(w->source, "node.tls_ca"),
                      "node: tls_ca needs tls_certificate and tls_key");
     else if (n->tls_certificate && !n->tls_ca)
         config_warning(w->report, w->name, line,
@@ -299,22 +274,21 @@ static void check_node_settings(const struct whole *w)
 {
     const struct node_settings *n = &w->c->node;
     if (n->reconnect_min_ms > n->reconnect_max_ms)
-        config_error(w->report, w->name, config_line_of(w->lines, "node.reconnect_min_ms"),
+        config_error(w->report, w->name, config_line_of(w->source, "node.reconnect_min_ms"),
                      "node: reconnect_min_ms %u is above reconnect_max_ms %u", n->reconnect_min_ms,
                      n->reconnect_max_ms);
     if (n->cookie && n->cookie_file)
-        config_error(w->report, w->name, config_line_of(w->lines, "node.cookie"),
+        config_error(w->report, w->name, config_line_of(w->source, "node.cookie"),
                      "node: cookie and cookie_file are both given; keep cookie_file");
     else if (n->cookie)
-        config_warning(w->report, w->name, config_line_of(w->lines, "node.cookie"),
-                       "node.cookie: whoever reads this file can join the cluster; cookie_file keeps it apart");
+        config_check_secret(w->source, "node.cookie", n->cookie, "join the cluster");
 }
 
 /* Port 0 may come several times: the kernel chooses for each. */
 static void check_listener(const struct whole *w, uint32_t i)
 {
     const struct listener_settings l = config_listener(w->c, i);
-    size_t line = i ? line_at(w, "listeners", i - 1, "port") : config_line_of(w->lines, "listen.port");
+    size_t line = i ? line_at(w, "listeners", i - 1, "port") : config_line_of(w->source, "listen.port");
     char name[32] = "listen";
     if (i)
         snprintf(name, sizeof(name), "listeners[%u]", i - 1);
@@ -336,11 +310,10 @@ static void check_push_settings(const struct whole *w)
 {
     const struct push_settings *p = &w->c->push;
     if (p->token && p->token_file)
-        config_error(w->report, w->name, config_line_of(w->lines, "push.token"),
+        config_error(w->report, w->name, config_line_of(w->source, "push.token"),
                      "push: token and token_file are both given; keep token_file");
     else if (p->token)
-        config_warning(w->report, w->name, config_line_of(w->lines, "push.token"),
-                       "push.token: whoever reads this file can push functions; token_file keeps it apart");
+        config_check_secret(w->source, "push.token", p->token, "push functions");
 }
 
 static bool is_loopback(const char *address)
@@ -351,7 +324,7 @@ static bool is_loopback(const char *address)
 static void check_admin(const struct whole *w)
 {
     const struct admin_settings *a = &w->c->admin;
-    size_t line = config_line_of(w->lines, "admin.port");
+    size_t line = config_line_of(w->source, "admin.port");
     for (uint32_t i = 0; a->port && i <= w->c->listeners_count; i++) {
         const struct listener_settings l = config_listener(w->c, i);
         if (l.port == a->port && strcmp(l.address, a->address) == 0)
@@ -376,6 +349,20 @@ static void check_presence(const struct whole *w, uint32_t i)
                          p->module);
 }
 
+/* The default differs from PhoenixGenApi, so the operator should choose (N-067). */
+static void advise_order(const struct whole *w, uint32_t i)
+{
+    for (uint32_t k = 0; k < w->c->sockets[i].channels_count; k++) {
+        char order[48], topic[48];
+        snprintf(order, sizeof(order), "channels[%u].in_order", k);
+        snprintf(topic, sizeof(topic), "channels[%u].topic", k);
+        if (!line_at(w, "sockets", i, order))
+            buf_printf(&w->report->advice,
+                       "%s:%zu: note: sockets[%u].%s is not set, so sync calls may overtake each other; true runs them in "
+                       "order, as PhoenixGenApi does\n", w->name, line_at(w, "sockets", i, topic), i, order);
+    }
+}
+
 static void check_whole(const struct whole *w)
 {
     check_node_settings(w);
@@ -383,12 +370,14 @@ static void check_whole(const struct whole *w)
     check_push_settings(w);
     check_services(w);
     if (w->c->listeners_count > LISTENERS_MAX)
-        config_error(w->report, w->name, config_line_of(w->lines, "listeners"), "listeners: more than %d", LISTENERS_MAX);
+        config_error(w->report, w->name, config_line_of(w->source, "listeners"), "listeners: more than %d", LISTENERS_MAX);
     for (uint32_t i = 0; i <= w->c->listeners_count && i <= LISTENERS_MAX; i++)
         check_listener(w, i);
     check_admin(w);
-    for (uint32_t i = 0; i < w->c->sockets_count; i++)
+    for (uint32_t i = 0; i < w->c->sockets_count; i++) {
         check_socket(w, i);
+        advise_order(w, i);
+    }
     for (uint32_t i = 0; i < w->c->presence_count; i++)
         check_presence(w, i);
 }
@@ -428,7 +417,7 @@ static void apply_deprecated_limits(struct server_config *c, const struct whole 
 {
     struct requests_settings *r = &c->requests;
     const uint32_t values[] = {r->max_in_flight_per_channel, r->max_in_flight_per_socket, r->max_in_flight_per_user};
-    bool stated = config_line_of(w->lines, client_limit) != 0;
+    bool stated = config_line_of(w->source, client_limit) != 0;
     for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
         if (values[i] && (!stated || values[i] < r->max_in_flight_per_client))
             r->max_in_flight_per_client = values[i];
@@ -436,13 +425,13 @@ static void apply_deprecated_limits(struct server_config *c, const struct whole 
     }
     for (size_t i = 0; i < ARRAY_SIZE(values); i++)
         if (values[i])
-            config_warning(w->report, w->name, config_line_of(w->lines, deprecated_limits[i]),
+            config_warning(w->report, w->name, config_line_of(w->source, deprecated_limits[i]),
                            "%s is deprecated; it bounds %s, which is %u. Set that option instead", deprecated_limits[i],
                            client_limit, r->max_in_flight_per_client);
     for (uint32_t i = 0; i < c->limits.dry_run_count; i++) {
         if (!config_is_deprecated_limit(c->limits.dry_run[i]))
             continue;
-        config_warning(w->report, w->name, config_line_of(w->lines, "limits.dry_run"),
+        config_warning(w->report, w->name, config_line_of(w->source, "limits.dry_run"),
                        "limits.dry_run: %s is deprecated; %s runs dry in its place", c->limits.dry_run[i], client_limit);
         config_replace_text(&c->limits.dry_run[i], client_limit);
     }
@@ -450,34 +439,30 @@ static void apply_deprecated_limits(struct server_config *c, const struct whole 
 
 /* ---- parse, read, free --------------------------------------------------------------------------------- */
 
-static void free_terms(struct config_terms *t)
-{
-    for (uint32_t i = 0; i < t->count; i++)
-        buf_fini(&t->at[i].term);
-    free(t->at);
-}
-
 struct server_config *config_parse(const char *name, struct slice text, struct config_report *report)
 {
-    struct config_terms terms = {0};
-    struct config_lines lines = {0};
-    struct server_config *c = NULL;
-    if (config_check(name, text, report, &terms, &lines) && (c = load(name, text, report)) != NULL) {
-        place_terms(c, &terms);
-        fill_defaults(&config_section, (char *)c);
+    struct config_source source = {.name = name, .report = report};
+    struct server_config *c = calloc(1, sizeof(*c));
+    unsigned before = report->errors;
+    assert_always(c);
+    map_init(&source.places);
+    config_read(&source, text, c);
+    if (report->errors == before) {
+        const struct whole whole = {name, c, report, &source};
         resolve_names(c);
-        unsigned before = report->errors;
-        const struct whole whole = {name, c, report, &lines};
         apply_deprecated_limits(c, &whole);
         check_whole(&whole);
-        if (report->errors != before) {
-            config_free(c);
-            c = NULL;
-        }
     }
-    free_terms(&terms);
-    free(lines.at);
-    return c;
+    if (report->errors > PROBLEMS_MAX)
+        buf_printf(&report->text, "%s: and %u more\n", name, report->errors - PROBLEMS_MAX);
+    void *place;
+    for (size_t pos = 0; (place = map_next(&source.places, &pos, NULL)) != NULL;)
+        free(place);
+    map_fini(&source.places);
+    if (report->errors == before)
+        return c;
+    config_free(c);
+    return NULL;
 }
 
 /* A pipe, as of --cookie-file <(...), is waited for, but not for ever: a reload reads on the loop. */
@@ -534,20 +519,32 @@ struct server_config *config_load(const char *path, struct config_report *report
     return c;
 }
 
+/* The depth of the recursion is that of the table. */
+static void free_section(const struct section *s, char *object)
+{
+    for (const struct option *o = s->options; o < s->options + s->count; o++) {
+        void *member = object + o->offset;
+        bool is_list = o->kind == OPT_SECTIONS || o->kind == OPT_TEXTS;
+        for (uint32_t i = 0; is_list && i < *(uint32_t *)(void *)(object + o->count_offset); i++) {
+            if (o->child)
+                free_section(o->child, *(char **)member + i * o->size);
+            else
+                free((*(char ***)member)[i]);
+        }
+        if (is_list || o->kind == OPT_TEXT)
+            free(*(void **)member);
+        else if (o->kind == OPT_SECTION)
+            free_section(o->child, member);
+        else if (o->kind == OPT_TERMS || o->kind == OPT_PAIRS)
+            buf_fini(member);
+    }
+}
+
 void config_free(struct server_config *c)
 {
-    if (!c)
-        return;
-    for (uint32_t i = 0; i < c->services_count; i++) {
-        buf_fini(&c->services[i].args);
-        buf_fini(&c->services[i].version_args);
-    }
-    for (uint32_t i = 0; i < c->sockets_count; i++)
-        buf_fini(&c->sockets[i].origin_args);
-    for (uint32_t i = 0; i < c->presence_count; i++)
-        buf_fini(&c->presence[i].meta);
-    cyaml_config_t settings = cyaml_settings(NULL);
-    cyaml_free(&settings, &config_top_value, c, 0);
+    if (c)
+        free_section(&config_section, (char *)c);
+    free(c);
 }
 
 /* ---- command line and environment ---------------------------------------------------------------------- */
@@ -587,20 +584,35 @@ static const struct secret cookie_secret = {
 static const struct secret token_secret = {
     "push token", "put there what the services have in phoenix_gen_api's push_token, or leave the key out for none"};
 
-/* As Erlang has it: a blank at the end belongs to the cookie. */
-static size_t without_line_end(const char *text, size_t len)
+void config_drop_byte_order_mark(struct buf *text)
 {
-    while (len > 0 && (text[len - 1] == '\n' || text[len - 1] == '\r'))
-        len--;
-    return len;
+    const uint8_t *p = text->data;
+    if (text->len >= 3 && memcmp(p, "\xef\xbb\xbf", 3) == 0)
+        buf_consume(text, 3);
+    if (text->len < 4 || text->len % 2 || (memcmp(p, "\xff\xfe", 2) != 0 && memcmp(p, "\xfe\xff", 2) != 0))
+        return;
+    size_t low = p[0] == 0xfe; /* the position of the low byte in each pair */
+    for (size_t i = 2; i < text->len; i += 2)
+        if (p[i + low] > 0x7f || p[i + 1 - low])
+            return;
+    text->len = text->len / 2 - 1;
+    for (size_t i = 0; i < text->len; i++)
+        text->data[i] = p[2 * i + 2 + low];
 }
 
-/* Nothing but white space is nothing. */
-static bool is_blank(const char *text, size_t len)
+/* Drops the last line end with all white space after it. Blanks on the secret's own line belong to it, as they do for
+ * Erlang's cookie, and get a warning (N-066). Nothing but white space is an empty secret. */
+static struct slice trim_secret(const char *from, struct slice text, struct config_report *report)
 {
-    while (len > 0 && isspace((unsigned char)text[len - 1]))
+    size_t len = text.len;
+    while (len > 0 && isspace((unsigned char)text.ptr[len - 1]))
         len--;
-    return len == 0;
+    while (len > 0 && len < text.len && text.ptr[len] != '\n' && text.ptr[len] != '\r')
+        len++;
+    text.len = len;
+    if (has_outer_space(text))
+        config_warning(report, from, 0, "the secret begins or ends with white space, which counts as a part of it");
+    return text;
 }
 
 static bool in_group(gid_t gid)
@@ -631,8 +643,8 @@ static void check_mode(const char *name, const char *path, const struct stat *st
 static int take_secret(const struct secret *what, const char *from, struct slice text, char *out, size_t size,
                        struct config_report *report)
 {
-    text.len = without_line_end(text.ptr, text.len);
-    if (is_blank(text.ptr, text.len)) {
+    text = trim_secret(from, text, report);
+    if (text.len == 0) {
         config_error(report, from, 0, "the %s is empty; %s", what->name, what->when_empty);
         return BG_EINVAL;
     }
@@ -653,6 +665,7 @@ static int secret_from_file(const struct secret *what, const char *path, char *o
     struct buf text;
     buf_init(&text, 0);
     int rc = read_file(path, &text, SECRET_FILE_MAX_BYTES, &st);
+    config_drop_byte_order_mark(&text);
     if (rc == BG_ESYS)
         config_error(report, path, 0, "the %s file cannot be read: %s", what->name, strerror(errno));
     else if (rc != BG_OK)
@@ -691,10 +704,9 @@ int config_secret_file(const char *path, struct buf *secret, struct config_repor
 {
     struct stat st;
     int rc = read_file(path, secret, SECRET_FILE_MAX_BYTES, &st);
-    if (rc == BG_OK && secret->len)
-        secret->len = is_blank((const char *)secret->data, secret->len)
-                          ? 0
-                          : without_line_end((const char *)secret->data, secret->len);
+    config_drop_byte_order_mark(secret);
+    if (rc == BG_OK)
+        secret->len = trim_secret(path, buf_slice(secret), report).len;
     if (rc == BG_ESYS)
         config_error(report, path, 0, "the secret file cannot be read: %s", strerror(errno));
     else if (rc != BG_OK || secret->len == 0)
@@ -738,7 +750,7 @@ static void describe(const struct option *o, struct config_option *out)
     else if (o->kind == OPT_SWITCH)
         snprintf(out->fallback, sizeof(out->fallback), "%s", o->fallback == TOGGLE_ON ? "true" : "false");
     else if (o->kind == OPT_WORD)
-        snprintf(out->fallback, sizeof(out->fallback), "%s", config_call_way[0].str);
+        snprintf(out->fallback, sizeof(out->fallback), "%s", config_call_way[0]);
     else
         snprintf(out->fallback, sizeof(out->fallback), "%s", o->text_fallback ? o->text_fallback : "");
 }

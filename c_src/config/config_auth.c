@@ -154,9 +154,12 @@ static const char *problem_of(const struct auth_settings *a)
     return NULL;
 }
 
-void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t method, const char *name, size_t line,
-                       struct config_report *r)
+void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t method, const struct config_source *source,
+                       size_t line)
 {
+    char where[WHERE_SIZE];
+    const char *name = source->name;
+    struct config_report *r = source->report;
     const struct auth_settings *a = &c->sockets[socket].auth[method];
     const struct auth_kind *kind = kind_of(a->type);
     const char *stray = stray_key(a, kind->takes), *problem = stray ? NULL : problem_of(a);
@@ -166,12 +169,10 @@ void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t 
         config_error(r, name, line, "sockets[%u].auth[%u]: %s takes no %s", socket, method, a->type, stray);
     else if (problem)
         config_error(r, name, line, "sockets[%u].auth[%u]: %s %s", socket, method, a->type, problem);
-    else if (a->secret)
-        config_warning(r, name, line,
-                       "sockets[%u].auth[%u].secret: whoever reads this file can sign tokens; secret_file keeps it apart",
-                       socket, method);
-    else if (a->module) {
-        char where[WHERE_SIZE];
+    else if (a->secret) {
+        snprintf(where, sizeof(where), "sockets[%u].auth[%u].secret", socket, method);
+        config_check_secret(source, where, a->secret, "sign tokens");
+    } else if (a->module) {
         snprintf(where, sizeof(where), "sockets[%u].auth[%u]", socket, method);
         check_function(c, where, a->module, a->function, name, line, r);
     }

@@ -11,6 +11,24 @@
 #include "auth_setup.h"
 #include "tls_setup.h"
 
+/* Phoenix.Token refuses a shorter secret_key_base, so this is probably not the application's (N-066). */
+static void check_secret_length(const struct auth_settings *a, const char *where, struct config_report *report)
+{
+    enum { PHOENIX_SECRET_MIN = 20 };
+    struct config_report told; /* auth_setup() has said what there is to say about the file. */
+    struct buf secret;
+    config_report_init(&told);
+    buf_init(&secret, 0);
+    bool known = a->secret || config_secret_file(a->secret_file, &secret, &told) == BG_OK;
+    if (known && (a->secret ? strlen(a->secret) : secret.len) < PHOENIX_SECRET_MIN)
+        config_note(report, false, where,
+                    "the secret is shorter than 20 bytes, so tokens are easy to forge; is it the secret_key_base?");
+    if (secret.data)
+        explicit_bzero(secret.data, secret.cap);
+    buf_fini(&secret);
+    config_report_fini(&told);
+}
+
 static void check_auth(const struct server_config *c, struct config_report *report)
 {
     for (uint32_t i = 0; i < c->sockets_count; i++) {
@@ -21,6 +39,8 @@ static void check_auth(const struct server_config *c, struct config_report *repo
             snprintf(where, sizeof(where), "sockets[%u].auth[%u]", i, k);
             if (auth_setup(&c->sockets[i].auth[k], &method, &e) != BG_OK)
                 config_note(report, true, where, e.text);
+            else if (method.type == AUTH_PHOENIX_TOKEN || method.type == AUTH_PHOENIX_ENCRYPTED)
+                check_secret_length(&c->sockets[i].auth[k], where, report);
             auth_clear(&method, 1);
         }
     }

@@ -1,15 +1,11 @@
 /*
- * config_schema.c: the one table of every option: key, member, range, default, check. From each row come
- * both libcyaml's field, by which the file is loaded, and the rule by which config_check.c explains
- * what is wrong with it; so the two cannot disagree.
+ * config_schema.c: the one table of every option: key, member, range, default, check. config_read.c reads the file
+ * along it.
  *
- * To add an option: a member in include/config.h, a row here, a comment block in rel/beamgate.yml and a
- * row in docs/configuration.md (test_config fails until both name it with its default and range). A row begins with
- * LIVE_ when a part listed in reload.c takes the new value at run time; its meaning in the documents then ends in
- * "(live)".
- *
- * Why rules beside libcyaml 1.3.1's schema: it knows no number ranges and no defaults, takes any
- * unknown word for true, lets the second of two equal keys win and names no near key.
+ * To add an option: a member in include/config.h, a row here and a row in docs/configuration.md (test_config fails
+ * until that names it with its default and range). A row begins with LIVE_ when a part listed in reload.c takes the
+ * new value at run time; its meaning in the documents then ends in "(live)". If leaving the option out lets more
+ * clients or nodes in, it also belongs in config_is_guard().
  */
 #include "config_schema.h"
 
@@ -55,7 +51,7 @@ static const char *check_address(const char *text)
 {
     struct in6_addr any;
     bool ok = inet_pton(AF_INET, text, &any) == 1 || inet_pton(AF_INET6, text, &any) == 1;
-    return ok ? NULL : "is not an IP address; write 0.0.0.0 for all IPv4 or :: for all addresses";
+    return ok ? NULL : "is not an IP address; write 0.0.0.0 for all IPv4 or \"::\", in quotes, for all addresses";
 }
 
 static const char *check_range(const char *text)
@@ -168,11 +164,17 @@ static const char *check_atom(const char *text)
                : "is not a name; write MyApp.Supporter, :my_mod or my_mod";
 }
 
+/* Services know these names as atoms or as texts. Refusing the colon makes the reader try the name without it. */
+static const char *check_bare_name(const char *text)
+{
+    return text[0] == ':' && (isalpha((unsigned char)text[1]) || text[1] == '"') ? "must not begin with a colon" : NULL;
+}
+
 /* name@host with *, which need not be written twice for any node. */
 static const char *check_node_pattern(const char *text)
 {
     for (const char *p = text; *p; p++)
-        if (!isalnum((unsigned char)*p) && !strchr("@*-_.:%", *p))
+        if (!isalnum((unsigned char)*p) && !strchr(p == text ? "@*-_." : "@*-_.:%", *p))
             return "is no node name with *; letters, digits, - _ . : @ and * are allowed";
     return strchr(text, '@') || strchr(text, '*') ? NULL : "is not a node name; write it as name@host or *@host";
 }
@@ -296,37 +298,15 @@ static const char *check_relay_function(const char *text)
 
 /* ---- from rows to tables ------------------------------------------------------------------------------- */
 
-static const cyaml_strval_t switch_words[] = {{"false", TOGGLE_OFF}, {"true", TOGGLE_ON}};
-const cyaml_strval_t config_call_way[] = {{"erpc", CALL_WAY_ERPC}, {"rex", CALL_WAY_REX}, {"spawn", CALL_WAY_SPAWN}};
+const char *const config_call_way[] = {[CALL_WAY_ERPC] = "erpc", [CALL_WAY_REX] = "rex", [CALL_WAY_SPAWN] = "spawn"};
 
 enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
-#define OPTIONAL CYAML_FLAG_OPTIONAL
 
 /* Rows: TEXT(struct, member, required, max bytes, default, check)   NUMBER(struct, member, required, min, max, default)
  *       SWITCH(struct, member, default)   WORD(struct, member)   SECTION(struct, member, required)
  *       SECTIONS/TEXTS(struct, member, required, check)   TERMS/PAIRS(struct, member). The key is the member's name.
- * LIVE_TEXT, LIVE_NUMBER, ...: the same for what a reload can change; see reload.c. */
-#define FIELD_TEXT(s, m, req, most, def, chk) CYAML_FIELD_STRING_PTR(#m, OPTIONAL, struct s, m, 1, most),
-#define FIELD_NUMBER(s, m, req, lo, hi, def) CYAML_FIELD_UINT(#m, OPTIONAL, struct s, m),
-#define FIELD_SWITCH(s, m, def) CYAML_FIELD_ENUM(#m, OPTIONAL | CYAML_FLAG_STRICT, struct s, m, switch_words, 2),
-#define FIELD_WORD(s, m) \
-    CYAML_FIELD_ENUM(#m, OPTIONAL | CYAML_FLAG_STRICT, struct s, m, config_call_way, CONFIG_CALL_WAYS),
-#define FIELD_SECTION(s, m, req) CYAML_FIELD_MAPPING(#m, OPTIONAL, struct s, m, m##_fields),
-#define FIELD_SECTIONS(s, m, req) \
-    CYAML_FIELD_SEQUENCE(#m, OPTIONAL | CYAML_FLAG_POINTER, struct s, m, &m##_value, 0, ITEMS_MAX),
-#define FIELD_TEXTS(s, m, req, chk) \
-    CYAML_FIELD_SEQUENCE(#m, OPTIONAL | CYAML_FLAG_POINTER, struct s, m, &text_value, 0, ITEMS_MAX),
-#define FIELD_TERMS(s, m) CYAML_FIELD_IGNORE(#m, OPTIONAL),
-#define FIELD_PAIRS(s, m) CYAML_FIELD_IGNORE(#m, OPTIONAL),
-
-/* The same rows with LIVE_ before the kind may change at a reload; all that is inside a list that is live is live
- * too. */
-#define FIELD_LIVE_TEXT(s, m, req, most, def, chk) FIELD_TEXT(s, m, req, most, def, chk)
-#define FIELD_LIVE_NUMBER(s, m, req, lo, hi, def) FIELD_NUMBER(s, m, req, lo, hi, def)
-#define FIELD_LIVE_SWITCH(s, m, def) FIELD_SWITCH(s, m, def)
-#define FIELD_LIVE_SECTIONS(s, m, req) FIELD_SECTIONS(s, m, req)
-#define FIELD_LIVE_TEXTS(s, m, req, chk) FIELD_TEXTS(s, m, req, chk)
-
+ * LIVE_TEXT, LIVE_NUMBER, ...: the same for what a reload can change; see reload.c. All that is inside a
+ * live list is live too. */
 #define AT(s, m) .key = #m, .offset = offsetof(struct s, m), .size = sizeof(((struct s *)0)->m)
 #define LIST_AT(s, m) \
     .key = #m, .offset = offsetof(struct s, m), .size = sizeof(*((struct s *)0)->m), \
@@ -358,11 +338,8 @@ enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
 #define RULE_LIVE_TEXTS(s, m, req, chk) TEXTS_RULE(s, m, req, chk, true)
 
 #define TABLES(name, ROWS) \
-    static const cyaml_schema_field_t name##_fields[] = {ROWS(FIELD) CYAML_FIELD_END}; \
     static const struct option name##_options[] = {ROWS(RULE)}; \
     static const struct section name##_section = {name##_options, ARRAY_SIZE(name##_options)}
-
-static const cyaml_schema_value_t text_value = {CYAML_VALUE_STRING(CYAML_FLAG_POINTER, char *, 1, TEXT_MAX)};
 
 /* ---- the options --------------------------------------------------------------------------------------- */
 
@@ -416,8 +393,6 @@ TABLES(listen, LISTEN);
     R##_NUMBER(listener_settings, port, true, 0, 65535, 0) \
     PORT(R, listener_settings)
 TABLES(listeners, LISTENERS);
-static const cyaml_schema_value_t listeners_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct listener_settings, listeners_fields)};
 
 #define HISTORY(R) \
     R##_NUMBER(history_settings, size, false, 0, 10000, 0) \
@@ -437,7 +412,7 @@ TABLES(relay, RELAY);
     R##_SWITCH(channel_settings, require_verified_user_id, TOGGLE_ON) \
     R##_SWITCH(channel_settings, in_order, TOGGLE_OFF) \
     R##_SWITCH(channel_settings, require_user, TOGGLE_OFF) \
-    R##_TEXTS(channel_settings, roles, false, NULL) \
+    R##_TEXTS(channel_settings, roles, false, check_bare_name) \
     R##_TEXT(channel_settings, join_module, false, 255, NULL, check_atom) \
     R##_TEXT(channel_settings, join_function, false, 255, NULL, check_atom) \
     R##_TEXTS(channel_settings, join_nodes, false, check_peer) \
@@ -446,8 +421,6 @@ TABLES(relay, RELAY);
     R##_SECTION(channel_settings, history, false) \
     R##_SECTION(channel_settings, relay, false)
 TABLES(channels, CHANNELS);
-static const cyaml_schema_value_t channels_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct channel_settings, channels_fields)};
 
 #define AUTH(R) \
     R##_TEXT(auth_settings, type, true, 32, NULL, check_auth_type) \
@@ -474,16 +447,12 @@ static const cyaml_schema_value_t channels_value = {
     R##_NUMBER(auth_settings, timeout_ms, false, 10, 60000, 5000) \
     R##_NUMBER(auth_settings, cache_ms, false, 0, 3600000, 0)
 TABLES(auth, AUTH);
-static const cyaml_schema_value_t auth_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct auth_settings, auth_fields)};
 
 #define REFUSALS(R) \
-    R##_TEXT(refusal_settings, reason, true, 255, NULL, NULL) \
+    R##_TEXT(refusal_settings, reason, true, 255, NULL, check_bare_name) \
     R##_NUMBER(refusal_settings, status, true, 400, 599, 0) \
     R##_TEXT(refusal_settings, body, false, TEXT_MAX, NULL, NULL)
 TABLES(refusals, REFUSALS);
-static const cyaml_schema_value_t refusals_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct refusal_settings, refusals_fields)};
 
 #define SOCKETS(R) \
     R##_TEXT(socket_settings, path, true, 255, NULL, check_path) \
@@ -507,11 +476,9 @@ static const cyaml_schema_value_t refusals_value = {
     R##_NUMBER(socket_settings, max_topic_bytes, false, 16, 65535, 1024) \
     R##_SECTIONS(socket_settings, channels, true)
 TABLES(sockets, SOCKETS);
-static const cyaml_schema_value_t sockets_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct socket_settings, sockets_fields)};
 
 #define SERVICES(R) \
-    R##_TEXT(service_settings, service, true, 255, NULL, NULL) \
+    R##_TEXT(service_settings, service, true, 255, NULL, check_bare_name) \
     R##_TEXTS(service_settings, nodes, true, check_peer) \
     R##_TEXT(service_settings, module, true, 255, NULL, check_atom) \
     R##_TEXT(service_settings, function, true, 255, NULL, check_atom) \
@@ -521,8 +488,6 @@ static const cyaml_schema_value_t sockets_value = {
     R##_TERMS(service_settings, version_args) \
     R##_SWITCH(service_settings, required, TOGGLE_OFF)
 TABLES(services, SERVICES);
-static const cyaml_schema_value_t services_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct service_settings, services_fields)};
 
 #define PULL(R) \
     R##_LIVE_NUMBER(pull_settings, timeout_ms, false, 100, 600000, 5000) \
@@ -530,11 +495,9 @@ static const cyaml_schema_value_t services_value = {
 TABLES(pull, PULL);
 
 #define ALLOW(R) \
-    R##_TEXT(allow_settings, service, true, 512, NULL, NULL) \
+    R##_TEXT(allow_settings, service, true, 512, NULL, check_bare_name) \
     R##_TEXTS(allow_settings, nodes, true, check_node_pattern)
 TABLES(allow, ALLOW);
-static const cyaml_schema_value_t allow_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct allow_settings, allow_fields)};
 
 #define PUSH(R) \
     R##_LIVE_TEXT(push_settings, token, false, CONFIG_TOKEN_MAX, NULL, NULL) \
@@ -559,7 +522,7 @@ TABLES(pubsub, PUBSUB);
     R##_NUMBER(relay_groups_settings, max_message_bytes, false, 0, 1024 * MiB, 0) \
     R##_NUMBER(relay_groups_settings, max_recipients, false, 0, 100000000, 0) \
     R##_SWITCH(relay_groups_settings, delete_empty, TOGGLE_OFF) \
-    R##_TEXT(relay_groups_settings, service, false, 255, "relay", NULL) \
+    R##_TEXT(relay_groups_settings, service, false, 255, "relay", check_bare_name) \
     R##_TEXTS(relay_groups_settings, client_functions, false, check_relay_function)
 TABLES(relay_groups, RELAY_GROUPS);
 
@@ -571,8 +534,6 @@ TABLES(relay_groups, RELAY_GROUPS);
     R##_PAIRS(presence_settings, meta) \
     R##_SWITCH(presence_settings, fetch, TOGGLE_OFF)
 TABLES(presence, PRESENCE);
-static const cyaml_schema_value_t presence_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct presence_settings, presence_fields)};
 
 #define SECURITY(R) \
     R##_LIVE_TEXTS(security_settings, mfa_allowlist, false, check_mfa_rule) \
@@ -615,19 +576,15 @@ TABLES(requests, REQUESTS);
     R##_NUMBER(global_limit_settings, window_ms, true, 1, RATE_WINDOW_MAX_MS, 0) \
     R##_SWITCH(global_limit_settings, dry_run, TOGGLE_OFF)
 TABLES(global_limits, GLOBAL_LIMITS);
-static const cyaml_schema_value_t global_limits_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct global_limit_settings, global_limits_fields)};
 
 #define API_LIMITS(R) \
-    R##_TEXT(api_limit_settings, service, true, RATE_TEXT_MAX, NULL, NULL) \
-    R##_TEXT(api_limit_settings, request_type, true, RATE_TEXT_MAX, NULL, NULL) \
+    R##_TEXT(api_limit_settings, service, true, RATE_TEXT_MAX, NULL, check_bare_name) \
+    R##_TEXT(api_limit_settings, request_type, true, RATE_TEXT_MAX, NULL, check_bare_name) \
     R##_TEXT(api_limit_settings, key, true, RATE_KEY_TEXT_MAX, NULL, check_rate_key) \
     R##_NUMBER(api_limit_settings, max_requests, true, 0, RATE_REQUESTS_MAX, 0) \
     R##_NUMBER(api_limit_settings, window_ms, true, 1, RATE_WINDOW_MAX_MS, 0) \
     R##_SWITCH(api_limit_settings, dry_run, TOGGLE_OFF)
 TABLES(api_limits, API_LIMITS);
-static const cyaml_schema_value_t api_limits_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct api_limit_settings, api_limits_fields)};
 
 #define RATE_LIMITER(R) \
     R##_SWITCH(rate_limiter_settings, enabled, TOGGLE_ON) \
@@ -669,8 +626,6 @@ TABLES(limits, LIMITS);
     R##_TEXT(application_settings, transport, false, 16, "gateway", check_transport) \
     R##_SWITCH(application_settings, ignore_callbacks, TOGGLE_OFF)
 TABLES(applications, APPLICATIONS);
-static const cyaml_schema_value_t applications_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_DEFAULT, struct application_settings, applications_fields)};
 
 #define CONSOLE(R) \
     R##_SWITCH(console_settings, enabled, TOGGLE_OFF) \
@@ -733,8 +688,17 @@ TABLES(control, CONTROL);
     R##_SECTION(server_config, log, false) \
     R##_SECTION(server_config, drain, false) \
     R##_SECTION(server_config, control, false)
-static const cyaml_schema_field_t top_fields[] = {TOP(FIELD) CYAML_FIELD_END};
 static const struct option top_options[] = {TOP(RULE)};
 const struct section config_section = {top_options, ARRAY_SIZE(top_options)};
-const cyaml_schema_value_t config_top_value = {
-    CYAML_VALUE_MAPPING(CYAML_FLAG_POINTER, struct server_config, top_fields)};
+
+bool config_is_guard(const char *key)
+{
+    static const char *const guards[] = {
+        "auth", "roles", "require_user", "join_module", "join_function", "join_nodes", "origins", "host", "paths",
+        "mfa_allowlist", "allow", "cookie", "cookie_file", "token", "token_file", "secret", "secret_file", "issuer",
+        "audience", "max_age_s", "listen_address", "tls_certificate", "tls_key", "tls_ca", "tls_client_ca"};
+    for (size_t i = 0; i < ARRAY_SIZE(guards); i++)
+        if (strcmp(key, guards[i]) == 0)
+            return true;
+    return false;
+}

@@ -1,13 +1,11 @@
 /*
- * config_schema.h: the option table as its users see it: libcyaml's schema to load by, and beside each
- * of its fields a rule that says what libcyaml cannot (range, default, check, nested section).
+ * config_schema.h: the option table, and what the files of this folder share.
  */
 #ifndef BEAMGATE_CONFIG_SCHEMA_H
 #define BEAMGATE_CONFIG_SCHEMA_H
 
-#include <cyaml/cyaml.h>
-
 #include "config.h"
+#include "map.h"
 
 enum option_kind {
     OPT_TEXT,     /* char *; min..max bytes */
@@ -17,8 +15,8 @@ enum option_kind {
     OPT_SECTION,  /* a mapping inside the struct */
     OPT_SECTIONS, /* a list of mappings; min..max of them */
     OPT_TEXTS,    /* a list of texts; min..max of them */
-    OPT_TERMS,    /* a list of plain values, encoded as an Erlang list; libcyaml skips it */
-    OPT_PAIRS     /* names with plain values, encoded as an Erlang map with atoms as keys; likewise */
+    OPT_TERMS,    /* a list of plain values, encoded as an Erlang list */
+    OPT_PAIRS     /* names with plain values, encoded as an Erlang map with atoms as keys */
 };
 
 /* NULL when the text is acceptable, else the end of the sentence `PATH: "TEXT" …`. */
@@ -41,44 +39,41 @@ struct option {
     bool live; /* a reload can change it; for a list: and everything inside */
 };
 
-/* One mapping of the file. options and fields run in step; the last field is libcyaml's end mark. */
+/* One mapping of the file. */
 struct section {
     const struct option *options;
     uint32_t count;
 };
 
-extern const struct section config_section;         /* the whole file */
-extern const cyaml_schema_value_t config_top_value; /* the same for libcyaml */
+extern const struct section config_section; /* the whole file */
 
-/* The words of OPT_WORD (call_way is the only one): text and value. */
-extern const cyaml_strval_t config_call_way[];
+/* The words of OPT_WORD (call_way is the only one), by their value. */
+extern const char *const config_call_way[];
 enum { CONFIG_CALL_WAYS = 3 };
 
-/* The pre-pass: checks text against the table and reports what is wrong. Fills OPT_TERMS and OPT_PAIRS into
- * terms in the order of the file. True when nothing was wrong. */
-struct config_terms {
-    struct config_term {
-        const struct option *list; /* of the top level, to whose item it belongs: services, sockets */
-        uint32_t item;             /* that item's index */
-        size_t offset;             /* of the struct buf in the item */
-        struct buf term;
-    } *at;
-    uint32_t count;
+/* Returns whether the option keeps somebody out, so that an empty value must not stand for its default (N-062). */
+bool config_is_guard(const char *key);
+
+/* Where the file states an option. */
+struct config_place {
+    size_t line;
+    bool from_variable; /* The value of a text comes from the environment, at least in part. */
 };
 
-/* Where each key of the file stands, for messages that come after the pre-pass. */
-struct config_lines {
-    struct config_line {
-        char path[96];
-        size_t line;
-    } *at;
-    uint32_t count;
+/* A file that is being read. */
+struct config_source {
+    const char *name; /* for messages */
+    struct config_report *report;
+    struct map places; /* from a path such as sockets[0].path to its struct config_place, which the map owns */
 };
 
-bool config_check(const char *name, struct slice text, struct config_report *report, struct config_terms *terms,
-                  struct config_lines *lines);
-/* The line of a key, or 0. */
-size_t config_line_of(const struct config_lines *lines, const char *path);
+/* Fills c, which must be zeroed, with the defaults and the values of text, and reports each wrong value. c can be freed
+ * with config_free() whatever happens. */
+void config_read(struct config_source *source, struct slice text, struct server_config *c);
+/* Returns the line of the option with that path, or 0 if the file does not state it. */
+size_t config_line_of(const struct config_source *source, const char *path);
+/* Warns about a secret that stands in the file itself, or that looks like a mistake. risk says what its reader can do. */
+void config_check_secret(const struct config_source *source, const char *path, const char *secret, const char *risk);
 
 /* Adds one line to the report: "NAME:LINE: TEXT", or "NAME: TEXT" for line 0; warning adds the word. */
 void config_error(struct config_report *r, const char *name, size_t line, const char *fmt, ...) PRINTF_LIKE(4, 5);
@@ -103,8 +98,8 @@ void config_take_otel(struct opentelemetry_settings *t, const struct otel_enviro
 /* config_auth.c */
 bool config_auth_type_known(const char *text);
 /* What only the whole entry can tell: reports what is missing and what does not belong. */
-void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t method, const char *name, size_t line,
-                       struct config_report *r);
+void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t method, const struct config_source *source,
+                       size_t line);
 void config_check_join(const struct server_config *c, uint32_t socket, uint32_t channel, const char *name, size_t line,
                        struct config_report *r);
 void config_check_refusals(const struct server_config *c, uint32_t socket, const char *name, size_t line,

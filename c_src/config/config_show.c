@@ -61,7 +61,7 @@ static bool put_value(const struct option *o, const char *object, struct buf *ou
     case OPT_TEXTS: return put_texts(o, object, out);
     case OPT_SWITCH: buf_puts(out, is_on(*(const enum toggle *)at) ? "true" : "false");
         return *(const enum toggle *)at == (enum toggle)o->fallback;
-    case OPT_WORD: buf_puts(out, config_call_way[*(const enum call_way_setting *)at].str);
+    case OPT_WORD: buf_puts(out, config_call_way[*(const enum call_way_setting *)at]);
         return *(const enum call_way_setting *)at == 0;
     case OPT_TERMS:
         if (term->len)

@@ -6,6 +6,7 @@
 #define _GNU_SOURCE /* memmem */
 #include "server.h"
 
+#include <arpa/inet.h>
 #include <getopt.h>
 #include <malloc.h>
 #include <signal.h>
@@ -27,17 +28,25 @@ static const char usage[] =
     "A gateway that joins an Erlang cluster and serves Phoenix-channel clients.\n"
     "\n"
     "  [-c, --config] FILE      the configuration (" DEFAULT_FILE ")\n"
-    "      --application NODE   without a file: serve the sockets of the Phoenix application on that node\n"
-    "      --port N             with --application: where, on this machine (4001)\n"
+    "      --application NODE   without a file: serve the sockets of the Phoenix application on that node;\n"
+    "                           repeat it for each node of the application\n"
+    "      --port N             with --application: the port for clients, on 127.0.0.1 (4001)\n"
     "      --check              say whether it would start with FILE; start nothing\n"
     "      --cookie-file FILE   the file that holds the cluster's cookie\n"
     "      --name NAME          the node's name, as in beamgate@127.0.0.1\n"
     "      --log-level LEVEL    debug, info, warning or error\n"
     "      --version            print the version\n"
-    "      --help               print this\n"
+    "  -h, --help               print this\n"
     "\n"
-    "An option wins over the environment, the environment over the file. The environment's BEAMGATE_COOKIE is\n"
-    "the cookie itself, BEAMGATE_PUSH_TOKEN the token that pushes of functions must bring.\n"
+    "Examples:\n"
+    "  beamgate --application my_app@127.0.0.1   serve that application's sockets on port 4001\n"
+    "  beamgate --check beamgate.yml             check a configuration file\n"
+    "  beamgate beamgate.yml                     start with it\n"
+    "  beamgate ctl health                       ask the running gateway whether all parts work\n"
+    "\n"
+    "An option wins over the environment, the environment over the file. BEAMGATE_COOKIE holds the cookie itself,\n"
+    "BEAMGATE_PUSH_TOKEN the token that pushes of functions must bring. --application also looks for the cookie in\n"
+    "RELEASE_COOKIE and then in ~/.erlang.cookie. Values in FILE may use ${NAME} and ${NAME:-default}.\n"
     "\n"
     "Signals: SIGTERM and SIGINT close all clients with 1012 and leave the cluster (a second one stops at once),\n"
     "SIGHUP reads the configuration again, SIGUSR1 writes the state to the log.\n"
@@ -45,16 +54,19 @@ static const char usage[] =
     "Exit codes: 0 stopped as asked, or the checked file is good; 1 cannot start or go on; 2 wrong usage; 4 stopped\n"
     "before everything was closed; 78 the configuration or the cookie is not usable.\n";
 
+enum { APPLICATION_NODES_MAX = 64 };
+
 struct command {
     const char *file; /* NULL: not named yet */
     bool check;
-    const char *application; /* NULL: there is a file */
+    const char *nodes[APPLICATION_NODES_MAX]; /* of --application */
+    unsigned nodes_count;                     /* 0: there is a file */
     const char *port;
     struct config_overrides with;
     char cookie_path[512];
 };
 
-enum { OPT_CHECK = 1000, OPT_COOKIE_FILE, OPT_NAME, OPT_LOG_LEVEL, OPT_APPLICATION, OPT_PORT, OPT_VERSION, OPT_HELP };
+enum { OPT_CHECK = 1000, OPT_COOKIE_FILE, OPT_NAME, OPT_LOG_LEVEL, OPT_APPLICATION, OPT_PORT, OPT_VERSION };
 
 static const struct option long_options[] = {
     {"config", required_argument, NULL, 'c'},
@@ -65,7 +77,7 @@ static const struct option long_options[] = {
     {"name", required_argument, NULL, OPT_NAME},
     {"log-level", required_argument, NULL, OPT_LOG_LEVEL},
     {"version", no_argument, NULL, OPT_VERSION},
-    {"help", no_argument, NULL, OPT_HELP},
+    {"help", no_argument, NULL, 'h'},
     {NULL, 0, NULL, 0},
 };
 
@@ -82,13 +94,19 @@ static int take_option(struct command *cmd, int opt)
     switch (opt) {
     case OPT_CHECK: cmd->file = optarg ? optarg : cmd->file; return -1;
     case 'c': cmd->file = optarg; return -1;
-    case OPT_APPLICATION: cmd->application = optarg; return -1;
+    case OPT_APPLICATION:
+        if (cmd->nodes_count == APPLICATION_NODES_MAX) {
+            fprintf(stderr, "beamgate: --application takes %d nodes at most; use a file\n", APPLICATION_NODES_MAX);
+            return EXIT_USAGE;
+        }
+        cmd->nodes[cmd->nodes_count++] = optarg;
+        return -1;
     case OPT_PORT: cmd->port = optarg; return -1;
     case OPT_COOKIE_FILE: cmd->with.cookie_file = optarg; return -1;
     case OPT_NAME: cmd->with.name = optarg; return -1;
     case OPT_LOG_LEVEL: cmd->with.log_level = optarg; return -1;
     case OPT_VERSION: return print("beamgate " BEAMGATE_VERSION "\n");
-    case OPT_HELP: return print(usage);
+    case 'h': return print(usage);
     default: fputs("Try beamgate --help\n", stderr); return EXIT_USAGE;
     }
 }
@@ -97,7 +115,7 @@ static int take_option(struct command *cmd, int opt)
 static int take_options(struct command *cmd, int argc, char **argv)
 {
     int opt, rc;
-    while ((opt = getopt_long(argc, argv, "c:", long_options, NULL)) != -1)
+    while ((opt = getopt_long(argc, argv, "c:h", long_options, NULL)) != -1)
         if ((rc = take_option(cmd, opt)) != -1)
             return rc;
     if (optind < argc && !cmd->file)
@@ -107,14 +125,14 @@ static int take_options(struct command *cmd, int argc, char **argv)
                 log_text(slice_str(argv[optind])));
         return EXIT_USAGE;
     }
-    if (cmd->application ? cmd->file != NULL : cmd->port != NULL) {
-        fputs(cmd->application ? "beamgate: --application needs no file; in a file it is applications\n"
+    if (cmd->nodes_count ? cmd->file != NULL : cmd->port != NULL) {
+        fputs(cmd->nodes_count ? "beamgate: --application needs no file; in a file it is applications\n"
                                : "beamgate: --port goes with --application; in a file it is listen.port\n",
               stderr);
         return EXIT_USAGE;
     }
     if (!cmd->file)
-        cmd->file = cmd->application ? "--application" : DEFAULT_FILE;
+        cmd->file = cmd->nodes_count ? "--application" : DEFAULT_FILE;
     return -1;
 }
 
@@ -125,7 +143,8 @@ struct environment {
     char push_token[CONFIG_TOKEN_MAX + 2];
 };
 
-/* Copied, then wiped, so that neither children nor /proc show it longer than needed. NULL when it is not set. */
+/* Copied, then wiped, so that /proc does not show it. It is set again on the heap, for a ${NAME} in the file. NULL when it
+ * is not set. */
 static const char *take_variable(const char *name, char *copy, size_t size)
 {
     char *value = getenv(name);
@@ -133,7 +152,7 @@ static const char *take_variable(const char *name, char *copy, size_t size)
         return NULL;
     slice_cstr(slice_str(value), copy, size);
     explicit_bzero(value, strlen(value));
-    unsetenv(name);
+    setenv(name, copy, 1);
     return copy;
 }
 
@@ -154,27 +173,52 @@ static void take_environment(struct command *cmd, struct environment *e)
  * or the package's file, if one of them exists. */
 static void find_default_cookie(struct command *cmd)
 {
-    const char *folder = getenv(cmd->application ? "HOME" : "CREDENTIALS_DIRECTORY");
+    const char *folder = getenv(cmd->nodes_count ? "HOME" : "CREDENTIALS_DIRECTORY");
     if (folder)
-        snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, cmd->application ? ".erlang." : "");
-    if (folder && (cmd->application || access(cmd->cookie_path, F_OK) == 0))
+        snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, cmd->nodes_count ? ".erlang." : "");
+    if (folder && (cmd->nodes_count || access(cmd->cookie_path, F_OK) == 0))
         cmd->with.default_cookie_file = cmd->cookie_path;
     else if (access(DEFAULT_COOKIE_FILE, F_OK) == 0)
         cmd->with.default_cookie_file = DEFAULT_COOKIE_FILE;
 }
 
-/* What --application stands for. */
+/* Parses a node's name, which may be written as Elixir prints it: :a@b or :"a@b". */
+static int parse_node(const char *text, struct node_address *at)
+{
+    struct slice name = slice_str(text + (text[0] == ':'));
+    if (text[0] == ':' && name.len > 2 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
+        name = slice_make(name.ptr + 1, name.len - 2);
+    return node_address_parse(name, at);
+}
+
+/* Returns the configuration that --application stands for (N-068). */
 static struct server_config *config_for_application(const struct command *cmd, struct config_report *r)
 {
-    struct node_address at;
-    char text[1024];
-    if (node_address_parse(slice_str(cmd->application), &at) != BG_OK) {
-        config_note(r, true, "--application", "is not a node name; write it as name@host");
-        return NULL;
+    struct node_address first, at;
+    struct buf text;
+    const char *release_cookie = getenv("RELEASE_COOKIE");
+    bool valid = parse_node(cmd->nodes[0], &first) == BG_OK;
+    buf_init(&text, 0);
+    buf_printf(&text, "listen: {port: '%.10s'}\napplications: [{nodes: [", cmd->port ? cmd->port : "4001");
+    for (unsigned i = 0; i < cmd->nodes_count && valid; i++) {
+        valid = parse_node(cmd->nodes[i], &at) == BG_OK;
+        buf_printf(&text, "'%s', ", cmd->nodes[i]);
     }
-    snprintf(text, sizeof(text), "node: {name: \"beamgate%s\"}\nlisten: {port: %.10s}\napplications: [{nodes: [\"%s\"]}]\n",
-             strchr(at.name, '@'), cmd->port ? cmd->port : "4001", cmd->application);
-    return config_parse("--application", slice_str(text), r);
+    struct server_config *c = NULL;
+    if (valid) {
+        const char *host = strchr(first.name, '@') + 1;
+        struct in_addr ip;
+        buf_printf(&text, "]}]\nnode:\n  name: 'beamgate@%s'\n", host);
+        if (!cmd->with.name && inet_pton(AF_INET, host, &ip) == 1 && ntohl(ip.s_addr) >> 24 == IN_LOOPBACKNET)
+            buf_printf(&text, "  listen_address: %s\n", host);
+        if (release_cookie && release_cookie[0])
+            buf_puts(&text, "  cookie: ${RELEASE_COOKIE}\n");
+        c = config_parse("--application", buf_slice(&text), r);
+    } else {
+        config_note(r, true, "--application", "is not a node name; write it as name@host");
+    }
+    buf_fini(&text);
+    return c;
 }
 
 static bool has_cookie_source(const struct server_config *c, const struct command *cmd)
@@ -187,7 +231,7 @@ static bool has_cookie_source(const struct server_config *c, const struct comman
  * missing cookie or name is a warning. */
 static struct server_config *prepare(const struct command *cmd, char *cookie, size_t size, struct config_report *r)
 {
-    struct server_config *c = cmd->application ? config_for_application(cmd, r) : config_load(cmd->file, r);
+    struct server_config *c = cmd->nodes_count ? config_for_application(cmd, r) : config_load(cmd->file, r);
     if (!c)
         return NULL;
     int rc = config_override(c, &cmd->with, r);
@@ -243,9 +287,9 @@ static void print_report(const struct config_report *r)
 }
 
 /* What the file does not say is learned by a gateway that runs: a check needs no network. */
-static int tell_good(const struct server_config *c, const char *file)
+static int tell_good(const struct server_config *c, const char *file, struct slice advice)
 {
-    int rc = printf("%s: good\n", file);
+    int rc = printf("%.*s%s: good\n", (int)advice.len, advice.len ? advice.ptr : "", file);
     for (uint32_t i = 0; i < c->applications_count && rc >= 0; i++) {
         const struct application_settings *a = &c->applications[i];
         rc = printf("applications[%u]: sockets, limits and origins will be learned from", i);
@@ -293,6 +337,8 @@ int main(int argc, char **argv)
     struct config_report report;
     if (argc > 1 && strcmp(argv[1], "ctl") == 0)
         return ctl_main(argc - 1, argv + 1);
+    if (argc == 2 && strcmp(argv[1], "help") == 0 && access("help", F_OK) != 0)
+        return print(usage);
     hold_signals();
     log_open(STDERR_FILENO);
     int rc = take_options(&cmd, argc, argv);
@@ -307,12 +353,12 @@ int main(int argc, char **argv)
         c = NULL;
     }
     print_report(&report);
+    if (c && cmd.check)
+        rc = tell_good(c, cmd.file, buf_slice(&report.advice));
     config_report_fini(&report);
     if (!c)
         rc = EXIT_BADCONF;
-    else if (cmd.check)
-        rc = tell_good(c, cmd.file);
-    else
+    else if (!cmd.check)
         rc = serve(c, &cmd, cookie);
     config_free(c);
     explicit_bzero(cookie, sizeof(cookie));

@@ -1,51 +1,105 @@
 /*
- * fuzz_config.c: any bytes as a configuration file. What the pre-pass accepts libcyaml must load (config.c's
- * invariant), and the struct must hold only values inside their ranges.
+ * fuzz_config.c: any bytes as a configuration file. It is either refused with a message, or all its values are inside
+ * their ranges. A byte order mark changes nothing, and no message shows a secret that came from a variable. The same
+ * bytes are also read as the content of a secret's file.
  */
+#define _GNU_SOURCE /* memmem */
 #include <stdint.h>
 #include <stdlib.h>
 
 #include "../../c_src/config/config_schema.h"
 
-static void check_loaded(const struct server_config *c)
+#define SECRET "\xc3\xbe-only-in-the-environment"
+
+static void check_text(const struct option *o, const char *text)
 {
-    assert_always(c->sockets_count > 0 && c->sockets[0].channels_count > 0);
-    for (uint32_t i = 0; i < c->sockets_count; i++)
-        assert_always(c->sockets[i].path[0] == '/' && c->sockets[i].timeout_ms >= 1000);
-    for (uint32_t i = 0; i < c->services_count; i++)
-        assert_always(c->services[i].nodes_count > 0 && c->services[i].module && c->services[i].function);
-    assert_always(c->node.epmd == TOGGLE_ON || c->node.epmd == TOGGLE_OFF);
-    assert_always(c->drain.batch > 0 && c->limits.max_connections <= 1000000 && c->log.level);
+    assert_always(text[0] && strlen(text) <= (o->kind == OPT_TEXT ? o->max : 1024) && (!o->check || !o->check(text)));
 }
 
-/* The pre-pass let it through, and a message without a line came after. */
-static bool refused_by_libcyaml(struct slice text, const struct config_report *whole)
+/* Holds each value against its row of the table. */
+static void check_section(const struct section *s, const char *object)
+{
+    for (const struct option *o = s->options; o < s->options + s->count; o++) {
+        const void *member = object + o->offset;
+        if (o->kind == OPT_SECTION) {
+            check_section(o->child, member);
+        } else if (o->kind == OPT_NUMBER) {
+            uint32_t v = o->size == sizeof(uint16_t) ? *(const uint16_t *)member : *(const uint32_t *)member;
+            assert_always(v >= o->min && v <= o->max);
+        } else if (o->kind == OPT_SWITCH) {
+            assert_always(*(const enum toggle *)member == TOGGLE_ON || *(const enum toggle *)member == TOGGLE_OFF);
+        } else if (o->kind == OPT_TEXT && (*(char *const *)member || o->required || o->text_fallback)) {
+            assert_always(*(char *const *)member && **(char *const *)member);
+        } else if (o->kind == OPT_SECTIONS || o->kind == OPT_TEXTS) {
+            uint32_t count = *(const uint32_t *)(const void *)(object + o->count_offset);
+            assert_always(count <= o->max && (count || !o->required));
+            for (uint32_t i = 0; i < count; i++)
+                if (o->child)
+                    check_section(o->child, *(char *const *)member + i * o->size);
+                else
+                    check_text(o, (*(char **const *)member)[i]);
+        }
+    }
+}
+
+static void on_difference(void *ctx, const char *path, bool live)
+{
+    (void)ctx;
+    (void)live;
+    assert_always(!path);
+}
+
+static struct server_config *parse(struct slice text)
 {
     struct config_report r;
-    struct config_terms terms = {0};
-    struct config_lines lines = {0};
     config_report_init(&r);
-    bool passed = config_check("F", text, &r, &terms, &lines);
-    for (uint32_t i = 0; i < terms.count; i++)
-        buf_fini(&terms.at[i].term);
-    free(terms.at);
-    free(lines.at);
+    struct server_config *c = config_parse("F", text, &r);
+    assert_always((c == NULL) == (r.errors > 0) && (c || r.text.len));
     config_report_fini(&r);
-    return passed && whole->text.len > 3 && memcmp(whole->text.data, "F: ", 3) == 0;
+    return c;
+}
+
+/* The input becomes the end of a cookie that begins with the secret. */
+static void check_secret_stays_hidden(struct slice text)
+{
+    struct config_report r;
+    struct buf file = {0};
+    if (memmem(text.ptr, text.len, "FUZZ_SECRET", 11) || memchr(text.ptr, '*', text.len))
+        return; /* The input itself could put the secret into an option that is shown. */
+    config_report_init(&r);
+    buf_puts(&file, "node:\n  cookie: ${FUZZ_SECRET}");
+    buf_add_slice(&file, text);
+    config_free(config_parse("F", buf_slice(&file), &r));
+    assert_always(!r.text.len || !memmem(r.text.data, r.text.len, SECRET, strlen(SECRET)));
+    buf_fini(&file);
+    config_report_fini(&r);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct config_report r;
-    config_report_init(&r);
-    struct server_config *c = config_parse("F", slice_make(data, size), &r);
-    assert_always((c == NULL) == (r.errors > 0));
-    if (c)
-        check_loaded(c);
-    else
-        assert_always(!refused_by_libcyaml(slice_make(data, size), &r));
+    struct slice text = slice_make(data, size);
+    struct buf copy = {0};
+    assert_always(setenv("N", "4000", 0) == 0 && setenv("E", "", 0) == 0 && setenv("FUZZ_SECRET", SECRET, 0) == 0);
+    struct server_config *c = parse(text);
+    if (c) {
+        check_section(&config_section, (const char *)c);
+        assert_always(c->sockets_count || c->applications_count);
+    }
+    if (c && data[0] < 0x80) {
+        buf_puts(&copy, "\xef\xbb\xbf");
+        buf_add_slice(&copy, text);
+        struct server_config *marked = parse(buf_slice(&copy));
+        assert_always(marked);
+        config_diff(c, marked, on_difference, NULL);
+        config_free(marked);
+    }
     config_free(c);
-    config_report_fini(&r);
+    check_secret_stays_hidden(text);
+    buf_reset(&copy);
+    buf_add_slice(&copy, text);
+    config_drop_byte_order_mark(&copy);
+    assert_always(copy.len <= size);
+    buf_fini(&copy);
     return 0;
 }

@@ -95,15 +95,6 @@ static void each_invalid_file_gives_its_expected_first_message(void **state)
     assert_in_range(files, 50, 1000);
 }
 
-static void a_byte_order_mark_is_named_and_nothing_else(void **state)
-{
-    (void)state;
-    reset_report();
-    assert_null(config_parse("F", SLICE_LIT("\xef\xbb\xbflisten: {port: 1}\n"), &report));
-    assert_string_equal(report_text(), "F:1: begins with a byte order mark; save the file as UTF-8 without one (BOM)\n");
-    reset_report();
-}
-
 static void all_problems_of_a_file_are_told_at_once(void **state)
 {
     (void)state;
@@ -780,16 +771,6 @@ static void functions_are_allowed_by_module_or_one_by_one(void **state)
 
 /* ---- the documents ------------------------------------------------------------------------------------- */
 
-/* fill_defaults() takes 0 for "not given": no number may have 0 as a value of its own. */
-static void zero_is_a_numbers_default_wherever_it_is_allowed(void **state)
-{
-    (void)state;
-    struct config_option o;
-    for (size_t pos = 0; config_next_option(&pos, &o);)
-        if (strcmp(o.kind, "number") == 0 && o.min == 0 && !o.required)
-            assert_string_equal(o.fallback, "0");
-}
-
 static void every_default_is_inside_its_range(void **state)
 {
     (void)state;
@@ -886,7 +867,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(what_is_in_force_is_shown_without_secrets),
         TEST(each_invalid_file_gives_its_expected_first_message),
-        TEST(a_byte_order_mark_is_named_and_nothing_else),
         TEST(all_problems_of_a_file_are_told_at_once),
         TEST(a_file_of_errors_does_not_flood_the_terminal),
         TEST(the_smallest_file_has_every_default),
@@ -911,7 +891,6 @@ int main(void)
         TEST(deprecated_limits_bound_the_limit_of_a_client),
         TEST(the_default_cookie_file_comes_last),
         TEST(functions_are_allowed_by_module_or_one_by_one),
-        TEST(zero_is_a_numbers_default_wherever_it_is_allowed),
         TEST(every_default_is_inside_its_range),
         TEST(the_documentation_names_every_option_with_its_range_and_default),
         TEST(the_example_configuration_loads_without_a_warning),

@@ -1,4 +1,4 @@
-# expect: FILE:5: sockets[0].channels: is an empty list; put something into it or leave the key out
+# expect: FILE:5: sockets[0].channels: is an empty list; it must be filled
 listen: {port: 4000}
 sockets:
   - path: /socket

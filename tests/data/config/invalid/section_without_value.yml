@@ -1,3 +1,3 @@
-# expect: FILE:2: listen: has no value; it must be a group of keys (leave the key out for its default)
+# expect: FILE:2: listen: has no value; it must be a group of keys
 listen:
 sockets: [{path: /socket, channels: [{topic: api}]}]

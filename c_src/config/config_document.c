@@ -1,0 +1,286 @@
+/*
+ * config_document.c: builds the tree of config_document.h from libyaml's events.
+ *
+ * An alias shares the children of its anchor, and each node knows its size with all aliases written out. So the limit
+ * on aliases is checked before anything is expanded (N-063). libyaml's own loader has neither this limit nor one on
+ * depth.
+ */
+#define _GNU_SOURCE /* memmem */
+#include "config_document.h"
+
+#include <stdlib.h>
+#include <yaml.h>
+
+#include "config_schema.h"
+#include "json.h"
+#include "map.h"
+
+enum { DEPTH_MAX = 32, NODE_BYTES = 16, COPIES_MAX_MIB = 4 };
+
+#define REPLACEMENT "\xef\xbf\xbd"
+#define STANDARD_TAG "tag:yaml.org,2002:"
+
+struct open_node {
+    struct config_node *node;
+    struct config_node **tail;
+    struct slice anchor;
+};
+
+struct builder {
+    const char *name;
+    struct config_report *report;
+    struct config_document document;
+    struct map anchors;
+    struct open_node open[DEPTH_MAX];
+    unsigned depth;
+    size_t document_line;
+    size_t copied; /* Aliases and merge keys have added this many bytes. */
+    bool repaired; /* Bytes that are not UTF-8 have been replaced. */
+    bool failed;
+};
+
+#define FAIL(b, line, ...) (config_error((b)->report, (b)->name, (line), __VA_ARGS__), (void)((b)->failed = true))
+
+bool config_node_is_null(const struct config_node *node)
+{
+    return node->plain && (!node->text.len || slice_is(node->text, "~") || strcasecmp(node->text.ptr, "null") == 0);
+}
+
+static struct config_node *new_node(struct builder *b, enum node_kind kind, size_t line, struct slice text)
+{
+    struct config_node *n = calloc(1, sizeof(*n) + text.len + 1);
+    assert_always(n); /* Running out of memory while the configuration is read is fatal. */
+    *n = (struct config_node){.kind = kind, .line = line, .size = NODE_BYTES + text.len};
+    n->text = slice_make(slice_cstr(text, (char *)(n + 1), text.len + 1), text.len);
+    n->allocated = b->document.allocated;
+    return b->document.allocated = n;
+}
+
+static struct config_node *copy_node(struct builder *b, const struct config_node *of, size_t line)
+{
+    struct config_node *n = new_node(b, of->kind, line, SLICE_LIT("")), *allocated = n->allocated;
+    *n = *of;
+    n->next = NULL;
+    n->allocated = allocated;
+    b->copied += of->size;
+    if (b->copied > (size_t)COPIES_MAX_MIB << 20 && !b->failed)
+        FAIL(b, line, "aliases and merge keys expand to more than %d MiB; use fewer of them", COPIES_MAX_MIB);
+    return n;
+}
+
+static void append(struct open_node *parent, struct config_node *child)
+{
+    child->next = NULL;
+    *parent->tail = child;
+    parent->tail = &child->next;
+    parent->node->count++;
+    parent->node->size += child->size;
+}
+
+static void note_keys(struct map *keys, struct config_node *mapping)
+{
+    for (struct config_node *key = mapping->first; key; key = key->next->next)
+        assert_always(map_put(keys, key->text, key) == BG_OK);
+}
+
+/* Adds the pairs that the mapping lacks. Its own keys win, and so does an earlier source over a later one. */
+static void merge(struct builder *b, struct open_node *to, struct config_node *sources)
+{
+    struct map keys;
+    map_init(&keys);
+    note_keys(&keys, to->node);
+    for (struct config_node *s = sources->kind == NODE_LIST ? sources->first : sources; s && !b->failed; s = s->next) {
+        if (s->kind != NODE_MAPPING) {
+            FAIL(b, sources->line, "<< needs a group of keys or a list of them, as in <<: *name");
+            break;
+        }
+        for (const struct config_node *key = s->first; key; key = key->next->next) {
+            if (map_get(&keys, key->text))
+                continue;
+            append(to, copy_node(b, key, sources->line));
+            append(to, copy_node(b, key->next, sources->line));
+        }
+        note_keys(&keys, s);
+    }
+    map_fini(&keys);
+}
+
+/* Takes the merge key out of a complete mapping and puts the merged pairs at its end. */
+static void resolve_merge_key(struct builder *b, struct open_node *mapping)
+{
+    struct config_node *key = mapping->node->first, *sources = NULL;
+    mapping->node->first = NULL;
+    mapping->node->count = 0;
+    mapping->node->size = NODE_BYTES;
+    mapping->tail = &mapping->node->first;
+    while (key) {
+        struct config_node *value = key->next, *next = value->next;
+        if (!key->plain || !slice_is(key->text, "<<")) {
+            append(mapping, key);
+            append(mapping, value);
+        } else if (sources) {
+            FAIL(b, key->line, "<< is given twice; write <<: [*first, *second]");
+        } else {
+            sources = value;
+            sources->next = NULL;
+        }
+        key = next;
+    }
+    if (sources)
+        merge(b, mapping, sources);
+}
+
+/* Gives a complete node to its parent. An anchor counts only from here on, so no node can contain itself. */
+static void finish(struct builder *b, struct config_node *n, struct slice anchor)
+{
+    if (anchor.len)
+        assert_always(map_put(&b->anchors, anchor, n) == BG_OK);
+    if (b->depth)
+        append(&b->open[b->depth - 1], n);
+    else if (b->document.root && !config_node_is_null(n))
+        FAIL(b, b->document_line, "a second document (---) begins here; the file must be one");
+    else if (!config_node_is_null(n))
+        b->document.root = n;
+}
+
+/* Returns a copy of an anchor's name that lives as long as the document. A tag such as !vault or !env asks for a value
+ * that only another tool can supply, so its argument must not become the value. */
+static struct slice take_properties(struct builder *b, const yaml_char_t *anchor, const char *tag, size_t line)
+{
+    if (tag && (strncmp(tag, STANDARD_TAG, strlen(STANDARD_TAG)) != 0 || strcmp(tag, STANDARD_TAG "binary") == 0))
+        FAIL(b, line,
+             "a tag (!name) is not supported here; write the value, in quotes if it begins with !, or ${NAME}");
+    return anchor ? new_node(b, NODE_SCALAR, line, slice_str((const char *)anchor))->text : SLICE_NONE;
+}
+
+static void on_scalar(struct builder *b, const yaml_event_t *ev, size_t line)
+{
+    const char *tag = (const char *)ev->data.scalar.tag;
+    yaml_scalar_style_t style = ev->data.scalar.style;
+    struct config_node *n = new_node(b, NODE_SCALAR, line, slice_make(ev->data.scalar.value, ev->data.scalar.length));
+    n->plain = tag ? strcmp(tag, STANDARD_TAG "str") != 0 : style == YAML_PLAIN_SCALAR_STYLE;
+    n->block = style == YAML_LITERAL_SCALAR_STYLE || style == YAML_FOLDED_SCALAR_STYLE;
+    if (b->repaired && memmem(n->text.ptr, n->text.len, REPLACEMENT, strlen(REPLACEMENT)))
+        FAIL(b, line, "this line is not UTF-8; save the file as UTF-8");
+    finish(b, n, take_properties(b, ev->data.scalar.anchor, tag, line));
+}
+
+static void on_start(struct builder *b, enum node_kind kind, const yaml_char_t *anchor, const yaml_char_t *tag,
+                     size_t line)
+{
+    struct config_node *n = new_node(b, kind, line, SLICE_LIT(""));
+    if (b->depth == DEPTH_MAX)
+        FAIL(b, line, "lists and groups are nested more than %d deep", DEPTH_MAX);
+    else
+        b->open[b->depth++] = (struct open_node){n, &n->first, take_properties(b, anchor, (const char *)tag, line)};
+}
+
+static void on_end(struct builder *b)
+{
+    struct open_node *o = &b->open[--b->depth];
+    if (o->node->kind == NODE_MAPPING)
+        resolve_merge_key(b, o);
+    finish(b, o->node, o->anchor);
+}
+
+static void on_alias(struct builder *b, const char *anchor, size_t line)
+{
+    const struct config_node *target = map_get(&b->anchors, slice_str(anchor));
+    if (target)
+        finish(b, copy_node(b, target, line), SLICE_NONE);
+    else
+        FAIL(b, line,
+             "this alias (*name) has no complete anchor (&name) above it; a text that begins with * needs quotes");
+}
+
+static void on_event(struct builder *b, const yaml_event_t *ev)
+{
+    size_t line = ev->start_mark.line + 1;
+    if (ev->type == YAML_SCALAR_EVENT)
+        on_scalar(b, ev, line);
+    else if (ev->type == YAML_ALIAS_EVENT)
+        on_alias(b, (const char *)ev->data.alias.anchor, line);
+    else if (ev->type == YAML_MAPPING_START_EVENT)
+        on_start(b, NODE_MAPPING, ev->data.mapping_start.anchor, ev->data.mapping_start.tag, line);
+    else if (ev->type == YAML_SEQUENCE_START_EVENT)
+        on_start(b, NODE_LIST, ev->data.sequence_start.anchor, ev->data.sequence_start.tag, line);
+    else if (ev->type == YAML_MAPPING_END_EVENT || ev->type == YAML_SEQUENCE_END_EVENT)
+        on_end(b);
+    else if (ev->type == YAML_DOCUMENT_START_EVENT)
+        b->document_line = line;
+}
+
+/* Reports libyaml's error with its most likely cause. An error of the encoding comes with an offset and no line. */
+static void report_syntax(struct builder *b, const yaml_parser_t *p, struct slice text)
+{
+    static const char *const hints[][2] = {
+        {"cannot start any token", " (a tab? indent with blanks)"},
+        {"did not find expected key", " (is this line indented as its neighbours are?)"},
+        {"did not find expected '-' indicator", " (is this line indented as its neighbours are?)"},
+        {"mapping values are not",
+         " (is this line indented as its neighbours are? a value such as \"::\" needs quotes)"},
+        {"did not find expected node", " (inside [ ] and { }, a value that begins with a colon needs quotes)"},
+        {"did not find expected ','", " (a missing bracket? inside [ ] and { }, ${NAME} needs quotes)"},
+        {"expected alphabetic or numeric", " (a value that begins with * or & needs quotes)"},
+        {"control characters", " (save the file as UTF-8)"},
+    };
+    const char *why = p->problem ? p->problem : "not readable as YAML", *hint = "";
+    size_t line = p->error == YAML_READER_ERROR ? 1 : p->problem_mark.line + 1;
+    for (size_t i = 0; p->error == YAML_READER_ERROR && i < p->problem_offset && i < text.len; i++)
+        line += text.ptr[i] == '\n';
+    for (size_t i = 0; i < ARRAY_SIZE(hints); i++)
+        hint = strstr(why, hints[i][0]) ? hints[i][1] : hint;
+    FAIL(b, line, "not YAML: %s%s%s%s", p->context ? p->context : "", p->context ? ", " : "", why, hint);
+}
+
+/* Copies the text and replaces each byte that is not UTF-8, so that Latin-1 in a comment does no harm. libyaml itself
+ * reads UTF-16 that begins with a byte order mark. Returns whether a byte was replaced. */
+static bool repair_encoding(struct slice text, struct buf *out)
+{
+    bool utf16 = text.len >= 2 && (memcmp(text.ptr, "\xff\xfe", 2) == 0 || memcmp(text.ptr, "\xfe\xff", 2) == 0);
+    for (size_t at = 0; at < text.len; at++) {
+        size_t valid = utf16 ? text.len : utf8_valid_prefix(text.ptr + at, text.len - at);
+        buf_add(out, text.ptr + at, valid);
+        at += valid;
+        buf_puts(out, at < text.len ? REPLACEMENT : "");
+    }
+    assert_always(buf_ok(out));
+    return out->len != text.len;
+}
+
+struct config_document config_document_parse(const char *name, struct slice text, struct config_report *report)
+{
+    struct builder b = {.name = name, .report = report};
+    struct buf input;
+    yaml_parser_t parser;
+    buf_init(&input, 0);
+    map_init(&b.anchors);
+    b.repaired = repair_encoding(text, &input);
+    assert_always(yaml_parser_initialize(&parser));
+    yaml_parser_set_input_string(&parser, input.len ? input.data : (const uint8_t *)"", input.len);
+    for (bool end = false; !end && !b.failed;) {
+        yaml_event_t ev;
+        if (yaml_parser_parse(&parser, &ev))
+            on_event(&b, &ev);
+        else
+            report_syntax(&b, &parser, buf_slice(&input));
+        end = ev.type == YAML_STREAM_END_EVENT;
+        yaml_event_delete(&ev);
+    }
+    if (!b.failed && !b.document.root)
+        FAIL(&b, 0, "the file is empty");
+    yaml_parser_delete(&parser);
+    map_fini(&b.anchors);
+    buf_fini(&input);
+    b.document.root = b.failed ? NULL : b.document.root;
+    return b.document;
+}
+
+void config_document_fini(struct config_document *document)
+{
+    while (document->allocated) {
+        struct config_node *n = document->allocated;
+        document->allocated = n->allocated;
+        free(n);
+    }
+}

@@ -1,0 +1,39 @@
+/*
+ * config_document.h: a YAML text as a tree in which aliases and merge keys are resolved. The tree knows no options.
+ */
+#ifndef BEAMGATE_CONFIG_DOCUMENT_H
+#define BEAMGATE_CONFIG_DOCUMENT_H
+
+#include "config.h"
+
+enum node_kind { NODE_SCALAR, NODE_LIST, NODE_MAPPING };
+
+struct config_node {
+    enum node_kind kind;
+    bool plain; /* The scalar has no quotes and no tag that makes it a text. */
+    bool block; /* The scalar is written with | or >. */
+    size_t line;
+    struct slice text;             /* The text of a scalar is followed by a zero byte. */
+    struct config_node *first;     /* The children of a mapping are keys and values in turn. */
+    struct config_node *next;      /* This is the next child of the same parent. */
+    size_t count;                  /* This is the number of children. */
+    size_t size;                   /* A copy of the node and its children counts this much towards the limit. */
+    struct config_node *allocated; /* All nodes of a document form one chain. */
+};
+
+struct config_document {
+    const struct config_node *root; /* The root is NULL if the text is empty or cannot be parsed. */
+    struct config_node *allocated;
+};
+
+/* Returns whether a node is YAML's null: nothing, ~ or null without quotes. */
+bool config_node_is_null(const struct config_node *node);
+
+/* Parses text, which name stands for in messages. If the root is NULL, the report says why. The caller frees the result
+ * with config_document_fini() in either case. */
+struct config_document config_document_parse(const char *name, struct slice text, struct config_report *report);
+
+/* Frees all nodes. */
+void config_document_fini(struct config_document *document);
+
+#endif
