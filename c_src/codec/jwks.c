@@ -259,20 +259,27 @@ static const struct jwt_algorithm *algorithm_of(const json_t *jwk, const struct 
     return alg && alg->key_type == kind->key_type && (!want || alg == want) ? alg : NULL;
 }
 
-/* False: not a key for us. */
-static bool take_jwk(const json_t *jwk, const char *wanted, struct jwt_key *k, struct buf *a, struct buf *b)
+/* Returns BG_OK, or BG_EINVAL with the reason why this is not a key for us. */
+static int take_jwk(const json_t *jwk, const char *wanted, struct jwt_key *k, struct buf *a, struct buf *b, struct err *e)
 {
     const struct kind *kind = kind_of(jwk);
     const char *kid = text_of(jwk, "kid");
-    k->alg = kind && may_verify(jwk) ? algorithm_of(jwk, kind, wanted) : NULL;
-    if (!k->alg || (kid && strlen(kid) > JWT_KID_MAX) || (json_object_get(jwk, "kid") && !kid))
-        return false;
+    if (!kind)
+        return err_set(e, BG_EINVAL, 0, "its kty and crv are none of RSA, EC P-256, OKP Ed25519 and oct");
+    if (!may_verify(jwk))
+        return err_set(e, BG_EINVAL, 0, "its use or key_ops is not for verifying signatures");
+    k->alg = algorithm_of(jwk, kind, wanted);
+    if (!k->alg)
+        return err_set(e, BG_EINVAL, 0, "it is not for %s", wanted ? wanted : "a supported alg");
+    if ((kid && strlen(kid) > JWT_KID_MAX) || (json_object_get(jwk, "kid") && !kid))
+        return err_set(e, BG_EINVAL, 0, "its kid is no string of at most %d bytes", JWT_KID_MAX);
     if (kind->make)
         k->pkey = kind->make(jwk, a, b);
-    bool ok = kind->make ? k->pkey && check_pkey(k, NULL) == BG_OK
-                         : bytes_of(jwk, "k", a) && take_secret(k, buf_slice(a), NULL) == BG_OK;
-    k->kid = ok && kid ? slice_dup(slice_str(kid)) : NULL;
-    return ok && (!kid || k->kid);
+    if (kind->make ? !k->pkey : !bytes_of(jwk, "k", a))
+        return err_set(e, BG_EINVAL, 0, "its key material is missing or invalid");
+    int rc = kind->make ? check_pkey(k, e) : take_secret(k, buf_slice(a), e);
+    k->kid = rc == BG_OK && kid ? slice_dup(slice_str(kid)) : NULL;
+    return rc == BG_OK && kid && !k->kid ? err_set(e, BG_ENOMEM, 0, "no memory for a key") : rc;
 }
 
 /* Two keys between which a token could not choose. */
@@ -287,12 +294,13 @@ static bool is_double(const struct jwt_keys *keys, const struct jwt_key *k)
 static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, struct err *e)
 {
     struct buf a, b;
+    struct err first = {0};
     int rc = BG_OK;
     buf_init(&a, KEY_BYTES_MAX);
     buf_init(&b, KEY_BYTES_MAX);
     for (size_t i = 0; rc == BG_OK && i < json_array_size(list); i++) {
         struct jwt_key k = {0};
-        bool ours = take_jwk(json_array_get(list, i), alg, &k, &a, &b);
+        bool ours = take_jwk(json_array_get(list, i), alg, &k, &a, &b, i ? NULL : &first) == BG_OK;
         if (ours && is_double(keys, &k))
             rc = err_set(e, BG_EINVAL, 0, "two of its keys have the same kid");
         else if (ours)
@@ -305,16 +313,22 @@ static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, 
     buf_fini(&a);
     buf_fini(&b);
     ERR_clear_error(); /* keys that OpenSSL would not have */
-    return rc == BG_OK && keys->count == 0 ? err_set(e, BG_EINVAL, 0, "none of its keys can be used") : rc;
+    if (rc != BG_OK || keys->count)
+        return rc;
+    return err_set(e, BG_EINVAL, 0, "none of its keys can be used%s%s", first.text[0] ? "; the first: " : "", first.text);
 }
 
 struct jwt_keys *jwt_keys_parse(struct slice jwks, const char *alg, struct err *e)
 {
-    json_t *root = jwks.len <= JWKS_BYTES_MAX ? json_loadb(jwks.ptr, jwks.len, JSON_REJECT_DUPLICATES, NULL) : NULL;
+    json_error_t where = {0}; /* Its text is not shown, because it quotes the file, which may hold secrets. */
+    json_t *root = jwks.len <= JWKS_BYTES_MAX ? json_loadb(jwks.ptr, jwks.len, JSON_REJECT_DUPLICATES, &where) : NULL;
     const json_t *list = json_object_get(root, "keys");
     size_t n = json_array_size(list);
     struct jwt_keys *keys = NULL;
-    if (!root || !json_is_array(list))
+    if (!root && jwks.len && where.line > 0)
+        err_set(e, BG_EINVAL, 0, "is not JSON at line %d, column %d (%s)", where.line, where.column,
+                json_error_code(&where) == json_error_duplicate_key ? "a name is given twice" : "a comment? a stray comma?");
+    else if (!root || !json_is_array(list))
         err_set(e, BG_EINVAL, 0, "is no JSON Web Key Set of at most %d bytes", JWKS_BYTES_MAX);
     else if (n > JWKS_KEYS_MAX)
         err_set(e, BG_ELIMIT, 0, "holds %zu keys; allowed are %d", n, JWKS_KEYS_MAX);

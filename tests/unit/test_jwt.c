@@ -113,8 +113,11 @@ static void what_is_no_set_or_an_ambiguous_one_is_refused(void **state)
         {"", "is no JSON Web Key Set of at most 262144 bytes"},
         {"[]", "is no JSON Web Key Set of at most 262144 bytes"},
         {"{\"keys\":{}}", "is no JSON Web Key Set of at most 262144 bytes"},
-        {"{\"keys\":[],\"keys\":[]}", "is no JSON Web Key Set of at most 262144 bytes"},
-        {"{\"keys\":[" OCT "}]} x", "is no JSON Web Key Set of at most 262144 bytes"},
+        {"{\"keys\":[],\"keys\":[]}", "is not JSON at line 1, column 17 (a name is given twice)"},
+        {"{\"keys\":[" OCT "}]} x", "is not JSON at line 1, column 90 (a comment? a stray comma?)"},
+        {"{\"keys\":[\n" OCT "},\n]}", "is not JSON at line 3, column 1 (a comment? a stray comma?)"},
+        {"{\"keys\":[" OCT ",\"use\":\"enc\"}]}",
+         "none of its keys can be used; the first: its use or key_ops is not for verifying signatures"},
         {"{\"keys\":[]}", "none of its keys can be used"},
         {"{\"keys\":[" OCT ",\"kid\":\"a\"}," OCT ",\"kid\":\"a\"}]}", "two of its keys have the same kid"},
     };
