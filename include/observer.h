@@ -24,5 +24,7 @@ void observer_link_down(struct observer *o, const struct dist_link *l);
 /* The functions that Observer and etop call; their context is the observer. */
 extern const struct rpc_entry observer_entries[];
 extern const size_t observer_entries_count;
+/* What only a shell asks about memory, statistics and tables. */
+struct rpc_group observer_shell(struct observer *o);
 
 #endif

@@ -48,6 +48,8 @@ void process_state_string(struct buf *out, const char *text);
 
 /* What the list shows of p; zero on a stale handle. */
 struct process_row process_row(const struct process_table *pt, handle_t p);
+/* Appends the state as a map, which always has kind. A stale handle has an empty one. */
+void process_put_state(const struct process_table *pt, handle_t p, struct buf *out);
 /* {status, Pid, {module, beamgate}, [[], running, Pid, [], [{header, _}, {data, Pairs}, {data, [{"State", State}]}]]}:
  * as sys:get_status/1 of a gen_server, with the pairs of the state among what Observer shows line by line. */
 void process_put_status(const struct process_table *pt, handle_t p, struct buf *out);

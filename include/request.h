@@ -192,7 +192,7 @@ void gateway_node_down(struct gateway *gw, struct slice node);
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id);
 /* For showing them; valid as long as the gateway. */
 const struct breakers *gateway_breakers(const struct gateway *gw);
-const struct node_selector *gateway_node_selector(const struct gateway *gw);
+struct node_selector *gateway_node_selector(const struct gateway *gw);
 const struct function_times *gateway_times(const struct gateway *gw);
 /* What a stream is about, for people; the slices are borrowed until the loop turns. False on a stale tag. */
 struct stream_view {

@@ -34,6 +34,7 @@ struct rpc_group rpc_config_db(struct config_api *a);
 struct rpc_group rpc_config_failed(struct config_api *a);
 struct rpc_group rpc_config_puller(struct config_api *a);
 struct rpc_group rpc_config_receiver(struct config_api *a);
+struct rpc_group rpc_json_config(struct config_api *a);
 
 struct limiter_api {
     struct rate_limiter *limiter; /* NULL: switched off */
@@ -79,6 +80,18 @@ struct node_api {
     const struct rpc_table *table;
 };
 struct rpc_group rpc_node(struct node_api *a);
+
+struct facts;
+
+/* The time, the host, and the numbers and switches of the configuration. */
+struct rpc_group rpc_system(struct facts *f);
+
+/* The rules that requests go through, for a Request and a FunConfig that the caller hands over. */
+struct rules_api {
+    const struct facts *facts;
+    const struct mfa_rules *rules;
+};
+struct rpc_group rpc_rules(struct rules_api *a);
 
 /* library_servers.c: the processes that an Elixir gateway registers, which pass requests on to the table. */
 struct library_servers {

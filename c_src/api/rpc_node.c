@@ -123,6 +123,23 @@ static enum rpc_outcome is_loaded(void *ctx, const struct rpc_call *call, struct
     return RPC_RETURN;
 }
 
+/* [{Module, preloaded}] */
+static enum rpc_outcome all_loaded(void *ctx, const struct rpc_call *call, struct buf *out)
+{
+    const struct rpc_table *t = ((const struct node_api *)ctx)->table;
+    struct term_list_mark m = term_list_open(out);
+    const char *last = RPC_ANY_MODULE;
+    (void)call;
+    for (size_t i = 0; i < t->count; i++) {
+        const char *module = t->entries[t->order[i]].module;
+        if (strcmp(module, last) != 0 && strcmp(module, RPC_ANY_MODULE) != 0)
+            prop_atom(out, module, "preloaded");
+        last = module;
+    }
+    term_list_end(out, m);
+    return RPC_RETURN;
+}
+
 /* ---- module_info, __info__ ----------------------------------------------------------------------------- */
 
 /* The functions of a module as pairs {Name, Arity}, in the order of their names. infos: those of every module too. */
@@ -208,6 +225,7 @@ struct rpc_group rpc_node(struct node_api *a)
         {"Elixir.Code", "loaded?", 1, is_module},
         {"Elixir.Code", "ensure_loaded", 1, ensure_loaded},
         {"code", "ensure_loaded", 1, ensure_loaded},
+        {"code", "all_loaded", 0, all_loaded},
         {"code", "which", 1, which},
         {"code", "is_loaded", 1, is_loaded},
         {RPC_ANY_MODULE, "module_info", 0, module_info},

@@ -33,6 +33,22 @@ enum rpc_outcome rpc_argument_error(struct buf *out, struct slice message)
     return RPC_ERROR;
 }
 
+struct fun_config *rpc_read_fun_config(struct slice term, struct buf *out)
+{
+    struct fun_config_reasons why = {.count = 0};
+    struct buf text;
+    if (!rpc_is_struct(term, RPC_STRUCT_FUN_CONFIG))
+        return NULL;
+    struct fun_config *fc = fun_config_from_term(term, SLICE_NONE, &why);
+    if (fc)
+        return fc;
+    buf_init(&text, 0);
+    buf_printf(&text, "invalid FunConfig: %s", why.count ? why.text[0] : "no memory");
+    (void)rpc_argument_error(out, buf_slice(&text));
+    buf_fini(&text);
+    return NULL;
+}
+
 /* The fields as one object; those that are nil or missing are left out. */
 static int put_payload(struct buf *json, struct slice term, struct err *e)
 {

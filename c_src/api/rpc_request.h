@@ -27,6 +27,10 @@ bool rpc_is_struct(struct slice term, const char *module);
 #define RPC_STRUCT_REQUEST "Elixir.PhoenixGenApi.Structs.Request"
 #define RPC_STRUCT_FUN_CONFIG "Elixir.PhoenixGenApi.Structs.FunConfig"
 
+/* Compiles a FunConfig struct; the caller unrefs it. NULL: the function ends with RPC_ERROR, and out has an ArgumentError
+ * with the reason, or nothing when the term is no such struct. */
+struct fun_config *rpc_read_fun_config(struct slice term, struct buf *out) MUST_CHECK;
+
 /* Appends an exception struct with its message, as Elixir raises it; more keys, if any, follow as count pairs that the
  * caller appends. */
 void rpc_put_exception(struct buf *out, const char *module, struct slice message, uint32_t more);

@@ -43,8 +43,7 @@ static void set_count(struct buf *b, size_t head, uint32_t n)
         put_be32(b->data + head + HEAD_COUNT, n);
 }
 
-/* Appends the state as a map, which always has kind. A stale handle has an empty one. */
-static void put_state(const struct process_table *pt, handle_t p, struct buf *out)
+void process_put_state(const struct process_table *pt, handle_t p, struct buf *out)
 {
     struct process_state st = {.table = pt, .out = out};
     size_t head = out->len;
@@ -90,7 +89,7 @@ static void put_status_data(const struct process_table *pt, handle_t p, struct b
     put_atom_key(out, "data");
     term_put_list(out, 1);
     put_string_key(out, "State");
-    put_state(pt, p, out);
+    process_put_state(pt, p, out);
     term_put_nil(out);
     term_put_nil(out);
 }
@@ -127,7 +126,7 @@ void process_answer_system(const struct process_table *pt, handle_t p, struct di
     struct slice me = process_pid(pt, p, pid);
     buf_init(&reply, 0);
     if (term_is_atom(call->request, "get_state"))
-        put_state(pt, p, &reply);
+        process_put_state(pt, p, &reply);
     else if (term_is_atom(call->request, "get_status"))
         process_put_status(pt, p, &reply);
     else

@@ -158,7 +158,7 @@ const struct breakers *gateway_breakers(const struct gateway *gw)
     return gw->breakers;
 }
 
-const struct node_selector *gateway_node_selector(const struct gateway *gw)
+struct node_selector *gateway_node_selector(const struct gateway *gw)
 {
     return gw->selector;
 }

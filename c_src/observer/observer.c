@@ -170,11 +170,8 @@ static void put_numbers(const struct facts *f, struct buf *b)
         prop_uint(b, numbers[i].name, numbers[i].value);
 }
 
-static enum rpc_outcome sys_info(void *ctx, const struct rpc_call *call, struct buf *out)
+static void put_system(const struct observer *o, struct buf *out)
 {
-    const struct observer *o = ctx;
-    struct term_list_mark m = term_list_open(out);
-    (void)call;
     prop_key(out, "otp_release");
     term_put_string(out, "beamgate " BEAMGATE_VERSION);
     prop_key(out, "version");
@@ -184,6 +181,14 @@ static enum rpc_outcome sys_info(void *ctx, const struct rpc_call *call, struct 
     prop_atom(out, "smp_support", "false");
     prop_atom(out, "threads", "false");
     put_numbers(o->facts, out);
+}
+
+static enum rpc_outcome sys_info(void *ctx, const struct rpc_call *call, struct buf *out)
+{
+    const struct observer *o = ctx;
+    struct term_list_mark m = term_list_open(out);
+    (void)call;
+    put_system(o, out);
     prop_key(out, "alloc_info");
     put_allocators(out);
     put_memory_pairs(o, out);
@@ -191,19 +196,29 @@ static enum rpc_outcome sys_info(void *ctx, const struct rpc_call *call, struct 
     return RPC_RETURN;
 }
 
-/* What Observer and Diagnostics ask one by one. */
+/* The rows of the System tab one by one, and a few more. */
 static enum rpc_outcome system_info(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct observer *o = ctx;
-    if (term_is_atom(call->argv[0], "wordsize"))
-        return rpc_put_count(out, sizeof(void *));
-    if (term_is_atom(call->argv[0], "dirty_cpu_schedulers"))
-        return rpc_put_count(out, 0);
-    if (term_is_atom(call->argv[0], "process_count"))
-        return rpc_put_count(out, process_count(o->processes));
-    if (term_is_atom(call->argv[0], "ets_count"))
-        return rpc_put_count(out, observer_table_count(o->facts));
-    return rpc_badarg(out);
+    struct slice value;
+    struct buf all;
+    buf_init(&all, 0);
+    struct term_list_mark m = term_list_open(&all);
+    put_system(o, &all);
+    prop_key(&all, "system_version");
+    term_put_string(&all, "beamgate " BEAMGATE_VERSION);
+    prop_atom(&all, "kernel_poll", "false");
+    prop_uint(&all, "wordsize", sizeof(void *));
+    prop_uint(&all, "dirty_cpu_schedulers", 0);
+    prop_uint(&all, "dirty_io_schedulers", 0);
+    prop_uint(&all, "atom_count", 0);
+    prop_uint(&all, "creation", o->facts->self->creation);
+    term_list_end(&all, m);
+    bool known = buf_ok(&all) && observer_item(buf_slice(&all), call->argv[0], &value);
+    if (known)
+        term_put_raw(out, value);
+    buf_fini(&all);
+    return known ? RPC_RETURN : rpc_badarg(out);
 }
 
 /* ---- what else they ask --------------------------------------------------------------------------------- */
@@ -267,16 +282,23 @@ const struct rpc_entry observer_entries[] = {
     {OBSERVER_BACKEND, "get_table", 3, observer_get_table},
     {"appmon_info", "start_link2", 3, observer_start_appmon},
     {"application", "which_applications", 0, which_applications},
+    {"application", "which_applications", 1, which_applications},
+    {"application", "loaded_applications", 0, which_applications},
     {"beamgate", "module_info", 1, module_info},
     {"erlang", "system_info", 1, system_info},
     {"erlang", "processes", 0, observer_process_list},
     {"erlang", "registered", 0, observer_registered},
+    {"erlang", "process_info", 1, observer_process_info},
     {"erlang", "process_info", 2, observer_process_info},
-    {"erlang", "garbage_collect", 1, observer_collect_garbage},
+    {"erlang", "garbage_collect", 1, observer_is_alive},
+    {"erlang", "is_process_alive", 1, observer_is_alive},
     {"ets", "info", 1, observer_table_info},
     {"ets", "info", 2, observer_table_item},
     {"proc_lib", "translate_initial_call", 1, observer_initial_call},
     {"proc_lib", "get_label", 1, observer_label},
+    {"sys", "get_state", 1, observer_get_status},
+    {"sys", "get_state", 2, observer_get_status},
+    {"sys", "get_status", 1, observer_get_status},
     {"sys", "get_status", 2, observer_get_status},
 };
 const size_t observer_entries_count = ARRAY_SIZE(observer_entries);

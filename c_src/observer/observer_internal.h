@@ -48,6 +48,8 @@ void observer_put_pid(const struct observer *o, struct buf *b, handle_t p);
 void observer_put_function(struct buf *b, const char *function);
 /* The value of {Name, Value} in a list of such pairs; false when there is none. */
 bool observer_item(struct slice items, struct slice name, struct slice *value);
+/* Appends [{Name, Value}] of those pairs for a list of names. error:badarg when one is not there. */
+enum rpc_outcome observer_copy_items(struct slice items, struct slice names, struct buf *out);
 /* [{total, Bytes}, ...] as erlang:memory(). */
 void observer_put_memory(const struct observer *o, struct buf *b);
 /* [{1, Busy, Total}] in microseconds: one scheduler, the loop's thread. */
@@ -58,6 +60,8 @@ void observer_put_application(struct buf *b);
 /* Appends up to max rows {etop_proc_info, ...} from *pos on; returns how many: fewer than max when those were all.
  * Observer shows in the last column what a process is about; etop wants a function there. */
 uint32_t observer_put_processes(const struct observer *o, struct buf *b, uint32_t *pos, uint32_t max, bool for_etop);
+/* The process above p in the tree; HANDLE_NONE for the root. */
+handle_t observer_parent_of(const struct observer *o, handle_t p);
 /* {RootName, [{Pid, Name}], [{Parent, Child}], []}: the tree of the application. */
 void observer_put_tree(const struct observer *o, struct buf *b);
 
@@ -71,7 +75,7 @@ bool observer_put_objects(const struct observer *o, const struct fact_table *t, 
 /* Ends all, before the process table goes. */
 void observer_end_workers(struct observer *o);
 
-rpc_fn observer_process_info, observer_process_list, observer_registered, observer_collect_garbage,
+rpc_fn observer_process_info, observer_process_list, observer_registered, observer_is_alive,
     observer_initial_call, observer_label, observer_get_status;
 rpc_fn observer_port_list, observer_socket_list, observer_socket_info;
 rpc_fn observer_table_list, observer_table_info, observer_table_item;

@@ -150,7 +150,7 @@ static void put_items(const struct observer *o, handle_t p, struct buf *b)
 {
     const struct process_usage u = usage_process(o->facts, p);
     const struct process_ops *ops = process_ops(o->processes, p);
-    handle_t user = process_whereis(o->processes, SLICE_LIT("user"));
+    handle_t user = process_whereis(o->processes, SLICE_LIT("user")), parent = observer_parent_of(o, p);
     struct term_list_mark m = term_list_open(b);
     prop_key(b, "registered_name");
     if (u.info.name.len)
@@ -167,6 +167,16 @@ static void put_items(const struct observer *o, handle_t p, struct buf *b)
     prop_atom(b, "trap_exit", ops->exit ? "true" : "false");
     prop_key(b, "group_leader");
     observer_put_pid(o, b, user != HANDLE_NONE ? user : p);
+    prop_key(b, "parent");
+    if (parent != HANDLE_NONE)
+        observer_put_pid(o, b, parent);
+    else
+        term_put_atom(b, "undefined");
+    prop_key(b, "label");
+    if (u.row.about[0])
+        term_put_text(b, u.row.about);
+    else
+        term_put_atom(b, "undefined");
     put_dictionary(&u, b);
     put_relations(o, p, b);
     put_rest(b);
@@ -185,7 +195,7 @@ static bool copy_item(struct slice items, struct slice name, struct buf *out)
     return true;
 }
 
-static enum rpc_outcome copy_items(struct slice items, struct slice names, struct buf *out)
+enum rpc_outcome observer_copy_items(struct slice items, struct slice names, struct buf *out)
 {
     struct term_reader r = term_reader(names);
     struct slice name;
@@ -203,6 +213,22 @@ static enum rpc_outcome copy_items(struct slice items, struct slice names, struc
     return rpc_badarg(out);
 }
 
+/* What process_info/1 has. A process without a name lacks the first. */
+static void copy_usual_items(struct slice items, bool has_name, struct buf *out)
+{
+    static const char *const usual[] = {
+        "registered_name", "current_function", "initial_call",  "status",     "message_queue_len",  "links",
+        "dictionary",      "trap_exit",        "error_handler", "priority",   "group_leader",       "total_heap_size",
+        "heap_size",       "stack_size",       "reductions",    "garbage_collection", "suspending"};
+    struct term_list_mark m = term_list_open(out);
+    struct slice value;
+    for (size_t i = has_name ? 0 : 1; i < ARRAY_SIZE(usual) && rpc_option(items, usual[i], &value) && value.ptr; i++) {
+        prop_key(out, usual[i]);
+        term_put_raw(out, value);
+    }
+    term_list_end(out, m);
+}
+
 enum rpc_outcome observer_process_info(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct observer *o = ctx;
@@ -212,21 +238,24 @@ enum rpc_outcome observer_process_info(void *ctx, const struct rpc_call *call, s
         return rpc_badarg(out);
     if (p == HANDLE_NONE)
         return rpc_put_atom(out, "undefined");
-    if (term_is_atom(call->argv[1], "registered_name") && !process_info(o->processes, p).name.len) {
+    bool has_name = process_info(o->processes, p).name.len > 0;
+    if (call->argc == 2 && term_is_atom(call->argv[1], "registered_name") && !has_name) {
         term_put_nil(out); /* without a key, when it alone is asked for */
         return RPC_RETURN;
     }
     buf_init(&items, 0);
     put_items(o, p, &items);
-    enum rpc_outcome how = copy_item(buf_slice(&items), call->argv[1], out)
-                               ? RPC_RETURN
-                               : copy_items(buf_slice(&items), call->argv[1], out);
+    enum rpc_outcome how = RPC_RETURN;
+    if (call->argc == 1)
+        copy_usual_items(buf_slice(&items), has_name, out);
+    else if (!copy_item(buf_slice(&items), call->argv[1], out))
+        how = observer_copy_items(buf_slice(&items), call->argv[1], out);
     buf_fini(&items);
     return how;
 }
 
-/* True for a process that lives: it has no garbage at any time. */
-enum rpc_outcome observer_collect_garbage(void *ctx, const struct rpc_call *call, struct buf *out)
+/* Also garbage_collect/1: a process that lives has no garbage at any time. */
+enum rpc_outcome observer_is_alive(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     handle_t p;
     if (!read_pid(ctx, call->argv[0], &p))
@@ -265,15 +294,28 @@ enum rpc_outcome observer_label(void *ctx, const struct rpc_call *call, struct b
     return RPC_RETURN;
 }
 
-/* exit:noproc for a process that has ended, as sys has it. */
+/* sys:get_status and get_state of a pid, a name or {Name, Node}. As in OTP, one that has ended is
+ * exit:{noproc, {sys, Function, Args}}. */
 enum rpc_outcome observer_get_status(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct observer *o = ctx;
-    handle_t p = process_resolve(o->processes, call->argv[0]);
+    struct term_reader r = term_reader(call->argv[0]);
+    struct slice name = call->argv[0];
+    uint32_t arity;
+    if (term_read_tuple(&r, &arity) == BG_OK && arity == 2 && term_skip(&r, &name) != BG_OK)
+        return rpc_badarg(out);
+    handle_t p = process_resolve(o->processes, name);
     if (p == HANDLE_NONE) {
-        term_put_atom(out, "noproc");
+        prop_key(out, "noproc");
+        term_put_tuple(out, 3);
+        term_put_atom(out, "sys");
+        term_put_atom_slice(out, call->function);
+        term_put_raw(out, call->args);
         return RPC_EXIT;
     }
-    process_put_status(o->processes, p, out);
+    if (slice_is(call->function, "get_state"))
+        process_put_state(o->processes, p, out);
+    else
+        process_put_status(o->processes, p, out);
     return RPC_RETURN;
 }

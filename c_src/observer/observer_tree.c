@@ -36,8 +36,7 @@ static enum observer_part part_of(const struct process_info *info)
     return ours ? PART_CONFIG : PART_ROOT;
 }
 
-/* HANDLE_NONE for the root. */
-static handle_t parent_of(const struct observer *o, handle_t p)
+handle_t observer_parent_of(const struct observer *o, handle_t p)
 {
     const struct process_info info = process_info(o->processes, p);
     handle_t root = o->part[PART_ROOT], parent = process_row(o->processes, p).parent;
@@ -92,7 +91,7 @@ static void draw(struct tree *t, handle_t p)
     handle_t chain[TREE_DEPTH];
     char text[BOX_TEXT];
     unsigned n = 0;
-    for (; p != HANDLE_NONE && !is_drawn(t, p); p = parent_of(t->o, p)) {
+    for (; p != HANDLE_NONE && !is_drawn(t, p); p = observer_parent_of(t->o, p)) {
         if (n == TREE_DEPTH)
             return;
         chain[n++] = p;
@@ -101,7 +100,7 @@ static void draw(struct tree *t, handle_t p)
         return;
     while (n-- > 0) {
         box_text(t->o, chain[n], text);
-        put_box(t, chain[n], text, parent_of(t->o, chain[n]));
+        put_box(t, chain[n], text, observer_parent_of(t->o, chain[n]));
         t->drawn[t->count++] = chain[n];
     }
 }

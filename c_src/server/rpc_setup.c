@@ -38,6 +38,7 @@ static void fill_contexts(struct server *s)
     s->relay_api = (struct relay_api){
         .groups = s->relay_groups, .config = s->config, .timers = &s->timers, .later = s->later};
     s->node_api = (struct node_api){&s->self, s->cluster, s->processes, &s->rpc};
+    s->rules_api = (struct rules_api){&s->facts, &s->access.rules};
 }
 
 int server_rpc_start(struct server *s)
@@ -55,11 +56,15 @@ int server_rpc_start(struct server *s)
         rpc_config_failed(&s->config_api),
         rpc_config_puller(&s->config_api),
         rpc_config_receiver(&s->config_api),
+        rpc_json_config(&s->config_api),
+        rpc_rules(&s->rules_api),
+        rpc_system(&s->facts),
         rpc_rate_limiter(&s->limiter_api),
         rpc_executor(&s->executor_api),
         rpc_print(&s->print_api),
         rpc_telemetry(s->telemetry_handlers),
         {observer_entries, observer_entries_count, s->observer},
+        observer_shell(s->observer),
         rpc_gateways(s->gateways),
         rpc_broadcasts(s->broadcasts),
         rpc_relay(&s->relay_api),

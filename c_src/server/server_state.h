@@ -69,6 +69,7 @@ struct server {
     struct limiter_api limiter_api;
     struct print_api print_api;
     struct node_api node_api;
+    struct rules_api rules_api;
     struct library_servers library;
     struct observer *observer;
     struct diagnostics *diagnostics;
