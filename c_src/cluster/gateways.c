@@ -17,7 +17,7 @@
 #include "map.h"
 #include "rpc_args.h"
 
-enum { HIDDEN_MAX = 1000 };
+enum { HIDDEN_MAX = 1000, TIMEOUTS_MAX = 3 };
 #define ROUND_US UINT64_C(30000000)
 #define ANSWER_MS 2000                  /* for the hidden node */
 #define ANSWER_US UINT64_C(5000000)     /* for the node that asks it */
@@ -44,6 +44,7 @@ struct hidden_node {
     handle_t listed_by; /* the link to the node that listed it last */
     uint64_t listed_us;
     uint64_t ask_us; /* when it may be asked again what it is */
+    uint32_t timeouts; /* of questions in a row */
     size_t name_len;
     char name[];
 };
@@ -105,6 +106,9 @@ static void on_gateway(struct gateways *g, struct hidden_node *n)
         pg_scope_link_up(g->scope, l);
 }
 
+static void ask_what_it_is(struct gateways *g, struct hidden_node *n, const struct dist_link *through);
+
+/* A gateway that stands still for some seconds is asked again, so that it does not pass for no gateway. */
 static void on_what_it_is(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct gateways *g = owner;
@@ -112,14 +116,19 @@ static void on_what_it_is(void *owner, uint64_t tag, enum call_outcome outcome, 
     g->questions--;
     if (!n)
         return;
+    const struct dist_link *through = cluster_link_by_handle(g->o.cluster, n->listed_by);
+    bool timed_out = outcome == CALL_TIMEOUT || (outcome == CALL_BADRPC && term_is_atom(value, "timeout"));
+    n->timeouts = timed_out ? (n->timeouts + 1) % TIMEOUTS_MAX : 0;
     if (outcome == CALL_RETURN && term_is_atom(value, "true"))
         on_gateway(g, n);
+    else if (n->timeouts > 0 && through)
+        ask_what_it_is(g, n, through);
     else if (outcome == CALL_NODEDOWN)
         n->ask_us = 0; /* it has gone, or the node that was to ask it */
 }
 
 /* rpc:call(Node, 'Elixir.Beamgate', gateway, [], Timeout) on the node that listed it. */
-static void ask_what_it_is(struct gateways *g, struct hidden_node *n, struct slice through)
+static void ask_what_it_is(struct gateways *g, struct hidden_node *n, const struct dist_link *through)
 {
     struct buf *b = &g->args;
     buf_reset(b);
@@ -130,8 +139,8 @@ static void ask_what_it_is(struct gateways *g, struct hidden_node *n, struct sli
     term_put_nil(b);
     term_put_uint(b, ANSWER_MS);
     term_put_nil(b);
-    if (buf_ok(b) && remote_call(g->o.calls, through, CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US, on_what_it_is, g,
-                                 n->self) != HANDLE_NONE) {
+    if (buf_ok(b) && remote_call(g->o.calls, dist_link_node(through), CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US,
+                                 on_what_it_is, g, n->self) != HANDLE_NONE) {
         n->ask_us = g->o.timers->now_us + ASK_AGAIN_US;
         n->is_other = false;
         g->questions++;
@@ -155,7 +164,7 @@ static void on_listed(struct gateways *g, struct slice name, const struct dist_l
     if (n->is_gateway)
         keep_connected(g, n);
     else if (n->listed_us >= n->ask_us)
-        ask_what_it_is(g, n, dist_link_node(l));
+        ask_what_it_is(g, n, l);
 }
 
 static void on_list(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)

@@ -95,6 +95,11 @@ static void other_hidden_nodes_are_asked_about_rarely_and_left_alone(void **stat
         gateways_link_up(g, world.l);
         expect_call(world.l, "nodes", "['rem-12@h']");
         expect_call(world.l, "rpc,call,['rem-12@h'", noes[i]);
+        for (int again = 0; strstr(noes[i], "timeout") && again < 2; again++) { /* */
+            assert_false(gateways_all_met(g, "part"));
+            expect_call(world.l, "rpc,call,['rem-12@h'", noes[i]);
+        }
+        assert_true(gateways_all_met(g, "part"));
         for (uint64_t s = 30; s < 600; s += 30) {
             wait_us(30000000);
             expect_call(world.l, "nodes", "['rem-12@h']");
