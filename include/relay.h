@@ -16,6 +16,8 @@
 #include "timers.h"
 
 enum relay_type { RELAY_PUBLIC, RELAY_PRIVATE, RELAY_STRICT_PRIVATE, RELAY_TYPES };
+/* Who has created a group. The numbers are sent to other gateways. */
+enum relay_origin { RELAY_BY_APPLICATION, RELAY_BY_REQUEST, RELAY_BY_JOIN, RELAY_ORIGINS };
 enum relay_status { RELAY_ACTIVE, RELAY_PENDING, RELAY_MUTED, RELAY_GONE, RELAY_STATUSES };
 
 /* How a function of the groups ends. X(id, word): the library's atom, or a further one of ours. */
@@ -142,6 +144,7 @@ struct relay_group {
     uint32_t ends;     /* connections of all who receive, on all gateways */
     uint32_t absent_s; /* private: as for members */
     uint8_t type;      /* enum relay_type */
+    uint8_t origin;    /* enum relay_origin; it never changes between the application and clients */
     bool fleeting : 1; /* without members it is not there */
     bool there : 1;    /* to users of the groups */
     uint32_t len;
@@ -188,7 +191,7 @@ struct relay {
     /* All private but count, joined, tells and news. */
     struct slots groups;  /* records of all kinds */
     struct slots members; /* likewise */
-    struct map by_id;
+    struct map by_id[2];  /* the application's groups, and those of clients: an id may have a record in each */
     struct relay_gateway *gateways; /* the first is this one */
     uint32_t gateways_count;
     uint32_t count;  /* groups that are there */
@@ -201,7 +204,7 @@ struct relay {
     } over_members, over_groups;
     uint32_t spare_member, spare_group; /* where to look next for a record that makes room */
     bool tells;      /* there are other gateways: changes go to news */
-    struct buf news; /* records, one after another */
+    struct buf news; /* the elements of a list of records, one after another */
     uint32_t news_count;
 };
 
@@ -222,11 +225,12 @@ enum relay_end {
 
 struct relay_new {
     enum relay_type type;
-    bool fleeting;
+    enum relay_origin origin; /* a group that a join creates ends with its last member */
     uint64_t client; /* who asks, for his share; 0: a node */
 };
 
-/* Group and user ids are any bytes. Where *m is filled, the caller adds the connection to (*m)->ends: it is counted. */
+/* Group and user ids are any bytes. Where *m is filled, the caller adds the connection to (*m)->ends: it is counted.
+ * The application's group replaces one that a join has created (R-107). */
 enum relay_answer relay_create(struct relay *r, struct slice group, const struct relay_new *new, struct slice user,
                                enum relay_end end, struct relay_member **m);
 /* actor: ptr NULL: nobody is named. */

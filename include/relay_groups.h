@@ -49,7 +49,8 @@ struct relay_process {
     handle_t channel; /* one of this gateway's; HANDLE_NONE: */
     struct slice pid; /* any pid term; empty: nothing, as with nil */
 };
-/* relay_create() and relay_join() with a connection, which ends with its process. */
+/* relay_create() and relay_join() with a connection, which ends with its process. Clients get RELAY_NOT_READY for a new
+ * group until relay_groups_ready(). */
 enum relay_answer relay_groups_create(struct relay_groups *rg, struct slice group, const struct relay_new *new,
                                       struct slice user, struct relay_process p);
 enum relay_answer relay_groups_join(struct relay_groups *rg, struct slice group, struct slice user, struct relay_process p);

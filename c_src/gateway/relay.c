@@ -28,7 +28,9 @@ enum relay_function relay_function_of(struct slice name)
 
 struct relay_group *relay_group(const struct relay *r, struct slice id)
 {
-    struct relay_group *g = map_get(&r->by_id, id);
+    struct relay_group *g = relay_find(r, id, RELAY_BY_APPLICATION);
+    if (!g || !g->there)
+        g = relay_find(r, id, RELAY_BY_JOIN);
     return g && g->there ? g : NULL;
 }
 
@@ -94,19 +96,38 @@ static bool has_share(struct relay *r, uint64_t client)
     return client == 0 || lasting_take(&r->owned, client, 1);
 }
 
+static enum relay_answer delete_group(struct relay *r, struct relay_group *g)
+{
+    g = relay_group_deleted(r, g, relay_stamp(r));
+    if (!g)
+        return RELAY_NO_MEMORY;
+    relay_tell_group(r, g);
+    return RELAY_OK;
+}
+
+/* Frees the id for a new group, if that may be done. */
+static enum relay_answer make_way(struct relay *r, struct slice id, enum relay_origin origin)
+{
+    struct relay_group *g = relay_group(r, id);
+    if (!g)
+        return RELAY_OK;
+    return origin == RELAY_BY_APPLICATION && g->origin == RELAY_BY_JOIN ? delete_group(r, g) : RELAY_ALREADY_EXISTS;
+}
+
 enum relay_answer relay_create(struct relay *r, struct slice group, const struct relay_new *new, struct slice user,
                                enum relay_end end, struct relay_member **m)
 {
     if (r->o.strict && end == RELAY_END_AWAY)
         return RELAY_REMOTE_PID;
-    if (relay_group(r, group))
-        return RELAY_ALREADY_EXISTS;
+    enum relay_answer may = make_way(r, group, new->origin);
+    if (may != RELAY_OK)
+        return may;
     if (group.len > RELAY_TEXT_MAX || user.len > RELAY_TEXT_MAX || r->joined >= r->o.max_members ||
         !has_share(r, new->client)) {
         metric_inc(r->o.metrics, METRIC_RELAY_FULL);
         return RELAY_TOO_MANY;
     }
-    struct relay_group *g = relay_group_record(r, group);
+    struct relay_group *g = relay_group_record(r, group, new->origin);
     *m = g ? relay_member_record(r, g, user) : NULL;
     if (!*m) {
         if (new->client)
@@ -114,7 +135,8 @@ enum relay_answer relay_create(struct relay *r, struct slice group, const struct
         return RELAY_NO_MEMORY;
     }
     g->type = (uint8_t)new->type;
-    g->fleeting = new->fleeting || r->o.delete_empty;
+    g->origin = (uint8_t)new->origin;
+    g->fleeting = new->origin == RELAY_BY_JOIN || r->o.delete_empty;
     relay_group_created(r, g, relay_stamp(r));
     relay_tell_group(r, g);
     *m = enter(r, g, user, true, RELAY_ACTIVE, end); /* the record is there */
@@ -137,13 +159,7 @@ enum relay_answer relay_delete(struct relay *r, struct slice group, struct slice
         return RELAY_ACTOR_REQUIRED;
     struct relay_group *g = relay_group(r, group);
     enum relay_answer may = !g ? RELAY_NOT_FOUND : r->o.strict ? is_admin(g, actor) : RELAY_OK;
-    if (may != RELAY_OK)
-        return may;
-    g = relay_group_deleted(r, g, relay_stamp(r));
-    if (!g)
-        return RELAY_NO_MEMORY;
-    relay_tell_group(r, g);
-    return RELAY_OK;
+    return may == RELAY_OK ? delete_group(r, g) : may;
 }
 
 /* ---- join, leave --------------------------------------------------------------------------------------- */

@@ -21,13 +21,19 @@ static inline void relay_wake(const struct relay *r)
         r->o.wake(r->o.ctx);
 }
 
+/* The record of the application's group of that id, or of the clients'; NULL: there is none. */
+static inline struct relay_group *relay_find(const struct relay *r, struct slice id, enum relay_origin origin)
+{
+    return map_get(&r->by_id[origin != RELAY_BY_APPLICATION], id);
+}
+
 /* relay_store.c */
 /* a is later than b. */
 bool relay_is_later(const struct relay *r, struct relay_stamp a, struct relay_stamp b);
 /* One that is later than all seen. */
 struct relay_stamp relay_stamp(struct relay *r);
 /* The record of the group, or one that says nothing yet. NULL: no room. */
-struct relay_group *relay_group_record(struct relay *r, struct slice id);
+struct relay_group *relay_group_record(struct relay *r, struct slice id, enum relay_origin origin);
 /* The same for a member. */
 struct relay_member *relay_member_record(struct relay *r, struct relay_group *g, struct slice user);
 /* After a change of the record: counts it anew, and tells the running part. True: he has lost connections here of which other
@@ -37,6 +43,8 @@ bool relay_settle(struct relay *r, struct relay_member *m);
 void relay_group_created(struct relay *r, struct relay_group *g, struct relay_stamp when);
 /* It was deleted then. Returns the record that stands for it from now on, or NULL: no memory, nothing has changed. */
 struct relay_group *relay_group_deleted(struct relay *r, struct relay_group *g, struct relay_stamp when);
+/* Deletes the clients' group of that id if the application has one, too. */
+void relay_prefer_application(struct relay *r, struct slice id);
 /* Connections of the member on another gateway, which is since.gateway. BG_ENOMEM. */
 int relay_set_place(struct relay *r, struct relay_member *m, struct relay_stamp since, uint32_t ends);
 /* The index of a gateway; RELAY_GATEWAYS_MAX when there is no room for another. */

@@ -7,6 +7,10 @@
  *
  * A stamp is {Counter, Gateway}. Ends are the member's connections on the gateway that tells, and Since its counter when the
  * newest was made.
+ *
+ * In a list, the origin of its group stands before each record, as a number. Gateways of version 0.1 pass over it, send
+ * none, and have one group for an id. They also pass over {Record}, the form for a group of clients while the application
+ * has one of the same id: they would take its deletion for that of the application's (R-108).
  */
 #include "relay_internal.h"
 
@@ -24,8 +28,19 @@ static void put_stamp(const struct relay *r, struct relay_stamp s, struct buf *o
     term_put_binary(out, slice_make(gw->name, gw->len));
 }
 
+enum { TERMS_OF_RECORD = 2 }; /* its origin, and itself */
+
+static void put_origin(const struct relay *r, const struct relay_group *g, struct buf *out)
+{
+    const struct relay_group *wins = relay_find(r, relay_group_id(g), RELAY_BY_APPLICATION);
+    term_put_uint(out, g->origin);
+    if (g->origin != RELAY_BY_APPLICATION && wins && wins->there)
+        term_put_tuple(out, 1);
+}
+
 static void put_group(const struct relay *r, const struct relay_group *g, struct buf *out)
 {
+    put_origin(r, g, out);
     term_put_tuple(out, 6);
     term_put_atom(out, "group");
     term_put_binary(out, relay_group_id(g));
@@ -37,6 +52,7 @@ static void put_group(const struct relay *r, const struct relay_group *g, struct
 
 static void put_member(const struct relay *r, const struct relay_member *m, struct buf *out)
 {
+    put_origin(r, m->group, out);
     term_put_tuple(out, 10);
     term_put_atom(out, "member");
     term_put_binary(out, relay_group_id(m->group));
@@ -50,13 +66,19 @@ static void put_member(const struct relay *r, const struct relay_member *m, stru
     term_put_uint(out, m->since.counter);
 }
 
+static void count_news(struct relay *r)
+{
+    if (r->news_count == 0)
+        relay_wake(r);
+    r->news_count += TERMS_OF_RECORD;
+}
+
 void relay_tell_group(struct relay *r, const struct relay_group *g)
 {
     if (!r->tells)
         return;
     put_group(r, g, &r->news);
-    if (r->news_count++ == 0)
-        relay_wake(r);
+    count_news(r);
 }
 
 void relay_tell_member(struct relay *r, const struct relay_member *m)
@@ -64,8 +86,7 @@ void relay_tell_member(struct relay *r, const struct relay_member *m)
     if (!r->tells)
         return;
     put_member(r, m, &r->news);
-    if (r->news_count++ == 0)
-        relay_wake(r);
+    count_news(r);
 }
 
 bool relay_report(const struct relay *r, struct relay_report *at, uint32_t max, struct buf *out)
@@ -85,8 +106,10 @@ bool relay_report(const struct relay *r, struct relay_report *at, uint32_t max, 
         put_member(r, m, out);
         list.count++;
     }
+    bool more = list.count >= max;
+    list.count *= TERMS_OF_RECORD;
     term_list_close(out, &list);
-    return list.count >= max;
+    return more;
 }
 
 /* ---- in ------------------------------------------------------------------------------------------------ */
@@ -119,7 +142,31 @@ static int read_id(struct term_reader *t, struct slice *id)
     return term_read_binary(t, id) == BG_OK && id->len <= RELAY_TEXT_MAX ? BG_OK : BG_EINVAL;
 }
 
-static int take_group(struct relay *r, struct term_reader *t)
+static bool was_created_at(const struct relay *r, const struct relay_group *g, struct relay_stamp when)
+{
+    return g && !relay_is_later(r, g->created, when) && !relay_is_later(r, when, g->created);
+}
+
+/* The origin of a group that is told without one. */
+static enum relay_origin origin_of_group(const struct relay *r, struct slice id, struct relay_stamp created, bool fleeting)
+{
+    const struct relay_group *g = relay_find(r, id, RELAY_BY_JOIN);
+    if (was_created_at(r, g, created))
+        return g->origin;
+    if (was_created_at(r, relay_find(r, id, RELAY_BY_APPLICATION), created))
+        return RELAY_BY_APPLICATION;
+    return fleeting && !r->o.delete_empty ? RELAY_BY_JOIN : RELAY_BY_APPLICATION;
+}
+
+/* The same for a member: a gateway that tells no origin has the group that was created last. */
+static enum relay_origin origin_of_member(const struct relay *r, struct slice id)
+{
+    const struct relay_group *a = relay_find(r, id, RELAY_BY_APPLICATION), *c = relay_find(r, id, RELAY_BY_JOIN);
+    return a && (!c || relay_is_later(r, a->created, c->created)) ? RELAY_BY_APPLICATION : RELAY_BY_JOIN;
+}
+
+/* origin: RELAY_ORIGINS when none was told, here and for a member. */
+static int take_group(struct relay *r, enum relay_origin origin, struct term_reader *t)
 {
     struct slice id;
     int64_t type, fleeting;
@@ -132,7 +179,9 @@ static int take_group(struct relay *r, struct term_reader *t)
         rc = read_stamp(r, t, &deleted);
     if (rc != BG_OK)
         return rc;
-    struct relay_group *g = relay_group_record(r, id);
+    if (origin == RELAY_ORIGINS)
+        origin = origin_of_group(r, id, created, fleeting == 1);
+    struct relay_group *g = relay_group_record(r, id, origin);
     if (g)
         g = relay_group_deleted(r, g, deleted);
     if (!g)
@@ -140,8 +189,10 @@ static int take_group(struct relay *r, struct term_reader *t)
     if (!relay_is_later(r, created, g->created))
         return BG_OK;
     g->type = (uint8_t)type;
+    g->origin = (uint8_t)origin;
     g->fleeting = fleeting == 1;
     relay_group_created(r, g, created);
+    relay_prefer_application(r, id);
     return BG_OK;
 }
 
@@ -158,7 +209,7 @@ static int read_said(struct relay *r, struct term_reader *t, struct relay_said *
 }
 
 /* from: the gateway that tells. */
-static int take_member(struct relay *r, uint16_t from, struct term_reader *t)
+static int take_member(struct relay *r, uint16_t from, enum relay_origin origin, struct term_reader *t)
 {
     struct slice group, user;
     struct relay_said said;
@@ -169,7 +220,7 @@ static int take_member(struct relay *r, uint16_t from, struct term_reader *t)
     if (rc != BG_OK || read_number(t, UINT32_MAX / RELAY_GATEWAYS_MAX, &ends) != BG_OK ||
         read_number(t, counter_max, &since) != BG_OK)
         return rc != BG_OK ? rc : BG_EINVAL;
-    struct relay_group *g = relay_group_record(r, group);
+    struct relay_group *g = relay_group_record(r, group, origin == RELAY_ORIGINS ? origin_of_member(r, group) : origin);
     struct relay_member *m = g ? relay_member_record(r, g, user) : NULL;
     if (!m)
         return BG_ELIMIT;
@@ -178,14 +229,28 @@ static int take_member(struct relay *r, uint16_t from, struct term_reader *t)
     rc = relay_set_place(r, m, relay_stamp_make((uint64_t)since, from), (uint32_t)ends);
     if (relay_settle(r, m))
         relay_tell_member(r, m);
+    relay_prefer_application(r, group);
     return rc;
+}
+
+/* What is no record is passed over: a later version may tell more. */
+static int take_record(struct relay *r, uint16_t from, enum relay_origin origin, struct slice record)
+{
+    struct term_reader t = term_reader(record), inner = t;
+    uint32_t arity;
+    if (term_read_tuple(&inner, &arity) == BG_OK && arity == 1)
+        t = inner;
+    if (term_read_tagged(&t, "member", &arity) == BG_OK)
+        return arity == 10 ? take_member(r, from, origin, &t) : BG_OK;
+    return term_read_tagged(&t, "group", &arity) == BG_OK && arity == 6 ? take_group(r, origin, &t) : BG_OK;
 }
 
 int relay_take(struct relay *r, struct slice gateway, struct slice records)
 {
     struct term_reader t = term_reader(records);
     uint16_t from = relay_gateway_index(r, gateway);
-    uint32_t n, arity;
+    enum relay_origin origin = RELAY_ORIGINS;
+    uint32_t n;
     int rc = BG_OK;
     if (term_read_list(&t, &n) != BG_OK || from == 0 || from == RELAY_GATEWAYS_MAX)
         return BG_EINVAL;
@@ -194,10 +259,13 @@ int relay_take(struct relay *r, struct slice gateway, struct slice records)
         if (term_skip(&t, &record) != BG_OK)
             return BG_EINVAL;
         struct term_reader one = term_reader(record);
-        if (term_read_tagged(&one, "member", &arity) == BG_OK && arity == 10)
-            rc = take_member(r, from, &one);
-        else if (term_read_tagged(&one, "group", &arity) == BG_OK && arity == 6)
-            rc = take_group(r, &one);
+        int64_t number;
+        if (read_number(&one, RELAY_ORIGINS - 1, &number) == BG_OK) {
+            origin = (enum relay_origin)number;
+            continue;
+        }
+        rc = take_record(r, from, origin, record);
+        origin = RELAY_ORIGINS;
         if (rc != BG_OK)
             metric_inc(r->o.metrics, METRIC_RELAY_RECORDS_DROPPED);
     }

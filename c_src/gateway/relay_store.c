@@ -6,6 +6,9 @@
  * joined after that and has not left, and he has a connection on some gateway, or needs none. So a user whose last
  * connection ends is gone everywhere at once, without two gateways having to agree who says so (R-102).
  *
+ * The application's group of an id and the one that clients have created have separate records, so nothing that clients
+ * decide in theirs can change the application's, whatever its stamp (R-107).
+ *
  * Invariant: what group->members, active, admins and ends say is the sum over its records of what relay_settle() counted;
  * nothing else changes them.
  *
@@ -61,6 +64,11 @@ uint16_t relay_gateway_index(struct relay *r, struct slice name)
 
 /* ---- groups -------------------------------------------------------------------------------------------- */
 
+static struct map *table_of(struct relay *r, const struct relay_group *g)
+{
+    return &r->by_id[g->origin != RELAY_BY_APPLICATION];
+}
+
 static void count_groups(struct relay *r, bool more)
 {
     r->count += more ? 1u : -1u;
@@ -112,7 +120,7 @@ static void forget_group(struct relay *r, struct relay_group *g)
 {
     enum { FEW = 64 };
     struct relay_member *m;
-    if (g->there || g->users.count > FEW || map_get(&r->by_id, relay_group_id(g)) != g)
+    if (g->there || g->users.count > FEW || map_get(table_of(r, g), relay_group_id(g)) != g)
         return;
     for (size_t pos = 0; (m = map_next(&g->users, &pos, NULL)) != NULL;)
         if (is_gone(m)) {
@@ -134,7 +142,7 @@ static void forget_groups(struct relay *r)
             forget_group(r, g);
 }
 
-static struct relay_group *group_new(struct relay *r, struct slice id)
+static struct relay_group *group_new(struct relay *r, struct slice id, enum relay_origin origin)
 {
     if (r->groups.count >= r->groups.limit)
         forget_groups(r);
@@ -144,27 +152,28 @@ static struct relay_group *group_new(struct relay *r, struct slice id)
     char *at = g->id;
     slice_keep(&at, id);
     g->len = (uint32_t)id.len;
+    g->origin = (uint8_t)origin;
     g->absent_s = seconds(r);
     map_init(&g->users);
     list_init(&g->ending);
     g->self = slots_add(&r->groups, g);
-    if (g->self != HANDLE_NONE && map_put(&r->by_id, relay_group_id(g), g) == BG_OK)
+    if (g->self != HANDLE_NONE && map_put(table_of(r, g), relay_group_id(g), g) == BG_OK)
         return g;
     slots_remove(&r->groups, g->self);
     free(g);
     return NULL;
 }
 
-struct relay_group *relay_group_record(struct relay *r, struct slice id)
+struct relay_group *relay_group_record(struct relay *r, struct slice id, enum relay_origin origin)
 {
-    struct relay_group *g = map_get(&r->by_id, id);
-    return g ? g : group_new(r, id);
+    struct relay_group *g = relay_find(r, id, origin);
+    return g ? g : group_new(r, id, origin);
 }
 
 static void group_free(struct relay *r, struct relay_group *g)
 {
     if (!list_linked(&g->ending))
-        map_del(&r->by_id, relay_group_id(g));
+        map_del(table_of(r, g), relay_group_id(g));
     list_remove(&g->ending);
     if (g->run)
         r->o.ended(r->o.ctx, g);
@@ -414,10 +423,10 @@ struct relay_group *relay_group_deleted(struct relay *r, struct relay_group *g, 
             relay_look(r);
         return g;
     }
-    map_del(&r->by_id, relay_group_id(g));
-    struct relay_group *next = group_new(r, relay_group_id(g));
+    map_del(table_of(r, g), relay_group_id(g));
+    struct relay_group *next = group_new(r, relay_group_id(g), g->origin);
     if (!next) {
-        assert_always(map_put(&r->by_id, relay_group_id(g), g) == BG_OK); /* there was room for it */
+        assert_always(map_put(table_of(r, g), relay_group_id(g), g) == BG_OK); /* there was room for it */
         return NULL;
     }
     next->created = g->created;
@@ -429,6 +438,14 @@ struct relay_group *relay_group_deleted(struct relay *r, struct relay_group *g, 
     if (relay_is_later(r, g->newest, when))
         keep_later(r, g, next);
     return next;
+}
+
+void relay_prefer_application(struct relay *r, struct slice id)
+{
+    const struct relay_group *wins = relay_find(r, id, RELAY_BY_APPLICATION);
+    struct relay_group *g = wins && wins->there ? relay_find(r, id, RELAY_BY_JOIN) : NULL;
+    if (g && g->there && (g = relay_group_deleted(r, g, relay_stamp(r))) != NULL)
+        relay_tell_group(r, g);
 }
 
 /* ---- what was left for later --------------------------------------------------------------------------- */
@@ -536,7 +553,8 @@ int relay_init(struct relay *r, const struct relay_options *o)
     *r = (struct relay){.o = *o};
     slots_init(&r->groups, 2 * o->max_groups + RECORDS_SPARE);
     slots_init(&r->members, 2 * o->max_members + RECORDS_SPARE);
-    map_init(&r->by_id);
+    map_init(&r->by_id[0]);
+    map_init(&r->by_id[1]);
     list_init(&r->ending);
     lasting_init(&r->owned, o->max_groups);
     buf_init(&r->news, 0);
@@ -560,7 +578,8 @@ void relay_fini(struct relay *r)
     free(r->gateways);
     slots_fini(&r->members);
     slots_fini(&r->groups);
-    map_fini(&r->by_id);
+    map_fini(&r->by_id[0]);
+    map_fini(&r->by_id[1]);
     lasting_fini(&r->owned);
     buf_fini(&r->news);
 }

@@ -75,7 +75,7 @@ static bool has_enough(const struct asked_call *c)
 static const char *run_create(struct asked_call *c, struct buf *out)
 {
     struct slice type = text_arg(c, 1, "group_type");
-    struct relay_new new = {.type = RELAY_PUBLIC, .client = c->call->client};
+    struct relay_new new = {.type = RELAY_PUBLIC, .origin = RELAY_BY_REQUEST, .client = c->call->client};
     while (new.type < RELAY_TYPES && !slice_is(type, relay_type_names[new.type]))
         new.type++;
     if (new.type == RELAY_TYPES)

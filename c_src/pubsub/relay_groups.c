@@ -298,9 +298,8 @@ static enum relay_answer enter(struct relay_groups *rg, struct slice group, cons
     struct relay_connection *c = connection_new(rg, h);
     if (!c)
         return RELAY_NO_MEMORY;
-    enum relay_end end = is_connected(find_member(rg, group, user), h) ? RELAY_END_KNOWN
-                         : h->len == sizeof(h->channel)                ? RELAY_END_HERE
-                                                                       : RELAY_END_AWAY;
+    bool known = !new && is_connected(find_member(rg, group, user), h);
+    enum relay_end end = known ? RELAY_END_KNOWN : h->len == sizeof(h->channel) ? RELAY_END_HERE : RELAY_END_AWAY;
     enum relay_answer a = create_or_join(rg, group, new, user, end, &m);
     if (relay_is_error(a) || end == RELAY_END_KNOWN) {
         connection_free(rg, c);
@@ -315,6 +314,8 @@ static enum relay_answer enter(struct relay_groups *rg, struct slice group, cons
 enum relay_answer relay_groups_create(struct relay_groups *rg, struct slice group, const struct relay_new *new,
                                       struct slice user, struct relay_process p)
 {
+    if (new->origin != RELAY_BY_APPLICATION && !relay_groups_ready(rg))
+        return RELAY_NOT_READY;
     return enter(rg, group, new, user, &p);
 }
 
@@ -364,10 +365,8 @@ static enum relay_answer join_topic(struct relay_groups *rg, const struct channe
     enum relay_answer a = relay_groups_join(rg, group, user, p);
     if (a != RELAY_NOT_FOUND || !config->relay_create)
         return a;
-    if (!relay_groups_ready(rg))
-        return RELAY_NOT_READY;
     const struct relay_new new = {
-        .type = type_of(config->relay_create), .fleeting = true, .client = hash_bytes(user.ptr, user.len) | 1};
+        .type = type_of(config->relay_create), .origin = RELAY_BY_JOIN, .client = hash_bytes(user.ptr, user.len) | 1};
     return relay_groups_create(rg, group, &new, user, p);
 }
 

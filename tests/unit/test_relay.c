@@ -138,8 +138,11 @@ static const char *run(struct relay *r, const char *line, char *text, size_t siz
     for (unsigned i = 0; i < WORDS && (w[i] = strtok_r(i ? NULL : copy, " ", &save)) != NULL;)
         i++;
     struct slice g = slice_str(w[1]), a = w[2] ? slice_str(w[2]) : SLICE_NONE, b = w[3] ? slice_str(w[3]) : SLICE_NONE;
-    if (strcmp(w[0], "create") == 0) { /* create GROUP USER TYPE [END] */
-        const struct relay_new new = {.type = type_of(w[3])};
+    static const char *const creates[RELAY_ORIGINS] = {"create", "request", "open"};
+    for (enum relay_origin by = 0; by < RELAY_ORIGINS; by++) { /* create GROUP USER TYPE [END] */
+        if (strcmp(w[0], creates[by]) != 0)
+            continue;
+        const struct relay_new new = {.type = type_of(w[3]), .origin = by};
         return connected(relay_create(r, g, &new, a, end_of(w[4]), &m), &m, end_of(w[4]));
     }
     if (strcmp(w[0], "join") == 0)
@@ -209,6 +212,12 @@ static const struct script scripts[] = {
      {.strict = false},
      {{"create g a public", "ok"}, {"join g b", "active"}, {"delete g", "ok"}, {"delete g", "not_found"}, {"is g b", "none"},
       {"create g b private", "ok"}, {"is g b", "active admin"}, {"is g a", "none"}, {"join g a", "pending"}, {"send g b", "1"}}},
+    {"R-107 the application's group replaces one that a join has created, and no other",
+     {.max_groups = 2},
+     {{"open g eve public", "ok"}, {"request h eve public", "ok"}, {"request g x private", "already_exists"},
+      {"create g boss strict_private nil", "ok"}, {"is g eve", "none"}, {"join g eve", "pending"},
+      {"open g eve public", "already_exists"}, {"create g x public", "already_exists"}, {"create h boss private", "already_exists"},
+      {"delete g", "ok"}, {"join g eve", "not_found"}, {"open g eve public", "ok"}, {"is g boss", "none"}}},
     {"R-110, R-111 members without a connection",
      {.strict = false},
      {{"create g bot public nil", "ok"}, {"is g bot", "active admin"}, {"join g bot nil", "already_member"}, {"join g b nil", "active"},
@@ -426,7 +435,8 @@ static void do_something(struct world *w, unsigned *state)
         bool other;
     } what[] = {{"create", " public", false}, {"create", " private", false}, {"create", " strict_private", false},
                 {"join", "", false}, {"join", "", false}, {"join", " nil", false}, {"leave", "", false}, {"dies", "", false},
-                {"dies", "", false}, {"accept", "", true}, {"mute", "", true}, {"unmute", "", true}, {"delete", "", false}};
+                {"dies", "", false}, {"accept", "", true}, {"mute", "", true}, {"unmute", "", true}, {"delete", "", false},
+                {"open", " public", false}, {"request", " private", false}};
     unsigned at = pick(state, GATEWAYS), do_what = pick(state, ARRAY_SIZE(what));
     struct relay *r = &w->node[at].relay;
     char group[] = {'g', (char)('0' + pick(state, 3)), 0}, user[] = {'u', (char)('0' + pick(state, 4)), 0}, line[64], text[64];
@@ -573,6 +583,40 @@ static void a_lost_gateway_takes_its_connections_along(void **state)
     world_fini(&w, GATEWAYS);
 }
 
+static void expect(struct world *w, unsigned at, const char *does, const char *says)
+{
+    char text[64];
+    assert_string_equal(run(&w->node[at].relay, does, text, sizeof(text)), says);
+}
+
+/* whichever was first, and whatever the client did with its group. */
+static void the_applications_group_wins_when_gateways_meet(void **state)
+{
+    (void)state;
+    for (unsigned way = 0; way < 16; way++) {
+        struct world w;
+        world_init(&w, &(struct relay_options){.delete_empty = way & 1}, GATEWAYS);
+        w.node[way & 2 ? 0 : 1].relay.clock = (uint64_t)clock_wall_ms() + 60000;
+        expect(&w, 0, "create g boss strict_private nil", "ok");
+        expect(&w, 0, "join g eve", "pending");
+        expect(&w, 1, way & 4 ? "open g eve public" : "request g eve public", "ok");
+        expect(&w, 1, "join g boss", "active");
+        expect(&w, 1, way & 8 ? "delete g eve" : "leave g boss", "ok");
+        for (unsigned i = 0; i < GATEWAYS; i++)
+            tell(&w, i);
+        deliver_all(&w);
+        work_all(&w);
+        deliver_all(&w);
+        for (unsigned i = 0; i < GATEWAYS; i++) {
+            expect(&w, i, "is g boss", "active admin");
+            expect(&w, i, "is g eve", "pending");
+            expect(&w, i, "join g x", "pending");
+            assert_int_equal(w.node[i].relay.count, 1);
+        }
+        world_fini(&w, GATEWAYS);
+    }
+}
+
 /* What other nodes send is checked: nothing of it may do harm. */
 static void malformed_records_are_refused(void **state)
 {
@@ -600,6 +644,7 @@ int main(void)
         cmocka_unit_test(gateways_end_with_the_same),
         cmocka_unit_test(parted_gateways_agree_again),
         cmocka_unit_test(a_lost_gateway_takes_its_connections_along),
+        cmocka_unit_test(the_applications_group_wins_when_gateways_meet),
         cmocka_unit_test(malformed_records_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
