@@ -226,6 +226,9 @@ uint32_t edge_next_clients(const struct edge *ed, uint32_t after, uint32_t max,
 /* Closes the sockets with that id (socket_config.id) with 1001, as a broadcast of "disconnect" does in Phoenix (P-010),
  * and forgets what connect functions have said about them. Returns how many that were. */
 uint32_t edge_disconnect(struct edge *ed, struct slice id);
+/* The same for a "disconnect" on the PubSub of that name (B-026): it closes the sockets of the applications that use
+ * this PubSub, and with own also those that have their id from the gateway's configuration. */
+uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own);
 /* The same for the clients of a user, and for one by its number (0: none). Looks at every client once. */
 uint32_t edge_disconnect_clients(struct edge *ed, struct slice user, uint32_t conn);
 /* Forgets what connect and Origin functions have said: the rules may have changed. */
@@ -250,8 +253,10 @@ bool edge_has_topic(struct edge *ed, struct slice topic);
  * topic, event: texts; payload: JSON, or with binary bytes. BG_EGONE: there is nobody. BG_ELIMIT, BG_ENOMEM: dropped,
  * counted and logged. */
 int edge_broadcast(struct edge *ed, struct slice topic, struct slice event, struct slice payload, bool binary);
-/* Broadcasts may have been missed: clients that come back are told so (B-205). */
+/* Broadcasts may have been missed: clients with positions are told so, now or when they come back (B-205, B-210). */
 void edge_broadcasts_missed(struct edge *ed);
+/* Whether broadcasts are being missed at this moment. For so long no client is told that it has recovered. */
+void edge_broadcasts_missing(struct edge *ed, bool missing);
 /* Whether some topics have a history. */
 bool edge_has_history(const struct edge *ed);
 /* All that was broadcast before that time, by our timers, has come. Positions mean something to other gateways only while this
@@ -265,6 +270,8 @@ struct position edge_position(struct edge *ed);
 void edge_compare_position(struct edge *ed, const struct position *theirs, uint64_t asked_us);
 /* The same as edge_broadcasts_missed() for one topic, a text: a broadcast on it does not reach clients. */
 void edge_broadcast_lost(struct edge *ed, struct slice topic);
+/* For copies of the histories: see history_copy.h. */
+struct topics *edge_topics(struct edge *ed);
 /* For audiences that are no topic's: see fanout.h. */
 struct fanout *edge_fanout(struct edge *ed);
 /* Clients that hold a socket now: WebSockets, and HTTP requests in progress. */

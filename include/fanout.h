@@ -74,6 +74,8 @@ struct member {
     uint32_t since;      /* it has the messages up to this one, or they came before it */
     bool wants_position;
     bool behind; /* it gets everything from the history for now */
+    bool lost;   /* it has missed a message and gets no later one: see topics_follow() */
+    struct list follower; /* in its topic, or among those who are lost */
 };
 
 void fanout_init(struct fanout *f, struct timers *ts, struct metrics *m, struct client_bufs *bufs,

@@ -40,6 +40,8 @@ struct guest_ops {
     void (*show)(const struct guest *g, struct edge_client *to);
     /* The last call for each guest that was admitted, also for one that never began. */
     void (*end)(struct guest *g);
+    /* Whether its application uses the PubSub of that name. For an application without one the answer is `otherwise`. */
+    bool (*listens)(const struct guest *g, struct slice pubsub, bool otherwise);
 };
 
 /* ---- for the edge: who waits for an answer ---- */

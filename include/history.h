@@ -33,6 +33,9 @@ struct histories {
     uint64_t members;   /* edge_hears() */
     uint64_t newest;    /* the last number that was given */
     uint64_t gap;       /* before this number any topic may lack messages */
+    bool missing;       /* broadcasts are being missed at this moment, so nobody recovers */
+    /* Hears of each gap: in the history of that owner, or with NULL in all. May be NULL. */
+    void (*on_gap)(struct histories *all, void *owner);
     uint64_t *forgotten; /* the same for topics without a history, by the hash of their name; NULL: nothing yet */
     struct other_clock clocks[OTHER_CLOCKS];
     uint64_t steady_until; /* until this number our own clock has not stood still, as others show; 0: nobody knows */
@@ -84,10 +87,28 @@ struct missed {
 bool history_find(struct history *h, struct slice position, struct missed *missed);
 /* The same for somebody who needs only the last message (B-209), whatever his position is. */
 bool history_find_last(struct history *h, struct slice position, struct missed *missed);
+/* The newest message, even if it came before a gap; NULL: there is none. */
+struct message *history_last(const struct history *h);
 /* Whether nothing has been forgotten that came after this number. */
 bool history_reaches(const struct history *h, uint64_t number);
 /* The first message with a higher number, and the one that follows m; NULL: there is none. */
 struct message *history_after(const struct history *h, uint64_t number);
 struct message *history_next(const struct history *h, const struct message *m);
+
+/* ---- copies from another gateway (B-211) ---- */
+
+/* The message before m; NULL: there is none. */
+struct message *history_previous(const struct history *h, const struct message *m);
+/* The number after which the history has every message. */
+uint64_t history_start(const struct history *h);
+/* Prepares for history_prepend(): forgets what came before the last gap of all histories. False: the history has lost a
+ * message since then, so older ones are of no use. */
+bool history_begin_copy(struct history *h) MUST_CHECK;
+/* Keeps m in front of all others, with this number or the highest free one below; takes a reference. False: no room. */
+bool history_prepend(struct history *h, struct message *m, uint64_t number) MUST_CHECK;
+/* With the prepended messages it has everything after this number, in spite of the last gap of all histories. */
+void history_end_copy(struct history *h, uint64_t start);
+/* Takes over what another gateway knows of a clock; c is converted to our numbers. */
+void histories_copy_clock(struct histories *all, const struct other_clock *c);
 
 #endif

@@ -77,5 +77,7 @@ void phoenix_put_id(struct buf *out, const char *template, struct slice user);
 void phoenix_deliver(void *phoenix, const struct member *m, struct message *first, const struct message *last);
 /* P-010: closes the sockets of that id with 1001. Returns how many that were. */
 uint32_t phoenix_disconnect(struct phoenix *px, struct slice id);
+/* See edge_disconnect_on(). An empty pubsub stands for all. */
+uint32_t phoenix_disconnect_on(struct phoenix *px, struct slice id, struct slice pubsub, bool own);
 
 #endif

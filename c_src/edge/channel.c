@@ -399,7 +399,7 @@ static void send_message(struct channel *ch, bool wants_position, struct message
 /* All at once, so that they leave in one write. */
 void phoenix_deliver(void *phoenix, const struct member *m, struct message *first, const struct message *last)
 {
-    struct channel *ch = m->behind ? NULL : channel_by_handle(phoenix, m->channel);
+    struct channel *ch = m->behind || m->lost ? NULL : channel_by_handle(phoenix, m->channel);
     if (!ch)
         return;
     struct transport *t = ch->socket->transport;

@@ -640,6 +640,16 @@ void edge_broadcasts_missed(struct edge *ed)
     histories_gap(&ed->phoenix.topics.histories);
 }
 
+void edge_broadcasts_missing(struct edge *ed, bool missing)
+{
+    ed->phoenix.topics.histories.missing = missing;
+}
+
+struct topics *edge_topics(struct edge *ed)
+{
+    return &ed->phoenix.topics;
+}
+
 bool edge_has_history(const struct edge *ed)
 {
     return ed->phoenix.topics.limits != NULL;
@@ -790,6 +800,13 @@ uint32_t edge_disconnect(struct edge *ed, struct slice id)
 {
     connects_forget_known(ed->connects, id);
     return phoenix_disconnect(&ed->phoenix, id);
+}
+
+uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own)
+{
+    if (own)
+        connects_forget_known(ed->connects, id);
+    return phoenix_disconnect_on(&ed->phoenix, id, pubsub, own);
 }
 
 void edge_forget_known(struct edge *ed)

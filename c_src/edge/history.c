@@ -39,6 +39,7 @@ struct history {
     uint64_t ttl_us;
     uint64_t used_us;
     uint64_t gap;       /* before this number messages may be missing */
+    uint64_t bridged;   /* the gap of all histories that a copy has filled in this one; 0: none */
     uint32_t forgotten; /* the place of its name there */
 };
 
@@ -75,6 +76,8 @@ static uint64_t next_number(struct histories *all)
 void histories_gap(struct histories *all)
 {
     all->gap = next_number(all);
+    if (all->on_gap)
+        all->on_gap(all, NULL);
 }
 
 bool histories_full(const struct histories *all)
@@ -91,7 +94,7 @@ void *histories_oldest(const struct histories *all)
 
 static uint64_t epoch_of(const struct histories *all)
 {
-    return all->epoch + (all->timers->now_us - all->heard_us > HEARD_US);
+    return all->epoch + (all->missing || all->timers->now_us - all->heard_us > HEARD_US);
 }
 
 static bool is_own(const struct histories *all, const struct position *p)
@@ -159,6 +162,19 @@ void histories_compare(struct histories *all, const struct position *theirs, uin
         c->lacks = lacks;
 }
 
+void histories_copy_clock(struct histories *all, const struct other_clock *c)
+{
+    struct other_clock *known = find_clock(all, c->epoch);
+    if (!known) {
+        *oldest_clock(all) = *c;
+        return;
+    }
+    if (c->since < known->since)
+        known->since = c->since;
+    if ((int64_t)(c->lacks - known->lacks) < 0)
+        known->lacks = c->lacks;
+}
+
 /* ---- one ----------------------------------------------------------------------------------------------- */
 
 static struct message *message_at(const struct history *h, const struct list *node)
@@ -168,13 +184,14 @@ static struct message *message_at(const struct history *h, const struct list *no
 
 static uint64_t gap_of(const struct history *h)
 {
-    return h->gap > h->all->gap ? h->gap : h->all->gap;
+    return h->gap > h->all->gap || h->bridged == h->all->gap ? h->gap : h->all->gap;
 }
 
 static void forget_oldest(struct history *h)
 {
     struct message *m = message_at(h, h->messages.next);
-    h->gap = m->position.number;
+    if (m->position.number > h->gap)
+        h->gap = m->position.number;
     h->count--;
     h->all->used -= message_size(m);
     list_remove(&m->in_history);
@@ -187,12 +204,12 @@ static bool is_old(const struct history *h, const struct message *m)
     return h->all->timers->now_us - m->sent_us > h->ttl_us;
 }
 
-/* The newest stays: whoever has seen it has missed nothing, however long ago it was. */
+/* The newest stays: whoever has seen it has missed nothing, however long ago it was. It also outlives a gap, as the
+ * last known value (B-209). */
 static void forget_old(struct history *h)
 {
     const struct message *m;
-    while ((m = message_at(h, h->messages.next)) != NULL &&
-           (m->position.number < h->all->gap || (h->count > 1 && is_old(h, m))))
+    while (h->count > 1 && (m = message_at(h, h->messages.next)) != NULL && (m->position.number < gap_of(h) || is_old(h, m)))
         forget_oldest(h);
 }
 
@@ -224,6 +241,8 @@ void history_gap(struct history *h)
 {
     history_use(h);
     h->gap = next_number(h->all);
+    if (h->all->on_gap)
+        h->all->on_gap(h->all, h->owner);
 }
 
 struct history *history_new(struct histories *all, void *owner, struct slice name, const struct history_limits *limits)
@@ -274,20 +293,72 @@ static uint64_t hash_of(const struct message *m)
     return hash ? hash : 1;
 }
 
+/* Puts m in front of the node `before`. */
+static void keep(struct history *h, struct message *m, struct list *before)
+{
+    m->refs++;
+    list_append(before, &m->in_history);
+    message_keep(m, true);
+    h->count++;
+    h->all->used += message_size(m);
+}
+
 void history_add(struct history *h, struct message *m)
 {
     history_use(h);
     if (h->count == h->size)
         forget_oldest(h);
     m->position = (struct position){epoch_of(h->all), next_number(h->all), hash_of(m)};
-    m->refs++;
-    list_append(&h->messages, &m->in_history);
-    message_keep(m, true);
-    h->count++;
-    h->all->used += message_size(m);
+    keep(h, m, &h->messages);
+}
+
+/* ---- copies from another gateway ----------------------------------------------------------------------- */
+
+struct message *history_previous(const struct history *h, const struct message *m)
+{
+    return message_at(h, m->in_history.prev);
+}
+
+uint64_t history_start(const struct history *h)
+{
+    return gap_of(h);
+}
+
+bool history_begin_copy(struct history *h)
+{
+    if (h->gap > h->all->gap)
+        return false;
+    h->bridged = 0;
+    while (h->count && message_at(h, h->messages.next)->position.number < h->all->gap)
+        forget_oldest(h);
+    return true;
+}
+
+/* A message that reached the other gateway after our gap is dated too early here. That hides nothing: if it was also
+ * broadcast after the gap, we have heard it ourselves. */
+bool history_prepend(struct history *h, struct message *m, uint64_t number)
+{
+    const struct message *first = message_at(h, h->messages.next);
+    uint64_t below = first && first->position.number < h->all->gap ? first->position.number : h->all->gap;
+    if (h->count == h->size || below < 2)
+        return false;
+    m->position = (struct position){h->all->epoch + 1, number < below ? number : below - 1, hash_of(m)};
+    keep(h, m, h->messages.next);
+    return true;
+}
+
+void history_end_copy(struct history *h, uint64_t start)
+{
+    h->gap = start < h->all->gap ? start : h->all->gap;
+    h->bridged = h->all->gap;
 }
 
 /* ---- who comes back ------------------------------------------------------------------------------------ */
+
+struct message *history_last(const struct history *h)
+{
+    return message_at(h, h->messages.prev);
+}
 
 bool history_reaches(const struct history *h, uint64_t number)
 {
@@ -322,6 +393,12 @@ static bool find_elsewhere(struct history *h, const struct position *p, struct m
     return true;
 }
 
+/* A copy does not help our own positions from before a gap: it has the messages in another order. */
+static bool is_valid_here(const struct history *h, const struct position *p)
+{
+    return p->number >= h->gap && p->number >= h->all->gap && p->number <= h->all->newest;
+}
+
 /* One that no other gateway takes. */
 static struct position position_here(const struct history *h, uint64_t number)
 {
@@ -332,10 +409,10 @@ bool history_find(struct history *h, struct slice position, struct missed *misse
 {
     struct position p;
     history_use(h);
-    if (!position_read(position, &p))
+    if (h->all->missing || !position_read(position, &p))
         return false;
     *missed = (struct missed){.after = p.number, .repeated = !is_own(h->all, &p)};
-    bool found = missed->repeated ? find_elsewhere(h, &p, missed) : p.number >= gap_of(h) && p.number <= h->all->newest;
+    bool found = missed->repeated ? find_elsewhere(h, &p, missed) : is_valid_here(h, &p);
     missed->position = histories_now(h->all);
     if (found && history_after(h, missed->after))
         missed->position = position_here(h, missed->after);
@@ -346,8 +423,8 @@ bool history_find_last(struct history *h, struct slice position, struct missed *
 {
     *missed = (struct missed){0};
     bool found = history_find(h, position, missed);
-    const struct message *last = message_at(h, h->messages.prev);
-    if (!last || last->position.number <= (found ? missed->after : gap_of(h)))
+    const struct message *last = history_last(h);
+    if (!last || h->all->missing || last->position.number <= (found ? missed->after : gap_of(h)))
         return found;
     missed->after = last->position.number - 1;
     missed->position = position_here(h, missed->after);

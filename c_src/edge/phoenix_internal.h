@@ -171,6 +171,8 @@ struct recovery {
     struct missed missed;
     struct position position;
     struct replay *replay; /* of what it has missed; NULL: nothing */
+    struct channel *channel;
+    struct message *stale; /* the last value, from before a gap (B-209); NULL: none is sent */
 };
 /* ch has just joined. recover: a raw JSON value, or none. */
 struct recovery recovery_find(struct channel *ch, struct slice recover);
@@ -199,5 +201,9 @@ void socket_id_leave(struct phoenix *px, struct extra *x);
 struct slice socket_id_text(const struct extra *x);
 /* A socket of that id, or NULL. */
 struct phoenix_socket *socket_id_first(const struct phoenix *px, struct slice id);
+/* The next socket with the id of s, which has one; NULL after the last. */
+struct phoenix_socket *socket_id_next(const struct phoenix_socket *s);
+/* Whether the id of s is the one that the configuration gives it, and not only its application's. */
+bool socket_id_is_configured(const struct phoenix_socket *s);
 
 #endif

@@ -374,12 +374,22 @@ static bool on_leave_asked(struct phoenix_socket *s)
     return s->in_flight == 0;
 }
 
-uint32_t phoenix_disconnect(struct phoenix *px, struct slice id)
+/* Whether a "disconnect" on that PubSub is meant for the socket. */
+static bool listens_to(const struct phoenix_socket *s, struct slice pubsub, bool own)
+{
+    if (!pubsub.len || (own && socket_id_is_configured(s)))
+        return true;
+    return s->extra->guest && s->px->guests->listens(s->extra->guest, pubsub, own);
+}
+
+uint32_t phoenix_disconnect_on(struct phoenix *px, struct slice id, struct slice pubsub, bool own)
 {
     uint32_t closed = 0;
-    struct phoenix_socket *s;
     /* Closing takes the socket off the list, and the last one the list away. */
-    while ((s = socket_id_first(px, id)) != NULL) {
+    for (struct phoenix_socket *s = socket_id_first(px, id), *next; s; s = next) {
+        next = socket_id_next(s);
+        if (!listens_to(s, pubsub, own))
+            continue;
         for (struct channel *ch = s->channels; ch; ch = ch->next) /* what was broadcast before (B-009) */
             if (channel_member(ch))
                 audience_catch_up(channel_member(ch));
@@ -388,6 +398,11 @@ uint32_t phoenix_disconnect(struct phoenix *px, struct slice id)
         closed++;
     }
     return closed;
+}
+
+uint32_t phoenix_disconnect(struct phoenix *px, struct slice id)
+{
+    return phoenix_disconnect_on(px, id, SLICE_NONE, true);
 }
 
 struct transport_handlers phoenix_handlers(void)

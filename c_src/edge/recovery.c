@@ -65,7 +65,7 @@ static enum progress go_on(struct replay *r)
     struct message *m = NULL;
     bool lost = false, room = true;
     size_t n = 0, bytes = 0;
-    if (!ch)
+    if (!ch || channel_member(ch)->lost)
         return IS_OVER;
     struct transport *t = ch->socket->transport;
     const struct history *h = topics_history(channel_member(ch));
@@ -87,12 +87,21 @@ static enum progress go_on(struct replay *r)
     return IS_OVER;
 }
 
+/* Ends channels that have missed a message, so that their clients join again and are told (B-210). */
+static void end_lost(struct phoenix *px, uint64_t end_us)
+{
+    const struct list *lost = &px->topics.lost;
+    for (bool late = false; !late && !list_empty(lost); late = clock_now_us() >= end_us)
+        channel_end(&container_of(lost->next, struct hearing_channel, member.follower)->channel, EXIT_CRASHED);
+}
+
 /* Each has a turn. When none of them can go on, they read slowly. */
 static void on_slice(struct timer *t)
 {
     struct phoenix *px = container_of(t, struct phoenix, replay);
     uint64_t end = clock_now_us() + SLICE_US;
     uint32_t full = 0;
+    end_lost(px, end);
     while (full < px->replays_count && clock_now_us() < end) {
         struct replay *r = container_of(list_pop(&px->replays), struct replay, node);
         list_append(&px->replays, &r->node);
@@ -101,8 +110,9 @@ static void on_slice(struct timer *t)
         if (p == IS_OVER)
             replay_free(r);
     }
-    if (px->replays_count)
-        timer_arm_in(px->timers, t, full == px->replays_count ? LOOK_US : 0);
+    bool more = !list_empty(&px->topics.lost);
+    if (more || px->replays_count)
+        timer_arm_in(px->timers, t, !more && full == px->replays_count ? LOOK_US : 0);
 }
 
 void recoveries_init(struct phoenix *px)
@@ -123,6 +133,10 @@ void recoveries_fini(struct phoenix *px)
 void recovery_begin(const struct recovery *recovery)
 {
     struct replay *r = recovery->replay;
+    if (recovery->stale) {
+        channel_send(recovery->channel, recovery->stale);
+        message_forget_frames(recovery->stale);
+    }
     if (!r)
         return;
     struct phoenix *px = r->px;
@@ -151,7 +165,7 @@ struct recovery recovery_find(struct channel *ch, struct slice recover)
 {
     struct phoenix *px = ch->socket->px;
     struct history *h = recover.ptr && channel_member(ch) ? topics_history(channel_member(ch)) : NULL;
-    struct recovery r = {.asked = h};
+    struct recovery r = {.asked = h, .channel = ch};
     struct slice text = SLICE_NONE;
     if (!h)
         return r;
@@ -166,10 +180,12 @@ struct recovery recovery_find(struct channel *ch, struct slice recover)
         r.replay = replay_new(ch, r.missed.after);
         r.recovered = r.replay;
     }
+    if (!r.recovered && ch->config->history_last_only)
+        r.stale = history_last(h);
     if (r.comes_back)
         metric_inc(px->metrics, r.recovered ? METRIC_RECOVERIES : METRIC_RECOVERIES_FAILED);
     r.position = r.recovered ? r.missed.position : histories_now(&px->topics.histories);
-    channel_member(ch)->wants_position = true;
+    topics_follow(&px->topics, channel_member(ch), &px->replay);
     return r;
 }
 
@@ -187,7 +203,7 @@ void recovery_put(struct buf *out, const struct recovery *r, struct slice respon
     json_iter_init(&it, response);
     buf_puts(out, "{\"position\":");
     buf_add_slice(out, position_print(&r->position, position));
-    if (r->comes_back || r->recovered)
+    if (r->comes_back || r->recovered || r->stale)
         buf_puts(out, r->recovered ? ",\"recovered\":true" : ",\"recovered\":false");
     if (r->recovered && r->missed.repeated)
         buf_puts(out, ",\"repeated\":true");

@@ -83,3 +83,21 @@ struct phoenix_socket *socket_id_first(const struct phoenix *px, struct slice id
     const struct socket_id *found = map_get(&px->ids, id);
     return found ? container_of(found->members.next, struct extra, by_id)->socket : NULL;
 }
+
+struct phoenix_socket *socket_id_next(const struct phoenix_socket *s)
+{
+    const struct extra *x = s->extra;
+    return x->by_id.next == &x->id->members ? NULL : container_of(x->by_id.next, struct extra, by_id)->socket;
+}
+
+bool socket_id_is_configured(const struct phoenix_socket *s)
+{
+    struct buf text;
+    if (!s->config->id || !s->person.user_len)
+        return false;
+    buf_init(&text, 0);
+    phoenix_put_id(&text, s->config->id, client_user(s));
+    bool same = !buf_ok(&text) || slice_eq(buf_slice(&text), socket_id_text(s->extra)); /* in doubt it is closed */
+    buf_fini(&text);
+    return same;
+}

@@ -15,6 +15,8 @@
 struct topic {
     struct audience audience;
     struct history *history; /* NULL: none is configured */
+    struct list followers;   /* members with positions that have missed nothing */
+    struct list followed;
     uint32_t len;
     char name[]; /* raw JSON */
 };
@@ -27,6 +29,7 @@ static struct topic *topic_of(const struct member *m)
 static void topic_free(struct topics *ts, struct topic *t)
 {
     map_del(&ts->by_name, slice_make(t->name, t->len));
+    list_remove(&t->followed);
     audience_fini(&t->audience);
     history_free(t->history);
     free(t);
@@ -57,10 +60,32 @@ static void on_sweep(struct timer *timer)
     timer_arm_in(ts->fanout->timers, timer, n == AT_ONCE ? 0 : SWEEP_US);
 }
 
+static void lose_followers(struct topics *ts, struct topic *t)
+{
+    for (struct list *it = t->followers.next; it != &t->followers; it = it->next)
+        container_of(it, struct member, follower)->lost = true;
+    list_append_all(&ts->lost, &t->followers);
+    list_remove(&t->followed);
+}
+
+static void on_gap(struct histories *all, void *topic)
+{
+    struct topics *ts = container_of(all, struct topics, histories);
+    if (topic)
+        lose_followers(ts, topic);
+    while (!topic && !list_empty(&ts->followed))
+        lose_followers(ts, container_of(ts->followed.next, struct topic, followed));
+    if (!list_empty(&ts->lost))
+        timer_arm_in(all->timers, ts->tell, 0);
+}
+
 void topics_init(struct topics *ts, struct fanout *fanout, size_t max_history_bytes, history_limits_fn *limits, void *ctx)
 {
     *ts = (struct topics){.fanout = fanout, .limits = limits, .ctx = ctx, .sweep = {.fn = on_sweep}};
     histories_init(&ts->histories, fanout->timers, max_history_bytes);
+    ts->histories.on_gap = on_gap;
+    list_init(&ts->followed);
+    list_init(&ts->lost);
     map_init(&ts->by_name);
     buf_init(&ts->name, 0);
     if (limits)
@@ -71,6 +96,7 @@ void topics_fini(struct topics *ts)
 {
     size_t pos = 0;
     struct topic *t;
+    ts->histories.on_gap = NULL;
     while ((t = map_next(&ts->by_name, &pos, NULL)) != NULL) {
         audience_fini(&t->audience);
         history_free(t->history);
@@ -95,6 +121,8 @@ static struct topic *topic_new(struct topics *ts, struct slice name)
     if (!t)
         return NULL;
     audience_init(&t->audience, ts->fanout);
+    list_init(&t->followers);
+    list_init(&t->followed);
     t->len = (uint32_t)name.len;
     memcpy(t->name, name.ptr, name.len);
     t->history = limits.size ? history_new(&ts->histories, t, name, &limits) : NULL;
@@ -113,7 +141,18 @@ int topics_join(struct topics *ts, struct slice topic, struct member *m, handle_
     if (!t)
         return BG_ENOMEM;
     audience_join(&t->audience, m, channel);
+    list_init(&m->follower);
     return BG_OK;
+}
+
+void topics_follow(struct topics *ts, struct member *m, struct timer *tell)
+{
+    struct topic *t = topic_of(m);
+    ts->tell = tell;
+    m->wants_position = true;
+    list_append(&t->followers, &m->follower);
+    if (!list_linked(&t->followed))
+        list_append(&ts->followed, &t->followed);
 }
 
 void topics_leave(struct topics *ts, struct member *m)
@@ -122,6 +161,7 @@ void topics_leave(struct topics *ts, struct member *m)
         return;
     struct topic *t = topic_of(m);
     audience_leave(m);
+    list_remove(&m->follower);
     if (t->history)
         history_use(t->history);
     else if (t->audience.count == 0)
@@ -193,5 +233,26 @@ void topics_gap(struct topics *ts, struct slice topic)
         history_gap(t->history);
     else if (has_history)
         histories_gap(&ts->histories);
+    make_room(ts);
+}
+
+struct history *topics_next_history(const struct topics *ts, size_t *pos, struct slice *name)
+{
+    const struct topic *t;
+    while ((t = map_next(&ts->by_name, pos, name)) != NULL)
+        if (t->history)
+            return t->history;
+    return NULL;
+}
+
+void topics_fill(struct topics *ts, struct slice name, void (*fill)(void *ctx, struct history *h), void *ctx)
+{
+    struct topic *t = map_get(&ts->by_name, name);
+    if (!t && limits_of(ts, name).size)
+        t = topic_new(ts, name);
+    if (!t || !t->history)
+        return;
+    history_use(t->history);
+    fill(ctx, t->history);
     make_room(ts);
 }

@@ -210,6 +210,15 @@ void app_hear(struct app *app, struct slice name)
     app->pubsub[i] = text;
 }
 
+static bool guest_listens(const struct guest *g, struct slice pubsub, bool otherwise)
+{
+    const struct app *app = g->host->app;
+    for (uint32_t i = 0; i < PUBSUBS_MAX && app->pubsub[i]; i++)
+        if (slice_is(pubsub, app->pubsub[i]))
+            return true;
+    return otherwise && !app->pubsub[0];
+}
+
 /* ---- connections to nodes ---- */
 
 static struct app_node *node_named(struct app *app, struct slice name)
@@ -304,7 +313,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
     buf_init(&h->text, 0);
     buf_init(&h->frame, 0);
     h->ops = (struct guest_ops){h,           find,       guest_connect, guest_forget, guest_begin, guest_message,
-                                guest_bytes, guest_show, guest_end};
+                                guest_bytes, guest_show, guest_end,     guest_listens};
     h->apps = calloc(o->applications_count, sizeof(*h->apps));
     h->pid = process_start(o->processes, &own_ops, h);
     int rc = h->apps && h->pid != HANDLE_NONE ? BG_OK : BG_ENOMEM;

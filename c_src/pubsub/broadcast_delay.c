@@ -72,7 +72,8 @@ static bool next_member(const struct broadcast_delay *d, size_t *pos, struct sli
 {
     while (pubsub_next_node(d->pubsub, pos, node)) {
         *pubsub = pubsub_of(d->pubsub, *node);
-        if (pubsub->len && !gateways_has(d->gateways, *node, d->part))
+        const struct dist_link *l = cluster_link(d->cluster, *node); /* a hidden member is a gateway that starts or stops */
+        if (pubsub->len && l && !dist_link_is_hidden(l) && !gateways_has(d->gateways, *node, d->part))
             return true;
     }
     return false;
@@ -87,6 +88,11 @@ static uint64_t number_of_members(const struct broadcast_delay *d)
     for (size_t pos = 0; next_member(d, &pos, &node, &pubsub);)
         sum += hash_keyed(on_all_gateways, node.ptr, node.len);
     return sum;
+}
+
+void broadcast_delay_count_members(const struct broadcast_delay *d)
+{
+    edge_hears(d->edge, number_of_members(d));
 }
 
 static void on_time(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
@@ -121,7 +127,7 @@ static void on_round(struct timer *t)
     d->mark = (int64_t)(random_u64() >> 8);
     d->broadcast = d->came = 0;
     d->waiting = 1;
-    edge_hears(d->edge, number_of_members(d));
+    broadcast_delay_count_members(d);
     for (size_t pos = 0; gateways_next_node(d->gateways, &pos, &node);)
         if (gateways_has(d->gateways, node, d->part))
             ask(d, node, "Elixir.Beamgate", "position", SLICE_LIT("j"));

@@ -34,6 +34,9 @@ struct broadcast_delay {
 int broadcast_delay_start(struct broadcast_delay *d) MUST_CHECK;
 /* True: this was broadcast for a gateway, perhaps for us, and is for nobody else. */
 bool broadcast_delay_hear(struct broadcast_delay *d, struct slice message);
+/* A member has come or gone. Other gateways must not be told the old members until the next round: they would take us for a
+ * gateway that hears other nodes, and forget our clock. */
+void broadcast_delay_count_members(const struct broadcast_delay *d);
 /* Harmless when it has not started. */
 void broadcast_delay_stop(struct broadcast_delay *d);
 

@@ -211,7 +211,7 @@ static bool add_waiting(struct sender *s, const struct broadcast *m, bool encode
     if (!w)
         return false;
     char *at = w->bytes;
-    *w = (struct waiting){.from = s, .encode = encode, .since_us = s->queue->timers->now_us, .m.binary = m->binary};
+    *w = (struct waiting){.from = s, .encode = encode, .since_us = s->queue->timers->now_us, .m = *m};
     w->m.topic = slice_keep(&at, m->topic);
     w->m.event = slice_keep(&at, m->event);
     w->m.payload = slice_keep(&at, m->payload);

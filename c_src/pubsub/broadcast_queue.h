@@ -18,6 +18,7 @@ struct broadcast {
     struct slice event;
     struct slice payload; /* JSON, or bytes */
     bool binary;
+    struct slice pubsub; /* the name of the one that it came through, which outlives the queue; empty: none */
 };
 
 struct broadcast_queue {

@@ -11,6 +11,7 @@
 
 #include "broadcast_delay.h"
 #include "broadcast_queue.h"
+#include "broadcast_sources.h"
 #include "log.h"
 #include "rpc_args.h"
 #include "term_pairs.h"
@@ -27,6 +28,7 @@ struct broadcasts {
     struct broadcasts_options o;
     struct broadcast_queue queue;
     struct broadcast_delay delay;
+    struct broadcast_sources sources;
     struct buf json;
     struct buf term;
     bool has_sent;
@@ -35,17 +37,17 @@ struct broadcasts {
 /* ---- to clients ---------------------------------------------------------------------------------------- */
 
 /* A topic may be the id of sockets (P-010). Besides, the event is one like any other (B-024). */
-static void disconnect_sockets(const struct broadcasts *b, const struct broadcast *m)
+static void disconnect_sockets(const struct broadcasts *b, const struct broadcast *m, bool own)
 {
     if (slice_is(m->event, "disconnect"))
         log_info("server", "disconnected by broadcast", "id=%s sockets=%u", log_text(m->topic),
-                 edge_disconnect(b->o.edge, m->topic));
+                 edge_disconnect_on(b->o.edge, m->topic, m->pubsub, own));
 }
 
 static void deliver(void *ctx, const struct broadcast *m)
 {
     const struct broadcasts *b = ctx;
-    disconnect_sockets(b, m);
+    disconnect_sockets(b, m, true);
     (void)edge_broadcast(b->o.edge, m->topic, m->event, m->payload, m->binary); /* counts and logs what it drops */
 }
 
@@ -88,21 +90,46 @@ static void refuse(void *ctx, struct slice node, const struct broadcast *m, cons
     metric_inc(b->o.metrics, METRIC_BROADCASTS_REFUSED);
     log_limited(LOG_WARNING, "server", "broadcast does not reach clients", "node=%s topic=%s event=%s reason=%s",
                 log_text(node), log_text(m->topic), log_text(m->event), log_text(slice_str(why)));
-    disconnect_sockets(b, m);
+    disconnect_sockets(b, m, true);
 }
 
-static void on_broadcast(void *ctx, struct slice node, struct slice topic, struct slice message)
+/* Of a PubSub that is not the gateway's own only "disconnect" counts, for the sockets of its application (B-026). */
+static void on_foreign(const struct broadcasts *b, const struct broadcast *m)
+{
+    disconnect_sockets(b, m, false);
+    if (edge_has_topic(b->o.edge, m->topic))
+        log_limited(LOG_INFO, "server", "broadcast of another PubSub is not for the gateway's topics",
+                    "name=%s topic=%s hint=\"add the name to pubsub.names if it is\"", log_text(m->pubsub), log_text(m->topic));
+}
+
+/* Any other dispatcher decides on the node who gets a message, and we cannot ask it (B-027). */
+static bool gives_to_all(struct slice dispatcher)
+{
+    return slice_is(dispatcher, DISPATCHER) || slice_is(dispatcher, "Elixir.Phoenix.PubSub");
+}
+
+static void on_broadcast(void *ctx, const struct pubsub_message *in)
 {
     struct broadcasts *b = ctx;
-    struct broadcast m = {.topic = topic};
+    const struct slice node = in->node, topic = in->topic, message = in->message;
+    struct broadcast m = {.topic = topic, .pubsub = in->pubsub};
     struct slice payload = SLICE_NONE, module;
     struct err e = {0};
-    if (!message.len)
+    if (!message.len && in->own)
         edge_broadcasts_missed(b->o.edge);
     if (!message.len || (!topic.len && broadcast_delay_hear(&b->delay, message)) || !read_event(message, &m.event))
         return;
+    if (!in->own) {
+        on_foreign(b, &m);
+        return;
+    }
     if (!edge_has_topic(b->o.edge, topic) && !slice_is(m.event, "disconnect"))
         return;
+    if (!gives_to_all(in->dispatcher)) {
+        err_set(&e, BG_EINVAL, 0, "it has a dispatcher of its own, %s", log_text(in->dispatcher));
+        refuse(b, node, &m, e.text);
+        return;
+    }
     (void)term_map_get(message, "payload", &payload);
     int rc = read_payload(b, payload, &m, &e);
     if (rc == BG_EINVAL && term_kind(payload) == TERM_MAP && term_foreign_struct(payload, &module)) {
@@ -120,31 +147,24 @@ static void on_broadcast(void *ctx, struct slice node, struct slice topic, struc
 /* From another gateway: {Topic, Message}, or missed. */
 static void on_gateway_message(void *ctx, struct slice node, struct slice msg)
 {
-    const struct broadcasts *b = ctx;
+    struct broadcasts *b = ctx;
+    struct pubsub_message in = {.own = true, .node = node, .dispatcher = SLICE_LIT(DISPATCHER)};
     struct term_reader r = term_reader(msg);
-    struct slice topic, message;
     uint32_t arity;
+    if (node.len)
+        broadcast_sources_gateway_sent(&b->sources, node);
     if (!msg.len || term_is_atom(msg, MISSED))
         edge_broadcasts_missed(b->o.edge);
-    else if (term_read_tuple(&r, &arity) == BG_OK && arity == 2 && term_read_binary(&r, &topic) == BG_OK &&
-             term_skip(&r, &message) == BG_OK)
-        on_broadcast(ctx, node, topic, message);
+    else if (term_read_tuple(&r, &arity) == BG_OK && arity == 2 && term_read_binary(&r, &in.topic) == BG_OK &&
+             term_skip(&r, &in.message) == BG_OK)
+        on_broadcast(b, &in);
 }
 
-/* Only gateways are hidden members of PubSub: a BEAM's pg does not look for hidden nodes. */
-static bool is_connected_gateway(const struct broadcasts *b, struct slice node)
-{
-    const struct dist_link *l = cluster_link(b->o.cluster, node);
-    return l && dist_link_is_hidden(l);
-}
-
-/* What a node broadcast while it was not connected has not come, nor what it did before we met it (B-205). */
 static void on_node(void *ctx, struct slice node, bool up)
 {
-    const struct broadcasts *b = ctx;
-    (void)up;
-    if (!is_connected_gateway(b, node))
-        edge_broadcasts_missed(b->o.edge);
+    struct broadcasts *b = ctx;
+    broadcast_sources_member(&b->sources, node, up);
+    broadcast_delay_count_members(&b->delay);
 }
 
 /* A gateway costs nothing when it starts or stops in order, or a restart of all would leave nobody with anything to
@@ -152,7 +172,8 @@ static void on_node(void *ctx, struct slice node, bool up)
 static void on_gateway(void *ctx, struct slice node, bool up)
 {
     struct broadcasts *b = ctx;
-    on_node(ctx, node, up);
+    broadcast_sources_gateway(&b->sources, node, up);
+    broadcast_delay_count_members(&b->delay);
     if (!up || !b->has_sent)
         return;
     gateways_owe(b->o.gateways, node, PART, missed);
@@ -224,7 +245,7 @@ static bool read_text(struct slice term, struct slice *text)
 static enum rpc_outcome broadcast(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     struct broadcasts *b = ctx;
-    struct broadcast m;
+    struct broadcast m = {0};
     struct err e = {0};
     if (!read_text(call->argv[0], &m.topic) || !read_text(call->argv[1], &m.event))
         return RPC_ERROR;
@@ -281,9 +302,8 @@ struct rpc_group rpc_broadcasts(struct broadcasts *b)
 /* Whatever no other part has subscribed to is for clients. */
 static int subscribe(struct broadcasts *b)
 {
-    int rc = pubsub_subscribe(b->o.pubsub, SLICE_LIT(""), on_broadcast, b);
-    for (uint32_t i = 0; rc == BG_OK && i < b->o.settings->names_count; i++)
-        rc = pubsub_watch_nodes(b->o.pubsub, slice_str(b->o.settings->names[i]), on_node, b);
+    pubsub_listen(b->o.pubsub, on_broadcast, b);
+    int rc = pubsub_watch_nodes(b->o.pubsub, SLICE_NONE, on_node, b);
     return rc == BG_OK ? gateways_listen(b->o.gateways, PART, on_gateway_message, on_gateway, b) : rc;
 }
 
@@ -306,6 +326,9 @@ struct broadcasts *broadcasts_new(const struct broadcasts_options *o, struct err
                                             .part = PART,
                                             .calls = o->calls,
                                             .timers = o->timers};
+        b->sources = (struct broadcast_sources){
+            .edge = o->edge, .cluster = o->cluster, .pubsub = o->pubsub, .timers = o->timers};
+        broadcast_sources_init(&b->sources);
         broadcast_queue_init(&b->queue);
         buf_init(&b->json, 0);
         buf_init(&b->term, 0);
@@ -322,6 +345,7 @@ void broadcasts_free(struct broadcasts *b)
     if (!b)
         return;
     broadcast_delay_stop(&b->delay);
+    broadcast_sources_fini(&b->sources);
     broadcast_queue_fini(&b->queue);
     buf_fini(&b->json);
     buf_fini(&b->term);

@@ -522,7 +522,7 @@ static int tracker_start(struct tracker *t, struct presences *ps, const struct p
     plan(&t->shards[0]);
     int rc = timer_arm_in(ps->o.timers, &t->look, POOL_SIZE_US);
     if (rc == BG_OK)
-        rc = pubsub_subscribe(ps->o.pubsub, slice_str(t->prefix), on_message, t);
+        rc = pubsub_subscribe(ps->o.pubsub, pubsub_name(t), slice_str(t->prefix), on_message, t);
     return rc == BG_OK ? pubsub_watch_nodes(ps->o.pubsub, pubsub_name(t), on_node, t) : rc;
 }
 

@@ -1,7 +1,7 @@
 /*
  * pubsub.c: see pubsub.h. Phoenix.PubSub has a group of processes for each shard of its pool: NAME.Adapter, NAME.Adapter_2
- * and so on, each process registered under its group's name (B-001, B-002). Our one process is in all groups in which
- * others are, so nobody has to configure how many there are (B-020).
+ * and so on, each process registered under its group's name (B-001, B-002). We have one process for each name. It is in
+ * all groups in which others are, so nobody has to configure how many there are (B-020).
  *
  * A member only hears nodes that it is connected to, so those that members know of are wanted as well (B-108).
  */
@@ -16,6 +16,7 @@ enum { GROUPS_MAX = 64 /* of one name */ };
 #define SCOPE "Elixir.Phoenix.PubSub"
 #define ROUND_US UINT64_C(1000000) /* for so long a node that is new to the cluster may be missed */
 #define ANSWER_US UINT64_C(5000000)
+#define RETURN_US UINT64_C(300000000) /* for so long the last member of a name is expected back */
 
 /* A group that we have joined; its text is the atom's. */
 struct pubsub_group {
@@ -27,6 +28,10 @@ struct pubsub_group {
 /* A Phoenix.PubSub of the applications. */
 struct pubsub_name {
     struct list node;
+    struct pubsub *of;
+    handle_t member;
+    bool own;           /* see pubsub_message */
+    uint64_t left_us;   /* when a member last left; 0: never */
     struct slice name;  /* MyApp.PubSub */
     struct list groups; /* the one without a number first: what we send goes there (B-021) */
     uint32_t groups_count;
@@ -34,6 +39,7 @@ struct pubsub_name {
 
 struct subscriber {
     struct list node;
+    struct slice name;
     struct slice prefix;
     void (*fn)(void *ctx, struct slice node, struct slice topic, struct slice message);
     void *ctx;
@@ -41,7 +47,7 @@ struct subscriber {
 
 struct node_watch {
     struct list node;
-    const struct pubsub_name *name;
+    const struct pubsub_name *name; /* NULL: all that are our own */
     void (*fn)(void *ctx, struct slice node, bool up);
     void *ctx;
 };
@@ -49,7 +55,8 @@ struct node_watch {
 struct pubsub {
     struct pubsub_options o;
     struct pg_scope *scope; /* NULL until there is a name */
-    handle_t member;
+    void (*listener)(void *ctx, const struct pubsub_message *m);
+    void *listener_ctx;
     struct list names;
     struct list subscribers;
     struct list watches;
@@ -115,8 +122,8 @@ static int join_group(struct pubsub *p, struct pubsub_name *n, struct slice grou
     memcpy(g->text, group.ptr, group.len);
     list_append(&n->groups, &g->node);
     n->groups_count++;
-    int rc = process_register(p->o.processes, p->member, group);
-    return rc == BG_OK ? pg_scope_join(p->scope, group, p->member) : rc;
+    int rc = process_register(p->o.processes, n->member, group);
+    return rc == BG_OK ? pg_scope_join(p->scope, group, n->member) : rc;
 }
 
 static struct pubsub_name *find_name(const struct pubsub *p, struct slice name)
@@ -130,6 +137,19 @@ static struct pubsub_name *find_name(const struct pubsub *p, struct slice name)
 }
 
 static int start_scope(struct pubsub *p, struct err *e);
+static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg);
+static void on_unread(void *owner, handle_t self);
+
+static const struct process_ops member_ops = {
+    .kind = "pubsub", .message = on_message, .unread = on_unread, .exit = process_stay};
+
+static bool is_own(const struct pubsub_settings *set, struct slice name)
+{
+    for (uint32_t i = 0; i < set->names_count; i++)
+        if (slice_is(name, set->names[i]))
+            return true;
+    return set->names_count == 0;
+}
 
 /* Becomes a member. Every pool has the group without a number, but those of release 2.1.0. */
 static int add_name(struct pubsub *p, struct slice name, struct err *e)
@@ -142,7 +162,14 @@ static int add_name(struct pubsub *p, struct slice name, struct err *e)
     struct pubsub_name *n = calloc(1, sizeof(*n));
     if (!n)
         return err_set(e, BG_ENOMEM, 0, "no memory for PubSub");
+    n->member = process_start(p->o.processes, &member_ops, n);
+    if (n->member == HANDLE_NONE) {
+        free(n);
+        return err_set(e, BG_ELIMIT, 0, "no room for the process of PubSub");
+    }
+    n->of = p;
     n->name = name;
+    n->own = is_own(p->o.settings, name);
     list_init(&n->groups);
     list_append(&p->names, &n->node);
     buf_reset(&p->out);
@@ -155,6 +182,8 @@ static int add_name(struct pubsub *p, struct slice name, struct err *e)
 
 static void name_free(struct pubsub_name *n)
 {
+    remote_calls_forget(n->of->o.calls, n);
+    process_end_atom(n->of->o.processes, n->member, "shutdown");
     for (struct list *it; (it = list_pop(&n->groups));)
         free(container_of(it, struct pubsub_group, node));
     free(n);
@@ -163,13 +192,13 @@ static void name_free(struct pubsub_name *n)
 /* ---- what others send ---------------------------------------------------------------------------------- */
 
 /* The one with the longest prefix. */
-static const struct subscriber *find_subscriber(const struct pubsub *p, struct slice topic)
+static const struct subscriber *find_subscriber(const struct pubsub *p, struct slice name, struct slice topic)
 {
     const struct subscriber *found = NULL;
     for (const struct list *it = p->subscribers.next; it != &p->subscribers; it = it->next) {
         const struct subscriber *s = container_of(it, struct subscriber, node);
         struct slice rest = topic;
-        if (take_text(&rest, s->prefix) && (!found || s->prefix.len > found->prefix.len))
+        if (slice_eq(s->name, name) && take_text(&rest, s->prefix) && (!found || s->prefix.len > found->prefix.len))
             found = s;
     }
     return found;
@@ -178,37 +207,45 @@ static const struct subscriber *find_subscriber(const struct pubsub *p, struct s
 /* {forward_to_local, Topic, Message, Dispatcher} (B-003). */
 static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg)
 {
-    const struct pubsub *p = owner;
+    const struct pubsub_name *n = owner;
+    struct pubsub_message m = {.pubsub = n->name, .own = n->own, .node = dist_link_node(from)};
     struct term_reader r = term_reader(msg);
-    struct slice topic, message;
     uint32_t arity;
     (void)self;
-    if (term_read_tagged(&r, "forward_to_local", &arity) != BG_OK || arity != 4 || term_read_binary(&r, &topic) != BG_OK ||
-        term_skip(&r, &message) != BG_OK)
+    if (term_read_tagged(&r, "forward_to_local", &arity) != BG_OK || arity != 4 || term_read_binary(&r, &m.topic) != BG_OK ||
+        term_skip(&r, &m.message) != BG_OK || term_read_atom(&r, &m.dispatcher) != BG_OK)
         return;
-    const struct subscriber *s = find_subscriber(p, topic);
+    const struct subscriber *s = find_subscriber(n->of, n->name, m.topic);
     if (s)
-        s->fn(s->ctx, dist_link_node(from), topic, message);
+        s->fn(s->ctx, m.node, m.topic, m.message);
+    else if (n->of->listener)
+        n->of->listener(n->of->listener_ctx, &m);
 }
 
 /* One that we do not read, of whoever it was. */
 static void on_unread(void *owner, handle_t self)
 {
-    const struct subscriber *s = find_subscriber(owner, SLICE_LIT(""));
+    const struct pubsub_name *n = owner;
     (void)self;
-    if (s)
-        s->fn(s->ctx, SLICE_NONE, SLICE_NONE, SLICE_NONE);
+    if (n->of->listener)
+        n->of->listener(n->of->listener_ctx, &(struct pubsub_message){.pubsub = n->name, .own = n->own});
 }
 
-int pubsub_subscribe(struct pubsub *p, struct slice prefix,
+int pubsub_subscribe(struct pubsub *p, struct slice name, struct slice prefix,
                      void (*fn)(void *ctx, struct slice node, struct slice topic, struct slice message), void *ctx)
 {
     struct subscriber *s = malloc(sizeof(*s));
     if (!s)
         return BG_ENOMEM;
-    *s = (struct subscriber){.prefix = prefix, .fn = fn, .ctx = ctx};
+    *s = (struct subscriber){.name = name, .prefix = prefix, .fn = fn, .ctx = ctx};
     list_append(&p->subscribers, &s->node);
     return BG_OK;
+}
+
+void pubsub_listen(struct pubsub *p, void (*fn)(void *ctx, const struct pubsub_message *m), void *ctx)
+{
+    p->listener = fn;
+    p->listener_ctx = ctx;
 }
 
 /* ---- nodes --------------------------------------------------------------------------------------------- */
@@ -233,7 +270,7 @@ struct slice pubsub_of(const struct pubsub *p, struct slice node)
 {
     for (const struct list *it = p->names.next; it != &p->names; it = it->next) {
         const struct pubsub_name *n = container_of(it, struct pubsub_name, node);
-        if (node_groups(p, n, node))
+        if (n->own && node_groups(p, n, node))
             return n->name;
     }
     return SLICE_NONE;
@@ -244,7 +281,16 @@ static bool is_wanted(void *ctx, struct slice group)
     return name_of_group(ctx, group) != NULL;
 }
 
-static void ask_for_members(struct pubsub *p, const struct pubsub_name *n, struct slice node);
+static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node);
+
+static void tell_watches(const struct pubsub *p, const struct pubsub_name *n, struct slice node, bool up)
+{
+    for (const struct list *it = p->watches.next; it != &p->watches; it = it->next) {
+        const struct node_watch *w = container_of(it, struct node_watch, node);
+        if (w->name ? w->name == n : n->own)
+            w->fn(w->ctx, node, up);
+    }
+}
 
 static void on_changed(void *ctx, struct slice node, struct slice group, bool joined)
 {
@@ -261,16 +307,14 @@ static void on_changed(void *ctx, struct slice node, struct slice group, bool jo
              log_text(node), log_text(n->name));
     if (joined)
         ask_for_members(p, n, node);
-    for (struct list *it = p->watches.next; it != &p->watches; it = it->next) {
-        const struct node_watch *w = container_of(it, struct node_watch, node);
-        if (w->name == n)
-            w->fn(w->ctx, node, joined);
-    }
+    else
+        n->left_us = p->o.timers->now_us;
+    tell_watches(p, n, node, joined);
 }
 
 int pubsub_watch_nodes(struct pubsub *p, struct slice name, void (*fn)(void *ctx, struct slice node, bool up), void *ctx)
 {
-    int rc = add_name(p, name, NULL);
+    int rc = name.len ? add_name(p, name, NULL) : BG_OK;
     struct node_watch *w = rc == BG_OK ? malloc(sizeof(*w)) : NULL;
     if (!w)
         return rc == BG_OK ? BG_ENOMEM : rc;
@@ -291,23 +335,21 @@ static bool is_lost(const struct pubsub *p, struct slice node)
     return false;
 }
 
-/* A node that others know as a member. It is wanted, as those of functions are. If it is connected already, its pg has started
- * since. If it was, and cannot be reached any more, others hear what it broadcasts and we do not. */
-static void on_member(struct pubsub *p, struct slice node)
+/* A node that others know as a member. It is dialled at once, whatever its backoff is. If it is connected already, its pg has
+ * started since. If it was connected and is not any more, others hear what it broadcasts and we do not. */
+static void on_member(struct pubsub *p, const struct pubsub_name *n, struct slice node)
 {
     struct dist_link *l = cluster_link(p->o.cluster, node);
-    bool missed = !cluster_want(p->o.cluster, node, false) && !l && is_lost(p, node);
-    if (l && !pubsub_of(p, node).len)
+    (void)cluster_want(p->o.cluster, node, !l);
+    if (l && !node_groups(p, n, node))
         pg_scope_link_up(p->scope, l);
-    for (struct list *it = p->watches.next; missed && it != &p->watches; it = it->next) {
-        const struct node_watch *w = container_of(it, struct node_watch, node);
-        w->fn(w->ctx, node, false);
-    }
+    if (!l && is_lost(p, node))
+        tell_watches(p, n, node, false);
 }
 
 static void on_members(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct pubsub *p = owner;
+    struct pubsub_name *name = owner;
     struct term_reader r = term_reader(value);
     struct term_pid pid;
     uint32_t n;
@@ -315,8 +357,8 @@ static void on_members(void *owner, uint64_t tag, enum call_outcome outcome, str
     if (outcome != CALL_RETURN || term_read_list(&r, &n) != BG_OK)
         return;
     for (; n > 0 && term_read_pid(&r, &pid) == BG_OK; n--)
-        if (!slice_is(pid.node, p->o.self->name))
-            on_member(p, pid.node);
+        if (!slice_is(pid.node, name->of->o.self->name))
+            on_member(name->of, name, pid.node);
 }
 
 /* Other gateways are members, too, but have no pg to call. */
@@ -327,7 +369,7 @@ static bool can_be_asked(const struct pubsub *p, struct slice node)
 }
 
 /* pg:get_members(Scope, Group) */
-static void ask_for_members(struct pubsub *p, const struct pubsub_name *n, struct slice node)
+static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node)
 {
     const struct pubsub_group *g = container_of(n->groups.next, struct pubsub_group, node);
     if (!can_be_asked(p, node))
@@ -338,15 +380,29 @@ static void ask_for_members(struct pubsub *p, const struct pubsub_name *n, struc
     term_put_atom_slice(&p->out, slice_make(g->text, g->len));
     term_put_nil(&p->out);
     if (buf_ok(&p->out))
-        (void)remote_call(p->o.calls, node, CALL_REX, "pg", "get_members", buf_slice(&p->out), ANSWER_US, on_members, p, 0);
+        (void)remote_call(p->o.calls, node, CALL_REX, "pg", "get_members", buf_slice(&p->out), ANSWER_US, on_members, n, 0);
+}
+
+/* No member is left to tell us when the next one starts. So lost nodes are dialled in each round, whatever their
+ * backoff is, and connected ones are greeted, whose PubSub may have started since (B-108). */
+static void look_for_return(struct pubsub *p)
+{
+    struct missing_node m;
+    struct dist_link *l;
+    for (size_t pos = 0; cluster_next_missing(p->o.cluster, &pos, &m);)
+        if (m.down_us)
+            (void)cluster_want(p->o.cluster, m.node, true);
+    for (uint32_t pos = 0; (l = cluster_next_link(p->o.cluster, &pos)) != NULL;)
+        if (!dist_link_is_hidden(l))
+            pg_scope_link_up(p->scope, l);
 }
 
 /* One member for each name, any: it knows all others. */
 static void on_round(struct timer *t)
 {
     struct pubsub *p = container_of(t, struct pubsub, round);
-    for (const struct list *it = p->names.next; it != &p->names; it = it->next) {
-        const struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+    for (struct list *it = p->names.next; it != &p->names; it = it->next) {
+        struct pubsub_name *n = container_of(it, struct pubsub_name, node);
         struct slice node, any = SLICE_NONE;
         uint32_t seen = 0;
         for (size_t pos = 0; pubsub_next_node(p, &pos, &node);)
@@ -354,6 +410,8 @@ static void on_round(struct timer *t)
                 any = node;
         if (seen)
             ask_for_members(p, n, any);
+        else if (n->left_us && p->o.timers->now_us - n->left_us < RETURN_US)
+            look_for_return(p);
     }
     if (timer_arm_in(p->o.timers, t, ROUND_US) != BG_OK)
         log_error("server", "no memory for a timer: members of PubSub are not looked for any more", "");
@@ -404,9 +462,6 @@ bool pubsub_send_to(struct pubsub *p, struct slice name, struct slice node, stru
 
 /* ---- the whole ----------------------------------------------------------------------------------------- */
 
-static const struct process_ops member_ops = {
-    .kind = "pubsub", .message = on_message, .unread = on_unread, .exit = process_stay};
-
 static int start_scope(struct pubsub *p, struct err *e)
 {
     const struct pg_options o = {.self = p->o.self,
@@ -434,8 +489,7 @@ struct pubsub *pubsub_new(const struct pubsub_options *o, struct err *e)
     list_init(&p->subscribers);
     list_init(&p->watches);
     buf_init(&p->out, 0);
-    p->member = process_start(o->processes, &member_ops, p);
-    int rc = p->member == HANDLE_NONE ? err_set(e, BG_ELIMIT, 0, "no room for the process of PubSub") : BG_OK;
+    int rc = BG_OK;
     for (uint32_t i = 0; rc == BG_OK && i < o->settings->names_count; i++)
         rc = add_name(p, slice_str(o->settings->names[i]), e);
     p->round.fn = on_round;
@@ -450,9 +504,7 @@ void pubsub_free(struct pubsub *p)
     if (!p)
         return;
     timer_disarm(p->o.timers, &p->round);
-    remote_calls_forget(p->o.calls, p);
     pg_scope_free(p->scope);
-    process_end_atom(p->o.processes, p->member, "shutdown");
     for (struct list *it; (it = list_pop(&p->names));)
         name_free(container_of(it, struct pubsub_name, node));
     for (struct list *it; (it = list_pop(&p->subscribers));)

@@ -431,6 +431,10 @@ static bool is_ready(void *ctx, char *reason, size_t size)
     const struct server *s = ctx;
     if (!facts_ready(&s->facts, reason, size))
         return false;
+    if (!history_fetch_is_over(s->history_fetch)) {
+        snprintf(reason, size, "the histories of other gateways have not come yet");
+        return false;
+    }
     if (!clients_make_groups(s->config) || relay_groups_ready(s->relay_groups))
         return true;
     snprintf(reason, size, "the relay groups of other gateways are not known yet");
@@ -642,7 +646,11 @@ static int start_broadcasts(struct server *s, struct err *e)
                                          .calls = s->calls,
                                          .metrics = &s->metrics};
     s->broadcasts = broadcasts_new(&o, e);
-    return s->broadcasts ? BG_OK : BG_ENOMEM;
+    if (!s->broadcasts || !edge_has_history(s->edge))
+        return s->broadcasts ? BG_OK : BG_ENOMEM;
+    const struct history_fetch_options fetch = {edge_topics(s->edge), s->gateways, s->cluster, &s->timers};
+    s->history_fetch = history_fetch_new(&fetch, e);
+    return s->history_fetch ? BG_OK : BG_ENOMEM;
 }
 
 static int start_relay(struct server *s, struct err *e)
@@ -930,6 +938,8 @@ static void free_senders(struct server *s)
     pubsub_free(s->pubsub);
     gateways_free(s->gateways);
     broadcasts_free(s->broadcasts);
+    history_fetch_free(s->history_fetch);
+    s->history_fetch = NULL;
     s->pubsub = NULL;
     s->gateways = NULL;
 }

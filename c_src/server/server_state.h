@@ -18,6 +18,7 @@
 #include "loop_meter.h"
 #include "edge.h"
 #include "executor.h"
+#include "history_fetch.h"
 #include "hosted.h"
 #include "facts.h"
 #include "rate_limiter.h"
@@ -107,6 +108,7 @@ struct server {
     struct pubsub *pubsub;
     struct hosted *hosted; /* NULL: no application is configured */
     struct broadcasts *broadcasts;
+    struct history_fetch *history_fetch; /* NULL: no topic has a history */
     struct relay_groups *relay_groups;
     struct relay_calls *relay_calls; /* what clients may do with them */
     struct relay_api relay_api;

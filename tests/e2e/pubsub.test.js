@@ -218,8 +218,8 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
   assert.deepEqual(await visit(two), [true, 5]);
   position = "";
   assert.deepEqual(await visit(one), [true, 5]);
-  await say("self()"); // which is refused, so 5 is not the price any more
-  assert.deepEqual(await visit(one), [false]);
+  await say("self()"); // which is refused, so 5 is only the last known price
+  assert.deepEqual(await visit(one), [false, 5]);
 });
 
 describe("a phoenix.js client that lost its connection", () => {

@@ -56,6 +56,19 @@ uint32_t edge_disconnect(struct edge *ed, struct slice id)
     return 0;
 }
 
+uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own)
+{
+    (void)pubsub;
+    (void)own;
+    return edge_disconnect(ed, id);
+}
+
+void edge_broadcasts_missing(struct edge *ed, bool missing)
+{
+    (void)ed;
+    (void)missing;
+}
+
 void edge_broadcasts_missed(struct edge *ed)
 {
     (void)ed;

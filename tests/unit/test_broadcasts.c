@@ -49,6 +49,21 @@ uint32_t edge_disconnect(struct edge *ed, struct slice id)
     return 1;
 }
 
+uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own)
+{
+    if (!own)
+        say("only of %.*s: ", (int)pubsub.len, pubsub.ptr);
+    return edge_disconnect(ed, id);
+}
+
+static bool is_missing;
+
+void edge_broadcasts_missing(struct edge *ed, bool missing)
+{
+    (void)ed;
+    is_missing = missing;
+}
+
 void edge_broadcasts_missed(struct edge *ed)
 {
     (void)ed;
@@ -402,6 +417,66 @@ static void pass(uint64_t us)
     timers_run(&world.timers, world.timers.now_us + us, 0);
 }
 
+static void member_comes(const struct parts *p, struct dist_link *l)
+{
+    const char *scope = pid_text(process_whereis(world.pt, SLICE_LIT("Elixir.Phoenix.PubSub")));
+    pubsub_link_up(p->pubsub, l);
+    feed_from(l, textf("{2,'',%s}", scope),
+              textf("{sync,<%s:9.0>,[{'Elixir.MyApp.PubSub.Adapter',[<%s:20.0>]}]}", l->node, l->node));
+    expect_said("missed;");
+    assert_false(is_missing);
+}
+
+/* B-205 */
+static void a_gap_lasts_while_others_list_a_lost_node(void **state)
+{
+    (void)state;
+    struct parts p = new_parts();
+    member_comes(&p, world.l);
+    fake_cluster.lost_us = 1;
+    for (int listed = 0; listed < 2; listed++) {
+        struct dist_link *web = fake_link_up(1, "web@h");
+        member_comes(&p, web);
+        link_down(web);
+        expect_said("missed;");
+        for (int second = 0; second < (listed ? 10 : 2); second++) {
+            drop_sent(world.l);
+            pass(1000000);
+            expect_call("pg,get_members", listed ? "[<web@h:20.0>]" : "[]");
+            assert_true(is_missing);
+        }
+        expect_said("");
+        pass(3000000);
+        expect_said(listed ? "missed;" : "");
+        assert_false(is_missing);
+    }
+    link_down(world.l); /* nobody is left to say whether it still runs */
+    pass(60000000);
+    assert_true(is_missing);
+    fake_cluster.lost_us = 0;
+    free_parts(&p);
+}
+
+/* B-205 */
+static void a_node_that_leaves_in_order_and_a_silent_gateway_are_no_gap(void **state)
+{
+    (void)state;
+    struct parts p = new_parts();
+    struct dist_link *two = fake_link_up(1, "gw2@h");
+    two->hidden = true;
+    member_comes(&p, world.l);
+    const char *scope = pid_text(process_whereis(world.pt, SLICE_LIT("Elixir.Phoenix.PubSub")));
+    const char *ours = pid_text(process_whereis(world.pt, SLICE_LIT("Elixir.Beamgate")));
+    feed_from(two, textf("{2,'',%s}", scope), "{sync,<gw2@h:9.0>,[{'Elixir.MyApp.PubSub.Adapter',[<gw2@h:20.0>]}]}");
+    feed_from(two, textf("{2,'',%s}", ours), "{sync,<gw2@h:8.0>,[{broadcasts,[<gw2@h:21.0>]}]}");
+    feed(textf("{2,'',%s}", scope), "{leave,<svc@h:9.0>,<svc@h:20.0>,['Elixir.MyApp.PubSub.Adapter']}");
+    link_down(two);
+    link_down(world.l);
+    expect_said("");
+    assert_false(is_missing);
+    free_parts(&p);
+}
+
 static void expect_no_call(const char *what)
 {
     for (char *sent; (sent = fake_sent(world.l)) != NULL; free(sent))
@@ -567,6 +642,8 @@ int main(void)
         TEST(a_node_that_hangs_leaves_room_for_others),
         TEST(a_service_reaches_clients_nodes_and_gateways_once_each),
         TEST(a_gateway_that_comes_or_goes_in_order_is_no_gap),
+        TEST(a_gap_lasts_while_others_list_a_lost_node),
+        TEST(a_node_that_leaves_in_order_and_a_silent_gateway_are_no_gap),
         TEST(members_are_asked_whether_they_can_broadcast),
         TEST(a_member_that_does_not_know_us_is_a_gap),
         TEST(what_waits_for_json_has_not_been_heard),

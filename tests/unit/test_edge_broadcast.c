@@ -321,8 +321,9 @@ static void who_comes_back_gets_what_was_missed(void **state)
     expect_text(&r, first, "[\"1\",\"1\",\"room:a\",\"phx_close\",{}]");
     /* Nothing is certain any more. */
     edge_broadcasts_missed(r.edge);
+    say(&r, "room:a", "5"); /* B-210: its position lies behind the gap */
+    expect_text(&r, first, "[\"1\",\"1\",\"room:a\",\"phx_error\",{\"reason\":\"channel_crash\"}]");
     rejoin(&r, first, later, ",\"recovered\":false", position);
-    expect_text(&r, first, "[\"1\",\"1\",\"room:a\",\"phx_close\",{}]");
     assert_string_not_equal(position, later);
     expect_heartbeat(&r, first, false);
     close(first);

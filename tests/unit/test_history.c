@@ -4,7 +4,7 @@
  */
 #include "unit.h"
 
-#include "topics.h"
+#include "history_copy.h"
 
 #define SECOND UINT64_C(1000000)
 
@@ -410,6 +410,92 @@ static void the_newest_message_is_known_for_long(void **state)
     assert_string_equal(recover(&w.two, position), "no"); /* now it is old */
 }
 
+/* The messages that are pushed out are older than the gap. */
+static void a_gap_is_not_forgotten_with_the_messages_before_it(void **state)
+{
+    (void)state;
+    hear(&w.one, "12345678");
+    const char *position = position_at(&w.one);
+    topics_gap(&w.one.topics, SLICE_LIT("t"));
+    hear(&w.one, "ab");
+    assert_string_equal(recover(&w.one, position), "no");
+}
+
+static void nobody_recovers_while_broadcasts_are_missing(void **state)
+{
+    (void)state;
+    w.one.topics.histories.missing = true;
+    both_hear("a");
+    const char *position = position_at(&w.one);
+    assert_string_equal(recover(&w.one, position), "no");
+    assert_string_equal(recover(&w.two, position), "no");
+}
+
+/* B-211: the second gateway asks the first for a page. */
+static enum history_page fetch(uint64_t *cursor)
+{
+    struct buf question, answer;
+    buf_init(&question, 0);
+    buf_init(&answer, 0);
+    history_copy_ask(&w.two.topics, *cursor, &question);
+    assert_true(history_copy_answer(&w.one.topics, buf_slice(&question), &answer));
+    enum history_page page = history_copy_take(&w.two.topics, buf_slice(&answer), w.timers.now_us, cursor);
+    buf_fini(&question);
+    buf_fini(&answer);
+    return page;
+}
+
+static void hear_objects(struct gateway *g, int n)
+{
+    for (; n > 0; n--)
+        assert_int_equal(topics_broadcast(&g->topics, SLICE_LIT("t"), SLICE_LIT("e"), SLICE_LIT("{}"), false), BG_OK);
+}
+
+static void a_copy_helps_only_as_far_as_it_is_complete(void **state)
+{
+    enum { WHOLE, GAP_THERE, GAP_HERE, TOO_MANY, CASES };
+    for (int c = WHOLE; c < CASES; c++) {
+        uint64_t cursor = 0;
+        teardown(state);
+        setup(state);
+        const char *position = position_at(&w.one);
+        if (c == GAP_THERE)
+            topics_gap(&w.one.topics, SLICE_LIT("t"));
+        hear_objects(&w.one, c == TOO_MANY ? SIZE : 2);
+        timers_run(&w.timers, w.timers.now_us + SECOND, 0);
+        stop(&w.two);
+        start(&w.two);
+        assert_int_equal(fetch(&cursor), PAGE_EARLY); /* the first has not heard everything up to now */
+        pass(SECOND);
+        w.two.topics.histories.members = 1;
+        assert_int_equal(fetch(&cursor), PAGE_EARLY);
+        w.two.topics.histories.members = 0;
+        hear(&w.two, "z");
+        assert_int_equal(fetch(&cursor), PAGE_LAST);
+        if (c == GAP_HERE)
+            histories_gap(&w.two.topics.histories);
+        assert_string_equal(recover(&w.two, position), c == WHOLE ? "again:{}{}z" : "no");
+    }
+}
+
+static void large_histories_are_copied_in_pages(void **state)
+{
+    enum { TOPICS = 5000 };
+    uint64_t cursor = 0;
+    char name[16];
+    int pages = 1;
+    (void)state;
+    w.one.topics.histories.total = w.two.topics.histories.total = 100000000;
+    for (int i = 0; i < TOPICS; i++) {
+        snprintf(name, sizeof(name), "topic%d", i);
+        assert_int_equal(topics_broadcast(&w.one.topics, slice_str(name), SLICE_LIT("e"), SLICE_LIT("{}"), false), BG_OK);
+    }
+    while (fetch(&cursor) == PAGE_MORE)
+        pages++;
+    assert_true(pages > 1);
+    assert_int_equal(w.two.topics.histories.used, w.one.topics.histories.used);
+}
+
 static void topics_that_nobody_joins_are_bounded(void **state)
 {
     (void)state;
@@ -478,6 +564,10 @@ int main(void)
         TEST(without_other_clocks_nothing_is_certain),
         TEST(what_busy_topics_forget_is_nothing_to_a_quiet_one),
         TEST(the_newest_message_is_known_for_long),
+        TEST(a_gap_is_not_forgotten_with_the_messages_before_it),
+        TEST(nobody_recovers_while_broadcasts_are_missing),
+        TEST(a_copy_helps_only_as_far_as_it_is_complete),
+        TEST(large_histories_are_copied_in_pages),
         TEST(topics_that_nobody_joins_are_bounded),
         TEST(positions_are_what_clients_make_of_them),
     };

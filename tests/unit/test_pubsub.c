@@ -71,7 +71,8 @@ static void the_groups_of_others_are_joined_and_their_names_taken(void **state)
     struct pubsub *p = new_pubsub();
     handle_t member = process_whereis(world.pt, SLICE_LIT("Elixir.MyApp.PubSub.Adapter"));
     assert_true(member != HANDLE_NONE);
-    assert_true(process_whereis(world.pt, SLICE_LIT("Elixir.Other.PubSub.Adapter")) == member);
+    assert_true(process_whereis(world.pt, SLICE_LIT("Elixir.Other.PubSub.Adapter")) != member); /* B-026 */
+    assert_true(process_whereis(world.pt, SLICE_LIT("Elixir.Other.PubSub.Adapter")) != HANDLE_NONE);
     node_has(p, 3);
     assert_true(process_whereis(world.pt, SLICE_LIT("Elixir.MyApp.PubSub.Adapter_3")) == member);
     assert_true(process_whereis(world.pt, SLICE_LIT("Elixir.MyApp.PubSub.Adapter_4")) == HANDLE_NONE);
@@ -106,9 +107,9 @@ static void messages_go_to_the_subscriber_with_the_longest_prefix(void **state)
     (void)state;
     char all[] = "all", presence[] = "presence", phx[] = "phx";
     struct pubsub *p = new_pubsub();
-    assert_int_equal(pubsub_subscribe(p, SLICE_LIT(""), on_message, all), BG_OK);
-    assert_int_equal(pubsub_subscribe(p, SLICE_LIT("phx_presence:"), on_message, presence), BG_OK);
-    assert_int_equal(pubsub_subscribe(p, SLICE_LIT("phx"), on_message, phx), BG_OK);
+    assert_int_equal(pubsub_subscribe(p, SLICE_LIT("MyApp.PubSub"), SLICE_LIT(""), on_message, all), BG_OK);
+    assert_int_equal(pubsub_subscribe(p, SLICE_LIT("MyApp.PubSub"), SLICE_LIT("phx_presence:"), on_message, presence), BG_OK);
+    assert_int_equal(pubsub_subscribe(p, SLICE_LIT("MyApp.PubSub"), SLICE_LIT("phx"), on_message, phx), BG_OK);
     const char *by_name = "{6," WORKER ",''," GROUP "'}";
     feed(by_name, "{forward_to_local,<<\"phx_presence:x\">>,{any,term},'Elixir.Phoenix.PubSub'}");
     feed(by_name, "{forward_to_local,<<\"room:1\">>,#{},d}");
@@ -117,6 +118,7 @@ static void messages_go_to_the_subscriber_with_the_longest_prefix(void **state)
     feed(by_name, "{forward_to_local,<<\"room:1\">>,#{}}");
     feed(by_name, "{other,<<\"room:1\">>,#{},d}");
     feed(by_name, "odd");
+    feed("{6," WORKER ",'','Elixir.Other.PubSub.Adapter'}", "{forward_to_local,<<\"phx_presence:x\">>,#{},d}");
     expect_heard("");
     pubsub_free(p);
 }
