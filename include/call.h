@@ -16,8 +16,8 @@ enum call_outcome {
     CALL_UNREAD,   /* it has ended with a value or reason that is not read (dist_message_parse()); value is :system_limit */
     CALL_BUSY,     /* nothing ran: too much waits for that node already, it would not begin, or its link went before the
                     * call had left */
-    CALL_ABSENT,   /* only of questions: their node has just come up and does not have the function yet, value is its reason;
-                    * another node may */
+    CALL_ABSENT,   /* as an outcome only of questions: their node has just come up and does not have the function yet, value
+                    * is its reason; another node may */
     CALL_CONNECTING /* only from begin() and ask(): there is no connection yet, but one is being made */
 };
 
@@ -30,7 +30,8 @@ struct call_ops {
     bool (*node_up)(void *ctx, struct slice node);
     /* Opens a call of module:function on node, writing straight into the link's output: the caller appends exactly
      * nargs argument terms to the returned buffer, then commits or aborts before it does anything else.
-     * NULL when the node is not connected (*why = CALL_NODEDOWN or CALL_CONNECTING), or too much waits there or in all
+     * NULL when the node is not connected (*why = CALL_NODEDOWN or CALL_CONNECTING), has just come up and
+     * said a moment ago that it does not have the function (*why = CALL_ABSENT), or too much waits there or in all
      * already (*why = CALL_BUSY); then no callback follows. */
     struct buf *(*begin)(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
                          enum call_outcome *why);

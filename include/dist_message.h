@@ -93,6 +93,15 @@ struct dist_answer {
  * malformed; dist_message_parse() knows. */
 bool dist_message_answer(struct slice packet, struct slice to, struct dist_answer *a) MUST_CHECK;
 
+/* The same for the two packets that a SPAWN_REQUEST of erpc usually brings. Their Ref must be ref_head followed by three
+ * words, which go to ref. */
+enum { DIST_REF_WORDS_BYTES = 12 };
+/* {31, Ref, To, Flags, Pid} */
+bool dist_message_started(struct slice packet, struct slice to, struct slice ref_head, uint32_t ref[3]) MUST_CHECK;
+/* {28, From, To, Ref} and {Tag, return, Result} */
+bool dist_message_returned(struct slice packet, struct slice to, struct slice ref_head, uint32_t ref[3],
+                           struct dist_answer *a) MUST_CHECK;
+
 /* Takes apart the {M, F, Arity} of a SPAWN_REQUEST: text of the atoms. */
 int dist_message_mfa(struct slice mfa, struct slice *module, struct slice *function, uint32_t *arity) MUST_CHECK;
 

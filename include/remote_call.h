@@ -5,7 +5,7 @@
  * later is recognised by its handle and dropped.
  *
  * CALL_SPAWN falls back to rex, call by call, while the node's user process is not known (asked for once a link, by the
- * first such call), and for good when the node has none or its flags lack SPAWN.
+ * first such call), and for good when the node has none or its flags lack SPAWN. CALL_ERPC does so only in the last case.
  */
 #ifndef BEAMGATE_REMOTE_CALL_H
 #define BEAMGATE_REMOTE_CALL_H
@@ -16,7 +16,13 @@
 
 struct remote_calls;
 
-enum call_way { CALL_REX, CALL_SPAWN };
+enum call_way {
+    CALL_REX,
+    CALL_SPAWN,       /* the function is killed when its call times out or is cancelled */
+    CALL_ERPC,        /* the function is left to run; as with CALL_SPAWN, what is linked to it ends with it */
+    CALL_ERPC_STREAM, /* the same, but what is linked to a function that returns lives on; not for questions */
+    CALL_WAYS
+};
 
 /* At most max_calls at a time; all else is borrowed and must outlive it. Nothing can be called before
  * remote_calls_set_pid(). NULL without memory. */
@@ -27,8 +33,8 @@ void remote_calls_free(struct remote_calls *rc);
 
 /* Opens a call of module:function on node, writing straight into the link's output: the caller appends exactly
  * nargs argument terms to the returned buffer, then commits or aborts before anything else is sent.
- * NULL when the node is not connected (*why = CALL_NODEDOWN) or too much waits there already
- * (*why = CALL_BUSY); then no callback follows. */
+ * NULL when the node is not connected (*why = CALL_NODEDOWN), has just said that it does not have the function
+ * (CALL_ABSENT), or too much waits there already (CALL_BUSY); then no callback follows. */
 struct buf *remote_call_begin(struct remote_calls *rc, struct slice node, enum call_way way, struct slice module,
                               struct slice function, uint32_t nargs, enum call_outcome *why);
 /* The same for a question, as call_ops.ask(). */
@@ -39,7 +45,7 @@ struct buf *remote_call_ask(struct remote_calls *rc, struct slice node, enum cal
 handle_t remote_call_commit(struct remote_calls *rc, uint64_t timeout_us, call_done_fn *fn, void *owner, uint64_t tag);
 /* Takes back what was begun: nothing is sent. */
 void remote_call_abort(struct remote_calls *rc);
-/* Forgets the call: no callback; over SPAWN the remote work is stopped. Harmless on a stale handle. */
+/* Forgets the call: no callback; with CALL_SPAWN the remote work is stopped. Harmless on a stale handle. */
 void remote_call_cancel(struct remote_calls *rc, handle_t call);
 /* The same for all calls with that owner, which is about to go. Looks at every call in flight. */
 void remote_calls_forget(struct remote_calls *rc, const void *owner);
@@ -73,8 +79,9 @@ uint32_t remote_calls_on(const struct remote_calls *rc, handle_t link);
 /* Called by dist_dispatch: a message to the calls' pid and who sent it (empty: not known); below, a SPAWN_REPLY, and a
  * MONITOR_P_EXIT for a call's reference. Each returns false when no call was meant. */
 bool remote_call_on_message(struct remote_calls *rc, struct dist_link *l, struct slice sender, struct slice msg);
-/* The same for what dist_message_answer() has read. */
-void remote_call_on_answer(struct remote_calls *rc, struct dist_link *l, const struct dist_answer *a);
+/* The same for a whole packet, unchecked, if it is one of the few kinds that nearly all calls end with. False: it is
+ * another, and nothing was done. */
+bool remote_call_on_packet(struct remote_calls *rc, struct dist_link *l, struct slice packet) MUST_CHECK;
 /* The same for an answer that is not read (dist_message_parse()), as unchecked bytes: ends its call with
  * CALL_UNREAD instead of leaving it to its timeout. */
 bool remote_call_on_unread(struct remote_calls *rc, struct dist_link *l, struct slice unread);
@@ -83,7 +90,7 @@ bool remote_call_on_spawn_reply(struct remote_calls *rc, struct dist_link *l, co
 /* reason empty: it could not be read. */
 bool remote_call_on_monitor_exit(struct remote_calls *rc, struct dist_link *l, const struct term_ref *ref,
                                  struct slice reason);
-/* Asks the node for its user process, once somebody has wanted CALL_SPAWN. */
+/* Asks the node for its user process, once somebody has wanted another way than CALL_REX. */
 void remote_call_on_link_up(struct remote_calls *rc, struct dist_link *l);
 /* Ends every call on that link at once: with CALL_NODEDOWN, or CALL_BUSY where the call had not left yet. */
 void remote_call_on_link_down(struct remote_calls *rc, struct dist_link *l);

@@ -27,11 +27,17 @@ static enum call_outcome classify(struct slice result, struct slice *value)
     return term_read_last(&r, value) == BG_OK ? CALL_EXIT : CALL_BADRPC;
 }
 
-/* The call over rex that a tag stands for, if its answer may come over l; otherwise the answer is counted as stale. */
-static struct call *call_of_answer(struct remote_calls *rc, struct dist_link *l, int64_t tag)
+/* Whether the result of the call comes as its worker's exit reason, or else as a message. */
+static bool answers_so(const struct call *call, bool by_exit)
+{
+    return by_exit ? call->spawned && !call->process : !call->spawned || call->sends_result;
+}
+
+/* The call that a tag stands for, if its answer may come so and over l; otherwise the answer is counted as stale. */
+static struct call *call_of_answer(struct remote_calls *rc, struct dist_link *l, int64_t tag, bool by_exit)
 {
     struct call *call = call_by_tag(rc, tag);
-    if (call && call != rc->open && !call->spawned && call->callee->link == dist_link_handle(l))
+    if (call && call != rc->open && answers_so(call, by_exit) && call->callee->link == dist_link_handle(l))
         return call;
     metric_inc(rc->metrics, METRIC_CALLS_STALE);
     return NULL;
@@ -56,18 +62,37 @@ static bool read_tag(struct term_reader *r, int64_t *tag)
     return term_read_tuple(r, &n) == BG_OK && n == 2 && term_read_int(r, tag) == BG_OK;
 }
 
-void remote_call_on_answer(struct remote_calls *rc, struct dist_link *l, const struct dist_answer *a)
+static void on_answer(struct remote_calls *rc, struct dist_link *l, const struct dist_answer *a, bool by_exit)
 {
     struct slice value;
-    struct call *call = call_of_answer(rc, l, a->tag);
+    struct call *call = call_of_answer(rc, l, a->tag, by_exit);
     if (!call)
         return;
     enum call_outcome outcome = classify(a->result, &value);
-    if (call->question)
+    if (call->question && !by_exit)
         outcome = read_rex_question(rc, call, outcome, &value);
     rc->ran_by = a->from; /* rex answers from the process that ran the function (OTP 23: rpc:handle_call/3) */
     call_finish(rc, call, outcome, value);
     rc->ran_by = SLICE_NONE;
+}
+
+/* The start of a worker that is left to run is no news. */
+bool remote_call_on_packet(struct remote_calls *rc, struct dist_link *l, struct slice packet)
+{
+    struct slice me = buf_slice(&rc->pid), ref_head = buf_slice(&rc->ref_head);
+    struct dist_answer a;
+    uint32_t ref[3];
+    if (dist_message_answer(packet, me, &a)) {
+        on_answer(rc, l, &a, false);
+        return true;
+    }
+    if (dist_message_started(packet, me, ref_head, ref))
+        return ref[2] == REF_LEFT_TO_RUN;
+    if (!dist_message_returned(packet, me, ref_head, ref, &a) || ref[2] > REF_LEFT_TO_RUN ||
+        a.tag != call_tag(handle_make(ref[0], ref[1])))
+        return false;
+    on_answer(rc, l, &a, true);
+    return true;
 }
 
 bool remote_call_on_message(struct remote_calls *rc, struct dist_link *l, struct slice sender, struct slice msg)
@@ -76,7 +101,7 @@ bool remote_call_on_message(struct remote_calls *rc, struct dist_link *l, struct
     struct dist_answer a = {.from = sender};
     if (!read_tag(&r, &a.tag) || term_read_last(&r, &a.result) != BG_OK)
         return false;
-    remote_call_on_answer(rc, l, &a);
+    on_answer(rc, l, &a, false);
     return true;
 }
 
@@ -87,10 +112,15 @@ bool remote_call_on_unread(struct remote_calls *rc, struct dist_link *l, struct 
     int64_t tag;
     if (!read_tag(&r, &tag))
         return false;
-    struct call *call = call_of_answer(rc, l, tag);
+    struct call *call = call_of_answer(rc, l, tag, false);
     if (call)
         call_finish(rc, call, CALL_UNREAD, SLICE_LIT(SYSTEM_LIMIT));
     return true;
+}
+
+static bool is_left_to_run(const struct term_ref *ref)
+{
+    return ref->words == 3 && ref->id[2] == REF_LEFT_TO_RUN;
 }
 
 /* The call that a reference of ours stands for: *h is HANDLE_NONE when it is none of ours, and NULL comes back when the
@@ -98,7 +128,10 @@ bool remote_call_on_unread(struct remote_calls *rc, struct dist_link *l, struct 
 static struct call *call_by_ref(const struct remote_calls *rc, struct dist_link *l, const struct term_ref *ref,
                                 handle_t *h)
 {
-    *h = node_ref_handle(rc->self, ref);
+    struct term_ref plain = *ref;
+    if (is_left_to_run(ref))
+        plain.id[2] = 0;
+    *h = node_ref_handle(rc->self, &plain);
     struct call *call = slots_get(&rc->slots, *h);
     if (!call || call == rc->open || !call->spawned || call->callee->link != dist_link_handle(l))
         return NULL;
@@ -116,6 +149,8 @@ bool remote_call_on_spawn_reply(struct remote_calls *rc, struct dist_link *l, co
     if (h == HANDLE_NONE)
         return false;
     bool started = term_read_pid(&r, &pid) == BG_OK;
+    if (started && is_left_to_run(ref))
+        return true;
     if (call && started) {
         call->worker = pid;
         call->worker.node = SLICE_NONE;
@@ -212,7 +247,8 @@ bool remote_call_on_monitor_exit(struct remote_calls *rc, struct dist_link *l, c
     if (h == HANDLE_NONE)
         return false;
     if (!call) {
-        metric_inc(rc->metrics, METRIC_CALLS_STALE);
+        bool has_sent = is_left_to_run(ref) && term_is_atom(reason, "normal"); /* its result went ahead */
+        metric_add(rc->metrics, METRIC_CALLS_STALE, !has_sent);
         return true;
     }
     enum call_outcome outcome = read_report(rc, call, reason, &value);

@@ -239,7 +239,7 @@ static void on_timeout(struct timer *t)
     call_finish(call->calls, call, CALL_TIMEOUT, SLICE_NONE);
 }
 
-/* Over rex there is no way to stop the work; its answer will be counted as stale. */
+/* Over rex there is no way to stop the work, and erpc leaves it to run; its answer will be counted as stale. */
 void remote_call_cancel(struct remote_calls *rc, handle_t h)
 {
     struct call *call = slots_get(&rc->slots, h);

@@ -72,7 +72,7 @@ static void inspect_outcome(enum term_shown how, enum call_outcome outcome, stru
 {
     static const char *const constant[] = {
         [CALL_TIMEOUT] = ":timeout", [CALL_NODEDOWN] = ":nodedown", [CALL_UNREAD] = ":unread", [CALL_BUSY] = ":busy",
-        [CALL_CONNECTING] = ":nodedown"};
+        [CALL_CONNECTING] = ":nodedown", [CALL_ABSENT] = ":undef"};
     if ((size_t)outcome < ARRAY_SIZE(constant) && constant[outcome]) {
         buf_puts(out, constant[outcome]);
         return;
@@ -110,6 +110,7 @@ static const char *hint(enum call_outcome outcome)
     case CALL_RETURN:
         return "the function must return {:ok, list of FunConfig}, and not too many";
     case CALL_EXIT:
+    case CALL_ABSENT:
         return "is its application still starting? Else the function does not exist or raised: check module, function and "
                "args, and the node's own log";
     case CALL_TIMEOUT:

@@ -238,6 +238,55 @@ bool dist_message_answer(struct slice packet, struct slice to, struct dist_answe
     return check_result(r.p, r.end);
 }
 
+/* Steps over exactly these bytes. */
+static inline bool take_bytes(struct term_reader *r, struct slice bytes)
+{
+    if ((size_t)(r->end - r->p) < bytes.len || memcmp(r->p, bytes.ptr, bytes.len) != 0)
+        return false;
+    r->p += bytes.len;
+    return true;
+}
+
+static inline bool take_pid(struct term_reader *r, struct slice *pid)
+{
+    const uint8_t *end = term_check_leaf(r->p, r->end);
+    if (!end)
+        return false;
+    *pid = slice_make(r->p, (size_t)(end - r->p));
+    r->p = end;
+    return term_kind(*pid) == TERM_PID;
+}
+
+static inline bool take_ref(struct term_reader *r, struct slice head, uint32_t ref[3])
+{
+    if (!take_bytes(r, head) || r->end - r->p < DIST_REF_WORDS_BYTES)
+        return false;
+    for (unsigned i = 0; i < 3; i++, r->p += 4)
+        ref[i] = get_be32(r->p);
+    return true;
+}
+
+/* Flags 2: the monitor is set. */
+bool dist_message_started(struct slice packet, struct slice to, struct slice ref_head, uint32_t ref[3])
+{
+    struct term_reader r = term_reader(packet);
+    struct slice worker;
+    return take_bytes(&r, SLICE_LIT("p\203h\5a\37")) && take_ref(&r, ref_head, ref) && take_bytes(&r, to) &&
+           take_bytes(&r, SLICE_LIT("a\2")) && take_pid(&r, &worker) && r.p == r.end;
+}
+
+bool dist_message_returned(struct slice packet, struct slice to, struct slice ref_head, uint32_t ref[3],
+                           struct dist_answer *a)
+{
+    struct term_reader r = term_reader(packet);
+    if (!take_bytes(&r, SLICE_LIT("p\203h\4a\34")) || !take_pid(&r, &a->from) || !take_bytes(&r, to) ||
+        !take_ref(&r, ref_head, ref) || !take_bytes(&r, SLICE_LIT("\203h\3")) || !term_check_leaf(r.p, r.end) ||
+        term_read_int(&r, &a->tag) != BG_OK || !take_bytes(&r, SLICE_LIT("w\6return")))
+        return false;
+    a->result = slice_make(r.p, (size_t)(r.end - r.p));
+    return check_result(r.p, r.end);
+}
+
 int dist_message_mfa(struct slice mfa, struct slice *module, struct slice *function, uint32_t *arity)
 {
     struct term_reader r = term_reader(mfa);

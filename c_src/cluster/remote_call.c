@@ -21,6 +21,8 @@
 
 enum { USER_TIMEOUT_US = 10 * 1000 * 1000 };
 
+#define MONITOR_ONLY "l\0\0\0\1w\7monitorj" /* the options of a SPAWN_REQUEST */
+
 /* ---- the table ---- */
 
 struct remote_calls *remote_calls_new(const struct node_identity *self, struct cluster *c, struct timers *timers,
@@ -31,11 +33,11 @@ struct remote_calls *remote_calls_new(const struct node_identity *self, struct c
         return NULL;
     *rc = (struct remote_calls){.self = self, .cluster = c, .timers = timers, .metrics = m};
     slots_init(&rc->slots, max_calls);
-    rc->ways[CALL_REX] = (struct way_ctx){rc, CALL_REX};
-    rc->ways[CALL_SPAWN] = (struct way_ctx){rc, CALL_SPAWN};
+    for (unsigned way = 0; way < CALL_WAYS; way++)
+        rc->ways[way] = (struct way_ctx){rc, (enum call_way)way};
     buf_init(&rc->pid, 0);
     buf_init(&rc->rex_head, 0);
-    buf_init(&rc->spawn_mfa, 0);
+    buf_init(&rc->ref_head, 0);
     buf_init(&rc->scratch, 0);
     buf_init(&rc->worker, 0);
     return rc;
@@ -48,7 +50,7 @@ void remote_calls_free(struct remote_calls *rc)
     calls_fini(rc);
     buf_fini(&rc->pid);
     buf_fini(&rc->rex_head);
-    buf_fini(&rc->spawn_mfa);
+    buf_fini(&rc->ref_head);
     buf_fini(&rc->scratch);
     buf_fini(&rc->worker);
     free(rc);
@@ -68,19 +70,11 @@ void remote_calls_set_pid(struct remote_calls *rc, handle_t self_pid)
     term_put_tuple(&rc->rex_head, 2);
     term_put_raw(&rc->rex_head, buf_slice(&rc->pid));
 
-    buf_reset(&rc->spawn_mfa);
-    term_put_tuple(&rc->spawn_mfa, 3);
-    term_put_atom(&rc->spawn_mfa, "erpc");
-    term_put_atom(&rc->spawn_mfa, "execute_call");
-    term_put_int(&rc->spawn_mfa, 4);
-    term_put_list(&rc->spawn_mfa, 1);
-    term_put_atom(&rc->spawn_mfa, "monitor");
-    term_put_nil(&rc->spawn_mfa);
-    rc->spawn_control = rc->spawn_mfa.len;
-    term_put_version(&rc->spawn_mfa);
-    term_put_list(&rc->spawn_mfa, 4);
+    buf_reset(&rc->ref_head);
+    node_put_ref(rc->self, &rc->ref_head, HANDLE_NONE);
     /* Made once at start: without memory for a hundred bytes there is no start. */
-    assert_always(buf_ok(&rc->pid) && buf_ok(&rc->rex_head) && buf_ok(&rc->spawn_mfa));
+    assert_always(buf_ok(&rc->pid) && buf_ok(&rc->rex_head) && buf_ok(&rc->ref_head));
+    rc->ref_head.len -= DIST_REF_WORDS_BYTES;
 }
 
 /* ---- sending ---- */
@@ -105,20 +99,36 @@ static void put_rex_head(struct remote_calls *rc, struct buf *b, const struct ca
     buf_puts(b, "h\5w\4call");
 }
 
-/* {29, Ref, Me, User, {erpc, execute_call, 4}, [monitor]} | [Tag, M, F, Args], up to M; with a label {30, ..., Token}. */
+/* As node_put_ref() writes it, but for the third word. */
+static void put_ref(const struct remote_calls *rc, struct buf *b, const struct call *call)
+{
+    uint8_t words[DIST_REF_WORDS_BYTES];
+    put_be32(words, handle_index(call->self));
+    put_be32(words + 4, handle_generation(call->self));
+    put_be32(words + 8, call->left_to_run ? REF_LEFT_TO_RUN : 0);
+    term_put_raw(b, buf_slice(&rc->ref_head));
+    buf_add(b, words, sizeof(words));
+}
+
+/* {29, Ref, Me, User, {erpc, execute_call, 4}, [monitor]} | [Tag, M, F, Args], up to M; with a label {30, ..., Token}.
+ * While User is not known, we stand in for it until the worker has looked it up. */
 static void put_spawn_head(struct remote_calls *rc, struct buf *b, const struct call *call)
 {
-    struct slice mfa = buf_slice(&rc->spawn_mfa), label = label_for(rc);
+    const struct callee *callee = call->callee;
+    struct slice me = buf_slice(&rc->pid), label = label_for(rc);
     dist_put_head(b, label.len ? DIST_SPAWN_REQUEST_TT : DIST_SPAWN_REQUEST, label.len ? 6 : 5);
-    node_put_ref(rc->self, b, call->self);
-    term_put_raw(b, buf_slice(&rc->pid));
-    term_put_raw(b, slice_make(call->callee->user, call->callee->user_len));
-    if (label.len) {
-        term_put_raw(b, slice_make(mfa.ptr, rc->spawn_control));
-        dist_put_token(b, buf_slice(&rc->pid), label);
-        mfa = slice_make(mfa.ptr + rc->spawn_control, mfa.len - rc->spawn_control);
-    }
-    term_put_raw(b, mfa);
+    put_ref(rc, b, call);
+    term_put_raw(b, me);
+    term_put_raw(b, callee->user ? slice_make(callee->user, callee->user_len) : me);
+    term_put_raw(b, call->evaluated ? SLICE_LIT("h\3w\10erl_eval" "w\5exprs" "a\3" MONITOR_ONLY)
+                                    : SLICE_LIT("h\3w\4erpc" "w\14execute_call" "a\4" MONITOR_ONLY));
+    if (label.len)
+        dist_put_token(b, me, label);
+    term_put_version(b);
+    if (call->evaluated)
+        call_program_begin(b, me, call->sends_result);
+    else
+        term_put_list(b, 4);
     term_put_int(b, call_tag(call->self));
 }
 
@@ -142,16 +152,22 @@ static struct buf *open_packet(struct remote_calls *rc, struct dist_link *l, str
     return b;
 }
 
-static struct buf *open_call(struct remote_calls *rc, struct dist_link *l, struct callee *callee, bool spawned,
+/* way: one that the node allows, see way_to(). */
+static struct buf *open_call(struct remote_calls *rc, struct dist_link *l, struct callee *callee, enum call_way way,
                              struct slice module, struct slice function, uint32_t nargs)
 {
-    struct buf *b = open_packet(rc, l, callee, spawned, nargs);
+    struct buf *b = open_packet(rc, l, callee, way != CALL_REX, nargs);
     if (!b)
         return NULL;
-    if (spawned)
-        put_spawn_head(rc, b, rc->open);
-    else
-        put_rex_head(rc, b, rc->open);
+    struct call *call = rc->open;
+    if (way == CALL_REX) {
+        put_rex_head(rc, b, call);
+    } else {
+        call->left_to_run = way != CALL_SPAWN;
+        call->sends_result = way == CALL_ERPC_STREAM;
+        call->evaluated = call->sends_result || !callee->user;
+        put_spawn_head(rc, b, call);
+    }
     term_put_atom_slice(b, module);
     term_put_atom_slice(b, function);
     if (nargs != ARGS_WHOLE)
@@ -172,6 +188,14 @@ static bool can_spawn(struct remote_calls *rc, struct dist_link *l, struct calle
         ask_user(rc, l, callee);
     }
     return callee->user_state == USER_KNOWN;
+}
+
+/* The way that a call to this node can take now. */
+static enum call_way way_to(struct remote_calls *rc, struct dist_link *l, struct callee *callee, enum call_way wanted)
+{
+    if (wanted == CALL_REX || can_spawn(rc, l, callee))
+        return wanted;
+    return wanted != CALL_SPAWN && (dist_link_flags(l) & DFLAG_SPAWN) ? wanted : CALL_REX;
 }
 
 /* All that can go wrong is found before a byte is written: no link, a link on its way down, too much waiting. */
@@ -210,7 +234,7 @@ static struct callee *callee_at(struct remote_calls *rc, struct slice node, stru
     *key = urgent ? 0 : callee_function_key(rc, callee, module, function);
     if (!callee_lacks(rc, callee, *key))
         return callee;
-    *why = CALL_NODEDOWN;
+    *why = CALL_ABSENT;
     return NULL;
 }
 
@@ -222,8 +246,7 @@ static struct buf *begin(struct remote_calls *rc, struct slice node, enum call_w
     struct callee *callee = callee_at(rc, node, module, function, urgent, &l, &key, why);
     if (!callee)
         return NULL;
-    bool spawned = way == CALL_SPAWN && can_spawn(rc, l, callee);
-    struct buf *b = open_call(rc, l, callee, spawned, module, function, nargs);
+    struct buf *b = open_call(rc, l, callee, way_to(rc, l, callee, way), module, function, nargs);
     if (b)
         rc->open->function = key;
     return b;
@@ -233,7 +256,7 @@ static struct buf *begin(struct remote_calls *rc, struct slice node, enum call_w
 static struct buf *open_rex_question(struct remote_calls *rc, struct dist_link *l, struct callee *callee,
                                      struct slice module, struct slice function, uint32_t nargs)
 {
-    struct buf *b = open_call(rc, l, callee, false, SLICE_LIT("erpc"), SLICE_LIT("execute_call"), 4);
+    struct buf *b = open_call(rc, l, callee, CALL_REX, SLICE_LIT("erpc"), SLICE_LIT("execute_call"), 4);
     if (!b)
         return NULL;
     term_put_int(b, call_tag(rc->open->self));
@@ -253,8 +276,10 @@ struct buf *remote_call_ask(struct remote_calls *rc, struct slice node, enum cal
     struct callee *callee = callee_at(rc, node, module, function, false, &l, &key, why);
     if (!callee)
         return NULL;
-    if (way == CALL_SPAWN && can_spawn(rc, l, callee))
-        b = open_call(rc, l, callee, true, module, function, nargs);
+    assert_always(way != CALL_ERPC_STREAM);
+    way = way_to(rc, l, callee, way);
+    if (way != CALL_REX)
+        b = open_call(rc, l, callee, way, module, function, nargs);
     else
         b = open_rex_question(rc, l, callee, module, function, nargs);
     if (b) {
@@ -281,6 +306,8 @@ static void put_tail(struct buf *b, const struct call *call, uint32_t nargs)
         term_put_nil(b);
     if (call->spawned || call->question)
         term_put_nil(b);
+    if (call->evaluated)
+        call_program_end(b);
     if (!call->spawned)
         buf_puts(b, "w\4user");
 }
@@ -345,9 +372,7 @@ static void put_process_head(struct remote_calls *rc, struct buf *b, struct slic
     term_put_atom(b, module);
     term_put_atom(b, function);
     term_put_uint(b, arity);
-    term_put_list(b, 1);
-    term_put_atom(b, "monitor");
-    term_put_nil(b);
+    term_put_raw(b, SLICE_LIT(MONITOR_ONLY));
     term_put_version(b);
 }
 
@@ -393,7 +418,7 @@ static void on_user(void *owner, uint64_t link, enum call_outcome outcome, struc
 /* erlang:whereis(user) over rex, once a link. */
 static void ask_user(struct remote_calls *rc, struct dist_link *l, struct callee *callee)
 {
-    struct buf *b = open_call(rc, l, callee, false, SLICE_LIT("erlang"), SLICE_LIT("whereis"), 1);
+    struct buf *b = open_call(rc, l, callee, CALL_REX, SLICE_LIT("erlang"), SLICE_LIT("whereis"), 1);
     if (!b)
         return;
     term_put_atom_slice(b, SLICE_LIT("user"));

@@ -2,6 +2,7 @@
  * remote_call_internal.h: calls of functions on other nodes, as the files that make them see them. Each calls only
  * those below it:
  *   remote_call.c  sending them
+ *   call_program.c what erl_eval runs around some of them
  *   call_answer.c  what comes back
  *   call_record.c  a call in flight, and the node that it goes to
  */
@@ -19,6 +20,7 @@
 
 enum {
     POOL_CHUNK = 128,
+    REF_LEFT_TO_RUN = 1, /* the third word of such a call's reference, by which late news of it is known; else 0 */
     ARGS_WHOLE = UINT32_MAX /* the caller appends one list term instead of elements */
 };
 
@@ -41,6 +43,9 @@ struct call {
     bool process;           /* of the function itself, not of erpc: it ends without a report */
     bool question;          /* only what is returned is an answer */
     bool has_worker;
+    bool left_to_run;       /* its worker is never killed, and so need not be known */
+    bool evaluated;         /* sent inside the expressions of call_program.c */
+    bool sends_result;      /* its worker answers with a message, as rex does, unless the function fails */
 };
 
 _Static_assert(sizeof(struct call) <= 168, "one for each request in flight: 100,000 take 17 MB, which the pool keeps");
@@ -89,16 +94,15 @@ struct remote_calls {
     struct call *free;
     struct pool_chunk *chunks;
     struct peer_table callees;
-    struct way_ctx ways[2];
-    bool spawn_wanted; /* somebody has asked for CALL_SPAWN: ask each new link for its user process at once */
+    struct way_ctx ways[CALL_WAYS];
+    bool spawn_wanted; /* somebody has asked for a SPAWN_REQUEST: ask each new link for its user process at once */
 
     struct buf pid;       /* our pid */
     struct buf rex_head;  /* control message and message up to the tag */
     size_t rex_control;   /* bytes of the control message */
     char label[64];       /* of the next call; label_len 0: none */
     size_t label_len;
-    struct buf spawn_mfa; /* from {erpc, execute_call, 4} to the head of the argument list */
-    size_t spawn_control; /* bytes of it that belong to the control message */
+    struct buf ref_head;  /* a reference of ours, without its three words */
     struct buf scratch;
     struct buf worker;   /* holds ran_by over SPAWN_REQUEST */
     struct slice ran_by; /* see remote_call_ran_by() */
@@ -109,6 +113,14 @@ struct remote_calls {
     struct buf *open_buf;
     uint32_t open_nargs;
 };
+
+/* ---- call_program.c ---- */
+
+/* Appends the arguments of erl_eval:exprs/3 up to where those of erpc:execute_call/4 stand: the caller appends these
+ * four and the end of their list. With sends_result the result goes to pid as {Tag, Result}. */
+void call_program_begin(struct buf *b, struct slice pid, bool sends_result);
+/* Appends the rest. */
+void call_program_end(struct buf *b);
 
 /* ---- call_record.c ---- */
 

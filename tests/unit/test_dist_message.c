@@ -266,6 +266,82 @@ static void put_send(const char *control, const char *message)
     assert_int_equal(parse(control, message, &m), BG_OK);
 }
 
+/* The same for dist_message_started() and dist_message_returned(). */
+static bool spawn_news_agrees(struct slice bytes, struct slice to, struct slice ref_head)
+{
+    struct dist_answer a;
+    struct dist_message m;
+    struct term_ref ref;
+    struct slice result;
+    uint32_t n, words[3];
+    int64_t tag;
+    struct err e;
+    char *copy = malloc(bytes.len ? bytes.len : 1);
+    assert_non_null(copy);
+    struct slice exact = slice_make(memcpy(copy, bytes.ptr, bytes.len), bytes.len);
+    bool started = dist_message_started(exact, to, ref_head, words);
+    bool returned = !started && dist_message_returned(exact, to, ref_head, words, &a);
+    if (started || returned) {
+        assert_int_equal(dist_message_parse(exact, &m, &e), BG_OK);
+        assert_true(m.kind == (started ? DIST_SPAWN_REPLY : DIST_MONITOR_P_EXIT) && slice_eq(m.to, to));
+        struct term_reader r = term_reader(m.ref);
+        assert_int_equal(term_read_ref(&r, &ref), BG_OK);
+        assert_memory_equal(ref.id, words, sizeof(words));
+    }
+    if (returned) {
+        struct term_reader r = term_reader(m.reason);
+        assert_int_equal(term_read_tuple(&r, &n), BG_OK);
+        assert_int_equal(term_read_int(&r, &tag), BG_OK);
+        assert_true(n == 3 && tag == a.tag && term_read_is_atom(&r, "return") && slice_eq(m.from, a.from));
+        assert_int_equal(term_skip(&r, &result), BG_OK);
+        assert_true(slice_eq(result, a.result));
+    }
+    free(copy);
+    return started || returned;
+}
+
+static void news_of_a_worker_is_what_the_whole_message_says(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *control, *message;
+        bool taken;
+    } rows[] = {
+        {"{31," REF "," B ",2," A "}", NULL, true},
+        {"{31," REF "," B ",0,system_limit}", NULL, false},
+        {"{31," REF "," A ",2," A "}", NULL, false},
+        {"{28," A "," B "," REF "}", "{1234567890123,return,{ok,[[1],<<\"text\">>]}}", true},
+        {"{28," A "," B "," REF "}", "{7,return,x}", true},
+        {"{28," A "," B "," REF "}", "{7,throw,x}", false},
+        {"{28," A "," B "," REF "}", "killed", false},
+    };
+    struct buf to, head, sent;
+    buf_init(&to, 0);
+    buf_init(&head, 0);
+    buf_init(&sent, 0);
+    put_text(&to, B);
+    put_text(&head, REF);
+    head.len -= DIST_REF_WORDS_BYTES;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        put_send(rows[i].control, rows[i].message);
+        buf_reset(&sent);
+        buf_add_slice(&sent, buf_slice(&packet));
+        assert_int_equal(spawn_news_agrees(buf_slice(&sent), buf_slice(&to), buf_slice(&head)), rows[i].taken);
+        for (size_t at = 0; at < sent.len; at++) {
+            assert_false(spawn_news_agrees(slice_make(sent.data, at), buf_slice(&to), buf_slice(&head)));
+            uint8_t was = sent.data[at];
+            for (unsigned c = 0; c < 256; c++) {
+                sent.data[at] = (uint8_t)c;
+                (void)spawn_news_agrees(buf_slice(&sent), buf_slice(&to), buf_slice(&head));
+            }
+            sent.data[at] = was;
+        }
+    }
+    buf_fini(&to);
+    buf_fini(&head);
+    buf_fini(&sent);
+}
+
 static void an_answer_is_what_the_whole_message_says(void **state)
 {
     (void)state;
@@ -366,6 +442,7 @@ int main(void)
         TEST(unknown_operation_is_not_an_error),
         TEST(what_we_write_reads_back),
         TEST(an_answer_is_what_the_whole_message_says),
+        TEST(news_of_a_worker_is_what_the_whole_message_says),
         TEST(an_answer_may_nest_as_deep_as_any_message),
         TEST(a_native_record_is_not_read_but_no_fault),
     };

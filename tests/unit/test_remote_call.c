@@ -518,7 +518,7 @@ static bool asks(const char *function)
     enum call_outcome why = CALL_RETURN;
     if (remote_call_ask(world.rc, SLICE_LIT("svc@h"), CALL_REX, SLICE_LIT("m"), slice_str(function), 0, &why))
         return true;
-    assert_int_equal(why, CALL_NODEDOWN);
+    assert_int_equal(why, CALL_ABSENT);
     return false;
 }
 
@@ -556,7 +556,7 @@ static void a_starting_node_is_not_flooded_with_calls_of_what_it_lacks(void **st
         answer(call_abs(CALL_REX, 1000000), "{badrpc,{'EXIT',{undef,[{other,g,[],[]},{erlang,abs,1,[]}]}}}");
     answer(call_abs(CALL_REX, 1000000), "{badrpc,{'EXIT',{undef,[{erlang,abs,[-7],[]},{erpc,execute_call,3,[]}]}}}");
     assert_null(remote_call_begin(world.rc, SLICE_LIT("svc@h"), CALL_REX, SLICE_LIT("erlang"), SLICE_LIT("abs"), 1, &why));
-    assert_int_equal(why, CALL_NODEDOWN);
+    assert_int_equal(why, CALL_ABSENT);
     timers_run(&world.timers, world.timers.now_us + 1000000, 0);
     answer(call_abs(CALL_REX, 1000000), "7");
     (void)state;
