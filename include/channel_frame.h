@@ -24,6 +24,7 @@ struct channel_frame {
     struct slice topic;
     struct slice event;
     struct slice payload;
+    struct slice unread; /* the unchecked bytes of a payload that is too long, to the end of the message; else empty */
     struct json_members members; /* of the payload; whole only where a V2 text frame has an object of not too many */
 };
 

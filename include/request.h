@@ -46,6 +46,7 @@ struct session {
 struct channel_rules {
     bool override_user_id;         /* E-002 */
     bool require_verified_user_id; /* E-003 */
+    bool in_order;                 /* E-012: a request waits until those before it have had their reply */
     bool decoded;                  /* it comes as a Request struct: no field need be there */
 };
 
@@ -66,6 +67,8 @@ struct client_ops {
      * all are. request_id: raw JSON. structs, and BG_EMORE: as for response_put(), for who needs JSON. */
     int (*take)(void *ctx, handle_t channel, struct slice request_id, const struct response *resp,
                 struct term_structs *structs);
+    /* Whether the client has so much to read that what can wait should wait. NULL: it never has. */
+    bool (*is_behind)(void *ctx, handle_t channel);
 };
 
 /* The process that stands for a stream: its pid goes to the producer, its messages come to gateway_stream_message(). */
@@ -109,6 +112,7 @@ struct gateway_options {
     struct metrics *metrics;
     struct rate_limiter *limiter; /* NULL: nothing is limited */
     struct call_ops call;
+    struct call_ops stream_call; /* its begin() opens the calls of streams, which call goes on with; NULL: that of call */
     struct client_ops client;
     struct stream_ops stream;
     const struct mfa_rules *rules; /* hold for what hooks return too; NULL: the deny list alone */
@@ -129,6 +133,7 @@ struct gateway_options {
     size_t max_kept_bytes;              /* memory of requests in flight, in all */
     size_t max_payload_bytes;           /* E-020: external term size of the payload */
     size_t max_result_bytes;            /* of one Response as JSON; a larger one is an error (E-010) */
+    size_t max_stream_backlog_bytes;    /* E-154: messages of one stream that wait; 0: max_result_bytes */
     bool detail_error;                  /* E-201 */
     bool pass_error_reason;             /* E-204: a binary or atom reason of {error, R} reaches the client */
     uint32_t breaker_threshold;         /* calls in a row without an answer after which a node is asked; 0: never */
@@ -170,7 +175,8 @@ static inline void request_list_init(struct request_list *l)
 
 /* A message with the channel's event. ref and payload are raw JSON, checked; payload may be any kind (E-009); a
  * binary frame comes with payload.ptr NULL, and so does, with its length, what is too long even to be looked at. members: of
- * the payload, where they are known, or NULL. The answers come through client_ops, now or later. */
+ * the payload, where they are known, or NULL; of one that is too long, its request_id alone.
+ * The answers come through client_ops, now or later. */
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
                      const struct channel_rules *rules, struct slice ref, struct slice payload,
                      const struct json_members *members);

@@ -153,6 +153,13 @@ static void ops_reply(void *ctx, handle_t channel, struct slice ref, const char 
     r->ops->reply(r->owner, strcmp(status, "ok") == 0, response);
 }
 
+/* The edge does not know the handle of a run, which is never behind. */
+static bool ops_is_behind(void *ctx, handle_t channel)
+{
+    const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    return clients->is_behind && clients->is_behind(clients->ctx, channel);
+}
+
 struct client_ops executor_client_ops(struct executor *ex)
 {
     return (struct client_ops){.ctx = ex,
@@ -160,6 +167,7 @@ struct client_ops executor_client_ops(struct executor *ex)
                                .push_begin = ops_push_begin,
                                .push_end = ops_push_end,
                                .take = ops_take,
+                               .is_behind = ops_is_behind,
                                .reply = ops_reply};
 }
 

@@ -1,7 +1,7 @@
 /*
  * channel_frame.c: see channel_frame.h. Reads one client message into slices and writes server frames.
  *
- * Invariant: what channel_frame_parse() accepts is fully checked, or has no pointer: every slice lies inside the
+ * Invariant: what channel_frame_parse() accepts is fully checked, or is called unread: every slice lies inside the
  * message, text is valid JSON (also the elements that are ignored, P-020), the names of a binary frame are valid UTF-8.
  * So nobody behind it has to doubt these bytes again.
  *
@@ -51,7 +51,8 @@ static int parse_v2(struct slice message, const struct json_limits *lim, struct 
     for (int more = 1; more; n++) {
         struct slice *into = n < V2_ELEMENTS ? element[n] : &ignored;
         if (into == &f->payload && lim->max_payload && (size_t)(r.end - r.p) > lim->max_payload) {
-            f->payload.len = (size_t)(r.end - r.p);
+            f->unread = slice_make(r.p, (size_t)(r.end - r.p));
+            f->payload.len = f->unread.len;
             return BG_OK;
         }
         int rc = into == &f->payload ? json_value_members(&r, lim, into, &f->members, e) : json_value(&r, lim, into, e);
@@ -154,7 +155,7 @@ int channel_frame_parse(enum serializer v, bool binary_opcode, struct slice mess
                         struct channel_frame *f, struct err *e)
 {
     f->binary = binary_opcode && v == SERIALIZER_V2;
-    f->join_ref = f->ref = f->topic = f->event = f->payload = SLICE_NONE;
+    f->join_ref = f->ref = f->topic = f->event = f->payload = f->unread = SLICE_NONE;
     f->members.whole = false;
     if (f->binary)
         return parse_binary_push(message, f, e);

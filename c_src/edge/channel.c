@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 
+#include "json_skim.h"
 #include "request_decode.h"
 #include "term.h"
 #include "transcode.h"
@@ -299,9 +300,20 @@ void channel_leave(struct phoenix_socket *s, struct channel *ch, const struct ch
     channel_end(ch, EXIT_LEFT);
 }
 
+/* Of a payload that is too long to be read, the refusal needs the request id (E-020). */
+static const struct json_members *id_alone(struct slice unread, struct json_members *m)
+{
+    m->at[0].key = SLICE_LIT("\"request_id\"");
+    m->at[0].value = json_skim(unread, SLICE_LIT("request_id"));
+    m->count = m->at[0].value.ptr ? 1 : 0;
+    m->whole = true;
+    return m;
+}
+
 static void request(struct channel *ch, const struct channel_frame *f)
 {
     struct phoenix *px = ch->socket->px;
+    struct json_members id;
     if (!px->gateway) {
         reply(ch, f->ref, "error", SLICE_LIT("\"Service temporarily unavailable\""));
         return;
@@ -309,7 +321,7 @@ static void request(struct channel *ch, const struct channel_frame *f)
     const struct session *who = client_session(ch->socket, ch);
     px->session.topic = topic_of(ch);
     gateway_request(px->gateway, ch->process, &ch->waiting, who, &ch->config->rules, f->ref,
-                    f->binary ? SLICE_NONE : f->payload, &f->members);
+                    f->binary ? SLICE_NONE : f->payload, f->unread.ptr ? id_alone(f->unread, &id) : &f->members);
 }
 
 /* Beyond the library (E-152 want): the event EVENT:stop with {"request_id": id} ends a stream of this channel; its last
@@ -471,8 +483,24 @@ static void ops_reply(void *ctx, handle_t channel, struct slice ref, const char 
         reply(ch, ref, status, response);
 }
 
+/* The mark lies well below what gets a client closed, and high enough to keep a fast one busy. */
+static bool ops_is_behind(void *ctx, handle_t channel)
+{
+    enum { BEHIND_BYTES = 256 * 1024 };
+    const struct channel *ch = channel_by_handle(ctx, channel);
+    if (!ch)
+        return false;
+    const struct transport *t = ch->socket->transport;
+    size_t unsent = transport_unsent(t);
+    return unsent >= BEHIND_BYTES || unsent >= t->shared->o.max_buffered_bytes / 2;
+}
+
 struct client_ops phoenix_client_ops(struct phoenix *px)
 {
-    return (struct client_ops){
-        .ctx = px, .session = ops_session, .push_begin = ops_push_begin, .push_end = ops_push_end, .reply = ops_reply};
+    return (struct client_ops){.ctx = px,
+                               .session = ops_session,
+                               .push_begin = ops_push_begin,
+                               .push_end = ops_push_end,
+                               .reply = ops_reply,
+                               .is_behind = ops_is_behind};
 }

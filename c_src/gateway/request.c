@@ -73,6 +73,10 @@ struct gateway *gateway_new(const struct gateway_options *o)
     if (!gw)
         return NULL;
     gw->o = *o;
+    if (!o->stream_call.begin)
+        gw->o.stream_call = o->call;
+    if (!o->max_stream_backlog_bytes)
+        gw->o.max_stream_backlog_bytes = o->max_result_bytes;
     gw->selector = node_selector_new();
     gw->breakers = breakers_of(gw);
     gw->starting = starting_of(gw);
@@ -103,6 +107,7 @@ struct gateway *gateway_new(const struct gateway_options *o)
     list_init(&gw->spare.waits);
     list_init(&gw->for_link);
     gw->link_timer.fn = on_link_late;
+    backlogs_init(gw);
     gw->spare.gw = gw;
     return gw;
 }
@@ -116,6 +121,7 @@ static void request_fini(struct request *r)
     r->nodes = NULL;
     buf_fini(&r->text);
     buf_fini(&r->args);
+    backlog_forget(r);
     result_forget(r);
 }
 
@@ -139,6 +145,7 @@ void gateway_free(struct gateway *gw)
     lasting_fini(&gw->after_alone);
     request_fini(&gw->spare);
     timer_disarm(gw->o.timers, &gw->link_timer);
+    timer_disarm(gw->o.timers, &gw->backlog_timer);
     node_questions_forget(gw);
     node_lists_forget(gw);
     slots_fini(&gw->requests);
@@ -224,7 +231,7 @@ static struct request *request_take(struct gateway *gw, handle_t channel, struct
     r->traced = 0;
     r->told = false;
     r->dispatched = r->hooked = r->roles_given = r->failed = false;
-    r->sent = r->ran = false;
+    r->sent = r->ran = r->stopped = false;
     r->stream_pid = (struct span){0, 0};
     r->after = NULL;
     r->after_asked = false;
@@ -283,6 +290,8 @@ void request_finish(struct request *r)
     /* A stream may end, and a client leave, while a call is on its way. */
     call_cancel(r);
     link_release(r);
+    if (r->order != ORDER_NONE)
+        order_leave(r);
     share_leave(r);
     if (r->stream != HANDLE_NONE)
         stream_release(r);
@@ -348,6 +357,23 @@ static void finish_no_function(struct request *r, enum failure_kind why, struct 
     buf_fini(&text);
 }
 
+static bool names_function(const struct request_fields *f)
+{
+    return json_kind(f->service) == JSON_STRING && (!f->version.ptr || json_kind(f->version) == JSON_STRING);
+}
+
+bool request_names_stream(const struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct request_fields f;
+    struct fun_config *fc = NULL;
+    request_fields_read(request_text(r, r->payload), &f);
+    return names_function(&f) &&
+           config_db_find(gw->o.db, raw_text(f.service, &gw->service), raw_text(f.request_type, &gw->type),
+                          raw_text(f.version, &gw->version), &fc) == CONFIG_FOUND &&
+           fc->response_type == RESPONSE_STREAM;
+}
+
 /* E-030..E-034. */
 static bool stage_config(struct request *r, struct asked *a)
 {
@@ -356,7 +382,7 @@ static bool stage_config(struct request *r, struct asked *a)
     struct slice type = raw_text(a->f.request_type, &gw->type);
     struct slice version = raw_text(a->f.version, &gw->version);
     struct fun_config *fc = NULL;
-    bool named = json_kind(a->f.service) == JSON_STRING && (!a->f.version.ptr || json_kind(a->f.version) == JSON_STRING);
+    bool named = names_function(&a->f);
     enum config_lookup found = named ? config_db_find(gw->o.db, service, type, version, &fc) : CONFIG_NOT_FOUND;
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
@@ -372,7 +398,7 @@ static bool stage_config(struct request *r, struct asked *a)
         finish_no_function(r, found == CONFIG_DISABLED ? FAILURE_DISABLED : FAILURE_UNSUPPORTED, type, version);
         return false;
     }
-    if (fc->after_execute.present)
+    if (fc->after_execute.present && r->payload.len == 0)
         r->payload = request_keep(r, a->payload);
     return true;
 }
@@ -479,9 +505,13 @@ static bool stage_dispatch(struct request *r, struct asked *a)
     if (type != RESPONSE_SYNC) {
         request_reply_ok(r);
         r->dispatched = true;
+        order_leave(r);
     }
     (void)a;
-    return true;
+    if (type != RESPONSE_STREAM || !r->stopped)
+        return true;
+    stream_stop(r);
+    return false;
 }
 
 /* E-132. */
@@ -752,7 +782,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
         tell_start(r, &a);
     if (r->self == HANDLE_NONE)
         finish_refused(r, NULL);
-    else
+    else if (!rules->in_order || order_enter(r, &a))
         advance(r, &a);
 }
 

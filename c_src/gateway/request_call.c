@@ -278,6 +278,7 @@ static void forget_arguments(struct request *r)
 static bool call_node(struct request *r, struct slice node, bool *coming)
 {
     const struct call_ops *call = &r->gw->o.call;
+    const struct call_ops *opener = r->stream != HANDLE_NONE ? &r->gw->o.stream_call : call;
     const struct fun_config *fc = r->fc;
     enum call_outcome why;
     if (!breaker_allows(r->gw->breakers, node) || (r->stream != HANDLE_NONE && !stream_calling(r)))
@@ -287,7 +288,7 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
         span_calling(r);
     /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew. */
     if (starting_node_has(r->gw->starting, node, fc->mfa.module, &why) || (r->ran && why == CALL_CONNECTING))
-        out = call->begin(call->ctx, node, fc->mfa.module, fc->mfa.function, r->args_count, &why);
+        out = opener->begin(opener->ctx, node, fc->mfa.module, fc->mfa.function, r->args_count, &why);
     if (!out) {
         *coming = *coming || why == CALL_CONNECTING;
         if (why == CALL_ABSENT)
@@ -335,7 +336,7 @@ static void call_next(struct request *r, const struct failure *last)
         return;
     }
     if (!coming || r->ran || !link_wait(r, call_again))
-        round_failed(r, last ? last : &nobody);
+        round_failed(r, last ? last : r->lacking ? &outcomes[CALL_ABSENT] : &nobody);
     else if (last)
         request_log(r, last);
 }

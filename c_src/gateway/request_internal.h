@@ -10,10 +10,12 @@
  *   request_nodes.c   nodes that are a question to the service
  *   request_limit.c   the rate limiter's answer
  *   request_share.c   what it takes of what all share: places, memory, its turn
+ *   request_order.c   waiting for the earlier requests of its channel
  *   request_call.c    the call: nodes in order, retry
  *   request_link.c    waiting for a node that is being connected
  *   request_native.c  functions that need no node
  *   request_stream.c  what follows a call that answers in pieces
+ *   request_backlog.c the pieces that wait for their turn, or for the client
  *   request_trace.c   telling an operator what becomes of it
  *   request_span.c    the same for a distributed trace
  *   request_telemetry.c  the same as telemetry events
@@ -61,6 +63,10 @@ struct failure {
 struct breakers;
 struct starting_nodes;
 struct node_list;
+struct backlog;
+
+/* Of a request on a channel with in_order, until it has had its reply. */
+enum order { ORDER_NONE, ORDER_WAITS, ORDER_FIRST };
 
 /* Of a request that runs beside its channel. */
 enum place { PLACE_NONE, PLACE_AWAITED, PLACE_HELD };
@@ -92,12 +98,14 @@ struct request {
     struct list in_channel;
     struct list in_queue;         /* linked while it waits for a place, in the list of its asker */
     struct list waits;            /* linked while it waits for a connection, with go_on when there may be one, or for nodes */
-    void (*go_on)(struct request *r);
+    union {
+        void (*go_on)(struct request *r);
+        struct request *next_free; /* while it is in the pool */
+    };
     uint64_t link_until_us;       /* how long it may; 0: it never has */
     struct request_list *waiting; /* the list of its channel, which outlives it */
     struct asker *asker;          /* so does he */
     size_t weight;                /* bytes of gateway.kept */
-    struct request *next_free;
     struct gateway *gw;
     handle_t self; /* HANDLE_NONE for the spare, which only carries a refusal */
     handle_t channel;
@@ -113,7 +121,10 @@ struct request {
     bool hooked;        /* a hook took the place of the payload, and of the session's user */
     bool roles_given;   /* and of its roles */
     bool streaming;     /* the initial call has returned */
-    bool producer_gone; /* before it has */
+    bool producer_gone : 1; /* before it has, or while its backlog waits */
+    bool timed_out : 1;     /* while its backlog waits */
+    bool stopped : 1;       /* a stream that its client has stopped before its turn */
+    unsigned order : 2;     /* enum order */
     bool sent;          /* the function has been called on some node... */
     bool ran;           /* ...and may have run there, although the call failed */
     bool failed;        /* answered with an error */
@@ -133,6 +144,7 @@ struct request {
     struct span roles;   /* roles_given: the term that the hook gave */
     struct span stream_pid; /* of args: the stream's pid; len 0: the function is not told */
     struct buf args;     /* the call's argument terms, kept for the next node */
+    struct backlog *backlog; /* NULL: no message of its stream waits */
     struct buf held;     /* entries of request_result.c, */
     size_t held_at;      /* of which those before this have been delivered */
     uint32_t structs_asked;
@@ -185,6 +197,8 @@ struct gateway {
     struct map node_questions; /* those that are under way */
     struct list for_link; /* requests, see request_link.c */
     struct timer link_timer;
+    struct list backlogs; /* that wait for their client or for the next turn, see request_backlog.c */
+    struct timer backlog_timer;
     bool queue_held; /* nothing is taken from the queue: it is being run already, or a channel is ending */
     struct term_structs structs; /* of the result that is being written */
     struct log_limit log_limit;  /* of lines about requests that were refused */
@@ -224,6 +238,8 @@ void request_resume(struct request *r);
 void request_finish(struct request *r);
 /* The request behind a call's or a stream's tag; NULL when it has ended. */
 struct request *request_find(const struct gateway *gw, uint64_t tag);
+/* Whether a request that has not begun names a function that answers in pieces. */
+bool request_names_stream(const struct request *r);
 /* The user id as permissions and hooks see it: text, empty when there is none or it is no string (E-051). */
 struct slice request_user(struct gateway *gw, const struct asked *a);
 
@@ -261,8 +277,6 @@ void finish_response(struct request *r, const struct response *resp);
 void finish_at_once(struct request *r, const struct response *resp);
 /* Delivers it, now or when its service has said what is missing, and then what is held behind it. */
 void result_deliver(struct request *r, enum held_kind kind, struct slice bytes);
-/* Holds what a producer sent until its turn comes. False when the request would hold more than max bytes. */
-bool result_hold_message(struct request *r, struct slice msg, size_t max) MUST_CHECK;
 void result_forget(struct request *r);
 /* after_execute has answered, or not. */
 void result_hooked(struct request *r, enum call_outcome outcome, struct slice value);
@@ -335,6 +349,12 @@ void share_queue_run(struct gateway *gw);
 void share_queue_hold(struct gateway *gw);
 void share_queue_go(struct gateway *gw);
 
+/* request_order.c */
+/* E-012: the request takes its place behind the others of its channel. False: it waits or has been answered. */
+bool order_enter(struct request *r, const struct asked *a);
+/* It has had its reply, or ends: the next one goes on. Must be called while it is still in its channel's list. */
+void order_leave(struct request *r);
+
 /* request_call.c */
 /* Begins the call; every way out has answered or waits. */
 void call_begin(struct request *r);
@@ -385,13 +405,31 @@ void stream_called(struct request *r, struct slice value);
 /* Pass on that value (E-146), and a message of the producer. */
 enum delivery stream_first(struct request *r, struct slice value);
 enum delivery stream_take(struct request *r, struct slice msg);
-/* Nothing is held any more. */
+/* Nothing waits for the service any more. */
 void stream_caught_up(struct request *r);
+/* Its backlog has been passed on. The request may have ended afterwards. */
+void stream_backlog_sent(struct request *r);
 /* The call of a stream goes to a node. One whose call was sent before gets another pid: nothing that the producer of
  * the earlier one still sends can reach this one. False: there is no room for it. */
 bool stream_calling(struct request *r) MUST_CHECK;
+/* The client wants no more: the request ends with an empty last chunk (E-152). */
+void stream_stop(struct request *r);
 /* Ends its stream. */
 void stream_release(struct request *r);
+
+/* request_backlog.c */
+void backlogs_init(struct gateway *gw);
+/* Whether a message of the stream may be passed on now, without waiting in the backlog. */
+bool backlog_is_clear(const struct request *r);
+/* Keeps a message until its turn comes; last: the stream ends with it. Returns NULL, or for the log why it cannot. */
+const char *backlog_add(struct request *r, struct slice msg, bool last) MUST_CHECK;
+/* Whether it holds the stream's last message. */
+bool backlog_has_end(const struct request *r);
+/* Passes on some of what waits, and the rest later. The request may have ended afterwards. */
+void backlog_send(struct request *r);
+/* Bytes of memory that it takes. */
+size_t backlog_weight(const struct request *r);
+void backlog_forget(struct request *r);
 
 /* request_trace.c: called only when there is somebody to tell. */
 /* A request has come in: which traces want it. */

@@ -50,7 +50,7 @@ static void log_dry_run(const struct request *r, const struct rate_subject *s, c
                 (unsigned long long)f->retry_after_ms);
 }
 
-/* E-076. */
+/* The wait is rounded up, so that a client that obeys is not refused again (E-076). */
 static void finish_limited(struct request *r, const struct rate_subject *s, const struct rate_finding *finding)
 {
     const struct rate_limit *l = finding->limit;
@@ -61,7 +61,7 @@ static void finish_limited(struct request *r, const struct rate_subject *s, cons
     snprintf(words, sizeof(words), "%u in %u ms, %s, for %s %s", l->max_requests, l->window_ms,
              l->scope.service.len ? "of this function" : "of all functions", key, value);
     snprintf(text, sizeof(text), "%s. Please retry after %llu seconds.", failure_rows[FAILURE_LIMITED].text,
-             (unsigned long long)(finding->retry_after_ms / 1000));
+             (unsigned long long)((finding->retry_after_ms + 999) / 1000));
     finish_failure(r, &f, slice_str(text));
 }
 

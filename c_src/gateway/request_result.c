@@ -61,14 +61,6 @@ static void hold_first(struct request *r, enum held_kind kind, struct slice byte
         finish_unkept(r);
 }
 
-bool result_hold_message(struct request *r, struct slice msg, size_t max)
-{
-    if (r->held.len - r->held_at + msg.len > max)
-        return false;
-    put_entry(r, HELD_MESSAGE, msg);
-    return buf_ok(&r->held);
-}
-
 void result_forget(struct request *r)
 {
     r->held_at = 0;

@@ -72,7 +72,7 @@ static void set_weight(struct request *r, size_t bytes)
 void share_weigh(struct request *r)
 {
     if (list_linked(&r->in_channel))
-        set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.cap);
+        set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.cap + (r->backlog ? backlog_weight(r) : 0));
 }
 
 void share_enter(struct request *r)

@@ -11,8 +11,6 @@
 #include "breaker.h"
 #include "starting_node.h"
 
-enum { HELD_MAX_BYTES = 1024 * 1024 }; /* of one stream */
-
 /* What its service sends, or has returned, cannot be passed on. */
 static void finish_unsent(struct request *r, const char *what, const char *words)
 {
@@ -117,31 +115,42 @@ bool stream_calling(struct request *r)
     ops->close(ops->ctx, r->stream);
     r->stream = next;
     r->producer_gone = false;
+    backlog_forget(r);
     result_forget(r);
     replace_pid(r);
     return true;
 }
 
-/* E-154: what comes before the initial call has returned, or while an earlier piece waits for its JSON, has its turn later. */
+static bool is_last_word(struct slice msg)
+{
+    struct slice value;
+    enum stream_word word = read_message(msg, &value);
+    return word == STREAM_LAST_RESULT || word == STREAM_ERROR || term_is_atom(msg, "complete") || is_stop(msg);
+}
+
+/* E-154: what comes before the initial call has returned, while an earlier piece waits for its JSON, or faster than the
+ * client reads, has its turn later. */
 void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
 {
     struct request *r = request_find(gw, tag);
-    if (!r || r->stream == HANDLE_NONE)
+    if (!r || r->stream == HANDLE_NONE || r->timed_out || backlog_has_end(r))
         return;
-    if (r->streaming && r->held.len == 0) {
+    if (backlog_is_clear(r)) {
         result_deliver(r, HELD_MESSAGE, msg);
-    } else if (!result_hold_message(r, msg, HELD_MAX_BYTES)) {
-        finish_unsent(r, "a stream sent too much before it could be passed on", "more than 1 MiB waits");
+        return;
     }
+    const char *why = backlog_add(r, msg, is_last_word(msg));
+    if (why)
+        finish_unsent(r, "a stream sent too much before it could be passed on", why);
 }
 
 void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why)
 {
     struct request *r = request_find(gw, tag);
-    if (!r || r->stream == HANDLE_NONE)
+    if (!r || r->stream == HANDLE_NONE || r->timed_out || backlog_has_end(r))
         return;
     const struct failure f = {.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer", .words = why};
-    if (r->streaming && r->held.len == 0) {
+    if (r->streaming && r->held.len == 0 && !r->backlog) {
         finish_failure(r, &f, SLICE_NONE);
     } else {
         request_log(r, &f);
@@ -159,16 +168,35 @@ void gateway_node_down(struct gateway *gw, struct slice node)
             gateway_stream_down(gw, r->self, "the stream's node went down");
 }
 
+void stream_stop(struct request *r)
+{
+    finish_stream(r, SLICE_NONE);
+}
+
+static bool will_be_stream(const struct request *r)
+{
+    if (r->order == ORDER_NONE || r->stopped)
+        return false;
+    return r->fc ? r->fc->response_type == RESPONSE_STREAM : request_names_stream(r);
+}
+
+/* A stream that still waits for its turn on the channel ends when that comes, without a call. */
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     struct list *it, *next;
     list_each_safe(it, next, &waiting->head)
     {
         struct request *r = container_of(it, struct request, in_channel);
-        if (r->stream == HANDLE_NONE || !slice_eq(request_text(r, r->request_id), request_id))
+        if (!slice_eq(request_text(r, r->request_id), request_id))
             continue;
-        finish_stream(r, SLICE_NONE);
-        return true;
+        if (r->stream != HANDLE_NONE) {
+            stream_stop(r);
+            return true;
+        }
+        if (will_be_stream(r)) {
+            r->stopped = true;
+            return true;
+        }
     }
     return false;
 }
@@ -186,11 +214,20 @@ bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_v
     return true;
 }
 
-/* E-149 want: the client is told. */
-static void on_stream_timeout(struct timer *t)
+static void finish_timed_out(struct request *r)
 {
     static const struct failure f = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
-    finish_failure(container_of(t, struct request, timer), &f, SLICE_NONE);
+    finish_failure(r, &f, SLICE_NONE);
+}
+
+/* E-149 want: the client is told. The time is the producer's: what it has sent in time is passed on first. */
+static void on_stream_timeout(struct timer *t)
+{
+    struct request *r = container_of(t, struct request, timer);
+    if (r->streaming && r->backlog)
+        r->timed_out = true;
+    else
+        finish_timed_out(r);
 }
 
 bool stream_open(struct request *r)
@@ -253,14 +290,24 @@ void stream_called(struct request *r, struct slice value)
     result_deliver(r, HELD_CALLED, value);
 }
 
+void stream_backlog_sent(struct request *r)
+{
+    if (r->producer_gone)
+        finish_error(r, FAILURE_PRODUCER_GONE);
+    else if (r->timed_out)
+        finish_timed_out(r);
+}
+
 void stream_caught_up(struct request *r)
 {
     if (r->stream == HANDLE_NONE)
         return;
-    if (r->producer_gone)
-        finish_error(r, FAILURE_PRODUCER_GONE);
-    else if (r->place != PLACE_NONE)
+    if (r->place != PLACE_NONE)
         share_place_free(r);
+    if (r->backlog)
+        backlog_send(r);
+    else
+        stream_backlog_sent(r);
 }
 
 void stream_release(struct request *r)
@@ -268,5 +315,6 @@ void stream_release(struct request *r)
     const struct stream_ops *ops = &r->gw->o.stream;
     ops->close(ops->ctx, r->stream);
     r->stream = HANDLE_NONE;
-    r->streaming = r->producer_gone = false;
+    r->streaming = r->producer_gone = r->timed_out = false;
+    backlog_forget(r);
 }

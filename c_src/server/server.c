@@ -318,7 +318,9 @@ static int start_cluster(struct server *s, const char *cookie, struct err *e)
 
 static enum call_way call_way(const struct server *s)
 {
-    return s->config->node.call_way == CALL_WAY_SPAWN ? CALL_SPAWN : CALL_REX;
+    static const enum call_way ways[] = {
+        [CALL_WAY_ERPC] = CALL_ERPC, [CALL_WAY_REX] = CALL_REX, [CALL_WAY_SPAWN] = CALL_SPAWN};
+    return ways[s->config->node.call_way];
 }
 
 /* Calls are bounded by who makes them: a request has one, Origins, connects and joins have bounds of their own, and
@@ -530,6 +532,8 @@ static int start_gateway(struct server *s, struct err *e)
     o.limiter = s->limiter;
     o.limits = &s->limits;
     o.call = remote_calls_ops(s->calls, call_way(s));
+    if (call_way(s) == CALL_ERPC)
+        o.stream_call = remote_calls_ops(s->calls, CALL_ERPC_STREAM);
     s->executor = executor_new(s->processes, &s->timers, edge_client_ops(s->edge));
     if (s->executor)
         o.client = executor_client_ops(s->executor);
@@ -544,6 +548,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.max_kept_bytes = r->max_kept_bytes;
     o.max_payload_bytes = r->max_payload_bytes;
     o.max_result_bytes = r->max_result_bytes;
+    o.max_stream_backlog_bytes = r->max_stream_backlog_bytes;
     o.async_limit = r->async_limit;
     o.async_queue = r->async_queue;
     o.queue_timeout_ms = r->queue_timeout_ms;

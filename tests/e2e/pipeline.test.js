@@ -61,16 +61,16 @@ describe("streams", () => {
     await eventually(async () => (await inFlight()) === 0, "nothing in flight");
   });
 
-  it("of a client that does not read end with its socket, others go on", async () => {
+  it("of a client that does not read end when their backlog is full, others go on", async () => {
     const slow = await (await Conn.open(gateway)).join();
     const other = await (await Conn.open(gateway)).join();
     ask(slow, "stream_flood", { n: 400 }, "flood");
     slow.ws._socket.pause();
-    const closed = eventually(async () => (await gateway.metric("client_slow_closed_total")) >= 1, "the slow client is closed", 20000);
+    const ended = gateway.waitLine(/request_id="?flood.*max_stream_backlog_bytes|max_stream_backlog_bytes.*flood/);
     for (let i = 0; i < 20; i++) assert.equal((await other.call("echo", { msg: "x" })).push.result, "x");
-    await closed;
-    slow.ws.terminate();
+    await ended;
     await eventually(async () => (await inFlight()) === 0, "nothing in flight");
+    slow.ws.terminate();
     await other.close();
   });
 
@@ -87,7 +87,7 @@ describe("streams", () => {
     await gw.stop();
   });
 
-  for (const way of ["rex", "spawn"])
+  for (const way of ["erpc", "rex", "spawn"])
     it(`end with an error when their producer dies on a node that lives, over ${way} (E-150 want)`, async () => {
       const gw = await run.gateway(config().replace("node:\n", `node:\n  call_way: ${way}\n`) + "requests:\n  stream_grace_ms: 400\n", { name: `gone${way}` });
       const conn = await (await Conn.open(gw)).join();

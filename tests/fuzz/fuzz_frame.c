@@ -5,6 +5,7 @@
  */
 #include "channel_frame.h"
 #include "fuzz.h"
+#include "json_skim.h"
 
 static void check_inside(struct slice m, struct slice s)
 {
@@ -51,6 +52,27 @@ static void check_binary(struct slice m, const struct channel_frame *f)
     buf_fini(&out);
 }
 
+/* What skimming finds in any bytes is a value inside them. */
+static void check_skim(struct slice m)
+{
+    const char *object = memchr(m.ptr, '{', m.len);
+    struct slice found = json_skim(object ? slice_make(object, (size_t)(slice_end(m) - object)) : m, SLICE_LIT("request_id"));
+    if (!found.ptr)
+        return;
+    check_inside(m, found);
+    check_value(found);
+}
+
+/* In a checked payload it finds the first member as a reader does. */
+static void check_skim_agrees(struct slice payload)
+{
+    struct json_iter it;
+    struct slice key, value, name;
+    json_iter_init(&it, payload);
+    if (it.object && json_iter_next(&it, &key, &value) && json_string_plain(key, &name) && value.len < JSON_SKIM_VALUE_BYTES)
+        assert_always(slice_eq(json_skim(payload, name), value));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
@@ -62,8 +84,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct err e = {0};
     int rc = channel_frame_parse(v, binary, m, &json_limits_default, &f, &e);
     assert_always(rc == BG_OK || e.text[0] != '\0');
+    check_skim(m);
     if (rc != BG_OK)
         return 0;
+    if (!f.binary)
+        check_skim_agrees(f.payload);
     const struct slice part[] = {f.ref, f.topic, f.event, f.payload};
     assert_always(f.binary == (binary && v == SERIALIZER_V2));
     for (size_t i = 0; i < ARRAY_SIZE(part); i++) {

@@ -183,7 +183,8 @@ static bool awaits(void *ctx, struct slice service)
 
 static void world_init(struct sim *s, uint64_t seed)
 {
-    static const char *const ways[] = {"own calls", "remote_call over rex", "remote_call over SPAWN_REQUEST"};
+    static const char *const ways[] = {"own calls", "remote_call over rex", "remote_call over SPAWN_REQUEST",
+                                       "remote_call as erpc"};
     static const uint32_t in_flight[] = {3, 12, 1000, 1000}, running_max[] = {1, 2, 4, 1000}, queued[] = {0, 1, 4, 1000};
     static const uint32_t kept[] = {7000, 30000, SIM_KEPT_PLENTY, SIM_KEPT_PLENTY, SIM_KEPT_PLENTY, SIM_KEPT_PLENTY};
     *s = (struct sim){.seed = seed, .random = seed * 0x9e3779b97f4a7c15u + 1};
@@ -202,6 +203,8 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.timers = &s->timers;
     s->o.metrics = &s->metrics;
     s->o.call = sim_call_ops(s);
+    s->o.stream_call = sim_stream_call_ops(s);
+    s->o.max_stream_backlog_bytes = 1024 * 1024;
     s->o.client = sim_client_ops(s);
     s->o.stream = sim_stream_ops(s);
     s->o.max_in_flight = in_flight[sim_random(s, ARRAY_SIZE(in_flight))];
@@ -307,12 +310,32 @@ static void event_client(struct sim *s)
         sim_client_leave(s, i);
 }
 
+static void event_reading(struct sim *s)
+{
+    struct sim_client *c = sim_client_pick(s);
+    if (!c)
+        return;
+    c->behind = sim_chance(s, 40);
+    sim_trace(s, "client %u %s", (unsigned)(c - s->client), c->behind ? "falls behind" : "has read all");
+}
+
+/* As the edge does it: the client gets what it has asked for, and nothing new is taken from it. */
+static void event_drain(struct sim *s)
+{
+    struct sim_client *c = sim_client_pick(s);
+    if (!c || sim_chance(s, 50))
+        return;
+    sim_trace(s, "client %u is drained", (unsigned)(c - s->client));
+    c->channel->waiting.closing = true;
+}
+
 static const struct {
     uint32_t weight;
     void (*happen)(struct sim *s);
 } events[] = {
     {30, load_request}, {26, event_answer}, {4, event_late_answer}, {9, event_time},       {5, event_node},
     {2, sim_trace_event}, {7, event_client},  {18, load_stream_message}, {2, load_stream_stop},  {2, load_stream_down}, {3, load_config_event},
+    {4, event_reading}, {1, event_drain},
 };
 
 static void event(struct sim *s)
@@ -333,6 +356,8 @@ static void end_by_time(struct sim *s)
 {
     for (uint32_t i = 0; i < SIM_NODES; i++)
         s->cluster.link[i].busy = false;
+    for (uint32_t i = 0; i < SIM_CLIENTS; i++)
+        s->client[i].behind = false;
     for (uint32_t round = 0; gateway_in_flight(s->gw) > 0; round++) {
         sim_rule(s, round < ROUNDS_MAX, "%u requests have no end", gateway_in_flight(s->gw));
         s->step++;

@@ -27,8 +27,8 @@
 
 enum { SIM_NODES = 4, SIM_CLIENTS = 5, SIM_FUNS = 8, SIM_FIFO = 64, SIM_ROLES = 1, SIM_KEPT_PLENTY = 100000000 };
 
-/* The way calls take: the simulator's own, or remote_call.c over rex or SPAWN_REQUEST. */
-enum sim_way { WAY_OWN, WAY_REX, WAY_SPAWN, WAY_COUNT };
+/* The way calls take: the simulator's own, or remote_call.c with each of its three. */
+enum sim_way { WAY_OWN, WAY_REX, WAY_SPAWN, WAY_ERPC, WAY_COUNT };
 
 /* What a call asks for. USER and ALIVE (a breaker's) belong to nobody, AFTER to a request only where that waits for it. ENCODER and
  * STRUCTS come between what a function returned and the frame. */
@@ -48,6 +48,7 @@ struct sim_call {
     handle_t handle;
     int64_t wire_tag; /* as it stands in the packet */
     bool spawned;     /* sent as SPAWN_REQUEST */
+    bool sends;       /* its worker sends what it returns, and then ends normally */
     bool started;     /* its SPAWN_REPLY was delivered */
     call_done_fn *done;
     void *owner;
@@ -74,6 +75,12 @@ struct sim_request {
     char *raw_id;    /* as it was sent */
     bool anonymous; /* its frames bear "unknown" */
     int type;       /* enum response_type; -1: must be refused */
+    bool exact;     /* it names its function's version */
+    bool in_order;  /* its channel's rule */
+    bool in_drain;  /* it was sent when the gateway took nothing new */
+    bool arriving;  /* gateway_request() is at work on it */
+    bool in_line;   /* it was last seen waiting for earlier ones */
+    uint64_t sent_us;
     bool lost;      /* its client has left */
     bool replied;
     bool over;      /* had its last frame (none: had its reply, which is all it gets) */
@@ -123,6 +130,7 @@ struct sim_client {
     uint32_t generation;
     bool gone;                 /* takes nothing any more; its end is yet to be told to the gateway */
     uint32_t frames_until_gone; /* 0: stays */
+    bool behind;               /* it has much to read */
     size_t room;               /* bytes that one frame may have; 0: no bound */
     struct session session;
     struct slice roles[SIM_ROLES];
@@ -174,6 +182,7 @@ struct sim {
     struct rate_limiter *limiter;
     struct remote_calls *rc;
     struct call_ops real; /* of rc */
+    struct call_ops real_stream;
     struct client_limits limits;
     struct slots own_calls;
     struct sim_call **call;
@@ -217,6 +226,8 @@ void *sim_grow(void *array, uint32_t count, size_t size);
 /* sim_cluster.c */
 void sim_cluster_init(struct sim *s);
 struct call_ops sim_call_ops(struct sim *s);
+/* What opens the calls of streams. */
+struct call_ops sim_stream_call_ops(struct sim *s);
 struct stream_ops sim_stream_ops(struct sim *s);
 const char *sim_node_name(uint32_t node);
 /* Its link closes: nothing passes any more, but only sim_node_down() tells. */
@@ -287,6 +298,8 @@ uint32_t load_length(struct sim *s);
 void load_config(struct sim *s, uint32_t fun);
 void load_config_event(struct sim *s);
 void load_request(struct sim *s);
+/* What the store holds now for a request that names a function: its enum response_type, or -1. */
+int load_type_of(const struct sim *s, const struct sim_request *q);
 /* A valid answer of the kind that the call's asker expects, or not. */
 void load_answer(struct sim *s, struct sim_call *call);
 void load_stream_message(struct sim *s);

@@ -72,9 +72,15 @@ static void op_reply(void *ctx, handle_t channel, struct slice ref, const char *
     frame_taken(s, c);
 }
 
+static bool op_is_behind(void *ctx, handle_t channel)
+{
+    const struct sim_client *c = client_of(ctx, channel);
+    return c && c->behind;
+}
+
 struct client_ops sim_client_ops(struct sim *s)
 {
-    return (struct client_ops){s, op_session, op_push_begin, op_push_end, op_reply, NULL};
+    return (struct client_ops){s, op_session, op_push_begin, op_push_end, op_reply, NULL, op_is_behind};
 }
 
 void sim_client_join(struct sim *s, uint32_t client)
@@ -88,7 +94,7 @@ void sim_client_join(struct sim *s, uint32_t client)
     c->channel->waiting.asker = &c->asker;
     c->channel->waiting.of_socket = &c->of_socket;
     c->handle = handle_make(client, ++c->generation);
-    c->gone = false;
+    c->gone = c->behind = false;
     c->frames_until_gone = sim_chance(s, 15) ? 1 + sim_random(s, 12) : 0;
     c->room = rooms[sim_random(s, ARRAY_SIZE(rooms))];
     c->roles[0] = SLICE_LIT("admin");
@@ -99,9 +105,10 @@ void sim_client_join(struct sim *s, uint32_t client)
                                   .device_id = sim_chance(s, 30) ? SLICE_LIT("\"phone\"") : SLICE_NONE,
                                   .topic = SLICE_LIT("\"api:lobby\"")};
     c->rules = (struct channel_rules){.override_user_id = sim_chance(s, 80), .require_verified_user_id = sim_chance(s, 30)};
-    sim_trace(s, "client %u joins: user=%.*s override=%d verified=%d room=%zu goes_after=%u", client,
+    c->rules.in_order = sim_chance(s, 40);
+    sim_trace(s, "client %u joins: user=%.*s override=%d verified=%d in_order=%d room=%zu goes_after=%u", client,
               (int)c->session.user_id.len, c->session.user_id.ptr ? c->session.user_id.ptr : "", c->rules.override_user_id,
-              c->rules.require_verified_user_id, c->room, c->frames_until_gone);
+              c->rules.require_verified_user_id, c->rules.in_order, c->room, c->frames_until_gone);
 }
 
 /* As the edge does it: from then on the channel's handle finds nothing. */

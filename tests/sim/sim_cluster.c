@@ -1,5 +1,5 @@
 /*
- * sim_cluster.c: the nodes and the calls to them. Over WAY_REX and WAY_SPAWN the real remote_call.c runs on the links
+ * sim_cluster.c: the nodes and the calls to them. Over all ways but WAY_OWN the real remote_call.c runs on the links
  * below (this file stands in for cluster.c and dist_link.c), so late and repeated answers meet its own check of handles;
  * over WAY_OWN a table of handles does the same, and a call may end in ways that rex does not know.
  *
@@ -117,6 +117,10 @@ int dist_link_commit(struct dist_link *l)
     int64_t op = 0;
     if (term_read_tuple(&r, &arity) != BG_OK || term_read_int(&r, &op) != BG_OK)
         sim_violation(s, "a packet without a control message was sent");
+    if (s->way == WAY_ERPC) {
+        sim_rule(s, op != DIST_EXIT2, "a function is killed (E-187)");
+        sim_rule(s, !s->opened || op == DIST_SPAWN_REQUEST, "a call waits behind rex (E-187)");
+    }
     if (s->opened)
         s->opened->spawned = op == DIST_SPAWN_REQUEST;
     else
@@ -231,22 +235,36 @@ static struct buf *own_begin(struct sim *s, const struct dist_link *l, uint32_t 
     return &s->own_out;
 }
 
-static struct buf *op_begin(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
-                            enum call_outcome *why)
+static struct buf *begin(struct sim *s, const struct call_ops *real, struct slice node, struct slice module,
+                         struct slice function, uint32_t nargs, enum call_outcome *why)
 {
-    struct sim *s = ctx;
     sim_rule(s, !s->opened, "a call was begun inside another");
     const struct dist_link *l = cluster_link(&s->cluster, node);
     *why = sim_chance(s, 40) ? CALL_CONNECTING : CALL_NODEDOWN;
     if (!l)
         return NULL;
     struct buf *out = s->way == WAY_OWN ? own_begin(s, l, nargs, why)
-                                        : s->real.begin(s->real.ctx, node, module, function, nargs, why);
+                                        : real->begin(real->ctx, node, module, function, nargs, why);
     if (out) {
         s->opened = call_new(s, l->node, asks_of(function));
         s->opened->nargs = nargs;
+        s->opened->sends = real == &s->real_stream;
     }
     return out;
+}
+
+static struct buf *op_begin(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
+                            enum call_outcome *why)
+{
+    struct sim *s = ctx;
+    return begin(s, &s->real, node, module, function, nargs, why);
+}
+
+static struct buf *op_begin_stream(void *ctx, struct slice node, struct slice module, struct slice function,
+                                   uint32_t nargs, enum call_outcome *why)
+{
+    struct sim *s = ctx;
+    return begin(s, &s->real_stream, node, module, function, nargs, why);
 }
 
 static void on_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -346,6 +364,11 @@ struct call_ops sim_call_ops(struct sim *s)
     return (struct call_ops){s, op_node_up, op_begin, op_begin, op_commit, op_abort, op_cancel, op_nodes, NULL};
 }
 
+struct call_ops sim_stream_call_ops(struct sim *s)
+{
+    return (struct call_ops){.ctx = s, .begin = s->way == WAY_ERPC ? op_begin_stream : NULL};
+}
+
 struct sim_call *sim_call_pick(struct sim *s, bool open)
 {
     for (uint32_t tries = 0; s->calls && tries < 12; tries++) {
@@ -392,7 +415,9 @@ static void spawn_deliver(struct sim *s, const struct sim_call *call, struct dis
     buf_init(&b, 0);
     node_put_ref(&s->self, &b, call->handle);
     struct term_reader r = term_reader(buf_slice(&b));
-    sim_rule(s, term_read_ref(&r, &ref) == BG_OK && deliver(s->rc, l, &ref, value), "a reference was not recognised");
+    sim_rule(s, term_read_ref(&r, &ref) == BG_OK, "a reference cannot be read");
+    ref.id[2] = s->way == WAY_ERPC;
+    sim_rule(s, deliver(s->rc, l, &ref, value), "a reference was not recognised");
     buf_fini(&b);
 }
 
@@ -421,6 +446,9 @@ static void spawn_answer(struct sim *s, struct sim_call *call, struct dist_link 
     buf_init(&b, 0);
     if (outcome == CALL_NODEDOWN) {
         term_put_atom(&b, "noconnection");
+    } else if (outcome == CALL_RETURN && call->sends) {
+        rex_answer(s, call, l, outcome, value);
+        term_put_atom(&b, "normal");
     } else {
         bool raised = outcome == CALL_EXIT && sim_chance(s, 50);
         term_put_tuple(&b, raised ? 4 : 3);
@@ -580,7 +608,8 @@ void sim_cluster_init(struct sim *s)
         return;
     s->rc = remote_calls_new(&s->self, &s->cluster, &s->timers, &s->metrics, sim_chance(s, 20) ? 3 : 100000);
     remote_calls_set_pid(s->rc, calls_pid);
-    s->real = remote_calls_ops(s->rc, s->way == WAY_REX ? CALL_REX : CALL_SPAWN);
+    s->real = remote_calls_ops(s->rc, s->way == WAY_REX ? CALL_REX : s->way == WAY_SPAWN ? CALL_SPAWN : CALL_ERPC);
+    s->real_stream = remote_calls_ops(s->rc, CALL_ERPC_STREAM);
 }
 
 void sim_cluster_fini(struct sim *s)

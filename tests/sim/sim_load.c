@@ -193,12 +193,11 @@ static void put_payload(struct sim *s, struct sim_request *q, uint32_t fun, stru
 }
 
 /* What the store holds decides what may come; the rest of the way may still refuse it. */
-static int type_of_request(const struct sim *s, struct slice payload, const struct sim_request *q)
+int load_type_of(const struct sim *s, const struct sim_request *q)
 {
-    bool exact = memmem(payload.ptr, payload.len, "\"1.0.0\"", 7) != NULL;
     struct fun_config *fc;
     enum config_lookup found =
-        config_db_find(s->db, SLICE_LIT("svc"), slice_str(q->type_name), exact ? SLICE_LIT("1.0.0") : SLICE_NONE, &fc);
+        config_db_find(s->db, SLICE_LIT("svc"), slice_str(q->type_name), q->exact ? SLICE_LIT("1.0.0") : SLICE_NONE, &fc);
     return found == CONFIG_FOUND ? (int)fc->response_type : -1;
 }
 
@@ -208,12 +207,14 @@ static void send_request(struct sim *s, struct sim_client *c, struct sim_request
     sim_trace(s, "client %u asks, ref %s: %.*s", q->client, ref, payload.ptr ? (int)payload.len : 13,
               payload.ptr ? payload.ptr : "(binary frame)");
     s->current = q;
+    q->arriving = true;
     struct json_reader r = json_reader(payload);
     struct json_members members = {0};
     bool found = payload.ptr && sim_chance(s, 60) && json_value_members(&r, &json_limits_default, &payload, &members, NULL) == BG_OK;
     gateway_request(s->gw, c->handle, &c->channel->waiting, &c->session, &c->rules, slice_str(ref), payload,
                     found ? &members : NULL);
     s->current = NULL;
+    q->arriving = false;
     free(ref);
 }
 
@@ -239,7 +240,8 @@ void load_request(struct sim *s)
         }
     } else {
         put_payload(s, q, fun, &b);
-        q->type = type_of_request(s, buf_slice(&b), q);
+        q->exact = memmem(b.data, b.len, "\"1.0.0\"", 7) != NULL;
+        q->type = load_type_of(s, q);
     }
     send_request(s, c, q, b.len ? buf_slice(&b) : SLICE_NONE);
     buf_fini(&b);
@@ -553,8 +555,26 @@ void load_stream_message(struct sim *s)
     buf_shrink(&s->term, 65536);
 }
 
+/* Stops a request that waits for earlier ones, whatever it names. */
+static void stop_in_line(struct sim *s)
+{
+    for (uint32_t i = s->requests; i-- > 0;) {
+        struct sim_request *q = s->request[i];
+        if (!q->in_line || q->stamp != s->step - 1 || q->lost || !q->raw_id || q->stopping)
+            continue;
+        sim_trace(s, "client %u stops %s before its turn", q->client, q->raw_id);
+        q->stopping = gateway_stream_stop(&s->client[q->client].channel->waiting, slice_str(q->raw_id));
+        sim_rule(s, q->stopping == (q->type == RESPONSE_STREAM), "only streams, and all of them, can be stopped");
+        return;
+    }
+}
+
 void load_stream_stop(struct sim *s)
 {
+    if (sim_chance(s, 30)) {
+        stop_in_line(s);
+        return;
+    }
     struct sim_stream *st = load_stream_pick(s, sim_chance(s, 85));
     if (!st || (!st->open && !st->q->over)) /* of an earlier try */
         return;

@@ -13,7 +13,10 @@
  * Between two events these hold:
  *   requests_total == requests_ok_total + requests_error_total + requests_dropped_total + requests in flight
  *   requests_in_flight == gateway_in_flight() == what the channels' lists hold
- * and each request in flight waits for exactly one thing: its call, its turn, its pause, a connection, or its stream's producer.
+ * and each request in flight waits for exactly one thing: its call, its turn, its pause, a connection, the earlier requests
+ * of its channel, or its stream's producer.
+ *
+ * On a channel with in_order nothing is done for a request before all earlier ones have had their reply (E-012).
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,6 +40,9 @@ struct sim_request *sim_request_new(struct sim *s, uint32_t client)
     q->number = s->requests;
     q->client = client;
     q->channel = s->client[client].handle;
+    q->in_order = s->client[client].rules.in_order;
+    q->in_drain = s->client[client].channel->waiting.closing;
+    q->sent_us = s->timers.now_us;
     return q;
 }
 
@@ -109,6 +115,23 @@ static struct frame read_frame(struct sim *s, struct slice json)
 static void rule_frame(struct sim *s, const struct sim_request *q, bool cond, const char *what)
 {
     sim_rule(s, cond, "request %u (%s): %s", q->number, type_name(q), what);
+}
+
+/* Whether an earlier request of its channel has not had its reply. */
+static bool has_to_wait(const struct sim *s, const struct sim_request *q)
+{
+    for (uint32_t i = 0; q->in_order && !q->lost && i + 1 < q->number; i++)
+        if (s->request[i]->channel == q->channel && !s->request[i]->replied)
+            return true;
+    return false;
+}
+
+/* A reply may overtake only if it refuses the request on arrival, or after an hour. */
+static void check_order(struct sim *s, const struct sim_request *q)
+{
+    bool gave_up = s->timers.now_us - q->sent_us >= UINT64_C(3600) * 1000 * 1000;
+    rule_frame(s, q, !has_to_wait(s, q) || (q->refused && (q->arriving || gave_up)), "its reply overtakes another (E-012)");
+    rule_frame(s, q, !q->in_drain || (q->refused && q->arriving), "it was taken during a drain");
 }
 
 static void last_frame(struct sim *s, struct sim_request *q, bool success)
@@ -281,6 +304,7 @@ void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const c
     bool none = q->type == RESPONSE_NONE && !q->refused && !q->hooked;
     rule_frame(s, q, c->owes_reply == q || none, "a reply without its push");
     check_reply(s, q, status, response);
+    check_order(s, q);
     c->owes_reply = NULL;
     q->replied = true;
     if (q->refused || q->hooked || q->type < 0 || q->type == RESPONSE_SYNC)
@@ -331,6 +355,10 @@ void oracle_call_begun(struct sim *s, const struct sim_call *call)
     rule_frame(s, q, !c->closing || c->handle != q->channel, "a call for a client that is leaving");
     rule_frame(s, q, call->asks != ASKS_MAIN || q->type == RESPONSE_SYNC || q->replied || q->lost,
                "a call before its dispatch");
+    rule_frame(s, q, !has_to_wait(s, q), "its call overtakes an earlier request (E-012)");
+    rule_frame(s, q, call->asks != ASKS_MAIN || q->type != RESPONSE_STREAM || !q->stopping, "a stopped stream is called");
+    rule_frame(s, q, call->asks != ASKS_MAIN || call->sends == (s->way == WAY_ERPC && q->type == RESPONSE_STREAM),
+               "what is linked to its call has the wrong fate (E-187)");
     rule_frame(s, q, !q->denied || asks_late(call), "a call after it was denied");
     if (asks_late(call))
         return;
@@ -389,7 +417,9 @@ void oracle_node_down(struct sim *s, uint32_t node)
 
 void oracle_stream_overflow(struct sim_stream *st)
 {
-    if (st->open && !st->q->nested && !st->q->over)
+    const struct sim_request *q = st->q;
+    bool said_all = q->fifo_count > 0 && q->fifo[q->fifo_count - 1].word != WORD_RESULT;
+    if (st->open && !q->returned && !q->over && !said_all)
         st->q->must_end = true;
 }
 
@@ -419,16 +449,25 @@ static void check_record(struct sim *s, const struct request *r, bool gone)
         rule_frame(s, q, !q->over || q->type == RESPONSE_NONE, "in flight after its last frame");
     bool queued = list_linked(&r->in_queue);
     bool pause = timer_armed(&r->timer) && r->stream == HANDLE_NONE && !queued; /* there it is the end of the wait */
+    q->in_line = r->stage == 0;
+    if (q->in_line && q->raw_id)
+        q->type = load_type_of(s, q); /* what counts is the store when its turn comes */
+    if (q->in_line && !q->lost && !has_to_wait(s, q))
+        rule_frame(s, q, timer_armed(&r->timer) && r->timer.deadline_us <= s->timers.now_us + 1, "it waits for nobody");
+    bool backlog = r->backlog && (r->timed_out || r->streaming);
+    sim_rule(s, !backlog || r->call != HANDLE_NONE || timer_armed(&s->gw->backlog_timer),
+             "request %u: nobody will pass its backlog on", q->number);
     bool held = r->streaming && r->call != HANDLE_NONE; /* a piece waits for its JSON, and others behind it */
     sim_rule(s, !held || r->held.len > 0, "request %u: its stream waits for nothing", q->number);
     bool link = list_linked(&r->waits);
     int reasons = (r->call != HANDLE_NONE) + queued + pause + link + (r->streaming && !held);
     sim_rule(s, reasons == 1, "request %u (%s) waits for %d things: call=%d queue=%d pause=%d link=%d stream=%d", q->number,
              type_name(q), reasons, r->call != HANDLE_NONE, queued, pause, link, r->streaming);
-    sim_rule(s, r->stream == HANDLE_NONE || !r->fc->timeout_ms || timer_armed(&r->timer), "request %u: no end in sight (E-149)",
-             q->number);
-    sim_rule(s, !r->streaming || held || !q->producer_gone, "request %u: its stream goes on without a producer", q->number);
-    sim_rule(s, !r->streaming || held || gone || q->fifo_count == 0, "request %u: a word of its stream was not passed on", q->number);
+    sim_rule(s, r->stream == HANDLE_NONE || !r->fc->timeout_ms || timer_armed(&r->timer) || (backlog && r->timed_out),
+             "request %u: no end in sight (E-149)", q->number);
+    sim_rule(s, !r->streaming || held || backlog || !q->producer_gone, "request %u: its stream goes on without a producer", q->number);
+    sim_rule(s, !r->streaming || held || backlog || gone || q->fifo_count == 0,
+             "request %u: a word of its stream was not passed on", q->number);
 }
 
 static uint32_t check_client(struct sim *s, const struct sim_client *c)

@@ -935,7 +935,7 @@ static void a_rate_limit_refuses_with_the_time_to_wait(void **state)
     fake_request(w, "1", ASK("echo", "r1", ",\"args\":{\"msg\":\"a\"}"));
     w->timers.now_us += 500000;
     fake_request(w, "2", ASK("echo", "r2", ",\"args\":{\"msg\":\"a\"}"));
-    assert_frame(w, 0, LIMITED("r2", "89"));
+    assert_frame(w, 0, LIMITED("r2", "90"));
     assert_frame(w, 1, "reply 7 2 ok \"echo\"");
     assert_int_equal(w->calls, 1);
     fake_request(w, "3", ASK("echo", "r3", ",\"args\":{\"msg\":\"b\"}"));
@@ -943,7 +943,7 @@ static void a_rate_limit_refuses_with_the_time_to_wait(void **state)
     assert_frame(w, 2, ACK_PUSH("r4"));
     assert_int_equal(w->calls, 3);
     fake_request(w, "5", ASK("later", "r5", ""));
-    assert_frame(w, 4, LIMITED("r5", "89"));
+    assert_frame(w, 4, LIMITED("r5", "90"));
     assert_frame(w, 5, "reply 7 5 ok \"later\"");
     assert_int_equal(w->frames, 6); /* no acknowledgement */
     assert_int_equal(w->metrics.value[METRIC_REQUESTS_RATE_LIMITED], 2);

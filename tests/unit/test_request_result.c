@@ -231,9 +231,16 @@ static void a_stream_ends_where_a_piece_has_no_json(void **state)
     assert_int_equal(w->streams, 0);
 }
 
+static void short_backlog(struct gateway_options *o)
+{
+    o->max_stream_backlog_bytes = 1024 * 1024;
+}
+
 static void a_stream_that_outruns_its_encoder_ends(void **state)
 {
     struct fake_world *w = *state;
+    fake_world_fini(w);
+    fake_world_init(w, short_backlog);
     calls(w, "feed", ", response_type: :stream", "1");
     sends(w, "{:result, " USER("1") "}");
     char *big = malloc(100100);

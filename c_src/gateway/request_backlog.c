@@ -1,0 +1,245 @@
+/*
+ * request_backlog.c: the messages of a stream that cannot be passed on yet (E-154): its first call has not returned, an
+ * earlier piece waits for its JSON, or the client reads more slowly than the producer sends. Nothing can slow a
+ * producer down, so they wait here, as they do in the mailbox of the library's process.
+ *
+ * A backlog is a chain of blocks, each freed when it has been passed on. Its memory counts in the share of its asker.
+ * Backlogs are served in turn, a slice each, so that none holds the loop. One whose client is behind is looked at again
+ * a moment later; a client that does not read at all is closed by its transport.
+ *
+ * Invariant: a backlog that waits for nothing but its client or its turn is in gw->backlogs, whose timer is then armed.
+ */
+#include "request_internal.h"
+
+#include <stdlib.h>
+
+enum {
+    BLOCK_FIRST = 1024, /* bytes; a block is as large as the backlog before it, within these two */
+    BLOCK_MAX = 64 * 1024,
+    LENGTH_BYTES = 4,        /* before each message */
+    SLICE_BYTES = 64 * 1024, /* of one backlog, before the next has its turn */
+    TURN_BYTES = 512 * 1024, /* of all, in one turn of the loop */
+    FRAME_BYTES = 128,       /* what a message costs beside its own bytes */
+    LOOK_AGAIN_US = 5000
+};
+
+struct block {
+    struct block *next;
+    size_t size;
+    size_t written;
+    size_t read;
+    uint8_t bytes[];
+};
+
+struct backlog {
+    struct list turn; /* in gw->backlogs */
+    struct request *request;
+    struct block *first;
+    struct block *last;
+    size_t bytes;  /* of the messages */
+    size_t weight; /* of the blocks */
+    bool has_end;
+    bool sending; /* send_slice() is at work */
+};
+
+static const char no_memory[] = "no memory";
+
+static bool client_is_behind(const struct request *r)
+{
+    const struct client_ops *client = &r->gw->o.client;
+    return client->is_behind && client->is_behind(client->ctx, r->channel);
+}
+
+static bool waits_for_service(const struct request *r)
+{
+    return !r->streaming || r->held.len > 0;
+}
+
+bool backlog_is_clear(const struct request *r)
+{
+    return !r->backlog && !waits_for_service(r) && !client_is_behind(r);
+}
+
+bool backlog_has_end(const struct request *r)
+{
+    return r->backlog && r->backlog->has_end;
+}
+
+size_t backlog_weight(const struct request *r)
+{
+    return sizeof(*r->backlog) + r->backlog->weight;
+}
+
+static void drop_first_block(struct backlog *b)
+{
+    struct block *block = b->first;
+    b->first = block->next;
+    if (!b->first)
+        b->last = NULL;
+    b->weight -= sizeof(*block) + block->size;
+    free(block);
+}
+
+void backlog_forget(struct request *r)
+{
+    struct backlog *b = r->backlog;
+    if (!b)
+        return;
+    while (b->first)
+        drop_first_block(b);
+    list_remove(&b->turn);
+    if (list_empty(&r->gw->backlogs))
+        timer_disarm(r->gw->o.timers, &r->gw->backlog_timer);
+    free(b);
+    r->backlog = NULL;
+    share_weigh(r);
+}
+
+/* -- passing on ---------------------------------------------------------------------------------------- */
+
+/* Puts the backlog at the end of the line. False: there is no memory for the timer. */
+static bool wait_for_turn(struct backlog *b)
+{
+    struct gateway *gw = b->request->gw;
+    if (list_linked(&b->turn))
+        return true;
+    list_append(&gw->backlogs, &b->turn);
+    return timer_armed(&gw->backlog_timer) || timer_arm_in(gw->o.timers, &gw->backlog_timer, 0) == BG_OK;
+}
+
+/* The message stays valid until its block is dropped. */
+static struct slice take_message(struct backlog *b)
+{
+    struct block *block = b->first;
+    const uint8_t *at = block->bytes + block->read;
+    struct slice msg = slice_make(at + LENGTH_BYTES, get_be32(at));
+    block->read += LENGTH_BYTES + msg.len;
+    b->bytes -= msg.len;
+    return msg;
+}
+
+/* Sees to what comes after a slice. A stream that waits for its service comes back through backlog_send(). */
+static void end_slice(struct request *r)
+{
+    static const struct failure unsent = {
+        .kind = FAILURE_INTERNAL, .what = "part of a stream cannot be sent", .words = no_memory};
+    struct backlog *b = r->backlog;
+    b->sending = false;
+    share_weigh(r);
+    if (waits_for_service(r))
+        return;
+    if (!b->first) {
+        backlog_forget(r);
+        stream_backlog_sent(r);
+    } else if (!wait_for_turn(b)) {
+        finish_failure(r, &unsent, SLICE_NONE);
+    }
+}
+
+/* Returns what it has cost, in bytes. The request may have ended afterwards. */
+static size_t send_slice(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct backlog *b = r->backlog;
+    handle_t self = r->self;
+    size_t cost = 0;
+    b->sending = true;
+    while (b->first && cost < SLICE_BYTES && !waits_for_service(r) && !client_is_behind(r)) {
+        struct slice msg = take_message(b);
+        cost += FRAME_BYTES + msg.len;
+        result_deliver(r, HELD_MESSAGE, msg);
+        if (!request_find(gw, self))
+            return cost;
+        if (b->first->read == b->first->written)
+            drop_first_block(b);
+    }
+    end_slice(r);
+    return cost;
+}
+
+void backlog_send(struct request *r)
+{
+    if (!r->backlog->sending)
+        (void)send_slice(r);
+}
+
+/* One round at most: who is still behind, or has more, has gone to the end of the line. */
+static void on_turn(struct timer *t)
+{
+    struct gateway *gw = container_of(t, struct gateway, backlog_timer);
+    struct list end_of_round;
+    size_t cost = 0;
+    list_init(&end_of_round);
+    list_append(&gw->backlogs, &end_of_round);
+    (void)timer_arm_in(gw->o.timers, t, LOOK_AGAIN_US); /* takes the place that it has just left */
+    while (cost < TURN_BYTES && gw->backlogs.next != &end_of_round)
+        cost += send_slice(container_of(list_pop(&gw->backlogs), struct backlog, turn)->request);
+    list_remove(&end_of_round);
+    if (list_empty(&gw->backlogs))
+        timer_disarm(gw->o.timers, t);
+    else if (cost > 0)
+        (void)timer_arm_in(gw->o.timers, t, 0);
+}
+
+void backlogs_init(struct gateway *gw)
+{
+    list_init(&gw->backlogs);
+    gw->backlog_timer.fn = on_turn;
+}
+
+/* -- keeping ------------------------------------------------------------------------------------------- */
+
+/* Makes room for so many bytes in the last block. Returns NULL, or why there is none. */
+static const char *make_room(struct backlog *b, size_t bytes)
+{
+    const struct request *r = b->request;
+    if (b->last && b->last->size - b->last->written >= bytes)
+        return NULL;
+    size_t size = b->bytes < BLOCK_FIRST ? BLOCK_FIRST : b->bytes;
+    if (size > BLOCK_MAX)
+        size = BLOCK_MAX;
+    if (bytes > size / 8) /* a block is not left much unused because the next message does not fit */
+        size = bytes;
+    if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + size))
+        return "its client has its share of requests.max_kept_bytes";
+    struct block *block = malloc(sizeof(*block) + size);
+    if (!block)
+        return no_memory;
+    *block = (struct block){.size = size};
+    *(b->last ? &b->last->next : &b->first) = block;
+    b->last = block;
+    b->weight += sizeof(*block) + size;
+    return NULL;
+}
+
+static struct backlog *backlog_of(struct request *r)
+{
+    if (r->backlog)
+        return r->backlog;
+    r->backlog = calloc(1, sizeof(*r->backlog));
+    if (r->backlog) {
+        list_init(&r->backlog->turn);
+        r->backlog->request = r;
+    }
+    return r->backlog;
+}
+
+const char *backlog_add(struct request *r, struct slice msg, bool last)
+{
+    struct backlog *b = backlog_of(r);
+    if (!b)
+        return no_memory;
+    if (b->bytes + msg.len > r->gw->o.max_stream_backlog_bytes)
+        return "more than requests.max_stream_backlog_bytes waits";
+    const char *why = make_room(b, LENGTH_BYTES + msg.len);
+    if (why)
+        return why;
+    uint8_t *at = b->last->bytes + b->last->written;
+    put_be32(at, (uint32_t)msg.len);
+    memcpy(at + LENGTH_BYTES, msg.ptr, msg.len);
+    b->last->written += LENGTH_BYTES + msg.len;
+    b->bytes += msg.len;
+    b->has_end = last;
+    share_weigh(r);
+    return waits_for_service(r) || wait_for_turn(b) ? NULL : no_memory;
+}
