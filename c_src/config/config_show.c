@@ -64,6 +64,7 @@ static bool put_value(const struct option *o, const char *object, struct buf *ou
     case OPT_WORD: buf_puts(out, config_call_way[*(const enum call_way_setting *)at]);
         return *(const enum call_way_setting *)at == 0;
     case OPT_TERMS:
+    case OPT_PAIRS:
         if (term->len)
             term_inspect(buf_slice(term), out, SHOWN_MAX);
         return term->len == 0;
