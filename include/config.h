@@ -488,7 +488,7 @@ int config_push_token(struct server_config *c, const struct config_overrides *o,
 /* One option of the table, for the tests that hold the documentation against it. */
 struct config_option {
     char path[96]; /* sockets[].timeout_ms */
-    const char *kind; /* "text", "number", "true or false", "one of", "list of text", "list of values" */
+    const char *kind; /* "string", "number", "true or false", "one of", "list of strings", "list of values" */
     uint64_t min, max; /* numbers: value; texts: bytes; lists: items */
     char fallback[64]; /* the default as it would be written; empty: none */
     bool required;

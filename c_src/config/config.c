@@ -735,8 +735,8 @@ int config_push_token(struct server_config *c, const struct config_overrides *o,
 
 /* ---- the table, for its tests -------------------------------------------------------------------------- */
 
-static const char *const kind_name[] = {"text", "number", "true or false", "one of", "section", "list of sections",
-                                        "list of text", "list of values", "names with values"};
+static const char *const kind_name[] = {"string", "number", "true or false", "one of", "section", "list of sections",
+                                        "list of strings", "list of values", "names with values"};
 
 static void describe(const struct option *o, struct config_option *out)
 {

@@ -190,7 +190,7 @@ static void on_alias(struct builder *b, const char *anchor, size_t line)
         finish(b, copy_node(b, target, line), SLICE_NONE);
     else
         FAIL(b, line,
-             "this alias (*name) has no complete anchor (&name) above it; a text that begins with * needs quotes");
+             "this alias (*name) has no complete anchor (&name) above it; a string that begins with * needs quotes");
 }
 
 static void on_event(struct builder *b, const yaml_event_t *ev)
@@ -230,6 +230,8 @@ static void report_syntax(struct builder *b, const yaml_parser_t *p, struct slic
         line += text.ptr[i] == '\n';
     for (size_t i = 0; i < ARRAY_SIZE(hints); i++)
         hint = strstr(why, hints[i][0]) ? hints[i][1] : hint;
+    if (text.len && memmem(text.ptr, text.len, "\xc2\xa0", 2))
+        hint = " (the file holds a no-break space, U+00A0; was it copied from a web page?)";
     FAIL(b, line, "not YAML: %s%s%s%s", p->context ? p->context : "", p->context ? ", " : "", why, hint);
 }
 

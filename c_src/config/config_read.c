@@ -356,7 +356,7 @@ static void read_list(struct reader *r, const struct option *o, const struct con
         if (o->child) {
             set_defaults(o->child, at);
             read_section(r, o->child, item, at);
-        } else if (expand(r, item, "a text")) {
+        } else if (expand(r, item, "a string")) {
             read_text(r, o, ITEM_BYTES_MAX, item, (void *)at);
         }
     }
@@ -366,9 +366,15 @@ static void read_list(struct reader *r, const struct option *o, const struct con
 /* Returns whether the file states a value. Null and an empty list stand for the default where that is safe (N-062). */
 static bool read_option(struct reader *r, const struct option *o, const struct config_node *n, char *object)
 {
-    static const char *const names[] = {"a text",          "a number",         "true or false",
-                                        "a word",          "a group of keys",  "a list",
-                                        "a list of texts", "a list of values", "a group of names with values"};
+    static const char *const names[] = {"a string",
+                                        "a number",
+                                        "true or false",
+                                        "a word",
+                                        "a group of keys",
+                                        "a list",
+                                        "a list of strings",
+                                        "a list of values",
+                                        "a group of names with values"};
     const char *wanted = names[o->kind];
     void *member = object + o->offset;
     bool is_list = o->kind == OPT_SECTIONS || o->kind == OPT_TEXTS, null = config_node_is_null(n);

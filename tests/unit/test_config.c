@@ -822,8 +822,10 @@ static void the_example_configuration_loads_without_a_warning(void **state)
 {
     (void)state;
     struct server_config *c = config_load("rel/beamgate.yml", &report);
-    if (!c || report.warnings)
+    if (!c || report.warnings || report.advice.len)
         fail_msg("%s", report_text());
+    assert_false(is_on(c->console.enabled));
+    assert_true(is_on(c->sockets[0].channels[0].in_order));
     config_free(c);
 }
 
@@ -839,6 +841,8 @@ static void on_value(void *ctx, struct slice path, struct slice value, bool is_d
     s->hidden += slice_is(value, "[hidden]");
     if (slice_is(path, "limits.dry_run"))
         assert_slice_is(value, "connects_per_s, limits.flood_ms, sockets[].timeout_ms");
+    if (slice_is(path, "presence[0].meta"))
+        assert_slice_is(value, "%{a: 1}");
     if (value.len > 0 && memmem(value.ptr, value.len, "hunter2", 7))
         fail_msg("%.*s is shown", (int)path.len, path.ptr);
 }
@@ -846,6 +850,7 @@ static void on_value(void *ctx, struct slice path, struct slice value, bool is_d
 static void what_is_in_force_is_shown_without_secrets(void **state)
 {
     static const char text[] = "node: {cookie: hunter2}\nlisten: {port: 1}\npush: {token: hunter2}\n"
+                               "presence: [{module: P, pubsub: S, topics: [a], meta: {a: 1}}]\n"
                                "limits: {dry_run: [connects_per_s, limits.flood_ms, \"sockets[].timeout_ms\"]}\n"
                                "sockets: [{path: /s, channels: [{topic: a}], auth: [{type: phoenix_token, secret: hunter2, salt: s}]}]\n";
     struct shown s = {0};

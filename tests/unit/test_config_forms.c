@@ -249,6 +249,7 @@ static void the_encodings_of_windows_are_read(void **state)
         buf_fini(&text);
     }
     assert_refused(BASE "node: {cookie: topsecret\xfc}\n", "F:3: this line is not UTF-8");
+    assert_refused(BASE "log:\n  level:\xc2\xa0info\n  format: json\n", "no-break space");
     assert_refused(BASE "\x01", "F:3: not YAML: control characters");
 }
 
