@@ -117,6 +117,17 @@ describe("clients of make demo", () => {
     assert.equal(await output(client), block("clients.md", "text").trim());
   });
 
+  it("the admin port has the metrics of the reference, and no others", async () => {
+    const admin = /127\.0\.0\.1:(\d+)/.exec(await demo.waitLine(/the admin port/))[1];
+    const { body } = await httpGet(admin, "/metrics");
+    const served = [...body.matchAll(/^# TYPE beamgate_(\w+)/gm)].map((m) => m[1]);
+    const rows = read("metrics.md").match(/^\| `.*/gm).filter((row) => !row.includes("not in Prometheus"));
+    const cells = rows.map((row) => row.split("|")[1].replace(/\(.*\)/, ""));
+    const listed = cells.flatMap((cell) => [...cell.matchAll(/`(\w+)[`{]/g)].map((m) => m[1]));
+    assert.deepEqual(served.filter((name) => !listed.includes(name)), []);
+    assert.deepEqual(listed.filter((name) => !served.includes(name)), []);
+  });
+
   it("the stream ends with done", async () => {
     const printed = [];
     const channel = socket.channel("api:lobby");
