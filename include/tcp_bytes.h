@@ -5,6 +5,7 @@
 #ifndef BEAMGATE_TCP_BYTES_H
 #define BEAMGATE_TCP_BYTES_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 /* Bytes received on fd, and bytes sent that the other side has acknowledged; 0 where the kernel does not say. */
@@ -17,6 +18,9 @@ struct tcp_bytes tcp_bytes(int fd);
 /* Microseconds since data last came in on fd; UINT64_MAX where the kernel does not say. Weak: a test that lets time pass
  * has one of its own. */
 uint64_t tcp_silent_us(int fd);
+
+/* Bytes that have arrived on fd and wait to be read; 0 where the kernel does not say. */
+size_t tcp_unread_bytes(int fd);
 
 /* How long a round trip to the other side takes, in microseconds, as the kernel smooths it; 0 where it does not say. */
 uint32_t tcp_rtt_us(int fd);

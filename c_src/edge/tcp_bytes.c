@@ -5,6 +5,7 @@
 
 #include <linux/tcp.h>
 #include <netinet/in.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 struct tcp_bytes tcp_bytes(int fd)
@@ -21,6 +22,12 @@ __attribute__((weak)) uint64_t tcp_silent_us(int fd)
     struct tcp_info info = {0};
     socklen_t n = sizeof(info);
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) == 0 ? (uint64_t)info.tcpi_last_data_recv * 1000 : UINT64_MAX;
+}
+
+size_t tcp_unread_bytes(int fd)
+{
+    int n = 0;
+    return ioctl(fd, FIONREAD, &n) == 0 && n > 0 ? (size_t)n : 0;
 }
 
 uint32_t tcp_rtt_us(int fd)

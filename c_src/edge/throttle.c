@@ -3,18 +3,32 @@
  */
 #include "throttle.h"
 
+#include "tcp_bytes.h"
+
 #define FLOOD_REST_US UINT64_C(1000000) /* half a burst: who needs no more has rested */
 
+enum { UNREAD_FRAMES_MAX = 128 }; /* more than a client has under way that uploads on each of its 100 channels */
+
+/* A client that waits for replies, as an upload does, has few frames under way however long it is held (P-089). A client
+ * that polls has no frames: it is judged by its messages alone. */
+static bool pushes_on(const struct throttle *th, const struct transport *t, bool too_many_messages)
+{
+    if (!th->frame_bytes)
+        return too_many_messages;
+    return tcp_unread_bytes(t->ops->tcp(t)) / th->frame_bytes > UNREAD_FRAMES_MAX;
+}
+
 /* True when the client has been held so often for so long, without a rest worth the name, that it must go. */
-static bool is_flood(struct throttle *th, const struct transport *t)
+static bool is_flood(struct throttle *th, const struct transport *t, bool too_many_messages)
 {
     uint64_t now = t->shared->o.timers->now_us;
-    if (!th->flood_since_us || now > th->let_go_us + FLOOD_REST_US)
-        th->flood_since_us = now;
-    if (now - th->flood_since_us < (uint64_t)t->shared->o.limits->value[LIMIT_FLOOD] * 1000)
+    uint32_t now_ms = (uint32_t)(now / 1000) | 1;
+    if (!th->flood_since_ms || now > th->let_go_us + FLOOD_REST_US)
+        th->flood_since_ms = now_ms;
+    if (now_ms - th->flood_since_ms < t->shared->o.limits->value[LIMIT_FLOOD])
         return false;
-    th->flood_since_us = now;
-    return transport_refused(t, LIMIT_FLOOD);
+    th->flood_since_ms = now_ms;
+    return pushes_on(th, t, too_many_messages) && transport_refused(t, LIMIT_FLOOD);
 }
 
 /* Over one rate or more. The first that is no dry run decides. */
@@ -23,7 +37,7 @@ static enum throttle_verdict on_debt(struct throttle *th, const struct transport
     static const enum limit limits[] = {LIMIT_ADDRESS_BYTES, LIMIT_BYTES, LIMIT_MESSAGES};
     for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
         if (debt_us[i] && transport_refused(t, limits[i]))
-            return limits[i] != LIMIT_ADDRESS_BYTES && is_flood(th, t) ? THROTTLE_CLOSE : THROTTLE_HOLD;
+            return limits[i] != LIMIT_ADDRESS_BYTES && is_flood(th, t, debt_us[2] > 0) ? THROTTLE_CLOSE : THROTTLE_HOLD;
     return THROTTLE_GO;
 }
 

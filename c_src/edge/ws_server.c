@@ -341,6 +341,7 @@ static void on_timer(struct timer *t)
  * counted. */
 static void on_control(struct ws_conn *c)
 {
+    throttle_note_frame(&c->throttle, 0);
     if (c->t.state == TRANSPORT_OPEN && !count_input(c, RX_BUFFER, true))
         transport_close(&c->t, CLOSE_POLICY);
 }
@@ -359,6 +360,8 @@ static void on_receive(struct ws_conn *c, struct lws *wsi, struct slice bytes)
         .final = lws_is_final_fragment(wsi) != 0,
         .read = server_of(wsi)->serv_buf,
     };
+    if (!c->mid_frame)
+        throttle_note_frame(&c->throttle, bytes.len + p.rest);
     int code = ws_message_take(c, &p);
     if (code == 0 && !count_input(c, bytes.len, p.final))
         code = CLOSE_POLICY;
