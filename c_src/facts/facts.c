@@ -28,22 +28,28 @@ bool facts_patient(const struct facts *f)
     return clock_now_us() - f->started_us < PATIENCE_US;
 }
 
+static bool has_ready_node(const struct facts *f)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; f->hosted && hosted_next_node(f->hosted, &pos, &n);)
+        if (strcmp(n.state, "ready") == 0)
+            return true;
+    return false;
+}
+
+/* Services that are not required may be missing if another service or an application can be served. */
 static bool has_services(const struct facts *f)
 {
     const struct pull_progress p = config_puller_progress(f->puller);
     if (p.loaded == p.total)
         return true;
-    return p.loaded > 0 && p.required == 0 && (p.untried == 0 || !facts_patient(f));
+    return (p.loaded > 0 || has_ready_node(f)) && p.required == 0 && (p.untried == 0 || !facts_patient(f));
 }
 
 /* Where there is nothing but applications, one of their nodes has to take clients. */
 static bool has_applications(const struct facts *f)
 {
-    struct hosted_node n;
-    bool ready = !f->hosted || f->config->services_count > 0;
-    for (size_t pos = 0; !ready && hosted_next_node(f->hosted, &pos, &n);)
-        ready = strcmp(n.state, "ready") == 0;
-    return ready;
+    return !f->hosted || f->config->services_count > 0 || has_ready_node(f);
 }
 
 static bool is_ready(const struct facts *f)

@@ -111,3 +111,15 @@ for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : 
         assert.deepEqual((await own.recvJson())[0].response.params, payload);
       });
   });
+
+it("a ready application makes the gateway ready without a service, unless that is required", async () => {
+  const start = (name, required) => {
+    const service = `{service: absent, nodes: [app@127.0.0.1], module: No.Such, function: get, required: ${required}}`;
+    return run.gateway(`${settings("")}services: [${service}]\n`, { name, wait: false });
+  };
+  const [strict, lenient] = [await start("strict", true), await start("lenient", false)];
+  await lenient.ready();
+  assert.match((await lenient.get("/ready")).body, /missing: absent/);
+  await strict.waitLine(/ready for clients/);
+  assert.equal((await strict.get("/ready")).status, 503);
+});
