@@ -38,6 +38,8 @@ handle_t dist_link_handle(const struct dist_link *l);
 uint32_t dist_link_creation(const struct dist_link *l);
 /* The node is a hidden one: another gateway, a remote shell, a C-node. */
 bool dist_link_is_hidden(const struct dist_link *l);
+/* The node runs OTP 29 or later, as the flags of its handshake show. */
+bool dist_link_is_otp_29(const struct dist_link *l);
 void dist_link_stats(const struct dist_link *l, struct dist_link_stats *s);
 
 /* Opens a packet in the link's output buffer: writes room for the length and the 'p' byte; the caller

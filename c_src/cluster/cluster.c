@@ -41,6 +41,7 @@ static int list_link(struct cluster *c, struct dist_link *l)
         return BG_ELIMIT;
     dist_link_up(l, hs->peer, hs->flags, hs->peer_creation, h);
     l->hidden = !(hs->peer_flags & DIST_FLAG_PUBLISHED);
+    l->otp_29 = (hs->peer_flags & DIST_FLAG_NATIVE_RECORDS) != 0;
     if (map_put(&c->by_node, slice_str(l->node), l) != BG_OK) {
         slots_remove(&c->links, h);
         return BG_ENOMEM;

@@ -76,6 +76,11 @@ bool dist_link_is_hidden(const struct dist_link *l)
     return l->hidden;
 }
 
+bool dist_link_is_otp_29(const struct dist_link *l)
+{
+    return l->otp_29;
+}
+
 void dist_link_stats(const struct dist_link *l, struct dist_link_stats *s)
 {
     *s = l->stats;

@@ -5,7 +5,7 @@
  * whenever the scope there ends, which a monitor tells. It answers with its members and asks back, and is told ours.
  *
  * Invariant: pg dies of any message that it does not know and of a leave of what has not joined, and all groups of its
- * node die with it (G-007). So the four messages below are all that goes out, each complete or not at all; and a scope
+ * node die with it (G-007). So only the messages below go out, in the scope's version and each complete; and a scope
  * hears of joins and leaves only after it has been sent all our members (peer->told). When one of these cannot be sent,
  * all are sent anew.
  */
@@ -21,6 +21,7 @@
 #include "term_pairs.h"
 
 enum { PEERS_MAX = 1000, MEMBERS_MAX = 256 /* on one node */ };
+#define GREETING_US UINT64_C(2000000) /* a scope that crashes so soon after our greeting has probably died of it */
 #define RETRY_MIN_US UINT64_C(500000)
 #define RETRY_MAX_US UINT64_C(30000000)
 
@@ -41,6 +42,8 @@ struct scope_peer {
     handle_t monitor; /* on the scope there, or HANDLE_NONE */
     struct buf scope; /* its pid; empty: not known */
     bool told;        /* it has been sent our members */
+    bool versioned;   /* it speaks version 1 (G-012) */
+    uint64_t greeted_us; /* when it was last sent a discover or all our members */
     struct list members;
     uint32_t members_count;
     struct timer retry;
@@ -134,7 +137,7 @@ static void remote_leave(struct scope_peer *p, struct pg_member *m)
 static void forget_scope(struct scope_peer *p)
 {
     buf_reset(&p->scope);
-    p->told = false;
+    p->told = p->versioned = false;
     while (!list_empty(&p->members))
         remote_leave(p, container_of(p->members.next, struct pg_member, node));
 }
@@ -170,17 +173,19 @@ static bool send_to_scope(struct scope_peer *p)
            process_send_pid(pg->o.processes, pg->process, l, buf_slice(&p->scope), buf_slice(&pg->out)) == BG_OK;
 }
 
-/* {discover, Us} */
-static void put_discover(struct pg_scope *pg)
+/* {discover, Us}, or {discover, Us, 1} */
+static void put_discover(struct pg_scope *pg, bool versioned)
 {
     buf_reset(&pg->out);
-    term_put_tuple(&pg->out, 2);
+    term_put_tuple(&pg->out, versioned ? 3 : 2);
     term_put_atom(&pg->out, "discover");
     node_put_pid(pg->o.self, &pg->out, pg->process);
+    if (versioned)
+        term_put_uint(&pg->out, 1);
 }
 
-/* {Group, [Pid]} of the group of m, unless a member before m is in it as well. */
-static bool put_group(struct pg_scope *pg, const struct pg_member *m)
+/* {Group, [Pid]} of the group of m, unless a member before m is in it as well. In a map the two stand without a tuple. */
+static bool put_group(struct pg_scope *pg, const struct pg_member *m, bool in_map)
 {
     struct term_list_mark pids = {0};
     for (struct list *it = pg->members.next; it != &pg->members; it = it->next) {
@@ -190,7 +195,8 @@ static bool put_group(struct pg_scope *pg, const struct pg_member *m)
         if (pids.count == 0) {
             if (each != m)
                 return false;
-            term_put_tuple(&pg->out, 2);
+            if (!in_map)
+                term_put_tuple(&pg->out, 2);
             term_put_atom_slice(&pg->out, m->group);
             pids = term_list_open(&pg->out);
         }
@@ -213,8 +219,46 @@ static void put_sync(struct pg_scope *pg)
     node_put_pid(pg->o.self, b, pg->process);
     struct term_list_mark groups = term_list_open(b);
     for (struct list *it = pg->members.next; it != &pg->members; it = it->next)
-        groups.count += put_group(pg, container_of(it, struct pg_member, node));
+        groups.count += put_group(pg, container_of(it, struct pg_member, node), false);
     term_list_close(b, &groups);
+}
+
+/* {'$gen_cast', {local_data, Us, 1, #{Group => [Pid]}}} */
+static void put_local_data(struct pg_scope *pg)
+{
+    struct buf *b = &pg->out;
+    buf_reset(b);
+    term_put_tuple(b, 2);
+    term_put_atom(b, "$gen_cast");
+    term_put_tuple(b, 4);
+    term_put_atom(b, "local_data");
+    node_put_pid(pg->o.self, b, pg->process);
+    term_put_uint(b, 1);
+    struct term_list_mark groups = term_map_open(b);
+    for (struct list *it = pg->members.next; it != &pg->members; it = it->next)
+        groups.count += put_group(pg, container_of(it, struct pg_member, node), true);
+    term_map_close(b, &groups);
+}
+
+/* {update, Us, [{Group, Joined, Left}]}, where one list holds the member and the other is empty. */
+static void put_update(struct pg_scope *pg, const struct pg_member *m, bool joined)
+{
+    struct buf *b = &pg->out;
+    buf_reset(b);
+    term_put_tuple(b, 3);
+    term_put_atom(b, "update");
+    node_put_pid(pg->o.self, b, pg->process);
+    term_put_list(b, 1);
+    term_put_tuple(b, 3);
+    term_put_atom_slice(b, m->group);
+    if (!joined)
+        term_put_nil(b);
+    term_put_list(b, 1);
+    node_put_pid(pg->o.self, b, m->process);
+    term_put_nil(b);
+    if (joined)
+        term_put_nil(b);
+    term_put_nil(b);
 }
 
 /* {join, Us, Group, Pid} */
@@ -243,18 +287,33 @@ static void put_leave(struct pg_scope *pg, const struct pg_member *m)
 
 static void tell_members(struct scope_peer *p)
 {
-    put_sync(p->pg);
+    if (p->versioned)
+        put_local_data(p->pg);
+    else
+        put_sync(p->pg);
+    p->greeted_us = p->pg->o.timers->now_us;
     p->told = send_to_scope(p);
     if (!p->told)
         retry_later(p);
 }
 
-/* A join or leave, which is in pg->out, to all who know the members before it. */
-static void tell_all(struct pg_scope *pg)
+static bool tell_change(struct scope_peer *p, const struct pg_member *m, bool joined)
+{
+    if (p->versioned)
+        put_update(p->pg, m, joined);
+    else if (joined)
+        put_join(p->pg, m);
+    else
+        put_leave(p->pg, m);
+    return send_to_scope(p);
+}
+
+/* A join or leave, to all who know the members before it. */
+static void tell_all(struct pg_scope *pg, const struct pg_member *m, bool joined)
 {
     struct scope_peer *p;
     for (size_t pos = 0; (p = map_next(&pg->peers, &pos, NULL));) {
-        if (!p->told || send_to_scope(p))
+        if (!p->told || tell_change(p, m, joined))
             continue;
         p->told = false;
         retry_later(p);
@@ -275,7 +334,8 @@ static void discover(struct scope_peer *p)
     buf_reset(&pg->out);
     term_put_atom(&pg->out, pg->o.scope);
     p->monitor = process_monitor(pg->o.processes, pg->process, l, buf_slice(&pg->out));
-    put_discover(pg);
+    put_discover(pg, dist_link_is_otp_29(l));
+    p->greeted_us = pg->o.timers->now_us;
     if (p->monitor == HANDLE_NONE || !buf_ok(&pg->out) ||
         process_send_name(pg->o.processes, pg->process, l, slice_str(pg->o.scope), buf_slice(&pg->out)) != BG_OK)
         retry_later(p);
@@ -361,7 +421,8 @@ static void meet_scope(struct scope_peer *p, struct slice pid)
 /* {discover, Scope}, or {discover, Scope, Version} as OTP 29 has it (G-008): asks for our members. */
 static void on_discover(struct scope_peer *p, struct term_reader *r)
 {
-    (void)r;
+    int64_t version;
+    p->versioned = term_read_int(r, &version) == BG_OK && version >= 1;
     p->wait_us = RETRY_MIN_US; /* the scope is there: when it ends, it may be back soon */
     tell_members(p);
 }
@@ -400,16 +461,16 @@ static void keep_member(struct scope_peer *p, struct slice group, struct slice p
         remote_join(p, group, pid);
 }
 
-/* {sync, Scope, [{Group, [Pid]}]}: all members there. Who stays is not told as gone in between. */
-static void on_sync(struct scope_peer *p, struct term_reader *r)
+/* Reads all members there, from a list of pairs or from a map. Who stays is not told as gone in between. */
+static void replace_members(struct scope_peer *p, struct term_reader *r, bool in_map)
 {
     uint32_t groups, two;
     struct list *at, *next;
-    if (term_read_list(r, &groups) != BG_OK)
+    if ((in_map ? term_read_map(r, &groups) : term_read_list(r, &groups)) != BG_OK)
         return;
     for (struct list *it = p->members.next; it != &p->members; it = it->next)
         container_of(it, struct pg_member, node)->stale = true;
-    for (struct slice group, pids; groups > 0 && term_read_tuple(r, &two) == BG_OK && two == 2; groups--) {
+    for (struct slice group, pids; groups > 0 && (in_map || (term_read_tuple(r, &two) == BG_OK && two == 2)); groups--) {
         bool wanted = read_group(p, r, &group);
         if (term_skip(r, &pids) != BG_OK)
             break;
@@ -422,6 +483,20 @@ static void on_sync(struct scope_peer *p, struct term_reader *r)
         if (m->stale)
             remote_leave(p, m);
     }
+}
+
+/* {sync, Scope, [{Group, [Pid]}]} */
+static void on_sync(struct scope_peer *p, struct term_reader *r)
+{
+    replace_members(p, r, false);
+}
+
+/* {local_data, Scope, Version, #{Group => [Pid]}} */
+static void on_local_data(struct scope_peer *p, struct term_reader *r)
+{
+    int64_t version;
+    if (term_read_int(r, &version) == BG_OK)
+        replace_members(p, r, true);
 }
 
 /* {join, Scope, Group, Pid | [Pid]} */
@@ -453,6 +528,26 @@ static void on_leave(struct scope_peer *p, struct term_reader *r)
     }
 }
 
+/* {update, Scope, [{Group, Joined, Left}]}. As in pg, those who leave go first. */
+static void on_update(struct scope_peer *p, struct term_reader *r)
+{
+    struct slice group, joined, left;
+    uint32_t changes, three;
+    if (term_read_list(r, &changes) != BG_OK)
+        return;
+    for (; changes > 0 && term_read_tuple(r, &three) == BG_OK && three == 3; changes--) {
+        bool wanted = read_group(p, r, &group);
+        if (term_skip(r, &joined) != BG_OK || term_skip(r, &left) != BG_OK)
+            return;
+        if (!wanted)
+            continue;
+        struct term_reader each = term_reader(left);
+        each_pid(p, &each, group, leave_once);
+        each = term_reader(joined);
+        each_pid(p, &each, group, remote_join);
+    }
+}
+
 static const struct {
     const char *tag;
     uint32_t least, most; /* elements */
@@ -463,9 +558,11 @@ static const struct {
     {"sync", 3, 3, true, on_sync},
     {"join", 4, 4, false, on_join},
     {"leave", 4, 4, false, on_leave},
+    {"local_data", 4, 4, true, on_local_data},
+    {"update", 3, 3, false, on_update},
 };
 
-/* All four begin with the scope that speaks. One that was not there when we asked, or that has found us, is asked back. */
+/* All of them begin with the scope that speaks. One that was not there when we asked, or that has found us, is asked back. */
 static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg)
 {
     struct pg_scope *pg = owner;
@@ -499,6 +596,28 @@ static struct scope_peer *peer_of_monitor(const struct pg_scope *pg, handle_t mo
     return NULL;
 }
 
+/* The scope was there, and nobody has stopped it. */
+static bool is_crash(struct slice reason)
+{
+    struct term_reader r = term_reader(reason);
+    uint32_t arity;
+    return !term_is_atom(reason, "noproc") && !term_is_atom(reason, "normal") && !term_is_atom(reason, "killed") &&
+           !term_is_atom(reason, "shutdown") && term_read_tagged(&r, "shutdown", &arity) != BG_OK;
+}
+
+/* Each further greeting would crash the scope again, until its supervisor gives up and the node stops (G-013). */
+static void stop_greeting(struct scope_peer *p, struct slice reason)
+{
+    struct buf text;
+    buf_init(&text, 0);
+    term_inspect(reason, &text, 200);
+    log_error("cluster", "a node's pg scope has crashed right after our greeting, not asking again",
+              "node=%s scope=%s reason=%s hint=\"%s\"", log_text(peer_name(p)), p->pg->o.scope, log_text(buf_slice(&text)),
+              "no broadcasts pass until the node connects again; its OTP release may need a newer beamgate");
+    buf_fini(&text);
+    peer_free(p);
+}
+
 /* The scope there has ended, is not there yet, or its node has gone. */
 static void on_down(void *owner, handle_t self, handle_t monitor, struct slice reason)
 {
@@ -509,6 +628,10 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
     p->monitor = HANDLE_NONE;
     if (term_is_atom(reason, "noconnection")) {
         peer_free(p);
+        return;
+    }
+    if (is_crash(reason) && (!p->scope.len || p->pg->o.timers->now_us - p->greeted_us < GREETING_US)) {
+        stop_greeting(p, reason);
         return;
     }
     forget_scope(p);
@@ -579,8 +702,7 @@ int pg_scope_join(struct pg_scope *pg, struct slice group, handle_t member)
     if (!m)
         return BG_ENOMEM;
     m->process = member;
-    put_join(pg, m);
-    tell_all(pg);
+    tell_all(pg, m, true);
     return BG_OK;
 }
 
@@ -589,9 +711,8 @@ void pg_scope_leave(struct pg_scope *pg, struct slice group, handle_t member)
     struct pg_member *m = find_local(pg, group, member);
     if (!m)
         return;
-    put_leave(pg, m);
+    tell_all(pg, m, false);
     member_free(m);
-    tell_all(pg);
 }
 
 /* ---- sending ------------------------------------------------------------------------------------------- */

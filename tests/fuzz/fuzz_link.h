@@ -37,6 +37,12 @@ handle_t dist_link_handle(const struct dist_link *l)
     return l->handle;
 }
 
+bool dist_link_is_otp_29(const struct dist_link *l)
+{
+    (void)l;
+    return false;
+}
+
 bool dist_link_is_hidden(const struct dist_link *l)
 {
     (void)l;

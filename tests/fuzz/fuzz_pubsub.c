@@ -248,7 +248,11 @@ static void send_message(struct input *in, uint8_t shape)
     buf_init(&b, 0);
     handle_t to = receiver(next_byte(in));
     if (shape == 0)
-        put_tuple(&b, "discover", 1, in);
+        put_tuple(&b, "discover", 1 + next_byte(in) % 2, in);
+    else if (shape == 1 && next_byte(in) % 2)
+        put_tuple(&b, "local_data", 3, in);
+    else if (shape == 2 && next_byte(in) % 2)
+        put_tuple(&b, "update", 2, in);
     else if (shape == 1)
         put_tuple(&b, "sync", 2, in);
     else if (shape == 2)

@@ -21,6 +21,7 @@ struct dist_link {
     bool keeps;   /* nothing that was sent has left */
     bool writing; /* between begin and commit */
     bool hidden;
+    bool otp_29;
     bool discard; /* for benchmarks and fuzzing: packets are dropped */
     struct buf out;
     char *sent[FAKE_PACKETS]; /* not yet looked at */
@@ -49,6 +50,11 @@ uint64_t dist_link_flags(const struct dist_link *l)
 handle_t dist_link_handle(const struct dist_link *l)
 {
     return l->handle;
+}
+
+bool dist_link_is_otp_29(const struct dist_link *l)
+{
+    return l->otp_29;
 }
 
 bool dist_link_is_hidden(const struct dist_link *l)

@@ -2,8 +2,10 @@
  * test_pg_scope.c: a scope among those of other nodes (G-001 to G-011): who is told what, who is known, and that nothing
  * goes out of which a BEAM's pg would die (K-026, D-24).
  */
+#define _GNU_SOURCE /* pipe2 */
 #include "dist_world.h"
 
+#include "caught_log.h"
 #include "pg_scope.h"
 #include "vectors.h"
 
@@ -109,7 +111,7 @@ static void a_discover_is_answered_with_our_members(void **state)
     assert_int_equal(pg_scope_join(pg, SLICE_LIT("a"), second), BG_OK);
     for (int i = 0; i < 3; i++)
         free(fake_sent(world.l)); /* the joins */
-    to_scope("{discover," PEER ",1}"); /* G-008 */
+    to_scope("{discover," PEER ",0}"); /* G-008 */
     expect_sent(world.l, textf("{2,'',%s} | {'$gen_cast',{sync,%s,[{a,[%s,%s]},{b,[%s]}]}}", PEER, us, pid_text(member),
                                pid_text(second), pid_text(member)));
     expect_nothing(world.l);
@@ -400,6 +402,70 @@ static void a_scope_that_answered_and_ended_is_asked_again_soon(void **state)
     pg_scope_free(pg);
 }
 
+static void a_node_of_otp_29_hears_version_1_alone(void **state) /* G-012 */
+{
+    (void)state;
+    struct pg_scope *pg = new_scope();
+    assert_int_equal(pg_scope_join(pg, SLICE_LIT("g"), member), BG_OK);
+    world.l->otp_29 = true;
+    pg_scope_link_up(pg, world.l);
+    free(fake_sent(world.l)); /* the monitor */
+    expect_sent(world.l, textf("{6,%s,'','Elixir.P'} | {discover,%s,1}", us, us));
+    to_scope("{discover," PEER ",1}");
+    expect_sent(world.l, textf("{2,'',%s} | {'$gen_cast',{local_data,%s,1,#{g=>[%s]}}}", PEER, us, pid_text(member)));
+    assert_int_equal(pg_scope_join(pg, SLICE_LIT("h"), member), BG_OK);
+    expect_sent(world.l, textf("{2,'',%s} | {update,%s,[{h,[%s],[]}]}", PEER, us, pid_text(member)));
+    pg_scope_leave(pg, SLICE_LIT("h"), member);
+    expect_sent(world.l, textf("{2,'',%s} | {update,%s,[{h,[],[%s]}]}", PEER, us, pid_text(member)));
+    expect_nothing(world.l);
+    pg_scope_free(pg);
+}
+
+static void members_of_others_are_known_from_version_1(void **state) /* G-012 */
+{
+    (void)state;
+    struct pg_scope *pg = new_scope_with_link();
+    to_scope("{'$gen_cast',{local_data," PEER ",1,#{{no,atom}=>[" WORKER "],a=>[" WORKER "],odd=>[" WORKER "]}}}");
+    expect_events(" +a@svc@h");
+    to_scope("{update," PEER ",[{odd,[" WORKER "],[]},{b,[" WORKER "," OTHER_WORKER "],[]},{a,[],[" WORKER "]}]}");
+    expect_events(" +b@svc@h -a@svc@h");
+    to_scope("{update," PEER ",[{b,[],[" WORKER "]},{c,[<other@h:1.0>],[]},{d,x}]}");
+    expect_events("");
+    to_scope("{'$gen_cast',{local_data," PEER ",1,#{}}}");
+    expect_events(" -b@svc@h");
+    pg_scope_free(pg);
+}
+
+/* The scope crashes so long after the greeting, which it has answered or not. Returns whether it is greeted again. */
+static bool is_greeted_after_a_crash(struct pg_scope *pg, bool answers, uint64_t after_us)
+{
+    pg_scope_link_up(pg, world.l);
+    char *monitor = expect_hello(world.l);
+    if (answers) {
+        to_scope("{discover," PEER "}");
+        free(fake_sent(world.l)); /* the sync */
+    }
+    wait_us(after_us);
+    scope_ends(world.l, monitor, "{badarg,[]}");
+    free(monitor);
+    wait_us(120000000);
+    return world.l->count > 0;
+}
+
+static void a_scope_that_dies_of_the_greeting_is_left_alone_until_the_next_link(void **state) /* G-013 */
+{
+    (void)state;
+    struct pg_scope *pg = new_scope();
+    log_catch(LOG_ERROR);
+    assert_false(is_greeted_after_a_crash(pg, false, 20000000));
+    const char *line = strstr(log_caught(), "crashed right after our greeting");
+    assert_true(line && strstr(line, "svc@h") && strstr(line, "badarg"));
+    assert_false(is_greeted_after_a_crash(pg, true, 1000));
+    assert_true(is_greeted_after_a_crash(pg, true, 20000000));
+    free(expect_hello(world.l));
+    pg_scope_free(pg);
+}
+
 static void a_link_that_takes_no_more_is_tried_again(void **state)
 {
     (void)state;
@@ -603,6 +669,9 @@ int main(void)
         TEST(a_node_that_is_back_before_it_was_asked_again_is_known_once),
         TEST(a_node_that_is_gone_when_it_is_to_be_asked_again_is_forgotten),
         TEST(a_scope_that_answered_and_ended_is_asked_again_soon),
+        TEST(a_node_of_otp_29_hears_version_1_alone),
+        TEST(members_of_others_are_known_from_version_1),
+        TEST(a_scope_that_dies_of_the_greeting_is_left_alone_until_the_next_link),
         TEST(a_link_that_takes_no_more_is_tried_again),
         TEST(a_scope_whose_name_is_taken_is_an_error_with_a_text),
         TEST(an_exit_signal_does_not_end_the_scope),
