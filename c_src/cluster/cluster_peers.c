@@ -156,10 +156,10 @@ static void doubt_name(const struct peer *p)
                 "is another node called like this one? Each takes the other's connections; node.name must differ in a cluster");
 }
 
-/* Right after a connection has ended the other side may not know yet. */
+/* After a link of ours has ended, the other side may hold on to it for any time: it may have been frozen or cut off. */
 void peer_says_alive(const struct peer *p)
 {
-    if (p && (!p->down_us || cluster_now_us(p->c) - p->down_us > SHORT_LIFE_US))
+    if (p && !p->down_us)
         doubt_name(p);
 }
 
