@@ -54,6 +54,8 @@ static void on_link_up(void *ctx, struct dist_link *l)
 {
     struct server *s = ctx;
     dist_dispatch_link_up(s->dispatch, l);
+    s->link_timeout = (struct link_timeout){&s->self, s->cluster, s->calls};
+    link_timeout_set(&s->link_timeout, l);
     observer_link_up(s->observer, l);
     config_puller_link_up(s->puller, dist_link_node(l));
     gateways_link_up(s->gateways, l);

@@ -10,6 +10,7 @@
 #include "config_puller.h"
 #include "config_receiver.h"
 #include "dist_dispatch.h"
+#include "link_timeout.h"
 #include "list.h"
 #include "broadcasts.h"
 #include "relay_calls.h"
@@ -104,6 +105,7 @@ struct server {
     struct slice *asked_nodes; /* those that remote functions of sockets and channels name, one after another */
     struct node_address *asked_at; /* their names' bytes */
     uint32_t asked_nodes_count;
+    struct link_timeout link_timeout;
     struct gateways *gateways; /* the others */
     struct pubsub *pubsub;
     struct hosted *hosted; /* NULL: no application is configured */
