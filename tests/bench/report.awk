@@ -142,6 +142,44 @@ function cpu_budgets(    c) {
     }
 }
 
+# One gateway of the case compare: CPU time per call of the gateway and of the node, and both as multiples of what this
+# program took by rex in the same round.
+function compare_row(what, name, which,    key, base, i, n, gw, node, gw_ratio, node_ratio, rate) {
+    key = "compare_" name "_" which
+    base = "compare_rex_" which
+    if (!(key in count))
+        return
+    n = count[key]
+    for (i = 1; i <= n; i++) {
+        gw[i] = process(line[key, i], "gateway", "us_per_request") + 0
+        node[i] = process(line[key, i], "node", "us_per_request") + 0
+        rate[i] = number(line[key, i], "per_second") + 0
+        gw_ratio[i] = gw[i] / process(line[base, i], "gateway", "us_per_request")
+        node_ratio[i] = node[i] / process(line[base, i], "node", "us_per_request")
+    }
+    spread(rate, n, 0)
+    printf "| %-28s | %-13s | %9.0f ", what, (name == "baseline" ? "baseline, rex" : name), MEDIAN
+    printf "| %21s | %19s | %21s | %19s |\n", spread(gw, n, 1), spread(gw_ratio, n, 2), spread(node, n, 1),
+        spread(node_ratio, n, 2)
+}
+
+function compare_rows(what, which) {
+    compare_row(what, "baseline", which)
+    compare_row(what, "rex", which)
+    compare_row(what, "erpc", which)
+}
+
+function comparison() {
+    if (!("compare_rex_echo 64" in count))
+        return
+    print "\n| medians of the rounds        | way           | answers/s |   gateway us per call |           times rex |      node us per call |           times rex |"
+    print "| ---                          | ---           |       --: |                   --: |                 --: |                   --: |                 --: |"
+    compare_rows("echo, 64 connections", "echo 64")
+    compare_rows("echo, 256 connections", "echo 256")
+    compare_rows("five arguments, two limits", "checked 64")
+    compare_rows("list_users, 50 maps", "maps 64")
+}
+
 # Windows of two cases that were measured in turns, by pairs: the median of how much more the first has.
 function growth(what, key, base, limit,    i, n, sorted) {
     n = count[key] < count[base] ? count[key] : count[base]
@@ -157,7 +195,7 @@ function growth(what, key, base, limit,    i, n, sorted) {
 
 function load_rows(    i, any) {
     for (i = 1; i <= keys; i++) {
-        if (order[i] ~ /^(idle|start |budget_)/)
+        if (order[i] ~ /^(idle|start |budget_|compare_)/)
             continue
         if (!any++)
             load_heading()
@@ -192,6 +230,7 @@ END {
         }
     }
     cpu_budgets()
+    comparison()
     if (cpu["echo_of_10 64"] > 0 && cpu["echo_of_10000 64"] > 0) {
         budget_heading()
         printf "| %-52s | %8.0f %% | %9s | %5s |\n", "growth of echo from 10 to 10,000 functions",

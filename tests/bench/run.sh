@@ -6,14 +6,17 @@
 #   QUICK=1      two minutes in all: one window a case, the widest cases only
 #   WINDOW=3     seconds of each measured window     REPEAT=1   windows per case at most: one in which other processes
 #                took less than a tenth of a core ends the case; of several the least disturbed is shown
-#   ROUNDS=5     of the case budget
-#   ONLY="echo"  some of: ceiling echo list checked budget spawn functions heartbeat pipeline join rpc idle hosted lost_node auth start broadcast
-#                crowds micro phoenix
+#   ROUNDS=5     of the cases budget and compare
+#   BASELINE=path/to/beamgate   another program, which the case compare measures beside this one
+#   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions heartbeat pipeline join rpc idle hosted lost_node auth
+#                start broadcast crowds micro phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
 here=$(cd "$(dirname "$0")" && pwd)
 loadgen=$build/bench/loadgen
+program=$build/beamgate
+[ -z "${BASELINE:-}" ] || [ -x "$BASELINE" ] || { echo "bench: BASELINE=$BASELINE is not a program" >&2; exit 1; }
 quick=${QUICK:-}
 window=${WINDOW:-${quick:+1.5}}
 window=${window:-3}
@@ -22,7 +25,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget spawn functions heartbeat pipeline join rpc idle hosted lost_node auth start broadcast crowds micro phoenix}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions heartbeat pipeline join rpc idle hosted lost_node auth start broadcast crowds micro phoenix}
 connections="1 16 64 256"
 idle_connections=10000
 starts=${quick:+3}
@@ -112,7 +115,7 @@ write_config() { # CALL_WAY FUNCTIONS [LIMITS]: LIMITS are lines of YAML
 
 start_gateway() { # CALL_WAY FUNCTIONS [LIMITS]: a fresh one, until it answers a request
     write_config "$@"
-    "$build/beamgate" --name "beamgate_$port@127.0.0.1" "$dir/gateway.yml" > "$dir/gateway.log" 2>&1 &
+    "$program" --name "beamgate_$port@127.0.0.1" "$dir/gateway.yml" > "$dir/gateway.log" 2>&1 &
     gateway=$!
     pids="$pids $gateway"
     n=0
@@ -219,6 +222,39 @@ budget_case() {
     stop "$gateway" TERM
     stop "$limited_gateway" TERM
     port=$limited_port
+}
+
+compare_window() { # NAME:PORT:PID CASE
+    name=${1%%:*} gateway=${1##*:} port=${1#*:}
+    port=${port%:*} window=1 warmup=0.3 repeat=1
+    case $2 in
+    echo) requests "compare_${name}_echo" "64 256" --mode request --payload-template echo ;;
+    checked) requests "compare_${name}_checked" 64 --mode request --payload-template "$checked" ;;
+    maps) requests "compare_${name}_maps" 64 --mode request --payload-template list_users ;;
+    esac
+}
+
+# The ways to call, and another program by rex, which every release has. All are up at a time and take turns at being first.
+compare_case() {
+    first_port=$port
+    set --
+    for name in ${BASELINE:+baseline} rex erpc; do
+        port=$((port + 3))
+        case $name in
+        baseline) program=$BASELINE && start_gateway rex 3 "$limits" ;;
+        *) program=$build/beamgate && start_gateway "$name" 3 "$limits" ;;
+        esac
+        set -- "$@" "$name:$port:$gateway"
+    done
+    for turn in $(seq "$rounds"); do
+        for which in echo checked maps; do
+            for one in "$@"; do (compare_window "$one" "$which") || exit 1; done
+        done
+        set -- "$@" "$1"
+        shift
+    done
+    for one in "$@"; do stop "${one##*:}" TERM; done
+    port=$first_port
 }
 
 # A gateway for each size of the table, all up at a time and measured in turns: what else the machine does meets all.
@@ -373,6 +409,7 @@ start_node
 case " $only " in *" echo "* | *" list "* | *" heartbeat "* | *" pipeline "* | *" join "*) rex_cases ;; esac
 wants checked && checked_cases
 wants budget && budget_case
+wants compare && compare_case
 wants spawn && spawn_cases
 wants functions && function_cases
 wants rpc && rpc_case
