@@ -173,30 +173,23 @@ void stream_stop(struct request *r)
     finish_stream(r, SLICE_NONE);
 }
 
-static bool will_be_stream(const struct request *r)
-{
-    if (r->order == ORDER_NONE || r->stopped)
-        return false;
-    return r->fc ? r->fc->response_type == RESPONSE_STREAM : request_names_stream(r);
-}
-
-/* A stream that still waits for its turn on the channel ends when that comes, without a call. */
+/* A stream that still waits for its turn on the channel ends when that comes, without a call. The payload of a waiting
+ * request is read for one stop only, however many name it. */
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     struct list *it, *next;
     list_each_safe(it, next, &waiting->head)
     {
         struct request *r = container_of(it, struct request, in_channel);
-        if (!slice_eq(request_text(r, r->request_id), request_id))
+        bool in_line = r->order != ORDER_NONE && !r->stopped;
+        if ((r->stream == HANDLE_NONE && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))
             continue;
         if (r->stream != HANDLE_NONE) {
             stream_stop(r);
             return true;
         }
-        if (will_be_stream(r)) {
-            r->stopped = true;
-            return true;
-        }
+        r->stopped = true;
+        return r->fc ? r->fc->response_type == RESPONSE_STREAM : request_names_stream(r);
     }
     return false;
 }

@@ -135,7 +135,7 @@ describe("what is remembered", () => {
       });
 });
 
-for (const way of ["rex", "spawn"])
+for (const way of ["erpc", "rex", "spawn"])
   describe(`over ${way}`, () => {
     let gateway;
     before(async () => {

@@ -1,5 +1,5 @@
 // What the service has to say about its results before a client gets them: the JSON of its own structs, result_encoder, and
-// the Response that an after hook returns. By both ways in which calls are made.
+// the Response that an after hook returns. By each way in which calls are made.
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
@@ -62,7 +62,7 @@ TestService.Supporter.extra([
 ])
 TestService.Supporter.set_version("shop")`;
 
-for (const way of ["rex", "spawn"])
+for (const way of ["erpc", "rex", "spawn"])
   describe(`results, calls by ${way}`, () => {
     let run, gateway, conn;
 

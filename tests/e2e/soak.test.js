@@ -16,7 +16,7 @@ const SECONDS = Number(process.env.SOAK_SECONDS || 15);
 const SEED = Number(process.env.SEED || Date.now() % 1e6);
 const NODES = ["s1", "s2", "s3"];
 const names = NODES.map((n) => `${n}@127.0.0.1`);
-const WAYS = { beamgate: "rex", spawning: "spawn" };
+const WAYS = { beamgate: "erpc", spawning: "spawn" };
 const GATEWAYS = Object.keys(WAYS).map((n) => `:"${n}@127.0.0.1"`);
 
 let run;

@@ -563,8 +563,9 @@ static void stop_in_line(struct sim *s)
         if (!q->in_line || q->stamp != s->step - 1 || q->lost || !q->raw_id || q->stopping)
             continue;
         sim_trace(s, "client %u stops %s before its turn", q->client, q->raw_id);
-        q->stopping = gateway_stream_stop(&s->client[q->client].channel->waiting, slice_str(q->raw_id));
-        sim_rule(s, q->stopping == (q->type == RESPONSE_STREAM), "only streams, and all of them, can be stopped");
+        q->stopping = true;
+        bool stopped = gateway_stream_stop(&s->client[q->client].channel->waiting, slice_str(q->raw_id));
+        sim_rule(s, stopped == (q->type == RESPONSE_STREAM), "only streams, and all of them, can be stopped");
         return;
     }
 }

@@ -745,10 +745,29 @@ static void run_queue(void)
     world_down();
 }
 
+/* The same for those that wait for the earlier ones of their channel (E-012). */
+static void run_line(void)
+{
+    static const struct channel_rules rules = {.override_user_id = true, .in_order = true};
+    world_up();
+    heap_on();
+    for (unsigned i = 0; i < 4; i++)
+        gateway_request(world.gw, 7, &world.waiting, &session, &rules, SLICE_LIT("1"), slice_str(rows[0].payload), NULL);
+    for (unsigned i = 0; i < 8; i++) {
+        (void)answer_all(CALL_RETURN, "{:ok, 1}");
+        timers_run(&world.timers, world.timers.now_us + 1, 0);
+    }
+    heap_off();
+    assert_true(world.replies <= 4 && world.finals <= 4);
+    assert_true(world.closed || (world.replies == 4 && world.finals == 4));
+    world_down();
+}
+
 static void requests_that_wait_are_not_lost(void **state)
 {
     (void)state;
     torture_both("four async requests", run_queue);
+    torture_both("four calls in order", run_line);
 }
 
 /* A start without memory fails, and leaves nothing. */
