@@ -109,20 +109,17 @@ it("is nothing when a load balancer sends clients back and forth", async () => {
   assert.deepEqual(ann.joins.slice(1), Array(3).fill([true, true]));
 });
 
-it("is told when a gateway has not heard long enough, or another one was lost without a word", async () => {
+it("is told when a gateway that has broadcast was lost without a word, also by its successor", async () => {
   const ann = await enter(gateways.one, "ann");
+  await nodes.svc.run(`:ok = :rpc.call(:"two@127.0.0.1", Beamgate, :broadcast, ["room:2", "n", %{}])`);
   await hears(ann);
+  const { position } = ann;
   gateways.two.stopping = true;
   await gateways.two.kill();
-  await gateways.one.waitLine(/link down.*two@/);
+  await eventually(() => ann.joins.length >= 2, "joined again");
+  assert.deepEqual(ann.joins[1], [false, undefined]);
   await start("two");
-  move(ann, gateways.two);
-  ann.socket.conn.terminate();
-  await eventually(() => ann.joins.length === 2, "joined again");
-  move(ann, gateways.one);
-  ann.socket.conn.terminate();
-  await eventually(() => ann.joins.length === 3, "joined again");
-  assert.deepEqual(ann.joins.slice(1), [[false, undefined], [false, undefined]]);
+  for (const gateway of Object.values(gateways)) assert.equal((await join(gateway, position)).recovered, false);
 });
 
 // The next ones have clusters of their own.
@@ -164,11 +161,13 @@ it("is told when a gateway has dropped what a service broadcast through it", asy
     await say(1, 1);
     assert.equal((await conn.recvJson())[3], "n");
     assert.equal((await join(two, position)).recovered, true);
+    const stays = await (await Conn.open(two)).join("room:1"); // without positions
     await two.freeze();
     await say(60, 200000);
     two.thaw();
     const isShort = (frame) => JSON.parse(frame)[4].x === "x";
-    await eventually(async () => (await say(1, 1)) && (await conn.fence()).some(isShort), "there is room for one more");
+    await eventually(async () => (await say(1, 1)) && (await stays.fence()).some(isShort), "there is room for one more");
+    assert.equal(JSON.parse((await conn.fence()).at(-1))[3], "phx_error");
     assert.equal((await join(two, position)).recovered, false);
     await one.stop();
   } finally {

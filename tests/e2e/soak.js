@@ -11,6 +11,7 @@ const { sleep } = require("./harness");
 
 const LONG = 1500;
 const CLUB = "club:soak";
+const ORDERED = "ordered:soak"; // a channel with in_order
 const ROOM = "room:soak"; // a channel of an application, on its own nodes
 
 // What a request must come to: type as in the FunConfig; ok judges a result, error is a text that is right at any time, excuse and
@@ -73,14 +74,19 @@ class Client {
     const way = this.random.chance(1 / 3) ? PollConn : Conn;
     const through = this.random.chance(0.5) ? this.ledger.gateways : [gateway];
     this.conn = await (await way.open(gateway, `user_id=${this.user}&vsn=2.0.0`, { through })).join();
-    this.connections++;
-    this.heard = new Map([...this.heard].filter(([from]) => from === "ticks")); // only they are recovered
+    await this.conn.join(ORDERED);
     this.reader = this.read(this.conn);
-    this.there = {};
-    this.conn.send(["2", "club", CLUB, "phx_join", { recover: this.position }]);
+    this.joinClub();
     this.echoes.clear();
     this.enter();
     return this;
+  }
+
+  joinClub() {
+    this.connections++;
+    this.heard = new Map([...this.heard].filter(([from]) => from === "ticks")); // only they are recovered
+    this.there = {};
+    this.conn.send(["2", "club", CLUB, "phx_join", { recover: this.position }]);
   }
 
   async read(conn) {
@@ -114,12 +120,16 @@ class Client {
   club(ref, event, payload, text) {
     if (event === "presence_state") this.there = Presence.syncState(this.there, payload);
     else if (event === "presence_diff") this.there = Presence.syncDiff(this.there, payload);
+    else if (event === "phx_error") this.joinClub(); // it may have missed a broadcast (B-210)
     else if (event === "tick") {
       this.position = ref;
       this.hear("ticks", payload.i, text);
     } else if (event === "api" && payload.result?.from_user_id) this.hear(payload.result.message.from, payload.result.message.i, text);
     else if (event === "api" && payload.success) this.told++;
-    else if (event === "phx_reply" && ref === "club") {
+    else if (event === "phx_reply" && ref === "club" && payload.status !== "ok") {
+      const { conn } = this;
+      setTimeout(() => conn === this.conn && conn.ws.readyState === 1 && this.joinClub(), 200);
+    } else if (event === "phx_reply" && ref === "club") {
       this.position = payload.response.position;
       if (payload.response.repeated || !payload.response.recovered) this.heard.delete("ticks"); // some may come twice (B-206)
     }
@@ -159,7 +169,7 @@ class Client {
   }
 
   say() {
-    const message = { from: `${this.name}.${this.connections}`, i: this.said++ }; // order holds within a connection (R-105)
+    const message = { from: `${this.name}.${this.connections}`, i: this.said++ }; // order holds within a channel (R-105)
     const args = { group_id: "soak", message };
     this.conn.send(["2", `say${message.i}`, CLUB, "api", { service: "relay", request_type: "relay_msg", request_id: `say${message.i}`, args }]);
   }
@@ -173,6 +183,7 @@ class Client {
     const q = this.open.get(p.request_id);
     if (!q) return this.wrong("an answer without a request, or a second one", text);
     if (!p.success) return this.failed(q, p, text);
+    if (q.topic === ORDERED && this.ordered()[0] !== q) this.wrong("a result before that of an earlier call (E-012)", text);
     if (q.kind.type === "async" && p.async) return (q.acked = q.acked ? this.wrong("two acknowledgements", text) : true);
     if (q.kind.type === "stream") return this.piece(q, p, text);
     if (!q.kind.ok?.(q, p.result) && !(q.kind.meanwhile?.(q, p.result) && this.ledger.shaking)) this.wrong(`a wrong result of ${q.name}`, text);
@@ -211,18 +222,23 @@ class Client {
     if (how === "excused") sum.texts.add(error);
   }
 
-  send(name) {
+  // The open requests of the channel with in_order, the oldest first.
+  ordered() {
+    return [...this.open.values()].filter((q) => q.topic === ORDERED);
+  }
+
+  send(name, topic = "api:lobby") {
     const r = this.random;
     const kind = KINDS[name];
     const id = `${this.name}-${this.count++}-${"i".repeat(r.chance(0.1) ? r.below(LONG) : r.below(20))}`;
     const v = `${kind.prefix || ""}${id.slice(0, 40)}${"v".repeat(r.chance(0.2) ? r.below(3000) : 5)}`;
     const args = { v, ...kind.args?.(r) };
-    const q = { id, v, args, name, kind, client: this, pieces: 0 };
+    const q = { id, v, args, name, kind, topic, client: this, pieces: 0 };
     this.open.set(id, q);
     this.refs.set(`${this.count}`, q);
     const more = r.chance(0.2) ? { device_id: "d".repeat(r.below(900)) } : {};
     const payload = { service: kind.service || "soak", request_type: kind.name || name, request_id: id, args, ...more };
-    this.conn.send(["1", `${this.count}`, "api:lobby", "api", payload]);
+    this.conn.send(["1", `${this.count}`, topic, "api", payload]);
   }
 
   // What it has not been answered yet; null when nothing is due.
@@ -274,6 +290,7 @@ async function live(client, over) {
       continue;
     }
     for (let n = 1 + r.below(8); n > 0 && client.open.size < 60; n--) client.send(r.pick(names));
+    if (!client.ordered().length) for (const name of ["slow", "echo", "fails", "echo"]) client.send(name, ORDERED);
     if (r.chance(0.2)) client.say();
     if (client.inRoom && client.echoes.size < 50) client.echo();
     await sleep(r.below(40));

@@ -1,6 +1,7 @@
 // Everything at once, for SOAK_SECONDS: two gateways, one for each way to call, three service nodes, clients that call every kind
 // of function, and around them all that an operator and a cluster do: pulls, pushes, reloads, telemetry, traces, questions
-// of other nodes, users thrown out, links cut, a node killed, slow and greedy clients. Every answer is checked (soak.js);
+// of other nodes, users thrown out, links cut, a node killed, slow and greedy clients. Every answer is checked (soak.js),
+// and so is that no broadcast is missed without a word (soak_gaps.js);
 // afterwards no function has run twice for one request, and every gauge is back at zero. SEED=n repeats the choices.
 "use strict";
 const assert = require("node:assert/strict");
@@ -11,6 +12,7 @@ const { ROOT, Run, config, eventually, patience, sleep, within } = require("./ha
 const { random } = require("./attack");
 const { Conn } = require("./client");
 const { CLUB, Client, KINDS, Ledger, live } = require("./soak");
+const { CHANNEL, Gaps } = require("./soak_gaps");
 
 const SECONDS = Number(process.env.SOAK_SECONDS || 15);
 const SEED = Number(process.env.SEED || Date.now() % 1e6);
@@ -19,7 +21,7 @@ const names = NODES.map((n) => `${n}@127.0.0.1`);
 const WAYS = { beamgate: "erpc", spawning: "spawn" };
 const GATEWAYS = Object.keys(WAYS).map((n) => `:"${n}@127.0.0.1"`);
 
-let run;
+let run, gaps;
 const nodes = {};
 const gateways = [];
 
@@ -28,6 +30,8 @@ const configOf = (way, dir) =>
     .replace("listen_address: 127.0.0.1", `listen_address: 127.0.0.1\n  call_way: ${way}`)
     .replace("user_id_param: user_id", 'user_id_param: user_id\n    long_poll_ms: 1000\n    id: "users:{user_id}"')
     .replace("channels:\n", `channels:
+      - ${CHANNEL}
+      - {topic: "ordered:*", event: api, in_order: true}
       - {topic: "club:*", event: api, broadcasts: true, history: {size: 100}, relay: {group: "{topic_rest}", create: public}}\n`)
     .replace("service: user_service", "service: soak")
     .replaceAll("TestService", "SoakService")
@@ -37,12 +41,19 @@ const configOf = (way, dir) =>
 control: {socket: "${path.join(dir, way)}.sock"}
 security: {admin_actions: [enable_tracing, disable_tracing]}
 applications: [{nodes: ["app1@127.0.0.1", "app2@127.0.0.1"]}]
-pubsub: {names: [MyApp.PubSub]}
+pubsub: {names: [MyApp.PubSub], nodes: [ops@127.0.0.1]}
 presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"], meta: {device: "{device_id}"}, fetch: true}]
 push: {snapshot_file: "${path.join(dir, way)}.pushed"}
 rate_limiter:
   global_limits: [{key: user_id, max_requests: 100000, window_ms: 60000}]
   api_limits: [{service: soak, request_type: limited, key: user_id, max_requests: 5, window_ms: 1000}]
+`;
+
+// A third gateway that comes and goes, for the readers of numbered messages.
+const PASSING = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+sockets: [{path: /socket, long_poll_ms: 1000, channels: [${CHANNEL}]}]
+pubsub: {names: [MyApp.PubSub], nodes: [news@127.0.0.1]}
 `;
 
 const TAP = `defmodule Tap do
@@ -75,6 +86,8 @@ before(async () => {
   for (const gw of gateways) for (const app of ["app1", "app2"]) await gw.waitLine(new RegExp(`ready for clients.*${app}@`), 30000);
   await push(1);
   await eventually(() => gateways.some((gw) => gw.lines.some((l) => l.includes("found another gateway"))), "the gateways know each other");
+  gaps = new Gaps(run, nodes.ops, gateways, PASSING);
+  await gaps.start();
 });
 after(() => run?.stop());
 
@@ -184,7 +197,12 @@ it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: p
   for (let i = 0; i < 12; i++)
     clients.push(await new Client(ledger, random(SEED * 100 + i), `u${i >> 1}`).connect(gateways[i % gateways.length]));
   const told = () => `${ledger.violations.slice(0, 10).join("\n")}\n${ledger}\nevents:\n${log.slice(-40).join("\n")}`;
-  await Promise.all([...clients.map((c) => live(c, over)), shake(random(SEED), over, log)]);
+  const randoms = Array.from({ length: 7 }, (_, i) => random(SEED * 100 + 50 + i));
+  await Promise.all([...clients.map((c) => live(c, over)), shake(random(SEED), over, log), gaps.live(randoms, over)]);
+  const counts = JSON.stringify(gaps.counts);
+  assert.deepEqual(gaps.violations.slice(0, 10), [], counts);
+  assert.ok(gaps.counts.told > 0 && gaps.counts.recovered + gaps.counts.moved > 0, counts);
+  t.diagnostic(`numbered messages: ${counts}`);
 
   await eventually(() => clients.every((c) => c.conn.ws.readyState !== 1 || !c.due()), "every request answered", 30000)
     .catch((e) => assert.fail(`${e.message}\n${clients.map((c) => c.due()).filter(Boolean).join("\n")}\n${told()}`));
