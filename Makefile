@@ -46,6 +46,7 @@ $(BUILD)/%.o: c_src/%.c
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(BUILD)/hosted/transport_source.o: c_src/hosted/transport.erl
+$(BUILD)/gateway/node_json.o: c_src/gateway/node_json.exs
 $(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_client.js
 
 $(BUILD)/libbeamgate.a: $(LIB_OBJ)

@@ -99,7 +99,6 @@ struct fun_config {
     struct arena memory;    /* private: owns every slice above */
 
     /* What requests have learned. */
-    uint8_t json_encoder;       /* which encoder of the service its structs were encoded by last: request_result.c */
     struct log_limit log_limit; /* of lines about its requests */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
     uint64_t lacked_since_us; /* when all its nodes first said that they do not have it; 0: one has */

@@ -21,13 +21,22 @@ int json_to_term(struct slice raw, struct buf *out, const struct json_limits *li
 size_t json_term_size(struct slice raw, const struct json_limits *lim);
 
 /* The structs of a term whose JSON only their application knows (E-231): those without a form of their own here, and not
- * those within them. A first pass finds them, a second writes the texts that the application gave. */
+ * those within them. A first pass finds them, a second writes the texts that the application gave. A map key that needs
+ * String.Chars is found as {key, Key}, and its text must be a string (E-227). */
 struct term_structs {
     struct buf found;      /* of the first pass: the structs, one after another, in the order in which they stand in the JSON */
     uint32_t count;
     bool known;            /* their texts are there: this is the second pass */
     struct json_iter text; /* over an array of as many values */
+    /* Returns a bit for each form below that the application overrides (E-2311): such structs are found like any other.
+     * It is called only when the term has a struct with a form, and must say the same in both passes. NULL: none. */
+    unsigned (*overridden)(void *ctx);
+    void *ctx;
 };
+
+/* The forms are dates, times, decimals and sets. Returns the module of one, such as "Date". */
+enum { TERM_STRUCT_FORMS = 6 };
+const char *term_struct_form_name(unsigned form);
 
 struct term_to_json_options {
     unsigned max_depth; /* 0: TERM_DEPTH_DEFAULT, which is also the most */
@@ -38,7 +47,7 @@ struct term_to_json_options {
 /* Appends to out the JSON of one checked term (E-220..E-234 with their wants: Date, Time, NaiveDateTime, DateTime,
  * Decimal as strings, MapSet as array, Response as its 7 keys; for other structs see above). BG_EINVAL with a text that
  * says what cannot be encoded and where ("cannot encode a tuple as JSON at result.users[3].pos"): tuple, pid, port,
- * reference, function, bitstring, binary that is not UTF-8, improper list, key that is a container. BG_EMORE: nothing is
+ * reference, function, bitstring, binary that is not UTF-8, improper list, key without a text. BG_EMORE: nothing is
  * wrong, but opt->structs has found some whose texts are needed. BG_ELIMIT for nesting and for out's bound. On failure
  * the caller truncates out to where it was. opt may be NULL. */
 int term_to_json(struct slice term, struct buf *out, const struct term_to_json_options *opt, struct err *e) MUST_CHECK;

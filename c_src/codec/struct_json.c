@@ -11,6 +11,7 @@
 
 #include "bigint.h"
 #include "term_tags.h"
+#include "transcode.h"
 
 const struct response_field response_fields[RESPONSE_FIELDS] = {
     {"error", "null"},      {"async", "false"},     {"success", "false"},  {"result", "null"},
@@ -159,6 +160,45 @@ static int put_datetime(struct slice map, struct buf *out)
     return put_clock(map, out, datetime_text);
 }
 
+/* String.Chars puts a space where ISO 8601 has the T. */
+static void space_for_t(struct clock_text *t)
+{
+    char *at = memchr(t->text, 'T', t->len);
+    if (at)
+        *at = ' ';
+}
+
+static int put_naive_key(struct slice map, struct buf *out)
+{
+    struct clock_text t = {.len = 0};
+    if (!naive_text(map, &t))
+        return BG_EINVAL;
+    space_for_t(&t);
+    return json_put_string(out, slice_make(t.text, t.len));
+}
+
+/* Outside Etc/UTC the offset is followed by the zone: "2026-03-01 10:00:00+01:00 CET Europe/Berlin". */
+static int put_datetime_key(struct slice map, struct buf *out)
+{
+    struct clock_text t = {.len = 0};
+    struct slice field, abbreviation, zone;
+    struct buf text = {0};
+    if (!datetime_text(map, &t) || !term_map_get(map, "zone_abbr", &field) || !term_text(field, &abbreviation) ||
+        !term_map_get(map, "time_zone", &field) || !term_text(field, &zone))
+        return BG_EINVAL;
+    space_for_t(&t);
+    buf_add(&text, t.text, t.len);
+    if (t.text[t.len - 1] != 'Z') {
+        buf_putc(&text, ' ');
+        buf_add_slice(&text, abbreviation);
+        buf_putc(&text, ' ');
+        buf_add_slice(&text, zone);
+    }
+    int rc = buf_ok(&text) ? json_put_string(out, buf_slice(&text)) : BG_ENOMEM;
+    buf_fini(&text);
+    return rc;
+}
+
 /* ---- decimal ---- */
 
 enum { EXPONENT_MAX = 1000000000 };
@@ -243,14 +283,15 @@ static const struct known_struct {
     const char *module;
     enum struct_form form;
     int (*put)(struct slice map, struct buf *out);
-} known_structs[] = {
-    {"Elixir.Date", STRUCT_TEXT, put_date},
-    {"Elixir.Time", STRUCT_TEXT, put_time},
-    {"Elixir.NaiveDateTime", STRUCT_TEXT, put_naive},
-    {"Elixir.DateTime", STRUCT_TEXT, put_datetime},
-    {"Elixir.Decimal", STRUCT_TEXT, put_decimal},
-    {"Elixir.MapSet", STRUCT_SET, NULL},
-    {"Elixir.PhoenixGenApi.Structs.Response", STRUCT_RESPONSE, NULL},
+    int (*put_key)(struct slice map, struct buf *out);
+} known_structs[TERM_STRUCT_FORMS + 1] = {
+    {"Elixir.Date", STRUCT_TEXT, put_date, put_date},
+    {"Elixir.Time", STRUCT_TEXT, put_time, put_time},
+    {"Elixir.NaiveDateTime", STRUCT_TEXT, put_naive, put_naive_key},
+    {"Elixir.DateTime", STRUCT_TEXT, put_datetime, put_datetime_key},
+    {"Elixir.Decimal", STRUCT_TEXT, put_decimal, put_decimal},
+    {"Elixir.MapSet", STRUCT_SET, NULL, NULL},
+    {"Elixir.PhoenixGenApi.Structs.Response", STRUCT_RESPONSE, NULL, NULL}, /* No application overrides this one. */
 };
 
 /* Seven names: a linear search costs less than hashing. */
@@ -274,4 +315,24 @@ int struct_put_text(struct slice module, struct slice map, struct buf *out)
     const struct known_struct *k = known(module);
     assert_always(k && k->put);
     return k->put(map, out);
+}
+
+int struct_put_key(struct slice module, struct slice map, struct buf *out)
+{
+    const struct known_struct *k = known(module);
+    assert_always(k && k->put_key);
+    return k->put_key(map, out);
+}
+
+unsigned struct_form_bit(struct slice module)
+{
+    const struct known_struct *k = known(module);
+    assert_always(k);
+    return 1U << (k - known_structs);
+}
+
+const char *term_struct_form_name(unsigned form)
+{
+    assert_always(form < TERM_STRUCT_FORMS);
+    return known_structs[form].module + strlen("Elixir.");
 }

@@ -21,6 +21,12 @@ enum struct_form struct_form(struct slice module);
  * or not what the module keeps there (then out holds nothing new). */
 int struct_put_text(struct slice module, struct slice map, struct buf *out);
 
+/* The same with the text that String.Chars gives, which is what a map key needs (E-227). */
+int struct_put_key(struct slice module, struct slice map, struct buf *out);
+
+/* The bit of a module of form STRUCT_TEXT or STRUCT_SET in term_structs.overridden. */
+unsigned struct_form_bit(struct slice module);
+
 /* The keys of a Response in the order clients have always seen them (V-14), and what a missing field means (F-110). */
 enum { RESPONSE_FIELDS = 7 };
 struct response_field {

@@ -482,6 +482,13 @@ static int put_foreign(struct decoder *d, struct slice module)
     return BG_OK;
 }
 
+static bool is_overridden(const struct decoder *d, struct slice module)
+{
+    const struct term_structs *s = d->structs;
+    unsigned forms = s && s->overridden ? s->overridden(s->ctx) : 0;
+    return forms && (forms & struct_form_bit(module));
+}
+
 /* What becomes of it is struct_json's table to say. */
 static int open_struct(struct decoder *d, struct slice module)
 {
@@ -489,6 +496,8 @@ static int open_struct(struct decoder *d, struct slice module)
     struct slice whole;
     uint32_t n;
     if (form == STRUCT_TEXT || form == STRUCT_SET) {
+        if (is_overridden(d, module))
+            return put_foreign(d, module);
         if (term_skip(&d->r, &whole))
             return fail(d, "a malformed map");
         return form == STRUCT_SET ? open_set(d, whole) : put_text_struct(d, module, whole);
@@ -540,6 +549,42 @@ static int put_value(struct decoder *d)
 
 /* ---- elements ---- */
 
+/* A key whose text only String.Chars on its node can give: found now, or written as the node said (E-227). */
+static int put_foreign_key(struct decoder *d, bool comma)
+{
+    struct term_structs *s = d->structs;
+    struct slice whole, key, text;
+    if (!s || term_skip(&d->r, &whole))
+        return fail(d, "a map key that is neither text nor number");
+    if (!s->known) {
+        term_put_tuple(&s->found, 2);
+        term_put_atom(&s->found, "key");
+        buf_add_slice(&s->found, whole);
+        s->count++;
+        return BG_OK;
+    }
+    if (!json_iter_next(&s->text, &key, &text) || json_kind(text) != JSON_STRING)
+        return fail(d, "a map key without a text");
+    buf_puts(d->out, comma ? "," : "");
+    buf_add_slice(d->out, text);
+    buf_putc(d->out, ':');
+    return BG_OK;
+}
+
+static int put_struct_key(struct decoder *d, struct slice module, bool comma)
+{
+    struct term_reader at = d->r;
+    struct slice whole;
+    if (struct_form(module) != STRUCT_TEXT)
+        return put_foreign_key(d, comma);
+    buf_puts(d->out, comma ? "," : "");
+    if (term_skip(&at, &whole) || struct_put_key(module, whole, d->out))
+        return fail(d, "a malformed date, time or decimal as a map key");
+    buf_putc(d->out, ':');
+    d->r = at;
+    return BG_OK;
+}
+
 /* A charlist as a key, which in Elixir is as good as its text. */
 static int put_charlist_key(struct decoder *d, bool comma)
 {
@@ -558,7 +603,7 @@ static int put_charlist_key(struct decoder *d, bool comma)
            json_put_key(d->out, buf_slice(&text), comma) == BG_OK;
     buf_fini(&text);
     if (!good)
-        return fail(d, "a map key that is neither text nor number");
+        return put_foreign_key(d, comma); /* It may be chardata with binaries in it. */
     d->r = at;
     return BG_OK;
 }
@@ -567,6 +612,9 @@ static int put_charlist_key(struct decoder *d, bool comma)
 static int put_number_key(struct decoder *d, bool comma)
 {
     enum term_kind kind = (enum term_kind)term_rules[*d->r.p].kind;
+    struct slice module;
+    if (kind == TERM_MAP && struct_module(d, offset(d, d->r.p), &module))
+        return put_struct_key(d, module, comma);
     if (kind == TERM_STRING || kind == TERM_LIST || kind == TERM_NIL)
         return put_charlist_key(d, comma);
     if (kind != TERM_INT && kind != TERM_FLOAT)

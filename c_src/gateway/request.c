@@ -235,7 +235,7 @@ static struct request *request_take(struct gateway *gw, handle_t channel, struct
     r->stream_pid = (struct span){0, 0};
     r->after = NULL;
     r->after_asked = false;
-    r->encoder_failures = 0;
+    r->json = (struct structs_state){0};
     r->since_us = gw->o.timers->now_us;
     r->result = RESULT_DROPPED;
     r->span = 0;

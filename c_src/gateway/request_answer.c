@@ -28,9 +28,9 @@ static int push(const struct request *r, const struct response *resp, struct err
     return rc;
 }
 
-int request_push(const struct request *r, const struct response *resp, struct err *e)
+int request_push(struct request *r, const struct response *resp, struct err *e)
 {
-    structs_ready(r->gw);
+    structs_ready(r);
     int rc = push(r, resp, e);
     r->gw->structs.known = false; /* their texts were for this one */
     return rc;

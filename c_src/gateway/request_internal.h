@@ -3,6 +3,7 @@
  *   request.c         the record's life, the stages, and the way from a payload to a call
  *   request_answer.c  frames to the client and the ways to end a request
  *   request_result.c  what the service has to say about a result before it is one of these frames
+ *   request_structs.c  the structs in a result, which its node encodes
  *   request_log.c     lines about requests
  *   request_hook.c    questions to the service node: hooks and permission callbacks
  *   request_after.c   the after hook, which may outlast its request
@@ -94,6 +95,21 @@ enum delivery {
     DELIVERY_ENDED  /* the request has ended, its record may be another's */
 };
 
+/* How far a request has got with the structs of its result: see request_structs.c. */
+struct structs_state {
+    uint8_t overrides : TERM_STRUCT_FORMS; /* What term_structs.overridden returns, once it is known. */
+    bool overrides_known : 1;
+    bool overrides_wanted : 1; /* The node must be asked for them before the result can be written. */
+    bool with_source;          /* This belongs to node_json_ask(). */
+};
+
+/* The struct forms for which a node implements Nestru.Encoder. */
+struct node_overrides {
+    uint64_t node;       /* The hash of its name. */
+    uint64_t expires_us; /* It is 0 after the node has been down. */
+    uint8_t forms;
+};
+
 struct request {
     struct list in_channel;
     struct list in_queue;         /* linked while it waits for a place, in the list of its asker */
@@ -148,8 +164,7 @@ struct request {
     struct buf held;     /* entries of request_result.c, */
     size_t held_at;      /* of which those before this have been delivered */
     uint32_t structs_asked;
-    uint8_t encoder;     /* that is asked for them, */
-    uint8_t encoder_failures; /* and how many have said no already */
+    struct structs_state json;
     uint16_t args_count;
     uint32_t called_us; /* when the last call was sent, without the higher half: calls take less than an hour */
     uint32_t round; /* of retry, from 0 */
@@ -201,6 +216,10 @@ struct gateway {
     struct timer backlog_timer;
     bool queue_held; /* nothing is taken from the queue: it is being run already, or a channel is ending */
     struct term_structs structs; /* of the result that is being written */
+    handle_t structs_failed;     /* The request whose structs its node has just failed to encode, */
+    struct err structs_error;    /* and the reason. */
+    struct node_overrides overrides[256];
+    uint32_t overrides_count;
     struct log_limit log_limit;  /* of lines about requests that were refused */
     /* Texts of the request being decoded, escapes resolved, and the text of its error. */
     struct buf service;
@@ -245,7 +264,7 @@ struct slice request_user(struct gateway *gw, const struct asked *a);
 
 /* request_answer.c. Those called finish_… send the terminal answer and end the request. */
 /* Pushes one Response. Not 0: it cannot be sent, and nothing was. */
-int request_push(const struct request *r, const struct response *resp, struct err *e);
+int request_push(struct request *r, const struct response *resp, struct err *e);
 void request_reply_ok(const struct request *r);
 /* Not run at all: an error push, and a reply with status error and the reason (E-003, E-007, E-008). */
 void finish_not_run(struct request *r, enum failure_kind why, struct slice reason);
@@ -280,10 +299,20 @@ void result_deliver(struct request *r, enum held_kind kind, struct slice bytes);
 void result_forget(struct request *r);
 /* after_execute has answered, or not. */
 void result_hooked(struct request *r, enum call_outcome outcome, struct slice value);
-/* request_push() gave BG_EMORE: asks the service for the JSON of its structs. False: nobody can tell it, *e says so. */
+/* Goes on with what is held, after a node has answered. The request may have ended when it returns. */
+void result_go_on(struct request *r);
+/* The node that ran the function. If none did, since a hook has answered, it is the one that would have been first. Empty
+ * when there is no such node. */
+struct slice result_node(const struct request *r);
+
+/* request_structs.c */
+/* Must be called before a result of r is written with gateway.structs. */
+void structs_ready(struct request *r);
+/* Writing gave BG_EMORE: asks the node, and calls result_go_on() when it has answered. False: the structs cannot be
+ * encoded, and *e says why. */
 bool result_ask_structs(struct request *r, struct err *e) MUST_CHECK;
-/* Before a result is written: forgets what was found in the last one. */
-void structs_ready(struct gateway *gw);
+/* The node may come back with other code. */
+void structs_node_down(struct gateway *gw, struct slice node);
 
 /* request_log.c: one line about this request, found by the id that its client knows. Of a reason the line has the
  * shape, at debug all of it. */

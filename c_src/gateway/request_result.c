@@ -4,7 +4,7 @@
  *
  *   result_encoder   makes of the result what clients may see (E-0441)
  *   after_execute    may return another Response (E-044)
- *   the JSON encoder of the node   for structs that only the application knows (E-231); last, since the others may return some
+ *   request_structs.c  encodes structs (E-231); last, since the others may return some
  *
  * What waits for an answer is held in the request, and behind it, in order, what its stream's producer sends meanwhile.
  * A result that needs nobody is never held: it goes straight into the client's output.
@@ -12,12 +12,7 @@
  */
 #include "request_internal.h"
 
-#include <stdio.h>
-
-enum {
-    ENTRY_HEAD = 5, /* length and kind, before the bytes */
-    FOUND_KEEP = 64 * 1024
-};
+enum { ENTRY_HEAD = 5 }; /* length and kind, before the bytes */
 
 static struct slice internal_error(void)
 {
@@ -141,8 +136,6 @@ static enum delivery deliver(struct request *r, enum held_kind kind, struct slic
     }
 }
 
-static void result_go_on(struct request *r);
-
 void result_deliver(struct request *r, enum held_kind kind, struct slice bytes)
 {
     switch (deliver(r, kind, bytes)) {
@@ -157,8 +150,7 @@ void result_deliver(struct request *r, enum held_kind kind, struct slice bytes)
     }
 }
 
-/* Goes on with what is held. */
-static void result_go_on(struct request *r)
+void result_go_on(struct request *r)
 {
     enum delivery how = DELIVERED;
     while (how == DELIVERED && r->held_at < r->held.len) {
@@ -187,17 +179,20 @@ static struct slice said_by(const struct response *resp)
 
 /* -- questions to the node that ran the function ----------------------------------------------------- */
 
-/* Where none did, the one that would have been first: a hook may answer before the function is called. False when it
- * cannot be asked; else *out takes the arguments. */
+struct slice result_node(const struct request *r)
+{
+    uint32_t at = r->candidate_next > 0 ? r->candidate_next - 1u : 0;
+    return at < r->candidate_count ? call_node_name(r, at) : SLICE_NONE;
+}
+
+/* False when it cannot be asked; else *out takes the arguments. */
 static bool ask_begin(const struct request *r, struct slice module, struct slice function, uint32_t nargs,
                       struct buf **out)
 {
     const struct call_ops *call = &r->gw->o.call;
+    struct slice node = result_node(r);
     enum call_outcome why;
-    uint32_t at = r->candidate_next > 0 ? r->candidate_next - 1u : 0;
-    if (at >= r->candidate_count)
-        return false;
-    *out = call->ask(call->ctx, call_node_name(r, at), module, function, nargs, &why);
+    *out = node.len ? call->ask(call->ctx, node, module, function, nargs, &why) : NULL;
     return *out != NULL;
 }
 
@@ -206,90 +201,6 @@ static bool ask_commit(struct request *r, call_done_fn *done)
     const struct call_ops *call = &r->gw->o.call;
     r->call = call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, done, r->gw, r->self);
     return r->call != HANDLE_NONE;
-}
-
-/* -- structs ------------------------------------------------------------------------------------------ */
-
-/* Elixir's own since 1.18, and the one of most applications before it. Both refuse what they were not told to show, so
- * trying the other opens nothing. */
-static const struct slice encoders[] = {SLICE_LIT("Elixir.JSON"), SLICE_LIT("Elixir.Jason")};
-
-void structs_ready(struct gateway *gw)
-{
-    if (gw->structs.known || gw->structs.count == 0)
-        return;
-    gw->structs.count = 0;
-    buf_shrink(&gw->structs.found, FOUND_KEEP);
-}
-
-/* The texts are one array, checked as all that comes from outside, of as many values as were asked for. */
-static bool read_texts(struct slice value, uint32_t count, struct json_iter *texts)
-{
-    struct slice json, raw, key, text;
-    struct term_reader t = term_reader(value);
-    if (term_read_binary(&t, &json) != BG_OK)
-        return false;
-    struct json_reader reader = json_reader(json);
-    if (json_value(&reader, &json_limits_checked, &raw, NULL) != BG_OK || json_finish(&reader, NULL) != BG_OK ||
-        json_kind(raw) != JSON_ARRAY)
-        return false;
-    json_iter_init(texts, raw);
-    for (struct json_iter it = *texts; json_iter_next(&it, &key, &text);)
-        if (count-- == 0)
-            return false;
-    return count == 0;
-}
-
-/* What was held is delivered again, now with the texts, or asks the other encoder. */
-static void on_structs_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
-{
-    struct gateway *gw = owner;
-    struct request *r = request_find(gw, tag);
-    if (!r)
-        return;
-    r->call = HANDLE_NONE;
-    gw->structs.known = outcome == CALL_RETURN && read_texts(value, r->structs_asked, &gw->structs.text);
-    if (gw->structs.known) {
-        r->fc->json_encoder = r->encoder;
-        r->encoder_failures = 0;
-    } else {
-        r->encoder_failures =
-            (uint8_t)(outcome == CALL_EXIT || outcome == CALL_ABSENT ? r->encoder_failures + 1u : ARRAY_SIZE(encoders));
-    }
-    result_go_on(r);
-}
-
-static bool ask_encoder(struct request *r)
-{
-    const struct term_structs *s = &r->gw->structs;
-    struct buf *out = NULL;
-    for (; r->encoder_failures < ARRAY_SIZE(encoders); r->encoder_failures++) {
-        r->encoder = (uint8_t)((r->fc->json_encoder + r->encoder_failures) % ARRAY_SIZE(encoders));
-        /* It may have said a moment ago that it does not have this one. */
-        if (ask_begin(r, encoders[r->encoder], SLICE_LIT("encode!"), 1, &out))
-            break;
-    }
-    if (!out)
-        return false;
-    term_put_list(out, s->count);
-    buf_add_slice(out, buf_slice(&s->found));
-    term_put_nil(out);
-    r->structs_asked = s->count;
-    return ask_commit(r, on_structs_done);
-}
-
-bool result_ask_structs(struct request *r, struct err *e)
-{
-    char name[100];
-    struct slice module = SLICE_LIT("?");
-    if (ask_encoder(r))
-        return true;
-    r->encoder_failures = 0;
-    (void)term_foreign_struct(buf_slice(&r->gw->structs.found), &module);
-    slice_cstr(module, name, sizeof(name));
-    (void)err_set(e, BG_EINVAL, 0, "%s has no JSON: derive Jason.Encoder or JSON.Encoder for it, or return a map",
-                  name);
-    return false;
 }
 
 /* -- result_encoder ------------------------------------------------------------------------------------- */

@@ -163,6 +163,7 @@ void gateway_node_down(struct gateway *gw, struct slice node)
     struct request *r;
     breaker_node_down(gw->breakers, node);
     starting_node_down(gw->starting, node);
+    structs_node_down(gw, node);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
         if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_name(r, r->candidate_next - 1u), node))
             gateway_stream_down(gw, r->self, "the stream's node went down");
@@ -247,7 +248,7 @@ static int put_nested(struct request *r, struct slice value, struct buf *out, st
 {
     const struct response nested = {.result_term = value};
     struct term_structs *structs = &r->gw->structs;
-    structs_ready(r->gw);
+    structs_ready(r);
     int rc = response_put(out, request_text(r, r->request_id), &nested, structs, e);
     structs->known = false;
     return rc;

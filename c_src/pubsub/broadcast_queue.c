@@ -9,14 +9,11 @@
 #include <stdlib.h>
 
 #include "json.h"
+#include "node_json.h"
 
 #define ANSWER_US UINT64_C(5000000)
 
 enum { CALLS_AT_ONCE = 64 }; /* to one node */
-
-/* Elixir's own since 1.18, and the one of most applications. Both refuse what they were not told to show, so that trying the
- * other opens nothing. */
-const char *const json_encoders[JSON_ENCODERS] = {"Elixir.Jason", "Elixir.JSON"};
 
 static const char no_room[] = "too many wait for the JSON of others";
 
@@ -38,10 +35,9 @@ struct waiting {
     bool encode;
     uint64_t since_us;
     handle_t call;
-    unsigned encoder;    /* that was asked first */
-    unsigned failures;   /* encoders that have refused it */
+    bool with_source;    /* see node_json_ask() */
     const char *refusal; /* why it does not reach clients */
-    char *json;          /* the payload, once it has come */
+    char *json;          /* the payload, once it has come, or the text of the refusal */
     size_t size;
     char bytes[]; /* what the slices point to */
 };
@@ -108,19 +104,12 @@ static void free_sender(struct sender *s)
 
 static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value);
 
-/* Encoder:'encode!'(Payload) */
 static bool ask(struct waiting *w)
 {
-    struct broadcast_queue *q = w->from->queue;
-    enum call_outcome why;
-    if (!w->failures)
-        w->encoder = q->encoder;
-    struct slice encoder = slice_str(json_encoders[(w->encoder + w->failures) % JSON_ENCODERS]);
-    struct buf *args = remote_call_begin(q->calls, w->from->name, CALL_REX, encoder, SLICE_LIT("encode!"), 1, &why);
-    if (!args)
-        return false;
-    term_put_raw(args, w->m.payload);
-    w->call = remote_call_commit(q->calls, ANSWER_US, on_json, w, 0);
+    const struct call_ops ops = remote_calls_ops(w->from->queue->calls, CALL_REX);
+    const struct node_json_call call = {
+        .kind = NODE_JSON_PAYLOAD, .terms = w->m.payload, .timeout_us = ANSWER_US, .done = on_json, .owner = w};
+    w->call = node_json_ask(&ops, w->from->name, &call, &w->with_source);
     w->from->calls += w->call != HANDLE_NONE;
     return w->call != HANDLE_NONE;
 }
@@ -155,22 +144,9 @@ static void go_on(struct sender *s)
         free_sender(s);
 }
 
-/* An object, checked as all that comes from outside. */
-static bool read_json(struct slice value, struct slice *json)
-{
-    struct term_reader t = term_reader(value);
-    struct slice text;
-    if (term_read_binary(&t, &text) != BG_OK)
-        return false;
-    struct json_reader r = json_reader(text);
-    return json_value(&r, &json_limits_checked, json, NULL) == BG_OK && json_finish(&r, NULL) == BG_OK &&
-           json_kind(*json) == JSON_OBJECT;
-}
-
 /* The first goes out at once; others keep their JSON until it is their turn. */
 static void take_json(struct waiting *w, struct slice json)
 {
-    w->from->queue->encoder = (w->encoder + w->failures) % JSON_ENCODERS;
     if (w == first_of(&w->from->begun)) {
         w->m.payload = json;
     } else if (has_room(w->from, json.len) && (w->json = slice_dup(json)) != NULL) {
@@ -181,21 +157,29 @@ static void take_json(struct waiting *w, struct slice json)
     }
 }
 
+static void keep_refusal(struct waiting *w, const char *why)
+{
+    size_t len = strlen(why);
+    w->json = has_room(w->from, len) ? slice_dup(slice_str(why)) : NULL;
+    w->refusal = w->json ? w->json : no_room;
+    count_bytes(w, w->json ? len : 0);
+}
+
 static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
+    struct err e = {.text = "its node cannot be asked for its JSON"};
     struct waiting *w = owner;
     struct slice json;
     (void)tag;
     w->call = HANDLE_NONE;
     w->from->calls--;
-    if (outcome == CALL_EXIT && ++w->failures < JSON_ENCODERS && ask(w))
+    int rc = node_json_read(outcome, value, &w->with_source, &json, &e);
+    if (rc == BG_EMORE && ask(w))
         return;
-    if (outcome == CALL_RETURN && read_json(value, &json))
+    if (rc == BG_OK && json_kind(json) == JSON_OBJECT)
         take_json(w, json);
-    else if (outcome == CALL_RETURN || outcome == CALL_EXIT)
-        w->refusal = "its node has no JSON for a struct: derive Jason.Encoder for it, or broadcast a map";
     else
-        w->refusal = "its node was asked for its JSON and has not answered";
+        keep_refusal(w, rc == BG_OK ? "its JSON is no object" : e.text);
     go_on(w->from);
 }
 
@@ -246,7 +230,6 @@ void broadcast_queue_init(struct broadcast_queue *q)
 {
     list_init(&q->senders);
     q->bytes = 0;
-    q->encoder = 0;
 }
 
 void broadcast_queue_fini(struct broadcast_queue *q)

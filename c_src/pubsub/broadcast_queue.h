@@ -8,10 +8,6 @@
 #include "list.h"
 #include "remote_call.h"
 
-/* Modules whose encode!/1 makes the application's own JSON: one of them is on its nodes. */
-enum { JSON_ENCODERS = 2 };
-extern const char *const json_encoders[JSON_ENCODERS];
-
 /* What clients get. */
 struct broadcast {
     struct slice topic;
@@ -30,7 +26,6 @@ struct broadcast_queue {
     void *ctx;
     struct list senders;
     size_t bytes;
-    unsigned encoder; /* that worked last */
 };
 
 /* Everything but the list is the caller's to fill. */

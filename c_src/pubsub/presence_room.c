@@ -12,9 +12,9 @@
  */
 #include <stdlib.h>
 
-#include "broadcast_queue.h"
 #include "json.h"
 #include "log.h"
+#include "node_json.h"
 #include "presence_internal.h"
 #include "presence_text.h"
 #include "transcode.h"
@@ -35,6 +35,7 @@ struct round {
     uint32_t changes;   /* how many of the room's it tells */
     struct buf asked;   /* struct presence *, held until the application has answered; it is asked about the last ones */
     struct buf fetched; /* the term that is being encoded */
+    bool with_source;   /* see node_json_ask() */
     handle_t call;
     uint64_t node; /* the hash of the one that is called */
 };
@@ -228,32 +229,42 @@ static void end_fetch(struct room *r, struct slice json)
     plan(r);
 }
 
-static void on_encoded(void *owner, uint64_t encoder, enum call_outcome outcome, struct slice value);
+static void on_encoded(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value);
 
-/* Structs are for the application to encode (E-231). */
-static void encode(struct room *r, uint64_t encoder)
+/* The node that ran fetch/2 encodes the structs that it returned (E-231). */
+static void encode(struct room *r)
 {
-    const struct call_ops *call = &r->tracker->of->o.call;
-    bool can = encoder < JSON_ENCODERS && buf_ok(&r->round.fetched);
-    struct buf *b = can ? begin_call(r, json_encoders[encoder], "encode!", 1) : NULL;
-    if (b) {
-        term_put_raw(b, buf_slice(&r->round.fetched));
-        r->round.call = call->commit(call->ctx, FETCH_US, on_encoded, r, encoder);
+    const struct tracker *t = r->tracker;
+    struct round *round = &r->round;
+    const struct node_json_call call = {.kind = NODE_JSON_PAYLOAD,
+                                        .terms = buf_slice(&round->fetched),
+                                        .timeout_us = FETCH_US,
+                                        .done = on_encoded,
+                                        .owner = r};
+    for (const struct list *it = t->nodes.next; it != &t->nodes && round->call == HANDLE_NONE; it = it->next) {
+        struct slice name = container_of(it, struct tracker_node, node)->name;
+        if (hash_bytes(name.ptr, name.len) == round->node && buf_ok(&round->fetched))
+            round->call = node_json_ask(&t->of->o.call, name, &call, &round->with_source);
     }
-    if (r->round.call == HANDLE_NONE)
+    if (round->call == HANDLE_NONE)
         end_fetch(r, SLICE_NONE);
 }
 
-static void on_encoded(void *owner, uint64_t encoder, enum call_outcome outcome, struct slice value)
+static void on_encoded(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct room *r = owner;
-    struct term_reader t = term_reader(value);
     struct slice json;
+    struct err e;
+    (void)tag;
     r->round.call = HANDLE_NONE;
-    if (outcome == CALL_EXIT)
-        encode(r, encoder + 1);
+    int rc = node_json_read(outcome, value, &r->round.with_source, &json, &e);
+    if (rc == BG_EINVAL)
+        log_limited(LOG_WARNING, "pubsub", "the result of fetch/2 cannot be encoded", "module=%s reason=%s",
+                    r->tracker->settings->module, log_text(slice_str(e.text)));
+    if (rc == BG_EMORE)
+        encode(r);
     else
-        end_fetch(r, outcome == CALL_RETURN && term_read_binary(&t, &json) == BG_OK ? json : SLICE_NONE);
+        end_fetch(r, rc == BG_OK ? json : SLICE_NONE);
 }
 
 static void on_fetched(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -266,7 +277,8 @@ static void on_fetched(void *owner, uint64_t tag, enum call_outcome outcome, str
     if (outcome == CALL_RETURN && term_foreign_struct(value, &module)) {
         buf_reset(&r->round.fetched);
         buf_add_slice(&r->round.fetched, value);
-        encode(r, 0);
+        r->round.with_source = false;
+        encode(r);
         return;
     }
     if (outcome != CALL_RETURN || term_to_json(value, &json, NULL, NULL) != BG_OK)

@@ -208,7 +208,7 @@ static enum sim_asks asks_of(struct slice function)
            : slice_is(function, "node") ? ASKS_ALIVE
            : slice_is(function, "ensure_loaded") ? ASKS_MODULE
            : slice_is(function, "public") ? ASKS_ENCODER
-           : slice_is(function, "encode!") ? ASKS_STRUCTS
+           : slice_is(function, "encode") || slice_is(function, "eval_string") ? ASKS_STRUCTS
                                             : ASKS_MAIN;
 }
 
@@ -255,6 +255,7 @@ static struct buf *begin(struct sim *s, const struct call_ops *real, struct slic
         s->opened = call_new(s, l->node, asks_of(function));
         s->opened->nargs = nargs;
         s->opened->sends = real == &s->real_stream;
+        s->opened->evaluates = slice_is(function, "eval_string");
     }
     return out;
 }

@@ -232,13 +232,13 @@ static void structs_are_encoded_by_their_node_and_the_order_stays(void **state)
     from_node(textf(USER, 3));
     from_node("#{n=>4}");
     expect_said("");
-    expect_call("'Elixir.Jason','encode!',[#{u=>", UNDEFINED);
-    expect_call("'Elixir.Jason','encode!',[#{u=>", "<<\"{  }\">>"); /* the third is ready before the first */
+    expect_call(",encode,[payload,#{u=>", UNDEFINED);
+    expect_call(",encode,[payload,#{u=>", "<<\"{  }\">>"); /* the third is ready before the first */
     expect_said("");
-    expect_call("'Elixir.JSON','encode!',[#{u=>", "<<\"{ }\">>");
+    expect_call("'Elixir.Code',eval_string,", "{<<\"{ }\">>,[]}");
     expect_said("[room:1 e { }][room:1 e {\"n\":2}][room:1 e {  }][room:1 e {\"n\":4}]");
     from_node(textf(USER, 5));
-    expect_call("'Elixir.JSON','encode!',[#{u=>", "<<\"{}\">>"); /* the one that knew the last */
+    expect_call(",encode,[payload,#{u=>", "<<\"{}\">>");
     expect_said("[room:1 e {}]");
     from_node("#{n=>5}");
     expect_said("[room:1 e {\"n\":5}]");
@@ -247,18 +247,18 @@ static void structs_are_encoded_by_their_node_and_the_order_stays(void **state)
 
 static void a_struct_without_json_is_refused_and_the_next_goes_on(void **state)
 {
-    static const char *const bad[] = {"<<\"[1]\">>", "<<\"{\">>", "17", "{badrpc,nodedown}"};
+    static const char *const bad[] = {"<<\"[1]\">>", "<<\"{\">>", "17", "{error,<<\"no\">>}", "{badrpc,nodedown}"};
     (void)state;
     struct parts p = new_parts();
     for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
         from_node(textf(USER, 1));
         from_node("#{}");
-        expect_call("encode!", bad[i]);
+        expect_call(",encode,", bad[i]);
         expect_said("lost room:1;[room:1 e {}]");
     }
     from_node(textf(USER, 1));
-    expect_call("encode!", UNDEFINED);
-    expect_call("encode!", UNDEFINED);
+    expect_call(",encode,", UNDEFINED);
+    expect_call("eval_string", UNDEFINED);
     from_node(textf(USER, 1));
     from_node("#{}");
     link_down(world.l);
@@ -288,7 +288,7 @@ static void a_node_that_hangs_leaves_room_for_others(void **state)
         feed_from(hangs, "{6,<hangs@h:20.0>,'','Elixir.MyApp.PubSub.Adapter'}", forwarded(i ? "#{}" : textf(USER, 1)));
     expect_said("lost room:1;");
     from_node(textf(USER, 2));
-    expect_call("encode!", "<<\"{}\">>");
+    expect_call(",encode,", "<<\"{}\">>");
     expect_said("[room:1 e {}]");
     free_parts(&p);
 }

@@ -16,6 +16,7 @@
 #define ASK(type) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"r\"}"
 #define USER(id) "%{__struct__: App.User, id: " id ", password_hash: \"secret\"}"
 #define RESPONSE(fields) "%{__struct__: PhoenixGenApi.Structs.Response, request_id: \"other\", " fields "}"
+#define NODE_JSON "Elixir.Beamgate.NodeJson.V" /* A hash of its source follows. */
 #define INTERNAL "Internal Server Error"
 
 static struct fake_world world;
@@ -37,7 +38,7 @@ static int teardown(void **state)
 static uint32_t asked(struct fake_world *w, const char *function, const char *args)
 {
     assert_true(w->calls > 0);
-    assert_string_equal(w->call[(w->calls - 1) % FAKE_CALLS].function, function);
+    assert_memory_equal(w->call[(w->calls - 1) % FAKE_CALLS].function, function, strlen(function) + !!strchr(function, ':'));
     assert_string_equal(w->call[(w->calls - 1) % FAKE_CALLS].node, "svc@localhost");
     if (args)
         assert_call_args(w, w->calls - 1, args);
@@ -75,13 +76,12 @@ static void structs_are_encoded_by_their_application(void **state)
     static const struct {
         const char *returned, *found, *texts, *result;
     } rows[] = {
-        {"{:ok, " USER("1") "}", "[[%App.User{id: 1, password_hash: \"secret\"}]]", "[{\"id\":1}]", "{\"id\":1}"},
+        {"{:ok, " USER("1") "}", "[:result, [%App.User{id: 1, password_hash: \"secret\"}]]", "[{\"id\":1}]", "{\"id\":1}"},
         {"[1, " USER("1") ", [" USER("2") "]]", NULL, "[{\"id\":1},{\"id\":2}]", "[1,{\"id\":1},[{\"id\":2}]]"},
         {"%{a: " USER("1") ", \"b\" => 5}", NULL, "[\"ann\"]", "{\"a\":\"ann\",\"b\":5}"},
-        {"%{__struct__: MapSet, map: %{" USER("1") " => []}}", NULL, "[7]", "[7]"},
-        {"%{__struct__: App.Team, lead: " USER("1") "}", "[[%App.Team{lead: %App.User{id: 1, password_hash: \"secret\"}}]]",
+        {"%{__struct__: App.Team, lead: " USER("1") "}", "[:result, [%App.Team{lead: %App.User{id: 1, password_hash: \"secret\"}}]]",
          "[{}]", "{}"},
-        {RESPONSE("success: true, result: " USER("3")), "[[%App.User{id: 3, password_hash: \"secret\"}]]", "[3]",
+        {RESPONSE("success: true, result: " USER("3")), "[:result, [%App.User{id: 3, password_hash: \"secret\"}]]", "[3]",
          "{\"error\":null,\"async\":false,\"success\":true,\"result\":3,\"request_id\":\"other\",\"can_retry\":false,"
          "\"has_more\":false}"},
     };
@@ -89,7 +89,7 @@ static void structs_are_encoded_by_their_application(void **state)
         char want[400];
         calls(w, "get", "", rows[i].returned);
         assert_int_equal(w->frames, 2 * i);
-        asked(w, "Elixir.JSON:encode!", rows[i].found);
+        asked(w, NODE_JSON, rows[i].found);
         encodes(w, rows[i].texts);
         snprintf(want, sizeof(want), OK_PUSH("%s"), rows[i].result);
         assert_frame(w, 2 * i, want);
@@ -97,58 +97,102 @@ static void structs_are_encoded_by_their_application(void **state)
     }
 }
 
-/* An older Elixir has no JSON module, or the struct derives the other; what answered is asked first from then on. */
-static void the_encoder_that_knows_the_struct_is_found_and_remembered(void **state)
+static void a_node_without_the_module_is_sent_its_source(void **state)
 {
     struct fake_world *w = *state;
     calls(w, "get", "", USER("1"));
-    fake_answer(w, asked(w, "Elixir.JSON:encode!", NULL), CALL_EXIT, "{:undef, []}");
-    fake_answer(w, asked(w, "Elixir.Jason:encode!", "[[%App.User{id: 1, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[1]\"");
+    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_EXIT, "{:undef, []}");
+    fake_answer(w, asked(w, "Elixir.Code:eval_string", NULL), CALL_RETURN, "{\"[1]\", []}");
     assert_frame(w, 0, OK_PUSH("1"));
-    fake_request(w, "1", ASK("get"));
-    fake_answer(w, w->calls - 1, CALL_RETURN, USER("2"));
-    fake_answer(w, asked(w, "Elixir.Jason:encode!", NULL), CALL_RETURN, "\"[2]\"");
+    calls(w, "get", "", USER("2"));
+    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_RETURN, "\"[2]\"");
     assert_frame(w, 2, OK_PUSH("2"));
 }
 
-static void an_encoder_that_cannot_be_asked_leaves_it_to_the_other(void **state)
+#define DATE "%{__struct__: Date, calendar: Calendar.ISO, year: 2026, month: 3, day: 1}"
+#define OVERRIDES "code:ensure_modules_loaded"
+#define NO_DATE_OVERRIDE "{:error, [{Nestru.Encoder.Date, :nofile}]}"
+
+/* E-2311: the answer is cached for ten seconds, and until the node goes down. */
+static void a_node_is_asked_whether_it_encodes_dates_itself(void **state)
 {
     struct fake_world *w = *state;
-    w->lacking = "Elixir.JSON";
-    calls(w, "get", "", USER("1"));
-    fake_answer(w, asked(w, "Elixir.Jason:encode!", NULL), CALL_RETURN, "\"[1]\"");
-    assert_frame(w, 0, OK_PUSH("1"));
+    calls(w, "get", "", DATE);
+    fake_answer(w, asked(w, OVERRIDES, NULL), CALL_RETURN, NO_DATE_OVERRIDE);
+    assert_frame(w, 0, OK_PUSH("\"2026-03-01\""));
+    calls(w, "get", "", DATE);
+    assert_frame(w, 2, OK_PUSH("\"2026-03-01\""));
+    w->timers.now_us += 10000000;
+    calls(w, "get", "", DATE);
+    fake_answer(w, asked(w, OVERRIDES, NULL), CALL_TIMEOUT, NULL);
+    assert_frame(w, 4, OK_PUSH("\"2026-03-01\""));
+    gateway_node_down(w->gw, SLICE_LIT("svc@localhost"));
+    calls(w, "get", "", DATE);
+    fake_answer(w, asked(w, OVERRIDES, NULL), CALL_RETURN, ":ok");
+    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_RETURN, "\"[2026]\"");
+    assert_frame(w, 6, OK_PUSH("2026"));
 }
 
-/* Nothing of the struct gets out, to the client or into the log; the log names the module and what to do. */
+static void structs_in_a_set_are_encoded_by_their_application(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "get", "", "%{__struct__: MapSet, map: %{" USER("1") " => []}}");
+    fake_answer(w, asked(w, OVERRIDES, NULL), CALL_RETURN, "{:error, [{Nestru.Encoder.MapSet, :nofile}]}");
+    asked(w, NODE_JSON, "[:result, [%App.User{id: 1, password_hash: \"secret\"}]]");
+    encodes(w, "[7]");
+    assert_frame(w, 0, OK_PUSH("[7]"));
+}
+
+static void a_date_is_not_sent_when_its_node_has_never_answered(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "get", "", DATE);
+    fake_answer(w, asked(w, OVERRIDES, NULL), CALL_TIMEOUT, NULL);
+    assert_frame(w, 0, ERROR_PUSH(INTERNAL));
+}
+
+/* E-227 */
+static void structs_as_keys_become_their_text(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "get", "", "%{" DATE " => 1, " USER("1") " => 2}");
+    asked(w, NODE_JSON, "[:result, [key: %App.User{id: 1, password_hash: \"secret\"}]]");
+    encodes(w, "[\"ann\"]");
+    assert_frame(w, 0, OK_PUSH("{\"2026-03-01\":1,\"ann\":2}"));
+    calls(w, "get", "", "%{" USER("1") " => 2}");
+    encodes(w, "[5]");
+    assert_frame(w, 2, ERROR_PUSH(INTERNAL));
+}
+
+/* Nothing of the struct gets out, to the client or into the log; the log says what went wrong. */
 static void a_struct_without_json_is_an_error(void **state)
 {
     struct fake_world *w = *state;
     static const struct {
         enum call_outcome outcome;
         const char *value;
-        bool again;
+        const char *logged;
     } rows[] = {
-        {CALL_EXIT, "{%{__struct__: Protocol.UndefinedError, __exception__: true, value: " USER("1") "}, []}", true},
-        {CALL_TIMEOUT, NULL, false},
-        {CALL_NODEDOWN, NULL, false},
-        {CALL_RETURN, "\"[1,2]\"", false},
-        {CALL_RETURN, "\"[]\"", false},
-        {CALL_RETURN, "\"[1\"", false},
-        {CALL_RETURN, "\"{}\"", false},
-        {CALL_RETURN, "{:ok, \"[1]\"}", false},
+        {CALL_RETURN, "{:error, \"Jason.Encoder is not implemented for App.User\"}", "not implemented for App.User"},
+        {CALL_EXIT, "{:badarg, " USER("1") "}", "must run Elixir"},
+        {CALL_TIMEOUT, NULL, "has not answered"},
+        {CALL_NODEDOWN, NULL, "has not answered"},
+        {CALL_RETURN, "\"[1,2]\"", "one value for each struct"},
+        {CALL_RETURN, "\"[]\"", "one value for each struct"},
+        {CALL_RETURN, "\"[1\"", "valid JSON"},
+        {CALL_RETURN, "\"{}\"", "one value for each struct"},
+        {CALL_RETURN, "{:ok, \"[1]\"}", "valid JSON"},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         log_catch(LOG_INFO);
         calls(w, "get", "", "[" USER("1") "]");
         fake_answer(w, w->calls - 1, rows[i].outcome, rows[i].value);
-        if (rows[i].again)
-            fake_answer(w, asked(w, "Elixir.Jason:encode!", NULL), rows[i].outcome, rows[i].value);
+        if (rows[i].outcome == CALL_EXIT)
+            fake_answer(w, asked(w, "Elixir.Code:eval_string", NULL), rows[i].outcome, rows[i].value);
         const char *said = log_caught();
         assert_frame(w, 2 * i, ERROR_PUSH(INTERNAL));
         assert_frame(w, 2 * i + 1, "reply 7 1 ok \"get\"");
-        assert_non_null(strstr(said, "App.User"));
-        assert_non_null(strstr(said, "Jason.Encoder"));
+        assert_non_null(strstr(said, rows[i].logged));
         assert_non_null(strstr(said, "request_id=\"r\""));
         assert_null(strstr(said, "secret"));
     }
@@ -168,7 +212,7 @@ static void structs_of_async_results_are_encoded(void **state)
     struct fake_world *w = *state;
     calls(w, "later", ", response_type: :async", USER("1"));
     assert_int_equal(w->frames, 2);
-    fake_answer(w, asked(w, "Elixir.JSON:encode!", NULL), CALL_RETURN, "\"[1]\"");
+    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_RETURN, "\"[1]\"");
     assert_frame(w, 2, OK_PUSH("1"));
     calls(w, "nobody", ", response_type: :none", USER("1"));
     asked(w, "Elixir.M:f", NULL);
@@ -204,17 +248,17 @@ static void pieces_of_a_stream_keep_their_order(void **state)
     fake_answer(w, 0, CALL_RETURN, USER("0"));
     sends(w, "{:result, 3}");
     assert_int_equal(w->frames, 2);
-    fake_answer(w, asked(w, "Elixir.JSON:encode!", "[[%App.User{id: 0, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[0]\"");
+    fake_answer(w, asked(w, NODE_JSON, "[:result, [%App.User{id: 0, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[0]\"");
     assert_int_equal(w->frames, 3);
     assert_non_null(strstr(w->frame[2], "\"result\":0,\"request_id\":\"r\""));
     sends(w, "{:last_result, " USER("4") "}");
     gateway_stream_down(w->gw, w->stream_tag, "its producer has ended");
-    fake_answer(w, asked(w, "Elixir.JSON:encode!", "[[%App.User{id: 1, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[1]\"");
+    fake_answer(w, asked(w, NODE_JSON, "[:result, [%App.User{id: 1, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[1]\"");
     assert_frame(w, 3, CHUNK("1"));
     assert_frame(w, 4, CHUNK("2"));
     assert_frame(w, 5, CHUNK("3"));
     assert_int_equal(w->frames, 6);
-    fake_answer(w, asked(w, "Elixir.JSON:encode!", NULL), CALL_RETURN, "\"[4]\"");
+    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_RETURN, "\"[4]\"");
     assert_frame(w, 6, LAST("4"));
     assert_int_equal(w->frames, 7);
 }
@@ -225,7 +269,7 @@ static void a_stream_ends_where_a_piece_has_no_json(void **state)
     calls(w, "feed", ", response_type: :stream", "1");
     sends(w, "{:result, " USER("1") "}");
     sends(w, "{:result, 2}");
-    fake_answer(w, asked(w, "Elixir.JSON:encode!", NULL), CALL_TIMEOUT, NULL);
+    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_TIMEOUT, NULL);
     assert_frame(w, 3, ERROR_PUSH(INTERNAL));
     assert_int_equal(w->frames, 4);
     assert_int_equal(w->streams, 0);
@@ -377,7 +421,7 @@ static void all_three_have_their_say_in_order(void **state)
     fake_answer(w, asked(w, "Elixir.E:public", NULL), CALL_RETURN, USER("2"));
     fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, RESPONSE("success: true, result: [" USER("3") "]"));
     assert_int_equal(w->frames, 0);
-    fake_answer(w, asked(w, "Elixir.JSON:encode!", "[[%App.User{id: 3, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[3]\"");
+    fake_answer(w, asked(w, NODE_JSON, "[:result, [%App.User{id: 3, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[3]\"");
     assert_frame(w, 0, OK_PUSH("[3]"));
     assert_frame(w, 1, "reply 7 1 ok \"get\"");
     assert_int_equal(w->frames, 2);
@@ -444,8 +488,11 @@ int main(void)
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(structs_are_encoded_by_their_application),
-        TEST(the_encoder_that_knows_the_struct_is_found_and_remembered),
-        TEST(an_encoder_that_cannot_be_asked_leaves_it_to_the_other),
+        TEST(a_node_without_the_module_is_sent_its_source),
+        TEST(a_node_is_asked_whether_it_encodes_dates_itself),
+        TEST(structs_in_a_set_are_encoded_by_their_application),
+        TEST(a_date_is_not_sent_when_its_node_has_never_answered),
+        TEST(structs_as_keys_become_their_text),
         TEST(a_struct_without_json_is_an_error),
         TEST(what_else_is_wrong_with_a_result_is_said_first),
         TEST(structs_of_async_results_are_encoded),
