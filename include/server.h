@@ -9,7 +9,7 @@
 
 struct server;
 
-/* What the process exits with; rel/beamgate.1 and docs/operations.md list them. */
+/* What the process exits with; rel/beamgate.1 and docs/cli.md list them. */
 enum exit_code {
     EXIT_STOPPED = 0, /* asked to stop, all was closed in order; --check: the file is good */
     EXIT_FAILED = 1,  /* could not start, or cannot go on: a port or the node name is taken, ... */

@@ -4,7 +4,8 @@
 # Every metric must have a row in docs/metrics.md; the counters of limits have theirs in docs/limits.md.
 # Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
 # tests/unit/FILE.c or tests/e2e/FILE.test.js, or `fuzz_X`.
-# The other way round, every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
+# tests/pages.js checks links, and the pages for users.
+# Every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
 # in tests/citations.untested with the reason why no test can state it.
 cd "$(dirname "$0")/.." || exit 1
 bad=0
@@ -63,4 +64,5 @@ for n in $(missing "$untested" "$stated"); do
     echo "$n stands in tests/citations.untested but not in docs/internals/spec"
     bad=1
 done
+node tests/pages.js || bad=1
 exit $bad
