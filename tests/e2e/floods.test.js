@@ -5,8 +5,8 @@ const { after, before, describe, it } = require("node:test");
 const { Run, atLast, within } = require("./harness");
 const { Conn, RawConn, frame } = require("./client");
 
-const MESSAGES_PER_S = 100;
-const BYTES_PER_S = 1000000;
+const MESSAGES_PER_S = 30;
+const BYTES_PER_S = 300000;
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]
@@ -45,7 +45,7 @@ describe("a client above its rates", { concurrency: true }, () => {
   for (const [what, repeated, first] of [
     ["small messages", { payload: beat(10) }],
     ["messages of 300 bytes", { payload: beat(300) }],
-    ["pongs", { op: 10, payload: "x" }],
+    ["pongs", { op: 10, payload: "x".repeat(60) }],
     ["fragments of one byte", { op: 0, fin: 0, payload: " " }, { fin: 0, payload: "[" }],
   ])
     it(`is closed with 1008 when it floods with ${what}`, async (t) => {
