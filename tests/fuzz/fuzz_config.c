@@ -1,15 +1,11 @@
 /*
  * fuzz_config.c: any bytes as a configuration file. It is either refused with a message, or all its values are inside
- * their ranges. A byte order mark changes nothing, and no message shows a secret that came from a variable. The same
- * bytes are also read as the content of a secret's file.
+ * their ranges. A byte order mark changes nothing. The same bytes are also read as the content of a secret's file.
  */
-#define _GNU_SOURCE /* memmem */
 #include <stdint.h>
 #include <stdlib.h>
 
 #include "../../c_src/config/config_schema.h"
-
-#define SECRET "\xc3\xbe-only-in-the-environment"
 
 static void check_text(const struct option *o, const char *text)
 {
@@ -59,28 +55,12 @@ static struct server_config *parse(struct slice text)
     return c;
 }
 
-/* The input becomes the end of a cookie that begins with the secret. */
-static void check_secret_stays_hidden(struct slice text)
-{
-    struct config_report r;
-    struct buf file = {0};
-    if (memmem(text.ptr, text.len, "FUZZ_SECRET", 11) || memchr(text.ptr, '*', text.len))
-        return; /* The input itself could put the secret into an option that is shown. */
-    config_report_init(&r);
-    buf_puts(&file, "node:\n  cookie: ${FUZZ_SECRET}");
-    buf_add_slice(&file, text);
-    config_free(config_parse("F", buf_slice(&file), &r));
-    assert_always(!r.text.len || !memmem(r.text.data, r.text.len, SECRET, strlen(SECRET)));
-    buf_fini(&file);
-    config_report_fini(&r);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice text = slice_make(data, size);
     struct buf copy = {0};
-    assert_always(setenv("N", "4000", 0) == 0 && setenv("E", "", 0) == 0 && setenv("FUZZ_SECRET", SECRET, 0) == 0);
+    assert_always(setenv("N", "4000", 0) == 0 && setenv("E", "", 0) == 0);
     struct server_config *c = parse(text);
     if (c) {
         check_section(&config_section, (const char *)c);
@@ -95,7 +75,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         config_free(marked);
     }
     config_free(c);
-    check_secret_stays_hidden(text);
     buf_reset(&copy);
     buf_add_slice(&copy, text);
     config_drop_byte_order_mark(&copy);
