@@ -50,7 +50,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: beamgate
-          image: beamgate:0.1.0
+          image: beamgate:0.2.0
           args: [--name, "beamgate@$(POD_IP)", /etc/beamgate/beamgate.yml]
           env:
             - name: POD_IP
@@ -78,7 +78,7 @@ spec:
             - {name: run, mountPath: /run/beamgate}
         # Tells other nodes of the cluster which port the gateway has.
         - name: epmd
-          image: beamgate:0.1.0
+          image: beamgate:0.2.0
           command: [epmd]
           securityContext:
             allowPrivilegeEscalation: false
