@@ -137,7 +137,8 @@ struct relay_group {
     uint32_t away_count;
     bool away_unknown;          /* there was no memory for one */
     uint64_t owner;             /* private: the client whose share it takes; 0: none */
-    void *run;                  /* the running part's */
+    void *run;                  /* the running part's, */
+    uint64_t sent_us;           /* and when it last took a message for the group from a sender; 0: never */
     uint32_t members;
     uint32_t active;
     uint32_t admins;   /* active ones */

@@ -48,6 +48,7 @@ uint32_t relay_groups_of(const struct relay_groups *rg, handle_t channel);
 struct relay_process {
     handle_t channel; /* one of this gateway's; HANDLE_NONE: */
     struct slice pid; /* any pid term; empty: nothing, as with nil */
+    bool of_topic;    /* the channel's topic stands for the group, so the channel ends when that is deleted */
 };
 /* relay_create() and relay_join() with a connection, which ends with its process. Clients get RELAY_NOT_READY for a new
  * group until relay_groups_ready(). */

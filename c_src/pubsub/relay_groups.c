@@ -6,7 +6,8 @@
  * encoded once and delivered in slices of the loop's time (fanout.h).
  *
  * Invariants: member->own is the length of the list in member->ends, but while relay.c calls settled(); a connection stands
- * in an audience exactly while its member receives. What is sent to a process is a tuple of fixed shape.
+ * in an audience exactly while its member receives and its holder is not kept. What is sent to a process is a tuple of fixed
+ * shape.
  *
  * What gateways tell each other, to the part "relay": see relay_peers.c.
  */
@@ -22,11 +23,15 @@
 #include "topic.h"
 #include "transcode.h"
 
-static void on_wake(void *ctx)
+void relay_groups_wake(struct relay_groups *rg)
 {
-    struct relay_groups *rg = ctx;
     if (!timer_armed(&rg->soon))
         (void)timer_arm_in(rg->o.timers, &rg->soon, 0);
+}
+
+static void on_wake(void *ctx)
+{
+    relay_groups_wake(ctx);
 }
 
 /* ---- connections --------------------------------------------------------------------------------------- */
@@ -41,6 +46,7 @@ static struct relay_run *run_of(struct relay_groups *rg, struct relay_group *g)
         return NULL;
     audience_init(&run->channels, rg->to_channels);
     audience_init(&run->processes, &rg->to_processes);
+    list_init(&run->missed);
     g->run = run;
     return run;
 }
@@ -51,6 +57,7 @@ static void on_group_ended(void *ctx, struct relay_group *g)
     (void)ctx;
     audience_fini(&run->channels);
     audience_fini(&run->processes);
+    list_remove(&run->missed);
     free(run);
     g->run = NULL;
 }
@@ -67,6 +74,7 @@ static void holder_free(struct relay_groups *rg, struct relay_holder *h)
         map_del(&rg->monitors, slice_make(&h->monitor, sizeof(h->monitor)));
         process_demonitor(rg->o.processes, h->monitor);
     }
+    list_remove(&h->kept);
     free(h);
 }
 
@@ -81,11 +89,17 @@ static void connection_free(struct relay_groups *rg, struct relay_connection *c)
         holder_free(rg, h);
 }
 
+/* Its channel has ended, and it only keeps the member's place. */
+static bool is_kept(const struct relay_connection *c)
+{
+    return list_linked(&c->holder->kept);
+}
+
 /* He has joined by another channel of the same socket, and gets the messages there. */
 static bool is_spare(const struct relay_connection *c)
 {
     const struct relay_connection *other = c->automatic ? c->of->ends : NULL;
-    while (other && (other->automatic || other->socket != c->socket))
+    while (other && (other->automatic || is_kept(other) || other->socket != c->socket))
         other = other->next;
     return other;
 }
@@ -93,7 +107,7 @@ static bool is_spare(const struct relay_connection *c)
 /* To the audience of his group as it is now, if he receives. */
 static void place(struct relay_groups *rg, struct relay_connection *c, bool receives)
 {
-    receives = receives && !is_spare(c);
+    receives = receives && !is_kept(c) && !is_spare(c);
     struct relay_run *run = receives ? run_of(rg, c->of->group) : NULL;
     struct audience *to = !run ? NULL : c->holder->channel != HANDLE_NONE ? &run->channels : &run->processes;
     if (receives && !run && rg->to_channels)
@@ -102,6 +116,7 @@ static void place(struct relay_groups *rg, struct relay_connection *c, bool rece
     if (c->place.of == to)
         return;
     audience_leave(&c->place);
+    c->since_us = rg->o.timers->now_us;
     if (to)
         audience_join(to, &c->place, c->holder->channel);
 }
@@ -114,6 +129,8 @@ static void on_settled(void *ctx, struct relay_member *m)
         m->ends = NULL;
     for (; c; c = next) {
         next = c->next;
+        if (m->own == 0 && c->of_topic && m->said.status != RELAY_GONE)
+            relay_losses_deleted(rg, c->holder->channel);
         if (m->own == 0)
             connection_free(rg, c);
         else
@@ -137,13 +154,33 @@ static void connection_lost(struct relay_groups *rg, struct relay_connection *c)
 }
 
 /* The holder goes with its last connection. */
-static void holder_ended(struct relay_groups *rg, struct relay_holder *h)
+void relay_holder_ended(struct relay_groups *rg, struct relay_holder *h)
 {
     bool last = false;
     while (!last) {
         struct list *first = h->connections.next;
         last = first->next == &h->connections;
         connection_lost(rg, container_of(first, struct relay_connection, held));
+    }
+}
+
+/* The user is back with another connection. */
+static void replace_kept(struct relay_groups *rg, const struct relay_member *m)
+{
+    struct relay_connection *c = m->ends;
+    while (c && !is_kept(c))
+        c = c->next;
+    if (c)
+        connection_lost(rg, c);
+}
+
+/* Its connections stay, and get no messages. Another channel of the socket may get them in its place. */
+static void keep_holder(struct relay_groups *rg, const struct relay_holder *h)
+{
+    for (const struct list *it = h->connections.next; it != &h->connections; it = it->next) {
+        const struct relay_member *m = container_of(it, const struct relay_connection, held)->of;
+        for (struct relay_connection *c = m->ends; c; c = c->next)
+            place(rg, c, relay_receives(m));
     }
 }
 
@@ -158,6 +195,7 @@ static struct relay_holder *holder_new(struct relay_groups *rg, struct slice key
     slice_keep(&at, key);
     h->len = (uint32_t)key.len;
     list_init(&h->connections);
+    list_init(&h->kept);
     if (map_put(&rg->holders, holder_key(h), h) == BG_OK)
         return h;
     free(h);
@@ -267,6 +305,8 @@ static void connection_add(struct relay_groups *rg, struct relay_connection *c, 
     for (struct relay_connection *each = c; each; each = each->next)
         if (each == c || each->automatic)
             place(rg, each, relay_receives(m));
+    if (!list_empty(&rg->kept) && !is_kept(c))
+        replace_kept(rg, m);
 }
 
 void relay_groups_connect(struct relay_groups *rg, struct relay_member *m, handle_t channel)
@@ -305,9 +345,10 @@ static enum relay_answer enter(struct relay_groups *rg, struct slice group, cons
         connection_free(rg, c);
         return a;
     }
+    c->of_topic = p->of_topic;
     connection_add(rg, c, m);
     if (has_ended(rg, h))
-        holder_ended(rg, h);
+        relay_holder_ended(rg, h);
     return a;
 }
 
@@ -361,7 +402,7 @@ static enum relay_type type_of(const char *name)
 static enum relay_answer join_topic(struct relay_groups *rg, const struct channel_config *config, struct slice group,
                                     struct slice user, handle_t channel)
 {
-    const struct relay_process p = {.channel = channel};
+    const struct relay_process p = {.channel = channel, .of_topic = true};
     enum relay_answer a = relay_groups_join(rg, group, user, p);
     if (a != RELAY_NOT_FOUND || !config->relay_create)
         return a;
@@ -396,8 +437,10 @@ static void on_channel_ended(void *ctx, handle_t channel)
 {
     struct relay_groups *rg = ctx;
     struct relay_holder *h = rg->holders.count ? map_get(&rg->holders, slice_make(&channel, sizeof(channel))) : NULL;
-    if (h)
-        holder_ended(rg, h);
+    if (h && list_linked(&h->kept))
+        keep_holder(rg, h);
+    else if (h)
+        relay_holder_ended(rg, h);
     if (rg->user_channels.count)
         relay_users_ended(rg, channel);
 }
@@ -425,14 +468,17 @@ static void deliver_to_process(void *ctx, const struct member *m, struct message
                         "node=%s", log_text(dist_link_node(l)));
 }
 
-static void send_to(struct fanout *f, struct audience *a, const struct buf *payload)
+/* False: the message is dropped. */
+static bool send_to(struct fanout *f, struct audience *a, const struct buf *payload)
 {
     struct message *m = NULL;
     if (buf_ok(payload))
         m = message_new(f, MESSAGE_PUSH, SLICE_NONE, SLICE_NONE, buf_slice(payload));
-    if (m && audience_send(a, m) != BG_OK)
+    bool sent = m && audience_send(a, m) == BG_OK;
+    if (!sent)
         metric_inc(f->metrics, METRIC_RELAY_DROPPED);
     message_unref(m);
+    return sent;
 }
 
 /* the same Response to everybody, as JSON or as {relay_message, Response}. */
@@ -444,14 +490,15 @@ void relay_groups_deliver(struct relay_groups *rg, const struct relay_group *g, 
     if (!run)
         return;
     buf_init(&payload, 0);
-    if (run->channels.count > 0 && response_put(&payload, request_id, &resp, NULL, NULL) == BG_OK)
-        send_to(rg->to_channels, &run->channels, &payload);
+    if (run->channels.count > 0 && (response_put(&payload, request_id, &resp, NULL, NULL) != BG_OK ||
+                                    !send_to(rg->to_channels, &run->channels, &payload)))
+        relay_losses_missed(rg, run, rg->o.timers->now_us);
     buf_reset(&payload);
     if (run->processes.count > 0) {
         term_put_tuple(&payload, 2);
         term_put_atom(&payload, "relay_message");
         response_put_term(&payload, request_id, &resp);
-        send_to(&rg->to_processes, &run->processes, &payload);
+        (void)send_to(&rg->to_processes, &run->processes, &payload);
     }
     buf_fini(&payload);
 }
@@ -536,6 +583,7 @@ const char *relay_groups_send(struct relay_groups *rg, const struct relay_messag
         return "Relay unavailable";
     }
     *recipients = g->ends;
+    g->sent_us = rg->o.timers->now_us;
     relay_groups_deliver(rg, g, m->request_id, buf_slice(&result));
     relay_peers_send(rg, g, m->request_id, buf_slice(&result));
     buf_fini(&result);
@@ -554,13 +602,14 @@ static void on_soon(struct timer *t)
     enum { SLICE_US = 1000, AT_ONCE = 50 };
     struct relay_groups *rg = container_of(t, struct relay_groups, soon);
     uint64_t end = clock_now_us() + SLICE_US;
-    bool work, users;
+    bool more;
     do {
-        work = relay_work(&rg->relay, AT_ONCE);
-        users = relay_users_work(rg, AT_ONCE);
-    } while ((work || users) && clock_now_us() < end);
+        more = relay_work(&rg->relay, AT_ONCE);
+        more = relay_users_work(rg, AT_ONCE) || more;
+        more = relay_losses_work(rg, AT_ONCE) || more;
+    } while (more && clock_now_us() < end);
     relay_peers_tell(rg);
-    if (work || users)
+    if (more)
         on_wake(rg);
 }
 
@@ -581,7 +630,7 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
     (void)self;
     (void)reason;
     if (h)
-        holder_ended(rg, h);
+        relay_holder_ended(rg, h);
 }
 
 static const struct process_ops process_ops_of_groups = {.kind = "relay", .exit = process_stay, .down = on_down};
@@ -630,6 +679,7 @@ struct relay_groups *relay_groups_new(const struct relay_groups_options *o, stru
     map_init(&rg->user_channels);
     list_init(&rg->fresh);
     list_init(&rg->peers);
+    relay_losses_start(rg);
     rg->soon.fn = on_soon;
     rg->minute.fn = on_minute;
     if (start(rg) != BG_OK) {
@@ -651,8 +701,10 @@ bool relay_groups_ready(const struct relay_groups *rg)
 
 void relay_groups_leave(struct relay_groups *rg)
 {
-    if (rg)
-        rg->leaves = true;
+    if (!rg)
+        return;
+    rg->leaves = true;
+    relay_peers_leave(rg);
 }
 
 void relay_groups_end(struct relay_groups *rg)
@@ -662,13 +714,14 @@ void relay_groups_end(struct relay_groups *rg)
     if (!rg || !rg->to_channels)
         return;
     for (size_t pos = 0; (h = map_next(&rg->holders, &pos, NULL)) != NULL; pos--)
-        holder_ended(rg, h);
+        relay_holder_ended(rg, h);
     for (uint32_t pos = 0; (g = slots_next(&rg->relay.groups, &pos, NULL)) != NULL;)
         if (g->run)
             on_group_ended(rg, g);
     fanout_fini(&rg->to_processes);
     relay_users_end(rg);
     relay_peers_end(rg);
+    relay_losses_end(rg);
     rg->to_channels = NULL;
     rg->watch = (struct channel_watch){.ctx = rg};
 }

@@ -174,7 +174,7 @@ describe("the library's guide", () => {
     assert.equal(await relay(1, "unmute_member", '"room_3", "admin", "bob"'), ":ok");
     assert.equal(await relay(1, "leave_group", '"room_3", "bob"'), ":ok");
     assert.equal((await bob.send("room_3", "z")).error, "Not a member of this group");
-    assert.equal(await relay(1, "delete_group", '"room_3"'), ":ok");
+    assert.equal(await relay(1, "delete_group", '"room_3"'), ":ok"); // his channel stays, since he has left
     assert.equal((await bob.send("room_3", "z")).error, "Group not found");
     await bob.quiet();
     bob.leave();

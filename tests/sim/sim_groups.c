@@ -1,10 +1,13 @@
 /*
  * sim_groups.c: relay groups and broadcasts on three gateways that only exist here: the real relay*.c, relay_groups.c,
  * relay_peers.c, topics.c, history.c and fanout.c, with channels that come and go, links between gateways that are slow, fail
- * and come back, and clocks that jump.
+ * and come back, gateways that are killed or stopped and start anew, and clocks that jump.
  *
  * What must hold: a client gets each message at most once, and those of one sender to one group in their order; exactly once while it
  * stays in the group and its gateway is connected. When all have heard everything, all gateways say the same.
+ * A client that has missed a message over a failed link is told so by the end of its channel, and so is one whose group is
+ * deleted; nobody is told while nothing fails. A group that the application has created has its type everywhere, and no admin but
+ * the application's, whatever clients have created meanwhile.
  *
  * Two nodes broadcast on the same topics. Their messages come to each gateway in their order, but late, and those of the two in any
  * order. A client gets each one between its join and its end; who comes back, to any gateway, gets those that it has missed, or is
@@ -39,6 +42,8 @@ struct chan {
     bool open;
     handle_t process;
     bool settled; /* a member, and all gateways know */
+    uint8_t due[MESSAGES]; /* it gets these, or is told, whatever becomes of the links */
+    bool known;   /* it was settled once */
     uint32_t gateway, user, group;
     int last[GROUPS][GATEWAYS][USERS]; /* the last message of each sender to each group */
     uint8_t got[MESSAGES], owed[MESSAGES];
@@ -60,6 +65,11 @@ struct groups {
     struct chan chan[CHANNELS];
     uint32_t chans, messages;
     uint32_t from[MESSAGES][3]; /* group, gateway and user */
+    bool has_failed;            /* a link has failed or come up, or a group has ended, since all was settled */
+    bool left[USERS][GROUPS];   /* the user has left the group once, which ends no channel */
+    bool sender_known[MESSAGES]; /* all gateways know a channel of its sender, which is open */
+    bool made[GROUPS];          /* by the application, and not deleted */
+    uint8_t made_at[GROUPS];    /* on which gateways, as bits; it may end with each of them */
     uint32_t news;              /* broadcasts so far */
     uint8_t topic[EVENTS];      /* a group for each of them */
     uint64_t no_delay_us;       /* when none was on its way */
@@ -94,7 +104,8 @@ static void put_row(void *owner, handle_t self, struct process_row *row)
     row->parent = self;
 }
 
-static const struct process_ops channel_ops = {.kind = "channel", .row = put_row};
+static void on_exit_signal(void *owner, handle_t self, struct slice from_pid, struct slice reason, bool kill);
+static const struct process_ops channel_ops = {.kind = "channel", .row = put_row, .exit = on_exit_signal};
 
 static const struct session *session_of(void *ctx, handle_t channel)
 {
@@ -160,7 +171,7 @@ static void got(struct groups *w, struct chan *c, uint32_t number)
     sim_rule(w->s, (int)number > *last, "channel %td gets message %u after %d", c - w->chan, number, *last);
     *last = (int)number;
     c->got[number] = 1;
-    c->owed[number] = 0;
+    c->owed[number] = c->due[number] = 0;
 }
 
 static void got_news(struct groups *w, struct chan *c, const struct message *msg)
@@ -331,16 +342,13 @@ static void end_delays(struct groups *w, bool all)
 
 /* ---- events ---- */
 
-static void event_join(struct groups *w)
+static void join(struct groups *w, uint32_t gateway, uint32_t user, uint32_t group)
 {
     static const struct channel_config config = {.topic = "room:*", .relay_group = "{topic_rest}", .relay_create = "public"};
-    uint32_t gateway = sim_random(w->s, GATEWAYS);
     if (w->chans == CHANNELS || !relay_groups_ready(w->rg[gateway]))
         return;
     struct chan *c = &w->chan[w->chans++];
-    *c = (struct chan){.open = true, .gateway = gateway};
-    c->user = sim_random(w->s, USERS);
-    c->group = sim_random(w->s, GROUPS);
+    *c = (struct chan){.open = true, .gateway = gateway, .user = user, .group = group};
     memset(c->last, 0xff, sizeof(c->last));
     const struct session who = {.user_id = user_id(c->user)};
     const struct channel_watch *watch = w->edge[c->gateway].phoenix.watch[0];
@@ -354,6 +362,12 @@ static void event_join(struct groups *w)
     watch->joined(watch->ctx, c->process, &config, &who, topic);
     buf_fini(&reason);
     hear(w, c);
+}
+
+static void event_join(struct groups *w)
+{
+    uint32_t gateway = sim_random(w->s, GATEWAYS), user = sim_random(w->s, USERS);
+    join(w, gateway, user, sim_random(w->s, GROUPS));
 }
 
 /* Somebody becomes a member with all his sockets. */
@@ -374,18 +388,76 @@ static struct chan *pick(struct groups *w)
     return NULL;
 }
 
-static void event_close(struct groups *w)
+static void close_channel(struct groups *w, struct chan *c)
 {
-    struct chan *c = pick(w);
-    if (!c)
-        return;
     sim_trace(w->s, "channel %td ends", c - w->chan);
     const struct channel_watch *watch = w->edge[c->gateway].phoenix.watch[0];
     c->open = false;
+    for (uint32_t n = 0; n < w->messages; n++)
+        w->sender_known[n] = w->sender_known[n] && (w->from[n][1] != c->gateway || w->from[n][2] != c->user);
     topics_leave(&w->edge[c->gateway].phoenix.topics, &c->hears);
     forgive(c);
     watch->ended(watch->ctx, c->process);
     process_end_atom(w->processes[c->gateway], c->process, "shutdown");
+}
+
+static void event_close(struct groups *w)
+{
+    struct chan *c = pick(w);
+    if (c)
+        close_channel(w, c);
+}
+
+/* phx_error. The member keeps the place. */
+static void on_exit_signal(void *owner, handle_t self, struct slice from_pid, struct slice reason, bool kill)
+{
+    struct groups *w = world;
+    struct chan *c = owner;
+    const struct relay *r = relay_groups_rules(w->rg[c->gateway]);
+    uint32_t members = r->joined;
+    (void)self;
+    (void)from_pid;
+    sim_trace(w->s, "channel %td is told: %.*s", c - w->chan, (int)reason.len - 2, (const char *)reason.ptr + 2);
+    sim_rule(w->s, !kill && (term_is_atom(reason, "relay_messages_missed") || term_is_atom(reason, "relay_group_deleted")),
+             "a channel is ended for an unknown reason");
+    sim_rule(w->s, w->has_failed || !c->settled, "channel %td is ended while nothing has failed", c - w->chan);
+    close_channel(w, c);
+    sim_rule(w->s, r->joined == members, "the user of channel %td has lost a membership", c - w->chan);
+}
+
+/* Nobody is owed anything by a group that may end. */
+static void forgive_group(struct groups *w, uint32_t group)
+{
+    w->has_failed = true;
+    for (struct chan *c = w->chan; c < w->chan + w->chans; c++)
+        if (c->group == group) {
+            forgive(c);
+            c->known = false;
+            memset(c->due, 0, sizeof(c->due));
+        }
+}
+
+static void event_create(struct groups *w)
+{
+    static const struct relay_new new = {.type = RELAY_STRICT_PRIVATE};
+    uint32_t gateway = sim_random(w->s, GATEWAYS), group = sim_random(w->s, GROUPS);
+    const struct relay_group *g = relay_group(relay_groups_rules(w->rg[gateway]), group_id(group));
+    bool is_ours = g && g->type == RELAY_STRICT_PRIVATE;
+    enum relay_answer a = relay_groups_create(w->rg[gateway], group_id(group), &new, SLICE_LIT("boss"), (struct relay_process){0});
+    sim_trace(w->s, "the application creates g%u on gateway %u: %s", group, gateway, relay_words[a]);
+    sim_rule(w->s, a == (is_ours ? RELAY_ALREADY_EXISTS : RELAY_OK), "the application cannot create its group");
+    if (a != RELAY_OK)
+        return;
+    forgive_group(w, group);
+    w->made_at[group] |= (uint8_t)(1u << gateway);
+    w->made[group] = true;
+}
+
+static void event_accept(struct groups *w)
+{
+    const struct chan *c = pick(w);
+    if (c)
+        (void)relay_accept(relay_groups_rules(w->rg[c->gateway]), group_id(c->group), SLICE_LIT("boss"), user_id(c->user));
 }
 
 /* The user leaves with all his connections, wherever they are. */
@@ -397,8 +469,13 @@ static void event_leave(struct groups *w)
     sim_trace(w->s, "u%u leaves g%u on gateway %u", c->user, c->group, c->gateway);
     (void)relay_leave(relay_groups_rules(w->rg[c->gateway]), group_id(c->group), user_id(c->user));
     for (uint32_t i = 0; i < w->chans; i++)
-        if (w->chan[i].user == c->user && w->chan[i].group == c->group)
+        if (w->chan[i].user == c->user && w->chan[i].group == c->group) {
             forgive(&w->chan[i]);
+            w->chan[i].known = false;
+            memset(w->chan[i].due, 0, sizeof(c->due));
+        }
+    w->left[c->user][c->group] = true;
+    memset(w->sender_known, 0, sizeof(w->sender_known));
 }
 
 static void event_send(struct groups *w)
@@ -421,8 +498,9 @@ static void event_send(struct groups *w)
         struct chan *to = &w->chan[i];
         bool linked = to->gateway == c->gateway || w->gateways[c->gateway].linked[to->gateway];
         to->owed[w->messages] = to->settled && to->group == c->group && linked;
+        to->due[w->messages] = to->known && to->group == c->group;
     }
-    w->messages++;
+    w->sender_known[w->messages++] = c->settled;
 }
 
 static bool pass(struct groups *w, uint32_t from, uint32_t to)
@@ -461,6 +539,7 @@ static void event_time(struct groups *w)
 static void link_gateways(struct groups *w, uint32_t a, uint32_t b, bool up)
 {
     const uint32_t ends[2][2] = {{a, b}, {b, a}};
+    w->has_failed = true;
     for (int i = 0; i < 2; i++) {
         struct gateways *g = &w->gateways[ends[i][0]];
         g->linked[ends[i][1]] = up;
@@ -480,6 +559,34 @@ static void event_link(struct groups *w)
     link_gateways(w, a, b, up);
 }
 
+static void start_groups(struct groups *w, uint32_t i);
+
+/* A gateway is killed, and starts anew without links. What only it knew is gone. */
+static void event_restart(struct groups *w)
+{
+    uint32_t at = sim_random(w->s, GATEWAYS);
+    sim_trace(w->s, "gateway %u is killed and starts anew", at);
+    for (struct chan *c = w->chan; c < w->chan + w->chans; c++) {
+        forgive(c);
+        for (uint32_t n = 0; n < w->messages; n++) /* it cannot tell any more; R-115 covers those who knew its members */
+            if (w->from[n][1] == at && !(w->gateways[at].linked[c->gateway] && !w->has_failed && w->sender_known[n]))
+                c->due[n] = 0;
+    }
+    for (uint32_t other = 0; other < GATEWAYS; other++)
+        if (w->gateways[at].linked[other])
+            link_gateways(w, at, other, false);
+    for (struct chan *c = w->chan; c < w->chan + w->chans; c++)
+        if (c->open && c->gateway == at)
+            close_channel(w, c);
+    for (uint32_t group = 0; group < GROUPS; group++)
+        if (w->made_at[group] & (1u << at))
+            w->made[group] = false;
+    relay_groups_free(w->rg[at]);
+    w->edge[at].phoenix.watches = 0;
+    w->has_failed = true;
+    start_groups(w, at);
+}
+
 /* ---- when everybody has heard everything ---- */
 
 static void all_equal(struct groups *w, uint32_t group)
@@ -490,6 +597,17 @@ static void all_equal(struct groups *w, uint32_t group)
         sim_rule(w->s, !g == !first && (!g || (g->members == first->members && g->ends == first->ends)),
                  "g%u has %u members and %u connections on gateway 0, %u and %u on gateway %u", group, first ? first->members : 0,
                  first ? first->ends : 0, g ? g->members : 0, g ? g->ends : 0, i);
+    }
+}
+
+/* */
+static void is_the_applications(struct groups *w, uint32_t group)
+{
+    for (uint32_t i = 0; i < GATEWAYS; i++) {
+        const struct relay_group *g = relay_group(relay_groups_rules(w->rg[i]), group_id(group));
+        const struct relay_member *boss = g ? relay_member(g, SLICE_LIT("boss")) : NULL;
+        sim_rule(w->s, boss && boss->said.admin && g->type == RELAY_STRICT_PRIVATE && g->admins == 1,
+                 "g%u is not the application's on gateway %u", group, i);
     }
 }
 
@@ -513,20 +631,44 @@ static void settle(struct groups *w)
             for (uint32_t to = 0; to < GATEWAYS; to++)
                 while (from != to && pass(w, from, to))
                     quiet = 0;
+        for (uint32_t i = 0; i < GATEWAYS; i++) /* the time of a kept membership has just run out */
+            if (relay_groups_rules(w->rg[i])->news_count)
+                quiet = 0;
     }
-    for (uint32_t group = 0; group < GROUPS; group++)
+    for (uint32_t group = 0; group < GROUPS; group++) {
         all_equal(w, group);
+        if (w->made[group])
+            is_the_applications(w, group);
+        w->made_at[group] = 0;
+    }
+    w->has_failed = false;
     for (uint32_t i = 0; i < w->chans; i++) {
         struct chan *c = &w->chan[i];
         for (uint32_t n = 0; n < w->messages; n++)
             sim_rule(w->s, !c->owed[n], "channel %u has not got message %u", i, n);
+        for (uint32_t n = 0; c->open && n < w->messages; n++)
+            sim_rule(w->s, !c->due[n], "channel %u has missed message %u and is not told", i, n);
         if (c->open)
             has_all_news(w, c);
         const struct relay_group *g = relay_group(relay_groups_rules(w->rg[c->gateway]), group_id(c->group));
         const struct relay_member *m = g ? relay_member(g, user_id(c->user)) : NULL;
         sim_rule(w->s, !c->settled || m, "channel %u is no member any more", i);
-        c->settled = c->open && m && m->own == open_channels(w, c);
+        sim_rule(w->s, !c->open || m || w->left[c->user][c->group], "channel %u is in no group and is not told", i);
+        c->known = c->settled = c->open && m && relay_receives(m) && !w->left[c->user][c->group] && m->own >= open_channels(w, c);
     }
+}
+
+/* The application deletes a group that all know; all hear of it before it creates the next. */
+static void event_delete(struct groups *w)
+{
+    uint32_t gateway = sim_random(w->s, GATEWAYS), group = sim_random(w->s, GROUPS);
+    settle(w);
+    sim_trace(w->s, "the application deletes g%u on gateway %u", group, gateway);
+    if (relay_delete(relay_groups_rules(w->rg[gateway]), group_id(group), SLICE_NONE) != RELAY_OK)
+        return;
+    w->made[group] = false;
+    forgive_group(w, group);
+    settle(w);
 }
 
 /* ---- a run ---- */
@@ -535,14 +677,13 @@ static const struct {
     uint32_t weight;
     void (*happen)(struct groups *w);
 } events[] = {
-    {13, event_join}, {1, event_join_wide}, {8, event_close}, {2, event_leave}, {20, event_send}, {12, event_news}, {25, event_pass}, {16, event_time}, {1, event_link}, {2, settle},
+    {130, event_join}, {10, event_join_wide}, {70, event_close}, {6, event_leave}, {200, event_send}, {120, event_news},
+    {220, event_pass}, {160, event_time}, {12, event_link}, {20, settle}, {4, event_create}, {40, event_accept},
+    {3, event_delete}, {5, event_restart},
 };
 
 static void start(struct groups *w, uint32_t i)
 {
-    static char legacy[] = "legacy", service[] = "relay";
-    static const struct relay_groups_settings set = {
-        .trust_mode = legacy, .max_groups = 100, .max_members = 1000, .service = service};
     struct edge *ed = &w->edge[i];
     snprintf(w->self[i].name, sizeof(w->self[i].name), "gw%u@h", i);
     w->processes[i] = ed->phoenix.processes = process_table_new(&w->self[i], &w->s->cluster, &w->s->metrics, 2 * CHANNELS);
@@ -551,6 +692,15 @@ static void start(struct groups *w, uint32_t i)
     client_bufs_init(&ed->transports.bufs, &w->s->timers, &w->s->metrics, 100000000);
     fanout_init(&ed->phoenix.fanout, &w->s->timers, &w->s->metrics, &ed->transports.bufs, deliver, ed);
     topics_init(&ed->phoenix.topics, &ed->phoenix.fanout, 1000000, history_limits, NULL);
+    start_groups(w, i);
+}
+
+static void start_groups(struct groups *w, uint32_t i)
+{
+    static char legacy[] = "legacy", service[] = "relay";
+    static const struct relay_groups_settings set = {
+        .trust_mode = legacy, .max_groups = 100, .max_members = 1000, .service = service};
+    struct edge *ed = &w->edge[i];
     const struct relay_groups_options o = {.settings = &set,
                                            .self = &w->self[i],
                                            .processes = w->processes[i],
@@ -571,7 +721,7 @@ void sim_groups_run(struct sim *s)
         start(w, i);
     for (uint32_t n = 0; n < EVENTS; n++) {
         uint32_t i = 0;
-        for (uint32_t at = sim_random(s, 100); at >= events[i].weight; i++)
+        for (uint32_t at = sim_random(s, 1000); at >= events[i].weight; i++)
             at -= events[i].weight;
         s->step++;
         events[i].happen(w);
