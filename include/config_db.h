@@ -60,6 +60,8 @@ size_t config_db_remove_if(struct config_db *db, bool (*fits)(void *ctx, const s
 /* Removes every entry and every operator's word. */
 void config_db_clear(struct config_db *db);
 size_t config_db_count(const struct config_db *db);
+/* Whether some entry, disabled or not, sends messages to relay groups. */
+bool config_db_offers_relay(const struct config_db *db);
 /* Every entry, disabled ones too, in no order: start with *pos = 0. The store must not change meanwhile. */
 struct fun_config *config_db_next(const struct config_db *db, size_t *pos);
 /* The same in the order of service, type and version; of one service, or of all when it is SLICE_NONE. The caller frees

@@ -246,6 +246,7 @@ enum relay_answer relay_unmute(struct relay *r, struct slice group, struct slice
 void relay_end_added(struct relay *r, struct relay_member *m);
 void relay_end_lost(struct relay *r, struct relay_member *m);
 
+#define RELAY_PENDING_TEXT "Pending membership: wait for acceptance"
 /* NULL when the user may send so many bytes to the group, else the error for him. *g: the group. */
 const char *relay_refusal(const struct relay *r, struct slice group, struct slice user, size_t bytes,
                           struct relay_group **g);

@@ -97,8 +97,8 @@ struct native_call {
 
 struct native_ops {
     void *ctx;
-    /* A function that no service offers, but this gateway itself; or NULL. */
-    struct fun_config *(*find)(void *ctx, struct slice service, struct slice request_type);
+    /* A function that no service offers, but this gateway itself; or NULL. db has what the services offer. */
+    struct fun_config *(*find)(void *ctx, const struct config_db *db, struct slice service, struct slice request_type);
     /* Appends the result, a term, and returns NULL; or returns the error for the client. */
     const char *(*run)(void *ctx, const struct native_call *call, struct buf *result);
 };

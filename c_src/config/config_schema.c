@@ -519,7 +519,7 @@ TABLES(pubsub, PUBSUB);
     R##_NUMBER(relay_groups_settings, max_groups, false, 1, 10000000, 100000) \
     R##_NUMBER(relay_groups_settings, max_members, false, 1, 100000000, 1000000) \
     R##_NUMBER(relay_groups_settings, max_group_size, false, 0, 100000000, 0) \
-    R##_NUMBER(relay_groups_settings, max_message_bytes, false, 0, 1024 * MiB, 0) \
+    R##_NUMBER(relay_groups_settings, max_message_bytes, false, 0, 1024 * MiB, MiB / 2) \
     R##_NUMBER(relay_groups_settings, max_recipients, false, 0, 100000000, 0) \
     R##_SWITCH(relay_groups_settings, delete_empty, TOGGLE_OFF) \
     R##_TEXT(relay_groups_settings, service, false, 255, "relay", check_bare_name) \

@@ -68,6 +68,7 @@ struct config_db {
     size_t max;
     uint64_t marks;  /* never begins anew, as sources come and go */
     uint64_t losses;
+    size_t relays; /* entries that send messages to relay groups */
     struct metrics *metrics;
 };
 
@@ -316,6 +317,16 @@ static void group_remove(struct config_db *db, struct group *g, struct entry *e)
     free(g);
 }
 
+static bool is_relay(const struct fun_config *fc)
+{
+    return fc && fc->is_native && (slice_is(fc->mfa.function, "handle_relay") || slice_is(fc->mfa.function, "relay_msg"));
+}
+
+bool config_db_offers_relay(const struct config_db *db)
+{
+    return db->relays > 0;
+}
+
 /* The last of all[] takes the free place: the order there means nothing. */
 static void entry_remove(struct config_db *db, struct entry *e)
 {
@@ -324,6 +335,7 @@ static void entry_remove(struct config_db *db, struct entry *e)
     last->at = e->at;
     source_leave(db, e);
     group_remove(db, e->group, e);
+    db->relays -= is_relay(e->fc);
     fun_config_unref(e->fc);
     free(e);
     metric_dec(db->metrics, METRIC_CONFIGS);
@@ -334,6 +346,8 @@ static void entry_set(struct config_db *db, struct entry *e, struct fun_config *
 {
     if (e->fc != fc)
         e->declared_disabled = fc->disabled;
+    db->relays += is_relay(fc);
+    db->relays -= is_relay(e->fc);
     fun_config_ref(fc);
     fun_config_unref(e->fc);
     e->fc = fc;

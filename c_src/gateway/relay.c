@@ -290,7 +290,7 @@ const char *relay_refusal(const struct relay *r, struct slice group, struct slic
                           struct relay_group **g)
 {
     static const char *const by_status[] = {
-        [RELAY_PENDING] = "Pending membership: wait for acceptance",
+        [RELAY_PENDING] = RELAY_PENDING_TEXT,
         [RELAY_MUTED] = "You are muted and cannot send messages",
     };
     if (r->o.max_message_bytes && bytes > r->o.max_message_bytes)

@@ -11,7 +11,7 @@ void gateway_set_native(struct gateway *gw, const struct native_ops *ops)
 
 struct fun_config *native_find(const struct gateway *gw, struct slice service, struct slice type)
 {
-    return gw->native ? gw->native->find(gw->native->ctx, service, type) : NULL;
+    return gw->native ? gw->native->find(gw->native->ctx, gw->o.db, service, type) : NULL;
 }
 
 bool native_asks(const struct fun_config *fc)

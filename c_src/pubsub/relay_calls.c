@@ -10,12 +10,27 @@
 #include "json.h"
 #include "log.h"
 #include "term_pairs.h"
+#include "token_bucket.h"
 #include "transcode.h"
+
+/* What the answers of group_info may cost. Askers share a bucket only when their keyed hashes collide. */
+enum { INFO_MEMBERS_MAX = 1000, INFO_BYTES_MAX = 512 * 1024, INFO_BYTES_PER_S = 256 * 1024, INFO_BUCKETS = 4096 };
+
+struct relay_calls {
+    struct relay_groups *rg;
+    struct slice service;
+    struct fun_config *functions[RELAY_FUNCTIONS]; /* NULL: not allowed */
+    bool by_default;                               /* client_functions names none */
+    struct native_ops ops;
+    struct token_rate info_rate;
+    struct token_bucket info_bytes[INFO_BUCKETS];
+};
 
 /* ---- arguments ----------------------------------------------------------------------------------------- */
 
 /* A client's call with its arguments. Texts lie in the rooms where they had escapes. */
 struct asked_call {
+    struct relay_calls *calls;
     struct relay_groups *rg;
     const struct native_call *call;
     struct buf rooms[2];
@@ -94,23 +109,49 @@ static const char *run_join(struct asked_call *c, struct buf *out)
                                     (struct relay_process){.channel = c->call->channel}), out);
 }
 
-/* Of one's own groups only, and not of all members where these are many. */
-static const char *run_info(struct asked_call *c, struct buf *out)
+/* Returns how many places of the group's table it has looked at. */
+static size_t put_info(const struct relay_group *g, struct buf *out)
 {
-    enum { MEMBERS_SHOWN_MAX = 1000 };
-    const struct relay_group *g = relay_group(relay_groups_rules(c->rg), text_arg(c, 0, "group_id"));
     const struct relay_member *m;
-    if (!g || !relay_member(g, c->call->user))
-        return relay_words[g ? RELAY_NO_MEMBER : RELAY_NOT_FOUND];
-    relay_put_info_head(g, out);
+    size_t pos = 0;
+    struct term_list_mark info = term_map_open(out);
+    pair_binary(out, "group_id", relay_group_id(g));
+    pair_atom(out, "group_type", relay_type_names[g->type]);
+    pair_key(out, "members");
+    info.count = 3;
     struct term_list_mark map = term_map_open(out);
-    for (size_t pos = 0; map.count < MEMBERS_SHOWN_MAX && (m = map_next(&g->users, &pos, NULL)) != NULL;) {
+    while (map.count < INFO_MEMBERS_MAX && out->len < INFO_BYTES_MAX && (m = map_next(&g->users, &pos, NULL)) != NULL) {
         if (!m->there)
             continue;
         relay_put_member(m, true, out);
         map.count++;
     }
     term_map_close(out, &map);
+    if (map.count < g->members) {
+        pair_flag(out, "truncated", true);
+        pair_uint(out, "member_count", g->members);
+        info.count += 2;
+    }
+    term_map_close(out, &info);
+    return pos;
+}
+
+/* For accepted members only. A small request has a large answer here, so the asker pays by its size. */
+static const char *run_info(struct asked_call *c, struct buf *out)
+{
+    struct relay *r = relay_groups_rules(c->rg);
+    const struct relay_group *g = relay_group(r, text_arg(c, 0, "group_id"));
+    const struct relay_member *m = g ? relay_member(g, c->call->user) : NULL;
+    struct token_bucket *paid = &c->calls->info_bytes[c->call->client % INFO_BUCKETS];
+    uint64_t now_us = r->o.timers->now_us;
+    if (!m)
+        return relay_words[g ? RELAY_NO_MEMBER : RELAY_NOT_FOUND];
+    if (!relay_receives(m))
+        return RELAY_PENDING_TEXT;
+    if (token_bucket_debt_us(paid, &c->calls->info_rate, now_us))
+        return "rate_limited";
+    size_t looked_at = put_info(g, out);
+    (void)token_bucket_take(paid, &c->calls->info_rate, now_us, (uint32_t)(out->len + looked_at));
     return NULL;
 }
 
@@ -167,25 +208,24 @@ static const struct {
     [RELAY_FN_UNMUTE] = {run_unmute, "user_id", false},
 };
 
-struct relay_calls {
-    struct relay_groups *rg;
-    struct slice service;
-    struct fun_config *functions[RELAY_FUNCTIONS]; /* NULL: not allowed */
-    struct native_ops ops;
-};
-
-static struct fun_config *find(void *ctx, struct slice service, struct slice request_type)
+/* Beside a FunConfig for handle_relay, relay_msg would be a way round its permission, limits and hooks. */
+static struct fun_config *find(void *ctx, const struct config_db *db, struct slice service, struct slice request_type)
 {
     const struct relay_calls *rc = ctx;
     enum relay_function f = slice_eq(service, rc->service) ? relay_function_of(request_type) : RELAY_FUNCTIONS;
+    if (f == RELAY_FN_SEND && rc->by_default && config_db_offers_relay(db)) {
+        log_limited(LOG_WARNING, "relay", "relay_msg is not offered, because a FunConfig offers handle_relay",
+                    "hint=\"%s\"", "call that function, or name relay_msg in relay_groups.client_functions");
+        return NULL;
+    }
     return f < RELAY_FUNCTIONS ? rc->functions[f] : NULL;
 }
 
 /* handle_relay is what the library's guide names: the same as relay_msg. */
 static const char *run(void *ctx, const struct native_call *call, struct buf *result)
 {
-    const struct relay_calls *rc = ctx;
-    struct asked_call c = {.rg = rc->rg, .call = call};
+    struct relay_calls *rc = ctx;
+    struct asked_call c = {.calls = rc, .rg = rc->rg, .call = call};
     enum relay_function f = slice_is(call->function, "handle_relay") ? RELAY_FN_SEND : relay_function_of(call->function);
     if (f == RELAY_FUNCTIONS)
         return "unsupported function";
@@ -260,6 +300,8 @@ struct relay_calls *relay_calls_new(struct relay_groups *rg, const struct relay_
     if (!rc)
         return NULL;
     *rc = (struct relay_calls){.rg = rg, .service = slice_str(set->service), .ops = {.ctx = rc, .find = find, .run = run}};
+    rc->by_default = set->client_functions_count == 0;
+    rc->info_rate = token_rate_make(INFO_BYTES_PER_S, INFO_BYTES_PER_S);
     for (unsigned f = 0; f < RELAY_FUNCTIONS; f++) {
         rc->functions[f] = is_allowed(set, f) ? make(set, f) : NULL;
         if (is_allowed(set, f) && !rc->functions[f]) {

@@ -551,8 +551,9 @@ static void tell_rejected(const struct relay_groups *rg, const char *reason)
 /* As the library measures it: a text by its bytes, all else by its term. */
 static size_t message_bytes(const struct relay_groups *rg, struct slice message)
 {
+    enum { GROWTH_MAX = 16 }; /* no term is so much larger than its JSON, so most messages need no measuring */
     struct slice text;
-    if (rg->relay.o.max_message_bytes == 0)
+    if (rg->relay.o.max_message_bytes == 0 || message.len * GROWTH_MAX <= rg->relay.o.max_message_bytes)
         return 0;
     if (json_kind(message) != JSON_STRING)
         return json_term_size(message, &json_limits_checked);
