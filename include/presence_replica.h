@@ -15,7 +15,7 @@
 struct presence_budget {
     size_t bytes; /* held now */
     size_t message_bytes; /* of messages that are not taken in yet; apart, since they may tell who has left */
-    size_t max_bytes;     /* of each of the two */
+    size_t max_bytes;     /* of each of the two; a message that is alone may be larger */
     uint64_t refused;   /* presences of other nodes that had no room */
     uint64_t malformed; /* messages found to be so in presence_replica_work() */
 };
@@ -67,6 +67,9 @@ struct presence_replica_options {
 struct presence_replica *presence_replica_new(const struct presence_replica_options *o) MUST_CHECK;
 /* Forgets everybody without a word. NULL is allowed. */
 void presence_replica_free(struct presence_replica *r);
+
+/* Replaces presence_replica_options.silence_us. */
+void presence_replica_set_silence(struct presence_replica *r, uint64_t silence_us);
 
 /* Somebody joins here. pid: the term of a process of its own (T-055). key: text. meta: a map term with phx_ref. NULL: no
  * room, or meta has no phx_ref. */

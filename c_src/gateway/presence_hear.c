@@ -501,7 +501,7 @@ static int keep_letter(struct presence_replica *r, struct slice node, struct sli
 {
     struct presence_budget *b = r->o.budget;
     size_t size = sizeof(struct letter) + node.len + msg.len;
-    if (b->message_bytes + size > b->max_bytes)
+    if (b->message_bytes > 0 && b->message_bytes + size > b->max_bytes)
         return BG_ELIMIT;
     struct letter *l = calloc(1, size);
     if (!l)
@@ -558,6 +558,11 @@ static void ask_again(struct presence_replica *r, struct other *n)
     n->partial = false;
     n->clock = 0;
     presence_ask(r, other_name(n), n);
+}
+
+void presence_replica_set_silence(struct presence_replica *r, uint64_t silence_us)
+{
+    r->o.silence_us = silence_us;
 }
 
 void presence_replica_look(struct presence_replica *r, uint64_t now_us)

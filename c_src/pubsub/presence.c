@@ -16,8 +16,6 @@
 enum { SHARDS_MAX = 256 };
 #define GATHER_US UINT64_C(1500000) /* T-057 */
 #define BACKLOG_US UINT64_C(50000)
-#define SIGN_OF_LIFE_US UINT64_C(5000000) /* T-025 */
-#define SILENCE_US UINT64_C(45000000)
 #define POOL_SIZE_US UINT64_C(5000000)
 
 static const char dispatcher[] = "Elixir.Phoenix.PubSub";
@@ -47,7 +45,10 @@ static void plan(struct shard *s)
     if (s->tracker->of->ended)
         return;
     bool news = presence_replica_has_news(s->replica);
-    uint64_t at = news ? s->news_us + (s->full ? BACKLOG_US : GATHER_US) : s->beat_us + SIGN_OF_LIFE_US;
+    uint64_t at = s->beat_us + s->tracker->periods.sign_of_life_us;
+    uint64_t news_at = s->news_us + (s->full ? BACKLOG_US : GATHER_US);
+    if (news && news_at < at)
+        at = news_at;
     if (timer_armed(&s->beat) && s->beat.deadline_us <= at)
         return;
     if (timer_arm(ts, &s->beat, at > ts->now_us ? at : ts->now_us) != BG_OK)
@@ -132,7 +133,11 @@ static void on_message(void *ctx, struct slice node, struct slice topic, struct 
     struct shard *s = ps->ended ? NULL : shard_by_topic(t, topic);
     if (!s)
         return;
-    ps->budget.malformed += presence_replica_receive(s->replica, node, msg, ps->o.timers->now_us) != BG_OK;
+    int rc = presence_replica_receive(s->replica, node, msg, ps->o.timers->now_us);
+    ps->budget.malformed += rc == BG_EINVAL;
+    if (rc != BG_OK && rc != BG_EINVAL)
+        log_limited(LOG_WARNING, "pubsub", "no room for a message about presences",
+                    "node=%s bytes=%zu hint=\"raise limits.max_presence_bytes\"", log_text(node), msg.len);
     count_faults(ps, topic);
     plan_work(s);
 }
@@ -156,7 +161,7 @@ static int shard_init(struct tracker *t, struct shard *s, uint32_t number)
         .node = slice_str(ps->o.self->name),
         .creation = ps->o.self->creation,
         .vsn = clock_wall_ms() * 1000 + (int64_t)(random_u64() % 1000),
-        .silence_us = SILENCE_US,
+        .silence_us = t->periods.silence_us,
         .budget = &t->of->budget,
         .changed = on_changed,
         .send = on_send,
@@ -247,6 +252,67 @@ static void enrich_rooms(struct tracker *t)
         room_enrich(r);
 }
 
+static uint32_t nodes_with_pool(const struct tracker *t, uint32_t size)
+{
+    uint32_t count = 0;
+    for (const struct list *it = t->nodes.next; it != &t->nodes; it = it->next)
+        count += container_of(it, const struct tracker_node, node)->pool_size == size;
+    return count;
+}
+
+/* The size that most nodes have. In a tie ours stays, since clients notice each change (T-027). */
+static void choose_pool_size(struct tracker *t)
+{
+    uint32_t best = t->shards_count, most = nodes_with_pool(t, best);
+    for (const struct list *it = t->nodes.next; it != &t->nodes; it = it->next) {
+        uint32_t size = container_of(it, const struct tracker_node, node)->pool_size;
+        uint32_t count = size && size != best ? nodes_with_pool(t, size) : 0;
+        if (count > most) {
+            best = size;
+            most = count;
+        }
+    }
+    if (!t->of->ended)
+        set_pool_size(t, best);
+}
+
+/* The periods are chosen when a node tells its own, not when one goes: its users stay until it has been silent (T-026). */
+static void on_periods(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct tracker_node *n = owner;
+    struct tracker *t = n->tracker;
+    (void)tag;
+    n->call = HANDLE_NONE;
+    n->has_periods = outcome == CALL_RETURN && presence_periods_read(value, &n->periods);
+    if (!n->has_periods) {
+        log_limited(LOG_INFO, "pubsub", "the options of a node's tracker are not known; the defaults are assumed",
+                    "node=%s module=%s", log_text(n->name), t->settings->module);
+        return;
+    }
+    t->periods = PRESENCE_PERIODS_DEFAULT;
+    for (const struct list *it = t->nodes.next; it != &t->nodes; it = it->next)
+        presence_periods_merge(&t->periods, &container_of(it, const struct tracker_node, node)->periods);
+    for (uint32_t i = 0; i < t->shards_count; i++) {
+        presence_replica_set_silence(t->shards[i].replica, t->periods.silence_us);
+        plan(&t->shards[i]);
+    }
+}
+
+/* supervisor:get_childspec(Module, Module_shard0) has the tracker's options, and does not disturb the shard. */
+static void ask_periods(struct tracker_node *n)
+{
+    const struct call_ops *call = &n->tracker->of->o.call;
+    enum call_outcome why;
+    char shard[sizeof(n->tracker->module) + sizeof("_shard0")];
+    snprintf(shard, sizeof(shard), "%s_shard0", n->tracker->module);
+    struct buf *b = call->begin(call->ctx, n->name, SLICE_LIT("supervisor"), SLICE_LIT("get_childspec"), 2, &why);
+    if (!b)
+        return;
+    term_put_atom(b, n->tracker->module);
+    term_put_atom(b, shard);
+    n->call = call->commit(call->ctx, POOL_SIZE_US, on_periods, n, 0);
+}
+
 /* [{pool_size, N}] */
 static void on_pool_size(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
@@ -262,7 +328,9 @@ static void on_pool_size(void *owner, uint64_t tag, enum call_outcome outcome, s
         size > SHARDS_MAX)
         return;
     n->has_module = true;
-    set_pool_size(n->tracker, (uint32_t)size);
+    n->pool_size = (uint32_t)size;
+    choose_pool_size(n->tracker);
+    ask_periods(n);
     if (is_on(n->tracker->settings->fetch))
         enrich_rooms(n->tracker);
 }
@@ -287,7 +355,11 @@ static void on_look(struct timer *timer)
     for (struct list *it = t->nodes.next; it != &t->nodes; it = it->next) {
         struct tracker_node *n = container_of(it, struct tracker_node, node);
         n->looks++;
-        if (!n->has_module && n->call == HANDLE_NONE && (n->looks & (n->looks - 1)) == 0)
+        if (n->has_periods || n->call != HANDLE_NONE || (n->looks & (n->looks - 1)) != 0)
+            continue;
+        if (n->has_module)
+            ask_periods(n);
+        else
             ask_pool_size(n);
     }
     timer_arm_in(t->of->o.timers, timer, POOL_SIZE_US);
@@ -321,12 +393,15 @@ static void on_node(void *ctx, struct slice name, bool up)
     struct tracker_node *n = find_node(t, name);
     if (n)
         node_free(n);
-    if (!up)
+    if (!up) {
+        choose_pool_size(t);
         return;
+    }
     n = calloc(1, sizeof(*n) + name.len);
     if (n) {
         char *at = (char *)(n + 1);
         n->tracker = t;
+        n->periods = PRESENCE_PERIODS_DEFAULT;
         n->name = slice_keep(&at, name);
         list_append(&t->nodes, &n->node);
         ask_pool_size(n);
@@ -510,6 +585,7 @@ static int tracker_start(struct tracker *t, struct presences *ps, const struct p
 {
     t->of = ps;
     t->settings = set;
+    t->periods = PRESENCE_PERIODS_DEFAULT;
     t->look.fn = on_look;
     list_init(&t->nodes);
     map_init(&t->rooms);

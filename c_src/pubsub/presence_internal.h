@@ -9,6 +9,7 @@
 #include "fanout.h"
 #include "phash2.h"
 #include "presence.h"
+#include "presence_periods.h"
 #include "presence_replica.h"
 
 struct tracker;
@@ -19,8 +20,11 @@ struct tracker_node {
     struct tracker *tracker;
     bool answered;   /* whether it runs the Presence module: */
     bool has_module;
+    bool has_periods;
     uint32_t looks;  /* since it came */
-    handle_t call;   /* asks for the pool's size */
+    handle_t call;   /* asks for the pool's size, then for the periods */
+    uint32_t pool_size; /* 0: not known */
+    struct presence_periods periods;
     struct slice name;
 };
 
@@ -44,6 +48,7 @@ struct tracker {
     char prefix[300]; /* of the topics of its shards */
     struct shard *shards;
     uint32_t shards_count;
+    struct presence_periods periods; /* that suit all nodes */
     struct list nodes;
     struct map rooms; /* by topic */
     struct timer look;

@@ -4,12 +4,12 @@ defmodule TestApp.Presence do
   @moduledoc false
   use Phoenix.Tracker
 
-  def start(pool_size) do
+  def start(pool_size, options \\ []) do
     test = self()
 
     spawn(fn ->
       {:ok, _} = Phoenix.PubSub.Application.start(:normal, [])
-      children = [{Phoenix.PubSub, name: TestApp.PubSub}, {__MODULE__, name: __MODULE__, pubsub_server: TestApp.PubSub, pool_size: pool_size}]
+      children = [{Phoenix.PubSub, name: TestApp.PubSub}, {__MODULE__, [name: __MODULE__, pubsub_server: TestApp.PubSub, pool_size: pool_size] ++ options}]
       {:ok, _} = Supervisor.start_link(children, strategy: :one_for_one)
       send(test, :started)
       Process.sleep(:infinity)

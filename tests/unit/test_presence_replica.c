@@ -553,6 +553,22 @@ static void memory_is_bounded(void **state)
     node_free(b);
 }
 
+/* T-063. */
+static void a_message_above_the_limit_shows_those_who_fit(void **state)
+{
+    (void)state;
+    enum { MANY = 3000 };
+    struct node *a = node_new("a@h", 1), *b = node_new("b@h", 1);
+    b->budget.max_bytes = 20000;
+    for (unsigned i = 0; i < MANY; i++)
+        join(a, "t", "k", i);
+    heartbeat(a, b, 0);
+    assert_in_range(count(b, "t"), 10, 200);
+    assert_int_equal(b->budget.refused, PRESENCE_CHANGES_MAX - count(b, "t"));
+    node_free(a);
+    node_free(b);
+}
+
 /* The message that makes room needs some itself. */
 static void a_full_replica_hears_who_has_left(void **state)
 {
@@ -884,6 +900,7 @@ int main(void)
         cmocka_unit_test(no_piece_is_long),
         cmocka_unit_test(those_with_one_key_stand_together),
         cmocka_unit_test(memory_is_bounded),
+        cmocka_unit_test(a_message_above_the_limit_shows_those_who_fit),
         cmocka_unit_test(a_full_replica_hears_who_has_left),
         cmocka_unit_test(those_of_a_silent_node_leave_before_they_are_back),
         cmocka_unit_test(a_lost_heartbeat_makes_nobody_leave),
