@@ -187,6 +187,20 @@ phoenix bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
 phoenix: all erl_src ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
 	$(Q)cd tests/hosted/phoenix_app && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
 	$(Q)PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js phoenix_app hosted_sockets presence presence_options manual
+	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api)
+
+# PhoenixGenApi needs Elixir 1.18 or later.
+.PHONY: phoenix-gen-api phoenix-record
+phoenix-gen-api phoenix-record: export MIX_ENV := prod
+phoenix-gen-api phoenix-record: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-gen-api/app
+phoenix-gen-api phoenix-record: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-gen-api/deps
+phoenix-gen-api: export PHOENIX_GEN_API := compare
+phoenix-record: export PHOENIX_GEN_API := record
+phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the real PhoenixGenApi gateway
+phoenix-record: ## record that gateway's answers for `make test`, in tests/compatibility/recorded.json
+phoenix-gen-api phoenix-record: all
+	$(Q)cd tests/compatibility && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
+	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js compatibility
 
 fuzz-e2e: ## hostile clients by seed against a sanitized gateway (SEED=1 ROUNDS=100)
 	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined all erl_src

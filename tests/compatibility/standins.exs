@@ -1,5 +1,5 @@
-# Stand-ins for the encoder protocols of Nestru, Jason and JSON, for nodes without those packages. Each has only the part
-# of its original that applications use to describe their structs. A module that the node already has is left alone.
+# Stand-ins for the encoder protocols of Nestru, Jason and JSON, for nodes without those packages. Each has only
+# the part of its original that applications use to describe their structs. A module that the node has is left alone.
 
 unless Code.ensure_loaded?(Nestru.Encoder) do
   defprotocol Nestru.Encoder do

@@ -4,6 +4,7 @@
  */
 #include "fuzz.h"
 #include "json.h"
+#include "node_json.h"
 #include "transcode.h"
 
 static void read_all(const struct term_reader *at)
@@ -47,6 +48,17 @@ static void show(struct slice term)
         struct slice raw;
         assert_always(json_value(&r, &lim, &raw, &e) == 0 || e.code == BG_ELIMIT);
     }
+    for (int sent = 0; sent < 2; sent++) {
+        bool with_source = sent;
+        struct slice json;
+        if (node_json_read(CALL_RETURN, term, &with_source, &json, &e) == BG_OK)
+            assert_always(json.ptr >= term.ptr && json.ptr + json.len <= term.ptr + term.len);
+    }
+    struct term_structs structs = {0};
+    const struct term_to_json_options finds = {.structs = &structs};
+    if (term_to_json(term, &out, &finds, &e) == BG_EMORE)
+        assert_always(structs.count > 0);
+    buf_fini(&structs.found);
     buf_reset(&out);
     term_inspect(term, &out, 200);
     assert_always(out.len <= 200);

@@ -1,0 +1,21 @@
+defmodule Compatibility.MixProject do
+  use Mix.Project
+
+  def project do
+    [app: :compatibility, version: "1.0.0", elixir: "~> 1.18", deps: deps()]
+  end
+
+  def application do
+    [extra_applications: [:logger]]
+  end
+
+  # DEPS_DIR=/some/dir takes every package from a folder of that name instead of from hex.
+  defp deps do
+    packages = [phoenix_gen_api: "~> 2.22.0", nestru: "~> 1.0", phoenix: "~> 1.8.0", bandit: "~> 1.5", jason: "~> 1.4"]
+
+    case System.get_env("DEPS_DIR") do
+      nil -> packages
+      dir -> for {name, _} <- packages, do: {name, path: Path.join(dir, to_string(name)), override: true}
+    end
+  end
+end
