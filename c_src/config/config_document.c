@@ -144,12 +144,13 @@ static void finish(struct builder *b, struct config_node *n, struct slice anchor
 }
 
 /* Returns a copy of an anchor's name that lives as long as the document. A tag such as !vault or !env asks for a value
- * that only another tool can supply, so its argument must not become the value. */
+ * that only another tool can supply. It gets a warning and no error, because files of released versions must load. */
 static struct slice take_properties(struct builder *b, const yaml_char_t *anchor, const char *tag, size_t line)
 {
     if (tag && (strncmp(tag, STANDARD_TAG, strlen(STANDARD_TAG)) != 0 || strcmp(tag, STANDARD_TAG "binary") == 0))
-        FAIL(b, line,
-             "a tag (!name) is not supported here; write the value, in quotes if it begins with !, or ${NAME}");
+        config_warning(b->report, b->name, line,
+                       "a tag (!name) has no effect, and the text behind it is the value; write ${NAME} for a "
+                       "variable, or quotes around a value that begins with !");
     return anchor ? new_node(b, NODE_SCALAR, line, slice_str((const char *)anchor))->text : SLICE_NONE;
 }
 

@@ -111,6 +111,7 @@ static void only_a_doubtful_secret_gets_a_warning(void **state)
         {AUTH("secret: \"${T_UNSET:-" SECRET "}\""), "whoever reads this file can sign tokens"},
         {AUTH("secret: \"${T_ONE}\""), "sockets[0].auth[0]: warning: the secret is shorter than 20 bytes"},
         {AUTH("secret: \"${T_SECRET} \""), "auth[0].secret: begins or ends with white space"},
+        {BASE "node: {cookie: !vault \"${T_SECRET}\"}\n", "F:3: warning: a tag (!name) has no effect"},
         {BASE "push: {token: $PUSH_TOKEN}\n", "a variable is written ${NAME}"},
     };
     (void)state;
@@ -168,7 +169,6 @@ static void aliases_and_merge_keys_are_resolved(void **state)
         {BASE "drain: {<<: {}, <<: {}}\n", "F:3: << is given twice"},
         {BASE "drain: {<<: {batch: 1, batch: 2}}\n", "drain.batch: is given twice"},
         {BASE "drain: {x-a: 1}\n", "unknown key \"x-a\" in drain"},
-        {BASE "node: {cookie: !vault topsecret}\n", "F:3: a tag (!name) is not supported"},
         {BASE "x-a: [[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[", "F:3: lists and groups are nested more than 32 deep"},
     };
     (void)state;
