@@ -60,7 +60,7 @@ bool pubsub_next_node(const struct pubsub *p, size_t *pos, struct slice *node);
 /* The name of one of the gateway's own PubSubs that node is a member of; empty: there is none. Borrowed. */
 struct slice pubsub_of(const struct pubsub *p, struct slice node);
 /* Becomes a member of the PubSub called name while the gateway runs, also on nodes that are connected already. name is
- * borrowed. BG_ENOMEM or BG_ELIMIT. */
+ * borrowed. Calling it again looks at once for nodes whose PubSub has started since. BG_ENOMEM or BG_ELIMIT. */
 int pubsub_join(struct pubsub *p, struct slice name) MUST_CHECK;
 
 #endif

@@ -198,6 +198,8 @@ void app_hear(struct app *app, struct slice name)
     uint32_t i = 0;
     while (i < PUBSUBS_MAX && app->pubsub[i] && !slice_is(name, app->pubsub[i]))
         i++;
+    if (i < PUBSUBS_MAX && app->pubsub[i] && pubsub_join(p, slice_str(app->pubsub[i])) != BG_OK)
+        log_warning("hosted", "cannot look for the PubSub of a node", "name=%s", log_text(name));
     if (i < PUBSUBS_MAX && app->pubsub[i])
         return;
     char *text = i < PUBSUBS_MAX ? slice_dup(name) : NULL;

@@ -521,12 +521,15 @@ void pubsub_link_up(struct pubsub *p, struct dist_link *l)
         pg_scope_link_up(p->scope, l);
 }
 
+/* A node names its groups only when it is greeted, and those of unknown names were passed over. */
 int pubsub_join(struct pubsub *p, struct slice name)
 {
-    bool known = p->scope != NULL;
+    bool is_new = !find_name(p, name);
     struct dist_link *l;
     int rc = add_name(p, name, NULL);
-    for (uint32_t pos = 0; !known && p->scope && (l = cluster_next_link(p->o.cluster, &pos)) != NULL;)
-        pg_scope_link_up(p->scope, l);
+    const struct pubsub_name *n = find_name(p, name);
+    for (uint32_t pos = 0; n && (l = cluster_next_link(p->o.cluster, &pos)) != NULL;)
+        if (is_new || (!dist_link_is_hidden(l) && !node_groups(p, n, dist_link_node(l))))
+            pg_scope_link_up(p->scope, l);
     return rc;
 }

@@ -227,6 +227,30 @@ static void a_connected_node_is_greeted_when_others_know_it_as_a_member(void **s
     pubsub_free(p);
 }
 
+static bool was_greeted(struct dist_link *l)
+{
+    bool greeted = false;
+    for (char *sent; (sent = fake_sent(l)) != NULL; free(sent))
+        greeted = greeted || strstr(sent, "discover");
+    return greeted;
+}
+
+/* An application's PubSub: its pool is unknown until the node names its groups again. */
+static void nodes_are_greeted_for_a_name_that_is_joined_later(void **state)
+{
+    (void)state;
+    struct pubsub *p = new_pubsub();
+    node_has(p, 1);
+    drop_sent(world.l);
+    for (int again = 0; again < 2; again++) {
+        assert_int_equal(pubsub_join(p, SLICE_LIT("App.PubSub")), BG_OK);
+        assert_true(was_greeted(world.l));
+    }
+    assert_int_equal(pubsub_join(p, SLICE_LIT("MyApp.PubSub")), BG_OK);
+    assert_false(was_greeted(world.l));
+    pubsub_free(p);
+}
+
 /* B-205: others hear what it broadcasts. One that was never connected may be a gateway. */
 static void a_lost_node_that_others_still_have_is_told_as_gone(void **state)
 {
@@ -258,6 +282,7 @@ int main(void)
         TEST(nodes_that_a_member_knows_are_wanted),
         TEST(a_node_is_asked_in_every_round_whatever_gateways_there_are),
         TEST(a_connected_node_is_greeted_when_others_know_it_as_a_member),
+        TEST(nodes_are_greeted_for_a_name_that_is_joined_later),
         TEST(a_lost_node_that_others_still_have_is_told_as_gone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
