@@ -14,6 +14,11 @@ const CHANNELS = `    id: "user:{user_id}"
       - {topic: "news:*", broadcasts: true, history: {size: 100}}
       - {topic: "price:*", broadcasts: true, history: {last_only: true}}\n`;
 const settings = `${config().replace("    channels:\n", CHANNELS)}pubsub: {names: [MyApp.PubSub]}\n`;
+// Nothing but PubSub makes this gateway dial the node.
+const slowToReturn = settings
+  .replace("reconnect_max_ms: 500", "reconnect_max_ms: 600000")
+  .replace(/^services:\n(?: .*\n)*/m, "")
+  .replace("PubSub]}", "PubSub], nodes: [svc@127.0.0.1]}");
 
 const startReal = (name) => `Code.prepend_path("${process.env.MIX_BUILD_PATH}/lib/phoenix_pubsub/ebin")
   Phoenix.PubSub.Application.start(:normal, [])
@@ -105,15 +110,17 @@ describe("gaps", { concurrency: 3 }, () => {
     assert.equal((await join(one, "news:1", bob.position)).recovered, true);
   });
 
-  inCluster("the only node is heard again soon, whatever the pause between attempts is", async ({ run, svc, one }) => {
-    await svc.kill();
-    await sleep(13000); // the pause would grow to 6.4 s or more, and so on
-    const from = one.lines.length;
-    await startPubSub(await run.beam("svc"));
-    const started = Date.now();
-    await one.waitLine(/is a member of PubSub/, 5000, from);
-    assert.ok(Date.now() - started < 4000, `${Date.now() - started} ms`);
-  }, settings.replace("reconnect_max_ms: 500", "reconnect_max_ms: 600000"));
+  inCluster("the only node is heard again soon, whatever the pause between attempts is", async ({ svc, one }) => {
+    let ms;
+    // Each short connection doubles the pause, so the last one is 12.8 s at least.
+    for (let cuts = 0; cuts < 9; cuts++) {
+      const [from, cut] = [one.lines.length, Date.now()];
+      await svc.run(`Node.disconnect(:"${one.node}")`);
+      await one.waitLine(/is a member of PubSub/, 5000, from);
+      ms = Date.now() - cut;
+    }
+    assert.ok(ms < 8000, `${ms} ms`);
+  }, slowToReturn);
 
   inCluster("a new gateway has the histories, and its death is no gap", async ({ run, svc, one }) => {
     await sleep(7000); // a position holds elsewhere if its gateway has heard everything for five seconds
