@@ -40,7 +40,8 @@ end
 defmodule Shop do
   def value, do: {:ok, :persistent_term.get(:value)}
 end
-TestService.Supporter.extra([TestService.Supporter.fun("value", :plain, [], mfa: {Shop, :value, []})])
+names = ["value" | Enum.map(1..9, &"value#{&1}")]
+TestService.Supporter.extra(Enum.map(names, &TestService.Supporter.fun(&1, :plain, [], mfa: {Shop, :value, []})))
 TestService.Supporter.set_version("shop")
 TestPubSub.start()
 defmodule Shop.Presence do
@@ -70,9 +71,9 @@ after(() => run?.stop());
 
 const configure = (library) => svc.run(`Application.put_env(:phoenix, :json_library, ${library})`);
 
-async function answer(expression) {
+async function answer(expression, name = "value") {
   await svc.run(`:persistent_term.put(:value, ${expression})`);
-  return (await conn.call("value")).push;
+  return (await conn.call(name)).push;
 }
 
 async function result(expression) {
@@ -81,9 +82,11 @@ async function result(expression) {
   return push.result;
 }
 
-// Returns the line that the gateway logs about a result which it cannot send.
+// Returns the line that the gateway logs about a result which it cannot send. The log takes only a few lines a
+// second about one function, so each refusal calls another.
+let refusals = 0;
 async function refusal(expression) {
-  const push = await answer(expression);
+  const push = await answer(expression, `value${++refusals}`);
   assert.equal(push.error, "Internal Server Error");
   const line = await gateway.waitLine(new RegExp(`request_id="${push.request_id}"`));
   assert.doesNotMatch(line, /secret/);
