@@ -82,8 +82,8 @@ async function result(expression) {
   return push.result;
 }
 
-// Returns the line that the gateway logs about a result which it cannot send. The log takes only a few lines a
-// second about one function, so each refusal calls another.
+// Returns the line that the gateway logs about a result which it cannot send. The log takes only a few lines at a
+// time about one function, so each refusal calls another.
 let refusals = 0;
 async function refusal(expression) {
   const push = await answer(expression, `value${++refusals}`);
