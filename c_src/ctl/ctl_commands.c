@@ -217,7 +217,8 @@ static enum ctl_step step_reload(struct ctl_job *job, struct buf *out)
 /* With --wait the connection stays until the gateway has gone, which is how the client knows. */
 static enum ctl_step step_drain(struct ctl_job *job, struct buf *out)
 {
-    buf_printf(out, "{\"row\":{\"connections\":%u}}\n", edge_connections(job->o->facts->edge));
+    buf_printf(out, "{\"row\":{\"connections\":%u,\"timeout_ms\":%u}}\n", edge_connections(job->o->facts->edge),
+               job->o->facts->live->drain.timeout_ms);
     if (!job->o->facts->draining) {
         log_info("ctl", "asked to stop by the command line", "");
         job->o->stop(job->o->ctx);

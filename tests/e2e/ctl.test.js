@@ -365,7 +365,7 @@ describe("what is done", () => {
     other.stopping = true;
     const got = await ctl(["drain", "--wait"], { at });
     assert.deepEqual([got.code, (await other.exited).code], [0, 0]);
-    assert.equal(got.out, "connections=1\n");
+    assert.match(got.out, /^connections=1 +timeout_ms=\d+\n$/);
     assert.equal(fs.existsSync(at), false);
     conn.ws.terminate();
   });
