@@ -2,7 +2,7 @@
 #
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
 
-VERSION := 0.1.0
+VERSION := 0.2.0
 ifeq ($(origin CC),default)
 CC := gcc
 endif
@@ -32,7 +32,7 @@ UNIT := $(patsubst tests/unit/%.c,%,$(sort $(wildcard tests/unit/test_*.c)))
 
 # Kept, so that a change of the program only links the tests anew.
 .SECONDARY: $(UNIT:%=$(BUILD)/unit/%.o)
-.PHONY: phoenix release systemd install uninstall deb all bench-codec clean help unit unit-build fuzz-build layers fuzz fuzz-run sim sim-run bench demo test e2e fuzz-e2e deps erl_src cli soak observer \
+.PHONY: phoenix release record-release systemd install uninstall deb all bench-codec clean help unit unit-build fuzz-build layers fuzz fuzz-run sim sim-run bench demo test e2e fuzz-e2e deps erl_src cli soak observer \
         observer-clicks observer-load observer-soak torture torture-run lint lint-new format
 all: $(BUILD)/beamgate ## build the gateway
 
@@ -47,6 +47,7 @@ $(BUILD)/%.o: c_src/%.c
 
 $(BUILD)/hosted/transport_source.o: c_src/hosted/transport.erl
 $(BUILD)/gateway/node_json.o: c_src/gateway/node_json.exs
+$(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
 $(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_client.js
 
 $(BUILD)/libbeamgate.a: $(LIB_OBJ)
@@ -263,6 +264,9 @@ deb: $(BUILD)/beamgate ## a Debian package of this machine's architecture, in bu
 
 release: deb ## sources, package, list of components and checksums, in build/release
 	$(Q)sh rel/release.sh $(VERSION) build/beamgate_$(VERSION)_*.deb build/release
+
+record-release: all erl_src ## record what this version offers, for the compatibility test (NAME= TREE= for another build)
+	$(Q)node tests/compat/record.js $(or $(NAME),$(VERSION)) $(or $(TREE),.) $(or $(TREE),.)/$(BUILD)/beamgate
 
 systemd: deb erl_src ## the Debian package in a booted systemd, from installation to purge (root)
 	$(Q)sh tests/systemd/run.sh build/beamgate_$(VERSION)_*.deb

@@ -1,0 +1,18 @@
+// Results of a release that today's program does not give, each with its reason. Nothing is added here lightly: an
+// entry that is a break for users stands under "Upgrading" in CHANGELOG.md.
+"use strict";
+
+const TWO_SHAPES = "both builds of 0.1.0 were released, with shapes that exclude each other; the later shape stays";
+
+module.exports = [
+  { release: "0.1.0-f8d4e60", probe: /^ctl --json pools$/, result: /^\./, why: `an object or a list: ${TWO_SHAPES}` },
+  { release: "0.1.0-f8d4e60", probe: /^ctl --json flows\b/, result: /^\[\]\.nodes: string$/, why: TWO_SHAPES },
+  { release: "0.1.0-f8d4e60", probe: /^ctl --json services$/, result: /^\[\]\.nodes: string$/, why: TWO_SHAPES },
+  { release: "0.1.0-f8d4e60", probe: /^ctl --json failed$/, result: /^\[\]\.reasons: string$/, why: TWO_SHAPES },
+  {
+    release: "0.1.0-f8d4e60",
+    probe: /^ctl --json (health|stats)$/,
+    result: /\.relay(_registry|_server)?\.reason: string$/,
+    why: "no break: the field told why there were no relay groups, and a part that runs has none",
+  },
+];

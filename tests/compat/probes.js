@@ -1,0 +1,237 @@
+// Probes of what a release offers. A probe is one line, such as "ctl --json flows" or "rpc erlang", and observing it
+// gives a list of results, such as "[].nodes: array". record.js keeps the results of a release; compat.test.js observes
+// the same probes on today's program, which must give at least those results.
+"use strict";
+const { execFile } = require("node:child_process");
+const crypto = require("node:crypto");
+const fs = require("node:fs");
+const path = require("node:path");
+const { Certs } = require("../e2e/certs");
+const { Conn } = require("../e2e/client");
+const { Child, ROOT, Run, atLast, eventually, freePort, httpGet } = require("../e2e/harness");
+
+const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
+const SERVICE = "svc@127.0.0.1";
+
+// ---- the record: each probe on a line, and its results indented below ----
+
+function parseRecord(text) {
+  const blocks = text.split(/^(?=\S)/m).filter((block) => !block.startsWith("#"));
+  const lines = blocks.map((block) => block.trimEnd().split("\n  "));
+  return new Map(lines.map(([probe, ...results]) => [probe, results]));
+}
+
+const printRecord = (record) => [...record].map(([probe, results]) => `${[probe, ...results].join("\n  ")}\n`).join("");
+
+// "PATH: TYPE" of everything in a JSON value. Of a null only the presence is told.
+function fields(value, at = "") {
+  if (value === null) return [at];
+  const own = [at, `${at || "."}: ${Array.isArray(value) ? "array" : typeof value}`];
+  if (typeof value !== "object") return own;
+  const step = (key) => (Array.isArray(value) ? "[]" : `.${key}`);
+  return [...own, ...Object.entries(value).flatMap(([key, inner]) => fields(inner, at + step(key)))];
+}
+
+// The series of a page for Prometheus, without their values and without those of labels that change by themselves.
+const series = (page) =>
+  page.match(/^[a-z].*(?= \S+$)/gm).map((name) => name.replace(/\b(le|version)="[^"]*"/g, "$1"));
+
+// Deep merge, in which lists are merged item by item.
+function merged(a, b) {
+  if (typeof a !== "object" || typeof b !== "object") return b ?? a;
+  const all = structuredClone(a);
+  for (const [key, value] of Object.entries(b)) all[key] = merged(a[key], value);
+  return all;
+}
+
+// ---- what the probes are observed on ----
+
+// One program with a service node and an application node, and the files that configurations name as @DIR@/NAME.
+class Subject {
+  static async start(binary) {
+    const run = await Run.start();
+    const subject = Object.assign(new Subject(), { binary, run, checks: 0 });
+    const certs = new Certs(run);
+    const leaf = certs.leaf("leaf", certs.authority());
+    const key = crypto.createPublicKey(fs.readFileSync(leaf.key));
+    const pairs = [["rsa", { modulusLength: 2048 }], ["ed25519"], ["ec", { namedCurve: "P-384" }]];
+    const others = pairs.map((pair) => crypto.generateKeyPairSync(...pair).publicKey);
+    const keys = [key, ...others, crypto.createSecretKey(crypto.randomBytes(64))];
+    const files = {
+      crt: fs.readFileSync(leaf.crt),
+      key: fs.readFileSync(leaf.key),
+      cookie: run.cookie,
+      secret: "s".repeat(64),
+      public: key.export({ type: "spki", format: "pem" }),
+      jwks: JSON.stringify({ keys: keys.map((one, i) => ({ ...one.export({ format: "jwk" }), kid: `k${i}` })) }),
+    };
+    for (const [name, text] of Object.entries(files)) subject.write(name, text);
+    const main = `Code.require_file(${JSON.stringify(STANDIN)}); TestNode.main()`;
+    [subject.svc] = await Promise.all([run.beam("svc"), run.beam("app", { main })]);
+    return subject;
+  }
+
+  write(name, content) {
+    const file = path.join(this.run.dir, name);
+    fs.writeFileSync(file, content, { mode: 0o600 });
+    return file;
+  }
+
+  fill(text) {
+    return text.replaceAll("@DIR@", this.run.dir);
+  }
+
+  // Runs the program to its end: {code, out}.
+  exec(args, env = {}) {
+    const options = { env: { ...this.run.env, ...env }, timeout: atLast(10000), maxBuffer: 1 << 26 };
+    return new Promise((resolve) =>
+      execFile(this.binary, args, options, (error, out) => resolve({ code: error ? error.code : 0, out })));
+  }
+
+  // Starts the gateway of a record's folder, with the snapshot there unless it has none yet.
+  async boot(dir) {
+    const snapshot = path.join(dir, "pushed.snapshot");
+    if (fs.existsSync(snapshot)) this.write("pushed", fs.readFileSync(snapshot));
+    this.dir = dir;
+    this.config = this.fill(fs.readFileSync(path.join(dir, "gateway.yml"), "utf8"));
+    const admin = await freePort();
+    this.gateway = await this.run.gateway(this.config.replace("@ADMIN@", admin), { binary: this.binary });
+    this.ports = { clients: this.gateway.port, admin };
+  }
+
+  // Gives each table of the gateway a row.
+  async makeBusy() {
+    const api = { path: "/api/websocket" };
+    const open = async () => (await Conn.open(this.gateway, "user_id=ann&vsn=2.0.0", api)).join();
+    [this.client, this.busy] = [await open(), await open()]; // nobody reads the answers of the second
+    for (const type of ["echo", "limited", "fail_raise"]) await this.client.call(type, { msg: "m" });
+    await this.client.call("sticky", { msg: "m" }, { service: "kept" });
+    const joins = [
+      [/^applications:/m, "/socket/websocket", "user=bob", "room:1"],
+      [/relay:/, "/api/websocket", "user_id=bob", "group:1"],
+    ];
+    for (const [, socket, user, topic] of joins.filter(([option]) => option.test(this.config))) {
+      const conn = await eventually(() => Conn.open(this.gateway, `${user}&vsn=2.0.0`, { path: socket }), socket);
+      conn.send(["1", "1", topic, "phx_join", {}]);
+      await conn.recv();
+      setInterval(() => conn.send([null, "0", "phoenix", "heartbeat", {}]), 10000).unref();
+    }
+  }
+
+  // The distinct results of a probe, sorted.
+  async observe(probe) {
+    const [, kind, rest] = /^(\S+) ?(.*)$/.exec(probe);
+    return [...new Set(await OBSERVERS[kind](this, this.fill(rest)))].filter(Boolean).sort();
+  }
+}
+
+// ---- one observer for each kind of probe ----
+
+const SMALLEST = {
+  node: { name: "gw@127.0.0.1" },
+  listen: { port: 0 },
+  sockets: [{ path: "/s", channels: [{ topic: "a" }] }],
+};
+
+// Starts another gateway, and tells what its first log line about the start says.
+async function started(s, args, env = {}) {
+  const child = s.run.add(new Child("other", s.binary, args, { env: { ...s.run.env, ...env } }));
+  const line = await child.waitLine(/msg="started"/).catch(() => "");
+  const { code } = await child.kill("SIGTERM");
+  return [/ node=\S+/.exec(line)?.[0].trim(), `exit ${code}`];
+}
+
+// A command that runs until it is ended, while a client makes requests.
+async function watched(s, args) {
+  const child = s.run.add(new Child("ctl", s.binary, args, { env: s.run.env }));
+  await eventually(async () => {
+    await s.client.call("echo", { msg: "m" }, { request_id: "r1" });
+    return child.exit || child.lines.length > 12;
+  }, args.join(" "));
+  const { code } = await child.kill("SIGINT");
+  return { code, out: child.lines.filter((line) => line.startsWith("{")).join("\n") };
+}
+
+function documents(out) {
+  try {
+    return [JSON.parse(out)];
+  } catch {
+    return out.split("\n").filter((line) => /^[[{].*[\]}]$/.test(line)).map((line) => JSON.parse(line));
+  }
+}
+
+const ECHO = { service: "user_service", request_type: "echo", request_id: "r", args: { msg: "m" } };
+const REQUEST = ["1", "2", "api:lobby", "api", ECHO];
+
+const OBSERVERS = {
+  // Options as JSON, which are added to the smallest file.
+  async options(s, json) {
+    const file = s.write(`check-${s.checks++}.yml`, JSON.stringify(merged(SMALLEST, JSON.parse(json))));
+    return [`exit ${(await s.exec(["--check", file], { BEAMGATE_COOKIE: s.run.cookie })).code}`];
+  },
+
+  // The release's example file: checked as it is, and started on other ports.
+  async example(s) {
+    const file = path.join(s.dir, "example.yml");
+    const cookie = ["--cookie-file", s.run.cookieFile];
+    const copy = s.write("example.yml", fs.readFileSync(file, "utf8").replace(/^( +port:) \d+/gm, "$1 0"));
+    const check = await s.exec(["--check", file, ...cookie]);
+    return [`--check exit ${check.code}`, ...(await started(s, [copy, ...cookie, "--name", "example@127.0.0.1"]))];
+  },
+
+  // A command line, behind variables of the environment. One with --help, --version, --check or ctl ends by itself.
+  async run(s, line) {
+    const node = { name: "file@127.0.0.1", listen_address: "127.0.0.1" };
+    const file = s.write("small.yml", JSON.stringify(merged(SMALLEST, { node })));
+    const words = line.replace("@FILE@", file).replace("@PORT@", await freePort()).split(" ");
+    const isVariable = (word) => /^[A-Z_]+=/.test(word);
+    const env = Object.fromEntries(words.filter(isVariable).map((word) => word.split("=")));
+    const args = words.filter((word) => !isVariable(word));
+    if (!/--(help|version|check)|ctl /.test(line)) return started(s, args, env);
+    return [`exit ${(await s.exec(args, env)).code}`];
+  },
+
+  // A function that only the release's snapshot knows.
+  async pushed(s, type) {
+    const { success, result, error } = (await s.client.call(type, { msg: "m" }, { service: "kept" })).push;
+    return [JSON.stringify({ success, result, error })];
+  },
+
+  async route(s, line) {
+    const [port, pathname, upgrade] = line.split(" ");
+    const key = { "Sec-WebSocket-Version": 13, "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==" };
+    const headers = upgrade ? { Connection: "Upgrade", Upgrade: "websocket", ...key } : {};
+    const got = await httpGet(s.ports[port], pathname, { headers });
+    const type = got.headers["content-type"]?.split(";")[0];
+    const inside = type === "application/json" ? fields(JSON.parse(got.body)) : [];
+    return [`status ${got.status}`, type, ...inside, ...(got.body.includes("# TYPE ") ? series(got.body) : [])];
+  },
+
+  async ctl(s, line) {
+    const args = ["ctl", "--socket", s.fill("@DIR@/ctl.sock"), ...line.split(" ")];
+    s.gateway.stopping ||= args.includes("drain");
+    if (/breakers|pools/.test(line)) await s.client.call("slow_timeout", { ms: 5000 }); // until the next answer
+    const calls = args.includes("top") && setInterval(() => s.busy.send(REQUEST), 100);
+    const { code, out } = await (args.includes("trace") ? watched(s, args) : s.exec(args));
+    clearInterval(calls);
+    return [`exit ${code}`, ...documents(out).flatMap((document) => fields(document))];
+  },
+
+  // A counter at 0 is shown only to Prometheus, and not all are. So this looks for the name in the program.
+  metric(s, name) {
+    s.program ??= fs.readFileSync(s.binary);
+    return s.program.includes(`${name}\0`) ? ["in the program"] : [];
+  },
+
+  // The exported functions of a module that answer a call, whatever they think of nil as arguments.
+  async rpc(s, module) {
+    const names = await s.svc.run(`gw = :"${s.gateway.node}"; m = :"${module}"
+      info = :rpc.call(gw, m, :module_info, [])
+      for {f, n} <- (if is_list(info), do: info[:exports], else: []), f not in [:module_info, :__info__],
+        not match?({:badrpc, {:EXIT, {:undef, _}}}, :rpc.call(gw, m, f, List.duplicate(nil, n), 300)),
+        into: "", do: "#{f}/#{n} "`);
+    return JSON.parse(names).split(" ");
+  },
+};
+
+module.exports = { SERVICE, Subject, merged, parseRecord, printRecord };

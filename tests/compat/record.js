@@ -1,0 +1,156 @@
+// Records what a release offers in tests/compat/releases/NAME: `make record-release`.
+// Usage: node record.js NAME TREE PROGRAM, where TREE has the sources from which PROGRAM was built.
+"use strict";
+const fs = require("node:fs");
+const path = require("node:path");
+const { Subject, printRecord } = require("./probes");
+const { optionProbes, optionRows } = require("./record_options");
+
+const [name, tree, binary] = process.argv.slice(2);
+const dir = path.join(__dirname, "releases", name);
+const read = (...parts) => fs.readFileSync(path.join(tree, ...parts), "utf8");
+const unique = (items) => [...new Set(items)];
+
+// Each flag of --help must stand in one of these. Those that the release does not know are left out.
+const COMMAND_LINES = [
+  "--help",
+  "--version",
+  "--check @FILE@ --cookie-file @DIR@/cookie",
+  "--check=@FILE@ --cookie-file=@DIR@/cookie",
+  "BEAMGATE_COOKIE=a BEAMGATE_PUSH_TOKEN=b @FILE@",
+  "-c @FILE@ --cookie-file @DIR@/cookie",
+  "--config @FILE@ --cookie-file @DIR@/cookie --name flag@127.0.0.1 --log-level debug",
+  "--application app@127.0.0.1 --port @PORT@ --name trial@127.0.0.1",
+  "ctl -s @DIR@/ctl.sock stats",
+  "ctl --help",
+  "BEAMGATE_SOCKET=@DIR@/ctl.sock ctl stats",
+];
+
+// What stands for the arguments and flags of ctl commands.
+const CTL_VALUES = {
+  SERVICE: "user_service", TYPE: "echo", JSON: '{"msg":"m"}', ID: "users:nobody", LEVEL: "info",
+  "--all": "", "--wait": "", "--by": "errors", "--seconds": "1", "--version": "0.0.0", "--value": "ann",
+  "--user": "ann", "--client": "1", "--conn": "999", "--topic": "api:lobby", "--node": "app@127.0.0.1",
+  "--roles": "a,b", "--timeout": "5000", "--service": "user_service", "--type": "echo", "--request-id": "r1",
+};
+
+// The gateway that the probes are observed on. A line that ends with "# needs OPTION" is for releases that have it.
+const gatewayConfig = (options) =>
+  fs.readFileSync(path.join(__dirname, "gateway.yml"), "utf8")
+    .replace(/^(.*?) +# needs (\S+)\n/gm, (_, line, option) => (options.includes(option) ? `${line}\n` : ""));
+
+async function writeSnapshot(subject) {
+  await subject.boot(dir);
+  const fun = (type, more) => `TestPusher.fun(:kept, "${type}", :echo, [{"msg", :string}], [${more}])`;
+  const functions = [
+    fun("open", 'version: "1.2.0"'),
+    fun("guarded", 'check_permission: {:role, ["admin"]}'),
+    fun("sticky", 'choose_node_mode: {:sticky, "msg"}, nodes: [node(), :"app@127.0.0.1"]'),
+  ];
+  const answer = await subject.svc.run(
+    `TestPusher.push(:"${subject.gateway.node}", TestPusher.config(:kept, "1", [${functions}]))`);
+  if (answer !== "{:ok, :accepted}") throw new Error(`the push failed: ${answer}`);
+  await subject.gateway.stop();
+  fs.copyFileSync(subject.fill("@DIR@/pushed"), path.join(dir, "pushed.snapshot"));
+}
+
+async function runProbes(subject) {
+  const flags = (text) => text.match(/(?<![\w-])--?[a-z][a-z-]*/g) ?? [];
+  const help = (await subject.exec(["--help"])).out + (await subject.exec(["ctl", "--help"])).out.split("\n\n")[1];
+  const lines = COMMAND_LINES.filter((line) => flags(line).every((flag) => flags(help).includes(flag)));
+  const missing = flags(help).filter((flag) => !flags(`${lines} --json --socket`).includes(flag));
+  if (missing.length) throw new Error(`no command line has ${missing}: see COMMAND_LINES in ${__filename}`);
+  return lines.map((line) => `run ${line}`);
+}
+
+// The paths that the sources name, on each port that answers them.
+async function routeProbes(subject) {
+  const folders = ["edge", "admin"].map((folder) => path.join("c_src", folder));
+  const sources = folders.filter((folder) => fs.existsSync(path.join(tree, folder))).flatMap((folder) =>
+    fs.readdirSync(path.join(tree, folder)).filter((file) => file.endsWith(".c")).map((file) => read(folder, file)));
+  const paths = unique(sources.join().match(/(?<=")\/[a-z.]*(?=")/g));
+  const sockets = ["/api/longpoll?user_id=a&vsn=2.0.0", "/api/websocket?user_id=a&vsn=2.0.0 upgrade"];
+  const ports = subject.config.includes("@ADMIN@") ? ["clients", "admin"] : ["clients"];
+  const probes = [];
+  for (const probe of ports.flatMap((port) => [...paths, ...sockets].map((route) => `route ${port} ${route}`)))
+    if ((await subject.observe(probe)).some((result) => /^status [12]/.test(result))) probes.push(probe);
+  return probes;
+}
+
+// Each command with its required arguments, and with each optional one and each flag.
+async function ctlProbes(subject) {
+  const valueOf = (word) => CTL_VALUES[word] ?? assertKnown(word);
+  const help = (await subject.exec(["ctl", "--help"])).out;
+  const probes = [];
+  for (const command of help.match(/(?<=^ {2})[a-z][a-z-]*/gm)) {
+    const own = (await subject.exec(["ctl", command, "--help"])).out;
+    const words = /^Usage: beamgate ctl \S+(.*)$/m.exec(own)[1].replace("[OPTIONS]", "").match(/\S+/g) ?? [];
+    const all = words.map((word) => valueOf(word.replace(/[[\]]/g, "")));
+    const required = all.filter((_, i) => !words[i].startsWith("["));
+    const flags = (own.match(/(?<=^ +)--[a-z-]+/gm) ?? []).map((flag) => flag + (valueOf(flag) && `=${valueOf(flag)}`));
+    const before = command === "disconnect" ? [] : all; // it takes an id or a flag
+    const lines = [required, all, ...flags.map((flag) => [...before, flag])];
+    probes.push(...lines.map((line) => ["ctl", "--json", command, ...line].join(" ")));
+  }
+  return probes;
+}
+
+function assertKnown(word) {
+  throw new Error(`no value for ${word}: see CTL_VALUES in ${__filename}`);
+}
+
+// The modules that the gateway has, among the names in its program and those of OTP and Elixir.
+async function rpcProbes(subject) {
+  const names = unique(fs.readFileSync(binary, "latin1").match(/(?<=\0)(Elixir\.[\w.]+|[a-z_]{2,40})(?=\0)/g));
+  const modules = await subject.svc.run(`otp = for {name, _, _} <- :code.all_available(), do: List.to_atom(name)
+    for m <- Enum.sort(Enum.uniq(otp ++ ~w(${names.join(" ")})a)),
+      :rpc.call(:"${subject.gateway.node}", :erlang, :module_loaded, [m]), into: "", do: Atom.to_string(m) <> " "`);
+  return JSON.parse(modules).trim().split(" ").map((module) => `rpc ${module}`);
+}
+
+// The order counts: calls by rpc change the gateway, a disconnect ends its client, and a drain ends it.
+async function allProbes(subject) {
+  const ctl = (await ctlProbes(subject)).filter((probe) => probe !== "ctl --json drain");
+  const ending = ctl.filter((probe) => / (disconnect|drain)\b/.test(probe));
+  return unique([
+    "example", ...(await runProbes(subject)), "pushed open", "pushed guarded",
+    ...ctl.filter((probe) => !ending.includes(probe)), ...(await routeProbes(subject)),
+    ...read("include", "metrics.h").match(/(?<=^ +X\(\w+, ")\w+/gm).map((metric) => `metric ${metric}`),
+    ...(await rpcProbes(subject)), ...ending,
+  ]);
+}
+
+async function main() {
+  if (fs.existsSync(dir)) throw new Error(`${dir} exists: a release is recorded once`);
+  const rows = optionRows(read("docs", "configuration.md"));
+  const subject = await Subject.start(path.resolve(binary));
+  const record = new Map();
+  try {
+    fs.mkdirSync(dir, { recursive: true });
+    fs.writeFileSync(path.join(dir, "example.yml"), read("rel", "beamgate.yml"));
+    fs.writeFileSync(path.join(dir, "beamgate.service"), read("rel", "beamgate.service"));
+    fs.writeFileSync(path.join(dir, "gateway.yml"), gatewayConfig(rows.map((row) => row.option)));
+    const options = optionProbes(subject, rows, read("include", "limit.h"));
+    options.catch(() => {}); // it is awaited below
+    await writeSnapshot(subject);
+    await subject.boot(dir);
+    await subject.makeBusy();
+    for (const probe of await allProbes(subject)) {
+      const results = await subject.observe(probe);
+      // A field's type tells that it is there; wrong usage is nothing that a release offers.
+      const kept = results.filter((result) => !results.some((other) => other.startsWith(`${result}: `)));
+      if (kept.length && !kept.includes("exit 2")) record.set(probe, kept);
+    }
+    for (const probe of await options) record.set(probe, ["exit 0"]);
+    const head = `# What release ${name} offers, written by \`make record-release\`. Do not edit it.\n`;
+    fs.writeFileSync(path.join(dir, "offers.txt"), head + printRecord(record));
+  } catch (error) {
+    fs.rmSync(dir, { recursive: true });
+    throw error;
+  } finally {
+    await subject.run.stop();
+  }
+  console.log(`${dir}: ${rows.length} options, ${record.size} probes, ${[...record.values()].flat().length} results`);
+}
+
+main();
