@@ -169,10 +169,50 @@ main=$(unit MainPID)
 cp "$config" /tmp/last.yml
 expect "an upgrade waits for no service" 0 '' dpkg --install "$deb"
 expect "and keeps the configuration" 0 '' cmp /tmp/last.yml "$config"
-until_ok "a restart after the upgrade" sh -c "systemctl is-active beamgate && [ \$(systemctl show beamgate --value -p MainPID) != $main ]"
+restarted() {
+    until_ok "a restart after the upgrade" sh -c \
+        "systemctl is-active beamgate && [ \$(systemctl show beamgate --value -p MainPID) != $main ]"
+}
+restarted
+main=$(unit MainPID)
+echo 'lisen: {port: 1}' >>"$config"
+dpkg --install "$deb" >/tmp/upgrade.log 2>&1
+expect "an upgrade with a wrong file says where it is wrong" 0 'beamgate.yml:[0-9]*: unknown key "lisen"' cat /tmp/upgrade.log
+expect "and that it does not restart" 0 'NOT restarted' cat /tmp/upgrade.log
+expect "and the gateway runs on" 0 "^$main active/running no job\$" \
+    echo "$(unit MainPID) $(unit ActiveState)/$(unit SubState) no job$(unit Job)"
+cp /tmp/last.yml "$config"
+option level "\${LEVEL}"
+printf '[Service]\nEnvironment=LEVEL=info\n' >/run/systemd/system/beamgate.service.d/level.conf
+expect "the check has the environment of the unit" 0 'beamgate.yml: good' dpkg --install "$deb"
+restarted
 expect "a removal stops the gateway" 0 '^inactive' sh -c 'dpkg --remove beamgate >&2; systemctl is-active beamgate; true'
 expect "and keeps what is the operator's" 0 '' test -s /etc/beamgate/cookie -a -s /var/lib/beamgate/pushed
 expect "a purge leaves nothing behind" 0 '' sh -c 'dpkg --purge beamgate && systemctl daemon-reload'
 rm -r /run/systemd/system/beamgate.service.d
 expect "nowhere" 0 '^$' echo "$(traces)"
+
+# ---- upgrading from each release -------------------------------------------------------------------------------
+# A package of that version, with its unit and its example as the configuration. The program in it is today's.
+for release in "$root"/tests/compat/releases/*; do
+    name=${release##*/}
+    dpkg-deb --raw-extract "$deb" /tmp/old
+    sed -i "s/^Version: .*/Version: ${name%%-*}/" /tmp/old/DEBIAN/control
+    expect "a package like $name installs" 0 '' sh -c "cp '$release/beamgate.service' /tmp/old/lib/systemd/system/ &&
+        dpkg-deb -Znone --build /tmp/old /tmp/old.deb && dpkg --install /tmp/old.deb && cp '$release/example.yml' $config"
+    rm -r /tmp/old
+    option snapshot_file /var/lib/beamgate/pushed
+    (umask 077 && echo secretcookie >/etc/beamgate/cookie)
+    if grep -q '^DynamicUser=yes' "$release/beamgate.service"; then
+        userdel beamgate
+    else
+        chgrp beamgate /etc/beamgate/cookie && chmod 640 /etc/beamgate/cookie
+    fi
+    expect "the unit of $name starts with its example" 0 '' systemctl start beamgate
+    main=$(unit MainPID)
+    expect "the upgrade from $name finds the file good" 0 'beamgate.yml: good' dpkg --install "$deb"
+    restarted
+    expect "and the gateway runs as its own user" 0 '^beamgate$' stat -c %U "/proc/$(unit MainPID)"
+    dpkg --purge beamgate >/dev/null 2>&1
+done
 checks_done
