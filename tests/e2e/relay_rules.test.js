@@ -1,4 +1,5 @@
-// Relay groups keep the application's rules, and clients are told what they have missed (R-075, R-076, R-107, R-114..R-117).
+// Relay groups keep the rules of the application, and clients are told what they have missed (R-075, R-076, R-107,
+// R-114..R-117).
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
