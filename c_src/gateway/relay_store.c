@@ -430,6 +430,7 @@ struct relay_group *relay_group_deleted(struct relay *r, struct relay_group *g, 
         return NULL;
     }
     next->created = g->created;
+    next->sent_us = g->sent_us; /* a parted gateway may have members of the next group that missed these messages */
     next->deleted = g->deleted = when;
     r->joined -= g->members;
     list_append(&r->ending, &g->ending);

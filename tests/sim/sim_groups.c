@@ -478,6 +478,14 @@ static void event_leave(struct groups *w)
     memset(w->sender_known, 0, sizeof(w->sender_known));
 }
 
+/* The application's group and the clients' group of one id are two groups. */
+static bool is_same_group(struct groups *w, const struct chan *a, const struct chan *b)
+{
+    const struct relay_group *of_a = relay_group(relay_groups_rules(w->rg[a->gateway]), group_id(a->group));
+    const struct relay_group *of_b = relay_group(relay_groups_rules(w->rg[b->gateway]), group_id(b->group));
+    return a->group == b->group && of_a && of_b && of_a->origin == of_b->origin;
+}
+
 static void event_send(struct groups *w)
 {
     struct chan *c = pick(w);
@@ -498,7 +506,7 @@ static void event_send(struct groups *w)
         struct chan *to = &w->chan[i];
         bool linked = to->gateway == c->gateway || w->gateways[c->gateway].linked[to->gateway];
         to->owed[w->messages] = to->settled && to->group == c->group && linked;
-        to->due[w->messages] = to->known && to->group == c->group;
+        to->due[w->messages] = to->known && is_same_group(w, c, to);
     }
     w->sender_known[w->messages++] = c->settled;
 }
