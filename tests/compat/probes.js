@@ -99,7 +99,7 @@ class Subject {
     this.ports = { clients: this.gateway.port, admin };
   }
 
-  // Gives each table of the gateway a row.
+  // Gives the gateway's tables rows, so that their fields show. That of sticky nodes stays empty.
   async makeBusy() {
     const api = { path: "/api/websocket" };
     const open = async () => (await Conn.open(this.gateway, "user_id=ann&vsn=2.0.0", api)).join();

@@ -195,10 +195,10 @@ expect "nowhere" 0 '^$' echo "$(traces)"
 # ---- upgrading from each release -------------------------------------------------------------------------------
 # A package of that version, with its unit and its example as the configuration. The program in it is today's.
 for release in "$root"/tests/compat/releases/*; do
-    name=${release##*/}
+    version=${release##*/}
     dpkg-deb --raw-extract "$deb" /tmp/old
-    sed -i "s/^Version: .*/Version: ${name%%-*}/" /tmp/old/DEBIAN/control
-    expect "a package like $name installs" 0 '' sh -c "cp '$release/beamgate.service' /tmp/old/lib/systemd/system/ &&
+    sed -i "s/^Version: .*/Version: ${version%%-*}/" /tmp/old/DEBIAN/control
+    expect "a package like $version installs" 0 '' sh -c "cp '$release/beamgate.service' /tmp/old/lib/systemd/system/ &&
         dpkg-deb -Znone --build /tmp/old /tmp/old.deb && dpkg --install /tmp/old.deb && cp '$release/example.yml' $config"
     rm -r /tmp/old
     option snapshot_file /var/lib/beamgate/pushed
@@ -208,11 +208,12 @@ for release in "$root"/tests/compat/releases/*; do
     else
         chgrp beamgate /etc/beamgate/cookie && chmod 640 /etc/beamgate/cookie
     fi
-    expect "the unit of $name starts with its example" 0 '' systemctl start beamgate
+    expect "the unit of $version starts with its example" 0 '' systemctl start beamgate
     main=$(unit MainPID)
-    expect "the upgrade from $name finds the file good" 0 'beamgate.yml: good' dpkg --install "$deb"
+    expect "the upgrade from $version finds the file good" 0 'beamgate.yml: good' dpkg --install "$deb"
     restarted
     expect "and the gateway runs as its own user" 0 '^beamgate$' stat -c %U "/proc/$(unit MainPID)"
+    expect "who outlives a reboot" 0 '^beamgate:' grep beamgate /etc/passwd
     dpkg --purge beamgate >/dev/null 2>&1
 done
 checks_done
