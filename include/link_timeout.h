@@ -3,6 +3,9 @@
  *
  * A BEAM suspends every process that sends on a full link, and its tick timeout does not end a full link to a hidden
  * node. Without this timeout, a dead or frozen gateway would stop the node's broadcasts until TCP gives up.
+ *
+ * A process that goes on sending after the drop makes the node dial again, and is suspended by that attempt too. So
+ * each link also gets a guard: a process on the node that ends such attempts.
  */
 #ifndef BEAMGATE_LINK_TIMEOUT_H
 #define BEAMGATE_LINK_TIMEOUT_H

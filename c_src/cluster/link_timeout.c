@@ -1,6 +1,7 @@
 /*
  * link_timeout.c: see link_timeout.h. It takes two calls on each link: os:type/0, because the number of a raw socket
- * option means something else on each system, and then net_kernel:setopts/2.
+ * option means something else on each system, and then net_kernel:setopts/2. Three more calls start the guard:
+ * the node scans it, parses it and spawns it, so that it needs no compiler and no module.
  */
 #include "link_timeout.h"
 
@@ -15,6 +16,29 @@ enum {
     REASON_SHOWN = 200
 };
 #define CALL_US UINT64_C(30000000)
+
+/*
+ * The guard ends the node's own attempts to reach a lost gateway as soon as they suspend a sender, which a send with
+ * nosuspend reveals. Only its stack tells such an attempt from the handshake of a gateway that comes back. The guard
+ * looks every 10 ms, and ends when the link is back or after 1,000 looks that found nothing to do.
+ */
+static const char GUARD[] = "Abort = fun() ->"
+                            "  {ok, pending} = net_kernel:node_info(Gateway, state),"
+                            "  nosuspend = erlang:send({beamgate_guard, Gateway}, probe, [nosuspend, noconnect]),"
+                            "  {ok, Owner} = net_kernel:node_info(Gateway, owner),"
+                            "  {backtrace, Stack} = erlang:process_info(Owner, backtrace),"
+                            "  {_, _} = binary:match(Stack, [<<\":do_setup\">>, <<\":handshake_we_started\">>]),"
+                            "  erlang:exit(Owner, shutdown)"
+                            "end,"
+                            "Watch = fun Look(Idle) ->"
+                            "  receive after 10 -> ok end,"
+                            "  case Idle >= 1000 orelse lists:member(Gateway, erlang:nodes(connected)) of"
+                            "    true -> ok;"
+                            "    false -> Look(try Abort() of _ -> 0 catch error:_ -> Idle + 1 end)"
+                            "  end "
+                            "end,"
+                            "erlang:monitor_node(Gateway, true),"
+                            "receive {nodedown, Gateway} -> Watch(0) end.";
 
 static void warn(const struct dist_link *l, const char *why, struct slice value)
 {
@@ -36,13 +60,93 @@ static void call(struct link_timeout *t, const struct dist_link *l, const char *
         warn(l, "no room for the call", SLICE_NONE);
 }
 
+static void on_spawned(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
+{
+    struct link_timeout *t = owner;
+    const struct dist_link *l = cluster_link_by_handle(t->cluster, link);
+    /* A call that has timed out still runs when the node gets to it. */
+    if (l && outcome != CALL_RETURN && outcome != CALL_NODEDOWN && outcome != CALL_TIMEOUT)
+        warn(l, "the guard cannot be spawned", value);
+}
+
+/* Takes the result out of {ok, Result, ...} and returns the link, or deals with the failure and returns NULL. */
+static const struct dist_link *take_result(struct link_timeout *t, uint64_t link, enum call_outcome outcome,
+                                           struct slice value, struct slice *result)
+{
+    const struct dist_link *l = cluster_link_by_handle(t->cluster, link);
+    struct term_reader r = term_reader(value);
+    uint32_t arity;
+    if (!l || outcome == CALL_NODEDOWN)
+        return NULL;
+    if (outcome == CALL_RETURN && term_read_tagged(&r, "ok", &arity) == BG_OK && arity >= 2 &&
+        term_skip(&r, result) == BG_OK)
+        return l;
+    if (outcome == CALL_TIMEOUT)
+        link_timeout_set(t, l);
+    else
+        warn(l, "the node cannot read the guard", value);
+    return NULL;
+}
+
+/* This calls spawn(erl_eval, exprs, [Expressions, [{'Gateway', Name}]]). */
+static void on_parsed(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
+{
+    struct link_timeout *t = owner;
+    struct slice expressions;
+    const struct dist_link *l = take_result(t, link, outcome, value, &expressions);
+    if (!l)
+        return;
+    struct buf args;
+    buf_init(&args, 0);
+    term_put_list(&args, 3);
+    term_put_atom(&args, "erl_eval");
+    term_put_atom(&args, "exprs");
+    term_put_list(&args, 2);
+    term_put_raw(&args, expressions);
+    term_put_list(&args, 1);
+    prop_atom(&args, "Gateway", t->self->name);
+    term_put_nil(&args);
+    term_put_nil(&args);
+    term_put_nil(&args);
+    call(t, l, "erlang", "spawn", &args, on_spawned);
+    buf_fini(&args);
+}
+
+static void on_scanned(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
+{
+    struct slice tokens;
+    const struct dist_link *l = take_result(owner, link, outcome, value, &tokens);
+    if (!l)
+        return;
+    struct buf args;
+    buf_init(&args, 0);
+    term_put_list(&args, 1);
+    term_put_raw(&args, tokens);
+    term_put_nil(&args);
+    call(owner, l, "erl_parse", "parse_exprs", &args, on_parsed);
+    buf_fini(&args);
+}
+
+static void start_guard(struct link_timeout *t, const struct dist_link *l)
+{
+    struct buf args;
+    buf_init(&args, 0);
+    term_put_list(&args, 1);
+    term_put_string(&args, GUARD);
+    term_put_nil(&args);
+    call(t, l, "erl_scan", "string", &args, on_scanned);
+    buf_fini(&args);
+}
+
 static void on_set(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
 {
     struct link_timeout *t = owner;
     const struct dist_link *l = cluster_link_by_handle(t->cluster, link);
-    if (!l || outcome == CALL_NODEDOWN || (outcome == CALL_RETURN && term_is_atom(value, "ok")))
+    if (!l || outcome == CALL_NODEDOWN)
         return;
-    if (outcome == CALL_TIMEOUT)
+    if (outcome == CALL_RETURN && term_is_atom(value, "ok"))
+        start_guard(t, l);
+    else if (outcome == CALL_TIMEOUT)
         link_timeout_set(t, l);
     else
         warn(l, "net_kernel:setopts/2 has failed", value);

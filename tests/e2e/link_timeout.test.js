@@ -76,6 +76,20 @@ const broadcast = (svc, times) =>
     task = Task.async(fn -> Enum.max(for _ <- 1..${times}, do: div(elem(:timer.tc(once), 0), 1000)) end)
     case Task.yield(task, 40_000), do: ({:ok, ms} -> ms; nil -> :stalled)`);
 
+// Sends 20 MB to a pid of the gateway, as a broadcast to 2,000 hosted clients does. Resolves with the time for all.
+const fanOut = (svc) =>
+  svc.run(`pid = :persistent_term.get(:gateway_pid)
+    text = String.duplicate("x", 10_000)
+    task = Task.async(fn -> :timer.tc(fn -> for _ <- 1..2000, do: send(pid, text) end) end)
+    case Task.yield(task, 20_000), do: ({:ok, {us, _}} -> div(us, 1000); nil -> :stalled)`);
+
+const KEEP_PID = `:persistent_term.put(:gateway_pid,
+  Enum.find(:pg.get_members(Phoenix.PubSub, MyApp.PubSub.Adapter), &(node(&1) != node())))`;
+
+const GUARDS = `Enum.filter(Process.list(),
+  &(Process.info(&1, :initial_call) == {:initial_call, {:erl_eval, :exprs, 2}}))`;
+const guards = async (svc) => Number(await svc.run(`length(${GUARDS})`));
+
 async function hearsBroadcasts(gateway, svc) {
   const conn = await (await Conn.open(gateway)).join("news:1");
   await svc.run('TestPubSub.broadcast("news:1", "back", %{})');
@@ -97,6 +111,31 @@ describe("links", { concurrency: true }, () => {
       await hearsBroadcasts(gateway, svc);
       assert.doesNotMatch(gateway.log(1000), /cannot set a timeout/);
     });
+
+  for (const link of ["plain", "TLS"])
+    it(`a process that goes on sending to a frozen gateway waits less than 10 s in all: ${link} (D-27)`, async (t) => {
+      const { svc, gateway } = await start(t, link);
+      await svc.run(KEEP_PID);
+      await sleep(1000);
+      const from = svc.lines.length;
+      await gateway.freeze();
+      const total = await fanOut(svc).finally(() => gateway.thaw());
+      assert.ok(Number(total) > 2000 && Number(total) < 10000, `all sends: ${total}`);
+      t.diagnostic(`stalled for ${total} ms`);
+      await eventually(async () => (await gateway.metric("link_ups_total")) > 1 && isMember(svc), "it is back");
+      await hearsBroadcasts(gateway, svc);
+      await eventually(async () => (await guards(svc)) === 1, "only the new link has a guard");
+      assert.doesNotMatch(svc.lines.slice(from).join("\n"), /error|crash|warning/i);
+    });
+
+  it("the node keeps no process for a gateway that stays away (D-27)", async (t) => {
+    const { svc, gateway } = await start(t, "plain");
+    await eventually(async () => (await guards(svc)) === 1, "the link has a guard");
+    await gateway.stop();
+    const reasons = await svc.run(`for pid <- ${GUARDS}, ref = Process.monitor(pid) do
+      receive do: ({:DOWN, ^ref, _, _, reason} -> reason), after: (20_000 -> :alive) end`);
+    assert.equal(reasons, "[:normal]");
+  });
 
   it("a gateway that keeps a link full for longer, but goes on reading, keeps it (D-27)", async (t) => {
     const { svc, gateway } = await start(t, "plain");
