@@ -13,9 +13,10 @@
 
 struct gate;
 
-/* A user with at least one socket. */
+/* A user with at least one socket, or one hold. */
 struct gate_user {
     uint32_t sockets;
+    uint32_t holds;
     uint32_t len;
     struct asker asker;
     char id[];
@@ -40,6 +41,10 @@ bool gate_enter(struct gate *g, struct client_source *from, uint64_t now_us) MUS
 bool gate_return(struct gate *g, struct client_source *from, uint64_t now_us) MUST_CHECK;
 /* The address as one who asks, as long as somebody from there is in. */
 struct asker *gate_asker(struct gate_address *at);
+/* Keeps the asker of a user or an address, with or without connections, until gate_release(). A hold counts as no
+ * connection. Both do nothing for NULL. */
+void gate_hold(struct asker *a);
+void gate_release(struct gate *g, struct asker *a, uint64_t now_us);
 /* What has come from there, for LIMIT_ADDRESS_BYTES: a new connection is no new start. */
 struct token_bucket *gate_bytes(struct gate_address *at);
 /* The way back; NULL for NULL. */

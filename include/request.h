@@ -144,6 +144,7 @@ struct gateway_options {
     uint32_t queue_timeout_ms;          /* ...and so is who has waited for so long */
     bool retry_on_error;                /* E-190, the library's way: {error, _} of the function itself is retried too */
     bool fallback_on_exit; /* E-182, the library's way: a function that raised or timed out runs on the next node too */
+    bool keep_lines;                    /* E-012: requests in order outlive their channel, see gateway_channel_left() */
     uint32_t max_sticky;                /* choices of sticky nodes that are remembered */
     uint32_t string_max_bytes;          /* F-067: 3000 */
     uint32_t list_max_items;            /* 1000 */
@@ -163,6 +164,7 @@ struct request_list {
     struct list head;
     uint32_t count;
     bool closing;        /* the client is about to be closed: more requests are refused, as if there were no room */
+    bool left;           /* its channel has ended, and the gateway owns the list */
     struct asker *asker; /* who asks; NULL: no client. He outlives the list */
     uint32_t *of_socket; /* the same count for all channels of the socket, or NULL */
 };
@@ -183,6 +185,25 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
 /* The channel ends: its waiting requests are dropped, their results ignored. Must be called before the
  * list's memory goes. */
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting);
+
+/* Whom to tell when the requests that have outlived their channel are over. */
+struct line_owner {
+    void (*ended)(const struct line_owner *owner); /* It must not call the gateway. */
+    void *ctx;
+    handle_t socket;
+    struct asker *asker; /* The gateway sets this, */
+    uint32_t count;      /* and how many requests it has kept. */
+};
+
+/* To be called right before gateway_channel_closed(), while the channel still has its session. With keep_lines, the
+ * requests in order that have not had their reply leave the list and go on without a client (E-012). Returns how many
+ * they are. Unless that is 0, the caller keeps the asker alive until owner->ended is called, which is never from within
+ * this function, and that many stay in *of_socket for the caller to subtract. */
+uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, const struct line_owner *owner);
+/* Drops the requests that have outlived their channel, and keeps none from here on. Returns how many they were. */
+uint32_t gateway_lines_end(struct gateway *gw);
+/* Whether there are such requests. */
+bool gateway_has_lines(const struct gateway *gw);
 /* A message to the stream's process; tag as given to stream_ops.open. Stale tags are fine. */
 void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg);
 /* The stream has no producer any more: the client is told (E-150 want). why: a constant for the log. */

@@ -97,6 +97,25 @@ static void tell_ended(const struct channel *ch)
             px->watch[i]->ended(px->watch[i]->ctx, ch->process);
 }
 
+static void on_line_ended(const struct line_owner *owner)
+{
+    struct phoenix *px = owner->ctx;
+    struct phoenix_socket *s = socket_by_handle(px, owner->socket);
+    if (s)
+        s->in_flight -= owner->count;
+    gate_release(px->gate, owner->asker, px->timers->now_us);
+}
+
+/* E-012: requests in order go on, and count for their socket and their asker until the last of them has ended. */
+static void end_requests(struct channel *ch)
+{
+    struct phoenix *px = ch->socket->px;
+    const struct line_owner owner = {.ended = on_line_ended, .ctx = px, .socket = ch->socket->process};
+    if (gateway_channel_left(px->gateway, &ch->waiting, &owner) > 0)
+        gate_hold(ch->waiting.asker);
+    gateway_channel_closed(px->gateway, &ch->waiting);
+}
+
 /* reason: an encoded term for whoever watches its process. */
 static void end_with(struct channel *ch, enum channel_exit how, struct slice reason)
 {
@@ -106,7 +125,7 @@ static void end_with(struct channel *ch, enum channel_exit how, struct slice rea
         topics_leave(&px->topics, channel_member(ch));
     tell_ended(ch);
     if (px->gateway)
-        gateway_channel_closed(px->gateway, &ch->waiting);
+        end_requests(ch);
     if (how == EXIT_CRASHED)
         send_end(ch, SLICE_LIT("phx_error"), SLICE_LIT("{\"reason\":\"channel_crash\"}"));
     else if (how != EXIT_TRANSPORT)

@@ -21,6 +21,7 @@ enum { RESTING_MAX = 65536, FORGET_STEP = 2 };
 struct gate_address {
     struct ip_address net;
     uint32_t connections;
+    uint32_t holds;
     struct token_bucket connects;
     struct token_bucket bytes;
     struct list resting;
@@ -139,6 +140,8 @@ static struct gate_address *address_get(struct gate *g, const struct ip_address 
 /* Nobody is here any more. */
 static void rest(struct gate *g, struct gate_address *a, uint64_t now_us)
 {
+    if (a->holds > 0)
+        return;
     if (is_rested(a, now_us)) {
         forget(g, a);
     } else if (!list_linked(&a->resting)) {
@@ -240,12 +243,40 @@ struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice 
     return u;
 }
 
-void gate_user_leave(struct gate *g, struct gate_user *u)
+static void forget_unused(struct gate *g, struct gate_user *u)
 {
-    if (!u || --u->sockets > 0)
+    if (u->sockets > 0 || u->holds > 0)
         return;
     assert_always(u->asker.held[COMMON_REQUESTS] == 0);
     map_del(&g->users, slice_make(u->id, u->len));
     free(u);
     tell_counts(g);
+}
+
+void gate_user_leave(struct gate *g, struct gate_user *u)
+{
+    if (!u)
+        return;
+    u->sockets--;
+    forget_unused(g, u);
+}
+
+void gate_hold(struct asker *a)
+{
+    if (a && a->is_user)
+        gate_user_of(a)->holds++;
+    else if (a)
+        container_of(a, struct gate_address, asker)->holds++;
+}
+
+void gate_release(struct gate *g, struct asker *a, uint64_t now_us)
+{
+    if (a && a->is_user) {
+        gate_user_of(a)->holds--;
+        forget_unused(g, gate_user_of(a));
+    } else if (a) {
+        struct gate_address *at = container_of(a, struct gate_address, asker);
+        if (--at->holds == 0 && at->connections == 0)
+            rest(g, at, now_us);
+    }
 }

@@ -136,6 +136,8 @@ enum channel_exit { EXIT_LEFT, EXIT_DUPLICATE, EXIT_TRANSPORT, EXIT_CLOSED, EXIT
 struct slice channel_exit_reason(enum channel_exit how);
 /* NULL when the channel has ended, also when another process has its place now. */
 struct channel *channel_by_handle(const struct phoenix *px, handle_t h);
+/* The socket with that process; NULL when it has ended. */
+struct phoenix_socket *socket_by_handle(const struct phoenix *px, handle_t h);
 /* The channel that has joined this topic, raw JSON, or NULL. */
 struct channel *channel_find(const struct phoenix_socket *s, struct slice topic);
 /* Joins the topic of f. person: as client_take_assigns() makes it, or empty. NULL when memory or the process table is

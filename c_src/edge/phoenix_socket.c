@@ -330,6 +330,11 @@ int phoenix_socket_host(struct phoenix_socket *s, struct guest **g, struct slice
     return BG_OK;
 }
 
+struct phoenix_socket *socket_by_handle(const struct phoenix *px, handle_t h)
+{
+    return process_owned(px->processes, h, &socket_ops);
+}
+
 void phoenix_socket_seat(struct phoenix_socket *s, struct client_source *from, struct gate_user *user)
 {
     struct transport *t = s->transport;

@@ -105,6 +105,7 @@ struct gateway *gateway_new(const struct gateway_options *o)
     list_init(&gw->spare.in_channel);
     list_init(&gw->spare.in_queue);
     list_init(&gw->spare.waits);
+    list_init(&gw->lines);
     list_init(&gw->for_link);
     gw->link_timer.fn = on_link_late;
     backlogs_init(gw);
@@ -130,6 +131,7 @@ void gateway_free(struct gateway *gw)
     if (!gw)
         return;
     struct request *r;
+    (void)gateway_lines_end(gw);
     share_queue_hold(gw);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL; free(r)) {
         share_place_free(r);
@@ -281,6 +283,7 @@ static void count_end(const struct request *r)
 void request_finish(struct request *r)
 {
     struct gateway *gw = r->gw;
+    struct line *line = line_of(r);
     count_end(r);
     if (r->span)
         span_end(r);
@@ -310,6 +313,8 @@ void request_finish(struct request *r)
     slots_remove(&gw->requests, r->self);
     r->self = HANDLE_NONE;
     pool_give(gw, r);
+    if (line)
+        line_release(gw, line);
     if (!list_empty(&gw->turns))
         share_queue_run(gw); /* may start other requests: the record is out of the way by now */
 }
@@ -508,7 +513,7 @@ static bool stage_dispatch(struct request *r, struct asked *a)
         order_leave(r);
     }
     (void)a;
-    if (type != RESPONSE_STREAM || !r->stopped)
+    if (type != RESPONSE_STREAM || !(r->stopped || line_of(r)))
         return true;
     stream_stop(r);
     return false;
@@ -693,7 +698,8 @@ static uint32_t read_roles(struct slice term, struct slice *roles)
 const struct session *request_session(const struct request *r)
 {
     struct gateway *gw = r->gw;
-    const struct session *who = gw->o.client.session(gw->o.client.ctx, r->channel);
+    const struct line *line = line_of(r);
+    const struct session *who = line ? &line->who : gw->o.client.session(gw->o.client.ctx, r->channel);
     if (!who || !r->roles_given)
         return who;
     gw->hook_session = *who;

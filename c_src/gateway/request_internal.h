@@ -12,6 +12,7 @@
  *   request_limit.c   the rate limiter's answer
  *   request_share.c   what it takes of what all share: places, memory, its turn
  *   request_order.c   waiting for the earlier requests of its channel
+ *   request_line.c    the same after the channel has ended
  *   request_call.c    the call: nodes in order, retry
  *   request_link.c    waiting for a node that is being connected
  *   request_native.c  functions that need no node
@@ -183,6 +184,17 @@ struct request {
 
 _Static_assert(sizeof(struct request) <= 512, "100,000 in flight take 50 MB, texts and terms not counted");
 
+/* The requests in order of a channel that has ended, with a copy of its session. */
+struct line {
+    struct request_list waiting;
+    struct list all; /* in gateway.lines */
+    struct line_owner owner;
+    uint32_t unfinished;
+    size_t bytes;
+    struct session who;
+    struct slice roles[]; /* The texts of the session follow. */
+};
+
 struct gateway {
     struct gateway_options o;
     const struct native_ops *native; /* NULL: there are none */
@@ -210,6 +222,7 @@ struct gateway {
     struct gateway_pool pools[2]; /* the same by kind: async and none, stream */
     struct map node_lists; /* answers of {M, F, A}, see request_nodes.c */
     struct map node_questions; /* those that are under way */
+    struct list lines;
     struct list for_link; /* requests, see request_link.c */
     struct timer link_timer;
     struct list backlogs; /* that wait for their client or for the next turn, see request_backlog.c */
@@ -383,6 +396,15 @@ void share_queue_go(struct gateway *gw);
 bool order_enter(struct request *r, const struct asked *a);
 /* It has had its reply, or ends: the next one goes on. Must be called while it is still in its channel's list. */
 void order_leave(struct request *r);
+
+/* request_line.c */
+/* The line that the request is in; NULL while it has its channel. */
+static inline struct line *line_of(const struct request *r)
+{
+    return r->waiting->left ? container_of(r->waiting, struct line, waiting) : NULL;
+}
+/* One of its requests has finished and needs its asker no more. The last one frees the line. */
+void line_release(struct gateway *gw, struct line *line);
 
 /* request_call.c */
 /* Begins the call; every way out has answered or waits. */

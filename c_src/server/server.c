@@ -106,7 +106,8 @@ static void leave_when_idle(struct timer *t)
 {
     enum { LOOK_US = 50000 };
     struct server *s = container_of(t, struct server, leave_timer);
-    bool busy = executor_count(s->executor) > 0 || (s->otlp && !otlp_finish(s->otlp));
+    bool busy = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway) ||
+                (s->otlp && !otlp_finish(s->otlp));
     if (busy && timer_arm_in(&s->timers, t, LOOK_US) == BG_OK)
         return;
     log_info("server", "all requests answered, leaving the cluster", "");
@@ -144,14 +145,15 @@ static void on_drain_timeout(struct timer *t)
     enum { LAST_WORD_MS = 1000 };
     struct server *s = container_of(t, struct server, drain_timer);
     uint32_t busy = edge_drain_rest(s->edge), handed_over = executor_count(s->executor);
-    if (busy + handed_over == 0) {
+    uint32_t left = gateway_lines_end(s->gateway);
+    if (busy + handed_over + left == 0) {
         on_drain_over(t);
         return;
     }
     s->cut_short = true;
     executor_end_all(s->executor);
-    log_warning("server", "giving up requests that still run: drain.timeout_ms is over", "clients=%u handed_over=%u", busy,
-                handed_over);
+    log_warning("server", "giving up requests that still run: drain.timeout_ms is over",
+                "clients=%u handed_over=%u without_channel=%u", busy, handed_over, left);
     wait_in_drain(s, LAST_WORD_MS, on_drain_over);
 }
 
@@ -534,6 +536,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.limiter = s->limiter;
     o.limits = &s->limits;
     o.call = remote_calls_ops(s->calls, call_way(s));
+    o.keep_lines = call_way(s) != CALL_SPAWN;
     if (call_way(s) == CALL_ERPC)
         o.stream_call = remote_calls_ops(s->calls, CALL_ERPC_STREAM);
     s->executor = executor_new(s->processes, &s->timers, edge_client_ops(s->edge));
@@ -987,6 +990,8 @@ void server_free(struct server *s)
     timer_disarm(&s->timers, &s->leave_timer);
     timer_disarm(&s->timers, &s->status_timer);
     s->ending = true;
+    if (s->gateway)
+        (void)gateway_lines_end(s->gateway); /* They hold askers of the edge. */
     ctl_server_free(s->ctl);
     relay_groups_end(s->relay_groups);
     free_senders(s);

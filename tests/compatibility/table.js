@@ -396,12 +396,15 @@ const processes = [
   { name: "linked_process_crashes", does: "spawn_link(fn -> exit(:failed) end); Process.sleep(5000)" },
   {
     name: "leaves_with_calls_waiting",
-    does: "Process.sleep(1000)",
-    send: [{}, {}],
+    params: "v",
+    does: "Process.sleep(1200 - 300 * v); add(:left, v)",
+    config: 'arg_types: %{"v" => :num}, arg_orders: ["v"]',
+    send: [1, 2, 3].map((v) => ({ args: { v } })),
     leaves: true,
-    differs: "The waiting calls of a client that leaves are dropped; the library runs and answers them first (E-012).",
+    differs: "The waiting calls of a client that leaves run unanswered; the library answers them first (E-012).",
     beamgate: () => [reply("ok", {}, "leave"), ["1", "1", TOPIC, "phx_close", {}]],
   },
+  { name: "calls_of_who_left_have_run", does: "soon(fn -> length(get(:left)) == 3 end); get(:left)" },
   { name: "task", does: "Task.await(Task.async(fn -> 1 end))" },
   { name: "prints", does: 'IO.write("")' },
   {

@@ -14,6 +14,8 @@ defmodule Ways do
     value
   end
 
+  def store_user(info), do: store(info.user_id, 0)
+
   def gated(value) do
     Process.register(self(), String.to_atom(value))
     receive do: (:go -> store(value, 0))
@@ -67,6 +69,7 @@ size = [{"count", :num}, {"bytes", :num}]
 TestService.Supporter.extra([
   fun("store", :plain, store, mfa: {Ways, :store, []}),
   fun("store_async", :plain, store, mfa: {Ways, :store, []}, response_type: :async),
+  fun("store_user", :plain, [], mfa: {Ways, :store_user, []}, request_info: true),
   fun("gated", :plain, [{"value", :string}], mfa: {Ways, :gated, []}, timeout: 60_000),
   fun("gated_briefly", :plain, [{"value", :string}], mfa: {Ways, :gated, []}, timeout: 200),
   fun("linked", :plain, [{"how", :string}], mfa: {Ways, :linked, []}),
@@ -163,6 +166,78 @@ describe("calls as the library makes them", () => {
       const last = (await conn.recvJson())[4];
       assert.deepEqual([last.request_id, last.success, last.has_more], [stream, true, false]);
       await conn.close();
+    });
+
+    const inOrder = () => config().replace("event: api\n", "event: api\n        in_order: true\n");
+    const leave = async (conn) => {
+      conn.send(["1", "leave", "api:lobby", "phx_leave", {}]);
+      while ((await conn.recvJson())[3] !== "phx_close");
+    };
+    const gauge = (gw, name, n) => eventually(async () => (await gw.metric(name)) === n, `${name} is ${n}`);
+
+    // Three writes, of which the first waits at its gate.
+    async function threeWrites(gw, gate) {
+      await clear();
+      const conn = await open(gw);
+      ask(conn, "gated", { value: gate });
+      ask(conn, "store", { value: "2", ms: 30 });
+      ask(conn, "store_user");
+      await atGate(gate);
+      await conn.fence();
+      return conn;
+    }
+
+    for (const [how, end] of Object.entries({ leave, close: (conn) => conn.close() })) {
+      it(`waiting calls run in order and as their user after a ${how}`, async () => {
+        const conn = await threeWrites(ordered, how);
+        await end(conn);
+        await gauge(ordered, "channel_joined", 0);
+        assert.equal(await ordered.metric("requests_in_flight"), 3);
+        await svc.run(`send(:${how}, :go)`);
+        await gauge(ordered, "requests_in_flight", 0);
+        assert.equal(await stored(), `["${how}", "2", "u1"]`);
+        assert.equal(await ordered.metric("requests_kept_bytes"), 0);
+        conn.terminate();
+        await gauge(ordered, "client_users", 0);
+      });
+    }
+
+    it("calls that outlive their channel count against the limit, and a drain waits for them", async () => {
+      const gw = await run.gateway(`${inOrder()}requests:\n  max_in_flight_per_client: 3\n`, { name: "bounded" });
+      const conn = await threeWrites(gw, "drained");
+      await leave(conn);
+      await conn.join();
+      assert.equal((await conn.call("echo", { msg: "x" })).push.can_retry, true);
+      await conn.close();
+      const stopped = gw.stop();
+      await gw.waitLine(/closing clients/);
+      await sleep(300);
+      await svc.run("send(:drained, :go)");
+      await stopped;
+      assert.equal(await stored(), '["drained", "2", "u1"]');
+    });
+
+    it("the timeout of a drain ends calls that outlive their channel", async () => {
+      const gw = await run.gateway(`${inOrder().replace(/^drain:\n( .*\n)*/m, "")}drain:\n  timeout_ms: 300\n`, {
+        name: "impatient",
+      });
+      await (await threeWrites(gw, "abandoned")).close();
+      await gauge(gw, "channel_joined", 0);
+      gw.stopping = true;
+      assert.equal((await gw.kill("SIGTERM")).code, 4);
+      assert.match(gw.log(), /giving up requests that still run.*without_channel=3/);
+      assert.equal(await stored(), "[]");
+    });
+
+    it("with call_way: spawn a client that leaves cancels its waiting calls", async () => {
+      const gw = await run.gateway(inOrder().replace("node:\n", "node:\n  call_way: spawn\n"), { name: "spawning" });
+      const conn = await threeWrites(gw, "killed");
+      await leave(conn);
+      assert.equal(await gw.metric("requests_in_flight"), 0);
+      await eventually(async () => (await svc.run("Process.whereis(:killed)")) === "nil", "the call is killed");
+      assert.equal(await stored(), "[]");
+      await conn.close();
+      await gw.stop();
     });
 
     it("without the option a slow call holds up no other", async () => {

@@ -204,6 +204,7 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.metrics = &s->metrics;
     s->o.call = sim_call_ops(s);
     s->o.stream_call = sim_stream_call_ops(s);
+    s->o.keep_lines = s->way != WAY_SPAWN;
     s->o.max_stream_backlog_bytes = 1024 * 1024;
     s->o.client = sim_client_ops(s);
     s->o.stream = sim_stream_ops(s);
@@ -433,6 +434,9 @@ static uint64_t run(uint64_t seed, bool tell)
         end_by_time(&s);
     if (how >= 1) {
         end_by_leaving(&s);
+        if (how == 1)
+            (void)gateway_lines_end(s.gw);
+        end_by_time(&s);
         end_quietly(&s);
     }
     uint64_t requests = s.metrics.value[METRIC_REQUESTS];

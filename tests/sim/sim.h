@@ -276,6 +276,8 @@ void oracle_step(struct sim *s);
 void oracle_nothing_left(struct sim *s);
 /* No call is on its way any more. */
 void oracle_quiet(struct sim *s);
+/* How many requests on the client's channel with in_order have not had their reply. */
+uint32_t oracle_unreplied_in_order(const struct sim *s, const struct sim_client *c);
 
 /* sim_groups.c: a run of its own, in an empty world. */
 void sim_groups_run(struct sim *s);

@@ -111,6 +111,11 @@ void sim_client_join(struct sim *s, uint32_t client)
               c->rules.require_verified_user_id, c->rules.in_order, c->room, c->frames_until_gone);
 }
 
+static void on_line_ended(const struct line_owner *owner)
+{
+    (void)owner; /* The askers of the simulator last for ever. */
+}
+
 /* As the edge does it: from then on the channel's handle finds nothing. */
 void sim_client_leave(struct sim *s, uint32_t client)
 {
@@ -118,6 +123,11 @@ void sim_client_leave(struct sim *s, uint32_t client)
     if (!c->channel)
         return;
     sim_trace(s, "client %u leaves", client);
+    const struct line_owner owner = {.ended = on_line_ended};
+    uint32_t owed = s->o.keep_lines && !c->gone ? oracle_unreplied_in_order(s, c) : 0;
+    uint32_t kept = gateway_channel_left(s->gw, &c->channel->waiting, &owner);
+    sim_rule(s, kept == owed, "%u requests in order outlive their channel, and %u should (E-012)", kept, owed);
+    c->of_socket -= kept;
     c->gone = c->closing = true;
     oracle_client_gone(s, c);
     gateway_channel_closed(s->gw, &c->channel->waiting);

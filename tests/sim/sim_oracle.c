@@ -17,6 +17,7 @@
  * of its channel, or its stream's producer.
  *
  * On a channel with in_order nothing is done for a request before all earlier ones have had their reply (E-012).
+ * Those without a reply outlive the channel and keep their order, unless calls are made by SPAWN_REQUEST.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -313,6 +314,14 @@ void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const c
         q->over = true;
 }
 
+uint32_t oracle_unreplied_in_order(const struct sim *s, const struct sim_client *c)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < s->requests; i++)
+        n += s->request[i]->channel == c->handle && s->request[i]->in_order && !s->request[i]->replied;
+    return n;
+}
+
 void oracle_client_gone(struct sim *s, struct sim_client *c)
 {
     c->owes_reply = NULL;
@@ -482,6 +491,28 @@ static uint32_t check_client(struct sim *s, const struct sim_client *c)
     return n;
 }
 
+/* Requests that have outlived their channel: only the oldest that has not been accepted may have begun. */
+static uint32_t check_lines(struct sim *s)
+{
+    uint32_t n = 0;
+    for (struct list *l = s->gw->lines.next; l != &s->gw->lines; l = l->next) {
+        struct list *head = &container_of(l, struct line, all)->waiting.head;
+        uint32_t before = 0;
+        bool held_up = false;
+        sim_rule(s, !list_empty(head), "an empty line is kept");
+        for (struct list *it = head->next; it != head; it = it->next, n++) {
+            const struct request *r = container_of(it, struct request, in_channel);
+            const struct sim_request *q = request_by_raw(s, request_text(r, r->ref));
+            check_record(s, r, true);
+            rule_frame(s, q, q->number > before && (!held_up || r->stage == 0), "it overtakes in its line (E-012)");
+            rule_frame(s, q, r->stream == HANDLE_NONE, "a stream runs for nobody");
+            before = q->number;
+            held_up = held_up || !r->dispatched;
+        }
+    }
+    return n;
+}
+
 static void check_calls(struct sim *s)
 {
     uint32_t first = s->calls > 400 ? s->calls - 400 : 0;
@@ -552,7 +583,7 @@ static void check_breakers(struct sim *s)
 void oracle_step(struct sim *s)
 {
     const uint64_t *m = s->metrics.value;
-    uint32_t in_flight = 0;
+    uint32_t in_flight = check_lines(s);
     for (uint32_t i = 0; i < SIM_CLIENTS; i++)
         in_flight += check_client(s, &s->client[i]);
     check_calls(s);
