@@ -25,10 +25,18 @@ ALL_CFLAGS = $(BASE_CFLAGS) -pthread -fno-omit-frame-pointer $(WARN) $(HARDEN) $
 LIBS = -L$(ERL_INTERFACE)/lib -lei $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 
-LAYERS := base codec gateway cluster edge config pubsub hosted facts observer diagnostics api ctl admin server
+# The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
+LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functions/rules functions/request \
+          functions/services edge messaging/pubsub messaging/presence messaging/relay hosted config \
+          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin server
+# Sources that do no I/O. `make layers` checks that, and `make torture` fails each of their allocations.
+PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request,c_src/$(l)/*.c)) \
+        $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
+        $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
 SRC := $(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))
 LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC)))
-UNIT := $(patsubst tests/unit/%.c,%,$(sort $(wildcard tests/unit/test_*.c)))
+UNIT := $(patsubst tests/unit/%.c,%,$(sort $(shell find tests/unit -name 'test_*.c')))
+TEST_CFLAGS := -I. -Itests/support
 
 # Kept, so that a change of the program only links the tests anew.
 .SECONDARY: $(UNIT:%=$(BUILD)/unit/%.o)
@@ -45,8 +53,8 @@ $(BUILD)/%.o: c_src/%.c
 	@echo "  CC    $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(BUILD)/hosted/transport_source.o: c_src/hosted/transport.erl
-$(BUILD)/gateway/node_json.o: c_src/gateway/node_json.exs
+$(BUILD)/hosted/transport_source.o: erl_src/transport.erl
+$(BUILD)/functions/rules/node_json.o: erl_src/node_json.exs
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
 $(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_client.js
 
@@ -56,7 +64,7 @@ $(BUILD)/libbeamgate.a: $(LIB_OBJ)
 $(BUILD)/unit/%.o: tests/unit/%.c
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes -Itests/unit -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
 
 # A hundred programs are linked here, by LLVM's linker in a fifth of the time.
 UNIT_LD := $(if $(shell command -v ld.lld),-fuse-ld=lld)
@@ -65,12 +73,15 @@ $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 	$(Q)$(CC) $(LDFLAGS_ALL) $(UNIT_LD) -o $@ $< $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
 
 # This test counts how often a head is parsed.
-$(BUILD)/unit/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
+$(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 
-unit: unit-build ## unit tests (T=test_json for one)
-	$(Q)bad=0; for t in $(or $(T),$(UNIT)); do echo "== $$t"; $(TEST_WRAP) $(BUILD)/unit/$$t || bad=1; done; exit $$bad
+UNIT_CHOSEN := $(if $(T),$(foreach t,$(T),$(filter %/$(t) $(t)/%,$(UNIT))),$(UNIT))
+
+unit: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN)) ## unit tests (T=test_json for one, T=codec for a folder)
+	$(if $(UNIT_CHOSEN),,$(error tests/unit has no test or folder $(T)))
+	$(Q)bad=0; for t in $(UNIT_CHOSEN); do echo "== $$t"; $(TEST_WRAP) $(BUILD)/unit/$$t || bad=1; done; exit $$bad
 
 # Fuzzers link the library built with the same sanitizers; seeds are copied, so the tree stays as it is.
 FUZZ := $(patsubst tests/fuzz/%.c,%,$(sort $(wildcard tests/fuzz/fuzz_*.c)))
@@ -79,7 +90,7 @@ FUZZ_SECONDS ?= 10
 $(BUILD)/fuzz/%: tests/fuzz/%.c $(BUILD)/libbeamgate.a
 	@mkdir -p $(@D)
 	@echo "  FUZZ  $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -fsanitize=fuzzer -Itests/fuzz -MMD -MP -o $@ $< $(LDFLAGS_ALL) $(BUILD)/libbeamgate.a $(LIBS)
+	$(Q)$(CC) $(ALL_CFLAGS) -fsanitize=fuzzer $(TEST_CFLAGS) -MMD -MP -o $@ $< $(LDFLAGS_ALL) $(BUILD)/libbeamgate.a $(LIBS)
 
 FUZZ_MAKE := $(MAKE) --no-print-directory CC=clang BUILD=build/fuzz SANITIZE=fuzzer-no-link,address,undefined
 
@@ -103,7 +114,7 @@ SEEDS ?= 5000
 $(BUILD)/sim/%.o: tests/sim/%.c
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -D_GNU_SOURCE -Itests/unit -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) -D_GNU_SOURCE $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(BUILD)/sim/sim: $(SIM_OBJ) $(BUILD)/libbeamgate.a
 	@echo "  LINK  $@"
@@ -116,7 +127,7 @@ sim-run: $(BUILD)/sim/sim
 	$(Q)$< $(if $(SEED),-s $(SEED),$(SEEDS))
 
 # The lower layers with their allocations led to the test's own: it fails them one by one.
-TORTURE_OBJ := $(filter $(BUILD)/base/% $(BUILD)/codec/% $(BUILD)/gateway/%,$(LIB_OBJ))
+TORTURE_OBJ := $(PURE:c_src/%.c=$(BUILD)/%.o)
 
 $(BUILD)/torture/layers.a: $(TORTURE_OBJ)
 	@mkdir -p $(@D)
@@ -124,7 +135,7 @@ $(BUILD)/torture/layers.a: $(TORTURE_OBJ)
 
 $(BUILD)/torture/torture: tests/torture/torture.c $(BUILD)/torture/layers.a
 	@echo "  TEST  $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes -Itests/unit -MMD -MP -o $@ $< $(LDFLAGS_ALL) $(BUILD)/torture/layers.a $(LIBS) -lcmocka
+	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -o $@ $< $(LDFLAGS_ALL) $(BUILD)/torture/layers.a $(LIBS) -lcmocka
 
 torture: ## fail each allocation of the lower layers in turn, under ASan and UBSan
 	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined torture-run
@@ -158,7 +169,7 @@ $(BUILD)/bench/micro: $(addprefix $(BUILD)/bench/,micro.o micro_jansson.o micro_
 # The edge with the fakes of its unit tests.
 $(BUILD)/bench/fan_out: tests/bench/fan_out.c $(BUILD)/libbeamgate.a
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes -Itests/unit $(LDFLAGS_ALL) -o $@ $^ $(LIBS) -lcmocka
+	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes $(TEST_CFLAGS) $(LDFLAGS_ALL) -o $@ $^ $(LIBS) -lcmocka
 
 bench-codec: $(BUILD)/bench/micro ## time the codec steps of a request, beside jansson
 	$(Q)$<
@@ -170,7 +181,7 @@ bench: erl_src $(BUILD)/beamgate $(addprefix $(BUILD)/bench/,loadgen lws_echo re
 demo: ## install what is missing, build, start a demo cluster and make some calls (ONCE=1: then end)
 	$(Q)sh tests/setup.sh run
 	$(Q)$(MAKE) -s all erl_src
-	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node tests/e2e/demo.js
+	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node rel/demo/demo.js
 
 test: ## install what is missing, then every test (ONLY="unit e2e" for some)
 	$(Q)sh tests/setup.sh test
@@ -198,10 +209,10 @@ phoenix-gen-api phoenix-record: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-
 phoenix-gen-api: export PHOENIX_GEN_API := compare
 phoenix-record: export PHOENIX_GEN_API := record
 phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the real PhoenixGenApi gateway
-phoenix-record: ## record that gateway's answers for `make test`, in tests/compatibility/recorded.json
+phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
 phoenix-gen-api phoenix-record: all
-	$(Q)cd tests/compatibility && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
-	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js compatibility
+	$(Q)cd tests/gen_api && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
+	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api
 
 fuzz-e2e: ## hostile clients by seed against a sanitized gateway (SEED=1 ROUNDS=100)
 	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined all erl_src
@@ -232,7 +243,7 @@ deps: ## install from Debian and npm what building and testing need
 	$(Q)sh tests/setup.sh test
 
 erl_src: build/erl/.made ## compile the Elixir nodes of the demo and the tests
-build/erl/.made: $(wildcard erl_src/*.ex)
+build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex)
 	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -o $(@D) $^ && touch $@
 
 cli: $(BUILD)/beamgate ## the command line, exit codes, start and stop
@@ -271,8 +282,8 @@ record-release: all erl_src ## record what this version offers, for the compatib
 systemd: deb erl_src ## the Debian package in a booted systemd, from installation to purge (root)
 	$(Q)sh tests/systemd/run.sh build/beamgate_$(VERSION)_*.deb
 
-layers: ## check that a file includes only its own or lower layers
-	$(Q)sh tests/layers.sh $(LAYERS)
+layers: ## check that a file includes only its own or lower layers, and that pure code does no I/O
+	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)"
 
 citations: ## check that numbers, metrics and the tests of promises are where the documents say
 	$(Q)sh tests/citations.sh
@@ -287,7 +298,7 @@ cppcheck: ## cppcheck over the sources
 lint: cppcheck ## cppcheck and clang-tidy over the program
 	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(SRC) -- $(BASE_CFLAGS)
 
-lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= -Itests/unit -Itests/fuzz
+lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= $(TEST_CFLAGS)
 lint-new: ## the linter of each language on the files that tests/lint/skipped.txt does not name (FILES="a.c b.js")
 	$(Q)bash tests/lint/lint.sh check $(FILES)
 

@@ -23,7 +23,7 @@ for n in $(missing "$cited" "$entries"); do
     echo "$n is cited but not in docs/internals/spec: $(git grep -lI -w -e "$n" -- c_src include erl_src rel docs tests | head -3 | tr '\n' ' ')"
     bad=1
 done
-for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/metrics.h); do
+for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/base/metrics.h); do
     grep -q "^|.*\`$m\`" docs/metrics.md docs/limits.md && continue
     echo "the metric $m has no row in docs/metrics.md"
     bad=1
@@ -39,7 +39,7 @@ while IFS= read -r row; do
         file=${t%%: *} name=${t#*: }
         case $file in
         fuzz_*) [ -f "tests/fuzz/$file.c" ] && continue ;;
-        test_*) grep -qsF "void $name(" "tests/unit/$file.c" && continue ;;
+        test_*) grep -qrF --include="$file.c" "void $name(" tests/unit && continue ;;
         *) sed 's/[$]{[^}]*}/…/g' "tests/e2e/$file.test.js" | grep -qF -- "$(printf %s "$name" | sed 's/[$]{[^}]*}/…/g')" && continue ;;
         esac
         echo "the test of a promise does not exist: $t"

@@ -1,38 +1,38 @@
 #!/bin/sh
-# Checks the house's walls: a C file, or the header of a module, includes only headers of its own or
-# lower layers. Usage: tests/layers.sh LAYER... (lowest first; the Makefile has them)
+# Checks the layers. Every folder of c_src/ and include/ is a layer, and a file includes only headers of its own layer and
+# of lower ones. A pure source reaches neither libuv nor libwebsockets, also not through other headers.
+# Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." (the lowest layer first; the Makefile has both lists)
 cd "$(dirname "$0")/.." || exit 1
-files="$(ls c_src/*/*.c) $(ls c_src/*/*.h include/*.h)"
-# shellcheck disable=SC2086 # a list of files
-awk -v layers="$*" '
-function layer_of(module) { return module in layer ? layer[module] : "unknown" }
+find c_src include -name '*.[ch]' -print0 | xargs -0 awk -v layers="$1" -v pure="$2" '
 function bad(text) { print text; failed = 1 }
+function folder(path) { sub(/\/[^\/]*$/, "", path); return path }
 BEGIN {
     count = split(layers, name, " ")
     for (i = 1; i <= count; i++) rank[name[i]] = i
-    # Headers without a .c file of their name.
-    layer["list"] = "base"
-    layer["call"] = "gateway"
-    layer["ctl"] = "ctl"
-    layer["rpc_api"] = "api"
-    for (i = 1; i < ARGC; i++)
-        if (split(ARGV[i], part, "/") == 3 && sub(/\.c$/, "", part[3])) layer[part[3]] = part[2]
 }
 FNR == 1 {
-    n = split(FILENAME, part, "/")
-    module = part[n]
-    sub(/\.h$/, "", module)
-    own = n == 3 ? part[2] : layer_of(module)
-    if (own == "unknown") bad(FILENAME ": no module of this name in any layer")
+    own = folder(FILENAME)
+    sub(/^(c_src|include)\//, "", own)
+    if (!(own in rank)) bad(FILENAME ": its folder is not in LAYERS")
 }
-/^#include "/ && own != "unknown" {
+/^#include <(uv|libwebsockets)\.h>/ { io[FILENAME] = 1 }
+/^#include "/ {
     split($0, part, "\"")
     header = part[2]
-    if (!(header in exists)) exists[header] = (getline line < ("include/" header)) > 0
-    close("include/" header)
-    sub(/\.h$/, "", header)
-    of = layer_of(header)
-    if (exists[part[2]] && rank[of] > rank[own]) bad(FILENAME " (" own ") includes " header ".h (" of ")")
+    from[++edges] = FILENAME
+    to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
+    # The settings in config.h are plain data, which every layer may read.
+    if (header !~ /\// || header == "config/config.h") next
+    if (!(folder(header) in rank)) bad(FILENAME " includes " header ", which is in no layer")
+    else if (own in rank && rank[folder(header)] > rank[own]) bad(FILENAME " includes " header " of a higher layer")
 }
-/^#include <(uv|libwebsockets)\.h>/ && own ~ /^(base|codec|gateway)$/ { bad(FILENAME " (" own ") must do no I/O") }
-END { exit failed }' $files
+END {
+    do {
+        grown = 0
+        for (i = 1; i <= edges; i++)
+            if (to[i] in io && !(from[i] in io)) grown = io[from[i]] = 1
+    } while (grown)
+    count = split(pure, name, " ")
+    for (i = 1; i <= count; i++) if (name[i] in io) bad(name[i] " must do no I/O")
+    exit failed
+}'

@@ -23,7 +23,7 @@ for f in $(git ls-files 'c_src/*.c' | sed "s|^c_src/\(.*\)c$|$1/\1o|" | xargs nm
 done
 
 for h in $(git ls-files 'include/*.h' 'c_src/*.h'); do
-    git grep -q "^#include \"${h##*/}\"" -- c_src include || say "$h: the program does not include it"
+    git grep -qE "^#include \"(.*/)?${h##*/}\"" -- c_src include || say "$h: the program does not include it"
 done
 
 long=$(git grep -nE "^.{$((columns + 1)),}" -- 'c_src/*.[ch]' 'include/*.h' | grep -v ': *"[0-9]*";*$' | cut -d: -f1,2)

@@ -4,7 +4,7 @@
  *
  * It does not reuse single pieces and knows no bound: the caller bounds what it builds.
  */
-#include "arena.h"
+#include "base/arena.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /*
  * asker.c: see asker.h. It does not know who an asker is, nor what he asks for.
  */
-#include "asker.h"
+#include "base/asker.h"
 
 #include <stdlib.h>
 

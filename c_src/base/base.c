@@ -2,7 +2,7 @@
  * base.c: the few functions that base.h promises. No state but the seed of random_u64().
  */
 #define _GNU_SOURCE
-#include "base.h"
+#include "base/base.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -11,7 +11,7 @@
 #include <sys/random.h>
 #include <time.h>
 
-#include "log.h"
+#include "base/log.h"
 
 int err_set(struct err *e, int code, size_t pos, const char *fmt, ...)
 {

@@ -5,7 +5,7 @@
  * once; a buffer that failed holds a part of a message and must not be sent. Appends that fit are made in place, in
  * the header: what is here is the slower half.
  */
-#include "buf.h"
+#include "base/buf.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
  * What is served in a moment tells few askers from many no better than requests a turn do: a machine that is shared
  * serves half as much in one moment as in the next, with the waiting or without.
  */
-#include "gather.h"
+#include "base/gather.h"
 
 static uint32_t askers(const struct gather *g)
 {

@@ -1,5 +1,5 @@
 /* histogram.c: see histogram.h. */
-#include "histogram.h"
+#include "base/histogram.h"
 
 const uint32_t histogram_bound_us[HISTOGRAM_BOUNDS] = {
     250,    500,    1000,   2500,   5000,    10000,   25000,   50000,   75000,

@@ -4,7 +4,7 @@
  * It does not know what a connection is, and measures nothing: who enforces a limit compares, and asks here only once
  * it is reached, so that the way of what is allowed does not lead through this file.
  */
-#include "limit.h"
+#include "base/limit.h"
 
 const struct limit_row limit_rows[LIMIT_COUNT] = {
 #define X(id, option, value, answer) {option, value, METRIC_LIMIT_##id, answer},

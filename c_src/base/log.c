@@ -5,7 +5,7 @@
  * Invariant: no write waits. Standard error may be a pipe or a terminal that nobody reads; what finds no room there is
  * lost, and counted.
  */
-#include "log.h"
+#include "base/log.h"
 
 #include <fcntl.h>
 #include <poll.h>

@@ -4,7 +4,7 @@
  *
  * Invariant: the busy time of a second is at most a second, whatever the clock does.
  */
-#include "loop_meter.h"
+#include "base/loop_meter.h"
 
 enum { SECOND_US = 1000000 };
 

@@ -9,7 +9,7 @@
  * falls to the hint was found last. A hint is only ever the first slot to look at: it need not be right, need not be put
  * right when entries move, and who chooses keys to share one gains that the map looks them up by their hash as before.
  */
-#include "map.h"
+#include "base/map.h"
 
 #include <stdlib.h>
 

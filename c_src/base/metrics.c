@@ -1,7 +1,7 @@
 /*
  * metrics.c: the names of metrics.h's tables.
  */
-#include "metrics.h"
+#include "base/metrics.h"
 
 const char *const metric_name[METRIC_COUNT] = {
 #define X(id, name, ...) name,

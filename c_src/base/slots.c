@@ -5,7 +5,7 @@
  * A handle is taken for another only after its slot was given out 2^32 times between two uses of it. The slot
  * freed last is given out first, since it is the one in the cache.
  */
-#include "slots.h"
+#include "base/slots.h"
 
 #include <stdlib.h>
 

@@ -8,7 +8,7 @@
  *
  * A heap and not a wheel: the times lie anywhere from milliseconds to a day. Among equals the order is not defined.
  */
-#include "timers.h"
+#include "base/timers.h"
 
 #include <stdlib.h>
 

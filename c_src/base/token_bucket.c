@@ -1,7 +1,7 @@
 /*
  * token_bucket.c: see token_bucket.h. Integers only, and no division on the way of a token.
  */
-#include "token_bucket.h"
+#include "base/token_bucket.h"
 
 #define TICKS_PER_S UINT64_C(16000000000)
 

@@ -1,7 +1,7 @@
 /* baggage.c: see baggage.h. */
-#include "baggage.h"
+#include "codec/baggage.h"
 
-#include "http_head.h"
+#include "codec/http_head.h"
 
 /* What is before the first c, or all; *rest is what is behind it. */
 static struct slice cut(struct slice text, char c, struct slice *rest)

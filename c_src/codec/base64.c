@@ -2,7 +2,7 @@
  * base64.c: see base64.h. Strict where it decides what a token is: one text per byte string, so bits that no byte needs
  * must be zero. Lenient in the alphabet only. Pure; not constant in time, since tokens are not secret to their sender.
  */
-#include "base64.h"
+#include "codec/base64.h"
 
 static int digit(char c)
 {

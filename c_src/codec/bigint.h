@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_BIGINT_H
 #define BEAMGATE_BIGINT_H
 
-#include "json.h"
+#include "codec/json.h"
 
 enum {
     BIG_BYTES_MAX = 2048,                     /* magnitudes longer than this are refused; both ways cost the square */

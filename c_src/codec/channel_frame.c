@@ -7,7 +7,7 @@
  *
  * It does not interpret events, does not compare refs, and copies nothing on the way in.
  */
-#include "channel_frame.h"
+#include "codec/channel_frame.h"
 
 #include "text_scan.h"
 

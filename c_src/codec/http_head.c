@@ -4,11 +4,11 @@
  *
  * It does not decode the path: routes are compared as sent, and no file name is ever made of one.
  */
-#include "http_head.h"
+#include "codec/http_head.h"
 
 #include <strings.h>
 
-#include "json.h"
+#include "codec/json.h"
 
 enum { METHOD_MAX = 16 };
 

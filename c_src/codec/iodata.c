@@ -3,7 +3,7 @@
  * lists into strings. Both do not matter here: in the encoded term the leaves stand in their order, with heads of lists
  * between them, so one pass without a stack finds them all.
  */
-#include "iodata.h"
+#include "codec/iodata.h"
 
 #include "term_tags.h"
 

@@ -4,7 +4,7 @@
  * Invariant: an IPv4 address has one form only, the mapped one; so an IPv4 range never holds an IPv6 address and the
  * other way round, except for ranges shorter than /96 that were written as IPv6.
  */
-#include "ip_address.h"
+#include "codec/ip_address.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -8,7 +8,7 @@
  *
  * The structs are put together on the stack and appended in one step: all but their numbers is constant.
  */
-#include "iso8601.h"
+#include "codec/iso8601.h"
 
 #include <time.h>
 

@@ -9,7 +9,7 @@
  *
  * Nesting is kept in an array, never in the C stack. No tree is built and nothing is allocated.
  */
-#include "json.h"
+#include "codec/json.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /*
  * json_skim.c: see json_skim.h. One pass that counts brackets; it converts no number and validates no text.
  */
-#include "json_skim.h"
+#include "codec/json_skim.h"
 
 enum { ESCAPE_BYTES = 6 }; /* that one character of a key can take */
 

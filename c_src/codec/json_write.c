@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "json.h"
+#include "codec/json.h"
 #include "text_scan.h"
 
 _Static_assert(FLT_EVAL_METHOD == 0, "the float tests below need plain double arithmetic");

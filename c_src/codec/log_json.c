@@ -5,9 +5,9 @@
  * Texts with quotes of their own may stand between quotes (reason="\"%s\""): a text ends at a quote behind which there is
  * the next field, or nothing.
  */
-#include "log_json.h"
+#include "codec/log_json.h"
 
-#include "json.h"
+#include "codec/json.h"
 
 static bool is_key_char(char c)
 {

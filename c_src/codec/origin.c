@@ -7,7 +7,7 @@
  * Invariant: a host that was read holds only letters, digits, "-", "_" and dots, or is an address in brackets; so
  * comparing it byte by byte, without case, is the whole comparison.
  */
-#include "origin.h"
+#include "codec/origin.h"
 
 #include <strings.h>
 

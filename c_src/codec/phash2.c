@@ -8,7 +8,7 @@
  *
  * Recursion is replaced by an explicit stack; it does not allocate.
  */
-#include "phash2.h"
+#include "codec/phash2.h"
 
 #include "term_tags.h"
 

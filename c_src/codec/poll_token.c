@@ -1,7 +1,7 @@
 /*
  * poll_token.c: see poll_token.h. The numbers are written in hexadecimal, which no part of a URL has to escape.
  */
-#include "poll_token.h"
+#include "codec/poll_token.h"
 
 #include <openssl/hmac.h>
 

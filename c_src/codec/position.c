@@ -2,7 +2,7 @@
  * position.c: see position.h. Three numbers in base 32, as "k3x9m2pa:1f8hq2k3s0a:7d9s7f6g5h4jk": clients that want
  * positions get one with each message, so it is short.
  */
-#include "position.h"
+#include "codec/position.h"
 
 enum { BITS = 5, NUMBER_MAX = 13 /* digits of 64 bits */ };
 static const char digits[] = "0123456789abcdefghijkmnpqrstuvwx";

@@ -6,9 +6,9 @@
  * may add behind the addresses is walked; only "the client speaks TLS" is taken from there. Its checksum is not
  * verified.
  */
-#include "proxy_header.h"
+#include "codec/proxy_header.h"
 
-#include "buf.h"
+#include "base/buf.h"
 
 enum {
     V1_MAX = 107,

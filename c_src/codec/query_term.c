@@ -5,10 +5,10 @@
  * Invariant: nodes are bounded by pairs times depth, and nothing here recurses; names and values stay bytes, so no client
  * can make an atom of one (E-235).
  */
-#include "query_term.h"
+#include "codec/query_term.h"
 
-#include "arena.h"
-#include "term.h"
+#include "base/arena.h"
+#include "codec/term.h"
 
 enum shape { LEAF, MAP, LIST };
 

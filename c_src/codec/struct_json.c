@@ -10,8 +10,8 @@
 #include <stdio.h>
 
 #include "bigint.h"
+#include "codec/transcode.h"
 #include "term_tags.h"
-#include "transcode.h"
 
 const struct response_field response_fields[RESPONSE_FIELDS] = {
     {"error", "null"},      {"async", "false"},     {"success", "false"},  {"result", "null"},

@@ -4,8 +4,8 @@
 #ifndef BEAMGATE_STRUCT_JSON_H
 #define BEAMGATE_STRUCT_JSON_H
 
-#include "json.h"
-#include "term.h"
+#include "codec/json.h"
+#include "codec/term.h"
 
 enum struct_form {
     STRUCT_OBJECT,  /* an object of its fields without __struct__ and __meta__ (E-231) */

@@ -8,7 +8,7 @@
  * The writers store bytes themselves instead of calling ei_encode_*: those write without knowing how
  * much room there is, so each would need a dry run for the size first.
  */
-#include "term.h"
+#include "codec/term.h"
 
 #include "term_tags.h"
 #include "text_scan.h"

@@ -11,7 +11,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "json.h"
+#include "codec/json.h"
 #include "term_tags.h"
 #include "text_scan.h"
 

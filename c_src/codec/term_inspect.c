@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "bigint.h"
-#include "json.h"
+#include "codec/json.h"
 #include "struct_json.h"
 #include "term_tags.h"
 #include "text_scan.h"

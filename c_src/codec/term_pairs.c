@@ -1,9 +1,9 @@
 /*
  * term_pairs.c: see term_pairs.h.
  */
-#include "term_pairs.h"
+#include "codec/term_pairs.h"
 
-#include "json.h"
+#include "codec/json.h"
 
 enum { STRING_EXT = 107, LIST_EXT = 108, STRING_MAX = 65535 };
 

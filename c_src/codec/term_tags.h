@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_TERM_TAGS_H
 #define BEAMGATE_TERM_TAGS_H
 
-#include "term.h"
+#include "codec/term.h"
 
 enum term_tag {
     TAG_RECORD = 67, /* OTP 29: known, not read */

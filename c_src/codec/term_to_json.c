@@ -9,7 +9,7 @@
  * when the term contains that word at all, one walk before finds all structs; most results have none and pay only
  * for the search. Both walks are linear whatever the nesting.
  */
-#include "transcode.h"
+#include "codec/transcode.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -7,7 +7,7 @@
 
 #include <endian.h>
 
-#include "base.h"
+#include "base/base.h"
 
 #ifdef __SSE2__
 #include <emmintrin.h>

@@ -10,7 +10,7 @@
  * compression, ciphers without forward secrecy or authentication, and any protocol in ALPN but HTTP/1.1 where that is
  * asked for. A key with a pass phrase would be asked for on a terminal: refused, too.
  */
-#include "tls.h"
+#include "codec/tls.h"
 
 #include <openssl/bio.h>
 #include <openssl/err.h>

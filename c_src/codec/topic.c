@@ -2,7 +2,7 @@
  * topic.c: see topic.h. Bytes are compared, so the topic has to be in the one form that channel_frame_normalize() brings
  * names into.
  */
-#include "topic.h"
+#include "codec/topic.h"
 
 static bool begins_with(struct slice s, struct slice prefix)
 {

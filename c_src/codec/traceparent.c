@@ -1,5 +1,5 @@
 /* traceparent.c: see traceparent.h. */
-#include "traceparent.h"
+#include "codec/traceparent.h"
 
 enum { TRACE_AT = 3, SPAN_AT = 36, FLAGS_AT = 53 };
 

@@ -11,12 +11,12 @@
  *
  * Never writes an atom other than true, false and nil (E-235).
  */
-#include "transcode.h"
+#include "codec/transcode.h"
 
 #include <stdlib.h>
 
+#include "base/map.h"
 #include "bigint.h"
-#include "map.h"
 #include "term_tags.h"
 #include "text_scan.h"
 

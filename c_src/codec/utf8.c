@@ -3,7 +3,7 @@
  * the same for the scanner, the writers and the term checker, so that text accepted on one side never fails on the
  * other.
  */
-#include "json.h"
+#include "codec/json.h"
 #include "text_scan.h"
 
 #define STOP_4(n) [n] = 1, [(n) + 1] = 1, [(n) + 2] = 1, [(n) + 3] = 1

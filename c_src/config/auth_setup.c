@@ -2,7 +2,7 @@
  * auth_setup.c: see auth_setup.h. The one place where secrets of clients' tokens are read. They live on only as derived
  * keys, and no message holds a byte of them.
  */
-#include "auth_setup.h"
+#include "config/auth_setup.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -17,7 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "node_identity.h"
+#include "cluster/dist/node_identity.h"
 
 enum { FILE_MAX_BYTES = 4 * 1024 * 1024, REPORT_MAX_BYTES = 64 * 1024, SECRET_FILE_MAX_BYTES = 4096, LISTENERS_MAX = 8 };
 enum { PROBLEMS_MAX = 20 };

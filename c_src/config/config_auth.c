@@ -7,9 +7,9 @@
 
 #include <stdio.h>
 
-#include "jwt.h"
-#include "mfa_rules.h"
-#include "phoenix_token.h"
+#include "auth/jwt.h"
+#include "auth/phoenix_token.h"
+#include "functions/rules/mfa_rules.h"
 
 enum key {
     KEY_PARAM = 1 << 0,

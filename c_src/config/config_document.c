@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <yaml.h>
 
+#include "base/map.h"
+#include "codec/json.h"
 #include "config_schema.h"
-#include "json.h"
-#include "map.h"
 
 enum { DEPTH_MAX = 32, NODE_BYTES = 16, COPIES_MAX_MIB = 4 };
 

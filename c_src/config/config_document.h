@@ -4,7 +4,7 @@
 #ifndef BEAMGATE_CONFIG_DOCUMENT_H
 #define BEAMGATE_CONFIG_DOCUMENT_H
 
-#include "config.h"
+#include "config/config.h"
 
 enum node_kind { NODE_SCALAR, NODE_LIST, NODE_MAPPING };
 

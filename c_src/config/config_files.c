@@ -1,15 +1,15 @@
 /*
  * config_files.c: see config_files.h. Each file is judged by the part that will use it, so that what passes here starts.
  */
-#include "config_files.h"
+#include "config/config_files.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "auth_setup.h"
-#include "tls_setup.h"
+#include "config/auth_setup.h"
+#include "config/tls_setup.h"
 
 /* Phoenix.Token refuses a shorter secret_key_base, so this is probably not the application's (N-066). */
 static void check_secret_length(const struct auth_settings *a, const char *where, struct config_report *report)

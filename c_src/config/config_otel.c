@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#include "baggage.h"
+#include "codec/baggage.h"
 
 enum { ONE_IN_MAX = 1000000000 };
 

@@ -9,10 +9,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "codec/json.h"
+#include "codec/term.h"
 #include "config_document.h"
 #include "config_schema.h"
-#include "json.h"
-#include "term.h"
 
 enum { OPTIONS_MAX = 64, VALUE_BYTES_MAX = 65536, ITEM_BYTES_MAX = 1024, NAME_BYTES_MAX = 63 };
 

@@ -2,7 +2,7 @@
  * config_schema.c: the one table of every option: key, member, range, default, check. config_read.c reads the file
  * along it.
  *
- * To add an option: a member in include/config.h, a row here and a row in docs/configuration.md (test_config fails
+ * To add an option: a member in include/config/config.h, a row here and a row in docs/configuration.md (test_config fails
  * until that names it with its default and range). A row begins with LIVE_ when a part listed in reload.c takes the
  * new value at run time; its meaning in the documents then ends in "(live)". If leaving the option out lets more
  * clients or nodes in, it also belongs in config_is_guard().
@@ -13,19 +13,19 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#include "baggage.h"
-#include "ip_address.h"
-#include "http_head.h"
-#include "jwt.h"
-#include "limit.h"
-#include "node_identity.h"
-#include "node_selector.h"
-#include "origin.h"
-#include "phoenix_token.h"
-#include "rate_limiter.h"
-#include "relay.h"
-#include "request.h"
-#include "topic.h"
+#include "codec/baggage.h"
+#include "codec/ip_address.h"
+#include "codec/http_head.h"
+#include "auth/jwt.h"
+#include "base/limit.h"
+#include "cluster/dist/node_identity.h"
+#include "functions/rules/node_selector.h"
+#include "codec/origin.h"
+#include "auth/phoenix_token.h"
+#include "functions/rules/rate_limiter.h"
+#include "messaging/relay/relay.h"
+#include "functions/request/request.h"
+#include "codec/topic.h"
 
 /* ---- checks -------------------------------------------------------------------------------------------- */
 

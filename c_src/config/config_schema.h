@@ -4,8 +4,8 @@
 #ifndef BEAMGATE_CONFIG_SCHEMA_H
 #define BEAMGATE_CONFIG_SCHEMA_H
 
-#include "config.h"
-#include "map.h"
+#include "base/map.h"
+#include "config/config.h"
 
 enum option_kind {
     OPT_TEXT,     /* char *; min..max bytes */

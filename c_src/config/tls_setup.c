@@ -1,7 +1,7 @@
 /*
  * tls_setup.c: see tls_setup.h.
  */
-#include "tls_setup.h"
+#include "config/tls_setup.h"
 
 #include <stdio.h>
 

@@ -5,14 +5,14 @@
  * Invariant: identity.user_id holds only what a method has accepted, at most USER_ID_MAX bytes. Why a client was
  * refused goes to the log and a counter, never to the client; tokens and keys go nowhere.
  */
-#include "authenticate.h"
+#include "edge/authenticate.h"
 
 #include <strings.h>
 
-#include "base64.h"
-#include "json.h"
-#include "log.h"
-#include "origin.h"
+#include "base/log.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/origin.h"
 
 /* --- origin (P-009) ----------------------------------------------------------------------------------------------- */
 

@@ -12,10 +12,10 @@
 
 #include <stdlib.h>
 
-#include "json_skim.h"
-#include "request_decode.h"
-#include "term.h"
-#include "transcode.h"
+#include "codec/json_skim.h"
+#include "codec/term.h"
+#include "codec/transcode.h"
+#include "functions/request/request_decode.h"
 
 /* As the library's channels end (terms without version byte). */
 #define SHUTDOWN_TERM(atom_len, atom) "\x68\x02\x77\x08shutdown\x77" atom_len atom

@@ -4,7 +4,7 @@
  */
 #include "phoenix_internal.h"
 
-#include "topic.h"
+#include "codec/topic.h"
 
 static const struct slice json_null = SLICE_LIT("null");
 static const struct slice json_empty = SLICE_LIT("{}");

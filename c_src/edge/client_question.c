@@ -5,7 +5,7 @@
  * asks what is being asked already waits for that answer: a remembered yes that runs out while many clients connect is
  * asked for once.
  */
-#include "client_question.h"
+#include "edge/client_question.h"
 
 enum { WAITING_MAX = 100000 };
 

@@ -4,15 +4,15 @@
  * Invariants: each question ends in one done() or is forgotten. Only a plain {ok, Assigns} lets a client in. The
  * cache's key is everything that the function should have looked at to be cached: parameters and token.
  */
-#include "connect.h"
+#include "edge/connect.h"
 
 #include <stdlib.h>
 
-#include "client_question.h"
-#include "log.h"
-#include "phoenix_socket.h"
-#include "query_term.h"
-#include "remote_ask.h"
+#include "base/log.h"
+#include "codec/query_term.h"
+#include "edge/client_question.h"
+#include "edge/phoenix_socket.h"
+#include "edge/remote_ask.h"
 
 enum { KEY_MAX = 64, REASON_MAX = 200 };
 

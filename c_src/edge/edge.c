@@ -5,25 +5,25 @@
  *
  * It holds no client itself; what it owns is the order in which the parts come up and go down.
  */
-#include "edge.h"
+#include "edge/edge.h"
 
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
 
-#include "authenticate.h"
-#include "connect.h"
-#include "entrance.h"
-#include "gate.h"
-#include "guest.h"
-#include "http_routes.h"
-#include "http_server.h"
-#include "long_poll.h"
-#include "log.h"
-#include "origin_check.h"
-#include "phoenix_socket.h"
-#include "topic.h"
-#include "ws_server.h"
+#include "edge/authenticate.h"
+#include "edge/connect.h"
+#include "edge/entrance.h"
+#include "net/gate.h"
+#include "edge/guest.h"
+#include "edge/http_routes.h"
+#include "net/http_server.h"
+#include "edge/long_poll.h"
+#include "base/log.h"
+#include "edge/origin_check.h"
+#include "edge/phoenix_socket.h"
+#include "codec/topic.h"
+#include "net/ws_server.h"
 
 struct edge {
     struct edge_options o;

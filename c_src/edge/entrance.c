@@ -4,15 +4,15 @@
  *
  * Invariant: whoever is not let in has been counted, and the reason is in the log.
  */
-#include "entrance.h"
+#include "edge/entrance.h"
 
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "listener.h"
-#include "log.h"
-#include "proxy_server.h"
-#include "tls_server.h"
+#include "base/log.h"
+#include "net/listener.h"
+#include "net/proxy_server.h"
+#include "net/tls_server.h"
 
 enum { ADMIN_ROOM = 64 }; /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
 

@@ -5,11 +5,11 @@
  * Invariants: an audience is in the list of active ones exactly while it has messages. `at` is a member that has not
  * been served in this pass, or the end of the list; newer members stand before it.
  */
-#include "fanout.h"
+#include "edge/fanout.h"
 
 #include <stdlib.h>
 
-#include "log.h"
+#include "base/log.h"
 
 enum {
     SLICE_US = 1000,

@@ -1,7 +1,7 @@
 /*
  * guest.c: see guest.h. Clients who wait until the host of their path has said whether they may come in.
  */
-#include "guest.h"
+#include "edge/guest.h"
 
 #include <stdlib.h>
 

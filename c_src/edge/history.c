@@ -17,11 +17,11 @@
  * That is enough only while each broadcast comes within HEARD_US. When one may be stuck on its way here, other gateways may
  * have it already, so positions from that time hold only here, where it will come.
  */
-#include "history.h"
+#include "edge/history.h"
 
 #include <stdlib.h>
 
-#include "map.h"
+#include "base/map.h"
 
 #define SPREAD_US UINT64_C(5000000)
 #define HEARD_US UINT64_C(3000000)

@@ -10,10 +10,10 @@
  * converts clocks from the question, so never too late: either error costs a client a repeat or a reload, but hides no
  * gap. A topic that no page names stays unknown.
  */
-#include "history_copy.h"
+#include "edge/history_copy.h"
 
-#include "json.h"
-#include "term_pairs.h"
+#include "codec/json.h"
+#include "codec/term_pairs.h"
 
 enum { PAGE_BYTES = 256 * 1024, TOPIC_BYTES = 768 * 1024 };
 

@@ -2,16 +2,16 @@
  * http_routes.c: see http_routes.h. Pure: a request head in, a response out; no socket is touched here, and the only
  * file ever read is the one that the configuration names, once, at start. So no request can name a file.
  */
-#include "http_routes.h"
+#include "edge/http_routes.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <time.h>
 
-#include "guest.h"
-#include "json.h"
-#include "log.h"
-#include "transcode.h"
+#include "base/log.h"
+#include "codec/json.h"
+#include "codec/transcode.h"
+#include "edge/guest.h"
 
 enum { PHOENIX_JS_MAX = 4 * 1024 * 1024, REASON_MAX = 160, VSN_MAX = 64, SHOWN_VALUES = 4 };
 

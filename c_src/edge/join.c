@@ -6,14 +6,14 @@
  * with the socket. What is no clear yes is a no: a function that fails, is late or returns something else is answered
  * with "join crashed" (P-048), and why is for the log.
  */
-#include "join.h"
+#include "edge/join.h"
 
 #include <stdlib.h>
 
-#include "log.h"
-#include "remote_ask.h"
-#include "slots.h"
-#include "transcode.h"
+#include "base/log.h"
+#include "base/slots.h"
+#include "codec/transcode.h"
+#include "edge/remote_ask.h"
 
 enum { PENDING_MAX = 100000, QUEUE_MESSAGES_MAX = 64, QUEUE_BYTES_MAX = 64 * 1024, RESPONSE_MAX = 64 * 1024, HEADER = 5 };
 

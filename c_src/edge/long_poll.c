@@ -14,14 +14,14 @@
  * Invariants: at most one fetch waits, and at most one answer is under way. A session is freed at the end of a turn or
  * by its timer, never from within somebody's transport_frame_end().
  */
-#include "long_poll.h"
+#include "edge/long_poll.h"
 
 #include <stdlib.h>
 
-#include "base64.h"
-#include "http_routes.h"
-#include "slots.h"
-#include "throttle.h"
+#include "base/slots.h"
+#include "codec/base64.h"
+#include "edge/http_routes.h"
+#include "net/throttle.h"
 
 enum {
     SESSIONS_MAX = 1 << 20,

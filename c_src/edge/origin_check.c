@@ -7,14 +7,14 @@
  *
  * Whether the client itself is still there, and what becomes of its request, is for edge.c.
  */
-#include "origin_check.h"
+#include "edge/origin_check.h"
 
 #include <stdlib.h>
 
-#include "authenticate.h"
-#include "client_question.h"
-#include "origin.h"
-#include "remote_ask.h"
+#include "codec/origin.h"
+#include "edge/authenticate.h"
+#include "edge/client_question.h"
+#include "edge/remote_ask.h"
 
 enum { WHY_MAX = 96 };
 

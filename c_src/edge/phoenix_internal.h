@@ -11,9 +11,9 @@
 #ifndef BEAMGATE_PHOENIX_INTERNAL_H
 #define BEAMGATE_PHOENIX_INTERNAL_H
 
-#include "guest.h"
-#include "phoenix_socket.h"
-#include "process_state.h"
+#include "cluster/otp/process_state.h"
+#include "edge/guest.h"
+#include "edge/phoenix_socket.h"
 
 /* Who is behind a socket or a channel: the lengths of texts that stand one behind another. */
 struct person {

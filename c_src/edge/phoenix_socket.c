@@ -11,8 +11,8 @@
 
 #include <stdlib.h>
 
-#include "tcp_bytes.h"
-#include "term.h"
+#include "codec/term.h"
+#include "net/tcp_bytes.h"
 
 static const struct slice json_null = SLICE_LIT("null");
 static const struct slice json_empty = SLICE_LIT("{}");

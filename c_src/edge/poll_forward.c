@@ -9,13 +9,13 @@
  * Invariant: a client that is held is answered when its answer comes, when the other gateway goes, or when it has taken
  * too long, whatever comes first.
  */
-#include "poll_forward.h"
+#include "edge/poll_forward.h"
 
 #include <stdlib.h>
 
-#include "http_routes.h"
-#include "slots.h"
-#include "term.h"
+#include "base/slots.h"
+#include "codec/term.h"
+#include "edge/http_routes.h"
 
 enum { UNDER_WAY_MAX = 1 << 20, PATH_LEN_MAX = 255, GATEWAYS_MAX = 1000 };
 #define LOOK_AGAIN_US UINT64_C(5000000)

@@ -2,12 +2,12 @@
  * remote_ask.c: see remote_ask.h. What a service sees of a client is built here and nowhere else: texts of the client
  * are binaries, and the atoms are ours, so that nobody fills a node's atom table by connecting (E-235).
  */
-#include "remote_ask.h"
+#include "edge/remote_ask.h"
 
 #include <strings.h>
 
-#include "origin.h"
-#include "term.h"
+#include "codec/origin.h"
+#include "codec/term.h"
 
 /* A join may bring megabytes; one that is refused in its node's first minute can be made again. */
 enum { KEEP_MAX = 64 * 1024 };

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "topic.h"
+#include "codec/topic.h"
 
 struct socket_id {
     struct list members;

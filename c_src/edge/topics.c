@@ -4,11 +4,11 @@
  * A topic with a history begins with its first broadcast, whether or not anybody has joined it here: those who come from
  * another gateway ask for what was broadcast before they were here (B-206).
  */
-#include "topics.h"
+#include "edge/topics.h"
 
 #include <stdlib.h>
 
-#include "log.h"
+#include "base/log.h"
 
 #define SWEEP_US UINT64_C(10000000)
 

@@ -3,7 +3,7 @@
  * bytes are its entry's own. Who may be asked about, and by which key, is for those who ask: the key must be everything
  * that the function has looked at.
  */
-#include "yes_cache.h"
+#include "edge/yes_cache.h"
 
 #include <stdlib.h>
 

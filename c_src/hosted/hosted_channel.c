@@ -8,10 +8,10 @@
 
 #include <stdlib.h>
 
-#include "dist_send.h"
-#include "iodata.h"
-#include "process_state.h"
-#include "transcode.h"
+#include "cluster/dist/dist_send.h"
+#include "cluster/otp/process_state.h"
+#include "codec/iodata.h"
+#include "codec/transcode.h"
 
 const struct slice exit_shutdown = SLICE_LIT("w\10shutdown");
 const struct slice exit_duplicate = SLICE_LIT("h\2w\10shutdownw\16duplicate_join");

@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "authenticate.h"
-#include "gate.h"
-#include "iodata.h"
+#include "codec/iodata.h"
+#include "edge/authenticate.h"
+#include "net/gate.h"
 
 enum { CONNECT_MS = 10000, REQUEST_MAX = 1024 * 1024, TRIES_MAX = 4, BODY_MAX = 64 * 1024 };
 

@@ -18,12 +18,12 @@
 #ifndef BEAMGATE_HOSTED_INTERNAL_H
 #define BEAMGATE_HOSTED_INTERNAL_H
 
-#include "asker.h"
-#include "guest.h"
-#include "hosted.h"
-#include "log.h"
-#include "remote_ask.h"
-#include "term_pairs.h"
+#include "base/asker.h"
+#include "base/log.h"
+#include "codec/term_pairs.h"
+#include "edge/guest.h"
+#include "edge/remote_ask.h"
+#include "hosted/hosted.h"
 
 struct hosted {
     struct hosted_options o;

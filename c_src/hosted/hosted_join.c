@@ -11,9 +11,9 @@
 
 #include <stdlib.h>
 
-#include "iodata.h"
-#include "topic.h"
-#include "transcode.h"
+#include "codec/iodata.h"
+#include "codec/topic.h"
+#include "codec/transcode.h"
 
 enum {
     CALL_MS = 10000,

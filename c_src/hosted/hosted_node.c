@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-#include "gen_call.h"
+#include "cluster/otp/gen_call.h"
 
 enum {
     LOOK_MS = 250,   /* while it is not ready */

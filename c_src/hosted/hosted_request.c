@@ -5,7 +5,7 @@
  */
 #include "hosted_internal.h"
 
-#include "query_term.h"
+#include "codec/query_term.h"
 
 /* What stands in a path as it would stand in a query. */
 static void put_path_value(struct buf *query, struct slice part)

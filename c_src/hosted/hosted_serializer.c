@@ -13,8 +13,8 @@
 
 #include <stdlib.h>
 
-#include "phoenix_socket.h"
-#include "transcode.h"
+#include "codec/transcode.h"
+#include "edge/phoenix_socket.h"
 
 enum { CALL_MS = 30000, AGAIN_US = 100000, REFUSED_MAX = 100, NAMES_MAX = 64 * 1024, HEAD = 5 };
 

@@ -5,7 +5,7 @@
  *
  * Its module is compiled by the node itself, from transport.erl, so that it fits every release of OTP.
  */
-#include "dist_send.h"
+#include "cluster/dist/dist_send.h"
 #include "hosted_internal.h"
 
 extern const char transport_erl_start[], transport_erl_end[];

@@ -4,6 +4,6 @@
  */
 __asm__(".pushsection .rodata\n"
         ".global transport_erl_start\n.global transport_erl_end\ntransport_erl_start:\n.incbin "
-        "\"c_src/hosted/transport.erl\"\n"
+        "\"erl_src/transport.erl\"\n"
         "transport_erl_end:\n.byte 0\n"
         ".popsection\n");

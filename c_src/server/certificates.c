@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "log.h"
-#include "tls_setup.h"
+#include "base/log.h"
+#include "config/tls_setup.h"
 
 enum { DAY_S = 86400, SOON_DAYS = 14 };
 #define LOOK_US UINT64_C(3600000000) /* once an hour */

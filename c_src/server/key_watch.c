@@ -10,7 +10,7 @@
 #include <openssl/crypto.h>
 #include <stdlib.h>
 
-#include "log.h"
+#include "base/log.h"
 
 struct key_watch {
     uv_fs_poll_t poll;

@@ -7,8 +7,8 @@
 
 #include <uv.h>
 
-#include "auth_setup.h"
-#include "metrics.h"
+#include "base/metrics.h"
+#include "config/auth_setup.h"
 
 struct key_watch;
 

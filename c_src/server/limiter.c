@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#include "term.h"
+#include "codec/term.h"
 
 enum { CLEANUP_STEP = 1000, CLEANUP_AGAIN_US = 10000 };
 

@@ -4,7 +4,7 @@
  * everything is the log's.
  */
 #define _GNU_SOURCE /* memmem */
-#include "server.h"
+#include "server/server.h"
 
 #include <arpa/inet.h>
 #include <getopt.h>
@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "config_files.h"
-#include "ctl.h"
-#include "node_identity.h"
+#include "cluster/dist/node_identity.h"
+#include "config/config_files.h"
+#include "ops/ctl/ctl.h"
 
 #define DEFAULT_FILE "/etc/beamgate/beamgate.yml"
 #define DEFAULT_COOKIE_FILE "/etc/beamgate/cookie"

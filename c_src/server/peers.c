@@ -7,7 +7,7 @@
  */
 #include "server_state.h"
 
-#include "log.h"
+#include "base/log.h"
 
 static bool is_pulled(const struct server *s, struct slice node)
 {

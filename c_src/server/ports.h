@@ -4,7 +4,7 @@
 #ifndef BEAMGATE_PORTS_H
 #define BEAMGATE_PORTS_H
 
-#include "config.h"
+#include "config/config.h"
 
 struct held_ports {
     int *fds;

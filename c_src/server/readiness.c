@@ -12,7 +12,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "log.h"
+#include "base/log.h"
 
 enum { REASON_MAX = 160 };
 #define STATUS_US UINT64_C(1000000)

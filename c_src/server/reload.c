@@ -11,9 +11,9 @@
 
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "certificates.h"
-#include "log.h"
-#include "log_json.h"
+#include "codec/log_json.h"
 
 
 /* ---- parts that need a line only ----------------------------------------------------------------------- */

@@ -4,9 +4,9 @@
  */
 #include "server_state.h"
 
-#include "diagnostics.h"
-#include "observer.h"
-#include "telemetry_handlers.h"
+#include "ops/diagnostics/diagnostics.h"
+#include "ops/observer/observer.h"
+#include "ops/rpc/telemetry_handlers.h"
 
 enum { RPC_WAITERS_MAX = 10000 }; /* calls of other nodes that wait for their answer; more are told system_limit */
 

@@ -18,17 +18,17 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#include "admin.h"
 #include "certificates.h"
-#include "ctl.h"
-#include "diagnostics.h"
-#include "executor.h"
-#include "function_check.h"
-#include "observer.h"
-#include "otlp.h"
+#include "functions/request/request_decode.h"
+#include "functions/services/executor.h"
+#include "functions/services/function_check.h"
+#include "ops/admin/admin.h"
+#include "ops/admin/otlp.h"
+#include "ops/ctl/ctl.h"
+#include "ops/diagnostics/diagnostics.h"
+#include "ops/observer/observer.h"
+#include "ops/rpc/telemetry_handlers.h"
 #include "ports.h"
-#include "request_decode.h"
-#include "telemetry_handlers.h"
 
 /* Descriptors beside the clients': links to other nodes, epmd, the log, libuv's own. */
 enum { FILES_BESIDE_CLIENTS = 1024, FAILED_CONFIGS_MAX = 1000, TIMERS_A_TURN = 1000 };

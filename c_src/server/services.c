@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#include "log.h"
+#include "base/log.h"
 
 static struct slice optional(const char *text)
 {

@@ -17,8 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "log.h"
-#include "push_snapshot.h"
+#include "base/log.h"
+#include "functions/services/push_snapshot.h"
 
 enum { DEBOUNCE_US = 1000000, RETRY_US = 5000000 };
 

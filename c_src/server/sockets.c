@@ -5,11 +5,11 @@
  */
 #include <stdlib.h>
 
-#include "auth_setup.h"
+#include "base/log.h"
+#include "codec/term.h"
+#include "config/auth_setup.h"
 #include "key_watch.h"
-#include "log.h"
 #include "reload.h"
-#include "term.h"
 
 /* ---- functions that are asked -------------------------------------------------------------------------- */
 

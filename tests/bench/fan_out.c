@@ -7,7 +7,7 @@
  * relay message the members share the payload.
  */
 #include "edge_harness.h"
-#include "fanout.h"
+#include "edge/fanout.h"
 
 #include <signal.h>
 #include <sys/epoll.h>

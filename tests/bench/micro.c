@@ -7,9 +7,9 @@
  */
 #include <stdio.h>
 
-#include "channel_frame.h"
+#include "codec/channel_frame.h"
 #include "micro.h"
-#include "transcode.h"
+#include "codec/transcode.h"
 
 enum { ROUNDS = 5, ROUND_US = 100000, USERS = 50 };
 

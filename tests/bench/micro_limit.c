@@ -4,7 +4,7 @@
  */
 #include "micro.h"
 
-#include "gate.h"
+#include "net/gate.h"
 
 enum { ADDRESSES = 10000, STEP_US = 3000 /* within the rates */ };
 

@@ -10,12 +10,12 @@
 
 #include <stdio.h>
 
-#include "args.h"
-#include "permission.h"
-#include "rate_limiter.h"
-#include "request.h"
-#include "request_decode.h"
-#include "response.h"
+#include "functions/rules/args.h"
+#include "functions/rules/permission.h"
+#include "functions/rules/rate_limiter.h"
+#include "functions/request/request.h"
+#include "functions/request/request_decode.h"
+#include "functions/request/response.h"
 
 enum { TABLES = 3, NAME_MAX_BYTES = 24 };
 

@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-#include "rate_limiter.h"
+#include "functions/rules/rate_limiter.h"
 
 enum { MANY = 1000000, SOME = 1000, WINDOW_MS = 60000, STEP_US = 200 /* 5,000 requests a second */ };
 

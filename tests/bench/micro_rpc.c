@@ -7,8 +7,8 @@
  */
 #include <stdio.h>
 
-#include "dist_dispatch.h"
-#include "dist_message.h"
+#include "cluster/otp/dist_dispatch.h"
+#include "cluster/dist/dist_message.h"
 #include "micro.h"
 
 enum { MODULES = 16, FUNCTIONS = 8, NAME_BYTES = 48, CALLER_CREATION = 7 };

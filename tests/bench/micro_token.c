@@ -4,9 +4,9 @@
  */
 #include <stdio.h>
 
-#include "jwt.h"
+#include "auth/jwt.h"
 #include "micro.h"
-#include "phoenix_token.h"
+#include "auth/phoenix_token.h"
 
 #define DIR "tests/data/tokens/"
 #define AT_MS 1700000060000ull

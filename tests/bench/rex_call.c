@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "buf.h"
+#include "base/buf.h"
 
 enum { READ_BYTES = 256 * 1024, PACKET_BYTES = 512, WARMUP_US = 300000, TICK_BYTES = 4 };
 

@@ -9,6 +9,8 @@ const { optionProbes, optionRows } = require("./record_options");
 const [name, tree, binary] = process.argv.slice(2);
 const dir = path.join(__dirname, "releases", name);
 const read = (...parts) => fs.readFileSync(path.join(tree, ...parts), "utf8");
+// The releases of 0.1.0 have all headers in one folder.
+const header = (name) => read("include", fs.existsSync(path.join(tree, "include/base")) ? "base" : "", name);
 const unique = (items) => [...new Set(items)];
 
 // Each flag of --help must stand in one of these. Those that the release does not know are left out.
@@ -65,7 +67,7 @@ async function runProbes(subject) {
 
 // The paths that the sources name, on each port that answers them.
 async function routeProbes(subject) {
-  const folders = ["edge", "admin"].map((folder) => path.join("c_src", folder));
+  const folders = ["edge", "admin", "ops/admin"].map((folder) => path.join("c_src", folder));
   const sources = folders.filter((folder) => fs.existsSync(path.join(tree, folder))).flatMap((folder) =>
     fs.readdirSync(path.join(tree, folder)).filter((file) => file.endsWith(".c")).map((file) => read(folder, file)));
   const paths = unique(sources.join().match(/(?<=")\/[a-z.]*(?=")/g));
@@ -115,7 +117,7 @@ async function allProbes(subject) {
   return unique([
     "example", ...(await runProbes(subject)), "pushed open", "pushed guarded",
     ...ctl.filter((probe) => !ending.includes(probe)), ...(await routeProbes(subject)),
-    ...read("include", "metrics.h").match(/(?<=^ +X\(\w+, ")\w+/gm).map((metric) => `metric ${metric}`),
+    ...header("metrics.h").match(/(?<=^ +X\(\w+, ")\w+/gm).map((metric) => `metric ${metric}`),
     ...(await rpcProbes(subject)), ...ending,
   ]);
 }
@@ -130,7 +132,7 @@ async function main() {
     fs.writeFileSync(path.join(dir, "example.yml"), read("rel", "beamgate.yml"));
     fs.writeFileSync(path.join(dir, "beamgate.service"), read("rel", "beamgate.service"));
     fs.writeFileSync(path.join(dir, "gateway.yml"), gatewayConfig(rows.map((row) => row.option)));
-    const options = optionProbes(subject, rows, read("include", "limit.h"));
+    const options = optionProbes(subject, rows, header("limit.h"));
     options.catch(() => {}); // it is awaited below
     await writeSnapshot(subject);
     await subject.boot(dir);

@@ -105,7 +105,7 @@ function optionRows(manual) {
     .filter(({ kind }) => /^(text|string|number|true|one of|list|names)/.test(kind));
 }
 
-// The probes that the release accepts. limitsHeader is its include/limit.h, which names the values of limits.dry_run.
+// The probes that the release accepts. limitsHeader is its limit.h, which names the values of limits.dry_run.
 async function optionProbes(subject, rows, limitsHeader) {
   const names = rows.map((row) => row.option);
   const limitNames = names.filter((name) => limitsHeader.includes(`"${name}"`));

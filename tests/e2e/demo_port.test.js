@@ -12,7 +12,7 @@ after(() => other.close());
 
 it("the demo takes another port when 4000 is taken", async () => {
   const env = { ...process.env, ONCE: "1", BEAMGATE: BINARY, ERL_EPMD_PORT: String(await freePort()) };
-  const demo = new Child("demo", process.execPath, [path.join(__dirname, "demo.js")], { env });
+  const demo = new Child("demo", process.execPath, [path.join(__dirname, "../../rel/demo/demo.js")], { env });
   await demo.waitLine(/port 4000 is taken, so it gets \d+/);
   assert.equal((await demo.exited).code, 0, demo.log());
 });

@@ -55,7 +55,7 @@ const [KERNEL_FIRST, KERNEL_LAST] = fs.readFileSync("/proc/sys/net/ipv4/ip_local
 const FIRST_PORT = KERNEL_FIRST < 10100 + PORTS && KERNEL_LAST < 65536 - PORTS ? 65536 - PORTS : 10100;
 
 // Claims a TCP port among all tests on this machine by binding the UDP port of the same number until this process ends.
-// free_port() of tests/unit/erl_rig.h does the same.
+// free_port() of tests/support/erl_rig.h does the same.
 const claimPort = (port) =>
   new Promise((resolve) => {
     const claim = dgram.createSocket("udp4").once("error", () => claim.close(() => resolve(false)));

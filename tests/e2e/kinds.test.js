@@ -1,4 +1,4 @@
-// One function of every kind that a FunConfig can describe (erl_src/kinds_service.ex), called with phoenix.js. The table is
+// One function of every kind that a FunConfig can describe (tests/support/elixir/kinds_service.ex), called with phoenix.js. The table is
 // tests/conformance/kinds.json: `cites` are numbers of docs/internals/spec, `want` there says that the library does otherwise. A row
 // says what comes back for `call` with `args`: ok (a result; ok_like: a pattern, ok_raw: JSON text), error (the text
 // of an error Response), bad (the text about an argument), or all frames; `noted` and `ran` what the function itself saw.

@@ -63,7 +63,8 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     const both = { "[\n       %FunConfig": "[\n       MyApp.Counter.config(),\n       %FunConfig" };
     write(dir, "lib/users.ex", fill(block(page, "elixir", "MyApp.Supporter"), both));
     write(dir, "lib/counter.ex", block(page, "elixir", "MyApp.Counter"));
-    if (!REAL) fs.copyFileSync(path.join(ROOT, "erl_src/phoenix_gen_api.ex"), path.join(dir, "lib/stand_in.ex"));
+    const standIn = path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex");
+    if (!REAL) fs.copyFileSync(standIn, path.join(dir, "lib/stand_in.ex"));
     if (REAL && !process.env.DEPS_DIR) await output(start(run, "mix deps.get", { cwd: dir, env }), 300000);
     await output(start(run, "mix compile", { cwd: dir, env }), 600000);
     start(run, command("elixir --name"), { cwd: dir, env });
@@ -99,7 +100,7 @@ describe("clients of make demo", () => {
 
   before(async () => {
     run = await Run.start();
-    demo = start(run, `${process.execPath} tests/e2e/demo.js`, { cwd: ROOT, env: { BEAMGATE: BINARY, ONCE: "" } });
+    demo = start(run, `${process.execPath} rel/demo/demo.js`, { cwd: ROOT, env: { BEAMGATE: BINARY, ONCE: "" } });
     demo.port = /127\.0\.0\.1:(\d+)/.exec(await demo.waitLine(/^gateway .*http:/))[1];
     await demo.waitLine(/What to try next/);
     socket = new Socket(`ws://127.0.0.1:${demo.port}/socket`, { transport: WebSocket, params: { user_id: "42" } });

@@ -7,7 +7,7 @@ const { after, before, it } = require("node:test");
 const { ROOT, Run, config, eventually } = require("./harness");
 const { Conn } = require("./client");
 
-const STANDINS = path.join(ROOT, "tests", "compatibility", "standins.exs");
+const STANDINS = path.join(ROOT, "tests", "gen_api", "standins.exs");
 const STRUCTS = `
 defmodule Shop.Product do
   @derive {Nestru.Encoder, only: [:name]}

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_FUZZ_H
 #define BEAMGATE_FUZZ_H
 
-#include "base.h"
+#include "base/base.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "../../c_src/config/config_schema.h"
+#include "c_src/config/config_schema.h"
 
 static void check_text(const struct option *o, const char *text)
 {

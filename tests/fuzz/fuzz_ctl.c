@@ -2,9 +2,9 @@
  * its own text; and any term that passes its check has a form in JSON that the scanner takes. */
 #include <stdlib.h>
 
-#include "../../c_src/ctl/ctl_job.h"
-#include "json.h"
-#include "term.h"
+#include "c_src/ops/ctl/ctl_job.h"
+#include "codec/json.h"
+#include "codec/term.h"
 
 static void check_slice(const struct ctl_request *r, struct slice s)
 {

@@ -5,11 +5,11 @@
  * Properties: whatever comes, every packet that leaves is well-formed and whole; no packet is left open; calls end
  * once; and when the link is gone, nothing of it is remembered.
  */
-#include "dist_dispatch.h"
+#include "cluster/otp/dist_dispatch.h"
 #include "fuzz.h"
 #include "fuzz_link.h"
-#include "gen_call.h"
-#include "log.h"
+#include "cluster/otp/gen_call.h"
+#include "base/log.h"
 
 enum { MAX_CALLS = 8, MAX_PROCESSES = 32, CREATION = 77 };
 

@@ -4,11 +4,11 @@
  */
 #include <stdlib.h>
 
-#include "config_db.h"
+#include "functions/rules/config_db.h"
 #include "fuzz.h"
-#include "json.h"
-#include "node_selector.h"
-#include "permission.h"
+#include "codec/json.h"
+#include "functions/rules/node_selector.h"
+#include "functions/rules/permission.h"
 
 static struct metrics metrics;
 

@@ -3,8 +3,8 @@
  * First byte: role, our answers; second: size of the pieces. The challenge is fixed, so that the seeds can hold valid
  * proofs and the whole way is reached.
  */
-#include "dist_handshake.h"
-#include "epmd.h"
+#include "cluster/dist/dist_handshake.h"
+#include "cluster/dist/epmd.h"
 #include "fuzz.h"
 
 enum { CHALLENGE = 1234567 };

@@ -9,7 +9,7 @@
 #include "fuzz.h"
 #include "fuzz_link.h"
 
-#include "../unit/hosted_rig.h"
+#include "hosted_rig.h"
 
 static struct node_identity self = {.name = "gw@127.0.0.1", .creation = 77, .flags = DIST_FLAGS_DEFAULT};
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "fuzz.h"
-#include "http_server.h"
+#include "net/http_server.h"
 
 enum { BODY_MOST = 3000, REQUESTS_MAX = 1000, QUIET_TURNS = 4 };
 

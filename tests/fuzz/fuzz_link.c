@@ -2,10 +2,10 @@
  * fuzz_link.c: any bytes of a peer to a link that is up, in pieces; a deframer of a few lines over the whole
  * input says which packets must come out. Includes the .c file: the reads are driven without a socket.
  */
-#include "../../c_src/cluster/dist_link.c"
+#include "c_src/cluster/dist/dist_link.c"
 
 #include "fuzz.h"
-#include "map.h"
+#include "base/map.h"
 
 enum { MAX_PACKET = 200 * 1000 };
 

@@ -5,8 +5,8 @@
 #ifndef BEAMGATE_FUZZ_LINK_H
 #define BEAMGATE_FUZZ_LINK_H
 
-#include "cluster.h"
-#include "dist_message.h"
+#include "cluster/dist/cluster.h"
+#include "cluster/dist/dist_message.h"
 
 struct dist_link {
     handle_t handle;

@@ -6,14 +6,14 @@
  * Properties: every answer is one well-formed term; what is sent is well-formed; no deed waits; when the connection is
  * gone no worker is left, and no process but those that were there.
  */
-#include "../../c_src/observer/observer_internal.h"
+#include "c_src/ops/observer/observer_internal.h"
 
 #include <stdlib.h>
 
 #include "fuzz.h"
 #include "fuzz_link.h"
-#include "log.h"
-#include "process_state.h"
+#include "base/log.h"
+#include "cluster/otp/process_state.h"
 
 enum { MAX_DEEDS = 64, ARGS = 4, TURNS = 200 };
 

@@ -3,8 +3,8 @@
  * good term, and all memory comes back.
  */
 #include "fuzz.h"
-#include "presence_replica.h"
-#include "term.h"
+#include "messaging/presence/presence_replica.h"
+#include "codec/term.h"
 
 static void check_whole(struct slice msg)
 {

@@ -1,8 +1,8 @@
 /* fuzz_proxy.c: headers of the PROXY protocol, whole and cut, and X-Forwarded-For as a header line of a request. */
 #include "fuzz.h"
 
-#include "client_source.h"
-#include "proxy_header.h"
+#include "net/client_source.h"
+#include "codec/proxy_header.h"
 
 static void check_header(struct slice in)
 {

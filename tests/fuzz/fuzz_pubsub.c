@@ -8,12 +8,12 @@
  */
 #include <stdlib.h>
 
-#include "broadcasts.h"
+#include "messaging/pubsub/broadcasts.h"
 #include "fuzz.h"
 #include "fuzz_link.h"
-#include "gen_call.h"
-#include "log.h"
-#include "transcode.h"
+#include "cluster/otp/gen_call.h"
+#include "base/log.h"
+#include "codec/transcode.h"
 
 enum { MAX_DEEDS = 100 };
 

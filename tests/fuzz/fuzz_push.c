@@ -6,9 +6,9 @@
 #define _GNU_SOURCE /* memmem */
 #include <stdlib.h>
 
-#include "config_receiver.h"
+#include "functions/services/config_receiver.h"
 #include "fuzz.h"
-#include "log.h"
+#include "base/log.h"
 
 static struct metrics metrics;
 

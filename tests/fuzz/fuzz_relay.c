@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "fuzz.h"
-#include "log.h"
-#include "relay.h"
+#include "base/log.h"
+#include "messaging/relay/relay.h"
 
 static struct metrics metrics;
 

@@ -7,9 +7,9 @@
  */
 #include <stdlib.h>
 
-#include "../../c_src/server/server_state.h"
+#include "c_src/server/server_state.h"
 #include "fuzz.h"
-#include "log.h"
+#include "base/log.h"
 
 enum { ARGS_MAX = 4 };
 

@@ -2,8 +2,8 @@
  * and each record that comes out is a whole term. */
 #include <stdlib.h>
 
-#include "push_snapshot.h"
-#include "term.h"
+#include "functions/services/push_snapshot.h"
+#include "codec/term.h"
 
 static void on_record(void *ctx, struct slice node, struct slice term)
 {

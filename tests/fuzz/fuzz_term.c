@@ -3,9 +3,9 @@
  * to stay inside their slice even then.
  */
 #include "fuzz.h"
-#include "json.h"
-#include "node_json.h"
-#include "transcode.h"
+#include "codec/json.h"
+#include "functions/rules/node_json.h"
+#include "codec/transcode.h"
 
 static void read_all(const struct term_reader *at)
 {

@@ -6,12 +6,12 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-#include "base64.h"
+#include "codec/base64.h"
 #include "fuzz.h"
-#include "jwt.h"
-#include "origin.h"
-#include "phoenix_token.h"
-#include "position.h"
+#include "auth/jwt.h"
+#include "codec/origin.h"
+#include "auth/phoenix_token.h"
+#include "codec/position.h"
 
 static const struct phoenix_key key = {.len = PHOENIX_TOKEN_KEY};
 static const struct jwt_rules rules = {.leeway_s = 1};

@@ -1,4 +1,4 @@
-# TestApp.Presence with the real Phoenix.Tracker, in place of its stand-in of erl_src: the same functions, for the same tests.
+# TestApp.Presence with the real Phoenix.Tracker, in place of its stand-in of tests/support: the same functions, for the same tests.
 
 defmodule TestApp.Presence do
   @moduledoc false

@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "../asan.h"
-#include "log.h"
-#include "rate_limiter.h"
+#include "asan.h"
+#include "base/log.h"
+#include "functions/rules/rate_limiter.h"
 
 #ifdef WITH_ASAN
 #include <sanitizer/asan_interface.h>

@@ -17,13 +17,13 @@
 #ifndef BEAMGATE_SIM_H
 #define BEAMGATE_SIM_H
 
-#include "call.h"
-#include "cluster.h"
-#include "config_db.h"
-#include "remote_call.h"
-#include "request.h"
-#include "slots.h"
-#include "telemetry.h"
+#include "base/call.h"
+#include "cluster/dist/cluster.h"
+#include "functions/rules/config_db.h"
+#include "cluster/otp/remote_call.h"
+#include "functions/request/request.h"
+#include "base/slots.h"
+#include "functions/rules/telemetry.h"
 
 enum { SIM_NODES = 4, SIM_CLIENTS = 5, SIM_FUNS = 8, SIM_FIFO = 64, SIM_ROLES = 1, SIM_KEPT_PLENTY = 100000000 };
 

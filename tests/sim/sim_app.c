@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "dist_message.h"
+#include "cluster/dist/dist_message.h"
 #include "sim_hosted.h"
-#include "term_pairs.h"
+#include "codec/term_pairs.h"
 #include "term_text.h"
 
 /* The application has a bad moment. */

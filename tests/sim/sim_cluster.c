@@ -7,7 +7,7 @@
  */
 #include <stdlib.h>
 
-#include "dist_message.h"
+#include "cluster/dist/dist_message.h"
 #include "sim.h"
 
 static const char *const node_names[SIM_NODES] = {"n0@h", "n1@h", "n2@h", "n3@h"};

@@ -4,8 +4,8 @@
 #ifndef BEAMGATE_SIM_EDGE_H
 #define BEAMGATE_SIM_EDGE_H
 
-#include "guest.h"
-#include "phoenix_socket.h"
+#include "edge/guest.h"
+#include "edge/phoenix_socket.h"
 
 struct edge {
     struct phoenix phoenix;

@@ -16,8 +16,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "process_state.h"
-#include "relay_groups.h"
+#include "cluster/otp/process_state.h"
+#include "messaging/relay/relay_groups.h"
 #include "sim.h"
 #include "sim_edge.h"
 

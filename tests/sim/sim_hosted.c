@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "../../c_src/hosted/hosted_internal.h"
-#include "dist_dispatch.h"
+#include "c_src/hosted/hosted_internal.h"
+#include "cluster/otp/dist_dispatch.h"
 #include "sim_hosted.h"
 #include "term_text.h"
 

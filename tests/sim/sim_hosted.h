@@ -11,8 +11,8 @@
 #ifndef BEAMGATE_SIM_HOSTED_H
 #define BEAMGATE_SIM_HOSTED_H
 
-#include "hosted.h"
-#include "relay_groups.h"
+#include "hosted/hosted.h"
+#include "messaging/relay/relay_groups.h"
 #include "sim.h"
 #include "sim_edge.h"
 

@@ -22,8 +22,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "../../c_src/gateway/request_internal.h"
-#include "breaker.h"
+#include "c_src/functions/request/request_internal.h"
+#include "functions/rules/breaker.h"
 #include "sim.h"
 
 static const char *const type_names[] = {"sync", "async", "stream", "none"};

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "http_head.h"
+#include "codec/http_head.h"
 #include "sim_hosted.h"
 
 static uint32_t index_of(const struct hosting *w, const struct visitor *v)

@@ -11,18 +11,18 @@
 
 #include <stdio.h>
 
-#include "breaker.h"
-#include "channel_frame.h"
-#include "config_failed.h"
-#include "config_offer.h"
-#include "log.h"
-#include "presence_replica.h"
-#include "rate_limiter.h"
-#include "relay.h"
-#include "request.h"
-#include "slots.h"
+#include "functions/rules/breaker.h"
+#include "codec/channel_frame.h"
+#include "functions/rules/config_failed.h"
+#include "functions/rules/config_offer.h"
+#include "base/log.h"
+#include "messaging/presence/presence_replica.h"
+#include "functions/rules/rate_limiter.h"
+#include "messaging/relay/relay.h"
+#include "functions/request/request.h"
+#include "base/slots.h"
 #include "term_text.h"
-#include "transcode.h"
+#include "codec/transcode.h"
 
 enum { ALLOCATIONS_MAX = 20000, CALLS = 64 };
 

@@ -1,0 +1,123 @@
+/*
+ * cluster_internal.h: what cluster.c (links: listed, accepted, in their handshake) and cluster_peers.c (the nodes that
+ * we want to be connected to, and the attempts to reach them) share. Private to the two, of which only cluster.c calls
+ * the other.
+ */
+#ifndef BEAMGATE_CLUSTER_INTERNAL_H
+#define BEAMGATE_CLUSTER_INTERNAL_H
+
+#include <stdio.h>
+
+#include "base/log.h"
+#include "base/map.h"
+#include "base/slots.h"
+#include "cluster/dist/cluster.h"
+#include "cluster/dist/dist_dial.h"
+#include "cluster/dist/epmd.h"
+#include "dist_link_internal.h"
+
+/* A node we want to be connected to. At most one of these is the case: a link to it is up (is_up); an attempt is under
+ * way (dial, and opening once an address is found); its timer runs towards the next attempt; it waits for
+ * peers_may_begin(). */
+struct peer {
+    struct cluster *c;
+    char name[NODE_NAME_MAX + 1];
+    struct slice alive; /* within name */
+    struct slice host;
+    uint16_t port;      /* 0: ask epmd */
+    struct timer timer; /* next attempt, or end of patience with this one's step */
+    uint32_t backoff_ms;
+    uint64_t due_us; /* when the attempt under way or next was or is to begin */
+    struct dist_dial *dial;
+    bool hurried; /* the timer is for the host name alone, which can do without */
+    struct dist_link *opening;
+    bool is_up;
+    uint64_t down_us;          /* when it last was; 0: never */
+    unsigned short_lives;      /* links in a row that ended almost at once */
+    struct log_repeat failing; /* since it was last up */
+    bool unreachable;          /* the last attempt came to nothing */
+    bool on_demand;            /* only calls name it */
+    uint64_t wanted_us;        /* on_demand: when one last did, or its link went down */
+};
+
+struct cluster {
+    struct cluster_options o;
+    struct link_host host;
+    struct slots links;
+    struct map by_node; /* name -> listed link */
+    struct map peers;   /* name -> peer */
+    uint32_t on_demand; /* of them */
+    bool doubted;       /* the operator has been told about 127.0.0.1 */
+    struct list pending;
+    uint32_t pending_count;
+    uv_tcp_t listener;
+    bool listening;
+    uint16_t port;
+    struct timer accept_again;
+    struct epmd_registration *registration;
+    struct host_lookups *hosts;
+    bool stopping;
+    void (*stopped)(void *ctx);
+    void *stopped_ctx;
+};
+
+static inline uint64_t cluster_now_us(const struct cluster *c)
+{
+    return c->o.timers->now_us;
+}
+
+static inline uint64_t cluster_patience_us(const struct cluster *c)
+{
+    return (uint64_t)c->o.handshake_timeout_s * 1000000u;
+}
+
+static inline struct peer *cluster_find_peer(const struct cluster *c, const char *node)
+{
+    return map_get(&c->peers, slice_str(node));
+}
+
+/* As cluster_link(). A link that was closed in this turn is still listed, hence the state. */
+static inline struct dist_link *cluster_find_link(const struct cluster *c, struct slice node)
+{
+    struct dist_link *l = map_get(&c->by_node, node);
+    return l && l->state == LINK_UP ? l : NULL;
+}
+
+/* ` hint="..."`, or nothing. */
+struct hint_field {
+    char text[160];
+};
+
+static inline struct hint_field cluster_hint(const char *hint)
+{
+    struct hint_field f = {""};
+    if (hint[0])
+        snprintf(f.text, sizeof(f.text), " hint=\"%s\"", hint);
+    return f;
+}
+
+/* ---- cluster_peers.c ---- */
+
+/* From now on our name is ours: whoever waited for that is called. */
+void peers_may_begin(void *cluster);
+/* The node we dial knows us as connected; p may be NULL. */
+void peer_says_alive(const struct peer *p);
+/* l, whoever began it, is the connection to p; or the connection, which was up for so long, has gone. */
+void peer_up(struct peer *p, struct dist_link *l);
+void peer_down(struct peer *p, uint64_t up_us);
+/* Our name has been sent: from now on the other side takes us for its simultaneous connect, too. p may be NULL. */
+bool peer_is_dialling(const struct peer *p);
+/* The attempt under way came to nothing: the next one is scheduled. why, a text for the log; NULL: nothing to
+ * report. */
+void peer_attempt_failed(struct peer *p, const char *why, const char *hint);
+/* Ends the attempt under way, and the timer, whatever stage they are in. Says nothing to anybody: the caller goes
+ * on. */
+void peer_attempt_abandon(struct peer *p);
+/* The node calls us while we look for it: true when our own attempt waits for how that ends. */
+bool peer_attempt_yield(struct peer *p);
+/* The address under way did not do: the attempt goes on with the next one, or fails with why. */
+void peer_try_next_address(struct peer *p, const char *why);
+/* What an attempt has waited for came to nothing: it begins soon. */
+void peer_hasten(struct peer *p);
+
+#endif

@@ -1,0 +1,352 @@
+/*
+ * cluster_peers.c: the nodes that we want to be connected to, and the attempts to reach them: one at a time for each,
+ * by way of dist_dial.c, and again with a growing pause whenever it fails or the connection is lost. What happens on a
+ * connection once there is one is cluster.c's affair.
+ *
+ * Invariant: of a peer at most one of these is the case: a link to it is up, an attempt is under way, its timer runs
+ * towards the next attempt.
+ */
+#include "cluster_internal.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+
+enum {
+    PEERS_MAX = 1024,      /* and as many more that only calls name */
+    FORGET_PAUSES = 6,     /* of reconnect_max_ms, until a node that nobody names is given up */
+    SPARE_US = 500 * 1000, /* a name server's time where the host's last addresses are known */
+    SHORT_LIFE_US = 5 * 1000 * 1000,
+    SHORT_LIVES = 3 /* in a row: somebody else takes the connections */
+};
+
+/* ---- when the next attempt is --------------------------------------------------------------------------- */
+
+/* due_us is the beginning of the next attempt; peer_attempt_yield() may put it off, measured from there. */
+static void schedule(struct peer *p, uint64_t delay_us)
+{
+    p->due_us = cluster_now_us(p->c) + delay_us;
+    if (timer_arm(p->c->o.timers, &p->timer, p->due_us) != BG_OK)
+        log_error("cluster", "no memory to connect again", "node=%s", log_text(slice_str(p->name)));
+}
+
+/* Half of it fixed, half by lot: many gateways that lost the same node must not come back in step. */
+static void schedule_with_backoff(struct peer *p)
+{
+    uint64_t half_us = (uint64_t)p->backoff_ms * 500u;
+    uint32_t max = p->c->o.reconnect_max_ms;
+    schedule(p, half_us + random_u64() % (half_us + 1));
+    p->backoff_ms = p->backoff_ms < max / 2 ? p->backoff_ms * 2 : max;
+}
+
+static void report_failure(struct peer *p, const char *why, const char *hint)
+{
+    if (log_repeat_pass(&p->failing, why))
+        log_warning("cluster", "cannot connect", "node=%s reason=\"%s\"%s", log_text(slice_str(p->name)), why,
+                    cluster_hint(hint).text);
+}
+
+/* ---- one attempt ---------------------------------------------------------------------------------------- */
+
+void peer_attempt_abandon(struct peer *p)
+{
+    struct dist_link *l = p->opening;
+    timer_disarm(p->c->o.timers, &p->timer);
+    dist_dial_cancel(p->dial);
+    p->dial = NULL;
+    p->opening = NULL;
+    if (l) {
+        l->peer = NULL;
+        dist_link_close(l, "another connection to the node is made");
+    }
+}
+
+void peer_attempt_failed(struct peer *p, const char *why, const char *hint)
+{
+    peer_attempt_abandon(p);
+    if (p->is_up || p->c->stopping)
+        return;
+    schedule_with_backoff(p);
+    if (!why)
+        return;
+    report_failure(p, why, hint);
+    p->unreachable = true;
+    if (p->c->o.events.unreachable)
+        p->c->o.events.unreachable(p->c->o.events.ctx);
+}
+
+/* From dist_dial: an address to try, or none is left. */
+static void on_address(void *ctx, int rc, const struct sockaddr *addr, const char *why, const char *hint)
+{
+    struct peer *p = ctx;
+    struct cluster *c = p->c;
+    timer_disarm(c->o.timers, &p->timer);
+    link_host_wake(&c->host);
+    if (rc != BG_OK) {
+        p->dial = NULL; /* gone */
+        peer_attempt_failed(p, why, hint);
+        return;
+    }
+    struct dist_link *l = dist_link_new(&c->host, true);
+    if (!l) {
+        peer_attempt_failed(p, "out of memory", "");
+        return;
+    }
+    l->peer = p;
+    p->opening = l;
+    /* Half the time, so that another address gets its turn while the peer may still expect us. */
+    dist_link_deadline(l, cluster_patience_us(c) / 2);
+    int status = dist_link_connect(l, p->name, addr);
+    if (status != 0)
+        c->host.owner.connected(c, l, status);
+}
+
+void peer_try_next_address(struct peer *p, const char *why)
+{
+    p->opening = NULL;
+    if (timer_arm_in(p->c->o.timers, &p->timer, cluster_patience_us(p->c)) == BG_OK)
+        dist_dial_next(p->dial, why);
+    else
+        peer_attempt_failed(p, "out of memory", "");
+}
+
+/* Somebody waits, or what an attempt waited for came to nothing. due_us stays: it bounds how often the latter can
+ * happen. */
+void peer_hasten(struct peer *p)
+{
+    uint64_t soon = cluster_now_us(p->c) + (uint64_t)p->c->o.reconnect_min_ms * 1000u;
+    if (!p->dial && timer_armed(&p->timer) && p->timer.deadline_us > soon)
+        timer_arm(p->c->o.timers, &p->timer, soon);
+}
+
+bool peer_is_dialling(const struct peer *p)
+{
+    return p && p->opening && p->opening->state == LINK_HANDSHAKE;
+}
+
+/* The node calls us while we look for it. Our own attempt waits for how that ends, but no longer than one handshake may
+ * take, else a stranger who takes the node's name in vain could keep us apart. True when it waits. */
+bool peer_attempt_yield(struct peer *p)
+{
+    uint64_t until = p->due_us + cluster_patience_us(p->c);
+    if (p->is_up || cluster_now_us(p->c) >= until)
+        return false;
+    peer_attempt_abandon(p);
+    return timer_arm(p->c->o.timers, &p->timer, until) == BG_OK;
+}
+
+/* A handshake that the peer began and that is under way. */
+static bool peer_is_calling(const struct peer *p)
+{
+    const struct list *head = &p->c->pending;
+    for (const struct list *it = head->next; it != head; it = it->next) {
+        const struct dist_link *l = container_of(it, struct dist_link, pending);
+        if (strcmp(l->hs->peer, p->name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* epmd sees only its own host, so that nothing prevents two nodes of one name on two; but each takes the connections of the
+ * other, and that can be seen. */
+static void doubt_name(const struct peer *p)
+{
+    const char *name = p->c->o.self->name;
+    log_limited(LOG_WARNING, "cluster", "another node seems to have our name", "node=%s name=%s hint=\"%s\"", p->name, name,
+                "is another node called like this one? Each takes the other's connections; node.name must differ in a cluster");
+}
+
+/* After a link of ours has ended, the other side may hold on to it for any time: it may have been frozen or cut off. */
+void peer_says_alive(const struct peer *p)
+{
+    if (p && !p->down_us)
+        doubt_name(p);
+}
+
+static bool may_begin(const struct cluster *c)
+{
+    return !c->o.epmd || (c->registration && epmd_name_is_ours(c->registration));
+}
+
+void peers_may_begin(void *cluster)
+{
+    struct cluster *c = cluster;
+    size_t pos = 0;
+    struct peer *p;
+    while ((p = map_next(&c->peers, &pos, NULL)))
+        if (!p->is_up && !p->dial && !p->opening && !timer_armed(&p->timer))
+            schedule(p, 0);
+}
+
+/* Two connections begun at once cost a handshake that is thrown away; so if the peer is just calling, let it. */
+static void attempt_begin(struct peer *p)
+{
+    struct cluster *c = p->c;
+    if (!may_begin(c))
+        return;
+    if (peer_is_calling(p) && peer_attempt_yield(p))
+        return;
+    p->dial = dist_dial_new(c->o.loop, c->hosts, p->alive, p->host, p->port, on_address, p);
+    p->hurried = p->dial && dist_dial_has_spare(p->dial);
+    if (!p->dial || timer_arm_in(c->o.timers, &p->timer, p->hurried ? SPARE_US : cluster_patience_us(c)) != BG_OK)
+        peer_attempt_failed(p, "out of memory", "");
+}
+
+/* Nodes of releases long gone are not looked for for ever. */
+static bool is_forgotten(const struct peer *p)
+{
+    uint64_t long_us = (uint64_t)p->c->o.reconnect_max_ms * FORGET_PAUSES * 1000u;
+    return p->on_demand && cluster_now_us(p->c) - p->wanted_us > long_us;
+}
+
+/* Time for an attempt; or the step under way (name, epmd) has used up its time. Connect and handshake have the link's
+ * own deadline. */
+static void on_peer_timer(struct timer *t)
+{
+    struct peer *p = container_of(t, struct peer, timer);
+    if (!p->dial && is_forgotten(p)) {
+        log_info("cluster", "node is not needed any more", "node=%s", p->name);
+        cluster_remove_peer(p->c, slice_str(p->name));
+        return;
+    }
+    if (!p->dial) {
+        attempt_begin(p);
+        return;
+    }
+    bool late = !p->hurried || dist_dial_is_resolving(p->dial);
+    p->hurried = false;
+    if (timer_arm_in(p->c->o.timers, &p->timer, cluster_patience_us(p->c)) != BG_OK)
+        peer_attempt_failed(p, "out of memory", "");
+    else if (late)
+        dist_dial_late(p->dial);
+}
+
+void peer_up(struct peer *p, struct dist_link *l)
+{
+    if (p->opening == l)
+        p->opening = NULL;
+    peer_attempt_abandon(p);
+    p->is_up = true;
+    p->unreachable = false;
+    p->failing = (struct log_repeat){0};
+}
+
+/* The first attempt comes almost at once: within reconnect_min_ms. */
+void peer_down(struct peer *p, uint64_t up_us)
+{
+    p->is_up = false;
+    p->wanted_us = p->down_us = cluster_now_us(p->c);
+    if (p->c->stopping)
+        return;
+    p->short_lives = up_us < SHORT_LIFE_US ? p->short_lives + 1 : 0;
+    if (p->short_lives >= SHORT_LIVES)
+        doubt_name(p);
+    /* A node that comes up and goes down at once keeps its backoff. */
+    if (up_us >= (uint64_t)p->c->o.reconnect_max_ms * 1000u)
+        p->backoff_ms = p->c->o.reconnect_min_ms;
+    schedule_with_backoff(p);
+}
+
+/* ---- who they are --------------------------------------------------------------------------------------- */
+
+static int parse_peer(struct peer *p, struct slice node)
+{
+    struct node_address a;
+    int rc = node_address_parse(node, &a);
+    if (rc != BG_OK)
+        return rc;
+    memcpy(p->name, a.name, sizeof(p->name));
+    p->port = a.port;
+    return node_name_split(slice_str(p->name), &p->alive, &p->host) ? BG_OK : BG_EINVAL;
+}
+
+static bool is_loopback(struct slice host)
+{
+    return slice_is(host, "localhost") || slice_is(host, "::1") || (host.len > 4 && memcmp(host.ptr, "127.", 4) == 0);
+}
+
+/* The example's name is good on one host: on the second it is taken, and no epmd says so. */
+static void check_hosts(struct cluster *c, const struct peer *p)
+{
+    if (c->doubted || !is_loopback(slice_str(c->o.self->host)) || is_loopback(p->host))
+        return;
+    c->doubted = true;
+    log_warning("cluster", "node name works on this host only, but services are on other hosts",
+                "name=%s node=%s hint=\"%s\"", c->o.self->name, p->name,
+                "give node.name the host's own name or address, or two gateways will have the same name");
+}
+
+/* In the table and on its way. */
+static int add_peer(struct cluster *c, struct slice node, bool on_demand)
+{
+    struct peer *p = calloc(1, sizeof(*p));
+    if (!p)
+        return BG_ENOMEM;
+    p->c = c;
+    p->timer.fn = on_peer_timer;
+    p->backoff_ms = c->o.reconnect_min_ms;
+    p->on_demand = on_demand;
+    int rc = node.len ? parse_peer(p, node) : BG_EINVAL;
+    bool reachable = p->port ? !on_demand : c->o.epmd;
+    if (rc == BG_OK && (strcmp(p->name, c->o.self->name) == 0 || !reachable))
+        rc = BG_EINVAL;
+    struct peer *known = rc == BG_OK ? cluster_find_peer(c, p->name) : NULL;
+    if (known && known->on_demand) { /* from now on without */
+        known->on_demand = false;
+        known->port = p->port;
+        c->on_demand--;
+        peer_hasten(known);
+    }
+    if (rc == BG_OK && !known)
+        rc = map_put(&c->peers, slice_str(p->name), p);
+    if (rc != BG_OK || known) {
+        free(p);
+        return rc;
+    }
+    c->on_demand += on_demand;
+    check_hosts(c, p);
+    p->is_up = cluster_find_link(c, slice_str(p->name)) != NULL;
+    if (!p->is_up)
+        schedule(p, 0);
+    return BG_OK;
+}
+
+int cluster_add_peer(struct cluster *c, struct slice node)
+{
+    return c->peers.count - c->on_demand < PEERS_MAX ? add_peer(c, node, false) : BG_ELIMIT;
+}
+
+bool cluster_want(struct cluster *c, struct slice node, bool now)
+{
+    struct peer *p = map_get(&c->peers, node);
+    if (!p && c->o.epmd && !c->stopping && c->on_demand < PEERS_MAX && add_peer(c, node, true) == BG_OK)
+        p = map_get(&c->peers, node);
+    if (!p)
+        return false;
+    p->wanted_us = cluster_now_us(c);
+    if (now)
+        peer_hasten(p);
+    return !p->unreachable;
+}
+
+/* Only the attempt knows its peer, and it is abandoned: a link that is up finds its peer by name when it goes. */
+void cluster_remove_peer(struct cluster *c, struct slice node)
+{
+    struct peer *p = map_get(&c->peers, node);
+    if (!p)
+        return;
+    peer_attempt_abandon(p);
+    c->on_demand -= p->on_demand;
+    map_del(&c->peers, slice_str(p->name));
+    free(p);
+}
+
+bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
+{
+    const struct peer *p;
+    while ((p = map_next(&c->peers, pos, NULL)) != NULL && p->is_up)
+        ;
+    if (p)
+        *m = (struct missing_node){slice_str(p->name), p->down_us, p->failing.reason};
+    return p != NULL;
+}

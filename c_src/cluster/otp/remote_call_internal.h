@@ -1,0 +1,151 @@
+/*
+ * remote_call_internal.h: calls of functions on other nodes, as the files that make them see them. Each calls only
+ * those below it:
+ *   remote_call.c  sending them
+ *   call_program.c what erl_eval runs around some of them
+ *   call_answer.c  what comes back
+ *   call_record.c  a call in flight, and the node that it goes to
+ */
+#ifndef BEAMGATE_REMOTE_CALL_INTERNAL_H
+#define BEAMGATE_REMOTE_CALL_INTERNAL_H
+
+#include "base/list.h"
+#include "base/slots.h"
+#include "cluster/dist/peer_table.h"
+#include "cluster/otp/remote_call.h"
+
+#define DFLAG_SEQ_TRACE_LABELS (UINT64_C(1) << 20)
+#define DFLAG_SPAWN (UINT64_C(1) << 32)
+#define SYSTEM_LIMIT "w\14system_limit" /* the atom */
+
+enum {
+    POOL_CHUNK = 128,
+    REF_LEFT_TO_RUN = 1, /* the third word of such a call's reference, by which late news of it is known; else 0 */
+    ARGS_WHOLE = UINT32_MAX /* the caller appends one list term instead of elements */
+};
+
+/* One call. Taken from a pool that only grows to the most that were ever in flight: the steady state allocates nothing.
+ */
+struct call {
+    struct timeout timeout;
+    struct list by_link;
+    struct call *next_free; /* in the pool */
+    struct remote_calls *calls;
+    struct callee *callee;
+    handle_t self;
+    call_done_fn *fn;
+    void *owner;
+    uint64_t tag;
+    uint64_t function;      /* what is called on a node that is starting; else 0 */
+    uint64_t at; /* its packet, by dist_link_position() */
+    struct term_pid worker; /* SPAWN: who runs it, once the reply came; node is not kept */
+    bool spawned;           /* sent as SPAWN_REQUEST */
+    bool process;           /* of the function itself, not of erpc: it ends without a report */
+    bool question;          /* only what is returned is an answer */
+    bool has_worker;
+    bool left_to_run;       /* its worker is never killed, and so need not be known */
+    bool evaluated;         /* sent inside the expressions of call_program.c */
+    bool sends_result;      /* its worker answers with a message, as rex does, unless the function fails */
+};
+
+_Static_assert(sizeof(struct call) <= 168, "one for each request in flight: 100,000 take 17 MB, which the pool keeps");
+
+struct pool_chunk {
+    struct pool_chunk *next;
+    struct call call[POOL_CHUNK];
+};
+
+/* What is known of the callee's user process. ASKED lasts one round trip; NONE lasts as long as the link. */
+enum user_state { USER_UNKNOWN, USER_ASKED, USER_KNOWN, USER_NONE };
+
+/* A node is in the cluster before its application has started. A function that it does not have in its first minute is
+ * not called there again for a moment: calls go to the next node, and this one can start (see starting_node.h). */
+enum { STARTING_US = 60 * 1000 * 1000, ABSENT_US = 1000 * 1000, ABSENT_MAX = 64 };
+
+struct absent {
+    uint64_t function; /* hash of module and name; 0: free */
+    uint64_t until_us;
+};
+
+/* The node at the other end of a link, as far as it is called. */
+struct callee {
+    handle_t link;
+    uint64_t since_us;
+    struct absent absent[ABSENT_MAX]; /* by hash; of two with the same place the later counts */
+    struct list calls;
+    uint32_t in_flight; /* on that list */
+    enum user_state user_state;
+    char *user; /* pid term of the node's user process, the group leader of what we run there */
+    size_t user_len;
+    bool down;
+};
+
+struct way_ctx {
+    struct remote_calls *calls;
+    enum call_way way;
+};
+
+struct remote_calls {
+    const struct node_identity *self;
+    struct cluster *cluster;
+    struct timers *timers;
+    struct metrics *metrics;
+    struct slots slots;
+    struct call *free;
+    struct pool_chunk *chunks;
+    struct peer_table callees;
+    struct way_ctx ways[CALL_WAYS];
+    bool spawn_wanted; /* somebody has asked for a SPAWN_REQUEST: ask each new link for its user process at once */
+
+    struct buf pid;       /* our pid */
+    struct buf rex_head;  /* control message and message up to the tag */
+    size_t rex_control;   /* bytes of the control message */
+    char label[64];       /* of the next call; label_len 0: none */
+    size_t label_len;
+    struct buf ref_head;  /* a reference of ours, without its three words */
+    struct buf scratch;
+    struct buf worker;   /* holds ran_by over SPAWN_REQUEST */
+    struct slice ran_by; /* see remote_call_ran_by() */
+
+    /* The call between begin and commit. */
+    struct call *open;
+    struct dist_link *open_link;
+    struct buf *open_buf;
+    uint32_t open_nargs;
+};
+
+/* ---- call_program.c ---- */
+
+/* Appends the arguments of erl_eval:exprs/3 up to where those of erpc:execute_call/4 stand: the caller appends these
+ * four and the end of their list. With sends_result the result goes to pid as {Tag, Result}. */
+void call_program_begin(struct buf *b, struct slice pid, bool sends_result);
+/* Appends the rest. */
+void call_program_end(struct buf *b);
+
+/* ---- call_record.c ---- */
+
+/* What is known of the node at the other end of a link; NULL without memory. */
+struct callee *callee_get(struct remote_calls *rc, handle_t link);
+/* The function as callee_lacks() and struct call know it; 0 for a node that has had its time to start. */
+uint64_t callee_function_key(const struct remote_calls *rc, const struct callee *callee, struct slice module,
+                             struct slice function);
+/* The node has said a moment ago that it does not have the function. */
+bool callee_lacks(const struct remote_calls *rc, const struct callee *callee, uint64_t function);
+
+/* NULL when as many calls are in flight as may be, or without memory: both are CALL_BUSY to the caller. */
+struct call *call_new(struct remote_calls *rc, struct callee *callee, bool spawned);
+/* Undoes call_new() at any stage. */
+void call_drop(struct remote_calls *rc, struct call *call);
+/* The one way a committed call ends with its callback. */
+void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome outcome, struct slice value);
+/* The handle as a non-negative 63-bit integer: one bit of the generation is lost, two billion calls of the same slot
+ * remain between a call and its double. */
+int64_t call_tag(handle_t h);
+/* NULL: it has ended. */
+struct call *call_by_tag(const struct remote_calls *rc, int64_t tag);
+/* Stops a process that runs for the call, which may have ended. */
+void call_kill_worker(struct remote_calls *rc, struct dist_link *l, struct slice worker, handle_t call);
+/* Frees all records. */
+void calls_fini(struct remote_calls *rc);
+
+#endif

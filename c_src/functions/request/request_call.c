@@ -1,0 +1,369 @@
+/*
+ * request_call.c: the call of a request: its nodes in order, and retry with growing pauses.
+ *
+ * A function that may have run is run again only when the config's retry says so, or the operator chose the library's way
+ * (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying again,
+ * follow it.
+ */
+#include "request_internal.h"
+
+#include "base/log.h"
+#include "functions/rules/breaker.h"
+#include "functions/rules/starting_node.h"
+
+enum {
+    BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
+    BACKOFF_MAX_MS = 5000,
+    BACKOFF_SHIFT_MAX = 6,
+    STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
+};
+
+static void call_next(struct request *r, const struct failure *last);
+
+struct slice call_node_name(const struct request *r, uint32_t i)
+{
+    uint32_t count;
+    const struct slice *nodes = request_nodes(r, &count);
+    return nodes[r->candidate[i]];
+}
+
+/* -- results ----------------------------------------------------------------------------------- */
+
+/* {tag, second} or {tag, second, ...}. */
+static bool tuple_element(struct slice value, struct slice tag, uint32_t *arity, struct slice *second)
+{
+    struct term_reader t = term_reader(value);
+    if (term_read_tagged_slice(&t, tag, arity) != BG_OK || *arity < 2)
+        return false;
+    return (*arity == 2 ? term_read_last(&t, second) : term_skip(&t, second)) == BG_OK;
+}
+
+static void finish_result(struct request *r, struct slice value)
+{
+    if (r->fc->response_type == RESPONSE_STREAM)
+        stream_called(r, value);
+    else
+        finish_value(r, value);
+}
+
+/* A stream has no other round, since its producer may be at work. */
+static bool round_left(const struct request *r)
+{
+    return r->fc->retry_mode != RETRY_NONE && r->round < r->fc->retry_count && r->stream == HANDLE_NONE;
+}
+
+/* Pauses before the next round. False when no round is left. */
+static bool retry_later(struct request *r)
+{
+    if (!round_left(r))
+        return false;
+    uint32_t shift = r->round < BACKOFF_SHIFT_MAX ? r->round : BACKOFF_SHIFT_MAX;
+    uint64_t ms = (uint64_t)BACKOFF_FIRST_MS << shift;
+    if (ms > BACKOFF_MAX_MS)
+        ms = BACKOFF_MAX_MS;
+    uint64_t pause_us = ms * 500 + random_u64() % (ms * 1000);
+    if (r->told)
+        tell_retry(r, pause_us / 1000);
+    r->round++;
+    metric_inc(r->gw->o.metrics, METRIC_CALLS_RETRIED);
+    return timer_arm_in(r->gw->o.timers, &r->timer, pause_us) == BG_OK;
+}
+
+/* No round is left (O-153). returned: the function itself said so. */
+static void finish_exhausted(struct request *r, const struct failure *last, struct slice reason, bool returned)
+{
+    const struct gateway_options *o = &r->gw->o;
+    struct failure f = *last;
+    if (r->told)
+        tell_exhausted(r, reason);
+    if (r->round > 0)
+        f.kind = FAILURE_RETRIES;
+    if (r->round == 0 || o->detail_error || (returned && o->pass_error_reason))
+        finish_returned(r, &f, reason, returned);
+    else
+        finish_failure(r, &f, SLICE_NONE);
+}
+
+/* All its nodes have said for a minute that they do not have the function: that is no start, it is a mistake. */
+static bool is_nowhere(const struct request *r)
+{
+    uint64_t now = r->gw->o.timers->now_us;
+    if (r->lacking < r->candidate_count || r->candidate_count == 0)
+        return false;
+    if (r->fc->lacked_since_us == 0)
+        r->fc->lacked_since_us = now;
+    return now - r->fc->lacked_since_us >= STARTING_US;
+}
+
+/* The round's nodes have failed: another round, or the end. Where nothing has run the client may try again. */
+static void round_failed(struct request *r, const struct failure *last)
+{
+    if (retry_later(r)) {
+        request_log(r, last);
+        return;
+    }
+    if (r->ran || is_nowhere(r)) {
+        finish_exhausted(r, last, last->reason, false);
+        return;
+    }
+    if (r->told)
+        tell_exhausted(r, last->reason);
+    finish_refused(r, last);
+}
+
+/* E-190 want: an error that the function itself returned is retried only where the operator opted in. */
+static void returned_error(struct request *r, struct slice value, struct slice reason)
+{
+    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "function returned an error", .reason = value};
+    if (!r->gw->o.retry_on_error)
+        finish_returned(r, &f, reason, true);
+    else if (retry_later(r))
+        request_log(r, &f);
+    else
+        finish_exhausted(r, &f, reason, true);
+}
+
+/* E-200..E-202: a tuple is {ok, X}, {error, R}, {error, A, B} (E-193), or nothing that a client could use. */
+static void returned(struct request *r, struct slice value)
+{
+    uint32_t arity;
+    struct slice second;
+    struct term_reader t = term_reader(value);
+    struct failure f = {.kind = FAILURE_INTERNAL, .what = "function returned an exit", .reason = value};
+    if (tuple_element(value, SLICE_LIT("ok"), &arity, &second) && arity == 2) {
+        finish_result(r, second);
+    } else if (term_peek(&t) != TERM_TUPLE) {
+        finish_result(r, value);
+    } else if (tuple_element(value, SLICE_LIT("error"), &arity, &second) && arity <= 3) {
+        returned_error(r, value, second);
+    } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) && arity == 2) { /* what `catch` gives for a crash */
+        finish_returned(r, &f, second, false);
+    } else {
+        f.kind = FAILURE_RESULT;
+        f.what = "function returned a tuple that is neither ok nor error";
+        finish_failure(r, &f, SLICE_NONE);
+    }
+}
+
+static const struct failure outcomes[] = {
+    [CALL_EXIT] = {.kind = FAILURE_INTERNAL, .what = "function failed on the service node"},
+    [CALL_BADRPC] = {.kind = FAILURE_INTERNAL, .what = "call failed on the service node"},
+    [CALL_TIMEOUT] = {.kind = FAILURE_TIMEOUT, .what = "call timed out"},
+    [CALL_NODEDOWN] = {.kind = FAILURE_NODE_LOST, .what = "connection to the service node was lost"},
+    [CALL_BUSY] = {.kind = FAILURE_NODE_LOST, .what = "the call did not reach the service node"},
+    [CALL_ABSENT] = {.kind = FAILURE_NODE_LOST,
+                     .what = "the service node has just come up and does not have the function yet"},
+    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL, .what = "the service node's answer is too large or of a kind that is not read"},
+};
+
+struct slice call_node_now(const struct request *r)
+{
+    return call_node_name(r, r->candidate_next - 1u);
+}
+
+/* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in node_up() at
+ * once, and one loss ends many calls. */
+static void report(const struct request *r, enum call_outcome outcome)
+{
+    if (outcome == CALL_TIMEOUT)
+        breaker_unanswered(r->gw->breakers, call_node_now(r));
+    else if (outcome != CALL_NODEDOWN && outcome != CALL_BUSY)
+        breaker_answered(r->gw->breakers, call_node_now(r));
+}
+
+void call_breaker_changed(void *ctx, struct slice node, bool open)
+{
+    struct gateway *gw = ctx;
+    gw->o.metrics->value[METRIC_BREAKERS_OPEN] = breakers_open(gw->breakers);
+    tell_breaker(gw, node, open);
+    if (!open) {
+        log_info("request", "the node answers again", "node=%s", log_text(node));
+        return;
+    }
+    metric_inc(gw->o.metrics, METRIC_BREAKERS_OPENED);
+    log_warning("request", "circuit breaker opened: the node does not answer",
+                "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"", log_text(node),
+                gw->o.breaker_threshold, gw->o.breaker_cooldown_ms);
+}
+
+void call_cancel(struct request *r)
+{
+    if (r->call == HANDLE_NONE)
+        return;
+    if (!after_leave(r))
+        r->gw->o.call.cancel(r->gw->o.call.ctx, r->call);
+    r->call = HANDLE_NONE;
+}
+
+/* The arguments of a frame in a stack trace, or only how many they are. */
+static bool has_arity(struct slice args, uint32_t arity)
+{
+    struct term_reader t = term_reader(args);
+    struct slice bytes;
+    uint32_t n;
+    int64_t number;
+    if (term_peek(&t) == TERM_INT)
+        return term_read_int(&t, &number) == BG_OK && number == arity;
+    if (term_peek(&t) == TERM_STRING)
+        return term_read_string(&t, &bytes) == BG_OK && bytes.len == arity;
+    return term_read_list(&t, &n) == BG_OK && n == arity;
+}
+
+/* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not yet.
+ * An undef from deeper inside has another one there. */
+static bool is_unknown_there(const struct request *r, struct slice reason)
+{
+    struct term_reader t = term_reader(reason);
+    struct slice module, function, args;
+    uint32_t n;
+    return term_read_tagged(&t, "undef", &n) == BG_OK && n == 2 && term_read_list(&t, &n) == BG_OK && n > 0 &&
+           term_read_tuple(&t, &n) == BG_OK && n >= 3 && term_read_atom(&t, &module) == BG_OK &&
+           term_read_atom(&t, &function) == BG_OK && term_skip(&t, &args) == BG_OK &&
+           slice_eq(module, r->fc->mfa.module) && slice_eq(function, r->fc->mfa.function) && has_arity(args, r->args_count);
+}
+
+/* Whether the function may have run in a call that ended so. No, if the call never began there, or if the node says
+ * that it does not have the function; a node that is lost, or says nothing, may have done all of the work. */
+static bool may_have_run(const struct request *r, enum call_outcome outcome, struct slice reason)
+{
+    return outcome != CALL_BUSY && (outcome != CALL_EXIT || !is_unknown_there(r, reason));
+}
+
+/* The owner and tag of a call are the gateway and the request's handle. */
+static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = request_find(owner, tag);
+    if (!r)
+        return;
+    r->call = HANDLE_NONE;
+    if (r->traced)
+        trace_result(r, call_node_now(r), outcome, value);
+    if (r->span)
+        span_returned(r, outcome == CALL_RETURN ? NULL : failure_class(outcomes[outcome].kind));
+    report(r, outcome);
+    function_times_call(r->gw->times, r->fc, call_node_now(r), (uint32_t)r->gw->o.timers->now_us - r->called_us);
+    bool ran = may_have_run(r, outcome, value);
+    r->ran = r->ran || ran;
+    if (ran)
+        r->fc->lacked_since_us = 0;
+    else if (outcome == CALL_EXIT)
+        r->lacking++;
+    if (outcome == CALL_RETURN) {
+        returned(r, value);
+        return;
+    }
+    struct failure f = outcomes[outcome];
+    f.reason = value;
+    f.node = call_node_now(r);
+    if (outcome == CALL_UNREAD)
+        finish_returned(r, &f, value, false); /* another node would answer the same */
+    else if (!ran || r->gw->o.fallback_on_exit)
+        call_next(r, &f);
+    else
+        round_failed(r, &f);
+}
+
+/* -- nodes and rounds ---------------------------------------------------------------------------- */
+
+/* The call has left: large arguments that no other call can need are not kept until its answer. */
+static void forget_arguments(struct request *r)
+{
+    if (r->args.cap <= REQUEST_KEEP_BYTES || r->candidate_next < r->candidate_count || round_left(r))
+        return;
+    buf_shrink(&r->args, REQUEST_KEEP_BYTES);
+    share_weigh(r);
+}
+
+/* Sends the call to one node. False when that node cannot take it: nothing was sent; *coming: it is being connected. */
+static bool call_node(struct request *r, struct slice node, bool *coming)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    const struct call_ops *opener = r->stream != HANDLE_NONE ? &r->gw->o.stream_call : call;
+    const struct fun_config *fc = r->fc;
+    enum call_outcome why;
+    if (!breaker_allows(r->gw->breakers, node) || (r->stream != HANDLE_NONE && !stream_calling(r)))
+        return false;
+    struct buf *out = NULL;
+    if (r->span)
+        span_calling(r);
+    /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew. */
+    if (starting_node_has(r->gw->starting, node, fc->mfa.module, &why) || (r->ran && why == CALL_CONNECTING))
+        out = opener->begin(opener->ctx, node, fc->mfa.module, fc->mfa.function, r->args_count, &why);
+    if (!out) {
+        *coming = *coming || why == CALL_CONNECTING;
+        if (why == CALL_ABSENT)
+            r->lacking++;
+        return false;
+    }
+    buf_add_slice(out, buf_slice(&r->args));
+    uint32_t timeout_ms = fc->timeout_ms ? fc->timeout_ms : TIMEOUT_INFINITY_MS;
+    r->call = call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_call_done, r->gw, r->self);
+    if (r->call == HANDLE_NONE)
+        return false;
+    r->sent = true;
+    if (r->span)
+        span_called(r);
+    r->called_us = (uint32_t)r->gw->o.timers->now_us;
+    if (r->traced)
+        trace_call(r, node);
+    return true;
+}
+
+static void call_again(struct request *r)
+{
+    r->candidate_next = 0;
+    r->lacking = 0;
+    call_next(r, NULL);
+}
+
+/* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
+ * none in this round. */
+static void call_next(struct request *r, const struct failure *last)
+{
+    static const struct failure nobody = {.kind = FAILURE_NODE_LOST,
+                                          .what = "no service node took the call",
+                                          .words = "is the service node up, and its name in the FunConfig right?"};
+    bool coming = false;
+    while (r->candidate_next < r->candidate_count) {
+        bool again = r->candidate_next > 0;
+        if (!call_node(r, call_node_name(r, r->candidate_next++), &coming))
+            continue;
+        if (again)
+            metric_inc(r->gw->o.metrics, METRIC_CALLS_FALLOVER);
+        if (last)
+            request_log(r, last);
+        forget_arguments(r);
+        return;
+    }
+    if (!coming || r->ran || !link_wait(r, call_again))
+        round_failed(r, last ? last : r->lacking ? &outcomes[CALL_ABSENT] : &nobody);
+    else if (last)
+        request_log(r, last);
+}
+
+/* E-191: same_node begins with the same node again, all_nodes with the one after it. */
+static void next_round(struct request *r)
+{
+    r->candidate_next = 0;
+    r->lacking = 0;
+    if (r->fc->retry_mode == RETRY_ALL_NODES && r->candidate_count > 1) {
+        uint16_t first = r->candidate[0];
+        memmove(r->candidate, r->candidate + 1, (r->candidate_count - 1) * sizeof(r->candidate[0]));
+        r->candidate[r->candidate_count - 1] = first;
+    }
+    call_next(r, NULL);
+}
+
+static void on_pause_over(struct timer *t)
+{
+    next_round(container_of(t, struct request, timer));
+}
+
+void call_begin(struct request *r)
+{
+    if (r->fc->response_type == RESPONSE_STREAM)
+        stream_begin(r);
+    else
+        r->timer.fn = on_pause_over;
+    call_next(r, NULL);
+}

@@ -1,0 +1,414 @@
+/*
+ * request_hook.c: what the service node is asked about a request: before_execute (E-040..E-046), permission_callback
+ * (E-055..E-060).
+ *
+ * The library runs these on the gateway node; a native gateway cannot, so they run by rpc on the node that will
+ * run the call (E-046, E-057 wants), hooks perhaps on a node of their own, with hook_timeout honoured. Only a yes that
+ * was returned is a yes (E-183): a node that cannot be asked says no, and so does every other answer.
+ */
+#include "request_internal.h"
+
+#include "codec/transcode.h"
+#include "functions/rules/fun_config.h"
+#include "functions/rules/mfa_rules.h"
+#include "functions/rules/starting_node.h"
+
+/* -- asking ------------------------------------------------------------------------------------ */
+
+/* Opens a call of mfa with own arguments before its own, on the node that would run the call: the first candidate
+ * that takes it. NULL when none does; *coming: one of them is being connected. */
+static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uint32_t own, bool *coming)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    enum call_outcome why;
+    struct buf *out = NULL;
+    *coming = false;
+    for (uint32_t i = 0; !out && i < r->candidate_count; i++) {
+        if (starting_node_has(r->gw->starting, call_node_name(r, i), mfa->module, &why))
+            out = call->ask(call->ctx, call_node_name(r, i), mfa->module, mfa->function, own + mfa->args_count, &why);
+        *coming = *coming || (!out && why == CALL_CONNECTING);
+    }
+    return out;
+}
+
+/* The same for hooks, which an operator may have put on one node (E-046 want): when that cannot be reached they do not
+ * run elsewhere, where their module may be another one. */
+struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, bool *coming)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    enum call_outcome why;
+    if (r->gw->o.hook_node.len == 0)
+        return ask_begin(r, hook, own, coming);
+    struct buf *out = NULL;
+    if (starting_node_has(r->gw->starting, r->gw->o.hook_node, hook->module, &why))
+        out = call->ask(call->ctx, r->gw->o.hook_node, hook->module, hook->function, own + hook->args_count, &why);
+    *coming = !out && why == CALL_CONNECTING;
+    return out;
+}
+
+static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa, uint32_t timeout_ms, call_done_fn *done)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    buf_add_slice(out, mfa->args);
+    r->call = call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, r->gw, r->self);
+    return r->call != HANDLE_NONE;
+}
+
+/* The node that was asked has just come up and does not have the function yet: whether the others are still to be asked. Then
+ * *a is what was asked about. */
+static bool may_ask_others(struct request *r, enum call_outcome outcome, struct asked *a)
+{
+    const struct session *who = outcome == CALL_ABSENT && ++r->absent < r->candidate_count ? request_session(r) : NULL;
+    if (!who || !buf_ok(&r->text))
+        return false;
+    request_recall(r, who, a);
+    return true;
+}
+
+/* A request that was refused a record cannot wait for an answer. */
+static bool may_ask(const struct request *r)
+{
+    return r->self != HANDLE_NONE;
+}
+
+/* -- before_execute ----------------------------------------------------------------------------- */
+
+/* Nobody has said no: to ask again can help. */
+static bool is_undecided(enum call_outcome outcome)
+{
+    return outcome == CALL_TIMEOUT || outcome == CALL_NODEDOWN || outcome == CALL_BUSY || outcome == CALL_ABSENT;
+}
+
+static void finish_rejected(struct request *r, struct slice reason)
+{
+    static const struct failure f = {.kind = FAILURE_REJECTED};
+    struct buf text;
+    buf_init(&text, 0);
+    term_inspect_as(TERM_SHOWN_CLOSED, reason, &text, INSPECT_MAX);
+    finish_with_more(r, &f, buf_slice(&text));
+    buf_fini(&text);
+}
+
+/* {undef, [{Module, Function, Arguments, _} | _]}: a hook that is not there, in Elixir's words. */
+static bool put_undefined(struct slice reason, struct buf *out)
+{
+    struct term_reader t = term_reader(reason);
+    struct buf shape;
+    struct slice frame;
+    uint32_t n;
+    if (term_read_tagged(&t, "undef", &n) != BG_OK || n != 2 || term_read_list(&t, &n) != BG_OK || n == 0 ||
+        term_skip(&t, &frame) != BG_OK)
+        return false;
+    buf_init(&shape, 0);
+    term_inspect_as(TERM_SHOWN_SHAPE, frame, &shape, INSPECT_MAX); /* Mod.fun/2 (file:line) */
+    const char *end = shape.len ? memchr(shape.data, ' ', shape.len) : NULL;
+    buf_printf(out, "function %.*s is undefined or private", end ? (int)(end - (const char *)shape.data) : (int)shape.len,
+               shape.len ? (const char *)shape.data : "");
+    buf_fini(&shape);
+    return true;
+}
+
+/* What a node reports: {Exception, Stack} of a raise, its message; the bare reason of an exit, as {:exit, Reason}. True for
+ * the latter, which is inspected already. */
+static bool put_raised_text(struct slice reason, struct buf *out)
+{
+    struct term_reader t = term_reader(reason);
+    struct slice error, stack, message, text;
+    uint32_t arity, n;
+    if (put_undefined(reason, out))
+        return false;
+    bool raised = term_read_tuple(&t, &arity) == BG_OK && arity == 2 && term_skip(&t, &error) == BG_OK;
+    raised = raised && term_skip(&t, &stack) == BG_OK;
+    t = term_reader(raised ? stack : reason);
+    if (!raised || term_read_list(&t, &n) != BG_OK) {
+        buf_puts(out, "{:exit, ");
+        term_inspect_as(TERM_SHOWN_CLOSED, reason, out, INSPECT_MAX);
+        buf_putc(out, '}');
+        return true;
+    }
+    if (term_map_get(error, "message", &message) && term_text(message, &text))
+        buf_add_slice(out, text);
+    else
+        term_inspect_as(TERM_SHOWN_CLOSED, error, out, INSPECT_MAX);
+    return false;
+}
+
+/* Replaces text by what inspect/1 makes of it. */
+static void inspect_text(struct buf *text)
+{
+    struct buf term;
+    buf_init(&term, 0);
+    term_put_binary(&term, buf_slice(text));
+    buf_reset(text);
+    term_inspect(buf_slice(&term), text, INSPECT_MAX);
+    buf_fini(&term);
+}
+
+/* E-043: a hook that raised; its message is shown inspected twice, as recorded. */
+static void put_raised(struct slice reason, struct buf *text)
+{
+    if (!put_raised_text(reason, text))
+        inspect_text(text);
+    inspect_text(text);
+}
+
+/* {nocatch, Thrown}: shown as {:throw, Thrown}, inspected twice. */
+static bool put_thrown(struct slice reason, struct buf *text)
+{
+    struct term_reader t = term_reader(reason);
+    struct slice what;
+    uint32_t arity;
+    if (term_read_tagged(&t, "nocatch", &arity) != BG_OK || arity != 2 || term_skip(&t, &what) != BG_OK)
+        return false;
+    buf_puts(text, "{:throw, ");
+    term_inspect(what, text, INSPECT_MAX);
+    buf_putc(text, '}');
+    inspect_text(text);
+    return true;
+}
+
+static void finish_hook_failed(struct request *r, enum call_outcome outcome, struct slice value)
+{
+    const struct failure f = {.kind = is_undecided(outcome) ? FAILURE_HOOK_LOST : FAILURE_REJECTED,
+                              .what = "before_execute failed",
+                              .reason = value};
+    struct buf text;
+    buf_init(&text, 0);
+    if (outcome == CALL_TIMEOUT)
+        buf_printf(&text, "\"hook timed out after %ums\"", r->fc->hook_timeout_ms);
+    else if (outcome != CALL_EXIT && outcome != CALL_ABSENT)
+        buf_puts(&text, "\"hook could not be run\"");
+    else if (!put_thrown(value, &text))
+        put_raised(value, &text);
+    finish_with_more(r, &f, buf_slice(&text));
+    buf_fini(&text);
+}
+
+/* Appends ,"key":value of a field of the hook's Request as JSON; nil is left out. False when it cannot be JSON. */
+static bool put_json_field(struct buf *out, struct slice request, const char *key)
+{
+    struct slice value;
+    if (!term_map_get(request, key, &value) || term_is_nil(value))
+        return true;
+    buf_printf(out, "%s\"%s\":", out->len > 1 ? "," : "", key);
+    const struct term_to_json_options open = {.open = true}; /* it goes back to the service */
+    return term_to_json(value, out, &open, NULL) == BG_OK;
+}
+
+/* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant to
+ * allow less than they do. */
+static const char no_answer[] = "before_execute returned neither {:ok, request, fun_config} nor {:error, reason}";
+static const char request_not_valid[] = "before_execute returned a Request that is not valid";
+static const char config_not_valid[] = "before_execute returned a FunConfig that is not valid";
+static const char config_not_allowed[] = "before_execute returned a FunConfig that is not allowed";
+
+/* The hook's Request takes the payload's place, as the payload that would have made it; its user and its roles are the
+ * hook's word, which may be believed: it runs on the service's side and was shown the session's. Without a key
+ * user_roles (no %Request{}) the session's stay. NULL, or why not. */
+static const char *take_request(struct request *r, struct slice request)
+{
+    static const char *const keys[] = {"request_type", "request_id", "service", "version", "user_id", "device_id", "args"};
+    struct term_reader t = term_reader(request);
+    struct slice roles;
+    if (term_peek(&t) != TERM_MAP)
+        return request_not_valid;
+    struct buf payload;
+    bool good = true;
+    buf_init(&payload, 0);
+    buf_putc(&payload, '{');
+    for (size_t i = 0; good && i < ARRAY_SIZE(keys); i++)
+        good = put_json_field(&payload, request, keys[i]);
+    buf_putc(&payload, '}');
+    good = good && buf_ok(&payload);
+    if (good) {
+        r->payload = request_keep(r, buf_slice(&payload));
+        r->hooked = true;
+        r->roles_given = term_map_get(request, "user_roles", &roles);
+        if (r->roles_given)
+            r->roles = request_keep(r, roles);
+    }
+    buf_fini(&payload);
+    return good ? NULL : request_not_valid;
+}
+
+/* The candidates are indices into the old list of nodes, so they hold only while the lists are the same. */
+static bool same_nodes(const struct request *r, const struct fun_config *fc)
+{
+    bool same = !r->nodes && fc->nodes_kind == NODES_LIST && fc->nodes_count == r->fc->nodes_count;
+    for (uint32_t i = 0; same && i < fc->nodes_count; i++)
+        same = slice_eq(fc->nodes[i], r->fc->nodes[i]);
+    return same;
+}
+
+/* What is wrong with a hook's FunConfig; the rules that hold for configs that arrive hold for it too (E-045 want). */
+static const char *judge_config(const struct request *r, struct fun_config *fc)
+{
+    if (!fc || fun_config_set_origin(fc, r->fc->origin) != BG_OK)
+        return config_not_valid;
+    return mfa_rules_refused(r->gw->o.rules, fc) ? config_not_allowed : NULL;
+}
+
+/* NULL, or why not. */
+static const char *take_fun_config(struct request *r, struct slice term)
+{
+    struct fun_config_reasons why = {0};
+    if (term_equal(term, r->fc->term))
+        return NULL;
+    struct fun_config *fc = fun_config_from_term(term, SLICE_NONE, &why);
+    const char *refused = judge_config(r, fc);
+    if (refused) {
+        fun_config_unref(fc);
+        return refused;
+    }
+    if (!same_nodes(r, fc)) {
+        r->candidate_count = 0;
+        node_list_unref(r->nodes);
+        r->nodes = NULL;
+    }
+    fun_config_unref(r->fc);
+    r->fc = fc;
+    return NULL;
+}
+
+/* Goes on with what the hook returned, {ok, Request, FunConfig}, or answers the request. */
+static void go_on_with(struct request *r, struct slice value)
+{
+    struct term_reader t = term_reader(value);
+    struct slice request, config;
+    struct buf text;
+    uint32_t arity;
+    const char *refused = no_answer;
+    if (term_read_tagged(&t, "ok", &arity) == BG_OK && arity == 3 && term_skip(&t, &request) == BG_OK &&
+        term_skip(&t, &config) == BG_OK) {
+        refused = take_request(r, request);
+        if (!refused)
+            refused = take_fun_config(r, config);
+    }
+    if (!refused) {
+        request_resume(r);
+        return;
+    }
+    const struct failure f = {.kind = FAILURE_REJECTED, .what = refused};
+    buf_init(&text, 0);
+    buf_printf(&text, "\"%s\"", refused);
+    finish_with_more(r, &f, buf_slice(&text));
+    buf_fini(&text);
+}
+
+static bool ask_before(struct request *r, const struct asked *a, bool *coming);
+
+/* E-042: {ok, Request, FunConfig} replaces both, {error, R} rejects, and so does anything else. */
+static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = request_find(owner, tag);
+    struct term_reader t = term_reader(value);
+    struct slice reason;
+    struct asked a;
+    uint32_t arity;
+    bool coming;
+    if (!r)
+        return;
+    r->call = HANDLE_NONE;
+    if (r->told)
+        tell_hook_end(r, outcome, value);
+    if (outcome != CALL_RETURN) {
+        if (!may_ask_others(r, outcome, &a) || !ask_before(r, &a, &coming))
+            finish_hook_failed(r, outcome, value);
+        return;
+    }
+    if (term_read_tagged(&t, "error", &arity) == BG_OK && arity == 2 && term_skip(&t, &reason) == BG_OK)
+        finish_rejected(r, reason);
+    else
+        go_on_with(r, value);
+}
+
+static bool ask_before(struct request *r, const struct asked *a, bool *coming)
+{
+    const struct mfa *hook = &r->fc->before_execute;
+    struct buf *out = hook_begin(r, hook, 2, coming);
+    if (!out)
+        return false;
+    put_request(out, a, &r->gw->o.json);
+    fun_config_put_term(r->fc, out);
+    if (!ask_commit(r, out, hook, r->fc->hook_timeout_ms, on_before_done))
+        return false;
+    if (r->told)
+        tell_hook_start(r);
+    return true;
+}
+
+bool hook_before(struct request *r, const struct asked *a)
+{
+    bool coming = false;
+    r->absent = 0;
+    if (may_ask(r) && ask_before(r, a, &coming))
+        request_wait(r, a);
+    else if (!coming || !link_wait_with(r, a))
+        finish_hook_failed(r, CALL_NODEDOWN, SLICE_NONE);
+    return false;
+}
+
+/* -- permission_callback -------------------------------------------------------------------------- */
+
+static bool ask_permission(struct request *r, const struct asked *a, bool *coming);
+
+/* E-055: only exactly true allows. */
+static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = request_find(owner, tag);
+    struct asked a;
+    bool coming;
+    if (!r)
+        return;
+    r->call = HANDLE_NONE;
+    if (outcome == CALL_RETURN && term_is_atom(value, "true")) {
+        request_resume(r);
+        return;
+    }
+    if (may_ask_others(r, outcome, &a) && ask_permission(r, &a, &coming))
+        return;
+    struct failure f = {.kind = is_undecided(outcome) ? FAILURE_UNDECIDED : FAILURE_DENIED};
+    if (outcome != CALL_RETURN) {
+        f.what = "permission_callback failed";
+        f.reason = value;
+    }
+    finish_denied(r, &f);
+}
+
+/* E-059, K-031. */
+static void put_question(const struct request *r, const struct asked *a, struct buf *out)
+{
+    const struct json_limits *lim = &r->gw->o.json;
+    if (!r->fc->callback_of_args) {
+        put_request(out, a, lim);
+        return;
+    }
+    put_raw_or_nil(out, a->f.request_type, lim);
+    put_args(out, a, lim);
+}
+
+static bool ask_permission(struct request *r, const struct asked *a, bool *coming)
+{
+    const struct mfa *callback = &r->fc->permission_callback;
+    uint32_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
+    struct buf *out = ask_begin(r, callback, r->fc->callback_of_args ? 2 : 1, coming);
+    if (!out)
+        return false;
+    put_question(r, a, out);
+    return ask_commit(r, out, callback, timeout_ms, on_permission_done);
+}
+
+bool permission_ask(struct request *r, const struct asked *a)
+{
+    static const struct failure unasked = {.kind = FAILURE_UNDECIDED, .what = "permission_callback cannot be asked"};
+    bool coming = false;
+    r->absent = 0;
+    if (may_ask(r) && ask_permission(r, a, &coming)) {
+        request_wait(r, a);
+        return false;
+    }
+    if (coming && link_wait_with(r, a))
+        return false;
+    finish_denied(r, &unasked);
+    return false;
+}

@@ -1,0 +1,76 @@
+/*
+ * request_link.c: requests none of whose nodes is connected while a connection to one of them is being made. Naming a
+ * node connects to it (E-181); a request that has another node goes there, one that has none waits here.
+ *
+ * Invariant: for_link is in the order of link_until_us, since all wait equally long; its timer runs towards the first.
+ */
+#include "functions/rules/starting_node.h"
+#include "request_internal.h"
+
+enum { LINK_WAIT_US = 2 * 1000 * 1000 };
+
+static void arm(struct gateway *gw)
+{
+    if (list_empty(&gw->for_link)) {
+        timer_disarm(gw->o.timers, &gw->link_timer);
+        return;
+    }
+    const struct request *first = container_of(gw->for_link.next, struct request, waits);
+    (void)timer_arm(gw->o.timers, &gw->link_timer, first->link_until_us);
+}
+
+bool link_wait(struct request *r, void (*go_on)(struct request *r))
+{
+    struct gateway *gw = r->gw;
+    uint64_t now = gw->o.timers->now_us;
+    if (r->link_until_us == 0)
+        r->link_until_us = now + LINK_WAIT_US;
+    if (r->self == HANDLE_NONE || now >= r->link_until_us)
+        return false;
+    r->go_on = go_on;
+    list_append(&gw->for_link, &r->waits);
+    arm(gw);
+    return true;
+}
+
+bool link_wait_with(struct request *r, const struct asked *a)
+{
+    if (!link_wait(r, request_resume))
+        return false;
+    r->stage--; /* the same stage again */
+    request_wait(r, a);
+    return true;
+}
+
+void link_release(struct request *r)
+{
+    if (!list_linked(&r->waits))
+        return;
+    list_remove(&r->waits);
+    arm(r->gw);
+}
+
+/* Each asks its nodes again, and waits again, is called or answered. */
+void gateway_links_changed(struct gateway *gw)
+{
+    struct list go, *it;
+    list_init(&go);
+    while ((it = list_pop(&gw->for_link)))
+        list_append(&go, it);
+    while ((it = list_pop(&go))) {
+        struct request *r = container_of(it, struct request, waits);
+        r->go_on(r);
+    }
+    arm(gw);
+}
+
+void gateway_node_up(struct gateway *gw, struct slice node)
+{
+    starting_node_up(gw->starting, node);
+    gateway_links_changed(gw);
+}
+
+void on_link_late(struct timer *t)
+{
+    gateway_links_changed(container_of(t, struct gateway, link_timer));
+}

@@ -1,0 +1,369 @@
+/*
+ * request_nodes.c: functions whose nodes are not a list but a question, {M, F, A} (E-160). The library evaluates it on
+ * the gateway for each request; here it is asked by rpc, first on the node that delivered the config, then on the others
+ * of its service, and the answer holds for nodes_cache_ms. When nobody answers, the last answer goes on holding.
+ * Requests that need the same answer at the same time ask once.
+ * {erlang, nodes, []} and {'Elixir.Node', list, []} are what we are connected to.
+ *
+ * The cache is bounded; over the bound the whole of it is forgotten, which costs questions and nothing else.
+ */
+#include "request_internal.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+
+enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000 };
+
+/* The answer to one question. Counted: requests that chose from it hold it. */
+struct node_list {
+    uint32_t refs;
+    uint32_t count;
+    uint64_t expires_us;
+    struct slice key;
+    struct buf text;    /* key and names */
+    struct slice *name; /* point into text */
+};
+
+void node_list_unref(struct node_list *l)
+{
+    if (!l || --l->refs > 0)
+        return;
+    buf_fini(&l->text);
+    free(l->name);
+    free(l);
+}
+
+void node_lists_forget(struct gateway *gw)
+{
+    struct node_list *l;
+    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
+        node_list_unref(l);
+    map_fini(&gw->node_lists);
+}
+
+/* What tells one question from another: the service that answers and the whole MFA. */
+static void put_key(const struct fun_config *fc, struct buf *out)
+{
+    const struct slice parts[] = {fc->service, fc->nodes_mfa.module, fc->nodes_mfa.function, fc->nodes_mfa.args};
+    for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
+        buf_printf(out, "%zu:", parts[i].len);
+        buf_add_slice(out, parts[i]);
+    }
+}
+
+/* The last answer, however old. */
+static struct node_list *last_list(struct gateway *gw, const struct fun_config *fc)
+{
+    buf_reset(&gw->message);
+    put_key(fc, &gw->message);
+    return map_get(&gw->node_lists, buf_slice(&gw->message));
+}
+
+static struct node_list *find_list(struct gateway *gw, const struct fun_config *fc)
+{
+    struct node_list *l = last_list(gw, fc);
+    return l && l->expires_us > gw->o.timers->now_us ? l : NULL;
+}
+
+/* -- reading an answer --------------------------------------------------------------------------- */
+
+/* Names are atoms or binaries (E-161, E-162 want); other elements are passed over, and nil is no node. */
+static bool read_name(struct term_reader *t, struct slice *name)
+{
+    struct slice item;
+    return term_skip(t, &item) == BG_OK && !term_is_nil(item) && term_text(item, name);
+}
+
+static bool fill_list(struct node_list *l, struct slice value, const struct fun_config *fc)
+{
+    struct term_reader t = term_reader(value);
+    uint32_t n;
+    if (term_read_list(&t, &n) != BG_OK || n > LIST_NODES_MAX)
+        return false;
+    l->name = calloc(n ? n : 1, sizeof(*l->name));
+    put_key(fc, &l->text);
+    size_t key_len = l->text.len;
+    /* No name may move once it is pointed to. */
+    if (!l->name || !buf_reserve(&l->text, value.len))
+        return false;
+    l->key = slice_make(l->text.data, key_len);
+    for (struct slice name; n > 0; n--) {
+        if (!read_name(&t, &name))
+            continue;
+        l->name[l->count++] = slice_make(l->text.data + l->text.len, name.len);
+        buf_add_slice(&l->text, name);
+    }
+    return buf_ok(&l->text);
+}
+
+/* Puts the answer into the cache. NULL when it is no list of nodes. */
+static struct node_list *keep_list(struct gateway *gw, const struct fun_config *fc, struct slice value)
+{
+    struct node_list *l = calloc(1, sizeof(*l));
+    if (!l)
+        return NULL;
+    l->refs = 1;
+    buf_init(&l->text, 0);
+    if (!fill_list(l, value, fc)) {
+        node_list_unref(l);
+        return NULL;
+    }
+    l->expires_us = gw->o.timers->now_us + (uint64_t)gw->o.nodes_cache_ms * 1000;
+    if (gw->node_lists.count >= LISTS_MAX)
+        node_lists_forget(gw);
+    struct node_list *old = map_get(&gw->node_lists, l->key);
+    if (map_put(&gw->node_lists, l->key, l) != BG_OK) {
+        node_list_unref(l);
+        return NULL;
+    }
+    node_list_unref(old);
+    return l;
+}
+
+/* -- asking ---------------------------------------------------------------------------------------- */
+
+/* One question under way, whoever needs its answer: it outlives them. */
+struct nodes_question {
+    struct gateway *gw;
+    struct fun_config *fc; /* of the request that was the first */
+    struct buf key;
+    handle_t call;
+    uint32_t asked;      /* nodes that have been asked */
+    struct list waiting; /* requests, by waits */
+};
+
+static call_done_fn on_nodes_done;
+
+static struct nodes_question *find_question(struct gateway *gw, const struct fun_config *fc)
+{
+    buf_reset(&gw->message);
+    put_key(fc, &gw->message);
+    return map_get(&gw->node_questions, buf_slice(&gw->message));
+}
+
+static void question_free(struct nodes_question *q)
+{
+    if (map_get(&q->gw->node_questions, buf_slice(&q->key)) == q)
+        map_del(&q->gw->node_questions, buf_slice(&q->key));
+    fun_config_unref(q->fc);
+    buf_fini(&q->key);
+    free(q);
+}
+
+void node_questions_forget(struct gateway *gw)
+{
+    struct nodes_question *q;
+    for (size_t pos = 0; (q = map_next(&gw->node_questions, &pos, NULL)) != NULL; pos = 0) {
+        gw->o.call.cancel(gw->o.call.ctx, q->call);
+        question_free(q);
+    }
+    map_fini(&gw->node_questions);
+}
+
+/* Node i of those that can answer for the function; empty: one that has been asked before. False: there are no more. */
+static bool node_to_ask(const struct nodes_question *q, uint32_t i, struct slice *node)
+{
+    const struct gateway_options *o = &q->gw->o;
+    *node = q->fc->origin;
+    if (i == 0)
+        return true;
+    if (!o->service_node || !o->service_node(o->service_ctx, q->fc->service, i - 1, node))
+        return false;
+    if (slice_eq(*node, q->fc->origin))
+        *node = SLICE_NONE;
+    return true;
+}
+
+static handle_t ask_node(struct nodes_question *q, struct slice node, bool *coming)
+{
+    const struct call_ops *call = &q->gw->o.call;
+    const struct mfa *mfa = &q->fc->nodes_mfa;
+    uint32_t timeout_ms = q->fc->timeout_ms ? q->fc->timeout_ms : TIMEOUT_INFINITY_MS;
+    enum call_outcome why;
+    struct buf *out = call->ask(call->ctx, node, mfa->module, mfa->function, mfa->args_count, &why);
+    if (!out) {
+        *coming = *coming || why == CALL_CONNECTING;
+        return HANDLE_NONE;
+    }
+    buf_add_slice(out, mfa->args);
+    return call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_nodes_done, q, 0);
+}
+
+/* The next that takes the question. False when there is none left; *coming: one is being connected. */
+static bool ask_next(struct nodes_question *q, bool *coming)
+{
+    struct slice node;
+    q->call = HANDLE_NONE;
+    while (q->call == HANDLE_NONE && node_to_ask(q, q->asked, &node)) {
+        q->asked++;
+        if (node.len > 0)
+            q->call = ask_node(q, node, coming);
+    }
+    return q->call != HANDLE_NONE;
+}
+
+/* NULL when it cannot be asked now. */
+static struct nodes_question *question_new(struct gateway *gw, struct fun_config *fc, bool *coming)
+{
+    struct nodes_question *q = calloc(1, sizeof(*q));
+    if (!q)
+        return NULL;
+    q->gw = gw;
+    q->fc = fun_config_ref(fc);
+    list_init(&q->waiting);
+    buf_init(&q->key, 0);
+    put_key(fc, &q->key);
+    if (buf_ok(&q->key) && map_put(&gw->node_questions, buf_slice(&q->key), q) == BG_OK && ask_next(q, coming))
+        return q;
+    question_free(q);
+    return NULL;
+}
+
+static void use_list(struct request *r, struct node_list *l)
+{
+    l->refs++;
+    r->nodes = l;
+}
+
+/* Better an old answer than none. It holds for a moment, so that not every request asks in vain. */
+static bool use_last_list(struct request *r)
+{
+    struct node_list *l = last_list(r->gw, r->fc);
+    if (!l)
+        return false;
+    l->expires_us = r->gw->o.timers->now_us + ASK_AGAIN_US;
+    use_list(r, l);
+    return true;
+}
+
+static void go_on(struct request *r, struct node_list *l, enum call_outcome outcome, struct slice value)
+{
+    if (l)
+        use_list(r, l);
+    if (l || use_last_list(r)) {
+        request_resume(r);
+        return;
+    }
+    const struct failure f = {.what = "the function that names the nodes gave no list of nodes", .reason = value};
+    if (outcome == CALL_RETURN)
+        finish_returned(r, &f, SLICE_NONE, false);
+    else
+        finish_refused(r, &f);
+}
+
+/* A node that is slow is not made up for by another one: the clients have waited long enough. */
+static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct nodes_question *q = owner;
+    struct list *it, all;
+    bool coming = false;
+    (void)tag;
+    struct node_list *l = outcome == CALL_RETURN ? keep_list(q->gw, q->fc, value) : NULL;
+    if (!l && outcome != CALL_TIMEOUT && ask_next(q, &coming))
+        return;
+    if (l)
+        l->refs++; /* those who go on may make the cache forget it */
+    list_init(&all);
+    while ((it = list_pop(&q->waiting)))
+        list_append(&all, it);
+    question_free(q);
+    while ((it = list_pop(&all)))
+        go_on(container_of(it, struct request, waits), l, outcome, value);
+    node_list_unref(l);
+}
+
+/* True: an old answer has to do. False: the request waits or has been answered. */
+static bool ask_nodes(struct request *r, const struct asked *a)
+{
+    static const struct failure nobody = {.what = "no node of the service can be asked for the nodes"};
+    struct gateway *gw = r->gw;
+    bool coming = false;
+    struct nodes_question *q = r->self != HANDLE_NONE ? find_question(gw, r->fc) : NULL;
+    if (!q && r->self != HANDLE_NONE)
+        q = question_new(gw, r->fc, &coming);
+    if (q) {
+        struct node_list *old = last_list(gw, r->fc);
+        if (old) /* one waits for the new answer, the others use the old one meanwhile */
+            old->expires_us = gw->o.timers->now_us + ASK_AGAIN_US;
+        list_append(&q->waiting, &r->waits);
+        r->stage--; /* the same stage again, with the answer */
+        request_wait(r, a);
+        return false;
+    }
+    if (use_last_list(r))
+        return true;
+    if (coming && link_wait_with(r, a))
+        return false;
+    finish_refused(r, &nobody);
+    return false;
+}
+
+/* [], or visible, connected, or a list of one of them. */
+static bool asks_for_others(const struct mfa *mfa)
+{
+    struct slice kind = mfa->args;
+    struct term_reader t = term_reader(kind);
+    uint32_t n;
+    if (term_peek(&t) == TERM_LIST && (term_read_list(&t, &n) != BG_OK || n != 1 || term_skip(&t, &kind) != BG_OK))
+        return false;
+    return term_is_atom(kind, "visible") || term_is_atom(kind, "connected");
+}
+
+static bool means_connected_nodes(const struct mfa *mfa)
+{
+    if (mfa->args_count > 1 || (mfa->args_count == 1 && !asks_for_others(mfa)))
+        return false;
+    return (slice_is(mfa->module, "erlang") && slice_is(mfa->function, "nodes")) ||
+           (slice_is(mfa->module, "Elixir.Node") && slice_is(mfa->function, "list"));
+}
+
+/* The list of what we are connected to, as a term, so that it takes the way of an answer. */
+static struct node_list *connected_nodes(struct gateway *gw, const struct fun_config *fc)
+{
+    struct buf names, list;
+    buf_init(&names, 0);
+    buf_init(&list, 0);
+    uint32_t n = gw->o.call.nodes(gw->o.call.ctx, &names);
+    term_put_list(&list, n);
+    buf_add_slice(&list, buf_slice(&names));
+    if (n > 0)
+        term_put_nil(&list);
+    struct node_list *l = buf_ok(&list) ? keep_list(gw, fc, buf_slice(&list)) : NULL;
+    buf_fini(&names);
+    buf_fini(&list);
+    return l;
+}
+
+bool nodes_resolve(struct request *r, const struct asked *a)
+{
+    struct gateway *gw = r->gw;
+    if (r->nodes)
+        return true;
+    struct node_list *l = find_list(gw, r->fc);
+    if (!l && means_connected_nodes(&r->fc->nodes_mfa))
+        l = connected_nodes(gw, r->fc);
+    if (!l)
+        return ask_nodes(r, a);
+    use_list(r, l);
+    return true;
+}
+
+const struct slice *request_nodes(const struct request *r, uint32_t *count)
+{
+    *count = r->nodes ? r->nodes->count : r->fc->nodes_count;
+    return r->nodes ? r->nodes->name : r->fc->nodes;
+}
+
+const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_config *fc, uint32_t *count)
+{
+    const struct node_list *l = NULL;
+    *count = fc->nodes_count;
+    if (fc->nodes_kind != NODES_MFA)
+        return fc->nodes;
+    l = find_list(gw, fc);
+    if (!l && means_connected_nodes(&fc->nodes_mfa))
+        l = connected_nodes(gw, fc);
+    *count = l ? l->count : 0;
+    return l ? l->name : NULL;
+}

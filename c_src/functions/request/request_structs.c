@@ -1,0 +1,236 @@
+/*
+ * request_structs.c: the structs in a result, which the node that ran the function encodes (E-231).
+ *
+ * The gateway writes dates, decimals and sets itself unless that node implements Nestru.Encoder for them (E-2311). It
+ * caches which of them a node implements, so that a result with a date needs no second call.
+ */
+#include "functions/rules/node_json.h"
+#include "request_internal.h"
+
+#include <stdio.h>
+
+enum { FOUND_KEEP = 64 * 1024, ALL_OVERRIDES = (1U << TERM_STRUCT_FORMS) - 1 };
+
+/* After this time a node is asked again, since it may have loaded new code. */
+#define OVERRIDES_US UINT64_C(10000000)
+
+/* ---- which of the gateway's own forms a node overrides ---- */
+
+static uint64_t node_hash(struct slice node)
+{
+    return hash_bytes(node.ptr, node.len);
+}
+
+static struct node_overrides *cached(struct gateway *gw, struct slice node)
+{
+    uint64_t hash = node_hash(node);
+    for (uint32_t i = 0; i < gw->overrides_count; i++)
+        if (gw->overrides[i].node == hash)
+            return &gw->overrides[i];
+    return NULL;
+}
+
+/* A full cache gives up the entry that expires first. */
+static struct node_overrides *free_entry(struct gateway *gw)
+{
+    struct node_overrides *oldest = gw->overrides;
+    if (gw->overrides_count < ARRAY_SIZE(gw->overrides))
+        return &gw->overrides[gw->overrides_count++];
+    for (uint32_t i = 1; i < gw->overrides_count; i++)
+        if (gw->overrides[i].expires_us < oldest->expires_us)
+            oldest = &gw->overrides[i];
+    return oldest;
+}
+
+void structs_node_down(struct gateway *gw, struct slice node)
+{
+    struct node_overrides *entry = cached(gw, node);
+    if (entry)
+        entry->expires_us = 0;
+}
+
+static void set_overrides(struct request *r, unsigned forms)
+{
+    r->json.overrides = forms & ALL_OVERRIDES;
+    r->json.overrides_known = true;
+}
+
+/* Implements term_structs.overridden. A request keeps the first answer, so that both passes find the same structs. */
+static unsigned overridden(void *ctx)
+{
+    struct request *r = ctx;
+    struct slice node = result_node(r);
+    if (r->json.overrides_known)
+        return r->json.overrides;
+    if (!node.len)
+        return 0;
+    const struct node_overrides *entry = cached(r->gw, node);
+    const struct call_ops *call = &r->gw->o.call;
+    if (entry && (entry->expires_us > r->gw->o.timers->now_us || !call->node_up(call->ctx, node))) {
+        set_overrides(r, entry->forms);
+        return entry->forms;
+    }
+    r->json.overrides_wanted = true;
+    return ALL_OVERRIDES;
+}
+
+static const char *implementation(unsigned form, char *name, size_t size)
+{
+    (void)snprintf(name, size, "Elixir.Nestru.Encoder.%s", term_struct_form_name(form));
+    return name;
+}
+
+/* code:ensure_modules_loaded/1 returns ok, or {error, [{Module, Why}]} with the modules that the node lacks. */
+static bool read_overrides(struct slice value, unsigned *forms)
+{
+    struct term_reader t = term_reader(value);
+    struct slice module, why;
+    uint32_t arity, count;
+    char name[64];
+    *forms = ALL_OVERRIDES;
+    if (term_is_atom(value, "ok"))
+        return true;
+    if (term_read_tagged(&t, "error", &arity) != BG_OK || arity != 2 || term_read_list(&t, &count) != BG_OK)
+        return false;
+    for (; count > 0; count--) {
+        if (term_read_tuple(&t, &arity) != BG_OK || arity != 2 || term_read_atom(&t, &module) != BG_OK ||
+            term_skip(&t, &why) != BG_OK)
+            return false;
+        for (unsigned form = 0; form < TERM_STRUCT_FORMS; form++)
+            if (slice_is(module, implementation(form, name, sizeof(name))))
+                *forms &= ~(1U << form);
+    }
+    return true;
+}
+
+static void fail(struct request *r, const char *why)
+{
+    r->gw->structs_failed = r->self;
+    (void)err_set(&r->gw->structs_error, BG_EINVAL, 0, "%s", why);
+}
+
+/* When the node cannot answer, its last answer holds: a node that stops must not cost a result that it has returned. */
+static void take_overrides(struct request *r, enum call_outcome outcome, struct slice value)
+{
+    struct gateway *gw = r->gw;
+    struct slice node = result_node(r);
+    struct node_overrides *entry = cached(gw, node);
+    unsigned forms;
+    if (outcome == CALL_RETURN && read_overrides(value, &forms)) {
+        entry = entry ? entry : free_entry(gw);
+        *entry = (struct node_overrides){node_hash(node), gw->o.timers->now_us + OVERRIDES_US, (uint8_t)forms};
+    }
+    if (entry)
+        set_overrides(r, entry->forms);
+    else
+        fail(r, "the node has not said whether it implements Nestru.Encoder for dates, decimals or sets");
+}
+
+static void on_overrides(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = request_find(owner, tag);
+    if (!r)
+        return;
+    r->call = HANDLE_NONE;
+    take_overrides(r, outcome, value);
+    result_go_on(r);
+}
+
+static bool ask_overrides(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    const struct call_ops *call = &gw->o.call;
+    struct node_overrides *entry = cached(gw, result_node(r));
+    enum call_outcome why;
+    char name[64];
+    struct buf *out =
+        call->begin(call->ctx, result_node(r), SLICE_LIT("code"), SLICE_LIT("ensure_modules_loaded"), 1, &why);
+    if (!out)
+        return false;
+    term_put_list(out, TERM_STRUCT_FORMS);
+    for (unsigned form = 0; form < TERM_STRUCT_FORMS; form++)
+        term_put_atom(out, implementation(form, name, sizeof(name)));
+    term_put_nil(out);
+    r->call = call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_overrides, gw, r->self);
+    /* One request refreshes an entry for all. That does not hold after the node has been down: it may be another. */
+    if (entry && entry->expires_us)
+        entry->expires_us = gw->o.timers->now_us + OVERRIDES_US;
+    return r->call != HANDLE_NONE;
+}
+
+/* ---- the JSON of structs ---- */
+
+void structs_ready(struct request *r)
+{
+    struct term_structs *structs = &r->gw->structs;
+    structs->overridden = overridden;
+    structs->ctx = r;
+    if (structs->known || structs->count == 0)
+        return;
+    structs->count = 0;
+    buf_shrink(&structs->found, FOUND_KEEP);
+}
+
+/* The JSON must be an array with one value for each struct. */
+static bool read_texts(struct slice json, uint32_t count, struct json_iter *texts)
+{
+    struct slice key, text;
+    if (json_kind(json) != JSON_ARRAY)
+        return false;
+    json_iter_init(texts, json);
+    for (struct json_iter it = *texts; json_iter_next(&it, &key, &text);)
+        if (count-- == 0)
+            return false;
+    return count == 0;
+}
+
+/* The held result is written again. It then has its texts, or calls the node once more, or fails. */
+static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct gateway *gw = owner;
+    struct request *r = request_find(gw, tag);
+    struct slice json;
+    if (!r)
+        return;
+    r->call = HANDLE_NONE;
+    int rc = node_json_read(outcome, value, &r->json.with_source, &json, &gw->structs_error);
+    if (rc == BG_EINVAL)
+        gw->structs_failed = r->self;
+    if (rc == BG_OK) {
+        r->json.with_source = false;
+        gw->structs.known = read_texts(json, r->structs_asked, &gw->structs.text);
+        if (!gw->structs.known)
+            fail(r, "the node's JSON library did not return one value for each struct");
+    }
+    result_go_on(r);
+}
+
+static bool ask_json(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    const struct node_json_call call = {.kind = NODE_JSON_RESULT,
+                                        .terms = buf_slice(&gw->structs.found),
+                                        .count = gw->structs.count,
+                                        .timeout_us = (uint64_t)r->fc->hook_timeout_ms * 1000,
+                                        .done = on_json,
+                                        .owner = gw,
+                                        .tag = r->self};
+    r->structs_asked = call.count;
+    r->call = node_json_ask(&gw->o.call, result_node(r), &call, &r->json.with_source);
+    return r->call != HANDLE_NONE;
+}
+
+bool result_ask_structs(struct request *r, struct err *e)
+{
+    bool failed = r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
+    bool can_ask = !failed && result_node(r).len && buf_ok(&r->gw->structs.found);
+    bool wants_overrides = r->json.overrides_wanted;
+    r->json.overrides_wanted = false;
+    if (can_ask && (wants_overrides ? ask_overrides(r) : ask_json(r)))
+        return true;
+    const char *why = failed ? r->gw->structs_error.text : "its node cannot be asked to encode its structs";
+    r->gw->structs_failed = HANDLE_NONE;
+    r->json.with_source = false;
+    (void)err_set(e, BG_EINVAL, 0, "%s", why);
+    return false;
+}

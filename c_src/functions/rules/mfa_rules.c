@@ -1,0 +1,62 @@
+/*
+ * mfa_rules.c: see mfa_rules.h. A config decides what clients make a service node run, so modules with which a
+ * node is taken over are out of reach whoever sends the config. The rules hold for every function a config names,
+ * not for its main one alone.
+ */
+#include "functions/rules/mfa_rules.h"
+
+static const char *const never[] = {"os", "file", "code", "erlang", "net", "rpc", "global", "inet"};
+
+/* Modules of Erlang and Elixir by which a client's text runs code or commands, reads or writes files, opens connections, or
+ * changes the node, its processes or their memory. */
+static const char *const unless_listed[] = {
+    "Elixir.Agent", "Elixir.Application", "Elixir.Code", "Elixir.DynamicSupervisor", "Elixir.EEx", "Elixir.File",
+    "Elixir.GenServer", "Elixir.IEx", "Elixir.IO", "Elixir.Kernel", "Elixir.Logger", "Elixir.Mix", "Elixir.Module",
+    "Elixir.Node", "Elixir.Port", "Elixir.Process", "Elixir.Supervisor", "Elixir.System", "Elixir.Task",
+    "application", "application_controller", "c", "compile", "dbg", "dets", "disk_log", "erl_ddll", "erl_eval",
+    "erl_prim_loader", "erl_tar", "erpc", "erts_debug", "erts_internal", "ets", "filelib", "gen", "gen_event", "gen_sctp",
+    "gen_server", "gen_statem", "gen_tcp", "gen_udp", "httpc", "inet_db", "init", "io", "logger", "mnesia", "net_adm",
+    "net_kernel", "peer", "persistent_term", "prim_file", "prim_inet", "prim_loader", "proc_lib", "process", "shell", "slave",
+    "socket", "supervisor", "sys", "zip",
+};
+
+static bool stands_in(const char *const *modules, size_t count, struct slice module)
+{
+    for (size_t i = 0; i < count; i++)
+        if (slice_is(module, modules[i]))
+            return true;
+    return false;
+}
+
+bool mfa_rules_allow(const struct mfa_rules *rules, struct slice module, struct slice function)
+{
+    if (stands_in(never, ARRAY_SIZE(never), module))
+        return false;
+    if (!rules || !rules->restricted)
+        return !stands_in(unless_listed, ARRAY_SIZE(unless_listed), module);
+    for (size_t i = 0; i < rules->allow_count; i++) {
+        const struct mfa_rule *r = &rules->allow[i];
+        if (slice_eq(r->module, module) && (r->function.len == 0 || slice_eq(r->function, function)))
+            return true;
+    }
+    return false;
+}
+
+static bool gives_names_only(const struct mfa *m)
+{
+    return (slice_is(m->module, "erlang") && slice_is(m->function, "nodes")) ||
+           (slice_is(m->module, "Elixir.Node") && slice_is(m->function, "list"));
+}
+
+const struct mfa *mfa_rules_refused(const struct mfa_rules *rules, const struct fun_config *fc)
+{
+    const struct mfa *const named[] = {&fc->mfa, &fc->permission_callback, &fc->before_execute, &fc->after_execute,
+                                       &fc->result_encoder};
+    for (size_t i = 0; i < ARRAY_SIZE(named); i++)
+        if (named[i]->present && !mfa_rules_allow(rules, named[i]->module, named[i]->function))
+            return named[i];
+    const struct mfa *nodes = &fc->nodes_mfa;
+    if (nodes->present && !gives_names_only(nodes) && !mfa_rules_allow(rules, nodes->module, nodes->function))
+        return nodes;
+    return NULL;
+}

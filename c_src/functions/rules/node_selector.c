@@ -1,0 +1,448 @@
+/*
+ * node_selector.c: see node_selector.h. A mode gives one order of all nodes: the first, and where the others begin.
+ * What is written of it has the nodes known to be down at its end. The first choice is never skipped for load or taste:
+ * clients with state rely on hash and sticky choices. However many nodes there are, a choice costs the same.
+ *
+ * Invariants: what is written to order is a part of a permutation of 0..n-1; sticky entries are in the table, in the
+ * list, the one used longest ago first, and in the share of the asker for whom they were made; never more than the
+ * bound.
+ *
+ * It knows nothing of links; one counter serves all functions in turn (E-166), as in the library.
+ */
+#include "functions/rules/node_selector.h"
+
+#include <stdlib.h>
+
+#include "base/list.h"
+#include "base/map.h"
+#include "codec/json.h"
+#include "codec/phash2.h"
+#include "codec/transcode.h"
+
+/* Who sticks: hashes of the service, the function and the value (want of E-167: not the value alone). 64 keyed bits
+ * each: if two ever met, two clients would share a node. So an entry's size does not depend on what clients send. */
+struct sticky_key {
+    uint64_t service;
+    uint64_t request_type;
+    uint64_t value;
+    uint64_t kind; /* enum json_kind: 5 and "5" are two */
+};
+
+struct sticky {
+    struct list by_use;
+    struct sticky_key key;
+    uint64_t node; /* hash of its name */
+    uint32_t at;   /* where it stood in the list last */
+    uint64_t used_us;
+    uint64_t asker;
+};
+
+struct node_selector {
+    uint64_t (*random)(void *ctx);
+    void *random_ctx;
+    uint64_t turn;
+    struct map sticky;
+    struct list by_use;
+    struct lasting shares;
+    uint64_t *forgotten;
+    struct buf scratch;
+};
+
+/* One choice under way. */
+struct chooser {
+    struct node_selector *s;
+    const struct fun_config *fc;
+    const struct node_choice *c;
+    const struct slice *nodes;
+    uint32_t n;
+    uint32_t first;
+    uint32_t next; /* of the others, which follow in the order of the list, from its end on from its beginning */
+};
+
+static uint64_t random_default(void *ctx)
+{
+    (void)ctx;
+    return random_u64();
+}
+
+struct node_selector *node_selector_new(void)
+{
+    struct node_selector *s = calloc(1, sizeof(*s));
+    if (!s)
+        return NULL;
+    s->random = random_default;
+    lasting_init(&s->shares, NODE_STICKY_MAX);
+    map_init(&s->sticky);
+    list_init(&s->by_use);
+    buf_init(&s->scratch, 0);
+    return s;
+}
+
+static void sticky_drop(struct node_selector *s, struct sticky *e)
+{
+    map_del(&s->sticky, slice_make(&e->key, sizeof(e->key)));
+    list_remove(&e->by_use);
+    lasting_give(&s->shares, e->asker, 1);
+    free(e);
+}
+
+void node_selector_free(struct node_selector *s)
+{
+    if (!s)
+        return;
+    while (!list_empty(&s->by_use))
+        sticky_drop(s, container_of(s->by_use.next, struct sticky, by_use));
+    map_fini(&s->sticky);
+    lasting_fini(&s->shares);
+    buf_fini(&s->scratch);
+    free(s);
+}
+
+void node_selector_set_random(struct node_selector *s, uint64_t (*next)(void *ctx), void *ctx)
+{
+    s->random = next;
+    s->random_ctx = ctx;
+}
+
+void node_selector_set_sticky_max(struct node_selector *s, size_t max, uint64_t *forgotten)
+{
+    s->shares.total = max;
+    s->forgotten = forgotten;
+}
+
+void node_selector_reset_turn(struct node_selector *s)
+{
+    s->turn = 0;
+}
+
+size_t node_selector_sticky_count(const struct node_selector *s)
+{
+    return s->sticky.count;
+}
+
+bool node_selector_next_sticky(const struct node_selector *s, size_t *pos, struct node_sticky_view *v)
+{
+    const struct sticky *e = map_next(&s->sticky, pos, NULL);
+    if (!e)
+        return false;
+    *v = (struct node_sticky_view){e->key.service, e->key.request_type, e->key.value, e->node, e->used_us};
+    return true;
+}
+
+/* n is at most 1024: the bias of the remainder is below 2^-53. */
+static uint32_t pick(struct node_selector *s, uint32_t n)
+{
+    return (uint32_t)(s->random(s->random_ctx) % n);
+}
+
+/* ---- orders ---- */
+
+/* E-163: uniform, and so is the first of the others. */
+static void order_random(struct chooser *ch)
+{
+    ch->first = pick(ch->s, ch->n);
+    ch->next = ch->first + 1 + pick(ch->s, ch->n - 1);
+}
+
+/* E-164: the chosen one, then the others as listed: clients rely on the order of the list (E-168). */
+static void order_from_choice(struct chooser *ch, uint32_t first)
+{
+    ch->first = first;
+    ch->next = 0;
+}
+
+/* E-166: each other node has its turn as the first fallback too. */
+static void order_rotated(struct chooser *ch, uint32_t first)
+{
+    ch->first = first;
+    ch->next = first + 1;
+}
+
+/* ---- values of the request ---- */
+
+/* null and missing are the same to the library: both read as nil. */
+static bool has_value(struct slice raw)
+{
+    return raw.ptr && json_kind(raw) != JSON_NULL;
+}
+
+/* args[name], the first of a repeated key. */
+static struct slice arg_value(const struct node_choice *c, struct slice name)
+{
+    struct json_iter it;
+    struct slice key, value;
+    if (!c->args.ptr || c->args.len == 0 || json_kind(c->args) != JSON_OBJECT)
+        return SLICE_NONE;
+    json_iter_init(&it, c->args);
+    while (json_iter_next(&it, &key, &value))
+        if (json_string_is(key, name))
+            return value;
+    return SLICE_NONE;
+}
+
+/* phash2 of the value as the BEAM would hold it (E-169). What cannot be converted is hashed as its text: any choice
+ * will do, if only it is always the same. */
+static uint32_t value_hash(struct chooser *ch, struct slice raw)
+{
+    uint32_t hash;
+    struct buf *b = &ch->s->scratch;
+    if (json_kind(raw) == JSON_STRING)
+        return phash2_binary(json_string_in(raw, &ch->s->scratch));
+    buf_shrink(b, JSON_ROOM_KEEP);
+    if (json_to_term(raw, b, &json_limits_checked, NULL) == BG_OK && buf_ok(b) &&
+        phash2_term(buf_slice(b), &hash) == BG_OK)
+        return hash;
+    return phash2_binary(raw);
+}
+
+/* ---- sticky ---- */
+
+/* A field of the Request struct by its name (E-167); user_id is handled by the caller. */
+static struct slice request_field(const struct node_choice *c, struct slice name)
+{
+    const struct {
+        const char *name;
+        struct slice value;
+    } fields[] = {{"user_id", c->user_id},           {"device_id", c->device_id}, {"request_id", c->request_id},
+                  {"request_type", c->request_type}, {"service", c->service},     {"version", c->version}};
+    for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
+        if (slice_is(name, fields[i].name))
+            return fields[i].value;
+    return SLICE_NONE;
+}
+
+/* False when the request has no value to stick to. *value: its hash for pick_for(). */
+static bool sticky_key(struct chooser *ch, struct sticky_key *key, uint32_t *value)
+{
+    struct slice name = ch->fc->choose_key, raw = arg_value(ch->c, name), text;
+    key->kind = JSON_STRING;
+    if (!has_value(raw) && slice_is(name, "user_id") && ch->c->session_user.ptr) {
+        text = ch->c->session_user;
+    } else {
+        if (!has_value(raw))
+            raw = request_field(ch->c, name);
+        if (!has_value(raw))
+            return false;
+        key->kind = json_kind(raw);
+        text = key->kind == JSON_STRING ? json_string_in(raw, &ch->s->scratch) : raw;
+    }
+    key->service = hash_bytes(ch->fc->service.ptr, ch->fc->service.len);
+    key->request_type = hash_bytes(ch->fc->request_type.ptr, ch->fc->request_type.len);
+    key->value = hash_bytes(text.ptr, text.len);
+    *value = phash2_binary(text);
+    return true;
+}
+
+/* Only when there is one. */
+static struct sticky *oldest(const struct node_selector *s)
+{
+    return container_of(s->by_use.next, struct sticky, by_use);
+}
+
+static bool too_old(const struct sticky *e, uint64_t now_us)
+{
+    return now_us - e->used_us >= (uint64_t)NODE_STICKY_AGE_MS * 1000;
+}
+
+static bool names(const struct chooser *ch, const struct sticky *e, uint32_t i)
+{
+    return hash_bytes(ch->nodes[i].ptr, ch->nodes[i].len) == e->node;
+}
+
+/* The listed node that the entry names, or n. It has rarely moved. */
+static uint32_t sticky_index(const struct chooser *ch, const struct sticky *e)
+{
+    if (e->at < ch->n && names(ch, e, e->at))
+        return e->at;
+    for (uint32_t i = 0; i < ch->n; i++)
+        if (names(ch, e, i))
+            return i;
+    return ch->n;
+}
+
+static bool is_up(const struct chooser *ch, uint32_t i)
+{
+    return !ch->c->node_up || ch->c->node_up(ch->c->ctx, ch->nodes[i]);
+}
+
+/* What node i is worth to the value: the same at every gateway, whenever it is asked and wherever i stands in the list. */
+static uint64_t worth(const struct chooser *ch, uint32_t i, uint32_t value)
+{
+    uint64_t h = ((uint64_t)phash2_binary(ch->nodes[i]) << 32 | value) * 0x9e3779b97f4a7c15u;
+    h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
+    return h ^ h >> 32;
+}
+
+/* The node that is worth most among those that are up, or among all when none is. So a value that has been forgotten finds
+ * its node again, and when a node comes or goes only its own values move. */
+static uint32_t pick_for(const struct chooser *ch, uint32_t value)
+{
+    uint64_t most = 0;
+    uint32_t best = ch->n;
+    for (int any = 0; any < 2 && best == ch->n; any++)
+        for (uint32_t i = 0; i < ch->n; i++) {
+            uint64_t w = worth(ch, i, value);
+            if (w >= most && (any || is_up(ch, i))) {
+                most = w;
+                best = i;
+            }
+        }
+    return best;
+}
+
+static void sticky_use(struct chooser *ch, struct sticky *e, uint32_t at)
+{
+    e->at = at;
+    e->used_us = ch->c->now_us;
+    list_remove(&e->by_use);
+    list_append(&ch->s->by_use, &e->by_use);
+}
+
+/* Finds room for one more of the asker. */
+static bool sticky_room(struct node_selector *s, uint64_t asker)
+{
+    if (lasting_take(&s->shares, asker, 1))
+        return true;
+    if (s->forgotten)
+        ++*s->forgotten;
+    if (lasting_held(&s->shares, asker) > 0 || s->sticky.count == 0)
+        return false;
+    sticky_drop(s, oldest(s)); /* many hold little: he who has none gets one */
+    return lasting_take(&s->shares, asker, 1);
+}
+
+/* Remembers. Without room or memory the choice is made again each time, and falls on the same node as long as the nodes
+ * are the same. */
+static void sticky_store(struct chooser *ch, const struct sticky_key *key, uint32_t node)
+{
+    struct node_selector *s = ch->s;
+    /* Each new entry takes up to two dead ones with it, so the table shrinks without a timer. */
+    for (int i = 0; i < 2 && s->sticky.count > 0 && too_old(oldest(s), ch->c->now_us); i++)
+        sticky_drop(s, oldest(s));
+    if (!sticky_room(s, ch->c->asker))
+        return;
+    struct sticky *e = calloc(1, sizeof(*e));
+    if (!e) {
+        lasting_give(&s->shares, ch->c->asker, 1);
+        return;
+    }
+    e->key = *key;
+    e->asker = ch->c->asker;
+    e->node = hash_bytes(ch->nodes[node].ptr, ch->nodes[node].len);
+    list_init(&e->by_use);
+    if (map_put(&s->sticky, slice_make(&e->key, sizeof(e->key)), e) == BG_OK) {
+        sticky_use(ch, e, node);
+        return;
+    }
+    lasting_give(&s->shares, e->asker, 1);
+    free(e);
+}
+
+static void order_sticky(struct chooser *ch)
+{
+    struct sticky_key key;
+    uint32_t value;
+    if (!sticky_key(ch, &key, &value)) {
+        order_random(ch);
+        return;
+    }
+    struct sticky *e = map_get(&ch->s->sticky, slice_make(&key, sizeof(key)));
+    uint32_t at = e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
+    if (at < ch->n) {
+        sticky_use(ch, e, at);
+    } else {
+        if (e)
+            sticky_drop(ch->s, e);
+        at = pick_for(ch, value);
+        sticky_store(ch, &key, at);
+    }
+    /* Rotated, so that the clients of a node that goes down spread over the others and each still has its own. */
+    order_rotated(ch, at);
+}
+
+size_t node_selector_cleanup(struct node_selector *s, uint64_t now_us)
+{
+    size_t before = s->sticky.count;
+    while (!list_empty(&s->by_use)) {
+        if (!too_old(oldest(s), now_us))
+            break;
+        sticky_drop(s, oldest(s));
+    }
+    return before - s->sticky.count;
+}
+
+/* ---- the choice ---- */
+
+/* E-164, E-165. */
+static void order_hash(struct chooser *ch, struct slice raw)
+{
+    if (has_value(raw))
+        order_from_choice(ch, value_hash(ch, raw) % ch->n);
+    else
+        order_random(ch); /* E-165 */
+}
+
+static void order_by_mode(struct chooser *ch)
+{
+    switch (ch->fc->choose_node_mode) {
+    case CHOOSE_RANDOM:
+        order_random(ch);
+        break;
+    case CHOOSE_HASH:
+        order_hash(ch, ch->c->request_id);
+        break;
+    case CHOOSE_HASH_KEY:
+        order_hash(ch, arg_value(ch->c, ch->fc->choose_key));
+        break;
+    case CHOOSE_ROUND_ROBIN:
+        order_rotated(ch, (uint32_t)(ch->s->turn++ % ch->n));
+        break;
+    case CHOOSE_STICKY:
+        order_sticky(ch);
+        break;
+    }
+}
+
+/* Writes the order with the nodes that are down after the others. Behind the first that is up only a few are looked at: who
+ * comes to the rest, which is rare, finds out by trying. */
+static uint32_t write_up_first(const struct chooser *ch, uint16_t *order, uint32_t max)
+{
+    enum { LOOKED_AT = 8, DOWN_MAX = 32 };
+    uint16_t down[DOWN_MAX];
+    uint32_t written = 0, downs = 0, i = ch->first, next = ch->next % ch->n;
+    for (uint32_t k = 0; k < ch->n && written < max; k++) {
+        if ((k >= LOOKED_AT && written > 0) || is_up(ch, i))
+            order[written++] = (uint16_t)i;
+        else if (downs < DOWN_MAX)
+            down[downs++] = (uint16_t)i;
+        if (next == ch->first)
+            next = next + 1 < ch->n ? next + 1 : 0;
+        i = next;
+        next = next + 1 < ch->n ? next + 1 : 0;
+    }
+    for (uint32_t k = 0; k < downs && written < max; k++)
+        order[written++] = down[k];
+    return written;
+}
+
+uint32_t node_selector_choose(struct node_selector *s, const struct fun_config *fc, const struct node_choice *choice,
+                              uint16_t *order, uint32_t max)
+{
+    struct chooser ch = {
+        .s = s,
+        .fc = fc,
+        .c = choice,
+        .nodes = choice->nodes ? choice->nodes : fc->nodes,
+        .n = choice->nodes ? choice->nodes_count : fc->nodes_count,
+    };
+    if (ch.n > FUN_CONFIG_LIST_MAX)
+        ch.n = FUN_CONFIG_LIST_MAX;
+    if (ch.n == 0 || max == 0)
+        return 0;
+    if (ch.n == 1) { /* E-166: does not count */
+        order[0] = 0;
+        return 1;
+    }
+    order_by_mode(&ch);
+    return write_up_first(&ch, order, max);
+}

@@ -1,0 +1,535 @@
+/*
+ * pubsub.c: see pubsub.h. Phoenix.PubSub has a group of processes for each shard of its pool: NAME.Adapter, NAME.Adapter_2
+ * and so on, each process registered under its group's name (B-001, B-002). We have one process for each name. It is in
+ * all groups in which others are, so nobody has to configure how many there are (B-020).
+ *
+ * A member only hears nodes that it is connected to, so those that members know of are wanted as well (B-108).
+ */
+#include "messaging/pubsub/pubsub.h"
+
+#include <stdlib.h>
+
+#include "base/list.h"
+#include "base/log.h"
+
+enum { GROUPS_MAX = 64 /* of one name */ };
+#define SCOPE "Elixir.Phoenix.PubSub"
+#define ROUND_US UINT64_C(1000000) /* for so long a node that is new to the cluster may be missed */
+#define ANSWER_US UINT64_C(5000000)
+#define RETURN_US UINT64_C(300000000) /* for so long the last member of a name is expected back */
+
+/* A group that we have joined; its text is the atom's. */
+struct pubsub_group {
+    struct list node;
+    size_t len;
+    char text[];
+};
+
+/* A Phoenix.PubSub of the applications. */
+struct pubsub_name {
+    struct list node;
+    struct pubsub *of;
+    handle_t member;
+    bool own;           /* see pubsub_message */
+    uint64_t left_us;   /* when a member last left; 0: never */
+    struct slice name;  /* MyApp.PubSub */
+    struct list groups; /* the one without a number first: what we send goes there (B-021) */
+    uint32_t groups_count;
+};
+
+struct subscriber {
+    struct list node;
+    struct slice name;
+    struct slice prefix;
+    void (*fn)(void *ctx, struct slice node, struct slice topic, struct slice message);
+    void *ctx;
+};
+
+struct node_watch {
+    struct list node;
+    const struct pubsub_name *name; /* NULL: all that are our own */
+    void (*fn)(void *ctx, struct slice node, bool up);
+    void *ctx;
+};
+
+struct pubsub {
+    struct pubsub_options o;
+    struct pg_scope *scope; /* NULL until there is a name */
+    void (*listener)(void *ctx, const struct pubsub_message *m);
+    void *listener_ctx;
+    struct list names;
+    struct list subscribers;
+    struct list watches;
+    struct timer round;
+    struct buf out;
+};
+
+/* ---- names and groups ---------------------------------------------------------------------------------- */
+
+/* Takes text off the beginning of s. */
+static bool take_text(struct slice *s, struct slice text)
+{
+    if (s->len < text.len || !slice_eq(slice_make(s->ptr, text.len), text))
+        return false;
+    *s = slice_make(s->ptr + text.len, s->len - text.len);
+    return true;
+}
+
+/* 'Elixir.MyApp.PubSub.Adapter', or that with _ and a number. */
+static bool is_group_of(const struct pubsub_name *n, struct slice group)
+{
+    if (!take_text(&group, SLICE_LIT("Elixir.")) || !take_text(&group, n->name) || !take_text(&group, SLICE_LIT(".Adapter")))
+        return false;
+    if (group.len == 0)
+        return true;
+    if (group.len == 1 || !take_text(&group, SLICE_LIT("_")))
+        return false;
+    for (size_t i = 0; i < group.len; i++)
+        if (group.ptr[i] < '0' || group.ptr[i] > '9')
+            return false;
+    return true;
+}
+
+static struct pubsub_name *name_of_group(const struct pubsub *p, struct slice group)
+{
+    for (struct list *it = p->names.next; it != &p->names; it = it->next) {
+        struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+        if (is_group_of(n, group))
+            return n;
+    }
+    return NULL;
+}
+
+static bool has_group(const struct pubsub_name *n, struct slice group)
+{
+    for (const struct list *it = n->groups.next; it != &n->groups; it = it->next) {
+        const struct pubsub_group *g = container_of(it, struct pubsub_group, node);
+        if (slice_eq(slice_make(g->text, g->len), group))
+            return true;
+    }
+    return false;
+}
+
+/* The process gets the group's name, too: what is for one node alone is sent to that (B-007). */
+static int join_group(struct pubsub *p, struct pubsub_name *n, struct slice group)
+{
+    if (has_group(n, group))
+        return BG_OK;
+    struct pubsub_group *g = n->groups_count < GROUPS_MAX ? malloc(sizeof(*g) + group.len) : NULL;
+    if (!g)
+        return n->groups_count < GROUPS_MAX ? BG_ENOMEM : BG_ELIMIT;
+    g->len = group.len;
+    memcpy(g->text, group.ptr, group.len);
+    list_append(&n->groups, &g->node);
+    n->groups_count++;
+    int rc = process_register(p->o.processes, n->member, group);
+    return rc == BG_OK ? pg_scope_join(p->scope, group, n->member) : rc;
+}
+
+static struct pubsub_name *find_name(const struct pubsub *p, struct slice name)
+{
+    for (struct list *it = p->names.next; it != &p->names; it = it->next) {
+        struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+        if (slice_eq(n->name, name))
+            return n;
+    }
+    return NULL;
+}
+
+static int start_scope(struct pubsub *p, struct err *e);
+static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg);
+static void on_unread(void *owner, handle_t self);
+
+static const struct process_ops member_ops = {
+    .kind = "pubsub", .message = on_message, .unread = on_unread, .exit = process_stay};
+
+static bool is_own(const struct pubsub_settings *set, struct slice name)
+{
+    for (uint32_t i = 0; i < set->names_count; i++)
+        if (slice_is(name, set->names[i]))
+            return true;
+    return set->names_count == 0;
+}
+
+/* Becomes a member. Every pool has the group without a number, but those of release 2.1.0. */
+static int add_name(struct pubsub *p, struct slice name, struct err *e)
+{
+    if (find_name(p, name))
+        return BG_OK;
+    int rc = start_scope(p, e);
+    if (rc != BG_OK)
+        return rc;
+    struct pubsub_name *n = calloc(1, sizeof(*n));
+    if (!n)
+        return err_set(e, BG_ENOMEM, 0, "no memory for PubSub");
+    n->member = process_start(p->o.processes, &member_ops, n);
+    if (n->member == HANDLE_NONE) {
+        free(n);
+        return err_set(e, BG_ELIMIT, 0, "no room for the process of PubSub");
+    }
+    n->of = p;
+    n->name = name;
+    n->own = is_own(p->o.settings, name);
+    list_init(&n->groups);
+    list_append(&p->names, &n->node);
+    buf_reset(&p->out);
+    buf_puts(&p->out, "Elixir.");
+    buf_add_slice(&p->out, name);
+    buf_puts(&p->out, ".Adapter");
+    rc = buf_ok(&p->out) ? join_group(p, n, buf_slice(&p->out)) : BG_ENOMEM;
+    return rc == BG_OK ? BG_OK : err_set(e, rc, 0, "cannot join the PubSub %s", log_text(name));
+}
+
+static void name_free(struct pubsub_name *n)
+{
+    remote_calls_forget(n->of->o.calls, n);
+    process_end_atom(n->of->o.processes, n->member, "shutdown");
+    for (struct list *it; (it = list_pop(&n->groups));)
+        free(container_of(it, struct pubsub_group, node));
+    free(n);
+}
+
+/* ---- what others send ---------------------------------------------------------------------------------- */
+
+/* The one with the longest prefix. */
+static const struct subscriber *find_subscriber(const struct pubsub *p, struct slice name, struct slice topic)
+{
+    const struct subscriber *found = NULL;
+    for (const struct list *it = p->subscribers.next; it != &p->subscribers; it = it->next) {
+        const struct subscriber *s = container_of(it, struct subscriber, node);
+        struct slice rest = topic;
+        if (slice_eq(s->name, name) && take_text(&rest, s->prefix) && (!found || s->prefix.len > found->prefix.len))
+            found = s;
+    }
+    return found;
+}
+
+/* {forward_to_local, Topic, Message, Dispatcher} (B-003). */
+static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg)
+{
+    const struct pubsub_name *n = owner;
+    struct pubsub_message m = {.pubsub = n->name, .own = n->own, .node = dist_link_node(from)};
+    struct term_reader r = term_reader(msg);
+    uint32_t arity;
+    (void)self;
+    if (term_read_tagged(&r, "forward_to_local", &arity) != BG_OK || arity != 4 || term_read_binary(&r, &m.topic) != BG_OK ||
+        term_skip(&r, &m.message) != BG_OK || term_read_atom(&r, &m.dispatcher) != BG_OK)
+        return;
+    const struct subscriber *s = find_subscriber(n->of, n->name, m.topic);
+    if (s)
+        s->fn(s->ctx, m.node, m.topic, m.message);
+    else if (n->of->listener)
+        n->of->listener(n->of->listener_ctx, &m);
+}
+
+/* One that we do not read, of whoever it was. */
+static void on_unread(void *owner, handle_t self)
+{
+    const struct pubsub_name *n = owner;
+    (void)self;
+    if (n->of->listener)
+        n->of->listener(n->of->listener_ctx, &(struct pubsub_message){.pubsub = n->name, .own = n->own});
+}
+
+int pubsub_subscribe(struct pubsub *p, struct slice name, struct slice prefix,
+                     void (*fn)(void *ctx, struct slice node, struct slice topic, struct slice message), void *ctx)
+{
+    struct subscriber *s = malloc(sizeof(*s));
+    if (!s)
+        return BG_ENOMEM;
+    *s = (struct subscriber){.name = name, .prefix = prefix, .fn = fn, .ctx = ctx};
+    list_append(&p->subscribers, &s->node);
+    return BG_OK;
+}
+
+void pubsub_listen(struct pubsub *p, void (*fn)(void *ctx, const struct pubsub_message *m), void *ctx)
+{
+    p->listener = fn;
+    p->listener_ctx = ctx;
+}
+
+/* ---- nodes --------------------------------------------------------------------------------------------- */
+
+/* How many groups of the name that node is in. */
+static uint32_t node_groups(const struct pubsub *p, const struct pubsub_name *n, struct slice node)
+{
+    uint32_t count = 0;
+    for (const struct list *it = n->groups.next; it != &n->groups; it = it->next) {
+        const struct pubsub_group *g = container_of(it, struct pubsub_group, node);
+        count += pg_scope_has(p->scope, node, slice_make(g->text, g->len));
+    }
+    return count;
+}
+
+bool pubsub_next_node(const struct pubsub *p, size_t *pos, struct slice *node)
+{
+    return p->scope && pg_scope_next_node(p->scope, pos, node);
+}
+
+struct slice pubsub_of(const struct pubsub *p, struct slice node)
+{
+    for (const struct list *it = p->names.next; it != &p->names; it = it->next) {
+        const struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+        if (n->own && node_groups(p, n, node))
+            return n->name;
+    }
+    return SLICE_NONE;
+}
+
+static bool is_wanted(void *ctx, struct slice group)
+{
+    return name_of_group(ctx, group) != NULL;
+}
+
+static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node);
+
+static void tell_watches(const struct pubsub *p, const struct pubsub_name *n, struct slice node, bool up)
+{
+    for (const struct list *it = p->watches.next; it != &p->watches; it = it->next) {
+        const struct node_watch *w = container_of(it, struct node_watch, node);
+        if (w->name ? w->name == n : n->own)
+            w->fn(w->ctx, node, up);
+    }
+}
+
+static void on_changed(void *ctx, struct slice node, struct slice group, bool joined)
+{
+    struct pubsub *p = ctx;
+    struct pubsub_name *n = name_of_group(p, group);
+    if (!n)
+        return;
+    if (joined && join_group(p, n, group) != BG_OK)
+        log_limited(LOG_ERROR, "server", "cannot join a group of PubSub", "group=%s groups=%u", log_text(group),
+                    n->groups_count);
+    if (node_groups(p, n, node) != joined) /* it was a member before, or still is */
+        return;
+    log_info("server", joined ? "node is a member of PubSub" : "node is no member of PubSub any more", "node=%s name=%s",
+             log_text(node), log_text(n->name));
+    if (joined)
+        ask_for_members(p, n, node);
+    else
+        n->left_us = p->o.timers->now_us;
+    tell_watches(p, n, node, joined);
+}
+
+int pubsub_watch_nodes(struct pubsub *p, struct slice name, void (*fn)(void *ctx, struct slice node, bool up), void *ctx)
+{
+    int rc = name.len ? add_name(p, name, NULL) : BG_OK;
+    struct node_watch *w = rc == BG_OK ? malloc(sizeof(*w)) : NULL;
+    if (!w)
+        return rc == BG_OK ? BG_ENOMEM : rc;
+    *w = (struct node_watch){.name = find_name(p, name), .fn = fn, .ctx = ctx};
+    list_append(&p->watches, &w->node);
+    return BG_OK;
+}
+
+/* ---- nodes that are not connected ---------------------------------------------------------------------- */
+
+/* Whether its connection was lost. Other gateways need not be connected to this one. */
+static bool is_lost(const struct pubsub *p, struct slice node)
+{
+    struct missing_node m;
+    for (size_t pos = 0; cluster_next_missing(p->o.cluster, &pos, &m);)
+        if (m.down_us && slice_eq(m.node, node))
+            return true;
+    return false;
+}
+
+/* A node that others know as a member. It is dialled at once, whatever its backoff is. If it is connected already, its pg has
+ * started since. If it was connected and is not any more, others hear what it broadcasts and we do not. */
+static void on_member(struct pubsub *p, const struct pubsub_name *n, struct slice node)
+{
+    struct dist_link *l = cluster_link(p->o.cluster, node);
+    (void)cluster_want(p->o.cluster, node, !l);
+    if (l && !node_groups(p, n, node))
+        pg_scope_link_up(p->scope, l);
+    if (!l && is_lost(p, node))
+        tell_watches(p, n, node, false);
+}
+
+static void on_members(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct pubsub_name *name = owner;
+    struct term_reader r = term_reader(value);
+    struct term_pid pid;
+    uint32_t n;
+    (void)tag;
+    if (outcome != CALL_RETURN || term_read_list(&r, &n) != BG_OK)
+        return;
+    for (; n > 0 && term_read_pid(&r, &pid) == BG_OK; n--)
+        if (!slice_is(pid.node, name->of->o.self->name))
+            on_member(name->of, name, pid.node);
+}
+
+/* Other gateways are members, too, but have no pg to call. */
+static bool can_be_asked(const struct pubsub *p, struct slice node)
+{
+    const struct dist_link *l = cluster_link(p->o.cluster, node);
+    return l && !dist_link_is_hidden(l);
+}
+
+/* pg:get_members(Scope, Group) */
+static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node)
+{
+    const struct pubsub_group *g = container_of(n->groups.next, struct pubsub_group, node);
+    if (!can_be_asked(p, node))
+        return;
+    buf_reset(&p->out);
+    term_put_list(&p->out, 2);
+    term_put_atom(&p->out, SCOPE);
+    term_put_atom_slice(&p->out, slice_make(g->text, g->len));
+    term_put_nil(&p->out);
+    if (buf_ok(&p->out))
+        (void)remote_call(p->o.calls, node, CALL_REX, "pg", "get_members", buf_slice(&p->out), ANSWER_US, on_members, n, 0);
+}
+
+/* No member is left to tell us when the next one starts. So lost nodes are dialled in each round, whatever their
+ * backoff is, and connected ones are greeted, whose PubSub may have started since (B-108). */
+static void look_for_return(struct pubsub *p)
+{
+    struct missing_node m;
+    struct dist_link *l;
+    for (size_t pos = 0; cluster_next_missing(p->o.cluster, &pos, &m);)
+        if (m.down_us)
+            (void)cluster_want(p->o.cluster, m.node, true);
+    for (uint32_t pos = 0; (l = cluster_next_link(p->o.cluster, &pos)) != NULL;)
+        if (!dist_link_is_hidden(l))
+            pg_scope_link_up(p->scope, l);
+}
+
+/* One member for each name, any: it knows all others. */
+static void on_round(struct timer *t)
+{
+    struct pubsub *p = container_of(t, struct pubsub, round);
+    for (struct list *it = p->names.next; it != &p->names; it = it->next) {
+        struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+        struct slice node, any = SLICE_NONE;
+        uint32_t seen = 0;
+        for (size_t pos = 0; pubsub_next_node(p, &pos, &node);)
+            if (node_groups(p, n, node) && can_be_asked(p, node) && random_u64() % ++seen == 0)
+                any = node;
+        if (seen)
+            ask_for_members(p, n, any);
+        else if (n->left_us && p->o.timers->now_us - n->left_us < RETURN_US)
+            look_for_return(p);
+    }
+    if (timer_arm_in(p->o.timers, t, ROUND_US) != BG_OK)
+        log_error("server", "no memory for a timer: members of PubSub are not looked for any more", "");
+}
+
+/* ---- what we send -------------------------------------------------------------------------------------- */
+
+static bool put_forward(struct buf *b, struct slice topic, struct slice message, const char *dispatcher)
+{
+    buf_reset(b);
+    term_put_tuple(b, 4);
+    term_put_atom(b, "forward_to_local");
+    term_put_binary(b, topic);
+    term_put_raw(b, message);
+    term_put_atom(b, dispatcher);
+    return buf_ok(b);
+}
+
+/* What is in p->out, through the first group that the node is in: all lead there. */
+static bool send_to_node(struct pubsub *p, const struct pubsub_name *n, struct slice node)
+{
+    for (const struct list *it = n->groups.next; it != &n->groups; it = it->next) {
+        const struct pubsub_group *g = container_of(it, struct pubsub_group, node);
+        if (pg_scope_send_to(p->scope, node, slice_make(g->text, g->len), LINK_DATA, buf_slice(&p->out)))
+            return true;
+    }
+    return false;
+}
+
+uint32_t pubsub_send(struct pubsub *p, struct slice name, struct slice topic, struct slice message, const char *dispatcher)
+{
+    const struct pubsub_name *n = find_name(p, name);
+    uint32_t sent = 0;
+    struct slice node;
+    if (!n || !put_forward(&p->out, topic, message, dispatcher))
+        return 0;
+    for (size_t pos = 0; pubsub_next_node(p, &pos, &node);)
+        sent += send_to_node(p, n, node);
+    return sent;
+}
+
+bool pubsub_send_to(struct pubsub *p, struct slice name, struct slice node, struct slice topic, struct slice message,
+                    const char *dispatcher)
+{
+    const struct pubsub_name *n = find_name(p, name);
+    return n && put_forward(&p->out, topic, message, dispatcher) && send_to_node(p, n, node);
+}
+
+/* ---- the whole ----------------------------------------------------------------------------------------- */
+
+static int start_scope(struct pubsub *p, struct err *e)
+{
+    const struct pg_options o = {.self = p->o.self,
+                                 .cluster = p->o.cluster,
+                                 .processes = p->o.processes,
+                                 .timers = p->o.timers,
+                                 .scope = SCOPE,
+                                 .changed = on_changed,
+                                 .ctx = p,
+                                 .wanted = is_wanted};
+    if (!p->scope)
+        p->scope = pg_scope_new(&o, e);
+    return p->scope ? BG_OK : BG_ENOMEM;
+}
+
+struct pubsub *pubsub_new(const struct pubsub_options *o, struct err *e)
+{
+    struct pubsub *p = calloc(1, sizeof(*p));
+    if (!p) {
+        err_set(e, BG_ENOMEM, 0, "no memory for PubSub");
+        return NULL;
+    }
+    p->o = *o;
+    list_init(&p->names);
+    list_init(&p->subscribers);
+    list_init(&p->watches);
+    buf_init(&p->out, 0);
+    int rc = BG_OK;
+    for (uint32_t i = 0; rc == BG_OK && i < o->settings->names_count; i++)
+        rc = add_name(p, slice_str(o->settings->names[i]), e);
+    p->round.fn = on_round;
+    if (rc == BG_OK && timer_arm_in(o->timers, &p->round, ROUND_US) == BG_OK)
+        return p;
+    pubsub_free(p);
+    return NULL;
+}
+
+void pubsub_free(struct pubsub *p)
+{
+    if (!p)
+        return;
+    timer_disarm(p->o.timers, &p->round);
+    pg_scope_free(p->scope);
+    for (struct list *it; (it = list_pop(&p->names));)
+        name_free(container_of(it, struct pubsub_name, node));
+    for (struct list *it; (it = list_pop(&p->subscribers));)
+        free(container_of(it, struct subscriber, node));
+    for (struct list *it; (it = list_pop(&p->watches));)
+        free(container_of(it, struct node_watch, node));
+    buf_fini(&p->out);
+    free(p);
+}
+
+void pubsub_link_up(struct pubsub *p, struct dist_link *l)
+{
+    if (p && p->scope)
+        pg_scope_link_up(p->scope, l);
+}
+
+/* A node names its groups only when it is greeted, and those of unknown names were passed over. */
+int pubsub_join(struct pubsub *p, struct slice name)
+{
+    bool is_new = !find_name(p, name);
+    struct dist_link *l;
+    int rc = add_name(p, name, NULL);
+    const struct pubsub_name *n = find_name(p, name);
+    for (uint32_t pos = 0; n && (l = cluster_next_link(p->o.cluster, &pos)) != NULL;)
+        if (is_new || (!dist_link_is_hidden(l) && !node_groups(p, n, dist_link_node(l))))
+            pg_scope_link_up(p->scope, l);
+    return rc;
+}

@@ -1,0 +1,263 @@
+/*
+ * listener.c: see listener.h.
+ *
+ * Out of descriptors: the spare one is given up to accept and turn away the client at the head of the queue, then
+ * accepting pauses for a moment. So the loop does not spin on a listening socket that stays readable.
+ *
+ * Invariant: the socket is watched exactly while the listener is neither stopped nor pausing (retry armed).
+ */
+#define _GNU_SOURCE 1 /* accept4 */
+#include "net/listener.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/log.h"
+
+enum {
+    BACKLOG = 4096,
+    ACCEPT_BATCH = 64, /* clients taken per loop turn, so that the others are served meanwhile */
+    FREE_TURNS = 10000
+};
+#define STARVED_PAUSE_US UINT64_C(100000)
+
+struct listener {
+    struct listener_options o;
+    int fd;
+    int spare_fd;
+    bool stopped;
+    bool poll_open; /* its close callback has not run yet */
+    uint16_t port;
+    uv_poll_t poll;
+    struct timer retry;
+};
+
+static void on_readable(uv_poll_t *poll, int status, int events);
+
+static int spare_open(void)
+{
+    return open("/dev/null", O_RDONLY | O_CLOEXEC);
+}
+
+static void on_retry(struct timer *t)
+{
+    struct listener *l = container_of(t, struct listener, retry);
+    if (l->spare_fd < 0)
+        l->spare_fd = spare_open();
+    if (!l->stopped)
+        uv_poll_start(&l->poll, UV_READABLE, on_readable);
+}
+
+void listener_pause(struct listener *l, uint64_t delay_us)
+{
+    if (!l->stopped && timer_arm_in(l->o.timers, &l->retry, delay_us) == BG_OK)
+        uv_poll_stop(&l->poll);
+}
+
+/* No descriptor is left: use the spare one to turn the first client away, so that it does not hang until we have one.
+ */
+static void starve(struct listener *l)
+{
+    log_limited(LOG_ERROR, "edge", "out of file descriptors, accepting pauses",
+                "hint=\"raise the limit of open files\"");
+    if (l->spare_fd >= 0) {
+        close(l->spare_fd);
+        int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd >= 0)
+            l->o.starved(l->o.ctx, fd);
+        l->spare_fd = spare_open();
+    }
+    listener_pause(l, STARVED_PAUSE_US);
+}
+
+/* Frames are written whole: there is nothing for Nagle to collect. */
+static void take(struct listener *l, int fd, const struct sockaddr_storage *peer)
+{
+    static const int on = 1;
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    l->o.accepted(l->o.ctx, fd, (const struct sockaddr *)peer);
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    struct listener *l = poll->data;
+    (void)status;
+    (void)events;
+    for (int i = 0; i < ACCEPT_BATCH && !timer_armed(&l->retry); i++) {
+        struct sockaddr_storage peer;
+        socklen_t len = sizeof(peer);
+        int fd = accept4(l->fd, (struct sockaddr *)&peer, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd < 0 && (errno == EINTR || errno == ECONNABORTED))
+            continue;
+        if (fd < 0 && errno == EAGAIN)
+            return;
+        if (fd < 0) {
+            starve(l);
+            return;
+        }
+        take(l, fd, &peer);
+    }
+}
+
+static int address_parse(const char *text, uint16_t port, struct sockaddr_storage *ss, socklen_t *len)
+{
+    struct sockaddr_in *in = (struct sockaddr_in *)(void *)ss;
+    struct sockaddr_in6 *in6 = (struct sockaddr_in6 *)(void *)ss;
+    *ss = (struct sockaddr_storage){0};
+    if (uv_ip4_addr(text, port, in) == 0)
+        *len = sizeof(*in);
+    else if (uv_ip6_addr(text, port, in6) == 0)
+        *len = sizeof(*in6);
+    else
+        return BG_EINVAL;
+    return BG_OK;
+}
+
+static int set_options(const struct listener_options *o, int fd)
+{
+    static const int on = 1;
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) != 0)
+        return -1;
+    return o->reuse_port ? setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on)) : 0;
+}
+
+/* The port is at the same place in both kinds of address. */
+static uint16_t port_of(const struct sockaddr_storage *ss)
+{
+    return ntohs(((const struct sockaddr_in *)(const void *)ss)->sin_port);
+}
+
+static bool listens_on(int fd, uint16_t port)
+{
+    struct sockaddr_storage ss = {0};
+    socklen_t len = sizeof(ss), n = sizeof(int);
+    int listens = 0;
+    return getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &n) == 0 && listens &&
+           getsockname(fd, (struct sockaddr *)&ss, &len) == 0 && port_of(&ss) == port;
+}
+
+enum { INHERITED_FIRST = 3, INHERITED_MAX = 64 };
+
+/* How many sockets systemd has opened for us: sd_listen_fds(3). */
+static int inherited_count(void)
+{
+    const char *pid = getenv("LISTEN_PID"), *count = getenv("LISTEN_FDS");
+    long n = pid && count && strtol(pid, NULL, 10) == getpid() ? strtol(count, NULL, 10) : 0;
+    return n < 0 ? 0 : n > INHERITED_MAX ? INHERITED_MAX : (int)n;
+}
+
+/* The socket that systemd has opened for this port; -1: there is none. It outlives us, so that clients who come during a
+ * restart wait instead of being refused. Taken ones are closed when a program is executed, which tells them from the others. */
+static int inherited(uint16_t port)
+{
+    for (int fd = INHERITED_FIRST, n = port ? inherited_count() : 0; fd < INHERITED_FIRST + n; fd++)
+        if (listens_on(fd, port) && fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && fcntl(fd, F_SETFL, O_NONBLOCK) == 0)
+            return fd;
+    return -1;
+}
+
+void listener_tell_unused(void)
+{
+    for (int fd = INHERITED_FIRST, n = inherited_count(); fd < INHERITED_FIRST + n; fd++) {
+        struct sockaddr_storage ss = {0};
+        socklen_t len = sizeof(ss);
+        int flags = fcntl(fd, F_GETFD);
+        if (flags >= 0 && !(flags & FD_CLOEXEC) && getsockname(fd, (struct sockaddr *)&ss, &len) == 0)
+            log_warning("edge", "systemd holds a port open that the configuration does not name",
+                        "port=%u hint=\"%s\"", port_of(&ss),
+                        "ListenStream of beamgate.socket must have the port of listen.port");
+    }
+}
+
+static int open_socket(const struct listener_options *o, const struct sockaddr_storage *ss, socklen_t len)
+{
+    int fd = socket(ss->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0 || (set_options(o, fd) == 0 && bind(fd, (const struct sockaddr *)ss, len) == 0 && listen(fd, BACKLOG) == 0))
+        return fd;
+    int why = errno;
+    close(fd);
+    errno = why;
+    return -1;
+}
+
+static int start(struct listener *l, struct err *e)
+{
+    struct sockaddr_storage ss;
+    socklen_t len;
+    if (address_parse(l->o.address, l->o.port, &ss, &len) != BG_OK)
+        return err_set(e, BG_EINVAL, 0, "\"%s\" is no IP address", l->o.address);
+    l->fd = inherited(l->o.port);
+    if (l->fd < 0)
+        l->fd = open_socket(&l->o, &ss, len);
+    len = sizeof(ss);
+    if (l->fd < 0 || getsockname(l->fd, (struct sockaddr *)&ss, &len) != 0)
+        return err_set(e, BG_ESYS, 0, "cannot listen on %s port %u: %s", l->o.address, l->o.port, strerror(errno));
+    l->port = port_of(&ss);
+    if (uv_poll_init(l->o.loop, &l->poll, l->fd) != 0)
+        return err_set(e, BG_ESYS, 0, "cannot watch the listening socket");
+    l->poll.data = l;
+    l->poll_open = true;
+    uv_poll_start(&l->poll, UV_READABLE, on_readable);
+    return BG_OK;
+}
+
+struct listener *listener_new(const struct listener_options *o, struct err *e)
+{
+    struct listener *l = calloc(1, sizeof(*l));
+    if (!l) {
+        err_set(e, BG_ENOMEM, 0, "no memory");
+        return NULL;
+    }
+    l->o = *o;
+    l->fd = -1;
+    l->retry.fn = on_retry;
+    l->spare_fd = spare_open();
+    if (start(l, e) != BG_OK) {
+        listener_free(l);
+        return NULL;
+    }
+    return l;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct listener *l = handle->data;
+    l->poll_open = false;
+}
+
+void listener_stop(struct listener *l)
+{
+    if (l->stopped)
+        return;
+    l->stopped = true;
+    timer_disarm(l->o.timers, &l->retry);
+    if (l->poll_open) {
+        uv_poll_stop(&l->poll);
+        uv_close((uv_handle_t *)&l->poll, on_closed);
+    }
+    if (l->fd >= 0)
+        close(l->fd);
+    l->fd = -1;
+}
+
+void listener_free(struct listener *l)
+{
+    if (!l)
+        return;
+    listener_stop(l);
+    for (int i = 0; l->poll_open && i < FREE_TURNS; i++)
+        uv_run(l->o.loop, UV_RUN_NOWAIT);
+    if (l->spare_fd >= 0)
+        close(l->spare_fd);
+    free(l);
+}
+
+uint16_t listener_port(const struct listener *l)
+{
+    return l->port;
+}

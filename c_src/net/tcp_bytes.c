@@ -1,0 +1,38 @@
+/*
+ * tcp_bytes.c: see tcp_bytes.h. A getsockopt() each; knows nothing of who owns the socket.
+ */
+#include "net/tcp_bytes.h"
+
+#include <linux/tcp.h>
+#include <netinet/in.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+struct tcp_bytes tcp_bytes(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t n = sizeof(info);
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) != 0)
+        return (struct tcp_bytes){0};
+    return (struct tcp_bytes){.received = info.tcpi_bytes_received, .acknowledged = info.tcpi_bytes_acked};
+}
+
+__attribute__((weak)) uint64_t tcp_silent_us(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t n = sizeof(info);
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) == 0 ? (uint64_t)info.tcpi_last_data_recv * 1000 : UINT64_MAX;
+}
+
+size_t tcp_unread_bytes(int fd)
+{
+    int n = 0;
+    return ioctl(fd, FIONREAD, &n) == 0 && n > 0 ? (size_t)n : 0;
+}
+
+uint32_t tcp_rtt_us(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t n = sizeof(info);
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) == 0 ? info.tcpi_rtt : 0;
+}

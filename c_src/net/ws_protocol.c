@@ -1,0 +1,150 @@
+/*
+ * ws_protocol.c: what we do of RFC 6455 ourselves, because libwebsockets leaves it to us or gets it wrong. Knows no
+ * socket.
+ *
+ * libwebsockets hands up messages in pieces. A message in one piece is never copied; the pieces of any other are kept,
+ * with bounds on its size, on its time, and on the sum of all clients.
+ *
+ * libwebsockets accepts unmasked frames, and lengths in a longer form than necessary (P-077). Where the header still
+ * lies in front of the payload, in the buffer that libwebsockets reads into, it is checked here.
+ */
+#include "ws_internal.h"
+
+#include "codec/json.h"
+
+enum { MESSAGE_CEILING = 1 << 30 }; /* the largest max_frame_bytes that can be configured */
+
+/* --- what is kept ------------------------------------------------------------------------------------------------- */
+
+/* In a dry run the largest size that can be configured holds from now on, for this connection. */
+static bool refuse_long(struct ws_conn *c, size_t len)
+{
+    if (c->max_message_bytes == MESSAGE_CEILING || transport_refused(&c->t, LIMIT_MESSAGE_BYTES))
+        return true;
+    c->max_message_bytes = MESSAGE_CEILING;
+    if (c->in)
+        c->in->b.limit = MESSAGE_CEILING;
+    return len > MESSAGE_CEILING;
+}
+
+static void on_unfinished(struct timer *timer)
+{
+    struct transport *t = container_of(timer, struct client_buf, deadline)->of;
+    if (transport_refused(t, LIMIT_MESSAGE_TIME))
+        transport_close(t, CLOSE_POLICY);
+}
+
+/* Begins to keep a message, which has a time to end in. */
+static struct client_buf *in_attach(struct ws_conn *c)
+{
+    struct transports *all = c->t.shared;
+    struct client_buf *in = client_buf_get(&all->bufs, c->max_message_bytes);
+    if (!in)
+        return NULL;
+    in->of = &c->t;
+    in->asker = c->t.asker ? c->t.asker : &all->others;
+    in->deadline.fn = on_unfinished;
+    timer_arm_in(all->o.timers, &in->deadline, (uint64_t)all->o.limits->value[LIMIT_MESSAGE_TIME] * 1000);
+    return in;
+}
+
+/* Returns 0 or the code to close with. */
+static int keep(struct ws_conn *c, const struct ws_piece *p)
+{
+    struct client_bufs *bufs = &c->t.shared->bufs;
+    size_t have = c->in ? c->in->b.len : 0, len = have + p->bytes.len + p->rest;
+    if (len > c->max_message_bytes && refuse_long(c, len))
+        return CLOSE_TOO_BIG;
+    if (!c->in)
+        c->in = in_attach(c);
+    if (!c->in || !asker_fits(c->in->asker, &bufs->kept, p->bytes.len))
+        return CLOSE_TRY_LATER;
+    buf_add_slice(&c->in->b, p->bytes);
+    client_buf_count(bufs, c->in);
+    return buf_ok(&c->in->b) ? 0 : CLOSE_TRY_LATER;
+}
+
+/* --- headers ------------------------------------------------------------------------------------------------------ */
+
+/* True when len ends at end, in the shortest of the three encodings; mask_bit: 0x80 or 0. */
+static bool length_before(const uint8_t *end, uint64_t len, int mask_bit)
+{
+    if (len < 126)
+        return end[-1] == (mask_bit | (int)len);
+    if (len < 65536)
+        return end[-3] == (mask_bit | 126) && get_be16(end - 2) == len;
+    return end[-9] == (mask_bit | 127) && get_be64(end - 8) == len;
+}
+
+/* True when this first piece of a frame has no mask in front of it, or a length that could be shorter. Only what lies
+ * in the buffer is looked at: a header that came with an earlier read, or partly, gets the benefit of the doubt. */
+static bool is_malformed(const struct ws_piece *p)
+{
+    enum { MASK = 4, OPCODE = 0x7f };
+    const uint8_t *payload = (const uint8_t *)p->bytes.ptr;
+    if (!p->read || payload < p->read || payload >= p->read + WS_READ)
+        return false;
+    uint64_t len = p->bytes.len + p->rest;
+    size_t before = (size_t)(payload - p->read), header = len < 126 ? 2 : len < 65536 ? 4 : 10;
+    if (before > header + MASK)
+        return !length_before(payload - MASK, len, 0x80);
+    /* The read begins with this frame. */
+    uint8_t opcode = !p->first ? 0 : p->binary ? FRAME_BINARY : FRAME_TEXT;
+    return before == header && (p->read[0] & OPCODE) == opcode && length_before(payload, len, 0);
+}
+
+int ws_message_take(struct ws_conn *c, const struct ws_piece *p)
+{
+    bool frame_begins = !c->mid_frame;
+    c->mid_frame = p->rest > 0;
+    if (frame_begins && p->bytes.len && is_malformed(p))
+        return CLOSE_PROTOCOL;
+    /* Endless empty fragments cost the peer nothing and us a callback each (P-078). */
+    if (p->bytes.len == 0 && p->rest == 0 && !p->final && !p->first)
+        return CLOSE_POLICY;
+    if (!p->final || c->in || p->bytes.len > c->max_message_bytes)
+        return keep(c, p);
+    return 0;
+}
+
+/* --- beginning and end -------------------------------------------------------------------------------------------- */
+
+/* base64 of 16 bytes (RFC 6455 4.2.1): nothing that could break out of its header line. */
+static bool key_is_sane(struct slice key)
+{
+    enum { KEY_MAX = 64 };
+    if (key.len == 0 || key.len > KEY_MAX)
+        return false;
+    for (size_t i = 0; i < key.len; i++) {
+        unsigned char ch = (unsigned char)key.ptr[i];
+        if (ch <= ' ' || ch >= 0x7f)
+            return false;
+    }
+    return true;
+}
+
+bool ws_put_request(struct buf *out, struct slice key)
+{
+    if (!key_is_sane(key))
+        return false;
+    buf_puts(out, "GET / HTTP/1.1\r\nHost: beamgate\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+                  "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ");
+    buf_add_slice(out, key);
+    buf_puts(out, "\r\n\r\n");
+    return true;
+}
+
+/* P-080. libwebsockets has already put 1002 in place of most codes that must not be sent. */
+enum close_code ws_close_answer(struct slice body)
+{
+    if (body.len == 0)
+        return CLOSE_NORMAL;
+    if (body.len == 1)
+        return CLOSE_PROTOCOL;
+    unsigned code = get_be16((const uint8_t *)body.ptr);
+    if (utf8_valid_prefix(body.ptr + 2, body.len - 2) != body.len - 2)
+        return CLOSE_BAD_UTF8;
+    bool valid = (code >= 1000 && code <= 1011 && code != 1002 && (code < 1004 || code > 1006)) ||
+                 (code >= 3000 && code <= 4999);
+    return valid ? CLOSE_NORMAL : CLOSE_PROTOCOL;
+}

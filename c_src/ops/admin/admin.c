@@ -1,0 +1,267 @@
+/*
+ * admin.c: see admin.h. A page that takes long is made in pieces, one a turn of the loop, while its reader waits.
+ *
+ * Invariants: what a page may hold is bounded, and so is how many are made at a time. Without the token nobody learns
+ * which pages there are.
+ */
+#define _GNU_SOURCE /* memmem */
+#include "ops/admin/admin.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/log.h"
+#include "codec/base64.h"
+#include "config/config.h"
+#include "metrics_page.h"
+#include "net/http_server.h"
+#include "ops/facts/fact_json.h"
+
+enum {
+    READERS_MAX = 4,                  /* pages that are made at a time; Prometheus reads one */
+    PAGE_BYTES_MAX = 16 * 1024 * 1024, /* ten times what 200 functions and 1,000 nodes give */
+    PIECE_US = 1000,
+    ADMIN_TOKEN_MAX = 4096
+};
+
+struct reader {
+    struct admin *admin;
+    handle_t client; /* HANDLE_NONE: nobody */
+    struct timer timer;
+    struct metrics_page page;
+    struct buf text;
+    struct buf chosen; /* what the page is to hold, as asked */
+};
+
+struct admin {
+    const struct facts *f;
+    struct timers *timers;
+    struct metrics *metrics;
+    struct buf token; /* empty: none is asked for */
+    struct reader readers[READERS_MAX];
+};
+
+/* ---- the token ----------------------------------------------------------------------------------------- */
+
+static bool begins_with(struct slice *text, const char *word)
+{
+    size_t n = strlen(word);
+    if (text->len < n || strncasecmp(text->ptr, word, n) != 0)
+        return false;
+    *text = slice_make(text->ptr + n, text->len - n);
+    return true;
+}
+
+/* `Bearer TOKEN` as Prometheus sends it, or what a browser makes of any name and the token as password. */
+static bool is_token(const struct admin *a, struct slice credentials)
+{
+    struct buf plain;
+    bool same = false;
+    if (begins_with(&credentials, "Bearer "))
+        return slice_eq_secret(credentials, buf_slice(&a->token));
+    if (!begins_with(&credentials, "Basic "))
+        return false;
+    buf_init(&plain, ADMIN_TOKEN_MAX * 2);
+    if (base64_decode(credentials, &plain) == BG_OK && plain.len) {
+        const char *text = (const char *)plain.data, *colon = memchr(text, ':', plain.len);
+        if (colon)
+            same = slice_eq_secret(slice_make(colon + 1, plain.len - (size_t)(colon + 1 - text)), buf_slice(&a->token));
+    }
+    buf_fini(&plain);
+    return same;
+}
+
+static bool may_read(const struct admin *a, const struct http_head *h)
+{
+    uint32_t pos = 0;
+    struct slice credentials;
+    return !a->token.len || (http_header_next(h, "authorization", &pos, &credentials) && is_token(a, credentials));
+}
+
+static void refuse(const struct admin *a, struct http_response *res)
+{
+    metric_inc(a->metrics, METRIC_ADMIN_REFUSED);
+    res->status = 401;
+    buf_puts(&res->headers, "www-authenticate: Basic realm=\"beamgate\"\r\n");
+}
+
+/* ---- /metrics ------------------------------------------------------------------------------------------ */
+
+static void answer(struct reader *r)
+{
+    struct http_response res = {.status = 200, .body = r->text};
+    res.content_type = r->page.x.open_metrics ? "application/openmetrics-text; version=1.0.0; charset=utf-8"
+                                              : "text/plain; version=0.0.4; charset=utf-8";
+    if (!buf_ok(&r->text)) {
+        log_limited(LOG_ERROR, "admin", "no memory for the metrics, or they are larger than 16 MiB", "");
+        res = (struct http_response){.status = 500};
+    }
+    edge_answer(r->admin->f->edge, r->client, &res);
+}
+
+static void end_reader(struct reader *r)
+{
+    timer_disarm(r->admin->timers, &r->timer);
+    if (r->client != HANDLE_NONE)
+        metrics_page_fini(&r->page);
+    r->client = HANDLE_NONE;
+    buf_fini(&r->text);
+    buf_fini(&r->chosen);
+}
+
+static void on_turn(struct timer *t)
+{
+    struct reader *r = container_of(t, struct reader, timer);
+    uint64_t until_us = clock_now_us() + PIECE_US;
+    bool more = true;
+    while (more && buf_ok(&r->text) && clock_now_us() < until_us)
+        more = metrics_page_step(&r->page);
+    if (more && buf_ok(&r->text) && timer_arm_in(r->admin->timers, t, 0) == BG_OK)
+        return;
+    r->text.failed = r->text.failed || more;
+    answer(r);
+    end_reader(r);
+}
+
+/* Prometheus names both formats, and this one first. */
+static bool wants_open_metrics(const struct http_head *h)
+{
+    static const char type[] = "application/openmetrics-text";
+    uint32_t pos = 0;
+    struct slice accepted;
+    while (http_header_next(h, "accept", &pos, &accepted))
+        if (memmem(accepted.ptr, accepted.len, type, strlen(type)))
+            return true;
+    return false;
+}
+
+/* `/metrics?metrics=NAME,NAME` as HAProxy has it. */
+static bool take_choice(struct reader *r, const struct http_head *h)
+{
+    buf_reset(&r->chosen);
+    int rc = http_query_get(h->query, "metrics", &r->chosen);
+    return rc == BG_OK || rc == BG_EGONE;
+}
+
+static void get_metrics(struct admin *a, const struct http_head *h, struct http_response *res)
+{
+    struct reader *r = a->readers;
+    while (r < a->readers + READERS_MAX && r->client != HANDLE_NONE)
+        r++;
+    res->status = 503;
+    if (r == a->readers + READERS_MAX) {
+        metric_inc(a->metrics, METRIC_ADMIN_REFUSED);
+        return;
+    }
+    if (!take_choice(r, h)) {
+        res->status = 400;
+        return;
+    }
+    if (timer_arm_in(a->timers, &r->timer, 0) != BG_OK)
+        return;
+    r->client = edge_hold(a->f->edge);
+    if (r->client == HANDLE_NONE)
+        timer_disarm(a->timers, &r->timer);
+    else
+        metrics_page_init(&r->page, a->f, wants_open_metrics(h), buf_slice(&r->chosen), &r->text);
+}
+
+/* ---- /failed.json: functions that were refused, for the console ------------------------------------------ */
+
+struct rows {
+    const struct fact_table *table;
+    struct buf *out;
+};
+
+static void put_failed(void *ctx, const struct fact_cell *row)
+{
+    const struct rows *l = ctx;
+    buf_puts(l->out, l->out->len > 1 ? "," : "");
+    fact_put_object(l->table, row, l->out);
+}
+
+/* The newest; the command line has all. */
+static void get_failed(const struct admin *a, struct http_response *res)
+{
+    enum { SHOWN = 200 };
+    struct fact_position pos = {0};
+    struct rows l = {fact_table_find(SLICE_LIT("failed")), &res->body};
+    res->status = 200;
+    res->content_type = "application/json";
+    buf_putc(&res->body, '[');
+    (void)fact_table_read(l.table, a->f, &pos, SHOWN, put_failed, &l);
+    buf_putc(&res->body, ']');
+}
+
+/* ---- pages --------------------------------------------------------------------------------------------- */
+
+static bool get(void *ctx, const struct http_head *h, struct http_response *res)
+{
+    struct admin *a = ctx;
+    if (slice_is(h->path, "/health") || slice_is(h->path, "/ready"))
+        return false;
+    if (!may_read(a, h)) {
+        refuse(a, res);
+        return true;
+    }
+    bool metrics = slice_is(h->path, "/metrics");
+    if (!metrics && !slice_is(h->path, "/failed.json"))
+        return false;
+    if (!slice_is(h->method, "GET"))
+        res->status = 405;
+    else if (metrics)
+        get_metrics(a, h, res);
+    else
+        get_failed(a, res);
+    return true;
+}
+
+struct admin_pages admin_pages(struct admin *a)
+{
+    return (struct admin_pages){.ctx = a, .get = get};
+}
+
+static int read_token(struct admin *a, const char *path, struct err *e)
+{
+    struct config_report report;
+    config_report_init(&report);
+    int rc = config_secret_file(path, &a->token, &report);
+    if (rc != BG_OK)
+        err_set(e, rc, 0, "admin.token_file: %.*s", (int)strcspn((char *)report.text.data, "\n"), (char *)report.text.data);
+    config_report_fini(&report);
+    return rc;
+}
+
+struct admin *admin_new(const struct admin_settings *s, const struct facts *f, struct timers *timers, struct metrics *m,
+                        struct err *e)
+{
+    struct admin *a = calloc(1, sizeof(*a));
+    if (!a) {
+        err_set(e, BG_ENOMEM, 0, "no memory for the port for operators");
+        return NULL;
+    }
+    a->f = f;
+    a->timers = timers;
+    a->metrics = m;
+    buf_init(&a->token, 0);
+    for (int i = 0; i < READERS_MAX; i++) {
+        a->readers[i].admin = a;
+        a->readers[i].timer.fn = on_turn;
+        buf_init(&a->readers[i].text, PAGE_BYTES_MAX);
+        buf_init(&a->readers[i].chosen, 0);
+    }
+    if (!s->token_file || read_token(a, s->token_file, e) == BG_OK)
+        return a;
+    admin_free(a);
+    return NULL;
+}
+
+void admin_free(struct admin *a)
+{
+    if (!a)
+        return;
+    for (int i = 0; i < READERS_MAX; i++)
+        end_reader(&a->readers[i]);
+    buf_fini(&a->token);
+    free(a);
+}

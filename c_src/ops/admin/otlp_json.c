@@ -1,0 +1,106 @@
+/* otlp_json.c: see otlp_json.h. Names of attributes are those of OpenTelemetry's conventions for RPC. */
+#include "otlp_json.h"
+
+#include "codec/baggage.h"
+#include "codec/json.h"
+
+enum { KIND_SERVER = 2, KIND_CLIENT = 3, STATUS_ERROR = 2 };
+
+static void put_attribute(struct buf *out, const char *key, struct slice value, bool first)
+{
+    buf_printf(out, "%s{\"key\":\"%s\",\"value\":{\"stringValue\":", first ? "" : ",", key);
+    json_put_text(out, value);
+    buf_puts(out, "}}");
+}
+
+/* These are ours; a name may stand there only once. */
+static bool is_ours_to_tell(struct slice key)
+{
+    return slice_is(key, "service.name") || slice_is(key, "service.version") || slice_is(key, "service.instance.id");
+}
+
+/* What the operator says about this gateway. */
+static void put_others(struct buf *out, struct slice attributes)
+{
+    struct slice key;
+    struct buf value;
+    char name[BAGGAGE_KEY_MAX + 1];
+    buf_init(&value, 0);
+    while (baggage_next(&attributes, &key, &value) == BG_OK) {
+        slice_cstr(key, name, sizeof(name));
+        if (!is_ours_to_tell(key))
+            put_attribute(out, name, buf_slice(&value), false);
+        buf_reset(&value);
+    }
+    buf_fini(&value);
+}
+
+void otlp_put_head(struct buf *out, const char *service_name, const char *instance, const char *attributes)
+{
+    buf_puts(out, "{\"resourceSpans\":[{\"resource\":{\"attributes\":[");
+    put_attribute(out, "service.name", slice_str(service_name), true);
+    put_attribute(out, "service.version", SLICE_LIT(BEAMGATE_VERSION), false);
+    put_attribute(out, "service.instance.id", slice_str(instance), false);
+    if (attributes)
+        put_others(out, slice_str(attributes));
+    buf_puts(out, "]},\"scopeSpans\":[{\"scope\":{\"name\":\"beamgate\",\"version\":\"" BEAMGATE_VERSION "\"},\"spans\":[");
+}
+
+void otlp_put_tail(struct buf *out)
+{
+    buf_puts(out, "]}]}]}");
+}
+
+static void put_ids(struct buf *out, const struct trace_span *s)
+{
+    char trace[2 * TRACE_ID_BYTES + 1], id[2 * SPAN_ID_BYTES + 1];
+    hex_print(s->context.trace_id, TRACE_ID_BYTES, trace);
+    hex_print(s->context.span_id, SPAN_ID_BYTES, id);
+    buf_printf(out, "{\"traceId\":\"%s\",\"spanId\":\"%s\",", trace, id);
+    if (!s->parent)
+        return;
+    hex_print(s->parent, SPAN_ID_BYTES, id);
+    buf_printf(out, "\"parentSpanId\":\"%s\",", id);
+}
+
+/* What a span is called must be one of few: of a function that does not exist it is not the client's text. */
+static void put_name(struct buf *out, const struct trace_span *s)
+{
+    struct buf name;
+    buf_init(&name, 0);
+    buf_add_slice(&name, s->is_call ? s->module : s->service);
+    buf_putc(&name, s->is_call ? '.' : '/');
+    buf_add_slice(&name, s->is_call ? s->function : s->request_type);
+    struct slice text = name.len > 1 ? buf_slice(&name) : SLICE_LIT("unknown function");
+    buf_puts(out, "\"name\":");
+    json_put_text(out, text);
+    buf_puts(out, ",\"attributes\":[");
+    put_attribute(out, "rpc.system.name", slice_str(s->is_call ? "erlang" : "phoenix_channels"), true);
+    put_attribute(out, s->is_call ? "code.function.name" : "rpc.method", text, false);
+    buf_fini(&name);
+}
+
+/* What the caller has done wrong is no error of ours: the conventions want no status then. */
+static bool is_ours(const char *error)
+{
+    static const char *const classes[] = {"internal", "timeout", "unavailable"};
+    for (size_t i = 0; error && i < ARRAY_SIZE(classes); i++)
+        if (strcmp(error, classes[i]) == 0)
+            return true;
+    return false;
+}
+
+void otlp_put_span(struct buf *out, const struct trace_span *s)
+{
+    put_ids(out, s);
+    put_name(out, s);
+    if (s->node.len)
+        put_attribute(out, "server.address", s->node, false);
+    if (s->error)
+        put_attribute(out, "error.type", slice_str(s->error), false);
+    buf_printf(out, "],\"kind\":%d,\"startTimeUnixNano\":\"%llu000\",\"endTimeUnixNano\":\"%llu000\"",
+               s->is_call ? KIND_CLIENT : KIND_SERVER, (unsigned long long)s->start_us, (unsigned long long)s->end_us);
+    if (is_ours(s->error))
+        buf_printf(out, ",\"status\":{\"code\":%d}", STATUS_ERROR);
+    buf_putc(out, '}');
+}

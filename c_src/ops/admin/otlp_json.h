@@ -1,0 +1,15 @@
+/*
+ * otlp_json.h: spans as OTLP writes them in JSON: ids in hexadecimal, 64-bit numbers as strings, kinds as numbers.
+ */
+#ifndef BEAMGATE_OTLP_JSON_H
+#define BEAMGATE_OTLP_JSON_H
+
+#include "base/buf.h"
+#include "functions/request/request_span.h"
+
+/* A body is the head, spans with commas between them, and the tail. */
+void otlp_put_head(struct buf *out, const char *service_name, const char *instance, const char *attributes);
+void otlp_put_span(struct buf *out, const struct trace_span *s);
+void otlp_put_tail(struct buf *out);
+
+#endif

@@ -1,0 +1,150 @@
+/*
+ * ctl_call.c: `beamgate ctl call`: a request through the same pipeline as a client's, by way of executor.h, and its
+ * Responses as they come. Who asks is what --user and --roles say: whoever may use the socket may be anybody.
+ *
+ * Invariant: the request is cancelled when the command line goes; one that reads too slowly gets an error.
+ */
+#include "ctl_job.h"
+
+#include "codec/json.h"
+#include "functions/request/response.h"
+#include "functions/services/executor.h"
+#include "ops/facts/facts.h"
+
+enum { ROLES_MOST = 64, TIMEOUT_MAX_MS = 86400000 };
+
+/* ---- what the pipeline says ---------------------------------------------------------------------------- */
+
+/* A result that has no JSON is what a client would be told, too (E-010). */
+static int on_response(void *owner, struct slice request_id, const struct response *resp, struct term_structs *structs)
+{
+    struct ctl_job *job = owner;
+    struct err e = {.text = ""};
+    size_t start = job->later.len;
+    buf_puts(&job->later, "{\"row\":");
+    int rc = response_put(&job->later, request_id, resp, structs, &e);
+    if (rc == BG_OK)
+        buf_puts(&job->later, "}\n");
+    else
+        buf_truncate(&job->later, start);
+    if (rc == BG_EMORE)
+        return rc;
+    if (rc == BG_ELIMIT || !buf_ok(&job->later))
+        ctl_end(job, "too much came for one who reads so slowly");
+    else if (rc != BG_OK)
+        ctl_end(job, e.text);
+    else
+        ctl_tell(job);
+    return BG_OK;
+}
+
+static void on_reply(void *owner, bool ok, struct slice text)
+{
+    struct buf reason;
+    if (ok)
+        return;
+    buf_init(&reason, sizeof(((struct err *)0)->text));
+    if (json_kind(text) == JSON_STRING)
+        json_string_text(text, &reason);
+    else
+        buf_add_slice(&reason, text);
+    buf_putc(&reason, '\0');
+    ctl_end(owner, buf_ok(&reason) ? (const char *)reason.data : "the request was refused");
+    buf_fini(&reason);
+}
+
+static void on_done(void *owner)
+{
+    struct ctl_job *job = owner;
+    job->run = HANDLE_NONE;
+    ctl_end(job, NULL);
+}
+
+static void on_timeout(struct timer *t)
+{
+    ctl_end(container_of(t, struct ctl_job, timer), "no answer within the time given");
+}
+
+static const struct executor_ops call_ops = {on_response, on_reply, on_done};
+
+/* ---- the request --------------------------------------------------------------------------------------- */
+
+static void put_member(struct buf *b, const char *key, struct slice text)
+{
+    buf_printf(b, ",\"%s\":", key);
+    json_put_text(b, text);
+}
+
+/* {"request_id":...,"service":...,"request_type":...,"args":...} */
+static bool put_payload(const struct ctl_job *job, struct buf *b)
+{
+    const struct ctl_request *r = &job->request;
+    struct slice args = r->argc > 2 ? r->args[2] : SLICE_LIT("{}"), raw, version = ctl_request_option(r, "version");
+    const struct requests_settings *set = &job->o->facts->config->requests;
+    struct json_limits limits = {.max_depth = set->max_depth, .max_keys = set->max_keys};
+    struct json_reader reader = json_reader(args);
+    if (json_value(&reader, &limits, &raw, NULL) != BG_OK || json_finish(&reader, NULL) != BG_OK ||
+        json_kind(raw) != JSON_OBJECT)
+        return false;
+    buf_printf(b, "{\"request_id\":\"ctl-%016llx\"", (unsigned long long)random_u64());
+    put_member(b, "service", r->args[0]);
+    put_member(b, "request_type", r->args[1]);
+    if (version.ptr)
+        put_member(b, "version", version);
+    buf_puts(b, ",\"args\":");
+    buf_add_slice(b, raw);
+    buf_putc(b, '}');
+    return buf_ok(b);
+}
+
+/* Names with commas between; empty ones are none. */
+static uint32_t split_roles(struct slice text, struct slice roles[ROLES_MOST])
+{
+    uint32_t n = 0;
+    while (text.len > 0 && n < ROLES_MOST) {
+        const char *comma = memchr(text.ptr, ',', text.len);
+        size_t len = comma ? (size_t)(comma - text.ptr) : text.len, step = len + (comma != NULL);
+        if (len > 0)
+            roles[n++] = slice_make(text.ptr, len);
+        text = slice_make(text.ptr + step, text.len - step);
+    }
+    return n;
+}
+
+static bool run(struct ctl_job *job, struct slice payload)
+{
+    static const struct channel_rules rules = {.override_user_id = true, .require_verified_user_id = false};
+    struct slice roles[ROLES_MOST];
+    const struct ctl_request *r = &job->request;
+    struct session who = {
+        .user_id = ctl_request_option(r, "user"), .roles = roles, .ip_address = SLICE_LIT("ctl"), .is_operator = true};
+    who.roles_count = split_roles(ctl_request_option(r, "roles"), roles);
+    job->run = executor_run(job->o->executor, payload, &who, &rules, &call_ops, job);
+    return job->run != HANDLE_NONE;
+}
+
+static void end(struct ctl_job *job)
+{
+    executor_cancel(job->o->executor, job->run);
+    timer_disarm(job->o->timers, &job->timer);
+}
+
+enum ctl_step ctl_step_call(struct ctl_job *job, struct buf *out)
+{
+    struct buf payload;
+    uint64_t ms;
+    (void)out;
+    job->timer.fn = on_timeout;
+    job->end = end;
+    buf_init(&payload, 0);
+    if (!put_payload(job, &payload))
+        ctl_end(job, "the third argument must be a JSON object");
+    else if (ctl_request_number(&job->request, "timeout", 0, TIMEOUT_MAX_MS, &ms) != BG_OK)
+        ctl_end(job, "--timeout is a number of milliseconds, at most a day");
+    else if (!run(job, buf_slice(&payload)))
+        ctl_end(job, "no room for one more request");
+    else if (ms && timer_arm_in(job->o->timers, &job->timer, ms * 1000) != BG_OK)
+        ctl_end(job, "no memory");
+    buf_fini(&payload);
+    return CTL_WAIT;
+}

@@ -1,0 +1,440 @@
+/*
+ * ctl_commands.c: what `beamgate ctl` can do: one table, and the gateway's side of each command. A command that shows a
+ * table of facts has its name (fact_tables.h); one that PhoenixGenApi.Diagnostics answers, too, is run by its name in
+ * the rpc table. Tables are read in steps of CTL_ROWS_A_STEP, since there may be a hundred thousand rows.
+ *
+ * To add a command: a row in ctl_commands[], a step function unless it is one of these, its place in ctl_index.c,
+ * docs/cli.md, rel/beamgate-ctl.1 and rel/beamgate.bash (test_ctl fails until all name it).
+ */
+#include "ctl_job.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/log.h"
+#include "cluster/otp/rpc_server.h"
+#include "codec/json.h"
+#include "codec/term.h"
+#include "config/config.h"
+#include "edge/edge.h"
+#include "functions/rules/fun_config.h"
+#include "ops/diagnostics/diagnostics.h"
+#include "ops/facts/fact_json.h"
+#include "ops/facts/facts.h"
+
+static struct slice option(const struct ctl_job *job, const char *name)
+{
+    return ctl_request_option(&job->request, name);
+}
+
+/* ---- tables of facts ----------------------------------------------------------------------------------- */
+
+struct table_step {
+    const struct ctl_job *job;
+    const struct fact_table *table;
+    struct buf *out;
+};
+
+static bool cell_is(enum fact_kind kind, const struct fact_cell *cell, struct slice want)
+{
+    char number[24];
+    if (kind != FACT_NUMBER)
+        return slice_eq(want, cell->text);
+    snprintf(number, sizeof(number), "%" PRIu64, cell->number);
+    return slice_is(want, number);
+}
+
+/* An option asks for a value in the column of its name, an argument for a service. */
+static bool is_wanted(const struct table_step *s, const struct fact_cell *row)
+{
+    const struct ctl_request *r = &s->job->request;
+    for (uint32_t i = 0; i < s->table->columns_count; i++) {
+        const char *name = s->table->columns[i].name;
+        bool named = r->argc > 0 && strcmp(name, "service") == 0;
+        struct slice want = named ? r->args[0] : ctl_request_option(r, name);
+        if (want.ptr && !cell_is(s->table->columns[i].kind, &row[i], want))
+            return false;
+    }
+    return true;
+}
+
+static void put_row(void *ctx, const struct fact_cell *row)
+{
+    const struct table_step *s = ctx;
+    if (!is_wanted(s, row))
+        return;
+    buf_puts(s->out, "{\"row\":");
+    fact_put_object(s->table, row, s->out);
+    buf_puts(s->out, "}\n");
+}
+
+static enum ctl_step step_table(struct ctl_job *job, struct buf *out)
+{
+    struct table_step s = {job, fact_table_find(slice_str(job->command->name)), out};
+    if (!fact_table_exists(s.table, job->o->facts)) {
+        err_set(&job->error, BG_EINVAL, 0, "this part of the gateway is switched off");
+        return CTL_FAILED;
+    }
+    return fact_table_read(s.table, job->o->facts, &job->pos, CTL_ROWS_A_STEP, put_row, &s) ? CTL_MORE : CTL_DONE;
+}
+
+/* ---- Diagnostics --------------------------------------------------------------------------------------- */
+
+#define DIAGNOSTICS "Elixir.PhoenixGenApi.Diagnostics"
+
+static void put_args(struct buf *list, const struct ctl_job *job)
+{
+    struct slice version = option(job, "version");
+    unsigned n = job->request.argc + (version.ptr != NULL);
+    term_put_list(list, n);
+    for (unsigned i = 0; i < job->request.argc; i++)
+        term_put_binary(list, job->request.args[i]);
+    if (version.ptr)
+        term_put_binary(list, version);
+    if (n)
+        term_put_nil(list);
+}
+
+/* {error, Reason} */
+static bool is_error(struct slice value, struct slice *reason)
+{
+    struct term_reader r = term_reader(value);
+    uint32_t arity;
+    return term_read_tagged(&r, "error", &arity) == BG_OK && arity == 2 && term_skip(&r, reason) == BG_OK;
+}
+
+static enum ctl_step fail_with_term(struct ctl_job *job, struct slice reason)
+{
+    struct buf text;
+    buf_init(&text, sizeof(job->error.text));
+    term_inspect(reason, &text, sizeof(job->error.text) - 1);
+    slice_cstr(buf_slice(&text), job->error.text, sizeof(job->error.text));
+    buf_fini(&text);
+    return CTL_FAILED;
+}
+
+static void put_term(struct slice value, struct buf *out)
+{
+    buf_puts(out, "{\"value\":");
+    ctl_put_term(value, out);
+    buf_puts(out, "}\n");
+}
+
+static enum ctl_step put_value(struct ctl_job *job, enum rpc_outcome outcome, struct slice value, struct buf *out)
+{
+    struct slice reason;
+    if (outcome != RPC_RETURN)
+        return fail_with_term(job, value);
+    if (is_error(value, &reason))
+        return fail_with_term(job, reason);
+    put_term(value, out);
+    /* A call flow of a function that is not there is one that says so. */
+    return fun_config_field(value, "error", &reason) ? fail_with_term(job, reason) : CTL_DONE;
+}
+
+static enum ctl_step step_rpc(struct ctl_job *job, struct buf *out)
+{
+    struct rpc_call call = {.module = SLICE_LIT(DIAGNOSTICS),
+                            .function = slice_str(job->command->function),
+                            .caller_node = slice_str(job->o->facts->self->name)};
+    struct buf args, value;
+    bool known;
+    buf_init(&args, 0);
+    buf_init(&value, 0);
+    put_args(&args, job);
+    enum ctl_step how = CTL_FAILED;
+    enum rpc_outcome outcome = buf_ok(&args) ? rpc_run(job->o->rpc, &call, buf_slice(&args), &value, &known) : RPC_ERROR;
+    if (buf_ok(&args) && buf_ok(&value))
+        how = put_value(job, outcome, buf_slice(&value), out);
+    else
+        err_set(&job->error, BG_ENOMEM, 0, "no memory for the answer");
+    buf_fini(&args);
+    buf_fini(&value);
+    return how;
+}
+
+/* What the connected nodes say of themselves is waited for, as for one who asks by rpc. */
+static void on_view(void *owner, struct cluster_view *v, struct slice view)
+{
+    struct ctl_job *job = owner;
+    (void)v;
+    job->view = NULL;
+    if (view.len)
+        put_term(view, &job->later);
+    ctl_end(job, view.len ? NULL : "no memory for the answer");
+}
+
+static void end_cluster(struct ctl_job *job)
+{
+    if (job->view)
+        cluster_view_cancel(job->view);
+}
+
+static enum ctl_step step_cluster(struct ctl_job *job, struct buf *out)
+{
+    job->view = cluster_view_new(job->o->diagnostics, on_view);
+    if (!job->view)
+        return step_rpc(job, out); /* what is known here */
+    job->end = end_cluster;
+    cluster_view_ask(job->view, job);
+    return CTL_WAIT;
+}
+
+/* ---- doing things -------------------------------------------------------------------------------------- */
+
+static void put_lines(struct buf *out, const char *key, const struct buf *lines, bool first)
+{
+    const char *p = (const char *)lines->data;
+    buf_printf(out, "%s\"%s\":[", first ? "" : ",", key);
+    for (size_t left = lines->len; left > 0;) {
+        const char *nl = memchr(p, '\n', left);
+        size_t n = nl ? (size_t)(nl - p) : left, step = n + (nl != NULL);
+        buf_puts(out, p == (const char *)lines->data ? "" : ",");
+        json_put_text(out, slice_make(p, n));
+        p += step;
+        left -= step;
+    }
+    buf_putc(out, ']');
+}
+
+/* The file's problems come also when it is refused: they are what the operator needs. */
+static enum ctl_step step_reload(struct ctl_job *job, struct buf *out)
+{
+    struct reload_report r;
+    reload_report_init(&r);
+    int rc = job->o->reload(job->o->ctx, &r);
+    buf_puts(out, "{\"value\":{");
+    put_lines(out, "changed", &r.changed, true);
+    put_lines(out, "needs_restart", &r.restart, false);
+    put_lines(out, "messages", &r.messages.text, false);
+    buf_puts(out, "}}\n");
+    if (rc != BG_OK)
+        err_set(&job->error, rc, 0, "the configuration is wrong; the one before stays");
+    reload_report_fini(&r);
+    return rc == BG_OK ? CTL_DONE : CTL_FAILED;
+}
+
+/* With --wait the connection stays until the gateway has gone, which is how the client knows. */
+static enum ctl_step step_drain(struct ctl_job *job, struct buf *out)
+{
+    buf_printf(out, "{\"row\":{\"connections\":%u,\"timeout_ms\":%u}}\n", edge_connections(job->o->facts->edge),
+               job->o->facts->live->drain.timeout_ms);
+    if (!job->o->facts->draining) {
+        log_info("ctl", "asked to stop by the command line", "");
+        job->o->stop(job->o->ctx);
+    }
+    return option(job, "wait").ptr ? CTL_WAIT : CTL_DONE;
+}
+
+static enum ctl_step step_undrain(struct ctl_job *job, struct buf *out)
+{
+    (void)out;
+    if (job->o->stay(job->o->ctx))
+        return CTL_DONE;
+    err_set(&job->error, BG_EINVAL, 0, "%s", job->o->facts->draining ? "too late: clients are being closed already"
+                                                                    : "the gateway is not stopping");
+    return CTL_FAILED;
+}
+
+static enum ctl_step step_disconnect(struct ctl_job *job, struct buf *out)
+{
+    struct slice id = job->request.argc ? job->request.args[0] : SLICE_NONE, user = option(job, "user");
+    uint64_t conn;
+    uint32_t closed;
+    bool is_number = ctl_request_number(&job->request, "conn", 0, UINT32_MAX, &conn) == BG_OK;
+    if (!is_number || (id.len > 0) + (user.len > 0) + (conn > 0) != 1) {
+        err_set(&job->error, BG_EINVAL, 0, "whom? Name an ID, --user=USER or --conn=N, as clients shows them");
+        return CTL_FAILED;
+    }
+    if (id.len)
+        closed = job->o->disconnect(job->o->ctx, id);
+    else
+        closed = edge_disconnect_clients(job->o->edge, user, (uint32_t)conn);
+    log_info("ctl", "sockets closed by the command line", "id=%s user=%s conn=%u closed=%u", log_text(id), log_text(user),
+             (uint32_t)conn, closed);
+    buf_printf(out, "{\"value\":{\"closed\":%u}}\n", closed);
+    return CTL_DONE;
+}
+
+/* ---- pulling ------------------------------------------------------------------------------------------- */
+
+static bool is_pulled(const struct ctl_job *job, const struct config_puller_status *s)
+{
+    return job->request.argc == 0 || slice_eq(s->config->service, job->request.args[0]);
+}
+
+/* What each service has given, or why it has not. */
+static void put_pulled(struct ctl_job *job)
+{
+    struct config_puller_status s;
+    const char *before = "{\"value\":{";
+    for (size_t pos = 0; config_puller_next(job->o->puller, &pos, &s);) {
+        if (!is_pulled(job, &s))
+            continue;
+        buf_puts(&job->later, before);
+        json_put_text(&job->later, s.config->service);
+        buf_putc(&job->later, ':');
+        if (s.last_error[0])
+            json_put_text(&job->later, slice_str(s.last_error));
+        else
+            buf_printf(&job->later, "\"%zu functions\"", config_db_source_count(job->o->facts->db, s.config->service));
+        if (s.last_error[0])
+            err_set(&job->error, BG_EINVAL, 0, "not all could be pulled");
+        before = ",";
+    }
+    buf_puts(&job->later, before[0] == ',' ? "}}\n" : "{\"value\":{}}\n");
+}
+
+/* Pulls have time-outs of their own, so this ends. */
+static void look_at_pulls(struct timer *t)
+{
+    enum { LOOK_US = 20000 };
+    struct ctl_job *job = container_of(t, struct ctl_job, timer);
+    struct config_puller_status s;
+    bool going_on = false;
+    for (size_t pos = 0; config_puller_next(job->o->puller, &pos, &s);)
+        going_on = going_on || (is_pulled(job, &s) && s.next_pull_us == 0);
+    if (going_on && timer_arm_in(job->o->timers, t, LOOK_US) == BG_OK)
+        return;
+    put_pulled(job);
+    ctl_end(job, NULL);
+}
+
+static void end_pull(struct ctl_job *job)
+{
+    timer_disarm(job->o->timers, &job->timer);
+}
+
+static enum ctl_step step_pull(struct ctl_job *job, struct buf *out)
+{
+    (void)out;
+    if (job->request.argc == 0) {
+        config_puller_pull(job->o->puller, true);
+    } else if (!config_puller_pull_one(job->o->puller, job->request.args[0])) {
+        err_set(&job->error, BG_EINVAL, 0, "no such service; `services` shows them");
+        return CTL_FAILED;
+    }
+    job->timer.fn = look_at_pulls;
+    job->end = end_pull;
+    look_at_pulls(&job->timer);
+    return CTL_WAIT;
+}
+
+/* ---- the log ------------------------------------------------------------------------------------------- */
+
+static enum ctl_step step_log_level(struct ctl_job *job, struct buf *out)
+{
+    enum log_level before = log_level_now(), level = before;
+    if (job->request.argc > 0 && log_level_parse(job->request.args[0], &level) != BG_OK) {
+        err_set(&job->error, BG_EINVAL, 0, "not a level; use debug, info, warning or error");
+        return CTL_FAILED;
+    }
+    /* While it can be seen, if it can at all. */
+    log_set_level(level < before ? level : before);
+    if (level != before)
+        log_info("ctl", "log level changed", "from=%s to=%s", log_level_name(before), log_level_name(level));
+    log_set_level(level);
+    buf_printf(out, "{\"value\":\"%s\"}\n", log_level_name(level));
+    return CTL_DONE;
+}
+
+/* ---- the table ----------------------------------------------------------------------------------------- */
+
+static const char *const user_option[] = {"user=ID", "only the sockets of this user", NULL};
+static const char *const channel_options[] = {
+    "client=N",  "only of this one, by its number in clients",
+    "topic=T",   "only this topic",
+    "node=NODE", "only on this node",
+    NULL};
+static const char *const value_option[] = {"value=V", "only of this user, address or whatever is counted", NULL};
+static const char *const version_option[] = {"version=V", "this version instead of the latest", NULL};
+static const char *const call_options[] = {
+    "user=ID", "who asks; none: nobody in particular", "roles=A,B", "his roles",
+    "version=V", "this version instead of the latest", "timeout=MS", "give up after so long; none: as the function says",
+    NULL};
+static const char *const trace_options[] = {
+    "user=ID", "requests of this user", "service=S", "of this service", "type=T", "of this request type",
+    "topic=T", "of this topic", "request-id=ID", "this request", NULL};
+static const char *const top_options[] = {
+    "by=ORDER", "time, requests or errors", "seconds=N", "what happens in so long: 2", NULL};
+static const char *const whom_options[] = {"user=ID", "all sockets of this user", "conn=N", "the one with this number", NULL};
+static const char *const all_option[] = {"all", "every part, with its process and its memory", NULL};
+static const char *const wait_option[] = {"wait", "until the gateway has ended", NULL};
+
+#define TABLE VIEW_TABLE, step_table, NULL, false
+#define OF_SERVICE "[SERVICE]"
+
+const struct ctl_command ctl_commands[] = {
+    {"health", "", "whether all parts work",
+     "Exit code 6 when the status is not ok. Keys are those of PhoenixGenApi.Diagnostics.health_check/0.\n"
+     "docs/internals/diagnostics.md says what each means here.",
+     0, 0, all_option, VIEW_TREE, step_rpc, "health_check", false},
+    {"top", "", "the busiest functions: requests, errors, time",
+     "Counts for some seconds, then shows what has come meanwhile. MEAN and P99 are in microseconds, the latter as the bound\n"
+     "that 99 of 100 requests did not exceed. The rest behind the first 200 functions is _OTHER.", 0, 0, top_options,
+     VIEW_RANKING, ctl_step_top, NULL, false},
+    {"stats", "", "counts and sizes of all parts", NULL, 0, 0, NULL, VIEW_TREE, step_rpc, "statistics", false},
+    {"flows", OF_SERVICE, "the functions that clients may call", NULL, 0, 1, NULL, TABLE},
+    {"call-flow", "SERVICE TYPE", "what happens to a request of this function, step by step", NULL, 2, 2, version_option,
+     VIEW_TREE, step_rpc, "call_flow", false},
+    {"cluster", "", "asks each connected node for its services and registered processes",
+     "Each node is asked for its processes and services; one that does not answer in two seconds is listed without them.",
+     0, 0, NULL, VIEW_TREE, step_cluster, "cluster_view", false},
+    {"nodes", "", "which nodes are up or down, and why",
+     "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer.", 0, 0, NULL, TABLE},
+    {"links", "", "traffic on the connections to other nodes", NULL, 0, 0, NULL, TABLE},
+    {"services", "", "where functions come from: services pulled and pushed", NULL, 0, 0, NULL, TABLE},
+    {"failed", OF_SERVICE, "FunConfigs that were refused, and why", "The newest first. They are kept for 24 hours.", 0, 1,
+     NULL, TABLE},
+    {"limits", OF_SERVICE, "rate limits, and what each has refused", NULL, 0, 1, NULL, TABLE},
+    {"counters", OF_SERVICE, "counters of the rate limits of functions", NULL, 0, 1, value_option, TABLE},
+    {"global-counters", "", "counters of the global rate limits", NULL, 0, 0, value_option, TABLE},
+    {"clients", "", "connected clients",
+     "NODE is where a client's channels of a Phoenix application run; `channels` shows them one by one.", 0, 0, user_option,
+     TABLE},
+    {"groups", "", "relay groups, with members on all gateways", NULL, 0, 0, NULL, TABLE},
+    {"pools", "", "async requests and streams: running, waiting, ended", NULL, 0, 0, NULL, TABLE},
+    {"applications", "", "nodes of the Phoenix applications that are served here", NULL, 0, 0, NULL, TABLE},
+    {"sockets", "", "sockets of these applications, as their nodes have described them", NULL, 0, 0, NULL, TABLE},
+    {"channels", "", "topics that clients have joined in these applications",
+     "CLIENT is its number in `clients` and the log. Channels of functions run in the gateway itself; `clients` counts them.",
+     0, 0, channel_options, TABLE},
+    {"breakers", "", "circuit breakers of nodes that have not answered", NULL, 0, 0, NULL, TABLE},
+    {"sticky", "", "the nodes that sticky functions have chosen", "Services, types and values are kept as hashes only.",
+     0, 0, NULL, TABLE},
+    {"call", "SERVICE TYPE [JSON]", "run a request as a client would, and print the answer",
+     "JSON is the object of arguments. The request goes through the whole pipeline: permission, rate limits, arguments,\n"
+     "node, hooks. Results are printed as they come; an error goes to standard error and gives exit code 1.",
+     2, 3, call_options, VIEW_RESPONSES, ctl_step_call, NULL, true},
+    {"trace", "", "requests as they happen, until Ctrl-C",
+     "Without options all requests are shown, at most a thousand messages a second: who asks for what, where it goes and\n"
+     "how it ends, without arguments and results.",
+     0, 0, trace_options, VIEW_LINES, ctl_step_trace, NULL, false},
+    {"config", "", "the effective configuration, without secrets",
+     "DEFAULT says whether that is what holds when the file does not name the option.", 0, 0, NULL, TABLE},
+    {"pull", OF_SERVICE, "ask services for their functions now, and wait for the answer", NULL, 0, 1, NULL, VIEW_TREE,
+     step_pull, NULL, true},
+    {"reload", "", "read the configuration again, as SIGHUP does",
+     "Says which options were changed, which need a restart, and what is wrong with the file; a file that is wrong\n"
+     "changes nothing (exit code 1).",
+     0, 0, NULL, VIEW_TREE, step_reload, NULL, true},
+    {"disconnect", "[ID]", "close the sockets with this id, as a broadcast of \"disconnect\" does, or of this user",
+     "ID is what sockets[].id of the configuration makes of the user, as in users_socket:42. Clients may connect again.", 0,
+     1, whom_options, VIEW_TREE, step_disconnect, NULL, true},
+    {"drain", "", "close all clients with 1012 and stop, as SIGTERM does", NULL, 0, 0, wait_option, VIEW_LINES, step_drain,
+     NULL, true},
+    {"undrain", "", "cancel a drain that still waits for drain.delay_ms", NULL, 0, 0, NULL, VIEW_LINES, step_undrain, NULL,
+     true},
+    {"log-level", "[LEVEL]", "show or change the log level until the next start",
+     "LEVEL is debug, info, warning or error. A reload of a file whose log.level has changed sets it again.", 0, 1, NULL,
+     VIEW_TREE, step_log_level, NULL, true},
+};
+const size_t ctl_commands_count = ARRAY_SIZE(ctl_commands);
+
+const struct ctl_command *ctl_find(struct slice name)
+{
+    for (size_t i = 0; i < ctl_commands_count; i++)
+        if (slice_is(name, ctl_commands[i].name))
+            return &ctl_commands[i];
+    return NULL;
+}

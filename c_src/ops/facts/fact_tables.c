@@ -1,0 +1,604 @@
+/*
+ * fact_tables.c: see fact_tables.h. A table is its columns and a step, which looks at the next thing and gives a row
+ * for it.
+ *
+ * Invariant: a step looks at one thing, however many there are, so that whoever reads decides how long a turn takes.
+ */
+#include "ops/facts/fact_tables.h"
+
+#include "functions/rules/breaker.h"
+#include "functions/rules/function_times.h"
+#include "functions/rules/node_selector.h"
+#include "ops/facts/facts.h"
+
+struct fact_walk {
+    const struct facts *f;
+    struct fact_position pos;
+    uint32_t left; /* things that may still be looked at */
+    fact_row_fn *fn;
+    void *ctx;
+};
+
+/* Gives a row; the cells stand in the order of the columns. */
+#define GIVE(w, columns, ...)                                                                              \
+    do {                                                                                                   \
+        const struct fact_cell row_[] = {__VA_ARGS__};                                                     \
+        _Static_assert(ARRAY_SIZE(row_) == ARRAY_SIZE(columns), "a cell for each column");                 \
+        (w)->fn((w)->ctx, row_);                                                                           \
+    } while (0)
+#define TEXT(s) {.text = (s)}
+#define WORD(s) {.text = slice_str(s)}
+#define NUMBER(n) {.number = (n)}
+#define TEXTS(list, n) {.texts = (list), .number = (n)}
+
+static uint64_t age_ms(const struct facts *f, uint64_t at_us)
+{
+    return f->timers->now_us > at_us ? (f->timers->now_us - at_us) / 1000 : 0;
+}
+
+/* ---- functions ----------------------------------------------------------------------------------------- */
+
+static const struct fact_column flow_columns[] = {
+    {"service", FACT_TEXT, "SERVICE"},   {"request_type", FACT_TEXT, "TYPE"}, {"version", FACT_TEXT, "VERSION"},
+    {"config", FACT_TERM, NULL},         {"response", FACT_ATOM, "RESPONSE"}, {"state", FACT_ATOM, "STATE"},
+    {"nodes", FACT_TEXTS, "NODES"},      {"module", FACT_ATOM, NULL},         {"function", FACT_ATOM, NULL},
+    {"timeout_ms", FACT_DURATION_MS, NULL},
+};
+
+static bool step_flows(struct fact_walk *w)
+{
+    static const struct slice asked = SLICE_LIT("(asked when needed)");
+    const struct fun_config *fc = config_db_next(w->f->db, &w->pos.at);
+    if (!fc)
+        return false;
+    bool ask = fc->nodes_kind == NODES_MFA;
+    GIVE(w, flow_columns, TEXT(fc->service), TEXT(fc->request_type), TEXT(fc->version), TEXT(fc->term),
+         WORD(response_type_name(fc->response_type)), WORD(fc->disabled ? "disabled" : "enabled"),
+         TEXTS(ask ? &asked : fc->nodes, ask ? 1 : fc->nodes_count), TEXT(fc->mfa.module), TEXT(fc->mfa.function),
+         NUMBER(fc->timeout_ms));
+    return true;
+}
+
+static uint64_t flows_size(const struct facts *f)
+{
+    return config_db_count(f->db);
+}
+
+/* The configs as they came and their records; what is compiled from them is about as large again. */
+static uint64_t flows_bytes(const struct facts *f)
+{
+    const struct fun_config *fc;
+    uint64_t sum = 0;
+    for (size_t pos = 0; (fc = config_db_next(f->db, &pos)) != NULL;)
+        sum += sizeof(*fc) + 2 * fc->term.len;
+    return sum;
+}
+
+/* ---- refused ones --------------------------------------------------------------------------------------- */
+
+static const struct fact_column failed_columns[] = {
+    {"id", FACT_NUMBER, NULL},         {"service", FACT_TEXT, "SERVICE"}, {"request_type", FACT_TEXT, "TYPE"},
+    {"version", FACT_TEXT, "VERSION"}, {"reasons", FACT_TEXTS, ""},       {"config", FACT_TERM, NULL},
+    {"source", FACT_ATOM, "SOURCE"},   {"node", FACT_ATOM, NULL},         {"times", FACT_NUMBER, "TIMES"},
+    {"failed_ms_ago", FACT_DURATION_MS, "LAST"},
+};
+
+static bool step_failed(struct fact_walk *w)
+{
+    struct slice reasons[FUN_CONFIG_REASONS];
+    struct config_failed_entry e;
+    int64_t now = clock_wall_ms();
+    if (w->pos.at == 0)
+        config_failed_cleanup(w->f->failed, now);
+    if (!config_failed_next(w->f->failed, &w->pos.at, &e))
+        return false;
+    for (uint32_t i = 0; i < e.reasons_count; i++)
+        reasons[i] = slice_str(e.reasons[i]);
+    GIVE(w, failed_columns, NUMBER(e.id), TEXT(e.service), TEXT(e.request_type), TEXT(e.version),
+         TEXTS(reasons, e.reasons_count), TEXT(e.term.len ? e.term : SLICE_NONE),
+         WORD(e.source == CONFIG_PULL ? "pull" : "push"), TEXT(e.node), NUMBER(e.times),
+         NUMBER(now > e.inserted_at_ms ? (uint64_t)(now - e.inserted_at_ms) : 0));
+    return true;
+}
+
+static uint64_t failed_size(const struct facts *f)
+{
+    return config_failed_count(f->failed);
+}
+
+static uint64_t failed_bytes(const struct facts *f)
+{
+    struct config_failed_entry e;
+    uint64_t sum = 0;
+    for (size_t pos = 0; config_failed_next(f->failed, &pos, &e);)
+        sum += sizeof(e) + e.term.len;
+    return sum;
+}
+
+/* ---- services: those that are pulled, then those that are only pushed ------------------------------------ */
+
+static const struct fact_column service_columns[] = {
+    {"service", FACT_TEXT, "SERVICE"},       {"source", FACT_TEXT, "SOURCE"},
+    {"functions", FACT_NUMBER, "FUNCTIONS"}, {"refused", FACT_NUMBER, "REFUSED"},
+    {"failures", FACT_NUMBER, "FAILURES"},   {"pulled_ms_ago", FACT_DURATION_MS, "PULLED"},
+    {"node", FACT_ATOM, "NODE"},             {"last_error", FACT_TEXT, "LAST ERROR"},
+    {"nodes", FACT_TEXTS, NULL},             {"version", FACT_TEXT, NULL},
+};
+
+static bool step_pushed(struct fact_walk *w)
+{
+    struct config_receiver_status p;
+    if (!w->f->receiver || !config_receiver_next(w->f->receiver, &w->pos.then, &p))
+        return false;
+    if (!p.pulled)
+        GIVE(w, service_columns, TEXT(p.service), WORD("pushed"), NUMBER(p.functions), NUMBER(FACT_UNKNOWN),
+             NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), TEXT(SLICE_NONE), TEXT(SLICE_NONE), TEXTS(NULL, 0),
+             TEXT(p.version));
+    return true;
+}
+
+static bool step_services(struct fact_walk *w)
+{
+    static const char *const from[] = {
+        [PULL_CONFIGURED] = "configured", [PULL_ADDED] = "added", [PULL_PUSHED] = "pushed, pulled"};
+    struct config_puller_status p;
+    if (!config_puller_next(w->f->puller, &w->pos.at, &p))
+        return step_pushed(w);
+    GIVE(w, service_columns, TEXT(p.config->service), WORD(from[p.config->start]),
+         NUMBER(config_db_source_count(w->f->db, p.config->service)), NUMBER(p.refused), NUMBER(p.failures),
+         NUMBER(p.pulled_at_us ? age_ms(w->f, p.pulled_at_us) : FACT_UNKNOWN), TEXT(p.node.len ? p.node : SLICE_NONE),
+         WORD(p.last_error), TEXTS(p.config->nodes, p.config->nodes_count), TEXT(SLICE_NONE));
+    return true;
+}
+
+/* ---- clients ------------------------------------------------------------------------------------------- */
+
+static const struct fact_column client_columns[] = {
+    {"id", FACT_NUMBER, "ID"},       {"user", FACT_TEXT, "USER"},           {"address", FACT_TEXT, "ADDRESS"},
+    {"socket", FACT_TEXT, "SOCKET"}, {"channels", FACT_NUMBER, "CHANNELS"}, {"unsent_bytes", FACT_BYTES, "UNSENT"},
+    {"node", FACT_ATOM, "NODE"},     {"transport", FACT_ATOM, "TRANSPORT"},
+};
+
+static void give_client(void *ctx, const struct edge_client *c)
+{
+    struct fact_walk *w = ctx;
+    w->pos.id = c->id;
+    GIVE(w, client_columns, NUMBER(c->id), TEXT(c->user_id.len ? c->user_id : SLICE_NONE), TEXT(c->ip_address),
+         WORD(c->path), NUMBER(c->channels), NUMBER(c->unsent_bytes),
+         TEXT(c->node.len ? c->node : SLICE_NONE), WORD(c->transport));
+}
+
+/* The edge looks for where to go on, so all that may be had are taken at once. */
+static bool step_clients(struct fact_walk *w)
+{
+    uint32_t max = w->left;
+    w->left = 1;
+    return edge_next_clients(w->f->edge, w->pos.id, max, give_client, w) == max;
+}
+
+static uint64_t clients_size(const struct facts *f)
+{
+    return f->metrics->value[METRIC_CLIENT_CONNECTED];
+}
+
+/* ---- links to other nodes ------------------------------------------------------------------------------- */
+
+static const struct fact_column link_columns[] = {
+    {"node", FACT_ATOM, "NODE"},       {"address", FACT_TEXT, "ADDRESS"},  {"up_ms", FACT_DURATION_MS, "UP"},
+    {"bytes_in", FACT_BYTES, "IN"},    {"bytes_out", FACT_BYTES, "OUT"},   {"unsent_bytes", FACT_BYTES, "UNSENT"},
+};
+
+static bool step_links(struct fact_walk *w)
+{
+    struct dist_link_stats s;
+    const struct dist_link *l = cluster_next_link(w->f->cluster, &w->pos.id);
+    if (!l)
+        return false;
+    dist_link_stats(l, &s);
+    GIVE(w, link_columns, TEXT(dist_link_node(l)), WORD(s.address), NUMBER(age_ms(w->f, s.up_since_us)),
+         NUMBER(s.bytes_in), NUMBER(s.bytes_out), NUMBER(s.queued_bytes));
+    return true;
+}
+
+/* ---- nodes: those that are connected, then those that should be --------------------------------------------- */
+
+static const struct fact_column node_columns[] = {
+    {"node", FACT_ATOM, "NODE"},        {"up", FACT_FLAG, "UP"},   {"since_ms", FACT_DURATION_MS, "SINCE"},
+    {"address", FACT_TEXT, "ADDRESS"},  {"opened_by", FACT_ATOM, "OPENED BY"}, {"tls", FACT_FLAG, "TLS"},
+    {"calls", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "LAST ERROR"},
+};
+
+static bool step_missing(struct fact_walk *w)
+{
+    struct missing_node m;
+    if (!cluster_next_missing(w->f->cluster, &w->pos.at, &m))
+        return false;
+    GIVE(w, node_columns, TEXT(m.node), NUMBER(0), NUMBER(m.down_us ? age_ms(w->f, m.down_us) : FACT_UNKNOWN),
+         TEXT(SLICE_NONE), TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(0), WORD(m.reason));
+    return true;
+}
+
+static bool step_nodes(struct fact_walk *w)
+{
+    struct dist_link_stats s;
+    const struct dist_link *l = w->pos.at ? NULL : cluster_next_link(w->f->cluster, &w->pos.id);
+    if (!l)
+        return step_missing(w);
+    dist_link_stats(l, &s);
+    GIVE(w, node_columns, TEXT(dist_link_node(l)), NUMBER(1), NUMBER(age_ms(w->f, s.up_since_us)), WORD(s.address),
+         WORD(s.outgoing ? "us" : "them"), NUMBER(w->f->config && w->f->config->node.tls_certificate),
+         NUMBER(w->f->calls ? remote_calls_on(w->f->calls, dist_link_handle(l)) : 0), WORD(""));
+    return true;
+}
+
+/* ---- functions by what they take: since the start ------------------------------------------------------------ */
+
+static const struct fact_column top_columns[] = {
+    {"service", FACT_TEXT, "SERVICE"},  {"request_type", FACT_TEXT, "TYPE"},   {"requests", FACT_NUMBER, "REQUESTS"},
+    {"errors", FACT_NUMBER, "ERRORS"},  {"time_ms", FACT_DURATION_MS, "TIME"}, {"mean_us", FACT_NUMBER, "MEAN US"},
+    {"p99_us", FACT_NUMBER, "P99 US"},
+};
+
+static bool step_top(struct fact_walk *w)
+{
+    struct histogram all = {0};
+    const struct timed_function *f = function_times_next(gateway_times(w->f->gateway), &w->pos.at);
+    if (!f)
+        return false;
+    uint64_t errors = function_times_sum(f, &all), n = histogram_count(&all);
+    GIVE(w, top_columns, TEXT(f->service), TEXT(f->request_type), NUMBER(n), NUMBER(errors), NUMBER(all.sum_us / 1000),
+         NUMBER(n ? all.sum_us / n : 0), NUMBER(histogram_percentile_us(&all, 99)));
+    return true;
+}
+
+/* ---- the configuration that is in force ----------------------------------------------------------------------- */
+
+static const struct fact_column config_columns[] = {
+    {"option", FACT_TEXT, "OPTION"}, {"value", FACT_TEXT, "VALUE"}, {"default", FACT_FLAG, "DEFAULT"}};
+
+static void give_value(void *ctx, struct slice path, struct slice value, bool is_default)
+{
+    struct fact_walk *w = ctx;
+    GIVE(w, config_columns, TEXT(path), TEXT(value.len ? value : SLICE_NONE), NUMBER(is_default));
+}
+
+static bool step_config(struct fact_walk *w)
+{
+    return config_next_values(w->f->config, w->f->live, &w->pos.at, &w->pos.then, give_value, w);
+}
+
+/* ---- applications -------------------------------------------------------------------------------------- */
+
+static const struct fact_column application_columns[] = {
+    {"node", FACT_ATOM, "NODE"},          {"state", FACT_ATOM, "STATE"},   {"endpoint", FACT_ATOM, "ENDPOINT"},
+    {"clients", FACT_NUMBER, "CLIENTS"}, {"asked", FACT_NUMBER, "ASKED"},  {"sockets", FACT_TEXT, "SOCKETS"},
+};
+
+static bool step_applications(struct fact_walk *w)
+{
+    struct hosted_node n;
+    if (!hosted_next_node(w->f->hosted, &w->pos.at, &n))
+        return false;
+    GIVE(w, application_columns, TEXT(n.name), WORD(n.state), TEXT(n.endpoint.len ? n.endpoint : SLICE_NONE), NUMBER(n.clients),
+         NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE));
+    return true;
+}
+
+/* What their nodes have told of their sockets. */
+static const struct fact_column socket_columns[] = {
+    {"node", FACT_ATOM, "NODE"},          {"path", FACT_TEXT, "PATH"},
+    {"module", FACT_ATOM, "MODULE"},      {"timeout_ms", FACT_DURATION_MS, "TIMEOUT"},
+    {"max_frame_bytes", FACT_BYTES, "MAX FRAME"}, {"origins", FACT_TEXT, "ORIGINS"},
+    {"connect_info", FACT_TEXT, "CONNECT INFO"},
+};
+
+static bool step_sockets(struct fact_walk *w)
+{
+    struct hosted_socket s;
+    if (!hosted_next_socket(w->f->hosted, &w->pos.at, &w->pos.then, &s))
+        return false;
+    GIVE(w, socket_columns, TEXT(s.node), WORD(s.config->path), TEXT(s.module), NUMBER(s.config->timeout_ms),
+         NUMBER(s.config->max_frame_bytes), TEXT(s.origins), TEXT(s.connect_info.len ? s.connect_info : SLICE_NONE));
+    return true;
+}
+
+static const struct fact_column channel_columns[] = {
+    {"client", FACT_NUMBER, "CLIENT"}, {"topic", FACT_TEXT, "TOPIC"}, {"state", FACT_ATOM, "STATE"},
+    {"node", FACT_ATOM, "NODE"}};
+
+static bool step_channels(struct fact_walk *w)
+{
+    struct hosted_topic t;
+    if (!hosted_next_topic(w->f->hosted, &w->pos.id, &t))
+        return false;
+    GIVE(w, channel_columns, NUMBER(t.client), TEXT(t.topic), WORD(t.state), TEXT(t.node.len ? t.node : SLICE_NONE));
+    return true;
+}
+
+static uint64_t channels_size(const struct facts *f)
+{
+    return hosted_topics(f->hosted);
+}
+
+/* ---- breakers, and requests beside their channel ---------------------------------------------------------- */
+
+static const struct fact_column breaker_columns[] = {
+    {"node", FACT_ATOM, "NODE"}, {"state", FACT_ATOM, "STATE"}, {"failures", FACT_NUMBER, "FAILURES"}};
+
+static bool step_breakers(struct fact_walk *w)
+{
+    static const char *const states[] = {
+        [BREAKER_CLOSED] = "closed", [BREAKER_OPEN] = "open", [BREAKER_TRYING] = "trying"};
+    struct breaker_info b;
+    if (!breakers_next(gateway_breakers(w->f->gateway), &w->pos.at, &b))
+        return false;
+    GIVE(w, breaker_columns, TEXT(b.node), WORD(states[b.state]), NUMBER(b.failures));
+    return true;
+}
+
+static const struct fact_column pool_columns[] = {
+    {"pool", FACT_ATOM, "POOL"},          {"running", FACT_NUMBER, "RUNNING"},   {"waiting", FACT_NUMBER, "WAITING"},
+    {"free", FACT_NUMBER, "FREE"},        {"executed", FACT_NUMBER, "EXECUTED"}, {"failed", FACT_NUMBER, "FAILED"},
+};
+
+static bool step_pools(struct fact_walk *w)
+{
+    static const char *const names[] = {"async", "stream"};
+    uint32_t idle;
+    if (w->pos.at == ARRAY_SIZE(names))
+        return false;
+    const struct gateway_pool p = gateway_pool(w->f->gateway, w->pos.at == 1, &idle);
+    GIVE(w, pool_columns, WORD(names[w->pos.at]), NUMBER(p.running), NUMBER(p.queued), NUMBER(idle), NUMBER(p.executed),
+         NUMBER(p.failed));
+    w->pos.at++;
+    return true;
+}
+
+/* ---- sticky nodes: who sticks is kept as hashes ---------------------------------------------------------- */
+
+static const struct fact_column sticky_columns[] = {
+    {"service", FACT_NUMBER, "SERVICE"}, {"request_type", FACT_NUMBER, "TYPE"},      {"value", FACT_NUMBER, "VALUE"},
+    {"node", FACT_ATOM, "NODE"},         {"used_ms_ago", FACT_DURATION_MS, "USED"},
+};
+
+/* Of the node's name, too, only the hash is kept: it has one while it is connected. */
+static struct slice node_of_hash(const struct facts *f, uint64_t hash)
+{
+    struct dist_link *l;
+    for (uint32_t pos = 0; f->cluster && (l = cluster_next_link(f->cluster, &pos)) != NULL;)
+        if (hash_bytes(dist_link_node(l).ptr, dist_link_node(l).len) == hash)
+            return dist_link_node(l);
+    return SLICE_NONE;
+}
+
+static bool step_sticky(struct fact_walk *w)
+{
+    struct node_sticky_view v;
+    if (!node_selector_next_sticky(gateway_node_selector(w->f->gateway), &w->pos.at, &v))
+        return false;
+    GIVE(w, sticky_columns, NUMBER(v.service), NUMBER(v.request_type), NUMBER(v.value), TEXT(node_of_hash(w->f, v.node)),
+         NUMBER(age_ms(w->f, v.used_us)));
+    return true;
+}
+
+static uint64_t sticky_size(const struct facts *f)
+{
+    return node_selector_sticky_count(gateway_node_selector(f->gateway));
+}
+
+static uint64_t sticky_bytes(const struct facts *f)
+{
+    enum { STICKY_BYTES = 120 }; /* node_selector.c: its record and its place in the map */
+    return sticky_size(f) * STICKY_BYTES;
+}
+
+/* ---- rate limits, and what they count ---------------------------------------------------------------------- */
+
+static const struct fact_column limit_columns[] = {
+    {"service", FACT_TEXT, "SERVICE"},         {"request_type", FACT_TEXT, "TYPE"}, {"key", FACT_TEXT, "KEY"},
+    {"window_ms", FACT_DURATION_MS, "WINDOW"}, {"max_requests", FACT_NUMBER, "MAX"}, {"dry_run", FACT_FLAG, "DRY RUN"},
+    {"values", FACT_NUMBER, "VALUES"},         {"refused", FACT_NUMBER, "REFUSED"},
+};
+
+static bool is_global(const struct rate_limit *l)
+{
+    return l->scope.service.len == 0;
+}
+
+static bool step_limits(struct fact_walk *w)
+{
+    static const struct slice any = SLICE_LIT("*");
+    struct rate_limit_view v;
+    char key[RATE_KEY_TEXT_MAX];
+    if (!rate_limiter_next_limit(w->f->limiter, &w->pos.at, &v))
+        return false;
+    rate_key_print(&v.limit->key, key, sizeof(key));
+    GIVE(w, limit_columns, TEXT(is_global(v.limit) ? any : v.limit->scope.service),
+         TEXT(is_global(v.limit) ? any : v.limit->scope.request_type), WORD(key), NUMBER(v.limit->window_ms),
+         NUMBER(v.limit->max_requests), NUMBER(v.limit->dry_run), NUMBER(v.values), NUMBER(v.refused));
+    return true;
+}
+
+/* The library has a table for each kind; here the counters of both lie in one. */
+static const struct fact_column counter_columns[] = {
+    {"service", FACT_TEXT, "SERVICE"},        {"request_type", FACT_TEXT, "TYPE"}, {"key", FACT_TEXT, "KEY"},
+    {"value", FACT_TEXT, "VALUE"},            {"requests", FACT_NUMBER, "REQUESTS"}, {"max_requests", FACT_NUMBER, "MAX"},
+    {"window_ms", FACT_DURATION_MS, "WINDOW"}, {"last_ms_ago", FACT_DURATION_MS, "LAST"},
+};
+enum { OF_FUNCTION = 2 }; /* columns that a global limit does without */
+
+static bool step_counters(struct fact_walk *w, bool global)
+{
+    struct rate_value_view v;
+    char key[RATE_KEY_TEXT_MAX];
+    if (!rate_limiter_next_value(w->f->limiter, w->f->timers->now_us, &w->pos.counter, &v))
+        return false;
+    if (is_global(v.limit) != global)
+        return true;
+    rate_key_print(&v.limit->key, key, sizeof(key));
+    const struct fact_cell row[] = {TEXT(v.limit->scope.service), TEXT(v.limit->scope.request_type), WORD(key),
+                                    TEXT(v.value), NUMBER(v.requests), NUMBER(v.limit->max_requests),
+                                    NUMBER(v.limit->window_ms), NUMBER(v.age_ms)};
+    _Static_assert(ARRAY_SIZE(row) == ARRAY_SIZE(counter_columns), "a cell for each column");
+    w->fn(w->ctx, global ? row + OF_FUNCTION : row);
+    return true;
+}
+
+static bool step_global_counters(struct fact_walk *w)
+{
+    return step_counters(w, true);
+}
+
+static bool step_function_counters(struct fact_walk *w)
+{
+    return step_counters(w, false);
+}
+
+/* Counted is how many there are of each limit. */
+static uint64_t counters_size(const struct facts *f, bool global)
+{
+    struct rate_limit_view v;
+    uint64_t sum = 0;
+    for (size_t pos = 0; rate_limiter_next_limit(f->limiter, &pos, &v);)
+        if (is_global(v.limit) == global)
+            sum += v.values;
+    return sum;
+}
+
+static uint64_t global_size(const struct facts *f)
+{
+    return counters_size(f, true);
+}
+
+static uint64_t function_size(const struct facts *f)
+{
+    return counters_size(f, false);
+}
+
+/* The share of the memory that belongs to so many of all values. */
+static uint64_t counters_share(const struct facts *f, uint64_t values)
+{
+    uint64_t all = rate_limiter_values(f->limiter);
+    return all ? rate_limiter_bytes(f->limiter) * values / all : 0;
+}
+
+static uint64_t global_bytes(const struct facts *f)
+{
+    return counters_share(f, global_size(f));
+}
+
+static uint64_t function_bytes(const struct facts *f)
+{
+    return counters_share(f, function_size(f));
+}
+
+/* ---- relay groups -------------------------------------------------------------------------------------- */
+
+static const struct fact_column group_columns[] = {
+    {"group", FACT_TEXT, "GROUP"},       {"type", FACT_ATOM, "TYPE"},     {"members", FACT_NUMBER, "MEMBERS"},
+    {"active", FACT_NUMBER, "ACTIVE"},   {"connections", FACT_NUMBER, "CONNECTIONS"},
+};
+
+static bool step_groups(struct fact_walk *w)
+{
+    const struct relay_group *g = relay_next_group(w->f->relay, &w->pos.id);
+    if (!g)
+        return false;
+    GIVE(w, group_columns, TEXT(relay_group_id(g)), WORD(relay_type_names[g->type]), NUMBER(g->members), NUMBER(g->active),
+         NUMBER(g->ends));
+    return true;
+}
+
+static uint64_t groups_size(const struct facts *f)
+{
+    return f->relay->count;
+}
+
+/* ---- all of them ---------------------------------------------------------------------------------------- */
+
+#define COLUMNS(columns) columns, ARRAY_SIZE(columns)
+#define PART(member) offsetof(struct facts, member)
+
+/* The names in ets are the library's where it has such a table. */
+const struct fact_table fact_tables[] = {
+    {"flows", "Elixir.PhoenixGenApi.ConfigDb", COLUMNS(flow_columns), 3, 4, PART(db), step_flows, flows_size, flows_bytes},
+    {"failed", "Elixir.PhoenixGenApi.ConfigFailed", COLUMNS(failed_columns), 1, 6, PART(failed), step_failed, failed_size,
+     failed_bytes},
+    {"sticky", "phoenix_gen_api_sticky_nodes", COLUMNS(sticky_columns), 3, 5, PART(gateway), step_sticky, sticky_size,
+     sticky_bytes},
+    {"global-counters", "rate_limiter_global", counter_columns + OF_FUNCTION, ARRAY_SIZE(counter_columns) - OF_FUNCTION, 2, 6,
+     PART(limiter), step_global_counters, global_size, global_bytes},
+    {"counters", "rate_limiter_api", COLUMNS(counter_columns), 4, 8, PART(limiter), step_function_counters, function_size,
+     function_bytes},
+    {"limits", "beamgate_limits", COLUMNS(limit_columns), 4, 8, PART(limiter), step_limits, NULL, NULL},
+    {"services", "beamgate_services", COLUMNS(service_columns), 1, 10, PART(puller), step_services, NULL, NULL},
+    {"clients", "beamgate_clients", COLUMNS(client_columns), 1, 6, PART(edge), step_clients, clients_size, NULL},
+    {"links", "beamgate_links", COLUMNS(link_columns), 1, 6, PART(cluster), step_links, NULL, NULL},
+    {"applications", "beamgate_applications", COLUMNS(application_columns), 1, 6, PART(hosted), step_applications, NULL, NULL},
+    {"sockets", "beamgate_sockets", COLUMNS(socket_columns), 2, 7, PART(hosted), step_sockets, NULL, NULL},
+    {"channels", "beamgate_channels", COLUMNS(channel_columns), 2, 4, PART(hosted), step_channels, channels_size, NULL},
+    {"breakers", "beamgate_breakers", COLUMNS(breaker_columns), 1, 3, PART(gateway), step_breakers, NULL, NULL},
+    {"groups", "phoenix_gen_api_relay_groups", COLUMNS(group_columns), 1, 5, PART(relay), step_groups, groups_size, NULL},
+    {"pools", "beamgate_pools", COLUMNS(pool_columns), 1, 6, PART(gateway), step_pools, NULL, NULL},
+    {"nodes", "beamgate_nodes", COLUMNS(node_columns), 1, 8, PART(cluster), step_nodes, NULL, NULL},
+    {"top", "beamgate_functions", COLUMNS(top_columns), 2, 7, PART(gateway), step_top, NULL, NULL},
+    {"config", "beamgate_config", COLUMNS(config_columns), 1, 3, PART(live), step_config, NULL, NULL},
+};
+const size_t fact_tables_count = ARRAY_SIZE(fact_tables);
+
+bool fact_table_exists(const struct fact_table *t, const struct facts *f)
+{
+    void *part;
+    memcpy(&part, (const char *)f + t->part, sizeof(part));
+    return part != NULL;
+}
+
+bool fact_table_read(const struct fact_table *t, const struct facts *f, struct fact_position *pos, uint32_t max,
+                     fact_row_fn *fn, void *ctx)
+{
+    struct fact_walk w = {.f = f, .pos = *pos, .left = max, .fn = fn, .ctx = ctx};
+    bool more = true;
+    for (; more && w.left > 0; w.left--)
+        more = t->step(&w);
+    *pos = w.pos;
+    return more;
+}
+
+static void count_row(void *ctx, const struct fact_cell *row)
+{
+    uint64_t *n = ctx;
+    (void)row;
+    ++*n;
+}
+
+uint64_t fact_table_size(const struct fact_table *t, const struct facts *f)
+{
+    enum { COUNTED_MAX = 10000 };
+    struct fact_position pos = {0};
+    uint64_t n = 0;
+    if (t->size)
+        return t->size(f);
+    (void)fact_table_read(t, f, &pos, COUNTED_MAX, count_row, &n);
+    return n;
+}
+
+uint64_t fact_table_bytes(const struct fact_table *t, const struct facts *f)
+{
+    return t->bytes ? t->bytes(f) : 0;
+}
+
+const struct fact_table *fact_table_find(struct slice name)
+{
+    for (size_t i = 0; i < fact_tables_count; i++)
+        if (slice_is(name, fact_tables[i].name))
+            return &fact_tables[i];
+    return NULL;
+}
+
+const struct fact_table *fact_table_find_ets(struct slice name)
+{
+    for (size_t i = 0; i < fact_tables_count; i++)
+        if (slice_is(name, fact_tables[i].ets_name))
+            return &fact_tables[i];
+    return NULL;
+}

@@ -1,0 +1,93 @@
+/*
+ * facts.c: see facts.h. Ready, for load balancers, means that there is something to serve.
+ *
+ * Invariant: one part that is missing keeps nobody out who needs another one. What is ready stays so until it drains: a
+ * service that goes away later is away for every gateway, and its functions stay known.
+ */
+#include "ops/facts/facts.h"
+
+#include <stdio.h>
+
+#define PATIENCE_US UINT64_C(10000000)
+
+uint64_t facts_uptime_us(const struct facts *f)
+{
+    uint64_t now = clock_now_us();
+    return now > f->started_us ? now - f->started_us : 0;
+}
+
+/* What does not fit is cut. */
+static void add(char *text, size_t size, const char *before, struct slice more)
+{
+    size_t n = strlen(text);
+    snprintf(text + n, size - n, "%s%.*s", n ? before : "", (int)more.len, more.ptr);
+}
+
+bool facts_patient(const struct facts *f)
+{
+    return clock_now_us() - f->started_us < PATIENCE_US;
+}
+
+static bool has_ready_node(const struct facts *f)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; f->hosted && hosted_next_node(f->hosted, &pos, &n);)
+        if (strcmp(n.state, "ready") == 0)
+            return true;
+    return false;
+}
+
+/* Services that are not required may be missing if another service or an application can be served. */
+static bool has_services(const struct facts *f)
+{
+    const struct pull_progress p = config_puller_progress(f->puller);
+    if (p.loaded == p.total)
+        return true;
+    return (p.loaded > 0 || has_ready_node(f)) && p.required == 0 && (p.untried == 0 || !facts_patient(f));
+}
+
+/* Where there is nothing but applications, one of their nodes has to take clients. */
+static bool has_applications(const struct facts *f)
+{
+    return !f->hosted || f->config->services_count > 0 || has_ready_node(f);
+}
+
+static bool is_ready(const struct facts *f)
+{
+    if (f->draining || f->ready)
+        return !f->draining;
+    return (cluster_registered(f->cluster) || !facts_patient(f)) && has_services(f) && has_applications(f);
+}
+
+uint32_t facts_missing_services(const struct facts *f, char *text, size_t size)
+{
+    struct config_puller_status status;
+    uint32_t missing = 0;
+    for (size_t pos = 0; config_puller_next(f->puller, &pos, &status);)
+        if (status.node.len == 0 && status.config->start != PULL_PUSHED)
+            add(text, size, missing++ ? ", " : "; missing: ", status.config->service);
+    return missing;
+}
+
+static void put_reason(const struct facts *f, char *reason, size_t size)
+{
+    const struct pull_progress p = config_puller_progress(f->puller);
+    snprintf(reason, size, "%s", f->draining ? "draining" : "");
+    if (!cluster_registered(f->cluster))
+        add(reason, size, "; ", SLICE_LIT("not registered with epmd"));
+    if (!has_applications(f))
+        add(reason, size, "; ", SLICE_LIT("no node of an application is ready"));
+    if (p.loaded < p.total) {
+        char loaded[64];
+        snprintf(loaded, sizeof(loaded), "%u of %u services loaded", p.loaded, p.total);
+        add(reason, size, "; ", slice_str(loaded));
+    }
+    facts_missing_services(f, reason, size);
+}
+
+bool facts_ready(const struct facts *f, char *reason, size_t size)
+{
+    if (reason)
+        put_reason(f, reason, size);
+    return is_ready(f);
+}

@@ -1,0 +1,84 @@
+/*
+ * observer_internal.h: what the files of this folder share.
+ */
+#ifndef BEAMGATE_OBSERVER_INTERNAL_H
+#define BEAMGATE_OBSERVER_INTERNAL_H
+
+#include "base/list.h"
+#include "cluster/otp/rpc_args.h"
+#include "codec/term_pairs.h"
+#include "ops/facts/fact_tables.h"
+#include "ops/facts/usage.h"
+#include "ops/observer/observer.h"
+
+/* Bounds: Observer draws what it is given, and whoever asks must not hold the loop. */
+enum {
+    PROCESSES_A_TURN = 250,   /* rows of one chunk; the next chunk goes a millisecond later */
+    PROCESSES_SHOWN = 100000, /* rows of one refresh of the Processes tab */
+    PROCESSES_ETOP = 20000,   /* etop takes one message only, which is gathered in as many chunks */
+    TREE_NODES = 500,         /* processes drawn in the application's tree */
+    PORTS_SHOWN = 300,        /* clients in the Ports tab, whose grid Observer fills cell by cell */
+    TABLE_ROWS_SHOWN = 5000,  /* objects of one table */
+    TABLE_ROWS_A_TURN = 100,
+    OBSERVER_WORKERS = 256    /* charts, chunked answers and application views at once */
+};
+
+/* The gateway's parts, drawn as processes, each under the first. */
+enum observer_part { PART_ROOT, PART_CLIENTS, PART_CLUSTER, PART_CONFIG, OBSERVER_PARTS };
+
+struct observer {
+    const struct facts *facts;
+    struct process_table *processes;
+    struct cluster *cluster;
+    struct timers *timers;
+    handle_t part[OBSERVER_PARTS];
+    struct list links;   /* their processes: observer_parts.c */
+    struct list workers; /* observer_workers.c */
+    uint32_t worker_count;
+};
+
+/* Registers the parts: 0, or a negative code when there is no room for them. */
+int observer_start_parts(struct observer *o) MUST_CHECK;
+void observer_end_links(struct observer *o);
+/* The process of a link that is up; that of the cluster when it has none. */
+handle_t observer_link_process(const struct observer *o, const struct dist_link *l);
+
+void observer_put_pid(const struct observer *o, struct buf *b, handle_t p);
+/* {beamgate, Function, 1}: there is no such module. */
+void observer_put_function(struct buf *b, const char *function);
+/* The value of {Name, Value} in a list of such pairs; false when there is none. */
+bool observer_item(struct slice items, struct slice name, struct slice *value);
+/* Appends [{Name, Value}] of those pairs for a list of names. error:badarg when one is not there. */
+enum rpc_outcome observer_copy_items(struct slice items, struct slice names, struct buf *out);
+/* [{total, Bytes}, ...] as erlang:memory(). */
+void observer_put_memory(const struct observer *o, struct buf *b);
+/* [{1, Busy, Total}] in microseconds: one scheduler, the loop's thread. */
+
+/* {App, Description, Version} of the one application. */
+void observer_put_application(struct buf *b);
+
+/* Appends up to max rows {etop_proc_info, ...} from *pos on; returns how many: fewer than max when those were all.
+ * Observer shows in the last column what a process is about; etop wants a function there. */
+uint32_t observer_put_processes(const struct observer *o, struct buf *b, uint32_t *pos, uint32_t max, bool for_etop);
+/* The process above p in the tree; HANDLE_NONE for the root. */
+handle_t observer_parent_of(const struct observer *o, handle_t p);
+/* {RootName, [{Pid, Name}], [{Parent, Child}], []}: the tree of the application. */
+void observer_put_tree(const struct observer *o, struct buf *b);
+
+/* The table that exists now under the name that this term is, or NULL; and how many exist. */
+const struct fact_table *observer_table_of(const struct observer *o, struct slice name);
+uint32_t observer_table_count(const struct facts *f);
+/* Appends the next objects from *pos on, [[Object], ...], and tells how many; false: these were all. */
+bool observer_put_objects(const struct observer *o, const struct fact_table *t, struct fact_position *pos,
+                          uint32_t *count, struct buf *b);
+
+/* Ends all, before the process table goes. */
+void observer_end_workers(struct observer *o);
+
+rpc_fn observer_process_info, observer_process_list, observer_registered, observer_is_alive,
+    observer_initial_call, observer_label, observer_get_status;
+rpc_fn observer_port_list, observer_socket_list, observer_socket_info;
+rpc_fn observer_table_list, observer_table_info, observer_table_item;
+rpc_fn observer_fetch_stats, observer_procs_info, observer_etop_collect, observer_get_table, observer_start_appmon;
+
+#endif

@@ -1,0 +1,56 @@
+/*
+ * call.h: how the rules see a call of a function on another node: how it may end, and the operations they
+ * are given to make one. remote_call.c implements them; tests and the simulator bring their own.
+ */
+#ifndef BEAMGATE_CALL_H
+#define BEAMGATE_CALL_H
+
+#include "base/buf.h"
+
+enum call_outcome {
+    CALL_RETURN,   /* value: what the function returned, or threw (E-183) */
+    CALL_EXIT,     /* raised, exited, undef, killed: value is the reason as in {badrpc,{'EXIT',R}} */
+    CALL_BADRPC,   /* another {badrpc, R} from the node: value is R */
+    CALL_TIMEOUT,  /* value empty */
+    CALL_NODEDOWN, /* value empty */
+    CALL_UNREAD,   /* it has ended with a value or reason that is not read (dist_message_parse()); value is :system_limit */
+    CALL_BUSY,     /* nothing ran: too much waits for that node already, it would not begin, or its link went before the
+                    * call had left */
+    CALL_ABSENT,   /* as an outcome only of questions: their node has just come up and does not have the function yet, value
+                    * is its reason; another node may */
+    CALL_CONNECTING /* only from begin() and ask(): there is no connection yet, but one is being made */
+};
+
+/* value: an encoded term, valid during the call. */
+typedef void call_done_fn(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value);
+
+struct call_ops {
+    void *ctx;
+    /* Whether it is connected. To ask, like begin(), is to name it: a node that is not connected is looked for. */
+    bool (*node_up)(void *ctx, struct slice node);
+    /* Opens a call of module:function on node, writing straight into the link's output: the caller appends exactly
+     * nargs argument terms to the returned buffer, then commits or aborts before it does anything else.
+     * NULL when the node is not connected (*why = CALL_NODEDOWN or CALL_CONNECTING), has just come up and
+     * said a moment ago that it does not have the function (*why = CALL_ABSENT), or too much waits there or in all
+     * already (*why = CALL_BUSY); then no callback follows. */
+    struct buf *(*begin)(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
+                         enum call_outcome *why);
+    /* The same for a question whose answer decides about access: CALL_RETURN is what the function returned, and a throw is
+     * CALL_EXIT with {nocatch, Thrown}. With a buffer *why is CALL_ABSENT where the answer may be that, since the node has just
+     * come up. */
+    struct buf *(*ask)(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
+                       enum call_outcome *why);
+    /* Sends it. done(owner, tag, ...) is called once, never before this returns. Returns the call's handle, or
+     * HANDLE_NONE when the buffer failed (then done is not called). */
+    handle_t (*commit)(void *ctx, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag);
+    void (*abort)(void *ctx);
+    /* Forgets the call: done is not called. Harmless on a stale handle. */
+    void (*cancel)(void *ctx, handle_t call);
+    /* Appends the names of the connected nodes as atoms; returns how many. */
+    uint32_t (*nodes)(void *ctx, struct buf *out);
+    /* The next call that begins bears this text as the label of a seq_trace token, where its node and way allow it. NULL:
+     * calls have none. */
+    void (*label)(void *ctx, struct slice text);
+};
+
+#endif

@@ -1,0 +1,56 @@
+/*
+ * gateways.h: the other gateways of the cluster. They find each other through the nodes that they share (B-107), and parts of
+ * this gateway exchange terms with the parts of the same name on all others, through a pg scope of their own,
+ * 'Elixir.Beamgate'.
+ */
+#ifndef BEAMGATE_GATEWAYS_H
+#define BEAMGATE_GATEWAYS_H
+
+#include "cluster/otp/pg_scope.h"
+#include "cluster/otp/remote_call.h"
+#include "cluster/otp/rpc_server.h"
+
+struct gateways;
+
+struct gateways_options {
+    const struct node_identity *self;
+    struct cluster *cluster;
+    struct process_table *processes;
+    struct timers *timers;
+    struct remote_calls *calls;
+};
+
+/* NULL with *e when there is no room for its process. */
+struct gateways *gateways_new(const struct gateways_options *o, struct err *e) MUST_CHECK;
+/* NULL is allowed, for both. */
+void gateways_free(struct gateways *g);
+void gateways_link_up(struct gateways *g, struct dist_link *l);
+/* That node is a gateway, whoever says so: the configuration. The caller keeps the connection. BG_ELIMIT, BG_ENOMEM. */
+int gateways_add(struct gateways *g, struct slice node) MUST_CHECK;
+/* 'Elixir.Beamgate':gateway/0, by which gateways are told from other hidden nodes. */
+struct rpc_group rpc_gateways(struct gateways *g);
+
+/* From now on message hears what the parts called name on other gateways send to this one, and met, which may be NULL,
+ * when such a part appears there or goes. What cannot be read is empty, and so is its node. Slices are valid during the
+ * call. name is borrowed, and taken once. 0, BG_ELIMIT or BG_ENOMEM. */
+int gateways_listen(struct gateways *g, const char *name, void (*message)(void *ctx, struct slice node, struct slice msg),
+                    void (*met)(void *ctx, struct slice node, bool up), void *ctx) MUST_CHECK;
+/* Sends msg, a term, to the parts of that name on all other gateways. Returns how many these were. Whoever is not
+ * connected, or for whom too much waits, misses it. */
+uint32_t gateways_send(struct gateways *g, const char *name, struct slice msg);
+/* The same to one. False: it does not reach it. */
+bool gateways_send_to(struct gateways *g, struct slice node, const char *name, struct slice msg);
+/* The same however much waits there. If it cannot be sent, the connection ends. */
+void gateways_owe(struct gateways *g, struct slice node, const char *name, struct slice msg);
+/* Calls 'Elixir.Beamgate':function(args), args being a list term, on the hidden nodes that show no part of that name:
+ * gateways of a release without it, or ones that are not connected yet (B-109). The call goes through a shared node unless
+ * there is a connection. A node that lacks the function is left alone until it is next asked what it is. */
+void gateways_call_others(struct gateways *g, const char *name, const char *function, struct slice args);
+/* Walks the connected gateways: start with *pos = 0; false at the end. Sending is allowed meanwhile. */
+bool gateways_next_node(const struct gateways *g, size_t *pos, struct slice *node);
+/* Whether the nodes have told us of all other gateways, and each has shown its part of that name. */
+bool gateways_all_met(const struct gateways *g, const char *name);
+/* Whether that node is a gateway with a part of that name. */
+bool gateways_has(const struct gateways *g, struct slice node, const char *name);
+
+#endif

@@ -1,0 +1,59 @@
+/*
+ * topics.h: the topics on which clients hear broadcasts (channel_config.broadcasts): who has joined them, and their
+ * history where one is configured.
+ */
+#ifndef BEAMGATE_TOPICS_H
+#define BEAMGATE_TOPICS_H
+
+#include "base/map.h"
+#include "edge/history.h"
+
+struct topic;
+
+/* What the configuration says about the history of a topic, as it stands between the quotes of its raw JSON. */
+typedef struct history_limits history_limits_fn(void *ctx, struct slice topic);
+
+struct topics {
+    struct fanout *fanout;
+    struct histories histories;
+    history_limits_fn *limits;
+    void *ctx;
+    struct map by_name;
+    struct buf name;    /* of the topic that is asked for, as raw JSON */
+    struct timer sweep; /* looks for histories that are over */
+    struct list followed; /* topics that may have followers */
+    struct list lost;     /* followers that have missed a message, until they leave */
+    struct timer *tell;   /* see topics_follow() */
+};
+
+/* fanout is borrowed. max_history_bytes: of all histories together. limits: NULL if no topic has a history. */
+void topics_init(struct topics *ts, struct fanout *fanout, size_t max_history_bytes, history_limits_fn *limits, void *ctx);
+/* Every member must have left. */
+void topics_fini(struct topics *ts);
+
+/* The channel hears what is broadcast on the topic, raw JSON, from now on. BG_ENOMEM. */
+int topics_join(struct topics *ts, struct slice topic, struct member *m, handle_t channel) MUST_CHECK;
+/* Harmless when it has left. */
+void topics_leave(struct topics *ts, struct member *m);
+/* The member, which has joined, gets positions. From the next gap of its topic on it gets nothing: it is put on
+ * ts->lost, and tell is armed, whose owner ends its channel (B-210). */
+void topics_follow(struct topics *ts, struct member *m, struct timer *tell);
+/* The history of the member's topic, or NULL. */
+struct history *topics_history(const struct member *m);
+
+/* Whether a broadcast on this topic, a text, would reach anybody, now or later. */
+bool topics_has(struct topics *ts, struct slice topic);
+/* Sends it to everybody on the topic. topic and event: texts; payload: JSON, or with binary bytes. BG_EGONE: there is
+ * nobody; BG_ELIMIT or BG_ENOMEM: dropped, counted and logged. */
+int topics_broadcast(struct topics *ts, struct slice topic, struct slice event, struct slice payload, bool binary);
+/* A broadcast on this topic, a text, was lost: clients that come back are told so. */
+void topics_gap(struct topics *ts, struct slice topic);
+
+/* Walks the histories: start with *pos = 0; NULL at the end. *name: raw JSON, borrowed. If topics come and go meanwhile,
+ * some may be left out or named twice. */
+struct history *topics_next_history(const struct topics *ts, size_t *pos, struct slice *name);
+/* Calls fill with the history of that topic, raw JSON, which begins if need be; not at all if none is configured, or
+ * without memory. */
+void topics_fill(struct topics *ts, struct slice name, void (*fill)(void *ctx, struct history *h), void *ctx);
+
+#endif

@@ -1,0 +1,250 @@
+/*
+ * request.h: the request pipeline, one state machine with one exit (request_finish): decode → config → before
+ * hook → permission → rate limit → arguments → node → call (timeout, fall-over, retry) → after hook → answer.
+ *
+ * Exactly one terminal answer per accepted request, whatever happens. No I/O: calls go out through
+ * call_ops, frames through client_ops, time comes from timers.
+ */
+#ifndef BEAMGATE_REQUEST_H
+#define BEAMGATE_REQUEST_H
+
+#include "base/asker.h"
+#include "base/call.h"
+#include "functions/rules/config_db.h"
+#include "codec/json.h"
+#include "base/limit.h"
+#include "base/list.h"
+#include "functions/request/request_trace.h"
+#include "functions/request/request_span.h"
+#include "base/timers.h"
+
+struct gateway;
+struct response;
+struct term_structs;
+struct rate_limiter;
+struct breakers;
+struct function_times;
+struct mfa_rules;
+struct node_selector;
+struct telemetry;
+
+/* Who asks. Filled by the edge from the authenticated socket, never from the payload. */
+struct session {
+    struct slice user_id; /* empty: none */
+    const struct slice *roles;
+    uint32_t roles_count;
+    struct slice ip_address;
+    struct slice device_id; /* raw JSON string; empty: the request's own counts (E-025) */
+    struct slice topic; /* of the channel, raw JSON; gateway_request() only, for traces */
+    uint64_t client;    /* whose share it has of what outlasts a request: the id of its asker; 0: nobody's */
+    uint32_t conn;      /* its number in the log; 0: it is no client */
+    struct slice traceparent; /* of its requests that bring none; empty: none */
+    bool is_operator;   /* at the command line: is told why a request failed, whatever clients are told (E-201) */
+};
+
+/* The channel's part of the configuration. */
+struct channel_rules {
+    bool override_user_id;         /* E-002 */
+    bool require_verified_user_id; /* E-003 */
+    bool in_order;                 /* E-012: a request waits until those before it have had their reply */
+    bool decoded;                  /* it comes as a Request struct: no field need be there */
+};
+
+/* Frames to a client's channel. A channel that has gone makes push_begin return NULL and reply do nothing. These never
+ * end a channel before they return: a client that must go is closed from the loop. */
+struct client_ops {
+    void *ctx;
+    /* Who is behind the channel; NULL when it has gone. Valid during the call. */
+    const struct session *(*session)(void *ctx, handle_t channel);
+    /* Begins a push under the channel's event; the caller appends one JSON value to the buffer and ends it. */
+    struct buf *(*push_begin)(void *ctx, handle_t channel);
+    /* keep false takes the push back, as if it had not begun. keep true of a buffer that failed: this client cannot be
+     * told any more and must be closed. */
+    void (*push_end)(void *ctx, handle_t channel, bool keep);
+    /* A phx_reply. ref and response are raw JSON. */
+    void (*reply)(void *ctx, handle_t channel, struct slice ref, const char *status, struct slice response);
+    /* For channels that are no client's: takes the Response itself instead of a push. BG_EGONE: it is to be pushed. NULL:
+     * all are. request_id: raw JSON. structs, and BG_EMORE: as for response_put(), for who needs JSON. */
+    int (*take)(void *ctx, handle_t channel, struct slice request_id, const struct response *resp,
+                struct term_structs *structs);
+    /* Whether the client has so much to read that what can wait should wait. NULL: it never has. */
+    bool (*is_behind)(void *ctx, handle_t channel);
+};
+
+/* The process that stands for a stream: its pid goes to the producer, its messages come to gateway_stream_message(). */
+struct stream_ops {
+    void *ctx;
+    /* HANDLE_NONE when there is no room. */
+    handle_t (*open)(void *ctx, uint64_t tag);
+    /* As many bytes for each stream. */
+    void (*put_pid)(void *ctx, handle_t stream, struct buf *out);
+    /* The stream's call has returned, which is said from within the call's callback: from now on it matters whether
+     * somebody feeds the stream (E-150 want). */
+    void (*called)(void *ctx, handle_t stream);
+    /* Afterwards messages to the pid are dropped. Harmless on a stale handle. */
+    void (*close)(void *ctx, handle_t stream);
+};
+
+/* A call of a function that runs on this gateway and on no node. */
+struct native_call {
+    struct slice function;   /* of the MFA */
+    struct slice user;       /* empty: nobody in particular */
+    handle_t channel;
+    uint64_t client;         /* who asks, by his asker; 0: no client */
+    struct slice request_id; /* raw JSON */
+    struct slice args;       /* raw JSON: what the client sent, checked as the function's arg_types say */
+};
+
+struct native_ops {
+    void *ctx;
+    /* A function that no service offers, but this gateway itself; or NULL. db has what the services offer. */
+    struct fun_config *(*find)(void *ctx, const struct config_db *db, struct slice service, struct slice request_type);
+    /* Appends the result, a term, and returns NULL; or returns the error for the client. */
+    const char *(*run)(void *ctx, const struct native_call *call, struct buf *result);
+};
+
+/* The largest max_in_flight; what holds in its place in a dry run. */
+enum { GATEWAY_IN_FLIGHT_MAX = 10000000 };
+
+struct gateway_options {
+    struct config_db *db;
+    struct timers *timers;
+    struct metrics *metrics;
+    struct rate_limiter *limiter; /* NULL: nothing is limited */
+    struct call_ops call;
+    struct call_ops stream_call; /* its begin() opens the calls of streams, which call goes on with; NULL: that of call */
+    struct client_ops client;
+    struct stream_ops stream;
+    const struct mfa_rules *rules; /* hold for what hooks return too; NULL: the deny list alone */
+    /* Node i, from 0, of those that are known to serve a service: whom to ask when the one that delivered a function does
+     * not answer. False: there are no more. NULL: none are known. */
+    bool (*service_node)(void *ctx, struct slice service, uint32_t i, struct slice *node);
+    void *service_ctx;
+    struct slice hook_node;        /* hooks run there and nowhere else (E-046); empty: on the node of the call */
+    struct trace_ops trace; /* event NULL: nobody is told */
+    struct telemetry *telemetry; /* NULL: no events are made */
+    struct span_ops span;        /* for distributed traces */
+    /* Whether this service's functions have yet to come: until then nobody is told that one does not exist. May be NULL. */
+    bool (*awaits)(void *ctx, struct slice service);
+    void *awaits_ctx;
+    struct json_limits json;
+    struct client_limits *limits;              /* quotas and dry runs; NULL: none */
+    uint32_t max_in_flight;                    /* requests waiting for an answer in all; more are refused (E-138) */
+    size_t max_kept_bytes;              /* memory of requests in flight, in all */
+    size_t max_payload_bytes;           /* E-020: external term size of the payload */
+    size_t max_result_bytes;            /* of one Response as JSON; a larger one is an error (E-010) */
+    size_t max_stream_backlog_bytes;    /* E-154: messages of one stream that wait; 0: max_result_bytes */
+    bool detail_error;                  /* E-201 */
+    bool pass_error_reason;             /* E-204: a binary or atom reason of {error, R} reaches the client */
+    uint32_t breaker_threshold;         /* calls in a row without an answer after which a node is asked; 0: never */
+    uint32_t breaker_cooldown_ms;       /* how often one that does not answer is asked again */
+    uint32_t nodes_cache_ms;            /* E-160: how long the answer of a nodes {M, F, A} holds */
+    uint32_t async_limit;               /* E-210: async, stream and none requests run at a time... */
+    uint32_t async_queue;               /* ...and wait for their turn; more are refused (E-138)... */
+    uint32_t queue_timeout_ms;          /* ...and so is who has waited for so long */
+    bool retry_on_error;                /* E-190, the library's way: {error, _} of the function itself is retried too */
+    bool fallback_on_exit; /* E-182, the library's way: a function that raised or timed out runs on the next node too */
+    bool keep_lines;                    /* E-012: requests in order outlive their channel, see gateway_channel_left() */
+    uint32_t max_sticky;                /* choices of sticky nodes that are remembered */
+    uint32_t string_max_bytes;          /* F-067: 3000 */
+    uint32_t list_max_items;            /* 1000 */
+    uint32_t map_max_items;             /* 1000 */
+};
+
+/* Fills every number with its default; db, timers, metrics, call and client stay for the caller. */
+void gateway_options_default(struct gateway_options *o);
+struct gateway *gateway_new(const struct gateway_options *o) MUST_CHECK;
+/* ops is borrowed; without them there are no such functions. */
+void gateway_set_native(struct gateway *gw, const struct native_ops *ops);
+/* Forgets what is in flight without answering; clients and links must be gone or going. */
+void gateway_free(struct gateway *gw);
+
+/* The requests of one channel that wait for their answer: embedded in the channel, filled by the gateway. */
+struct request_list {
+    struct list head;
+    uint32_t count;
+    bool closing;        /* the client is about to be closed: more requests are refused, as if there were no room */
+    bool left;           /* its channel has ended, and the gateway owns the list */
+    struct asker *asker; /* who asks; NULL: no client. He outlives the list */
+    uint32_t *of_socket; /* the same count for all channels of the socket, or NULL */
+};
+
+static inline void request_list_init(struct request_list *l)
+{
+    *l = (struct request_list){.count = 0};
+    list_init(&l->head);
+}
+
+/* A message with the channel's event. ref and payload are raw JSON, checked; payload may be any kind (E-009); a
+ * binary frame comes with payload.ptr NULL, and so does, with its length, what is too long even to be looked at. members: of
+ * the payload, where they are known, or NULL; of one that is too long, its request_id alone.
+ * The answers come through client_ops, now or later. */
+void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
+                     const struct channel_rules *rules, struct slice ref, struct slice payload,
+                     const struct json_members *members);
+/* The channel ends: its waiting requests are dropped, their results ignored. Must be called before the
+ * list's memory goes. */
+void gateway_channel_closed(struct gateway *gw, struct request_list *waiting);
+
+/* Whom to tell when the requests that have outlived their channel are over. */
+struct line_owner {
+    void (*ended)(const struct line_owner *owner); /* It must not call the gateway. */
+    void *ctx;
+    handle_t socket;
+    struct asker *asker; /* The gateway sets this, */
+    uint32_t count;      /* and how many requests it has kept. */
+};
+
+/* To be called right before gateway_channel_closed(), while the channel still has its session. With keep_lines, the
+ * requests in order that have not had their reply leave the list and go on without a client (E-012). Returns how many
+ * they are. Unless that is 0, the caller keeps the asker alive until owner->ended is called, which is never from within
+ * this function, and that many stay in *of_socket for the caller to subtract. */
+uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, const struct line_owner *owner);
+/* Drops the requests that have outlived their channel, and keeps none from here on. Returns how many they were. */
+uint32_t gateway_lines_end(struct gateway *gw);
+/* Whether there are such requests. */
+bool gateway_has_lines(const struct gateway *gw);
+/* A message to the stream's process; tag as given to stream_ops.open. Stale tags are fine. */
+void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg);
+/* The stream has no producer any more: the client is told (E-150 want). why: a constant for the log. */
+void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why);
+/* There is news of the nodes that requests wait for, as that an attempt to connect to one has failed: they go on. */
+void gateway_links_changed(struct gateway *gw);
+/* A node is connected. */
+void gateway_node_up(struct gateway *gw, struct slice node);
+/* A node is no longer connected: streams that it feeds end. */
+void gateway_node_down(struct gateway *gw, struct slice node);
+/* The client wants no more of a stream of its channel (E-152 want): it ends with F-118. request_id: raw JSON. False when
+ * the channel has no such stream. */
+bool gateway_stream_stop(struct request_list *waiting, struct slice request_id);
+/* For showing them; valid as long as the gateway. */
+const struct breakers *gateway_breakers(const struct gateway *gw);
+struct node_selector *gateway_node_selector(const struct gateway *gw);
+const struct function_times *gateway_times(const struct gateway *gw);
+/* What a stream is about, for people; the slices are borrowed until the loop turns. False on a stale tag. */
+struct stream_view {
+    handle_t channel;
+    struct slice service;
+    struct slice request_type;
+    struct slice request_id; /* raw JSON */
+    bool started;            /* its initial call has returned */
+};
+bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_view *v);
+uint32_t gateway_in_flight(const struct gateway *gw);
+
+/* The nodes that requests of this config may go to now, for showing them: its list, or the last answer of its {M, F, A}
+ * while that holds. NULL and 0 when they are not known. Valid until the loop turns. */
+const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_config *fc, uint32_t *count);
+
+/* The two kinds of requests that run beside their channel: async and none, or stream. They share their places (E-210).
+ * Streams keep theirs until their first call has returned. */
+struct gateway_pool {
+    uint32_t running;  /* streams until they end */
+    uint32_t queued;
+    uint64_t executed; /* that have ended since the start */
+    uint64_t failed;   /* of these */
+};
+/* idle: places that are free, for either kind. */
+struct gateway_pool gateway_pool(const struct gateway *gw, bool stream, uint32_t *idle);
+
+#endif

@@ -1,0 +1,39 @@
+/*
+ * node_json.h: has an application's node encode what only the application can: its structs (E-231). Results, broadcasts
+ * and presences all go through here, so all use the JSON library that the application has configured (E-2312).
+ *
+ * The node runs node_json.exs. A node that lacks that module says so by failing the first call; the second call brings
+ * the source with it. The gateway therefore keeps no state about nodes.
+ */
+#ifndef BEAMGATE_NODE_JSON_H
+#define BEAMGATE_NODE_JSON_H
+
+#include "base/call.h"
+
+enum node_json_kind {
+    NODE_JSON_PAYLOAD, /* One term, which the JSON library encodes. */
+    NODE_JSON_RESULT /* The terms that term_structs has found. Nestru.Encoder comes first, and the JSON is an array. */
+};
+
+struct node_json_call {
+    enum node_json_kind kind;
+    struct slice terms; /* Encoded terms, one after another. */
+    uint32_t count;     /* The number of terms, for NODE_JSON_RESULT. */
+    uint64_t timeout_us;
+    call_done_fn *done;
+    void *owner;
+    uint64_t tag;
+};
+
+/* Calls the node. *with_source is false for the first call about these terms; the caller keeps it until the answer and
+ * passes it to node_json_read(). Returns the call's handle, or HANDLE_NONE when the node cannot be called. */
+handle_t node_json_ask(const struct call_ops *ops, struct slice node, const struct node_json_call *call,
+                       bool *with_source) MUST_CHECK;
+
+/* Reads the outcome of that call. Returns BG_OK with one checked JSON value in *json, which points into value; BG_EMORE
+ * when the caller must call node_json_ask() again with the changed *with_source; or BG_EINVAL with a reason in *e that
+ * contains no values of the application. */
+int node_json_read(enum call_outcome outcome, struct slice value, bool *with_source, struct slice *json,
+                   struct err *e) MUST_CHECK;
+
+#endif

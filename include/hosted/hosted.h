@@ -1,0 +1,72 @@
+/*
+ * hosted.h: ordinary Phoenix applications behind this gateway (H-): their clients' connections are here, and their
+ * channels, Presence and LiveViews on their own nodes, unmodified. What an application serves is learned from its
+ * nodes.
+ */
+#ifndef BEAMGATE_HOSTED_H
+#define BEAMGATE_HOSTED_H
+
+#include "config/config.h"
+#include "edge/edge.h"
+#include "messaging/pubsub/pubsub.h"
+
+struct hosted;
+
+struct hosted_options {
+    struct edge *edge;
+    const struct node_identity *self;
+    struct cluster *cluster;
+    struct process_table *processes;
+    struct call_ops call;
+    struct timers *timers;
+    struct metrics *metrics;
+    struct pubsub *pubsub; /* to hear of "disconnect" */
+    const struct application_settings *applications;
+    uint32_t applications_count;
+};
+
+/* The options are copied, what they point to is borrowed. The nodes are not connected by this. NULL: e says why. */
+struct hosted *hosted_new(const struct hosted_options *o, struct err *e) MUST_CHECK;
+/* After edge_free(), so that there are no clients left. NULL is allowed, here and below. */
+void hosted_free(struct hosted *h);
+/* A connection to a node has come, or gone: the latter before the process table hears of it. */
+void hosted_link_up(struct hosted *h, struct dist_link *l);
+void hosted_link_down(struct hosted *h, struct dist_link *l);
+
+/* For people. Texts are valid until the next call of any of these. */
+
+/* A node of an application. */
+struct hosted_node {
+    struct slice name;
+    const char *state;
+    struct slice endpoint; /* an atom's text; empty: not known yet */
+    struct slice paths;    /* of its sockets, with blanks between them */
+    uint32_t clients;
+    uint32_t asked; /* connects and joins that it works on now */
+};
+/* Walks them: start with *pos = 0; false at the end. */
+bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to);
+
+/* A socket as a node has described it. */
+struct hosted_socket {
+    struct slice node;
+    struct slice module;                /* an atom's text */
+    const struct socket_config *config; /* as learned: options of the file for the same path are not in it */
+    struct slice origins;               /* which pages may connect */
+    struct slice connect_info;          /* the keys, with blanks between them */
+};
+/* Walks them: start with *node = *pos = 0; false at the end. */
+bool hosted_next_socket(struct hosted *h, size_t *node, size_t *pos, struct hosted_socket *to);
+
+/* A topic that a client has joined there, or joins. */
+struct hosted_topic {
+    uint32_t client;    /* edge_client.id */
+    struct slice topic; /* a text */
+    const char *state;  /* joining, joined or leaving */
+    struct slice node;  /* empty: on none now */
+};
+/* Walks them: start with *pos = 0; false at the end. */
+bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to);
+uint32_t hosted_topics(const struct hosted *h);
+
+#endif

@@ -1,0 +1,61 @@
+/*
+ * gate.h: who is here: connections counted by address and by user, and how often an address connects. What it counts
+ * it finds again by hash, in tables with a bound, so that a million addresses cost no more than the bound.
+ *
+ * An IPv4 address counts by itself, an IPv6 address with its whole /64: that is what one customer has.
+ */
+#ifndef BEAMGATE_GATE_H
+#define BEAMGATE_GATE_H
+
+#include "base/asker.h"
+#include "base/limit.h"
+#include "net/client_source.h"
+
+struct gate;
+
+/* A user with at least one socket, or one hold. */
+struct gate_user {
+    uint32_t sockets;
+    uint32_t holds;
+    uint32_t len;
+    struct asker asker;
+    char id[];
+};
+
+/* The user that an asker stands for; NULL: it is none. */
+static inline struct gate_user *gate_user_of(struct asker *a)
+{
+    return a && a->is_user ? container_of(a, struct gate_user, asker) : NULL;
+}
+
+/* limits is borrowed; so is what they are logged to. NULL without memory. */
+struct gate *gate_new(struct client_limits *limits) MUST_CHECK;
+/* Everybody must have left. */
+void gate_free(struct gate *g);
+
+/* One has been accepted. Returns how long accepting has to pause, in microseconds; 0: not at all. */
+uint64_t gate_pause_us(struct gate *g, uint64_t now_us);
+/* A client comes in from from->address, and gets from->at. False: refused, counted and logged. */
+bool gate_enter(struct gate *g, struct client_source *from, uint64_t now_us) MUST_CHECK;
+/* The same for somebody who has been in a moment ago: he does not connect anew. */
+bool gate_return(struct gate *g, struct client_source *from, uint64_t now_us) MUST_CHECK;
+/* The address as one who asks, as long as somebody from there is in. */
+struct asker *gate_asker(struct gate_address *at);
+/* Keeps the asker of a user or an address, with or without connections, until gate_release(). A hold counts as no
+ * connection. Both do nothing for NULL. */
+void gate_hold(struct asker *a);
+void gate_release(struct gate *g, struct asker *a, uint64_t now_us);
+/* What has come from there, for LIMIT_ADDRESS_BYTES: a new connection is no new start. */
+struct token_bucket *gate_bytes(struct gate_address *at);
+/* The way back; NULL for NULL. */
+struct gate_address *gate_address_of(struct token_bucket *bytes);
+/* It leaves. Harmless when it is not in. */
+void gate_leave(struct gate *g, struct client_source *from, uint64_t now_us);
+
+/* A socket of a user opens; ip is for the log. The user lives until as many gate_user_leave(). NULL: refused, counted
+ * and logged. */
+struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice ip) MUST_CHECK;
+/* NULL is fine. */
+void gate_user_leave(struct gate *g, struct gate_user *u);
+
+#endif

@@ -1,0 +1,46 @@
+/*
+ * ws_server.h: WebSockets as a transport. The box around libwebsockets: nobody else includes it.
+ *
+ * The HTTP server reads the upgrade request and hands the TCP connection over to ws_adopt().
+ */
+#ifndef BEAMGATE_WS_SERVER_H
+#define BEAMGATE_WS_SERVER_H
+
+#include <uv.h>
+
+#include "net/transport.h"
+
+struct ws_server;
+
+struct ws_options {
+    uv_loop_t *loop;
+    struct transports *transports;
+    uint32_t max_descriptors; /* that clients may take, those included that are not given to ws_adopt() */
+    /* The TCP socket of a client whose TLS somebody else has ended, for asking the kernel about it; -1: it is gone. */
+    int (*tcp)(void *ctx, handle_t tls_conn);
+    void *ctx;
+};
+
+struct ws_client {
+    size_t socket_bytes;        /* size of its transport.socket, which shares the allocation */
+    uint32_t max_message_bytes; /* a longer message closes with 1009, P-075 */
+    uint32_t idle_timeout_ms;   /* no data for so long closes with 1002, P-079; 0: never */
+    handle_t tls_conn;          /* HANDLE_NONE: the socket is the client's; else ws_options.tcp knows which is */
+};
+
+/* The options are copied, what they point to is borrowed. NULL with a text for the operator when libwebsockets does not
+ * start. */
+struct ws_server *ws_server_new(const struct ws_options *o, struct err *e) MUST_CHECK;
+/* Drops every connection, and runs the loop until libwebsockets has closed its handles. Not from a callback. */
+void ws_server_free(struct ws_server *ws);
+
+/* A transport for ws_adopt(), or NULL if out of memory. Its socket is zeroed memory: the caller fills it in first. */
+struct transport *ws_new(struct ws_server *ws, const struct ws_client *client) MUST_CHECK;
+/* Frees a transport that was not adopted; it may be NULL. */
+void ws_drop(struct transport *t);
+/* Takes the socket fd (also on failure) and answers 101 with the Sec-WebSocket-Accept of key, and with subprotocol (a
+ * token) unless that is NULL. From now on the transport frees itself. On failure (BG_ESYS, BG_EINVAL) no handler is
+ * called, and the caller still has to ws_drop() it. */
+int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key, const char *subprotocol) MUST_CHECK;
+
+#endif

@@ -1,0 +1,23 @@
+/*
+ * admin.h: what the port for operators (config: admin) serves besides the edge's own pages: /metrics, and what the console
+ * shows there. And who may see anything there but the probes, where a token is asked for.
+ */
+#ifndef BEAMGATE_ADMIN_H
+#define BEAMGATE_ADMIN_H
+
+#include "edge/edge.h"
+
+struct admin;
+struct admin_settings;
+struct facts;
+
+/* facts are borrowed; they need not be complete before the loop turns. Reads the token's file: NULL with a text for the
+ * operator. */
+struct admin *admin_new(const struct admin_settings *s, const struct facts *f, struct timers *timers, struct metrics *m,
+                        struct err *e) MUST_CHECK;
+/* For edge_options. */
+struct admin_pages admin_pages(struct admin *a);
+/* Before the edge. NULL is fine. */
+void admin_free(struct admin *a);
+
+#endif

@@ -1,0 +1,57 @@
+/*
+ * ctl.h: `beamgate ctl`, both of its ends: the command line, and the socket where a gateway answers it.
+ *
+ * On the socket, one command a connection, which stays open until the answer has ended:
+ *   client:  {"command":"flows","args":["a"],"options":{"version":"1.0.0"}}  and a line end
+ *   gateway: {"row":{...}} or {"value":...}, any number of lines, then {"end":true} or {"error":"text"}
+ */
+#ifndef BEAMGATE_CTL_H
+#define BEAMGATE_CTL_H
+
+#include <uv.h>
+
+#include "base/base.h"
+
+struct config_puller;
+struct edge;
+struct executor;
+struct facts;
+struct reload_report;
+struct rpc_table;
+struct server_config;
+struct timers;
+struct tracer;
+
+/* What the commands work with; all is borrowed, the path for the start only. */
+struct ctl_options {
+    const char *path;     /* of the socket; one that a gateway left behind is replaced */
+    const char *group;    /* whose members may look, but change nothing; NULL: only this user and root may use it */
+    uint32_t max_clients; /* command lines at a time; 0: 8 */
+    uv_loop_t *loop;
+    struct timers *timers;
+    const struct facts *facts;
+    const struct rpc_table *rpc; /* commands that other nodes can call, too, are run by their names there */
+    struct tracer *tracer;
+    struct executor *executor;
+    struct config_puller *puller;
+    struct edge *edge;
+    struct diagnostics *diagnostics;
+    /* What can be done to the gateway. */
+    int (*reload)(void *ctx, struct reload_report *r);
+    uint32_t (*disconnect)(void *ctx, struct slice id); /* how many sockets it has closed */
+    void (*stop)(void *ctx);
+    bool (*stay)(void *ctx); /* takes stop() back; false: it is too late, or there was none */
+    void *ctx;
+};
+
+/* *o is copied. NULL with a text for the operator. */
+struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e) MUST_CHECK;
+/* Ends every command and turns the loop until uv has closed the handles. NULL is fine. */
+void ctl_server_free(struct ctl_server *c);
+/* The path to listen on: of the configuration, or ctl.sock in the directory that systemd gives. NULL: none. */
+const char *ctl_socket_path(const struct server_config *c, char *dst, size_t size);
+
+/* The command line; argv[0] is "ctl". Returns the exit code. */
+int ctl_main(int argc, char **argv);
+
+#endif

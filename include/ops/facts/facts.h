@@ -1,0 +1,61 @@
+/*
+ * facts.h: what the gateway knows of itself. Whoever tells about it (Observer, Diagnostics, `beamgate ctl`, /ready, the
+ * log) reads it here, so that all say the same.
+ */
+#ifndef BEAMGATE_FACTS_H
+#define BEAMGATE_FACTS_H
+
+#include "base/loop_meter.h"
+#include "cluster/dist/cluster.h"
+#include "cluster/otp/process_table.h"
+#include "cluster/otp/remote_call.h"
+#include "config/config.h"
+#include "edge/edge.h"
+#include "functions/request/request.h"
+#include "functions/rules/config_db.h"
+#include "functions/rules/config_failed.h"
+#include "functions/rules/rate_limiter.h"
+#include "functions/services/config_puller.h"
+#include "functions/services/config_receiver.h"
+#include "hosted/hosted.h"
+#include "messaging/relay/relay.h"
+
+/* The parts, for reading. Until the gateway has started some are NULL; so are those that a test does without. */
+struct facts {
+    const struct server_config *config; /* of the start */
+    const struct server_config *live;   /* the newest, for options that a reload can change */
+    const struct node_identity *self;
+    const struct metrics *metrics;
+    const struct loop_meter *loop_meter;
+    const struct timers *timers;
+    struct cluster *cluster;
+    struct process_table *processes;
+    struct remote_calls *calls;
+    struct edge *edge;
+    struct hosted *hosted; /* NULL: no application is configured */
+    struct gateway *gateway;
+    struct rate_limiter *limiter; /* NULL: switched off */
+    struct config_db *db;
+    struct config_failed *failed;
+    struct config_puller *puller;
+    struct config_receiver *receiver;
+    const struct relay *relay;
+    uint64_t started_us;
+    uint64_t started_wall_ms; /* the same since 1970 */
+    uint32_t max_connections; /* as configured, or fewer by the limit of open files */
+    bool ready;               /* it was, so it stays so until it drains */
+    bool draining;
+};
+
+uint64_t facts_uptime_us(const struct facts *f);
+
+/* Whether there is something to serve. reason: what is missing, also when it is ready without it; "" when nothing is.
+ * NULL: nobody wants to know. */
+bool facts_ready(const struct facts *f, char *reason, size_t size);
+/* The services of the configuration that were never loaded, by name, appended to text; what does not fit is cut.
+ * Returns how many. */
+uint32_t facts_missing_services(const struct facts *f, char *text, size_t size);
+/* After a start some patience is due, for epmd and for services that are slow to answer. */
+bool facts_patient(const struct facts *f);
+
+#endif

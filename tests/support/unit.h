@@ -1,0 +1,56 @@
+/*
+ * unit.h: what every cmocka test includes, in the order cmocka wants.
+ */
+#ifndef BEAMGATE_UNIT_H
+#define BEAMGATE_UNIT_H
+
+#include <setjmp.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+#include <unistd.h>
+
+#include "asan.h"
+#include "base/base.h"
+
+/* Far more than any program of tests takes on a busy machine. Whatever waits for ever by then fails by its name, and the
+ * tests behind it have their turn. */
+enum { UNIT_PATIENCE_S = 900 };
+
+static inline void unit_on_alarm(int sig)
+{
+    (void)sig;
+    alarm(UNIT_PATIENCE_S);
+    fail_msg("still waiting after %d s", UNIT_PATIENCE_S);
+}
+
+/* How long a test waits for what should take ms: on a busy machine everything takes longer, and who waits for an event loses
+ * nothing by patience. */
+static inline uint64_t unit_patience_us(uint64_t ms)
+{
+    enum { LEAST_MS = 60000 };
+    return (ms > LEAST_MS ? ms : LEAST_MS) * 1000;
+}
+
+/* Lines at once: in a log cmocka's messages then stand at their test. */
+__attribute__((constructor)) static inline void unit_begin(void)
+{
+    const struct sigaction late = {.sa_handler = unit_on_alarm, .sa_flags = SA_NODEFER};
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    sigaction(SIGALRM, &late, NULL);
+    alarm(UNIT_PATIENCE_S);
+}
+
+/* Compares a slice with a C string and shows both when they differ. */
+static inline void assert_slice_is(struct slice got, const char *want)
+{
+    if (!slice_is(got, want))
+        fail_msg("got \"%.*s\", want \"%s\"", (int)got.len, got.ptr ? got.ptr : "", want);
+}
+
+#endif
