@@ -6,35 +6,47 @@
 
 #include <strings.h>
 
+#include "cluster/discovery/node_set.h"
 #include "codec/origin.h"
 #include "codec/term.h"
 
 /* A join may bring megabytes; one that is refused in its node's first minute can be made again. */
 enum { KEEP_MAX = 64 * 1024 };
 
+struct attempt {
+    const struct call_ops *call;
+    const struct remote_function *fn;
+    struct remote_ask *ask;
+    enum call_outcome *why;
+};
+
+static uint64_t try_node(void *ctx, uint32_t index)
+{
+    const struct attempt *a = ctx;
+    a->ask->out = a->call->ask(a->call->ctx, a->fn->nodes->nodes[index], slice_str(a->fn->module),
+                               slice_str(a->fn->function), a->ask->nargs, a->why);
+    return a->ask->out ? 0 : NODE_UNUSABLE;
+}
+
 struct buf *remote_ask_begin(const struct call_ops *call, const struct remote_function *fn, uint32_t *turn, uint32_t nargs,
                              struct remote_ask *ask, enum call_outcome *why)
 {
+    struct node_search search = {.first = *turn};
     *why = CALL_NODEDOWN;
-    for (uint32_t i = 0; i < fn->nodes_count; i++) {
-        struct slice node = fn->nodes[(*turn)++ % fn->nodes_count];
-        struct buf *out = call->ask(call->ctx, node, slice_str(fn->module), slice_str(fn->function), nargs, why);
-        if (!out)
-            continue;
-        ask->out = out;
-        ask->at = out->len;
-        ask->nargs = nargs;
-        ask->starting = *why == CALL_ABSENT;
-        return out;
-    }
-    return NULL;
+    ask->nargs = nargs;
+    if (!node_set_choose(fn->nodes, &search, try_node, &(struct attempt){call, fn, ask, why}))
+        return NULL;
+    *turn += search.passed + 1;
+    ask->at = ask->out->len;
+    ask->starting = *why == CALL_ABSENT;
+    return ask->out;
 }
 
 handle_t remote_ask_commit(const struct call_ops *call, const struct remote_function *fn, struct remote_ask *ask,
                            call_done_fn *done, void *owner, uint64_t tag)
 {
     size_t len = buf_ok(ask->out) ? ask->out->len - ask->at : 0;
-    if (ask->starting && fn->nodes_count > 1 && ask->args.len == 0 && len <= KEEP_MAX) {
+    if (ask->starting && fn->nodes->count > 1 && ask->args.len == 0 && len <= KEEP_MAX) {
         buf_init(&ask->args, 0);
         buf_add(&ask->args, ask->out->data + ask->at, len);
     }
@@ -45,7 +57,7 @@ handle_t remote_ask_again(const struct call_ops *call, const struct remote_funct
                           struct remote_ask *ask, call_done_fn *done, void *owner, uint64_t tag)
 {
     enum call_outcome why;
-    if (ask->args.len == 0 || !buf_ok(&ask->args) || ++ask->asked >= fn->nodes_count)
+    if (ask->args.len == 0 || !buf_ok(&ask->args) || ++ask->asked >= fn->nodes->count)
         return HANDLE_NONE;
     struct buf *out = remote_ask_begin(call, fn, turn, ask->nargs, ask, &why);
     if (!out)

@@ -111,8 +111,7 @@ static bool take_origin_function(struct guest_host *host, struct slice mfa)
     c->origin_check = ORIGIN_FUNCTION;
     c->origin_function = (struct remote_function){.module = base + m,
                                                   .function = base + f,
-                                                  .nodes = host->app->names,
-                                                  .nodes_count = host->app->nodes_count,
+                                                  .nodes = host->app->members,
                                                   .timeout_ms = ORIGIN_TIMEOUT_MS};
     c->origin_args = slice_make(base + a, host->texts.len - a);
     c->origin_args_count = n;
@@ -223,20 +222,13 @@ static bool guest_listens(const struct guest *g, struct slice pubsub, bool other
 
 /* ---- connections to nodes ---- */
 
-static struct app_node *node_named(struct app *app, struct slice name)
+static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
 {
-    for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (slice_is(name, app->nodes[i].at.name))
-            return &app->nodes[i];
-    return NULL;
-}
-
-void hosted_link_up(struct hosted *h, struct dist_link *l)
-{
-    struct app_node *n;
-    for (uint32_t i = 0; h && i < h->o.applications_count; i++)
-        if ((n = node_named(&h->apps[i], dist_link_node(l))) != NULL)
-            node_link_up(n, l);
+    struct app_node *n = &((struct app *)owner)->nodes[index];
+    if (up)
+        node_link_up(n, link);
+    else if (n->link == dist_link_handle(link))
+        node_link_down(n);
 }
 
 /* A turn of the loop for each thousand: a node may have had a hundred thousand clients. */
@@ -247,36 +239,33 @@ static void on_rest(struct timer *t)
         timer_arm_in(h->o.timers, t, 0);
 }
 
-void hosted_link_down(struct hosted *h, struct dist_link *l)
+void hosted_link_down(struct hosted *h)
 {
-    struct app_node *n;
     if (h)
         timer_arm_in(h->o.timers, &h->rest, 0);
-    for (uint32_t i = 0; h && i < h->o.applications_count; i++)
-        if ((n = node_named(&h->apps[i], dist_link_node(l))) != NULL && n->link == dist_link_handle(l))
-            node_link_down(n);
 }
 
 /* ---- beginning and end ---- */
 
-static int app_init(struct app *app, struct hosted *h, const struct application_settings *set)
+static int app_init(struct app *app, struct hosted *h, const struct application_settings *set, struct err *e)
 {
-    *app = (struct app){.h = h, .set = set, .nodes_count = set->nodes_count};
+    *app = (struct app){.h = h, .set = set};
     list_init(&app->turns);
     list_init(&app->lost);
     app->tell_lost.fn = app_tell_lost;
     app->give.fn = app_give_turns;
-    app->nodes = calloc(set->nodes_count, sizeof(*app->nodes));
-    app->names = calloc(set->nodes_count, sizeof(*app->names));
-    if (!app->nodes || !app->names) {
-        app->nodes_count = 0;
+    app->members = node_set_of(h->o.nodes, "applications", set->nodes, set->nodes_count, e);
+    if (!app->members)
+        return BG_EINVAL;
+    app->nodes = calloc(app->members->count, sizeof(*app->nodes));
+    if (!app->nodes)
         return BG_ENOMEM;
+    for (; app->nodes_count < app->members->count; app->nodes_count++) {
+        struct app_node *n = &app->nodes[app->nodes_count];
+        node_init(n, app);
+        slice_cstr(app->members->nodes[app->nodes_count], n->at.name, sizeof(n->at.name));
     }
-    for (uint32_t i = 0; i < set->nodes_count; i++) {
-        node_init(&app->nodes[i], app);
-        assert_always(node_address_parse(slice_str(set->nodes[i]), &app->nodes[i].at) == BG_OK); /* config_load() */
-        app->names[i] = slice_str(app->nodes[i].at.name);
-    }
+    node_set_watch(app->members, on_node, app);
     for (uint32_t i = 0; i < set->paths_count; i++)
         if (!host_need(app, slice_str(set->paths[i])))
             return BG_ENOMEM;
@@ -296,7 +285,7 @@ static void app_fini(struct app *app)
     for (uint32_t i = 0; i < PUBSUBS_MAX; i++)
         free(app->pubsub[i]);
     free(app->nodes);
-    free(app->names);
+    node_set_free(app->members);
 }
 
 static const struct process_ops own_ops = {.kind = "hosted", .exit = process_stay};
@@ -320,11 +309,12 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
     h->pid = process_start(o->processes, &own_ops, h);
     int rc = h->apps && h->pid != HANDLE_NONE ? BG_OK : BG_ENOMEM;
     for (uint32_t i = 0; h->apps && i < o->applications_count; i++) {
-        int made = app_init(&h->apps[i], h, &o->applications[i]);
+        int made = app_init(&h->apps[i], h, &o->applications[i], e);
         rc = rc == BG_OK ? made : rc;
     }
-    if (rc != BG_OK) {
+    if (rc == BG_ENOMEM)
         err_set(e, rc, 0, "no memory for the applications");
+    if (rc != BG_OK) {
         hosted_free(h);
         return NULL;
     }

@@ -55,8 +55,8 @@ enum { PUBSUBS_MAX = 4 };
 struct app {
     struct hosted *h;
     const struct application_settings *set;
-    struct app_node *nodes;
-    struct slice *names; /* of the nodes */
+    struct node_set *members;
+    struct app_node *nodes; /* one for each member, in the same order */
     uint32_t nodes_count;
     struct guest_host *hosts;
     char *pubsub[PUBSUBS_MAX]; /* those that we have joined, as in MyApp.PubSub: more than one only after a deploy */

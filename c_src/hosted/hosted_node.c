@@ -60,17 +60,18 @@ static void run_turn(struct app_node *n, struct turn *t)
     t->run(t);
 }
 
+static uint64_t load_of(void *host, uint32_t index)
+{
+    const struct app_node *n = &((const struct guest_host *)host)->app->nodes[index];
+    bool usable = n->state == NODE_READY && n->busy < BUSY_MAX && node_socket(n, host);
+    return usable ? n->guests_count + n->busy : NODE_UNUSABLE;
+}
+
 /* The one with the fewest clients (H-090); NULL: none is ready, or all have enough to do. */
 static struct app_node *choose(const struct app *app, const struct guest_host *host)
 {
-    struct app_node *best = NULL;
-    for (uint32_t i = 0; i < app->nodes_count; i++) {
-        struct app_node *n = &app->nodes[i];
-        if (n->state == NODE_READY && n->busy < BUSY_MAX && node_socket(n, host) &&
-            (!best || n->guests_count + n->busy < best->guests_count + best->busy))
-            best = n;
-    }
-    return best;
+    struct node_search search = {0};
+    return node_set_choose(app->members, &search, load_of, (void *)(uintptr_t)host) ? &app->nodes[search.passed] : NULL;
 }
 
 /* One that takes this connect now. */

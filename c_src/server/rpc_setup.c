@@ -20,9 +20,6 @@ static void fill_contexts(struct server *s)
         .rules = &s->access.rules,
         .telemetry = &s->telemetry,
         .later = s->later,
-        .connect = server_stay_connected,
-        .release = server_release_node,
-        .ctx = s,
     };
     s->executor_api = (struct executor_api){
         .executor = s->executor, .later = s->later, .cluster = s->cluster, .processes = s->processes};

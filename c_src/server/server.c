@@ -57,10 +57,9 @@ static void on_link_up(void *ctx, struct dist_link *l)
     s->link_timeout = (struct link_timeout){&s->self, s->cluster, s->calls};
     link_timeout_set(&s->link_timeout, l);
     observer_link_up(s->observer, l);
-    config_puller_link_up(s->puller, dist_link_node(l));
+    node_registry_notify(&s->nodes, dist_link_node(l), true, l);
     gateways_link_up(s->gateways, l);
     pubsub_link_up(s->pubsub, l);
-    hosted_link_up(s->hosted, l);
     gateway_node_up(s->gateway, dist_link_node(l));
 }
 
@@ -77,7 +76,8 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
     struct server *s = ctx;
     (void)reason;
     observer_link_down(s->observer, l);
-    hosted_link_down(s->hosted, l);
+    hosted_link_down(s->hosted);
+    node_registry_notify(&s->nodes, dist_link_node(l), false, l); /* before the process table hears of it */
     dist_dispatch_link_down(s->dispatch, l);
     telemetry_link_down(s->telemetry_handlers, dist_link_handle(l));
     if (s->gateway)
@@ -365,8 +365,7 @@ static int start_receiver(struct server *s, struct err *e)
         .allow_count = s->access.push_rules_count,
         .max_services = p->max_services,
         .timers = &s->timers,
-        .connect = server_stay_connected,
-        .release = server_release_node,
+        .nodes = &s->nodes,
         .changed = server_pushes_changed,
         .telemetry = &s->telemetry,
         .checks = s->checks,
@@ -389,6 +388,7 @@ static int start_configs(struct server *s, struct err *e)
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
         .call = call,
+        .nodes = &s->nodes,
         .timers = &s->timers,
         .metrics = &s->metrics,
         .db = s->db,
@@ -586,8 +586,12 @@ static int start_gateway(struct server *s, struct err *e)
     executor_set_gateway(s->executor, s->gateway);
     tracer_set_gateway(s->tracer, s->gateway);
     s->streams.gateway = s->gateway;
-    if (r->hook_node)
-        server_stay_connected(s, o.hook_node);
+    struct node_set *hooks = r->hook_node ? node_set_new(SLICE_LIT("requests.hook_node")) : NULL;
+    /* Without epmd that node cannot be dialled, and is used while it connects by itself. */
+    if (hooks)
+        node_set_start(hooks, &s->nodes, NULL);
+    if (r->hook_node && (!hooks || node_set_add(hooks, o.hook_node) != BG_OK))
+        return err_set(e, BG_ENOMEM, 0, "no memory for the node of hooks");
     return BG_OK;
 }
 
@@ -611,16 +615,13 @@ static int start_gateways(struct server *s, struct err *e)
     const struct gateways_options o = {
         .self = &s->self, .cluster = s->cluster, .processes = s->processes, .timers = &s->timers, .calls = s->calls};
     const struct node_settings *n = &s->config->node;
-    struct node_address at;
     s->gateways = gateways_new(&o, e);
-    int rc = s->gateways ? BG_OK : BG_ENOMEM;
-    for (uint32_t i = 0; rc == BG_OK && i < n->gateways_count; i++) {
-        rc = server_add_peer(s, n->gateways[i], &at);
-        if (rc == BG_OK)
-            rc = gateways_add(s->gateways, slice_str(at.name));
-        if (rc != BG_OK)
-            err_set(e, rc, 0, "node.gateways: cannot stay connected to %s", n->gateways[i]);
-    }
+    const struct node_set *named =
+        s->gateways ? node_set_of(&s->nodes, "node.gateways", n->gateways, n->gateways_count, e) : NULL;
+    int rc = named ? BG_OK : BG_EINVAL;
+    for (uint32_t i = 0; rc == BG_OK && i < named->count; i++)
+        if ((rc = gateways_add(s->gateways, named->nodes[i])) != BG_OK)
+            err_set(e, rc, 0, "node.gateways: cannot stay connected to %s", named->nodes[i].ptr);
     if (rc == BG_OK && gateways_listen(s->gateways, edge_part, on_gateway_message, on_gateway_met, s) != BG_OK)
         rc = err_set(e, BG_ENOMEM, 0, "no room for requests of other gateways");
     return rc;
@@ -636,11 +637,8 @@ static int start_pubsub(struct server *s, struct err *e)
         .timers = &s->timers,
         .calls = s->calls,
     };
-    const struct pubsub_settings *set = o.settings;
-    struct node_address at;
-    for (uint32_t i = 0; i < set->nodes_count; i++)
-        if (server_add_peer(s, set->nodes[i], &at) != BG_OK)
-            return err_set(e, BG_EINVAL, 0, "pubsub.nodes: cannot stay connected to %s", set->nodes[i]);
+    if (!node_set_of(&s->nodes, "pubsub.nodes", o.settings->nodes, o.settings->nodes_count, e))
+        return BG_EINVAL;
     s->pubsub = pubsub_new(&o, e);
     return s->pubsub ? BG_OK : BG_EINVAL;
 }
@@ -813,6 +811,7 @@ struct server *server_new(const struct server_config *config, const char *cookie
     s->facts.started_us = now;
     s->facts.started_wall_ms = (uint64_t)clock_wall_ms();
     timers_init(&s->timers, now);
+    server_init_peers(s);
     loop_meter_init(&s->loop_meter, now);
     signal(SIGPIPE, SIG_IGN); /* a peer that goes away is an error code, not the end */
     s->facts.max_connections = limit_files(config);
@@ -1001,6 +1000,7 @@ void server_free(struct server *s)
     leave_cluster(s);
     free_parts(s);
     server_free_sockets(s);
+    node_registry_fini(&s->nodes);
     stop_signals(s);
     close_loop(s);
     certificates_end(s);

@@ -102,10 +102,8 @@ struct server {
     struct socket_config *sockets;   /* the edge's view of config->sockets */
     struct auth_method *auth; /* of all sockets */
     uint32_t auth_count;
-    struct slice *asked_nodes; /* those that remote functions of sockets and channels name, one after another */
-    struct node_address *asked_at; /* their names' bytes */
-    uint32_t asked_nodes_count;
     struct link_timeout link_timeout;
+    struct node_registry nodes;
     struct gateways *gateways; /* the others */
     struct pubsub *pubsub;
     struct hosted *hosted; /* NULL: no application is configured */
@@ -133,12 +131,8 @@ struct server {
     int exit_code;
 };
 
-/* peers.c: finds a service's node again whenever the connection to it is lost; and no more, once no service names it.
- */
-void server_stay_connected(void *server, struct slice node);
-/* The same for one as the configuration names it, which *at is filled with. As cluster_add_peer(); this node itself is fine. */
-int server_add_peer(struct server *s, const char *node, struct node_address *at) MUST_CHECK;
-void server_release_node(void *server, struct slice node);
+/* peers.c: makes s->nodes, the registry of all node sets. */
+void server_init_peers(struct server *s);
 
 /* services.c: node i, from 0, of those that serve a service, as far as is known; false: there are no more. */
 bool server_service_node(void *server, struct slice service, uint32_t i, struct slice *node);
@@ -158,8 +152,6 @@ void server_free_sockets(struct server *s);
 
 /* applications.c: those of the configuration, whose channels are served here. */
 int server_start_applications(struct server *s, struct err *e) MUST_CHECK;
-/* Whether one of them runs on that node. */
-bool server_hosts_node(const struct server *s, struct slice node);
 
 /* services.c: the services of the configuration. 0, or a negative code with the text for the operator. */
 int server_add_services(struct server *s, struct err *e);

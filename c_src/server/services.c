@@ -16,24 +16,13 @@ static struct slice optional(const char *text)
     return text ? slice_str(text) : SLICE_NONE;
 }
 
-/* Stays connected to the service's nodes from now on; their names go to at. */
-static int add_peers(struct server *s, const struct service_settings *from, struct node_address *at, struct err *e)
-{
-    for (uint32_t i = 0; i < from->nodes_count; i++) {
-        int rc = server_add_peer(s, from->nodes[i], &at[i]);
-        if (rc != BG_OK)
-            return err_set(e, rc, 0, "service %s: cannot stay connected to the node %s", from->service, from->nodes[i]);
-    }
-    return BG_OK;
-}
-
 static int add_service(struct server *s, const struct service_settings *from, enum pull_start when, struct err *e)
 {
     struct slice *nodes = calloc(from->nodes_count, sizeof(*nodes));
-    struct node_address *at = calloc(from->nodes_count, sizeof(*at));
-    int rc = nodes && at ? add_peers(s, from, at, e) : err_set(e, BG_ENOMEM, 0, "no memory for the services");
-    for (uint32_t i = 0; rc == BG_OK && i < from->nodes_count; i++)
-        nodes[i] = slice_str(at[i].name);
+    if (!nodes)
+        return err_set(e, BG_ENOMEM, 0, "no memory for the services");
+    for (uint32_t i = 0; i < from->nodes_count; i++)
+        nodes[i] = slice_str(from->nodes[i]);
     struct service_config to = {
         .service = slice_str(from->service),
         .nodes = nodes,
@@ -47,10 +36,8 @@ static int add_service(struct server *s, const struct service_settings *from, en
         .start = when,
         .required = is_on(from->required),
     };
-    if (rc == BG_OK)
-        rc = config_puller_add(s->puller, &to, e);
+    int rc = config_puller_add(s->puller, &to, e);
     free(nodes); /* the puller has its own copy */
-    free(at);
     return rc;
 }
 
@@ -70,14 +57,18 @@ bool server_service_node(void *server, struct slice service, uint32_t i, struct 
     for (size_t pos = 0; config_puller_next(s->puller, &pos, &status);) {
         if (!slice_eq(status.config->service, service))
             continue;
-        if (i < status.config->nodes_count) {
-            *node = status.config->nodes[i];
+        if (i < status.nodes->count) {
+            *node = status.nodes->nodes[i];
             return true;
         }
-        i -= status.config->nodes_count;
+        i -= status.nodes->count;
         break;
     }
-    return config_receiver_node(s->receiver, service, i, node);
+    const struct node_set *pushers = config_receiver_nodes(s->receiver, service);
+    if (!pushers || i >= pushers->count)
+        return false;
+    *node = pushers->nodes[i];
+    return true;
 }
 
 /* ---- reload -------------------------------------------------------------------------------------------- */
@@ -88,16 +79,6 @@ static const struct service_settings *find_service(const struct server_config *c
         if (strcmp(c->services[i].service, name) == 0)
             return &c->services[i];
     return NULL;
-}
-
-/* Those that some other service still names stay. */
-static void release_nodes(struct server *s, const struct service_settings *from)
-{
-    for (uint32_t i = 0; i < from->nodes_count; i++) {
-        struct node_address at;
-        if (node_address_parse(slice_str(from->nodes[i]), &at) == BG_OK)
-            server_release_node(s, slice_str(at.name));
-    }
 }
 
 /* Its functions have the service's name as their source. */
@@ -120,17 +101,15 @@ static void take_service(struct server *s, const struct service_settings *from)
                   log_text(slice_str(e.text)));
 }
 
-/* Nodes are let go last: those that a new row names, too, must not be disconnected in between. */
+/* Services are removed last, so that a node which passes from one to another stays connected. */
 void services_reload(struct server *s, const struct server_config *before, const struct server_config *now)
 {
-    for (uint32_t i = 0; i < before->services_count; i++)
-        if (!find_service(now, before->services[i].service))
-            remove_service(s, &before->services[i]);
     for (uint32_t i = 0; i < now->services_count; i++) {
         const struct service_settings *old = find_service(before, now->services[i].service);
         if (!old || !config_same_service(old, &now->services[i]))
             take_service(s, &now->services[i]);
     }
     for (uint32_t i = 0; i < before->services_count; i++)
-        release_nodes(s, &before->services[i]);
+        if (!find_service(now, before->services[i].service))
+            remove_service(s, &before->services[i]);
 }

@@ -13,18 +13,11 @@
 
 /* ---- functions that are asked -------------------------------------------------------------------------- */
 
-/* Stays connected to the nodes, and keeps their names without ports. */
 static int ask_at(struct server *s, char *const *nodes, uint32_t count, struct remote_function *fn, struct err *e)
 {
-    fn->nodes = s->asked_nodes + s->asked_nodes_count;
-    fn->nodes_count = count;
-    for (uint32_t i = 0; i < count; i++) {
-        struct node_address *at = &s->asked_at[s->asked_nodes_count];
-        int rc = server_add_peer(s, nodes[i], at);
-        if (rc != BG_OK)
-            return err_set(e, rc, 0, "sockets: cannot stay connected to the node %s", nodes[i]);
-        s->asked_nodes[s->asked_nodes_count++] = slice_str(at->name);
-    }
+    fn->nodes = node_set_of(&s->nodes, "sockets", nodes, count, e);
+    if (!fn->nodes)
+        return BG_EINVAL;
     if (mfa_rules_allow(&s->access.rules, slice_str(fn->module), slice_str(fn->function)))
         return BG_OK;
     return err_set(e, BG_EINVAL, 0, "sockets: %s:%s is not among the functions that may be called", fn->module, fn->function);
@@ -72,20 +65,6 @@ static int ask_join(struct server *s, const struct channel_settings *from, struc
     to->join = (struct remote_function){
         .module = from->join_module, .function = from->join_function, .timeout_ms = from->join_timeout_ms};
     return ask_at(s, from->join_nodes, from->join_nodes_count, &to->join, e);
-}
-
-static uint32_t count_asked(const struct server_config *c)
-{
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < c->sockets_count; i++) {
-        const struct socket_settings *socket = &c->sockets[i];
-        n += socket->origin_nodes_count;
-        for (uint32_t k = 0; k < socket->auth_count; k++)
-            n += socket->auth[k].nodes_count;
-        for (uint32_t k = 0; k < socket->channels_count; k++)
-            n += socket->channels[k].join_nodes_count;
-    }
-    return n;
 }
 
 /* ---- sockets ------------------------------------------------------------------------------------------- */
@@ -214,9 +193,7 @@ int server_make_sockets(struct server *s, struct err *e)
     s->sockets = calloc(c->sockets_count, sizeof(*s->sockets));
     s->channels = calloc(channels, sizeof(*s->channels));
     s->refusals = calloc(refusals + 1, sizeof(*s->refusals));
-    s->asked_nodes = calloc(count_asked(c) + 1, sizeof(*s->asked_nodes));
-    s->asked_at = calloc(count_asked(c) + 1, sizeof(*s->asked_at));
-    if (!s->sockets || !s->channels || !s->refusals || !s->asked_nodes || !s->asked_at)
+    if (!s->sockets || !s->channels || !s->refusals)
         return err_set(e, BG_ENOMEM, 0, "no memory for the sockets");
     int rc = make_auth(s, e);
     for (uint32_t i = 0; rc == BG_OK && i < c->sockets_count; i++) {
@@ -247,8 +224,6 @@ void server_free_sockets(struct server *s)
     free(s->auth);
     free(s->channels);
     free(s->refusals);
-    free(s->asked_nodes);
-    free(s->asked_at);
 }
 
 void sockets_reload(struct server *s, const struct server_config *before, const struct server_config *now)

@@ -22,13 +22,13 @@ struct gather;
 struct guest;
 struct guest_ops;
 struct http_response;
+struct node_set;
 
 /* A function of the services that decides for us. Borrowed texts. */
 struct remote_function {
     const char *module;
     const char *function;
-    const struct slice *nodes; /* tried in turn, those that are connected; none is: refused */
-    uint32_t nodes_count;
+    const struct node_set *nodes; /* tried in turn, those that are connected; none is: refused */
     uint32_t timeout_ms;
     uint32_t cache_ms; /* how long a yes to the same (parameters and token, or Origin) holds; 0: each is asked for */
 };
@@ -128,6 +128,7 @@ struct listener_config {
 
 struct http_head;
 struct http_response;
+struct node_set;
 
 /* What ports for operators serve besides what the edge has. */
 struct admin_pages {

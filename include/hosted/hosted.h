@@ -6,6 +6,7 @@
 #ifndef BEAMGATE_HOSTED_H
 #define BEAMGATE_HOSTED_H
 
+#include "cluster/discovery/node_set.h"
 #include "config/config.h"
 #include "edge/edge.h"
 #include "messaging/pubsub/pubsub.h"
@@ -16,6 +17,7 @@ struct hosted_options {
     struct edge *edge;
     const struct node_identity *self;
     struct cluster *cluster;
+    struct node_registry *nodes;
     struct process_table *processes;
     struct call_ops call;
     struct timers *timers;
@@ -25,13 +27,12 @@ struct hosted_options {
     uint32_t applications_count;
 };
 
-/* The options are copied, what they point to is borrowed. The nodes are not connected by this. NULL: e says why. */
+/* The options are copied, what they point to is borrowed. NULL: e says why. */
 struct hosted *hosted_new(const struct hosted_options *o, struct err *e) MUST_CHECK;
 /* After edge_free(), so that there are no clients left. NULL is allowed, here and below. */
 void hosted_free(struct hosted *h);
-/* A connection to a node has come, or gone: the latter before the process table hears of it. */
-void hosted_link_up(struct hosted *h, struct dist_link *l);
-void hosted_link_down(struct hosted *h, struct dist_link *l);
+/* Some link has gone. The processes that were linked to its node are told in the next turns of the loop. */
+void hosted_link_down(struct hosted *h);
 
 /* For people. Texts are valid until the next call of any of these. */
 

@@ -20,7 +20,7 @@ static void link_up(void)
     cluster.link.up = true;
     cluster.link.closed = false;
     cluster.link.handle++;
-    hosted_link_up(w.h, &cluster.link);
+    node_registry_notify(&w.registry, dist_link_node(&cluster.link), true, &cluster.link);
 }
 
 /* {ok | error, Reply} answers the newest join: the terms cannot know its reference. */

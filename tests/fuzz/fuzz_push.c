@@ -108,11 +108,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     timers_init(&timers, 1);
     struct config_db *db = config_db_new(&metrics, 100);
     struct config_failed *failed = config_failed_new(10);
+    struct node_registry nodes;
+    node_registry_init(&nodes, NULL, NULL, NULL);
     struct config_puller_options po = {
-        .call = {.node_up = no_node_up}, .timers = &timers, .metrics = &metrics, .db = db, .failed = failed};
+        .call = {.node_up = no_node_up}, .nodes = &nodes, .timers = &timers, .metrics = &metrics, .db = db, .failed = failed};
     struct config_puller *puller = config_puller_new(&po);
     struct config_receiver_options ro = {
-        .db = db, .failed = failed, .puller = puller, .metrics = &metrics, .timers = &timers};
+        .nodes = &nodes, .db = db, .failed = failed, .puller = puller, .metrics = &metrics, .timers = &timers};
     struct config_receiver *r = config_receiver_new(&ro);
     uint8_t *input = malloc(used);
     memcpy(input, data, used);

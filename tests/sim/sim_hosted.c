@@ -39,7 +39,7 @@ static void link_up(struct beam *b)
     b->link->up = true;
     b->link->handle += (handle_t)1 << 32;
     dist_dispatch_link_up(w->dispatch, b->link);
-    hosted_link_up(w->hosted, b->link);
+    node_registry_notify(&w->registry, name, true, b->link);
     gateway_node_up(w->s->gw, name);
 }
 
@@ -49,7 +49,8 @@ static void link_down(struct beam *b)
     if (!b->link->up)
         return;
     b->link->up = b->link->busy = false;
-    hosted_link_down(w->hosted, b->link);
+    hosted_link_down(w->hosted);
+    node_registry_notify(&w->registry, dist_link_node(b->link), false, b->link);
     dist_dispatch_link_down(w->dispatch, b->link);
     gateway_node_down(w->s->gw, slice_str(sim_node_name(b->link->node)));
     beam_cut_off(b);
@@ -375,7 +376,9 @@ static void start_parts(struct hosting *w)
                                                                 .timers = &s->timers,
                                                                 .metrics = &s->metrics,
                                                                 .edge = &w->edge}, NULL);
+    node_registry_init(&w->registry, NULL, NULL, NULL);
     w->hosted = hosted_new(&(struct hosted_options){.edge = &w->edge,
+                                                    .nodes = &w->registry,
                                                     .self = &s->self,
                                                     .cluster = &s->cluster,
                                                     .processes = w->processes,

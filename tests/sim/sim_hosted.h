@@ -110,6 +110,7 @@ struct hosting {
     uint32_t processes_at_rest;
     struct dist_dispatch *dispatch;
     struct hosted *hosted;
+    struct node_registry registry;
     struct relay_groups *groups;
     struct beam beam[SIM_NODES];
     uint32_t pids; /* given out, by all nodes */

@@ -26,6 +26,7 @@ static struct world {
     struct timers timers;
     struct process_table *pt;
     struct hosted *h;
+    struct node_registry registry;
     const struct guest_ops *ops;
     struct question question[QUESTIONS]; /* the oldest first */
     uint32_t questions, asked;
@@ -412,7 +413,8 @@ static void tell(struct dist_link *from, struct slice msg)
 static void node_went(struct dist_link *l)
 {
     l->up = false;
-    hosted_link_down(w.h, l);
+    hosted_link_down(w.h);
+    node_registry_notify(&w.registry, dist_link_node(l), false, l);
     process_link_down(w.pt, l);
     for (uint32_t n = w.questions; n > 0 && w.questions; n--)
         answer(CALL_NODEDOWN, SLICE_NONE);
@@ -451,7 +453,8 @@ static void begin(struct cluster *c, const struct node_identity *self, bool on_n
                                                                .max_unread_us = 1000000, .max_held_bytes = 1 << 20,
                                                                .handlers = handlers});
     w.pt = process_table_new(self, c, &w.metrics, 16);
-    w.h = hosted_new(&(struct hosted_options){.self = self, .cluster = c, .processes = w.pt,
+    node_registry_init(&w.registry, NULL, NULL, NULL);
+    w.h = hosted_new(&(struct hosted_options){.self = self, .cluster = c, .nodes = &w.registry, .processes = w.pt,
                                               .call = {.begin = on_begin, .ask = on_begin, .commit = on_commit,
                                                        .cancel = on_cancel},
                                               .timers = &w.timers, .metrics = &w.metrics,

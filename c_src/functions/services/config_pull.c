@@ -48,12 +48,12 @@ static void check_modules(struct pulled_service *s);
 
 static uint32_t node_index(const struct pulled_service *s)
 {
-    return (s->first + s->failed_nodes) % s->config.nodes_count;
+    return node_search_index(s->nodes, &s->search);
 }
 
 static struct slice node_now(const struct pulled_service *s)
 {
-    return s->config.nodes[node_index(s)];
+    return s->nodes->nodes[node_index(s)];
 }
 
 /* Appends Elixir's inspect of an atom. */
@@ -299,15 +299,17 @@ static handle_t send_to(struct pulled_service *s, struct slice node, struct slic
     return call->commit(call->ctx, (uint64_t)s->o->pull_timeout_ms * 1000, done, s, 0);
 }
 
-/* False, with the error set. */
-static bool send_call(struct pulled_service *s, struct slice module, struct slice function,
-                      const struct call_args *args, call_done_fn *done)
+/* Returns 0 if the call is on its way, as a node_cost_fn does. Otherwise it sets the error. */
+static uint64_t send_call(struct pulled_service *s, uint32_t index, struct slice module, struct slice function,
+                          const struct call_args *args, call_done_fn *done)
 {
     enum call_outcome why = CALL_NODEDOWN;
-    s->call = send_to(s, node_now(s), module, function, args, done, &why);
-    if (s->call == HANDLE_NONE)
-        set_error(s, "", why, SLICE_NONE);
-    return s->call != HANDLE_NONE;
+    s->call = send_to(s, s->nodes->nodes[index], module, function, args, done, &why);
+    if (s->call != HANDLE_NONE)
+        return 0;
+    set_error(s, "", why, SLICE_NONE);
+    s->args.turned = s->version_args.turned = false;
+    return NODE_UNUSABLE;
 }
 
 /* AshPhoenixGenApi pushes functions that take one argument, the caller's name, with an empty list of arguments (K-032):
@@ -327,7 +329,7 @@ static bool other_arity(const struct pulled_service *s, struct call_args *args, 
 
 static void next_node(struct pulled_service *s)
 {
-    s->failed_nodes++;
+    s->search.passed++;
     s->args.turned = s->version_args.turned = false;
 }
 
@@ -357,19 +359,23 @@ static void on_version(void *owner, uint64_t tag, enum call_outcome outcome, str
     if (value.len <= VERSION_MAX)
         buf_add_slice(&s->new_version, value);
     /* The node that told its version is the one to ask for the configs of that version. */
-    s->first = node_index(s);
-    s->failed_nodes = 0;
+    s->search = (struct node_search){.first = node_index(s)};
     ask_configs(s);
+}
+
+static uint64_t try_version(void *ctx, uint32_t index)
+{
+    struct pulled_service *s = ctx;
+    return send_call(s, index, s->config.version_module, s->config.version_function, &s->version_args, on_version);
 }
 
 /* S-055: when no node tells its version, a full pull is tried all the same. */
 static void ask_version(struct pulled_service *s)
 {
     s->state = PULL_VERSION;
-    for (; s->failed_nodes < s->config.nodes_count; next_node(s))
-        if (send_call(s, s->config.version_module, s->config.version_function, &s->version_args, on_version))
-            return;
-    s->failed_nodes = 0;
+    if (node_set_choose(s->nodes, &s->search, try_version, s))
+        return;
+    s->search.passed = 0;
     ask_configs(s);
 }
 
@@ -478,14 +484,19 @@ static void on_configs(void *owner, uint64_t tag, enum call_outcome outcome, str
     ask_configs(s);
 }
 
+static uint64_t try_configs(void *ctx, uint32_t index)
+{
+    struct pulled_service *s = ctx;
+    return send_call(s, index, s->config.module, s->config.function, &s->args, on_configs);
+}
+
 static void ask_configs(struct pulled_service *s)
 {
     s->state = PULL_CONFIGS;
-    for (; s->failed_nodes < s->config.nodes_count; next_node(s))
-        if (send_call(s, s->config.module, s->config.function, &s->args, on_configs))
-            return;
+    if (node_set_choose(s->nodes, &s->search, try_configs, s))
+        return;
     /* Shown with the node that failed last. */
-    s->failed_nodes = s->config.nodes_count - 1;
+    s->search.passed = s->nodes->count - 1;
     fail_round(s);
 }
 
@@ -687,9 +698,9 @@ static void look_for_missing(struct pulled_service *s)
 {
     enum call_outcome why;
     s->state = PULL_OTHERS;
-    while (config_db_misses(s->o->db, s->config.service, s->offer.mark) && s->others_asked + 1 < s->config.nodes_count) {
-        uint32_t i = (node_index(s) + ++s->others_asked) % s->config.nodes_count;
-        s->call = send_to(s, s->config.nodes[i], s->config.module, s->config.function, &s->args, on_other, &why);
+    while (config_db_misses(s->o->db, s->config.service, s->offer.mark) && s->others_asked + 1 < s->nodes->count) {
+        uint32_t i = (node_index(s) + ++s->others_asked) % s->nodes->count;
+        s->call = send_to(s, s->nodes->nodes[i], s->config.module, s->config.function, &s->args, on_other, &why);
         if (s->call != HANDLE_NONE)
             return;
     }
@@ -761,12 +772,12 @@ static void start_round(struct pulled_service *s)
 {
     metric_inc(s->o->metrics, METRIC_PULL_ROUNDS);
     tell_began(s);
-    if (s->newcomer && !s->o->call.node_up(s->o->call.ctx, s->config.nodes[s->newcomer - 1]))
+    if (s->newcomer && !s->o->call.node_up(s->o->call.ctx, s->nodes->nodes[s->newcomer - 1]))
         s->newcomer = 0;
     /* Who has answered before does so again, unless somebody may bring something new. */
     uint32_t best = s->newcomer ? s->newcomer : s->delivered_by;
-    s->first = best ? best - 1 : 0;
-    s->failed_nodes = s->others_asked = 0;
+    s->search = (struct node_search){.first = best ? best - 1 : 0};
+    s->others_asked = 0;
     s->args.turned = s->version_args.turned = s->answered = false;
     s->forced = s->again_forced;
     s->again_forced = false;
@@ -807,10 +818,14 @@ void pulled_service_pull(struct pulled_service *s, bool force)
     start_round(s);
 }
 
-/* A running round is left alone: the node may be the one that it is asking. */
-void pulled_service_node_up(struct pulled_service *s, uint32_t i)
+/* A node that comes up is asked before the others. A running round is left alone: it may be asking that node. */
+static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
 {
-    s->newcomer = i + 1;
+    struct pulled_service *s = owner;
+    (void)link;
+    if (!up)
+        return;
+    s->newcomer = index + 1;
     s->young = 0;
     if (s->state == PULL_IDLE)
         pulled_service_pull(s, false);
@@ -835,14 +850,13 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
 {
     struct service_config *to = &s->config;
     struct arena *a = &s->memory;
-    to->nodes = arena_array(a, from->nodes_count, sizeof(*to->nodes));
-    if (!to->nodes)
+    s->nodes = node_set_new(from->service);
+    if (!s->nodes)
         return false;
-    for (to->nodes_count = 0; to->nodes_count < from->nodes_count; to->nodes_count++) {
-        to->nodes[to->nodes_count] = arena_copy(a, from->nodes[to->nodes_count]);
-        if (!to->nodes[to->nodes_count].ptr)
+    for (uint32_t i = 0; i < from->nodes_count; i++)
+        if (node_set_add(s->nodes, from->nodes[i]) != BG_OK)
             return false;
-    }
+    node_set_watch(s->nodes, on_node, s);
     to->start = from->start;
     to->required = from->required;
     to->service = arena_copy(a, from->service);
@@ -883,6 +897,7 @@ void pulled_service_free(struct pulled_service *s)
     buf_fini(&s->new_version);
     buf_fini(&s->version);
     buf_fini(&s->list);
+    node_set_free(s->nodes);
     arena_fini(&s->memory);
     free(s);
 }

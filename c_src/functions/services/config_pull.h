@@ -36,6 +36,7 @@ struct call_args {
 struct pulled_service {
     const struct config_puller_options *o;
     struct service_config config; /* slices in memory */
+    struct node_set *nodes;
     struct call_args args;
     struct call_args version_args;
     struct arena memory;
@@ -43,8 +44,7 @@ struct pulled_service {
     enum pull_state state;
 
     /* this round */
-    uint32_t first; /* index of the node tried first, and how many have failed since */
-    uint32_t failed_nodes;
+    struct node_search search; /* stands at the node that is being asked */
     uint64_t began_us; /* while somebody wants to be told only */
     bool forced;
     handle_t call;
@@ -94,8 +94,6 @@ struct pulled_service *pulled_service_new(const struct config_puller_options *o,
 void pulled_service_free(struct pulled_service *s);
 /* Begins a round, or, during one, asks for another. */
 void pulled_service_pull(struct pulled_service *s, bool force);
-/* Node i came up: it is asked now, before the others. */
-void pulled_service_node_up(struct pulled_service *s, uint32_t i);
 /* Makes the timer begin the next round in so many milliseconds. IDLE only. */
 void pulled_service_pull_in(struct pulled_service *s, uint64_t ms);
 

@@ -116,8 +116,8 @@ bool config_puller_node_up(const struct config_puller *p, struct slice node)
 /* Then there will be no link_up to wait for. */
 static bool some_node_up(const struct config_puller *p, const struct pulled_service *s)
 {
-    for (uint32_t i = 0; i < s->config.nodes_count; i++)
-        if (config_puller_node_up(p, s->config.nodes[i]))
+    for (uint32_t i = 0; i < s->nodes->count; i++)
+        if (config_puller_node_up(p, s->nodes->nodes[i]))
             return true;
     return false;
 }
@@ -153,6 +153,12 @@ int config_puller_add(struct config_puller *p, const struct service_config *conf
     struct pulled_service *s = pulled_service_new(&p->o, config);
     if (!s)
         return err_set(e, BG_ENOMEM, 0, "no memory for the service %s", log_text(config->service));
+    /* A node that a push or an operator names is used while it connects by itself, also if we cannot dial it. */
+    rc = node_set_start(s->nodes, p->o.nodes, e);
+    if (rc != BG_OK && config->start == PULL_CONFIGURED) {
+        pulled_service_free(s);
+        return rc;
+    }
     if (at < p->count)
         pulled_service_free(p->services[at]);
     else
@@ -175,16 +181,6 @@ int config_puller_delete(struct config_puller *p, struct slice service)
 }
 
 /* ---- events ---- */
-
-void config_puller_link_up(struct config_puller *p, struct slice node)
-{
-    for (uint32_t i = 0; i < p->count; i++) {
-        struct pulled_service *s = p->services[i];
-        for (uint32_t n = 0; n < s->config.nodes_count; n++)
-            if (slice_eq(s->config.nodes[n], node))
-                pulled_service_node_up(s, n);
-    }
-}
 
 /* force: the stored version does not count, every list is taken as new (S-053). */
 void config_puller_pull(struct config_puller *p, bool force)
@@ -235,8 +231,9 @@ bool config_puller_next(const struct config_puller *p, size_t *pos, struct confi
     const struct pulled_service *s = p->services[(*pos)++];
     *status = (struct config_puller_status){
         .config = &s->config,
+        .nodes = s->nodes,
         .version = buf_slice(&s->version),
-        .node = s->delivered_by > 0 ? s->config.nodes[s->delivered_by - 1] : SLICE_NONE,
+        .node = s->delivered_by > 0 ? s->nodes->nodes[s->delivered_by - 1] : SLICE_NONE,
         .failures = s->failures,
         .last_error = s->last_error,
         .stored = s->stored,

@@ -62,8 +62,8 @@ static bool node_fits(const struct push_rule *rule, struct slice node)
 
 static bool nodes_fit(const struct push_rule *rule, const struct pushed *p)
 {
-    for (uint32_t i = 0; i < p->nodes_count; i++)
-        if (!node_fits(rule, p->node[i]))
+    for (uint32_t i = 0; i < p->nodes->count; i++)
+        if (!node_fits(rule, p->nodes->nodes[i]))
             return false;
     return true;
 }
@@ -304,8 +304,7 @@ static void accepted(struct push *p)
     if (old && old->pulled != now->pulled)
         p->offer.removed += pushed_remove_functions(r, now->config.service, old->pulled);
     pushed_follow_pull(r, now);
-    pushed_connect(r, now);
-    pushed_release(r, old);
+    node_set_start(now->nodes, r->o.nodes, NULL);
     pushed_changed(r);
     metric_inc(r->o.metrics, METRIC_PUSHES);
     log_accepted(p);

@@ -86,22 +86,10 @@ static const struct pushed *next(const struct config_receiver *r, size_t *pos)
     return p;
 }
 
-bool config_receiver_names_node(const struct config_receiver *r, struct slice node)
-{
-    const struct pushed *p;
-    for (size_t pos = 0; (p = next(r, &pos));)
-        if (pushed_serves(p, node))
-            return true;
-    return false;
-}
-
-bool config_receiver_node(const struct config_receiver *r, struct slice service, uint32_t i, struct slice *node)
+const struct node_set *config_receiver_nodes(const struct config_receiver *r, struct slice service)
 {
     const struct pushed *p = map_get(&r->services, service);
-    if (!p || p->taking || i >= p->nodes_count)
-        return false;
-    *node = p->node[i];
-    return true;
+    return p && !p->taking ? p->nodes : NULL;
 }
 
 static uint32_t count(const struct config_receiver *r)
@@ -148,7 +136,6 @@ void config_receiver_put_services(const struct config_receiver *r, struct buf *o
     }
 }
 
-/* Out of the map before its nodes are let go: that asks who else names them. */
 void config_receiver_delete(struct config_receiver *r, struct slice service)
 {
     config_push_finish(r); /* those that came before */
@@ -161,7 +148,6 @@ void config_receiver_delete(struct config_receiver *r, struct slice service)
     uint32_t removed = pushed_remove_functions(r, p->config.service, p->pulled);
     log_info("config", "pushed service deleted", "service=%s removed=%u", log_text(p->config.service), removed);
     pushed_changed(r);
-    pushed_release(r, p);
     pushed_free(p);
 }
 
@@ -186,10 +172,10 @@ bool config_receiver_next_stored(const struct config_receiver *r, size_t *pos, s
     const struct pushed *p = next(r, pos);
     if (!p)
         return false;
-    buf_add_slice(nodes, p->node[0]);
-    for (uint32_t i = p->named; i < p->nodes_count; i++) {
+    buf_add_slice(nodes, p->nodes->nodes[0]);
+    for (uint32_t i = p->named; i < p->nodes->count; i++) {
         buf_putc(nodes, ' ');
-        buf_add_slice(nodes, p->node[i]);
+        buf_add_slice(nodes, p->nodes->nodes[i]);
     }
     *term = buf_slice(&p->term);
     return true;

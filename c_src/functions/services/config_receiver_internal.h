@@ -19,9 +19,8 @@ struct pushed {
     struct buf term;           /* the PushConfig, token unreadable */
     struct push_config config; /* its fields, in term */
     /* Who serves it, each once: the node whose push was accepted, those that the PushConfig names, and later ones that
-     * have pushed the same version, of which the oldest makes room. The names are copies. */
-    struct slice *node;
-    uint32_t nodes_count;
+     * have pushed the same version, of which the oldest makes room. */
+    struct node_set *nodes;
     uint32_t named; /* without the later ones */
     bool pulled;               /* its functions are in the store as the puller's: see pushed_source_key() */
     bool taking;               /* in its place, but the push is not accepted yet: to others it is not there */
@@ -43,7 +42,6 @@ struct config_receiver {
 
 /* NULL is fine. */
 void pushed_free(struct pushed *p);
-bool pushed_serves(const struct pushed *p, struct slice node);
 /* A service that is pulled because it was pushed offers one and the same set both ways, so it has one source; what it
  * pushes beside a pull of the operator's is a set of its own. */
 struct slice pushed_source_key(struct slice service, bool pulled, char out[PUSH_SOURCE_MAX]);
@@ -61,9 +59,6 @@ bool pushed_find_nodes(const struct config_receiver *r, struct pushed *p, struct
 void pushed_take_over(const struct config_receiver *r, struct pushed *now, const struct pushed *old);
 /* Another node has pushed what is here already. */
 void pushed_join(struct config_receiver *r, struct pushed *p, struct slice pusher);
-/* p's nodes are wanted from now on, or no more; NULL is fine. */
-void pushed_connect(struct config_receiver *r, const struct pushed *p);
-void pushed_release(struct config_receiver *r, const struct pushed *p);
 
 /* Tells whoever writes down what was pushed. */
 void pushed_changed(const struct config_receiver *r);

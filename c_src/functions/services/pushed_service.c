@@ -8,19 +8,12 @@
 
 #include "base/log.h"
 
-static void free_name(struct slice copy)
-{
-    free((void *)(uintptr_t)copy.ptr);
-}
-
 void pushed_free(struct pushed *p)
 {
     if (!p)
         return;
     buf_fini(&p->term);
-    for (uint32_t i = 0; i < p->nodes_count; i++)
-        free_name(p->node[i]);
-    free(p->node);
+    node_set_free(p->nodes);
     free(p);
 }
 
@@ -31,25 +24,6 @@ void pushed_changed(const struct config_receiver *r)
 }
 
 /* ---- who serves it ---- */
-
-bool pushed_serves(const struct pushed *p, struct slice node)
-{
-    for (uint32_t i = 0; i < p->nodes_count; i++)
-        if (slice_eq(p->node[i], node))
-            return true;
-    return false;
-}
-
-/* There must be room. */
-static bool add_node(struct pushed *p, struct slice node)
-{
-    if (pushed_serves(p, node))
-        return true;
-    char *copy = slice_dup(node);
-    if (copy)
-        p->node[p->nodes_count++] = slice_make(copy, node.len);
-    return copy != NULL;
-}
 
 static bool next_name(struct term_reader *r, uint32_t *left, struct slice *name)
 {
@@ -78,62 +52,33 @@ bool pushed_find_nodes(const struct config_receiver *r, struct pushed *p, struct
     uint32_t n;
     if (names_gateways(r, &p->config) || term_read_list(&t, &n) != BG_OK)
         n = 0;
-    p->node = calloc(1 + n + PUSHERS_MAX, sizeof(*p->node));
-    bool good = p->node && add_node(p, pusher);
+    p->nodes = node_set_new(p->config.service);
+    bool good = p->nodes && node_set_add(p->nodes, pusher) == BG_OK;
     while (good && next_name(&t, &n, &name))
-        good = add_node(p, name);
-    p->named = p->nodes_count;
+        good = node_set_add(p->nodes, name) == BG_OK;
+    p->named = good ? p->nodes->count : 0;
     return good;
 }
 
 void pushed_take_over(const struct config_receiver *r, struct pushed *now, const struct pushed *old)
 {
-    for (uint32_t i = 0; old && i < old->nodes_count && now->nodes_count - now->named < PUSHERS_MAX; i++)
-        if (config_puller_node_up(r->o.puller, old->node[i]) && !add_node(now, old->node[i]))
+    for (uint32_t i = 0; old && i < old->nodes->count && now->nodes->count - now->named < PUSHERS_MAX; i++) {
+        struct slice node = old->nodes->nodes[i];
+        if (config_puller_node_up(r->o.puller, node) && node_set_add(now->nodes, node) != BG_OK)
             return; /* without memory: the others will do */
-}
-
-static void release_node(const struct config_receiver *r, struct slice node)
-{
-    if (r->o.release)
-        r->o.release(r->o.ctx, node);
-}
-
-/* Takes out the oldest of the later ones, when they are as many as there may be. */
-static struct slice make_room(struct pushed *p)
-{
-    if (p->nodes_count - p->named < PUSHERS_MAX)
-        return SLICE_NONE;
-    struct slice gone = p->node[p->named];
-    p->nodes_count--;
-    memmove(&p->node[p->named], &p->node[p->named + 1], (p->nodes_count - p->named) * sizeof(*p->node));
-    return gone;
+    }
 }
 
 void pushed_join(struct config_receiver *r, struct pushed *p, struct slice pusher)
 {
-    if (pushed_serves(p, pusher))
+    uint32_t before = p->nodes->count;
+    /* Without memory the others go on serving it. */
+    if (node_set_add(p->nodes, pusher) != BG_OK || p->nodes->count == before)
         return;
-    struct slice gone = make_room(p);
-    if (add_node(p, pusher) && r->o.connect) /* without memory the others go on serving it */
-        r->o.connect(r->o.ctx, pusher);
+    if (p->nodes->count - p->named > PUSHERS_MAX)
+        node_set_remove(p->nodes, p->named);
     pushed_follow_pull(r, p);
     pushed_changed(r);
-    if (gone.ptr) /* last: by now nobody pulls from it for this service */
-        release_node(r, gone);
-    free_name(gone);
-}
-
-void pushed_connect(struct config_receiver *r, const struct pushed *p)
-{
-    for (uint32_t i = 0; r->o.connect && i < p->nodes_count; i++)
-        r->o.connect(r->o.ctx, p->node[i]);
-}
-
-void pushed_release(struct config_receiver *r, const struct pushed *p)
-{
-    for (uint32_t i = 0; p && i < p->nodes_count; i++)
-        release_node(r, p->node[i]);
 }
 
 /* ---- pulling what was pushed ---- */
@@ -197,8 +142,8 @@ static int start_pull(struct config_receiver *r, const struct pushed *p, struct 
     const struct push_config *pc = &p->config;
     struct service_config s = {
         .service = pc->service,
-        .nodes = p->node,
-        .nodes_count = p->nodes_count,
+        .nodes = p->nodes->nodes,
+        .nodes_count = p->nodes->count,
         .module = name_of(pc->field[PUSH_MODULE]),
         .function = name_of(pc->field[PUSH_FUNCTION]),
         .args = term_is_nil(pc->field[PUSH_ARGS]) ? SLICE_NONE : pc->field[PUSH_ARGS],

@@ -47,41 +47,9 @@ static bool find_service(const struct config_api *a, struct slice service, struc
     return false;
 }
 
-/* The nodes of a service that is about to change or to go, whose names go with it. */
-struct former_nodes {
-    struct arena memory;
-    struct slice *at;
-    uint32_t count;
-};
-
-/* None for a service that is not there. BG_ENOMEM; former_release() follows in any case. */
-static int former_keep(const struct config_api *a, struct slice service, struct former_nodes *f, struct err *e)
-{
-    struct config_puller_status status;
-    *f = (struct former_nodes){.count = 0};
-    arena_init(&f->memory);
-    if (!find_service(a, service, &status))
-        return BG_OK;
-    f->at = arena_array(&f->memory, status.config->nodes_count, sizeof(*f->at));
-    for (uint32_t i = 0; f->at && i < status.config->nodes_count; i++) {
-        f->at[f->count] = arena_copy(&f->memory, status.config->nodes[i]);
-        f->count += f->at[f->count].ptr != NULL;
-    }
-    return f->count == status.config->nodes_count ? BG_OK : err_set(e, BG_ENOMEM, 0, "out of memory");
-}
-
-/* Those that nobody names any more are not looked for any more; with changed false, all stay as they are. */
-static void former_release(const struct config_api *a, struct former_nodes *f, bool changed)
-{
-    for (uint32_t i = 0; changed && i < f->count; i++)
-        a->release(a->ctx, f->at[i]);
-    arena_fini(&f->memory);
-}
-
 static int add_service(const struct config_api *a, struct slice term, struct err *e)
 {
     struct slice *nodes = NULL;
-    struct former_nodes former;
     struct service_config c = {
         .service = fun_config_field_text(term, "service"),
         .module = fun_config_field_text(term, "module"),
@@ -92,16 +60,13 @@ static int add_service(const struct config_api *a, struct slice term, struct err
         .version_args = args_of(term, "version_args"),
         .start = PULL_ADDED,
     };
-    int rc = former_keep(a, c.service, &former, e);
-    if (rc == BG_OK && !read_nodes(term, &nodes, &c.nodes_count))
+    int rc = BG_OK;
+    if (!read_nodes(term, &nodes, &c.nodes_count))
         rc = err_set(e, BG_EINVAL, 0, "service %s: nodes must be a list of 1 to %d node names", log_text(c.service),
                      FUN_CONFIG_LIST_MAX);
     c.nodes = nodes;
     if (rc == BG_OK)
         rc = config_puller_add(a->puller, &c, e);
-    for (uint32_t i = 0; rc == BG_OK && i < c.nodes_count; i++)
-        a->connect(a->ctx, nodes[i]);
-    former_release(a, &former, rc == BG_OK);
     free(nodes);
     return rc;
 }
@@ -109,12 +74,9 @@ static int add_service(const struct config_api *a, struct slice term, struct err
 /* S-061: gone, or was not there. */
 static int delete_service(const struct config_api *a, struct slice term, struct err *e)
 {
-    struct former_nodes former;
-    struct slice service = fun_config_field_text(term, "service");
-    int rc = former_keep(a, service, &former, e);
-    bool gone = rc == BG_OK && config_puller_delete(a->puller, service) == BG_OK;
-    former_release(a, &former, gone);
-    return rc;
+    (void)e;
+    config_puller_delete(a->puller, fun_config_field_text(term, "service"));
+    return BG_OK;
 }
 
 /* add/1 and delete/1. Every item is looked at before the first is taken. What then cannot be taken raises ArgumentError
@@ -162,9 +124,9 @@ static void put_config(const struct config_api *a, const struct config_puller_st
     pair_atom(out, "__struct__", struct_name);
     pair_binary(out, "service", c->service);
     pair_key(out, "nodes");
-    term_put_list(out, c->nodes_count);
-    for (uint32_t i = 0; i < c->nodes_count; i++)
-        term_put_atom_slice(out, c->nodes[i]);
+    term_put_list(out, status->nodes->count);
+    for (uint32_t i = 0; i < status->nodes->count; i++)
+        term_put_atom_slice(out, status->nodes->nodes[i]);
     term_put_nil(out); /* there is at least one node */
     pair_name(out, "module", c->module);
     pair_name(out, "function", c->function);

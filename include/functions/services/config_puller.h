@@ -8,6 +8,7 @@
 
 #include "base/call.h"
 #include "base/timers.h"
+#include "cluster/discovery/node_set.h"
 #include "functions/rules/config_db.h"
 #include "functions/rules/config_failed.h"
 #include "functions/rules/mfa_rules.h"
@@ -26,7 +27,7 @@ enum pull_start {
 /* One service to pull from (F-080). Strings are copied by config_puller_add(). */
 struct service_config {
     struct slice service;
-    struct slice *nodes;
+    struct slice *nodes; /* name@host or name@host:port; NULL in a status, which has the set */
     uint32_t nodes_count;
     struct slice module; /* 'Elixir.MyApp.Supporter' */
     struct slice function;
@@ -41,6 +42,7 @@ struct service_config {
 struct config_puller_options {
     struct slice self;    /* this node's name */
     struct call_ops call; /* remote_calls_ops(): the pulls' way of calling */
+    struct node_registry *nodes;
     struct timers *timers;
     struct metrics *metrics;
     struct config_db *db;
@@ -69,6 +71,7 @@ int config_puller_delete(struct config_puller *p, struct slice service);
 /* What is known of one service, for status and diagnostics (S-060). Borrowed until the loop turns. */
 struct config_puller_status {
     const struct service_config *config;
+    const struct node_set *nodes;
     struct slice version;   /* the term its version function gave; empty: none stored */
     struct slice node;      /* that delivered last; empty: none yet */
     uint32_t failures;      /* failed rounds in a row */
@@ -80,8 +83,6 @@ struct config_puller_status {
 };
 /* Every service, in the order they were added: start with *pos = 0. False at the end. */
 bool config_puller_next(const struct config_puller *p, size_t *pos, struct config_puller_status *s);
-/* A link came up: services on that node are pulled now, from it first. */
-void config_puller_link_up(struct config_puller *p, struct slice node);
 /* Whether the node is connected, as the puller sees it. */
 bool config_puller_node_up(const struct config_puller *p, struct slice node);
 /* All services now; force forgets the stored versions first (S-053). Resets the timers. */

@@ -19,6 +19,7 @@ struct push_rule {
 /* What is not copied must outlive the receiver. */
 struct config_receiver_options {
     struct slice self; /* this node's name */
+    struct node_registry *nodes;
     struct config_db *db;
     struct config_failed *failed;
     struct config_puller *puller; /* for services that name the function to pull by (S-026) */
@@ -31,8 +32,6 @@ struct config_receiver_options {
     struct timers *timers;                         /* for pushes in pieces; NULL: all are taken at once */
     struct telemetry *telemetry;                   /* NULL: no events are made */
     struct function_checks *checks;                /* NULL: nobody looks whether the functions exist */
-    void (*connect)(void *ctx, struct slice node); /* told every node of a pushed service; NULL: nobody is */
-    void (*release)(void *ctx, struct slice node); /* told every node of one that is replaced or deleted, afterwards */
     void (*changed)(void *ctx);                    /* told after each accepted push and each delete; NULL: nobody is */
     void *ctx;
 };
@@ -79,10 +78,8 @@ void config_receiver_put_services(const struct config_receiver *r, struct buf *o
 /* S-043: forgets the service, removes the functions it pushed (want) and what was pulled for it since. Any term; a
  * service that is not there is fine. */
 void config_receiver_delete(struct config_receiver *r, struct slice service);
-/* True when the node serves a service that was pushed. */
-bool config_receiver_names_node(const struct config_receiver *r, struct slice node);
-/* Node i, from 0, of those that serve a pushed service; false: there are no more. Borrowed until the next change. */
-bool config_receiver_node(const struct config_receiver *r, struct slice service, uint32_t i, struct slice *node);
+/* Returns the nodes that serve a pushed service, or NULL if there is none of that name. Borrowed until the next change. */
+const struct node_set *config_receiver_nodes(const struct config_receiver *r, struct slice service);
 /* One pushed service, for showing it: start with *pos = 0; false at the end. Borrowed until the next change. */
 struct config_receiver_status {
     struct slice service;

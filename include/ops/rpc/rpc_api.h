@@ -25,10 +25,6 @@ struct config_api {
     const struct mfa_rules *rules; /* NULL: the deny list alone */
     struct telemetry *telemetry;   /* NULL: no events are made */
     struct rpc_later *later;       /* for large pushes */
-    /* Told the nodes of services that are added, and afterwards of those that are replaced or deleted. */
-    void (*connect)(void *ctx, struct slice node);
-    void (*release)(void *ctx, struct slice node);
-    void *ctx;
 };
 struct rpc_group rpc_config_db(struct config_api *a);
 struct rpc_group rpc_config_failed(struct config_api *a);

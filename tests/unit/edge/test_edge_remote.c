@@ -3,6 +3,7 @@
  * and what configuration alone decides about joins. The service is this file: a call waits until the test answers it.
  */
 #include "edge_harness.h"
+#include "cluster/discovery/node_set.h"
 #include "term_text.h"
 
 #include "edge/authenticate.h"
@@ -98,7 +99,8 @@ static const char *argument(uint32_t call, uint32_t i)
 
 /* --- the rig ------------------------------------------------------------------------------------------------------ */
 
-static const struct slice nodes[] = {SLICE_LIT("down@h"), SLICE_LIT("up@h")};
+static struct slice names[] = {SLICE_LIT("down@h"), SLICE_LIT("up@h")};
+static const struct node_set nodes = {.nodes = names, .count = ARRAY_SIZE(names)};
 static struct auth_method method;
 static struct rig r;
 
@@ -119,7 +121,7 @@ static int begin(void **state)
         .user_id_path = "user_id",
         .roles_path = "roles",
         .device_id_path = "device_id",
-        .remote = {"Elixir.MyApp.Auth", "connect", nodes, ARRAY_SIZE(nodes), 4000, 0},
+        .remote = {"Elixir.MyApp.Auth", "connect", &nodes, 4000, 0},
     };
     return 0;
 }
@@ -133,7 +135,7 @@ static void ask_to_connect(void)
 
 static void ask_to_join(void)
 {
-    r.channels[0].join = (struct remote_function){"Elixir.MyApp.Auth", "join", nodes, ARRAY_SIZE(nodes), 3000, 0};
+    r.channels[0].join = (struct remote_function){"Elixir.MyApp.Auth", "join", &nodes, 3000, 0};
 }
 
 static int end(void **state)
@@ -494,7 +496,7 @@ static void ask_about_origins(void)
     term_put_int(&origin_args, 7);
     r.socket.origin_check = ORIGIN_FUNCTION;
     r.socket.origin_function =
-        (struct remote_function){"Elixir.MyApp.Auth", "origin_allowed?", nodes, ARRAY_SIZE(nodes), 2000, 0};
+        (struct remote_function){"Elixir.MyApp.Auth", "origin_allowed?", &nodes, 2000, 0};
     r.socket.origin_args = buf_slice(&origin_args);
     r.socket.origin_args_count = 2;
     rig_start(&r);

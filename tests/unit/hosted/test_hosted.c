@@ -11,7 +11,7 @@ static struct dist_link *l;
 static void link_up(void)
 {
     l = fake_link_up(0, "svc@h");
-    hosted_link_up(w.h, l);
+    node_registry_notify(&w.registry, dist_link_node(l), true, l);
 }
 
 /* All questions are answered, and time passes for further ones. */

@@ -26,6 +26,7 @@ struct fixture {
     struct config_failed *failed;
     struct metrics metrics;
     struct timers timers;
+    struct node_registry nodes;
     struct fake_call calls[CALLS_MAX];
     unsigned count;    /* calls begun in all */
     unsigned answered; /* calls that the test has dealt with */
@@ -96,6 +97,7 @@ static int setup(void **state)
     timers_init(&f->timers, 1);
     buf_init(&f->out, 0);
     buf_init(&f->b, 0);
+    node_registry_init(&f->nodes, NULL, NULL, NULL);
     f->up = "";
     f->db = config_db_new(&f->metrics, 100000);
     f->failed = config_failed_new(100);
@@ -106,6 +108,7 @@ static int setup(void **state)
                  .commit = fake_commit,
                  .abort = fake_abort,
                  .cancel = fake_cancel},
+        .nodes = &f->nodes,
         .timers = &f->timers,
         .metrics = &f->metrics,
         .db = f->db,
@@ -243,9 +246,9 @@ static void pull_begins_when_a_link_comes_up(void **state)
     expect_no_call(f);
     assert_int_equal(config_puller_progress(f->p).untried, 1);
     f->up = "a@h";
-    config_puller_link_up(f->p, SLICE_LIT("other@h"));
+    node_registry_notify(&f->nodes, SLICE_LIT("other@h"), true, NULL);
     expect_no_call(f);
-    config_puller_link_up(f->p, SLICE_LIT("a@h"));
+    node_registry_notify(&f->nodes, SLICE_LIT("a@h"), true, NULL);
     answer(f, "a@h", VERSION, "\"1.0.0\"");
     struct fake_call *c = &f->calls[f->answered];
     assert_int_equal(c->timeout_us, 5000000);
@@ -397,7 +400,7 @@ static void failed_rounds_back_off_and_keep_the_functions(void **state)
     assert_true(known(f, "user", "get"));
     /* the link coming back ends the waiting, and begins anew */
     f->up = "a@h";
-    config_puller_link_up(f->p, SLICE_LIT("a@h"));
+    node_registry_notify(&f->nodes, SLICE_LIT("a@h"), true, NULL);
     end_call(f, "a@h", CONFIGS, CALL_EXIT, "{:undef, []}");
     run_ms(f, 500);
     pull_good(f, "get/M put/M");
@@ -417,7 +420,7 @@ static void node_that_has_just_booted_is_asked_again_soon(void **state)
     answer(f, "a@h", VERSION, "1");
     pull_good(f, "get/M");
     f->up = "a@h b@h";
-    config_puller_link_up(f->p, SLICE_LIT("b@h"));
+    node_registry_notify(&f->nodes, SLICE_LIT("b@h"), true, NULL);
     static const uint64_t waits[] = {500, 1000, 2000};
     for (size_t i = 0; i < ARRAY_SIZE(waits); i++) { /* the other one is well all the time */
         end_call(f, "b@h", VERSION, CALL_EXIT, "{:undef, []}");
@@ -456,7 +459,7 @@ static void what_another_node_still_offers_stays(void **state)
         answer(f, "b@h", CONFIGS, offer("get/M put/M"));
         answer(f, "b@h", LOADED, "true");
         f->up = "a@h b@h";
-        config_puller_link_up(f->p, SLICE_LIT("a@h"));
+        node_registry_notify(&f->nodes, SLICE_LIT("a@h"), true, NULL);
         for (int rounds = 0; rounds < 12; rounds++) {
             while (f->answered < f->count) {
                 struct fake_call *c = &f->calls[f->answered];
@@ -729,7 +732,7 @@ static void node_that_came_up_during_a_failed_round_is_asked(void **state)
     add_service(f, "user", false, "a@h", "b@h");
     run_ms(f, 0);
     f->up = "b@h";
-    config_puller_link_up(f->p, SLICE_LIT("b@h"));
+    node_registry_notify(&f->nodes, SLICE_LIT("b@h"), true, NULL);
     end_call(f, "a@h", CONFIGS, CALL_NODEDOWN, NULL);
     answer(f, "b@h", CONFIGS, offer("get/M"));
     answer(f, "b@h", LOADED, "true");
@@ -833,7 +836,7 @@ static void a_service_is_awaited_for_a_minute_once_its_node_answers(void **state
     run_ms(f, 600000); /* away: it may come at any time */
     assert_true(config_puller_awaits(f->p, SLICE_LIT("user")));
     f->up = "a@h";
-    config_puller_link_up(f->p, SLICE_LIT("a@h"));
+    node_registry_notify(&f->nodes, SLICE_LIT("a@h"), true, NULL);
     for (uint32_t ms = 0; ms < 120000; ms += 500) {
         if (f->answered < f->count)
             end_call(f, "a@h", CONFIGS, CALL_EXIT, "{:undef, []}");

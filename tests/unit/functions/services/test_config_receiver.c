@@ -15,6 +15,7 @@ struct fixture {
     struct config_puller *puller;
     struct metrics metrics;
     struct timers timers;
+    struct node_registry nodes;
     struct buf term, configs, item, options, out, want;
     char connected[512]; /* nodes told to stay connected, blank separated */
     char released[512];  /* nodes that no push names any more */
@@ -27,19 +28,19 @@ static bool node_up(void *ctx, struct slice node)
     return f->up && slice_is(node, f->up);
 }
 
-static void remember_node(void *ctx, struct slice node)
+static int remember_node(void *ctx, struct slice node)
 {
     struct fixture *f = ctx;
     size_t n = strlen(f->connected);
     snprintf(f->connected + n, sizeof(f->connected) - n, "%s%.*s", n ? " " : "", (int)node.len, node.ptr);
+    return BG_OK;
 }
 
 static void forget_node(void *ctx, struct slice node)
 {
     struct fixture *f = ctx;
     size_t n = strlen(f->released);
-    if (!config_receiver_names_node(f->r, node))
-        snprintf(f->released + n, sizeof(f->released) - n, "%s%.*s", n ? " " : "", (int)node.len, node.ptr);
+    snprintf(f->released + n, sizeof(f->released) - n, "%s%.*s", n ? " " : "", (int)node.len, node.ptr);
 }
 
 static void make_receiver(struct fixture *f)
@@ -54,9 +55,11 @@ static int setup(void **state)
     static struct fixture f;
     f = (struct fixture){0};
     timers_init(&f.timers, 1000);
+    node_registry_init(&f.nodes, remember_node, forget_node, &f);
     f.db = config_db_new(&f.metrics, 1000);
     f.failed = config_failed_new(20);
     struct config_puller_options po = {.call = {.ctx = &f, .node_up = node_up},
+                                       .nodes = &f.nodes,
                                        .timers = &f.timers,
                                        .metrics = &f.metrics,
                                        .db = f.db,
@@ -67,8 +70,7 @@ static int setup(void **state)
                                            .failed = f.failed,
                                            .puller = f.puller,
                                            .metrics = &f.metrics,
-                                           .connect = remember_node,
-                                           .release = forget_node,
+                                           .nodes = &f.nodes,
                                            .ctx = &f};
     struct buf *all[] = {&f.term, &f.configs, &f.item, &f.options, &f.out, &f.want};
     for (size_t i = 0; i < ARRAY_SIZE(all); i++)
@@ -579,8 +581,9 @@ static void nodes_that_nobody_names_any_more_are_released(void **state)
 static void assert_served_by(struct fixture *f, const char *service, const char *nodes)
 {
     char text[512] = "";
-    struct slice node;
-    for (uint32_t i = 0; config_receiver_node(f->r, slice_str(service), i, &node); i++) {
+    const struct node_set *set = config_receiver_nodes(f->r, slice_str(service));
+    for (uint32_t i = 0; set && i < set->count; i++) {
+        struct slice node = set->nodes[i];
         size_t n = strlen(text);
         snprintf(text + n, sizeof(text) - n, "%s%.*s", n ? " " : "", (int)node.len, node.ptr);
     }
@@ -623,15 +626,15 @@ static void those_that_push_the_same_version_serve_it_too(void **state)
 {
     struct fixture *f = *state;
     char name[16];
-    struct slice last;
     one(f, "b");
     for (int i = 0; i < 40; i++) { /* also where it names nobody else */
         snprintf(name, sizeof(name), "g%d@h", i);
         push_term_from(f, push_term(f, 1, "service: \"user\", nodes: [:gateway@h], config_version: \"0\""), NULL, name,
                        i ? "{:ok, :skipped, :version_matches}" : ACCEPTED);
     }
-    assert_true(config_receiver_node(f->r, SLICE_LIT("user"), 16, &last) && slice_is(last, "g39@h"));
-    assert_false(config_receiver_node(f->r, SLICE_LIT("user"), 17, &last));
+    const struct node_set *set = config_receiver_nodes(f->r, SLICE_LIT("user"));
+    assert_int_equal(set->count, 17);
+    assert_slice_is(set->nodes[16], "g39@h");
     no_configs(f);
     one(f, "a");
     push(f, 1, USER "\"1\"", NULL, ACCEPTED);
@@ -643,7 +646,6 @@ static void those_that_push_the_same_version_serve_it_too(void **state)
     const char *all = "svc@localhost n2@h n3@h n4@h n5@h n6@h n7@h n8@h n9@h n10@h n11@h n12@h n13@h n14@h n15@h n16@h n0@h";
     assert_served_by(f, "user", all);
     assert_string_equal(f->released, "n0@h n1@h"); /* the oldest made room */
-    assert_true(config_receiver_names_node(f->r, SLICE_LIT("n5@h")));
     size_t pos = 0;
     struct slice term;
     buf_reset(&f->out);
@@ -680,7 +682,9 @@ static void a_push_with_module_and_function_is_pulled_from_then_on(void **state)
     assert_non_null(c);
     assert_slice_is(c->module, "Elixir.MyApp.Supporter");
     assert_slice_is(c->function, "get_config");
-    assert_slice_is(c->nodes[0], "svc@localhost");
+    struct config_puller_status status;
+    assert_true(config_puller_next(f->puller, &(size_t){0}, &status));
+    assert_slice_is(status.nodes->nodes[0], "svc@localhost");
     assert_true(c->args.len == 0 || term_equal(c->args, SLICE_LIT("j")));
     assert_int_equal(config_puller_progress(f->puller).untried, 0);
     assert_int_equal(config_puller_progress(f->puller).total, 0);

@@ -14,6 +14,7 @@ static struct node_identity self;
 static struct config_api api;
 static struct node_api node_ctx;
 static struct rpc_table table;
+static struct node_registry nodes;
 static struct buf term, out, want, peers;
 
 static bool no_node_up(void *ctx, struct slice node)
@@ -23,10 +24,11 @@ static bool no_node_up(void *ctx, struct slice node)
     return false;
 }
 
-static void connect_node(void *ctx, struct slice name)
+static int connect_node(void *ctx, struct slice name)
 {
     (void)ctx;
     buf_printf(&peers, "+%.*s ", (int)name.len, name.ptr);
+    return BG_OK;
 }
 
 static void release_node(void *ctx, struct slice name)
@@ -45,17 +47,17 @@ static int setup(void **state)
     buf_init(&out, 0);
     buf_init(&want, 0);
     timers_init(&timers, 1000);
-    api = (struct config_api){.db = config_db_new(&metrics, 100),
-                              .failed = config_failed_new(10),
-                              .connect = connect_node,
-                              .release = release_node};
+    api = (struct config_api){.db = config_db_new(&metrics, 100), .failed = config_failed_new(10)};
+    node_registry_init(&nodes, connect_node, release_node, NULL);
     struct config_puller_options po = {.call = {.node_up = no_node_up},
+                                       .nodes = &nodes,
                                        .timers = &timers,
                                        .metrics = &metrics,
                                        .db = api.db,
                                        .failed = api.failed};
     api.puller = config_puller_new(&po);
-    struct config_receiver_options ro = {.db = api.db, .failed = api.failed, .puller = api.puller, .metrics = &metrics};
+    struct config_receiver_options ro = {
+        .nodes = &nodes, .db = api.db, .failed = api.failed, .puller = api.puller, .metrics = &metrics};
     api.receiver = config_receiver_new(&ro);
     log_set_level(LOG_ERROR);
     node_ctx = (struct node_api){.self = &self, .table = &table};
@@ -439,7 +441,7 @@ static void services_to_pull_from_are_shown_and_deleted(void **state)
     assert_term(field("api_list"), "%{}");
     buf_reset(&peers);
     expect(PULLER, "add", added, ":ok");
-    assert_slice_is(buf_slice(&peers), "+svc@localhost -svc@localhost "); /* who releases looks whether others name it */
+    assert_slice_is(buf_slice(&peers), "+svc@localhost "); /* the new service has the node, too */
     buf_reset(&peers);
     expect(PULLER, "delete", "[[" SERVICE("nodes: []") "]]", ":ok");
     assert_slice_is(buf_slice(&peers), "-svc@localhost ");

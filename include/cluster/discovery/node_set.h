@@ -1,0 +1,90 @@
+/*
+ * node_set.h: a named, changing set of nodes, and the one way to choose among them.
+ *
+ * Services, applications, PubSub, gateways and the connect, join and Origin functions each keep their nodes in a set.
+ * The registry knows all sets. It keeps the gateway connected to a node while any set has it, and it tells a set's
+ * owner when one of its nodes comes up or goes down. The module does no I/O.
+ */
+#ifndef BEAMGATE_NODE_SET_H
+#define BEAMGATE_NODE_SET_H
+
+#include "base/base.h"
+#include "base/list.h"
+
+struct dist_link;
+
+/* Keeps a connection to name@host or name@host:port from now on. It may be told the same node again. */
+typedef int node_connect_fn(void *ctx, struct slice address);
+/* Stops that, because no set has the node any more. */
+typedef void node_release_fn(void *ctx, struct slice node);
+
+struct node_registry {
+    node_connect_fn *connect;
+    node_release_fn *release;
+    void *ctx;
+    struct list sets;
+};
+
+/* The node at this index has come up or gone down. The link is valid during the call. */
+typedef void node_event_fn(void *owner, uint32_t index, bool up, struct dist_link *link);
+
+/* Owners read name, nodes and count. The names have no port, end with a zero byte, and stay until they are removed. */
+struct node_set {
+    const char *name;
+    struct slice *nodes;
+    uint32_t count;
+    struct node_registry *registry; /* NULL until node_set_start() */
+    struct list link;
+    node_event_fn *event;
+    void *owner;
+};
+
+/* Makes a registry without sets. Either function may be NULL. */
+void node_registry_init(struct node_registry *r, node_connect_fn *connect, node_release_fn *release, void *ctx);
+/* Frees the sets that nobody has freed, and releases no node. */
+void node_registry_fini(struct node_registry *r);
+/* Passes the event to the owner of every set that has the node. An owner must not free a set from there. */
+void node_registry_notify(struct node_registry *r, struct slice node, bool up, struct dist_link *link);
+
+/* Returns an empty set, or NULL without memory. The name is copied; it says in messages whose nodes these are. */
+struct node_set *node_set_new(struct slice name) MUST_CHECK;
+/* Releases the nodes that no other set has. NULL is allowed. */
+void node_set_free(struct node_set *set);
+/* Appends name@host or name@host:port, unless the set has that node. A started set connects to it, and keeps it also if
+ * that is refused. Returns BG_OK or BG_ENOMEM. */
+int node_set_add(struct node_set *set, struct slice address) MUST_CHECK;
+/* Removes the node at this index. Those behind it move up. */
+void node_set_remove(struct node_set *set, uint32_t index);
+/* Returns the index of the node, or the count of the set if it is not there. */
+uint32_t node_set_find(const struct node_set *set, struct slice node);
+/* Enters the set into the registry and connects to its nodes. If a node is refused, the set is started
+ * all the same, and the result and *e (which may be NULL) tell of that node. */
+int node_set_start(struct node_set *set, struct node_registry *r, struct err *e);
+/* Tells the owner of the events that come after this call. */
+void node_set_watch(struct node_set *set, node_event_fn *event, void *owner);
+/* Returns a started set of the addresses that an option lists, or NULL with *e. The registry frees it at its end. */
+struct node_set *node_set_of(struct node_registry *r, const char *name, char *const *addresses, uint32_t count,
+                             struct err *e) MUST_CHECK;
+
+/* A search goes once around the set, beginning at first. It can be continued after a node has failed later. */
+struct node_search {
+    uint32_t first;
+    uint32_t passed;
+};
+
+/* Returns what it costs to use the node at this index. A cost of 0 ends the search, so that the function may begin to
+ * use the node at once. */
+typedef uint64_t node_cost_fn(void *ctx, uint32_t index);
+#define NODE_UNUSABLE UINT64_MAX
+
+/* Moves the search to the cheapest node that it has not passed, and to the earliest among equals. Returns false, with
+ * all nodes passed, if none is usable. */
+bool node_set_choose(const struct node_set *set, struct node_search *search, node_cost_fn *cost, void *ctx);
+
+/* Returns the index at which the search stands. The set must not be empty. */
+static inline uint32_t node_search_index(const struct node_set *set, const struct node_search *search)
+{
+    return (search->first + search->passed) % set->count;
+}
+
+#endif

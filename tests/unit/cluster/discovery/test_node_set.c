@@ -1,0 +1,133 @@
+/* Sets of nodes: who stays connected, who hears of a node, and which node is chosen. */
+#include "base/buf.h"
+#include "cluster/discovery/node_set.h"
+#include "unit.h"
+
+static struct node_registry registry;
+static struct buf seen;
+
+static int on_connect(void *ctx, struct slice address)
+{
+    (void)ctx;
+    buf_printf(&seen, "+%.*s ", (int)address.len, address.ptr);
+    return slice_is(address, "far@h") ? BG_EINVAL : BG_OK;
+}
+
+static void on_release(void *ctx, struct slice node)
+{
+    (void)ctx;
+    buf_printf(&seen, "-%.*s ", (int)node.len, node.ptr);
+}
+
+static void on_event(void *owner, uint32_t index, bool up, struct dist_link *link)
+{
+    const struct node_set *set = owner;
+    (void)link;
+    buf_printf(&seen, "%s:%s:%s ", set->name, set->nodes[index].ptr, up ? "up" : "down");
+}
+
+static void expect_seen(const char *text)
+{
+    assert_slice_is(buf_slice(&seen), text);
+    buf_reset(&seen);
+}
+
+static struct node_set *start(const char *name, const char *first, const char *second)
+{
+    struct node_set *set = node_set_new(slice_str(name));
+    assert_int_equal(node_set_add(set, slice_str(first)), BG_OK);
+    assert_int_equal(node_set_add(set, slice_str(second)), BG_OK);
+    node_set_watch(set, on_event, set);
+    assert_int_equal(node_set_start(set, &registry, NULL), BG_OK);
+    return set;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    buf_init(&seen, 0);
+    node_registry_init(&registry, on_connect, on_release, NULL);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    node_registry_fini(&registry);
+    buf_fini(&seen);
+    return 0;
+}
+
+static void a_node_is_released_by_the_last_set_that_has_it(void **state)
+{
+    (void)state;
+    struct node_set *users = start("users", "a@h:9100", "b@h"), *chat = start("chat", "a@h", "c@h");
+    expect_seen("+a@h:9100 +b@h +a@h +c@h ");
+    node_set_free(users);
+    expect_seen("-b@h ");
+    assert_int_equal(node_set_add(chat, SLICE_LIT("d@h")), BG_OK);
+    assert_int_equal(node_set_add(chat, SLICE_LIT("c@h:1")), BG_OK);
+    node_set_remove(chat, 0);
+    expect_seen("+d@h -a@h ");
+    assert_int_equal(chat->count, 2);
+    assert_int_equal(node_set_find(chat, SLICE_LIT("d@h")), 1);
+}
+
+static void only_sets_that_have_a_node_hear_of_it(void **state)
+{
+    (void)state;
+    start("users", "a@h:9100", "b@h");
+    start("chat", "c@h", "a@h");
+    buf_reset(&seen);
+    node_registry_notify(&registry, SLICE_LIT("a@h"), true, NULL);
+    node_registry_notify(&registry, SLICE_LIT("b@h"), false, NULL);
+    node_registry_notify(&registry, SLICE_LIT("x@h"), true, NULL);
+    expect_seen("users:a@h:up chat:a@h:up users:b@h:down ");
+}
+
+static void a_refused_node_is_named_with_its_option(void **state)
+{
+    (void)state;
+    char near[] = "a@h", far[] = "far@h", *addresses[] = {near, far};
+    struct err e;
+    assert_null(node_set_of(&registry, "pubsub.nodes", addresses, 2, &e));
+    assert_string_equal(e.text, "pubsub.nodes: cannot stay connected to the node far@h");
+    expect_seen("+a@h +far@h -a@h -far@h ");
+}
+
+static uint64_t cost_in(void *costs, uint32_t index)
+{
+    buf_printf(&seen, "%u ", index);
+    return ((const uint64_t *)costs)[index];
+}
+
+static void the_cheapest_node_is_chosen_and_a_free_one_at_once(void **state)
+{
+    (void)state;
+    const struct node_set set = {.count = 4};
+    uint64_t loads[] = {2, NODE_UNUSABLE, 5, 2}, willing[] = {0, 0, NODE_UNUSABLE, NODE_UNUSABLE};
+    struct node_search search = {.first = 2};
+    assert_true(node_set_choose(&set, &search, cost_in, loads));
+    assert_int_equal(node_search_index(&set, &search), 3);
+    expect_seen("2 3 0 1 ");
+    search = (struct node_search){.first = 2};
+    for (uint32_t expected = 0; expected < 2; expected++, search.passed++) {
+        assert_true(node_set_choose(&set, &search, cost_in, willing));
+        assert_int_equal(node_search_index(&set, &search), expected);
+    }
+    assert_false(node_set_choose(&set, &search, cost_in, willing));
+    expect_seen("2 3 0 1 ");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_node_is_released_by_the_last_set_that_has_it),
+        TEST(only_sets_that_have_a_node_hear_of_it),
+        TEST(a_refused_node_is_named_with_its_option),
+        TEST(the_cheapest_node_is_chosen_and_a_free_one_at_once),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
