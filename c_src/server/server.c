@@ -1,18 +1,11 @@
 /*
- * server.c: puts the parts together, runs the loop, and takes everything apart again.
+ * server.c: puts the parts together, and takes them apart again. loop.c runs them, and drain.c stops them in order.
  *
- * One turn of the loop: due timers, then what the turn before has gathered for other nodes and for clients is written
- * out, then wait, then the clock, then whatever libuv has. So a request costs no system call of its own, and
- * every callback sees the present time: libuv has no hook between its wait and its callbacks, hence the wait
- * is here, on libuv's own descriptor, and libuv itself never waits.
- *
- * Invariant: after server_new() every member exists until server_free(); ending begins in exactly one
- * place, begin_drain(). What the parts mean to each other is in their headers; nothing is decided here but order.
+ * Invariant: after server_new() every member exists until server_free(). What the parts mean to each other is in their
+ * headers; nothing is decided here but order.
  */
-#define _GNU_SOURCE
 #include "server_state.h"
 
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,7 +24,7 @@
 #include "ports.h"
 
 /* Descriptors beside the clients': links to other nodes, epmd, the log, libuv's own. */
-enum { FILES_BESIDE_CLIENTS = 1024, FAILED_CONFIGS_MAX = 1000, TIMERS_A_TURN = 1000 };
+enum { FILES_BESIDE_CLIENTS = 1024, FAILED_CONFIGS_MAX = 1000 };
 
 /* ---- between the parts --------------------------------------------------------------------------------- */
 
@@ -82,180 +75,6 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
     telemetry_link_down(s->telemetry_handlers, dist_link_handle(l));
     if (s->gateway)
         gateway_node_down(s->gateway, dist_link_node(l));
-}
-
-/* ---- ending -------------------------------------------------------------------------------------------- */
-
-/* server_run() returns at the end of this turn; the first reason to end is the exit code. */
-static void finish(struct server *s, int exit_code)
-{
-    if (!s->done)
-        s->exit_code = exit_code;
-    s->done = true;
-}
-
-static void on_left_cluster(void *ctx)
-{
-    struct server *s = ctx;
-    s->left_cluster = true;
-    finish(s, s->cut_short ? EXIT_FORCED : EXIT_STOPPED);
-}
-
-/* Clients first, then what other nodes have handed over, then what is to be told of them, then the cluster. */
-static void leave_when_idle(struct timer *t)
-{
-    enum { LOOK_US = 50000 };
-    struct server *s = container_of(t, struct server, leave_timer);
-    bool busy = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway) ||
-                (s->otlp && !otlp_finish(s->otlp));
-    if (busy && timer_arm_in(&s->timers, t, LOOK_US) == BG_OK)
-        return;
-    log_info("server", "all requests answered, leaving the cluster", "");
-    presences_goodbye(s->presences);
-    process_end_all(s->processes, "shutdown"); /* D-17: monitors fire before the link goes */
-    cluster_stop(s->cluster, on_left_cluster, s);
-}
-
-static void on_clients_gone(void *ctx)
-{
-    struct server *s = ctx;
-    s->leave_timer.fn = leave_when_idle;
-    leave_when_idle(&s->leave_timer);
-}
-
-/* What the end waits for next, and what happens when it does not come. */
-static void wait_in_drain(struct server *s, uint32_t ms, void (*fn)(struct timer *t))
-{
-    s->drain_timer.fn = fn;
-    if (timer_arm_in(&s->timers, &s->drain_timer, (uint64_t)ms * 1000) != BG_OK)
-        finish(s, EXIT_FORCED);
-}
-
-static void on_drain_over(struct timer *t)
-{
-    struct server *s = container_of(t, struct server, drain_timer);
-    log_warning("server", "stopping before all is closed: drain.timeout_ms is over", "connections=%u",
-                edge_connections(s->edge));
-    finish(s, EXIT_FORCED);
-}
-
-/* Clients whose requests still run are told to go elsewhere like the others, and get a moment to hear it. */
-static void on_drain_timeout(struct timer *t)
-{
-    enum { LAST_WORD_MS = 1000 };
-    struct server *s = container_of(t, struct server, drain_timer);
-    uint32_t busy = edge_drain_rest(s->edge), handed_over = executor_count(s->executor);
-    uint32_t left = gateway_lines_end(s->gateway);
-    if (busy + handed_over + left == 0) {
-        on_drain_over(t);
-        return;
-    }
-    s->cut_short = true;
-    executor_end_all(s->executor);
-    log_warning("server", "giving up requests that still run: drain.timeout_ms is over",
-                "clients=%u handed_over=%u without_channel=%u", busy, handed_over, left);
-    wait_in_drain(s, LAST_WORD_MS, on_drain_over);
-}
-
-static void close_clients(struct timer *t)
-{
-    struct server *s = container_of(t, struct server, drain_timer);
-    const struct drain_settings *d = &s->live->drain;
-    server_notify("STOPPING=1"); /* for systemd there is no way back from here */
-    log_info("server", "closing clients with 1012, each when its requests are answered", "connections=%u in_flight=%u batch=%u "
-             "interval_ms=%u", edge_connections(s->edge), gateway_in_flight(s->gateway), d->batch, d->interval_ms);
-    wait_in_drain(s, d->timeout_ms, on_drain_timeout);
-    executor_close(s->executor);
-    relay_groups_leave(s->relay_groups);
-    edge_drain(s->edge, d->batch, d->interval_ms, on_clients_gone, s);
-}
-
-/* The only way to an orderly end. /ready says no from here on, so that a load balancer looks elsewhere; all else goes on
- * until it has had time to. systemd is told how long it takes, whatever TimeoutStopSec says. */
-static void begin_drain(struct server *s)
-{
-    enum { LEAVING_MS = 10000 };
-    const struct drain_settings *d = &s->live->drain;
-    char text[96];
-    s->facts.draining = true;
-    snprintf(text, sizeof(text), "EXTEND_TIMEOUT_USEC=%llu",
-             ((unsigned long long)d->delay_ms + d->timeout_ms + LEAVING_MS) * 1000);
-    server_notify(text);
-    if (d->delay_ms == 0) {
-        close_clients(&s->drain_timer);
-        return;
-    }
-    log_info("server", "stopping: /ready answers 503 from now on", "delay_ms=%u", d->delay_ms);
-    wait_in_drain(s, d->delay_ms, close_clients);
-}
-
-/* Takes that back while it still waits for drain.delay_ms. */
-static bool stay_for_ctl(void *server)
-{
-    struct server *s = server;
-    if (!s->facts.draining || s->drain_timer.fn != close_clients || !timer_armed(&s->drain_timer))
-        return false;
-    timer_disarm(&s->timers, &s->drain_timer);
-    s->facts.draining = false;
-    log_info("server", "drain taken back, serving on", "");
-    return true;
-}
-
-void server_stop(struct server *s)
-{
-    if (!s->facts.draining) {
-        begin_drain(s);
-    } else if (!s->done) {
-        log_warning("server", "stopping at once: asked a second time", "connections=%u", edge_connections(s->edge));
-        finish(s, EXIT_FORCED);
-    }
-}
-
-/* ---- signals ------------------------------------------------------------------------------------------- */
-
-/* What there is to say is said in the log. */
-static void reload(struct server *s)
-{
-    struct reload_report report;
-    reload_report_init(&report);
-    int rc = server_reload(s, &report);
-    (void)rc;
-    reload_report_fini(&report);
-}
-
-const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
-
-static void on_signal(uv_signal_t *h, int signum)
-{
-    struct server *s = h->data;
-    if (signum == SIGUSR1)
-        diagnostics_log_state(&s->facts);
-    else if (signum == SIGHUP)
-        reload(s);
-    else
-        server_stop(s);
-}
-
-/* libuv hands signals to the loop: whatever they cause happens between two callbacks, never inside one. */
-static void start_signals(struct server *s)
-{
-    sigset_t taken;
-    sigemptyset(&taken);
-    for (unsigned i = 0; i < SERVER_SIGNALS; i++) {
-        assert_always(uv_signal_init(&s->loop, &s->signals[i]) == 0);
-        s->signals[i].data = s;
-        assert_always(uv_signal_start(&s->signals[i], on_signal, server_signals[i]) == 0);
-        sigaddset(&taken, server_signals[i]);
-    }
-    sigprocmask(SIG_UNBLOCK, &taken, NULL);
-    s->has_signals = true;
-}
-
-static void stop_signals(struct server *s)
-{
-    for (unsigned i = 0; s->has_signals && i < SERVER_SIGNALS; i++)
-        uv_close((uv_handle_t *)&s->signals[i], NULL);
-    s->has_signals = false;
 }
 
 /* ---- starting ------------------------------------------------------------------------------------------ */
@@ -788,7 +607,7 @@ static int start_ctl(struct server *s, struct err *e)
         .reload = reload_for_ctl,
         .disconnect = disconnect_for_ctl,
         .stop = stop_for_ctl,
-        .stay = stay_for_ctl,
+        .stay = server_stay,
         .puller = s->puller,
         .edge = s->edge,
         .group = s->config->control.group,
@@ -818,7 +637,7 @@ struct server *server_new(const struct server_config *config, const char *cookie
     limit_init(&s->limits, &s->metrics);
     server_apply_limits(s, config);
     if (handle_signals)
-        start_signals(s);
+        server_start_signals(s);
     if (start(s, cookie, e) != BG_OK || start_ctl(s, e) != BG_OK) {
         server_free(s);
         return NULL;
@@ -830,74 +649,6 @@ struct server *server_new(const struct server_config *config, const char *cookie
 uint16_t server_port(const struct server *s)
 {
     return edge_port(s->edge, 0);
-}
-
-/* ---- the loop ------------------------------------------------------------------------------------------ */
-
-/* Where many ask all the time, the loop is better woken for ten of them than for two: see gather.h. Also when libuv
- * would not wait: libwebsockets asks for one more turn after each that brought something, which then finds the next
- * two or three. */
-static void let_gather(struct server *s, uint64_t now_us)
-{
-    uint64_t turn_us = gather_turn_us(&s->gather, now_us), took_us = now_us - s->waited_us;
-    s->waited_us = now_us;
-    if (took_us >= turn_us)
-        return;
-    struct timespec pause = {.tv_nsec = (long)(turn_us - took_us) * 1000};
-    nanosleep(&pause, NULL);
-    s->waited_us = clock_now_us();
-}
-
-/* Until the earliest of libuv's and our own timers, or a descriptor. */
-static void wait_for_events(struct server *s)
-{
-    uv_update_time(&s->loop);
-    int uv_ms = uv_backend_timeout(&s->loop);
-    uint64_t now = clock_now_us(), next = timers_next(&s->timers);
-    histogram_add(&s->metrics.time[TIME_LOOP_LAG], loop_meter_end(&s->loop_meter, now));
-    uint64_t ours = next == UINT64_MAX ? UINT64_MAX : next > now ? next - now : 0;
-    uint64_t theirs = uv_ms < 0 ? UINT64_MAX : (uint64_t)uv_ms * 1000;
-    uint64_t wait_us = ours < theirs ? ours : theirs;
-    if (ours > GATHER_TURN_MAX_US)
-        let_gather(s, now);
-    if (wait_us > 0) {
-        struct pollfd fd = {.fd = uv_backend_fd(&s->loop), .events = POLLIN};
-        struct timespec ts = {(time_t)(wait_us / 1000000), (long)(wait_us % 1000000) * 1000};
-        ppoll(&fd, 1, wait_us == UINT64_MAX ? NULL : &ts, NULL);
-    }
-    s->timers.now_us = clock_now_us();
-    loop_meter_begin(&s->loop_meter, s->timers.now_us, next);
-}
-
-/* A name that another node holds is not worth trying again: D-07. */
-static void check_cluster(struct server *s)
-{
-    struct err e;
-    if (s->facts.draining || !cluster_failed(s->cluster, &e))
-        return;
-    log_error("server", "the node cannot join the cluster", "reason=\"%s\"", e.text);
-    finish(s, EXIT_FAILED);
-}
-
-/* Timers are bounded so that a burst of deadlines cannot keep the sockets waiting; the rest comes in the next turn. */
-static void turn(struct server *s)
-{
-    timers_run(&s->timers, s->timers.now_us, TIMERS_A_TURN);
-    check_cluster(s);
-    server_watch_start(s);
-    cluster_flush(s->cluster);
-    edge_flush(s->edge);
-    wait_for_events(s);
-    uv_run(&s->loop, UV_RUN_NOWAIT);
-}
-
-int server_run(struct server *s)
-{
-    s->timers.now_us = clock_now_us();
-    while (!s->done)
-        turn(s);
-    log_info("server", "stopped", "exit_code=%d", s->exit_code);
-    return s->exit_code;
 }
 
 /* ---- taking apart -------------------------------------------------------------------------------------- */
@@ -1001,7 +752,7 @@ void server_free(struct server *s)
     free_parts(s);
     server_free_sockets(s);
     node_registry_fini(&s->nodes);
-    stop_signals(s);
+    server_stop_signals(s);
     close_loop(s);
     certificates_end(s);
     free(s->trusted);

@@ -131,6 +131,16 @@ struct server {
     int exit_code;
 };
 
+/* loop.c */
+enum { TIMERS_A_TURN = 1000 };
+void server_start_signals(struct server *s);
+void server_stop_signals(struct server *s);
+/* Makes server_run() return at the end of this turn. The first call decides the exit code. */
+void server_finish(struct server *s, int exit_code);
+
+/* drain.c: cancels a drain that still waits for drain.delay_ms. Returns false when there is no such drain. */
+bool server_stay(void *server);
+
 /* peers.c: makes s->nodes, the registry of all node sets. */
 void server_init_peers(struct server *s);
 

@@ -1,0 +1,126 @@
+/*
+ * drain.c: the orderly end, which always starts in begin_drain(). The gateway waits for the load balancer, closes its
+ * clients, answers what other nodes have handed over, and leaves the cluster.
+ */
+#include "server_state.h"
+
+#include <stdio.h>
+
+#include "ops/admin/otlp.h"
+
+static void on_left_cluster(void *ctx)
+{
+    struct server *s = ctx;
+    s->left_cluster = true;
+    server_finish(s, s->cut_short ? EXIT_FORCED : EXIT_STOPPED);
+}
+
+/* The node stays in the cluster until the requests of other nodes are answered and the spans are exported. */
+static void leave_when_idle(struct timer *t)
+{
+    enum { LOOK_US = 50000 };
+    struct server *s = container_of(t, struct server, leave_timer);
+    bool busy = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway) || (s->otlp && !otlp_finish(s->otlp));
+    if (busy && timer_arm_in(&s->timers, t, LOOK_US) == BG_OK)
+        return;
+    log_info("server", "all requests answered, leaving the cluster", "");
+    presences_goodbye(s->presences);
+    process_end_all(s->processes, "shutdown"); /* Monitors fire before the link closes (D-17). */
+    cluster_stop(s->cluster, on_left_cluster, s);
+}
+
+static void on_clients_gone(void *ctx)
+{
+    struct server *s = ctx;
+    s->leave_timer.fn = leave_when_idle;
+    leave_when_idle(&s->leave_timer);
+}
+
+/* Arms the timeout of the next step of the drain. */
+static void wait_in_drain(struct server *s, uint32_t ms, void (*fn)(struct timer *t))
+{
+    s->drain_timer.fn = fn;
+    if (timer_arm_in(&s->timers, &s->drain_timer, (uint64_t)ms * 1000) != BG_OK)
+        server_finish(s, EXIT_FORCED);
+}
+
+static void on_drain_over(struct timer *t)
+{
+    struct server *s = container_of(t, struct server, drain_timer);
+    log_warning("server", "stopping before all is closed: drain.timeout_ms is over", "connections=%u",
+                edge_connections(s->edge));
+    server_finish(s, EXIT_FORCED);
+}
+
+/* Clients whose requests still run are closed like the others, and get a moment to receive the close frame. */
+static void on_drain_timeout(struct timer *t)
+{
+    enum { LAST_WORD_MS = 1000 };
+    struct server *s = container_of(t, struct server, drain_timer);
+    uint32_t busy = edge_drain_rest(s->edge), handed_over = executor_count(s->executor);
+    uint32_t left = gateway_lines_end(s->gateway);
+    if (busy + handed_over + left == 0) {
+        on_drain_over(t);
+        return;
+    }
+    s->cut_short = true;
+    executor_end_all(s->executor);
+    log_warning("server", "giving up requests that still run: drain.timeout_ms is over",
+                "clients=%u handed_over=%u without_channel=%u", busy, handed_over, left);
+    wait_in_drain(s, LAST_WORD_MS, on_drain_over);
+}
+
+static void close_clients(struct timer *t)
+{
+    struct server *s = container_of(t, struct server, drain_timer);
+    const struct drain_settings *d = &s->live->drain;
+    server_notify("STOPPING=1"); /* For systemd there is no way back from here. */
+    log_info("server", "closing clients with 1012, each when its requests are answered",
+             "connections=%u in_flight=%u batch=%u "
+             "interval_ms=%u",
+             edge_connections(s->edge), gateway_in_flight(s->gateway), d->batch, d->interval_ms);
+    wait_in_drain(s, d->timeout_ms, on_drain_timeout);
+    executor_close(s->executor);
+    relay_groups_leave(s->relay_groups);
+    edge_drain(s->edge, d->batch, d->interval_ms, on_clients_gone, s);
+}
+
+/* /ready answers 503 from here on, and everything else goes on until a load balancer has had time to notice. systemd
+ * is told how long the drain takes, whatever TimeoutStopSec says. */
+static void begin_drain(struct server *s)
+{
+    enum { LEAVING_MS = 10000 };
+    const struct drain_settings *d = &s->live->drain;
+    char text[96];
+    s->facts.draining = true;
+    snprintf(text, sizeof(text), "EXTEND_TIMEOUT_USEC=%llu",
+             ((unsigned long long)d->delay_ms + d->timeout_ms + LEAVING_MS) * 1000);
+    server_notify(text);
+    if (d->delay_ms == 0) {
+        close_clients(&s->drain_timer);
+        return;
+    }
+    log_info("server", "stopping: /ready answers 503 from now on", "delay_ms=%u", d->delay_ms);
+    wait_in_drain(s, d->delay_ms, close_clients);
+}
+
+bool server_stay(void *server)
+{
+    struct server *s = server;
+    if (!s->facts.draining || s->drain_timer.fn != close_clients || !timer_armed(&s->drain_timer))
+        return false;
+    timer_disarm(&s->timers, &s->drain_timer);
+    s->facts.draining = false;
+    log_info("server", "drain taken back, serving on", "");
+    return true;
+}
+
+void server_stop(struct server *s)
+{
+    if (!s->facts.draining) {
+        begin_drain(s);
+    } else if (!s->done) {
+        log_warning("server", "stopping at once: asked a second time", "connections=%u", edge_connections(s->edge));
+        server_finish(s, EXIT_FORCED);
+    }
+}

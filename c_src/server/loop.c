@@ -1,0 +1,125 @@
+/*
+ * loop.c: the event loop, and the signals that it handles.
+ *
+ * One turn runs the due timers, writes out what the turn before has produced for nodes and clients, waits, reads the
+ * clock, and runs libuv's callbacks. So a request costs no system call of its own, and every callback sees the present
+ * time. libuv has no hook between its wait and its callbacks, so the wait is here and libuv itself never waits.
+ */
+#define _GNU_SOURCE
+#include "server_state.h"
+
+#include <poll.h>
+#include <signal.h>
+
+#include "ops/diagnostics/diagnostics.h"
+
+const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
+
+static void on_signal(uv_signal_t *h, int signum)
+{
+    struct server *s = h->data;
+    if (signum == SIGUSR1) {
+        diagnostics_log_state(&s->facts);
+    } else if (signum == SIGHUP) {
+        struct reload_report report;
+        reload_report_init(&report);
+        (void)server_reload(s, &report); /* It logs its outcome itself. */
+        reload_report_fini(&report);
+    } else {
+        server_stop(s);
+    }
+}
+
+/* libuv hands signals to the loop: whatever they cause happens between two callbacks, never inside one. */
+void server_start_signals(struct server *s)
+{
+    sigset_t taken;
+    sigemptyset(&taken);
+    for (unsigned i = 0; i < SERVER_SIGNALS; i++) {
+        assert_always(uv_signal_init(&s->loop, &s->signals[i]) == 0);
+        s->signals[i].data = s;
+        assert_always(uv_signal_start(&s->signals[i], on_signal, server_signals[i]) == 0);
+        sigaddset(&taken, server_signals[i]);
+    }
+    sigprocmask(SIG_UNBLOCK, &taken, NULL);
+    s->has_signals = true;
+}
+
+void server_stop_signals(struct server *s)
+{
+    for (unsigned i = 0; s->has_signals && i < SERVER_SIGNALS; i++)
+        uv_close((uv_handle_t *)&s->signals[i], NULL);
+    s->has_signals = false;
+}
+
+void server_finish(struct server *s, int exit_code)
+{
+    if (!s->done)
+        s->exit_code = exit_code;
+    s->done = true;
+}
+
+/* Under load the loop pauses, so that one turn handles a batch of messages (see gather.h). It does so even when libuv
+ * would not wait, because libwebsockets asks for one more turn after each turn that brought something. */
+static void let_gather(struct server *s, uint64_t now_us)
+{
+    uint64_t turn_us = gather_turn_us(&s->gather, now_us), took_us = now_us - s->waited_us;
+    s->waited_us = now_us;
+    if (took_us >= turn_us)
+        return;
+    struct timespec pause = {.tv_nsec = (long)(turn_us - took_us) * 1000};
+    nanosleep(&pause, NULL);
+    s->waited_us = clock_now_us();
+}
+
+/* Waits until a descriptor is ready, or until the earliest timer of libuv or of ours is due. */
+static void wait_for_events(struct server *s)
+{
+    uv_update_time(&s->loop);
+    int uv_ms = uv_backend_timeout(&s->loop);
+    uint64_t now = clock_now_us(), next = timers_next(&s->timers);
+    histogram_add(&s->metrics.time[TIME_LOOP_LAG], loop_meter_end(&s->loop_meter, now));
+    uint64_t ours = next == UINT64_MAX ? UINT64_MAX : next > now ? next - now : 0;
+    uint64_t theirs = uv_ms < 0 ? UINT64_MAX : (uint64_t)uv_ms * 1000;
+    uint64_t wait_us = ours < theirs ? ours : theirs;
+    if (ours > GATHER_TURN_MAX_US)
+        let_gather(s, now);
+    if (wait_us > 0) {
+        struct pollfd fd = {.fd = uv_backend_fd(&s->loop), .events = POLLIN};
+        struct timespec ts = {(time_t)(wait_us / 1000000), (long)(wait_us % 1000000) * 1000};
+        ppoll(&fd, 1, wait_us == UINT64_MAX ? NULL : &ts, NULL);
+    }
+    s->timers.now_us = clock_now_us();
+    loop_meter_begin(&s->loop_meter, s->timers.now_us, next);
+}
+
+/* A name that another node holds is not worth trying again (D-07). */
+static void check_cluster(struct server *s)
+{
+    struct err e;
+    if (s->facts.draining || !cluster_failed(s->cluster, &e))
+        return;
+    log_error("server", "the node cannot join the cluster", "reason=\"%s\"", e.text);
+    server_finish(s, EXIT_FAILED);
+}
+
+/* Timers are bounded so that a burst of deadlines cannot keep the sockets waiting; the rest comes in the next turn. */
+static void turn(struct server *s)
+{
+    timers_run(&s->timers, s->timers.now_us, TIMERS_A_TURN);
+    check_cluster(s);
+    server_watch_start(s);
+    cluster_flush(s->cluster);
+    edge_flush(s->edge);
+    wait_for_events(s);
+    uv_run(&s->loop, UV_RUN_NOWAIT);
+}
+
+int server_run(struct server *s)
+{
+    s->timers.now_us = clock_now_us();
+    while (!s->done)
+        turn(s);
+    log_info("server", "stopped", "exit_code=%d", s->exit_code);
+    return s->exit_code;
+}
