@@ -4,8 +4,7 @@
  */
 #include "config/auth_setup.h"
 
-#include <errno.h>
-#include <stdio.h>
+#include "base/file.h"
 
 static const struct {
     const char *word;
@@ -40,13 +39,6 @@ static int read_secret(const struct auth_settings *from, struct buf *secret, str
     return rc;
 }
 
-static void wipe(struct buf *secret)
-{
-    if (secret->data)
-        explicit_bzero(secret->data, secret->cap);
-    buf_fini(secret);
-}
-
 static int make_phoenix_key(const struct auth_settings *from, struct auth_method *to, struct err *e)
 {
     const struct phoenix_key_rule rule = {from->key_iterations, from->key_length, from->key_digest};
@@ -55,26 +47,17 @@ static int make_phoenix_key(const struct auth_settings *from, struct auth_method
     int rc = read_secret(from, &secret, e);
     if (rc == BG_OK && phoenix_token_key(buf_slice(&secret), slice_str(from->salt), &rule, &to->key) != BG_OK)
         rc = err_set(e, BG_EINVAL, 0, "no key could be derived from the secret");
-    wipe(&secret);
+    file_wipe(&secret);
     return rc;
 }
 
 /* A whole file, of at most JWKS_BYTES_MAX bytes. */
 static int read_keys_file(const char *path, struct buf *out, struct err *e)
 {
-    enum { STEP = 4096 };
-    FILE *f = fopen(path, "re");
-    if (!f)
-        return err_set(e, BG_ESYS, 0, "%s: cannot be read: %s", path, strerror(errno));
-    for (size_t n = 1; n && buf_ok(out);) {
-        uint8_t *dst = buf_reserve(out, STEP);
-        n = dst ? fread(dst, 1, STEP, f) : 0;
-        out->len += n;
-    }
-    bool bad = ferror(f) || !buf_ok(out);
-    fclose(f);
+    struct err why;
+    int rc = file_read(path, JWKS_BYTES_MAX, out, NULL, &why);
     config_drop_byte_order_mark(out);
-    return bad ? err_set(e, BG_ESYS, 0, "%s: cannot be read, or is longer than %d bytes", path, JWKS_BYTES_MAX) : BG_OK;
+    return rc == BG_OK ? BG_OK : err_set(e, BG_ESYS, 0, "%s: cannot be read: %s", path, why.text);
 }
 
 const char *auth_keys_file(const struct auth_settings *from)
@@ -85,10 +68,9 @@ const char *auth_keys_file(const struct auth_settings *from)
 struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
 {
     struct err why = {0};
-    struct buf text;
+    struct buf text = {0};
     struct jwt_keys *keys = NULL;
     const char *path = auth_keys_file(from);
-    buf_init(&text, JWKS_BYTES_MAX + 8192);
     int rc = path ? read_keys_file(path, &text, e) : read_secret(from, &text, e);
     if (rc == BG_OK) {
         keys = from->jwks_file ? jwt_keys_parse(buf_slice(&text), from->algorithm, &why)
@@ -96,7 +78,7 @@ struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
         if (!keys)
             err_set(e, why.code, 0, "%s: %s", path ? path : "the JWT secret", why.text);
     }
-    wipe(&text);
+    file_wipe(&text);
     return keys;
 }
 

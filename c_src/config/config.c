@@ -9,14 +9,11 @@
 #include "config_schema.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "cluster/dist/node_identity.h"
 
 enum { FILE_MAX_BYTES = 4 * 1024 * 1024, REPORT_MAX_BYTES = 64 * 1024, SECRET_FILE_MAX_BYTES = 4096, LISTENERS_MAX = 8 };
@@ -465,54 +462,16 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
     return NULL;
 }
 
-/* A pipe, as of --cookie-file <(...), is waited for, but not for ever: a reload reads on the loop. */
-static ssize_t read_some(int fd, void *to, size_t size)
-{
-    enum { PATIENCE_MS = 2000 };
-    struct pollfd in = {.fd = fd, .events = POLLIN};
-    if (poll(&in, 1, PATIENCE_MS) != 0)
-        return read(fd, to, size);
-    errno = ETIMEDOUT;
-    return -1;
-}
-
-static int read_file(const char *path, struct buf *b, size_t max, struct stat *st)
-{
-    enum { CHUNK = 4096 };
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0)
-        return BG_ESYS;
-    ssize_t n = fstat(fd, st);
-    for (bool more = n == 0; more && b->len <= max;) {
-        uint8_t *to = buf_reserve(b, CHUNK);
-        assert_always(to);
-        n = read_some(fd, to, CHUNK);
-        b->len += n > 0 ? (size_t)n : 0;
-        more = n > 0;
-    }
-    int saved = errno;
-    close(fd);
-    errno = saved;
-    return n < 0 ? BG_ESYS : b->len > max ? BG_ELIMIT : BG_OK;
-}
-
-int config_read_file(const char *path, struct buf *b, size_t max)
-{
-    struct stat st;
-    return read_file(path, b, max, &st);
-}
-
 struct server_config *config_load(const char *path, struct config_report *report)
 {
     struct server_config *c = NULL;
-    struct stat st;
-    struct buf text;
-    buf_init(&text, 0);
-    int rc = read_file(path, &text, FILE_MAX_BYTES, &st);
-    if (rc == BG_ESYS)
-        config_error(report, path, 0, "cannot be read: %s", strerror(errno));
-    else if (rc != BG_OK)
+    struct err e;
+    struct buf text = {0};
+    int rc = file_read(path, FILE_MAX_BYTES, &text, NULL, &e);
+    if (rc == BG_ELIMIT)
         config_error(report, path, 0, "is larger than %d MiB", FILE_MAX_BYTES / 1024 / 1024);
+    else if (rc != BG_OK)
+        config_error(report, path, 0, "cannot be read: %s", e.text);
     else
         c = config_parse(path, buf_slice(&text), report);
     buf_fini(&text);
@@ -657,27 +616,32 @@ static int take_secret(const struct secret *what, const char *from, struct slice
     return BG_OK;
 }
 
+static int read_secret_file(const char *name, const char *path, struct buf *text, struct stat *st,
+                            struct config_report *report)
+{
+    struct err e;
+    int rc = file_read(path, SECRET_FILE_MAX_BYTES, text, st, &e);
+    config_drop_byte_order_mark(text);
+    if (rc == BG_ELIMIT)
+        config_error(report, path, 0, "is no %s file: it is larger than 4 KiB", name);
+    else if (rc != BG_OK)
+        config_error(report, path, 0, "the %s file cannot be read: %s", name, e.text);
+    return rc == BG_OK ? BG_OK : BG_EINVAL;
+}
+
 /* As Erlang, the file's text without the line end at its end. */
 static int secret_from_file(const struct secret *what, const char *path, char *out, size_t size,
                             struct config_report *report)
 {
     struct stat st;
-    struct buf text;
-    buf_init(&text, 0);
-    int rc = read_file(path, &text, SECRET_FILE_MAX_BYTES, &st);
-    config_drop_byte_order_mark(&text);
-    if (rc == BG_ESYS)
-        config_error(report, path, 0, "the %s file cannot be read: %s", what->name, strerror(errno));
-    else if (rc != BG_OK)
-        config_error(report, path, 0, "is no %s file: it is larger than 4 KiB", what->name);
-    else
+    struct buf text = {0};
+    int rc = read_secret_file(what->name, path, &text, &st, report);
+    if (rc == BG_OK)
         rc = take_secret(what, path, buf_slice(&text), out, size, report);
     if (rc == BG_OK)
         check_mode(what->name, path, &st, report);
-    if (text.data)
-        explicit_bzero(text.data, text.cap);
-    buf_fini(&text);
-    return rc == BG_OK ? BG_OK : BG_EINVAL;
+    file_wipe(&text);
+    return rc;
 }
 
 int config_cookie(const struct server_config *c, const struct config_overrides *o, const char *file, char *cookie,
@@ -703,17 +667,14 @@ int config_cookie(const struct server_config *c, const struct config_overrides *
 int config_secret_file(const char *path, struct buf *secret, struct config_report *report)
 {
     struct stat st;
-    int rc = read_file(path, secret, SECRET_FILE_MAX_BYTES, &st);
-    config_drop_byte_order_mark(secret);
-    if (rc == BG_OK)
-        secret->len = trim_secret(path, buf_slice(secret), report).len;
-    if (rc == BG_ESYS)
-        config_error(report, path, 0, "the secret file cannot be read: %s", strerror(errno));
-    else if (rc != BG_OK || secret->len == 0)
-        config_error(report, path, 0, "is no secret file: it is %s", rc != BG_OK ? "larger than 4 KiB" : "empty");
+    if (read_secret_file("secret", path, secret, &st, report) != BG_OK)
+        return BG_EINVAL;
+    secret->len = trim_secret(path, buf_slice(secret), report).len;
+    if (secret->len == 0)
+        config_error(report, path, 0, "is no secret file: it is empty");
     else
         check_mode("secret", path, &st, report);
-    return rc == BG_OK && secret->len ? BG_OK : BG_EINVAL;
+    return secret->len ? BG_OK : BG_EINVAL;
 }
 
 /* A token in the file itself is there already. */

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "config/auth_setup.h"
 #include "config/tls_setup.h"
 
@@ -23,9 +24,7 @@ static void check_secret_length(const struct auth_settings *a, const char *where
     if (known && (a->secret ? strlen(a->secret) : secret.len) < PHOENIX_SECRET_MIN)
         config_note(report, false, where,
                     "the secret is shorter than 20 bytes, so tokens are easy to forge; is it the secret_key_base?");
-    if (secret.data)
-        explicit_bzero(secret.data, secret.cap);
-    buf_fini(&secret);
+    file_wipe(&secret);
     config_report_fini(&told);
 }
 
@@ -49,14 +48,12 @@ static void check_auth(const struct server_config *c, struct config_report *repo
 static void check_readable(const char *where, const char *path, struct config_report *report)
 {
     enum { MAX_BYTES = 4 * 1024 * 1024 };
-    struct buf text;
-    struct err e;
+    struct buf text = {0};
+    struct err e, why = {.text = "is empty"};
     if (!path)
         return;
-    buf_init(&text, 0);
-    int rc = config_read_file(path, &text, MAX_BYTES);
-    err_set(&e, rc, 0, "%s: %s", path,
-            rc == BG_ESYS ? strerror(errno) : rc != BG_OK ? "is larger than 4 MiB" : "is empty");
+    int rc = file_read(path, MAX_BYTES, &text, NULL, &why);
+    err_set(&e, rc, 0, "%s: %s", path, rc == BG_ELIMIT ? "is larger than 4 MiB" : why.text);
     if (rc != BG_OK || text.len == 0)
         config_note(report, true, where, e.text);
     buf_fini(&text);
@@ -68,9 +65,7 @@ static void check_secret(const char *path, struct config_report *report)
     buf_init(&secret, 0);
     int rc = path ? config_secret_file(path, &secret, report) : BG_OK; /* reported */
     (void)rc;
-    if (secret.data)
-        explicit_bzero(secret.data, secret.cap);
-    buf_fini(&secret);
+    file_wipe(&secret);
 }
 
 /* A file that the gateway makes itself needs a folder where it may. The folder may come with the start (systemd). */

@@ -14,9 +14,9 @@
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/log.h"
 #include "functions/services/push_snapshot.h"
 
@@ -200,30 +200,13 @@ static void restore(void *ctx, struct slice nodes, struct slice term)
         r->refused++;
 }
 
-/* BG_EGONE when there is no file. */
-static int read_file(const char *path, struct buf *b, struct err *e)
-{
-    enum { CHUNK = 65536 };
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return err_set(e, errno == ENOENT ? BG_EGONE : BG_ESYS, 0, "%s", strerror(errno));
-    ssize_t n = 1;
-    for (uint8_t *to; n > 0 && (to = buf_reserve(b, CHUNK)) != NULL; b->len += n > 0 ? (size_t)n : 0)
-        n = read(fd, to, CHUNK);
-    close(fd);
-    if (n < 0)
-        return err_set(e, BG_ESYS, 0, "%s", strerror(errno));
-    return buf_ok(b) ? BG_OK : err_set(e, BG_ELIMIT, 0, "it is too large");
-}
-
 /* A file that cannot be used is said and left: the start goes on, and the next push replaces it. */
 static void read_snapshot(struct snapshot *n)
 {
     struct restored r = {.s = n->s};
     struct err e = {.text = ""};
-    struct buf file;
-    buf_init(&file, SNAPSHOT_HEAD + SNAPSHOT_BODY_MAX);
-    int rc = read_file(n->path, &file, &e);
+    struct buf file = {0};
+    int rc = file_read(n->path, SNAPSHOT_HEAD + SNAPSHOT_BODY_MAX, &file, NULL, &e);
     if (rc == BG_OK)
         rc = snapshot_read(buf_slice(&file), restore, &r, &e);
     buf_fini(&file);

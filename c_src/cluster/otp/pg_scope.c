@@ -13,6 +13,7 @@
 
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/list.h"
 #include "base/log.h"
 #include "base/map.h"
@@ -47,7 +48,7 @@ struct scope_peer {
     struct list members;
     uint32_t members_count;
     struct timer retry;
-    uint64_t wait_us; /* what the next retry waits for: longer each time, until the scope answers */
+    uint32_t retries; /* since the scope last answered */
     uint32_t name_len;
     char name[];
 };
@@ -158,10 +159,9 @@ static void peer_free(struct scope_peer *p)
 /* Doubling, since most nodes that lack the scope never get one, and are asked all the same. */
 static void retry_later(struct scope_peer *p)
 {
-    if (timer_arm_in(p->pg->o.timers, &p->retry, p->wait_us) != BG_OK)
+    if (timer_arm_in(p->pg->o.timers, &p->retry, backoff_pause(RETRY_MIN_US, p->retries++, RETRY_MAX_US)) != BG_OK)
         log_limited(LOG_ERROR, "cluster", "no memory for a timer: groups on a node are not joined", "node=%s",
                     log_text(peer_name(p)));
-    p->wait_us = p->wait_us * 2 < RETRY_MAX_US ? p->wait_us * 2 : RETRY_MAX_US;
 }
 
 /* What is in pg->out, to the scope there. */
@@ -366,7 +366,6 @@ static struct scope_peer *peer_new(struct pg_scope *pg, struct slice node)
         return NULL;
     p->pg = pg;
     p->retry.fn = on_retry;
-    p->wait_us = RETRY_MIN_US;
     p->name_len = (uint32_t)node.len;
     memcpy(p->name, node.ptr, node.len);
     buf_init(&p->scope, 0);
@@ -395,7 +394,7 @@ void pg_scope_link_up(struct pg_scope *pg, struct dist_link *l)
     struct scope_peer *p = need_peer(pg, dist_link_node(l));
     if (!p)
         return;
-    p->wait_us = RETRY_MIN_US;
+    p->retries = 0;
     discover_anew(p);
 }
 
@@ -423,7 +422,7 @@ static void on_discover(struct scope_peer *p, struct term_reader *r)
 {
     int64_t version;
     p->versioned = term_read_int(r, &version) == BG_OK && version >= 1;
-    p->wait_us = RETRY_MIN_US; /* the scope is there: when it ends, it may be back soon */
+    p->retries = 0; /* the scope is there: when it ends, it may be back soon */
     tell_members(p);
 }
 

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "codec/origin.h"
 #include "otlp_json.h"
@@ -101,7 +102,7 @@ static void attempt_failed(struct otlp *t, const char *why, bool again)
     give_up_attempt(t);
     if (log_repeat_pass(&t->failing, why))
         log_warning("otlp", "the collector does not accept spans", "endpoint=%s reason=\"%s\"", t->o.endpoint, why);
-    uint64_t pause_us = (uint64_t)RETRY_US << t->tries++;
+    uint64_t pause_us = backoff_pause(RETRY_US, t->tries++, UINT64_MAX);
     if (!again || t->tries > RETRIES || timer_arm_in(t->o.timers, &t->patience, pause_us) != BG_OK)
         forget_body(t, false);
 }
