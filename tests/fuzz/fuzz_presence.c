@@ -1,8 +1,9 @@
 /*
  * fuzz_presence.c: any checked terms as messages of another node to the replica. It never breaks, what it sends back is a
- * good term, and all memory comes back.
+ * good term, and all memory comes back. Each term is also read as the child specification of a tracker's shard.
  */
 #include "fuzz.h"
+#include "c_src/messaging/presence/presence_periods.h"
 #include "messaging/presence/presence_replica.h"
 #include "codec/term.h"
 
@@ -26,6 +27,18 @@ static void on_send(void *ctx, struct slice node, struct slice msg)
     check_whole(msg);
 }
 
+/* Whatever the options are, heartbeats have pauses, and a node may be silent for as long as by default (T-026). */
+static void check_periods(struct slice childspec)
+{
+    const struct presence_periods usual = PRESENCE_PERIODS_DEFAULT;
+    struct presence_periods one = usual, all = usual;
+    if (!presence_periods_read(childspec, &one))
+        assert_always(one.sign_of_life_us == usual.sign_of_life_us && one.silence_us == usual.silence_us);
+    presence_periods_merge(&all, &one);
+    assert_always(all.sign_of_life_us >= 10000 && all.sign_of_life_us <= usual.sign_of_life_us);
+    assert_always(all.silence_us >= usual.silence_us && all.silence_us < INT64_MAX / 2); /* it is added to the clock */
+}
+
 /* Input: terms one after another. Between two of them somebody joins or leaves here, and a heartbeat is written. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -42,6 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     term_put_atom(&meta, "phx_ref");
     term_put_text(&meta, "r");
     for (; size && term_check(data, size, TERM_DEPTH_DEFAULT, &used, NULL) == BG_OK; data += used, size -= used) {
+        check_periods(slice_make(data, used));
         int rc = presence_replica_receive(r, SLICE_LIT("a@127.0.0.1"), slice_make(data, used), now_us += 4);
         assert_always(rc == BG_OK || rc == BG_EINVAL || rc == BG_ELIMIT);
         presence_replica_work(r);
