@@ -26,6 +26,8 @@ static const struct slice exit_reasons[] = {
     [EXIT_CLOSED] = SLICE_LIT("\x77\x08shutdown"),
     [EXIT_CRASHED] = SLICE_LIT("\x77\x0d"
                                "channel_crash"),
+    [EXIT_MISSED] = SLICE_LIT("\x77\x0d"
+                              "channel_crash"),
 };
 
 static const struct slice json_null = SLICE_LIT("null");
@@ -89,12 +91,12 @@ static void channel_free(struct channel *ch)
         free(ch);
 }
 
-static void tell_ended(const struct channel *ch)
+static void tell_ended(const struct channel *ch, bool missed)
 {
     const struct phoenix *px = ch->socket->px;
     for (uint32_t i = 0; i < px->watches; i++)
         if (px->watch[i]->ended)
-            px->watch[i]->ended(px->watch[i]->ctx, ch->process);
+            px->watch[i]->ended(px->watch[i]->ctx, ch->process, missed);
 }
 
 static void on_line_ended(const struct line_owner *owner)
@@ -123,10 +125,10 @@ static void end_with(struct channel *ch, enum channel_exit how, struct slice rea
     leave_socket(ch);
     if (channel_member(ch))
         topics_leave(&px->topics, channel_member(ch));
-    tell_ended(ch);
+    tell_ended(ch, how == EXIT_MISSED);
     if (px->gateway)
         end_requests(ch);
-    if (how == EXIT_CRASHED)
+    if (how == EXIT_CRASHED || how == EXIT_MISSED)
         send_end(ch, SLICE_LIT("phx_error"), SLICE_LIT("{\"reason\":\"channel_crash\"}"));
     else if (how != EXIT_TRANSPORT)
         send_end(ch, SLICE_LIT("phx_close"), json_empty);

@@ -130,7 +130,7 @@ void client_state(const struct phoenix_socket *s, struct process_state *st);
 
 /* ---- channel.c ---- */
 
-enum channel_exit { EXIT_LEFT, EXIT_DUPLICATE, EXIT_TRANSPORT, EXIT_CLOSED, EXIT_CRASHED };
+enum channel_exit { EXIT_LEFT, EXIT_DUPLICATE, EXIT_TRANSPORT, EXIT_CLOSED, EXIT_CRASHED, EXIT_MISSED };
 
 /* What links and monitors of the channel's process see. */
 struct slice channel_exit_reason(enum channel_exit how);

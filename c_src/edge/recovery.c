@@ -81,7 +81,7 @@ static enum progress go_on(struct replay *r)
     if (m || !room)
         return n ? GOES_ON : IS_FULL;
     if (lost)
-        channel_end(ch, EXIT_CRASHED); /* it joins again, and is told */
+        channel_end(ch, EXIT_MISSED); /* it joins again, and is told */
     else
         audience_is_up_to_date(channel_member(ch));
     return IS_OVER;
@@ -92,7 +92,7 @@ static void end_lost(struct phoenix *px, uint64_t end_us)
 {
     const struct list *lost = &px->topics.lost;
     for (bool late = false; !late && !list_empty(lost); late = clock_now_us() >= end_us)
-        channel_end(&container_of(lost->next, struct hearing_channel, member.follower)->channel, EXIT_CRASHED);
+        channel_end(&container_of(lost->next, struct hearing_channel, member.follower)->channel, EXIT_MISSED);
 }
 
 /* Each has a turn. When none of them can go on, they read slowly. */

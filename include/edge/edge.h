@@ -244,7 +244,8 @@ struct channel_watch {
     /* It has joined: the reply is written. topic: its text. */
     void (*joined)(void *ctx, handle_t channel, const struct channel_config *config, const struct session *who,
                    struct slice topic);
-    void (*ended)(void *ctx, handle_t channel);
+    /* missed: the edge has ended it because it missed broadcasts, and its client is expected to join again (B-210). */
+    void (*ended)(void *ctx, handle_t channel, bool missed);
 };
 /* w is borrowed until edge_free(). At most four may watch. */
 void edge_watch_channels(struct edge *ed, const struct channel_watch *w);

@@ -14,6 +14,8 @@ const CHANNELS = `    id: "user:{user_id}"
       - {topic: "news:*", broadcasts: true, history: {size: 100}}
       - {topic: "price:*", broadcasts: true, history: {last_only: true}}\n`;
 const settings = `${config().replace("    channels:\n", CHANNELS)}pubsub: {names: [MyApp.PubSub]}\n`;
+const CLUB = '{topic: "club:*", event: club, broadcasts: true, history: {size: 100}, relay: {group: "{topic_rest}"}}';
+const withGroups = settings.replace("    channels:\n", `$&      - ${CLUB}\n`);
 // Nothing but PubSub makes this gateway dial the node.
 const slowToReturn = settings
   .replace("reconnect_max_ms: 500", "reconnect_max_ms: 600000")
@@ -46,8 +48,8 @@ function hears(node, gateway, group = "MyApp.PubSub.Adapter_2") {
 }
 
 // Returns the reply, and the frames that follow it at once.
-async function join(gateway, topic, recover = "") {
-  const conn = await Conn.open(gateway);
+async function join(gateway, topic, recover = "", user) {
+  const conn = await Conn.open(gateway, user && `user_id=${user}&vsn=2.0.0`);
   conn.send(["1", "1", topic, "phx_join", recover === null ? {} : { recover }]);
   const [reply, ...frames] = (await conn.fence()).map((frame) => JSON.parse(frame));
   return { conn, ...reply[4].response, numbers: frames.map((frame) => frame[4].n) };
@@ -86,6 +88,22 @@ describe("gaps", { concurrency: 3 }, () => {
     assert.equal((await join(one, "news:1", position)).recovered, false);
     assert.deepEqual([await next(plain), await next(plain)], [["n", { n: 1 }], ["n", { n: 3 }]]);
   });
+
+  inCluster("a member of a relay group stays accepted when a node starts (R-117)", async ({ run, svc, one }) => {
+    const relay = (fun, args) => svc.run(`:rpc.call(:"${one.node}", PhoenixGenApi.Relay, :${fun}, ["c", ${args}])`);
+    assert.equal(await relay("create_group", ':private, "boss", nil'), ":ok");
+    const ann = await join(one, "club:c", "", "ann");
+    assert.equal(await relay("accept_member", '"boss", "ann"'), ":ok");
+    const third = await run.beam("third");
+    await startPubSub(third);
+    await third.run(`Node.connect(:"${svc.node}")`);
+    assert.deepEqual(await next(ann), PHX_ERROR);
+    const again = await join(one, "club:c", ann.position, "ann");
+    const request = { service: "relay", request_type: "relay_msg", request_id: "r" };
+    again.conn.send(["1", "2", "club:c", "club", { ...request, args: { group_id: "c", message: "hi" } }]);
+    const [, answer] = await next(again);
+    assert.deepEqual([answer.error, answer.success], [null, true]);
+  }, withGroups);
 
   inCluster("a node that starts is a gap, one that stops in order is none", async ({ run, svc, one }) => {
     const ann = await join(one, "news:1");

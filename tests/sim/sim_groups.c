@@ -397,7 +397,7 @@ static void close_channel(struct groups *w, struct chan *c)
         w->sender_known[n] = w->sender_known[n] && (w->from[n][1] != c->gateway || w->from[n][2] != c->user);
     topics_leave(&w->edge[c->gateway].phoenix.topics, &c->hears);
     forgive(c);
-    watch->ended(watch->ctx, c->process);
+    watch->ended(watch->ctx, c->process, false);
     process_end_atom(w->processes[c->gateway], c->process, "shutdown");
 }
 

@@ -561,10 +561,11 @@ static void on_joined(void *ctx, handle_t channel, const struct channel_config *
     show(a, who, topic);
 }
 
-static void on_ended(void *ctx, handle_t channel)
+static void on_ended(void *ctx, handle_t channel, bool missed)
 {
     struct presences *ps = ctx;
     struct attendee *a = map_del(&ps->channels, channel_key(&channel));
+    (void)missed;
     if (!a)
         return;
     if (a->presence) {

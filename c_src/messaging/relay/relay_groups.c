@@ -433,10 +433,12 @@ static bool on_channel_joining(void *ctx, handle_t channel, const struct channel
     return !relay_is_error(a);
 }
 
-static void on_channel_ended(void *ctx, handle_t channel)
+static void on_channel_ended(void *ctx, handle_t channel, bool missed)
 {
     struct relay_groups *rg = ctx;
     struct relay_holder *h = rg->holders.count ? map_get(&rg->holders, slice_make(&channel, sizeof(channel))) : NULL;
+    if (h && missed)
+        relay_losses_keep(rg, h);
     if (h && list_linked(&h->kept))
         keep_holder(rg, h);
     else if (h)

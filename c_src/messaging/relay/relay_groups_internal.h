@@ -105,6 +105,8 @@ void relay_losses_end(struct relay_groups *rg);
 void relay_losses_missed(struct relay_groups *rg, struct relay_run *run, uint64_t sent_us);
 /* The group of the channel's topic was deleted. Ends no channel before it returns. */
 void relay_losses_deleted(struct relay_groups *rg, handle_t channel);
+/* The holder's channel is being ended, and its connections wait for the user. It must not be kept already. */
+void relay_losses_keep(struct relay_groups *rg, struct relay_holder *h);
 /* Ends at most max channels. False: none is left to end. */
 bool relay_losses_work(struct relay_groups *rg, uint32_t max);
 

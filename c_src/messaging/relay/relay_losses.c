@@ -28,18 +28,22 @@ static void on_kept_timeout(struct timer *t)
         (void)timer_arm(rg->o.timers, t, h->kept_until_us);
 }
 
+void relay_losses_keep(struct relay_groups *rg, struct relay_holder *h)
+{
+    h->kept_until_us = rg->o.timers->now_us + RELAY_RETURN_US;
+    list_append(&rg->kept, &h->kept);
+    if (!timer_armed(&rg->kept_timeout))
+        (void)timer_arm(rg->o.timers, &rg->kept_timeout, h->kept_until_us);
+}
+
 static void end_channel(struct relay_groups *rg, handle_t channel, struct slice reason)
 {
     struct process_table *pt = rg->o.processes;
     struct relay_holder *h = map_get(&rg->holders, slice_make(&channel, sizeof(channel)));
     if (!relay_groups_is_channel(rg, channel))
         return;
-    if (h) {
-        h->kept_until_us = rg->o.timers->now_us + RELAY_RETURN_US;
-        list_append(&rg->kept, &h->kept);
-        if (!timer_armed(&rg->kept_timeout))
-            (void)timer_arm(rg->o.timers, &rg->kept_timeout, h->kept_until_us);
-    }
+    if (h)
+        relay_losses_keep(rg, h);
     process_ops(pt, channel)->exit(process_owner(pt, channel), channel, SLICE_NONE, reason, false);
 }
 
