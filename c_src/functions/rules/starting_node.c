@@ -10,11 +10,13 @@
 #include "codec/term.h"
 
 enum { STARTING_US = 60 * 1000 * 1000, PAUSE_US = 1000 * 1000, TIMEOUT_US = 10 * 1000 * 1000, MODULES_MAX = 256 };
+enum { PAUSE_MAX_US = 10 * 1000 * 1000 };
 
 struct module {
     struct module *next;
     struct starting_nodes *all;
     uint64_t asked_us;
+    uint64_t next_us; /* a node that lacks the module is not asked again before this time */
     handle_t question;
     bool there;
     bool lacking;
@@ -123,14 +125,23 @@ static struct module *module_of(struct starting_node *n, struct slice name)
     return m;
 }
 
+/* A node loads nothing while it searches for a module, so a slow search earns it a longer pause. */
+static uint64_t pause_after(uint64_t search_us)
+{
+    uint64_t us = 4 * search_us;
+    return us < PAUSE_US ? PAUSE_US : us > PAUSE_MAX_US ? PAUSE_MAX_US : us;
+}
+
 /* {module, M} or {error, Why}. Who knows no code:ensure_loaded/1 is no BEAM, and has what it has. */
 static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct module *m = owner;
     struct term_reader r = term_reader(value);
+    uint64_t now_us = m->all->o.timers->now_us;
     uint32_t n;
     (void)tag;
     m->question = HANDLE_NONE;
+    m->next_us = now_us + pause_after(now_us - m->asked_us);
     if (outcome == CALL_RETURN || outcome == CALL_EXIT || outcome == CALL_BADRPC) {
         m->lacking = outcome == CALL_RETURN && term_read_tagged(&r, "error", &n) == BG_OK;
         m->there = !m->lacking;
@@ -156,7 +167,7 @@ bool starting_node_has(struct starting_nodes *s, struct slice node, struct slice
     struct module *m = n ? module_of(n, module) : NULL;
     if (!m || m->there)
         return true;
-    if (m->question == HANDLE_NONE && (!m->lacking || s->o.timers->now_us - m->asked_us >= PAUSE_US))
+    if (m->question == HANDLE_NONE && (!m->lacking || s->o.timers->now_us >= m->next_us))
         ask(m, node);
     *why = m->lacking ? CALL_ABSENT : CALL_CONNECTING;
     return !m->lacking && m->question == HANDLE_NONE;

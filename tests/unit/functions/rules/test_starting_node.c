@@ -83,6 +83,27 @@ static void a_module_that_the_node_lacks_is_not_called(void **state)
     assert_string_equal(w->call[4].function, "Elixir.M:f");
 }
 
+/* The pause begins with the answer and grows with the search, or a slow node would do nothing else. */
+static void a_node_that_searches_slowly_gets_longer_pauses(void **state)
+{
+    static const struct {
+        uint64_t search_ms, pause_ms;
+    } cases[] = {{100, 1000}, {1500, 6000}, {9000, 10000}};
+    struct fake_world *w = *state;
+    fake_function(w, "f", functions[0]);
+    fake_request(w, "1", ASK("f"));
+    for (uint32_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        pass_ms(w, cases[i].search_ms);
+        fake_answer(w, i, CALL_RETURN, "{:error, :nofile}");
+        pass_ms(w, cases[i].pause_ms - 1);
+        fake_request(w, "1", ASK("f"));
+        assert_int_equal(w->calls, i + 1);
+        pass_ms(w, 1);
+        fake_request(w, "1", ASK("f"));
+        assert_int_equal(w->calls, i + 2);
+    }
+}
+
 static void another_node_is_called_meanwhile(void **state)
 {
     struct fake_world *w = *state;
@@ -132,6 +153,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(one_question_stands_for_all_calls_of_a_module),
         TEST(a_module_that_the_node_lacks_is_not_called),
+        TEST(a_node_that_searches_slowly_gets_longer_pauses),
         TEST(another_node_is_called_meanwhile),
         TEST(a_node_is_not_doubted_for_ever),
         TEST(a_node_that_goes_takes_its_questions_along),
