@@ -20,7 +20,7 @@
 
 #include "base/slots.h"
 #include "codec/base64.h"
-#include "edge/http_routes.h"
+#include "edge/upgrade.h"
 #include "net/throttle.h"
 
 enum {

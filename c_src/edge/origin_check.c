@@ -5,7 +5,7 @@
  * neither false nor nil for a yes, also {:error, _}, where its documentation wants a boolean. The cache's key is the
  * socket and the Origin as it came: all that the function is told.
  *
- * Whether the client itself is still there, and what becomes of its request, is for edge.c.
+ * Whether the client itself is still there, and what becomes of its request, is for admission.c.
  */
 #include "edge/origin_check.h"
 

@@ -15,7 +15,7 @@
 
 #include "base/slots.h"
 #include "codec/term.h"
-#include "edge/http_routes.h"
+#include "edge/upgrade.h"
 
 enum { UNDER_WAY_MAX = 1 << 20, PATH_LEN_MAX = 255, GATEWAYS_MAX = 1000 };
 #define LOOK_AGAIN_US UINT64_C(5000000)

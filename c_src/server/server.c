@@ -274,6 +274,20 @@ static bool tell_gateway(void *ctx, struct slice node, struct slice msg)
     return s->gateways && gateways_send_to(s->gateways, node, edge_part, msg);
 }
 
+/* The admin pages come first: on their port, their token guards all routes that follow but the probes. */
+static int start_routes(struct server *s, struct err *e)
+{
+    const struct server_config *c = s->config;
+    struct http_routes *routes = edge_routes(s->edge);
+    if (c->admin.port && !(s->admin = admin_new(&c->admin, &s->facts, &s->timers, &s->metrics, routes, e)))
+        return BG_EINVAL;
+    s->probes = (struct probes){is_ready, s};
+    probes_add_routes(&s->probes, routes);
+    s->console = (struct console){.admin_only = !is_on(c->console.enabled), .phoenix_js = c->console.phoenix_js,
+                                  .db = s->db, .sockets = s->sockets, .sockets_count = c->sockets_count};
+    return s->admin || !s->console.admin_only ? console_start(&s->console, routes, e) : BG_OK;
+}
+
 static int start_edge(struct server *s, struct err *e)
 {
     const struct server_config *c = s->config;
@@ -290,7 +304,6 @@ static int start_edge(struct server *s, struct err *e)
     o.gather = &s->gather;
     o.call = remote_calls_ops(s->calls, call_way(s));
     o.processes = s->processes;
-    o.db = s->db;
     o.listeners = s->listeners;
     o.listeners_count = s->listeners_count;
     o.trusted = s->trusted;
@@ -307,18 +320,8 @@ static int start_edge(struct server *s, struct err *e)
     o.max_unread_ms = c->limits.max_unread_ms;
     o.max_history_bytes = c->limits.max_history_bytes;
     o.json = json_limits(s);
-    o.console = is_on(c->console.enabled);
-    o.console_phoenix_js = c->console.phoenix_js;
-    o.ready = is_ready;
-    o.ready_ctx = s;
-    if (c->admin.port) {
-        s->admin = admin_new(&c->admin, &s->facts, &s->timers, &s->metrics, e);
-        if (!s->admin)
-            return BG_EINVAL;
-        o.admin = admin_pages(s->admin);
-    }
     s->edge = edge_new(&o, e);
-    return s->edge ? BG_OK : BG_ESYS;
+    return s->edge ? start_routes(s, e) : BG_ESYS;
 }
 
 static bool service_awaited(void *ctx, struct slice service)
@@ -748,6 +751,7 @@ void server_free(struct server *s)
     admin_free(s->admin);
     edge_free(s->edge);
     s->edge = NULL;
+    console_fini(&s->console);
     leave_cluster(s);
     free_parts(s);
     server_free_sockets(s);

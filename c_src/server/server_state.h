@@ -17,7 +17,9 @@
 #include "messaging/presence/presence.h"
 #include "base/gather.h"
 #include "base/loop_meter.h"
+#include "edge/console.h"
 #include "edge/edge.h"
+#include "edge/probes.h"
 #include "functions/services/executor.h"
 #include "messaging/pubsub/history_fetch.h"
 #include "hosted/hosted.h"
@@ -84,6 +86,8 @@ struct server {
     struct config_receiver *receiver;
     struct snapshot *snapshot; /* NULL: what is pushed is not written */
     struct edge *edge;
+    struct probes probes;
+    struct console console;
     struct rate_limiter *limiter; /* NULL: switched off */
     struct timer cleanup_timer;   /* of the limiter */
     struct streams streams;

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_CONNECT_H
 #define BEAMGATE_CONNECT_H
 
-#include "edge/http_routes.h"
+#include "edge/upgrade.h"
 #include "net/client_source.h"
 
 struct connects;

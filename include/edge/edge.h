@@ -8,12 +8,10 @@
 #include <uv.h>
 
 #include "codec/channel_frame.h"
-#include "auth/jwt.h"
 #include "base/limit.h"
-#include "auth/phoenix_token.h"
 #include "codec/position.h"
 #include "cluster/otp/process_table.h"
-#include "functions/request/request.h"
+#include "edge/socket_config.h"
 #include "codec/ip_address.h"
 #include "codec/tls.h"
 
@@ -22,96 +20,6 @@ struct gather;
 struct guest;
 struct guest_ops;
 struct http_response;
-struct node_set;
-
-/* A function of the services that decides for us. Borrowed texts. */
-struct remote_function {
-    const char *module;
-    const char *function;
-    const struct node_set *nodes; /* tried in turn, those that are connected; none is: refused */
-    uint32_t timeout_ms;
-    uint32_t cache_ms; /* how long a yes to the same (parameters and token, or Origin) holds; 0: each is asked for */
-};
-
-struct channel_config {
-    const char *topic; /* a pattern for topic_match() (P-050); first declared wins */
-    const char *event; /* default phoenix_gen_api */
-    struct channel_rules rules;
-    /* Who may join; each refuses with unauthorized. */
-    bool require_user;
-    char *const *roles; /* one of them; none: whatever the roles are */
-    uint32_t roles_count;
-    struct remote_function join; /* asked last; module NULL: nobody is */
-    bool broadcasts;        /* its clients hear what is broadcast on their topic */
-    const char *relay_group;  /* for whoever watches channels: the relay group of its clients, with {topic_rest}; NULL: none */
-    const char *relay_create; /* the type of one that is not there; NULL: the join is refused */
-    uint32_t history_size;  /* messages that are kept for clients that come back (B-200); 0: none */
-    uint32_t history_ttl_s; /* for how long */
-    bool history_last_only; /* the last of them is all that a client needs (B-209) */
-};
-
-/* What a client gets about whom a connect function has said {error, Reason}, with this Reason (P-007). */
-struct refusal {
-    const char *reason; /* an atom's text or a string */
-    uint32_t status;
-    const char *body; /* NULL: none */
-};
-
-enum auth_type {
-    AUTH_PHOENIX_TOKEN, /* a token that a Phoenix application has signed */
-    AUTH_PHOENIX_ENCRYPTED, /* or encrypted */
-    AUTH_JWT,
-    AUTH_REMOTE, /* a function of the services decides, as UserSocket.connect/3 does */
-    AUTH_PARAM,         /* who the connect parameter says: for behind something that has checked it */
-    AUTH_NONE           /* nobody in particular */
-};
-
-/* One way to tell who a client is, ready for use: files read, keys derived. */
-struct auth_method {
-    enum auth_type type;
-    const char *param;        /* connect parameter with the token, for AUTH_PARAM with the user; NULL: none */
-    const char *user_id_path; /* where token_find() finds the user; NULL: the data itself */
-    const char *roles_path;   /* where a role or a list of them is; NULL: no roles */
-    const char *device_id_path; /* where the device is; NULL: requests say it */
-    uint32_t max_age_s;
-    struct phoenix_key key;
-    struct jwt_keys *jwt_keys; /* the server's, which may put others here between two turns of the loop */
-    struct jwt_rules jwt_rules;
-    struct remote_function remote;
-};
-
-/* P-009. The first is the default. */
-enum origin_check {
-    ORIGIN_SAME_HOST,  /* the host of Origin is socket_config.host, or where there is none the request's Host */
-    ORIGIN_LIST,       /* one of socket_config.origins */
-    ORIGIN_CONNECTION, /* scheme, host and port of the request */
-    ORIGIN_FUNCTION,   /* socket_config.origin_function says true */
-    ORIGIN_ANY
-};
-
-struct socket_config {
-    const char *path;          /* /socket: serves /socket/websocket (P-002) */
-    const char *user_id_param; /* connect parameter that names the user, NULL: no user id; only without auth */
-    const struct auth_method *auth; /* tried in this order; none: user_id_param */
-    uint32_t auth_count;
-    const struct refusal *refusals; /* any other reason: 403, without a body */
-    uint32_t refusals_count;
-    uint32_t timeout_ms;       /* idle, P-043: 60000 */
-    uint32_t poll_ms;          /* how long a request of long polling waits for messages (L-041): 10000; 0: no long polling */
-    uint32_t max_channels;     /* P-012: 100 */
-    uint32_t max_frame_bytes;  /* P-075: 10000000 */
-    uint32_t max_topic_bytes;  /* P-151: 1024 */
-    const char *id; /* what the sockets of a user are known by (P-010), with {user_id}; NULL: nothing */
-    enum origin_check origin_check;
-    const char *host;     /* the name under which clients know this gateway; NULL: what they say in Host */
-    char *const *origins; /* patterns for origin_parse_pattern() */
-    uint32_t origins_count;
-    struct remote_function origin_function;
-    struct slice origin_args; /* terms, one after another: what it is called with behind the URI */
-    uint32_t origin_args_count;
-    const struct channel_config *channels;
-    uint32_t channels_count;
-};
 
 enum { FILES_PER_TLS_CLIENT = 3 }; /* descriptors of one client that speaks TLS to us */
 
@@ -122,20 +30,8 @@ struct listener_config {
     bool reuse_port; /* SO_REUSEPORT: several workers share the port */
     struct tls_context *tls; /* borrowed; NULL: no TLS */
     bool proxy_protocol;     /* only for trusted proxies, which say who the client is before anything else */
-    bool admin;              /* for operators: the console and admin_pages; there is room when clients have taken theirs, and
+    bool admin;              /* for operators: the console and admin pages; there is room when clients have taken theirs, and
                               * it stays open while clients are drained */
-};
-
-struct http_head;
-struct http_response;
-struct node_set;
-
-/* What ports for operators serve besides what the edge has. */
-struct admin_pages {
-    void *ctx;
-    /* Asked about each request there that is for no socket. True: *res is the answer; or edge_hold() has been called, and
-     * edge_answer() gives it. False: it is the edge's. */
-    bool (*get)(void *ctx, const struct http_head *h, struct http_response *res);
 };
 
 struct edge_options {
@@ -146,7 +42,6 @@ struct edge_options {
     struct gather *gather; /* is told of clients' messages; NULL: nobody is */
     struct gateway *gateway; /* may be set later with edge_set_gateway() */
     struct process_table *processes;
-    struct config_db *db;       /* for the function list of the console page */
     const struct listener_config *listeners; /* default: one, 127.0.0.1 and a port that the kernel chooses */
     uint32_t listeners_count;
     const struct ip_range *trusted; /* proxies that are believed what they say about the client */
@@ -165,20 +60,10 @@ struct edge_options {
     struct json_limits json;        /* of a client's message; beyond them the socket closes with 1011 */
     size_t max_held_bytes;          /* the same of all clients, and of messages that are still coming in */
     size_t max_history_bytes;       /* of all messages that are kept for clients that come back */
-    bool console;                   /* serve the page at / and the function list it needs */
-    const char *console_phoenix_js; /* path of the phoenix.js that the page loads, read at start; NULL: a small client
-                                       that is built in */
-    /* For /ready: fills a short reason with what is missing, whether it is ready or not. */
-    bool (*ready)(void *ctx, char *reason, size_t size);
-    void *ready_ctx;
-    struct admin_pages admin; /* get NULL: there are none */
 };
 
-/* Fills the defaults; loop, timers, metrics, limits, processes, db and sockets stay for the caller. */
+/* Fills the defaults; loop, timers, metrics, limits, processes and sockets stay for the caller. */
 void edge_options_default(struct edge_options *o);
-/* The defaults of one socket (P-150), of one channel. */
-void socket_config_default(struct socket_config *c);
-void channel_config_default(struct channel_config *c);
 /* Listens. The options' arrays and strings are borrowed until edge_free(). NULL with a text for the operator. */
 struct edge *edge_new(const struct edge_options *o, struct err *e) MUST_CHECK;
 /* Drops every client and runs the loop until all handles are closed; not from a callback. The gateway and the process
@@ -205,14 +90,11 @@ void edge_flush(struct edge *ed);
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, void (*done)(void *ctx), void *ctx);
 /* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */
 uint32_t edge_drain_rest(struct edge *ed);
-/* Calls fn for up to max WebSockets that came after the one called after (0: from the first), in the order in which
- * they came, each with the process that stands for it: for diagnostics. Returns how many these were. fn changes
- * nothing. */
-uint32_t edge_each_client(const struct edge *ed, uint32_t after, uint32_t max,
-                          void (*fn)(void *ctx, uint32_t id, handle_t process, int fd, size_t unsent_bytes), void *ctx);
 /* One WebSocket, for showing it. Slices and path are valid during the call. */
 struct edge_client {
     uint32_t id; /* as in the log's conn=N */
+    handle_t process; /* stands for it */
+    int fd;           /* its TCP socket, only for asking the kernel about it */
     size_t unsent_bytes;
     const char *transport; /* websocket or longpoll */
     struct slice user_id;  /* empty: none */
@@ -221,7 +103,8 @@ struct edge_client {
     struct slice node; /* where its channels are, if an application has them; else empty */
     uint32_t channels;
 };
-/* The same, with what is shown of it to people. */
+/* Calls fn for up to max clients that came after the one called after (0: from the first), in the order in which
+ * they came. Returns how many these were. fn changes nothing. */
 uint32_t edge_next_clients(const struct edge *ed, uint32_t after, uint32_t max,
                            void (*fn)(void *ctx, const struct edge_client *c), void *ctx);
 /* Closes the sockets with that id (socket_config.id) with 1001, as a broadcast of "disconnect" does in Phoenix (P-010),
@@ -278,11 +161,8 @@ struct topics *edge_topics(struct edge *ed);
 struct fanout *edge_fanout(struct edge *ed);
 /* Clients that hold a socket now: WebSockets, and HTTP requests in progress. */
 uint32_t edge_connections(const struct edge *ed);
-/* From within admin_pages.get(): the client waits for edge_answer(), as long as listen.handshake_timeout_ms allows.
- * HANDLE_NONE without memory. */
-handle_t edge_hold(struct edge *ed) MUST_CHECK;
-/* res stays the caller's. Harmless when the client has gone. */
-void edge_answer(struct edge *ed, handle_t held, const struct http_response *res);
+/* Where parts register their HTTP routes. The route of the sockets is the first. */
+struct http_routes *edge_routes(struct edge *ed);
 /* The port of listener i. */
 uint16_t edge_port(const struct edge *ed, uint32_t i);
 

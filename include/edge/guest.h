@@ -8,7 +8,7 @@
 #ifndef BEAMGATE_GUEST_H
 #define BEAMGATE_GUEST_H
 
-#include "edge/http_routes.h"
+#include "edge/upgrade.h"
 #include "net/transport.h"
 
 struct guest;      /* a client, as that part sees it */

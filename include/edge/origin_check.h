@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_ORIGIN_CHECK_H
 #define BEAMGATE_ORIGIN_CHECK_H
 
-#include "edge/http_routes.h"
+#include "edge/upgrade.h"
 
 struct origin_checks;
 

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "edge/edge.h"
+#include "edge/probes.h"
 #include "base/log.h"
 #include "codec/term.h"
 
@@ -201,6 +202,7 @@ struct rig {
     struct gateway gateway;
     struct edge *edge;
     struct edge_options options;
+    struct probes probes;
     struct socket_config socket;
     struct channel_config channels[2];
     uint64_t skew_us; /* added to the clock, to let time pass */
@@ -250,6 +252,7 @@ static inline void rig_start(struct rig *r)
     r->edge = edge_new(&r->options, &e);
     if (!r->edge)
         fail_msg("edge_new: %s", e.text);
+    probes_add_routes(&r->probes, edge_routes(r->edge));
     r->gateway.client = edge_client_ops(r->edge);
 }
 

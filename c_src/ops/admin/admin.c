@@ -26,6 +26,7 @@ enum {
 
 struct reader {
     struct admin *admin;
+    struct http_server *server;
     handle_t client; /* HANDLE_NONE: nobody */
     struct timer timer;
     struct metrics_page page;
@@ -96,7 +97,7 @@ static void answer(struct reader *r)
         log_limited(LOG_ERROR, "admin", "no memory for the metrics, or they are larger than 16 MiB", "");
         res = (struct http_response){.status = 500};
     }
-    edge_answer(r->admin->f->edge, r->client, &res);
+    http_server_release(r->server, r->client, &res);
 }
 
 static void end_reader(struct reader *r)
@@ -143,7 +144,7 @@ static bool take_choice(struct reader *r, const struct http_head *h)
     return rc == BG_OK || rc == BG_EGONE;
 }
 
-static void get_metrics(struct admin *a, const struct http_head *h, struct http_response *res)
+static void get_metrics(struct admin *a, const struct http_request *req, struct http_response *res)
 {
     struct reader *r = a->readers;
     while (r < a->readers + READERS_MAX && r->client != HANDLE_NONE)
@@ -153,17 +154,18 @@ static void get_metrics(struct admin *a, const struct http_head *h, struct http_
         metric_inc(a->metrics, METRIC_ADMIN_REFUSED);
         return;
     }
-    if (!take_choice(r, h)) {
+    if (!take_choice(r, req->head)) {
         res->status = 400;
         return;
     }
     if (timer_arm_in(a->timers, &r->timer, 0) != BG_OK)
         return;
-    r->client = edge_hold(a->f->edge);
+    r->server = req->server;
+    r->client = http_server_hold(r->server, NULL, NULL, 0); /* the page is made even if the client goes */
     if (r->client == HANDLE_NONE)
         timer_disarm(a->timers, &r->timer);
     else
-        metrics_page_init(&r->page, a->f, wants_open_metrics(h), buf_slice(&r->chosen), &r->text);
+        metrics_page_init(&r->page, a->f, wants_open_metrics(req->head), buf_slice(&r->chosen), &r->text);
 }
 
 /* ---- /failed.json: functions that were refused, for the console ------------------------------------------ */
@@ -195,30 +197,26 @@ static void get_failed(const struct admin *a, struct http_response *res)
 
 /* ---- pages --------------------------------------------------------------------------------------------- */
 
-static bool get(void *ctx, const struct http_head *h, struct http_response *res)
+static enum route_result handle(void *ctx, const struct http_request *req, struct http_response *res)
 {
     struct admin *a = ctx;
+    const struct http_head *h = req->head;
     if (slice_is(h->path, "/health") || slice_is(h->path, "/ready"))
-        return false;
+        return ROUTE_NEXT;
     if (!may_read(a, h)) {
         refuse(a, res);
-        return true;
+        return ROUTE_ANSWERED;
     }
     bool metrics = slice_is(h->path, "/metrics");
     if (!metrics && !slice_is(h->path, "/failed.json"))
-        return false;
+        return ROUTE_NEXT;
     if (!slice_is(h->method, "GET"))
         res->status = 405;
     else if (metrics)
-        get_metrics(a, h, res);
+        get_metrics(a, req, res);
     else
         get_failed(a, res);
-    return true;
-}
-
-struct admin_pages admin_pages(struct admin *a)
-{
-    return (struct admin_pages){.ctx = a, .get = get};
+    return ROUTE_ANSWERED;
 }
 
 static int read_token(struct admin *a, const char *path, struct err *e)
@@ -233,7 +231,7 @@ static int read_token(struct admin *a, const char *path, struct err *e)
 }
 
 struct admin *admin_new(const struct admin_settings *s, const struct facts *f, struct timers *timers, struct metrics *m,
-                        struct err *e)
+                        struct http_routes *routes, struct err *e)
 {
     struct admin *a = calloc(1, sizeof(*a));
     if (!a) {
@@ -250,8 +248,10 @@ struct admin *admin_new(const struct admin_settings *s, const struct facts *f, s
         buf_init(&a->readers[i].text, PAGE_BYTES_MAX);
         buf_init(&a->readers[i].chosen, 0);
     }
-    if (!s->token_file || read_token(a, s->token_file, e) == BG_OK)
+    if (!s->token_file || read_token(a, s->token_file, e) == BG_OK) {
+        http_routes_add(routes, (struct http_route){.handle = handle}, a, true);
         return a;
+    }
     admin_free(a);
     return NULL;
 }

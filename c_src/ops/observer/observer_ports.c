@@ -231,21 +231,22 @@ static struct end end_of_socket(int rc, const struct sockaddr_storage *a)
     return e;
 }
 
-static void add_client(void *ctx, uint32_t id, handle_t process, int fd, size_t unsent_bytes)
+static void add_client(void *ctx, const struct edge_client *c)
 {
     struct rows *r = ctx;
+    int fd = c->fd;
     struct tcp_bytes bytes = tcp_bytes(fd);
     struct sockaddr_storage local, remote;
     socklen_t local_len = sizeof(local), remote_len = sizeof(remote);
     int local_rc = getsockname(fd, (struct sockaddr *)&local, &local_len);
     int remote_rc = getpeername(fd, (struct sockaddr *)&remote, &remote_len);
-    add(r, &(struct port){.id = CLIENT_PORT_BASE + id % CLIENT_PORTS,
+    add(r, &(struct port){.id = CLIENT_PORT_BASE + c->id % CLIENT_PORTS,
                           .fd = fd,
                           .name = "websocket",
-                          .owner = process != HANDLE_NONE ? process : r->o->part[PART_CLIENTS],
+                          .owner = c->process != HANDLE_NONE ? c->process : r->o->part[PART_CLIENTS],
                           .input = bytes.received,
                           .output = bytes.acknowledged,
-                          .queued = unsent_bytes,
+                          .queued = c->unsent_bytes,
                           .local = end_of_socket(local_rc, &local),
                           .remote = end_of_socket(remote_rc, &remote)});
 }
@@ -260,7 +261,7 @@ static enum rpc_outcome put_list(const struct observer *o, struct buf *out, put_
         add_listeners(&r);
         add_links(&r);
     }
-    uint32_t shown = f->edge ? edge_each_client(f->edge, 0, PORTS_SHOWN, add_client, &r) : 0;
+    uint32_t shown = f->edge ? edge_next_clients(f->edge, 0, PORTS_SHOWN, add_client, &r) : 0;
     uint64_t all = f->metrics->value[METRIC_CLIENT_CONNECTED];
     if (shown == PORTS_SHOWN && all > shown) {
         snprintf(rest, sizeof(rest), "%llu clients more", (unsigned long long)(all - shown));

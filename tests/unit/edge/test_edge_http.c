@@ -1,7 +1,9 @@
 /* test_edge_http.c: what the client port answers before there is a WebSocket: routes, upgrades, heads that are none (C-). */
 #define _GNU_SOURCE 1 /* strcasestr */
 #include "edge_harness.h"
+
 #include "codec/http_head.h"
+#include "edge/console.h"
 
 #define CLOSE "Host: x\r\nConnection: close\r\n"
 #define POLL(method, headers) method " /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\n" CLOSE headers "\r\n"
@@ -24,6 +26,12 @@ static const struct exchange {
     {"transcript: vsn abc", GET_WS("?vsn=abc", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
     {"vsn 02.0.0 is no version", GET_WS("?vsn=02.0.0", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
     {"vsn 2.0.0-rc.1 comes before 2.0.0", GET_WS("?vsn=2.0.0-rc.1", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
+    {"vsn 2.1.0-rc.1 is beyond 2.0", GET_WS("?vsn=2.1.0-rc.1", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
+    {"vsn with a NUL", GET_WS("?vsn=2.0.0%00", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
+    {"vsn 2.0.1-rc.1+b passes", GET_WS("?vsn=2.0.1-rc.1%2Bb", HOST), "HTTP/1.1 400 ",
+     "'connection' header must contain 'upgrade', got []"},
+    {"vsn 1.0.9 passes", GET_WS("?vsn=1.0.9", HOST), "HTTP/1.1 400 ",
+     "'connection' header must contain 'upgrade', got []"},
     {"vsn empty", GET_WS("?vsn=", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
     {"the last of two vsn counts", GET_WS("?vsn=2.0.0&vsn=3.0.0", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
     {"user id that is not UTF-8", GET_WS("?vsn=2.0.0&user_id=%ff", HOST UPGRADE), "HTTP/1.1 403 ", NULL},
@@ -296,14 +304,24 @@ static void readiness_says_why_not(void **state)
     struct rig r;
     bool ready = false;
     rig_init(&r);
-    r.options.ready = is_ready;
-    r.options.ready_ctx = &ready;
+    r.probes.ready = is_ready;
+    r.probes.ctx = &ready;
     rig_start(&r);
     check_exchange(&r, &(struct exchange){"not ready", ask, "HTTP/1.1 503 Service Unavailable\r\n",
                                           "{\"status\":\"not ready\",\"reason\":\"no link to \\\"svc@host\\\"\"}"});
     ready = true;
     check_exchange(&r, &(struct exchange){"ready", ask, "HTTP/1.1 200 ", "{\"status\":\"ready\"}"});
     rig_stop(&r);
+}
+
+static int start_console(struct rig *r, struct fun_config *const *list, const char *phoenix_js, struct err *e)
+{
+    static struct console c;
+    console_fini(&c);
+    c = (struct console){
+        .phoenix_js = phoenix_js, .db = (void *)(uintptr_t)list, .sockets = &r->socket, .sockets_count = 1};
+    rig_start(r);
+    return console_start(&c, edge_routes(r->edge), e);
 }
 
 /* There may be 10,000: an answer with all of them would hold up everybody. */
@@ -318,9 +336,7 @@ static void many_functions_come_in_pieces(void **state)
     for (int i = 0; i < ALL; i++)
         list[i] = &f;
     rig_init(&r);
-    r.options.console = true;
-    r.options.db = (void *)(uintptr_t)list;
-    rig_start(&r);
+    assert_int_equal(start_console(&r, list, NULL, NULL), BG_OK);
     http_exchange(&r, "GET /functions.json HTTP/1.1\r\nHost: x\r\n\r\n", answer, sizeof(answer));
     assert_non_null(strstr(answer, "}],\"next\":500}"));
     http_exchange(&r, "GET /functions.json?from=500 HTTP/1.1\r\nHost: x\r\n\r\n", answer, sizeof(answer));
@@ -354,9 +370,7 @@ static void console_lists_the_functions(void **state)
     struct rig r;
     static char answer[65536];
     rig_init(&r);
-    r.options.console = true;
-    r.options.db = (void *)(uintptr_t)list;
-    rig_start(&r);
+    assert_int_equal(start_console(&r, list, NULL, NULL), BG_OK);
     check_exchange(
         &r, &(struct exchange){"functions", "GET /functions.json HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200 ", want});
     http_exchange(&r, "GET / HTTP/1.1\r\nHost: x\r\n\r\n", answer, sizeof(answer));
@@ -378,18 +392,14 @@ static void phoenix_js_is_the_file_that_was_named(void **state)
     assert_int_equal(write(file, "var Phoenix = 7;", 16), 16);
     close(file);
     rig_init(&r);
-    r.options.console = true;
-    r.options.console_phoenix_js = path;
-    rig_start(&r);
+    assert_int_equal(start_console(&r, NULL, path, NULL), BG_OK);
     unlink(path); /* read at start, never again */
     check_exchange(&r, &(struct exchange){"phoenix.js", "GET /phoenix.js HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200 ",
                                           "var Phoenix = 7;"});
     rig_stop(&r);
     struct err e;
     rig_init(&r);
-    r.options.console = true;
-    r.options.console_phoenix_js = path;
-    assert_null(edge_new(&r.options, &e));
+    assert_int_equal(start_console(&r, NULL, path, &e), BG_ESYS);
     assert_non_null(strstr(e.text, path));
     rig_stop(&r);
 }

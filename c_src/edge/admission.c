@@ -1,0 +1,376 @@
+/* admission.c: the route of the sockets. It holds a client while an Origin function, a connect function or a hosted
+ * application decides about it, and then gives it a WebSocket or a session of long polling. */
+#include "edge_internal.h"
+
+#include <strings.h>
+#include <unistd.h>
+
+#include "base/log.h"
+
+/* Counts the socket against its user, if it has one. Returns false if that user has too many sockets. */
+static bool seat_user(struct edge *ed, struct phoenix_socket *s, struct client_source *from)
+{
+    struct slice id = buf_slice(&ed->upgrade.who.user_id);
+    struct gate_user *user = id.len ? gate_user_enter(ed->gate, id, slice_str(from->text)) : NULL;
+    phoenix_socket_seat(s, from, user);
+    return user || !id.len;
+}
+
+/* Opens a session for ed->upgrade and puts its token into res. The session outlives connections, so it is counted
+ * against the connection limits by itself. */
+static void open_poller(struct edge *ed, const struct client_source *from, struct http_response *res)
+{
+    struct upgrade *up = &ed->upgrade;
+    struct client_source seat = *from;
+    struct slice ip = slice_str(from->text);
+    seat.at = NULL;
+    struct transport *t = long_poll_new(ed->polls, up->config, phoenix_socket_size(up->config, &up->who, ip));
+    if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {
+        long_poll_drop(t);
+        http_poll_answer(res, 500);
+    } else if (!gate_return(ed->gate, &seat, ed->o.timers->now_us) || !seat_user(ed, t->socket, &seat) ||
+               (up->guest && phoenix_socket_host(t->socket, &up->guest, up->guest_id) != BG_OK)) {
+        phoenix_socket_fini(t->socket);
+        long_poll_drop(t);
+        http_poll_answer(res, 500);
+    } else {
+        long_poll_open(t, res);
+        log_client("edge", "client polls", "conn=%u peer=%s user=%s", t->id, from->text,
+                   log_text(buf_slice(&up->who.user_id)));
+    }
+    identity_fini(&up->who);
+}
+
+/* Answers a polling client that waited for a decision about ed->upgrade. refused is the status, or 0. Configured
+ * refusals do not apply to long polling (L-032). */
+static void answer_poller(struct edge *ed, handle_t client, unsigned refused)
+{
+    bool accepted = !refused;
+    const struct client_source *from = http_server_source(ed->http, client);
+    struct http_response res = {0};
+    if (accepted && from)
+        open_poller(ed, from, &res);
+    else if (accepted)
+        identity_fini(&ed->upgrade.who);
+    else
+        http_poll_answer(&res, refused);
+    http_server_release(ed->http, client, &res);
+    buf_fini(&res.headers);
+    buf_fini(&res.body);
+}
+
+static void on_connect_gone(void *ctx, uint64_t tag, struct slice unsent)
+{
+    struct edge *ed = ctx;
+    (void)unsent;
+    connects_forget(ed->connects, tag);
+}
+
+/* Returns true if an approval is cached. Otherwise the client is held, or res is its answer. */
+static bool ask_service(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                        struct http_response *res)
+{
+    uint64_t tag;
+    int rc = connects_ask(ed->connects, h, from, &ed->upgrade, &tag);
+    if (rc == BG_OK)
+        return true;
+    res->status = 403;
+    if (rc == BG_EMORE) {
+        handle_t client = http_server_hold(ed->http, on_connect_gone, ed, tag);
+        connects_hold(ed->connects, tag, client);
+        res->status = 503; /* This is sent only if the client could not be held. */
+    }
+    if (ed->upgrade.polls)
+        http_poll_answer(res, 500);
+    return false;
+}
+
+static void refuse_client(struct edge *ed, handle_t client, const struct refusal *how)
+{
+    struct http_response res = {.status = how ? how->status : 403};
+    if (how && how->body) {
+        res.content_type = "text/plain; charset=utf-8";
+        buf_puts(&res.body, how->body);
+    }
+    http_server_release(ed->http, client, &res);
+    buf_fini(&res.body);
+}
+
+/* Receives the answer of the connect function for a client that is held. */
+static void on_connect(void *ctx, handle_t client, struct upgrade *up, bool accepted)
+{
+    struct edge *ed = ctx;
+    if (up->polls) {
+        ed->upgrade = *up;
+        answer_poller(ed, client, accepted ? 0 : up->undecided ? 500 : 403);
+        return;
+    }
+    if (!accepted) {
+        refuse_client(ed, client, up->refusal);
+        return;
+    }
+    ed->upgrade = *up; /* on_upgrade() is called next and reads it. */
+    http_server_release(ed->http, client, NULL);
+}
+
+static void on_origin_gone(void *ctx, uint64_t tag, struct slice unsent)
+{
+    struct edge *ed = ctx;
+    (void)unsent;
+    origin_checks_forget(ed->origins, tag);
+}
+
+static void on_guest_gone(void *ctx, uint64_t ticket, struct slice unsent)
+{
+    struct edge *ed = ctx;
+    (void)unsent;
+    guests_forget(&ed->guests, ticket);
+}
+
+/* Holds the client and asks the application that has its channels. These answers are never cached. */
+static void ask_host(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                     struct http_response *res)
+{
+    uint64_t ticket = guests_ask(&ed->guests, h, from, &ed->upgrade, &res->status);
+    if (ticket != HANDLE_NONE)
+        guests_hold(&ed->guests, ticket, http_server_hold(ed->http, on_guest_gone, ed, ticket));
+}
+
+void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
+{
+    ed->guests.ops = ed->paths.guests = ed->phoenix.guests = ops;
+}
+
+void edge_admit(struct edge *ed, uint64_t ticket, struct guest *g, enum serializer v, struct slice id,
+                const struct http_response *res)
+{
+    struct guest_waiting *w = guests_take(&ed->guests, ticket);
+    if (w && g) {
+        ed->upgrade = w->up; /* on_upgrade() is called next and reads it. */
+        ed->upgrade.serializer = v;
+        ed->upgrade.guest = g;
+        ed->upgrade.guest_id = id;
+        identity_init(&w->up.who);
+        if (w->up.polls)
+            answer_poller(ed, w->client, 0);
+        else
+            http_server_release(ed->http, w->client, NULL);
+        g = ed->upgrade.guest;
+        identity_fini(&ed->upgrade.who);
+    } else if (w && w->up.polls) {
+        answer_poller(ed, w->client, res->status >= 500 ? 500 : 403);
+    } else if (w) {
+        http_server_release(ed->http, w->client, res);
+    }
+    if (g)
+        ed->guests.ops->end(g); /* Its client has gone, or found no room. */
+    guests_free(w);
+}
+
+/* Does for the Origin what ask_service() does for the user. */
+static bool ask_origin(struct edge *ed, struct http_response *res)
+{
+    uint64_t tag;
+    int rc = origin_checks_ask(ed->origins, ed->upgrade.config, ed->upgrade.ask_origin, &tag);
+    if (rc == BG_OK)
+        return true;
+    res->status = 403;
+    if (rc == BG_EMORE) {
+        handle_t client = http_server_hold(ed->http, on_origin_gone, ed, tag);
+        origin_checks_hold(ed->origins, tag, client);
+        res->status = 503;
+    }
+    return false;
+}
+
+/* The checks after the Origin have not run yet, so on_request() is called again. */
+static void on_origin(void *ctx, handle_t client, enum origin_word word)
+{
+    struct edge *ed = ctx;
+    ed->origin = word;
+    http_server_resume(ed->http, client);
+}
+
+/* Returns the socket if the request belongs to a live session of long polling, and so is no new client (L-081). */
+static const struct socket_config *polled_socket(const struct edge *ed, const struct http_head *h)
+{
+    struct guest_host *host;
+    const struct socket_config *config = poll_socket(&ed->paths, h->path, &host);
+    struct poll_token token;
+    return config && poll_token_of(h, &token) && long_poll_lives(ed->polls, config, &token) ? config : NULL;
+}
+
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from)
+{
+    const struct edge *ed = ctx;
+    return entrance_identify(ed->entrance, h, from, polled_socket(ed, h) != NULL) ? 0 : 429;
+}
+
+/* Only the media type counts, whatever its parameters are (L-046, L-047). */
+static bool has_lines(const struct http_head *h)
+{
+    static const char type[] = "application/x-ndjson";
+    uint32_t pos = 0;
+    struct slice value;
+    if (!http_header_next(h, "content-type", &pos, &value) || value.len < sizeof(type) - 1)
+        return false;
+    return strncasecmp(value.ptr, type, sizeof(type) - 1) == 0 &&
+           (value.len == sizeof(type) - 1 || strchr("; \t", value.ptr[sizeof(type) - 1]));
+}
+
+/* Only a client with a session may send a body, so that strangers cost nothing. A batch of messages may be as long as
+ * the library allows (L-055). */
+static size_t on_body(void *ctx, const struct http_head *h)
+{
+    enum { LINES_BYTES = 8000000 };
+    const struct socket_config *config = slice_is(h->method, "POST") ? polled_socket(ctx, h) : NULL;
+    if (!config)
+        return 0;
+    uint32_t one = config->max_frame_bytes;
+    return has_lines(h) && one < LINES_BYTES ? LINES_BYTES : one;
+}
+
+/* Runs the checks and fills ed->upgrade, whose config stays NULL if the path is no socket. Returns true to go on. */
+static bool judge_request(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                          enum origin_word origin, struct http_response *res)
+{
+    struct upgrade *up = &ed->upgrade;
+    *up = (struct upgrade){.tls = from->tls, .admin = from->admin, .origin = origin};
+    identity_init(&up->who);
+    up->config = up->admin ? NULL : poll_socket(&ed->paths, h->path, &up->host);
+    up->polls = up->config != NULL;
+    if (!up->polls)
+        up->config = upgrade_socket(&ed->paths, h->path, &up->host);
+    bool upgrade = up->config && (up->polls ? poll_check : upgrade_check)(&ed->paths, h, res, up);
+    if (upgrade && from->admin && ed->drain.fn) {
+        res->status = 503;
+        upgrade = false;
+    }
+    if (upgrade && ed->upgrade.who.ask)
+        upgrade = ask_service(ed, h, from, res);
+    if (upgrade && ed->upgrade.host && !ed->upgrade.ask_origin.len) {
+        ask_host(ed, h, from, res);
+        upgrade = false;
+    }
+    if (!upgrade)
+        identity_fini(&ed->upgrade.who);
+    return upgrade;
+}
+
+static void serve_poller(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                         struct http_response *res)
+{
+    struct upgrade *up = &ed->upgrade;
+    if (up->wish == POLL_FETCH)
+        long_poll_fetch(ed->polls, up->config, &up->session, res);
+    else if (up->wish == POLL_SEND)
+        long_poll_send(ed->polls, up->config, &up->session, has_lines(h), from, res);
+    else if (ed->drain.fn) /* The gateway drains. */
+        http_poll_answer(res, 500);
+    else
+        open_poller(ed, from, res);
+    identity_fini(&up->who);
+}
+
+static enum route_result on_request(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    struct edge *ed = ctx;
+    const struct http_head *h = req->head;
+    const struct client_source *from = req->from;
+    bool go = judge_request(ed, h, from, req->again ? ed->origin : ORIGIN_NOT_ASKED, res);
+    if (!ed->upgrade.config)
+        return ROUTE_NEXT;
+    if (go && ed->upgrade.ask_origin.len)
+        go = ask_origin(ed, res) && judge_request(ed, h, from, ORIGIN_ALLOWED, res);
+    if (!ed->upgrade.polls)
+        return go ? ROUTE_UPGRADE : ROUTE_ANSWERED;
+    if (go)
+        serve_poller(ed, h, from, res);
+    else if (res->status != 200 && !res->headers.len) /* A function or an application has refused. */
+        http_poll_answer(res, res->status == 403 ? 403 : 500);
+    return ROUTE_ANSWERED;
+}
+
+/* A connection on a port for operators counts as a client once it is upgraded. */
+static bool enter_late(struct edge *ed, struct client_source *from)
+{
+    return !from->admin || gate_enter(ed->gate, from, ed->o.timers->now_us);
+}
+
+static void drop_client(struct transport *t)
+{
+    phoenix_socket_fini(t->socket);
+    ws_drop(t);
+}
+
+static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct client_source *from)
+{
+    struct edge *ed = ctx;
+    struct upgrade *up = &ed->upgrade;
+    (void)h;
+    struct slice ip = slice_str(from->text);
+    const struct ws_client client = {
+        .socket_bytes = phoenix_socket_size(up->config, &up->who, ip),
+        .max_message_bytes = up->config->max_frame_bytes,
+        .idle_timeout_ms = up->config->timeout_ms,
+        .tls_conn = from->tls_conn,
+    };
+    struct transport *t = enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
+    if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {
+        ws_drop(t);
+        gate_leave(ed->gate, from, ed->o.timers->now_us);
+        close(fd);
+    } else if (!seat_user(ed, t->socket, from)) {
+        drop_client(t);
+        http_refuse(fd, 429);
+    } else if (up->guest && phoenix_socket_host(t->socket, &up->guest, up->guest_id) != BG_OK) {
+        drop_client(t);
+        http_refuse(fd, 503);
+    } else if (ws_adopt(ed->ws, t, fd, up->key, up->who.phoenix_subprotocol ? "phoenix" : NULL) != BG_OK) {
+        log_limited(LOG_WARNING, "edge", "upgrade failed", "peer=%s", from->text);
+        drop_client(t);
+    } else {
+        histogram_add(&ed->o.metrics->time[TIME_CONNECT], ed->o.timers->now_us - from->accepted_us);
+        log_client("edge", "client connected", "conn=%u peer=%s user=%s", t->id, from->text,
+                   log_text(buf_slice(&up->who.user_id)));
+    }
+    identity_fini(&up->who);
+}
+
+static bool route_request(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
+                          struct http_response *res)
+{
+    const struct edge *ed = ctx;
+    return http_routes_answer(&ed->routes, &(struct http_request){h, from, again, ed->http}, res);
+}
+
+static size_t route_body(void *ctx, const struct http_head *h)
+{
+    const struct edge *ed = ctx;
+    return http_routes_max_body(&ed->routes, h);
+}
+
+bool admission_start(struct edge *ed)
+{
+    const struct edge_options *o = &ed->o;
+    const struct http_options http = {
+        .loop = o->loop,
+        .timers = o->timers,
+        .metrics = o->metrics,
+        .limits = o->limits,
+        .gate = ed->gate,
+        .messages = &ed->transports.bufs.kept,
+        .handlers =
+            {.ctx = ed, .identify = on_identify, .body = route_body, .request = route_request, .upgrade = on_upgrade},
+    };
+    const struct connect_options connects = {
+        .call = o->call, .timers = o->timers, .metrics = o->metrics, .done = on_connect, .ctx = ed};
+    const struct origin_check_options origins = {
+        .call = o->call, .timers = o->timers, .metrics = o->metrics, .done = on_origin, .ctx = ed};
+    ed->paths.options = o;
+    http_routes_add(&ed->routes, (struct http_route){.handle = on_request, .max_body = on_body}, ed, false);
+    ed->http = http_server_new(&http);
+    ed->connects = connects_new(&connects);
+    ed->origins = origin_checks_new(&origins);
+    return ed->http && ed->connects && ed->origins;
+}

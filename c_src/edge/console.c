@@ -1,0 +1,177 @@
+/* console.c: serves the console. Its only file is read once, at the start, so no request can name a file. */
+#include "edge/console.h"
+
+#include "base/file.h"
+#include "codec/json.h"
+#include "codec/transcode.h"
+
+enum { PHOENIX_JS_MAX = 4 * 1024 * 1024 };
+
+/* console_assets.c links these in from console.html and console_client.js. */
+extern const char console_html_start[], console_html_end[];
+extern const char console_client_start[], console_client_end[];
+
+static void get_console(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    (void)req;
+    (void)ctx;
+    res->content_type = "text/html; charset=utf-8";
+    buf_add(&res->body, console_html_start, (size_t)(console_html_end - console_html_start));
+}
+
+static void get_phoenix_js(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    const struct console *c = ctx;
+    (void)req;
+    res->content_type = "text/javascript; charset=utf-8";
+    buf_add_slice(&res->body, buf_slice(&c->script));
+}
+
+static void put_member(struct buf *out, char before, const char *name, struct slice text)
+{
+    buf_printf(out, "%c\"%s\":", before, name);
+    if (text.ptr)
+        json_put_text(out, text);
+    else
+        buf_puts(out, "null");
+}
+
+/* Writes the limits and the default that a form can use. A default that has no JSON is left out. */
+static void put_rules(struct buf *out, const struct arg_spec *arg)
+{
+    const struct {
+        const char *name;
+        uint64_t value;
+    } limits[] = {{"max_bytes", arg->max_bytes}, {"max_items", arg->max_items}};
+    for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
+        if (limits[i].value && limits[i].value != ARG_LIMIT_NOTHING)
+            buf_printf(out, ",\"%s\":%llu", limits[i].name, (unsigned long long)limits[i].value);
+    size_t before = out->len;
+    buf_puts(out, ",\"default\":");
+    if (!arg->default_term.ptr || term_to_json(arg->default_term, out, NULL, NULL) != BG_OK)
+        buf_truncate(out, before);
+}
+
+/* Returns the parameter that names a user without proof, or NULL if the socket has none. */
+static const char *user_param(const struct socket_config *s)
+{
+    for (uint32_t i = 0; i < s->auth_count; i++)
+        if (s->auth[i].type == AUTH_PARAM)
+            return s->auth[i].param;
+    return s->user_id_param;
+}
+
+/* Lists the parameters in which the socket accepts a token. */
+static void put_token_params(struct buf *out, const struct socket_config *s)
+{
+    const char *comma = "";
+    buf_puts(out, ",\"token_params\":[");
+    for (uint32_t i = 0; i < s->auth_count; i++) {
+        if (!s->auth[i].param || s->auth[i].type == AUTH_PARAM)
+            continue;
+        buf_puts(out, comma);
+        json_put_text(out, slice_str(s->auth[i].param));
+        comma = ",";
+    }
+    buf_putc(out, ']');
+}
+
+static void put_args(struct buf *out, const struct fun_config *fc)
+{
+    for (uint32_t i = 0; i < fc->args_count; i++) {
+        const struct arg_spec *arg = &fc->args[i];
+        buf_puts(out, i ? "," : "");
+        put_member(out, '{', "name", arg->name);
+        buf_printf(out, ",\"type\":\"%s\",\"required\":%s", arg_type_name(arg->type),
+                   arg->allow_nil || arg->default_term.ptr ? "false" : "true");
+        put_rules(out, arg);
+        buf_putc(out, '}');
+    }
+}
+
+static void put_function(struct buf *out, const struct fun_config *fc)
+{
+    put_member(out, '{', "service", fc->service);
+    put_member(out, ',', "request_type", fc->request_type);
+    put_member(out, ',', "version", fc->version);
+    buf_printf(out, ",\"response_type\":\"%s\",\"args\":[", response_type_name(fc->response_type));
+    put_args(out, fc);
+    buf_puts(out, "]}");
+}
+
+static void put_socket(struct buf *out, const struct socket_config *s)
+{
+    const char *user = user_param(s);
+    put_member(out, '{', "path", slice_str(s->path));
+    put_member(out, ',', "user_id_param", user ? slice_str(user) : SLICE_NONE);
+    put_token_params(out, s);
+    buf_puts(out, ",\"channels\":[");
+    for (uint32_t k = 0; k < s->channels_count; k++) {
+        buf_puts(out, k ? "," : "");
+        put_member(out, '{', "topic", slice_str(s->channels[k].topic));
+        put_member(out, ',', "event", slice_str(s->channels[k].event));
+        buf_putc(out, '}');
+    }
+    buf_puts(out, "]}");
+}
+
+/* Returns the number in the parameter `from`, or 0. */
+static size_t first_asked(const struct http_head *h)
+{
+    struct buf text;
+    size_t n = 0;
+    buf_init(&text, 16);
+    if (http_query_get(h->query, "from", &text) == BG_OK)
+        for (size_t i = 0; i < text.len && text.data[i] >= '0' && text.data[i] <= '9' && n < UINT32_MAX; i++)
+            n = n * 10 + (text.data[i] - '0');
+    buf_fini(&text);
+    return n;
+}
+
+/* Lists the enabled functions and the topics that can be joined. There may be 10,000 functions, which would take too
+ * long at once, so `next` says where the rest begins. */
+static void get_functions(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    enum { FUNCTIONS_A_PAGE = 500 };
+    const struct console *c = ctx;
+    struct buf *out = &res->body;
+    struct fun_config *fc = NULL;
+    size_t pos = first_asked(req->head), end = pos + FUNCTIONS_A_PAGE;
+    const char *comma = "";
+    res->content_type = "application/json";
+    buf_printf(out, "{%s\"sockets\":[", req->from->admin ? "\"admin\":true," : "");
+    for (uint32_t i = 0; i < c->sockets_count; i++) {
+        buf_puts(out, i ? "," : "");
+        put_socket(out, &c->sockets[i]);
+    }
+    buf_puts(out, "],\"functions\":[");
+    while (c->db && pos < end && (fc = config_db_next(c->db, &pos)) != NULL) {
+        if (fc->disabled)
+            continue;
+        buf_puts(out, comma);
+        put_function(out, fc);
+        comma = ",";
+    }
+    buf_putc(out, ']');
+    if (fc)
+        buf_printf(out, ",\"next\":%zu", pos);
+    buf_putc(out, '}');
+}
+
+int console_start(struct console *c, struct http_routes *routes, struct err *e)
+{
+    struct err why;
+    http_routes_add(routes, (struct http_route){.path = "/", .get = get_console}, c, c->admin_only);
+    http_routes_add(routes, (struct http_route){.path = "/phoenix.js", .get = get_phoenix_js}, c, c->admin_only);
+    http_routes_add(routes, (struct http_route){.path = "/functions.json", .get = get_functions}, c, c->admin_only);
+    if (!c->phoenix_js)
+        buf_add(&c->script, console_client_start, (size_t)(console_client_end - console_client_start));
+    else if (file_read(c->phoenix_js, PHOENIX_JS_MAX, &c->script, NULL, &why) != BG_OK)
+        return err_set(e, BG_ESYS, 0, "cannot read %s: %s", c->phoenix_js, why.text);
+    return BG_OK;
+}
+
+void console_fini(struct console *c)
+{
+    buf_fini(&c->script);
+}

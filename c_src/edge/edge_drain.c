@@ -1,0 +1,34 @@
+/* edge_drain.c: closes the clients in batches when the gateway stops. */
+#include "edge_internal.h"
+
+/* Closes one batch, and looks again until all requests are answered and all connections are gone. */
+static void on_drain(struct timer *t)
+{
+    enum { LOOK_MS = 50 };
+    struct edge *ed = container_of(t, struct edge, drain);
+    uint32_t closed = transports_close_some(&ed->transports, ed->drain_batch, CLOSE_RESTART, false);
+    if (ed->transports.count == 0) /* Until then polling clients need their connections. */
+        http_server_keep_none(ed->http);
+    if (edge_connections(ed) == 0) {
+        ed->drain_done(ed->drain_ctx);
+        return;
+    }
+    timer_arm_in(ed->o.timers, t, (uint64_t)(closed == ed->drain_batch ? ed->drain_interval_ms : LOOK_MS) * 1000);
+}
+
+void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, void (*done)(void *ctx), void *ctx)
+{
+    entrance_stop(ed->entrance);
+    ed->drain.fn = on_drain;
+    ed->drain_batch = batch ? batch : 1;
+    ed->drain_interval_ms = interval_ms;
+    ed->drain_done = done;
+    ed->drain_ctx = ctx;
+    poll_forwards_leave(long_polls_forwards(ed->polls));
+    timer_arm_in(ed->o.timers, &ed->drain, 0);
+}
+
+uint32_t edge_drain_rest(struct edge *ed)
+{
+    return transports_close_some(&ed->transports, UINT32_MAX, CLOSE_RESTART, true);
+}

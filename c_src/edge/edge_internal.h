@@ -1,0 +1,40 @@
+/* edge_internal.h: the state that edge.c, admission.c, edge_drain.c and edge_clients.c share. */
+#ifndef BEAMGATE_EDGE_INTERNAL_H
+#define BEAMGATE_EDGE_INTERNAL_H
+
+#include "edge/connect.h"
+#include "edge/entrance.h"
+#include "edge/guest.h"
+#include "edge/long_poll.h"
+#include "edge/origin_check.h"
+#include "edge/phoenix_socket.h"
+#include "net/ws_server.h"
+
+struct edge {
+    struct edge_options o;
+    struct http_routes routes;
+    struct socket_paths paths;
+    struct phoenix phoenix;
+    struct entrance *entrance;
+    struct http_server *http;
+    struct transports transports;
+    struct ws_server *ws;
+    struct long_polls *polls;
+    struct gate *gate;
+    struct connects *connects;
+    struct origin_checks *origins;
+    struct guests guests;
+    struct upgrade upgrade;  /* It lasts from a request to on_upgrade(), which follows at once. */
+    enum origin_word origin; /* This is the verdict on the request that is being resumed. */
+    struct timer drain;
+    uint32_t drain_batch;
+    uint32_t drain_interval_ms;
+    void (*drain_done)(void *ctx);
+    void *drain_ctx;
+};
+
+/* Registers the route of the sockets, and creates ed->http, ed->connects and ed->origins. Returns false without memory.
+ */
+bool admission_start(struct edge *ed) MUST_CHECK;
+
+#endif

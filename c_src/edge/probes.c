@@ -1,0 +1,37 @@
+/* probes.c: answers /health and /ready. */
+#include "edge/probes.h"
+
+#include "codec/json.h"
+
+enum { REASON_MAX = 160 };
+
+static void get_health(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    (void)req;
+    (void)ctx;
+    res->content_type = "application/json";
+    buf_puts(&res->body, "{\"status\":\"ok\"}");
+}
+
+/* A gateway that is ready can have a reason too, when it lacks something that it should have. */
+static void get_ready(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    (void)req;
+    char reason[REASON_MAX] = "";
+    const struct probes *p = ctx;
+    bool ready = !p->ready || p->ready(p->ctx, reason, sizeof(reason));
+    res->content_type = "application/json";
+    res->status = ready ? 200 : 503;
+    buf_printf(&res->body, "{\"status\":\"%s\"", ready ? "ready" : "not ready");
+    if (reason[0]) {
+        buf_puts(&res->body, ",\"reason\":");
+        json_put_text(&res->body, slice_str(reason));
+    }
+    buf_putc(&res->body, '}');
+}
+
+void probes_add_routes(struct probes *p, struct http_routes *routes)
+{
+    http_routes_add(routes, (struct http_route){.path = "/health", .get = get_health}, p, false);
+    http_routes_add(routes, (struct http_route){.path = "/ready", .get = get_ready}, p, false);
+}

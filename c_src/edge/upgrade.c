@@ -1,0 +1,163 @@
+/* upgrade.c: checks a request for a WebSocket. It touches no socket. */
+#include "edge/upgrade.h"
+
+#include "base/log.h"
+#include "codec/json.h"
+#include "edge/guest.h"
+#include "functions/rules/version.h"
+
+enum { VSN_MAX = 64, SHOWN_VALUES = 4 };
+
+static bool in_range(struct slice version, const char *lowest, const char *beyond)
+{
+    return version_compare(version, slice_str(lowest)) >= 0 && version_compare(version, slice_str(beyond)) < 0;
+}
+
+/* vsn is absent, or a complete semantic version that satisfies "~> 1.0.0" or "~> 2.0.0" (P-004). */
+static bool choose_serializer(struct slice query, struct upgrade *up)
+{
+    struct buf text;
+    buf_init(&text, 0);
+    int rc = http_query_get(query, "vsn", &text);
+    struct slice vsn = rc == BG_OK ? buf_slice(&text) : SLICE_LIT("");
+    bool v2 = in_range(vsn, "2.0.0", "2.1.0-0");
+    bool known = rc == BG_EGONE || (vsn.len < VSN_MAX && (v2 || in_range(vsn, "1.0.0", "1.1.0-0")));
+    up->serializer = v2 ? SERIALIZER_V2 : SERIALIZER_V1;
+    if (!known) /* The rest of the query is not logged, because it may hold tokens. */
+        log_limited(LOG_INFO, "edge", "vsn is neither 1.0 nor 2.0, refusing", "path=%s vsn=%s", up->config->path,
+                    log_text(vsn));
+    buf_fini(&text);
+    return known;
+}
+
+/* Writes the values of a header as Elixir prints a list of strings: ["a", "b"]. */
+static void put_header_values(struct buf *out, const struct http_head *h, const char *name)
+{
+    uint32_t pos = 0;
+    struct slice value;
+    buf_putc(out, '[');
+    for (int n = 0; n < SHOWN_VALUES && http_header_next(h, name, &pos, &value); n++) {
+        if (n)
+            buf_puts(out, ", ");
+        json_put_text(out, value);
+    }
+    buf_putc(out, ']');
+}
+
+/* Runs the checks of RFC 6455 section 4.2.1. When one fails, res has the text that the library gives. */
+static bool upgrade_headers_right(const struct http_head *h, struct http_response *res, struct slice *key)
+{
+    uint32_t pos = 0, again = 0;
+    struct slice version;
+    res->status = 400;
+    res->content_type = "text/plain; charset=utf-8";
+    const struct {
+        const char *header, *token;
+    } contains[] = {{"connection", "upgrade"}, {"upgrade", "websocket"}};
+    if (h->minor < 1) {
+        buf_puts(&res->body, "HTTP version HTTP/1.0 unsupported");
+        return false;
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(contains); i++) {
+        if (http_header_has(h, contains[i].header, contains[i].token))
+            continue;
+        buf_printf(&res->body, "'%s' header must contain '%s', got ", contains[i].header, contains[i].token);
+        put_header_values(&res->body, h, contains[i].header);
+        return false;
+    }
+    if (!http_header_next(h, "sec-websocket-key", &again, key)) {
+        buf_puts(&res->body, "'sec-websocket-key' header is absent");
+        return false;
+    }
+    if (http_header_next(h, "sec-websocket-key", &again, &version)) {
+        buf_puts(&res->body, "'sec-websocket-key' header must come once");
+        return false;
+    }
+    if (!http_header_next(h, "sec-websocket-version", &pos, &version) || !slice_is(version, "13") ||
+        http_header_next(h, "sec-websocket-version", &pos, &version)) {
+        buf_puts(&res->body, "'sec-websocket-version' header must equal '13', got ");
+        put_header_values(&res->body, h, "sec-websocket-version");
+        return false;
+    }
+    return true;
+}
+
+/* The console's page may connect on a port for operators, whatever Origins the socket allows. */
+int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h, struct upgrade *up)
+{
+    struct socket_config own = *up->config;
+    struct slice origin;
+    if (up->origin != ORIGIN_NOT_ASKED)
+        return up->origin == ORIGIN_ALLOWED ? BG_OK : BG_EINVAL;
+    if (up->admin)
+        own.origin_check = ORIGIN_CONNECTION;
+    int rc = edge_origin_check(up->admin ? &own : up->config, h, up->tls, r->options->metrics, &origin);
+    if (rc == BG_EMORE)
+        up->ask_origin = origin;
+    return rc;
+}
+
+/* A hosted application has serializers of its own (H-057). */
+bool upgrade_check_client(const struct socket_paths *r, const struct http_head *h, struct upgrade *up)
+{
+    bool known = up->host || choose_serializer(h->query, up);
+    return known &&
+           edge_authenticate(up->config, h, (uint64_t)clock_wall_ms(), r->options->metrics, &up->who) != BG_EINVAL;
+}
+
+/* The order is method, Origin, serializer and user, upgrade headers (P-008). A connect function comes last, so that a
+ * request that is no upgrade costs the services nothing. An Origin function keeps its place, because the answers of
+ * later checks would tell something to a page of another host. */
+bool upgrade_check(const struct socket_paths *r, const struct http_head *h, struct http_response *res,
+                   struct upgrade *up)
+{
+    if (!slice_is(h->method, "GET")) {
+        res->status = 400;
+        return false;
+    }
+    int rc = upgrade_check_origin(r, h, up);
+    if (rc == BG_EINVAL)
+        res->status = 403;
+    if (rc != BG_OK)
+        return rc == BG_EMORE;
+    if (!upgrade_check_client(r, h, up)) {
+        res->status = 403;
+        return false;
+    }
+    if (upgrade_headers_right(h, res, &up->key))
+        return true;
+    log_limited(LOG_WARNING, "edge", "invalid WebSocket request, refusing",
+                "path=%s reason=%s hint=\"let the proxy pass the upgrade on; nginx: proxy_http_version 1.1, "
+                "proxy_set_header Upgrade "
+                "$http_upgrade, proxy_set_header Connection upgrade\"",
+                up->config->path, log_text(buf_slice(&res->body)));
+    return false;
+}
+
+/* A connect function and an application cannot both decide about one connection. */
+static bool has_connect_function(const struct socket_config *config)
+{
+    for (uint32_t i = 0; i < config->auth_count; i++)
+        if (config->auth[i].type == AUTH_REMOTE)
+            return true;
+    return false;
+}
+
+/* The path is that of the socket followed by the transport's name (P-002). A configured socket, which an application
+ * may share, goes before the application's own. */
+const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path, struct guest_host **host)
+{
+    const struct socket_config *ours = NULL, *theirs = NULL;
+    for (uint32_t i = 0; !ours && i < r->options->sockets_count; i++)
+        if (http_path_is(path, r->options->sockets[i].path, "websocket"))
+            ours = &r->options->sockets[i];
+    *host = r->guests ? r->guests->find(r->guests->ctx, path, &theirs) : NULL;
+    if (*host && ours && has_connect_function(ours)) {
+        log_limited(LOG_WARNING, "edge",
+                    "a path of an application is not served for it: the socket has a connect function",
+                    "path=%s hint=\"give the socket in the configuration another path, or no auth of type remote\"",
+                    ours->path);
+        *host = NULL;
+    }
+    return ours ? ours : theirs;
+}

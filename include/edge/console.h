@@ -1,0 +1,23 @@
+/* console.h: the console page at /, with the script and the list of functions that it loads. */
+#ifndef BEAMGATE_CONSOLE_H
+#define BEAMGATE_CONSOLE_H
+
+#include "edge/http_routes.h"
+#include "edge/socket_config.h"
+
+/* The caller fills in all members but script. They are borrowed. */
+struct console {
+    bool admin_only;        /* The console is served only on ports for operators. */
+    const char *phoenix_js; /* The page loads this file. If it is NULL, a small built-in client takes its place. */
+    struct config_db *db;
+    const struct socket_config *sockets;
+    uint32_t sockets_count;
+    struct buf script;
+};
+
+/* Reads phoenix_js and registers the pages. Returns BG_OK, or an error with a text for the operator. */
+int console_start(struct console *c, struct http_routes *routes, struct err *e) MUST_CHECK;
+/* Frees the script, also after a start that failed or never happened. */
+void console_fini(struct console *c);
+
+#endif

@@ -1,0 +1,16 @@
+/* probes.h: the pages /health and /ready, which load balancers and orchestrators poll. */
+#ifndef BEAMGATE_PROBES_H
+#define BEAMGATE_PROBES_H
+
+#include "edge/http_routes.h"
+
+struct probes {
+    /* Tells whether the gateway is ready, and writes what is missing into reason. Without it the gateway is ready. */
+    bool (*ready)(void *ctx, char *reason, size_t size);
+    void *ctx;
+};
+
+/* Registers both pages. p is borrowed. */
+void probes_add_routes(struct probes *p, struct http_routes *routes);
+
+#endif

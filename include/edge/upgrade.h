@@ -1,0 +1,60 @@
+/* upgrade.h: the checks of a request for a socket, by WebSocket (upgrade.c) or long polling (poll_request.c). */
+#ifndef BEAMGATE_UPGRADE_H
+#define BEAMGATE_UPGRADE_H
+
+#include "codec/channel_frame.h"
+#include "codec/poll_token.h"
+#include "edge/authenticate.h"
+#include "edge/http_routes.h"
+
+struct guest_host;
+
+/* The sockets that clients can reach. */
+struct socket_paths {
+    const struct edge_options *options;
+    const struct guest_ops *guests; /* This is NULL if no application is hosted; see guest.h. */
+};
+
+/* The verdict of an Origin function. ORIGIN_UNDECIDED is a refusal because no service has answered. */
+enum origin_word { ORIGIN_NOT_ASKED, ORIGIN_ALLOWED, ORIGIN_REFUSED, ORIGIN_UNDECIDED };
+
+/* The operation that a long-polling request asks for. */
+enum poll_wish { POLL_NOTHING, POLL_OPEN, POLL_FETCH, POLL_SEND };
+
+/* The state of one request on its way through the checks. The caller sets tls, admin and origin. */
+struct upgrade {
+    bool tls;   /* The client speaks TLS, to us or to a proxy. */
+    bool admin; /* The request came to a port for operators. */
+    enum origin_word origin;
+    bool polls; /* The client uses long polling. */
+    enum poll_wish wish;
+    struct poll_token session;
+    struct slice ask_origin; /* If this is set, a function must allow this Origin before the other checks run. */
+    const struct socket_config *config;
+    enum serializer serializer;
+    struct slice key; /* It points into the request head. */
+    struct identity who;
+    struct guest_host *host;       /* If this is set, that application decides last, and has the channels. */
+    struct guest *guest;           /* The application has admitted the client. */
+    struct slice guest_id;         /* The application knows the socket by this id, which may be empty. */
+    const struct refusal *refusal; /* A client that a service refuses gets this answer, or else 403. */
+    bool undecided;                /* The client is refused because no service has answered. */
+};
+
+/* Returns the socket whose WebSocket has this path, or NULL. *host becomes the application that serves it, or NULL. */
+const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path, struct guest_host **host);
+/* Does the same for the path of long polling. */
+const struct socket_config *poll_socket(const struct socket_paths *r, struct slice path, struct guest_host **host);
+/* These two check a request for up->config; false means that res is the answer. After true the caller asks about
+ * up->ask_origin, if that is set, and checks again; or about up->who.ask, if that is set. The caller frees up->who. */
+bool upgrade_check(const struct socket_paths *r, const struct http_head *h, struct http_response *res,
+                   struct upgrade *up);
+bool poll_check(const struct socket_paths *r, const struct http_head *h, struct http_response *res, struct upgrade *up);
+/* Checks the Origin. Returns BG_OK, BG_EINVAL, or BG_EMORE if a function of the services has to be asked. */
+int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h, struct upgrade *up);
+/* Finds the serializer and the user. A refusal is counted and logged, and returns false. */
+bool upgrade_check_client(const struct socket_paths *r, const struct http_head *h, struct upgrade *up);
+/* Adds the headers of long polling for pages of any origin (L-010), and {"status":status} unless status is 0. */
+void http_poll_answer(struct http_response *res, unsigned status);
+
+#endif
