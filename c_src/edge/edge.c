@@ -236,61 +236,9 @@ void edge_watch_channels(struct edge *ed, const struct channel_watch *w)
     ed->phoenix.watch[ed->phoenix.watches++] = w;
 }
 
-bool edge_has_topic(struct edge *ed, struct slice topic)
-{
-    return topics_has(&ed->phoenix.topics, topic);
-}
-
-int edge_broadcast(struct edge *ed, struct slice topic, struct slice event, struct slice payload, bool binary)
-{
-    return topics_broadcast(&ed->phoenix.topics, topic, event, payload, binary);
-}
-
-void edge_broadcasts_missed(struct edge *ed)
-{
-    histories_gap(&ed->phoenix.topics.histories);
-}
-
-void edge_broadcasts_missing(struct edge *ed, bool missing)
-{
-    ed->phoenix.topics.histories.missing = missing;
-}
-
 struct topics *edge_topics(struct edge *ed)
 {
     return &ed->phoenix.topics;
-}
-
-bool edge_has_history(const struct edge *ed)
-{
-    return ed->phoenix.topics.limits != NULL;
-}
-
-void edge_broadcasts_heard(struct edge *ed, uint64_t until_us)
-{
-    ed->phoenix.topics.histories.heard_us = until_us;
-}
-
-void edge_hears(struct edge *ed, uint64_t members)
-{
-    ed->phoenix.topics.histories.members = members;
-}
-
-struct position edge_position(struct edge *ed)
-{
-    struct position p = histories_now(&ed->phoenix.topics.histories);
-    p.hash = ed->phoenix.topics.histories.members;
-    return p;
-}
-
-void edge_compare_position(struct edge *ed, const struct position *theirs, uint64_t asked_us)
-{
-    histories_compare(&ed->phoenix.topics.histories, theirs, asked_us);
-}
-
-void edge_broadcast_lost(struct edge *ed, struct slice topic)
-{
-    topics_gap(&ed->phoenix.topics, topic);
 }
 
 struct fanout *edge_fanout(struct edge *ed)

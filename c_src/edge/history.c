@@ -73,6 +73,11 @@ static uint64_t next_number(struct histories *all)
     return all->newest;
 }
 
+void histories_heard(struct histories *all, uint64_t until_us)
+{
+    all->heard_us = until_us;
+}
+
 void histories_gap(struct histories *all)
 {
     all->gap = next_number(all);

@@ -474,11 +474,12 @@ static int start_broadcasts(struct server *s, struct err *e)
                                          .cluster = s->cluster,
                                          .timers = &s->timers,
                                          .calls = s->calls,
-                                         .metrics = &s->metrics};
+                                         .metrics = &s->metrics,
+                                         .topics = edge_topics(s->edge)};
     s->broadcasts = broadcasts_new(&o, e);
-    if (!s->broadcasts || !edge_has_history(s->edge))
+    if (!s->broadcasts || !o.topics->limits)
         return s->broadcasts ? BG_OK : BG_ENOMEM;
-    const struct history_fetch_options fetch = {edge_topics(s->edge), s->gateways, s->cluster, &s->timers};
+    const struct history_fetch_options fetch = {o.topics, s->gateways, s->cluster, &s->timers};
     s->history_fetch = history_fetch_new(&fetch, e);
     return s->history_fetch ? BG_OK : BG_ENOMEM;
 }

@@ -9,7 +9,6 @@
 
 #include "codec/channel_frame.h"
 #include "base/limit.h"
-#include "codec/position.h"
 #include "cluster/otp/process_table.h"
 #include "edge/socket_config.h"
 #include "codec/ip_address.h"
@@ -132,30 +131,7 @@ struct channel_watch {
 };
 /* w is borrowed until edge_free(). At most four may watch. */
 void edge_watch_channels(struct edge *ed, const struct channel_watch *w);
-/* Whether a broadcast on this topic, a text, would reach anybody. */
-bool edge_has_topic(struct edge *ed, struct slice topic);
-/* Everybody on the topic gets [null,null,Topic,Event,Payload]: those with a channel whose configuration has broadcasts.
- * topic, event: texts; payload: JSON, or with binary bytes. BG_EGONE: there is nobody. BG_ELIMIT, BG_ENOMEM: dropped,
- * counted and logged. */
-int edge_broadcast(struct edge *ed, struct slice topic, struct slice event, struct slice payload, bool binary);
-/* Broadcasts may have been missed: clients with positions are told so, now or when they come back (B-205, B-210). */
-void edge_broadcasts_missed(struct edge *ed);
-/* Whether broadcasts are being missed at this moment. For so long no client is told that it has recovered. */
-void edge_broadcasts_missing(struct edge *ed, bool missing);
-/* Whether some topics have a history. */
-bool edge_has_history(const struct edge *ed);
-/* All that was broadcast before that time, by our timers, has come. Positions mean something to other gateways only while this
- * is told again and again (B-206). */
-void edge_broadcasts_heard(struct edge *ed, uint64_t until_us);
-/* Stands for the nodes whose broadcasts come: only gateways that hear the same ones can help each other's clients. */
-void edge_hears(struct edge *ed, uint64_t members);
-/* The position of now, for other gateways. */
-struct position edge_position(struct edge *ed);
-/* That of another gateway, which it gave after asked_us, by our timers: clients who come from there are understood (B-206). */
-void edge_compare_position(struct edge *ed, const struct position *theirs, uint64_t asked_us);
-/* The same as edge_broadcasts_missed() for one topic, a text: a broadcast on it does not reach clients. */
-void edge_broadcast_lost(struct edge *ed, struct slice topic);
-/* For copies of the histories: see history_copy.h. */
+/* For broadcasts and their histories: see topics.h. */
 struct topics *edge_topics(struct edge *ed);
 /* For audiences that are no topic's: see fanout.h. */
 struct fanout *edge_fanout(struct edge *ed);

@@ -30,7 +30,7 @@ struct histories {
     uint64_t epoch;     /* even; the next one is for positions that hold only here */
     uint64_t clock_us;  /* what a number has more than the time of the timers */
     uint64_t heard_us;  /* all that was broadcast before this time of the timers has come */
-    uint64_t members;   /* edge_hears() */
+    uint64_t members;   /* stands for the nodes that are heard: only gateways with the same can help each other */
     uint64_t newest;    /* the last number that was given */
     uint64_t gap;       /* before this number any topic may lack messages */
     bool missing;       /* broadcasts are being missed at this moment, so nobody recovers */
@@ -49,6 +49,9 @@ struct position histories_now(struct histories *all);
 /* Another gateway has said which position is its newest, the hash standing for the members that it hears, or a node which time
  * it is. asked_us: the time of our timers when we asked. */
 void histories_compare(struct histories *all, const struct position *theirs, uint64_t asked_us);
+/* All that was broadcast before that time, by our timers, has come. Positions mean something to other gateways only while
+ * this is told again and again (B-206). */
+void histories_heard(struct histories *all, uint64_t until_us);
 /* Broadcasts may have been missed, as when the connection to a node was lost: from now on nobody recovers anything from
  * before (B-205). */
 void histories_gap(struct histories *all);

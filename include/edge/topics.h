@@ -16,7 +16,7 @@ typedef struct history_limits history_limits_fn(void *ctx, struct slice topic);
 struct topics {
     struct fanout *fanout;
     struct histories histories;
-    history_limits_fn *limits;
+    history_limits_fn *limits; /* NULL: no topic has a history */
     void *ctx;
     struct map by_name;
     struct buf name;    /* of the topic that is asked for, as raw JSON */
@@ -43,8 +43,8 @@ struct history *topics_history(const struct member *m);
 
 /* Whether a broadcast on this topic, a text, would reach anybody, now or later. */
 bool topics_has(struct topics *ts, struct slice topic);
-/* Sends it to everybody on the topic. topic and event: texts; payload: JSON, or with binary bytes. BG_EGONE: there is
- * nobody; BG_ELIMIT or BG_ENOMEM: dropped, counted and logged. */
+/* Sends [null,null,Topic,Event,Payload] to everybody on the topic. topic and event: texts; payload: JSON, or with binary
+ * bytes. BG_EGONE: there is nobody; BG_ELIMIT or BG_ENOMEM: dropped, counted and logged. */
 int topics_broadcast(struct topics *ts, struct slice topic, struct slice event, struct slice payload, bool binary);
 /* A broadcast on this topic, a text, was lost: clients that come back are told so. */
 void topics_gap(struct topics *ts, struct slice topic);

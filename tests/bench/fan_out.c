@@ -7,6 +7,7 @@
  * relay message the members share the payload.
  */
 #include "edge_harness.h"
+#include "edge/topics.h"
 #include "edge/fanout.h"
 
 #include <signal.h>
@@ -123,7 +124,7 @@ static void accept_all(struct rig *r, int listener, unsigned members)
 
 static int broadcast(struct rig *r)
 {
-    return edge_broadcast(r->edge, SLICE_LIT("room:a"), SLICE_LIT("message"), slice_str(payload), false);
+    return topics_broadcast(edge_topics(r->edge), SLICE_LIT("room:a"), SLICE_LIT("message"), slice_str(payload), false);
 }
 
 /* All are in one relay group, too: each gets its messages with the join_ref of his own channel. */

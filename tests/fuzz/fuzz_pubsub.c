@@ -31,17 +31,26 @@ static struct {
 
 /* ---- the edge ---- */
 
-bool edge_has_topic(struct edge *ed, struct slice topic)
+static struct history_limits some_history(void *ctx, struct slice topic)
 {
-    (void)ed;
+    (void)ctx;
+    (void)topic;
+    return (struct history_limits){1, 1};
+}
+
+static struct topics topics = {.limits = some_history};
+
+bool topics_has(struct topics *ts, struct slice topic)
+{
+    (void)ts;
     return topic.len < 8;
 }
 
-int edge_broadcast(struct edge *ed, struct slice topic, struct slice event, struct slice payload, bool binary)
+int topics_broadcast(struct topics *ts, struct slice topic, struct slice event, struct slice payload, bool binary)
 {
     struct json_reader r = json_reader(payload);
     struct slice raw;
-    (void)ed;
+    (void)ts;
     (void)topic;
     (void)event;
     assert_always(binary || (json_value(&r, &json_limits_checked, &raw, NULL) == BG_OK && json_finish(&r, NULL) == BG_OK &&
@@ -63,51 +72,33 @@ uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsu
     return edge_disconnect(ed, id);
 }
 
-void edge_broadcasts_missing(struct edge *ed, bool missing)
+void histories_gap(struct histories *all)
 {
-    (void)ed;
-    (void)missing;
+    (void)all;
 }
 
-void edge_broadcasts_missed(struct edge *ed)
+void histories_heard(struct histories *all, uint64_t until_us)
 {
-    (void)ed;
-}
-
-bool edge_has_history(const struct edge *ed)
-{
-    (void)ed;
-    return true;
-}
-
-void edge_broadcasts_heard(struct edge *ed, uint64_t until_us)
-{
-    (void)ed;
+    (void)all;
     (void)until_us;
 }
 
-void edge_hears(struct edge *ed, uint64_t members)
+struct position histories_now(struct histories *all)
 {
-    (void)ed;
-    (void)members;
-}
-
-struct position edge_position(struct edge *ed)
-{
-    (void)ed;
+    (void)all;
     return (struct position){0};
 }
 
-void edge_compare_position(struct edge *ed, const struct position *theirs, uint64_t asked_us)
+void histories_compare(struct histories *all, const struct position *theirs, uint64_t asked_us)
 {
-    (void)ed;
+    (void)all;
     (void)theirs;
     (void)asked_us;
 }
 
-void edge_broadcast_lost(struct edge *ed, struct slice topic)
+void topics_gap(struct topics *ts, struct slice topic)
 {
-    (void)ed;
+    (void)ts;
     (void)topic;
 }
 
@@ -140,7 +131,8 @@ static void world_new(void)
     const struct pubsub_options po = {&set, &node.self, &cluster, node.processes, &node.timers, node.calls};
     node.gateways = gateways_new(&go, NULL);
     node.pubsub = pubsub_new(&po, NULL);
-    const struct broadcasts_options bo = {&set, NULL, node.pubsub, node.gateways, &cluster, &node.timers, node.calls, &node.metrics};
+    const struct broadcasts_options bo = {&set, NULL, node.pubsub, node.gateways, &cluster, &node.timers, node.calls, &node.metrics,
+                                          &topics};
     node.broadcasts = broadcasts_new(&bo, NULL);
     assert_always(node.broadcasts);
     const struct rpc_group group = rpc_broadcasts(node.broadcasts);

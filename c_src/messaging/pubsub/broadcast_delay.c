@@ -18,10 +18,10 @@ static void look_for_end(struct broadcast_delay *d)
     if (d->waiting)
         return;
     if (d->came < d->broadcast)
-        edge_broadcasts_missed(d->edge);
+        histories_gap(d->histories);
     uint64_t since = broadcast_queue_since(d->queue);
     if (d->ended_us)
-        edge_broadcasts_heard(d->edge, since < d->ended_us ? since : d->ended_us);
+        histories_heard(d->histories, since < d->ended_us ? since : d->ended_us);
     d->ended_us = d->asked_us;
 }
 
@@ -36,7 +36,7 @@ static void on_answer(void *owner, uint64_t asked_us, enum call_outcome outcome,
     if (outcome == CALL_RETURN && term_is_atom(value, "ok"))
         d->broadcast++;
     if (outcome == CALL_RETURN && term_read_binary(&r, &text) == BG_OK && position_read(text, &theirs))
-        edge_compare_position(d->edge, &theirs, asked_us);
+        histories_compare(d->histories, &theirs, asked_us);
     d->waiting--;
     look_for_end(d);
 }
@@ -92,7 +92,7 @@ static uint64_t number_of_members(const struct broadcast_delay *d)
 
 void broadcast_delay_count_members(const struct broadcast_delay *d)
 {
-    edge_hears(d->edge, number_of_members(d));
+    d->histories->members = number_of_members(d);
 }
 
 static void on_time(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
@@ -103,7 +103,7 @@ static void on_time(void *owner, uint64_t link, enum call_outcome outcome, struc
     if (outcome != CALL_RETURN || term_read_int(&r, &time) != BG_OK)
         return;
     const struct position theirs = {UINT64_C(1) << 63 | link << 1, (uint64_t)time, 0}; /* no gateway's epoch is that high */
-    edge_compare_position(d->edge, &theirs, d->asked_us);
+    histories_compare(d->histories, &theirs, d->asked_us);
 }
 
 /* If our machine has stood still, the clocks of others tell, also of those who broadcast nothing. Nobody waits for them. */

@@ -7,13 +7,13 @@
 #define BEAMGATE_BROADCAST_DELAY_H
 
 #include "cluster/discovery/gateways.h"
-#include "edge/edge.h"
+#include "edge/history.h"
 #include "messaging/pubsub/broadcast_queue.h"
 #include "messaging/pubsub/pubsub.h"
 
 /* Embedded in its owner, which fills the first seven and borrows what they point to. */
 struct broadcast_delay {
-    struct edge *edge;
+    struct histories *histories;
     struct cluster *cluster;
     const struct pubsub *pubsub;
     const struct gateways *gateways;

@@ -71,7 +71,7 @@ static void update(struct broadcast_sources *s)
         lost = lost || src->state == LOST;
         waits = waits || src->state != CONNECTED;
     }
-    edge_broadcasts_missing(s->edge, lost);
+    s->histories->missing = lost;
     if (waits && !timer_armed(&s->timer))
         timer_arm_in(s->timers, &s->timer, LOOK_US);
 }
@@ -87,7 +87,7 @@ static void on_timer(struct timer *t)
         if (src->state == LOST && away_us > (witness || src->is_gateway ? UNLISTED_US : FORGET_US)) {
             src->state = GONE;
             if (src->listed)
-                edge_broadcasts_missed(s->edge);
+                histories_gap(s->histories);
         }
         if (src->state == GONE && away_us > FORGET_US)
             source_free(s, src);
@@ -99,7 +99,7 @@ static void on_timer(struct timer *t)
 static void on_lost(struct broadcast_sources *s, struct source *src)
 {
     if (src ? src->state != LOST : s->incomplete)
-        edge_broadcasts_missed(s->edge);
+        histories_gap(s->histories);
     if (!src)
         return;
     /* The end of one connection is told once for each PubSub, in the same turn of the loop. */
@@ -115,7 +115,7 @@ void broadcast_sources_member(struct broadcast_sources *s, struct slice node, bo
         return;
     struct source *src = up ? need_source(s, node) : map_get(&s->by_name, node);
     if (up)
-        edge_broadcasts_missed(s->edge);
+        histories_gap(s->histories);
     if (!l) {
         on_lost(s, src);
     } else if (src) {

@@ -6,12 +6,12 @@
 #define BEAMGATE_BROADCAST_SOURCES_H
 
 #include "base/map.h"
-#include "edge/edge.h"
+#include "edge/history.h"
 #include "messaging/pubsub/pubsub.h"
 
 /* Embedded in its owner, which fills the first four and borrows what they point to. */
 struct broadcast_sources {
-    struct edge *edge;
+    struct histories *histories;
     const struct cluster *cluster;
     const struct pubsub *pubsub;
     struct timers *timers;

@@ -48,7 +48,7 @@ static void deliver(void *ctx, const struct broadcast *m)
 {
     const struct broadcasts *b = ctx;
     disconnect_sockets(b, m, true);
-    (void)edge_broadcast(b->o.edge, m->topic, m->event, m->payload, m->binary); /* counts and logs what it drops */
+    (void)topics_broadcast(b->o.topics, m->topic, m->event, m->payload, m->binary); /* counts and logs what it drops */
 }
 
 /* {binary, Bytes}, or a map that is converted into b->json; it must fit there as well. */
@@ -86,7 +86,7 @@ static bool read_event(struct slice message, struct slice *event)
 static void refuse(void *ctx, struct slice node, const struct broadcast *m, const char *why)
 {
     const struct broadcasts *b = ctx;
-    edge_broadcast_lost(b->o.edge, m->topic);
+    topics_gap(b->o.topics, m->topic);
     metric_inc(b->o.metrics, METRIC_BROADCASTS_REFUSED);
     log_limited(LOG_WARNING, "server", "broadcast does not reach clients", "node=%s topic=%s event=%s reason=%s",
                 log_text(node), log_text(m->topic), log_text(m->event), log_text(slice_str(why)));
@@ -97,7 +97,7 @@ static void refuse(void *ctx, struct slice node, const struct broadcast *m, cons
 static void on_foreign(const struct broadcasts *b, const struct broadcast *m)
 {
     disconnect_sockets(b, m, false);
-    if (edge_has_topic(b->o.edge, m->topic))
+    if (topics_has(b->o.topics, m->topic))
         log_limited(LOG_INFO, "server", "broadcast of another PubSub is not for the gateway's topics",
                     "name=%s topic=%s hint=\"add the name to pubsub.names if it is\"", log_text(m->pubsub), log_text(m->topic));
 }
@@ -116,14 +116,14 @@ static void on_broadcast(void *ctx, const struct pubsub_message *in)
     struct slice payload = SLICE_NONE, module;
     struct err e = {0};
     if (!message.len && in->own)
-        edge_broadcasts_missed(b->o.edge);
+        histories_gap(&b->o.topics->histories);
     if (!message.len || (!topic.len && broadcast_delay_hear(&b->delay, message)) || !read_event(message, &m.event))
         return;
     if (!in->own) {
         on_foreign(b, &m);
         return;
     }
-    if (!edge_has_topic(b->o.edge, topic) && !slice_is(m.event, "disconnect"))
+    if (!topics_has(b->o.topics, topic) && !slice_is(m.event, "disconnect"))
         return;
     if (!gives_to_all(in->dispatcher)) {
         err_set(&e, BG_EINVAL, 0, "it has a dispatcher of its own, %s", log_text(in->dispatcher));
@@ -154,7 +154,7 @@ static void on_gateway_message(void *ctx, struct slice node, struct slice msg)
     if (node.len)
         broadcast_sources_gateway_sent(&b->sources, node);
     if (!msg.len || term_is_atom(msg, MISSED))
-        edge_broadcasts_missed(b->o.edge);
+        histories_gap(&b->o.topics->histories);
     else if (term_read_tuple(&r, &arity) == BG_OK && arity == 2 && term_read_binary(&r, &in.topic) == BG_OK &&
              term_skip(&r, &in.message) == BG_OK)
         on_broadcast(b, &in);
@@ -279,7 +279,8 @@ static enum rpc_outcome disconnect(void *ctx, const struct rpc_call *call, struc
 static enum rpc_outcome position(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct broadcasts *b = ctx;
-    const struct position p = edge_position(b->o.edge);
+    struct position p = histories_now(&b->o.topics->histories);
+    p.hash = b->o.topics->histories.members;
     char text[POSITION_MAX];
     struct slice raw = position_print(&p, text);
     (void)call;
@@ -318,7 +319,7 @@ struct broadcasts *broadcasts_new(const struct broadcasts_options *o, struct err
                                             .deliver = deliver,
                                             .refuse = refuse,
                                             .ctx = b};
-        b->delay = (struct broadcast_delay){.edge = o->edge,
+        b->delay = (struct broadcast_delay){.histories = &o->topics->histories,
                                             .queue = &b->queue,
                                             .cluster = o->cluster,
                                             .pubsub = o->pubsub,
@@ -327,13 +328,13 @@ struct broadcasts *broadcasts_new(const struct broadcasts_options *o, struct err
                                             .calls = o->calls,
                                             .timers = o->timers};
         b->sources = (struct broadcast_sources){
-            .edge = o->edge, .cluster = o->cluster, .pubsub = o->pubsub, .timers = o->timers};
+            .histories = &o->topics->histories, .cluster = o->cluster, .pubsub = o->pubsub, .timers = o->timers};
         broadcast_sources_init(&b->sources);
         broadcast_queue_init(&b->queue);
         buf_init(&b->json, 0);
         buf_init(&b->term, 0);
     }
-    if (b && (!edge_has_history(o->edge) || broadcast_delay_start(&b->delay) == BG_OK) && subscribe(b) == BG_OK)
+    if (b && (!o->topics->limits || broadcast_delay_start(&b->delay) == BG_OK) && subscribe(b) == BG_OK)
         return b;
     err_set(e, BG_ENOMEM, 0, "no memory for broadcasts");
     broadcasts_free(b);

@@ -7,6 +7,7 @@
 
 #include "cluster/discovery/gateways.h"
 #include "edge/edge.h"
+#include "edge/topics.h"
 #include "messaging/pubsub/pubsub.h"
 
 struct broadcasts;
@@ -20,6 +21,7 @@ struct broadcasts_options {
     struct timers *timers;
     struct remote_calls *calls;
     struct metrics *metrics;
+    struct topics *topics; /* those of the edge */
 };
 
 /* All is borrowed. NULL: e says why. */

@@ -1,5 +1,6 @@
 /* test_edge_broadcast.c: broadcasts to real WebSocket clients: frames, order, slow readers, what was missed. */
 #include "edge_harness.h"
+#include "edge/topics.h"
 #include "edge/fanout.h"
 
 #define V1 "vsn=1.0.0&user_id=u1"
@@ -15,7 +16,7 @@ static void rig_with_broadcasts(struct rig *r)
 
 static int say(struct rig *r, const char *topic, const char *payload)
 {
-    return edge_broadcast(r->edge, slice_str(topic), SLICE_LIT("msg"), slice_str(payload), false);
+    return topics_broadcast(edge_topics(r->edge), slice_str(topic), SLICE_LIT("msg"), slice_str(payload), false);
 }
 
 static void everybody_on_the_topic_gets_the_frame_of_his_version(void **state)
@@ -29,8 +30,8 @@ static void everybody_on_the_topic_gets_the_frame_of_his_version(void **state)
     expect_text(&r, one, "{\"ref\":\"1\",\"event\":\"phx_reply\",\"payload\":" OK_REPLY ",\"topic\":\"room:a\"}");
     join_as(&r, elsewhere, "room:b", "1", OK_REPLY);
     join_as(&r, deaf, "lobby", "1", OK_REPLY); /* its channel has no broadcasts */
-    assert_true(edge_has_topic(r.edge, SLICE_LIT("room:a")));
-    assert_false(edge_has_topic(r.edge, SLICE_LIT("lobby")));
+    assert_true(topics_has(edge_topics(r.edge), SLICE_LIT("room:a")));
+    assert_false(topics_has(edge_topics(r.edge), SLICE_LIT("lobby")));
     assert_int_equal(say(&r, "room:c", "1"), BG_OK); /* for those who come from another gateway */
     assert_int_equal(say(&r, "lobby", "1"), BG_EGONE);
     assert_int_equal(say(&r, "room:a", "{\"n\":1}"), BG_OK);
@@ -61,7 +62,7 @@ static void bytes_go_to_those_who_can_read_them(void **state)
     join_as(&r, two, "room:a", "1", OK_REPLY);
     ws_text(&r, one, "{\"topic\":\"room:a\",\"event\":\"phx_join\",\"payload\":{},\"ref\":\"1\"}");
     expect_text(&r, one, "{\"ref\":\"1\",\"event\":\"phx_reply\",\"payload\":" OK_REPLY ",\"topic\":\"room:a\"}");
-    assert_int_equal(edge_broadcast(r.edge, SLICE_LIT("room:a"), SLICE_LIT("msg"), SLICE_LIT("\1\2\377"), true), BG_OK);
+    assert_int_equal(topics_broadcast(edge_topics(r.edge), SLICE_LIT("room:a"), SLICE_LIT("msg"), SLICE_LIT("\1\2\377"), true), BG_OK);
     expect_frame(&r, two, 0x82, "\2\6\3room:amsg\1\2\377", 15);
     expect_heartbeat(&r, one, true);
     close(two);
@@ -320,7 +321,7 @@ static void who_comes_back_gets_what_was_missed(void **state)
     rejoin(&r, first, "garbage:1", ",\"recovered\":false", later);
     expect_text(&r, first, "[\"1\",\"1\",\"room:a\",\"phx_close\",{}]");
     /* Nothing is certain any more. */
-    edge_broadcasts_missed(r.edge);
+    histories_gap(&edge_topics(r.edge)->histories);
     say(&r, "room:a", "5"); /* B-210: its position lies behind the gap */
     expect_text(&r, first, "[\"1\",\"1\",\"room:a\",\"phx_error\",{\"reason\":\"channel_crash\"}]");
     rejoin(&r, first, later, ",\"recovered\":false", position);

@@ -26,15 +26,17 @@ static void say(const char *fmt, ...)
         said[0] = '\0';                  \
     } while (0)
 
-bool edge_has_topic(struct edge *ed, struct slice topic)
+static struct topics topics;
+
+bool topics_has(struct topics *ts, struct slice topic)
 {
-    (void)ed;
+    (void)ts;
     return slice_is(topic, joined);
 }
 
-int edge_broadcast(struct edge *ed, struct slice topic, struct slice event, struct slice payload, bool binary)
+int topics_broadcast(struct topics *ts, struct slice topic, struct slice event, struct slice payload, bool binary)
 {
-    (void)ed;
+    (void)ts;
     say("[%.*s %.*s %s", (int)topic.len, topic.ptr, (int)event.len, event.ptr, binary ? "bytes" : "");
     for (size_t i = 0; i < payload.len; i++)
         say(binary ? " %u" : "%c", (uint8_t)payload.ptr[i]);
@@ -56,55 +58,40 @@ uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsu
     return edge_disconnect(ed, id);
 }
 
-static bool is_missing;
-
-void edge_broadcasts_missing(struct edge *ed, bool missing)
+void histories_gap(struct histories *all)
 {
-    (void)ed;
-    is_missing = missing;
-}
-
-void edge_broadcasts_missed(struct edge *ed)
-{
-    (void)ed;
+    (void)all;
     say("missed;");
 }
 
-void edge_broadcast_lost(struct edge *ed, struct slice topic)
+void topics_gap(struct topics *ts, struct slice topic)
 {
-    (void)ed;
+    (void)ts;
     say("lost %.*s;", (int)topic.len, topic.ptr);
 }
 
-static bool has_history;
-
-bool edge_has_history(const struct edge *ed)
+static struct history_limits some_history(void *ctx, struct slice topic)
 {
-    (void)ed;
-    return has_history;
+    (void)ctx;
+    (void)topic;
+    return (struct history_limits){1, 1};
 }
 
-void edge_broadcasts_heard(struct edge *ed, uint64_t until_us)
+void histories_heard(struct histories *all, uint64_t until_us)
 {
-    (void)ed;
+    (void)all;
     say("heard %u;", (unsigned)(world.timers.now_us - until_us));
 }
 
-void edge_hears(struct edge *ed, uint64_t members)
+struct position histories_now(struct histories *all)
 {
-    (void)ed;
-    (void)members;
-}
-
-struct position edge_position(struct edge *ed)
-{
-    (void)ed;
+    (void)all;
     return (struct position){8, 9, 0};
 }
 
-void edge_compare_position(struct edge *ed, const struct position *theirs, uint64_t asked_us)
+void histories_compare(struct histories *all, const struct position *theirs, uint64_t asked_us)
 {
-    (void)ed;
+    (void)all;
     say("%s%u since %u;", theirs->epoch >> 63 ? "time " : "", (unsigned)theirs->number, (unsigned)(world.timers.now_us - asked_us));
 }
 
@@ -122,7 +109,8 @@ static struct parts new_parts(void)
     const struct gateways_options go = {&fake_self, &fake_cluster, world.pt, &world.timers, world.rc};
     const struct pubsub_options po = {&set, &fake_self, &fake_cluster, world.pt, &world.timers, world.rc};
     struct parts p = {.gateways = gateways_new(&go, NULL), .pubsub = pubsub_new(&po, NULL)};
-    const struct broadcasts_options bo = {&set, NULL, p.pubsub, p.gateways, &fake_cluster, &world.timers, world.rc, &world.metrics};
+    const struct broadcasts_options bo = {&set, NULL, p.pubsub, p.gateways, &fake_cluster, &world.timers, world.rc, &world.metrics,
+                                          &topics};
     p.broadcasts = broadcasts_new(&bo, NULL);
     assert_non_null(p.broadcasts);
     const struct rpc_group group = rpc_broadcasts(p.broadcasts);
@@ -424,7 +412,7 @@ static void member_comes(const struct parts *p, struct dist_link *l)
     feed_from(l, textf("{2,'',%s}", scope),
               textf("{sync,<%s:9.0>,[{'Elixir.MyApp.PubSub.Adapter',[<%s:20.0>]}]}", l->node, l->node));
     expect_said("missed;");
-    assert_false(is_missing);
+    assert_false(topics.histories.missing);
 }
 
 /* B-205 */
@@ -443,16 +431,16 @@ static void a_gap_lasts_while_others_list_a_lost_node(void **state)
             drop_sent(world.l);
             pass(1000000);
             expect_call("pg,get_members", listed ? "[<web@h:20.0>]" : "[]");
-            assert_true(is_missing);
+            assert_true(topics.histories.missing);
         }
         expect_said("");
         pass(3000000);
         expect_said(listed ? "missed;" : "");
-        assert_false(is_missing);
+        assert_false(topics.histories.missing);
     }
     link_down(world.l); /* nobody is left to say whether it still runs */
     pass(60000000);
-    assert_true(is_missing);
+    assert_true(topics.histories.missing);
     fake_cluster.lost_us = 0;
     free_parts(&p);
 }
@@ -473,7 +461,7 @@ static void a_node_that_leaves_in_order_and_a_silent_gateway_are_no_gap(void **s
     link_down(two);
     link_down(world.l);
     expect_said("");
-    assert_false(is_missing);
+    assert_false(topics.histories.missing);
     free_parts(&p);
 }
 
@@ -487,9 +475,9 @@ static void expect_no_call(const char *what)
 
 static struct parts new_parts_with_member(void)
 {
-    has_history = true;
+    topics.limits = some_history;
     struct parts p = new_parts();
-    has_history = false;
+    topics.limits = NULL;
     pass(0);
     expect_call(TIME, "76");
     expect_said("time 76 since 0;");
@@ -568,9 +556,9 @@ static void what_waits_for_json_has_not_been_heard(void **state)
 static void gateways_are_asked_for_their_position(void **state)
 {
     (void)state;
-    has_history = true;
+    topics.limits = some_history;
     struct parts p = new_parts();
-    has_history = false;
+    topics.limits = NULL;
     world.l->hidden = true;
     const char *scope = pid_text(process_whereis(world.pt, SLICE_LIT("Elixir.Beamgate")));
     feed(textf("{2,'',%s}", scope), "{sync,<svc@h:8.0>,[{broadcasts,[<svc@h:21.0>]}]}");
