@@ -22,7 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "c_src/functions/request/request_internal.h"
+#include "c_src/functions/request/request_record.h"
 #include "functions/rules/breaker.h"
 #include "sim.h"
 

@@ -1,6 +1,6 @@
 /*
- * request.c: one request of one client from its frame to its call: the record's life and the stages in their
- * order (E-037). See request.h for the whole way and request_internal.h for the other files.
+ * request.c: the state machine, which takes a request from its frame to its call through the stages in their
+ * order (E-037). See request.h for the whole way and request_record.h for the other files.
  *
  * Invariants: a request that was taken (request_take) leaves through request_finish(), once; whatever ends it,
  * the client gets exactly one terminal answer, or none when its channel has gone. An answer of the cluster
@@ -13,14 +13,24 @@
 
 #include <stdlib.h>
 
-#include "codec/transcode.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
-#include "functions/rules/permission.h"
 #include "functions/rules/starting_node.h"
-#include "request_internal.h"
-
-enum { POOL_MAX = 1024 /* pooled requests */ };
+#include "request_after.h"
+#include "request_answer.h"
+#include "request_backlog.h"
+#include "request_call.h"
+#include "request_hook.h"
+#include "request_lifecycle.h"
+#include "request_limit.h"
+#include "request_link.h"
+#include "request_native.h"
+#include "request_order.h"
+#include "request_report.h"
+#include "request_result.h"
+#include "request_share.h"
+#include "request_stream.h"
+#include "request_terms.h"
 
 void gateway_options_default(struct gateway_options *o)
 {
@@ -113,39 +123,14 @@ struct gateway *gateway_new(const struct gateway_options *o)
     return gw;
 }
 
-static void request_fini(struct request *r)
-{
-    timer_disarm(r->gw->o.timers, &r->timer);
-    fun_config_unref(r->fc);
-    r->fc = NULL;
-    node_list_unref(r->nodes);
-    r->nodes = NULL;
-    buf_fini(&r->text);
-    buf_fini(&r->args);
-    backlog_forget(r);
-    result_forget(r);
-}
-
 void gateway_free(struct gateway *gw)
 {
     if (!gw)
         return;
-    struct request *r;
     (void)gateway_lines_end(gw);
-    share_queue_hold(gw);
-    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL; free(r)) {
-        share_place_free(r);
-        list_remove(&r->in_channel);
-        request_fini(r);
-    }
-    while ((r = gw->pool) != NULL) {
-        gw->pool = r->next_free;
-        request_fini(r);
-        free(r);
-    }
+    requests_free(gw);
     after_hooks_forget(gw);
     lasting_fini(&gw->after_alone);
-    request_fini(&gw->spare);
     timer_disarm(gw->o.timers, &gw->link_timer);
     timer_disarm(gw->o.timers, &gw->backlog_timer);
     node_questions_forget(gw);
@@ -182,157 +167,10 @@ uint32_t gateway_in_flight(const struct gateway *gw)
     return gw->requests.count;
 }
 
-/* -- the life of a request record ------------------------------------------------------------- */
+/* -- stages ------------------------------------------------------------------------------------- */
 
-static struct request *pool_take(struct gateway *gw)
-{
-    struct request *r = gw->pool;
-    if (!r) {
-        r = calloc(1, sizeof(*r));
-        if (!r)
-            return NULL;
-        list_init(&r->in_channel);
-        list_init(&r->in_queue);
-        list_init(&r->waits);
-        r->gw = gw;
-        return r;
-    }
-    gw->pool = r->next_free;
-    gw->pooled--;
-    return r;
-}
-
-static void pool_give(struct gateway *gw, struct request *r)
-{
-    if (gw->pooled >= POOL_MAX) {
-        request_fini(r);
-        free(r);
-        return;
-    }
-    r->next_free = gw->pool;
-    gw->pool = r;
-    gw->pooled++;
-}
-
-/* A record for a new request with a payload of so many bytes; the spare, which has no handle, when a bound is reached. */
-static struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
-                                    const struct session *who, size_t bytes)
-{
-    struct request *r = share_has_room(gw, waiting, who, bytes) ? pool_take(gw) : NULL;
-    handle_t self = r ? slots_add(&gw->requests, r) : HANDLE_NONE;
-    if (r && self == HANDLE_NONE)
-        pool_give(gw, r);
-    if (self == HANDLE_NONE)
-        r = &gw->spare;
-    r->self = self;
-    r->waiting = waiting;
-    r->asker = waiting->asker ? waiting->asker : &gw->others;
-    r->channel = channel;
-    r->call = r->stream = HANDLE_NONE;
-    r->stage = 0;
-    r->traced = 0;
-    r->told = false;
-    r->dispatched = r->hooked = r->roles_given = r->failed = false;
-    r->sent = r->ran = r->stopped = false;
-    r->stream_pid = (struct span){0, 0};
-    r->after = NULL;
-    r->after_asked = false;
-    r->json = (struct structs_state){0};
-    r->since_us = gw->o.timers->now_us;
-    r->result = RESULT_DROPPED;
-    r->span = 0;
-    r->round = r->chunks = 0;
-    r->args_count = 0;
-    r->link_until_us = 0;
-    r->payload = (struct span){0, 0};
-    r->candidate_count = r->candidate_next = 0;
-    r->lacking = 0;
-    buf_reset(&r->text);
-    buf_reset(&r->args);
-    return r;
-}
-
-struct request *request_find(const struct gateway *gw, uint64_t tag)
-{
-    return slots_get(&gw->requests, tag);
-}
-
-/* The one place where requests are counted by how they end. */
-static void count_end(const struct request *r)
-{
-    static const enum metric counters[REQUEST_RESULT_COUNT] = {
-        [RESULT_OK] = METRIC_REQUESTS_OK,
-        [RESULT_DROPPED] = METRIC_REQUESTS_DROPPED,
-        [RESULT_INVALID] = METRIC_REQUESTS_INVALID,
-        [RESULT_DENIED] = METRIC_REQUESTS_DENIED,
-        [RESULT_RATE_LIMITED] = METRIC_REQUESTS_RATE_LIMITED,
-        [RESULT_UNAVAILABLE] = METRIC_REQUESTS_UNAVAILABLE,
-        [RESULT_TIMEOUT] = METRIC_REQUESTS_TIMEOUT,
-        [RESULT_INTERNAL] = METRIC_REQUESTS_INTERNAL,
-    };
-    const struct gateway *gw = r->gw;
-    metric_inc(gw->o.metrics, counters[r->result]);
-    if (r->result != RESULT_OK && r->result != RESULT_DROPPED)
-        metric_inc(gw->o.metrics, METRIC_REQUESTS_ERROR);
-    uint64_t took_us = gw->o.timers->now_us - r->since_us;
-    function_times_request(gw->times, r->fc, r->result, took_us);
-    if (took_us >= log_requests_from_us)
-        request_log_ended(r);
-}
-
-void request_finish(struct request *r)
-{
-    struct gateway *gw = r->gw;
-    struct line *line = line_of(r);
-    count_end(r);
-    if (r->span)
-        span_end(r);
-    if (r->traced)
-        trace_end(r);
-    timer_disarm(gw->o.timers, &r->timer);
-    /* A stream may end, and a client leave, while a call is on its way. */
-    call_cancel(r);
-    link_release(r);
-    if (r->order != ORDER_NONE)
-        order_leave(r);
-    share_leave(r);
-    if (r->stream != HANDLE_NONE)
-        stream_release(r);
-    if (r->held.cap > 0)
-        result_forget(r);
-    if (r->place != PLACE_NONE || r->runs)
-        share_release(r); /* the last to tell of it: what it bears is needed until here */
-    fun_config_unref(r->fc);
-    r->fc = NULL;
-    node_list_unref(r->nodes);
-    r->nodes = NULL;
-    buf_shrink(&r->text, REQUEST_KEEP_BYTES);
-    buf_shrink(&r->args, REQUEST_KEEP_BYTES);
-    if (r->self == HANDLE_NONE)
-        return;
-    slots_remove(&gw->requests, r->self);
-    r->self = HANDLE_NONE;
-    pool_give(gw, r);
-    if (line)
-        line_release(gw, line);
-    if (!list_empty(&gw->turns))
-        share_queue_run(gw); /* may start other requests: the record is out of the way by now */
-}
-
-struct span request_keep(struct request *r, struct slice raw)
-{
-    struct span s = {(uint32_t)r->text.len, (uint32_t)raw.len};
-    buf_add_slice(&r->text, raw);
-    return s;
-}
-
-struct slice request_text(const struct request *r, struct span s)
-{
-    bool found_room = (size_t)s.at + s.len <= r->text.len; /* what was kept before the memory ran out is there */
-    return found_room ? slice_make(r->text.data + s.at, s.len) : SLICE_LIT("null");
-}
-
-/* -- stages: true to go on, false when the request waits or has been answered ------------------- */
+static const struct failure refused = {.ending = ENDING_REFUSED};
+static const struct failure internal = {.kind = FAILURE_INTERNAL};
 
 /* Text of a raw string, escapes resolved into room; anything else gives its raw text. */
 static struct slice raw_text(struct slice raw, struct buf *room)
@@ -340,26 +178,15 @@ static struct slice raw_text(struct slice raw, struct buf *room)
     return json_kind(raw) == JSON_STRING ? json_string_in(raw, room) : raw;
 }
 
-struct slice request_user(struct gateway *gw, const struct asked *a)
-{
-    if (a->overridden)
-        return a->who->user_id;
-    if (!a->f.user_id.ptr || json_kind(a->f.user_id) != JSON_STRING)
-        return SLICE_NONE;
-    return raw_text(a->f.user_id, &gw->user);
-}
-
 /* E-034. */
-static void finish_no_function(struct request *r, enum failure_kind why, struct slice type, struct slice version)
+static struct failure no_function(enum config_lookup found, struct slice type, struct slice version, struct buf *text)
 {
-    const struct failure f = {.kind = why};
-    struct buf text;
-    buf_init(&text, 0);
-    buf_add_slice(&text, type);
-    buf_puts(&text, " version ");
-    buf_add_slice(&text, version.ptr ? version : SLICE_LIT("latest"));
-    finish_with_more(r, &f, buf_slice(&text));
-    buf_fini(&text);
+    buf_reset(text);
+    buf_add_slice(text, type);
+    buf_puts(text, " version ");
+    buf_add_slice(text, version.ptr ? version : SLICE_LIT("latest"));
+    enum failure_kind why = found == CONFIG_DISABLED ? FAILURE_DISABLED : FAILURE_UNSUPPORTED;
+    return (struct failure){.kind = why, .ending = ENDING_MORE, .text = buf_slice(text)};
 }
 
 static bool names_function(const struct request_fields *f)
@@ -367,7 +194,8 @@ static bool names_function(const struct request_fields *f)
     return json_kind(f->service) == JSON_STRING && (!f->version.ptr || json_kind(f->version) == JSON_STRING);
 }
 
-bool request_names_stream(const struct request *r)
+/* Whether a request that has not begun names a function that answers in pieces. */
+static bool names_stream(const struct request *r)
 {
     struct gateway *gw = r->gw;
     struct request_fields f;
@@ -380,7 +208,7 @@ bool request_names_stream(const struct request *r)
 }
 
 /* E-030..E-034. */
-static bool stage_config(struct request *r, struct asked *a)
+static enum step stage_config(struct request *r, struct asked *a, struct failure *f)
 {
     struct gateway *gw = r->gw;
     struct slice service = raw_text(a->f.service, &gw->service);
@@ -394,18 +222,14 @@ static bool stage_config(struct request *r, struct asked *a)
     if (found == CONFIG_FOUND)
         r->fc = fun_config_ref(fc);
     if (gw->traces_on && r->fc)
-        trace_found(r, a);
-    if (found == CONFIG_NOT_FOUND && gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service)) {
-        finish_refused(r, NULL);
-        return false;
-    }
-    if (found != CONFIG_FOUND) {
-        finish_no_function(r, found == CONFIG_DISABLED ? FAILURE_DISABLED : FAILURE_UNSUPPORTED, type, version);
-        return false;
-    }
+        r->traced |= trace_match(r, a);
+    if (found == CONFIG_NOT_FOUND && gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service))
+        return step_failed(f, refused);
+    if (found != CONFIG_FOUND)
+        return step_failed(f, no_function(found, type, version, &gw->message));
     if (fc->after_execute.present && r->payload.len == 0)
         r->payload = request_keep(r, a->payload);
-    return true;
+    return STEP_NEXT;
 }
 
 static bool node_up(void *ctx, struct slice node)
@@ -443,69 +267,37 @@ static uint8_t choose_nodes(struct request *r, const struct asked *a)
 }
 
 /* E-160..E-169. Before the hooks, which run on the node of the call (E-057 want). */
-static bool stage_nodes(struct request *r, struct asked *a)
+static enum step stage_nodes(struct request *r, struct asked *a, struct failure *f)
 {
     if (r->fc->is_native && !native_asks(r->fc))
-        return true;
-    if (r->fc->nodes_kind == NODES_MFA && !nodes_resolve(r, a))
-        return false;
-    if (r->candidate_count == 0)
+        return STEP_NEXT;
+    enum step step = r->fc->nodes_kind == NODES_MFA ? nodes_resolve(r, f) : STEP_NEXT;
+    if (step == STEP_NEXT && r->candidate_count == 0)
         r->candidate_count = choose_nodes(r, a);
-    return true;
-}
-
-static bool stage_before_hook(struct request *r, struct asked *a)
-{
-    return !r->fc->before_execute.present || hook_before(r, a);
-}
-
-static bool stage_permission(struct request *r, struct asked *a)
-{
-    static const struct failure denied = {.kind = FAILURE_DENIED};
-    if (permission_is_free(r->fc))
-        return true;
-    switch (permission_check(r->fc, request_user(r->gw, a), a->who->roles, a->who->roles_count, a->f.args)) {
-    case PERMISSION_ALLOWED:
-        return true;
-    case PERMISSION_ASK:
-        return permission_ask(r, a);
-    default:
-        finish_denied(r, &denied);
-        return false;
-    }
-}
-
-static bool stage_rate_limit(struct request *r, struct asked *a)
-{
-    const struct rate_limiter *limiter = r->gw->o.limiter;
-    return !limiter || (!r->told && rate_limiter_is_idle(limiter)) || limit_rate(r, a);
+    return step;
 }
 
 /* E-138: no place for another request that runs beside the channel, and none to wait for one. */
-static bool stage_room(struct request *r, struct asked *a)
+static enum step stage_room(struct request *r, struct asked *a, struct failure *f)
 {
     (void)a;
-    if (r->fc->response_type == RESPONSE_SYNC || share_reserve(r))
-        return true;
-    finish_refused(r, NULL);
-    return false;
+    return r->fc->response_type == RESPONSE_SYNC || share_reserve(r) ? STEP_NEXT : step_failed(f, refused);
 }
 
 /* The request is accepted and waits from now on. async, stream and none are answered before the work is done
  * (E-136, E-137, E-145). */
-static bool stage_dispatch(struct request *r, struct asked *a)
+static enum step stage_dispatch(struct request *r, struct asked *a, struct failure *f)
 {
     static const struct response async = {.async = true};
     static const struct response stream = {.async = true, .has_more = true, .result_json = {"\"init\"", 6}};
     enum response_type type = r->fc->response_type;
     const struct response *ack = type == RESPONSE_ASYNC ? &async : type == RESPONSE_STREAM ? &stream : NULL;
     if (type == RESPONSE_STREAM && !stream_open(r))
-        return false;
-    if (!list_linked(&r->in_channel))
-        share_enter(r); /* before the after hook, which is one more in flight; weighed when the call begins */
+        return step_failed(f, refused);
+    share_enter(r); /* before the after hook, which is one more in flight; weighed when the call begins */
     if (ack) {
         request_push(r, ack, NULL);
-        after_ask(r, ack, false);
+        after_ask(r, ack, NULL);
     }
     if (type != RESPONSE_SYNC) {
         request_reply_ok(r);
@@ -514,9 +306,9 @@ static bool stage_dispatch(struct request *r, struct asked *a)
     }
     (void)a;
     if (type != RESPONSE_STREAM || !(r->stopped || line_of(r)))
-        return true;
+        return STEP_NEXT;
     stream_stop(r);
-    return false;
+    return STEP_LEFT;
 }
 
 /* E-132. */
@@ -525,15 +317,9 @@ static void put_request_info(struct request *r, const struct asked *a)
     const struct gateway *gw = r->gw;
     struct buf *out = &r->args;
     term_put_map(out, 3 + (r->stream != HANDLE_NONE) + (r->span != 0));
-    term_put_atom(out, "request_id");
-    put_raw_or_nil(out, a->f.request_id, &gw->o.json);
-    term_put_atom(out, "user_id");
-    if (a->overridden)
-        term_put_binary(out, a->who->user_id);
-    else
-        put_raw_or_nil(out, a->f.user_id, &gw->o.json);
-    term_put_atom(out, "device_id");
-    put_raw_or_nil(out, a->f.device_id, &gw->o.json);
+    put_field(out, "request_id", a->f.request_id, &gw->o.json);
+    put_user(out, a, &gw->o.json);
+    put_field(out, "device_id", a->f.device_id, &gw->o.json);
     if (r->span) {
         term_put_atom(out, "traceparent");
         span_put_parent(r, out);
@@ -565,18 +351,16 @@ static int build_args(struct request *r, const struct asked *a)
 }
 
 /* Bad arguments: sync tells in the reply (E-008), the others in a push after the acknowledgement (E-140 want). */
-static bool stage_arguments(struct request *r, struct asked *a)
+static enum step stage_arguments(struct request *r, struct asked *a, struct failure *f)
 {
-    static const struct failure f = {.kind = FAILURE_ARGUMENTS};
     int rc = build_args(r, a);
     if (rc == BG_OK)
-        return true;
+        return STEP_NEXT;
     struct slice text = rc == BG_EINVAL ? buf_slice(&r->gw->message) : SLICE_LIT("the arguments are too large");
-    if (r->fc->response_type == RESPONSE_SYNC)
-        finish_not_run(r, FAILURE_ARGUMENTS, text);
-    else
-        finish_failure(r, &f, text);
-    return false;
+    if (r->fc->response_type != RESPONSE_SYNC)
+        return step_failed(f, (struct failure){.kind = FAILURE_ARGUMENTS, .text = text});
+    finish_not_run(r, FAILURE_ARGUMENTS, text);
+    return STEP_LEFT;
 }
 
 /* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is to see
@@ -603,11 +387,25 @@ static void forget_payload(struct request *r)
     r->payload.len = 0;
 }
 
-static bool stage_call(struct request *r, struct asked *a)
+static void on_place(struct request *r, const struct failure *f)
+{
+    if (f)
+        finish_failure(r, f);
+    else
+        call_begin(r);
+}
+
+static enum step stage_call(struct request *r, struct asked *a, struct failure *f)
 {
     if (r->fc->is_native) {
-        native_run(r, a);
-        return false;
+        struct buf result;
+        buf_init(&result, 0);
+        if (native_run(r, a, &result, f))
+            finish_value(r, buf_slice(&result));
+        else
+            finish_failure(r, f); /* its text may be in result */
+        buf_fini(&result);
+        return STEP_LEFT;
     }
     if (r->payload.len > REQUEST_KEEP_BYTES)
         forget_payload(r);
@@ -615,46 +413,32 @@ static bool stage_call(struct request *r, struct asked *a)
     if (r->fc->response_type == RESPONSE_SYNC)
         call_begin(r);
     else
-        share_start(r);
-    return false;
+        share_start(r, on_place);
+    return STEP_LEFT;
 }
 
-static bool (*const stages[])(struct request *r, struct asked *a) = {
+static enum step (*const stages[])(struct request *r, struct asked *a, struct failure *f) = {
     stage_config, stage_nodes, stage_before_hook, stage_nodes /* again, if the hook gave other nodes */,
     stage_permission, stage_rate_limit, stage_room, stage_dispatch, stage_arguments, stage_call,
 };
 
-/* Every way out has answered or waits. */
-static void advance(struct request *r, struct asked *a)
+/* Runs stages while they say so, beginning with what the last one said. Every way out has answered or waits. */
+static void advance(struct request *r, struct asked *a, enum step step, struct failure *f)
 {
-    while (stages[r->stage++](r, a))
+    while (step == STEP_NEXT) {
         assert_always(r->stage < ARRAY_SIZE(stages));
-}
-
-void request_wait(struct request *r, const struct asked *a)
-{
-    if (a && r->payload.len == 0)
-        r->payload = request_keep(r, a->payload);
-    if (!list_linked(&r->in_channel))
+        step = stages[r->stage++](r, a, f);
+    }
+    if (step == STEP_FAILED) {
+        finish_failure(r, f);
+    } else if (step != STEP_LEFT) {
+        if (step == STEP_AGAIN)
+            r->stage--;
+        if (r->payload.len == 0)
+            r->payload = request_keep(r, a->payload);
         share_enter(r);
-    share_weigh(r);
-}
-
-/* What a hook put in the place of the payload keeps the hook's user; else E-002 holds as before. */
-static bool overrides(const struct request *r, const struct session *who)
-{
-    return r->override && !r->hooked && who->user_id.len > 0;
-}
-
-/* What the session knows stands in for what the payload says: the user, also when it knows of none (E-002), and the
- * device where it knows one. */
-static void take_session(const struct request *r, struct asked *a)
-{
-    a->overridden = overrides(r, a->who);
-    if (r->override && !r->hooked && !a->overridden)
-        a->f.user_id = SLICE_NONE;
-    if (r->override && !r->hooked && a->who->device_id.len > 0)
-        a->f.device_id = a->who->device_id;
+        share_weigh(r);
+    }
 }
 
 /* The client has left: nobody is there to be answered. */
@@ -671,7 +455,7 @@ static void finish_unnamed(struct request *r)
     const struct client_ops *client = &r->gw->o.client;
     struct buf *out = client->push_begin(client->ctx, r->channel);
     if (!out) {
-        finish_error(r, FAILURE_INTERNAL);
+        finish_failure(r, &internal);
         return;
     }
     out->failed = true;
@@ -679,56 +463,22 @@ static void finish_unnamed(struct request *r)
     request_drop(r);
 }
 
-/* Roles of a hook's Request: as of a payload in the library, only non-empty strings count (E-024). */
-static uint32_t read_roles(struct slice term, struct slice *roles)
-{
-    struct term_reader t = term_reader(term);
-    struct slice item;
-    uint32_t n, count = 0;
-    if (term_peek(&t) != TERM_LIST || term_read_list(&t, &n) != BG_OK)
-        return 0;
-    for (; n > 0 && count < HOOK_ROLES_MAX && term_skip(&t, &item) == BG_OK; n--) {
-        struct term_reader role = term_reader(item);
-        if (term_peek(&role) == TERM_BINARY && term_text(item, &roles[count]) && roles[count].len > 0)
-            count++;
-    }
-    return count;
-}
-
-const struct session *request_session(const struct request *r)
-{
-    struct gateway *gw = r->gw;
-    const struct line *line = line_of(r);
-    const struct session *who = line ? &line->who : gw->o.client.session(gw->o.client.ctx, r->channel);
-    if (!who || !r->roles_given)
-        return who;
-    gw->hook_session = *who;
-    gw->hook_session.roles = gw->hook_roles;
-    gw->hook_session.roles_count = buf_ok(&r->text) ? read_roles(request_text(r, r->roles), gw->hook_roles) : 0;
-    return &gw->hook_session;
-}
-
-void request_recall(const struct request *r, const struct session *who, struct asked *a)
-{
-    *a = (struct asked){.payload = request_text(r, r->payload), .who = who};
-    request_fields_read(a->payload, &a->f);
-    take_session(r, a);
-}
-
-void request_resume(struct request *r)
+/* Is request.go_on until the call: the one way from a stage that has waited back to the machine. */
+static void resume(struct request *r, const struct failure *failed)
 {
     struct asked a;
-    const struct session *who = request_session(r);
-    if (!who) {
+    struct failure f;
+    const struct session *who = failed ? NULL : request_session(r);
+    if (failed) {
+        finish_failure(r, failed);
+    } else if (!who) {
         request_drop(r);
-        return;
+    } else if (!buf_ok(&r->text)) {
+        finish_failure(r, &internal);
+    } else {
+        request_recall(r, who, &a);
+        advance(r, &a, STEP_NEXT, &f);
     }
-    if (!buf_ok(&r->text)) {
-        finish_error(r, FAILURE_INTERNAL);
-        return;
-    }
-    request_recall(r, who, &a);
-    advance(r, &a);
 }
 
 /* -- entry --------------------------------------------------------------------------------------- */
@@ -753,11 +503,30 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
     return true;
 }
 
+/* Keeps what all telemetry events of the request say: the fields as they came, but the session's user (E-002). */
+static void begin_telemetry(struct request *r, const struct asked *a)
+{
+    const struct json_limits *lim = &r->gw->o.json;
+    struct buf b;
+    r->came_us = clock_now_us();
+    buf_init(&b, 0);
+    put_field(&b, "request_id", a->f.request_id, lim);
+    put_field(&b, "request_type", a->f.request_type, lim);
+    put_field(&b, "service", a->f.service, lim);
+    put_user(&b, a, lim);
+    r->told = buf_ok(&b);
+    r->facts = request_keep(r, buf_slice(&b));
+    buf_fini(&b);
+    if (r->told)
+        tell_start(r);
+}
+
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
                      const struct channel_rules *rules, struct slice ref, struct slice payload,
                      const struct json_members *members)
 {
     struct asked a; /* all of it is set below, and once: it is long */
+    struct failure f;
     struct request *r = request_take(gw, channel, waiting, who, payload.ptr ? payload.len : 0);
     metric_inc(gw->o.metrics, METRIC_REQUESTS);
     a.who = who;
@@ -769,7 +538,8 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     else
         a.f = (struct request_fields){0};
     r->override = rules->override_user_id;
-    take_session(r, &a);
+    r->go_on = resume;
+    request_take_session(r, &a);
     r->ref = request_keep(r, ref);
     struct slice no_id = rules->decoded ? SLICE_LIT("null") : SLICE_LIT("\"unknown\"");
     r->request_id = request_keep(r, a.f.request_id.ptr ? a.f.request_id : no_id);
@@ -779,28 +549,74 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
         return;
     }
     if (gw->traces_on)
-        trace_match(r, &a);
+        r->traced = trace_match(r, &a);
     if (gw->spans && r->self != HANDLE_NONE)
-        span_begin(r, &a);
+        r->span = span_begin(r, &a);
     if (refuse_undecodable(r, &a, rules))
         return;
     if (gw->telemetry->wanted)
-        tell_start(r, &a);
+        begin_telemetry(r, &a);
     if (r->self == HANDLE_NONE)
-        finish_refused(r, NULL);
-    else if (!rules->in_order || order_enter(r, &a))
-        advance(r, &a);
+        finish_failure(r, &refused);
+    else
+        advance(r, &a, rules->in_order ? order_enter(r, &f) : STEP_NEXT, &f);
 }
 
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting)
 {
     struct list *first;
     /* Each that ends gives its place to another, which may be of the same client: nothing is begun for who has left. */
-    share_queue_hold(gw);
+    gw->queue_held = true;
     while ((first = waiting->head.next) != &waiting->head) {
         struct request *r = container_of(first, struct request, in_channel);
         request_drop(r);
         assert_always(waiting->head.next != first); /* it has left the list */
     }
-    share_queue_go(gw);
+    gw->queue_held = false;
+    share_queue_run(gw);
+}
+
+uint32_t gateway_lines_end(struct gateway *gw)
+{
+    uint32_t dropped = 0;
+    gw->o.keep_lines = false;
+    while (gateway_has_lines(gw)) {
+        struct line *line = container_of(gw->lines.next, struct line, all);
+        dropped += line->waiting.count;
+        line->unfinished++; /* The list must outlast its last request. */
+        gateway_channel_closed(gw, &line->waiting);
+        line_release(gw, line);
+    }
+    return dropped;
+}
+
+/* A stream that still waits for its turn on the channel ends when that comes, without a call. The payload of a waiting
+ * request is read for one stop only, however many name it. */
+bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
+{
+    struct list *it, *next;
+    list_each_safe(it, next, &waiting->head)
+    {
+        struct request *r = container_of(it, struct request, in_channel);
+        bool in_line = r->order != ORDER_NONE && !r->stopped;
+        if ((r->stream == HANDLE_NONE && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))
+            continue;
+        if (r->stream != HANDLE_NONE) {
+            stream_stop(r);
+            return true;
+        }
+        r->stopped = true;
+        return r->fc ? r->fc->response_type == RESPONSE_STREAM : names_stream(r);
+    }
+    return false;
+}
+
+void gateway_trace_stop(struct gateway *gw, unsigned trace)
+{
+    uint32_t others = ~(UINT32_C(1) << trace);
+    struct request *r;
+    assert_always(trace < TRACES_MAX);
+    gw->traces_on &= others;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
+        r->traced &= others;
 }

@@ -6,14 +6,19 @@
  * A hook that runs by itself may outlast the request, its channel and its client. So the asker has his share of them by
  * his id, whether he is still there or not.
  */
-#include "request_internal.h"
+#include "request_after.h"
 
 #include <stdlib.h>
+
+#include "request_hook.h"
+#include "request_report.h"
+#include "request_terms.h"
 
 struct after_hook {
     struct list all;
     struct gateway *gw;
     struct fun_config *fc;
+    after_done_fn *done;
     uint64_t asker;
     uint64_t since_us;
     bool alone; /* no request waits for it */
@@ -44,14 +49,15 @@ static bool run_alone(struct after_hook *h)
 }
 
 /* NULL: there is no room for one more. */
-static struct after_hook *hook_new(const struct request *r, bool waits)
+static struct after_hook *hook_new(const struct request *r, after_done_fn *done)
 {
     struct after_hook *h = calloc(1, sizeof(*h));
     if (!h)
         return NULL;
-    *h = (struct after_hook){.gw = r->gw, .fc = fun_config_ref(r->fc), .asker = r->asker->id, .told = r->told};
+    *h = (struct after_hook){
+        .gw = r->gw, .fc = fun_config_ref(r->fc), .done = done, .asker = r->asker->id, .told = r->told};
     list_append(&r->gw->after_hooks, &h->all);
-    if (waits || run_alone(h))
+    if (done || run_alone(h))
         return h;
     hook_free(h);
     return NULL;
@@ -60,7 +66,7 @@ static struct after_hook *hook_new(const struct request *r, bool waits)
 static void hook_end(struct after_hook *h, enum call_outcome outcome, struct slice value)
 {
     if (h->told)
-        tell_after_end(h->gw->telemetry, h->fc, h->since_us, outcome, value);
+        tell_hook_end(h->gw->telemetry, h->fc, HOOK_AFTER, h->since_us, outcome, value);
     hook_free(h);
 }
 
@@ -69,12 +75,13 @@ static void on_done(void *owner, uint64_t tag, enum call_outcome outcome, struct
 {
     struct after_hook *h = owner;
     struct request *r = request_find(h->gw, tag);
+    after_done_fn *done = h->done;
     hook_end(h, outcome, value);
     if (!r)
         return;
     r->call = HANDLE_NONE;
     r->after = NULL;
-    result_hooked(r, outcome, value);
+    done(r, outcome, value);
 }
 
 bool after_leave(struct request *r)
@@ -117,15 +124,15 @@ static bool hook_call(struct after_hook *h, struct request *r, const struct resp
     r->after_asked = true;
     h->since_us = h->told ? clock_now_us() : 0;
     if (h->told)
-        tell_after_start(r);
+        tell_hook_start(r, HOOK_AFTER);
     *call =
         ops->commit(ops->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_done, h, h->alone ? HANDLE_NONE : r->self);
     return true;
 }
 
-bool after_ask(struct request *r, const struct response *resp, bool waits)
+bool after_ask(struct request *r, const struct response *resp, after_done_fn *done)
 {
-    struct after_hook *h = is_shown(r, resp) ? hook_new(r, waits) : NULL;
+    struct after_hook *h = is_shown(r, resp) ? hook_new(r, done) : NULL;
     handle_t call = HANDLE_NONE;
     if (!h)
         return false;
@@ -137,9 +144,9 @@ bool after_ask(struct request *r, const struct response *resp, bool waits)
         hook_end(h, CALL_NODEDOWN, SLICE_NONE);
         return false;
     }
-    if (waits) {
+    if (done) {
         r->call = call;
         r->after = h;
     }
-    return waits;
+    return done != NULL;
 }

@@ -1,8 +1,20 @@
 /*
  * request_answer.c: frames to the client, and the ways in which a request ends. The push goes before the reply
  * (E-001); whoever finishes a request here has given it its one terminal answer.
+ *
+ * Before that the service may have a say, one question at a time: after_execute may return another Response (E-044),
+ * and then structs are encoded (E-231). Meanwhile the answer is held in the request, and counts in the share of who
+ * asks. An answer that needs nobody is never held: it goes straight into the client's output.
  */
-#include "request_internal.h"
+#include "request_answer.h"
+
+#include "request_after.h"
+#include "request_lifecycle.h"
+#include "request_report.h"
+#include "request_share.h"
+#include "request_structs.h"
+
+enum held_kind { HELD_RESULT, HELD_ERROR, HELD_ERROR_RETRY };
 
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {
@@ -55,6 +67,133 @@ static void reply_error(const struct request *r, struct slice text)
     buf_fini(&json);
 }
 
+static void log_failed(struct request *r, const struct failure *f)
+{
+    r->result = (uint8_t)failure_rows[f->kind].class;
+    request_log(r, f, failure_class(f->kind));
+}
+
+/* -- what is held -------------------------------------------------------------------------------- */
+
+void answer_forget(struct request *r)
+{
+    buf_fini(&r->held);
+    share_weigh(r);
+}
+
+void answer_hold(struct request *r, uint8_t kind, struct slice bytes)
+{
+    static const struct failure unkept = {.kind = FAILURE_INTERNAL,
+                                          .what = "result cannot be kept while the service is asked about it",
+                                          .words = "no memory"};
+    assert_always(r->held.len == 0);
+    if (!asker_fits(r->asker, &r->gw->kept, bytes.len))
+        r->held.failed = true;
+    buf_add(&r->held, &kind, 1);
+    buf_add_slice(&r->held, bytes);
+    share_weigh(r);
+    if (buf_ok(&r->held))
+        return;
+    request_cancel_call(r);
+    answer_forget(r);
+    finish_failure(r, &unkept);
+}
+
+static void hold_response(struct request *r, const struct response *resp)
+{
+    if (resp->error.ptr)
+        answer_hold(r, resp->can_retry ? HELD_ERROR_RETRY : HELD_ERROR, resp->error);
+    else
+        answer_hold(r, HELD_RESULT, resp->result_term);
+}
+
+/* -- the terminal answer -------------------------------------------------------------------------- */
+
+static go_on_fn send_held;
+
+/* Ends the request and returns true, unless the node has been asked about the structs of the result. */
+static bool send_last(struct request *r, const struct response *resp)
+{
+    struct response failed;
+    struct err e;
+    e.text[0] = '\0'; /* the rest need not be cleared for each request */
+    int rc = answer_is_heard(r) ? request_push(r, resp, &e) : BG_OK;
+    if (rc == BG_EMORE && structs_ask(r, send_held, &e))
+        return false;
+    if (rc != BG_OK && !resp->error.ptr) {
+        log_failed(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = "result cannot be sent", .words = e.text});
+        failed = (struct response){.error = slice_str(failure_rows[FAILURE_INTERNAL].text)};
+        resp = &failed;
+        (void)request_push(r, resp, NULL);
+    }
+    r->failed = resp->error.ptr != NULL;
+    if (!r->failed)
+        r->result = RESULT_OK;
+    if (r->failed && r->told)
+        r->failure = request_keep(r, resp->error);
+    if (!r->dispatched)
+        request_reply_ok(r);
+    request_finish(r);
+    return true;
+}
+
+static void send_held(struct request *r, const struct failure *f)
+{
+    struct slice bytes = slice_make(r->held.data + 1, r->held.len - 1);
+    const struct response result = {.result_term = bytes};
+    const struct response error = {.error = bytes, .can_retry = r->held.data[0] == HELD_ERROR_RETRY};
+    (void)f;
+    (void)send_last(r, r->held.data[0] == HELD_RESULT ? &result : &error);
+}
+
+/* A returned %Response{} counts, its request_id apart: the client knows its own. */
+static bool read_response(struct slice value, struct response *resp)
+{
+    struct slice field;
+    *resp = (struct response){0};
+    if (!term_map_get(value, "__struct__", &field) || !term_is_atom(field, "Elixir.PhoenixGenApi.Structs.Response"))
+        return false;
+    resp->can_retry = term_map_get(value, "can_retry", &field) && term_is_atom(field, "true");
+    if (term_map_get(value, "success", &field) && term_is_atom(field, "true"))
+        (void)term_map_get(value, "result", &resp->result_term);
+    else if (!term_map_get(value, "error", &field) || term_is_nil(field) || !term_text(field, &resp->error))
+        resp->error = slice_str(failure_rows[FAILURE_INTERNAL].text);
+    return true;
+}
+
+static void on_after_done(struct request *r, enum call_outcome outcome, struct slice value)
+{
+    const struct failure hook_failed = {.what = "after_execute failed, the answer stays as it was", .reason = value};
+    struct response resp;
+    if (outcome == CALL_RETURN && read_response(value, &resp)) {
+        const struct failure made = {.kind = resp.can_retry ? FAILURE_UNAVAILABLE : FAILURE_INTERNAL,
+                                     .what = "after_execute made an error of the result"};
+        if (resp.error.ptr && r->held.data[0] == HELD_RESULT)
+            log_failed(r, &made);
+        answer_forget(r);
+        finish_response(r, &resp);
+        return;
+    }
+    if (outcome != CALL_RETURN)
+        request_log(r, &hook_failed, NULL);
+    send_held(r, NULL);
+}
+
+/* Only an answer that goes before the reply is shown to the hook while it may still be changed, and once. */
+void finish_response(struct request *r, const struct response *resp)
+{
+    bool asks = r->fc && r->fc->after_execute.present && !r->dispatched && !r->after_asked;
+    if (asks && after_ask(r, resp, on_after_done)) {
+        share_enter(r);
+        share_weigh(r);
+    } else if (send_last(r, resp)) {
+        return;
+    }
+    hold_response(r, resp);
+}
+
+/* -- failures ------------------------------------------------------------------------------------- */
+
 /* The Response of a failure. One whose own text found no memory is still an error: without a text it would read as a
  * success. */
 static struct response response_of(const struct failure *f, struct slice text)
@@ -81,63 +220,62 @@ void finish_not_run(struct request *r, enum failure_kind why, struct slice reaso
         tell_undecoded(r, reason);
     }
     const struct response resp = response_of(&f, buf_slice(&text));
-    request_log_failed(r, &f);
+    log_failed(r, &f);
     if (r->told)
         tell_exception(r, reason);
     request_push(r, &resp, NULL);
-    after_ask(r, &resp, false);
+    after_ask(r, &resp, NULL);
     reply_error(r, reason);
     request_finish(r);
     buf_fini(&text);
 }
 
-void finish_failure(struct request *r, const struct failure *f, struct slice text)
+static void finish_with_text(struct request *r, const struct failure *f, struct slice text)
 {
     const struct response resp = response_of(f, text);
-    request_log_failed(r, f);
+    log_failed(r, f);
     if (r->told && r->stream != HANDLE_NONE)
         tell_stream_end(r, resp.error, f->kind);
     finish_response(r, &resp);
 }
 
-void finish_error(struct request *r, enum failure_kind why)
-{
-    const struct failure f = {.kind = why};
-    finish_failure(r, &f, SLICE_NONE);
-}
-
-void finish_with_more(struct request *r, const struct failure *f, struct slice more)
-{
-    struct buf text;
-    buf_init(&text, 0);
-    put_text(&text, f->kind, more);
-    finish_failure(r, f, buf_slice(&text));
-    buf_fini(&text);
-}
-
-void finish_refused(struct request *r, const struct failure *f)
-{
-    struct failure refused = f ? *f : (struct failure){0};
-    refused.kind = FAILURE_UNAVAILABLE;
-    metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
-    finish_failure(r, &refused, SLICE_NONE);
-}
-
-void finish_denied(struct request *r, const struct failure *f)
+static void finish_denied(struct request *r, const struct failure *f)
 {
     const struct response resp = response_of(f, SLICE_NONE);
-    request_log_failed(r, f);
+    log_failed(r, f);
     if (r->told)
         tell_denied(r, f);
-    after_ask(r, &resp, false);
-    finish_at_once(r, &resp);
+    after_ask(r, &resp, NULL);
+    if (!send_last(r, &resp))
+        hold_response(r, &resp);
 }
 
-/* What the client may know of the reason: what the operator allowed, as Elixir shows it between before and after, or
- * nothing. */
-static void finish_detailed(struct request *r, const struct failure *f, struct slice reason, bool from_service,
-                            const char *before, const char *after)
+void finish_failure(struct request *r, const struct failure *f)
 {
+    if (f->ending == ENDING_MORE) {
+        struct buf text;
+        buf_init(&text, 0);
+        put_text(&text, f->kind, f->text);
+        finish_with_text(r, f, buf_slice(&text));
+        buf_fini(&text);
+    } else if (f->ending == ENDING_REFUSED) {
+        struct failure refused = *f;
+        refused.kind = FAILURE_UNAVAILABLE;
+        metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
+        finish_with_text(r, &refused, SLICE_NONE);
+    } else if (f->ending == ENDING_OPAQUE) {
+        finish_detailed(r, f, SLICE_NONE, DETAIL_CALL);
+    } else if (f->ending == ENDING_DENIED) {
+        finish_denied(r, f);
+    } else {
+        finish_with_text(r, f, f->text);
+    }
+}
+
+void finish_detailed(struct request *r, const struct failure *f, struct slice reason, enum detail from)
+{
+    bool from_service = from == DETAIL_RETURNED || from == DETAIL_STREAM;
+    bool as_tuple = from == DETAIL_RETURNED || from == DETAIL_CALL;
     /* Of retries the last reason is told, not that there were more. */
     enum failure_kind said = f->kind == FAILURE_RETRIES ? FAILURE_INTERNAL : f->kind;
     const struct session *who = request_session(r);
@@ -145,34 +283,19 @@ static void finish_detailed(struct request *r, const struct failure *f, struct s
     struct slice given;
     struct buf text;
     if (from_service && r->gw->o.pass_error_reason && term_text(reason, &given)) {
-        finish_failure(r, f, given);
+        finish_with_text(r, f, given);
         return;
     }
     buf_init(&text, 0);
     buf_puts(&text, failure_rows[said].text);
     if (r->gw->o.detail_error || is_operator) {
-        buf_puts(&text, before);
+        buf_puts(&text, as_tuple ? ": {:error, " : ": ");
         if (reason.len)
             term_inspect_as(is_operator ? TERM_SHOWN : TERM_SHOWN_CLOSED, reason, &text, INSPECT_MAX);
         else
             buf_puts(&text, ":retry_exhausted");
-        buf_puts(&text, after);
+        buf_puts(&text, as_tuple ? "}" : "");
     }
-    finish_failure(r, f, buf_slice(&text));
+    finish_with_text(r, f, buf_slice(&text));
     buf_fini(&text);
-}
-
-void finish_returned(struct request *r, const struct failure *f, struct slice reason, bool from_service)
-{
-    finish_detailed(r, f, reason, from_service, ": {:error, ", "}");
-}
-
-void finish_stream_failure(struct request *r, const struct failure *f, struct slice reason)
-{
-    finish_detailed(r, f, reason, true, ": ", "");
-}
-
-void finish_not_encoded(struct request *r, const struct failure *f, struct slice reason)
-{
-    finish_detailed(r, f, reason, false, ": ", "");
 }

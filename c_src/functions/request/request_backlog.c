@@ -9,9 +9,11 @@
  *
  * Invariant: a backlog that waits for nothing but its client or its turn is in gw->backlogs, whose timer is then armed.
  */
-#include "request_internal.h"
+#include "request_backlog.h"
 
 #include <stdlib.h>
+
+#include "request_share.h"
 
 enum {
     BLOCK_FIRST = 1024, /* bytes; a block is as large as the backlog before it, within these two */
@@ -36,8 +38,8 @@ struct backlog {
     struct request *request;
     struct block *first;
     struct block *last;
-    size_t bytes;  /* of the messages */
-    size_t weight; /* of the blocks */
+    const struct backlog_ops *ops;
+    size_t bytes; /* of the messages */
     bool has_end;
     bool sending; /* send_slice() is at work */
 };
@@ -65,18 +67,13 @@ bool backlog_has_end(const struct request *r)
     return r->backlog && r->backlog->has_end;
 }
 
-size_t backlog_weight(const struct request *r)
-{
-    return sizeof(*r->backlog) + r->backlog->weight;
-}
-
 static void drop_first_block(struct backlog *b)
 {
     struct block *block = b->first;
     b->first = block->next;
     if (!b->first)
         b->last = NULL;
-    b->weight -= sizeof(*block) + block->size;
+    b->request->backlog_weight -= sizeof(*block) + block->size;
     free(block);
 }
 
@@ -92,6 +89,7 @@ void backlog_forget(struct request *r)
         timer_disarm(r->gw->o.timers, &r->gw->backlog_timer);
     free(b);
     r->backlog = NULL;
+    r->backlog_weight = 0;
     share_weigh(r);
 }
 
@@ -124,15 +122,16 @@ static void end_slice(struct request *r)
     static const struct failure unsent = {
         .kind = FAILURE_INTERNAL, .what = "part of a stream cannot be sent", .words = no_memory};
     struct backlog *b = r->backlog;
+    go_on_fn *done = b->ops->done;
     b->sending = false;
     share_weigh(r);
     if (waits_for_service(r))
         return;
     if (!b->first) {
         backlog_forget(r);
-        stream_backlog_sent(r);
+        done(r, NULL);
     } else if (!wait_for_turn(b)) {
-        finish_failure(r, &unsent, SLICE_NONE);
+        done(r, &unsent);
     }
 }
 
@@ -147,7 +146,7 @@ static size_t send_slice(struct request *r)
     while (b->first && cost < SLICE_BYTES && !waits_for_service(r) && !client_is_behind(r)) {
         struct slice msg = take_message(b);
         cost += FRAME_BYTES + msg.len;
-        result_deliver(r, HELD_MESSAGE, msg);
+        b->ops->pass_on(r, msg);
         if (!request_find(gw, self))
             return cost;
         if (b->first->read == b->first->written)
@@ -208,7 +207,7 @@ static const char *make_room(struct backlog *b, size_t bytes)
     *block = (struct block){.size = size};
     *(b->last ? &b->last->next : &b->first) = block;
     b->last = block;
-    b->weight += sizeof(*block) + size;
+    b->request->backlog_weight += sizeof(*block) + size;
     return NULL;
 }
 
@@ -220,15 +219,17 @@ static struct backlog *backlog_of(struct request *r)
     if (r->backlog) {
         list_init(&r->backlog->turn);
         r->backlog->request = r;
+        r->backlog_weight = sizeof(*r->backlog);
     }
     return r->backlog;
 }
 
-const char *backlog_add(struct request *r, struct slice msg, bool last)
+const char *backlog_add(struct request *r, struct slice msg, bool last, const struct backlog_ops *ops)
 {
     struct backlog *b = backlog_of(r);
     if (!b)
         return no_memory;
+    b->ops = ops;
     if (b->bytes + msg.len > r->gw->o.max_stream_backlog_bytes)
         return "more than requests.max_stream_backlog_bytes waits";
     const char *why = make_room(b, LENGTH_BYTES + msg.len);

@@ -5,27 +5,25 @@
  * (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying again,
  * follow it.
  */
-#include "request_internal.h"
+#include "request_call.h"
 
-#include "base/log.h"
+#include "base/backoff.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/starting_node.h"
+#include "request_answer.h"
+#include "request_link.h"
+#include "request_report.h"
+#include "request_result.h"
+#include "request_share.h"
+#include "request_stream.h"
 
 enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
     BACKOFF_MAX_MS = 5000,
-    BACKOFF_SHIFT_MAX = 6,
     STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
 };
 
 static void call_next(struct request *r, const struct failure *last);
-
-struct slice call_node_name(const struct request *r, uint32_t i)
-{
-    uint32_t count;
-    const struct slice *nodes = request_nodes(r, &count);
-    return nodes[r->candidate[i]];
-}
 
 /* -- results ----------------------------------------------------------------------------------- */
 
@@ -57,10 +55,7 @@ static bool retry_later(struct request *r)
 {
     if (!round_left(r))
         return false;
-    uint32_t shift = r->round < BACKOFF_SHIFT_MAX ? r->round : BACKOFF_SHIFT_MAX;
-    uint64_t ms = (uint64_t)BACKOFF_FIRST_MS << shift;
-    if (ms > BACKOFF_MAX_MS)
-        ms = BACKOFF_MAX_MS;
+    uint64_t ms = backoff_pause(BACKOFF_FIRST_MS, r->round, BACKOFF_MAX_MS);
     uint64_t pause_us = ms * 500 + random_u64() % (ms * 1000);
     if (r->told)
         tell_retry(r, pause_us / 1000);
@@ -79,9 +74,9 @@ static void finish_exhausted(struct request *r, const struct failure *last, stru
     if (r->round > 0)
         f.kind = FAILURE_RETRIES;
     if (r->round == 0 || o->detail_error || (returned && o->pass_error_reason))
-        finish_returned(r, &f, reason, returned);
+        finish_detailed(r, &f, reason, returned ? DETAIL_RETURNED : DETAIL_CALL);
     else
-        finish_failure(r, &f, SLICE_NONE);
+        finish_failure(r, &f);
 }
 
 /* All its nodes have said for a minute that they do not have the function: that is no start, it is a mistake. */
@@ -99,7 +94,7 @@ static bool is_nowhere(const struct request *r)
 static void round_failed(struct request *r, const struct failure *last)
 {
     if (retry_later(r)) {
-        request_log(r, last);
+        request_log(r, last, NULL);
         return;
     }
     if (r->ran || is_nowhere(r)) {
@@ -108,7 +103,9 @@ static void round_failed(struct request *r, const struct failure *last)
     }
     if (r->told)
         tell_exhausted(r, last->reason);
-    finish_refused(r, last);
+    struct failure f = *last;
+    f.ending = ENDING_REFUSED;
+    finish_failure(r, &f);
 }
 
 /* E-190 want: an error that the function itself returned is retried only where the operator opted in. */
@@ -116,9 +113,9 @@ static void returned_error(struct request *r, struct slice value, struct slice r
 {
     const struct failure f = {.kind = FAILURE_INTERNAL, .what = "function returned an error", .reason = value};
     if (!r->gw->o.retry_on_error)
-        finish_returned(r, &f, reason, true);
+        finish_detailed(r, &f, reason, DETAIL_RETURNED);
     else if (retry_later(r))
-        request_log(r, &f);
+        request_log(r, &f, NULL);
     else
         finish_exhausted(r, &f, reason, true);
 }
@@ -137,11 +134,11 @@ static void returned(struct request *r, struct slice value)
     } else if (tuple_element(value, SLICE_LIT("error"), &arity, &second) && arity <= 3) {
         returned_error(r, value, second);
     } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) && arity == 2) { /* what `catch` gives for a crash */
-        finish_returned(r, &f, second, false);
+        finish_detailed(r, &f, second, DETAIL_CALL);
     } else {
         f.kind = FAILURE_RESULT;
         f.what = "function returned a tuple that is neither ok nor error";
-        finish_failure(r, &f, SLICE_NONE);
+        finish_failure(r, &f);
     }
 }
 
@@ -155,11 +152,6 @@ static const struct failure outcomes[] = {
                      .what = "the service node has just come up and does not have the function yet"},
     [CALL_UNREAD] = {.kind = FAILURE_INTERNAL, .what = "the service node's answer is too large or of a kind that is not read"},
 };
-
-struct slice call_node_now(const struct request *r)
-{
-    return call_node_name(r, r->candidate_next - 1u);
-}
 
 /* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in node_up() at
  * once, and one loss ends many calls. */
@@ -184,15 +176,6 @@ void call_breaker_changed(void *ctx, struct slice node, bool open)
     log_warning("request", "circuit breaker opened: the node does not answer",
                 "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"", log_text(node),
                 gw->o.breaker_threshold, gw->o.breaker_cooldown_ms);
-}
-
-void call_cancel(struct request *r)
-{
-    if (r->call == HANDLE_NONE)
-        return;
-    if (!after_leave(r))
-        r->gw->o.call.cancel(r->gw->o.call.ctx, r->call);
-    r->call = HANDLE_NONE;
 }
 
 /* The arguments of a frame in a stack trace, or only how many they are. */
@@ -256,7 +239,7 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
     f.reason = value;
     f.node = call_node_now(r);
     if (outcome == CALL_UNREAD)
-        finish_returned(r, &f, value, false); /* another node would answer the same */
+        finish_detailed(r, &f, value, DETAIL_CALL); /* another node would answer the same */
     else if (!ran || r->gw->o.fallback_on_exit)
         call_next(r, &f);
     else
@@ -309,11 +292,11 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     return true;
 }
 
-static void call_again(struct request *r)
+static void call_again(struct request *r, const struct failure *last)
 {
     r->candidate_next = 0;
     r->lacking = 0;
-    call_next(r, NULL);
+    call_next(r, last);
 }
 
 /* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
@@ -331,32 +314,27 @@ static void call_next(struct request *r, const struct failure *last)
         if (again)
             metric_inc(r->gw->o.metrics, METRIC_CALLS_FALLOVER);
         if (last)
-            request_log(r, last);
+            request_log(r, last, NULL);
         forget_arguments(r);
         return;
     }
-    if (!coming || r->ran || !link_wait(r, call_again))
+    r->go_on = call_again;
+    if (!coming || r->ran || !link_wait(r))
         round_failed(r, last ? last : r->lacking ? &outcomes[CALL_ABSENT] : &nobody);
     else if (last)
-        request_log(r, last);
+        request_log(r, last, NULL);
 }
 
 /* E-191: same_node begins with the same node again, all_nodes with the one after it. */
-static void next_round(struct request *r)
+static void on_pause_over(struct timer *t)
 {
-    r->candidate_next = 0;
-    r->lacking = 0;
+    struct request *r = container_of(t, struct request, timer);
     if (r->fc->retry_mode == RETRY_ALL_NODES && r->candidate_count > 1) {
         uint16_t first = r->candidate[0];
         memmove(r->candidate, r->candidate + 1, (r->candidate_count - 1) * sizeof(r->candidate[0]));
         r->candidate[r->candidate_count - 1] = first;
     }
-    call_next(r, NULL);
-}
-
-static void on_pause_over(struct timer *t)
-{
-    next_round(container_of(t, struct request, timer));
+    call_again(r, NULL);
 }
 
 void call_begin(struct request *r)

@@ -6,12 +6,14 @@
  * run the call (E-046, E-057 wants), hooks perhaps on a node of their own, with hook_timeout honoured. Only a yes that
  * was returned is a yes (E-183): a node that cannot be asked says no, and so does every other answer.
  */
-#include "request_internal.h"
+#include "request_hook.h"
 
-#include "codec/transcode.h"
-#include "functions/rules/fun_config.h"
 #include "functions/rules/mfa_rules.h"
+#include "functions/rules/permission.h"
 #include "functions/rules/starting_node.h"
+#include "request_link.h"
+#include "request_report.h"
+#include "request_terms.h"
 
 /* -- asking ------------------------------------------------------------------------------------ */
 
@@ -65,28 +67,12 @@ static bool may_ask_others(struct request *r, enum call_outcome outcome, struct 
     return true;
 }
 
-/* A request that was refused a record cannot wait for an answer. */
-static bool may_ask(const struct request *r)
-{
-    return r->self != HANDLE_NONE;
-}
-
 /* -- before_execute ----------------------------------------------------------------------------- */
 
 /* Nobody has said no: to ask again can help. */
 static bool is_undecided(enum call_outcome outcome)
 {
     return outcome == CALL_TIMEOUT || outcome == CALL_NODEDOWN || outcome == CALL_BUSY || outcome == CALL_ABSENT;
-}
-
-static void finish_rejected(struct request *r, struct slice reason)
-{
-    static const struct failure f = {.kind = FAILURE_REJECTED};
-    struct buf text;
-    buf_init(&text, 0);
-    term_inspect_as(TERM_SHOWN_CLOSED, reason, &text, INSPECT_MAX);
-    finish_with_more(r, &f, buf_slice(&text));
-    buf_fini(&text);
 }
 
 /* {undef, [{Module, Function, Arguments, _} | _]}: a hook that is not there, in Elixir's words. */
@@ -167,21 +153,19 @@ static bool put_thrown(struct slice reason, struct buf *text)
     return true;
 }
 
-static void finish_hook_failed(struct request *r, enum call_outcome outcome, struct slice value)
+/* Its text is in gateway.message. */
+static struct failure hook_failure(const struct request *r, enum call_outcome outcome, struct slice value)
 {
-    const struct failure f = {.kind = is_undecided(outcome) ? FAILURE_HOOK_LOST : FAILURE_REJECTED,
-                              .what = "before_execute failed",
-                              .reason = value};
-    struct buf text;
-    buf_init(&text, 0);
+    struct buf *text = &r->gw->message;
+    buf_reset(text);
     if (outcome == CALL_TIMEOUT)
-        buf_printf(&text, "\"hook timed out after %ums\"", r->fc->hook_timeout_ms);
+        buf_printf(text, "\"hook timed out after %ums\"", r->fc->hook_timeout_ms);
     else if (outcome != CALL_EXIT && outcome != CALL_ABSENT)
-        buf_puts(&text, "\"hook could not be run\"");
-    else if (!put_thrown(value, &text))
-        put_raised(value, &text);
-    finish_with_more(r, &f, buf_slice(&text));
-    buf_fini(&text);
+        buf_puts(text, "\"hook could not be run\"");
+    else if (!put_thrown(value, text))
+        put_raised(value, text);
+    return (struct failure){.kind = is_undecided(outcome) ? FAILURE_HOOK_LOST : FAILURE_REJECTED, .ending = ENDING_MORE,
+                            .text = buf_slice(text), .what = "before_execute failed", .reason = value};
 }
 
 /* Appends ,"key":value of a field of the hook's Request as JSON; nil is left out. False when it cannot be JSON. */
@@ -270,56 +254,55 @@ static const char *take_fun_config(struct request *r, struct slice term)
     return NULL;
 }
 
-/* Goes on with what the hook returned, {ok, Request, FunConfig}, or answers the request. */
-static void go_on_with(struct request *r, struct slice value)
+/* Takes over {ok, Request, FunConfig}. NULL, or why not. */
+static const char *take_answer(struct request *r, struct slice value)
 {
     struct term_reader t = term_reader(value);
     struct slice request, config;
-    struct buf text;
     uint32_t arity;
-    const char *refused = no_answer;
-    if (term_read_tagged(&t, "ok", &arity) == BG_OK && arity == 3 && term_skip(&t, &request) == BG_OK &&
-        term_skip(&t, &config) == BG_OK) {
-        refused = take_request(r, request);
-        if (!refused)
-            refused = take_fun_config(r, config);
-    }
-    if (!refused) {
-        request_resume(r);
-        return;
-    }
-    const struct failure f = {.kind = FAILURE_REJECTED, .what = refused};
-    buf_init(&text, 0);
-    buf_printf(&text, "\"%s\"", refused);
-    finish_with_more(r, &f, buf_slice(&text));
-    buf_fini(&text);
+    if (term_read_tagged(&t, "ok", &arity) != BG_OK || arity != 3 || term_skip(&t, &request) != BG_OK ||
+        term_skip(&t, &config) != BG_OK)
+        return no_answer;
+    const char *refused = take_request(r, request);
+    return refused ? refused : take_fun_config(r, config);
+}
+
+/* E-042: {ok, Request, FunConfig} replaces both, {error, R} rejects, and so does anything else. */
+static void go_on_with(struct request *r, struct slice value)
+{
+    struct failure f = {.kind = FAILURE_REJECTED, .ending = ENDING_MORE};
+    struct buf *text = &r->gw->message;
+    struct term_reader t = term_reader(value);
+    struct slice reason;
+    uint32_t arity;
+    bool rejected = term_read_tagged(&t, "error", &arity) == BG_OK && arity == 2 && term_skip(&t, &reason) == BG_OK;
+    buf_reset(text);
+    if (rejected)
+        term_inspect_as(TERM_SHOWN_CLOSED, reason, text, INSPECT_MAX);
+    else if ((f.what = take_answer(r, value)) != NULL)
+        buf_printf(text, "\"%s\"", f.what);
+    f.text = buf_slice(text);
+    r->go_on(r, rejected || f.what ? &f : NULL);
 }
 
 static bool ask_before(struct request *r, const struct asked *a, bool *coming);
 
-/* E-042: {ok, Request, FunConfig} replaces both, {error, R} rejects, and so does anything else. */
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct request *r = request_find(owner, tag);
-    struct term_reader t = term_reader(value);
-    struct slice reason;
     struct asked a;
-    uint32_t arity;
     bool coming;
     if (!r)
         return;
     r->call = HANDLE_NONE;
     if (r->told)
-        tell_hook_end(r, outcome, value);
-    if (outcome != CALL_RETURN) {
-        if (!may_ask_others(r, outcome, &a) || !ask_before(r, &a, &coming))
-            finish_hook_failed(r, outcome, value);
-        return;
-    }
-    if (term_read_tagged(&t, "error", &arity) == BG_OK && arity == 2 && term_skip(&t, &reason) == BG_OK)
-        finish_rejected(r, reason);
-    else
+        tell_hook_end(r->gw->telemetry, r->fc, HOOK_BEFORE, r->step_us, outcome, value);
+    if (outcome == CALL_RETURN) {
         go_on_with(r, value);
+    } else if (!may_ask_others(r, outcome, &a) || !ask_before(r, &a, &coming)) {
+        const struct failure f = hook_failure(r, outcome, value);
+        r->go_on(r, &f);
+    }
 }
 
 static bool ask_before(struct request *r, const struct asked *a, bool *coming)
@@ -332,20 +315,22 @@ static bool ask_before(struct request *r, const struct asked *a, bool *coming)
     fun_config_put_term(r->fc, out);
     if (!ask_commit(r, out, hook, r->fc->hook_timeout_ms, on_before_done))
         return false;
-    if (r->told)
-        tell_hook_start(r);
+    if (r->told) {
+        r->step_us = clock_now_us();
+        tell_hook_start(r, HOOK_BEFORE);
+    }
     return true;
 }
 
-bool hook_before(struct request *r, const struct asked *a)
+enum step stage_before_hook(struct request *r, struct asked *a, struct failure *f)
 {
-    bool coming = false;
+    bool coming;
+    if (!r->fc->before_execute.present)
+        return STEP_NEXT;
     r->absent = 0;
-    if (may_ask(r) && ask_before(r, a, &coming))
-        request_wait(r, a);
-    else if (!coming || !link_wait_with(r, a))
-        finish_hook_failed(r, CALL_NODEDOWN, SLICE_NONE);
-    return false;
+    if (ask_before(r, a, &coming))
+        return STEP_WAITS;
+    return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, hook_failure(r, CALL_NODEDOWN, SLICE_NONE));
 }
 
 /* -- permission_callback -------------------------------------------------------------------------- */
@@ -362,17 +347,17 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
         return;
     r->call = HANDLE_NONE;
     if (outcome == CALL_RETURN && term_is_atom(value, "true")) {
-        request_resume(r);
+        r->go_on(r, NULL);
         return;
     }
     if (may_ask_others(r, outcome, &a) && ask_permission(r, &a, &coming))
         return;
-    struct failure f = {.kind = is_undecided(outcome) ? FAILURE_UNDECIDED : FAILURE_DENIED};
+    struct failure f = {.kind = is_undecided(outcome) ? FAILURE_UNDECIDED : FAILURE_DENIED, .ending = ENDING_DENIED};
     if (outcome != CALL_RETURN) {
         f.what = "permission_callback failed";
         f.reason = value;
     }
-    finish_denied(r, &f);
+    r->go_on(r, &f);
 }
 
 /* E-059, K-031. */
@@ -398,17 +383,22 @@ static bool ask_permission(struct request *r, const struct asked *a, bool *comin
     return ask_commit(r, out, callback, timeout_ms, on_permission_done);
 }
 
-bool permission_ask(struct request *r, const struct asked *a)
+enum step stage_permission(struct request *r, struct asked *a, struct failure *f)
 {
-    static const struct failure unasked = {.kind = FAILURE_UNDECIDED, .what = "permission_callback cannot be asked"};
-    bool coming = false;
-    r->absent = 0;
-    if (may_ask(r) && ask_permission(r, a, &coming)) {
-        request_wait(r, a);
-        return false;
+    static const struct failure unasked = {
+        .kind = FAILURE_UNDECIDED, .ending = ENDING_DENIED, .what = "permission_callback cannot be asked"};
+    bool coming;
+    if (permission_is_free(r->fc))
+        return STEP_NEXT;
+    switch (permission_check(r->fc, request_user(r->gw, a), a->who->roles, a->who->roles_count, a->f.args)) {
+    case PERMISSION_ALLOWED:
+        return STEP_NEXT;
+    case PERMISSION_ASK:
+        r->absent = 0;
+        if (ask_permission(r, a, &coming))
+            return STEP_WAITS;
+        return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, unasked);
+    default:
+        return step_failed(f, (struct failure){.kind = FAILURE_DENIED, .ending = ENDING_DENIED});
     }
-    if (coming && link_wait_with(r, a))
-        return false;
-    finish_denied(r, &unasked);
-    return false;
 }

@@ -5,12 +5,11 @@
  * What is counted is the function that was found and the user of the session: neither another spelling in the
  * payload nor, where E-002 is in force, a user_id in it gives a second share.
  */
-#include "request_internal.h"
+#include "request_limit.h"
 
 #include <stdio.h>
 
-#include "base/log.h"
-#include "functions/rules/rate_limiter.h"
+#include "request_report.h"
 
 static struct rate_subject subject_of(const struct request *r, const struct asked *a)
 {
@@ -51,24 +50,26 @@ static void log_dry_run(const struct request *r, const struct rate_subject *s, c
 }
 
 /* The wait is rounded up, so that a client that obeys is not refused again (E-076). */
-static void finish_limited(struct request *r, const struct rate_subject *s, const struct rate_finding *finding)
+static struct failure failure_of(const struct rate_subject *s, const struct rate_finding *finding)
 {
     const struct rate_limit *l = finding->limit;
-    char key[RATE_KEY_TEXT_MAX], value[64], text[96], words[RATE_KEY_TEXT_MAX + 160];
-    const struct failure f = {.kind = FAILURE_LIMITED, .words = words};
+    static char text[96], words[RATE_KEY_TEXT_MAX + 160];
+    char key[RATE_KEY_TEXT_MAX], value[64];
     rate_key_print(&l->key, key, sizeof(key));
     slice_cstr(log_value(l, s), value, sizeof(value));
     snprintf(words, sizeof(words), "%u in %u ms, %s, for %s %s", l->max_requests, l->window_ms,
              l->scope.service.len ? "of this function" : "of all functions", key, value);
     snprintf(text, sizeof(text), "%s. Please retry after %llu seconds.", failure_rows[FAILURE_LIMITED].text,
              (unsigned long long)((finding->retry_after_ms + 999) / 1000));
-    finish_failure(r, &f, slice_str(text));
+    return (struct failure){.kind = FAILURE_LIMITED, .text = slice_str(text), .words = words};
 }
 
-bool limit_rate(struct request *r, const struct asked *a)
+enum step stage_rate_limit(struct request *r, struct asked *a, struct failure *f)
 {
     struct gateway *gw = r->gw;
     struct rate_result res;
+    if (!gw->o.limiter || (!r->told && rate_limiter_is_idle(gw->o.limiter)))
+        return STEP_NEXT;
     const struct rate_subject s = subject_of(r, a);
     uint64_t since_us = r->told ? clock_now_us() : 0;
     enum rate_verdict verdict = rate_limiter_check(gw->o.limiter, gw->o.timers->now_us, &s, &res);
@@ -79,12 +80,9 @@ bool limit_rate(struct request *r, const struct asked *a)
         log_dry_run(r, &s, &res.dry);
     }
     if (verdict == RATE_ALLOWED)
-        return true;
-    if (verdict == RATE_LIMITED) {
-        finish_limited(r, &s, &res.refused);
-    } else { /* E-077 */
-        metric_inc(gw->o.metrics, METRIC_REQUESTS_REFUSED);
-        finish_error(r, FAILURE_LIMITER_FULL);
-    }
-    return false;
+        return STEP_NEXT;
+    if (verdict == RATE_LIMITED)
+        return step_failed(f, failure_of(&s, &res.refused));
+    metric_inc(gw->o.metrics, METRIC_REQUESTS_REFUSED); /* E-077 */
+    return step_failed(f, (struct failure){.kind = FAILURE_LIMITER_FULL});
 }

@@ -7,7 +7,7 @@
  */
 #include <stdlib.h>
 
-#include "request_internal.h"
+#include "request_order.h"
 
 static struct slice copy_text(char **at, struct slice text)
 {
@@ -90,20 +90,6 @@ void line_release(struct gateway *gw, struct line *line)
     list_remove(&line->all);
     line->owner.ended(&line->owner);
     free(line);
-}
-
-uint32_t gateway_lines_end(struct gateway *gw)
-{
-    uint32_t dropped = 0;
-    gw->o.keep_lines = false;
-    while (gateway_has_lines(gw)) {
-        struct line *line = container_of(gw->lines.next, struct line, all);
-        dropped += line->waiting.count;
-        line->unfinished++; /* The list must outlast its last request. */
-        gateway_channel_closed(gw, &line->waiting);
-        line_release(gw, line);
-    }
-    return dropped;
 }
 
 bool gateway_has_lines(const struct gateway *gw)

@@ -5,7 +5,7 @@
  * Invariant: for_link is in the order of link_until_us, since all wait equally long; its timer runs towards the first.
  */
 #include "functions/rules/starting_node.h"
-#include "request_internal.h"
+#include "request_link.h"
 
 enum { LINK_WAIT_US = 2 * 1000 * 1000 };
 
@@ -19,26 +19,16 @@ static void arm(struct gateway *gw)
     (void)timer_arm(gw->o.timers, &gw->link_timer, first->link_until_us);
 }
 
-bool link_wait(struct request *r, void (*go_on)(struct request *r))
+bool link_wait(struct request *r)
 {
     struct gateway *gw = r->gw;
     uint64_t now = gw->o.timers->now_us;
     if (r->link_until_us == 0)
         r->link_until_us = now + LINK_WAIT_US;
-    if (r->self == HANDLE_NONE || now >= r->link_until_us)
+    if (now >= r->link_until_us)
         return false;
-    r->go_on = go_on;
     list_append(&gw->for_link, &r->waits);
     arm(gw);
-    return true;
-}
-
-bool link_wait_with(struct request *r, const struct asked *a)
-{
-    if (!link_wait(r, request_resume))
-        return false;
-    r->stage--; /* the same stage again */
-    request_wait(r, a);
     return true;
 }
 
@@ -55,11 +45,10 @@ void gateway_links_changed(struct gateway *gw)
 {
     struct list go, *it;
     list_init(&go);
-    while ((it = list_pop(&gw->for_link)))
-        list_append(&go, it);
+    list_append_all(&go, &gw->for_link);
     while ((it = list_pop(&go))) {
         struct request *r = container_of(it, struct request, waits);
-        r->go_on(r);
+        r->go_on(r, NULL);
     }
     arm(gw);
 }

@@ -5,16 +5,13 @@
  * What services and clients sent stands in no line at info and above, since it may be a secret: of a reason they show the
  * shape. At debug a second line has all of it.
  */
-#include "request_internal.h"
+#include "request_report.h"
 
 #include <stdio.h>
 
-#include "base/log.h"
-
 enum { SHAPE_MAX = 600 };
 
-/* Text of a raw JSON string without its quotes, as a client's log has it; anything else as it is. */
-static struct slice bare(struct slice raw)
+struct slice json_unquoted(struct slice raw)
 {
     bool quoted = raw.len >= 2 && raw.ptr[0] == '"';
     return quoted ? slice_make(raw.ptr + 1, raw.len - 2) : raw;
@@ -42,8 +39,9 @@ const char *request_log_facts(const struct request *r, struct slice node)
     const struct session *who = request_session(r);
     const struct slice none = SLICE_LIT("");
     snprintf(text, sizeof(text), "request_id=%s user=%s conn=%u service=%s request_type=%s node=%s duration_ms=%.1f",
-             log_text(bare(request_text(r, r->request_id))), log_text(who ? who->user_id : none), who ? who->conn : 0,
-             log_text(r->fc ? r->fc->service : none), log_text(bare(request_text(r, r->request_type))), log_text(node),
+             log_text(json_unquoted(request_text(r, r->request_id))), log_text(who ? who->user_id : none),
+             who ? who->conn : 0, log_text(r->fc ? r->fc->service : none),
+             log_text(json_unquoted(request_text(r, r->request_type))), log_text(node),
              (double)(r->gw->o.timers->now_us - r->since_us) / 1000);
     return text;
 }
@@ -80,7 +78,7 @@ void request_log_ended(const struct request *r)
                   request_result_name[r->result], request_log_facts(r, node_of(r, &none)), more_of(suppressed));
 }
 
-static void write_lines(const struct request *r, const struct failure *f, const char *class)
+void request_log(const struct request *r, const struct failure *f, const char *class)
 {
     uint64_t suppressed = 0;
     struct buf text;
@@ -98,15 +96,4 @@ static void write_lines(const struct request *r, const struct failure *f, const 
         write_line(r, f, LOG_DEBUG, class, buf_slice(&text), 0);
     }
     buf_fini(&text);
-}
-
-void request_log_failed(struct request *r, const struct failure *f)
-{
-    r->result = (uint8_t)failure_rows[f->kind].class;
-    write_lines(r, f, failure_class(f->kind));
-}
-
-void request_log(const struct request *r, const struct failure *f)
-{
-    write_lines(r, f, NULL);
 }

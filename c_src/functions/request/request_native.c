@@ -2,7 +2,7 @@
  * request_native.c: functions that run on this gateway and on no node: those of relay groups. Everything before the call is
  * as for any other function: permission, rate limits, arguments.
  */
-#include "request_internal.h"
+#include "request_native.h"
 
 void gateway_set_native(struct gateway *gw, const struct native_ops *ops)
 {
@@ -20,10 +20,9 @@ bool native_asks(const struct fun_config *fc)
                                              fc->after_execute.present || fc->result_encoder.present);
 }
 
-void native_run(struct request *r, const struct asked *a)
+bool native_run(const struct request *r, const struct asked *a, struct buf *result, struct failure *f)
 {
     struct gateway *gw = r->gw;
-    struct failure f = {.kind = FAILURE_DENIED};
     const struct native_call call = {
         .function = r->fc->mfa.function,
         .user = request_user(gw, a),
@@ -32,18 +31,10 @@ void native_run(struct request *r, const struct asked *a)
         .request_id = request_text(r, r->request_id),
         .args = a->f.args,
     };
-    struct buf result;
-    if (!gw->native) {
-        finish_error(r, FAILURE_UNSUPPORTED);
-        return;
-    }
-    buf_init(&result, 0);
-    const char *error = gw->native->run(gw->native->ctx, &call, &result);
+    const char *error = gw->native ? gw->native->run(gw->native->ctx, &call, result) : NULL;
     if (error)
-        finish_failure(r, &f, slice_str(error));
-    else if (buf_ok(&result))
-        finish_value(r, buf_slice(&result));
+        *f = (struct failure){.kind = FAILURE_DENIED, .text = slice_str(error)};
     else
-        finish_error(r, FAILURE_INTERNAL);
-    buf_fini(&result);
+        *f = (struct failure){.kind = gw->native ? FAILURE_INTERNAL : FAILURE_UNSUPPORTED};
+    return gw->native && !error && buf_ok(result);
 }

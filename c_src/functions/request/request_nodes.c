@@ -7,11 +7,11 @@
  *
  * The cache is bounded; over the bound the whole of it is forgotten, which costs questions and nothing else.
  */
-#include "request_internal.h"
+#include "request_nodes.h"
 
 #include <stdlib.h>
 
-#include "base/log.h"
+#include "request_link.h"
 
 enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000 };
 
@@ -241,15 +241,10 @@ static void go_on(struct request *r, struct node_list *l, enum call_outcome outc
 {
     if (l)
         use_list(r, l);
-    if (l || use_last_list(r)) {
-        request_resume(r);
-        return;
-    }
-    const struct failure f = {.what = "the function that names the nodes gave no list of nodes", .reason = value};
-    if (outcome == CALL_RETURN)
-        finish_returned(r, &f, SLICE_NONE, false);
-    else
-        finish_refused(r, &f);
+    const struct failure f = {.ending = outcome == CALL_RETURN ? ENDING_OPAQUE : ENDING_REFUSED,
+                              .what = "the function that names the nodes gave no list of nodes",
+                              .reason = value};
+    r->go_on(r, l || use_last_list(r) ? NULL : &f);
 }
 
 /* A node that is slow is not made up for by another one: the clients have waited long enough. */
@@ -265,38 +260,33 @@ static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, 
     if (l)
         l->refs++; /* those who go on may make the cache forget it */
     list_init(&all);
-    while ((it = list_pop(&q->waiting)))
-        list_append(&all, it);
+    list_append_all(&all, &q->waiting);
     question_free(q);
     while ((it = list_pop(&all)))
         go_on(container_of(it, struct request, waits), l, outcome, value);
     node_list_unref(l);
 }
 
-/* True: an old answer has to do. False: the request waits or has been answered. */
-static bool ask_nodes(struct request *r, const struct asked *a)
+/* STEP_NEXT: an old answer has to do. */
+static enum step ask_nodes(struct request *r, struct failure *f)
 {
-    static const struct failure nobody = {.what = "no node of the service can be asked for the nodes"};
+    static const struct failure nobody = {.ending = ENDING_REFUSED,
+                                          .what = "no node of the service can be asked for the nodes"};
     struct gateway *gw = r->gw;
     bool coming = false;
-    struct nodes_question *q = r->self != HANDLE_NONE ? find_question(gw, r->fc) : NULL;
-    if (!q && r->self != HANDLE_NONE)
+    struct nodes_question *q = find_question(gw, r->fc);
+    if (!q)
         q = question_new(gw, r->fc, &coming);
     if (q) {
         struct node_list *old = last_list(gw, r->fc);
         if (old) /* one waits for the new answer, the others use the old one meanwhile */
             old->expires_us = gw->o.timers->now_us + ASK_AGAIN_US;
         list_append(&q->waiting, &r->waits);
-        r->stage--; /* the same stage again, with the answer */
-        request_wait(r, a);
-        return false;
+        return STEP_AGAIN;
     }
     if (use_last_list(r))
-        return true;
-    if (coming && link_wait_with(r, a))
-        return false;
-    finish_refused(r, &nobody);
-    return false;
+        return STEP_NEXT;
+    return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, nobody);
 }
 
 /* [], or visible, connected, or a list of one of them. */
@@ -335,18 +325,18 @@ static struct node_list *connected_nodes(struct gateway *gw, const struct fun_co
     return l;
 }
 
-bool nodes_resolve(struct request *r, const struct asked *a)
+enum step nodes_resolve(struct request *r, struct failure *f)
 {
     struct gateway *gw = r->gw;
     if (r->nodes)
-        return true;
+        return STEP_NEXT;
     struct node_list *l = find_list(gw, r->fc);
     if (!l && means_connected_nodes(&r->fc->nodes_mfa))
         l = connected_nodes(gw, r->fc);
     if (!l)
-        return ask_nodes(r, a);
+        return ask_nodes(r, f);
     use_list(r, l);
-    return true;
+    return STEP_NEXT;
 }
 
 const struct slice *request_nodes(const struct request *r, uint32_t *count)
@@ -366,4 +356,16 @@ const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_con
         l = connected_nodes(gw, fc);
     *count = l ? l->count : 0;
     return l ? l->name : NULL;
+}
+
+struct slice call_node_name(const struct request *r, uint32_t i)
+{
+    uint32_t count;
+    return request_nodes(r, &count)[r->candidate[i]];
+}
+
+struct slice call_node_now(const struct request *r)
+{
+    uint32_t at = r->candidate_next > 0 ? r->candidate_next - 1u : 0;
+    return at < r->candidate_count ? call_node_name(r, at) : SLICE_NONE;
 }

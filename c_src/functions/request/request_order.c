@@ -10,7 +10,7 @@
  * The next request begins from its own timer, and not inside the end of the one before: a long line of requests that
  * are refused at once makes no recursion and does not hold the loop.
  */
-#include "request_internal.h"
+#include "request_order.h"
 
 /* The timer is armed from the start, because moving an armed one cannot fail. */
 #define WAIT_MAX_US (UINT64_C(3600) * 1000 * 1000)
@@ -22,29 +22,24 @@ static struct request *request_at(const struct request *r, struct list *node)
 
 static void on_turn(struct timer *t)
 {
-    static const struct failure late = {.what = "the earlier requests of its channel took an hour"};
+    static const struct failure late = {.ending = ENDING_REFUSED,
+                                        .what = "the earlier requests of its channel took an hour"};
     struct request *r = container_of(t, struct request, timer);
-    if (r->order == ORDER_FIRST)
-        request_resume(r);
-    else
-        finish_refused(r, &late);
+    r->go_on(r, r->order == ORDER_FIRST ? NULL : &late);
 }
 
-bool order_enter(struct request *r, const struct asked *a)
+enum step order_enter(struct request *r, struct failure *f)
 {
     const struct request *last = request_at(r, r->waiting->head.prev);
     if (!last || last->order == ORDER_NONE) {
         r->order = ORDER_FIRST;
-        return true;
+        return STEP_NEXT;
     }
     r->timer.fn = on_turn;
-    if (timer_arm_in(r->gw->o.timers, &r->timer, WAIT_MAX_US) != BG_OK) {
-        finish_refused(r, NULL);
-        return false;
-    }
+    if (timer_arm_in(r->gw->o.timers, &r->timer, WAIT_MAX_US) != BG_OK)
+        return step_failed(f, (struct failure){.ending = ENDING_REFUSED});
     r->order = ORDER_WAITS;
-    request_wait(r, a);
-    return false;
+    return STEP_WAITS;
 }
 
 void order_leave(struct request *r)

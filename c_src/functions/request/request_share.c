@@ -10,9 +10,11 @@
  * Invariants: an asker has his turn in gw->turns exactly while requests of his are queued. What a request has taken is
  * given back in share_release(), whatever ended it.
  */
-#include "request_internal.h"
+#include "request_share.h"
 
 #include <stdlib.h>
+
+#include "request_report.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
 enum { PASSED_OVER_MAX = 32 };
@@ -72,11 +74,13 @@ static void set_weight(struct request *r, size_t bytes)
 void share_weigh(struct request *r)
 {
     if (list_linked(&r->in_channel))
-        set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.cap + (r->backlog ? backlog_weight(r) : 0));
+        set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.cap + r->backlog_weight);
 }
 
 void share_enter(struct request *r)
 {
+    if (list_linked(&r->in_channel))
+        return;
     list_append(&r->waiting->head, &r->in_channel);
     count_in_flight(r, 1);
     asker_take(r->asker, &r->gw->in_flight, 1);
@@ -131,9 +135,11 @@ static void start(struct request *r)
 {
     r->runs = true;
     r->gw->pools[r->pool].running++;
-    if (r->told)
+    if (r->told) {
+        r->step_us = clock_now_us();
         tell_task_start(r);
-    call_begin(r);
+    }
+    r->go_on(r, NULL);
 }
 
 static void leave_queue(struct request *r)
@@ -176,29 +182,19 @@ void share_queue_run(struct gateway *gw)
     gw->queue_held = false;
 }
 
-void share_queue_hold(struct gateway *gw)
-{
-    gw->queue_held = true;
-}
-
-void share_queue_go(struct gateway *gw)
-{
-    gw->queue_held = false;
-    share_queue_run(gw);
-}
-
 static void on_waited_too_long(struct timer *t)
 {
     static const struct failure f = {
         .kind = FAILURE_UNAVAILABLE, .what = "no place was free in time", .words = "requests.queue_timeout_ms"};
     struct request *r = container_of(t, struct request, timer);
     metric_inc(r->gw->o.metrics, METRIC_REQUESTS_QUEUE_TIMEOUT);
-    finish_failure(r, &f, SLICE_NONE);
+    r->go_on(r, &f);
 }
 
-void share_start(struct request *r)
+void share_start(struct request *r, go_on_fn *go_on)
 {
     struct gateway *gw = r->gw;
+    r->go_on = go_on;
     r->pool = r->stream != HANDLE_NONE;
     if (r->place == PLACE_HELD) {
         start(r);

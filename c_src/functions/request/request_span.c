@@ -5,12 +5,10 @@
  * A trace goes on in the called function: the call bears its traceparent as the label of a seq_trace token, which the BEAM
  * passes on with every message that follows from it.
  */
-#include "request_internal.h"
+#include "request_report.h"
 
 #include <stdlib.h>
 #include <time.h>
-
-#include "functions/request/request_span.h"
 
 enum { OPEN_MAX = 1024 };
 
@@ -92,7 +90,7 @@ static uint16_t take_place(struct open_spans *s)
     return place;
 }
 
-void span_begin(struct request *r, const struct asked *a)
+uint16_t span_begin(const struct request *r, const struct asked *a)
 {
     const struct gateway *gw = r->gw;
     const struct span_ops *ops = &gw->o.span;
@@ -101,13 +99,13 @@ void span_begin(struct request *r, const struct asked *a)
     bool is_part = find_parent(a, &parent);
     bool wanted = is_part ? parent.sampled : ops->one_in && random_u64() % ops->one_in == 0;
     if (!wanted)
-        return;
+        return 0;
     if (!has_room(s, gw->o.timers->now_us, ops->max_per_s)) {
         metric_inc(gw->o.metrics, METRIC_SPANS_DROPPED);
-        return;
+        return 0;
     }
-    r->span = take_place(s);
-    struct open_span *o = &s->at[r->span];
+    uint16_t place = take_place(s);
+    struct open_span *o = &s->at[place];
     *o = (struct open_span){.has_parent = is_part, .start_us = wall_us(), .context.sampled = true};
     if (is_part) {
         memcpy(o->parent, parent.span_id, SPAN_ID_BYTES);
@@ -116,6 +114,7 @@ void span_begin(struct request *r, const struct asked *a)
         new_id(o->context.trace_id, TRACE_ID_BYTES);
     }
     new_id(o->context.span_id, SPAN_ID_BYTES);
+    return place;
 }
 
 static struct open_span *span_of(const struct request *r)
@@ -171,7 +170,7 @@ void span_returned(const struct request *r, const char *error)
     tell(r, &s);
 }
 
-void span_end(struct request *r)
+void span_end(const struct request *r)
 {
     struct open_spans *all = r->gw->spans;
     struct open_span *o = span_of(r);
@@ -182,5 +181,4 @@ void span_end(struct request *r)
     tell(r, &s);
     o->next_free = all->free;
     all->free = r->span;
-    r->span = 0;
 }

@@ -6,16 +6,36 @@
  * config, or the loss of its node. A client that leaves ends it in silence, and the producer's messages are
  * dropped with the process.
  */
-#include "request_internal.h"
+#include "request_stream.h"
 
 #include "functions/rules/breaker.h"
 #include "functions/rules/starting_node.h"
+#include "request_answer.h"
+#include "request_backlog.h"
+#include "request_lifecycle.h"
+#include "request_report.h"
+#include "request_share.h"
+#include "request_structs.h"
 
-/* What its service sends, or has returned, cannot be passed on. */
-static void finish_unsent(struct request *r, const char *what, const char *words)
+/* What is passed on: the value of the initial call, or a message of the producer. */
+enum piece { PIECE_CALLED, PIECE_MESSAGE };
+
+enum delivery {
+    DELIVERED,
+    DELIVERY_WAITS, /* the node has been asked about its structs: pass_held() goes on */
+    DELIVERY_ENDED  /* the request has ended, its record may be another's */
+};
+
+static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
+static go_on_fn pass_held;
+
+/* Writing a piece gave rc: its node is asked about its structs, or the stream ends. */
+static enum delivery not_written(struct request *r, int rc, const char *what, struct err *e)
 {
-    const struct failure f = {.kind = FAILURE_INTERNAL, .what = what, .words = words};
-    finish_failure(r, &f, SLICE_NONE);
+    if (rc == BG_EMORE && structs_ask(r, pass_held, e))
+        return DELIVERY_WAITS;
+    finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = what, .words = e->text});
+    return DELIVERY_ENDED;
 }
 
 /* A chunk (F-116..F-118). */
@@ -23,14 +43,10 @@ static enum delivery push_chunk(struct request *r, const struct response *chunk)
 {
     struct err e = {.text = ""};
     int rc = request_push(r, chunk, &e);
-    if (rc == BG_OK) {
-        r->chunks += chunk->result_term.len > 0;
-        return DELIVERED;
-    }
-    if (rc == BG_EMORE && result_ask_structs(r, &e))
-        return DELIVERY_WAITS;
-    finish_unsent(r, "part of a stream cannot be sent", e.text);
-    return DELIVERY_ENDED;
+    if (rc != BG_OK)
+        return not_written(r, rc, "part of a stream cannot be sent", &e);
+    r->chunks += chunk->result_term.len > 0;
+    return DELIVERED;
 }
 
 static enum delivery finish_stream(struct request *r, struct slice last)
@@ -70,7 +86,7 @@ static bool is_stop(struct slice msg)
     return term_read_tagged(&t, "$gen_cast", &arity) == BG_OK && arity == 2 && term_read_is_atom(&t, "stop");
 }
 
-enum delivery stream_take(struct request *r, struct slice msg)
+static enum delivery push_message(struct request *r, struct slice msg)
 {
     struct slice value;
     if (term_is_atom(msg, "complete") || is_stop(msg))
@@ -84,12 +100,67 @@ enum delivery stream_take(struct request *r, struct slice msg)
         return finish_stream(r, value);
     case STREAM_ERROR: {
         const struct failure f = {.kind = FAILURE_INTERNAL, .what = "stream ended with an error", .reason = value};
-        finish_stream_failure(r, &f, value);
+        finish_detailed(r, &f, value, DETAIL_STREAM);
         return DELIVERY_ENDED;
     }
     default:
         return DELIVERED;
     }
+}
+
+/* The first chunk has a nested Response, success with the value of the initial call as its result (E-146). */
+static enum delivery push_first(struct request *r, struct slice value)
+{
+    const struct response nested = {.result_term = value};
+    struct err e = {.text = ""};
+    struct buf json;
+    buf_init(&json, 0);
+    structs_ready(r);
+    int rc = response_put(&json, request_text(r, r->request_id), &nested, &r->gw->structs, &e);
+    r->gw->structs.known = false;
+    const struct response first = {
+        .result_json = buf_slice(&json), .nested_term = value, .async = true, .has_more = true};
+    enum delivery how = rc == BG_OK ? push_chunk(r, &first) : not_written(r, rc, "result cannot be sent", &e);
+    buf_fini(&json);
+    return how;
+}
+
+/* Nothing waits any more: an end that has come meanwhile is due. */
+static void on_backlog_done(struct request *r, const struct failure *f)
+{
+    static const struct failure gone = {.kind = FAILURE_PRODUCER_GONE};
+    if (f)
+        finish_failure(r, f);
+    else if (r->producer_gone || r->timed_out)
+        finish_failure(r, r->producer_gone ? &gone : &timed_out);
+}
+
+/* Passes on the piece and then the backlog, or holds it while its node is asked. The request may end. */
+static void pass_on(struct request *r, enum piece kind, struct slice bytes)
+{
+    enum delivery how = kind == PIECE_CALLED ? push_first(r, bytes) : push_message(r, bytes);
+    if (how == DELIVERY_WAITS && r->held.len == 0)
+        answer_hold(r, (uint8_t)kind, bytes);
+    if (how != DELIVERED)
+        return;
+    answer_forget(r);
+    if (r->place != PLACE_NONE)
+        share_place_free(r);
+    if (r->backlog)
+        backlog_send(r);
+    else
+        on_backlog_done(r, NULL);
+}
+
+static void pass_held(struct request *r, const struct failure *f)
+{
+    (void)f;
+    pass_on(r, (enum piece)r->held.data[0], slice_make(r->held.data + 1, r->held.len - 1));
+}
+
+static void pass_message(struct request *r, struct slice msg)
+{
+    pass_on(r, PIECE_MESSAGE, msg);
 }
 
 /* In the arguments the new pid takes the old one's place: all have the same length. */
@@ -116,7 +187,7 @@ bool stream_calling(struct request *r)
     r->stream = next;
     r->producer_gone = false;
     backlog_forget(r);
-    result_forget(r);
+    answer_forget(r);
     replace_pid(r);
     return true;
 }
@@ -132,16 +203,18 @@ static bool is_last_word(struct slice msg)
  * client reads, has its turn later. */
 void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
 {
+    static const struct backlog_ops ops = {pass_message, on_backlog_done};
     struct request *r = request_find(gw, tag);
     if (!r || r->stream == HANDLE_NONE || r->timed_out || backlog_has_end(r))
         return;
     if (backlog_is_clear(r)) {
-        result_deliver(r, HELD_MESSAGE, msg);
+        pass_message(r, msg);
         return;
     }
-    const char *why = backlog_add(r, msg, is_last_word(msg));
-    if (why)
-        finish_unsent(r, "a stream sent too much before it could be passed on", why);
+    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "a stream sent too much before it could be passed on",
+                              .words = backlog_add(r, msg, is_last_word(msg), &ops)};
+    if (f.words)
+        finish_failure(r, &f);
 }
 
 void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why)
@@ -151,9 +224,9 @@ void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why)
         return;
     const struct failure f = {.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer", .words = why};
     if (r->streaming && r->held.len == 0 && !r->backlog) {
-        finish_failure(r, &f, SLICE_NONE);
+        finish_failure(r, &f);
     } else {
-        request_log(r, &f);
+        request_log(r, &f, NULL);
         r->producer_gone = true; /* what its call returns, and what it had sent, goes first (E-154) */
     }
 }
@@ -165,34 +238,13 @@ void gateway_node_down(struct gateway *gw, struct slice node)
     starting_node_down(gw->starting, node);
     structs_node_down(gw, node);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_name(r, r->candidate_next - 1u), node))
+        if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
             gateway_stream_down(gw, r->self, "the stream's node went down");
 }
 
 void stream_stop(struct request *r)
 {
     finish_stream(r, SLICE_NONE);
-}
-
-/* A stream that still waits for its turn on the channel ends when that comes, without a call. The payload of a waiting
- * request is read for one stop only, however many name it. */
-bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
-{
-    struct list *it, *next;
-    list_each_safe(it, next, &waiting->head)
-    {
-        struct request *r = container_of(it, struct request, in_channel);
-        bool in_line = r->order != ORDER_NONE && !r->stopped;
-        if ((r->stream == HANDLE_NONE && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))
-            continue;
-        if (r->stream != HANDLE_NONE) {
-            stream_stop(r);
-            return true;
-        }
-        r->stopped = true;
-        return r->fc ? r->fc->response_type == RESPONSE_STREAM : request_names_stream(r);
-    }
-    return false;
 }
 
 bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_view *v)
@@ -208,12 +260,6 @@ bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_v
     return true;
 }
 
-static void finish_timed_out(struct request *r)
-{
-    static const struct failure f = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
-    finish_failure(r, &f, SLICE_NONE);
-}
-
 /* E-149 want: the client is told. The time is the producer's: what it has sent in time is passed on first. */
 static void on_stream_timeout(struct timer *t)
 {
@@ -221,19 +267,14 @@ static void on_stream_timeout(struct timer *t)
     if (r->streaming && r->backlog)
         r->timed_out = true;
     else
-        finish_timed_out(r);
+        finish_failure(r, &timed_out);
 }
 
 bool stream_open(struct request *r)
 {
-    struct gateway *gw = r->gw;
-    const struct stream_ops *ops = &gw->o.stream;
+    const struct stream_ops *ops = &r->gw->o.stream;
     r->stream = ops->open ? ops->open(ops->ctx, r->self) : HANDLE_NONE;
-    if (r->stream == HANDLE_NONE) {
-        finish_refused(r, NULL);
-        return false;
-    }
-    return true;
+    return r->stream != HANDLE_NONE;
 }
 
 void stream_begin(struct request *r)
@@ -243,72 +284,10 @@ void stream_begin(struct request *r)
         (void)timer_arm_in(r->gw->o.timers, &r->timer, (uint64_t)r->fc->timeout_ms * 1000);
 }
 
-/* Appends the nested Response of the initial call (E-146), success with the value as its result. */
-static int put_nested(struct request *r, struct slice value, struct buf *out, struct err *e)
-{
-    const struct response nested = {.result_term = value};
-    struct term_structs *structs = &r->gw->structs;
-    structs_ready(r);
-    int rc = response_put(out, request_text(r, r->request_id), &nested, structs, e);
-    structs->known = false;
-    return rc;
-}
-
-static enum delivery push_first(struct request *r, struct slice value, struct buf *nested)
-{
-    struct err e = {.text = ""};
-    int rc = put_nested(r, value, nested, &e);
-    const struct response first = {.result_json = buf_slice(nested), .nested_term = value, .async = true, .has_more = true};
-    if (rc == BG_OK)
-        return push_chunk(r, &first);
-    if (rc == BG_EMORE && result_ask_structs(r, &e))
-        return DELIVERY_WAITS;
-    finish_unsent(r, "result cannot be sent", e.text);
-    return DELIVERY_ENDED;
-}
-
-enum delivery stream_first(struct request *r, struct slice value)
-{
-    struct buf nested;
-    buf_init(&nested, 0);
-    enum delivery how = push_first(r, value, &nested);
-    buf_fini(&nested);
-    return how;
-}
-
 void stream_called(struct request *r, struct slice value)
 {
     const struct stream_ops *ops = &r->gw->o.stream;
     ops->called(ops->ctx, r->stream);
     r->streaming = true;
-    result_deliver(r, HELD_CALLED, value);
-}
-
-void stream_backlog_sent(struct request *r)
-{
-    if (r->producer_gone)
-        finish_error(r, FAILURE_PRODUCER_GONE);
-    else if (r->timed_out)
-        finish_timed_out(r);
-}
-
-void stream_caught_up(struct request *r)
-{
-    if (r->stream == HANDLE_NONE)
-        return;
-    if (r->place != PLACE_NONE)
-        share_place_free(r);
-    if (r->backlog)
-        backlog_send(r);
-    else
-        stream_backlog_sent(r);
-}
-
-void stream_release(struct request *r)
-{
-    const struct stream_ops *ops = &r->gw->o.stream;
-    ops->close(ops->ctx, r->stream);
-    r->stream = HANDLE_NONE;
-    r->streaming = r->producer_gone = r->timed_out = false;
-    backlog_forget(r);
+    pass_on(r, PIECE_CALLED, value);
 }

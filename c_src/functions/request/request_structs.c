@@ -5,7 +5,8 @@
  * caches which of them a node implements, so that a result with a date needs no second call.
  */
 #include "functions/rules/node_json.h"
-#include "request_internal.h"
+#include "request_nodes.h"
+#include "request_structs.h"
 
 #include <stdio.h>
 
@@ -59,7 +60,7 @@ static void set_overrides(struct request *r, unsigned forms)
 static unsigned overridden(void *ctx)
 {
     struct request *r = ctx;
-    struct slice node = result_node(r);
+    struct slice node = call_node_now(r);
     if (r->json.overrides_known)
         return r->json.overrides;
     if (!node.len)
@@ -113,7 +114,7 @@ static void fail(struct request *r, const char *why)
 static void take_overrides(struct request *r, enum call_outcome outcome, struct slice value)
 {
     struct gateway *gw = r->gw;
-    struct slice node = result_node(r);
+    struct slice node = call_node_now(r);
     struct node_overrides *entry = cached(gw, node);
     unsigned forms;
     if (outcome == CALL_RETURN && read_overrides(value, &forms)) {
@@ -133,18 +134,18 @@ static void on_overrides(void *owner, uint64_t tag, enum call_outcome outcome, s
         return;
     r->call = HANDLE_NONE;
     take_overrides(r, outcome, value);
-    result_go_on(r);
+    r->go_on(r, NULL);
 }
 
 static bool ask_overrides(struct request *r)
 {
     struct gateway *gw = r->gw;
     const struct call_ops *call = &gw->o.call;
-    struct node_overrides *entry = cached(gw, result_node(r));
+    struct node_overrides *entry = cached(gw, call_node_now(r));
     enum call_outcome why;
     char name[64];
     struct buf *out =
-        call->begin(call->ctx, result_node(r), SLICE_LIT("code"), SLICE_LIT("ensure_modules_loaded"), 1, &why);
+        call->begin(call->ctx, call_node_now(r), SLICE_LIT("code"), SLICE_LIT("ensure_modules_loaded"), 1, &why);
     if (!out)
         return false;
     term_put_list(out, TERM_STRUCT_FORMS);
@@ -202,7 +203,7 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
         if (!gw->structs.known)
             fail(r, "the node's JSON library did not return one value for each struct");
     }
-    result_go_on(r);
+    r->go_on(r, NULL);
 }
 
 static bool ask_json(struct request *r)
@@ -216,16 +217,17 @@ static bool ask_json(struct request *r)
                                         .owner = gw,
                                         .tag = r->self};
     r->structs_asked = call.count;
-    r->call = node_json_ask(&gw->o.call, result_node(r), &call, &r->json.with_source);
+    r->call = node_json_ask(&gw->o.call, call_node_now(r), &call, &r->json.with_source);
     return r->call != HANDLE_NONE;
 }
 
-bool result_ask_structs(struct request *r, struct err *e)
+bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)
 {
     bool failed = r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
-    bool can_ask = !failed && result_node(r).len && buf_ok(&r->gw->structs.found);
+    bool can_ask = !failed && call_node_now(r).len && buf_ok(&r->gw->structs.found);
     bool wants_overrides = r->json.overrides_wanted;
     r->json.overrides_wanted = false;
+    r->go_on = go_on;
     if (can_ask && (wants_overrides ? ask_overrides(r) : ask_json(r)))
         return true;
     const char *why = failed ? r->gw->structs_error.text : "its node cannot be asked to encode its structs";

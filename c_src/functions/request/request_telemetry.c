@@ -6,7 +6,7 @@
  * What a client or a service sent is in no event: not the arguments, not the results, and not an argument by whose value
  * a rate limit counts. Texts of errors are, as the client reads them.
  */
-#include "request_internal.h"
+#include "request_report.h"
 
 enum { FACTS = 4 };
 
@@ -24,39 +24,15 @@ static void end(const struct request *r)
 
 /* ---- executor ------------------------------------------------------------------------------------------ */
 
-/* request_id, request_type, service, user_id: as they came, but for the user, whom the session tells (E-002). */
-static void keep_facts(struct request *r, const struct asked *a)
-{
-    const struct json_limits *lim = &r->gw->o.json;
-    struct buf b;
-    buf_init(&b, 0);
-    term_put_atom(&b, "request_id");
-    put_raw_or_nil(&b, a->f.request_id, lim);
-    term_put_atom(&b, "request_type");
-    put_raw_or_nil(&b, a->f.request_type, lim);
-    term_put_atom(&b, "service");
-    put_raw_or_nil(&b, a->f.service, lim);
-    term_put_atom(&b, "user_id");
-    if (a->overridden)
-        term_put_binary(&b, a->who->user_id);
-    else
-        put_raw_or_nil(&b, a->f.user_id, lim);
-    r->told = buf_ok(&b);
-    r->facts = request_keep(r, buf_slice(&b));
-    buf_fini(&b);
-}
-
 static void put_facts(const struct request *r, uint32_t more, struct buf *b)
 {
     term_put_map(b, FACTS + more);
     buf_add_slice(b, request_text(r, r->facts));
 }
 
-void tell_start(struct request *r, const struct asked *a)
+void tell_start(const struct request *r)
 {
-    r->came_us = clock_now_us();
-    keep_facts(r, a);
-    struct buf *b = r->told ? begin(r, TELEMETRY_REQUEST_START) : NULL;
+    struct buf *b = begin(r, TELEMETRY_REQUEST_START);
     if (!b)
         return;
     telemetry_put_system_time(b);
@@ -105,10 +81,8 @@ void tell_retry(const struct request *r, uint64_t backoff_ms)
     if (!b)
         return;
     term_put_map(b, 2);
-    term_put_atom(b, "attempt");
-    term_put_uint(b, r->fc->retry_count - r->round);
-    term_put_atom(b, "backoff_ms");
-    term_put_uint(b, backoff_ms);
+    pair_uint(b, "attempt", r->fc->retry_count - r->round);
+    pair_uint(b, "backoff_ms", backoff_ms);
     term_put_map(b, 3);
     pair_atom(b, "mode", retry_mode(r));
     pair_atom(b, "type", "remote");
@@ -178,10 +152,8 @@ static void tell_exceeded(const struct request *r, const struct rate_finding *f,
     rate_put_value(f->limit, value, b);
     term_put_atom(b, "scope");
     rate_put_scope(f->limit, b);
-    term_put_atom(b, "max_requests");
-    term_put_uint(b, f->limit->max_requests);
-    term_put_atom(b, "current_requests");
-    term_put_uint(b, f->current_requests);
+    pair_uint(b, "max_requests", f->limit->max_requests);
+    pair_uint(b, "current_requests", f->current_requests);
     end(r);
 }
 
@@ -232,8 +204,7 @@ void tell_stream_end(const struct request *r, struct slice text, enum failure_ki
         pair_atom(b, "failure_class", failure_class(why));
         telemetry_put_text(b, "reason", text);
     } else {
-        term_put_atom(b, "chunks");
-        term_put_uint(b, r->chunks);
+        pair_uint(b, "chunks", r->chunks);
         pair_atom(b, "reason", "normal");
     }
     end(r);
@@ -276,14 +247,13 @@ void tell_denied(const struct request *r, const struct failure *f)
 /* ---- hooks --------------------------------------------------------------------------------------------- */
 
 /* Metadata of a hook's event, of which more pairs may follow. */
-static void put_hook(const struct mfa *hook, const char *type, uint32_t more, struct buf *b)
+static void put_hook(const struct fun_config *fc, enum hook_kind kind, uint32_t more, struct buf *b)
 {
+    const struct mfa *hook = kind == HOOK_BEFORE ? &fc->before_execute : &fc->after_execute;
     term_put_map(b, 3 + more);
-    term_put_atom(b, "module");
-    term_put_atom_slice(b, hook->module);
-    term_put_atom(b, "function");
-    term_put_atom_slice(b, hook->function);
-    pair_atom(b, "type", type);
+    pair_name(b, "module", hook->module);
+    pair_name(b, "function", hook->function);
+    pair_atom(b, "type", kind == HOOK_BEFORE ? "before" : "after");
 }
 
 /* O-0331's texts: a time-out says so, all else is inspected. */
@@ -304,69 +274,42 @@ static void put_hook_failure(const struct fun_config *fc, enum call_outcome outc
 }
 
 /* start, stop and exception of a hook stand in this order after the first. */
-static void tell_hook(struct telemetry *t, const struct fun_config *fc, enum telemetry_event first, uint64_t since_us,
-                      enum call_outcome outcome, struct slice value)
+void tell_hook_end(struct telemetry *t, const struct fun_config *fc, enum hook_kind kind, uint64_t since_us,
+                   enum call_outcome outcome, struct slice value)
 {
-    bool before = first == TELEMETRY_HOOK_BEFORE_START, failed = outcome != CALL_RETURN;
+    enum telemetry_event first = kind == HOOK_BEFORE ? TELEMETRY_HOOK_BEFORE_START : TELEMETRY_HOOK_AFTER_START;
+    bool failed = outcome != CALL_RETURN;
     struct buf *b = telemetry_begin(t, first + (failed ? 2u : 1u));
     if (!b)
         return;
     telemetry_put_duration(b, since_us);
-    put_hook(before ? &fc->before_execute : &fc->after_execute, before ? "before" : "after", failed ? 3 : 0, b);
+    put_hook(fc, kind, failed ? 3 : 0, b);
     if (failed)
         put_hook_failure(fc, outcome, value, b);
     telemetry_end(t);
 }
 
-void tell_hook_start(struct request *r)
+void tell_hook_start(const struct request *r, enum hook_kind kind)
 {
-    struct buf *b = begin(r, TELEMETRY_HOOK_BEFORE_START);
-    r->step_us = clock_now_us();
+    struct buf *b = begin(r, kind == HOOK_BEFORE ? TELEMETRY_HOOK_BEFORE_START : TELEMETRY_HOOK_AFTER_START);
     if (!b)
         return;
     telemetry_put_system_time(b);
-    put_hook(&r->fc->before_execute, "before", 0, b);
+    put_hook(r->fc, kind, 0, b);
     end(r);
-}
-
-void tell_hook_end(const struct request *r, enum call_outcome outcome, struct slice value)
-{
-    tell_hook(r->gw->telemetry, r->fc, TELEMETRY_HOOK_BEFORE_START, r->step_us, outcome, value);
-}
-
-void tell_after_start(const struct request *r)
-{
-    struct buf *b = begin(r, TELEMETRY_HOOK_AFTER_START);
-    if (!b)
-        return;
-    telemetry_put_system_time(b);
-    put_hook(&r->fc->after_execute, "after", 0, b);
-    end(r);
-}
-
-void tell_after_end(struct telemetry *t, const struct fun_config *fc, uint64_t since_us, enum call_outcome outcome,
-                    struct slice value)
-{
-    tell_hook(t, fc, TELEMETRY_HOOK_AFTER_START, since_us, outcome, value);
 }
 
 /* ---- pools --------------------------------------------------------------------------------------------- */
 
-void tell_task_start(struct request *r)
+void tell_task_start(const struct request *r)
 {
     struct buf *b = begin(r, TELEMETRY_TASK_START);
-    r->step_us = clock_now_us();
     if (!b)
         return;
     telemetry_put_system_time(b);
     term_put_map(b, 1);
     pair_atom(b, "pool_name", pool_names[r->pool]);
     end(r);
-}
-
-void tell_failed(struct request *r, struct slice text)
-{
-    r->failure = request_keep(r, text);
 }
 
 /* A task raises nothing here: one that ended with an error counts as the exception. */
@@ -395,11 +338,9 @@ void tell_breaker(const struct gateway *gw, struct slice node, bool open)
     telemetry_put_nothing(b);
     term_put_map(b, open ? 3 : 2);
     pair_atom(b, "pool_name", "nil");
-    term_put_atom(b, "node");
-    term_put_atom_slice(b, node);
+    pair_name(b, "node", node);
     if (open) {
-        term_put_atom(b, "consecutive_failures");
-        term_put_uint(b, gw->o.breaker_threshold);
+        pair_uint(b, "consecutive_failures", gw->o.breaker_threshold);
     }
     telemetry_end(gw->telemetry);
 }

@@ -3,14 +3,7 @@
  * config is found; the numbers of the traces that want it are a word in its record, and each place that has something
  * to tell tests that word.
  */
-#include "request_internal.h"
-
-/* Text of a raw JSON value: a string without its quotes, with escapes as they are; anything else as it is. */
-static struct slice bare(struct slice raw)
-{
-    bool quoted = raw.len >= 2 && raw.ptr[0] == '"';
-    return quoted ? slice_make(raw.ptr + 1, raw.len - 2) : raw;
-}
+#include "request_report.h"
 
 static bool holds(struct slice wanted, struct slice got)
 {
@@ -24,15 +17,15 @@ static bool of_function(const struct trace_filter *f)
 
 static struct slice user_of(const struct asked *a)
 {
-    return a->who->user_id.len ? a->who->user_id : bare(a->f.user_id);
+    return a->who->user_id.len ? a->who->user_id : json_unquoted(a->f.user_id);
 }
 
 static bool matches(const struct trace_filter *f, const struct request *r, const struct asked *a)
 {
     return (f->channel == HANDLE_NONE || f->channel == r->channel) &&
-           holds(f->request_id, bare(request_text(r, r->request_id))) && holds(f->user_id, user_of(a)) &&
-           holds(f->topic, bare(a->who->topic)) && holds(f->service, bare(a->f.service)) &&
-           holds(f->request_type, bare(a->f.request_type));
+           holds(f->request_id, json_unquoted(request_text(r, r->request_id))) && holds(f->user_id, user_of(a)) &&
+           holds(f->topic, json_unquoted(a->who->topic)) && holds(f->service, json_unquoted(a->f.service)) &&
+           holds(f->request_type, json_unquoted(a->f.request_type));
 }
 
 static uint32_t arity_of(const struct request *r)
@@ -75,17 +68,17 @@ static struct trace_event event_of(const struct request *r, enum trace_kind kind
 static void tell_receive(const struct request *r, const struct asked *a, uint32_t traces)
 {
     struct trace_event e = event_of(r, TRACE_RECEIVE);
-    e.service = bare(a->f.service);
+    e.service = json_unquoted(a->f.service);
     e.user_id = user_of(a);
-    e.topic = bare(a->who->topic);
+    e.topic = json_unquoted(a->who->topic);
     e.bytes = a->payload.len;
     tell(r, traces, &e);
 }
 
-/* The traces among those of a function, or among the others, that want the request. */
-static uint32_t wanted_by(const struct request *r, const struct asked *a, bool of_functions)
+uint32_t trace_match(const struct request *r, const struct asked *a)
 {
     const struct gateway *gw = r->gw;
+    bool of_functions = r->fc != NULL;
     uint32_t traces = 0;
     for (unsigned i = 0; i < TRACES_MAX; i++) {
         const struct trace_filter *f = &gw->traces[i];
@@ -93,20 +86,8 @@ static uint32_t wanted_by(const struct request *r, const struct asked *a, bool o
             (!of_functions || calls(f, r)))
             traces |= UINT32_C(1) << i;
     }
+    tell_receive(r, a, traces);
     return traces;
-}
-
-void trace_match(struct request *r, const struct asked *a)
-{
-    r->traced = wanted_by(r, a, false);
-    tell_receive(r, a, r->traced);
-}
-
-void trace_found(struct request *r, const struct asked *a)
-{
-    uint32_t more = wanted_by(r, a, true);
-    r->traced |= more;
-    tell_receive(r, a, more);
 }
 
 void trace_call(const struct request *r, struct slice node)
@@ -162,14 +143,4 @@ int gateway_trace_start(struct gateway *gw, const struct trace_filter *f)
         return (int)i;
     }
     return BG_ELIMIT;
-}
-
-void gateway_trace_stop(struct gateway *gw, unsigned trace)
-{
-    uint32_t others = ~(UINT32_C(1) << trace);
-    struct request *r;
-    assert_always(trace < TRACES_MAX);
-    gw->traces_on &= others;
-    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        r->traced &= others;
 }

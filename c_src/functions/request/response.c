@@ -80,11 +80,7 @@ static void put_response_head(struct buf *out, struct slice request_id)
 static void put_response_tail(struct buf *out, const struct response *resp)
 {
     pair_flag(out, "success", !resp->error.ptr);
-    pair_key(out, "error");
-    if (resp->error.ptr)
-        term_put_binary(out, resp->error);
-    else
-        term_put_atom(out, "nil");
+    pair_binary(out, "error", resp->error);
     pair_flag(out, "async", resp->async);
     pair_flag(out, "has_more", resp->has_more);
     pair_flag(out, "can_retry", resp->can_retry);

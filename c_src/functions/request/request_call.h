@@ -1,0 +1,12 @@
+/* request_call.h: the call of the function, with fall-over and retries. */
+#ifndef BEAMGATE_REQUEST_CALL_H
+#define BEAMGATE_REQUEST_CALL_H
+
+#include "request_record.h"
+
+/* Takes the request over and sees to its end. It may have ended when this returns. */
+void call_begin(struct request *r);
+/* Implements breaker_options.changed, with the gateway as ctx. */
+void call_breaker_changed(void *ctx, struct slice node, bool open);
+
+#endif

@@ -1,0 +1,14 @@
+/* request_hook.h: the stages that ask the service node whether a request may go on. */
+#ifndef BEAMGATE_REQUEST_HOOK_H
+#define BEAMGATE_REQUEST_HOOK_H
+
+#include "request_record.h"
+
+/* Asks before_execute, if there is one, which may replace the payload and the config (E-040..E-046). */
+enum step stage_before_hook(struct request *r, struct asked *a, struct failure *f);
+/* Checks the permission, and asks permission_callback where that decides (E-055..E-060). */
+enum step stage_permission(struct request *r, struct asked *a, struct failure *f);
+/* Opens a call of a hook with own arguments before its own. NULL: nobody takes it; *coming: its node is connecting. */
+struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, bool *coming);
+
+#endif

@@ -1,0 +1,185 @@
+/* request_lifecycle.c: the pool of records. A record that request_take() gave leaves through request_finish(), once. */
+#include "request_lifecycle.h"
+
+#include <stdlib.h>
+
+#include "request_after.h"
+#include "request_backlog.h"
+#include "request_link.h"
+#include "request_order.h"
+#include "request_report.h"
+#include "request_share.h"
+
+enum { POOL_MAX = 1024 /* pooled requests */ };
+
+static void request_fini(struct request *r)
+{
+    timer_disarm(r->gw->o.timers, &r->timer);
+    fun_config_unref(r->fc);
+    r->fc = NULL;
+    node_list_unref(r->nodes);
+    r->nodes = NULL;
+    buf_fini(&r->text);
+    buf_fini(&r->args);
+    backlog_forget(r);
+    buf_fini(&r->held);
+}
+
+static struct request *pool_take(struct gateway *gw)
+{
+    struct request *r = gw->pool;
+    if (!r) {
+        r = calloc(1, sizeof(*r));
+        if (!r)
+            return NULL;
+        list_init(&r->in_channel);
+        list_init(&r->in_queue);
+        list_init(&r->waits);
+        r->gw = gw;
+        return r;
+    }
+    gw->pool = r->next_free;
+    gw->pooled--;
+    return r;
+}
+
+static void pool_give(struct gateway *gw, struct request *r)
+{
+    if (gw->pooled >= POOL_MAX) {
+        request_fini(r);
+        free(r);
+        return;
+    }
+    r->next_free = gw->pool;
+    gw->pool = r;
+    gw->pooled++;
+}
+
+struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
+                             const struct session *who, size_t bytes)
+{
+    struct request *r = share_has_room(gw, waiting, who, bytes) ? pool_take(gw) : NULL;
+    handle_t self = r ? slots_add(&gw->requests, r) : HANDLE_NONE;
+    if (r && self == HANDLE_NONE)
+        pool_give(gw, r);
+    if (self == HANDLE_NONE)
+        r = &gw->spare;
+    r->self = self;
+    r->waiting = waiting;
+    r->asker = waiting->asker ? waiting->asker : &gw->others;
+    r->channel = channel;
+    r->call = r->stream = HANDLE_NONE;
+    r->stage = 0;
+    r->traced = 0;
+    r->told = false;
+    r->dispatched = r->hooked = r->roles_given = r->failed = false;
+    r->sent = r->ran = r->stopped = false;
+    r->stream_pid = (struct span){0, 0};
+    r->after = NULL;
+    r->after_asked = false;
+    r->json = (struct structs_state){0};
+    r->since_us = gw->o.timers->now_us;
+    r->result = RESULT_DROPPED;
+    r->span = 0;
+    r->round = r->chunks = 0;
+    r->args_count = 0;
+    r->link_until_us = 0;
+    r->payload = (struct span){0, 0};
+    r->candidate_count = r->candidate_next = 0;
+    r->lacking = 0;
+    buf_reset(&r->text);
+    buf_reset(&r->args);
+    return r;
+}
+
+/* The one place where requests are counted by how they end. */
+static void count_end(const struct request *r)
+{
+    static const enum metric counters[REQUEST_RESULT_COUNT] = {
+        [RESULT_OK] = METRIC_REQUESTS_OK,
+        [RESULT_DROPPED] = METRIC_REQUESTS_DROPPED,
+        [RESULT_INVALID] = METRIC_REQUESTS_INVALID,
+        [RESULT_DENIED] = METRIC_REQUESTS_DENIED,
+        [RESULT_RATE_LIMITED] = METRIC_REQUESTS_RATE_LIMITED,
+        [RESULT_UNAVAILABLE] = METRIC_REQUESTS_UNAVAILABLE,
+        [RESULT_TIMEOUT] = METRIC_REQUESTS_TIMEOUT,
+        [RESULT_INTERNAL] = METRIC_REQUESTS_INTERNAL,
+    };
+    const struct gateway *gw = r->gw;
+    metric_inc(gw->o.metrics, counters[r->result]);
+    if (r->result != RESULT_OK && r->result != RESULT_DROPPED)
+        metric_inc(gw->o.metrics, METRIC_REQUESTS_ERROR);
+    uint64_t took_us = gw->o.timers->now_us - r->since_us;
+    function_times_request(gw->times, r->fc, r->result, took_us);
+    if (took_us >= log_requests_from_us)
+        request_log_ended(r);
+}
+
+void request_cancel_call(struct request *r)
+{
+    if (r->call == HANDLE_NONE)
+        return;
+    if (!after_leave(r))
+        r->gw->o.call.cancel(r->gw->o.call.ctx, r->call);
+    r->call = HANDLE_NONE;
+}
+
+void request_finish(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct line *line = line_of(r);
+    count_end(r);
+    if (r->span)
+        span_end(r);
+    if (r->traced)
+        trace_end(r);
+    timer_disarm(gw->o.timers, &r->timer);
+    /* A stream may end, and a client leave, while a call is on its way. */
+    request_cancel_call(r);
+    link_release(r);
+    if (r->order != ORDER_NONE)
+        order_leave(r);
+    share_leave(r);
+    if (r->stream != HANDLE_NONE) {
+        gw->o.stream.close(gw->o.stream.ctx, r->stream);
+        r->stream = HANDLE_NONE;
+        r->streaming = r->producer_gone = r->timed_out = false;
+        backlog_forget(r);
+    }
+    if (r->held.cap > 0)
+        buf_fini(&r->held);
+    if (r->place != PLACE_NONE || r->runs)
+        share_release(r); /* the last to tell of it: what it bears is needed until here */
+    fun_config_unref(r->fc);
+    r->fc = NULL;
+    node_list_unref(r->nodes);
+    r->nodes = NULL;
+    buf_shrink(&r->text, REQUEST_KEEP_BYTES);
+    buf_shrink(&r->args, REQUEST_KEEP_BYTES);
+    if (r->self == HANDLE_NONE)
+        return;
+    slots_remove(&gw->requests, r->self);
+    r->self = HANDLE_NONE;
+    pool_give(gw, r);
+    if (line)
+        line_release(gw, line);
+    if (!list_empty(&gw->turns))
+        share_queue_run(gw); /* may start other requests: the record is out of the way by now */
+}
+
+void requests_free(struct gateway *gw)
+{
+    struct request *r;
+    gw->queue_held = true;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL; free(r)) {
+        share_place_free(r);
+        list_remove(&r->in_channel);
+        request_fini(r);
+    }
+    while ((r = gw->pool) != NULL) {
+        gw->pool = r->next_free;
+        request_fini(r);
+        free(r);
+    }
+    request_fini(&gw->spare);
+}

@@ -1,0 +1,14 @@
+/* request_order.h: requests that wait for the earlier ones of their channel, also after it has ended. */
+#ifndef BEAMGATE_REQUEST_ORDER_H
+#define BEAMGATE_REQUEST_ORDER_H
+
+#include "request_record.h"
+
+/* E-012: the request takes its place behind the others of its channel. */
+enum step order_enter(struct request *r, struct failure *f);
+/* It has had its reply, or ends: the next one goes on. Must be called while it is still in its channel's list. */
+void order_leave(struct request *r);
+/* A request of the line has finished and needs its asker no more. The last one frees the line. */
+void line_release(struct gateway *gw, struct line *line);
+
+#endif

@@ -1,0 +1,56 @@
+/* request_record.c: reads from a request's record who asks, and what. */
+#include "request_record.h"
+
+struct slice request_user(struct gateway *gw, const struct asked *a)
+{
+    if (a->overridden)
+        return a->who->user_id;
+    return a->f.user_id.ptr && json_kind(a->f.user_id) == JSON_STRING ? json_string_in(a->f.user_id, &gw->user)
+                                                                      : SLICE_NONE;
+}
+
+void request_take_session(const struct request *r, struct asked *a)
+{
+    bool overrides = r->override && !r->hooked; /* A payload that a hook gave keeps the hook's user. */
+    a->overridden = overrides && a->who->user_id.len > 0;
+    if (overrides && !a->overridden)
+        a->f.user_id = SLICE_NONE;
+    if (overrides && a->who->device_id.len > 0)
+        a->f.device_id = a->who->device_id;
+}
+
+/* Roles of a hook's Request: as of a payload in the library, only non-empty strings count (E-024). */
+static uint32_t read_roles(struct slice term, struct slice *roles)
+{
+    struct term_reader t = term_reader(term);
+    struct slice item;
+    uint32_t n, count = 0;
+    if (term_peek(&t) != TERM_LIST || term_read_list(&t, &n) != BG_OK)
+        return 0;
+    for (; n > 0 && count < HOOK_ROLES_MAX && term_skip(&t, &item) == BG_OK; n--) {
+        struct term_reader role = term_reader(item);
+        if (term_peek(&role) == TERM_BINARY && term_text(item, &roles[count]) && roles[count].len > 0)
+            count++;
+    }
+    return count;
+}
+
+const struct session *request_session(const struct request *r)
+{
+    struct gateway *gw = r->gw;
+    const struct line *line = line_of(r);
+    const struct session *who = line ? &line->who : gw->o.client.session(gw->o.client.ctx, r->channel);
+    if (!who || !r->roles_given)
+        return who;
+    gw->hook_session = *who;
+    gw->hook_session.roles = gw->hook_roles;
+    gw->hook_session.roles_count = buf_ok(&r->text) ? read_roles(request_text(r, r->roles), gw->hook_roles) : 0;
+    return &gw->hook_session;
+}
+
+void request_recall(const struct request *r, const struct session *who, struct asked *a)
+{
+    *a = (struct asked){.payload = request_text(r, r->payload), .who = who};
+    request_fields_read(a->payload, &a->f);
+    request_take_session(r, a);
+}

@@ -1,0 +1,71 @@
+/* request_report.h: the log, traces, spans and telemetry. They read a request and never change it. */
+#ifndef BEAMGATE_REQUEST_REPORT_H
+#define BEAMGATE_REQUEST_REPORT_H
+
+#include "request_nodes.h"
+
+/* request_log.c writes one line, found by the id that the client knows. It has the shape of a reason, at debug all of
+ * it. class is that of the failure if the request fails of it, and NULL if it goes on. */
+void request_log(const struct request *r, const struct failure *f, const char *class);
+/* What every line about a request has: whose it is, for what, where and how long. Valid until the next call. */
+const char *request_log_facts(const struct request *r, struct slice node);
+/* It has ended, and took log_requests_from_us or more. */
+void request_log_ended(const struct request *r);
+/* Returns a raw JSON string without its quotes and with its escapes as they are, and anything else as it is. */
+struct slice json_unquoted(struct slice raw);
+
+/* request_trace.c is called only when there is somebody to tell. */
+/* Returns a bit for each trace that wants it: of the traces of functions once it has its config, else of the others. */
+uint32_t trace_match(const struct request *r, const struct asked *a);
+/* It is called on node, with the arguments in r->args. */
+void trace_call(const struct request *r, struct slice node);
+/* That call has ended, with value if there is one. */
+void trace_result(const struct request *r, struct slice node, enum call_outcome outcome, struct slice value);
+/* A Response of so many bytes goes to the client. */
+void trace_send(const struct request *r, const struct response *resp, size_t bytes);
+void trace_end(const struct request *r);
+
+/* request_span.c is called only for requests that are sampled (r->span), but for the first two. */
+struct open_spans *open_spans_new(void);
+/* A request has come in: returns its place, or 0 if it is not sampled. Only where gw->spans is there. */
+uint16_t span_begin(const struct request *r, const struct asked *a);
+/* What the called function may say it is part of. */
+void span_put_parent(const struct request *r, struct buf *out);
+/* A call is about to begin; it has been sent; it has ended, with the class of its failure or NULL. */
+void span_calling(const struct request *r);
+void span_called(const struct request *r);
+void span_returned(const struct request *r, const char *error);
+void span_end(const struct request *r);
+
+/* request_telemetry.c is called only for requests that are told of (r->told), but for the first and the last. */
+/* It cannot be decoded, and why. */
+void tell_undecoded(const struct request *r, struct slice reason);
+/* A request that can be read: the first event. */
+void tell_start(const struct request *r);
+/* It has its Response, as the library's executor means it: a result, an acknowledgement or an error. */
+void tell_stop(const struct request *r);
+/* It was not run because of its arguments, which raises in the library. */
+void tell_exception(const struct request *r, struct slice reason);
+/* A stream has had its last word; or, with text, has failed. */
+void tell_stream_end(const struct request *r, struct slice text, enum failure_kind why);
+/* Its user may not; or, when f says more, nobody could say whether he may. */
+void tell_denied(const struct request *r, const struct failure *f);
+/* Another round begins in so many ms; r->round is that of the one that failed. */
+void tell_retry(const struct request *r, uint64_t backoff_ms);
+/* No round is left. */
+void tell_exhausted(const struct request *r, struct slice reason);
+/* What the rate limiter said; value: what the limit that refused has counted. */
+void tell_limit(const struct request *r, enum rate_verdict verdict, const struct rate_result *res, struct slice value,
+                uint64_t since_us);
+/* A hook is asked, and has answered, perhaps after the request has ended. value is the reason unless it returned. */
+enum hook_kind { HOOK_BEFORE, HOOK_AFTER };
+void tell_hook_start(const struct request *r, enum hook_kind kind);
+void tell_hook_end(struct telemetry *t, const struct fun_config *fc, enum hook_kind kind, uint64_t since_us,
+                   enum call_outcome outcome, struct slice value);
+/* It has got a place of those beside the channel, and gives it back. */
+void tell_task_start(const struct request *r);
+void tell_task_end(const struct request *r);
+/* The breaker of the node has opened, or is closed again. */
+void tell_breaker(const struct gateway *gw, struct slice node, bool open);
+
+#endif

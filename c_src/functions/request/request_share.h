@@ -1,0 +1,26 @@
+/* request_share.h: what a request takes of what all share: memory, places and its turn. */
+#ifndef BEAMGATE_REQUEST_SHARE_H
+#define BEAMGATE_REQUEST_SHARE_H
+
+#include "request_record.h"
+
+/* Whether the asker may have one more in flight, with a payload of so many bytes. */
+bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
+                    size_t bytes);
+/* It is in flight, in its channel's list, and no longer. Both may be called twice. */
+void share_enter(struct request *r);
+void share_leave(struct request *r);
+/* After what it keeps has changed, while it is in flight. */
+void share_weigh(struct request *r);
+/* E-210: sees to it that it will have a place beside the channel, now or later. False: there is no room for more. */
+bool share_reserve(struct request *r) MUST_CHECK;
+/* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. */
+void share_start(struct request *r, go_on_fn *go_on);
+/* It goes on without its place: that may start others. */
+void share_place_free(struct request *r);
+/* Gives back whatever a request that ends still has, and tells the end of its task: the last to tell of it. */
+void share_release(struct request *r);
+/* Starts others in the places that are free, unless gateway.queue_held is set. */
+void share_queue_run(struct gateway *gw);
+
+#endif

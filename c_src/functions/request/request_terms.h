@@ -1,0 +1,20 @@
+/* request_terms.h: what a service node is shown about a request. */
+#ifndef BEAMGATE_REQUEST_TERMS_H
+#define BEAMGATE_REQUEST_TERMS_H
+
+#include "request_record.h"
+
+/* The value as a term, nil when there is none or it cannot be one. */
+void put_raw_or_nil(struct buf *out, struct slice raw, const struct json_limits *lim);
+/* The pair user_id, with the session's user where that overrides the payload's (E-002). */
+void put_user(struct buf *out, const struct asked *a, const struct json_limits *lim);
+/* A pair of a map, whose value is as of put_raw_or_nil(). */
+void put_field(struct buf *out, const char *key, struct slice raw, const struct json_limits *lim);
+/* The request's args, a map where there are none (E-023). */
+void put_args(struct buf *out, const struct asked *a, const struct json_limits *lim);
+/* %Request{} (F-100), with the user and the roles of the session (E-024 want). */
+void put_request(struct buf *out, const struct asked *a, const struct json_limits *lim);
+/* %Response{} (F-110). */
+void put_response(struct buf *out, const struct request *r, const struct response *resp);
+
+#endif
