@@ -12,7 +12,7 @@
 #include "codec/query_term.h"
 #include "edge/client_question.h"
 #include "edge/phoenix_socket.h"
-#include "edge/remote_ask.h"
+#include "edge/connect_info.h"
 
 enum { KEY_MAX = 64, REASON_MAX = 200 };
 

@@ -14,7 +14,7 @@
 #include "codec/origin.h"
 #include "edge/authenticate.h"
 #include "edge/client_question.h"
-#include "edge/remote_ask.h"
+#include "edge/connect_info.h"
 
 enum { WHY_MAX = 96 };
 

@@ -6,6 +6,7 @@
 #include "hosted_internal.h"
 
 #include "codec/query_term.h"
+#include "edge/connect_info.h"
 
 /* What stands in a path as it would stand in a query. */
 static void put_path_value(struct buf *query, struct slice part)
