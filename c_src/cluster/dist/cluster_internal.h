@@ -26,7 +26,7 @@ struct peer {
     struct slice host;
     uint16_t port;      /* 0: ask epmd */
     struct timer timer; /* next attempt, or end of patience with this one's step */
-    uint32_t backoff_ms;
+    uint32_t retries; /* since the last connection that lasted */
     uint64_t due_us; /* when the attempt under way or next was or is to begin */
     struct dist_dial *dial;
     bool hurried; /* the timer is for the host name alone, which can do without */

@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 
 enum {
@@ -33,10 +34,8 @@ static void schedule(struct peer *p, uint64_t delay_us)
 /* Half of it fixed, half by lot: many gateways that lost the same node must not come back in step. */
 static void schedule_with_backoff(struct peer *p)
 {
-    uint64_t half_us = (uint64_t)p->backoff_ms * 500u;
-    uint32_t max = p->c->o.reconnect_max_ms;
+    uint64_t half_us = backoff_pause(p->c->o.reconnect_min_ms, p->retries++, p->c->o.reconnect_max_ms) * 500u;
     schedule(p, half_us + random_u64() % (half_us + 1));
-    p->backoff_ms = p->backoff_ms < max / 2 ? p->backoff_ms * 2 : max;
 }
 
 static void report_failure(struct peer *p, const char *why, const char *hint)
@@ -243,7 +242,7 @@ void peer_down(struct peer *p, uint64_t up_us)
         doubt_name(p);
     /* A node that comes up and goes down at once keeps its backoff. */
     if (up_us >= (uint64_t)p->c->o.reconnect_max_ms * 1000u)
-        p->backoff_ms = p->c->o.reconnect_min_ms;
+        p->retries = 0;
     schedule_with_backoff(p);
 }
 
@@ -284,7 +283,6 @@ static int add_peer(struct cluster *c, struct slice node, bool on_demand)
         return BG_ENOMEM;
     p->c = c;
     p->timer.fn = on_peer_timer;
-    p->backoff_ms = c->o.reconnect_min_ms;
     p->on_demand = on_demand;
     int rc = node.len ? parse_peer(p, node) : BG_EINVAL;
     bool reachable = p->port ? !on_demand : c->o.epmd;

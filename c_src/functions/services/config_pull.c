@@ -24,6 +24,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "functions/rules/telemetry.h"
 #include "functions/services/function_check.h"
@@ -157,13 +158,6 @@ static void step_in(struct pulled_service *s, uint64_t ms)
     assert_always(rc == BG_OK);
 }
 
-static uint64_t doubled(uint64_t ms, uint32_t times, uint64_t max)
-{
-    for (uint32_t k = 0; k < times && ms < max; k++)
-        ms *= 2;
-    return ms < max ? ms : max;
-}
-
 /* S-058. */
 static uint64_t second_look_ms(const struct pulled_service *s)
 {
@@ -176,9 +170,9 @@ static uint64_t next_pull_ms(const struct pulled_service *s)
 {
     uint64_t interval = s->o->pull_interval_ms;
     if (s->newcomer || (s->failures > 0 && s->answered))
-        return doubled(PULL_YOUNG_MS, s->young, interval);
+        return backoff_pause(PULL_YOUNG_MS, s->young, interval);
     if (s->failures > 0)
-        return doubled(interval, s->failures, PULL_BACKOFF_MAX_MS);
+        return backoff_pause(interval, s->failures, PULL_BACKOFF_MAX_MS);
     return s->doubt ? second_look_ms(s) : interval;
 }
 
