@@ -6,7 +6,7 @@
  * so what is behind them is read when the answer has been written, as a new request. Where a body is not read to its
  * end, or its length is in doubt, the connection ends with the answer.
  *
- * Invariants: a client lives on one of three lists from http_server_adopt() to its close callback: `reading` while its
+ * Invariants: a client lives on one of three lists from http_server_adopt() to client_end(): `reading` while its
  * request head is not complete, then `answering`, and `kept` until the next request begins. Its deadline is armed all
  * that time, except while somebody holds it who has a deadline of his own: so nobody who says nothing (or reads
  * nothing) stays longer than the handshake's time per step. It keeps its place at the gate until it ends or becomes a
@@ -30,8 +30,7 @@ enum {
     LINGER_BYTES = 256 * 1024, /* of an unread body, swallowed so that the answer is not lost to a reset */
     READ_AT_LEAST = 16 * 1024, /* of an answer, within the handshake's time */
     BODY_STEP = 64 * 1024,     /* of a body, in one turn of the loop */
-    HELD_MAX = 1 << 20,
-    FREE_TURNS = 10000
+    HELD_MAX = 1 << 20
 };
 #define KEPT_US UINT64_C(75000000) /* between two requests; longer than nginx keeps an upstream (60 s) */
 
@@ -75,7 +74,6 @@ struct http_server {
     struct slots held;
     struct http_client *asking; /* whose request() is running */
     bool keep_none;
-    uint32_t handles; /* uv handles whose close callback has not run yet */
 };
 
 /* --- one client --------------------------------------------------------------------------------------------------- */
@@ -107,8 +105,6 @@ static void client_leave(struct http_client *c)
 static void client_closed(uv_handle_t *handle)
 {
     struct http_client *c = handle->data;
-    c->server->handles--;
-    list_remove(&c->node);
     buf_fini(&c->in);
     buf_fini(&c->body);
     buf_fini(&c->out);
@@ -121,7 +117,8 @@ static void client_enter(struct http_client *c, enum client_state state)
     struct http_server *s = c->server;
     s->pending += (state == READING) - (c->state == READING);
     list_remove(&c->node);
-    list_append(state == READING ? &s->reading : state == KEPT ? &s->kept : &s->answering, &c->node);
+    if (state != GONE)
+        list_append(state == READING ? &s->reading : state == KEPT ? &s->kept : &s->answering, &c->node);
     c->state = state;
 }
 
@@ -666,7 +663,6 @@ void http_server_adopt(struct http_server *s, int fd, const struct client_source
     list_append(&s->reading, &c->node);
     s->pending++;
     s->count++;
-    s->handles++;
     timer_arm(s->o.timers, &c->deadline, from->accepted_us + (uint64_t)s->o.limits->value[LIMIT_HANDSHAKE] * 1000);
     uv_poll_start(&c->poll, UV_READABLE, on_client);
     drop_oldest(s);
@@ -700,17 +696,14 @@ struct http_server *http_server_new(const struct http_options *o)
 
 void http_server_free(struct http_server *s)
 {
-    struct list *node, *next;
     if (!s)
         return;
-    list_each_safe (node, next, &s->reading)
-        client_end(container_of(node, struct http_client, node), false);
-    list_each_safe (node, next, &s->answering)
-        client_end(container_of(node, struct http_client, node), false);
+    while (!list_empty(&s->reading))
+        client_end(container_of(s->reading.next, struct http_client, node), false);
+    while (!list_empty(&s->answering))
+        client_end(container_of(s->answering.next, struct http_client, node), false);
     while (http_server_make_room(s))
         ;
-    for (int i = 0; s->handles && i < FREE_TURNS; i++)
-        uv_run(s->o.loop, UV_RUN_NOWAIT);
     slots_fini(&s->held);
     free(s);
 }

@@ -21,8 +21,7 @@
 
 enum {
     BACKLOG = 4096,
-    ACCEPT_BATCH = 64, /* clients taken per loop turn, so that the others are served meanwhile */
-    FREE_TURNS = 10000
+    ACCEPT_BATCH = 64 /* clients taken per loop turn, so that the others are served meanwhile */
 };
 #define STARVED_PAUSE_US UINT64_C(100000)
 
@@ -32,6 +31,7 @@ struct listener {
     int spare_fd;
     bool stopped;
     bool poll_open; /* its close callback has not run yet */
+    bool released;  /* by its owner: the close callback frees it */
     uint16_t port;
     uv_poll_t poll;
     struct timer retry;
@@ -228,6 +228,8 @@ static void on_closed(uv_handle_t *handle)
 {
     struct listener *l = handle->data;
     l->poll_open = false;
+    if (l->released)
+        free(l);
 }
 
 void listener_stop(struct listener *l)
@@ -250,11 +252,11 @@ void listener_free(struct listener *l)
     if (!l)
         return;
     listener_stop(l);
-    for (int i = 0; l->poll_open && i < FREE_TURNS; i++)
-        uv_run(l->o.loop, UV_RUN_NOWAIT);
     if (l->spare_fd >= 0)
         close(l->spare_fd);
-    free(l);
+    l->released = true;
+    if (!l->poll_open)
+        free(l);
 }
 
 uint16_t listener_port(const struct listener *l)

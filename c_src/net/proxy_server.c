@@ -15,7 +15,7 @@
 #include "base/list.h"
 #include "codec/proxy_header.h"
 
-enum { READ_STEP = 536, FREE_TURNS = 10000 };
+enum { READ_STEP = 536 };
 
 struct conn {
     struct proxy_server *server;
@@ -32,15 +32,12 @@ struct conn {
 struct proxy_server {
     struct proxy_server_options o;
     struct list waiting;
-    uint32_t count;   /* on waiting */
-    uint32_t handles; /* whose close callback has not run yet */
+    uint32_t count; /* on waiting */
 };
 
 static void on_closed(uv_handle_t *handle)
 {
-    struct conn *c = handle->data;
-    c->server->handles--;
-    free(c);
+    free(handle->data);
 }
 
 /* Lets go of it. Returns its socket, which nobody watches any more. */
@@ -151,7 +148,6 @@ void proxy_server_adopt(struct proxy_server *s, int fd, const struct client_sour
     buf_init(&c->in, PROXY_HEADER_MAX + READ_STEP);
     list_append(&s->waiting, &c->node);
     s->count++;
-    s->handles++;
     timer_arm(s->o.timers, &c->deadline, from->accepted_us + (uint64_t)s->o.limits->value[LIMIT_HANDSHAKE] * 1000);
     uv_poll_start(&c->poll, UV_READABLE, on_readable);
     drop_oldest(s);
@@ -174,8 +170,6 @@ void proxy_server_free(struct proxy_server *s)
         return;
     list_each_safe (node, next, &s->waiting)
         close(release(container_of(node, struct conn, node)));
-    for (int i = 0; s->handles && i < FREE_TURNS; i++)
-        uv_run(s->o.loop, UV_RUN_NOWAIT);
     free(s);
 }
 

@@ -13,7 +13,7 @@
  * Closing: the end of one direction is passed on as the end of that direction (close_notify and FIN there, FIN here).
  * When the plaintext side has ended, the client has LINGER_US without progress and OVER_US in all.
  *
- * Invariants: a connection is on a list from tls_server_adopt() until both its uv handles are closed; its timer is
+ * Invariants: a connection is on a list from tls_server_adopt() until conn_end(); its timer is
  * armed during the handshake and once the plaintext side has ended; nobody reads a socket while the way out is blocked.
  */
 #include "net/tls_server.h"
@@ -31,8 +31,7 @@ enum {
     STEP = TLS_RECORD_MAX, /* most bytes of one read, either way */
     OWED_MAX = 32 * 1024,
     PAIR_BUFFER = 32 * 1024, /* of the plaintext sockets: what a client does not read should wait where it is counted */
-    OPEN_MAX = 1 << 20,      /* more than there are descriptors; the bound is LIMIT_CONNECTIONS */
-    FREE_TURNS = 10000
+    OPEN_MAX = 1 << 20      /* more than there are descriptors; the bound is LIMIT_CONNECTIONS */
 };
 #define LINGER_US UINT64_C(5000000)
 #define OVER_US UINT64_C(30000000)
@@ -71,7 +70,6 @@ struct tls_server {
     struct slots open; /* those whose plaintext socket somebody has got */
     uint32_t shaking_count;
     uint32_t waiting; /* see tls_server_count() */
-    uint32_t handles;
     struct buf scratch;   /* what is to be written now */
     uint8_t cipher[STEP]; /* what was just read */
     uint8_t plaintext[STEP];
@@ -82,10 +80,8 @@ struct tls_server {
 static void on_closed(uv_handle_t *handle)
 {
     struct conn *c = handle->data;
-    c->server->handles--;
     if (--c->handles)
         return;
-    list_remove(&c->node);
     buf_fini(&c->net.out);
     buf_fini(&c->plain.out);
     tls_session_free(c->session);
@@ -123,6 +119,7 @@ static void conn_end(struct conn *c)
     if (c->state == SHAKING)
         gate_leave(s->o.gate, &c->from, s->o.timers->now_us);
     conn_enter(c, GONE);
+    list_remove(&c->node);
     slots_remove(&s->open, c->id);
     timer_disarm(s->o.timers, &c->timer);
     side_close(&c->net);
@@ -237,7 +234,6 @@ static int side_watch(struct conn *c, struct side *s, int fd)
     s->fd = fd;
     s->poll.data = c;
     c->handles++;
-    c->server->handles++;
     return BG_OK;
 }
 
@@ -514,8 +510,6 @@ void tls_server_free(struct tls_server *s)
         conn_end(container_of(node, struct conn, node));
     list_each_safe (node, next, &s->others)
         conn_end(container_of(node, struct conn, node));
-    for (int i = 0; s->handles && i < FREE_TURNS; i++)
-        uv_run(s->o.loop, UV_RUN_NOWAIT);
     buf_fini(&s->scratch);
     slots_fini(&s->open);
     free(s);

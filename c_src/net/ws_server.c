@@ -609,8 +609,12 @@ void ws_server_free(struct ws_server *ws)
     if (!ws)
         return;
     if (ws->context) {
+        /* lws closes its wake-up descriptor at once and again in the next turn. Events that are due come first, so
+         * that they do not open a socket with that number in between. */
+        uv_run(ws->o.loop, UV_RUN_NOWAIT);
         /* The first call begins to close the connections and lws's own libuv handles, which takes turns of the loop;
-         * with a foreign loop lws frees its context only when it is called again after that. */
+         * with a foreign loop lws frees its context only when it is called again after that. Meanwhile it calls
+         * back into the edge, so this is the one part that cannot leave the wait to the server. */
         lws_context_destroy(ws->context);
         for (int i = 0; i < FREE_TURNS; i++)
             uv_run(ws->o.loop, UV_RUN_NOWAIT);

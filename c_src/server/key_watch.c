@@ -17,7 +17,7 @@ struct key_watch {
     uv_work_t work;
     struct metrics *metrics;
     const struct auth_settings *from;
-    struct auth_method *to;
+    struct auth_method *to;  /* NULL after key_watch_free() */
     struct jwt_keys *loaded; /* by the thread, for the loop; NULL: it could not, and why says so */
     struct err why;
     bool reading;
@@ -33,11 +33,23 @@ static void read_keys(uv_work_t *work)
     OPENSSL_thread_stop(); /* libuv's threads outlive OpenSSL at the end, which then could not free what it keeps for each */
 }
 
+static void free_if_closed(struct key_watch *w)
+{
+    if (w->open || w->reading)
+        return;
+    jwt_keys_free(w->loaded);
+    free(w);
+}
+
 static void on_read(uv_work_t *work, int status)
 {
     struct key_watch *w = container_of(work, struct key_watch, work);
     const char *path = auth_keys_file(w->from);
     w->reading = false;
+    if (!w->to) {
+        free_if_closed(w);
+        return;
+    }
     if (status == 0 && w->loaded) {
         jwt_keys_free(w->to->jwt_keys);
         w->to->jwt_keys = w->loaded;
@@ -92,7 +104,9 @@ struct key_watch *key_watch_new(uv_loop_t *loop, struct metrics *m, const struct
 
 static void on_closed(uv_handle_t *handle)
 {
-    container_of(handle, struct key_watch, poll)->open = false;
+    struct key_watch *w = container_of(handle, struct key_watch, poll);
+    w->open = false;
+    free_if_closed(w);
 }
 
 void key_watch_free(struct key_watch *w)
@@ -101,8 +115,6 @@ void key_watch_free(struct key_watch *w)
         return;
     if (w->open)
         uv_close((uv_handle_t *)&w->poll, on_closed);
-    w->again = false;
-    while (w->open || w->reading)
-        uv_run(w->poll.loop, UV_RUN_ONCE);
-    free(w);
+    w->to = NULL;
+    free_if_closed(w);
 }

@@ -17,7 +17,7 @@ struct key_watch *key_watch_new(uv_loop_t *loop, struct metrics *m, const struct
                                 struct auth_method *to, uint32_t interval_ms) MUST_CHECK;
 /* Reads the file now, changed or not. */
 void key_watch_now(struct key_watch *w);
-/* Waits for what is being read, by turning the loop; not from a callback. NULL is allowed. */
+/* A read that is under way is dropped when it ends, so from must live until the loop is closed. NULL is allowed. */
 void key_watch_free(struct key_watch *w);
 
 #endif

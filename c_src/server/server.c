@@ -686,11 +686,12 @@ static void leave_cluster(struct server *s)
     turn_until(s, &s->left_cluster, 3000000);
 }
 
-/* Lets closing callbacks run; what holds the loop longer than this is a leak of ours. */
+/* The one wait for the close callbacks of all parts, and for the work that their threads have begun. What else holds
+ * the loop this long is a leak of ours. */
 static void close_loop(struct server *s)
 {
-    for (int i = 0; i < 100 && uv_loop_alive(&s->loop); i++)
-        uv_run(&s->loop, UV_RUN_NOWAIT);
+    for (int i = 0; uv_run(&s->loop, UV_RUN_NOWAIT) != 0 && (s->loop.active_reqs.count > 0 || i++ < 100);)
+        uv_sleep(1);
     if (uv_loop_close(&s->loop) != 0)
         log_error("server", "handles are left in the loop", "");
 }

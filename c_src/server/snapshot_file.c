@@ -32,6 +32,8 @@ struct snapshot {
     bool gathering;
     bool changed;    /* since what is being gathered or written was begun */
     bool writing;
+    bool ended;      /* the server has let go of it */
+    struct buf last; /* the body at that moment; a thread may still be writing the other */
     uv_work_t work;
     struct err error; /* of the last write */
 };
@@ -122,22 +124,40 @@ static void end_write(struct snapshot *n)
     n->changed = n->changed || failed;
 }
 
+/* Writes the last body on the loop, since nobody is served any more, and frees the snapshot. */
+static void finish(struct snapshot *n)
+{
+    buf_fini(&n->body);
+    n->body = n->last;
+    if (n->changed || n->error.text[0]) {
+        if (buf_ok(&n->body))
+            write_snapshot(n);
+        say(n);
+    }
+    buf_fini(&n->body);
+    buf_fini(&n->nodes);
+    free(n);
+}
+
 static void on_written(uv_work_t *w, int status)
 {
     struct snapshot *n = container_of(w, struct snapshot, work);
     (void)status;
     n->writing = false;
-    end_write(n);
+    if (n->ended)
+        finish(n);
+    else
+        end_write(n);
 }
 
 /* One service. False when there is none left. */
-static bool gather(struct snapshot *n)
+static bool gather(struct snapshot *n, struct buf *body)
 {
     struct slice term;
     buf_reset(&n->nodes);
     if (!config_receiver_next_stored(n->s->receiver, &n->pos, &n->nodes, &term))
         return false;
-    snapshot_put(&n->body, buf_slice(&n->nodes), term);
+    snapshot_put(body, buf_slice(&n->nodes), term);
     return true;
 }
 
@@ -155,7 +175,7 @@ static void on_timer(struct timer *t)
     struct snapshot *n = container_of(t, struct snapshot, timer);
     if (!n->gathering || n->changed)
         begin_gathering(n);
-    if (gather(n)) {
+    if (gather(n, &n->body)) {
         arm(n, 0);
         return;
     }
@@ -238,7 +258,7 @@ int server_start_snapshot(struct server *s, struct err *e)
     return BG_OK;
 }
 
-/* What has not been written yet is written now; nobody is served any more. The receiver must still be there. */
+/* What has not been written yet is written now, or after the write under way. The receiver must still be there. */
 void server_end_snapshot(struct server *s)
 {
     struct snapshot *n = s->snapshot;
@@ -246,18 +266,12 @@ void server_end_snapshot(struct server *s)
         return;
     timer_disarm(&s->timers, &n->timer);
     s->snapshot = NULL;
-    while (n->writing)
-        uv_run(&s->loop, UV_RUN_ONCE);
-    timer_disarm(&s->timers, &n->timer);
-    if (n->changed || n->gathering) {
-        begin_gathering(n);
-        while (gather(n))
-            ;
-        if (buf_ok(&n->body))
-            write_snapshot(n);
-        say(n);
-    }
-    buf_fini(&n->body);
-    buf_fini(&n->nodes);
-    free(n);
+    n->ended = true;
+    n->changed = n->changed || n->gathering;
+    n->pos = 0;
+    buf_init(&n->last, SNAPSHOT_BODY_MAX);
+    while ((n->changed || n->writing) && gather(n, &n->last))
+        ;
+    if (!n->writing)
+        finish(n);
 }

@@ -59,7 +59,7 @@ struct http_options {
 
 /* The options are copied, what they point to is borrowed. NULL without memory. */
 struct http_server *http_server_new(const struct http_options *o) MUST_CHECK;
-/* Drops everybody; runs the loop until its handles are closed. Not from a callback. NULL is allowed. */
+/* Drops every connection; each frees itself in a later turn of the loop. Not from a callback. NULL is allowed. */
 void http_server_free(struct http_server *s);
 /* Serves a new client on the stream socket fd, which is the server's from now on, as is from->at: one request. */
 void http_server_adopt(struct http_server *s, int fd, const struct client_source *from);

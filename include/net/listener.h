@@ -31,7 +31,7 @@ struct listener *listener_new(const struct listener_options *o, struct err *e) M
 void listener_pause(struct listener *l, uint64_t delay_us);
 /* Refuses connections from now on (the port is closed). */
 void listener_stop(struct listener *l);
-/* Runs the loop until its handle is closed. Not from a callback. NULL is allowed. */
+/* Stops it; the memory is freed once the loop has closed its handle. Not from a callback. NULL is allowed. */
 void listener_free(struct listener *l);
 uint16_t listener_port(const struct listener *l);
 /* When all have been made: warns of sockets that systemd has opened for us and that none of them has taken, since whoever

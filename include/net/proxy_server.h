@@ -24,7 +24,7 @@ struct proxy_server_options {
 
 /* The options are copied, what they point to is borrowed. NULL without memory. */
 struct proxy_server *proxy_server_new(const struct proxy_server_options *o) MUST_CHECK;
-/* Drops everybody; runs the loop until its handles are closed. Not from a callback. NULL is allowed. */
+/* Drops every connection; each frees itself in a later turn of the loop. Not from a callback. NULL is allowed. */
 void proxy_server_free(struct proxy_server *s);
 /* Reads the header from fd, which is the server's from now on. */
 void proxy_server_adopt(struct proxy_server *s, int fd, const struct client_source *from, void *way);

@@ -28,7 +28,7 @@ struct tls_server_options {
 
 /* The options are copied, what they point to is borrowed. NULL without memory. */
 struct tls_server *tls_server_new(const struct tls_server_options *o) MUST_CHECK;
-/* Drops everybody; runs the loop until its handles are closed. Not from a callback. NULL is allowed. */
+/* Drops every connection; each frees itself in a later turn of the loop. Not from a callback. NULL is allowed. */
 void tls_server_free(struct tls_server *s);
 /* Begins the handshake on fd, which is the server's from now on, as is from->at. t must live as long as the connection.
  */

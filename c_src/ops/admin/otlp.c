@@ -24,8 +24,7 @@ enum {
     PATIENCE_US = 10000000, /* with one attempt */
     RETRY_US = 1000000, /* before the first; each other pause is twice as long */
     RETRIES = 5,
-    FINISH_US = 1000000,
-    FREE_TURNS = 10000
+    FINISH_US = 1000000
 };
 
 struct body {
@@ -53,8 +52,7 @@ struct otlp {
     struct body sending; /* spans 0: nothing is */
     struct attempt *attempt;
     unsigned tries;
-    bool trying;   /* else it pauses before the next attempt */
-    uint32_t open; /* attempts whose close callback has not run yet */
+    bool trying; /* else it pauses before the next attempt */
     struct timer gather;
     struct timer patience; /* with the attempt, or until the next */
     uint64_t finish_us; /* how long it tries at the end; 0: that has not come */
@@ -69,7 +67,6 @@ static void flush(struct otlp *t);
 static void on_closed(uv_handle_t *h)
 {
     struct attempt *a = h->data;
-    --*(uint32_t *)a->connect.data;
     buf_fini(&a->request);
     free(a);
 }
@@ -191,8 +188,6 @@ static void connect_to(struct otlp *t, struct sockaddr_storage addr)
     }
     a->owner = t;
     a->tcp.data = a->write.data = a;
-    a->connect.data = &t->open;
-    t->open++;
     t->attempt = a;
     buf_init(&a->request, 0);
     put_request(t, &a->request);
@@ -309,8 +304,6 @@ void otlp_free(struct otlp *t)
         return;
     give_up_attempt(t);
     timer_disarm(t->o.timers, &t->gather);
-    for (int i = 0; t->open && i < FREE_TURNS; i++)
-        uv_run(t->o.loop, UV_RUN_NOWAIT);
     host_lookups_free(t->hosts);
     buf_fini(&t->next.text);
     buf_fini(&t->sending.text);

@@ -59,6 +59,7 @@ struct ctl_server {
     struct ctl_options o;
     uv_pipe_t listener;
     bool listening;
+    bool released;          /* by its owner: the last close callback frees it */
     bool waiting;           /* a client waits until a place is free */
     struct ctl_conn *conns; /* max_clients places, and one for a client that is refused */
     uint32_t count;         /* places taken */
@@ -76,6 +77,14 @@ static void end_job(struct ctl_conn *c)
 
 static void on_connection(uv_stream_t *stream, int status);
 
+static void free_if_closed(struct ctl_server *server)
+{
+    if (!server->released || server->count > 0 || server->listening)
+        return;
+    free(server->conns);
+    free(server);
+}
+
 static void on_closed(uv_handle_t *h)
 {
     struct ctl_conn *c = h->data;
@@ -88,6 +97,7 @@ static void on_closed(uv_handle_t *h)
     server->count--;
     if (server->waiting)
         on_connection((uv_stream_t *)&server->listener, 0);
+    free_if_closed(server);
 }
 
 static void close_conn(struct ctl_conn *c)
@@ -429,10 +439,10 @@ static void on_listener_closed(uv_handle_t *h)
 {
     struct ctl_server *c = h->data;
     c->listening = false;
+    free_if_closed(c);
 }
 
-/* Closing is asynchronous and everything is freed here, so the loop turns until the handles are gone. uv unlinks the
- * socket's file. */
+/* uv_close() unlinks the socket's file at once. */
 void ctl_server_free(struct ctl_server *c)
 {
     if (!c)
@@ -442,10 +452,8 @@ void ctl_server_free(struct ctl_server *c)
         close_conn(&c->conns[i]);
     if (c->listening)
         uv_close((uv_handle_t *)&c->listener, on_listener_closed);
-    while (c->count > 0 || c->listening)
-        uv_run(c->o.loop, UV_RUN_NOWAIT);
-    free(c->conns);
-    free(c);
+    c->released = true;
+    free_if_closed(c);
 }
 
 const char *ctl_socket_path(const struct server_config *c, char *dst, size_t size)

@@ -30,7 +30,7 @@ struct otlp *otlp_new(const struct otlp_options *o) MUST_CHECK;
 void otlp_span(void *ctx, const struct trace_span *s);
 /* Before the end: sends what there is now. False: it is on its way, ask again soon. That takes a second at most. */
 bool otlp_finish(struct otlp *t) MUST_CHECK;
-/* Runs the loop until its handles are closed. NULL is fine. */
+/* An open connection frees itself in a later turn of the loop. NULL is fine. */
 void otlp_free(struct otlp *t);
 
 #endif

@@ -46,7 +46,7 @@ struct ctl_options {
 
 /* *o is copied. NULL with a text for the operator. */
 struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e) MUST_CHECK;
-/* Ends every command and turns the loop until uv has closed the handles. NULL is fine. */
+/* Ends every command; the memory is freed once the loop has closed the handles. NULL is fine. */
 void ctl_server_free(struct ctl_server *c);
 /* The path to listen on: of the configuration, or ctl.sock in the directory that systemd gives. NULL: none. */
 const char *ctl_socket_path(const struct server_config *c, char *dst, size_t size);

@@ -94,7 +94,10 @@ static void keys_follow_their_file_and_a_wrong_file_changes_nothing(void **state
     write_file(SECOND);
     turn_until_keys(1, metrics.value[METRIC_KEY_FILE_FAILURES]);
     key_watch_now(w);
-    key_watch_free(w); /* waits for the read */
+    const struct jwt_keys *last = method.jwt_keys;
+    key_watch_free(w);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    assert_ptr_equal(method.jwt_keys, last); /* The read that was under way is dropped. */
 }
 
 int main(void)

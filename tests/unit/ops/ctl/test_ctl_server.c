@@ -53,6 +53,7 @@ static int teardown(void **state)
     ctl_server_free(ctl);
     config_db_free(facts.db);
     timers_fini(&timers);
+    uv_run(&loop, UV_RUN_DEFAULT);
     return uv_loop_close(&loop) == 0 && rmdir(dir) == 0 ? 0 : -1;
 }
 
