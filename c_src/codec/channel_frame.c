@@ -351,13 +351,6 @@ static int put_binary(struct buf *out, enum binary_kind kind, const struct slice
     return BG_OK;
 }
 
-int frame_put_binary_push(struct buf *out, struct slice join_ref, struct slice topic, struct slice event,
-                          struct slice data)
-{
-    const struct slice names[] = {join_ref, topic, event};
-    return put_binary(out, BINARY_PUSH, names, ARRAY_SIZE(names), data);
-}
-
 int frame_put_binary_reply(struct buf *out, struct slice join_ref, struct slice ref, struct slice topic,
                            struct slice status, struct slice data)
 {

@@ -154,10 +154,6 @@ static void start(struct world *w)
     assert_always(process_register(w->pt, actor, SLICE_LIT("actor")) == BG_OK);
     assert_always(process_register(w->pt, plain, SLICE_LIT("plain")) == BG_OK);
     assert_always(process_monitor(w->pt, actor, &cluster.link, SLICE_LIT("w\4room")) != HANDLE_NONE);
-    struct buf alias;
-    buf_init(&alias, 0);
-    process_put_alias(w->pt, actor, &alias);
-    buf_fini(&alias);
     learn_user(w);
     start_calls(w);
 }

@@ -42,16 +42,10 @@ static void deliver(struct dist_dispatch *d, struct dist_link *l, struct slice s
     process_deliver(d->processes, l, sender, to, msg);
 }
 
-/* SEND to a pid and REG_SEND to a name: resolve takes either. */
+/* SEND to a pid and REG_SEND to a name: resolve takes either. ALIAS_SEND has neither, and we hand out no alias. */
 static int on_send(struct dist_dispatch *d, struct dist_link *l, const struct dist_message *m)
 {
     deliver(d, l, m->from, process_resolve(d->processes, m->to), m->payload);
-    return BG_OK;
-}
-
-static int on_alias_send(struct dist_dispatch *d, struct dist_link *l, const struct dist_message *m)
-{
-    deliver(d, l, m->from, process_resolve_alias(d->processes, m->ref), m->payload);
     return BG_OK;
 }
 
@@ -147,7 +141,7 @@ static handler *const handlers[DIST_OP_COUNT] = {
     [DIST_MONITOR_P_EXIT] = on_monitor_exit,
     [DIST_SPAWN_REQUEST] = on_spawn_request,
     [DIST_SPAWN_REPLY] = on_spawn_reply,
-    [DIST_ALIAS_SEND] = on_alias_send,
+    [DIST_ALIAS_SEND] = on_send,
     [DIST_UNLINK_ID] = on_unlink,
     [DIST_UNLINK_ID_ACK] = on_nothing,
 };
@@ -163,11 +157,6 @@ static void malformed(struct dist_dispatch *d, struct dist_link *l, const char *
     dist_link_close(l, "malformed packet");
 }
 
-static handle_t addressee(const struct dist_dispatch *d, const struct dist_message *m)
-{
-    return m->kind == DIST_ALIAS_SEND ? process_resolve_alias(d->processes, m->ref) : process_resolve(d->processes, m->to);
-}
-
 /* The message of this packet is one that we do not read, and why says the reason. It ends what it belongs to, and nothing
  * else: a call, a stream, a question to us. What matters about signals is that they came, so these go on with a reason of
  * ours; a request to spawn is refused by whoever finds it empty. True when its handler is to have it. */
@@ -181,7 +170,7 @@ static bool survives_without_payload(struct dist_dispatch *d, struct dist_link *
         m->reason = slice_make(reason, sizeof(reason) - 1);
     if (m->kind != DIST_SEND && m->kind != DIST_REG_SEND && m->kind != DIST_ALIAS_SEND)
         return m->reason.len || m->kind == DIST_SPAWN_REQUEST;
-    handle_t to = addressee(d, m);
+    handle_t to = process_resolve(d->processes, m->to);
     if (to != d->calls_pid || !remote_call_on_unread(d->calls, l, m->unread))
         process_deliver_unread(d->processes, l, to, m->unread);
     return false;

@@ -6,7 +6,7 @@
  *
  * Invariant: pg dies of any message that it does not know and of a leave of what has not joined, and all groups of its
  * node die with it (G-007). So only the messages below go out, in the scope's version and each complete; and a scope
- * hears of joins and leaves only after it has been sent all our members (peer->told). When one of these cannot be sent,
+ * hears of joins only after it has been sent all our members (peer->told). When one of these cannot be sent,
  * all are sent anew.
  */
 #include "cluster/otp/pg_scope.h"
@@ -240,8 +240,8 @@ static void put_local_data(struct pg_scope *pg)
     term_map_close(b, &groups);
 }
 
-/* {update, Us, [{Group, Joined, Left}]}, where one list holds the member and the other is empty. */
-static void put_update(struct pg_scope *pg, const struct pg_member *m, bool joined)
+/* {update, Us, [{Group, [Pid], []}]}: the member has joined, and nobody has left. */
+static void put_update(struct pg_scope *pg, const struct pg_member *m)
 {
     struct buf *b = &pg->out;
     buf_reset(b);
@@ -251,13 +251,10 @@ static void put_update(struct pg_scope *pg, const struct pg_member *m, bool join
     term_put_list(b, 1);
     term_put_tuple(b, 3);
     term_put_atom_slice(b, m->group);
-    if (!joined)
-        term_put_nil(b);
     term_put_list(b, 1);
     node_put_pid(pg->o.self, b, m->process);
     term_put_nil(b);
-    if (joined)
-        term_put_nil(b);
+    term_put_nil(b);
     term_put_nil(b);
 }
 
@@ -272,19 +269,6 @@ static void put_join(struct pg_scope *pg, const struct pg_member *m)
     node_put_pid(pg->o.self, &pg->out, m->process);
 }
 
-/* {leave, Us, Pid, [Group]} */
-static void put_leave(struct pg_scope *pg, const struct pg_member *m)
-{
-    buf_reset(&pg->out);
-    term_put_tuple(&pg->out, 4);
-    term_put_atom(&pg->out, "leave");
-    node_put_pid(pg->o.self, &pg->out, pg->process);
-    node_put_pid(pg->o.self, &pg->out, m->process);
-    term_put_list(&pg->out, 1);
-    term_put_atom_slice(&pg->out, m->group);
-    term_put_nil(&pg->out);
-}
-
 static void tell_members(struct scope_peer *p)
 {
     if (p->versioned)
@@ -297,23 +281,21 @@ static void tell_members(struct scope_peer *p)
         retry_later(p);
 }
 
-static bool tell_change(struct scope_peer *p, const struct pg_member *m, bool joined)
+static bool tell_join(struct scope_peer *p, const struct pg_member *m)
 {
     if (p->versioned)
-        put_update(p->pg, m, joined);
-    else if (joined)
-        put_join(p->pg, m);
+        put_update(p->pg, m);
     else
-        put_leave(p->pg, m);
+        put_join(p->pg, m);
     return send_to_scope(p);
 }
 
-/* A join or leave, to all who know the members before it. */
-static void tell_all(struct pg_scope *pg, const struct pg_member *m, bool joined)
+/* A join, to all who know the members before it. */
+static void tell_all(struct pg_scope *pg, const struct pg_member *m)
 {
     struct scope_peer *p;
     for (size_t pos = 0; (p = map_next(&pg->peers, &pos, NULL));) {
-        if (!p->told || tell_change(p, m, joined))
+        if (!p->told || tell_join(p, m))
             continue;
         p->told = false;
         retry_later(p);
@@ -678,11 +660,6 @@ void pg_scope_free(struct pg_scope *pg)
     free(pg);
 }
 
-uint32_t pg_scope_peers(const struct pg_scope *pg)
-{
-    return (uint32_t)pg->peers.count;
-}
-
 static struct pg_member *find_local(const struct pg_scope *pg, struct slice group, handle_t member)
 {
     for (struct list *it = pg->members.next; it != &pg->members; it = it->next) {
@@ -701,17 +678,8 @@ int pg_scope_join(struct pg_scope *pg, struct slice group, handle_t member)
     if (!m)
         return BG_ENOMEM;
     m->process = member;
-    tell_all(pg, m, true);
+    tell_all(pg, m);
     return BG_OK;
-}
-
-void pg_scope_leave(struct pg_scope *pg, struct slice group, handle_t member)
-{
-    struct pg_member *m = find_local(pg, group, member);
-    if (!m)
-        return;
-    tell_all(pg, m, false);
-    member_free(m);
 }
 
 /* ---- sending ------------------------------------------------------------------------------------------- */

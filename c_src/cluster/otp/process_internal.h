@@ -4,7 +4,7 @@
  *   process_system.c     what they tell of themselves
  *   process_table.c      who there is: their beginning and end
  *   process_relations.c  who watches whom: monitors and links
- *   process_names.c      who is meant: pids, names and aliases
+ *   process_names.c      who is meant: pids and names
  */
 #ifndef BEAMGATE_PROCESS_INTERNAL_H
 #define BEAMGATE_PROCESS_INTERNAL_H
@@ -25,7 +25,6 @@ struct process {
     struct list relations;
     struct process_name *names;
     uint32_t messages;
-    bool aliased;
 };
 
 _Static_assert(sizeof(struct process) <= 56, "a process fits malloc's 64-byte class: there may be one per channel");
@@ -42,7 +41,6 @@ struct process_table {
     struct list gone; /* links that are down, with what is left of their relations */
     uint32_t relation_count;
     uint32_t relation_limit;
-    uint64_t next_unlink_id;
     struct buf pid_head; /* the part of our pids that never changes */
     struct buf scratch;
     struct slice sender; /* of the message that is being delivered */
@@ -70,7 +68,7 @@ struct slice names_last(const struct process *p);
 
 enum relation_kind {
     WATCHED_BY = 1, /* a remote process monitors ours */
-    LINKED,         /* a link, whoever made it */
+    LINKED,         /* a remote process has linked to ours */
     WATCHING        /* our process monitors a remote one */
 };
 
@@ -110,7 +108,7 @@ struct link_relations {
 
 /* A pid of the link's own node: the only ones that node may speak for. */
 bool relation_read_pid(struct dist_link *l, struct slice term, struct term_pid *pid);
-/* The link between a local process and a remote pid, whichever side made it; or NULL. */
+/* The link between a local process and a remote pid; or NULL. */
 struct relation *relation_find_link(struct process_table *pt, handle_t h, struct dist_link *l, struct slice remote);
 /* Takes it out of all tables; the memory is the caller's to free. */
 void relation_detach(struct process_table *pt, struct relation *r);

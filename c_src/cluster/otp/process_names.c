@@ -1,5 +1,5 @@
 /*
- * process_names.c: see process_table.h. Who is meant: the pids, registered names and aliases of our processes.
+ * process_names.c: see process_table.h. Who is meant: the pids and registered names of our processes.
  */
 #include "process_internal.h"
 
@@ -73,21 +73,6 @@ struct slice process_pid(const struct process_table *pt, handle_t h, uint8_t out
     return slice_make(out, len);
 }
 
-void process_put_alias(struct process_table *pt, handle_t h, struct buf *b)
-{
-    struct process *p = process_find(pt, h);
-    if (p)
-        p->aliased = true;
-    node_put_ref(pt->self, b, h);
-}
-
-void process_unalias(struct process_table *pt, handle_t h)
-{
-    struct process *p = process_find(pt, h);
-    if (p)
-        p->aliased = false;
-}
-
 /* A pid of an earlier start of this node has another creation, so it resolves to nothing, as it should. */
 handle_t process_resolve(const struct process_table *pt, struct slice term)
 {
@@ -99,15 +84,4 @@ handle_t process_resolve(const struct process_table *pt, struct slice term)
         return process_find(pt, h) ? h : HANDLE_NONE;
     }
     return term_read_atom(&r, &name) == BG_OK ? process_whereis(pt, name) : HANDLE_NONE;
-}
-
-/* Alias references carry the handle of their process; only one that has asked for an alias is reached by it. */
-handle_t process_resolve_alias(const struct process_table *pt, struct slice term)
-{
-    struct term_reader r = term_reader(term);
-    struct term_ref ref;
-    if (term_read_ref(&r, &ref) != BG_OK)
-        return HANDLE_NONE;
-    const struct process *p = process_find(pt, node_ref_handle(pt->self, &ref));
-    return p && p->aliased ? p->self : HANDLE_NONE;
 }

@@ -123,7 +123,6 @@ void relations_init(struct process_table *pt, uint32_t max_processes)
 {
     pt->relation_limit =
         max_processes > UINT32_MAX / 8 ? UINT32_MAX / 2 : max_processes * RELATIONS_PER_PROCESS + RELATIONS_BASE;
-    pt->next_unlink_id = 1;
     slots_init(&pt->monitors, pt->relation_limit);
     map_init(&pt->relations);
     list_init(&pt->gone);
@@ -315,35 +314,6 @@ struct relation *relation_find_link(struct process_table *pt, handle_t h, struct
         return NULL;
     link_key(&key, dist_link_handle(l), h, &pid);
     return map_get(&pt->relations, key_slice(&key));
-}
-
-int process_link(struct process_table *pt, handle_t h, struct dist_link *l, struct slice remote)
-{
-    uint8_t pid[PROCESS_PID_MAX];
-    if (l && relation_find_link(pt, h, l, remote))
-        return BG_OK; /* the other side knows it: it was told, or has told us */
-    int rc = l ? process_add_link(pt, h, l, remote) : BG_EGONE;
-    if (rc != BG_OK)
-        return rc;
-    const struct slice terms[] = {process_pid(pt, h, pid), remote};
-    rc = dist_send_control(l, LINK_DATA, DIST_LINK, terms, ARRAY_SIZE(terms));
-    if (rc != BG_OK)
-        forget_relation(pt, relation_find_link(pt, h, l, remote));
-    return rc;
-}
-
-void process_unlink(struct process_table *pt, handle_t h, struct dist_link *l, struct slice remote)
-{
-    struct relation *r = l ? relation_find_link(pt, h, l, remote) : NULL;
-    if (!r)
-        return;
-    uint8_t pid[PROCESS_PID_MAX];
-    buf_reset(&pt->scratch);
-    term_put_uint(&pt->scratch, pt->next_unlink_id++);
-    const struct slice terms[] = {buf_slice(&pt->scratch), process_pid(pt, h, pid), r->remote};
-    if (buf_ok(&pt->scratch))
-        dist_send_control(l, LINK_PROTOCOL, DIST_UNLINK_ID, terms, ARRAY_SIZE(terms));
-    forget_relation(pt, r);
 }
 
 /* ---- what comes over a link ---- */

@@ -31,14 +31,10 @@ struct pg_scope *pg_scope_new(const struct pg_options *o, struct err *e) MUST_CH
 void pg_scope_free(struct pg_scope *pg);
 /* A node is connected that has the scope, or may have it one day: the two get to know each other. Needed on one side. */
 void pg_scope_link_up(struct pg_scope *pg, struct dist_link *l);
-/* Nodes that are looked after, whether or not they have the scope. */
-uint32_t pg_scope_peers(const struct pg_scope *pg);
 
-/* member, a process of ours, joins the group (an atom's text), and all nodes hear of it. Joining twice is once. It leaves
- * before it ends. BG_ENOMEM. */
+/* member, a process of ours, joins the group (an atom's text), and all nodes hear of it. Joining twice is once. It stays a
+ * member until pg_scope_free(). BG_ENOMEM. */
 int pg_scope_join(struct pg_scope *pg, struct slice group, handle_t member) MUST_CHECK;
-/* Harmless when it is no member. */
-void pg_scope_leave(struct pg_scope *pg, struct slice group, handle_t member);
 
 /* Sends msg, a term, to one member of the group on each other node. Returns how many these were. */
 uint32_t pg_scope_send(struct pg_scope *pg, struct slice group, struct slice msg);
@@ -46,7 +42,8 @@ uint32_t pg_scope_send(struct pg_scope *pg, struct slice group, struct slice msg
 bool pg_scope_send_to(struct pg_scope *pg, struct slice node, struct slice group, enum link_urgency urgency, struct slice msg);
 /* Whether that node has a member in the group. */
 bool pg_scope_has(const struct pg_scope *pg, struct slice node, struct slice group);
-/* Walks the nodes of pg_scope_peers(): start with *pos = 0; false at the end. Sending is allowed meanwhile. */
+/* Walks the nodes that are looked after, whether or not they have the scope: start with *pos = 0; false at the end.
+ * Sending is allowed meanwhile. */
 bool pg_scope_next_node(const struct pg_scope *pg, size_t *pos, struct slice *node);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * process_table.h: local actors as Erlang processes: pids, registered names, aliases, monitors and links set
- * on them from other nodes, and the monitors and links they hold on remote processes. Everything
+ * process_table.h: local actors as Erlang processes: pids, registered names, monitors and links set
+ * on them from other nodes, and the monitors they hold on remote processes. Everything
  * here is addressed by handle; remote ends are remembered per dist_link and vanish with it (D-11). process_internal.h
  * says which file does what.
  *
@@ -25,7 +25,7 @@ struct process_ops {
     /* There may be thousands with one node: when that goes, they hear of it a few at a time, as process_link_rest() is
      * called. */
     bool patient;
-    /* An ordinary message (SEND, REG_SEND, ALIAS_SEND). The term is valid during the call. gen_server calls do not come
+    /* An ordinary message (SEND, REG_SEND). The term is valid during the call. gen_server calls do not come
      * here but to call; I/O requests are answered before (08 §4.3). */
     void (*message)(void *owner, handle_t self, struct dist_link *from, struct slice msg);
     /* exit/2 or a broken link. kill: the reason was the atom kill sent by exit/2. The owner is expected to call
@@ -81,22 +81,12 @@ handle_t process_whereis(const struct process_table *pt, struct slice name);
 /* The pid term of a local process, stale or not, written to out; returns it as a slice of out. */
 enum { PROCESS_PID_MAX = 280 };
 struct slice process_pid(const struct process_table *pt, handle_t p, uint8_t out[PROCESS_PID_MAX]);
-/* Appends a reference that messages can be sent to until process_unalias() or the process's end. One per process. */
-void process_put_alias(struct process_table *pt, handle_t p, struct buf *b);
-/* What is sent to the alias from now on reaches nobody. Harmless on a stale handle, and without an alias. */
-void process_unalias(struct process_table *pt, handle_t p);
 
 /* Monitors a remote process: a pid of that link's node, a name there (atom), or {Name, Node}. Returns a monitor handle,
  * given to ops->down once, or HANDLE_NONE when the link is not up, the term is none of these or a bound is reached. */
 handle_t process_monitor(struct process_table *pt, handle_t p, struct dist_link *l, struct slice remote_pid_or_name);
 /* Harmless on a stale handle. */
 void process_demonitor(struct process_table *pt, handle_t monitor);
-
-/* Links p with a remote pid of that link's node: ops->exit is called when it ends or the node goes. Linking twice is
- * once. 0, BG_EGONE, BG_EINVAL, BG_ELIMIT or BG_ENOMEM. */
-int process_link(struct process_table *pt, handle_t p, struct dist_link *l, struct slice remote_pid) MUST_CHECK;
-/* Takes the link back, whoever made it: neither end hears of the other's end any more. Harmless when there is none. */
-void process_unlink(struct process_table *pt, handle_t p, struct dist_link *l, struct slice remote_pid);
 
 /* Sends a message term from local process p; to a pid term, or to a registered name on the link's node.
  * BG_EGONE when the link refuses, BG_ENOMEM. */
@@ -138,9 +128,8 @@ void process_deliver(struct process_table *pt, struct dist_link *from, struct sl
 void process_deliver_unread(struct process_table *pt, struct dist_link *from, handle_t to, struct slice msg);
 /* Who sent the message that is being delivered: as given to process_deliver(), valid while ops->message runs. */
 struct slice process_sender(const struct process_table *pt);
-/* The local process meant by a pid or atom term, or by an alias; HANDLE_NONE when there is none. */
+/* The local process meant by a pid or atom term; HANDLE_NONE when there is none. */
 handle_t process_resolve(const struct process_table *pt, struct slice pid_or_name);
-handle_t process_resolve_alias(const struct process_table *pt, struct slice ref);
 
 /* These return 0, or BG_EINVAL when the message is one that no node may send (then the link is closed). What the
  * protocol owes is answered here: noproc, system_limit when a bound is reached, UNLINK_ID_ACK. */

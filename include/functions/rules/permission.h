@@ -24,11 +24,4 @@ static inline bool permission_is_free(const struct fun_config *fc)
     return fc->permission == PERMIT_ALL && !fc->permission_callback.present;
 }
 
-/* The same as a yes or no, for configs without a callback: what a callback would decide is denied. */
-static inline bool permission_allows(const struct fun_config *fc, struct slice user_id, const struct slice *roles,
-                                     uint32_t roles_count, struct slice args)
-{
-    return permission_check(fc, user_id, roles, roles_count, args) == PERMISSION_ALLOWED;
-}
-
 #endif

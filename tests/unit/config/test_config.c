@@ -808,6 +808,10 @@ static void the_documentation_names_every_option_with_its_range_and_default(void
         char row[256];
         if (strcmp(o.kind, "section") == 0 || strcmp(o.kind, "list of sections") == 0)
             continue;
+        if (strcmp(o.path, "pubsub.pool_size") == 0) { /* It is accepted, but has no effect. */
+            assert_null(strstr(text, o.path));
+            continue;
+        }
         table_row(&o, row, sizeof(row));
         const char *found = strstr(text, row);
         if (!found)

@@ -137,14 +137,6 @@ static enum rpc_outcome fn_alive(void *server, const struct rpc_call *call, stru
     return RPC_RETURN;
 }
 
-static enum rpc_outcome fn_alias(void *server, const struct rpc_call *call, struct buf *out)
-{
-    (void)server;
-    (void)call;
-    process_put_alias(pt, actor.self, out);
-    return RPC_RETURN;
-}
-
 /* {Count, LastMessage} of the actor. */
 static enum rpc_outcome fn_got(void *server, const struct rpc_call *call, struct buf *out)
 {
@@ -168,7 +160,7 @@ static enum rpc_outcome fn_live(void *server, const struct rpc_call *call, struc
 static const struct rpc_entry entries[] = {
     {"m", "echo", 1, fn_echo},   {"m", "raise", 1, fn_raise}, {"m", "throw", 1, fn_throw}, {"m", "exit", 1, fn_exit},
     {"m", "ran", 0, fn_ran},     {"m", "start", 0, fn_start}, {"m", "stop", 1, fn_stop},   {"m", "alive", 0, fn_alive},
-    {"m", "alias", 0, fn_alias}, {"m", "got", 0, fn_got},     {"m", "live", 0, fn_live},
+    {"m", "got", 0, fn_got},     {"m", "live", 0, fn_live},
 };
 
 /* ---- the gateway ---- */
@@ -407,12 +399,12 @@ static void links_and_exits_work_in_both_directions(void **state)
     expect("process_info(self(), messages)", "{messages,[]}");
 }
 
-static void messages_reach_a_pid_a_name_and_an_alias(void **state)
+static void messages_reach_a_pid_and_a_name(void **state)
 {
     (void)state;
     expect("begin P = rpc:call(" GW ", m, start, []), P ! {one, self()}, {actor, " GW "} ! two, "
-           "A = rpc:call(" GW ", m, alias, []), A ! three, rpc:call(" GW ", m, got, []) end",
-           "{3,three}");
+           "rpc:call(" GW ", m, got, []) end",
+           "{2,two}");
 }
 
 /* ---- D-15: spawn ---- */
@@ -754,7 +746,7 @@ int main(void)
         cmocka_unit_test(caller_that_gave_up_finds_its_mailbox_empty),
         cmocka_unit_test(monitors_on_us_fire_once_with_the_reason),
         cmocka_unit_test(links_and_exits_work_in_both_directions),
-        cmocka_unit_test(messages_reach_a_pid_a_name_and_an_alias),
+        cmocka_unit_test(messages_reach_a_pid_and_a_name),
         cmocka_unit_test(spawning_on_us_runs_the_function),
         cmocka_unit_test(traced_messages_mean_the_same),
         cmocka_unit_test(calls_over_rex_give_what_the_function_did),

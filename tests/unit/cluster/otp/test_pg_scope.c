@@ -118,19 +118,24 @@ static void a_discover_is_answered_with_our_members(void **state)
     pg_scope_free(pg);
 }
 
-static void joins_and_leaves_are_told_once_each(void **state)
+static void a_join_is_told_once(void **state)
 {
     (void)state;
     struct pg_scope *pg = new_scope_known();
     for (int i = 0; i < 2; i++)
         assert_int_equal(pg_scope_join(pg, SLICE_LIT("h"), member), BG_OK);
     expect_sent(world.l, textf("{2,'',%s} | {join,%s,h,%s}", PEER, us, pid_text(member)));
-    for (int i = 0; i < 2; i++)
-        pg_scope_leave(pg, SLICE_LIT("h"), member);
-    expect_sent(world.l, textf("{2,'',%s} | {leave,%s,%s,[h]}", PEER, us, pid_text(member)));
-    pg_scope_leave(pg, SLICE_LIT("never"), member);
     expect_nothing(world.l);
     pg_scope_free(pg);
+}
+
+static unsigned count_peers(const struct pg_scope *pg)
+{
+    struct slice node;
+    unsigned n = 0;
+    for (size_t pos = 0; pg_scope_next_node(pg, &pos, &node);)
+        n++;
+    return n;
 }
 
 static void wait_us(uint64_t us_)
@@ -138,7 +143,7 @@ static void wait_us(uint64_t us_)
     timers_run(&world.timers, world.timers.now_us + us_, 0);
 }
 
-/* G-007: the scope there has not heard of the join, so it must not hear of the leave. */
+/* G-007: the scope there has missed a join, so it hears of no other before it has all members. */
 static void a_join_that_did_not_get_through_is_made_good_by_all_members(void **state)
 {
     (void)state;
@@ -146,10 +151,11 @@ static void a_join_that_did_not_get_through_is_made_good_by_all_members(void **s
     world.l->refuse = true;
     assert_int_equal(pg_scope_join(pg, SLICE_LIT("h"), member), BG_OK);
     world.l->refuse = false;
-    pg_scope_leave(pg, SLICE_LIT("h"), member);
+    assert_int_equal(pg_scope_join(pg, SLICE_LIT("i"), member), BG_OK);
     expect_nothing(world.l);
     wait_us(500000);
-    expect_sent(world.l, textf("{2,'',%s} | {'$gen_cast',{sync,%s,[{g,[%s]}]}}", PEER, us, pid_text(member)));
+    const char *pid = pid_text(member);
+    expect_sent(world.l, textf("{2,'',%s} | {'$gen_cast',{sync,%s,[{g,[%s]},{h,[%s]},{i,[%s]}]}}", PEER, us, pid, pid, pid));
     wait_us(120000000);
     expect_nothing(world.l);
     pg_scope_free(pg);
@@ -308,10 +314,10 @@ static void a_node_that_goes_is_forgotten(void **state)
     (void)state;
     struct pg_scope *pg = new_scope_known();
     to_scope("{'$gen_cast',{sync," PEER ",[{a,[" WORKER "]}]}}");
-    assert_int_equal(pg_scope_peers(pg), 1);
+    assert_int_equal(count_peers(pg), 1);
     link_down(world.l);
     expect_events(" +a@svc@h -a@svc@h");
-    assert_int_equal(pg_scope_peers(pg), 0);
+    assert_int_equal(count_peers(pg), 0);
     pg_scope_free(pg);
 }
 
@@ -355,7 +361,7 @@ static void a_node_that_is_back_before_it_was_asked_again_is_known_once(void **s
         link_down(world.l);
         world.l = fake_link_up(0, "svc@h");
         pg_scope_link_up(pg, world.l);
-        assert_int_equal(pg_scope_peers(pg), 1);
+        assert_int_equal(count_peers(pg), 1);
     }
     free(expect_hello(world.l));
     wait_us(120000000);
@@ -372,9 +378,9 @@ static void a_node_that_is_gone_when_it_is_to_be_asked_again_is_forgotten(void *
     scope_ends(world.l, monitor, "noproc");
     free(monitor);
     link_down(world.l);
-    assert_int_equal(pg_scope_peers(pg), 1);
+    assert_int_equal(count_peers(pg), 1);
     wait_us(500000);
-    assert_int_equal(pg_scope_peers(pg), 0);
+    assert_int_equal(count_peers(pg), 0);
     pg_scope_free(pg);
 }
 
@@ -415,8 +421,6 @@ static void a_node_of_otp_29_hears_version_1_alone(void **state) /* G-012 */
     expect_sent(world.l, textf("{2,'',%s} | {'$gen_cast',{local_data,%s,1,#{g=>[%s]}}}", PEER, us, pid_text(member)));
     assert_int_equal(pg_scope_join(pg, SLICE_LIT("h"), member), BG_OK);
     expect_sent(world.l, textf("{2,'',%s} | {update,%s,[{h,[%s],[]}]}", PEER, us, pid_text(member)));
-    pg_scope_leave(pg, SLICE_LIT("h"), member);
-    expect_sent(world.l, textf("{2,'',%s} | {update,%s,[{h,[],[%s]}]}", PEER, us, pid_text(member)));
     expect_nothing(world.l);
     pg_scope_free(pg);
 }
@@ -609,10 +613,6 @@ static void something_happens(struct pg_scope *pg, unsigned *seed)
     case 2:
         assert_int_equal(pg_scope_join(pg, group, who), BG_OK);
         break;
-    case 3:
-    case 4:
-        pg_scope_leave(pg, group, who);
-        break;
     case 5:
         world.l->refuse = !world.l->refuse;
         break;
@@ -655,7 +655,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_discover_is_answered_with_our_members),
-        TEST(joins_and_leaves_are_told_once_each),
+        TEST(a_join_is_told_once),
         TEST(a_join_that_did_not_get_through_is_made_good_by_all_members),
         TEST(nothing_else_is_ever_answered),
         TEST(members_of_others_are_known_from_sync_join_and_leave),

@@ -98,7 +98,7 @@ static struct slice term(const char *text)
 
 /* ---- messages and names ---- */
 
-static void messages_come_by_pid_name_and_alias(void **state)
+static void messages_come_by_pid_and_name_but_not_by_alias(void **state)
 {
     (void)state;
     feed(textf("{22," A ",%s}", me()), "{hello,1}");
@@ -106,26 +106,11 @@ static void messages_come_by_pid_name_and_alias(void **state)
     assert_int_equal(process_register(world.pt, actor.self, SLICE_LIT("Elixir.Room")), BG_OK);
     feed("{6," A ",'','Elixir.Room'}", "two");
     assert_string_equal(actor.text, "two");
-    struct buf alias;
-    buf_init(&alias, 0);
-    feed(textf("{33," A ",&" GW ":%u.%u.0}", handle_index(actor.self), handle_generation(actor.self)), "early");
+    feed(textf("{33," A ",&" GW ":%u.%u.0}", handle_index(actor.self), handle_generation(actor.self)), "lost");
     assert_string_equal(actor.text, "two");
-    process_put_alias(world.pt, actor.self, &alias);
-    struct term_reader r = term_reader(buf_slice(&alias));
-    struct buf text;
-    buf_init(&text, 0);
-    text_print(&text, &r);
-    buf_putc(&text, 0);
-    feed(textf("{33," A ",%s}", (char *)text.data), "three");
-    assert_string_equal(actor.text, "three");
-    process_unalias(world.pt, actor.self);
-    feed(textf("{33," A ",%s}", (char *)text.data), "late");
-    assert_string_equal(actor.text, "three");
-    assert_int_equal(actor.messages, 3);
-    assert_int_equal(process_info(world.pt, actor.self).messages, 3);
+    assert_int_equal(actor.messages, 2);
+    assert_int_equal(process_info(world.pt, actor.self).messages, 2);
     assert_slice_is(process_info(world.pt, actor.self).name, "Elixir.Room");
-    buf_fini(&text);
-    buf_fini(&alias);
 }
 
 static void calls_come_apart_and_can_be_answered(void **state)
@@ -431,44 +416,21 @@ static void pids_of_a_third_node_are_refused(void **state)
     assert_true(process_monitor(world.pt, actor.self, world.l, term("<third@h:1.1>")) == HANDLE_NONE);
     assert_true(process_monitor(world.pt, actor.self, world.l, term("17")) == HANDLE_NONE);
     assert_true(process_monitor(world.pt, actor.self, NULL, term("room")) == HANDLE_NONE);
-    assert_int_equal(process_link(world.pt, actor.self, world.l, term("<third@h:1.1>")), BG_EINVAL);
     expect_nothing(world.l);
     assert_int_equal(process_relations(world.pt), 0);
 }
 
-static void our_links_break_and_are_taken_back(void **state)
+static void an_unlink_ack_that_we_did_not_ask_for_leaves_the_link(void **state)
 {
     (void)state;
-    assert_int_equal(process_link(world.pt, actor.self, world.l, term(A)), BG_OK);
-    expect_sent(world.l, textf("{1,%s," A "}", me()));
-    process_unlink(world.pt, actor.self, world.l, term(A));
-    expect_sent(world.l, textf("{35,1,%s," A "}", me()));
-    feed(textf("{24," A ",%s}", me()), "late");
-    assert_int_equal(actor.exits, 0);
-    assert_int_equal(process_link(world.pt, actor.self, world.l, term(A)), BG_OK);
+    feed(textf("{1," A ",%s}", me()), NULL);
     feed(textf("{36,1," A ",%s}", me()), NULL);
     feed(textf("{24," A ",%s}", me()), "gone");
     assert_int_equal(actor.exits, 1);
-    world.l->refuse = true;
-    assert_int_equal(process_link(world.pt, actor.self, world.l, term(A)), BG_EGONE);
     assert_int_equal(process_relations(world.pt), 0);
 }
 
 /* ---- lost links ---- */
-
-/* A link that cannot be told of is none; one that is there already needs no telling, and stays. */
-static void a_link_that_takes_no_more_leaves_links_as_they_were(void **state)
-{
-    (void)state;
-    world.l->refuse = true;
-    assert_int_equal(process_link(world.pt, actor.self, world.l, term(A)), BG_EGONE);
-    assert_int_equal(process_relations(world.pt), 0);
-    expect_nothing(world.l);
-    feed(textf("{1," A ",%s}", me()), NULL);
-    assert_int_equal(process_link(world.pt, actor.self, world.l, term(A)), BG_OK);
-    assert_int_equal(process_relations(world.pt), 1);
-    expect_nothing(world.l);
-}
 
 /* What a remote process is related to ours by, as process_info/2 has it. */
 static void expect_relations(enum process_relation which, uint32_t max, const char *want)
@@ -611,7 +573,7 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(messages_come_by_pid_name_and_alias),
+        TEST(messages_come_by_pid_and_name_but_not_by_alias),
         TEST(calls_come_apart_and_can_be_answered),
         TEST(names_are_unique_and_end_with_their_process),
         TEST(stale_pid_reaches_nobody),
@@ -632,8 +594,7 @@ int main(void)
         TEST(our_monitor_fires_once),
         TEST(names_are_monitored_and_demonitored),
         TEST(pids_of_a_third_node_are_refused),
-        TEST(our_links_break_and_are_taken_back),
-        TEST(a_link_that_takes_no_more_leaves_links_as_they_were),
+        TEST(an_unlink_ack_that_we_did_not_ask_for_leaves_the_link),
         TEST(relations_are_shown_by_kind_and_cut),
         TEST(lost_link_takes_its_relations_along_and_tells_our_side),
         TEST(owner_may_end_its_process_while_its_link_goes_down),
