@@ -265,6 +265,12 @@ static void put_value(struct reader *r, const struct config_node *n, struct buf 
         term_put_binary(b, text);
 }
 
+/* PHP and Lua write an empty map as an empty list. */
+static bool expect_mapping(struct reader *r, const struct config_node *n, const char *wanted)
+{
+    return (n->kind == NODE_LIST && !n->count) || expect(r, n, NODE_MAPPING, wanted);
+}
+
 static void put_name(struct reader *r, const struct config_node *mapping, const struct config_node *key, struct buf *b)
 {
     for (const struct config_node *k = mapping->first; k != key; k = k->next->next)
@@ -390,7 +396,7 @@ static bool read_option(struct reader *r, const struct option *o, const struct c
         if (expect(r, n, NODE_LIST, wanted))
             read_list(r, o, n, object);
     } else if (o->kind == OPT_TERMS || o->kind == OPT_PAIRS) {
-        if (expect(r, n, o->kind == OPT_TERMS ? NODE_LIST : NODE_MAPPING, wanted))
+        if (o->kind == OPT_TERMS ? expect(r, n, NODE_LIST, wanted) : expect_mapping(r, n, wanted))
             read_terms(r, o, n, member);
     } else if (expand(r, n, wanted)) {
         if (o->kind == OPT_TEXT)
@@ -415,7 +421,7 @@ static void read_section(struct reader *r, const struct section *s, const struct
 {
     size_t lines[OPTIONS_MAX] = {0}, outer = strlen(r->path);
     assert_always(s->count <= OPTIONS_MAX);
-    if (!expect(r, n, NODE_MAPPING, "a group of keys"))
+    if (!expect_mapping(r, n, "a group of keys"))
         return;
     for (const struct config_node *key = n->first; key; key = key->next->next) {
         const struct option *o = option_named(s, key->text);
@@ -449,7 +455,7 @@ void config_read(struct config_source *source, struct slice text, struct server_
         config_error(source->report, source->name, root->line, "the file must hold keys like \"listen:\"");
     else if (root)
         read_section(&r, &config_section, root, (char *)c);
-    if (root && root->kind == NODE_MAPPING && !config_line_of(source, "sockets") &&
+    if (root && (root->kind == NODE_MAPPING || (root->kind == NODE_LIST && !root->count)) && !config_line_of(source, "sockets") &&
         !config_line_of(source, "applications"))
         PROBLEM(&r, root->line, "the key \"sockets\" is missing, or \"applications\"");
     buf_fini(&r.value);

@@ -132,8 +132,10 @@ static void an_empty_value_is_the_default_unless_that_opens_something(void **sta
     static const char *const same[][2] = {
         {BASE "services: []\nlimits: null\npubsub:\n  # names: [A]\nsockets:\nlog: {level: ~}\n", BASE},
         {APP "listen: {port: 1, trusted_proxies: [], max_pending: }\ndrain: {}\n", BASE},
+        {BASE "limits: []\npubsub: []\n", BASE},
     };
     static const char *const refused[][2] = {
+        {BASE "limits: [1]\n", "a group of keys"},
         {SOCKET("auth: []"), "F:2: sockets[0].auth: is an empty list"},
         {SOCKET("origins: "), "sockets[0].origins: has no value"},
         {AUTH("secret: null"), "auth[0].secret: has no value"},
