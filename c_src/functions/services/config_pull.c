@@ -119,6 +119,10 @@ static const char *hint(enum call_outcome outcome)
     case CALL_NODEDOWN:
     case CALL_CONNECTING:
         return "start the node or correct its name; it is asked at once when it comes up";
+    case CALL_BUSY:
+        return "the call did not reach the node: the link was lost or is full, or the node is at its process limit";
+    case CALL_UNREAD:
+        return "the node's answer was too large or could not be read";
     default:
         return "the node answered with an error of its own";
     }

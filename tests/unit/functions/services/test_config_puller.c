@@ -826,6 +826,18 @@ static void log_tells_what_was_pulled_and_refused(void **state)
                            "retry_in_ms=500 hint="));
 }
 
+static void a_pull_that_did_not_leave_is_not_blamed_on_the_node(void **state)
+{
+    struct fixture *f = *state;
+    log_catch(LOG_INFO);
+    f->up = "a@h";
+    add_service(f, "user", false, "a@h", NULL);
+    run_ms(f, 0);
+    end_call(f, "a@h", CONFIGS, CALL_BUSY, NULL);
+    log_set_level(LOG_ERROR);
+    assert_non_null(strstr(log_caught(), "the call did not reach the node: the link was lost"));
+}
+
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 
 /* E-034: clients are told to try again while a service may still be starting, not for ever when its module is misspelt. */
@@ -873,6 +885,7 @@ int main(void)
         TEST(services_are_replaced_and_deleted),
         TEST(bad_service_configs_are_told),
         TEST(log_tells_what_was_pulled_and_refused),
+        TEST(a_pull_that_did_not_leave_is_not_blamed_on_the_node),
     };
     return cmocka_run_group_tests_name("config_puller", tests, NULL, NULL);
 }
