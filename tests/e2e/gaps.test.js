@@ -55,8 +55,25 @@ async function join(gateway, topic, recover = "", user) {
   return { conn, ...reply[4].response, numbers: frames.map((frame) => frame[4].n) };
 }
 
+function gapEnds(gateway) {
+  const recovers = async () => (await join(gateway, "news:1", (await join(gateway, "news:1")).position)).recovered;
+  return eventually(recovers, "a new position holds");
+}
+
 const next = async ({ conn }) => (await conn.recvJson()).slice(3);
 const PHX_ERROR = ["phx_error", { reason: "channel_crash" }];
+
+// Returns when svc knows the node as a member.
+async function becomeMember(node, svc) {
+  await node.run(`Node.connect(:"${svc.node}")`);
+  await Promise.all([hears(node, svc), hears(svc, node)]);
+}
+
+// The processes on a node that wait for new members on behalf of a gateway.
+const WATCHERS = `(for pid <- Process.list(), {:monitors, list} <- [Process.info(pid, :monitors)],
+  {:process, {Phoenix.PubSub, node()}} in list, do: pid)`;
+const watchers = async (node) => Number(await node.run(`length(${WATCHERS})`));
+const isWatched = (node) => eventually(async () => (await watchers(node)) === 1, `${node.name} is watched`);
 
 function inCluster(title, test, text = settings) {
   it(title, async () => {
@@ -126,6 +143,53 @@ describe("gaps", { concurrency: 3 }, () => {
     await say(svc, "news:1", 2);
     assert.deepEqual(await next(bob), ["n", { n: 2 }]);
     assert.equal((await join(one, "news:1", bob.position)).recovered, true);
+  });
+
+  inCluster("a member that is gone before it was reached is a gap", async ({ run, svc, one }) => {
+    const job = await run.beam("job");
+    await startPubSub(job);
+    const ann = await join(one, "news:1");
+    await one.freeze();
+    await becomeMember(job, svc);
+    await say(job, "news:1", 2);
+    await job.kill();
+    await eventually(async () => !(await svc.run("Node.list()")).includes("job@"), "job is gone");
+    one.thaw();
+    assert.deepEqual(await next(ann), PHX_ERROR);
+    await gapEnds(one);
+    assert.equal((await join(one, "news:1", ann.position)).recovered, false);
+  });
+
+  inCluster("nobody recovers while a member does not send to the gateway", async ({ run, svc, one }) => {
+    const job = await run.beam("job");
+    await startPubSub(job);
+    await job.run(`Node.set_cookie(:"${one.node}", :another)`);
+    const ann = await join(one, "news:1");
+    await becomeMember(job, svc);
+    assert.deepEqual(await next(ann), PHX_ERROR);
+    await sleep(3500); // longer than a member may be unlisted
+    const bob = await join(one, "news:1");
+    await say(job, "news:1", 2);
+    assert.equal((await join(one, "news:1", bob.position)).recovered, false);
+
+    await job.run(`Node.set_cookie(:"${one.node}", Node.get_cookie())`);
+    await hears(job, one);
+    assert.deepEqual(await next(bob), PHX_ERROR);
+    await gapEnds(one);
+    assert.equal((await join(one, "news:1", bob.position)).recovered, false);
+  });
+
+  inCluster("a node has one watcher, which outlives its pg and ends with the link", async ({ svc, one }) => {
+    await isWatched(svc);
+    await svc.run(`:persistent_term.put(:watcher, hd(${WATCHERS}))`);
+    if (!REAL) await svc.run("TestPubSub.restart_scope()");
+    await hears(svc, one);
+    await isWatched(svc);
+    one.stopping = true;
+    await one.kill();
+    const isAlive = () => svc.run("Process.alive?(:persistent_term.get(:watcher))");
+    await eventually(async () => (await isAlive()) === "false", "the watcher has ended");
+    assert.equal(await watchers(svc), 0);
   });
 
   inCluster("the only node is heard again soon, whatever the pause between attempts is", async ({ svc, one }) => {

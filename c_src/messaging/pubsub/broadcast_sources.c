@@ -1,8 +1,9 @@
 /*
  * broadcast_sources.c: see broadcast_sources.h.
  *
- * A node that becomes a member may have broadcast before, so that is a gap. One that leaves while it is connected has
- * sent everything, so that is none. A lost connection begins a gap that lasts until the source is back, or until the
+ * A node that becomes a member is a gap, which lasts until it sends to us. One that we only know from others counts as
+ * lost. One that leaves while it is connected has sent everything, so that is no gap.
+ * A lost connection begins a gap that lasts until the source is back, or until the
  * other members do not list it either. Clients are told when it begins, and again at its end if the source was alive.
  */
 #include "broadcast_sources.h"
@@ -65,7 +66,7 @@ static bool has_witness(const struct broadcast_sources *s)
 /* Tells the edge whether a gap lasts, and keeps the timer running while there is something to wait for. */
 static void update(struct broadcast_sources *s)
 {
-    bool lost = false, waits = false;
+    bool lost = pubsub_is_unsettled(s->pubsub), waits = false;
     for (const struct list *it = s->all.next; it != &s->all; it = it->next) {
         const struct source *src = container_of(it, struct source, node);
         lost = lost || src->state == LOST;
@@ -121,6 +122,22 @@ void broadcast_sources_member(struct broadcast_sources *s, struct slice node, bo
     } else if (src) {
         src->state = pubsub_of(s->pubsub, node).len ? CONNECTED : GONE;
         src->seen_us = s->timers->now_us;
+    }
+    update(s);
+}
+
+void broadcast_sources_news(struct broadcast_sources *s, struct slice node, enum pubsub_news news)
+{
+    const struct dist_link *l = cluster_link(s->cluster, node);
+    if (l && dist_link_is_hidden(l))
+        return;
+    struct source *src = news == PUBSUB_ANNOUNCED ? need_source(s, node) : map_get(&s->by_name, node);
+    if (news == PUBSUB_SETTLED) {
+        histories_gap(s->histories);
+    } else if (news == PUBSUB_ANNOUNCED || (src && (!l || src->state == LOST))) {
+        on_lost(s, src);
+        if (src)
+            src->listed = true;
     }
     update(s);
 }

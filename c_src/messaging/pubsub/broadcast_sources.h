@@ -25,6 +25,8 @@ void broadcast_sources_init(struct broadcast_sources *s);
 void broadcast_sources_fini(struct broadcast_sources *s);
 /* Takes what pubsub_watch_nodes() tells. */
 void broadcast_sources_member(struct broadcast_sources *s, struct slice node, bool up);
+/* Takes what pubsub_listen_for_news() tells. */
+void broadcast_sources_news(struct broadcast_sources *s, struct slice node, enum pubsub_news news);
 /* Another gateway has come or gone. */
 void broadcast_sources_gateway(struct broadcast_sources *s, struct slice node, bool up);
 /* A service broadcasts through that gateway, which is a source from now on. */

@@ -167,6 +167,12 @@ static void on_node(void *ctx, struct slice node, bool up)
     broadcast_delay_count_members(&b->delay);
 }
 
+static void on_news(void *ctx, struct slice node, enum pubsub_news news)
+{
+    struct broadcasts *b = ctx;
+    broadcast_sources_news(&b->sources, node, news);
+}
+
 /* A gateway costs nothing when it starts or stops in order, or a restart of all would leave nobody with anything to
  * recover (B-206). It tells us if it has broadcast before, as we do. */
 static void on_gateway(void *ctx, struct slice node, bool up)
@@ -304,6 +310,7 @@ struct rpc_group rpc_broadcasts(struct broadcasts *b)
 static int subscribe(struct broadcasts *b)
 {
     pubsub_listen(b->o.pubsub, on_broadcast, b);
+    pubsub_listen_for_news(b->o.pubsub, on_news, b);
     int rc = pubsub_watch_nodes(b->o.pubsub, SLICE_NONE, on_node, b);
     return rc == BG_OK ? gateways_listen(b->o.gateways, PART, on_gateway_message, on_gateway, b) : rc;
 }

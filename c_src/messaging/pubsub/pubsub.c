@@ -11,10 +11,11 @@
 
 #include "base/list.h"
 #include "base/log.h"
+#include "member_watch.h"
 
-enum { GROUPS_MAX = 64 /* of one name */ };
+enum { GROUPS_MAX = 64 /* of one name */, QUICK_TRIES = 10 /* to hear a confirmation; then once a round */ };
 #define SCOPE "Elixir.Phoenix.PubSub"
-#define ROUND_US UINT64_C(1000000) /* for so long a node that is new to the cluster may be missed */
+#define ROUND_US UINT64_C(1000000) /* so often a member is asked for the others */
 #define ANSWER_US UINT64_C(5000000)
 #define RETURN_US UINT64_C(300000000) /* for so long the last member of a name is expected back */
 
@@ -37,6 +38,16 @@ struct pubsub_name {
     uint32_t groups_count;
 };
 
+/* A node that is a member, and may not know yet that we are one (B-111). */
+struct arrival {
+    struct list node;
+    struct pubsub_name *name;
+    bool asking;
+    uint32_t tries;
+    size_t len;
+    char text[];
+};
+
 struct subscriber {
     struct list node;
     struct slice name;
@@ -57,6 +68,10 @@ struct pubsub {
     struct pg_scope *scope; /* NULL until there is a name */
     void (*listener)(void *ctx, const struct pubsub_message *m);
     void *listener_ctx;
+    void (*on_news)(void *ctx, struct slice node, enum pubsub_news news);
+    void *news_ctx;
+    struct member_watch watch; /* the member of the first name gets its reports */
+    struct list arrivals;
     struct list names;
     struct list subscribers;
     struct list watches;
@@ -167,6 +182,8 @@ static int add_name(struct pubsub *p, struct slice name, struct err *e)
         free(n);
         return err_set(e, BG_ELIMIT, 0, "no room for the process of PubSub");
     }
+    if (list_empty(&p->names))
+        p->watch.receiver = n->member;
     n->of = p;
     n->name = name;
     n->own = is_own(p->o.settings, name);
@@ -204,7 +221,9 @@ static const struct subscriber *find_subscriber(const struct pubsub *p, struct s
     return found;
 }
 
-/* {forward_to_local, Topic, Message, Dispatcher} (B-003). */
+static void on_report(struct pubsub *p, struct slice msg);
+
+/* {forward_to_local, Topic, Message, Dispatcher} (B-003), or the report of a watcher. */
 static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg)
 {
     const struct pubsub_name *n = owner;
@@ -213,8 +232,10 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
     uint32_t arity;
     (void)self;
     if (term_read_tagged(&r, "forward_to_local", &arity) != BG_OK || arity != 4 || term_read_binary(&r, &m.topic) != BG_OK ||
-        term_skip(&r, &m.message) != BG_OK || term_read_atom(&r, &m.dispatcher) != BG_OK)
+        term_skip(&r, &m.message) != BG_OK || term_read_atom(&r, &m.dispatcher) != BG_OK) {
+        on_report(n->of, msg);
         return;
+    }
     const struct subscriber *s = find_subscriber(n->of, n->name, m.topic);
     if (s)
         s->fn(s->ctx, m.node, m.topic, m.message);
@@ -281,7 +302,8 @@ static bool is_wanted(void *ctx, struct slice group)
     return name_of_group(ctx, group) != NULL;
 }
 
-static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node);
+static void on_arrival(struct pubsub *p, struct pubsub_name *n, struct slice node);
+static void on_departure(struct pubsub *p, struct pubsub_name *n, struct slice node);
 
 static void tell_watches(const struct pubsub *p, const struct pubsub_name *n, struct slice node, bool up)
 {
@@ -306,9 +328,9 @@ static void on_changed(void *ctx, struct slice node, struct slice group, bool jo
     log_info("server", joined ? "node is a member of PubSub" : "node is no member of PubSub any more", "node=%s name=%s",
              log_text(node), log_text(n->name));
     if (joined)
-        ask_for_members(p, n, node);
+        on_arrival(p, n, node);
     else
-        n->left_us = p->o.timers->now_us;
+        on_departure(p, n, node);
     tell_watches(p, n, node, joined);
 }
 
@@ -325,6 +347,18 @@ int pubsub_watch_nodes(struct pubsub *p, struct slice name, void (*fn)(void *ctx
 
 /* ---- nodes that are not connected ---------------------------------------------------------------------- */
 
+static void tell_news(const struct pubsub *p, const struct pubsub_name *n, struct slice node, enum pubsub_news news)
+{
+    if (n->own && p->on_news)
+        p->on_news(p->news_ctx, node, news);
+}
+
+void pubsub_listen_for_news(struct pubsub *p, void (*fn)(void *ctx, struct slice node, enum pubsub_news news), void *ctx)
+{
+    p->on_news = fn;
+    p->news_ctx = ctx;
+}
+
 /* Whether its connection was lost. Other gateways need not be connected to this one. */
 static bool is_lost(const struct pubsub *p, struct slice node)
 {
@@ -337,14 +371,25 @@ static bool is_lost(const struct pubsub *p, struct slice node)
 
 /* A node that others know as a member. It is dialled at once, whatever its backoff is. If it is connected already, its pg has
  * started since. If it was connected and is not any more, others hear what it broadcasts and we do not. */
-static void on_member(struct pubsub *p, const struct pubsub_name *n, struct slice node)
+static void on_member(struct pubsub *p, const struct pubsub_name *n, struct slice node, enum pubsub_news news)
 {
     struct dist_link *l = cluster_link(p->o.cluster, node);
     (void)cluster_want(p->o.cluster, node, !l);
-    if (l && !node_groups(p, n, node))
+    if (l && node_groups(p, n, node))
+        return;
+    if (l)
         pg_scope_link_up(p->scope, l);
     if (!l && is_lost(p, node))
         tell_watches(p, n, node, false);
+    tell_news(p, n, node, news);
+}
+
+static void on_report(struct pubsub *p, struct slice msg)
+{
+    struct slice group, node;
+    const struct pubsub_name *n = member_watch_read(msg, &group, &node) ? name_of_group(p, group) : NULL;
+    if (n && !slice_is(node, p->o.self->name))
+        on_member(p, n, node, PUBSUB_ANNOUNCED);
 }
 
 static void on_members(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -358,7 +403,7 @@ static void on_members(void *owner, uint64_t tag, enum call_outcome outcome, str
         return;
     for (; n > 0 && term_read_pid(&r, &pid) == BG_OK; n--)
         if (!slice_is(pid.node, name->of->o.self->name))
-            on_member(name->of, name, pid.node);
+            on_member(name->of, name, pid.node, PUBSUB_LISTED);
 }
 
 /* Other gateways are members, too, but have no pg to call. */
@@ -368,20 +413,106 @@ static bool can_be_asked(const struct pubsub *p, struct slice node)
     return l && !dist_link_is_hidden(l);
 }
 
-/* pg:get_members(Scope, Group) */
-static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node)
+/* pg:get_members(Scope, Group). False: fn will not be called. */
+static bool get_members(struct pubsub *p, struct slice node, const struct list *group, call_done_fn *fn, void *owner,
+                        uint64_t tag)
 {
-    const struct pubsub_group *g = container_of(n->groups.next, struct pubsub_group, node);
+    const struct pubsub_group *g = container_of(group, struct pubsub_group, node);
     if (!can_be_asked(p, node))
-        return;
+        return false;
     buf_reset(&p->out);
     term_put_list(&p->out, 2);
     term_put_atom(&p->out, SCOPE);
     term_put_atom_slice(&p->out, slice_make(g->text, g->len));
     term_put_nil(&p->out);
-    if (buf_ok(&p->out))
-        (void)remote_call(p->o.calls, node, CALL_REX, "pg", "get_members", buf_slice(&p->out), ANSWER_US, on_members, n, 0);
+    return buf_ok(&p->out) && remote_call(p->o.calls, node, CALL_REX, "pg", "get_members", buf_slice(&p->out), ANSWER_US, fn,
+                                          owner, tag) != HANDLE_NONE;
 }
+
+static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node)
+{
+    (void)get_members(p, node, n->groups.next, on_members, n, 0);
+}
+
+/* ---- nodes that have just become members ---------------------------------------------------------------- */
+
+static void on_confirmation(void *owner, uint64_t groups, enum call_outcome outcome, struct slice value);
+
+/* A node learns of our groups in their order, so it has us in all of them if it has us in the last. */
+static void ask_to_confirm(struct arrival *a)
+{
+    const struct pubsub_name *n = a->name;
+    a->tries++;
+    a->asking = get_members(n->of, slice_make(a->text, a->len), n->groups.prev, on_confirmation, a, n->groups_count);
+}
+
+static void settle(struct arrival *a)
+{
+    list_remove(&a->node);
+    tell_news(a->name->of, a->name, slice_make(a->text, a->len), PUBSUB_SETTLED);
+    free(a);
+}
+
+static bool lists_us(const struct pubsub *p, struct slice members)
+{
+    struct term_reader r = term_reader(members);
+    struct term_pid pid;
+    uint32_t n;
+    if (term_read_list(&r, &n) != BG_OK)
+        return false;
+    for (; n > 0 && term_read_pid(&r, &pid) == BG_OK; n--)
+        if (slice_is(pid.node, p->o.self->name))
+            return true;
+    return false;
+}
+
+static void on_confirmation(void *owner, uint64_t groups, enum call_outcome outcome, struct slice value)
+{
+    struct arrival *a = owner;
+    a->asking = false;
+    if (outcome != CALL_RETURN)
+        return;
+    if (groups == a->name->groups_count && lists_us(a->name->of, value))
+        settle(a);
+    else if (a->tries < QUICK_TRIES)
+        ask_to_confirm(a);
+}
+
+static void on_arrival(struct pubsub *p, struct pubsub_name *n, struct slice node)
+{
+    if (!can_be_asked(p, node))
+        return;
+    ask_for_members(p, n, node);
+    struct arrival *a = n->own ? calloc(1, sizeof(*a) + node.len) : NULL;
+    if (a) {
+        a->name = n;
+        a->len = node.len;
+        memcpy(a->text, node.ptr, node.len);
+        list_append(&p->arrivals, &a->node);
+        ask_to_confirm(a);
+    }
+    member_watch_start(&p->watch, cluster_link(p->o.cluster, node));
+}
+
+static void on_departure(struct pubsub *p, struct pubsub_name *n, struct slice node)
+{
+    n->left_us = p->o.timers->now_us;
+    for (struct list *it = p->arrivals.next; it != &p->arrivals; it = it->next) {
+        struct arrival *a = container_of(it, struct arrival, node);
+        if (a->name == n && slice_eq(slice_make(a->text, a->len), node)) {
+            remote_calls_forget(p->o.calls, a);
+            settle(a);
+            return;
+        }
+    }
+}
+
+bool pubsub_is_unsettled(const struct pubsub *p)
+{
+    return !list_empty(&p->arrivals);
+}
+
+/* ---- once a second -------------------------------------------------------------------------------------- */
 
 /* No member is left to tell us when the next one starts. So lost nodes are dialled in each round, whatever their
  * backoff is, and connected ones are greeted, whose PubSub may have started since (B-108). */
@@ -412,6 +543,11 @@ static void on_round(struct timer *t)
             ask_for_members(p, n, any);
         else if (n->left_us && p->o.timers->now_us - n->left_us < RETURN_US)
             look_for_return(p);
+    }
+    for (struct list *it = p->arrivals.next; it != &p->arrivals; it = it->next) {
+        struct arrival *a = container_of(it, struct arrival, node);
+        if (!a->asking)
+            ask_to_confirm(a);
     }
     if (timer_arm_in(p->o.timers, t, ROUND_US) != BG_OK)
         log_error("server", "no memory for a timer: members of PubSub are not looked for any more", "");
@@ -485,6 +621,9 @@ struct pubsub *pubsub_new(const struct pubsub_options *o, struct err *e)
         return NULL;
     }
     p->o = *o;
+    p->watch = (struct member_watch){.self = o->self, .scope = SCOPE};
+    member_watch_init(&p->watch, o->cluster, o->calls);
+    list_init(&p->arrivals);
     list_init(&p->names);
     list_init(&p->subscribers);
     list_init(&p->watches);
@@ -505,6 +644,12 @@ void pubsub_free(struct pubsub *p)
         return;
     timer_disarm(p->o.timers, &p->round);
     pg_scope_free(p->scope);
+    member_watch_fini(&p->watch);
+    for (struct list *it; (it = list_pop(&p->arrivals));) {
+        struct arrival *a = container_of(it, struct arrival, node);
+        remote_calls_forget(p->o.calls, a);
+        free(a);
+    }
     for (struct list *it; (it = list_pop(&p->names));)
         name_free(container_of(it, struct pubsub_name, node));
     for (struct list *it; (it = list_pop(&p->subscribers));)

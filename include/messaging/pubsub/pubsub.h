@@ -54,6 +54,17 @@ bool pubsub_send_to(struct pubsub *p, struct slice name, struct slice node, stru
 int pubsub_watch_nodes(struct pubsub *p, struct slice name, void (*fn)(void *ctx, struct slice node, bool up),
                        void *ctx) MUST_CHECK;
 
+/* What becomes known about members of the gateway's own PubSubs that do not send to it (B-110, B-111). */
+enum pubsub_news {
+    PUBSUB_ANNOUNCED, /* another member reports that the node has joined; it is no gateway */
+    PUBSUB_LISTED,    /* another member lists it, which is told each second; it may be a gateway */
+    PUBSUB_SETTLED    /* the node has confirmed that it sends to us, or has gone without doing so */
+};
+/* From now on fn hears such news. There is one listener. */
+void pubsub_listen_for_news(struct pubsub *p, void (*fn)(void *ctx, struct slice node, enum pubsub_news news), void *ctx);
+/* Whether a connected member of the gateway's own PubSubs has yet to confirm that it sends to us. */
+bool pubsub_is_unsettled(const struct pubsub *p);
+
 /* Walks the connected nodes that may be members of some PubSub: start with *pos = 0; false at the end. Sending is allowed
  * meanwhile. */
 bool pubsub_next_node(const struct pubsub *p, size_t *pos, struct slice *node);

@@ -189,10 +189,10 @@ static void what_clients_cannot_be_sent_is_counted(void **state)
 #define BROADCAST "'Elixir.Phoenix.PubSub',broadcast,['Elixir.MyApp.PubSub',<<\"\">>,"
 
 /* The next call of this that rex gets on l; answers it with value. */
-static void expect_call(const char *what, const char *value)
+static void expect_call_on(struct dist_link *l, const char *what, const char *value)
 {
     char *sent, tag[128];
-    while ((sent = fake_sent(world.l)) != NULL && !strstr(sent, what))
+    while ((sent = fake_sent(l)) != NULL && !strstr(sent, what))
         free(sent);
     if (!sent)
         fail_msg("no call of %s", what);
@@ -203,8 +203,13 @@ static void expect_call(const char *what, const char *value)
     }
     const char *from = strchr(strstr(sent, "{'$gen_call',{"), '>') + 2;
     slice_cstr(slice_make(from, strcspn(from, "}")), tag, sizeof(tag));
-    feed(textf("{2,'',%s}", calls_pid()), textf("{%s,%s}", tag, value));
+    feed_from(l, textf("{2,'',%s}", calls_pid()), textf("{%s,%s}", tag, value));
     free(sent);
+}
+
+static void expect_call(const char *what, const char *value)
+{
+    expect_call_on(world.l, what, value);
 }
 
 #define USER "#{u=>#{'__struct__'=>'Elixir.MyApp.User',id=>%d}}"
@@ -411,6 +416,10 @@ static void member_comes(const struct parts *p, struct dist_link *l)
     pubsub_link_up(p->pubsub, l);
     feed_from(l, textf("{2,'',%s}", scope),
               textf("{sync,<%s:9.0>,[{'Elixir.MyApp.PubSub.Adapter',[<%s:20.0>]}]}", l->node, l->node));
+    expect_said("missed;");
+    expect_call_on(l, "pg,get_members", "[]");
+    assert_true(topics.histories.missing); /* B-111 */
+    expect_call_on(l, "pg,get_members", "[<" GW ":1.1>]");
     expect_said("missed;");
     assert_false(topics.histories.missing);
 }

@@ -160,11 +160,11 @@ static void nodes_are_told_once_however_large_their_pool(void **state)
     pubsub_free(p);
 }
 
-/* The next call of ours that rex gets; answers it. */
+/* Answers the next call of ours that rex gets, passing over the start of a watcher. */
 static void expect_call(const char *what, const char *value)
 {
     char *sent, tag[128];
-    while ((sent = fake_sent(world.l)) && !strstr(sent, "$gen_call"))
+    while ((sent = fake_sent(world.l)) && (!strstr(sent, "$gen_call") || strstr(sent, "erl_scan")))
         free(sent);
     assert_non_null(sent);
     if (!strstr(sent, what))
@@ -184,6 +184,7 @@ static void nodes_that_a_member_knows_are_wanted(void **state)
     fake_cluster.wanted[0] = '\0';
     expect_call("pg,get_members,['Elixir.Phoenix.PubSub'," GROUP "']", "[" WORKER ",<web@h:3.0>,<" GW ":1.1>]");
     assert_string_equal(fake_cluster.wanted, "web@h");
+    expect_call("pg,get_members", "[<" GW ":1.1>]"); /* B-111 */
     timers_run(&world.timers, world.timers.now_us + 30000000, 0);
     expect_call("pg,get_members", "[<late@h:3.0>]");
     assert_string_equal(fake_cluster.wanted, "late@h");
@@ -200,9 +201,11 @@ static void a_node_is_asked_in_every_round_whatever_gateways_there_are(void **st
     node_has(p, 1);
     pubsub_link_up(p, two);
     feed_from(two, textf("{2,'',%s}", scope_pid()), "{sync,<gw2@h:9.0>,[{" GROUP "',[<gw2@h:20.0>]}]}");
+    expect_call("pg,get_members", "[]");
+    expect_call("pg,get_members", "[<" GW ":1.1>]"); /* B-111 */
     for (int round = 0; round < 30; round++) {
-        expect_call("pg,get_members", "[]");
         timers_run(&world.timers, world.timers.now_us + 1000000, 0);
+        expect_call("pg,get_members", "[]");
     }
     pubsub_free(p);
 }
@@ -263,9 +266,31 @@ static void a_lost_node_that_others_still_have_is_told_as_gone(void **state)
         fake_cluster.lost_us = (uint64_t)lost;
         expect_call("pg,get_members", "[" WORKER ",<web@h:3.0>]");
         expect_heard(lost ? " -web@h" : "");
+        if (!lost)
+            expect_call("pg,get_members", "[<" GW ":1.1>]"); /* B-111 */
         timers_run(&world.timers, world.timers.now_us + 1000000, 0);
     }
     fake_cluster.lost_us = 0;
+    pubsub_free(p);
+}
+
+/* B-110, B-111 */
+static void a_reported_member_is_wanted_and_a_new_one_has_to_confirm(void **state)
+{
+    (void)state;
+    struct pubsub *p = new_pubsub();
+    node_has(p, 1);
+    expect_call("pg,get_members", "[]");
+    expect_call("pg,get_members", "[" WORKER "]");
+    assert_true(pubsub_is_unsettled(p));
+    expect_call("pg,get_members", "[" WORKER ",<" GW ":1.1>]");
+    assert_false(pubsub_is_unsettled(p));
+    fake_cluster.wanted[0] = '\0';
+    feed("{6," WORKER ",''," GROUP "'}", "{member,'Elixir.Unknown.Adapter','job@h'}");
+    feed("{6," WORKER ",''," GROUP "'}", "{member," GROUP "',7}");
+    assert_string_equal(fake_cluster.wanted, "");
+    feed("{6," WORKER ",''," GROUP "'}", "{member," GROUP "_2','job@h'}");
+    assert_string_equal(fake_cluster.wanted, "job@h");
     pubsub_free(p);
 }
 
@@ -284,6 +309,7 @@ int main(void)
         TEST(a_connected_node_is_greeted_when_others_know_it_as_a_member),
         TEST(nodes_are_greeted_for_a_name_that_is_joined_later),
         TEST(a_lost_node_that_others_still_have_is_told_as_gone),
+        TEST(a_reported_member_is_wanted_and_a_new_one_has_to_confirm),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
