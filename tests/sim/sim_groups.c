@@ -569,6 +569,17 @@ static void event_link(struct groups *w)
 
 static void start_groups(struct groups *w, uint32_t i);
 
+/* The application's group ends with the last gateway that has it. */
+static bool is_known_elsewhere(struct groups *w, uint32_t group, uint32_t at)
+{
+    for (uint32_t i = 0; i < GATEWAYS; i++) {
+        const struct relay_group *g = relay_group(relay_groups_rules(w->rg[i]), group_id(group));
+        if (i != at && g && g->origin == RELAY_BY_APPLICATION)
+            return true;
+    }
+    return false;
+}
+
 /* A gateway is killed, and starts anew without links. What only it knew is gone. */
 static void event_restart(struct groups *w)
 {
@@ -587,7 +598,7 @@ static void event_restart(struct groups *w)
         if (c->open && c->gateway == at)
             close_channel(w, c);
     for (uint32_t group = 0; group < GROUPS; group++)
-        if (w->made_at[group] & (1u << at))
+        if ((w->made_at[group] & (1u << at)) || !is_known_elsewhere(w, group, at))
             w->made[group] = false;
     relay_groups_free(w->rg[at]);
     w->edge[at].phoenix.watches = 0;
