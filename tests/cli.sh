@@ -166,8 +166,10 @@ unit=$root/rel/beamgate.service
 expect "the unit's user can be given files" 1 '^$' grep -E '^(DynamicUser=yes|User=root)' "$unit"
 expect "a start that systemd waits for ends" 0 '^TimeoutStartSec=[0-9]+$' cat "$unit"
 expect "systemctl reload ends as beamgate ctl reload does" 0 '^ExecReload=[^ ]*beamgate ctl reload$' cat "$unit"
-expect "an installation waits for no start" 1 '^$' \
-    sh -c 'grep "systemctl.*start" "$1" | grep -v -e --no-block' sh "$root/rel/debian/postinst"
+expect "an installation waits for no start of the gateway" 1 '^$' \
+    sh -c 'grep "^[^\"]*systemctl.*start" "$1" | grep -v -e --no-block -e "start beamgate-check.service"' \
+    sh "$root/rel/debian/postinst"
+expect "and its check of the configuration ends" 0 'Type=oneshot.nTimeoutStartSec=[0-9]+' cat "$root/rel/debian/postinst"
 if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
     caps=-all$(sed -n 's/^AmbientCapabilities=CAP_/,+/p' "$unit" | tr '[:upper:]' '[:lower:]')
     mkdir "$tmp/unit" "$tmp/unit/state"
