@@ -216,10 +216,12 @@ void gate_leave(struct gate *g, struct client_source *from, uint64_t now_us)
 
 static struct gate_user *user_new(struct gate *g, struct slice id)
 {
-    struct gate_user *u = calloc(1, sizeof(*u) + id.len);
+    assert_always(id.len <= UINT16_MAX);
+    size_t size = offsetof(struct gate_user, id) + id.len; /* the id begins in the padding: every client may have one */
+    struct gate_user *u = calloc(1, size > sizeof(*u) ? size : sizeof(*u));
     if (!u)
         return NULL;
-    u->len = (uint32_t)id.len;
+    u->len = (uint16_t)id.len;
     memcpy(u->id, id.ptr, id.len);
     asker_init(&u->asker, hash_bytes(id.ptr, id.len), true);
     if (map_put(&g->users, slice_make(u->id, u->len), u) != BG_OK) {

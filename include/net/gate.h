@@ -15,10 +15,10 @@ struct gate;
 
 /* A user with at least one socket, or one hold. */
 struct gate_user {
+    struct asker asker;
     uint32_t sockets;
     uint32_t holds;
-    uint32_t len;
-    struct asker asker;
+    uint16_t len;
     char id[];
 };
 
@@ -53,7 +53,7 @@ struct gate_address *gate_address_of(struct token_bucket *bytes);
 void gate_leave(struct gate *g, struct client_source *from, uint64_t now_us);
 
 /* A socket of a user opens; ip is for the log. The user lives until as many gate_user_leave(). NULL: refused, counted
- * and logged. */
+ * and logged. id has at most UINT16_MAX bytes. */
 struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice ip) MUST_CHECK;
 /* NULL is fine. */
 void gate_user_leave(struct gate *g, struct gate_user *u);
