@@ -7,7 +7,7 @@ const crypto = require("node:crypto");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { chromium } = require("playwright-core");
-const { Run, config, eventually, freePort, patience } = require("./harness");
+const { Run, atLast, config, eventually, freePort, patience } = require("./harness");
 
 const FLAGS = (
   "--headless --no-sandbox --disable-gpu --disable-quic --no-first-run --disable-background-networking " +
@@ -36,7 +36,7 @@ before(async () => {
     args: FLAGS,
     timeout: patience(60000),
   });
-  context.setDefaultTimeout(patience(15000));
+  context.setDefaultTimeout(atLast(15000));
   page = await context.newPage();
   page.on("console", (m) => m.type() === "error" && errors.push(m.text()));
   page.on("pageerror", (e) => errors.push(e.message));
@@ -225,9 +225,11 @@ describe("on the port for operators", () => {
     await eventually(async () => /svc@127.0.0.1/.test(await at("live").innerText()), "nodes");
     assert.match(await at("live").innerText(), /1\nClients[^]*Memory/);
     await at("tab-calls").click();
-    const busy = setInterval(() => page.evaluate(() => document.getElementById("send").click()).catch(() => {}), 50);
     await at("tab-live").click();
-    await eventually(async () => /user_service · add/.test(await at("live").innerText()), "functions").finally(() => clearInterval(busy));
+    await eventually(async () => {
+      await page.evaluate(() => document.getElementById("send").click());
+      return /user_service · add/.test(await at("live").innerText());
+    }, "functions");
     await picture("live");
   });
 

@@ -205,7 +205,7 @@ describe("clients over TLS", () => {
   it("one that only pings is not idle; one that says nothing is", async () => {
     const pinging = await open(wss("vsn=2.0.0", "short"));
     const silent = await open(wss("vsn=2.0.0", "short"));
-    const timer = setInterval(() => pinging.ws.ping(), 200);
+    const timer = setInterval(() => pinging.ws.ping(), 200).unref();
     assert.equal((await within(patience(8000), silent.closed, "end of the silent one")).code, 1002);
     await sleep(patience(1500));
     clearInterval(timer);
@@ -415,7 +415,7 @@ requests: {max_in_flight_per_client: 100000}
     slow.on("close", () => (ended = true));
     const timer = setInterval(() => {
       for (let i = 0; i < 8; i++) slow.read(16384) ?? slow.read();
-    }, 100);
+    }, 100).unref();
     const closed = () => own.metric("client_slow_closed_total");
     await eventually(async () => (await closed()) === 1, "the one that takes nothing is closed");
     await sleep(patience(4000)); // more than twice its time
