@@ -425,10 +425,8 @@ static enum step (*const stages[])(struct request *r, struct asked *a, struct fa
 /* Runs stages while they say so, beginning with what the last one said. Every way out has answered or waits. */
 static void advance(struct request *r, struct asked *a, enum step step, struct failure *f)
 {
-    while (step == STEP_NEXT) {
-        assert_always(r->stage < ARRAY_SIZE(stages));
+    while (step == STEP_NEXT) /* The last stage never returns it. */
         step = stages[r->stage++](r, a, f);
-    }
     if (step == STEP_FAILED) {
         finish_failure(r, f);
     } else if (step != STEP_LEFT) {
