@@ -14,6 +14,7 @@
 #include <openssl/hmac.h>
 #include <openssl/rsa.h>
 
+#include "base/text.h"
 #include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/transcode.h"
@@ -93,13 +94,8 @@ static int read_object(struct slice part, struct buf *scratch, struct slice *obj
 
 static bool member(struct slice object, const char *name, struct slice *value)
 {
-    struct json_iter it;
-    struct slice key;
-    json_iter_init(&it, object);
-    while (json_iter_next(&it, &key, value))
-        if (json_string_is(key, slice_str(name)))
-            return true;
-    return false;
+    *value = json_member(object, slice_str(name));
+    return value->ptr != NULL;
 }
 
 /* Whether the token may be one of this key's. kid.ptr NULL: it names none. */
@@ -189,13 +185,10 @@ static enum token_verdict check_claims(const struct jwt_rules *rules, struct sli
 /* Three parts with two dots. */
 static bool split(struct slice token, struct slice part[3])
 {
-    const char *end = slice_end(token);
     for (int i = 0; i < 3; i++) {
-        const char *dot = token.len ? memchr(token.ptr, '.', token.len) : NULL;
-        if (!dot != (i == 2))
+        part[i] = slice_split(&token, '.');
+        if (!token.ptr != (i == 2))
             return false;
-        part[i] = slice_make(token.ptr, dot ? (size_t)(dot - token.ptr) : token.len);
-        token = dot ? slice_make(dot + 1, (size_t)(end - dot - 1)) : SLICE_NONE;
     }
     return true;
 }

@@ -13,6 +13,7 @@
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 
+#include "base/text.h"
 #include "codec/base64.h"
 
 enum { TAG = 16, GCM_IV = 12, XCHACHA_NONCE = 24, HCHACHA_NONCE = 16, CHACHA_KEY = 32, CEK_MAX = 32, GCM_PARTS = 4 };
@@ -133,11 +134,9 @@ static bool split_gcm(struct slice text, struct buf *all, struct slice part[GCM_
 {
     size_t end[GCM_PARTS];
     for (int i = 0; i < GCM_PARTS; i++) {
-        const char *dot = text.len ? memchr(text.ptr, '.', text.len) : NULL;
-        if (!dot != (i == GCM_PARTS - 1))
+        struct slice one = slice_split(&text, '.');
+        if (!text.ptr != (i == GCM_PARTS - 1))
             return false;
-        struct slice one = slice_make(text.ptr, dot ? (size_t)(dot - text.ptr) : text.len);
-        text = dot ? slice_make(dot + 1, text.len - one.len - 1) : SLICE_NONE;
         if (base64_decode(one, all) != BG_OK)
             return false;
         end[i] = all->len;
@@ -187,15 +186,6 @@ out:
     return v;
 }
 
-static bool take_prefix(struct slice *token, const char *prefix)
-{
-    size_t n = strlen(prefix);
-    if (token->len < n || memcmp(token->ptr, prefix, n) != 0)
-        return false;
-    *token = slice_make(token->ptr + n, token->len - n);
-    return true;
-}
-
 enum token_verdict phoenix_token_decrypt(const struct phoenix_key *key, struct slice token, uint64_t now_ms,
                                          uint32_t max_age_s, struct buf *scratch, struct slice *data)
 {
@@ -203,9 +193,9 @@ enum token_verdict phoenix_token_decrypt(const struct phoenix_key *key, struct s
     buf_reset(scratch);
     if (token.len > TOKEN_MAX)
         return TOKEN_MALFORMED;
-    if (take_prefix(&token, xcp_prefix))
+    if (slice_take(&token, slice_str(xcp_prefix)))
         v = open_xcp(key, token, scratch);
-    else if (take_prefix(&token, gcm_prefix))
+    else if (slice_take(&token, slice_str(gcm_prefix)))
         v = open_gcm(key, token, scratch);
     return v == TOKEN_OK ? phoenix_token_payload(buf_slice(scratch), now_ms, max_age_s, data) : v;
 }

@@ -23,29 +23,13 @@ const char *token_verdict_text(enum token_verdict v)
     return text[v];
 }
 
-/* Keys are atoms or binaries: %{user_id: 1} and %{"user_id" => 1} are both common. */
-static bool find_key(struct slice map, struct slice key, struct slice *value)
-{
-    struct term_reader r = term_reader(map);
-    struct slice k, text;
-    uint32_t n;
-    if (term_read_map(&r, &n) != BG_OK)
-        return false;
-    for (uint32_t i = 0; i < n; i++) {
-        if (term_skip(&r, &k) != BG_OK || term_skip(&r, value) != BG_OK)
-            return false;
-        if (term_text(k, &text) && slice_eq(text, key))
-            return true;
-    }
-    return false;
-}
-
 bool token_find(struct slice term, const char *path, struct slice *value)
 {
     *value = term;
     for (int i = 0; path && *path; i++) {
         size_t n = strcspn(path, ".");
-        if (i == TOKEN_PATH_PARTS_MAX || !find_key(*value, slice_make(path, n), value))
+        /* Keys are atoms or binaries: %{user_id: 1} and %{"user_id" => 1} are both common. */
+        if (i == TOKEN_PATH_PARTS_MAX || !term_map_find(*value, slice_make(path, n), value))
             return false;
         path += path[n] ? n + 1 : n;
     }

@@ -1,16 +1,8 @@
 /* baggage.c: see baggage.h. */
 #include "codec/baggage.h"
 
+#include "base/text.h"
 #include "codec/http_head.h"
-
-/* What is before the first c, or all; *rest is what is behind it. */
-static struct slice cut(struct slice text, char c, struct slice *rest)
-{
-    const char *at = text.len ? memchr(text.ptr, c, text.len) : NULL;
-    size_t n = at ? (size_t)(at - text.ptr) : text.len;
-    *rest = at ? slice_make(at + 1, text.len - n - 1) : SLICE_NONE;
-    return slice_make(text.ptr, n);
-}
 
 static struct slice trim(struct slice s)
 {
@@ -33,24 +25,20 @@ static bool is_key(struct slice s)
 static int decode(struct slice text, struct buf *out)
 {
     for (;;) {
-        struct slice rest, piece = cut(text, '+', &rest);
-        int rc = http_url_decode(piece, out);
-        if (rc != BG_OK || piece.len == text.len)
+        int rc = http_url_decode(slice_split(&text, '+'), out);
+        if (rc != BG_OK || !text.ptr)
             return rc;
         buf_putc(out, '+');
-        text = rest;
     }
 }
 
 int baggage_next(struct slice *text, struct slice *key, struct buf *value)
 {
-    struct slice rest, written, pair = cut(*text, ',', &rest);
     if (!text->len)
         return BG_EGONE;
-    bool has_value = memchr(pair.ptr, '=', pair.len) != NULL;
-    *key = trim(cut(pair, '=', &written));
-    *text = rest;
-    return has_value && is_key(*key) ? decode(trim(written), value) : BG_EINVAL;
+    struct slice written = slice_split(text, ',');
+    *key = trim(slice_split(&written, '='));
+    return written.ptr && is_key(*key) ? decode(trim(written), value) : BG_EINVAL;
 }
 
 bool baggage_get(struct slice text, struct slice key, struct buf *value)

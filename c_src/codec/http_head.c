@@ -8,6 +8,7 @@
 
 #include <strings.h>
 
+#include "base/text.h"
 #include "codec/json.h"
 
 enum { METHOD_MAX = 16 };
@@ -46,11 +47,6 @@ struct slice http_path_part(struct slice *path)
     struct slice part = slice_make(path->ptr, slash ? (size_t)(slash - path->ptr) : path->len);
     *path = slice_make(path->ptr + part.len, path->len - part.len);
     return part;
-}
-
-static bool same_word(struct slice s, const char *word)
-{
-    return s.len == strlen(word) && strncasecmp(s.ptr, word, s.len) == 0;
 }
 
 /* Cuts s at the first c: returns what is before and leaves what is behind in *rest. False when there is none. */
@@ -197,7 +193,7 @@ bool http_header_next(const struct http_head *h, const char *name, uint32_t *pos
 {
     while (*pos < h->headers_count) {
         const struct http_header *header = &h->headers[(*pos)++];
-        if (!same_word(header->name, name))
+        if (!slice_eq_nocase(header->name, slice_str(name)))
             continue;
         *value = header->value;
         return true;
@@ -209,11 +205,11 @@ static bool list_has(struct slice list, const char *token)
 {
     struct slice element, rest;
     while (cut(list, ',', &element, &rest)) {
-        if (same_word(http_trim(element), token))
+        if (slice_eq_nocase(http_trim(element), slice_str(token)))
             return true;
         list = rest;
     }
-    return same_word(http_trim(list), token);
+    return slice_eq_nocase(http_trim(list), slice_str(token));
 }
 
 bool http_header_has(const struct http_head *h, const char *name, const char *token)

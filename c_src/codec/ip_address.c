@@ -9,6 +9,8 @@
 #include <arpa/inet.h>
 #include <netinet/in.h>
 
+#include "base/text.h"
+
 enum { MAPPED = 12, MAPPED_BITS = 96, ALL_BITS = 128 };
 
 static const uint8_t mapped_prefix[MAPPED] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
@@ -50,20 +52,6 @@ bool ip_is_v4(const struct ip_address *a)
     return memcmp(a->bytes, mapped_prefix, MAPPED) == 0;
 }
 
-/* One to three digits, no leading zero; at most `most`. */
-static int parse_bits(struct slice text, unsigned most, unsigned *bits)
-{
-    *bits = 0;
-    if (text.len == 0 || text.len > 3 || (text.ptr[0] == '0' && text.len > 1))
-        return BG_EINVAL;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.ptr[i] < '0' || text.ptr[i] > '9')
-            return BG_EINVAL;
-        *bits = *bits * 10 + (unsigned)(text.ptr[i] - '0');
-    }
-    return *bits <= most ? BG_OK : BG_EINVAL;
-}
-
 /* The mask of byte i in a prefix of so many bits. */
 static uint8_t mask_at(unsigned bits, unsigned i)
 {
@@ -81,7 +69,7 @@ int ip_range_parse(struct slice text, struct ip_range *r)
     /* Dotted text only: ::ffff:0:0/96 is written, and counted, as IPv6. */
     bool dotted = ip_is_v4(&r->base) && !memchr(text.ptr, ':', n);
     unsigned most = dotted ? ALL_BITS - MAPPED_BITS : ALL_BITS, bits = most;
-    if (slash && parse_bits(slice_make(slash + 1, text.len - n - 1), most, &bits) != BG_OK)
+    if (slash && !slice_decimal(slice_drop(text, n + 1), (uint16_t)most, &bits))
         return BG_EINVAL;
     r->bits = (uint8_t)(dotted ? bits + MAPPED_BITS : bits);
     for (unsigned i = 0; i < sizeof(r->base.bytes); i++)

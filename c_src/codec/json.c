@@ -688,3 +688,13 @@ bool json_iter_next(struct json_iter *it, struct slice *raw_key, struct slice *r
     it->p = p;
     return from < end;
 }
+
+struct slice json_member(struct slice raw_object, struct slice name)
+{
+    struct json_iter it;
+    struct slice key, value;
+    for (json_iter_init(&it, raw_object); json_iter_next(&it, &key, &value);)
+        if (json_string_is(key, name))
+            return value;
+    return SLICE_NONE;
+}

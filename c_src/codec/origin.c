@@ -9,7 +9,7 @@
  */
 #include "codec/origin.h"
 
-#include <strings.h>
+#include "base/text.h"
 
 static bool host_char(char c)
 {
@@ -22,22 +22,12 @@ static bool address_char(char c)
     return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F') || c == ':' || c == '.';
 }
 
-static struct slice drop(struct slice s, size_t n)
-{
-    return slice_make(s.ptr + n, s.len - n);
-}
-
 static size_t span(struct slice s, bool (*is)(char c))
 {
     size_t n = 0;
     while (n < s.len && is(s.ptr[n]))
         n++;
     return n;
-}
-
-static bool same_text(struct slice a, struct slice b)
-{
-    return a.len == b.len && (a.len == 0 || strncasecmp(a.ptr, b.ptr, a.len) == 0);
 }
 
 /* ":" and 1 to 5 digits up to the end; an empty text is no port. */
@@ -63,16 +53,16 @@ static int take_port(struct slice rest, uint16_t *port)
 static int take_authority(struct slice text, struct origin *o)
 {
     if (text.len && text.ptr[0] == '[') {
-        struct slice rest = drop(text, 1);
+        struct slice rest = slice_drop(text, 1);
         size_t n = span(rest, address_char);
         if (n == 0 || n == rest.len || rest.ptr[n] != ']')
             return BG_EINVAL;
         o->host = slice_make(rest.ptr, n);
-        return take_port(drop(rest, n + 1), &o->port);
+        return take_port(slice_drop(rest, n + 1), &o->port);
     }
     size_t n = span(text, host_char);
     o->host = slice_make(text.ptr, n);
-    return n ? take_port(drop(text, n), &o->port) : BG_EINVAL;
+    return n ? take_port(slice_drop(text, n), &o->port) : BG_EINVAL;
 }
 
 static uint16_t port_of_scheme(struct slice scheme)
@@ -82,7 +72,7 @@ static uint16_t port_of_scheme(struct slice scheme)
         uint16_t port;
     } known[] = {{"http", 80}, {"ws", 80}, {"https", 443}, {"wss", 443}};
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
-        if (same_text(scheme, slice_str(known[i].scheme)))
+        if (slice_eq_nocase(scheme, slice_str(known[i].scheme)))
             return known[i].port;
     return 0;
 }
@@ -98,11 +88,11 @@ int origin_parse(struct slice text, struct origin *o)
     if (text.len > ORIGIN_MAX)
         return BG_EINVAL;
     size_t n = span(text, scheme_char);
-    struct slice rest = drop(text, n);
+    struct slice rest = slice_drop(text, n);
     if (n == 0 || rest.len < 3 || memcmp(rest.ptr, "://", 3) != 0)
         return BG_EINVAL;
     o->scheme = slice_make(text.ptr, n);
-    int rc = take_authority(drop(rest, 3), o);
+    int rc = take_authority(slice_drop(rest, 3), o);
     if (rc == BG_OK && !o->port)
         o->port = port_of_scheme(o->scheme);
     return rc;
@@ -122,14 +112,14 @@ int origin_parse_pattern(struct slice text, struct origin *o)
     size_t n = span(text, scheme_char);
     if (n && n < text.len && text.ptr[n] == ':') {
         scheme = slice_make(text.ptr, n);
-        rest = drop(text, n + 1);
+        rest = slice_drop(text, n + 1);
     }
     if (text.len > ORIGIN_MAX || rest.len < 3 || memcmp(rest.ptr, "//", 2) != 0)
         return BG_EINVAL;
-    rest = drop(rest, 2);
+    rest = slice_drop(rest, 2);
     bool below = rest.len > 2 && rest.ptr[0] == '*' && rest.ptr[1] == '.';
     if (below)
-        rest = drop(rest, 1);
+        rest = slice_drop(rest, 1);
     if ((rest.ptr[0] == '.') != below || (below && (rest.len < 2 || rest.ptr[1] == '.')))
         return BG_EINVAL;
     int rc = take_authority(rest, o);
@@ -141,27 +131,27 @@ int origin_parse_pattern(struct slice text, struct origin *o)
 
 bool origin_same_host(const struct origin *a, const struct origin *b)
 {
-    return a->host.len && same_text(a->host, b->host);
+    return a->host.len && slice_eq_nocase(a->host, b->host);
 }
 
 /* A pattern's host that begins with a dot stands for what ends in it. */
 static bool host_matches(struct slice host, struct slice pattern)
 {
     if (pattern.ptr[0] != '.')
-        return same_text(host, pattern);
-    return host.len > pattern.len && same_text(drop(host, host.len - pattern.len), pattern);
+        return slice_eq_nocase(host, pattern);
+    return host.len > pattern.len && slice_eq_nocase(slice_drop(host, host.len - pattern.len), pattern);
 }
 
 bool origin_matches(const struct origin *o, const struct origin *pattern)
 {
     return pattern->host.len && host_matches(o->host, pattern->host) &&
-           (!pattern->scheme.len || same_text(o->scheme, pattern->scheme)) &&
+           (!pattern->scheme.len || slice_eq_nocase(o->scheme, pattern->scheme)) &&
            (!pattern->port || o->port == pattern->port);
 }
 
 bool origin_matches_connection(const struct origin *o, const struct origin *host, bool tls)
 {
     struct slice scheme = tls ? SLICE_LIT("https") : SLICE_LIT("http");
-    return origin_same_host(o, host) && same_text(o->scheme, scheme) &&
+    return origin_same_host(o, host) && slice_eq_nocase(o->scheme, scheme) &&
            o->port == (host->port ? host->port : port_of_scheme(scheme));
 }

@@ -5,6 +5,8 @@
 
 #include <openssl/hmac.h>
 
+#include "codec/traceparent.h"
+
 static const struct slice beginning = SLICE_LIT("bglp-");
 
 static void put_hex(struct buf *out, const uint8_t *bytes, size_t n)
@@ -14,18 +16,6 @@ static void put_hex(struct buf *out, const uint8_t *bytes, size_t n)
         buf_putc(out, digits[bytes[i] >> 4]);
         buf_putc(out, digits[bytes[i] & 15]);
     }
-}
-
-static int take_hex(const char **p, uint8_t *bytes, size_t n)
-{
-    for (size_t i = 0; i < 2 * n; i++) {
-        char c = *(*p)++;
-        int digit = c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-        if (digit < 0)
-            return BG_EINVAL;
-        bytes[i / 2] = (uint8_t)(i % 2 ? bytes[i / 2] | digit : digit << 4);
-    }
-    return BG_OK;
 }
 
 /* HMAC-SHA256 of both parts, cut to n bytes. All zero, which no token is signed with, when OpenSSL has no memory. */
@@ -80,8 +70,8 @@ int poll_token_parse(struct slice text, struct poll_token *t)
     uint8_t numbers[16];
     const char *p = text.ptr + beginning.len;
     if (text.len != POLL_TOKEN_LEN || memcmp(text.ptr, beginning.ptr, beginning.len) != 0 ||
-        take_hex(&p, numbers, sizeof(numbers)) != BG_OK || take_hex(&p, t->secret, sizeof(t->secret)) != BG_OK ||
-        take_hex(&p, t->mac, sizeof(t->mac)) != BG_OK)
+        !hex_read(p, numbers, sizeof(numbers)) || !hex_read(p + 2 * sizeof(numbers), t->secret, sizeof(t->secret)) ||
+        !hex_read(p + 2 * (sizeof(numbers) + sizeof(t->secret)), t->mac, sizeof(t->mac)))
         return BG_EINVAL;
     t->gateway = get_be64(numbers);
     t->session = get_be64(numbers + 8);

@@ -4,6 +4,8 @@
  */
 #include "codec/position.h"
 
+#include "base/text.h"
+
 enum { BITS = 5, NUMBER_MAX = 13 /* digits of 64 bits */ };
 static const char digits[] = "0123456789abcdefghijkmnpqrstuvwx";
 
@@ -42,16 +44,9 @@ static bool take_number(struct slice *s, uint64_t *n)
     return i > 0;
 }
 
-static bool take_colon(struct slice *s)
-{
-    if (s->len == 0 || s->ptr[0] != ':')
-        return false;
-    *s = slice_make(s->ptr + 1, s->len - 1);
-    return true;
-}
-
 bool position_read(struct slice text, struct position *p)
 {
-    return take_number(&text, &p->epoch) && take_colon(&text) && take_number(&text, &p->number) && take_colon(&text) &&
-           take_number(&text, &p->hash) && text.len == 0;
+    const struct slice colon = SLICE_LIT(":");
+    return take_number(&text, &p->epoch) && slice_take(&text, colon) && take_number(&text, &p->number) &&
+           slice_take(&text, colon) && take_number(&text, &p->hash) && text.len == 0;
 }

@@ -9,6 +9,7 @@
 #include "codec/proxy_header.h"
 
 #include "base/buf.h"
+#include "base/text.h"
 
 enum {
     V1_MAX = 107,
@@ -25,35 +26,19 @@ static const char v2_start[] = "\r\n\r\n\0\r\nQUIT\n";
 
 /* --- version 1 ---------------------------------------------------------------------------------------------------- */
 
-/* The word up to the next blank, or to the end. */
-static struct slice take_word(struct slice *line)
-{
-    const char *blank = line->len ? memchr(line->ptr, ' ', line->len) : NULL;
-    struct slice word = slice_make(line->ptr, blank ? (size_t)(blank - line->ptr) : line->len);
-    *line = blank ? slice_make(blank + 1, line->len - word.len - 1) : SLICE_NONE;
-    return word;
-}
-
 static int take_port(struct slice *line, uint16_t *port)
 {
-    struct slice word = take_word(line);
-    uint32_t v = 0;
-    if (word.len == 0 || word.len > 5 || (word.ptr[0] == '0' && word.len > 1))
-        return BG_EINVAL;
-    for (size_t i = 0; i < word.len; i++) {
-        if (word.ptr[i] < '0' || word.ptr[i] > '9')
-            return BG_EINVAL;
-        v = v * 10 + (uint32_t)(word.ptr[i] - '0');
-    }
+    unsigned v;
+    bool ok = slice_decimal(slice_split(line, ' '), UINT16_MAX, &v);
     *port = (uint16_t)v;
-    return v <= UINT16_MAX ? BG_OK : BG_EINVAL;
+    return ok ? BG_OK : BG_EINVAL;
 }
 
 /* By its form and not by what it stands for: a proxy whose socket is for both families writes ::ffff:1.2.3.4 as
  * TCP6. */
 static int take_address(struct slice *line, bool v4, struct ip_address *a)
 {
-    struct slice word = take_word(line);
+    struct slice word = slice_split(line, ' ');
     bool colons = word.len && memchr(word.ptr, ':', word.len);
     return colons != v4 ? ip_parse(word, a) : BG_EINVAL;
 }
@@ -64,7 +49,7 @@ static int read_v1(struct slice line, struct proxy_header *h)
     struct ip_address to;
     uint16_t to_port;
     struct slice rest = slice_make(line.ptr + sizeof(v1_start) - 1, line.len - (sizeof(v1_start) - 1));
-    struct slice family = take_word(&rest);
+    struct slice family = slice_split(&rest, ' ');
     if (slice_is(family, "UNKNOWN"))
         return BG_OK;
     bool v4 = slice_is(family, "TCP4");

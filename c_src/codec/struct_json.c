@@ -27,8 +27,7 @@ static bool field_int(struct slice map, const char *name, int64_t min, int64_t m
     int64_t n;
     if (!term_map_get(map, name, &value))
         return false;
-    struct term_reader r = term_reader(value);
-    if (term_read_int(&r, &n) || n < min || n > max)
+    if (!term_as_int(value, &n) || n < min || n > max)
         return false;
     *v = (int)n;
     return true;
@@ -75,11 +74,10 @@ static bool fraction_text(struct slice map, struct clock_text *t)
 {
     struct slice value;
     int64_t us, precision;
-    uint32_t arity;
     if (!term_map_get(map, "microsecond", &value))
         return false;
     struct term_reader r = term_reader(value);
-    if (term_read_tuple(&r, &arity) || arity != 2 || term_read_int(&r, &us) || term_read_int(&r, &precision))
+    if (!term_read_tuple_of(&r, 2) || term_read_int(&r, &us) || term_read_int(&r, &precision))
         return false;
     if (us < 0 || us > 999999 || precision < 0 || precision > 6)
         return false;

@@ -403,6 +403,58 @@ bool term_map_get(struct slice map, const char *atom_key, struct slice *value)
     return false;
 }
 
+bool term_read_tuple_of(struct term_reader *r, uint32_t arity)
+{
+    uint32_t n;
+    return term_read_tuple(r, &n) == BG_OK && n == arity;
+}
+
+bool term_read_tagged_of(struct term_reader *r, const char *tag, uint32_t arity)
+{
+    uint32_t n;
+    return term_read_tagged(r, tag, &n) == BG_OK && n == arity;
+}
+
+bool term_as_atom(struct slice term, struct slice *text)
+{
+    struct term_reader r = term_reader(term);
+    return term_read_atom(&r, text) == BG_OK;
+}
+
+bool term_as_binary(struct slice term, struct slice *bytes)
+{
+    struct term_reader r = term_reader(term);
+    return term_read_binary(&r, bytes) == BG_OK;
+}
+
+bool term_as_int(struct slice term, int64_t *v)
+{
+    struct term_reader r = term_reader(term);
+    return term_read_int(&r, v) == BG_OK;
+}
+
+bool term_as_pair(struct slice term, const char *tag, struct slice *value)
+{
+    struct term_reader r = term_reader(term);
+    return term_read_tagged_of(&r, tag, 2) && term_skip(&r, value) == BG_OK;
+}
+
+bool term_map_find(struct slice map, struct slice key, struct slice *value)
+{
+    struct term_reader r = term_reader(map);
+    struct slice k, text;
+    uint32_t n;
+    if (term_read_map(&r, &n) != BG_OK)
+        return false;
+    for (uint32_t i = 0; i < n; i++) {
+        if (term_skip(&r, &k) != BG_OK || term_skip(&r, value) != BG_OK)
+            return false;
+        if (term_text(k, &text) && slice_eq(text, key))
+            return true;
+    }
+    return false;
+}
+
 bool term_is_atom_slice(struct slice term, struct slice name)
 {
     struct term_reader r = term_reader(term);
@@ -560,6 +612,12 @@ void term_put_tuple(struct buf *b, uint32_t arity)
     uint8_t *p = put_tag(b, TAG_SMALL_TUPLE, 1);
     if (p)
         *p = (uint8_t)arity;
+}
+
+void term_put_tagged(struct buf *b, const char *tag, uint32_t arity)
+{
+    term_put_tuple(b, arity);
+    term_put_atom(b, tag);
 }
 
 void term_put_nil(struct buf *b)

@@ -10,6 +10,7 @@
  */
 #include <stdio.h>
 
+#include "base/text.h"
 #include "bigint.h"
 #include "codec/json.h"
 #include "struct_json.h"
@@ -185,10 +186,7 @@ static bool is_operator(struct slice s)
         "<=", "<>",  "<|>", "<~", "<~>", "=",   "==",   "===", "=~",  ">",   ">=",  ">>>",  "@",
         "^",  "^^^", "{}",  "|",  "|>",  "||",  "|||",  "~>",  "~>>", "~~~", ".",
     };
-    for (size_t i = 0; i < ARRAY_SIZE(operators); i++)
-        if (slice_is(s, operators[i]))
-            return true;
-    return false;
+    return slice_among(s, operators, ARRAY_SIZE(operators));
 }
 
 /* Foo.Bar behind "Elixir.": words that begin with a capital. */
@@ -422,9 +420,7 @@ static struct frame *push(struct inspector *in, enum frame_kind kind, uint64_t l
 static bool skip_keyword(struct term_reader *r)
 {
     struct slice key, value;
-    uint32_t arity;
-    return term_read_tuple(r, &arity) == BG_OK && arity == 2 && take_atom(r, &key) && !begins_as_alias(key) &&
-           term_skip(r, &value) == BG_OK;
+    return term_read_tuple_of(r, 2) && take_atom(r, &key) && !begins_as_alias(key) && term_skip(r, &value) == BG_OK;
 }
 
 /* The list's elements, with r behind its head; it is proper too. */
@@ -570,8 +566,7 @@ static bool put_range(struct inspector *in, struct slice whole)
     for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
         struct slice field = SLICE_NONE;
         bool found = term_map_get(whole, names[i], &field);
-        struct term_reader r = term_reader(field);
-        if (found ? term_read_int(&r, &v[i]) != BG_OK : i < 2)
+        if (found ? !term_as_int(field, &v[i]) : i < 2)
             return false;
     }
     buf_printf(in->out, "%lld..%lld", (long long)v[0], (long long)v[1]);

@@ -121,8 +121,7 @@ uint32_t pairs_without(struct buf *b, struct slice map, const char *const *keys,
 
 void prop_key(struct buf *b, const char *key)
 {
-    term_put_tuple(b, 2);
-    term_put_atom(b, key);
+    term_put_tagged(b, key, 2);
 }
 
 void prop_uint(struct buf *b, const char *key, uint64_t v)

@@ -557,8 +557,7 @@ static int put_foreign_key(struct decoder *d, bool comma)
     if (!s || term_skip(&d->r, &whole))
         return fail(d, "a map key that is neither text nor number");
     if (!s->known) {
-        term_put_tuple(&s->found, 2);
-        term_put_atom(&s->found, "key");
+        term_put_tagged(&s->found, "key", 2);
         buf_add_slice(&s->found, whole);
         s->count++;
         return BG_OK;

@@ -9,8 +9,7 @@ static int digit(char c)
     return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* False when a digit is none. */
-static bool read_hex(const char *text, uint8_t *bytes, size_t n)
+bool hex_read(const char *text, uint8_t *bytes, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         int high = digit(text[2 * i]), low = digit(text[2 * i + 1]);
@@ -34,9 +33,9 @@ int traceparent_parse(struct slice text, struct trace_context *c)
     struct trace_context read;
     uint8_t version, flags;
     if (text.len < TRACEPARENT_LEN || text.ptr[TRACE_AT - 1] != '-' || text.ptr[SPAN_AT - 1] != '-' ||
-        text.ptr[FLAGS_AT - 1] != '-' || !read_hex(text.ptr, &version, 1) || version == 0xff ||
-        !read_hex(text.ptr + TRACE_AT, read.trace_id, TRACE_ID_BYTES) ||
-        !read_hex(text.ptr + SPAN_AT, read.span_id, SPAN_ID_BYTES) || !read_hex(text.ptr + FLAGS_AT, &flags, 1))
+        text.ptr[FLAGS_AT - 1] != '-' || !hex_read(text.ptr, &version, 1) || version == 0xff ||
+        !hex_read(text.ptr + TRACE_AT, read.trace_id, TRACE_ID_BYTES) ||
+        !hex_read(text.ptr + SPAN_AT, read.span_id, SPAN_ID_BYTES) || !hex_read(text.ptr + FLAGS_AT, &flags, 1))
         return BG_EINVAL;
     if (text.len > TRACEPARENT_LEN && (version == 0 || text.ptr[TRACEPARENT_LEN] != '-'))
         return BG_EINVAL;

@@ -9,12 +9,10 @@
  */
 #include "reload.h"
 
-#include <stdlib.h>
-
 #include "base/log.h"
+#include "base/text.h"
 #include "certificates.h"
 #include "codec/log_json.h"
-
 
 /* ---- parts that need a line only ----------------------------------------------------------------------- */
 
@@ -58,11 +56,6 @@ struct changes {
     bool affected[ARRAY_SIZE(parts)];
 };
 
-static bool begins(const char *path, const char *with)
-{
-    return strncmp(path, with, strlen(with)) == 0;
-}
-
 /* What has changed since the last reload, and which parts that concerns. */
 static void note_live(void *ctx, const char *path, bool live)
 {
@@ -72,7 +65,7 @@ static void note_live(void *ctx, const char *path, bool live)
     c->report->changed_count++;
     buf_printf(&c->report->changed, "%s\n", path);
     for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
-        c->affected[i] = c->affected[i] || (parts[i].path && begins(path, parts[i].path));
+        c->affected[i] = c->affected[i] || (parts[i].path && slice_begins(slice_str(path), slice_str(parts[i].path)));
 }
 
 /* What differs from the start: told again at every reload, until the restart has come. */
@@ -127,15 +120,8 @@ typedef void line_fn(struct slice line);
 
 static void each_line(const struct buf *b, line_fn *fn)
 {
-    const char *p = (const char *)b->data;
-    for (size_t left = b->len; left > 0;) {
-        const char *nl = memchr(p, '\n', left);
-        size_t n = nl ? (size_t)(nl - p) : left;
-        fn(slice_make(p, n));
-        n += nl != NULL;
-        p += n;
-        left -= n;
-    }
+    for (struct slice rest = buf_slice(b); rest.len > 0;)
+        fn(slice_split(&rest, '\n'));
 }
 
 static void log_warned(struct slice line)

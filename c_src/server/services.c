@@ -10,11 +10,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-
-static struct slice optional(const char *text)
-{
-    return text ? slice_str(text) : SLICE_NONE;
-}
+#include "base/text.h"
 
 static int add_service(struct server *s, const struct service_settings *from, enum pull_start when, struct err *e)
 {
@@ -30,8 +26,8 @@ static int add_service(struct server *s, const struct service_settings *from, en
         .module = slice_str(from->module),
         .function = slice_str(from->function),
         .args = buf_slice(&from->args),
-        .version_module = optional(from->version_module),
-        .version_function = optional(from->version_function),
+        .version_module = slice_optional(from->version_module),
+        .version_function = slice_optional(from->version_function),
         .version_args = buf_slice(&from->version_args),
         .start = when,
         .required = is_on(from->required),

@@ -68,8 +68,19 @@ static inline struct list *list_pop(struct list *head)
     return first;
 }
 
+/* Returns the struct whose member at that offset is node, or NULL if node is the head. */
+static inline void *list_entry(const struct list *node, const struct list *head, size_t offset)
+{
+    return node == head ? NULL : (char *)node - offset;
+}
+
+/* Walks the structs of a list with a new variable, type *it. The body must not remove the current one. */
+#define list_each(it, type, member, head)                                                                              \
+    for (__typeof__(type) *(it) = list_entry((head)->next, head, offsetof(type, member)); (it);                        \
+         (it) = list_entry((it)->member.next, head, offsetof(type, member)))
+
 /* Walks a list whose current node may be removed by the body. */
-#define list_each_safe(it, nxt, head) \
+#define list_each_safe(it, nxt, head)                                                                                  \
     for ((it) = (head)->next, (nxt) = (it)->next; (it) != (head); (it) = (nxt), (nxt) = (it)->next)
 
 #endif

@@ -107,6 +107,8 @@ struct json_iter {
 };
 void json_iter_init(struct json_iter *it, struct slice raw_container);
 bool json_iter_next(struct json_iter *it, struct slice *raw_key, struct slice *raw_value);
+/* Returns the raw value of the first member of that name in a checked object, or SLICE_NONE. */
+struct slice json_member(struct slice raw_object, struct slice name);
 
 /* True when the raw string (with quotes) has no escapes: its text is raw.ptr + 1, raw.len - 2. */
 bool json_string_plain(struct slice raw, struct slice *text);

@@ -127,6 +127,18 @@ static inline bool term_read_is_atom(struct term_reader *r, const char *name)
     return term_read_is_atom_slice(r, slice_str(name));
 }
 
+/* Reads the head of a tuple, or its head and tag. False if it is something else or has another arity. */
+bool term_read_tuple_of(struct term_reader *r, uint32_t arity) MUST_CHECK;
+bool term_read_tagged_of(struct term_reader *r, const char *tag, uint32_t arity) MUST_CHECK;
+
+/* These read a whole term. They return false if it is of another kind. */
+bool term_as_atom(struct slice term, struct slice *text) MUST_CHECK;
+bool term_as_binary(struct slice term, struct slice *bytes) MUST_CHECK;
+bool term_as_int(struct slice term, int64_t *v) MUST_CHECK;
+bool term_as_pair(struct slice term, const char *tag, struct slice *value) MUST_CHECK; /* {tag, Value} */
+
+/* Finds the value under a key that is an atom or a binary with this text. False when absent or not a map. */
+bool term_map_find(struct slice map, struct slice key, struct slice *value);
 /* The value under an atom key of a map term, e.g. a struct's field. False when absent or not a map. */
 bool term_map_get(struct slice map, const char *atom_key, struct slice *value);
 /* A term that is one atom: compares its text. */
@@ -169,6 +181,7 @@ void term_put_atom_slice(struct buf *b, struct slice name);
 void term_put_binary(struct buf *b, struct slice bytes);
 void term_put_text(struct buf *b, const char *cstr); /* as a binary */
 void term_put_tuple(struct buf *b, uint32_t arity);
+void term_put_tagged(struct buf *b, const char *tag, uint32_t arity); /* {tag, ...}: arity - 1 terms must follow */
 void term_put_list(struct buf *b, uint32_t n); /* n > 0: n elements and a tail must follow; n == 0 writes [] */
 void term_put_nil(struct buf *b);              /* NIL_EXT: [] and the tail of a list */
 void term_put_map(struct buf *b, uint32_t pairs);

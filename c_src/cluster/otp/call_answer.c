@@ -4,16 +4,13 @@
  */
 #include "remote_call_internal.h"
 
-#include "cluster/dist/dist_send.h"
-
 /* {badrpc, {'EXIT', R}} is an exit, {badrpc, nodedown} a lost node, {badrpc, R} what it says, anything else a value:
  * rpc:call itself cannot tell a function that returns such a tuple from one that failed (E-182). */
 static enum call_outcome classify(struct slice result, struct slice *value)
 {
     struct term_reader r = term_reader(result);
-    uint32_t n;
     *value = result;
-    if (term_read_tagged(&r, "badrpc", &n) != BG_OK || n != 2)
+    if (!term_read_tagged_of(&r, "badrpc", 2))
         return CALL_RETURN;
     if (term_read_last(&r, value) != BG_OK)
         return CALL_RETURN;
@@ -22,7 +19,7 @@ static enum call_outcome classify(struct slice result, struct slice *value)
         return CALL_NODEDOWN;
     }
     r = term_reader(*value);
-    if (term_read_tagged(&r, "EXIT", &n) != BG_OK || n != 2)
+    if (!term_read_tagged_of(&r, "EXIT", 2))
         return CALL_BADRPC;
     return term_read_last(&r, value) == BG_OK ? CALL_EXIT : CALL_BADRPC;
 }
@@ -58,8 +55,7 @@ static enum call_outcome read_rex_question(struct remote_calls *rc, const struct
 /* {Tag, ...: leaves the reader before the result. */
 static bool read_tag(struct term_reader *r, int64_t *tag)
 {
-    uint32_t n;
-    return term_read_tuple(r, &n) == BG_OK && n == 2 && term_read_int(r, tag) == BG_OK;
+    return term_read_tuple_of(r, 2) && term_read_int(r, tag) == BG_OK;
 }
 
 static void on_answer(struct remote_calls *rc, struct dist_link *l, const struct dist_answer *a, bool by_exit)
@@ -179,9 +175,8 @@ static enum call_outcome error_with_stack(struct remote_calls *rc, struct term_r
 static enum call_outcome erpc_error(struct slice reason, struct slice *value)
 {
     struct term_reader r = term_reader(reason);
-    uint32_t n;
     *value = reason;
-    if (term_read_tagged(&r, "erpc", &n) == BG_OK && n == 2 && term_read_last(&r, value) != BG_OK)
+    if (term_read_tagged_of(&r, "erpc", 2) && term_read_last(&r, value) != BG_OK)
         *value = reason;
     return CALL_EXIT;
 }
@@ -190,8 +185,7 @@ static enum call_outcome erpc_error(struct slice reason, struct slice *value)
 static enum call_outcome thrown(struct remote_calls *rc, struct slice what, struct slice *value)
 {
     buf_reset(&rc->scratch);
-    term_put_tuple(&rc->scratch, 2);
-    term_put_atom(&rc->scratch, "nocatch");
+    term_put_tagged(&rc->scratch, "nocatch", 2);
     term_put_raw(&rc->scratch, what);
     *value = buf_ok(&rc->scratch) ? buf_slice(&rc->scratch) : SLICE_LIT("w\6enomem");
     return CALL_EXIT;

@@ -8,16 +8,14 @@
 static bool read_from(struct slice from, struct gen_call *c)
 {
     struct term_reader r = term_reader(from);
-    uint32_t n;
-    return term_read_tuple(&r, &n) == BG_OK && n == 2 && term_peek(&r) == TERM_PID && term_skip(&r, &c->pid) == BG_OK &&
+    return term_read_tuple_of(&r, 2) && term_peek(&r) == TERM_PID && term_skip(&r, &c->pid) == BG_OK &&
            term_skip(&r, &c->tag) == BG_OK;
 }
 
 /* {'$gen_call', ...: leaves the reader before {Pid, Tag}. */
 static bool read_kind(struct term_reader *r, struct gen_call *c)
 {
-    uint32_t n;
-    if (term_read_tuple(r, &n) != BG_OK || n != 3)
+    if (!term_read_tuple_of(r, 3))
         return false;
     c->system = term_read_is_atom(r, "system");
     return c->system || term_read_is_atom(r, "$gen_call");
@@ -43,9 +41,7 @@ bool gen_call_read_head(struct slice msg, struct gen_call *c)
 
 bool gen_cast_read(struct slice msg, struct slice *request)
 {
-    struct term_reader r = term_reader(msg);
-    uint32_t n;
-    return term_read_tagged(&r, "$gen_cast", &n) == BG_OK && n == 2 && term_skip(&r, request) == BG_OK;
+    return term_as_pair(msg, "$gen_cast", request);
 }
 
 /* The alias in [alias | Ref]. */

@@ -159,8 +159,7 @@ static void put_user_timeout(struct buf *out)
     /* This is little-endian. A big-endian kernel reads a negative number, which it refuses. */
     static const uint8_t ms[4] = {USER_TIMEOUT_MS & 0xff, USER_TIMEOUT_MS >> 8};
     term_put_list(out, 1);
-    term_put_tuple(out, 4);
-    term_put_atom(out, "raw");
+    term_put_tagged(out, "raw", 4);
     term_put_uint(out, LINUX_IPPROTO_TCP);
     term_put_uint(out, LINUX_TCP_USER_TIMEOUT);
     term_put_binary(out, slice_make(ms, sizeof(ms)));
@@ -180,8 +179,7 @@ static void put_send_timeout(struct buf *out)
 static bool is_linux(struct slice os_type)
 {
     struct term_reader r = term_reader(os_type);
-    uint32_t arity;
-    return term_read_tagged(&r, "unix", &arity) == BG_OK && arity == 2 && term_read_is_atom(&r, "linux");
+    return term_read_tagged_of(&r, "unix", 2) && term_read_is_atom(&r, "linux");
 }
 
 static void on_os_type(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)

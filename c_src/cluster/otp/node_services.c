@@ -30,9 +30,8 @@ static void net_kernel_call(void *owner, handle_t self, struct dist_link *from, 
     struct node_services *s = owner;
     uint8_t pid[PROCESS_PID_MAX];
     struct term_reader r = term_reader(call->request);
-    uint32_t n;
     struct slice me = process_pid(s->processes, self, pid);
-    if (term_read_tagged(&r, "is_auth", &n) == BG_OK && n == 2)
+    if (term_read_tagged_of(&r, "is_auth", 2))
         gen_reply(from, me, call, TERM_LIT(ATOM_YES));
     else
         gen_reply_notsup(from, me, call);
@@ -49,9 +48,8 @@ static enum rex_result rex_run(struct node_services *s, struct rpc_call *call, s
 {
     struct term_reader r = term_reader(request);
     struct slice args;
-    uint32_t n;
     bool known;
-    if (term_read_tuple(&r, &n) != BG_OK || n != 5)
+    if (!term_read_tuple_of(&r, 5))
         return REX_NOT_UNDERSTOOD;
     if (!term_read_is_atom(&r, "call") && !term_read_is_atom(&r, "block_call") && !term_read_is_atom(&r, "cast"))
         return REX_NOT_UNDERSTOOD;
@@ -97,8 +95,7 @@ static void rex_plain_call(struct node_services *s, struct dist_link *from, stru
     if (!b)
         return;
     dist_put_send(b, pid);
-    term_put_tuple(b, 2);
-    term_put_atom(b, "rex");
+    term_put_tagged(b, "rex", 2);
     term_put_raw(b, buf_slice(&s->reply));
     dist_link_commit(from);
 }
@@ -110,8 +107,7 @@ static void rex_features(struct node_services *s, struct dist_link *from, struct
     if (!b)
         return;
     dist_put_send(b, pid);
-    term_put_tuple(b, 3);
-    term_put_atom(b, "features_reply");
+    term_put_tagged(b, "features_reply", 3);
     term_put_atom(b, s->self->name);
     term_put_list(b, 1);
     term_put_atom(b, "erpc");
@@ -130,12 +126,10 @@ static void rex_sbcast(struct node_services *s, struct dist_link *from, struct s
     struct buf *b = dist_link_begin(from, LINK_PROTOCOL);
     if (b) {
         dist_put_send(b, pid);
-        term_put_tuple(b, 3);
-        term_put_atom(b, "rex");
+        term_put_tagged(b, "rex", 3);
         term_put_atom(b, s->self->name);
         if (to == HANDLE_NONE) {
-            term_put_tuple(b, 2);
-            term_put_atom(b, "nonexisting_name");
+            term_put_tagged(b, "nonexisting_name", 2);
             term_put_atom_slice(b, name);
         } else {
             term_put_atom(b, s->self->name);
@@ -150,7 +144,6 @@ static void rex_message(void *owner, handle_t self, struct dist_link *from, stru
 {
     struct node_services *s = owner;
     struct slice request, pid;
-    uint32_t n;
     (void)self;
     if (gen_cast_read(msg, &request)) {
         struct rpc_call call = {.caller_node = dist_link_node(from), .link = from, .shape = RPC_SHAPE_CAST};
@@ -158,13 +151,13 @@ static void rex_message(void *owner, handle_t self, struct dist_link *from, stru
         return;
     }
     struct term_reader r = term_reader(msg);
-    if (term_read_tuple(&r, &n) != BG_OK || n != 2 || term_peek(&r) != TERM_PID || term_skip(&r, &pid) != BG_OK ||
+    if (!term_read_tuple_of(&r, 2) || term_peek(&r) != TERM_PID || term_skip(&r, &pid) != BG_OK ||
         term_skip(&r, &request) != BG_OK)
         return;
     r = term_reader(request);
     if (term_is_atom(request, "features_request"))
         rex_features(s, from, pid);
-    else if (term_read_tagged(&r, "sbcast", &n) == BG_OK && n == 3)
+    else if (term_read_tagged_of(&r, "sbcast", 3))
         rex_sbcast(s, from, pid, &r);
     else
         rex_plain_call(s, from, pid, request);
@@ -219,8 +212,7 @@ bool node_services_io(struct dist_link *l, struct slice msg)
 {
     struct term_reader r = term_reader(msg);
     struct slice from, reply_as, request;
-    uint32_t n;
-    if (term_read_tagged(&r, "io_request", &n) != BG_OK || n != 4)
+    if (!term_read_tagged_of(&r, "io_request", 4))
         return false;
     if (term_peek(&r) != TERM_PID || term_skip(&r, &from) != BG_OK || term_skip(&r, &reply_as) != BG_OK ||
         term_skip(&r, &request) != BG_OK)
@@ -231,8 +223,7 @@ bool node_services_io(struct dist_link *l, struct slice msg)
     if (!b)
         return true;
     dist_put_send(b, from);
-    term_put_tuple(b, 3);
-    term_put_atom(b, "io_reply");
+    term_put_tagged(b, "io_reply", 3);
     term_put_raw(b, reply_as);
     term_put_raw(b, io_answer(request));
     dist_link_commit(l);

@@ -88,21 +88,17 @@ static void member_free(struct pg_member *m)
 
 static const struct pg_member *find_group(const struct scope_peer *p, struct slice group)
 {
-    for (struct list *it = p->members.next; it != &p->members; it = it->next) {
-        const struct pg_member *m = container_of(it, struct pg_member, node);
+    list_each (m, const struct pg_member, node, &p->members)
         if (slice_eq(m->group, group))
             return m;
-    }
     return NULL;
 }
 
 static struct pg_member *find_member(struct scope_peer *p, struct slice group, struct slice pid, bool stale)
 {
-    for (struct list *it = p->members.next; it != &p->members; it = it->next) {
-        struct pg_member *m = container_of(it, struct pg_member, node);
+    list_each (m, struct pg_member, node, &p->members)
         if (m->stale == stale && slice_eq(m->group, group) && slice_eq(m->pid, pid))
             return m;
-    }
     return NULL;
 }
 
@@ -177,8 +173,7 @@ static bool send_to_scope(struct scope_peer *p)
 static void put_discover(struct pg_scope *pg, bool versioned)
 {
     buf_reset(&pg->out);
-    term_put_tuple(&pg->out, versioned ? 3 : 2);
-    term_put_atom(&pg->out, "discover");
+    term_put_tagged(&pg->out, "discover", versioned ? 3 : 2);
     node_put_pid(pg->o.self, &pg->out, pg->process);
     if (versioned)
         term_put_uint(&pg->out, 1);
@@ -188,8 +183,7 @@ static void put_discover(struct pg_scope *pg, bool versioned)
 static bool put_group(struct pg_scope *pg, const struct pg_member *m, bool in_map)
 {
     struct term_list_mark pids = {0};
-    for (struct list *it = pg->members.next; it != &pg->members; it = it->next) {
-        const struct pg_member *each = container_of(it, struct pg_member, node);
+    list_each (each, const struct pg_member, node, &pg->members) {
         if (!slice_eq(each->group, m->group))
             continue;
         if (pids.count == 0) {
@@ -212,10 +206,8 @@ static void put_sync(struct pg_scope *pg)
 {
     struct buf *b = &pg->out;
     buf_reset(b);
-    term_put_tuple(b, 2);
-    term_put_atom(b, "$gen_cast");
-    term_put_tuple(b, 3);
-    term_put_atom(b, "sync");
+    term_put_tagged(b, "$gen_cast", 2);
+    term_put_tagged(b, "sync", 3);
     node_put_pid(pg->o.self, b, pg->process);
     struct term_list_mark groups = term_list_open(b);
     for (struct list *it = pg->members.next; it != &pg->members; it = it->next)
@@ -228,10 +220,8 @@ static void put_local_data(struct pg_scope *pg)
 {
     struct buf *b = &pg->out;
     buf_reset(b);
-    term_put_tuple(b, 2);
-    term_put_atom(b, "$gen_cast");
-    term_put_tuple(b, 4);
-    term_put_atom(b, "local_data");
+    term_put_tagged(b, "$gen_cast", 2);
+    term_put_tagged(b, "local_data", 4);
     node_put_pid(pg->o.self, b, pg->process);
     term_put_uint(b, 1);
     struct term_list_mark groups = term_map_open(b);
@@ -245,8 +235,7 @@ static void put_update(struct pg_scope *pg, const struct pg_member *m)
 {
     struct buf *b = &pg->out;
     buf_reset(b);
-    term_put_tuple(b, 3);
-    term_put_atom(b, "update");
+    term_put_tagged(b, "update", 3);
     node_put_pid(pg->o.self, b, pg->process);
     term_put_list(b, 1);
     term_put_tuple(b, 3);
@@ -262,8 +251,7 @@ static void put_update(struct pg_scope *pg, const struct pg_member *m)
 static void put_join(struct pg_scope *pg, const struct pg_member *m)
 {
     buf_reset(&pg->out);
-    term_put_tuple(&pg->out, 4);
-    term_put_atom(&pg->out, "join");
+    term_put_tagged(&pg->out, "join", 4);
     node_put_pid(pg->o.self, &pg->out, pg->process);
     term_put_atom_slice(&pg->out, m->group);
     node_put_pid(pg->o.self, &pg->out, m->process);
@@ -662,11 +650,9 @@ void pg_scope_free(struct pg_scope *pg)
 
 static struct pg_member *find_local(const struct pg_scope *pg, struct slice group, handle_t member)
 {
-    for (struct list *it = pg->members.next; it != &pg->members; it = it->next) {
-        struct pg_member *m = container_of(it, struct pg_member, node);
+    list_each (m, struct pg_member, node, &pg->members)
         if (m->process == member && slice_eq(m->group, group))
             return m;
-    }
     return NULL;
 }
 

@@ -188,10 +188,8 @@ void process_put_relations(const struct process_table *pt, handle_t h, enum proc
     term_put_list(out, n);
     const struct list *at = p ? &p->relations : NULL;
     for (uint32_t i = 0; i < n && (r = next_of_kind(p, which, &at)); i++) {
-        if (which == PROCESS_MONITORS) {
-            term_put_tuple(out, 2);
-            term_put_atom(out, "process");
-        }
+        if (which == PROCESS_MONITORS)
+            term_put_tagged(out, "process", 2);
         term_put_raw(out, which == PROCESS_MONITORS ? r->target : r->remote);
     }
     if (n > 0)
@@ -264,13 +262,12 @@ static bool monitor_target(struct dist_link *l, struct slice term, struct slice 
 {
     struct term_reader r = term_reader(term);
     struct term_pid pid;
-    uint32_t n;
     *target = term;
     if (term_peek(&r) == TERM_PID)
         return relation_read_pid(l, term, &pid);
     if (term_peek(&r) == TERM_ATOM)
         return true;
-    return term_read_tuple(&r, &n) == BG_OK && n == 2 && term_peek(&r) == TERM_ATOM && term_skip(&r, target) == BG_OK;
+    return term_read_tuple_of(&r, 2) && term_peek(&r) == TERM_ATOM && term_skip(&r, target) == BG_OK;
 }
 
 /* The relation is made before the message goes, so that an answer can never come to nothing. */

@@ -6,6 +6,7 @@
  */
 #include "cluster/otp/gen_call.h"
 #include "cluster/otp/process_state.h"
+#include "codec/term_pairs.h"
 
 static void put_pid(const struct process_table *pt, handle_t p, struct buf *out)
 {
@@ -59,12 +60,6 @@ static void put_string_key(struct buf *out, const char *text)
     process_state_string(out, text);
 }
 
-static void put_atom_key(struct buf *out, const char *key)
-{
-    term_put_tuple(out, 2);
-    term_put_atom(out, key);
-}
-
 /* [{"Status", running}, {"Key", Value}, ...] */
 static void put_pairs(const struct process_table *pt, handle_t p, struct buf *out)
 {
@@ -82,11 +77,11 @@ static void put_pairs(const struct process_table *pt, handle_t p, struct buf *ou
 static void put_status_data(const struct process_table *pt, handle_t p, struct buf *out)
 {
     term_put_list(out, 3);
-    put_atom_key(out, "header");
+    prop_key(out, "header");
     process_state_string(out, "Status of an actor of beamgate");
-    put_atom_key(out, "data");
+    prop_key(out, "data");
     put_pairs(pt, p, out);
-    put_atom_key(out, "data");
+    prop_key(out, "data");
     term_put_list(out, 1);
     put_string_key(out, "State");
     process_put_state(pt, p, out);
@@ -97,10 +92,9 @@ static void put_status_data(const struct process_table *pt, handle_t p, struct b
 void process_put_status(const struct process_table *pt, handle_t p, struct buf *out)
 {
     struct process_row row = process_row(pt, p);
-    term_put_tuple(out, 4);
-    term_put_atom(out, "status");
+    term_put_tagged(out, "status", 4);
     put_pid(pt, p, out);
-    put_atom_key(out, "module");
+    prop_key(out, "module");
     term_put_atom(out, "beamgate");
     term_put_list(out, 5);
     term_put_nil(out); /* process dictionary */
@@ -113,8 +107,8 @@ void process_put_status(const struct process_table *pt, handle_t p, struct buf *
 
 static void put_unknown(const struct gen_call *call, struct buf *out)
 {
-    put_atom_key(out, "error");
-    put_atom_key(out, "unknown_system_msg");
+    prop_key(out, "error");
+    prop_key(out, "unknown_system_msg");
     term_put_raw(out, call->request);
 }
 

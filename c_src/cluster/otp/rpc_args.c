@@ -19,8 +19,7 @@ enum rpc_outcome rpc_put_count(struct buf *out, size_t n)
 
 void rpc_put_pair(struct buf *out, const char *a, const char *b)
 {
-    term_put_tuple(out, 2);
-    term_put_atom(out, a);
+    term_put_tagged(out, a, 2);
     term_put_atom(out, b);
 }
 

@@ -23,19 +23,12 @@ struct args {
 
 /* ---- the table ---- */
 
-static int compare_text(struct slice a, const char *b)
-{
-    size_t n = strlen(b), both = a.len < n ? a.len : n;
-    int c = both ? memcmp(a.ptr, b, both) : 0;
-    return c ? c : (a.len > n) - (a.len < n);
-}
-
 /* Module, then function, then arity. */
 static int compare_entry(struct slice module, struct slice function, unsigned arity, const struct rpc_entry *e)
 {
-    int c = compare_text(module, e->module);
+    int c = slice_compare(module, slice_str(e->module));
     if (c == 0)
-        c = compare_text(function, e->function);
+        c = slice_compare(function, slice_str(e->function));
     return c ? c : ((int)arity > e->arity) - ((int)arity < e->arity);
 }
 
@@ -304,10 +297,8 @@ void rpc_put_rex(struct buf *b, const struct rpc_call *call, enum rpc_outcome ou
         term_put_raw(b, value);
         return;
     }
-    term_put_tuple(b, 2);
-    term_put_atom(b, "badrpc");
-    term_put_tuple(b, 2);
-    term_put_atom(b, "EXIT");
+    term_put_tagged(b, "badrpc", 2);
+    term_put_tagged(b, "EXIT", 2);
     if (outcome == RPC_ERROR)
         term_put_tuple(b, 2);
     term_put_raw(b, value);
@@ -317,10 +308,8 @@ void rpc_put_rex(struct buf *b, const struct rpc_call *call, enum rpc_outcome ou
 
 void rpc_put_reply(struct buf *b, enum rpc_outcome outcome, struct slice value)
 {
-    if (outcome != RPC_RETURN) {
-        term_put_tuple(b, 2);
-        term_put_atom(b, "error");
-    }
+    if (outcome != RPC_RETURN)
+        term_put_tagged(b, "error", 2);
     term_put_raw(b, value);
 }
 
@@ -335,10 +324,8 @@ void rpc_put_exit_reason(struct buf *b, const struct rpc_call *call, enum rpc_ou
         return;
     }
     term_put_tuple(b, 2);
-    if (outcome == RPC_THROW) {
-        term_put_tuple(b, 2);
-        term_put_atom(b, "nocatch");
-    }
+    if (outcome == RPC_THROW)
+        term_put_tagged(b, "nocatch", 2);
     term_put_raw(b, value);
     put_stack(b, call, value);
 }

@@ -7,7 +7,7 @@
  */
 #include "cluster/otp/spawn_server.h"
 
-#include "cluster/dist/dist_send.h"
+#include "base/text.h"
 
 enum { KEEP_BYTES = 64 * 1024 };
 
@@ -34,10 +34,7 @@ static bool is_tuning(struct slice name)
 {
     static const char *const names[] = {"priority",      "message_queue_data", "min_heap_size", "min_bin_vheap_size",
                                         "max_heap_size", "fullsweep_after",    "scheduler",     "async_dist"};
-    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-        if (slice_is(name, names[i]))
-            return true;
-    return false;
+    return slice_among(name, names, ARRAY_SIZE(names));
 }
 
 /* One option: an atom or a pair. {monitor, Options} asks for a monitor like the bare atom does. */

@@ -85,9 +85,8 @@ static int spec_type(struct spec_reader *sr, struct slice term)
 /* 0 allows what is empty. */
 static int spec_limit(struct spec_reader *sr, struct slice term, uint64_t *limit)
 {
-    struct term_reader r = term_reader(term);
     int64_t n;
-    if (term_read_int(&r, &n) != BG_OK || n < 0)
+    if (!term_as_int(term, &n) || n < 0)
         return spec_bad(sr, "a limit must be an integer from 0, not", term);
     *limit = n ? (uint64_t)n : ARG_LIMIT_NOTHING;
     return BG_OK;
@@ -178,8 +177,7 @@ static bool checks_map(const struct spec_reader *sr, struct slice key)
 /* Reads the next {atom, Value} of a keyword list. */
 static int keyword_next(struct term_reader *r, struct slice *key, struct slice *value)
 {
-    uint32_t arity;
-    if (term_read_tuple(r, &arity) != BG_OK || arity != 2 || term_read_atom(r, key) != BG_OK)
+    if (!term_read_tuple_of(r, 2) || term_read_atom(r, key) != BG_OK)
         return BG_EINVAL;
     return term_skip(r, value);
 }
@@ -340,8 +338,7 @@ static int read_one_arg(struct fun_config *fc, struct term_reader *r, struct arg
     struct slice key, value;
     if (term_skip(r, &key) != BG_OK || term_skip(r, &value) != BG_OK)
         return detail_set(detail, "arg_types cannot be read", SLICE_NONE);
-    struct term_reader kr = term_reader(key);
-    if (term_read_binary(&kr, &spec->name) != BG_OK || spec->name.len > FUN_CONFIG_NAME_MAX ||
+    if (!term_as_binary(key, &spec->name) || spec->name.len > FUN_CONFIG_NAME_MAX ||
         utf8_valid_prefix(spec->name.ptr, spec->name.len) != spec->name.len)
         return detail_set(detail, "an argument name must be a string, not ", key);
     struct spec_reader sr = {&fc->memory, spec, 0, detail, false};

@@ -238,7 +238,7 @@ static int check_uuid(const struct build *b, const struct arg_spec *spec, struct
     return put_value(b, raw);
 }
 
-/* E-114 with its want: any offset is accepted. */
+/* A datetime needs an offset, and any is accepted (E-114). A naive one needs none (E-115). */
 static int check_datetime(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
     struct date_time dt;
@@ -247,32 +247,19 @@ static int check_datetime(const struct build *b, const struct arg_spec *spec, st
         return fail_type(b, spec, raw, " (ISO 8601 string)");
     const char *why = iso8601_parse(string_text(raw, &room), &dt);
     buf_fini(&room);
-    if (!why && !dt.has_offset)
+    bool naive = spec->type == ARG_NAIVE_DATETIME;
+    if (!why && !naive && !dt.has_offset)
         why = "missing_offset";
-    if (!why && !date_time_to_utc(&dt))
+    if (!why && !naive && !date_time_to_utc(&dt))
         why = "invalid_date";
     if (why) {
-        fail_named(b, "invalid datetime format for ", spec->name, ": ");
+        fail_named(b, naive ? "invalid naive_datetime format for " : "invalid datetime format for ", spec->name, ": ");
         return fail(b, why);
     }
-    term_put_datetime(b->out, &dt);
-    return BG_OK;
-}
-
-/* E-115 */
-static int check_naive_datetime(const struct build *b, const struct arg_spec *spec, struct slice raw)
-{
-    struct date_time dt;
-    struct buf room;
-    if (json_kind(raw) != JSON_STRING)
-        return fail_type(b, spec, raw, " (ISO 8601 string)");
-    const char *why = iso8601_parse(string_text(raw, &room), &dt);
-    buf_fini(&room);
-    if (why) {
-        fail_named(b, "invalid naive_datetime format for ", spec->name, ": ");
-        return fail(b, why);
-    }
-    term_put_naive_datetime(b->out, &dt);
+    if (naive)
+        term_put_naive_datetime(b->out, &dt);
+    else
+        term_put_datetime(b->out, &dt);
     return BG_OK;
 }
 
@@ -343,17 +330,6 @@ static int check_list(const struct build *b, const struct arg_spec *spec, struct
     return untyped ? fail(b, item_refusal(bad)) : fail_value(b, "unsupported type of ", bad, " in list");
 }
 
-static bool object_has(struct slice raw, struct slice name)
-{
-    struct json_iter it;
-    struct slice key, value;
-    json_iter_init(&it, raw);
-    while (json_iter_next(&it, &key, &value))
-        if (json_string_is(key, name))
-            return true;
-    return false;
-}
-
 static bool listed(struct slice key_raw, const struct slice *names, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
@@ -376,7 +352,7 @@ static int check_required_keys(const struct build *b, const struct arg_spec *spe
     struct names missing;
     missing.count = 0;
     for (uint32_t i = 0; i < spec->required_count && missing.count < NAMES_MAX; i++)
-        if (!object_has(raw, spec->required[i]))
+        if (!json_member(raw, spec->required[i]).ptr)
             missing.name[missing.count++] = spec->required[i];
     return missing.count ? fail_map_keys(b, spec, " missing required keys: ", &missing) : BG_OK;
 }
@@ -491,7 +467,7 @@ static int check_any(const struct build *b, const struct arg_spec *spec, struct 
 
 static int (*const check_type[])(const struct build *, const struct arg_spec *, struct slice raw) = {
     [ARG_STRING] = check_string,  [ARG_NUM] = check_num,           [ARG_BOOLEAN] = check_boolean,
-    [ARG_UUID] = check_uuid,      [ARG_DATETIME] = check_datetime, [ARG_NAIVE_DATETIME] = check_naive_datetime,
+    [ARG_UUID] = check_uuid,      [ARG_DATETIME] = check_datetime, [ARG_NAIVE_DATETIME] = check_datetime,
     [ARG_LIST] = check_list,      [ARG_LIST_STRING] = check_list,  [ARG_LIST_NUM] = check_list,
     [ARG_LIST_UUID] = check_list, [ARG_LIST_MAP] = check_list,     [ARG_MAP] = check_map,
     [ARG_ANY] = check_any,

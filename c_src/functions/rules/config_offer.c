@@ -9,16 +9,13 @@
  */
 #include "functions/rules/config_offer.h"
 
-#include <stdio.h>
-
 bool config_offer_module(struct slice item, struct slice *module)
 {
     struct slice mfa;
-    uint32_t arity;
     if (!fun_config_field(item, "mfa", &mfa))
         return false;
     struct term_reader r = term_reader(mfa);
-    return term_read_tuple(&r, &arity) == BG_OK && arity == 3 && term_read_atom(&r, module) == BG_OK;
+    return term_read_tuple_of(&r, 3) && term_read_atom(&r, module) == BG_OK;
 }
 
 int config_offer_begin(struct config_offer *o, struct slice list)

@@ -112,18 +112,7 @@ static bool is_struct_key(struct slice key)
 
 bool fun_config_field(struct slice term, const char *key, struct slice *value)
 {
-    struct term_reader r = term_reader(term);
-    uint32_t n;
-    if (term_read_map(&r, &n) != BG_OK)
-        return false;
-    for (uint32_t i = 0; i < n; i++) {
-        struct slice k, text;
-        if (term_skip(&r, &k) != BG_OK || term_skip(&r, value) != BG_OK)
-            return false;
-        if (term_text(k, &text) && slice_is(text, key))
-            return true;
-    }
-    return false;
+    return term_map_find(term, slice_str(key), value);
 }
 
 struct slice fun_config_field_text(struct slice term, const char *key)
@@ -212,9 +201,8 @@ static void put_default(struct buf *b, enum field_default def)
 /* F-046, F-150: these three all mean "no version". */
 static bool version_is_none(struct slice term)
 {
-    struct term_reader r = term_reader(term);
     struct slice text;
-    return term_is_nil(term) || (term_read_binary(&r, &text) == BG_OK && (text.len == 0 || slice_is(text, "0.0.0")));
+    return term_is_nil(term) || (term_as_binary(term, &text) && (text.len == 0 || slice_is(text, "0.0.0")));
 }
 
 /* nil where nil means the default; check_permission is not among them: what guards access is never guessed. */
@@ -362,21 +350,10 @@ static bool read_optional_mfa(struct compiler *c, struct slice term, struct mfa 
     return term_is_nil(term) || read_mfa(c, term, true, out);
 }
 
-/* {tag, Value} with one value. */
-static bool read_pair(struct slice term, const char *tag, struct slice *value)
-{
-    struct term_reader r = term_reader(term);
-    uint32_t arity;
-    return term_read_tagged(&r, tag, &arity) == BG_OK && arity == 2 && term_skip(&r, value) == BG_OK;
-}
-
 static bool read_pair_binary(struct slice term, const char *tag, struct slice *bytes)
 {
     struct slice value;
-    if (!read_pair(term, tag, &value))
-        return false;
-    struct term_reader r = term_reader(value);
-    return term_read_binary(&r, bytes) == BG_OK;
+    return term_as_pair(term, tag, &value) && term_as_binary(value, bytes);
 }
 
 /* The texts of a proper list's atoms and binaries. Other elements: BG_EINVAL when strict, else left out. */
@@ -411,9 +388,8 @@ static int read_texts(struct compiler *c, struct slice term, bool strict, struct
 /* A name that is not UTF-8 could never be asked for by a client. */
 static enum verdict rule_request_type(struct compiler *c, struct slice v)
 {
-    struct term_reader r = term_reader(v);
     struct slice *name = &c->fc->request_type;
-    if (term_read_binary(&r, name) != BG_OK || name->len == 0 || utf8_valid_prefix(name->ptr, name->len) != name->len)
+    if (!term_as_binary(v, name) || name->len == 0 || utf8_valid_prefix(name->ptr, name->len) != name->len)
         return RULE_BROKEN;
     return name->len <= FUN_CONFIG_NAME_MAX ? RULE_KEPT : refuse(c, "request_type is longer than 512 bytes");
 }
@@ -436,9 +412,7 @@ static bool is_native(struct slice mfa)
 {
     struct term_reader r = term_reader(mfa);
     struct slice module, function;
-    uint32_t arity;
-    if (term_read_tuple(&r, &arity) != BG_OK || arity != 3 || term_read_atom(&r, &module) != BG_OK ||
-        term_read_atom(&r, &function) != BG_OK)
+    if (!term_read_tuple_of(&r, 3) || term_read_atom(&r, &module) != BG_OK || term_read_atom(&r, &function) != BG_OK)
         return false;
     return slice_is(module, "Elixir.Beamgate.Relay") ||
            (slice_is(module, "Elixir.PhoenixGenApi.Relay") && slice_is(function, "handle_relay"));
@@ -482,9 +456,8 @@ static enum verdict rule_choose_node_mode(struct compiler *c, struct slice v)
 /* F-005. 0 stands for infinity from here on. */
 static enum verdict rule_timeout(struct compiler *c, struct slice v)
 {
-    struct term_reader r = term_reader(v);
     int64_t ms = 0;
-    if (!term_is_atom(v, "infinity") && (term_read_int(&r, &ms) != BG_OK || ms < 100 || ms > 300000))
+    if (!term_is_atom(v, "infinity") && (!term_as_int(v, &ms) || ms < 100 || ms > 300000))
         return RULE_BROKEN;
     c->fc->timeout_ms = (uint32_t)ms;
     return RULE_KEPT;
@@ -538,7 +511,7 @@ static enum verdict rule_check_permission(struct compiler *c, struct slice v)
     fc->permission = PERMIT_ALL;
     if (term_is_atom(v, "false"))
         return RULE_KEPT;
-    if (read_pair(v, "callback", &value)) { /* AshPhoenixGenApi (K-031) */
+    if (term_as_pair(v, "callback", &value)) { /* AshPhoenixGenApi (K-031) */
         fc->callback_of_args = true;
         return broken_unless(read_mfa(c, value, true, &fc->permission_callback));
     }
@@ -551,7 +524,7 @@ static enum verdict rule_check_permission(struct compiler *c, struct slice v)
         return RULE_KEPT;
     }
     fc->permission = PERMIT_ROLE;
-    return broken_unless(read_pair(v, "role", &value) && read_roles(c, value));
+    return broken_unless(term_as_pair(v, "role", &value) && read_roles(c, value));
 }
 
 /* F-012. nil leaves what check_permission may have set. */
@@ -571,11 +544,10 @@ static enum verdict rule_request_info(struct compiler *c, struct slice v)
 /* F-013. What means "none" is nil in the copy already (F-046). */
 static enum verdict rule_version(struct compiler *c, struct slice v)
 {
-    struct term_reader r = term_reader(v);
     struct slice *text = &c->fc->version;
     if (term_is_nil(v))
         return RULE_KEPT;
-    if (term_read_binary(&r, text) != BG_OK || utf8_valid_prefix(text->ptr, text->len) != text->len)
+    if (!term_as_binary(v, text) || utf8_valid_prefix(text->ptr, text->len) != text->len)
         return RULE_BROKEN;
     return text->len <= FUN_CONFIG_NAME_MAX ? RULE_KEPT : refuse(c, "version is longer than 512 bytes");
 }
@@ -600,9 +572,9 @@ static enum verdict rule_retry(struct compiler *c, struct slice v)
     struct slice n;
     if (term_is_nil(v))
         return RULE_KEPT;
-    bool same_node = read_pair(v, "same_node", &n);
+    bool same_node = term_as_pair(v, "same_node", &n);
     fc->retry_mode = same_node ? RETRY_SAME_NODE : RETRY_ALL_NODES;
-    if (!same_node && !read_pair(v, "all_nodes", &n))
+    if (!same_node && !term_as_pair(v, "all_nodes", &n))
         n = v;
     if (!read_retry_count(n, &fc->retry_count))
         return RULE_BROKEN;
@@ -648,9 +620,8 @@ static enum verdict rule_unknown(struct compiler *c, struct slice v)
 /* F-018; E-041 want: it is honoured. */
 static enum verdict rule_hook_timeout(struct compiler *c, struct slice v)
 {
-    struct term_reader r = term_reader(v);
     int64_t ms;
-    if (term_read_int(&r, &ms) != BG_OK || ms <= 0)
+    if (!term_as_int(v, &ms) || ms <= 0)
         return RULE_BROKEN;
     c->fc->hook_timeout_ms = ms > UINT32_MAX ? UINT32_MAX : (uint32_t)ms;
     return RULE_KEPT;

@@ -56,8 +56,7 @@ static void put_value(struct buf *out, const struct node_json_call *call)
 
 static void put_variable(struct buf *out, const char *name)
 {
-    term_put_tuple(out, 2);
-    term_put_atom(out, name);
+    term_put_tagged(out, name, 2);
 }
 
 /* These are the arguments of Code.eval_string/2. */
@@ -99,8 +98,7 @@ handle_t node_json_ask(const struct call_ops *ops, struct slice node, const stru
 static int read_answer(struct term_reader *answer, struct slice *json, struct err *e)
 {
     struct slice text;
-    uint32_t arity;
-    if (term_read_tagged(answer, "error", &arity) == BG_OK && arity == 2 && term_read_binary(answer, &text) == BG_OK) {
+    if (term_read_tagged_of(answer, "error", 2) && term_read_binary(answer, &text) == BG_OK) {
         char reason[sizeof(e->text)];
         return err_set(e, BG_EINVAL, 0, "%s", slice_cstr(text, reason, sizeof(reason)));
     }
@@ -115,7 +113,6 @@ static int read_answer(struct term_reader *answer, struct slice *json, struct er
 int node_json_read(enum call_outcome outcome, struct slice value, bool *with_source, struct slice *json, struct err *e)
 {
     struct term_reader answer = term_reader(value);
-    uint32_t arity;
     bool failed = outcome == CALL_EXIT || outcome == CALL_ABSENT;
     if (failed && !*with_source) {
         *with_source = true;
@@ -126,7 +123,7 @@ int node_json_read(enum call_outcome outcome, struct slice value, bool *with_sou
     if (outcome != CALL_RETURN)
         return err_set(e, BG_EINVAL, 0, "the node was asked to encode structs and has not answered");
     /* Code.eval_string/2 returns {value, binding}. */
-    if (*with_source && (term_read_tuple(&answer, &arity) != BG_OK || arity != 2))
+    if (*with_source && !term_read_tuple_of(&answer, 2))
         return err_set(e, BG_EINVAL, 0, "the node's answer about structs cannot be read");
     return read_answer(&answer, json, e);
 }

@@ -12,13 +12,8 @@
 /* The first value under key, as the JSON decoders of the library choose. */
 static bool object_get(struct slice object, struct slice key, struct slice *value)
 {
-    struct json_iter it;
-    struct slice k;
-    json_iter_init(&it, object);
-    while (json_iter_next(&it, &k, value))
-        if (json_string_is(k, key))
-            return true;
-    return false;
+    *value = json_member(object, key);
+    return value->ptr != NULL;
 }
 
 /* E-052: strictly equal, so only a string can be; 5 is not "5". */

@@ -196,11 +196,9 @@ static bool counters_free(struct rate_limiter *rl, struct limit *limit, unsigned
 
 static struct counter *first_free(const struct rate_limiter *rl, const struct limit *l)
 {
-    for (struct list *it = l->counters.next; it != &l->counters; it = it->next) {
-        struct counter *c = container_of(it, struct counter, in_limit);
+    list_each (c, struct counter, in_limit, &l->counters)
         if (c->serial != rl->serial)
             return c;
-    }
     return NULL;
 }
 

@@ -3,6 +3,7 @@
  * telemetry events.
  */
 #include "codec/term.h"
+#include "codec/term_pairs.h"
 #include "functions/rules/rate_limiter.h"
 
 static bool is_global(const struct rate_limit *l)
@@ -46,25 +47,18 @@ void rate_put_value(const struct rate_limit *l, struct slice value, struct buf *
     buf_fini(&key);
 }
 
-static void put_number(struct buf *out, const char *key, uint64_t v)
-{
-    term_put_atom(out, key);
-    term_put_uint(out, v);
-}
-
 static void put_limited(const struct rate_finding *f, struct slice value, struct buf *out)
 {
     const struct rate_limit *l = f->limit;
-    term_put_tuple(out, 3);
-    term_put_atom(out, "error");
+    term_put_tagged(out, "error", 3);
     term_put_atom(out, "rate_limited");
     term_put_map(out, 6);
     term_put_atom(out, "key");
     rate_put_value(l, value, out);
-    put_number(out, "max_requests", l->max_requests);
-    put_number(out, "current_requests", f->current_requests);
-    put_number(out, "window_ms", l->window_ms);
-    put_number(out, "retry_after_ms", f->retry_after_ms);
+    pair_uint(out, "max_requests", l->max_requests);
+    pair_uint(out, "current_requests", f->current_requests);
+    pair_uint(out, "window_ms", l->window_ms);
+    pair_uint(out, "retry_after_ms", f->retry_after_ms);
     term_put_atom(out, "scope");
     rate_put_scope(l, out);
 }
@@ -76,8 +70,7 @@ void rate_put_verdict(enum rate_verdict verdict, const struct rate_result *res, 
     } else if (verdict == RATE_LIMITED) {
         put_limited(&res->refused, value, out);
     } else {
-        term_put_tuple(out, 3);
-        term_put_atom(out, "error");
+        term_put_tagged(out, "error", 3);
         term_put_atom(out, "rate_limiter_error");
         term_put_map(out, 1);
         term_put_atom(out, "message");

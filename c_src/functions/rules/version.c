@@ -5,6 +5,8 @@
  */
 #include "functions/rules/version.h"
 
+#include "base/text.h"
+
 struct version {
     struct slice number[3];
     struct slice pre; /* without the '-'; empty: none */
@@ -31,15 +33,6 @@ static struct slice take_run(struct slice *rest, bool (*belongs)(char c))
     return run;
 }
 
-/* Steps over c if it comes next. */
-static bool take_char(struct slice *rest, char c)
-{
-    if (rest->len == 0 || rest->ptr[0] != c)
-        return false;
-    *rest = slice_make(rest->ptr + 1, rest->len - 1);
-    return true;
-}
-
 static bool is_number(struct slice s)
 {
     for (size_t i = 0; i < s.len; i++)
@@ -60,7 +53,7 @@ static bool take_idents(struct slice *rest, bool pre)
         struct slice ident = take_run(rest, is_ident);
         if (ident.len == 0 || (pre && is_number(ident) && leading_zero(ident)))
             return false;
-    } while (take_char(rest, '.'));
+    } while (slice_take(rest, SLICE_LIT(".")));
     return true;
 }
 
@@ -68,20 +61,20 @@ static bool take_idents(struct slice *rest, bool pre)
 static bool version_parse(struct slice text, struct version *v)
 {
     for (int i = 0; i < 3; i++) {
-        if (i > 0 && !take_char(&text, '.'))
+        if (i > 0 && !slice_take(&text, SLICE_LIT(".")))
             return false;
         v->number[i] = take_run(&text, is_digit);
         if (v->number[i].len == 0 || leading_zero(v->number[i]))
             return false;
     }
     v->pre = SLICE_NONE;
-    if (take_char(&text, '-')) {
+    if (slice_take(&text, SLICE_LIT("-"))) {
         const char *start = text.ptr;
         if (!take_idents(&text, true))
             return false;
         v->pre = slice_make(start, (size_t)(text.ptr - start));
     }
-    if (take_char(&text, '+') && !take_idents(&text, false))
+    if (slice_take(&text, SLICE_LIT("+")) && !take_idents(&text, false))
         return false;
     return text.len == 0;
 }
@@ -110,7 +103,7 @@ static int compare_pre(struct slice a, struct slice b)
         int c = compare_idents(take_run(&a, is_ident), take_run(&b, is_ident));
         if (c)
             return c;
-        bool more_a = take_char(&a, '.'), more_b = take_char(&b, '.');
+        bool more_a = slice_take(&a, SLICE_LIT(".")), more_b = slice_take(&b, SLICE_LIT("."));
         if (!more_a || !more_b)
             return more_a - more_b;
     }

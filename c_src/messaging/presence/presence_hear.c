@@ -61,8 +61,7 @@ struct letter {
 
 static int read_life(struct term_reader *t, struct life *l)
 {
-    uint32_t n;
-    if (term_read_tuple(t, &n) != BG_OK || n != 2 || term_read_atom(t, &l->node) != BG_OK)
+    if (!term_read_tuple_of(t, 2) || term_read_atom(t, &l->node) != BG_OK)
         return BG_EINVAL;
     return term_read_int(t, &l->vsn);
 }
@@ -118,9 +117,8 @@ static int walk_begin(struct walk *w, struct slice map)
 static int walk_next(struct walk *w, const struct life *whose, uint64_t *clock, struct slice *value)
 {
     struct life l;
-    uint32_t n;
     w->left--;
-    if (term_read_tuple(&w->t, &n) != BG_OK || n != 2 || read_life(&w->t, &l) != BG_OK || read_clock(&w->t, clock) != BG_OK ||
+    if (!term_read_tuple_of(&w->t, 2) || read_life(&w->t, &l) != BG_OK || read_clock(&w->t, clock) != BG_OK ||
         term_skip(&w->t, value) != BG_OK)
         return BG_EINVAL;
     if (!same_life(&l, whose))
@@ -150,8 +148,7 @@ static int read_range(struct slice range, const struct life *whose, struct news 
 {
     struct term_reader t = term_reader(range);
     struct slice from, to;
-    uint32_t arity;
-    if (term_read_tuple(&t, &arity) != BG_OK || arity != 2 || term_skip(&t, &from) != BG_OK || term_skip(&t, &to) != BG_OK)
+    if (!term_read_tuple_of(&t, 2) || term_skip(&t, &from) != BG_OK || term_skip(&t, &to) != BG_OK)
         return BG_EINVAL;
     int a = clock_in(from, whose, &n->from), b = clock_in(to, whose, &n->to);
     n->ranges = a == BG_OK && b == BG_OK;
@@ -206,9 +203,8 @@ static int read_clocks(const struct presence_replica *r, struct term_reader *t, 
     struct life l;
     struct slice clocks;
     uint64_t ours;
-    uint32_t n;
     *clock = 0;
-    if (term_read_tuple(t, &n) != BG_OK || n != 2 || read_life(t, &l) != BG_OK || term_skip(t, &clocks) != BG_OK ||
+    if (!term_read_tuple_of(t, 2) || read_life(t, &l) != BG_OK || term_skip(t, &clocks) != BG_OK ||
         clock_in(clocks, whose, clock) == BG_EINVAL)
         return BG_EINVAL;
     *knows_us = clock_in(clocks, &me, &ours) == BG_OK;
@@ -229,12 +225,11 @@ static int read_heartbeat(const struct presence_replica *r, struct term_reader *
 static int read_answer(struct term_reader *t, struct letter *l)
 {
     struct slice ref, state, values = SLICE_NONE;
-    uint32_t n;
     if (term_skip(t, &ref) != BG_OK || read_sender(t, l, &l->who) != BG_OK)
         return BG_EINVAL;
     l->is_answer = true;
     l->news.everybody = term_peek(t) == TERM_TUPLE;
-    if (l->news.everybody && (term_read_tuple(t, &n) != BG_OK || n != 2))
+    if (l->news.everybody && !term_read_tuple_of(t, 2))
         return BG_EINVAL;
     if (term_skip(t, &state) != BG_OK || (l->news.everybody && term_skip(t, &values) != BG_OK))
         return BG_EINVAL;
@@ -250,11 +245,9 @@ static struct slice other_name(const struct other *n)
 
 static struct other *other_find(const struct presence_replica *r, struct slice name)
 {
-    for (struct list *it = r->others.next; it != &r->others; it = it->next) {
-        struct other *n = container_of(it, struct other, node);
+    list_each (n, struct other, node, &r->others)
         if (slice_eq(other_name(n), name))
             return n;
-    }
     return NULL;
 }
 

@@ -47,9 +47,8 @@ static int read_fields(struct slice value, struct fields *f)
 {
     struct term_reader t = term_reader(value);
     struct term_pid pid;
-    uint32_t n;
-    if (term_read_tuple(&t, &n) != BG_OK || n != 4 || term_read_pid(&t, &pid) != BG_OK ||
-        term_read_binary(&t, &f->topic) != BG_OK || term_skip(&t, &f->key) != BG_OK || term_peek(&t) != TERM_MAP)
+    if (!term_read_tuple_of(&t, 4) || term_read_pid(&t, &pid) != BG_OK || term_read_binary(&t, &f->topic) != BG_OK ||
+        term_skip(&t, &f->key) != BG_OK || term_peek(&t) != TERM_MAP)
         return BG_EINVAL;
     return term_skip(&t, &f->meta);
 }

@@ -17,8 +17,7 @@ struct goner {
 static struct buf *begin(struct buf *b, uint32_t arity, const char *kind)
 {
     buf_reset(b);
-    term_put_tuple(b, arity);
-    term_put_atom(b, "pub");
+    term_put_tagged(b, "pub", arity);
     term_put_atom(b, kind);
     return b;
 }

@@ -71,11 +71,9 @@ static void free_waiting(struct waiting *w)
 
 static struct sender *find_sender(const struct broadcast_queue *q, struct slice node)
 {
-    for (struct list *it = q->senders.next; it != &q->senders; it = it->next) {
-        struct sender *s = container_of(it, struct sender, node);
+    list_each (s, struct sender, node, &q->senders)
         if (slice_eq(s->name, node))
             return s;
-    }
     return NULL;
 }
 
@@ -218,8 +216,7 @@ void broadcast_queue_put(struct broadcast_queue *q, struct slice node, const str
 uint64_t broadcast_queue_since(const struct broadcast_queue *q)
 {
     uint64_t since = UINT64_MAX;
-    for (const struct list *it = q->senders.next; it != &q->senders; it = it->next) {
-        const struct sender *s = container_of(it, const struct sender, node);
+    list_each (s, const struct sender, node, &q->senders) {
         uint64_t first = container_of(s->begun.next, struct waiting, node)->since_us;
         since = first < since ? first : since;
     }

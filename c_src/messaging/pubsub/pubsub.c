@@ -11,6 +11,7 @@
 
 #include "base/list.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "member_watch.h"
 
 enum { GROUPS_MAX = 64 /* of one name */, QUICK_TRIES = 10 /* to hear a confirmation; then once a round */ };
@@ -81,23 +82,15 @@ struct pubsub {
 
 /* ---- names and groups ---------------------------------------------------------------------------------- */
 
-/* Takes text off the beginning of s. */
-static bool take_text(struct slice *s, struct slice text)
-{
-    if (s->len < text.len || !slice_eq(slice_make(s->ptr, text.len), text))
-        return false;
-    *s = slice_make(s->ptr + text.len, s->len - text.len);
-    return true;
-}
-
 /* 'Elixir.MyApp.PubSub.Adapter', or that with _ and a number. */
 static bool is_group_of(const struct pubsub_name *n, struct slice group)
 {
-    if (!take_text(&group, SLICE_LIT("Elixir.")) || !take_text(&group, n->name) || !take_text(&group, SLICE_LIT(".Adapter")))
+    if (!slice_take(&group, SLICE_LIT("Elixir.")) || !slice_take(&group, n->name) ||
+        !slice_take(&group, SLICE_LIT(".Adapter")))
         return false;
     if (group.len == 0)
         return true;
-    if (group.len == 1 || !take_text(&group, SLICE_LIT("_")))
+    if (group.len == 1 || !slice_take(&group, SLICE_LIT("_")))
         return false;
     for (size_t i = 0; i < group.len; i++)
         if (group.ptr[i] < '0' || group.ptr[i] > '9')
@@ -107,21 +100,17 @@ static bool is_group_of(const struct pubsub_name *n, struct slice group)
 
 static struct pubsub_name *name_of_group(const struct pubsub *p, struct slice group)
 {
-    for (struct list *it = p->names.next; it != &p->names; it = it->next) {
-        struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+    list_each (n, struct pubsub_name, node, &p->names)
         if (is_group_of(n, group))
             return n;
-    }
     return NULL;
 }
 
 static bool has_group(const struct pubsub_name *n, struct slice group)
 {
-    for (const struct list *it = n->groups.next; it != &n->groups; it = it->next) {
-        const struct pubsub_group *g = container_of(it, struct pubsub_group, node);
+    list_each (g, const struct pubsub_group, node, &n->groups)
         if (slice_eq(slice_make(g->text, g->len), group))
             return true;
-    }
     return false;
 }
 
@@ -143,11 +132,9 @@ static int join_group(struct pubsub *p, struct pubsub_name *n, struct slice grou
 
 static struct pubsub_name *find_name(const struct pubsub *p, struct slice name)
 {
-    for (struct list *it = p->names.next; it != &p->names; it = it->next) {
-        struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+    list_each (n, struct pubsub_name, node, &p->names)
         if (slice_eq(n->name, name))
             return n;
-    }
     return NULL;
 }
 
@@ -212,10 +199,9 @@ static void name_free(struct pubsub_name *n)
 static const struct subscriber *find_subscriber(const struct pubsub *p, struct slice name, struct slice topic)
 {
     const struct subscriber *found = NULL;
-    for (const struct list *it = p->subscribers.next; it != &p->subscribers; it = it->next) {
-        const struct subscriber *s = container_of(it, struct subscriber, node);
+    list_each (s, const struct subscriber, node, &p->subscribers) {
         struct slice rest = topic;
-        if (slice_eq(s->name, name) && take_text(&rest, s->prefix) && (!found || s->prefix.len > found->prefix.len))
+        if (slice_eq(s->name, name) && slice_take(&rest, s->prefix) && (!found || s->prefix.len > found->prefix.len))
             found = s;
     }
     return found;
@@ -229,9 +215,8 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
     const struct pubsub_name *n = owner;
     struct pubsub_message m = {.pubsub = n->name, .own = n->own, .node = dist_link_node(from)};
     struct term_reader r = term_reader(msg);
-    uint32_t arity;
     (void)self;
-    if (term_read_tagged(&r, "forward_to_local", &arity) != BG_OK || arity != 4 || term_read_binary(&r, &m.topic) != BG_OK ||
+    if (!term_read_tagged_of(&r, "forward_to_local", 4) || term_read_binary(&r, &m.topic) != BG_OK ||
         term_skip(&r, &m.message) != BG_OK || term_read_atom(&r, &m.dispatcher) != BG_OK) {
         on_report(n->of, msg);
         return;
@@ -275,10 +260,8 @@ void pubsub_listen(struct pubsub *p, void (*fn)(void *ctx, const struct pubsub_m
 static uint32_t node_groups(const struct pubsub *p, const struct pubsub_name *n, struct slice node)
 {
     uint32_t count = 0;
-    for (const struct list *it = n->groups.next; it != &n->groups; it = it->next) {
-        const struct pubsub_group *g = container_of(it, struct pubsub_group, node);
+    list_each (g, const struct pubsub_group, node, &n->groups)
         count += pg_scope_has(p->scope, node, slice_make(g->text, g->len));
-    }
     return count;
 }
 
@@ -289,11 +272,9 @@ bool pubsub_next_node(const struct pubsub *p, size_t *pos, struct slice *node)
 
 struct slice pubsub_of(const struct pubsub *p, struct slice node)
 {
-    for (const struct list *it = p->names.next; it != &p->names; it = it->next) {
-        const struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+    list_each (n, const struct pubsub_name, node, &p->names)
         if (n->own && node_groups(p, n, node))
             return n->name;
-    }
     return SLICE_NONE;
 }
 
@@ -307,11 +288,9 @@ static void on_departure(struct pubsub *p, struct pubsub_name *n, struct slice n
 
 static void tell_watches(const struct pubsub *p, const struct pubsub_name *n, struct slice node, bool up)
 {
-    for (const struct list *it = p->watches.next; it != &p->watches; it = it->next) {
-        const struct node_watch *w = container_of(it, struct node_watch, node);
+    list_each (w, const struct node_watch, node, &p->watches)
         if (w->name ? w->name == n : n->own)
             w->fn(w->ctx, node, up);
-    }
 }
 
 static void on_changed(void *ctx, struct slice node, struct slice group, bool joined)
@@ -532,8 +511,7 @@ static void look_for_return(struct pubsub *p)
 static void on_round(struct timer *t)
 {
     struct pubsub *p = container_of(t, struct pubsub, round);
-    for (struct list *it = p->names.next; it != &p->names; it = it->next) {
-        struct pubsub_name *n = container_of(it, struct pubsub_name, node);
+    list_each (n, struct pubsub_name, node, &p->names) {
         struct slice node, any = SLICE_NONE;
         uint32_t seen = 0;
         for (size_t pos = 0; pubsub_next_node(p, &pos, &node);)
@@ -558,8 +536,7 @@ static void on_round(struct timer *t)
 static bool put_forward(struct buf *b, struct slice topic, struct slice message, const char *dispatcher)
 {
     buf_reset(b);
-    term_put_tuple(b, 4);
-    term_put_atom(b, "forward_to_local");
+    term_put_tagged(b, "forward_to_local", 4);
     term_put_binary(b, topic);
     term_put_raw(b, message);
     term_put_atom(b, dispatcher);
@@ -569,11 +546,9 @@ static bool put_forward(struct buf *b, struct slice topic, struct slice message,
 /* What is in p->out, through the first group that the node is in: all lead there. */
 static bool send_to_node(struct pubsub *p, const struct pubsub_name *n, struct slice node)
 {
-    for (const struct list *it = n->groups.next; it != &n->groups; it = it->next) {
-        const struct pubsub_group *g = container_of(it, struct pubsub_group, node);
+    list_each (g, const struct pubsub_group, node, &n->groups)
         if (pg_scope_send_to(p->scope, node, slice_make(g->text, g->len), LINK_DATA, buf_slice(&p->out)))
             return true;
-    }
     return false;
 }
 

@@ -36,21 +36,10 @@ struct asked_call {
     struct buf rooms[2];
 };
 
-static struct slice raw_arg(const struct native_call *call, const char *name)
-{
-    struct json_iter it;
-    struct slice key, value;
-    json_iter_init(&it, call->args);
-    while (json_iter_next(&it, &key, &value))
-        if (json_string_is(key, slice_str(name)))
-            return value;
-    return SLICE_NONE;
-}
-
 /* The text of an argument; one that is none is no group's and no user's. */
 static struct slice text_arg(struct asked_call *c, unsigned room, const char *name)
 {
-    struct slice raw = raw_arg(c->call, name);
+    struct slice raw = json_member(c->call->args, slice_str(name));
     return json_kind(raw) == JSON_STRING ? json_string_in(raw, &c->rooms[room]) : SLICE_NONE;
 }
 
@@ -66,7 +55,7 @@ static const char *answer(enum relay_answer a, struct buf *out)
 
 static const char *run_send(struct asked_call *c, struct buf *out)
 {
-    struct slice message = raw_arg(c->call, "message");
+    struct slice message = json_member(c->call->args, slice_str("message"));
     const struct relay_message m = {
         .group = text_arg(c, 0, "group_id"),
         .user = c->call->user,
@@ -262,8 +251,7 @@ static struct fun_config *make(const struct relay_groups_settings *set, enum rel
     pair_text(&b, "request_type", relay_functions[f]);
     pair_atom(&b, "nodes", "local");
     pair_key(&b, "mfa");
-    term_put_tuple(&b, 3);
-    term_put_atom(&b, "Elixir.Beamgate.Relay");
+    term_put_tagged(&b, "Elixir.Beamgate.Relay", 3);
     term_put_atom(&b, relay_functions[f]);
     term_put_nil(&b);
     pair_atom(&b, "check_permission", "any_authenticated");

@@ -45,11 +45,9 @@ static struct slice name_of(const struct relay_peer *p)
 
 static struct relay_peer *peer_of(const struct relay_groups *rg, struct slice node)
 {
-    for (struct list *it = rg->peers.next; it != &rg->peers; it = it->next) {
-        struct relay_peer *p = container_of(it, struct relay_peer, node);
+    list_each (p, struct relay_peer, node, &rg->peers)
         if (slice_eq(name_of(p), node))
             return p;
-    }
     return NULL;
 }
 
@@ -77,8 +75,7 @@ static bool send_piece(struct relay_peer *p, bool *more)
     enum { AT_ONCE = 500 };
     struct buf msg;
     buf_init(&msg, 0);
-    term_put_tuple(&msg, 2);
-    term_put_atom(&msg, "records");
+    term_put_tagged(&msg, "records", 2);
     *more = relay_report(&p->rg->relay, &p->report, AT_ONCE, &msg);
     bool sent = buf_ok(&msg) && gateways_send_to(p->rg->o.gateways, name_of(p), part, buf_slice(&msg));
     buf_fini(&msg);
@@ -107,8 +104,7 @@ static bool tell_missed(struct relay_peer *p)
     uint32_t at = p->missed_at;
     struct buf msg;
     buf_init(&msg, 0);
-    term_put_tuple(&msg, 2);
-    term_put_atom(&msg, "sent");
+    term_put_tagged(&msg, "sent", 2);
     struct term_list_mark list = term_list_open(&msg);
     for (int i = 0; i < AT_ONCE && (g = slots_next(&rg->relay.groups, &at, NULL)) != NULL; i++) {
         if (g->sent_us < p->missed_us)
@@ -137,8 +133,7 @@ static void on_reports(struct timer *t)
 {
     struct relay_groups *rg = container_of(t, struct relay_groups, reports);
     bool more = false, failed = false;
-    for (struct list *it = rg->peers.next; it != &rg->peers; it = it->next) {
-        struct relay_peer *p = container_of(it, struct relay_peer, node);
+    list_each (p, struct relay_peer, node, &rg->peers) {
         if (p->reports && !rg->leaves && !report_on(p)) {
             p->report = (struct relay_report){0};
             p->reports = true;
@@ -197,8 +192,7 @@ void relay_peers_tell(struct relay_groups *rg)
         return;
     }
     buf_init(&msg, 0);
-    term_put_tuple(&msg, 2);
-    term_put_atom(&msg, "records");
+    term_put_tagged(&msg, "records", 2);
     term_put_list(&msg, r->news_count);
     buf_add_slice(&msg, buf_slice(&r->news));
     term_put_nil(&msg);
@@ -218,13 +212,11 @@ void relay_peers_send(struct relay_groups *rg, const struct relay_group *g, stru
         return;
     relay_peers_tell(rg);
     buf_init(&msg, 0);
-    term_put_tuple(&msg, 4);
-    term_put_atom(&msg, "message");
+    term_put_tagged(&msg, "message", 4);
     term_put_binary(&msg, relay_group_id(g));
     term_put_binary(&msg, request_id);
     term_put_binary(&msg, result);
-    for (struct list *it = rg->peers.next; it != &rg->peers; it = it->next) {
-        struct relay_peer *p = container_of(it, struct relay_peer, node);
+    list_each (p, struct relay_peer, node, &rg->peers) {
         if (timer_armed(&p->lost) || !relay_is_at(&rg->relay, g, name_of(p)) ||
             (buf_ok(&msg) && gateways_send_to(rg->o.gateways, name_of(p), part, buf_slice(&msg))))
             continue;
@@ -306,11 +298,9 @@ static void on_stops(const struct relay_groups *rg, struct slice node)
 
 bool relay_peers_told(const struct relay_groups *rg)
 {
-    for (const struct list *it = rg->peers.next; it != &rg->peers; it = it->next) {
-        const struct relay_peer *p = container_of(it, const struct relay_peer, node);
+    list_each (p, const struct relay_peer, node, &rg->peers)
         if (!p->told && !timer_armed(&p->lost))
             return false;
-    }
     return !rg->o.gateways || gateways_all_met(rg->o.gateways, part);
 }
 
@@ -318,17 +308,16 @@ static void on_message(void *ctx, struct slice node, struct slice msg)
 {
     struct relay_groups *rg = ctx;
     struct term_reader t = term_reader(msg);
-    uint32_t arity;
     int rc = BG_OK;
     if (term_is_atom(msg, "begins"))
         relay_report_begins(&rg->relay, node);
     else if (term_is_atom(msg, "ends"))
         on_report_end(rg, node);
-    else if (term_read_tagged(&t, "records", &arity) == BG_OK && arity == 2)
+    else if (term_read_tagged_of(&t, "records", 2))
         rc = relay_take(&rg->relay, node, slice_make(t.p, (size_t)(t.end - t.p)));
-    else if (term_read_tagged(&t, "message", &arity) == BG_OK && arity == 4)
+    else if (term_read_tagged_of(&t, "message", 4))
         rc = on_group_message(rg, &t);
-    else if (term_read_tagged(&t, "sent", &arity) == BG_OK && arity == 2)
+    else if (term_read_tagged_of(&t, "sent", 2))
         rc = on_sent(rg, node, &t);
     else if (term_is_atom(msg, "stops"))
         on_stops(rg, node);

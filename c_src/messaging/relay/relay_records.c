@@ -41,8 +41,7 @@ static void put_origin(const struct relay *r, const struct relay_group *g, struc
 static void put_group(const struct relay *r, const struct relay_group *g, struct buf *out)
 {
     put_origin(r, g, out);
-    term_put_tuple(out, 6);
-    term_put_atom(out, "group");
+    term_put_tagged(out, "group", 6);
     term_put_binary(out, relay_group_id(g));
     term_put_uint(out, g->type);
     term_put_uint(out, g->fleeting);
@@ -53,8 +52,7 @@ static void put_group(const struct relay *r, const struct relay_group *g, struct
 static void put_member(const struct relay *r, const struct relay_member *m, struct buf *out)
 {
     put_origin(r, m->group, out);
-    term_put_tuple(out, 10);
-    term_put_atom(out, "member");
+    term_put_tagged(out, "member", 10);
     term_put_binary(out, relay_group_id(m->group));
     term_put_binary(out, relay_user(m));
     term_put_uint(out, m->said.status);
@@ -123,9 +121,8 @@ static int read_number(struct term_reader *t, int64_t max, int64_t *v)
 static int read_stamp(struct relay *r, struct term_reader *t, struct relay_stamp *s)
 {
     struct slice name;
-    uint32_t arity;
     int64_t counter;
-    if (term_read_tuple(t, &arity) != BG_OK || arity != 2 || read_number(t, counter_max, &counter) != BG_OK ||
+    if (!term_read_tuple_of(t, 2) || read_number(t, counter_max, &counter) != BG_OK ||
         term_read_binary(t, &name) != BG_OK)
         return BG_EINVAL;
     uint16_t gateway = relay_gateway_index(r, name);

@@ -65,11 +65,9 @@ static void release(struct relay_groups *rg, struct relay_user *u)
 /* The oldest channel of a socket; NULL: it has none that is known. */
 static struct user_channel *first_of(const struct relay_user *u, handle_t socket)
 {
-    for (struct list *it = u->channels.next; it != &u->channels; it = it->next) {
-        struct user_channel *c = container_of(it, struct user_channel, node);
+    list_each (c, struct user_channel, node, &u->channels)
         if (c->socket == socket)
             return c;
-    }
     return NULL;
 }
 
@@ -175,11 +173,9 @@ void relay_users_settled(struct relay_groups *rg, struct relay_member *m)
 
 static void connect_fresh(struct relay_groups *rg, const struct relay_wide *w)
 {
-    for (struct list *it = w->user->channels.next; it != &w->user->channels; it = it->next) {
-        const struct user_channel *c = container_of(it, struct user_channel, node);
+    list_each (c, const struct user_channel, node, &w->user->channels)
         if (first_of(w->user, c->socket) == c)
             relay_groups_connect(rg, w->m, c->channel);
-    }
 }
 
 bool relay_users_work(struct relay_groups *rg, uint32_t max)

@@ -3,6 +3,7 @@
  */
 #include "ops/admin/exposition.h"
 
+#include "base/text.h"
 #include "codec/json.h"
 
 /* The bounds of histogram.c in seconds (test_exposition). Written as OpenMetrics wants it in both formats, so that a bound
@@ -12,15 +13,10 @@ static const char *const bounds[HISTOGRAM_BOUNDS] = {
     "0.1",     "0.25",   "0.5",   "0.75",   "1.0",   "2.5",  "5.0",   "7.5",  "10.0",
 };
 
-static bool begins_with(struct slice text, const char *with)
-{
-    return text.len >= strlen(with) && memcmp(text.ptr, with, strlen(with)) == 0;
-}
-
 static struct slice without(struct slice text, const char *first)
 {
-    size_t n = begins_with(text, first) ? strlen(first) : 0;
-    return slice_make(text.ptr + n, text.len - n);
+    (void)slice_take(&text, slice_str(first));
+    return text;
 }
 
 /* Whether the reader wants this family. */
@@ -29,21 +25,18 @@ static bool is_chosen(const struct exposition *x, struct slice name)
     bool others = true;
     struct slice rest = x->chosen;
     while (rest.len) {
-        const char *comma = memchr(rest.ptr, ',', rest.len);
-        struct slice item = slice_make(rest.ptr, comma ? (size_t)(comma - rest.ptr) : rest.len);
-        bool excluded = begins_with(item, "-");
+        struct slice item = slice_split(&rest, ',');
+        bool excluded = slice_begins(item, slice_str("-"));
         if (slice_eq(without(without(item, "-"), "beamgate_"), name))
             return !excluded;
         others = others && excluded;
-        size_t read = item.len + (comma != NULL);
-        rest = slice_make(rest.ptr + read, rest.len - read);
     }
     return others;
 }
 
 static void put_name(struct buf *out, struct slice name)
 {
-    if (!begins_with(name, "process_"))
+    if (!slice_begins(name, slice_str("process_")))
         buf_puts(out, "beamgate_");
     buf_add_slice(out, name);
 }

@@ -1,6 +1,7 @@
 /* otlp_json.c: see otlp_json.h. Names of attributes are those of OpenTelemetry's conventions for RPC. */
 #include "otlp_json.h"
 
+#include "base/text.h"
 #include "codec/baggage.h"
 #include "codec/json.h"
 
@@ -84,10 +85,7 @@ static void put_name(struct buf *out, const struct trace_span *s)
 static bool is_ours(const char *error)
 {
     static const char *const classes[] = {"internal", "timeout", "unavailable"};
-    for (size_t i = 0; error && i < ARRAY_SIZE(classes); i++)
-        if (strcmp(error, classes[i]) == 0)
-            return true;
-    return false;
+    return slice_among(slice_optional(error), classes, ARRAY_SIZE(classes));
 }
 
 void otlp_put_span(struct buf *out, const struct trace_span *s)

@@ -6,6 +6,7 @@
  */
 #include "ctl_job.h"
 
+#include "base/text.h"
 #include "codec/json.h"
 #include "functions/request/response.h"
 #include "functions/services/executor.h"
@@ -102,11 +103,8 @@ static uint32_t split_roles(struct slice text, struct slice roles[ROLES_MOST])
 {
     uint32_t n = 0;
     while (text.len > 0 && n < ROLES_MOST) {
-        const char *comma = memchr(text.ptr, ',', text.len);
-        size_t len = comma ? (size_t)(comma - text.ptr) : text.len, step = len + (comma != NULL);
-        if (len > 0)
-            roles[n++] = slice_make(text.ptr, len);
-        text = slice_make(text.ptr + step, text.len - step);
+        roles[n] = slice_split(&text, ',');
+        n += roles[n].len > 0;
     }
     return n;
 }

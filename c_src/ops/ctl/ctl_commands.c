@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/text.h"
 #include "cluster/otp/rpc_server.h"
 #include "codec/json.h"
 #include "codec/term.h"
@@ -95,14 +96,6 @@ static void put_args(struct buf *list, const struct ctl_job *job)
         term_put_nil(list);
 }
 
-/* {error, Reason} */
-static bool is_error(struct slice value, struct slice *reason)
-{
-    struct term_reader r = term_reader(value);
-    uint32_t arity;
-    return term_read_tagged(&r, "error", &arity) == BG_OK && arity == 2 && term_skip(&r, reason) == BG_OK;
-}
-
 static enum ctl_step fail_with_term(struct ctl_job *job, struct slice reason)
 {
     struct buf text;
@@ -125,7 +118,7 @@ static enum ctl_step put_value(struct ctl_job *job, enum rpc_outcome outcome, st
     struct slice reason;
     if (outcome != RPC_RETURN)
         return fail_with_term(job, value);
-    if (is_error(value, &reason))
+    if (term_as_pair(value, "error", &reason))
         return fail_with_term(job, reason);
     put_term(value, out);
     /* A call flow of a function that is not there is one that says so. */
@@ -184,15 +177,10 @@ static enum ctl_step step_cluster(struct ctl_job *job, struct buf *out)
 
 static void put_lines(struct buf *out, const char *key, const struct buf *lines, bool first)
 {
-    const char *p = (const char *)lines->data;
     buf_printf(out, "%s\"%s\":[", first ? "" : ",", key);
-    for (size_t left = lines->len; left > 0;) {
-        const char *nl = memchr(p, '\n', left);
-        size_t n = nl ? (size_t)(nl - p) : left, step = n + (nl != NULL);
-        buf_puts(out, p == (const char *)lines->data ? "" : ",");
-        json_put_text(out, slice_make(p, n));
-        p += step;
-        left -= step;
+    for (struct slice rest = buf_slice(lines); rest.len > 0;) {
+        buf_puts(out, rest.len == lines->len ? "" : ",");
+        json_put_text(out, slice_split(&rest, '\n'));
     }
     buf_putc(out, ']');
 }

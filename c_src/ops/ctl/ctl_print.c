@@ -7,7 +7,6 @@
 #define _GNU_SOURCE /* wcwidth */
 #include "ctl_print.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <wchar.h>
 

@@ -72,8 +72,7 @@ static void put_permission(const struct fun_config *fc, struct buf *out)
     unsigned kind = fc->permission_callback.present ? CALLBACK : fc->permission;
     struct slice value = field(fc->term, kind == CALLBACK ? "permission_callback" : "check_permission");
     struct term_reader r = term_reader(value);
-    uint32_t arity;
-    if (kind != CALLBACK && term_read_tuple(&r, &arity) == BG_OK && arity == 2) /* {arg, Name}, {role, Roles} */
+    if (kind != CALLBACK && term_read_tuple_of(&r, 2)) /* {arg, Name}, {role, Roles} */
         value = term_skip(&r, &value) == BG_OK && term_skip(&r, &value) == BG_OK ? value : SLICE_NONE;
     pair_key(out, "permission");
     term_put_map(out, kinds[kind].key ? 3 : 2);
@@ -265,8 +264,7 @@ enum rpc_outcome diag_inspect_request(void *ctx, const struct rpc_call *call, st
     const struct diagnostics *d = ctx;
     struct slice request = call->argv[0];
     if (term_kind(request) != TERM_MAP) {
-        term_put_tuple(out, 2);
-        term_put_atom(out, "badmap");
+        term_put_tagged(out, "badmap", 2);
         term_put_raw(out, request);
         return RPC_ERROR;
     }

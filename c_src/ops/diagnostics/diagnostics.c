@@ -41,8 +41,7 @@ bool diag_read_count(const struct rpc_call *call, const char *key, uint64_t *n)
     int64_t v;
     if (!diag_read_option(call, key, &value))
         return false;
-    struct term_reader r = term_reader(value);
-    if (value.ptr && (term_read_int(&r, &v) != BG_OK || v < 0))
+    if (value.ptr && (!term_as_int(value, &v) || v < 0))
         return false;
     if (value.ptr)
         *n = (uint64_t)v;
@@ -87,8 +86,7 @@ void diag_put_process(const struct facts *f, handle_t p, bool stacktrace, struct
     pair_uint(out, "reductions", u.work);
     pair_uint(out, "total_heap_size", 0);
     pair_key(out, "current_function");
-    term_put_tuple(out, 3);
-    term_put_atom(out, "beamgate");
+    term_put_tagged(out, "beamgate", 3);
     term_put_atom(out, u.info.kind ? u.info.kind : "undefined");
     term_put_uint(out, 1);
     if (stacktrace) {

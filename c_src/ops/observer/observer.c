@@ -47,19 +47,16 @@ void observer_put_pid(const struct observer *o, struct buf *b, handle_t p)
 
 void observer_put_function(struct buf *b, const char *function)
 {
-    term_put_tuple(b, 3);
-    term_put_atom(b, "beamgate");
+    term_put_tagged(b, "beamgate", 3);
     term_put_atom(b, function);
     term_put_uint(b, 1);
 }
 
 bool observer_item(struct slice items, struct slice name, struct slice *value)
 {
-    struct term_reader r = term_reader(name);
     char key[64];
     struct slice text;
-    return term_read_atom(&r, &text) == BG_OK && rpc_option(items, slice_cstr(text, key, sizeof(key)), value) &&
-           value->ptr;
+    return term_as_atom(name, &text) && rpc_option(items, slice_cstr(text, key, sizeof(key)), value) && value->ptr;
 }
 
 static void put_memory_pairs(const struct observer *o, struct buf *b)
@@ -81,8 +78,7 @@ void observer_put_memory(const struct observer *o, struct buf *b)
 /* {Key, Bytes, 0, 0}: now, and what only a BEAM remembers. */
 static void put_size(struct buf *b, const char *key, uint64_t bytes)
 {
-    term_put_tuple(b, 4);
-    term_put_atom(b, key);
+    term_put_tagged(b, key, 4);
     term_put_uint(b, bytes);
     term_put_uint(b, 0);
     term_put_uint(b, 0);
@@ -97,8 +93,7 @@ static void put_allocators(struct buf *b)
     term_put_list(b, 1);
     prop_key(b, "malloc");
     term_put_list(b, 1);
-    term_put_tuple(b, 3);
-    term_put_atom(b, "instance");
+    term_put_tagged(b, "instance", 3);
     term_put_uint(b, 0);
     term_put_list(b, 1);
     prop_key(b, "mbcs");
@@ -235,8 +230,7 @@ static enum rpc_outcome vsn(void *ctx, const struct rpc_call *call, struct buf *
 
 void observer_put_application(struct buf *b)
 {
-    term_put_tuple(b, 3);
-    term_put_atom(b, "beamgate");
+    term_put_tagged(b, "beamgate", 3);
     term_put_string(b, "Phoenix channels without a BEAM");
     term_put_string(b, BEAMGATE_VERSION);
 }

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/text.h"
 
 static uint32_t low(uint64_t v)
 {
@@ -86,11 +87,6 @@ static void part_row(void *owner, handle_t self, struct process_row *row)
     row->work = low(o->facts->metrics->value[part_of(o, self)->work]);
 }
 
-static bool begins(const char *text, const char *with)
-{
-    return with && strncmp(text, with, strlen(with)) == 0;
-}
-
 static void part_state(void *owner, handle_t self, struct process_state *st)
 {
     const struct observer *o = owner;
@@ -98,7 +94,7 @@ static void part_state(void *owner, handle_t self, struct process_state *st)
     p->tell(o->facts, st);
     for (unsigned i = 0; i < METRIC_COUNT; i++)
         for (size_t k = 0; k < ARRAY_SIZE(p->counters); k++)
-            if (begins(metric_name[i], p->counters[k]))
+            if (p->counters[k] && slice_begins(slice_str(metric_name[i]), slice_str(p->counters[k])))
                 process_state_uint(st, metric_name[i], o->facts->metrics->value[i]);
 }
 
@@ -196,11 +192,9 @@ void observer_link_up(struct observer *o, const struct dist_link *l)
 
 static struct link_actor *actor_of(const struct observer *o, const struct dist_link *l)
 {
-    for (struct list *it = o->links.next; it != &o->links; it = it->next) {
-        struct link_actor *a = container_of(it, struct link_actor, all);
+    list_each (a, struct link_actor, all, &o->links)
         if (a->link == dist_link_handle(l))
             return a;
-    }
     return NULL;
 }
 

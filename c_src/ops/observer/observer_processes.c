@@ -32,8 +32,7 @@ static void put_initial_call(const struct process_usage *u, struct buf *b)
 static void put_row(const struct observer *o, struct buf *b, handle_t p, bool for_etop)
 {
     const struct process_usage u = usage_process(o->facts, p);
-    term_put_tuple(b, 8);
-    term_put_atom(b, "etop_proc_info");
+    term_put_tagged(b, "etop_proc_info", 8);
     observer_put_pid(o, b, p);
     term_put_uint(b, u.bytes);
     term_put_uint(b, u.work);
@@ -274,8 +273,7 @@ enum rpc_outcome observer_initial_call(void *ctx, const struct rpc_call *call, s
         put_initial_call(&u, out);
         return RPC_RETURN;
     }
-    term_put_tuple(out, 3);
-    term_put_atom(out, "proc_lib");
+    term_put_tagged(out, "proc_lib", 3);
     term_put_atom(out, "init_p");
     term_put_uint(out, 5);
     return RPC_RETURN;
@@ -301,14 +299,12 @@ enum rpc_outcome observer_get_status(void *ctx, const struct rpc_call *call, str
     const struct observer *o = ctx;
     struct term_reader r = term_reader(call->argv[0]);
     struct slice name = call->argv[0];
-    uint32_t arity;
-    if (term_read_tuple(&r, &arity) == BG_OK && arity == 2 && term_skip(&r, &name) != BG_OK)
+    if (term_read_tuple_of(&r, 2) && term_skip(&r, &name) != BG_OK)
         return rpc_badarg(out);
     handle_t p = process_resolve(o->processes, name);
     if (p == HANDLE_NONE) {
         prop_key(out, "noproc");
-        term_put_tuple(out, 3);
-        term_put_atom(out, "sys");
+        term_put_tagged(out, "sys", 3);
         term_put_atom_slice(out, call->function);
         term_put_raw(out, call->args);
         return RPC_EXIT;

@@ -6,9 +6,8 @@
 
 const struct fact_table *observer_table_of(const struct observer *o, struct slice name)
 {
-    struct term_reader r = term_reader(name);
     struct slice text;
-    const struct fact_table *t = term_read_atom(&r, &text) == BG_OK ? fact_table_find_ets(text) : NULL;
+    const struct fact_table *t = term_as_atom(name, &text) ? fact_table_find_ets(text) : NULL;
     return t && fact_table_exists(t, o->facts) ? t : NULL;
 }
 

@@ -164,8 +164,7 @@ static bool stats_step(struct worker *w, struct dist_link *l)
 {
     struct buf *b = &w->msg;
     buf_reset(b);
-    term_put_tuple(b, 5);
-    term_put_atom(b, "stats");
+    term_put_tagged(b, "stats", 5);
     term_put_uint(b, 1);
     usage_put_scheduler(w->o->facts, b);
     term_put_tuple(b, 2);
@@ -178,9 +177,8 @@ static bool stats_step(struct worker *w, struct dist_link *l)
 /* Observer divides by the growth of Total from one message to the next: hence a first step after a whole period. */
 enum rpc_outcome observer_fetch_stats(void *ctx, const struct rpc_call *call, struct buf *out)
 {
-    struct term_reader r = term_reader(call->argv[1]);
     int64_t ms;
-    if (call->self == HANDLE_NONE || term_read_int(&r, &ms) != BG_OK)
+    if (call->self == HANDLE_NONE || !term_as_int(call->argv[1], &ms))
         return RPC_ERROR;
     ms = ms < PERIOD_MIN_MS ? PERIOD_MIN_MS : ms > PERIOD_MAX_MS ? PERIOD_MAX_MS : ms;
     struct worker *w = worker_new(ctx, &stats_ops, stats_step, call, call->argv[0], (uint64_t)ms * 1000);
@@ -237,8 +235,7 @@ enum rpc_outcome observer_etop_collect(void *ctx, const struct rpc_call *call, s
         return refuse(out);
     uint64_t now_ms = (uint64_t)clock_wall_ms();
     struct buf *b = message_begin(w, NULL, 2);
-    term_put_tuple(b, 9);
-    term_put_atom(b, "etop_info");
+    term_put_tagged(b, "etop_info", 9);
     term_put_tuple(b, 3);
     term_put_uint(b, now_ms / 1000000000);
     term_put_uint(b, now_ms / 1000 % 1000000);
@@ -340,13 +337,12 @@ static void on_app_message(void *owner, handle_t self, struct dist_link *from, s
 {
     struct worker *w = owner;
     struct slice request, client, what, about;
-    uint32_t arity;
     (void)self;
     if (!gen_cast_read(msg, &request))
         return;
     struct term_reader r = term_reader(request);
-    if (term_read_tuple(&r, &arity) != BG_OK || arity != 5 || term_skip(&r, &client) != BG_OK ||
-        term_skip(&r, &what) != BG_OK || term_skip(&r, &about) != BG_OK)
+    if (!term_read_tuple_of(&r, 5) || term_skip(&r, &client) != BG_OK || term_skip(&r, &what) != BG_OK ||
+        term_skip(&r, &about) != BG_OK)
         return;
     bool on = term_read_is_atom(&r, "true"), ours = term_is_atom(about, "beamgate");
     if (term_is_atom(what, "app_ctrl")) {

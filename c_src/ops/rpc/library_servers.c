@@ -139,8 +139,7 @@ static bool make_args(const struct library_server *ls, enum request_kind kind, s
         return term_read_tuple(&r, &arity) == BG_OK && read_args(p, &r, arity);
     case CALL_FORCE:
         term_put_list(&p->made, 1);
-        term_put_tuple(&p->made, 2);
-        term_put_atom(&p->made, "force");
+        term_put_tagged(&p->made, "force", 2);
         term_put_raw(&p->made, p->argv[1]);
         term_put_nil(&p->made);
         p->argv[1] = buf_slice(&p->made);

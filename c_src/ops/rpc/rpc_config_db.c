@@ -122,14 +122,12 @@ struct function_key {
  * False for terms of other kinds. */
 static bool read_key(const struct rpc_call *call, struct function_key *k)
 {
-    struct term_reader type = term_reader(call->argv[1]);
     k->version = SLICE_NONE;
-    if (!term_text(call->argv[0], &k->service) || term_read_binary(&type, &k->request_type) != BG_OK)
+    if (!term_text(call->argv[0], &k->service) || !term_as_binary(call->argv[1], &k->request_type))
         return false;
     if (call->argc < 3 || term_is_nil(call->argv[2]))
         return true;
-    struct term_reader version = term_reader(call->argv[2]);
-    if (term_read_binary(&version, &k->version) != BG_OK)
+    if (!term_as_binary(call->argv[2], &k->version))
         return false;
     if (k->version.len == 0 || slice_is(k->version, "0.0.0"))
         k->version = SLICE_NONE;
@@ -142,8 +140,7 @@ static enum rpc_outcome put_found(struct buf *out, const struct fun_config *fc)
         return rpc_put_error(out, "not_found");
     if (fc->disabled)
         return rpc_put_error(out, "disabled");
-    term_put_tuple(out, 2);
-    term_put_atom(out, "ok");
+    term_put_tagged(out, "ok", 2);
     fun_config_put_term(fc, out);
     return RPC_RETURN;
 }
@@ -198,10 +195,8 @@ static void tell_change(const struct config_api *a, enum telemetry_event event, 
 /* {error, {mfa_not_allowed, {Module, Function, Args}}} */
 static void put_denied(struct buf *out, const struct mfa *denied)
 {
-    term_put_tuple(out, 2);
-    term_put_atom(out, "error");
-    term_put_tuple(out, 2);
-    term_put_atom(out, "mfa_not_allowed");
+    term_put_tagged(out, "error", 2);
+    term_put_tagged(out, "mfa_not_allowed", 2);
     term_put_tuple(out, 3);
     term_put_atom_slice(out, denied->module);
     term_put_atom_slice(out, denied->function);
@@ -274,8 +269,7 @@ static enum rpc_outcome db_batch_add(void *ctx, const struct rpc_call *call, str
     fun_config_unref(first);
     if (added == 0)
         return rpc_put_error(out, "all_invalid");
-    term_put_tuple(out, 2);
-    term_put_atom(out, "ok");
+    term_put_tagged(out, "ok", 2);
     return rpc_put_count(out, added);
 }
 

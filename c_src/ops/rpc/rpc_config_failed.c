@@ -115,8 +115,7 @@ static bool read_filter(struct filter *f, struct slice options)
     if (!rpc_option(options, "limit", &limit) || !rpc_option(options, "service", &service) ||
         !rpc_option(options, "source", &source) || !rpc_option(options, "order", &order))
         return false;
-    struct term_reader r = term_reader(limit);
-    bool good = (!limit.ptr || (term_read_int(&r, &f->limit) == BG_OK && f->limit >= 0)) &&
+    bool good = (!limit.ptr || (term_as_int(limit, &f->limit) && f->limit >= 0)) &&
                 (!service.ptr || term_is_nil(service) || term_text(service, &f->service)) &&
                 read_choice(source, "pull", "push", &f->source) && /* in the order of enum config_source */
                 read_choice(order, "newest_first", "oldest_first", &oldest_first);
@@ -266,8 +265,7 @@ static bool read_reasons(struct slice term, struct fun_config_reasons *why)
 /* An atom; nil is none. */
 static bool read_node(struct slice term, struct slice *node)
 {
-    struct term_reader r = term_reader(term);
-    return term_is_nil(term) || term_read_atom(&r, node) == BG_OK;
+    return term_is_nil(term) || term_as_atom(term, node);
 }
 
 /* record/3 and record/4 (S-090): the entry as it is now. One that has failed before is the same entry (S-093 want). */

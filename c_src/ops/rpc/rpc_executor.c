@@ -57,8 +57,7 @@ static void send_later_response(const struct handed_over *h, struct slice reques
     struct dist_link *l = cluster_link_by_handle(a->cluster, h->link);
     struct buf msg;
     buf_init(&msg, 0);
-    term_put_tuple(&msg, 2);
-    term_put_atom(&msg, h->stream ? "stream_response" : "async_call");
+    term_put_tagged(&msg, h->stream ? "stream_response" : "async_call", 2);
     response_put_term(&msg, request_id, resp);
     bool sent = l && buf_ok(&msg) && process_send_pid(a->processes, h->run, l, caller_of(h), buf_slice(&msg)) == BG_OK;
     if (!sent)

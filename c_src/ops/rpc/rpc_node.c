@@ -41,9 +41,8 @@ static enum rpc_outcome is_alive(void *ctx, const struct rpc_call *call, struct 
 static enum rpc_outcome whereis(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct node_api *a = ctx;
-    struct term_reader r = term_reader(call->argv[0]);
     struct slice name;
-    if (term_read_atom(&r, &name) != BG_OK)
+    if (!term_as_atom(call->argv[0], &name))
         return RPC_ERROR;
     handle_t h = process_whereis(a->processes, name);
     if (h == HANDLE_NONE)
@@ -54,12 +53,6 @@ static enum rpc_outcome whereis(void *ctx, const struct rpc_call *call, struct b
 
 /* ---- one function, one module -------------------------------------------------------------------------- */
 
-static bool read_atom(struct slice term, struct slice *name)
-{
-    struct term_reader r = term_reader(term);
-    return term_read_atom(&r, name) == BG_OK;
-}
-
 static enum rpc_outcome put_bool(struct buf *out, bool yes)
 {
     return rpc_put_atom(out, yes ? "true" : "false");
@@ -69,11 +62,10 @@ static enum rpc_outcome put_bool(struct buf *out, bool yes)
 static enum rpc_outcome function_exported(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct node_api *a = ctx;
-    struct term_reader r = term_reader(call->argv[2]);
     struct slice module, function;
     int64_t arity;
-    if (!read_atom(call->argv[0], &module) || !read_atom(call->argv[1], &function) ||
-        term_read_int(&r, &arity) != BG_OK || arity < 0)
+    if (!term_as_atom(call->argv[0], &module) || !term_as_atom(call->argv[1], &function) ||
+        !term_as_int(call->argv[2], &arity) || arity < 0)
         return rpc_badarg(out);
     return put_bool(out, arity <= RPC_ARITY_MAX && rpc_find(a->table, module, function, (unsigned)arity));
 }
@@ -83,7 +75,7 @@ static enum rpc_outcome is_module(void *ctx, const struct rpc_call *call, struct
 {
     const struct node_api *a = ctx;
     struct slice module;
-    return read_atom(call->argv[0], &module) ? put_bool(out, rpc_has_module(a->table, module)) : RPC_ERROR;
+    return term_as_atom(call->argv[0], &module) ? put_bool(out, rpc_has_module(a->table, module)) : RPC_ERROR;
 }
 
 /* {module, M} | {error, nofile} */
@@ -91,12 +83,11 @@ static enum rpc_outcome ensure_loaded(void *ctx, const struct rpc_call *call, st
 {
     const struct node_api *a = ctx;
     struct slice module;
-    if (!read_atom(call->argv[0], &module))
+    if (!term_as_atom(call->argv[0], &module))
         return RPC_ERROR;
     if (!rpc_has_module(a->table, module))
         return rpc_put_error(out, "nofile");
-    term_put_tuple(out, 2);
-    term_put_atom(out, "module");
+    term_put_tagged(out, "module", 2);
     term_put_raw(out, call->argv[0]);
     return RPC_RETURN;
 }
@@ -105,7 +96,7 @@ static enum rpc_outcome which(void *ctx, const struct rpc_call *call, struct buf
 {
     const struct node_api *a = ctx;
     struct slice module;
-    if (!read_atom(call->argv[0], &module))
+    if (!term_as_atom(call->argv[0], &module))
         return RPC_ERROR;
     return rpc_put_atom(out, rpc_has_module(a->table, module) ? "preloaded" : "non_existing");
 }
@@ -115,7 +106,7 @@ static enum rpc_outcome is_loaded(void *ctx, const struct rpc_call *call, struct
 {
     const struct node_api *a = ctx;
     struct slice module;
-    if (!read_atom(call->argv[0], &module))
+    if (!term_as_atom(call->argv[0], &module))
         return RPC_ERROR;
     if (!rpc_has_module(a->table, module))
         return put_bool(out, false);
@@ -151,8 +142,7 @@ static void put_functions(const struct rpc_table *t, struct slice module, bool i
         bool info = strcmp(e->module, RPC_ANY_MODULE) == 0;
         if (info ? !infos : !slice_is(module, e->module))
             continue;
-        term_put_tuple(out, 2);
-        term_put_atom(out, e->function);
+        term_put_tagged(out, e->function, 2);
         term_put_uint(out, (uint64_t)e->arity);
         m.count++;
     }
@@ -190,7 +180,7 @@ static enum rpc_outcome module_info(void *ctx, const struct rpc_call *call, stru
 static enum rpc_outcome module_info_of(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     struct slice key;
-    return read_atom(call->argv[0], &key) && put_info(ctx, call->module, key, out) ? RPC_RETURN : rpc_badarg(out);
+    return term_as_atom(call->argv[0], &key) && put_info(ctx, call->module, key, out) ? RPC_RETURN : rpc_badarg(out);
 }
 
 /* Elixir's: functions without the infos; no macros, no struct. */

@@ -9,7 +9,6 @@
  */
 #include <stdlib.h>
 
-#include "cluster/otp/rpc_args.h"
 #include "codec/term_pairs.h"
 #include "ops/diagnostics/diagnostics.h"
 #include "ops/rpc/rpc_api.h"
@@ -364,16 +363,14 @@ static void on_message(void *owner, handle_t waiter, struct dist_link *from, str
     struct page_waiter *w = owner;
     struct term_reader r = term_reader(msg), e;
     struct slice reply_as, result, reason;
-    uint32_t arity;
     (void)waiter;
     (void)from;
     if (!timer_armed(&w->timer)) /* there is no page yet: nobody has been asked */
         return;
-    if (term_read_tagged(&r, "io_reply", &arity) != BG_OK || arity != 3 || term_skip(&r, &reply_as) != BG_OK ||
-        term_skip(&r, &result) != BG_OK)
+    if (!term_read_tagged_of(&r, "io_reply", 3) || term_skip(&r, &reply_as) != BG_OK || term_skip(&r, &result) != BG_OK)
         return;
     e = term_reader(result);
-    if (term_read_tagged(&e, "error", &arity) == BG_OK && arity == 2 && term_skip(&e, &reason) == BG_OK)
+    if (term_read_tagged_of(&e, "error", 2) && term_skip(&e, &reason) == BG_OK)
         printed(w, RPC_ERROR, reason);
     else
         printed(w, RPC_RETURN, SLICE_LIT("w\2ok"));
@@ -422,12 +419,10 @@ static bool send_text(const struct page_waiter *w, struct dist_link *l, struct s
 {
     struct buf msg;
     buf_init(&msg, 0);
-    term_put_tuple(&msg, 4);
-    term_put_atom(&msg, "io_request");
+    term_put_tagged(&msg, "io_request", 4);
     node_put_pid(w->api->self, &msg, w->waiter);
     term_put_int(&msg, REPLY_AS);
-    term_put_tuple(&msg, 3);
-    term_put_atom(&msg, "put_chars");
+    term_put_tagged(&msg, "put_chars", 3);
     term_put_atom(&msg, "unicode");
     term_put_binary(&msg, text);
     struct slice leader = buf_slice(&w->group_leader);

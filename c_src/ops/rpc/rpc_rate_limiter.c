@@ -35,13 +35,11 @@ static bool read_scope(struct slice term, struct rate_scope *scope)
 {
     struct term_reader r = term_reader(term);
     struct slice service, type;
-    uint32_t n;
     *scope = RATE_GLOBAL;
     if (term_is_atom(term, "global"))
         return true;
-    return term_read_tuple(&r, &n) == BG_OK && n == 2 && term_skip(&r, &service) == BG_OK &&
-           term_skip(&r, &type) == BG_OK && term_text(service, &scope->service) &&
-           term_text(type, &scope->request_type) && scope->service.len > 0;
+    return term_read_tuple_of(&r, 2) && term_skip(&r, &service) == BG_OK && term_skip(&r, &type) == BG_OK &&
+           term_text(service, &scope->service) && term_text(type, &scope->request_type) && scope->service.len > 0;
 }
 
 static bool is_global(const struct rate_limit *l)
@@ -88,8 +86,7 @@ static bool read_number(struct slice map, const char *key, uint32_t *v)
     int64_t n;
     if (!term_map_get(map, key, &term))
         return false;
-    struct term_reader r = term_reader(term);
-    if (term_read_int(&r, &n) != BG_OK || n < 0 || n > UINT32_MAX)
+    if (!term_as_int(term, &n) || n < 0 || n > UINT32_MAX)
         return false;
     *v = (uint32_t)n;
     return true;
@@ -160,8 +157,7 @@ struct one_value {
 
 static bool read_value(const struct rpc_call *call, struct one_value *v)
 {
-    struct term_reader r = term_reader(call->argv[0]);
-    return term_read_binary(&r, &v->value) == BG_OK && read_scope(call->argv[1], &v->scope) &&
+    return term_as_binary(call->argv[0], &v->value) && read_scope(call->argv[1], &v->scope) &&
            read_key(call->argv[2], &v->key);
 }
 

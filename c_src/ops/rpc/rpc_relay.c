@@ -9,7 +9,6 @@
 
 #include <stdlib.h>
 
-#include "base/log.h"
 #include "codec/term_pairs.h"
 #include "codec/transcode.h"
 #include "functions/request/response.h"
@@ -18,17 +17,11 @@
 #define RELAY "Elixir.PhoenixGenApi.Relay"
 #define SERVER "Elixir.PhoenixGenApi.RelayServer"
 
-static bool read_id(struct slice term, struct slice *id)
-{
-    struct term_reader r = term_reader(term);
-    return term_read_binary(&r, id) == BG_OK;
-}
-
 /* All arguments are binaries; others end in function_clause. */
 static bool read_ids(const struct rpc_call *call, struct slice ids[3])
 {
     for (unsigned i = 0; i < call->argc; i++)
-        if (!read_id(call->argv[i], &ids[i]))
+        if (!term_as_binary(call->argv[i], &ids[i]))
             return false;
     return true;
 }
@@ -70,8 +63,8 @@ static enum rpc_outcome create_group(void *api, const struct rpc_call *call, str
     struct relay_new new = {.client = 0};
     struct relay_process p;
     struct slice group, user;
-    if (!read_id(call->argv[0], &group) || !read_type(call->argv[1], &new.type) || !read_id(call->argv[2], &user) ||
-        !read_process(call->argv[3], &p))
+    if (!term_as_binary(call->argv[0], &group) || !read_type(call->argv[1], &new.type) ||
+        !term_as_binary(call->argv[2], &user) || !read_process(call->argv[3], &p))
         return RPC_ERROR;
     return answer(relay_groups_create(((struct relay_api *)api)->groups, group, &new, user, p), out);
 }
@@ -80,7 +73,8 @@ static enum rpc_outcome join_group(void *api, const struct rpc_call *call, struc
 {
     struct relay_process p;
     struct slice group, user;
-    if (!read_id(call->argv[0], &group) || !read_id(call->argv[1], &user) || !read_process(call->argv[2], &p))
+    if (!term_as_binary(call->argv[0], &group) || !term_as_binary(call->argv[1], &user) ||
+        !read_process(call->argv[2], &p))
         return RPC_ERROR;
     return answer(relay_groups_join(((struct relay_api *)api)->groups, group, user, p), out);
 }
@@ -183,8 +177,7 @@ static void on_info_unwanted(void *owner, handle_t waiter)
 
 static void put_info_begin(const struct relay_group *g, struct term_list_mark *members, struct buf *out)
 {
-    term_put_tuple(out, 2);
-    term_put_atom(out, "ok");
+    term_put_tagged(out, "ok", 2);
     relay_put_info_head(g, out);
     *members = term_map_open(out);
 }
@@ -218,7 +211,7 @@ static enum rpc_outcome info(void *api, const struct rpc_call *call, struct buf 
     const struct relay_member *m;
     struct term_list_mark members;
     struct slice id;
-    if (!read_id(call->argv[0], &id))
+    if (!term_as_binary(call->argv[0], &id))
         return RPC_ERROR;
     const struct relay_group *g = relay_group(rules(api), id);
     if (!g)
@@ -256,7 +249,7 @@ static struct slice arg(struct slice args, const char *name)
     if (term_read_map(&r, &n) != BG_OK)
         return SLICE_NONE;
     for (; n > 0 && term_skip(&r, &key) == BG_OK && term_skip(&r, &value) == BG_OK; n--)
-        if (read_id(key, &text) && slice_is(text, name))
+        if (term_as_binary(key, &text) && slice_is(text, name))
             return value;
     return SLICE_NONE;
 }
@@ -295,7 +288,8 @@ static enum rpc_outcome handle_relay(void *api, const struct rpc_call *call, str
         buf_puts(&id, "null");
     }
     m.request_id = buf_slice(&id);
-    bool named = read_id(arg(args, "group_id"), &m.group), known = read_id(field(request, "user_id"), &m.user);
+    bool named = term_as_binary(arg(args, "group_id"), &m.group),
+         known = term_as_binary(field(request, "user_id"), &m.user);
     const char *no = !named  ? "Group not found"
                      : !known ? "Not a member of this group"
                               : send_message(((struct relay_api *)api)->groups, &m, arg(args, "message"), &recipients);
@@ -315,7 +309,7 @@ static enum rpc_outcome relay(void *api, const struct rpc_call *call, struct buf
     struct relay_api *a = api;
     struct relay_message m = {.request_id = SLICE_LIT("null"), .any_sender = true};
     uint32_t recipients = 0;
-    if (!read_id(call->argv[0], &m.group) || !read_id(call->argv[1], &m.user))
+    if (!term_as_binary(call->argv[0], &m.group) || !term_as_binary(call->argv[1], &m.user))
         return RPC_ERROR;
     if (!config_allows(a->config, "relay"))
         return rpc_put_error(out, "admin_action_denied");
@@ -323,8 +317,7 @@ static enum rpc_outcome relay(void *api, const struct rpc_call *call, struct buf
         return rpc_put_error(out, "not_found");
     if (send_message(a->groups, &m, call->argv[2], &recipients))
         return rpc_badarg(out);
-    term_put_tuple(out, 2);
-    term_put_atom(out, "ok");
+    term_put_tagged(out, "ok", 2);
     term_put_uint(out, recipients);
     return RPC_RETURN;
 }

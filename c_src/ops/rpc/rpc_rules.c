@@ -218,19 +218,17 @@ static bool count_option(struct slice options, const char *key, int64_t *v)
         return false;
     if (!value.ptr)
         return true;
-    struct term_reader r = term_reader(value);
-    return term_read_int(&r, v) == BG_OK && *v >= 0;
+    return term_as_int(value, v) && *v >= 0;
 }
 
 /* base * 2^(attempt - 1), at most max, times 0.5 to 1.5 (E-192). */
 static enum rpc_outcome calculate_backoff(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     enum { SHIFT_MAX = 30 };
-    struct term_reader r = term_reader(call->argv[0]);
     struct slice options = call->argc > 1 ? call->argv[1] : SLICE_NONE, jitter;
     int64_t attempt, base = 100, max = 5000;
     (void)ctx;
-    if (term_read_int(&r, &attempt) != BG_OK || attempt < 1 || !count_option(options, "base_ms", &base) ||
+    if (!term_as_int(call->argv[0], &attempt) || attempt < 1 || !count_option(options, "base_ms", &base) ||
         !count_option(options, "max_ms", &max) || !rpc_option(options, "jitter", &jitter))
         return RPC_ERROR;
     int64_t shift = attempt - 1 < SHIFT_MAX ? attempt - 1 : SHIFT_MAX;
@@ -276,9 +274,8 @@ static enum rpc_outcome validate_mfa(void *ctx, const struct rpc_call *call, str
     const struct rules_api *a = ctx;
     struct term_reader r = term_reader(call->argv[0]);
     struct slice module, function;
-    uint32_t arity;
-    if (term_read_tuple(&r, &arity) == BG_OK && arity == 3 && term_read_atom(&r, &module) == BG_OK &&
-        term_read_atom(&r, &function) == BG_OK && mfa_rules_allow(a->rules, module, function))
+    if (term_read_tuple_of(&r, 3) && term_read_atom(&r, &module) == BG_OK && term_read_atom(&r, &function) == BG_OK &&
+        mfa_rules_allow(a->rules, module, function))
         return rpc_put_atom(out, "ok");
     prop_key(out, "error");
     prop_key(out, "mfa_not_allowed");

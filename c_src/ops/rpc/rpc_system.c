@@ -157,13 +157,12 @@ static enum rpc_outcome get_all_env(void *ctx, const struct rpc_call *call, stru
 /* get_env(App, Section) is {ok, Value} or undefined; get_env(App, Section, Default) is the bare value. */
 static enum rpc_outcome get_env(void *ctx, const struct rpc_call *call, struct buf *out)
 {
-    struct term_reader r = term_reader(call->argv[1]);
     struct slice section, value = SLICE_NONE;
     char key[64];
     struct buf all;
     buf_init(&all, 0);
     (void)get_all_env(ctx, call, &all);
-    if (buf_ok(&all) && term_read_atom(&r, &section) == BG_OK)
+    if (buf_ok(&all) && term_as_atom(call->argv[1], &section))
         (void)rpc_option(buf_slice(&all), slice_cstr(section, key, sizeof(key)), &value);
     if (value.ptr && call->argc == 2)
         prop_key(out, "ok");

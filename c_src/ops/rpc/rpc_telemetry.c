@@ -50,12 +50,6 @@ static struct handler_wanted wanted_by(const struct rpc_call *call)
     return (struct handler_wanted){.full_names = slice_is(call->module, TELEMETRY), .events = functions[i].events};
 }
 
-static bool read_id(struct slice term, struct slice *id)
-{
-    struct term_reader r = term_reader(term);
-    return term_read_binary(&r, id) == BG_OK;
-}
-
 /* What handlers print goes to the caller's screen, as long as it is there; a process of a third node can be nobody's
  * group leader. */
 static struct slice leader_of(const struct rpc_call *call)
@@ -79,7 +73,7 @@ static enum rpc_outcome attach_function(struct telemetry_handlers *hs, const str
                                         struct handler_wanted *w, struct buf *out)
 {
     static const char empty[] = "t\0\0\0\0"; /* MAP_EXT */
-    if (!read_id(call->argv[0], &w->id) || term_fun_arity(call->argv[fun]) != 4)
+    if (!term_as_binary(call->argv[0], &w->id) || term_fun_arity(call->argv[fun]) != 4)
         return RPC_ERROR;
     if (!call->link)
         return rpc_badarg(out);
@@ -136,7 +130,7 @@ static enum rpc_outcome rpc_attach_many(void *handlers, const struct rpc_call *c
 static bool read_logger_id(const struct rpc_call *call, struct slice *id)
 {
     *id = SLICE_LIT("phoenix-gen-api-default-logger");
-    return call->argc == 0 || read_id(call->argv[0], id);
+    return call->argc == 0 || term_as_binary(call->argv[0], id);
 }
 
 /* Logs the events at debug level, here. */

@@ -112,9 +112,8 @@ static bool read_tracer(struct asked_trace *a, const struct rpc_call *call, stru
 
 static bool read_number(struct slice term, uint32_t *n)
 {
-    struct term_reader r = term_reader(term);
     int64_t v;
-    if (term_read_int(&r, &v) != BG_OK || v < 1 || v > UINT32_MAX)
+    if (!term_as_int(term, &v) || v < 1 || v > UINT32_MAX)
         return false;
     *n = (uint32_t)v;
     return true;
@@ -295,12 +294,6 @@ static bool read_targets(const struct facts *f, const struct trace_filter *narro
 
 /* ---- answers ------------------------------------------------------------------------------------------- */
 
-static void put_term(const char *key, struct slice term, struct buf *out)
-{
-    pair_key(out, key);
-    term_put_raw(out, term);
-}
-
 static void put_targets(const char *key, const struct targets *t, struct buf *out)
 {
     pair_key(out, key);
@@ -329,8 +322,8 @@ static void put_results(const char *key, const struct targets *t, struct buf *ou
 static void put_process_trace(const struct asked_trace *a, const struct targets *t, struct buf *out)
 {
     term_put_map(out, 4);
-    put_term("tracer", a->tracer, out);
-    put_term("flags", a->flags, out);
+    pair_term(out, "tracer", a->tracer);
+    pair_term(out, "flags", a->flags);
     put_targets("targets", t, out);
     put_results("results", t, out);
 }
@@ -341,8 +334,8 @@ static void put_function_trace(const struct facts *f, const struct asked_trace *
     struct targets all = {.functions = false};
     (void)read_targets(f, &a->wanted.filter, ALL, &all);
     term_put_map(out, 6);
-    put_term("tracer", a->tracer, out);
-    put_term("flags", a->flags, out);
+    pair_term(out, "tracer", a->tracer);
+    pair_term(out, "flags", a->flags);
     pair_flag(out, "match_spec", true);
     put_targets("mfas", t, out);
     put_results("pattern_results", t, out);
@@ -355,10 +348,8 @@ static void put_function_trace(const struct facts *f, const struct asked_trace *
 static bool refuse_unknown(const char *why, const struct targets *t, struct buf *out)
 {
     size_t before = out->len;
-    term_put_tuple(out, 2);
-    term_put_atom(out, "error");
-    term_put_tuple(out, 2);
-    term_put_atom(out, why);
+    term_put_tagged(out, "error", 2);
+    term_put_tagged(out, why, 2);
     struct term_list_mark m = term_list_open(out);
     for (uint32_t i = 0; i < t->count; i++) {
         if (t->at[i].known)
@@ -420,8 +411,7 @@ static void start(const struct trace_api *api, const struct rpc_call *call, stru
         (void)rpc_put_error(out, why);
         return;
     }
-    term_put_tuple(out, 2);
-    term_put_atom(out, "ok");
+    term_put_tagged(out, "ok", 2);
     if (t->functions)
         put_function_trace(api->facts, &a, t, out);
     else
@@ -459,11 +449,10 @@ static void stop(const struct trace_api *api, const struct rpc_call *call, struc
     }
     for (uint32_t i = 0; i < t->count; i++)
         t->at[i].result = end_traces(api->tracer, &t->at[i].filter);
-    term_put_tuple(out, 2);
-    term_put_atom(out, "ok");
+    term_put_tagged(out, "ok", 2);
     term_put_map(out, t->functions ? 2 : 3);
     if (!t->functions)
-        put_term("flags", a.flags, out);
+        pair_term(out, "flags", a.flags);
     put_targets(t->functions ? "mfas" : "targets", t, out);
     put_results("results", t, out);
 }

@@ -139,16 +139,13 @@ static void put_timestamp(struct buf *out)
 void trace_put_term(const struct node_identity *self, const struct trace_event *e, bool timestamp, struct buf *out)
 {
     bool longer = is_call(e) || e->kind == TRACE_SEND;
-    term_put_tuple(out, (longer ? 5 : 4) + timestamp);
-    term_put_atom(out, timestamp ? "trace_ts" : "trace");
+    term_put_tagged(out, timestamp ? "trace_ts" : "trace", (longer ? 5 : 4) + timestamp);
     node_put_pid(self, out, e->channel);
     term_put_atom(out, kind_texts[e->kind]);
     if (is_call(e))
         put_mfa_of(e, out);
-    if (e->kind == TRACE_EXCEPTION) {
-        term_put_tuple(out, 2);
-        term_put_atom(out, "exit");
-    }
+    if (e->kind == TRACE_EXCEPTION)
+        term_put_tagged(out, "exit", 2);
     put_facts(e, out);
     if (e->kind == TRACE_SEND)
         term_put_atom(out, "client");

@@ -98,8 +98,7 @@ static void tell_drops(struct trace *t)
     if (!t->pid.len)
         return;
     buf_reset(b);
-    term_put_tuple(b, 2);
-    term_put_atom(b, "drop");
+    term_put_tagged(b, "drop", 2);
     term_put_uint(b, n);
     (void)send_message(t);
 }
@@ -174,8 +173,7 @@ static void tell_end(struct trace *t, enum trace_end why)
     if (t->dropped_in_second)
         tell_drops(t);
     buf_reset(b);
-    term_put_tuple(b, 3);
-    term_put_atom(b, "trace_ended");
+    term_put_tagged(b, "trace_ended", 3);
     term_put_uint(b, t->id);
     term_put_atom(b, end_texts[why]);
     (void)send_message(t);
