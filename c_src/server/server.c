@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
+#include "base/text.h"
 #include "certificates.h"
 #include "functions/request/request_decode.h"
 #include "functions/services/executor.h"
@@ -164,11 +165,6 @@ static int start_processes(struct server *s, struct err *e)
     return rc == BG_OK ? BG_OK : err_set(e, rc, 0, "no room for the gateway's own processes");
 }
 
-static struct slice optional(const char *text)
-{
-    return text ? slice_str(text) : SLICE_NONE;
-}
-
 static int start_receiver(struct server *s, struct err *e)
 {
     const struct push_settings *p = &s->config->push;
@@ -179,7 +175,7 @@ static int start_receiver(struct server *s, struct err *e)
         .puller = s->puller,
         .metrics = &s->metrics,
         .rules = &s->access.rules,
-        .token = optional(p->token),
+        .token = slice_optional(p->token),
         .allow = s->access.push_rules,
         .allow_count = s->access.push_rules_count,
         .max_services = p->max_services,

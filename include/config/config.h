@@ -468,10 +468,6 @@ int config_override(struct server_config *c, const struct config_overrides *o, s
 int config_cookie(const struct server_config *c, const struct config_overrides *o, const char *file, char *cookie,
                   size_t size, struct config_report *report) MUST_CHECK;
 
-/* A whole file into *b (the caller's, initialised). Of a pipe it waits two seconds at most. BG_ESYS with errno, or BG_ELIMIT
- * when it holds more than max bytes. */
-int config_read_file(const char *path, struct buf *b, size_t max) MUST_CHECK;
-
 /* Removes a UTF-8 byte order mark, and turns ASCII that was saved as UTF-16 with a mark back into ASCII. */
 void config_drop_byte_order_mark(struct buf *text);
 
