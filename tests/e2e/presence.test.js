@@ -171,7 +171,8 @@ it("takes over the shards of an application that starts late, and waits for its 
 it("lets thousands leave at once, while others and the nodes are served (T-055, T-307)", async () => {
   const [CLIENTS, ROOMS] = [process.env.PHOENIX_APP ? 10000 : 5000, 500];
   const limits = "limits: {max_connections_per_address: 20000, connects_per_s_per_address: 20000, connects_per_s: 20000}";
-  const wide = await run.gateway(`${limits}\n${settings}`, { name: "wide" });
+  const patient = settings.replace("    channels:\n", "    timeout_ms: 600000\n$&"); // the crowd sends no heartbeats
+  const wide = await run.gateway(`${limits}\n${patient}`, { name: "wide" });
   const client = async (n) => {
     const raw = await RawConn.open(wide, `user_id=c${n}&vsn=2.0.0`);
     raw.send({ payload: `["1","1","room:crowd:${n % ROOMS}","phx_join",{}]` });
