@@ -1,7 +1,6 @@
 /*
  * link_timeout.c: see link_timeout.h. It takes two calls on each link: os:type/0, because the number of a raw socket
- * option means something else on each system, and then net_kernel:setopts/2. Three more calls start the guard:
- * the node scans it, parses it and spawns it, so that it needs no compiler and no module.
+ * option means something else on each system, and then net_kernel:setopts/2. Then the guard is started.
  */
 #include "cluster/otp/link_timeout.h"
 
@@ -60,82 +59,11 @@ static void call(struct link_timeout *t, const struct dist_link *l, const char *
         warn(l, "no room for the call", SLICE_NONE);
 }
 
-static void on_spawned(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
+static void put_bindings(const struct remote_script *s, struct buf *out)
 {
-    struct link_timeout *t = owner;
-    const struct dist_link *l = cluster_link_by_handle(t->cluster, link);
-    /* A call that has timed out still runs when the node gets to it. */
-    if (l && outcome != CALL_RETURN && outcome != CALL_NODEDOWN && outcome != CALL_TIMEOUT)
-        warn(l, "the guard cannot be spawned", value);
-}
-
-/* Takes the result out of {ok, Result, ...} and returns the link, or deals with the failure and returns NULL. */
-static const struct dist_link *take_result(struct link_timeout *t, uint64_t link, enum call_outcome outcome,
-                                           struct slice value, struct slice *result)
-{
-    const struct dist_link *l = cluster_link_by_handle(t->cluster, link);
-    struct term_reader r = term_reader(value);
-    uint32_t arity;
-    if (!l || outcome == CALL_NODEDOWN)
-        return NULL;
-    if (outcome == CALL_RETURN && term_read_tagged(&r, "ok", &arity) == BG_OK && arity >= 2 &&
-        term_skip(&r, result) == BG_OK)
-        return l;
-    if (outcome == CALL_TIMEOUT)
-        link_timeout_set(t, l);
-    else
-        warn(l, "the node cannot read the guard", value);
-    return NULL;
-}
-
-/* This calls spawn(erl_eval, exprs, [Expressions, [{'Gateway', Name}]]). */
-static void on_parsed(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
-{
-    struct link_timeout *t = owner;
-    struct slice expressions;
-    const struct dist_link *l = take_result(t, link, outcome, value, &expressions);
-    if (!l)
-        return;
-    struct buf args;
-    buf_init(&args, 0);
-    term_put_list(&args, 3);
-    term_put_atom(&args, "erl_eval");
-    term_put_atom(&args, "exprs");
-    term_put_list(&args, 2);
-    term_put_raw(&args, expressions);
-    term_put_list(&args, 1);
-    prop_atom(&args, "Gateway", t->self->name);
-    term_put_nil(&args);
-    term_put_nil(&args);
-    term_put_nil(&args);
-    call(t, l, "erlang", "spawn", &args, on_spawned);
-    buf_fini(&args);
-}
-
-static void on_scanned(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
-{
-    struct slice tokens;
-    const struct dist_link *l = take_result(owner, link, outcome, value, &tokens);
-    if (!l)
-        return;
-    struct buf args;
-    buf_init(&args, 0);
-    term_put_list(&args, 1);
-    term_put_raw(&args, tokens);
-    term_put_nil(&args);
-    call(owner, l, "erl_parse", "parse_exprs", &args, on_parsed);
-    buf_fini(&args);
-}
-
-static void start_guard(struct link_timeout *t, const struct dist_link *l)
-{
-    struct buf args;
-    buf_init(&args, 0);
-    term_put_list(&args, 1);
-    term_put_string(&args, GUARD);
-    term_put_nil(&args);
-    call(t, l, "erl_scan", "string", &args, on_scanned);
-    buf_fini(&args);
+    term_put_list(out, 1);
+    prop_atom(out, "Gateway", container_of(s, struct link_timeout, guard)->self->name);
+    term_put_nil(out);
 }
 
 static void on_set(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
@@ -145,7 +73,7 @@ static void on_set(void *owner, uint64_t link, enum call_outcome outcome, struct
     if (!l || outcome == CALL_NODEDOWN)
         return;
     if (outcome == CALL_RETURN && term_is_atom(value, "ok"))
-        start_guard(t, l);
+        remote_script_start(&t->guard, l);
     else if (outcome == CALL_TIMEOUT)
         link_timeout_set(t, l);
     else
@@ -206,6 +134,7 @@ static void on_os_type(void *owner, uint64_t link, enum call_outcome outcome, st
 void link_timeout_set(struct link_timeout *t, const struct dist_link *l)
 {
     struct dist_link_stats stats;
+    t->guard = (struct remote_script){t->cluster, t->calls, GUARD, put_bindings, warn};
     dist_link_stats(l, &stats);
     if (dist_link_is_hidden(l) && !stats.outgoing)
         return;

@@ -10,13 +10,14 @@
 #ifndef BEAMGATE_LINK_TIMEOUT_H
 #define BEAMGATE_LINK_TIMEOUT_H
 
-#include "cluster/otp/remote_call.h"
+#include "cluster/otp/remote_script.h"
 
-/* The owner fills this in. It borrows all three, and must live as long as calls does. */
+/* The owner fills in the first three. It borrows them, and must live as long as calls does. */
 struct link_timeout {
     const struct node_identity *self;
     struct cluster *cluster;
     struct remote_calls *calls;
+    struct remote_script guard; /* This one is not the owner's. */
 };
 
 /* Sets the timeout on the node's side of a link that has come up, and logs a warning if the node refuses. Hidden nodes
