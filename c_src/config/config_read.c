@@ -455,8 +455,8 @@ void config_read(struct config_source *source, struct slice text, struct server_
         config_error(source->report, source->name, root->line, "the file must hold keys like \"listen:\"");
     else if (root)
         read_section(&r, &config_section, root, (char *)c);
-    if (root && (root->kind == NODE_MAPPING || (root->kind == NODE_LIST && !root->count)) && !config_line_of(source, "sockets") &&
-        !config_line_of(source, "applications"))
+    if (root && (root->kind == NODE_MAPPING || (root->kind == NODE_LIST && !root->count)) &&
+        !config_line_of(source, "sockets") && !config_line_of(source, "applications"))
         PROBLEM(&r, root->line, "the key \"sockets\" is missing, or \"applications\"");
     buf_fini(&r.value);
     config_document_fini(&document);
