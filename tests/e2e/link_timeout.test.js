@@ -86,8 +86,9 @@ const fanOut = (svc) =>
 const KEEP_PID = `:persistent_term.put(:gateway_pid,
   Enum.find(:pg.get_members(Phoenix.PubSub, MyApp.PubSub.Adapter), &(node(&1) != node())))`;
 
+// The watcher of PubSub is run by erl_eval too, but it monitors processes (B-110).
 const GUARDS = `Enum.filter(Process.list(),
-  &(Process.info(&1, :initial_call) == {:initial_call, {:erl_eval, :exprs, 2}}))`;
+  &(Process.info(&1, [:initial_call, :monitors]) == [initial_call: {:erl_eval, :exprs, 2}, monitors: []]))`;
 const guards = async (svc) => Number(await svc.run(`length(${GUARDS})`));
 
 async function hearsBroadcasts(gateway, svc) {
