@@ -330,14 +330,14 @@ class Run {
     }
   }
 
-  // A node NAME@127.0.0.1. main: the Elixir expression it runs; flags: more emulator flags.
-  async beam(name, { main = "TestNode.main()", flags = "", ready = /=> ready/, elixir = "elixir" } = {}) {
+  // A node NAME@127.0.0.1. main: the Elixir expression it runs; flags: more emulator flags; ms: its time to start.
+  async beam(name, { main = "TestNode.main()", flags = "", ready = /=> ready/, elixir = "elixir", ms = 30000 } = {}) {
     // Schedulers that spin while they wait double the time that a node needs to start on a busy machine.
     const erl = `-start_epmd false +sbwt none +sbwtdcpu none +sbwtdio none ${flags}`;
     const args = ["--name", `${name}@127.0.0.1`, "-pa", BEAM_CODE, "--erl", erl, "-e", main];
     const node = this.add(new BeamNode(name, elixir, args, { env: this.env, cwd: this.dir }));
     node.node = `${name}@127.0.0.1`;
-    await node.waitLine(ready, 30000);
+    await node.waitLine(ready, ms);
     return node;
   }
 

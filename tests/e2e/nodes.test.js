@@ -80,7 +80,8 @@ describe("a node that only a FunConfig names", () => {
     const ask = (c, i) => c.send(["1", `${++n}`, "api:lobby", "api", { service: "user_service", request_type: names[i], request_id: `${n}`, args: { v: "x" } }]);
     const calling = setInterval(() => crowd.forEach(ask), 40);
     try {
-      svc2 = await run.beam("svc2", { flags: `-pz ${places.join(" ")}` });
+      // With this code path, a busy machine needs more than a minute even when nobody calls.
+      svc2 = await run.beam("svc2", { flags: `-pz ${places.join(" ")}`, ms: 240000 });
     } finally {
       clearInterval(calling);
     }
