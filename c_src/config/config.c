@@ -203,12 +203,6 @@ static void check_service(const struct whole *w, uint32_t i, struct map *seen)
                      "services[%u]: %s needs %s beside it", i, has,
                      s->version_module ? "version_function" : "version_module");
     }
-    struct node_address at;
-    for (uint32_t k = 0; k < s->nodes_count && !is_on(w->c->node.epmd); k++)
-        if (node_address_parse(slice_str(s->nodes[k]), &at) == BG_OK && !at.port)
-            config_error(w->report, w->name, line_at(w, "services", i, "nodes"),
-                         "services[%u]: with node.epmd false the node %s needs its port, as in %s:9100", i,
-                         s->nodes[k], s->nodes[k]);
     if (map_get(seen, slice_str(s->service)))
         config_error(w->report, w->name, line_at(w, "services", i, "service"),
                      "services[%u]: the service %s is listed twice", i, log_text(slice_str(s->service)));
@@ -360,12 +354,87 @@ static void advise_order(const struct whole *w, uint32_t i)
     }
 }
 
+/* What the lists of nodes hold in all. */
+struct node_lists {
+    const struct whole *w;
+    bool has_name;
+    const char *pattern; /* the first */
+    size_t pattern_line;
+};
+
+static void check_node_list(struct node_lists *all, const char *owner, const char *key, char *const *nodes, uint32_t count)
+{
+    const struct whole *w = all->w;
+    char path[96];
+    snprintf(path, sizeof(path), "%s.%s", owner, key);
+    size_t line = config_line_of(w->source, path);
+    bool needs_port = !is_on(w->c->node.epmd) && !w->c->discovery.port;
+    for (uint32_t i = 0; i < count; i++) {
+        struct node_address at;
+        bool is_name = node_address_parse(slice_str(nodes[i]), &at) == BG_OK;
+        all->has_name = all->has_name || is_name;
+        if (is_name && needs_port && !at.port)
+            config_error(w->report, w->name, line, "%s: with node.epmd false the node %s needs its port, as in %s:9100, or "
+                         "discovery.port", owner, nodes[i], nodes[i]);
+        if (!is_name && !all->pattern) {
+            all->pattern = nodes[i];
+            all->pattern_line = line;
+        }
+    }
+}
+
+static void check_socket_nodes(struct node_lists *all, uint32_t i)
+{
+    const struct socket_settings *s = &all->w->c->sockets[i];
+    char owner[64];
+    snprintf(owner, sizeof(owner), "sockets[%u]", i);
+    check_node_list(all, owner, "origin_nodes", s->origin_nodes, s->origin_nodes_count);
+    for (uint32_t k = 0; k < s->auth_count; k++) {
+        snprintf(owner, sizeof(owner), "sockets[%u].auth[%u]", i, k);
+        check_node_list(all, owner, "nodes", s->auth[k].nodes, s->auth[k].nodes_count);
+    }
+    for (uint32_t k = 0; k < s->channels_count; k++) {
+        snprintf(owner, sizeof(owner), "sockets[%u].channels[%u]", i, k);
+        check_node_list(all, owner, "join_nodes", s->channels[k].join_nodes, s->channels[k].join_nodes_count);
+    }
+}
+
+/* Each named node needs a way to its port (N-044), and patterns need something that finds nodes (N-040). */
+static void check_node_lists(const struct whole *w)
+{
+    const struct server_config *c = w->c;
+    struct node_lists all = {.w = w};
+    char owner[32];
+    check_node_list(&all, "node", "gateways", c->node.gateways, c->node.gateways_count);
+    check_node_list(&all, "discovery", "nodes", c->discovery.nodes, c->discovery.nodes_count);
+    check_node_list(&all, "pubsub", "nodes", c->pubsub.nodes, c->pubsub.nodes_count);
+    for (uint32_t i = 0; i < c->services_count; i++) {
+        snprintf(owner, sizeof(owner), "services[%u]", i);
+        check_node_list(&all, owner, "nodes", c->services[i].nodes, c->services[i].nodes_count);
+    }
+    for (uint32_t i = 0; i < c->applications_count; i++) {
+        snprintf(owner, sizeof(owner), "applications[%u]", i);
+        check_node_list(&all, owner, "nodes", c->applications[i].nodes, c->applications[i].nodes_count);
+    }
+    for (uint32_t i = 0; i < c->sockets_count; i++)
+        check_socket_nodes(&all, i);
+    size_t dns_line = config_line_of(w->source, "discovery.dns");
+    if (all.pattern && !all.has_name && !c->discovery.dns_count)
+        config_warning(w->report, w->name, all.pattern_line,
+                       "nothing looks for nodes that fit %s; set discovery.dns or discovery.nodes", all.pattern);
+    if (c->discovery.dns_count && !all.pattern)
+        config_warning(w->report, w->name, dns_line, "discovery: dns finds nothing, as no list of nodes has a pattern");
+    if (c->discovery.dns_count && !is_on(c->node.epmd) && !c->discovery.port)
+        config_error(w->report, w->name, dns_line, "discovery: with node.epmd false, dns needs discovery.port");
+}
+
 static void check_whole(const struct whole *w)
 {
     check_node_settings(w);
     check_node_tls(w);
     check_push_settings(w);
     check_services(w);
+    check_node_lists(w);
     if (w->c->listeners_count > LISTENERS_MAX)
         config_error(w->report, w->name, config_line_of(w->source, "listeners"), "listeners: more than %d", LISTENERS_MAX);
     for (uint32_t i = 0; i <= w->c->listeners_count && i <= LISTENERS_MAX; i++)

@@ -18,6 +18,7 @@
 #include "codec/http_head.h"
 #include "auth/jwt.h"
 #include "base/limit.h"
+#include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/node_identity.h"
 #include "functions/rules/node_selector.h"
 #include "codec/origin.h"
@@ -30,13 +31,31 @@
 /* ---- checks -------------------------------------------------------------------------------------------- */
 
 /* A peer may say its port, for a cluster without epmd: name@host:port. */
-static const char *check_peer(const char *text)
+static const char *check_seed(const char *text)
 {
     struct node_address a;
     return node_address_parse(slice_str(text), &a) == BG_OK
                ? NULL
                : "is not a node name; write it as name@host or name@host:9100, an IPv6 address as name@fd00::1 or "
                  "name@[fd00::1]:9100";
+}
+
+/* Every other list of nodes also takes patterns (N-040). */
+static const char *check_peer(const char *text)
+{
+    if (!node_is_pattern(slice_str(text)))
+        return check_seed(text);
+    return node_pattern_is_valid(slice_str(text))
+               ? NULL
+               : "is not a pattern for node names; write it as myapp*@*, and put a port into discovery.port";
+}
+
+static const char *check_dns_name(const char *text)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    struct in6_addr address;
+    bool ok = text[strspn(text, allowed)] == '\0' || inet_pton(AF_INET6, text, &address) == 1;
+    return ok && strlen(text) <= 255 ? NULL : "is not a DNS name; write it as myapp.internal, without scheme and port";
 }
 
 const char *config_check_node(const char *text)
@@ -358,7 +377,7 @@ enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
     R##_NUMBER(node_settings, max_packet_bytes, false, 65536, 1024 * MiB, 64 * MiB) \
     R##_NUMBER(node_settings, max_output_bytes, false, 65536, 1024 * MiB, 64 * MiB) \
     R##_NUMBER(node_settings, max_pending, false, 1, 65535, 256) \
-    R##_TEXTS(node_settings, gateways, false, check_peer) \
+    R##_LIVE_TEXTS(node_settings, gateways, false, check_peer) \
     R##_WORD(node_settings, call_way) \
     R##_TEXT(node_settings, tls_certificate, false, TEXT_MAX, NULL, NULL) \
     R##_TEXT(node_settings, tls_key, false, TEXT_MAX, NULL, NULL) \
@@ -367,6 +386,13 @@ enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
     R##_SWITCH(node_settings, tls_check_host, TOGGLE_ON) \
     R##_SWITCH(node_settings, tls_require_certificate, TOGGLE_ON)
 TABLES(node, NODE);
+
+#define DISCOVERY(R) \
+    R##_LIVE_TEXTS(discovery_settings, dns, false, check_dns_name) \
+    R##_LIVE_TEXTS(discovery_settings, nodes, false, check_seed) \
+    R##_LIVE_NUMBER(discovery_settings, port, false, 0, 65535, 0) \
+    R##_LIVE_NUMBER(discovery_settings, interval_ms, false, 100, 3600000, 5000)
+TABLES(discovery, DISCOVERY);
 
 /* Of every port. */
 #define PORT(R, s) \
@@ -509,7 +535,7 @@ TABLES(push, PUSH);
 
 #define PUBSUB(R) \
     R##_TEXTS(pubsub_settings, names, false, check_module) \
-    R##_TEXTS(pubsub_settings, nodes, false, check_peer) \
+    R##_LIVE_TEXTS(pubsub_settings, nodes, false, check_peer) \
     R##_NUMBER(pubsub_settings, max_broadcast_bytes, false, 1024, 64 * MiB, 256 * 1024) \
     R##_NUMBER(pubsub_settings, pool_size, false, 1, 64, 1)
 TABLES(pubsub, PUBSUB);
@@ -668,6 +694,7 @@ TABLES(control, CONTROL);
 
 #define TOP(R) \
     R##_SECTION(server_config, node, false) \
+    R##_SECTION(server_config, discovery, false) \
     R##_SECTION(server_config, listen, true) \
     R##_SECTIONS(server_config, listeners, false) \
     R##_SECTIONS(server_config, sockets, false) \

@@ -42,6 +42,15 @@ struct node_settings {
     enum toggle tls_require_certificate;
 };
 
+struct discovery_settings {
+    char **dns;
+    uint32_t dns_count;
+    char **nodes; /* seeds */
+    uint32_t nodes_count;
+    uint16_t port; /* 0: epmd is asked */
+    uint32_t interval_ms;
+};
+
 struct listen_settings {
     char *address;
     uint16_t port; /* 0: the kernel chooses */
@@ -382,6 +391,7 @@ struct security_settings {
 
 struct server_config {
     struct node_settings node;
+    struct discovery_settings discovery;
     struct listen_settings listen;
     struct listener_settings *listeners; /* besides listen */
     uint32_t listeners_count;

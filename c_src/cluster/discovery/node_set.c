@@ -1,59 +1,250 @@
 /*
- * node_set.c: sets of nodes and their registry. A node is released when the last set that has it lets it go.
+ * node_set.c: sets of nodes and their registry. A node is released when the last set that names it lets it go.
  *
- * Each member is one allocation: the node's name, a zero byte, and the address as it was given.
+ * Each member is one allocation: the node's name, a zero byte, and the address as it was given. The address is empty if
+ * only a pattern makes the node a member.
  */
 #include "cluster/discovery/node_set.h"
 
 #include <stdlib.h>
 
+#include "base/log.h"
+#include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/node_identity.h"
+
+struct connected_node {
+    struct list item;
+    struct dist_link *link;
+    char name[];
+};
+
+/* Members */
 
 static struct slice address_of(struct slice node)
 {
     return slice_str(node.ptr + node.len + 1);
 }
 
-static int keep_connected(const struct node_registry *r, struct slice address)
+/* A service may name a node that cannot be dialled. It keeps its text, and is used while it connects by itself. */
+static struct slice name_of(struct slice address, struct node_address *parsed)
 {
-    return r && r->connect ? r->connect(r->ctx, address) : BG_OK;
+    return node_address_parse(address, parsed) == BG_OK ? slice_str(parsed->name) : address;
 }
 
-/* Frees a member that its set no longer counts. */
+static struct slice member_new(struct slice name, struct slice address)
+{
+    char *text = calloc(1, name.len + address.len + 2);
+    if (!text)
+        return SLICE_NONE;
+    memcpy(text, name.ptr, name.len);
+    memcpy(text + name.len + 1, address.ptr, address.len);
+    return slice_make(text, name.len);
+}
+
+static int keep_connected(const struct node_registry *r, struct slice address)
+{
+    return r && r->connect && address.len ? r->connect(r->ctx, address) : BG_OK;
+}
+
+/* Frees a member that its set does not count any more. */
 static void let_go(const struct node_registry *r, struct slice node)
 {
-    bool needed = !r || !r->release;
+    bool needed = !r || !r->release || address_of(node).len == 0;
     for (const struct list *it = needed ? NULL : r->sets.next; !needed && it != &r->sets; it = it->next) {
         const struct node_set *other = container_of(it, struct node_set, link);
-        needed = node_set_find(other, node) < other->count;
+        uint32_t index = node_set_find(other, node);
+        needed = index < other->count && !node_set_by_pattern(other, index);
     }
     if (!needed)
         r->release(r->ctx, node);
     free((void *)(uintptr_t)node.ptr);
 }
 
+static int append(struct node_set *set, struct slice name, struct slice address)
+{
+    struct slice *nodes = realloc(set->nodes, (set->count + 1) * sizeof(*nodes));
+    if (!nodes)
+        return BG_ENOMEM;
+    set->nodes = nodes;
+    nodes[set->count] = member_new(name, address);
+    if (!nodes[set->count].ptr)
+        return BG_ENOMEM;
+    set->count++;
+    keep_connected(set->registry, address);
+    if (set->member)
+        set->member(set->owner, set->count - 1, true);
+    return BG_OK;
+}
+
+bool node_set_by_pattern(const struct node_set *set, uint32_t index)
+{
+    return address_of(set->nodes[index]).len == 0;
+}
+
+/* Patterns */
+
+typedef bool fits_fn(struct slice pattern, struct slice text);
+
+static bool set_fits(const struct node_set *set, fits_fn *fits, struct slice text)
+{
+    for (uint32_t i = 0; i < set->patterns_count; i++)
+        if (fits(slice_str(set->patterns[i]), text))
+            return true;
+    return false;
+}
+
+static bool any_set_fits(const struct node_registry *r, fits_fn *fits, struct slice text)
+{
+    for (const struct list *it = r->sets.next; it != &r->sets; it = it->next)
+        if (set_fits(container_of(it, struct node_set, link), fits, text))
+            return true;
+    return false;
+}
+
+bool node_registry_fits(const struct node_registry *r, struct slice node)
+{
+    return any_set_fits(r, node_pattern_fits, node);
+}
+
+bool node_registry_fits_alive(const struct node_registry *r, struct slice alive)
+{
+    return any_set_fits(r, node_pattern_fits_alive, alive);
+}
+
+bool node_registry_has_patterns(const struct node_registry *r)
+{
+    for (const struct list *it = r->sets.next; it != &r->sets; it = it->next)
+        if (container_of(it, struct node_set, link)->patterns_count > 0)
+            return true;
+    return false;
+}
+
+/* Returns the first connected node that fits. */
+static struct connected_node *find_connected(const struct node_registry *r, fits_fn *fits, struct slice pattern)
+{
+    for (struct list *it = r->connected.next; it != &r->connected; it = it->next) {
+        struct connected_node *n = container_of(it, struct connected_node, item);
+        if (fits(pattern, slice_str(n->name)))
+            return n;
+    }
+    return NULL;
+}
+
+uint32_t node_registry_unmatched(const struct node_registry *r, node_unmatched_fn *fn, void *ctx)
+{
+    uint32_t count = 0;
+    for (const struct list *it = r->sets.next; it != &r->sets; it = it->next) {
+        const struct node_set *set = container_of(it, struct node_set, link);
+        for (uint32_t i = 0; i < set->patterns_count; i++) {
+            if (find_connected(r, node_pattern_fits, slice_str(set->patterns[i])))
+                continue;
+            count++;
+            if (fn)
+                fn(ctx, set, set->patterns[i]);
+        }
+    }
+    return count;
+}
+
+static void free_patterns(struct node_set *set)
+{
+    while (set->patterns_count > 0)
+        free(set->patterns[--set->patterns_count]);
+    free((void *)set->patterns);
+    set->patterns = NULL;
+}
+
+static int add_pattern(struct node_set *set, const char *pattern)
+{
+    char **patterns = (char **)realloc((void *)set->patterns, (set->patterns_count + 1) * sizeof(*patterns));
+    if (!patterns)
+        return BG_ENOMEM;
+    set->patterns = patterns;
+    patterns[set->patterns_count] = strdup(pattern);
+    if (!patterns[set->patterns_count])
+        return BG_ENOMEM;
+    set->patterns_count++;
+    return BG_OK;
+}
+
+/* Tells the owner that the node is up, if it is a member or becomes one by a pattern. */
+static void tell_up(struct node_set *set, struct slice node, struct dist_link *link)
+{
+    uint32_t index = node_set_find(set, node);
+    if (index == set->count && set_fits(set, node_pattern_fits, node) && append(set, node, SLICE_LIT("")) != BG_OK)
+        log_limited(LOG_ERROR, "cluster", "no memory for a node that fits a pattern", "node=%s", log_text(node));
+    if (index < set->count && set->event)
+        set->event(set->owner, index, true, link);
+}
+
+static void tell_down(struct node_set *set, struct slice node, struct dist_link *link)
+{
+    uint32_t index = node_set_find(set, node);
+    if (index < set->count && set->event)
+        set->event(set->owner, index, false, link);
+    if (index < set->count && node_set_by_pattern(set, index))
+        node_set_remove(set, index);
+}
+
+/* Does so for the connected nodes that are not among the first `known` members. */
+static void take_connected(struct node_set *set, uint32_t known)
+{
+    const struct list *head = &set->registry->connected;
+    for (const struct list *it = head->next; it != head; it = it->next) {
+        const struct connected_node *n = container_of(it, struct connected_node, item);
+        if (node_set_find(set, slice_str(n->name)) >= known)
+            tell_up(set, slice_str(n->name), n->link);
+    }
+}
+
+/* The registry */
+
 void node_registry_init(struct node_registry *r, node_connect_fn *connect, node_release_fn *release, void *ctx)
 {
     *r = (struct node_registry){.connect = connect, .release = release, .ctx = ctx};
     list_init(&r->sets);
+    list_init(&r->connected);
 }
 
 void node_registry_fini(struct node_registry *r)
 {
     r->release = NULL;
-    while (!list_empty(&r->sets))
-        node_set_free(container_of(r->sets.next, struct node_set, link));
+    for (struct list *it = list_pop(&r->sets); it; it = list_pop(&r->sets))
+        node_set_free(container_of(it, struct node_set, link));
+    for (struct list *it = list_pop(&r->connected); it; it = list_pop(&r->connected))
+        free(container_of(it, struct connected_node, item));
+}
+
+static void note_connected(struct node_registry *r, struct slice node, bool up, struct dist_link *link)
+{
+    struct connected_node *n = find_connected(r, slice_eq, node);
+    if (n)
+        list_remove(&n->item);
+    free(n);
+    n = up ? calloc(1, sizeof(*n) + node.len + 1) : NULL;
+    if (!n)
+        return;
+    n->link = link;
+    memcpy(n->name, node.ptr, node.len);
+    list_append(&r->connected, &n->item);
+}
+
+void node_registry_look_again(const struct node_registry *r)
+{
+    if (r->look_again)
+        r->look_again(r->ctx);
 }
 
 void node_registry_notify(struct node_registry *r, struct slice node, bool up, struct dist_link *link)
 {
-    for (struct list *it = r->sets.next; it != &r->sets; it = it->next) {
-        const struct node_set *set = container_of(it, struct node_set, link);
-        uint32_t index = set->event ? node_set_find(set, node) : set->count;
-        if (index < set->count)
-            set->event(set->owner, index, up, link);
-    }
+    note_connected(r, node, up, link);
+    for (struct list *it = r->sets.next; it != &r->sets; it = it->next)
+        (up ? tell_up : tell_down)(container_of(it, struct node_set, link), node, link);
+    if (!up && node_registry_fits(r, node))
+        node_registry_look_again(r);
 }
+
+/* Sets */
 
 struct node_set *node_set_new(struct slice name)
 {
@@ -72,6 +263,7 @@ void node_set_free(struct node_set *set)
     list_remove(&set->link);
     for (uint32_t i = 0; i < set->count; i++)
         let_go(set->registry, set->nodes[i]);
+    free_patterns(set);
     free(set->nodes);
     free(set);
 }
@@ -84,38 +276,79 @@ uint32_t node_set_find(const struct node_set *set, struct slice node)
     return i;
 }
 
-/* A service may name a node that cannot be dialled. It keeps its text, and is used while it connects by itself. */
 int node_set_add(struct node_set *set, struct slice address)
 {
     struct node_address parsed;
-    struct slice name = node_address_parse(address, &parsed) == BG_OK ? slice_str(parsed.name) : address;
-    if (node_set_find(set, name) < set->count)
-        return BG_OK;
-    struct slice *nodes = realloc(set->nodes, (set->count + 1) * sizeof(*nodes));
-    if (!nodes)
-        return BG_ENOMEM;
-    set->nodes = nodes;
-    char *text = calloc(1, name.len + address.len + 2);
-    if (!text)
-        return BG_ENOMEM;
-    memcpy(text, name.ptr, name.len);
-    memcpy(text + name.len + 1, address.ptr, address.len);
-    nodes[set->count++] = slice_make(text, name.len);
-    keep_connected(set->registry, address);
-    return BG_OK;
+    struct slice name = name_of(address, &parsed);
+    return node_set_find(set, name) < set->count ? BG_OK : append(set, name, address);
 }
 
 void node_set_remove(struct node_set *set, uint32_t index)
 {
     struct slice node = set->nodes[index];
+    if (set->member)
+        set->member(set->owner, index, false);
     memmove(&set->nodes[index], &set->nodes[index + 1], (--set->count - index) * sizeof(*set->nodes));
     let_go(set->registry, node);
+}
+
+/* Returns the entry that names the node, or an empty text. */
+static struct slice entry_of(struct slice node, char *const *entries, uint32_t count)
+{
+    struct node_address parsed;
+    for (uint32_t i = 0; i < count; i++)
+        if (!node_is_pattern(slice_str(entries[i])) && slice_eq(name_of(slice_str(entries[i]), &parsed), node))
+            return slice_str(entries[i]);
+    return SLICE_LIT("");
+}
+
+/* The member stays, but it has another port, or has gained or lost the entry that names it. */
+static int readdress(struct node_set *set, uint32_t index, struct slice address)
+{
+    struct slice before = set->nodes[index];
+    struct slice now = member_new(before, address);
+    if (!now.ptr)
+        return BG_ENOMEM;
+    set->nodes[index] = now;
+    keep_connected(set->registry, address);
+    let_go(set->registry, before);
+    return BG_OK;
+}
+
+int node_set_replace(struct node_set *set, char *const *entries, uint32_t count)
+{
+    bool whole = true;
+    free_patterns(set);
+    for (uint32_t i = 0; i < count; i++)
+        if (node_is_pattern(slice_str(entries[i])))
+            whole = add_pattern(set, entries[i]) == BG_OK && whole;
+    for (uint32_t i = set->count; i-- > 0;) {
+        struct slice node = set->nodes[i];
+        struct slice address = entry_of(node, entries, count);
+        bool up = set->registry && find_connected(set->registry, slice_eq, node);
+        if (address.len == 0 && !(up && set_fits(set, node_pattern_fits, node)))
+            node_set_remove(set, i);
+        else if (!slice_eq(address, address_of(node)))
+            whole = readdress(set, i, address) == BG_OK && whole;
+    }
+    uint32_t known = set->count;
+    for (uint32_t i = 0; i < count; i++)
+        if (!node_is_pattern(slice_str(entries[i])))
+            whole = node_set_add(set, slice_str(entries[i])) == BG_OK && whole;
+    if (set->registry)
+        take_connected(set, known);
+    return whole ? BG_OK : BG_ENOMEM;
 }
 
 void node_set_watch(struct node_set *set, node_event_fn *event, void *owner)
 {
     set->event = event;
     set->owner = owner;
+}
+
+void node_set_watch_members(struct node_set *set, node_member_fn *member)
+{
+    set->member = member;
 }
 
 int node_set_start(struct node_set *set, struct node_registry *r, struct err *e)
@@ -129,18 +362,16 @@ int node_set_start(struct node_set *set, struct node_registry *r, struct err *e)
         if (rc != BG_OK && result == BG_OK)
             result = err_set(e, rc, 0, "%s: cannot stay connected to the node %s", set->name, address.ptr);
     }
+    take_connected(set, set->count);
     return result;
 }
 
-struct node_set *node_set_of(struct node_registry *r, const char *name, char *const *addresses, uint32_t count,
+struct node_set *node_set_of(struct node_registry *r, const char *name, char *const *entries, uint32_t count,
                              struct err *e)
 {
     struct node_set *set = node_set_new(slice_str(name));
-    int rc = set ? BG_OK : BG_ENOMEM;
-    for (uint32_t i = 0; i < count && rc == BG_OK; i++)
-        rc = node_set_add(set, slice_str(addresses[i]));
-    if (rc != BG_OK)
-        err_set(e, rc, 0, "%s: no memory for the nodes", name);
+    if (!set || node_set_replace(set, entries, count) != BG_OK)
+        err_set(e, BG_ENOMEM, 0, "%s: no memory for the nodes", name);
     else if (node_set_start(set, r, e) == BG_OK)
         return set;
     node_set_free(set);

@@ -2,8 +2,11 @@
  * node_set.h: a named, changing set of nodes, and the one way to choose among them.
  *
  * Services, applications, PubSub, gateways and the connect, join and Origin functions each keep their nodes in a set.
- * The registry knows all sets. It keeps the gateway connected to a node while any set has it, and it tells a set's
- * owner when one of its nodes comes up or goes down. The module does no I/O.
+ * A set has entries, which are names and patterns, and members. A named node is always a member. A node that only fits
+ * a pattern is a member while it is connected (N-040).
+ *
+ * The registry knows all sets. It keeps the gateway connected to a node while any set names it, and it tells a set's
+ * owner when a member is added or removed, comes up or goes down. The module does no I/O.
  */
 #ifndef BEAMGATE_NODE_SET_H
 #define BEAMGATE_NODE_SET_H
@@ -15,27 +18,38 @@ struct dist_link;
 
 /* Keeps a connection to name@host or name@host:port from now on. It may be told the same node again. */
 typedef int node_connect_fn(void *ctx, struct slice address);
-/* Stops that, because no set has the node any more. */
+/* Stops that, because no set names the node any more. */
 typedef void node_release_fn(void *ctx, struct slice node);
 
 struct node_registry {
     node_connect_fn *connect;
     node_release_fn *release;
+    void (*look_again)(void *ctx); /* may be set after node_registry_init() */
     void *ctx;
     struct list sets;
+    struct list connected; /* the nodes that are up, for patterns that come later */
 };
 
 /* The node at this index has come up or gone down. The link is valid during the call. */
 typedef void node_event_fn(void *owner, uint32_t index, bool up, struct dist_link *link);
 
-/* Owners read name, nodes and count. The names have no port, end with a zero byte, and stay until they are removed. */
+/* A member was appended at this index, or the one at this index is about to be removed, and those behind it will move
+ * up. A member that is added while it is connected is told as up next. A removed one is told as down before only if
+ * its link has ended: after node_set_replace() it may still be connected. */
+typedef void node_member_fn(void *owner, uint32_t index, bool added);
+
+/* Owners read name, nodes (the members) and count.
+ * The names have no port, end with a zero byte, and stay until they are removed or the entries are replaced. */
 struct node_set {
     const char *name;
     struct slice *nodes;
     uint32_t count;
+    char **patterns;
+    uint32_t patterns_count;
     struct node_registry *registry; /* NULL until node_set_start() */
     struct list link;
     node_event_fn *event;
+    node_member_fn *member;
     void *owner;
 };
 
@@ -43,16 +57,36 @@ struct node_set {
 void node_registry_init(struct node_registry *r, node_connect_fn *connect, node_release_fn *release, void *ctx);
 /* Frees the sets that nobody has freed, and releases no node. */
 void node_registry_fini(struct node_registry *r);
-/* Passes the event to the owner of every set that has the node. An owner must not free a set from there. */
+/* Passes the event to the owner of every set that has the node, and adds or removes the node where it only fits a
+ * pattern. The link must stay valid until it is told as down. An owner must not free or change a set from there. */
 void node_registry_notify(struct node_registry *r, struct slice node, bool up, struct dist_link *link);
+/* Asks for a round of discovery at once, because a node that fits a pattern is lost or begins to stop (N-041). */
+void node_registry_look_again(const struct node_registry *r);
+/* Returns whether any set has a pattern. */
+bool node_registry_has_patterns(const struct node_registry *r);
+/* Returns whether the node fits a pattern of any set. */
+bool node_registry_fits(const struct node_registry *r, struct slice node);
+/* Returns whether a node could fit that has this part before the @. */
+bool node_registry_fits_alive(const struct node_registry *r, struct slice alive);
+
+typedef void node_unmatched_fn(void *ctx, const struct node_set *set, const char *pattern);
+/* Counts the patterns that no connected node fits (N-054), once for each set, and passes each to fn unless that is
+ * NULL. */
+uint32_t node_registry_unmatched(const struct node_registry *r, node_unmatched_fn *fn, void *ctx);
 
 /* Returns an empty set, or NULL without memory. The name is copied; it says in messages whose nodes these are. */
 struct node_set *node_set_new(struct slice name) MUST_CHECK;
 /* Releases the nodes that no other set has. NULL is allowed. */
 void node_set_free(struct node_set *set);
 /* Appends name@host or name@host:port, unless the set has that node. A started set connects to it, and keeps it also if
- * that is refused. Returns BG_OK or BG_ENOMEM. */
+ * that is refused. A * has no meaning here, so that other nodes cannot bring in patterns. The owner hears of the new
+ * member, but not that it is up already. Returns BG_OK or BG_ENOMEM. */
 int node_set_add(struct node_set *set, struct slice address) MUST_CHECK;
+/* Gives the set these names and patterns in place of its entries (N-053). Members that stay keep their order, and the
+ * owner hears of all others. Returns BG_OK, or BG_ENOMEM if some entries are missing. */
+int node_set_replace(struct node_set *set, char *const *entries, uint32_t count) MUST_CHECK;
+/* Returns whether only a pattern makes the node at this index a member (N-046). */
+bool node_set_by_pattern(const struct node_set *set, uint32_t index);
 /* Removes the node at this index. Those behind it move up. */
 void node_set_remove(struct node_set *set, uint32_t index);
 /* Returns the index of the node, or the count of the set if it is not there. */
@@ -62,8 +96,10 @@ uint32_t node_set_find(const struct node_set *set, struct slice node);
 int node_set_start(struct node_set *set, struct node_registry *r, struct err *e);
 /* Tells the owner of the events that come after this call. */
 void node_set_watch(struct node_set *set, node_event_fn *event, void *owner);
-/* Returns a started set of the addresses that an option lists, or NULL with *e. The registry frees it at its end. */
-struct node_set *node_set_of(struct node_registry *r, const char *name, char *const *addresses, uint32_t count,
+/* Tells the same owner of the members that are added or removed after this call, except by node_set_free(). */
+void node_set_watch_members(struct node_set *set, node_member_fn *member);
+/* Returns a started set of the entries that an option lists, or NULL with *e. The registry frees it at its end. */
+struct node_set *node_set_of(struct node_registry *r, const char *name, char *const *entries, uint32_t count,
                              struct err *e) MUST_CHECK;
 
 /* A search goes once around the set, beginning at first. It can be continued after a node has failed later. */

@@ -1,4 +1,6 @@
 /* Sets of nodes: who stays connected, who hears of a node, and which node is chosen. */
+#include <stdlib.h>
+
 #include "base/buf.h"
 #include "cluster/discovery/node_set.h"
 #include "unit.h"
@@ -95,6 +97,71 @@ static void a_refused_node_is_named_with_its_option(void **state)
     expect_seen("+a@h +far@h -a@h -far@h ");
 }
 
+static void on_member(void *owner, uint32_t index, bool added)
+{
+    const struct node_set *set = owner;
+    buf_printf(&seen, "%s(%s%s) ", added ? "add" : "remove", set->nodes[index].ptr,
+               node_set_by_pattern(set, index) ? "*" : "");
+}
+
+static void replace(struct node_set *set, const char *first, const char *second)
+{
+    char *entries[] = {strdup(first), strdup(second)};
+    assert_int_equal(node_set_replace(set, entries, 2), BG_OK);
+    free(entries[0]);
+    free(entries[1]);
+}
+
+static struct node_set *start_with_entries(const char *first, const char *second)
+{
+    struct node_set *set = node_set_of(&registry, "s", NULL, 0, NULL);
+    node_set_watch(set, on_event, set);
+    node_set_watch_members(set, on_member);
+    replace(set, first, second);
+    return set;
+}
+
+static void tell(const char *node, bool up)
+{
+    node_registry_notify(&registry, slice_str(node), up, NULL);
+}
+
+/* N-040, N-045, N-054 */
+static void a_node_that_fits_is_a_member_while_it_is_connected(void **state)
+{
+    (void)state;
+    tell("app1@h", true);
+    start_with_entries("*app*@*", "web@*");
+    expect_seen("add(app1@h*) s:app1@h:up ");
+    assert_int_equal(node_registry_unmatched(&registry, NULL, NULL), 1);
+    tell("other@h", true);
+    tell("rem-0aF3-app1@h", true);
+    tell("rpc-app@h", true);
+    tell("app1@h", false);
+    expect_seen("add(rpc-app@h*) s:rpc-app@h:up s:app1@h:down remove(app1@h*) ");
+    tell("rpc-app@h", false);
+    assert_int_equal(node_registry_unmatched(&registry, NULL, NULL), 2);
+    assert_true(node_registry_fits_alive(&registry, SLICE_LIT("web")));
+    assert_false(node_registry_fits_alive(&registry, SLICE_LIT("web2")));
+}
+
+/* N-053 */
+static void replacing_the_entries_keeps_the_members_that_stay(void **state)
+{
+    (void)state;
+    struct node_set *set = start_with_entries("a@h", "b@h");
+    tell("a@h", true);
+    tell("c@h", true);
+    expect_seen("+a@h add(a@h) +b@h add(b@h) s:a@h:up ");
+    replace(set, "a@*", "c@h");
+    expect_seen("remove(b@h) -b@h -a@h +c@h add(c@h) s:c@h:up ");
+    assert_true(node_set_by_pattern(set, 0));
+    replace(set, "a@h:1", "x@*");
+    expect_seen("remove(c@h) -c@h +a@h:1 ");
+    assert_int_equal(node_set_add(set, SLICE_LIT("*@*")), BG_OK);
+    assert_false(node_registry_fits(&registry, SLICE_LIT("c@h")));
+}
+
 static uint64_t cost_in(void *costs, uint32_t index)
 {
     buf_printf(&seen, "%u ", index);
@@ -127,6 +194,8 @@ int main(void)
         TEST(a_node_is_released_by_the_last_set_that_has_it),
         TEST(only_sets_that_have_a_node_hear_of_it),
         TEST(a_refused_node_is_named_with_its_option),
+        TEST(a_node_that_fits_is_a_member_while_it_is_connected),
+        TEST(replacing_the_entries_keeps_the_members_that_stay),
         TEST(the_cheapest_node_is_chosen_and_a_free_one_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
