@@ -4,10 +4,10 @@
  */
 #include "diagnostics_internal.h"
 
-#include <malloc.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 
+#include "base/heap.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/telemetry.h"
 
@@ -153,14 +153,14 @@ static void put_library(const struct diagnostics *d, struct buf *out)
 
 static void put_malloc(struct buf *out)
 {
-    const struct mallinfo2 m = mallinfo2();
+    const struct heap_usage m = heap_usage();
     term_put_map(out, 6);
-    pair_uint(out, "heap_bytes", m.arena);
-    pair_uint(out, "heap_used_bytes", m.uordblks);
-    pair_uint(out, "heap_free_bytes", m.fordblks);
-    pair_uint(out, "heap_free_blocks", m.ordblks);
-    pair_uint(out, "mapped_bytes", m.hblkhd);
-    pair_uint(out, "mapped_blocks", m.hblks);
+    pair_uint(out, "heap_bytes", m.used_bytes + m.free_bytes);
+    pair_uint(out, "heap_used_bytes", m.used_bytes);
+    pair_uint(out, "heap_free_bytes", m.free_bytes);
+    pair_uint(out, "heap_free_blocks", m.free_blocks);
+    pair_uint(out, "mapped_bytes", m.mapped_bytes);
+    pair_uint(out, "mapped_blocks", m.mapped_blocks);
 }
 
 /* Those that are not 0. */

@@ -9,13 +9,13 @@
 #define _GNU_SOURCE
 #include "observer_internal.h"
 
-#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "base/heap.h"
 struct observer *observer_new(const struct facts *facts, struct process_table *pt, struct cluster *c,
                               struct timers *timers)
 {
@@ -88,8 +88,8 @@ static void put_size(struct buf *b, const char *key, uint64_t bytes)
  * one allocator. Used and held bytes are never 0, which Observer would divide by. */
 static void put_allocators(struct buf *b)
 {
-    struct mallinfo2 m = mallinfo2();
-    uint64_t used = m.uordblks + m.hblkhd, held = m.arena + m.hblkhd;
+    struct heap_usage m = heap_usage();
+    uint64_t used = m.used_bytes + m.mapped_bytes, held = m.used_bytes + m.free_bytes + m.mapped_bytes;
     term_put_list(b, 1);
     prop_key(b, "malloc");
     term_put_list(b, 1);
