@@ -75,6 +75,7 @@ pubsub: {names: [MyApp.PubSub]}\n`;
     it("may ping, call, monitor and spawn into the gateway (D-01)", async () => {
       assert.equal(await svc.run(`Node.ping(${GW})`), ":pong");
       assert.equal(await svc.run(`:rpc.call(${GW}, :erlang, :node, [])`), ':"beamgate@127.0.0.1"');
+      assert.equal(await svc.run(`:sys.get_state({:rex, ${GW}}).kind`), ":rex");
       const undef = await svc.run(`:rpc.call(${GW}, :no_module, :no_function, [1])`);
       assert.equal(undef, "{:badrpc, {:EXIT, {:undef, [{:no_module, :no_function, [1], []}]}}}");
       const code = `{pid, ref} = Node.spawn_monitor(${GW}, :no_module, :no_function, [])

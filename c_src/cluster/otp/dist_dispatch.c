@@ -14,6 +14,7 @@
 #include "cluster/dist/dist_message.h"
 #include "cluster/otp/node_services.h"
 #include "cluster/otp/spawn_server.h"
+#include "state_reply.h"
 
 /* Holds what the handlers need; has no state of its own but the calls' pid. */
 struct dist_dispatch {
@@ -249,6 +250,7 @@ struct dist_dispatch *dist_dispatch_new(const struct node_identity *self, struct
         return NULL;
     *d = (struct dist_dispatch){.self = self, .processes = pt, .calls = rc, .metrics = m, .rpc = rpc};
     spawn_server_init(&d->spawn, pt, rpc, m);
+    state_replies_start(pt, rc);
     if (start(d) == BG_OK)
         return d;
     dist_dispatch_free(d);
@@ -259,6 +261,7 @@ void dist_dispatch_free(struct dist_dispatch *d)
 {
     if (!d)
         return;
+    state_replies_stop(d->processes);
     spawn_server_fini(&d->spawn);
     node_services_fini(&d->services);
     free(d);

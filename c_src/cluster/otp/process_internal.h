@@ -44,6 +44,11 @@ struct process_table {
     struct buf pid_head; /* the part of our pids that never changes */
     struct buf scratch;
     struct slice sender; /* of the message that is being delivered */
+    struct {
+        struct remote_calls *calls;
+        struct list waiting;
+        size_t bytes;
+    } state_replies; /* of state_reply.c */
 };
 
 /* Atoms as they stand on the wire: w, length, text. */

@@ -7,6 +7,7 @@
 #include "cluster/otp/gen_call.h"
 #include "cluster/otp/process_state.h"
 #include "codec/term_pairs.h"
+#include "state_reply.h"
 
 static void put_pid(const struct process_table *pt, handle_t p, struct buf *out)
 {
@@ -112,20 +113,23 @@ static void put_unknown(const struct gen_call *call, struct buf *out)
     term_put_raw(out, call->request);
 }
 
-void process_answer_system(const struct process_table *pt, handle_t p, struct dist_link *from,
+void process_answer_system(struct process_table *pt, handle_t p, struct dist_link *from,
                            const struct gen_call *call)
 {
     struct buf reply;
     uint8_t pid[PROCESS_PID_MAX];
     struct slice me = process_pid(pt, p, pid);
     buf_init(&reply, 0);
-    if (term_is_atom(call->request, "get_state"))
+    bool wants_state = term_is_atom(call->request, "get_state");
+    if (wants_state)
         process_put_state(pt, p, &reply);
     else if (term_is_atom(call->request, "get_status"))
         process_put_status(pt, p, &reply);
     else
         put_unknown(call, &reply);
-    if (buf_ok(&reply))
+    if (buf_ok(&reply) && wants_state)
+        state_reply(pt, p, from, call, buf_slice(&reply));
+    else if (buf_ok(&reply))
         gen_reply(from, me, call, buf_slice(&reply));
     else
         gen_reply_notsup(from, me, call);

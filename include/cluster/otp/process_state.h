@@ -54,7 +54,7 @@ void process_put_state(const struct process_table *pt, handle_t p, struct buf *o
  * as sys:get_status/1 of a gen_server, with the pairs of the state among what Observer shows line by line. */
 void process_put_status(const struct process_table *pt, handle_t p, struct buf *out);
 /* Answers a message of OTP's module sys: get_state, get_status; any other as sys does to what it does not know. */
-void process_answer_system(const struct process_table *pt, handle_t p, struct dist_link *from,
+void process_answer_system(struct process_table *pt, handle_t p, struct dist_link *from,
                            const struct gen_call *call);
 
 #endif

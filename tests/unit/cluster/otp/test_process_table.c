@@ -329,6 +329,30 @@ static void described_state(void *owner, handle_t self, struct process_state *st
 
 static const struct process_ops described_ops = {.kind = "described", .row = described_row, .state = described_state};
 
+/* Expects the question for the node's OTP release, and answers it. */
+static void tell_release(const char *release)
+{
+    char *asked = fake_sent(world.l);
+    assert_non_null(asked);
+    char *end = strstr(asked, "},{call,erlang,system_info,[otp_release]");
+    assert_non_null(end);
+    *end = '\0';
+    feed(textf("{22,<svc@h:9.0>,%s}", calls_pid()), textf("{%s,%s}", strrchr(asked, ',') + 1, release));
+    free(asked);
+}
+
+/* D-21: from OTP 26 on, sys:get_state expects {ok, State}. A reply that still waits is freed with the table. */
+static void the_state_has_the_form_of_the_callers_release(void **state)
+{
+    (void)state;
+    feed(textf("{22," A ",%s}", me()), "{system,{" A ",tag},get_state}");
+    tell_release("\"26\"");
+    expect_sent(world.l, "{2,''," A "} | {tag,{ok,#{kind=>actor,messages=>1}}}");
+    feed(textf("{22," A ",%s}", me()), "{system,{" A ",tag},get_state}");
+    assert_int_equal(remote_calls_in_flight(world.rc), 1);
+    free(fake_sent(world.l));
+}
+
 /* D-21: sys:get_state and sys:get_status are answered from what the actor says; what would change it is refused. */
 static void system_messages_are_answered_from_the_state(void **state)
 {
@@ -337,10 +361,12 @@ static void system_messages_are_answered_from_the_state(void **state)
     char me_text[64];
     snprintf(me_text, sizeof(me_text), "%s", pid_text(p));
     feed(textf("{22," A ",%s}", me_text), "{system,{" A ",tag},get_state}");
+    tell_release("\"25\"");
     expect_sent(world.l, textf("{2,''," A "} | {tag,#{kind=>described,messages=>1,topic=><<\"a:b\">>,user=>nil,me=>%s}}", me_text));
     feed(textf("{22," A ",%s}", me_text), "{system,{" A ",tag},suspend}");
     expect_sent(world.l, "{2,''," A "} | {tag,{error,{unknown_system_msg,suspend}}}");
     feed(textf("{22," A ",%s}", me()), "{system,{" A ",tag},get_state}");
+    tell_release("\"25\"");
     expect_sent(world.l, "{2,''," A "} | {tag,#{kind=>actor,messages=>1}}");
     assert_int_equal(actor.calls, 0); /* they are not its own affair */
 }
@@ -590,6 +616,7 @@ int main(void)
         TEST(process_without_an_exit_callback_behaves_as_on_a_beam),
         TEST(system_processes_cannot_be_killed),
         TEST(system_messages_are_answered_from_the_state),
+        TEST(the_state_has_the_form_of_the_callers_release),
         TEST(rows_are_cut_to_whole_characters),
         TEST(our_monitor_fires_once),
         TEST(names_are_monitored_and_demonitored),
