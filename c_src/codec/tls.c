@@ -25,7 +25,12 @@ enum { TICKET_KEYS = 80, TICKET_KEYS_S = 6 * 3600, TICKET_LIFE_S = 2 * 3600, CHA
 static const char ciphers_1_2[] =
     "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"
     "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305";
+#if OPENSSL_VERSION_NUMBER >= 0x30500000L
+/* The post-quantum group is preferred, as in OpenSSL's own list. "?": if it is there; "*": a client sends its key share. */
+static const char groups[] = "?*X25519MLKEM768/*X25519:prime256v1:secp384r1";
+#else
 static const char groups[] = "X25519:prime256v1:secp384r1";
+#endif
 
 struct tls_context {
     struct tls_options o;

@@ -362,7 +362,8 @@ static void on_receive(struct ws_conn *c, struct lws *wsi, struct slice bytes)
     };
     if (!c->mid_frame)
         throttle_note_frame(&c->throttle, bytes.len + p.rest);
-    int code = ws_message_take(c, &p);
+    /* A libwebsockets that was built without extensions does not look at these bits (RFC 6455 5.2). */
+    int code = lws_get_reserved_bits(wsi) ? CLOSE_PROTOCOL : ws_message_take(c, &p);
     if (code == 0 && !count_input(c, bytes.len, p.final))
         code = CLOSE_POLICY;
     if (code) {
@@ -380,10 +381,10 @@ static void on_receive(struct ws_conn *c, struct lws *wsi, struct slice bytes)
 }
 
 /* lws reads into one buffer for all connections. It shows while it writes a 101 into it, behind what args says is left
- * of it. Only the release that this was read in is trusted to do so; from 5.0 on lws refuses unmasked frames itself. */
+ * of it. Only 4.1 to 4.3 are known to do so; from 5.0 on lws refuses unmasked frames itself. */
 static void learn_serv_buf(struct ws_server *ws, const struct lws_process_html_args *args)
 {
-#if LWS_LIBRARY_VERSION_MAJOR == 4 && LWS_LIBRARY_VERSION_MINOR == 1
+#if LWS_LIBRARY_VERSION_MAJOR == 4 && LWS_LIBRARY_VERSION_MINOR >= 1 && LWS_LIBRARY_VERSION_MINOR <= 3
     ws->serv_buf = (const uint8_t *)args->p + args->max_len - WS_READ;
 #else
     (void)ws;

@@ -176,7 +176,7 @@ describe("a connect function of a service", () => {
     const info = await whoami(conn);
     assert.deepEqual([info.user_id, info.device_id], ["9", "d-9"]);
     const seen = await svc.run("AuthService.last()");
-    assert.match(seen, /peer_data: %\{address: \{127, 0, 0, 1\}/);
+    assert.match(seen, /peer_data: %\{[^}]*address: \{127, 0, 0, 1\}/);
     assert.match(seen, /\{"x-thing", "1"\}/);
     assert.match(seen, /uri: %URI\{/);
     await conn.close();

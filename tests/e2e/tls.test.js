@@ -2,7 +2,7 @@
 // strangers try on such a port. One gateway with a plain port, one with TLS, and one that asks for client certificates.
 "use strict";
 const assert = require("node:assert/strict");
-const { spawn } = require("node:child_process");
+const { execFileSync, spawn } = require("node:child_process");
 const fs = require("node:fs");
 const https = require("node:https");
 const net = require("node:net");
@@ -460,5 +460,13 @@ describe("draining", () => {
     const ends = conns.map((c) => c.closed);
     await gateway.stop();
     for (const end of await Promise.all(ends)) assert.equal(end.code, 1012);
+  });
+});
+
+describe("the key exchange", () => {
+  it("is the post-quantum one where OpenSSL has it, else X25519", async () => {
+    const [major, minor] = execFileSync("openssl", ["version"], { encoding: "utf8" }).match(/\d+/g).map(Number);
+    const hasIt = major > 3 || minor >= 5;
+    assert.match(await sClient([]), hasIt ? /group: X25519MLKEM768/ : /Temp Key: X25519,/);
   });
 });

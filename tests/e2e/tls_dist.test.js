@@ -16,8 +16,8 @@ before(async () => {
   run = await Run.start();
   certs = new Certs(run);
   ca = certs.authority();
-  ours = certs.leaf("gw", ca, { names: "DNS:127.0.0.1" });
-  svc = await run.beam("svc", { flags: flags("svc", certs.leaf("svc", ca, { names: "DNS:127.0.0.1" })) });
+  ours = certs.leaf("gw", ca, { names: "DNS:127.0.0.1,IP:127.0.0.1" });
+  svc = await run.beam("svc", { flags: flags("svc", certs.leaf("svc", ca, { names: "DNS:127.0.0.1,IP:127.0.0.1" })) });
   const files = `node:\n  tls_certificate: ${ours.crt}\n  tls_key: ${ours.key}\n  tls_ca: ${ca.crt}\n`;
   gateway = await run.gateway(config().replace("node:\n", files));
 });
@@ -47,7 +47,7 @@ describe("a cluster over TLS", () => {
   });
 
   it("renews its certificate for new links, and keeps those that are up", async () => {
-    const renewed = certs.leaf("renewed", ca, { names: "DNS:127.0.0.1", days: 90 });
+    const renewed = certs.leaf("renewed", ca, { names: "DNS:127.0.0.1,IP:127.0.0.1", days: 90 });
     fs.copyFileSync(renewed.crt, ours.crt);
     fs.copyFileSync(renewed.key, ours.key);
     const downs = await gateway.metric("link_downs_total");
@@ -55,12 +55,12 @@ describe("a cluster over TLS", () => {
     gateway.process.kill("SIGHUP");
     await gateway.waitLine(/configuration reloaded/, 10000, from);
     assert.equal(await gateway.metric("link_downs_total"), downs);
-    const other = await run.beam("late", { flags: flags("late", certs.leaf("late", ca, { names: "DNS:127.0.0.1" })) });
+    const other = await run.beam("late", { flags: flags("late", certs.leaf("late", ca, { names: "DNS:127.0.0.1,IP:127.0.0.1" })) });
     assert.equal(await other.run(`:net_adm.ping(:"${gateway.node}")`), ":pong");
   });
 
   it("refuses a node whose certificate another authority has signed, and says why", async () => {
-    const stranger = certs.leaf("stranger", certs.authority("other"), { names: "DNS:127.0.0.1" });
+    const stranger = certs.leaf("stranger", certs.authority("other"), { names: "DNS:127.0.0.1,IP:127.0.0.1" });
     const from = gateway.lines.length;
     const node = await run.beam("stranger", { flags: flags("stranger", stranger) });
     assert.equal(await node.run(`:net_adm.ping(:"${gateway.node}")`), ":pang");
