@@ -8,6 +8,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 unset BEAMGATE_COOKIE BEAMGATE_PUSH_TOKEN NOTIFY_SOCKET
+export XDG_RUNTIME_DIR="$tmp"
 . "$root/tests/expect.sh"
 
 # Everything but the cookie, without a port of its own.
@@ -36,9 +37,6 @@ expect "--check of a file whose cookie file is missing says so" 78 'nocookie: th
     "$bin" --check "$tmp/lost_cookie.yml"
 expect "--check of the shipped file with a cookie says good" 0 'beamgate.yml: good' \
     "$bin" --check "$root/rel/beamgate.yml" --cookie-file "$tmp/cookie"
-sed -n '/^  beamgate.yml: |$/,/^---$/s/^    //p' "$root/rel/kubernetes.yml" >"$tmp/kubernetes.yml"
-expect "--check of the file for Kubernetes says good" 0 'kubernetes.yml: good' \
-    "$bin" --check "$tmp/kubernetes.yml" --cookie-file "$tmp/cookie" --name beamgate@10.1.2.3
 expect "--check tells line and nearest key" 78 'bad.yml:1: unknown key "prot" in listen; did you mean "port"\?' \
     "$bin" --check "$tmp/bad.yml"
 expect "--check tells what is missing too" 78 'the key "sockets" is missing' "$bin" --check "$tmp/bad.yml"

@@ -6,16 +6,16 @@
 #define _GNU_SOURCE /* memmem */
 #include "server/server.h"
 
-#include <arpa/inet.h>
 #include <getopt.h>
-#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/heap.h"
 #include "cluster/dist/node_identity.h"
 #include "config/config_files.h"
+#include "flag_config.h"
 #include "ops/ctl/ctl.h"
 
 #define DEFAULT_FILE "/etc/beamgate/beamgate.yml"
@@ -23,20 +23,34 @@
 
 static const char usage[] =
     "Usage: beamgate [options] [FILE]\n"
-    "       beamgate --application NODE [--port N] [options]\n"
+    "       beamgate --application NODE [options]\n"
+    "       beamgate --service NAME=MODULE.FUNCTION --service-node NODE --auth METHOD [options]\n"
     "       beamgate ctl COMMAND ...      ask a running gateway; beamgate ctl --help\n"
     "A gateway that joins an Erlang cluster and serves Phoenix-channel clients.\n"
     "\n"
     "  [-c, --config] FILE      the configuration (" DEFAULT_FILE ")\n"
-    "      --application NODE   without a file: serve the sockets of the Phoenix application on that node;\n"
-    "                           repeat it for each node of the application\n"
-    "      --port N             with --application: the port for clients, on 127.0.0.1 (4001)\n"
     "      --check              say whether it would start with FILE; start nothing\n"
     "      --cookie-file FILE   the file that holds the cluster's cookie\n"
     "      --name NAME          the node's name, as in beamgate@127.0.0.1\n"
     "      --log-level LEVEL    debug, info, warning or error\n"
     "      --version            print the version\n"
     "  -h, --help               print this\n"
+    "\n"
+    "Without a file (+ may be repeated):\n"
+    "    + --application NODE   serve the sockets of the Phoenix application on that node\n"
+    "    + --service NAME=MODULE.FUNCTION\n"
+    "                           serve on /socket the functions that this supporter returns\n"
+    "    + --service-arg VALUE  an argument for the supporter of the --service before it\n"
+    "    + --service-node NODE  a node of the services (those of --application)\n"
+    "    + --auth METHOD        who calls them: token:SALT, remote:MODULE.FUNCTION, or the unverified param:NAME\n"
+    "    + --topic TOPIC        where they are called (api:*)\n"
+    "      --address IP         the address for clients (127.0.0.1)\n"
+    "      --port N             the port for clients (4001)\n"
+    "    + --trusted-proxy IP   the address or range of a proxy in front\n"
+    "      --admin-port N       the port for /metrics and the console (none)\n"
+    "      --admin-address IP   its address (127.0.0.1)\n"
+    "NODE may be a pattern such as 'myapp*@*'; such nodes are found at the addresses of DNS_CLUSTER_QUERY. The cookie\n"
+    "may also come from RELEASE_COOKIE, else from ~/.erlang.cookie. token: checks a Phoenix.Token with SECRET_KEY_BASE.\n"
     "\n"
     "Examples:\n"
     "  beamgate --application my_app@127.0.0.1   serve that application's sockets on port 4001\n"
@@ -45,8 +59,8 @@ static const char usage[] =
     "  beamgate ctl health                       ask the running gateway whether all parts work\n"
     "\n"
     "An option wins over the environment, the environment over the file. BEAMGATE_COOKIE holds the cookie itself,\n"
-    "BEAMGATE_PUSH_TOKEN the token that pushes of functions must bring. --application also looks for the cookie in\n"
-    "RELEASE_COOKIE and then in ~/.erlang.cookie. Values in FILE may use ${NAME} and ${NAME:-default}.\n"
+    "BEAMGATE_PUSH_TOKEN the token that pushes of functions must bring. Values in FILE may use ${NAME} and\n"
+    "${NAME:-default}.\n"
     "\n"
     "Signals: SIGTERM and SIGINT close all clients with 1012 and leave the cluster (a second one stops at once),\n"
     "SIGHUP reads the configuration again, SIGUSR1 writes the state to the log.\n"
@@ -54,24 +68,20 @@ static const char usage[] =
     "Exit codes: 0 stopped as asked, or the checked file is good; 1 cannot start or go on; 2 wrong usage; 4 stopped\n"
     "before everything was closed; 78 the configuration or the cookie is not usable.\n";
 
-enum { APPLICATION_NODES_MAX = 64 };
-
 struct command {
     const char *file; /* NULL: not named yet */
     bool check;
-    const char *nodes[APPLICATION_NODES_MAX]; /* of --application */
-    unsigned nodes_count;                     /* 0: there is a file */
-    const char *port;
+    struct flags flags;
+    bool without_file; /* the flags are the configuration, and file is their name in messages */
     struct config_overrides with;
     char cookie_path[512];
 };
 
-enum { OPT_CHECK = 1000, OPT_COOKIE_FILE, OPT_NAME, OPT_LOG_LEVEL, OPT_APPLICATION, OPT_PORT, OPT_VERSION };
+/* OPT_FLAG plus an enum flag is that flag's number. */
+enum { OPT_CHECK = 1000, OPT_COOKIE_FILE, OPT_NAME, OPT_LOG_LEVEL, OPT_VERSION, OPT_FLAG };
 
-static const struct option long_options[] = {
+static const struct option common_options[] = {
     {"config", required_argument, NULL, 'c'},
-    {"application", required_argument, NULL, OPT_APPLICATION},
-    {"port", required_argument, NULL, OPT_PORT},
     {"check", optional_argument, NULL, OPT_CHECK},
     {"cookie-file", required_argument, NULL, OPT_COOKIE_FILE},
     {"name", required_argument, NULL, OPT_NAME},
@@ -87,21 +97,39 @@ static int print(const char *text)
     return fputs(text, stdout) < 0 || fflush(stdout) != 0 ? EXIT_FAILED : EXIT_STOPPED;
 }
 
+static int wrong_usage(const char *text)
+{
+    fprintf(stderr, "beamgate: %s\n", text);
+    return EXIT_USAGE;
+}
+
+static int take_flag(struct flags *flags, enum flag kind)
+{
+    if (flags->count == FLAGS_MAX)
+        return wrong_usage("there are too many flags; use a pattern or a file");
+    flags->given[flags->count].kind = kind;
+    flags->given[flags->count++].value = optarg;
+    return -1;
+}
+
+/* True for the cookie flags of elixir and erl. getopt would take --cookie for --cookie-file, or print the value. */
+static bool gives_cookie(const char *word)
+{
+    size_t len = strcspn(word, "=");
+    struct slice name = slice_make(word, len);
+    return (len >= strlen("--coo") && strncmp(word, "--cookie", len) == 0) || slice_is(name, "-cookie") ||
+           slice_is(name, "--setcookie") || slice_is(name, "-setcookie");
+}
+
 /* One option. -1 to go on, else what to exit with. */
 static int take_option(struct command *cmd, int opt)
 {
+    if (opt >= OPT_FLAG)
+        return take_flag(&cmd->flags, (enum flag)(opt - OPT_FLAG));
     cmd->check = cmd->check || opt == OPT_CHECK;
     switch (opt) {
     case OPT_CHECK: cmd->file = optarg ? optarg : cmd->file; return -1;
     case 'c': cmd->file = optarg; return -1;
-    case OPT_APPLICATION:
-        if (cmd->nodes_count == APPLICATION_NODES_MAX) {
-            fprintf(stderr, "beamgate: --application takes %d nodes at most; use a file\n", APPLICATION_NODES_MAX);
-            return EXIT_USAGE;
-        }
-        cmd->nodes[cmd->nodes_count++] = optarg;
-        return -1;
-    case OPT_PORT: cmd->port = optarg; return -1;
     case OPT_COOKIE_FILE: cmd->with.cookie_file = optarg; return -1;
     case OPT_NAME: cmd->with.name = optarg; return -1;
     case OPT_LOG_LEVEL: cmd->with.log_level = optarg; return -1;
@@ -114,8 +142,17 @@ static int take_option(struct command *cmd, int opt)
 /* -1 when all is understood, else what to exit with. */
 static int take_options(struct command *cmd, int argc, char **argv)
 {
+    struct option options[FLAG_KINDS + sizeof(common_options) / sizeof(common_options[0])];
+    struct err e = {0};
     int opt, rc;
-    while ((opt = getopt_long(argc, argv, "c:h", long_options, NULL)) != -1)
+    for (int i = 1; i < argc; i++)
+        if (gives_cookie(argv[i]))
+            return wrong_usage("other users could read a cookie on the command line; "
+                               "set BEAMGATE_COOKIE, or give --cookie-file FILE");
+    for (int kind = 0; kind < FLAG_KINDS; kind++)
+        options[kind] = (struct option){flag_name((enum flag)kind), required_argument, NULL, OPT_FLAG + kind};
+    memcpy(options + FLAG_KINDS, common_options, sizeof(common_options));
+    while ((opt = getopt_long(argc, argv, "c:h", options, NULL)) != -1)
         if ((rc = take_option(cmd, opt)) != -1)
             return rc;
     if (optind < argc && !cmd->file)
@@ -125,14 +162,11 @@ static int take_options(struct command *cmd, int argc, char **argv)
                 log_text(slice_str(argv[optind])));
         return EXIT_USAGE;
     }
-    if (cmd->nodes_count ? cmd->file != NULL : cmd->port != NULL) {
-        fputs(cmd->nodes_count ? "beamgate: --application needs no file; in a file it is applications\n"
-                               : "beamgate: --port goes with --application; in a file it is listen.port\n",
-              stderr);
-        return EXIT_USAGE;
-    }
+    if (flags_check(&cmd->flags, cmd->file != NULL, &e) != BG_OK)
+        return wrong_usage(e.text);
+    cmd->without_file = flags_source(&cmd->flags) != NULL;
     if (!cmd->file)
-        cmd->file = cmd->nodes_count ? "--application" : DEFAULT_FILE;
+        cmd->file = cmd->without_file ? flags_source(&cmd->flags) : DEFAULT_FILE;
     return -1;
 }
 
@@ -169,77 +203,48 @@ static void take_environment(struct command *cmd, struct environment *e)
     cmd->with.push_token = take_variable("BEAMGATE_PUSH_TOKEN", e->push_token, sizeof(e->push_token));
 }
 
-/* With --application the default is the file of the user's Erlang nodes. Otherwise it is systemd's credential "cookie"
+/* Without a file the default is the file of the user's Erlang nodes. Otherwise it is systemd's credential "cookie"
  * or the package's file, if one of them exists. */
 static void find_default_cookie(struct command *cmd)
 {
-    const char *folder = getenv(cmd->nodes_count ? "HOME" : "CREDENTIALS_DIRECTORY");
+    const char *folder = getenv(cmd->without_file ? "HOME" : "CREDENTIALS_DIRECTORY");
     if (folder)
-        snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, cmd->nodes_count ? ".erlang." : "");
-    if (folder && (cmd->nodes_count || access(cmd->cookie_path, F_OK) == 0))
+        snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, cmd->without_file ? ".erlang." : "");
+    if (folder && (cmd->without_file || access(cmd->cookie_path, F_OK) == 0))
         cmd->with.default_cookie_file = cmd->cookie_path;
     else if (access(DEFAULT_COOKIE_FILE, F_OK) == 0)
         cmd->with.default_cookie_file = DEFAULT_COOKIE_FILE;
 }
 
-/* Parses a node's name, which may be written as Elixir prints it: :a@b or :"a@b". */
-static int parse_node(const char *text, struct node_address *at)
+static bool names_cookie(const struct server_config *c, const struct command *cmd)
 {
-    struct slice name = slice_str(text + (text[0] == ':'));
-    if (text[0] == ':' && name.len > 2 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
-        name = slice_make(name.ptr + 1, name.len - 2);
-    return node_address_parse(name, at);
+    return cmd->with.cookie_file || cmd->with.cookie || c->node.cookie_file || c->node.cookie;
 }
 
-/* Returns the configuration that --application stands for (N-068). */
-static struct server_config *config_for_application(const struct command *cmd, struct config_report *r)
+/* The default file was nobody's choice, so its failure names the other ways. */
+static int take_cookie(const struct server_config *c, const struct command *cmd, char *cookie, size_t size,
+                       struct config_report *r)
 {
-    struct node_address first, at;
-    struct buf text;
-    const char *release_cookie = getenv("RELEASE_COOKIE");
-    bool valid = parse_node(cmd->nodes[0], &first) == BG_OK;
-    buf_init(&text, 0);
-    buf_printf(&text, "listen: {port: '%.10s'}\napplications: [{nodes: [", cmd->port ? cmd->port : "4001");
-    for (unsigned i = 0; i < cmd->nodes_count && valid; i++) {
-        valid = parse_node(cmd->nodes[i], &at) == BG_OK;
-        buf_printf(&text, "'%s', ", cmd->nodes[i]);
-    }
-    struct server_config *c = NULL;
-    if (valid) {
-        const char *host = strchr(first.name, '@') + 1;
-        struct in_addr ip;
-        buf_printf(&text, "]}]\nnode:\n  name: 'beamgate@%s'\n", host);
-        if (!cmd->with.name && inet_pton(AF_INET, host, &ip) == 1 && ntohl(ip.s_addr) >> 24 == IN_LOOPBACKNET)
-            buf_printf(&text, "  listen_address: %s\n", host);
-        if (release_cookie && release_cookie[0])
-            buf_puts(&text, "  cookie: ${RELEASE_COOKIE}\n");
-        c = config_parse("--application", buf_slice(&text), r);
-    } else {
-        config_note(r, true, "--application", "is not a node name; write it as name@host");
-    }
-    buf_fini(&text);
-    return c;
-}
-
-static bool has_cookie_source(const struct server_config *c, const struct command *cmd)
-{
-    return cmd->with.cookie_file || cmd->with.cookie || c->node.cookie_file || c->node.cookie ||
-           cmd->with.default_cookie_file;
+    int rc = config_cookie(c, &cmd->with, cmd->file, cookie, size, r);
+    if (rc != BG_OK && cmd->without_file && !names_cookie(c, cmd))
+        config_note(r, true, cmd->file, "needs the cookie: set RELEASE_COOKIE or BEAMGATE_COOKIE, or give --cookie-file");
+    return rc;
 }
 
 /* Everything that must be right before a start. A file may be checked on another machine than it is for, so there a
  * missing cookie or name is a warning. */
 static struct server_config *prepare(const struct command *cmd, char *cookie, size_t size, struct config_report *r)
 {
-    struct server_config *c = cmd->nodes_count ? config_for_application(cmd, r) : config_load(cmd->file, r);
+    struct server_config *c =
+        cmd->without_file ? flags_config(&cmd->flags, cmd->with.name != NULL, r) : config_load(cmd->file, r);
     if (!c)
         return NULL;
     int rc = config_override(c, &cmd->with, r);
     if (!c->node.name)
         config_note(r, !cmd->check, cmd->file, "no node name: set node.name or give --name");
-    if (cmd->check && !has_cookie_source(c, cmd))
+    if (cmd->check && !names_cookie(c, cmd) && !cmd->with.default_cookie_file)
         config_note(r, false, cmd->file, "names no cookie: a start needs --cookie-file or BEAMGATE_COOKIE");
-    else if (config_cookie(c, &cmd->with, cmd->file, cookie, size, r) != BG_OK)
+    else if (take_cookie(c, cmd, cookie, size, r) != BG_OK)
         rc = BG_EINVAL;
     if (config_push_token(c, &cmd->with, r) != BG_OK)
         rc = BG_EINVAL;
@@ -264,14 +269,6 @@ static struct server_config *load_again(void *ctx, struct config_report *report)
         config_note(report, false, r->cmd->file, "the cookie has changed: a restart is needed to use it");
     explicit_bzero(cookie, sizeof(cookie));
     return c;
-}
-
-/* What was one large message goes back to the system as soon as it is freed. Left to itself glibc raises the size from which
- * that holds with each large block that is freed, and keeps the memory of the largest hour for ever. */
-static void give_memory_back(void)
-{
-    enum { LARGE = 128 * 1024 };
-    (void)mallopt(M_MMAP_THRESHOLD, LARGE);
 }
 
 /* One line a problem. In the journal each has its priority, as those of the log have. */
@@ -306,8 +303,10 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
 {
     struct err e = {0};
     struct reloader again = {cmd, cookie};
-    give_memory_back();
+    heap_return_large_blocks();
     server_apply_log(NULL, &c->log);
+    if (!names_cookie(c, cmd))
+        log_info("server", "using the default cookie file", "path=%s", log_text(slice_str(cmd->with.default_cookie_file)));
     struct server *s = server_new(c, cookie, true, &e);
     if (!s) {
         log_error("server", "cannot start", "reason=\"%s\"", e.text);

@@ -301,6 +301,7 @@ class Run {
     const run = new Run(fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-e2e-")));
     run.epmdPort = await freePort();
     run.env = { ...process.env, ERL_EPMD_PORT: String(run.epmdPort), ERL_EPMD_ADDRESS: "", HOME: run.dir };
+    run.env.XDG_RUNTIME_DIR = run.dir; // for the default control socket
     delete run.env.ERL_EPMD_ADDRESS;
     for (const name of Object.keys(run.env)) if (/^(ERL_|ELIXIR_ERL_)(?!EPMD)/.test(name)) delete run.env[name];
     run.cookieFile = path.join(run.dir, ".erlang.cookie");

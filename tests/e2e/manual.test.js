@@ -69,14 +69,14 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     await output(start(run, "mix compile", { cwd: dir, env }), 600000);
     start(run, command("elixir --name"), { cwd: dir, env });
     const port = await freePort();
-    write(dir, "beamgate.yml", fill(block(page, "yaml"), { 4000: port, "/tmp": run.dir }));
+    write(dir, "beamgate.yml", fill(block(page, "yaml"), { 4000: port }));
     gateway = Object.assign(start(run, command("beamgate --cookie-file"), { cwd: dir }), { port });
     await gateway.waitLine(/functions pulled.* count=2/);
   });
   after(() => run?.stop());
 
   it("answers beamgate ctl call", async () => {
-    const printed = await output(start(run, fill(command("beamgate ctl"), { "/tmp": run.dir })));
+    const printed = await output(start(run, command("beamgate ctl")));
     assert.deepEqual(JSON.parse(printed), { id: "1", name: "Ada" });
   });
 

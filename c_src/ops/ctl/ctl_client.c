@@ -5,12 +5,14 @@
  * What comes from the socket is a gateway's, but is read as if it were not: bounded, and checked by jansson.
  */
 #define _GNU_SOURCE /* getopt_long */
+#include "ctl_path.h"
 #include "ctl_print.h"
 #include "ctl_table.h"
 #include "ops/ctl/ctl.h"
 
 #include <errno.h>
 #include <getopt.h>
+#include <limits.h>
 #include <locale.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,8 +20,6 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
-
-#define DEFAULT_SOCKET "/run/beamgate/ctl.sock"
 
 enum { LINE_MAX_BYTES = 64 * 1024 * 1024, READ_CHUNK = 64 * 1024, WIDTH_MAX = 10000 };
 
@@ -51,7 +51,8 @@ static const char head[] =
     "Asks a gateway that runs on this machine.\n"
     "\n"
     "  -s, --socket PATH   its socket, control.socket of its configuration\n"
-    "                      (the environment's BEAMGATE_SOCKET, else " DEFAULT_SOCKET ")\n"
+    "                      (the environment's BEAMGATE_SOCKET, else " CTL_SYSTEM_SOCKET ",\n"
+    "                      else that of this user's only gateway)\n"
     "      --json          print JSON: a value, a list, or for a running command one document a line\n"
     "      --help          print this; after a command, explain that command\n";
 static const char tail[] =
@@ -415,10 +416,34 @@ static int converse(const struct invocation *in, int fd)
 
 /* ---- together ------------------------------------------------------------------------------------------ */
 
+/* Returns a descriptor, or minus the exit code. */
+static int connect_to_default(void)
+{
+    char directory[PATH_MAX];
+    struct buf found;
+    buf_init(&found, 0);
+    unsigned count = ctl_find_sockets(&found);
+    int fd = -CTL_EXIT_NO_GATEWAY;
+    if (count == 0 || !buf_ok(&found)) {
+        ctl_private_directory(directory, sizeof(directory));
+        fprintf(stderr, "beamgate ctl: no gateway answers on " CTL_SYSTEM_SOCKET " or in %s\n"
+                "Is it running, as this user? If its configuration has control.socket: beamgate ctl -s PATH\n", directory);
+    } else if (count == 1) {
+        found.data[found.len - 1] = '\0';
+        fd = connect_to((const char *)found.data);
+    } else {
+        fprintf(stderr, "beamgate ctl: %u gateways are running; choose one with -s PATH:\n%.*s", count, (int)found.len,
+                (const char *)found.data);
+        fd = -CTL_EXIT_USAGE;
+    }
+    buf_fini(&found);
+    return fd;
+}
+
 static int ask(const struct invocation *in)
 {
     const char *path = in->socket ? in->socket : getenv("BEAMGATE_SOCKET");
-    int fd = connect_to(path && path[0] ? path : DEFAULT_SOCKET);
+    int fd = path && path[0] ? connect_to(path) : connect_to_default();
     if (fd < 0)
         return -fd;
     int rc = converse(in, fd);

@@ -455,15 +455,3 @@ void ctl_server_free(struct ctl_server *c)
     c->released = true;
     free_if_closed(c);
 }
-
-const char *ctl_socket_path(const struct server_config *c, char *dst, size_t size)
-{
-    const char *dir = getenv("RUNTIME_DIRECTORY"); /* systemd.exec(5): may be several, the first is ours */
-    if (c->control.socket)
-        snprintf(dst, size, "%s", c->control.socket);
-    else if (dir && dir[0] == '/')
-        snprintf(dst, size, "%.*s/ctl.sock", (int)strcspn(dir, ":"), dir);
-    else
-        return NULL;
-    return dst;
-}

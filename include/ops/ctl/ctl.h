@@ -48,7 +48,8 @@ struct ctl_options {
 struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e) MUST_CHECK;
 /* Ends every command; the memory is freed once the loop has closed the handles. NULL is fine. */
 void ctl_server_free(struct ctl_server *c);
-/* The path to listen on: of the configuration, or ctl.sock in the directory that systemd gives. NULL: none. */
+/* The path to listen on: of the configuration, ctl.sock in the directory that systemd gives, or one in the user's private
+ * directory, which this makes (N-070). NULL, with a warning in the log: none. */
 const char *ctl_socket_path(const struct server_config *c, char *dst, size_t size);
 
 /* The command line; argv[0] is "ctl". Returns the exit code. */

@@ -1,0 +1,330 @@
+/* flag_config.c: see flag_config.h. The flags are written as YAML, so the schema checks them like a file. */
+#include "flag_config.h"
+
+#include <arpa/inet.h>
+#include <stdlib.h>
+#include <uv.h>
+
+#include "cluster/dist/node_identity.h"
+
+static const struct {
+    const char *name;
+    const char *option; /* that means the same in a file */
+    bool needs_service;
+} kinds[FLAG_KINDS] = {
+    [FLAG_APPLICATION] = {"application", "applications", false},
+    [FLAG_SERVICE] = {"service", "services", false},
+    [FLAG_SERVICE_ARG] = {"service-arg", "services[].args", true},
+    [FLAG_SERVICE_NODE] = {"service-node", "services[].nodes", true},
+    [FLAG_AUTH] = {"auth", "sockets[].auth", true},
+    [FLAG_TOPIC] = {"topic", "sockets[].channels", true},
+    [FLAG_ADDRESS] = {"address", "listen.address", false},
+    [FLAG_PORT] = {"port", "listen.port", false},
+    [FLAG_TRUSTED_PROXY] = {"trusted-proxy", "listen.trusted_proxies", false},
+    [FLAG_ADMIN_ADDRESS] = {"admin-address", "admin.address", false},
+    [FLAG_ADMIN_PORT] = {"admin-port", "admin.port", false},
+};
+
+const char *flag_name(enum flag kind)
+{
+    return kinds[kind].name;
+}
+
+/* Returns the value that was given last, or the default. */
+static const char *value_of(const struct flags *f, enum flag kind, const char *otherwise)
+{
+    for (unsigned i = f->count; i-- > 0;)
+        if (f->given[i].kind == kind)
+            return f->given[i].value;
+    return otherwise;
+}
+
+static bool has(const struct flags *f, enum flag kind)
+{
+    return value_of(f, kind, NULL) != NULL;
+}
+
+static bool has_variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value && value[0];
+}
+
+/* Returns what follows the prefix, or NULL if the text begins otherwise or has nothing more. */
+static const char *after(const char *text, const char *prefix)
+{
+    size_t len = strlen(prefix);
+    return strncmp(text, prefix, len) == 0 && text[len] ? text + len : NULL;
+}
+
+const char *flags_source(const struct flags *f)
+{
+    return has(f, FLAG_APPLICATION) ? "--application" : has(f, FLAG_SERVICE) ? "--service" : NULL;
+}
+
+/* ---- checking ------------------------------------------------------------------------------------------ */
+
+static bool is_function(const char *text)
+{
+    const char *dot = text ? strrchr(text, '.') : NULL;
+    return dot && dot != text && dot[1] && !(dot[1] >= 'A' && dot[1] <= 'Z') && !strpbrk(text, "/(");
+}
+
+static int check_value(enum flag kind, const char *value, struct err *e)
+{
+    for (const char *p = value; *p; p++)
+        if ((unsigned char)*p < ' ')
+            return err_set(e, BG_EINVAL, 0, "the value of --%s has a control character", kinds[kind].name);
+    if (!value[0])
+        return err_set(e, BG_EINVAL, 0, "the value of --%s is empty", kinds[kind].name);
+    if (kind == FLAG_SERVICE && (value[0] == '=' || !is_function(strchr(value, '='))))
+        return err_set(e, BG_EINVAL, 0, "write --service as in users=MyApp.Supporter.get_config");
+    if (kind == FLAG_AUTH && !after(value, "token:") && !after(value, "param:") &&
+        !is_function(after(value, "remote:")))
+        return err_set(e, BG_EINVAL, 0, "write --auth as token:SALT, remote:MODULE.FUNCTION or param:NAME");
+    return BG_OK;
+}
+
+int flags_check(const struct flags *f, bool has_file, struct err *e)
+{
+    const char *source = flags_source(f);
+    bool service_seen = false;
+    if (source && has_file)
+        return err_set(e, BG_EINVAL, 0, "%s needs no file; in a file it is %ss", source, source + 2);
+    for (unsigned i = 0; i < f->count; i++) {
+        enum flag kind = f->given[i].kind;
+        if (!source || (kinds[kind].needs_service && !has(f, FLAG_SERVICE)))
+            return err_set(e, BG_EINVAL, 0, "--%s goes with %s--service; in a file it is %s", kinds[kind].name,
+                           kinds[kind].needs_service ? "" : "--application or ", kinds[kind].option);
+        service_seen = service_seen || kind == FLAG_SERVICE;
+        if (kind == FLAG_SERVICE_ARG && !service_seen)
+            return err_set(e, BG_EINVAL, 0, "--service-arg belongs after its --service");
+        if (check_value(kind, f->given[i].value, e) != BG_OK)
+            return BG_EINVAL;
+    }
+    if (service_seen && !has(f, FLAG_SERVICE_NODE) && !has(f, FLAG_APPLICATION))
+        return err_set(e, BG_EINVAL, 0, "--service needs --service-node, as in --service-node 'myapp*@*'");
+    if (service_seen && !has(f, FLAG_AUTH))
+        return err_set(e, BG_EINVAL, 0, "--service needs --auth: token:SALT, remote:MODULE.FUNCTION or param:NAME");
+    if (has(f, FLAG_ADMIN_ADDRESS) && !has(f, FLAG_ADMIN_PORT))
+        return err_set(e, BG_EINVAL, 0, "--admin-address needs --admin-port");
+    return BG_OK;
+}
+
+/* ---- writing ------------------------------------------------------------------------------------------- */
+
+/* Writes a value and a comma so that neither YAML nor the replacing of variables changes the value. */
+static void put_value(struct buf *yaml, struct slice value)
+{
+    buf_puts(yaml, "'");
+    for (size_t i = 0; i < value.len; i++) {
+        bool begins_variable = value.ptr[i] == '$' && i + 1 < value.len && value.ptr[i + 1] == '{';
+        if (value.ptr[i] == '\'' || begins_variable)
+            buf_add_slice(yaml, slice_make(value.ptr + i, 1));
+        buf_add_slice(yaml, slice_make(value.ptr + i, 1));
+    }
+    buf_puts(yaml, "', ");
+}
+
+/* Writes nothing for NULL. */
+static void put_pair(struct buf *yaml, const char *key, const char *value)
+{
+    if (!value)
+        return;
+    buf_printf(yaml, "%s: ", key);
+    put_value(yaml, slice_str(value));
+}
+
+static void put_list(struct buf *yaml, const char *key, const struct flags *f, enum flag kind)
+{
+    buf_printf(yaml, "%s: [", key);
+    for (unsigned i = 0; i < f->count; i++)
+        if (f->given[i].kind == kind)
+            put_value(yaml, slice_str(f->given[i].value));
+    buf_puts(yaml, "], ");
+}
+
+/* Writes a function of the services' nodes, which is_function() has accepted. */
+static void put_function(struct buf *yaml, const struct flags *f, const char *function)
+{
+    const char *dot = strrchr(function, '.');
+    buf_puts(yaml, "module: ");
+    put_value(yaml, slice_make(function, (size_t)(dot - function)));
+    put_pair(yaml, "function", dot + 1);
+    put_list(yaml, "nodes", f, has(f, FLAG_SERVICE_NODE) ? FLAG_SERVICE_NODE : FLAG_APPLICATION);
+}
+
+/* Words and numbers stay without quotes, so that 5, true and nil mean what they mean in a file. */
+static void put_argument(struct buf *yaml, const char *value)
+{
+    if (strspn(value, "abcdefghijklmnopqrstuvwxyz0123456789_.-") == strlen(value) && strcmp(value, "-") != 0)
+        buf_printf(yaml, "%s, ", value);
+    else
+        put_value(yaml, slice_str(value));
+}
+
+static void put_service(struct buf *yaml, const struct flags *f, unsigned at)
+{
+    const char *value = f->given[at].value, *equals = strchr(value, '=');
+    buf_puts(yaml, "{service: ");
+    put_value(yaml, slice_make(value, (size_t)(equals - value)));
+    put_function(yaml, f, equals + 1);
+    buf_puts(yaml, "args: [");
+    for (unsigned i = at + 1; i < f->count && f->given[i].kind != FLAG_SERVICE; i++)
+        if (f->given[i].kind == FLAG_SERVICE_ARG)
+            put_argument(yaml, f->given[i].value);
+    buf_puts(yaml, "]}, ");
+}
+
+static void put_auth(struct buf *yaml, const struct flags *f, const char *value)
+{
+    if (after(value, "token:")) {
+        buf_puts(yaml, "{type: phoenix_token, secret: '${SECRET_KEY_BASE}', ");
+        put_pair(yaml, "salt", after(value, "token:"));
+    } else if (after(value, "param:")) {
+        buf_puts(yaml, "{type: param, ");
+        put_pair(yaml, "param", after(value, "param:"));
+    } else {
+        buf_puts(yaml, "{type: remote, ");
+        put_function(yaml, f, after(value, "remote:"));
+    }
+    buf_puts(yaml, "}, ");
+}
+
+static void put_channel(struct buf *yaml, const char *topic)
+{
+    buf_puts(yaml, "{in_order: true, ");
+    put_pair(yaml, "topic", topic);
+    buf_puts(yaml, "}, ");
+}
+
+static void put_services(struct buf *yaml, const struct flags *f)
+{
+    buf_puts(yaml, "services: [");
+    for (unsigned i = 0; i < f->count; i++)
+        if (f->given[i].kind == FLAG_SERVICE)
+            put_service(yaml, f, i);
+    buf_puts(yaml, "]\nsockets: [{path: /socket, auth: [");
+    for (unsigned i = 0; i < f->count; i++)
+        if (f->given[i].kind == FLAG_AUTH)
+            put_auth(yaml, f, f->given[i].value);
+    buf_puts(yaml, "], channels: [");
+    for (unsigned i = 0; i < f->count; i++)
+        if (f->given[i].kind == FLAG_TOPIC)
+            put_channel(yaml, f->given[i].value);
+    if (!has(f, FLAG_TOPIC))
+        put_channel(yaml, "api:*");
+    buf_puts(yaml, "]}]\n");
+}
+
+static void put_ports(struct buf *yaml, const struct flags *f)
+{
+    buf_puts(yaml, "listen: {");
+    put_pair(yaml, "port", value_of(f, FLAG_PORT, "4001"));
+    put_pair(yaml, "address", value_of(f, FLAG_ADDRESS, NULL));
+    put_list(yaml, "trusted_proxies", f, FLAG_TRUSTED_PROXY);
+    buf_puts(yaml, "}\nadmin: {");
+    put_pair(yaml, "port", value_of(f, FLAG_ADMIN_PORT, NULL));
+    put_pair(yaml, "address", value_of(f, FLAG_ADMIN_ADDRESS, NULL));
+    buf_puts(yaml, "}\n");
+}
+
+/* ---- the gateway's own node ---------------------------------------------------------------------------- */
+
+/* Parses a node's name, which may be written as Elixir prints it: :a@b or :"a@b". */
+static int parse_node(const char *text, struct node_address *at)
+{
+    struct slice name = slice_str(text + (text[0] == ':'));
+    if (text[0] == ':' && name.len > 2 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
+        name = slice_make(name.ptr + 1, name.len - 2);
+    return node_address_parse(name, at);
+}
+
+/* Finds the machine's first IPv4 address, else its first IPv6 address that is not link-local, else the loopback. */
+static void find_own_address(char *host, size_t size)
+{
+    uv_interface_address_t *all;
+    int count;
+    slice_cstr(slice_str("127.0.0.1"), host, size);
+    if (uv_interface_addresses(&all, &count) != 0)
+        return;
+    const struct sockaddr_in6 *best = NULL;
+    for (int i = 0; i < count; i++) {
+        const struct sockaddr_in6 *a = &all[i].address.address6;
+        if (all[i].is_internal || (a->sin6_family == AF_INET6 && IN6_IS_ADDR_LINKLOCAL(&a->sin6_addr)))
+            continue;
+        if (!best || (best->sin6_family == AF_INET6 && a->sin6_family == AF_INET))
+            best = a;
+    }
+    if (best && best->sin6_family == AF_INET)
+        (void)uv_ip4_name((const struct sockaddr_in *)best, host, size);
+    else if (best)
+        (void)uv_ip6_name(best, host, size);
+    uv_free_interface_addresses(all, count);
+}
+
+struct named_nodes {
+    char first_host[NODE_NAME_MAX + 1]; /* empty if the first node is a pattern */
+    bool has_pattern;
+};
+
+/* The schema checks the patterns. */
+static bool read_nodes(const struct flags *f, struct named_nodes *nodes, struct config_report *report)
+{
+    for (unsigned i = 0; i < f->count; i++) {
+        enum flag kind = f->given[i].kind;
+        struct node_address at;
+        if (kind != FLAG_APPLICATION && kind != FLAG_SERVICE_NODE)
+            continue;
+        if (strchr(f->given[i].value, '*')) {
+            nodes->has_pattern = true;
+        } else if (parse_node(f->given[i].value, &at) != BG_OK) {
+            config_note(report, true, kind == FLAG_APPLICATION ? "--application" : "--service-node",
+                        "is not a node name; write it as name@host, or as a pattern such as 'myapp*@*'");
+            return false;
+        } else if (!nodes->has_pattern && !nodes->first_host[0]) {
+            slice_cstr(slice_str(strchr(at.name, '@') + 1), nodes->first_host, sizeof(nodes->first_host));
+        }
+    }
+    return true;
+}
+
+static void put_node(struct buf *yaml, const char *first_host, bool has_name)
+{
+    char own[INET6_ADDRSTRLEN];
+    struct in_addr ip;
+    find_own_address(own, sizeof(own));
+    const char *host = first_host[0] ? first_host : own;
+    buf_printf(yaml, "node:\n  name: 'beamgate@%s'\n", host);
+    if (!has_name && inet_pton(AF_INET, host, &ip) == 1 && ntohl(ip.s_addr) >> 24 == IN_LOOPBACKNET)
+        buf_printf(yaml, "  listen_address: %s\n", host);
+    if (has_variable("RELEASE_COOKIE"))
+        buf_puts(yaml, "  cookie: ${RELEASE_COOKIE}\n");
+}
+
+struct server_config *flags_config(const struct flags *f, bool has_name, struct config_report *report)
+{
+    struct named_nodes nodes = {0};
+    struct buf yaml;
+    if (!read_nodes(f, &nodes, report))
+        return NULL;
+    buf_init(&yaml, 0);
+    put_ports(&yaml, f);
+    put_node(&yaml, nodes.first_host, has_name);
+    if (nodes.has_pattern && has_variable("DNS_CLUSTER_QUERY"))
+        buf_puts(&yaml, "discovery: {dns: ['${DNS_CLUSTER_QUERY}']}\n");
+    if (has(f, FLAG_APPLICATION)) {
+        buf_puts(&yaml, "applications: [{");
+        put_list(&yaml, "nodes", f, FLAG_APPLICATION);
+        buf_puts(&yaml, "}]\n");
+    }
+    if (has(f, FLAG_SERVICE))
+        put_services(&yaml, f);
+    struct server_config *c = NULL;
+    if (buf_ok(&yaml))
+        c = config_parse(flags_source(f), buf_slice(&yaml), report);
+    else
+        config_note(report, true, flags_source(f), "there is no memory for the configuration");
+    buf_fini(&yaml);
+    return c;
+}

@@ -1,0 +1,49 @@
+/* flag_config.h: the configuration that flags stand for when there is no file (N-068, N-069). */
+#ifndef BEAMGATE_FLAG_CONFIG_H
+#define BEAMGATE_FLAG_CONFIG_H
+
+#include "config/config.h"
+
+enum flag {
+    FLAG_APPLICATION,
+    FLAG_SERVICE,
+    FLAG_SERVICE_ARG,
+    FLAG_SERVICE_NODE,
+    FLAG_AUTH,
+    FLAG_TOPIC,
+    FLAG_ADDRESS,
+    FLAG_PORT,
+    FLAG_TRUSTED_PROXY,
+    FLAG_ADMIN_ADDRESS,
+    FLAG_ADMIN_PORT,
+    FLAG_KINDS
+};
+
+enum { FLAGS_MAX = 256 };
+
+/* The flags in the order of the command line. The values are borrowed. */
+struct flags {
+    struct {
+        enum flag kind;
+        const char *value;
+    } given[FLAGS_MAX];
+    unsigned count;
+};
+
+/* Returns the flag's name without the dashes. */
+const char *flag_name(enum flag kind);
+
+/* Returns "--application" or "--service", which messages use in place of a file's name. Returns NULL if neither was
+ * given, so that a file is needed. */
+const char *flags_source(const struct flags *f);
+
+/* Checks that the flags go with each other, and with a file if has_file. Returns BG_OK, or BG_EINVAL with a text for
+ * the user. */
+int flags_check(const struct flags *f, bool has_file, struct err *e) MUST_CHECK;
+
+/* Returns the configuration for flags that have passed flags_check() and have a source, or NULL with the problems in
+ * the report. It reads RELEASE_COOKIE, DNS_CLUSTER_QUERY and SECRET_KEY_BASE. has_name says that --name was given.
+ * The caller frees the result with config_free(). */
+struct server_config *flags_config(const struct flags *f, bool has_name, struct config_report *report);
+
+#endif
