@@ -1,28 +1,17 @@
-# Two gateways in Kubernetes. Change the image, who may connect (sockets) and the services, then:
-#   kubectl create secret generic beamgate --from-literal=cookie=THE-COOKIE-OF-THE-CLUSTER
+# Two gateways for the Phoenix application of a Deployment whose pods have the label app=myapp. Change that label, the
+# release's name in --application, the image and the range of your ingress, then:
+#   kubectl create secret generic myapp --from-literal=cookie=THE-RELEASE_COOKIE-OF-THE-APPLICATION
 #   kubectl apply -f kubernetes.yml
+# Route the socket paths (/live/, /socket/) to the service beamgate. See "Containers" in docs/deploy.md.
+
+# The addresses of the application's pods. If the application uses dns_cluster, it has such a service already.
 apiVersion: v1
-kind: ConfigMap
+kind: Service
 metadata:
-  name: beamgate
-data:
-  beamgate.yml: |
-    node:
-      cookie_file: /etc/beamgate/secret/cookie
-      listen_port: 4370
-    listen:
-      address: 0.0.0.0
-      port: 4000
-      trusted_proxies: [10.0.0.0/8]
-    sockets:
-      - path: /socket
-        user_id_param: user_id
-        channels: [{topic: "api:*"}]
-    services:
-      - service: demo
-        nodes: [demo@demo-0.demo.default.svc.cluster.local, demo@demo-1.demo.default.svc.cluster.local]
-        module: DemoService.Supporter
-        function: get_config
+  name: myapp-nodes
+spec:
+  clusterIP: None
+  selector: {app: myapp}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -51,18 +40,33 @@ spec:
       containers:
         - name: beamgate
           image: beamgate:0.2.0
-          args: [--name, "beamgate@$(POD_IP)", /etc/beamgate/beamgate.yml]
+          # epmd lets the gateways find each other. It ends with the container.
+          command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
+          args:
+            - --application=myapp*@*
+            - --name=beamgate@$(POD_IP)
+            # The pod's own address serves IPv4 and IPv6 clusters alike.
+            - --address=$(POD_IP)
+            - --port=4001
+            - --trusted-proxy=10.0.0.0/8
+            - --admin-address=$(POD_IP)
+            - --admin-port=9568
           env:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - name: RELEASE_COOKIE
+              valueFrom: {secretKeyRef: {name: myapp, key: cookie}}
+            - name: DNS_CLUSTER_QUERY
+              value: myapp-nodes
           ports:
-            - {name: clients, containerPort: 4000}
-            - {name: nodes, containerPort: 4370}
+            - {name: clients, containerPort: 4001}
+            # Every pod can reach /metrics and the console here, unless a NetworkPolicy forbids it.
+            - {name: admin, containerPort: 9568}
           readinessProbe:
-            httpGet: {path: /ready, port: clients}
+            httpGet: {path: /ready, port: admin}
             periodSeconds: 2
           livenessProbe:
-            httpGet: {path: /health, port: clients}
+            httpGet: {path: /health, port: admin}
             periodSeconds: 10
             failureThreshold: 3
           # A pod that ends is taken out of the service at the same time as it is told to stop. So long it serves on.
@@ -73,22 +77,8 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts:
-            - {name: config, mountPath: /etc/beamgate/beamgate.yml, subPath: beamgate.yml}
-            - {name: cookie, mountPath: /etc/beamgate/secret}
             - {name: run, mountPath: /run/beamgate}
-        # Tells other nodes of the cluster which port the gateway has.
-        - name: epmd
-          image: beamgate:0.2.0
-          command: [epmd]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
       volumes:
-        - name: config
-          configMap: {name: beamgate}
-        - name: cookie
-          secret: {secretName: beamgate, defaultMode: 0440}
         - name: run
           emptyDir: {medium: Memory}
 ---
