@@ -1,6 +1,7 @@
 # beamgate: every task is a target; `make help` lists them.
 #
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
+#            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 
 VERSION := 0.2.0
 ifeq ($(origin CC),default)
@@ -11,7 +12,12 @@ PREFIX ?= /usr/local
 PKGS := libwebsockets libuv jansson libssl libcrypto yaml-0.1
 PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) 2>/dev/null)
 PKG_LIBS := $(shell pkg-config --libs $(PKGS) 2>/dev/null)
-ERL_INTERFACE ?= /usr/lib/erlang/usr
+# The folder with include/ei.h and lib/libei.a, of the Erlang on the PATH.
+ifndef ERL_INTERFACE
+ERL_ROOT := $(shell ERL_FLAGS= ERL_AFLAGS= ERL_ZFLAGS= erl -noinput -boot no_dot_erlang -eval 'io:put_chars(code:root_dir()), halt().' 2>/dev/null)
+ERL_HEADERS := $(wildcard $(ERL_ROOT)/usr/include/ei.h $(ERL_ROOT)/lib/erl_interface-*/include/ei.h)
+ERL_INTERFACE := $(if $(ERL_ROOT),$(patsubst %/include/ei.h,%,$(firstword $(ERL_HEADERS))))
+endif
 
 Q := $(if $(V),,@)
 # The sanitizers' checks take the compiler twice the time with -O2.
@@ -48,7 +54,10 @@ $(BUILD)/beamgate: $(LIB_OBJ) $(BUILD)/server/main.o
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
-$(BUILD)/%.o: c_src/%.c
+$(BUILD)/.requirements:
+	$(Q)sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" && mkdir -p $(@D) && touch $@
+
+$(BUILD)/%.o: c_src/%.c | $(BUILD)/.requirements
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
@@ -262,25 +271,32 @@ install: $(BUILD)/beamgate ## install program, manual, completion, unit and exam
 	sed 's|/usr/bin/beamgate|$(BINDIR)/beamgate|' rel/beamgate.service >$(DESTDIR)$(UNITDIR)/beamgate.service
 	install -m 644 rel/beamgate.socket $(DESTDIR)$(UNITDIR)/beamgate.socket
 	install -d $(DESTDIR)$(PREFIX)/share/doc/beamgate
-	install -m 644 rel/beamgate.yml rel/kubernetes.yml rel/alerts.yml rel/grafana.json $(DESTDIR)$(PREFIX)/share/doc/beamgate/
+	install -m 644 rel/beamgate.yml rel/kubernetes.yml rel/fly.toml rel/compose.yml rel/alerts.yml rel/grafana.json $(DESTDIR)$(PREFIX)/share/doc/beamgate/
 
 uninstall: ## remove what install has put there
 	rm -f $(DESTDIR)$(BINDIR)/beamgate $(DESTDIR)$(MANDIR)/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate-ctl.1 \
 		$(DESTDIR)$(PREFIX)/share/bash-completion/completions/beamgate $(DESTDIR)$(UNITDIR)/beamgate.service \
 		$(DESTDIR)$(UNITDIR)/beamgate.socket \
-		$(addprefix $(DESTDIR)$(PREFIX)/share/doc/beamgate/,beamgate.yml kubernetes.yml alerts.yml grafana.json)
+		$(addprefix $(DESTDIR)$(PREFIX)/share/doc/beamgate/,beamgate.yml kubernetes.yml fly.toml compose.yml alerts.yml grafana.json)
 
-deb: $(BUILD)/beamgate ## a Debian package of this machine's architecture, in build/
-	+$(Q)sh rel/debian/build.sh $(VERSION) build
+# A package fits the release that built it, so its version names that: 0.2.0+debian12.
+DEB_VERSION = $(VERSION)+$(shell . /etc/os-release && echo "$$ID$${VERSION_ID:-}" | tr -cd a-z0-9.)
+DEB = build/beamgate_$(DEB_VERSION)_$(shell dpkg --print-architecture).deb
+deb: $(BUILD)/beamgate ## a Debian package for this machine's release and architecture, in build/
+	+$(Q)sh rel/debian/build.sh $(DEB_VERSION) build
 
 release: deb ## sources, package, list of components and checksums, in build/release
-	$(Q)sh rel/release.sh $(VERSION) build/beamgate_$(VERSION)_*.deb build/release
+	$(Q)sh rel/release.sh $(VERSION) $(DEB) build/release
 
 record-release: all erl_src ## record what this version offers, for the compatibility test (NAME= TREE= for another build)
 	$(Q)node tests/compat/record.js $(or $(NAME),$(VERSION)) $(or $(TREE),.) $(or $(TREE),.)/$(BUILD)/beamgate
 
 systemd: deb erl_src ## the Debian package in a booted systemd, from installation to purge (root)
-	$(Q)sh tests/systemd/run.sh build/beamgate_$(VERSION)_*.deb
+	$(Q)sh tests/systemd/run.sh $(DEB)
+
+.PHONY: debian13
+debian13: ## build, package and test the last commit in a Debian 13 tree (root; ONLY="unit e2e", or T=auth for e2e files)
+	$(Q)T="$(T)" sh tests/interop/debian13_test.sh $(VERSION)
 
 layers: ## check that a file includes only its own or lower layers, and that pure code does no I/O
 	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)"

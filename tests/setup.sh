@@ -9,19 +9,28 @@ what=${1:-test}
 
 # Commands that may come from elsewhere than Debian (command:package), then packages.
 commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs npm:npm"
-packages="erlang-base erlang-dev elixir libwebsockets-dev libwebsockets-evlib-uv libuv1-dev libjansson-dev libssl-dev
+packages="libwebsockets-dev libwebsockets-evlib-uv libuv1-dev libjansson-dev libssl-dev
     libyaml-dev libcmocka-dev"
+# An Erlang from asdf, mise or conda brings its own headers.
+case $(command -v erl) in
+"" | /usr/bin/erl | /bin/erl) packages="$packages erlang-base erlang-dev" ;;
+esac
 if [ "$what" = test ]; then
-    commands="$commands clang:clang ld.lld:lld valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy chromium:chromium openssl:openssl"
+    commands="$commands clang:clang ld.lld:lld valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy chromium:chromium openssl:openssl git:git"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
     commands="$commands clang-format:clang-format shellcheck:shellcheck dialyzer:erlang-dialyzer"
-    packages="$packages libclang-rt-14-dev erlang-ssl erlang-observer nginx-light haproxy prometheus libfaketime"
+    packages="$packages libclang-rt-dev erlang-ssl erlang-observer nginx-light haproxy prometheus libfaketime"
 fi
 
 missing=""
 for pair in $commands; do
     command -v "${pair%%:*}" >/dev/null 2>&1 || missing="$missing ${pair#*:}"
 done
+if ! command -v dpkg-query >/dev/null 2>&1; then
+    # The build names the libraries that it lacks.
+    [ -z "$missing" ] || { echo "setup: install these, by their names in Debian:$missing" >&2 && exit 1; }
+    packages=""
+fi
 for p in $packages; do
     state=$(dpkg-query -W -f '${db:Status-Abbrev}' "$p" 2>/dev/null)
     [ "$state" = "ii " ] || missing="$missing $p"

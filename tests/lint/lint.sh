@@ -50,16 +50,16 @@ dialyze() {
     sources=$(cat)
     [ -n "$sources" ] || return 0
     elixir_ebin=$(elixir -e 'IO.write(:code.lib_dir(:elixir))')/ebin
-    read -ra apps <<<"${PLT_APPS:-erts kernel stdlib elixir}"
+    read -ra apps <<<"${PLT_APPS:-erts kernel stdlib elixir mix}"
     plt=build/lint/$(tr ' ' - <<<"${apps[*]}").plt
     mkdir -p build/lint
     # Exit code 2 means that OTP's own code has warnings.
-    [ -f "$plt" ] || dialyzer -pa "$elixir_ebin" --build_plt --output_plt "$plt" --apps "${apps[@]}" >"$plt.log" ||
+    [ -f "$plt" ] || dialyzer -pa "$elixir_ebin" -pa "$elixir_ebin/../../mix/ebin" --build_plt --output_plt "$plt" --apps "${apps[@]}" >"$plt.log" ||
         [ $? = 2 ] || return 1
     out=$(mktemp -d)
     { grep '\.erl$' <<<"$sources" || true; } | run erlc -Werror +debug_info +warn_missing_spec -o "$out" &&
         { grep '\.ex$' <<<"$sources" || true; } | run elixirc --warnings-as-errors -pa build/erl -o "$out" &&
-        dialyzer -pa "$elixir_ebin" --quiet --no_check_plt --plt "$plt" "$out"
+        dialyzer -pa "$elixir_ebin" -pa "$elixir_ebin/../../mix/ebin" --quiet --no_check_plt --plt "$plt" "$out"
     status=$?
     rm -rf "$out"
     return $status

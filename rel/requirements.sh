@@ -1,0 +1,64 @@
+#!/bin/sh
+# Checks that this machine can build the gateway. If not, it names the packages to install and exits with 1.
+# Usage: requirements.sh COMPILER ERL_INTERFACE
+set -u
+compiler=$1 erl_interface=$2
+
+if [ "$(uname -s)" != Linux ]; then
+    echo "beamgate builds on Linux only. Elsewhere, use the container: see docs/install.md." >&2
+    exit 1
+fi
+
+# The columns are what is needed, and its package for apt-get, dnf, apk and pacman.
+packages='
+compiler      gcc,libc6-dev            gcc                  build-base,linux-headers gcc
+pkg-config    pkg-config               pkgconf              pkgconf                  pkgconf
+ei.h          erlang-dev               erlang-erl_interface erlang-dev               erlang
+libwebsockets libwebsockets-dev        libwebsockets-devel  libwebsockets-dev        libwebsockets
+evlib_uv      libwebsockets-evlib-uv   libwebsockets        libwebsockets-evlib_uv   libwebsockets
+libuv         libuv1-dev               libuv-devel          libuv-dev                libuv
+jansson       libjansson-dev           jansson-devel        jansson-dev              jansson
+libssl        libssl-dev               openssl-devel        openssl-dev              openssl
+yaml-0.1      libyaml-dev              libyaml-devel        yaml-dev                 libyaml'
+
+# Succeeds if libwebsockets can run on libuv, by itself or through a plugin that it loads at the start.
+has_libuv_support() {
+    header=$(pkg-config --variable=includedir libwebsockets 2>/dev/null)/lws_config.h
+    grep -qs '^#define LWS_WITH_LIBUV' "$header" || return 1
+    grep -qs '^#define LWS_WITH_EVLIB_PLUGINS' "$header" || return 0
+    folder=$(pkg-config --variable=libdir libwebsockets)
+    for plugin in "$folder"/libwebsockets-evlib_uv.so "$folder"*/libwebsockets-evlib_uv.so "$folder"/*/libwebsockets-evlib_uv.so; do
+        [ -e "$plugin" ] && return 0
+    done
+    return 1
+}
+
+missing=
+command -v "${compiler%% *}" >/dev/null || missing="$missing compiler"
+command -v pkg-config >/dev/null || missing="$missing pkg-config"
+[ -e "$erl_interface/include/ei.h" ] || missing="$missing ei.h"
+for library in libwebsockets libuv jansson libssl yaml-0.1; do
+    pkg-config --exists "$library" 2>/dev/null || missing="$missing $library"
+done
+has_libuv_support || missing="$missing evlib_uv"
+[ -n "$missing" ] || exit 0
+
+# Prints the command $2 with the missing packages of column $1.
+suggest() {
+    echo "$packages" | awk -v column="$1" -v line="    $2" -v missing="$missing " '
+        NF && index(missing, " " $1 " ") && !seen[$column]++ { gsub(",", " ", $column); line = line " " $column }
+        END { print line }'
+}
+
+{
+    echo "beamgate cannot be built without:$missing"
+    echo "Install them with the line for your system:"
+    suggest 2 "apt-get install"
+    suggest 3 "dnf install"
+    suggest 4 "apk add"
+    suggest 5 "pacman -S"
+    case $missing in
+    *ei.h*) echo "ei.h belongs to the Erlang whose erl is on the PATH. ERL_INTERFACE=FOLDER names another." ;;
+    esac
+} >&2
+exit 1
