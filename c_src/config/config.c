@@ -373,7 +373,7 @@ static void check_node_list(struct node_lists *all, const char *owner, const cha
         struct node_address at;
         bool is_name = node_address_parse(slice_str(nodes[i]), &at) == BG_OK;
         all->has_name = all->has_name || is_name;
-        if (is_name && needs_port && !at.port)
+        if (is_name && needs_port && !at.port && !(w->c->node.name && strcmp(at.name, w->c->node.name) == 0))
             config_error(w->report, w->name, line, "%s: with node.epmd false the node %s needs its port, as in %s:9100, or "
                          "discovery.port", owner, nodes[i], nodes[i]);
         if (!is_name && !all->pattern) {

@@ -13,6 +13,7 @@
 
 #include "base/text.h"
 #include "certificates.h"
+#include "cluster/dist/host_lookup.h"
 #include "functions/request/request_decode.h"
 #include "functions/services/executor.h"
 #include "functions/services/function_check.h"
@@ -95,6 +96,7 @@ static uint32_t limit_files(const struct server_config *c)
     struct rlimit r;
     rlim_t each = has_tls(c) ? FILES_PER_TLS_CLIENT : 1;
     rlim_t clients = c->limits.max_connections, want = clients * each + FILES_BESIDE_CLIENTS;
+    rlim_t for_discovery = c->discovery.dns_count ? HOST_EACH_MAX : 0; /* a connection to each address */
     if (getrlimit(RLIMIT_NOFILE, &r) < 0)
         return c->limits.max_connections;
     if (r.rlim_max != RLIM_INFINITY && r.rlim_max < want) {
@@ -104,7 +106,7 @@ static uint32_t limit_files(const struct server_config *c)
                     "max_connections=%llu open_files=%llu hint=\"raise LimitNOFILE in the systemd unit, or ulimit -n\"",
                     (unsigned long long)clients, (unsigned long long)want);
     }
-    r.rlim_cur = want;
+    r.rlim_cur = want + for_discovery < r.rlim_max ? want + for_discovery : r.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &r) < 0)
         log_warning("server", "cannot set the limit of open files", "wanted=%llu", (unsigned long long)want);
     return (uint32_t)clients;
@@ -137,6 +139,8 @@ static int start_cluster(struct server *s, const char *cookie, struct err *e)
     o.tls = s->node_tls;
     o.tls_check_host = is_on(n->tls_check_host);
     s->cluster = cluster_new(&o, e);
+    if (s->cluster)
+        cluster_set_default_port(s->cluster, s->config->discovery.port);
     return s->cluster ? BG_OK : BG_ESYS;
 }
 
@@ -431,15 +435,10 @@ static void on_gateway_met(void *ctx, struct slice node, bool up)
 static int start_gateways(struct server *s, struct err *e)
 {
     const struct gateways_options o = {
-        .self = &s->self, .cluster = s->cluster, .processes = s->processes, .timers = &s->timers, .calls = s->calls};
-    const struct node_settings *n = &s->config->node;
+        .self = &s->self, .cluster = s->cluster, .processes = s->processes, .timers = &s->timers, .calls = s->calls,
+        .own_port = cluster_unlisted_port, .set_port = cluster_set_port};
     s->gateways = gateways_new(&o, e);
-    const struct node_set *named =
-        s->gateways ? node_set_of(&s->nodes, "node.gateways", n->gateways, n->gateways_count, e) : NULL;
-    int rc = named ? BG_OK : BG_EINVAL;
-    for (uint32_t i = 0; rc == BG_OK && i < named->count; i++)
-        if ((rc = gateways_add(s->gateways, named->nodes[i])) != BG_OK)
-            err_set(e, rc, 0, "node.gateways: cannot stay connected to %s", named->nodes[i].ptr);
+    int rc = s->gateways ? server_start_discovery(s, e) : BG_EINVAL;
     if (rc == BG_OK && gateways_listen(s->gateways, edge_part, on_gateway_message, on_gateway_met, s) != BG_OK)
         rc = err_set(e, BG_ENOMEM, 0, "no room for requests of other gateways");
     return rc;
@@ -455,8 +454,6 @@ static int start_pubsub(struct server *s, struct err *e)
         .timers = &s->timers,
         .calls = s->calls,
     };
-    if (!node_set_of(&s->nodes, "pubsub.nodes", o.settings->nodes, o.settings->nodes_count, e))
-        return BG_EINVAL;
     s->pubsub = pubsub_new(&o, e);
     return s->pubsub ? BG_OK : BG_EINVAL;
 }
@@ -696,6 +693,7 @@ static void close_loop(struct server *s)
 static void free_senders(struct server *s)
 {
     presences_goodbye(s->presences);
+    server_stop_discovery(s);
     pubsub_free(s->pubsub);
     gateways_free(s->gateways);
     broadcasts_free(s->broadcasts);

@@ -108,6 +108,9 @@ struct server {
     uint32_t auth_count;
     struct link_timeout link_timeout;
     struct node_registry nodes;
+    struct discovery *discovery;
+    struct node_set *listed_gateways;
+    struct node_set *pubsub_nodes;
     struct gateways *gateways; /* the others */
     struct pubsub *pubsub;
     struct hosted *hosted; /* NULL: no application is configured */
@@ -144,6 +147,11 @@ void server_finish(struct server *s, int exit_code);
 
 /* drain.c: cancels a drain that still waits for drain.delay_ms. Returns false when there is no such drain. */
 bool server_stay(void *server);
+
+/* discovery_setup.c: discovery, node.gateways and pubsub.nodes. The start needs s->gateways. */
+int server_start_discovery(struct server *s, struct err *e);
+void server_reload_discovery(struct server *s, const struct server_config *before, const struct server_config *now);
+void server_stop_discovery(struct server *s);
 
 /* peers.c: makes s->nodes, the registry of all node sets. */
 void server_init_peers(struct server *s);

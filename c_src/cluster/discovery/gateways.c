@@ -90,10 +90,45 @@ static void hidden_free(struct gateways *g, struct hidden_node *n)
     free(n);
 }
 
-/* The connection is kept from now on, whoever made it. */
+/* Calls rpc:call(Node, 'Elixir.Beamgate', Function, [], Timeout) on the node that listed it. */
+static bool ask_through(struct gateways *g, const struct hidden_node *n, const struct dist_link *through,
+                        const char *function, call_done_fn *done)
+{
+    struct buf *b = &g->args;
+    buf_reset(b);
+    term_put_list(b, 5);
+    term_put_atom_slice(b, name_of(n));
+    term_put_atom(b, MODULE);
+    term_put_atom(b, function);
+    term_put_nil(b);
+    term_put_uint(b, ANSWER_MS);
+    term_put_nil(b);
+    return buf_ok(b) && remote_call(g->o.calls, dist_link_node(through), CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US,
+                                    done, g, n->self) != HANDLE_NONE;
+}
+
+/* A gateway that epmd knows answers nil, and one of an earlier release has no such function. */
+static void on_port(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct gateways *g = owner;
+    const struct hidden_node *n = slots_get(&g->hidden, tag);
+    struct term_reader r = term_reader(value);
+    int64_t port = 0;
+    if (!n)
+        return;
+    (void)cluster_want(g->o.cluster, name_of(n), false);
+    if (outcome == CALL_RETURN)
+        g->o.set_port(g->o.cluster, name_of(n),
+                      term_read_int(&r, &port) == BG_OK && port > 0 && port <= UINT16_MAX ? (uint16_t)port : 0);
+}
+
+/* The connection is kept from now on, whoever made it. If there is none, the gateway is first asked for its port. */
 static void keep_connected(struct gateways *g, const struct hidden_node *n)
 {
-    (void)cluster_want(g->o.cluster, name_of(n), false);
+    const struct dist_link *through = cluster_link_by_handle(g->o.cluster, n->listed_by);
+    bool needs_port = g->o.set_port && through && !cluster_link(g->o.cluster, name_of(n));
+    if (!needs_port || !ask_through(g, n, through, "port", on_port))
+        (void)cluster_want(g->o.cluster, name_of(n), false);
 }
 
 static void on_gateway(struct gateways *g, struct hidden_node *n)
@@ -127,20 +162,9 @@ static void on_what_it_is(void *owner, uint64_t tag, enum call_outcome outcome, 
         n->ask_us = 0; /* it has gone, or the node that was to ask it */
 }
 
-/* rpc:call(Node, 'Elixir.Beamgate', gateway, [], Timeout) on the node that listed it. */
 static void ask_what_it_is(struct gateways *g, struct hidden_node *n, const struct dist_link *through)
 {
-    struct buf *b = &g->args;
-    buf_reset(b);
-    term_put_list(b, 5);
-    term_put_atom_slice(b, name_of(n));
-    term_put_atom(b, MODULE);
-    term_put_atom(b, "gateway");
-    term_put_nil(b);
-    term_put_uint(b, ANSWER_MS);
-    term_put_nil(b);
-    if (buf_ok(b) && remote_call(g->o.calls, dist_link_node(through), CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US,
-                                 on_what_it_is, g, n->self) != HANDLE_NONE) {
+    if (ask_through(g, n, through, "gateway", on_what_it_is)) {
         n->ask_us = g->o.timers->now_us + ASK_AGAIN_US;
         n->is_other = false;
         g->questions++;
@@ -237,8 +261,31 @@ int gateways_add(struct gateways *g, struct slice node)
         n = hidden_new(g, node);
     if (!n)
         return g->hidden.count < HIDDEN_MAX ? BG_ENOMEM : BG_ELIMIT;
+    struct dist_link *l = n->is_gateway ? NULL : cluster_link(g->o.cluster, node);
     n->is_gateway = n->added = true;
+    if (l)
+        pg_scope_link_up(g->scope, l);
     return BG_OK;
+}
+
+void gateways_remove(struct gateways *g, struct slice node)
+{
+    struct hidden_node *n = map_get(&g->by_name, node);
+    if (n && cluster_link(g->o.cluster, node))
+        n->added = false;
+    else if (n)
+        hidden_free(g, n);
+}
+
+static enum rpc_outcome own_port(void *ctx, const struct rpc_call *call, struct buf *out)
+{
+    const struct gateways *g = ctx;
+    uint16_t port = g->o.own_port ? g->o.own_port(g->o.cluster) : 0;
+    (void)call;
+    if (!port)
+        return rpc_put_atom(out, "nil");
+    term_put_uint(out, port);
+    return RPC_RETURN;
 }
 
 static enum rpc_outcome is_gateway(void *ctx, const struct rpc_call *call, struct buf *out)
@@ -250,7 +297,7 @@ static enum rpc_outcome is_gateway(void *ctx, const struct rpc_call *call, struc
 
 struct rpc_group rpc_gateways(struct gateways *g)
 {
-    static const struct rpc_entry entries[] = {{MODULE, "gateway", 0, is_gateway}};
+    static const struct rpc_entry entries[] = {{MODULE, "gateway", 0, is_gateway}, {MODULE, "port", 0, own_port}};
     return (struct rpc_group){entries, ARRAY_SIZE(entries), g};
 }
 

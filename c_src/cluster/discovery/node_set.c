@@ -46,16 +46,21 @@ static int keep_connected(const struct node_registry *r, struct slice address)
     return r && r->connect && address.len ? r->connect(r->ctx, address) : BG_OK;
 }
 
+bool node_registry_names(const struct node_registry *r, struct slice node)
+{
+    for (const struct list *it = r->sets.next; it != &r->sets; it = it->next) {
+        const struct node_set *set = container_of(it, struct node_set, link);
+        uint32_t index = node_set_find(set, node);
+        if (index < set->count && !node_set_by_pattern(set, index))
+            return true;
+    }
+    return false;
+}
+
 /* Frees a member that its set does not count any more. */
 static void let_go(const struct node_registry *r, struct slice node)
 {
-    bool needed = !r || !r->release || address_of(node).len == 0;
-    for (const struct list *it = needed ? NULL : r->sets.next; !needed && it != &r->sets; it = it->next) {
-        const struct node_set *other = container_of(it, struct node_set, link);
-        uint32_t index = node_set_find(other, node);
-        needed = index < other->count && !node_set_by_pattern(other, index);
-    }
-    if (!needed)
+    if (r && r->release && address_of(node).len > 0 && !node_registry_names(r, node))
         r->release(r->ctx, node);
     free((void *)(uintptr_t)node.ptr);
 }
@@ -309,9 +314,10 @@ static int readdress(struct node_set *set, uint32_t index, struct slice address)
     struct slice now = member_new(before, address);
     if (!now.ptr)
         return BG_ENOMEM;
+    set->nodes[index] = SLICE_LIT(""); /* so that the old address is released, with its port */
+    let_go(set->registry, before);
     set->nodes[index] = now;
     keep_connected(set->registry, address);
-    let_go(set->registry, before);
     return BG_OK;
 }
 

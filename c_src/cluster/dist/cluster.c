@@ -145,6 +145,10 @@ static void handshake_gave_way(struct cluster *c, struct dist_link *l, const cha
 static void handshake_failed(struct cluster *c, struct dist_link *l, const char *why, const char *hint)
 {
     struct peer *p = l->peer;
+    if (l->probe) {
+        probe_failed(l->probe, why);
+        return;
+    }
     l->peer = NULL;
     leave_pending(c, l);
     metric_inc(c->o.metrics, METRIC_LINK_HANDSHAKES_REFUSED);
@@ -181,7 +185,9 @@ static size_t on_handshake(void *ctx, struct dist_link *l, struct slice in)
         enum handshake_result r =
             dist_handshake_feed(l->hs, slice_make(in.ptr + at, in.len - at), &used, dist_link_raw(l), &e);
         at += used;
-        if (r == HS_NAMED) {
+        if (r == HS_NAMED && l->probe) {
+            probe_named(l->probe);
+        } else if (r == HS_NAMED) {
             r = decide(c, l, &e);
         } else if (r == HS_ALIVE) { /* wanted as long as it exists: a link that comes up ends our attempts (peer_up) */
             peer_says_alive(l->peer);
@@ -189,7 +195,7 @@ static size_t on_handshake(void *ctx, struct dist_link *l, struct slice in)
         }
         if (r == HS_DONE)
             handshake_done(c, l);
-        else if (r == HS_FAILED && e.code == BG_EEXIST)
+        else if (r == HS_FAILED && e.code == BG_EEXIST && !l->probe)
             handshake_gave_way(c, l, e.text);
         else if (r == HS_FAILED)
             handshake_failed(c, l, e.text, "");
@@ -217,6 +223,8 @@ static void on_late(void *ctx, struct dist_link *l)
         handshake_failed(c, l, "handshake is not done in time", dist_link_hint(l));
         return;
     }
+    if (l->probe)
+        probe_failed(l->probe, "its address does not answer in time");
     struct peer *p = l->peer;
     l->peer = NULL;
     dist_link_close(l, "not connected in time");
@@ -236,6 +244,16 @@ static void on_packet_head(void *ctx, struct dist_link *l, struct slice head)
     c->o.events.packet_head(c->o.events.ctx, l, head);
 }
 
+/* Whoever closes after our challenge only wanted our name, as the discovery of another gateway does (N-042). */
+static void probe_ended(struct cluster *c, struct dist_link *l)
+{
+    struct peer *p = cluster_find_peer(c, l->hs->peer);
+    leave_pending(c, l);
+    log_debug("cluster", "a node has asked for our name", "address=%s", l->stats.address);
+    if (p)
+        peer_hasten(p);
+}
+
 /* The end of every link, whatever state it was in. What had been settled before (listed, peer, pending cleared) needs
  * nothing more. */
 static void on_lost(void *ctx, struct dist_link *l, const char *reason)
@@ -243,6 +261,10 @@ static void on_lost(void *ctx, struct dist_link *l, const char *reason)
     struct cluster *c = ctx;
     if (l->listed)
         unlist_link(c, l, reason);
+    else if (l->probe)
+        probe_failed(l->probe, reason);
+    else if (l->hs && l->hs->step == HS_WAIT_REPLY && list_linked(&l->pending))
+        probe_ended(c, l);
     else if (l->hs && (l->peer || list_linked(&l->pending)))
         handshake_failed(c, l, reason, dist_link_hint(l));
     else if (l->peer)
@@ -311,8 +333,10 @@ static void on_connected(void *ctx, struct dist_link *l, int status)
 {
     struct cluster *c = ctx;
     struct peer *p = l->peer;
-    if (status == 0 && p && begin_handshake(c, l, slice_str(p->name)) == BG_OK)
+    if (status == 0 && (p || l->probe) && begin_handshake(c, l, slice_str(l->node)) == BG_OK)
         return;
+    if (l->probe)
+        probe_failed(l->probe, status ? dist_dial_why(status) : "out of memory");
     l->peer = NULL;
     dist_link_close(l, "not connected");
     if (p)
@@ -423,6 +447,7 @@ struct cluster *cluster_new(const struct cluster_options *o, struct err *e)
     map_init(&c->by_node);
     map_init(&c->peers);
     list_init(&c->pending);
+    list_init(&c->probes);
     c->hosts = host_lookups_new(c->o.loop, getaddrinfo);
     if (!c->hosts || link_host_init(&c->host) != BG_OK)
         err_set(e, BG_ENOMEM, 0, "no memory");
@@ -502,6 +527,7 @@ void cluster_stop(struct cluster *c, void (*done)(void *ctx), void *ctx)
     struct peer *p;
     while ((p = map_next(&c->peers, &pos, NULL)))
         peer_attempt_abandon(p);
+    probes_cancel(c);
     stop_links(c);
 }
 
@@ -528,6 +554,15 @@ struct dist_link *cluster_next_link(const struct cluster *c, uint32_t *pos)
     return l;
 }
 
+struct dist_link *cluster_link_at(const struct cluster *c, const char *address)
+{
+    uint32_t pos = 0;
+    struct dist_link *l = cluster_next_link(c, &pos);
+    while (l && !(l->outgoing && strcmp(l->stats.address, address) == 0))
+        l = cluster_next_link(c, &pos);
+    return l;
+}
+
 void cluster_flush(struct cluster *c)
 {
     dist_links_flush(&c->host);
@@ -540,7 +575,12 @@ uint16_t cluster_port(const struct cluster *c)
 
 bool cluster_registered(const struct cluster *c)
 {
-    return !c->o.epmd || (c->registration && epmd_registered(c->registration));
+    return !c->o.epmd || (c->registration && (epmd_registered(c->registration) || epmd_is_absent(c->registration)));
+}
+
+uint16_t cluster_unlisted_port(const struct cluster *c)
+{
+    return c->default_port || !c->registration || !epmd_registered(c->registration) ? c->port : 0;
 }
 
 bool cluster_failed(const struct cluster *c, struct err *e)

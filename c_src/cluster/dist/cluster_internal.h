@@ -14,6 +14,7 @@
 #include "cluster/dist/cluster.h"
 #include "cluster/dist/dist_dial.h"
 #include "cluster/dist/epmd.h"
+#include "cluster/dist/node_probe.h"
 #include "dist_link_internal.h"
 
 /* A node we want to be connected to. At most one of these is the case: a link to it is up (is_up); an attempt is under
@@ -36,8 +37,10 @@ struct peer {
     unsigned short_lives;      /* links in a row that ended almost at once */
     struct log_repeat failing; /* since it was last up */
     bool unreachable;          /* the last attempt came to nothing */
-    bool on_demand;            /* only calls name it */
-    uint64_t wanted_us;        /* on_demand: when one last did, or its link went down */
+    bool on_demand;            /* only calls or discovery name it */
+    uint64_t wanted_us;        /* on_demand: when a call last did, or its link went down; 0: never */
+    bool found;                /* discovery lists it */
+    struct node_place place;   /* where; all zero: that is not known */
 };
 
 struct cluster {
@@ -48,6 +51,8 @@ struct cluster {
     struct map peers;   /* name -> peer */
     uint32_t on_demand; /* of them */
     bool doubted;       /* the operator has been told about 127.0.0.1 */
+    uint16_t default_port;
+    struct list probes;
     struct list pending;
     uint32_t pending_count;
     uv_tcp_t listener;
@@ -119,5 +124,12 @@ bool peer_attempt_yield(struct peer *p);
 void peer_try_next_address(struct peer *p, const char *why);
 /* What an attempt has waited for came to nothing: it begins soon. */
 void peer_hasten(struct peer *p);
+
+/* ---- node_probe.c ---- */
+
+/* The probe's handshake has given the node's name, or it has failed. */
+void probe_named(struct node_probe *probe);
+void probe_failed(struct node_probe *probe, const char *why);
+void probes_cancel(struct cluster *c);
 
 #endif

@@ -162,9 +162,9 @@ void peer_says_alive(const struct peer *p)
         doubt_name(p);
 }
 
-static bool may_begin(const struct cluster *c)
+bool cluster_may_dial(const struct cluster *c)
 {
-    return !c->o.epmd || (c->registration && epmd_name_is_ours(c->registration));
+    return !c->stopping && (!c->o.epmd || (c->registration && epmd_name_is_ours(c->registration)));
 }
 
 void peers_may_begin(void *cluster)
@@ -177,15 +177,34 @@ void peers_may_begin(void *cluster)
             schedule(p, 0);
 }
 
+static bool is_dialled_at_place(const struct peer *p)
+{
+    return p->on_demand && p->place.port;
+}
+
+/* Returns 0 if epmd has to be asked. */
+static uint16_t port_to_dial(const struct peer *p)
+{
+    if (is_dialled_at_place(p))
+        return p->place.port;
+    return p->port ? p->port : p->c->default_port;
+}
+
 /* Two connections begun at once cost a handshake that is thrown away; so if the peer is just calling, let it. */
 static void attempt_begin(struct peer *p)
 {
     struct cluster *c = p->c;
-    if (!may_begin(c))
+    if (!cluster_may_dial(c))
         return;
     if (peer_is_calling(p) && peer_attempt_yield(p))
         return;
-    p->dial = dist_dial_new(c->o.loop, c->hosts, p->alive, p->host, p->port, on_address, p);
+    if (!port_to_dial(p) && !c->o.epmd) {
+        peer_attempt_failed(p, "its port is not known, and node.epmd is false",
+                            "set discovery.port to the port of all nodes");
+        return;
+    }
+    struct slice host = is_dialled_at_place(p) ? slice_str(p->place.ip) : p->host;
+    p->dial = dist_dial_new(c->o.loop, c->hosts, p->alive, host, port_to_dial(p), on_address, p);
     p->hurried = p->dial && dist_dial_has_spare(p->dial);
     if (!p->dial || timer_arm_in(c->o.timers, &p->timer, p->hurried ? SPARE_US : cluster_patience_us(c)) != BG_OK)
         peer_attempt_failed(p, "out of memory", "");
@@ -195,7 +214,7 @@ static void attempt_begin(struct peer *p)
 static bool is_forgotten(const struct peer *p)
 {
     uint64_t long_us = (uint64_t)p->c->o.reconnect_max_ms * FORGET_PAUSES * 1000u;
-    return p->on_demand && cluster_now_us(p->c) - p->wanted_us > long_us;
+    return p->on_demand && !p->found && (!p->wanted_us || cluster_now_us(p->c) - p->wanted_us > long_us);
 }
 
 /* Time for an attempt; or the step under way (name, epmd) has used up its time. Connect and handshake have the link's
@@ -234,7 +253,9 @@ void peer_up(struct peer *p, struct dist_link *l)
 void peer_down(struct peer *p, uint64_t up_us)
 {
     p->is_up = false;
-    p->wanted_us = p->down_us = cluster_now_us(p->c);
+    p->down_us = cluster_now_us(p->c);
+    if (!p->found)
+        p->wanted_us = p->down_us;
     if (p->c->stopping)
         return;
     p->short_lives = up_us < SHORT_LIFE_US ? p->short_lives + 1 : 0;
@@ -285,7 +306,8 @@ static int add_peer(struct cluster *c, struct slice node, bool on_demand)
     p->timer.fn = on_peer_timer;
     p->on_demand = on_demand;
     int rc = node.len ? parse_peer(p, node) : BG_EINVAL;
-    bool reachable = p->port ? !on_demand : c->o.epmd;
+    bool reachable = p->port ? !on_demand : c->o.epmd || c->default_port || on_demand;
+    p->unreachable = !p->port && !c->o.epmd && !c->default_port;
     if (rc == BG_OK && (strcmp(p->name, c->o.self->name) == 0 || !reachable))
         rc = BG_EINVAL;
     struct peer *known = rc == BG_OK ? cluster_find_peer(c, p->name) : NULL;
@@ -317,7 +339,7 @@ int cluster_add_peer(struct cluster *c, struct slice node)
 bool cluster_want(struct cluster *c, struct slice node, bool now)
 {
     struct peer *p = map_get(&c->peers, node);
-    if (!p && c->o.epmd && !c->stopping && c->on_demand < PEERS_MAX && add_peer(c, node, true) == BG_OK)
+    if (!p && !c->stopping && c->on_demand < PEERS_MAX && add_peer(c, node, true) == BG_OK)
         p = map_get(&c->peers, node);
     if (!p)
         return false;
@@ -333,10 +355,90 @@ void cluster_remove_peer(struct cluster *c, struct slice node)
     struct peer *p = map_get(&c->peers, node);
     if (!p)
         return;
+    if (p->found) { /* discovery keeps it */
+        c->on_demand += !p->on_demand;
+        p->on_demand = true;
+        return;
+    }
     peer_attempt_abandon(p);
     c->on_demand -= p->on_demand;
     map_del(&c->peers, slice_str(p->name));
     free(p);
+}
+
+/* ---- nodes that were found ------------------------------------------------------------------------------ */
+
+/* The earlier failures say nothing about a node that has restarted or is at another address. */
+static void dial_anew(struct peer *p)
+{
+    if (p->is_up || peer_is_dialling(p) || p->c->stopping)
+        return;
+    peer_attempt_abandon(p);
+    p->retries = 0;
+    p->unreachable = false;
+    schedule(p, 0);
+}
+
+/* A node that has two addresses (N-025) stays at the first one, unless that has failed. */
+int cluster_found(struct cluster *c, struct slice node, const struct node_place *place)
+{
+    if (c->stopping)
+        return BG_OK;
+    if (!map_get(&c->peers, node)) {
+        int rc = c->on_demand < PEERS_MAX ? add_peer(c, node, true) : BG_ELIMIT;
+        if (rc != BG_OK)
+            return rc;
+    }
+    struct peer *p = map_get(&c->peers, node);
+    if (!p)
+        return BG_EINVAL;
+    p->found = true;
+    bool is_new = place && (!p->place.port || p->place.creation != place->creation);
+    if (is_new || (place && p->unreachable))
+        p->place = *place;
+    if (is_new)
+        dial_anew(p);
+    return BG_OK;
+}
+
+void cluster_forget(struct cluster *c, struct slice node)
+{
+    struct peer *p = map_get(&c->peers, node);
+    if (!p || !p->found)
+        return;
+    p->found = false;
+    p->place = (struct node_place){0};
+    if (is_forgotten(p))
+        cluster_remove_peer(c, node);
+}
+
+void cluster_set_port(struct cluster *c, struct slice node, uint16_t port)
+{
+    struct peer *p = map_get(&c->peers, node);
+    if (!p || !p->on_demand || p->port == port)
+        return;
+    p->port = port;
+    dial_anew(p);
+}
+
+void cluster_set_default_port(struct cluster *c, uint16_t port)
+{
+    if (port == c->default_port)
+        return;
+    c->default_port = port;
+    size_t pos = 0;
+    for (struct peer *p = map_next(&c->peers, &pos, NULL); p; p = map_next(&c->peers, &pos, NULL))
+        dial_anew(p);
+}
+
+bool cluster_knows(const struct cluster *c, struct slice node)
+{
+    return map_get(&c->peers, node) || cluster_find_link(c, node);
+}
+
+bool cluster_is_dialling(const struct cluster *c, struct slice node)
+{
+    return peer_is_dialling(map_get(&c->peers, node));
 }
 
 bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)

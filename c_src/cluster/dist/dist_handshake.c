@@ -318,6 +318,20 @@ static enum handshake_result on_status(struct dist_handshake *h, struct slice p,
     return fail(h, e, "status is not understood");
 }
 
+/* The name is what a probe came for. Otherwise the operator needs it to correct the configuration. */
+static enum handshake_result on_other_name(struct dist_handshake *h, struct slice name, struct err *e)
+{
+    if (!node_name_is_valid(name))
+        return fail(h, e, "another node than the wanted one answered, with a name that is not valid");
+    h->step = HS_ENDED;
+    if (!h->peer[0]) {
+        slice_cstr(name, h->peer, sizeof(h->peer));
+        return HS_NAMED;
+    }
+    err_set(e, BG_EINVAL, 0, "another node than the wanted one answered: it is called %.*s", (int)name.len, name.ptr);
+    return HS_FAILED;
+}
+
 /* The name must be the one we dialled: a port that another node has taken meanwhile is not our peer. */
 static enum handshake_result on_challenge(struct dist_handshake *h, struct slice p, struct buf *out, struct err *e)
 {
@@ -329,10 +343,11 @@ static enum handshake_result on_challenge(struct dist_handshake *h, struct slice
     if (b[0] != 'N' || p.len < HEAD)
         return fail(h, e, "challenge expected");
     size_t len = get_be16(b + 17);
-    if (len > p.len - HEAD || !slice_is(slice_make(b + HEAD, len), h->peer))
-        return fail(h, e, "another node than the wanted one answered at that address");
+    struct slice name = slice_make(b + HEAD, len <= p.len - HEAD ? len : 0);
     h->peer_flags = expand_flags(get_be64(b + 1));
     h->peer_creation = get_be32(b + 13);
+    if (!h->peer[0] || !slice_is(name, h->peer))
+        return on_other_name(h, name, e);
     if (check_flags(h->peer_flags, DIST_FLAGS_MANDATORY, e) != BG_OK) {
         h->step = HS_ENDED;
         return HS_FAILED;

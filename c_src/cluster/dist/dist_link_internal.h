@@ -105,6 +105,7 @@ struct dist_link {
     struct dist_handshake *hs; /* until the link is up */
     struct list pending;       /* among the handshakes in progress, oldest first */
     struct peer *peer;         /* outgoing: the configured peer this attempt is for, until it is up or given up */
+    struct node_probe *probe;  /* outgoing: it only learns the name of the node */
     bool listed;               /* it is the cluster's connection to `node` */
     handle_t handle;
     uint64_t flags;

@@ -1,5 +1,5 @@
 /*
- * epmd.c: see epmd.h. Two users of one small connection object: lookups (PORT_PLEASE2) and our registration.
+ * epmd.c: see epmd.h. Two users of one small connection object: lookups (PORT_PLEASE2, NAMES) and our registration.
  *
  * Registration goes through erl_interface's ei_publish, which blocks and therefore runs on libuv's thread pool. Its
  * descriptor is kept: the name stands as long as it is open. ei_publish reads 4 of the 6 bytes of ALIVE2_X_RESP, so
@@ -25,6 +25,7 @@
 #include "base/log.h"
 
 enum {
+    NAMES_REQ = 110,
     ALIVE2_REQ = 120,
     PORT_PLEASE2_REQ = 122,
     ALIVE2_X_RESP = 118,
@@ -66,10 +67,10 @@ static void put_u16(struct buf *b, size_t v)
     buf_add(b, be, sizeof(be));
 }
 
-static void put_port_request(struct buf *b, struct slice alive)
+static void put_request(struct buf *b, char request, struct slice alive)
 {
     put_u16(b, 1 + alive.len);
-    buf_putc(b, PORT_PLEASE2_REQ);
+    buf_putc(b, request);
     buf_add_slice(b, alive);
 }
 
@@ -111,6 +112,58 @@ int epmd_parse_alive(struct slice in)
     if (in.len < 4 || (b[0] == ALIVE2_X_RESP && in.len < 6))
         return BG_EMORE;
     return BG_OK;
+}
+
+static bool take_text(struct slice *in, const char *text)
+{
+    size_t len = strlen(text);
+    if (in->len < len || memcmp(in->ptr, text, len) != 0)
+        return false;
+    *in = slice_make(in->ptr + len, in->len - len);
+    return true;
+}
+
+static struct slice take_word(struct slice *in, char lowest, char highest)
+{
+    struct slice word = slice_make(in->ptr, 0);
+    while (word.len < in->len && in->ptr[word.len] >= lowest && in->ptr[word.len] <= highest)
+        word.len++;
+    *in = slice_make(in->ptr + word.len, in->len - word.len);
+    return word;
+}
+
+/* A line that is not understood is passed over, as any node may register any name. */
+int epmd_next_name(struct slice *names, struct slice *alive, uint16_t *port)
+{
+    while (names->len > 0) {
+        const char *end = memchr(names->ptr, '\n', names->len);
+        if (!end)
+            return BG_EINVAL;
+        struct slice line = slice_make(names->ptr, (size_t)(end - names->ptr));
+        *names = slice_make(end + 1, names->len - line.len - 1);
+        if (!take_text(&line, "name "))
+            continue;
+        *alive = take_word(&line, '!', '~');
+        struct slice digits = take_text(&line, " at port ") ? take_word(&line, '0', '9') : SLICE_NONE;
+        unsigned number = 0;
+        for (size_t i = 0; i < digits.len && number <= UINT16_MAX; i++)
+            number = number * 10 + (unsigned)(digits.ptr[i] - '0');
+        *port = (uint16_t)number;
+        if (line.len == 0 && number > 0 && number <= UINT16_MAX && alive->len > 0 && alive->len <= NODE_NAME_MAX &&
+            !memchr(alive->ptr, '@', alive->len))
+            return BG_OK;
+    }
+    return BG_EGONE;
+}
+
+/* The answer begins with the port of the epmd, in four bytes. */
+int epmd_parse_names(struct slice in, struct slice *names)
+{
+    if (in.len < 4 || in.ptr[0] != 0 || in.ptr[1] != 0)
+        return BG_EINVAL;
+    *names = slice_make(in.ptr + 4, in.len - 4);
+    struct slice first = *names;
+    return first.len == 0 || (take_text(&first, "name ") && in.ptr[in.len - 1] == '\n') ? BG_OK : BG_EINVAL;
 }
 
 /* A connection to an epmd */
@@ -221,6 +274,8 @@ static struct slice conn_bytes(const struct epmd_conn *c)
 struct epmd_lookup {
     struct epmd_conn *conn;
     epmd_lookup_fn *fn;
+    epmd_names_fn *names_fn;
+    struct buf names;
     void *ctx;
 };
 
@@ -249,18 +304,37 @@ static void lookup_event(struct epmd_conn *c, int status)
     fn(ctx, rc, &a, rc == BG_OK ? "" : lookup_why(rc, status));
 }
 
-struct epmd_lookup *epmd_lookup_new(uv_loop_t *loop, const struct sockaddr *addr, struct slice alive,
-                                    epmd_lookup_fn *fn, void *ctx)
+/* The list has no length: it ends with the connection. */
+static void names_event(struct epmd_conn *c, int status)
+{
+    struct epmd_lookup *q = c->owner;
+    buf_add_slice(&q->names, conn_bytes(c));
+    c->have = 0;
+    if (status == 0 && buf_ok(&q->names))
+        return;
+    struct slice names = SLICE_NONE;
+    int rc = BG_EINVAL;
+    if (buf_ok(&q->names))
+        rc = status == UV_EOF ? epmd_parse_names(buf_slice(&q->names), &names) : BG_ESYS;
+    q->names_fn(q->ctx, rc, names, rc == BG_OK ? "" : lookup_why(rc, status));
+    epmd_lookup_cancel(q);
+}
+
+/* Without a name it asks for all names. */
+static struct epmd_lookup *lookup_new(uv_loop_t *loop, const struct sockaddr *addr, struct slice alive,
+                                      const struct epmd_lookup *asker)
 {
     struct epmd_lookup *q = malloc(sizeof(*q));
-    struct epmd_conn *c = q ? conn_new(loop, lookup_event, q) : NULL;
+    struct epmd_conn *c = q ? conn_new(loop, asker->fn ? lookup_event : names_event, q) : NULL;
     if (!c) {
         free(q);
         errno = ENOMEM;
         return NULL;
     }
-    *q = (struct epmd_lookup){c, fn, ctx};
-    put_port_request(&c->request, alive);
+    *q = *asker;
+    q->conn = c;
+    buf_init(&q->names, EPMD_NAMES_MAX);
+    put_request(&c->request, asker->fn ? PORT_PLEASE2_REQ : NAMES_REQ, alive);
     int rc = conn_open(c, addr);
     if (rc == 0)
         return q;
@@ -269,11 +343,23 @@ struct epmd_lookup *epmd_lookup_new(uv_loop_t *loop, const struct sockaddr *addr
     return NULL;
 }
 
+struct epmd_lookup *epmd_lookup_new(uv_loop_t *loop, const struct sockaddr *addr, struct slice alive,
+                                    epmd_lookup_fn *fn, void *ctx)
+{
+    return lookup_new(loop, addr, alive, &(struct epmd_lookup){.fn = fn, .ctx = ctx});
+}
+
+struct epmd_lookup *epmd_names_new(uv_loop_t *loop, const struct sockaddr *addr, epmd_names_fn *fn, void *ctx)
+{
+    return lookup_new(loop, addr, SLICE_LIT(""), &(struct epmd_lookup){.names_fn = fn, .ctx = ctx});
+}
+
 void epmd_lookup_cancel(struct epmd_lookup *q)
 {
     if (!q)
         return;
     conn_close(q->conn);
+    buf_fini(&q->names);
     free(q);
 }
 
@@ -300,7 +386,7 @@ struct epmd_registration {
     struct epmd_lookup *lookup; /* who has our name? */
     bool held;
     bool ever_held;
-    bool alone; /* the name was ours, and no epmd could have given it to somebody else since */
+    bool alone; /* no epmd could have given the name to somebody else */
     bool failed;
     void (*ours)(void *ctx);
     void *ctx;
@@ -355,8 +441,11 @@ static void looked_up_own(void *ctx, int rc, const struct epmd_answer *a, const 
     }
     r->taken_since_us = 0;
     bool told = r->alone;
-    r->alone = r->ever_held && rc != BG_EGONE;
-    if (rc != BG_EGONE && log_repeat_pass(&r->failing, why))
+    r->alone = rc != BG_EGONE;
+    if (r->alone && !r->ever_held && !told)
+        log_info("cluster", "running without a local epmd", "node=%s reason=\"%s\" hint=\"%s\"", r->self->name, why,
+                 "the gateway connects to other nodes, but they cannot look it up");
+    if (r->alone && r->ever_held && log_repeat_pass(&r->failing, why))
         log_warning("cluster", "cannot register with epmd", "node=%s reason=\"%s\" hint=\"%s\"",
                     r->self->name, why, "start epmd on this host; it is tried again twice a second");
     try_again(r, rc == BG_EGONE ? AGAIN_SOON_US : AGAIN_US);
@@ -532,6 +621,11 @@ void epmd_registration_free(struct epmd_registration *r)
 bool epmd_name_is_ours(const struct epmd_registration *r)
 {
     return r->held || r->alone;
+}
+
+bool epmd_is_absent(const struct epmd_registration *r)
+{
+    return r->alone && !r->ever_held;
 }
 
 bool epmd_registered(const struct epmd_registration *r)

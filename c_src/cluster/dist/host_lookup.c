@@ -34,7 +34,15 @@ struct answer {
     bool late; /* none: the question is still open, and others will not wait for it */
     const char *why;
     struct host_addresses found;
+    struct addrinfo *all;
 };
+
+static void answer_free(struct answer *a)
+{
+    if (a->all)
+        freeaddrinfo(a->all);
+    free(a);
+}
 
 struct host {
     char name[NODE_NAME_MAX + 1];
@@ -73,7 +81,7 @@ static void deliver(struct answer *a)
         list_append(&box->answers, &a->in_box);
         uv_async_send(box->bell);
     } else {
-        free(a);
+        answer_free(a);
     }
     box_unref(box);
 }
@@ -95,7 +103,7 @@ static void *ask(void *ctx)
     if (rc == 0) {
         keep_family(&a->found, found, AF_INET);
         keep_family(&a->found, found, AF_INET6);
-        freeaddrinfo(found);
+        a->all = found;
         a->why = "host has no usable address";
     } else {
         a->why = errno == EMFILE || errno == ENFILE ? "no file descriptor is free"
@@ -200,12 +208,24 @@ static void start_queued(struct host_lookups *hs)
     }
 }
 
+static void tell_each(const struct host *h, const struct answer *a)
+{
+    for (struct list *it = h->waiting.next; it != &h->waiting; it = it->next) {
+        struct host_lookup *q = container_of(it, struct host_lookup, waits);
+        unsigned left = q->each ? HOST_EACH_MAX : 0;
+        if (left && !a->all && a->found.count)
+            q->each(q, (const struct sockaddr *)&a->found.at[0]);
+        for (const struct addrinfo *ai = a->all; ai && left > 0; ai = ai->ai_next, left--)
+            q->each(q, ai->ai_addr);
+    }
+}
+
 /* A name server that is away does not change where a host is; one that says that there is no such host does. */
 static void take(struct host_lookups *hs, struct answer *a)
 {
     struct host *h = map_get(&hs->hosts, slice_str(a->host));
     if (a->late) {
-        if (h->last.count)
+        if (h && h->last.count)
             tell(h, &h->last, NULL);
         return;
     }
@@ -213,7 +233,12 @@ static void take(struct host_lookups *hs, struct answer *a)
     hs->threads--;
     if (a->found.count || strcmp(a->why, "host name is not known") == 0)
         h->last = a->found;
+    tell_each(h, a);
+    bool keep = h->last.count && (a->all || !a->found.count); /* an address or an unknown name leaves nothing to keep */
     tell(h, &h->last, a->why);
+    h = map_get(&hs->hosts, slice_str(a->host));
+    if (h && !keep && !h->asked && list_empty(&h->waiting))
+        free(map_del(&hs->hosts, slice_str(a->host)));
 }
 
 static void on_bell(uv_async_t *bell)
@@ -228,7 +253,7 @@ static void on_bell(uv_async_t *bell)
     while ((it = list_pop(&now))) {
         struct answer *a = container_of(it, struct answer, in_box);
         take(hs, a);
-        free(a);
+        answer_free(a);
     }
     start_queued(hs);
     if (hs->threads == 0)
@@ -272,7 +297,7 @@ int host_lookup_begin(struct host_lookups *hs, struct slice name, struct host_lo
 {
     struct host *h = host_of(hs, name);
     int rc = h ? BG_OK : BG_ENOMEM;
-    if (h && h->asked && h->last.count) {
+    if (h && h->asked && h->last.count && !q->each) {
         rc = answer_late(hs, h);
     } else if (h && !h->asked && hs->threads >= THREADS_MAX) {
         h->asked = true;
@@ -335,7 +360,7 @@ void host_lookups_free(struct host_lookups *hs)
     pthread_mutex_lock(&hs->box->lock);
     hs->box->bell = NULL;
     while ((it = list_pop(&hs->box->answers)))
-        free(container_of(it, struct answer, in_box));
+        answer_free(container_of(it, struct answer, in_box));
     box_unref(hs->box);
     for (size_t pos = 0; (h = map_next(&hs->hosts, &pos, NULL)) != NULL;)
         free(h);

@@ -87,6 +87,12 @@ int node_address_parse(struct slice text, struct node_address *a)
     return BG_OK;
 }
 
+bool node_name_is_valid(struct slice name)
+{
+    struct node_address a;
+    return node_address_parse(name, &a) == BG_OK && slice_is(name, a.name);
+}
+
 static int check_own_name(struct slice name, struct slice *alive, struct slice *host, struct err *e)
 {
     if (name.len > NODE_NAME_MAX)

@@ -369,7 +369,8 @@ const struct ctl_command ctl_commands[] = {
      "Each node is asked for its processes and services; one that does not answer in two seconds is listed without them.",
      0, 0, NULL, VIEW_TREE, step_cluster, "cluster_view", false},
     {"nodes", "", "which nodes are up or down, and why",
-     "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer.", 0, 0, NULL, TABLE},
+     "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer, and FOUND BY\n"
+     "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.", 0, 0, NULL, TABLE},
     {"links", "", "traffic on the connections to other nodes", NULL, 0, 0, NULL, TABLE},
     {"services", "", "where functions come from: services pulled and pushed", NULL, 0, 0, NULL, TABLE},
     {"failed", OF_SERVICE, "FunConfigs that were refused, and why", "The newest first. They are kept for 24 hours.", 0, 1,

@@ -6,6 +6,7 @@
  */
 #include "ops/facts/fact_tables.h"
 
+#include "cluster/discovery/seen_nodes.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
 #include "functions/rules/node_selector.h"
@@ -200,34 +201,53 @@ static bool step_links(struct fact_walk *w)
     return true;
 }
 
-/* ---- nodes: those that are connected, then those that should be --------------------------------------------- */
+/* ---- nodes: those that are connected, those that should be, and those that fit no pattern --- */
 
 static const struct fact_column node_columns[] = {
     {"node", FACT_ATOM, "NODE"},        {"up", FACT_FLAG, "UP"},   {"since_ms", FACT_DURATION_MS, "SINCE"},
     {"address", FACT_TEXT, "ADDRESS"},  {"opened_by", FACT_ATOM, "OPENED BY"}, {"tls", FACT_FLAG, "TLS"},
-    {"calls", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "LAST ERROR"},
+    {"calls", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "LAST ERROR"}, {"found_by", FACT_ATOM, "FOUND BY"},
 };
+
+/* N-054. They are neither up nor down, so they are in no metric. */
+static bool step_unfit(struct fact_walk *w)
+{
+    w->pos.counter = 1;
+    const struct seen_node *n = seen_nodes_next_unfit(w->f->seen, &w->pos.then);
+    if (n && !cluster_link(w->f->cluster, slice_str(n->name)))
+        GIVE(w, node_columns, WORD(n->name), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD(n->address),
+             TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD("fits no pattern"), WORD(n->source));
+    return n != NULL;
+}
+
+static struct slice found_by(const struct facts *f, struct slice node)
+{
+    const char *source = seen_nodes_source(f->seen, node);
+    return source[0] ? slice_str(source) : SLICE_NONE;
+}
 
 static bool step_missing(struct fact_walk *w)
 {
     struct missing_node m;
-    if (!cluster_next_missing(w->f->cluster, &w->pos.at, &m))
-        return false;
+    if (w->pos.counter || !cluster_next_missing(w->f->cluster, &w->pos.at, &m))
+        return step_unfit(w);
     GIVE(w, node_columns, TEXT(m.node), NUMBER(0), NUMBER(m.down_us ? age_ms(w->f, m.down_us) : FACT_UNKNOWN),
-         TEXT(SLICE_NONE), TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(0), WORD(m.reason));
+         TEXT(SLICE_NONE), TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(0), WORD(m.reason),
+         TEXT(found_by(w->f, m.node)));
     return true;
 }
 
 static bool step_nodes(struct fact_walk *w)
 {
     struct dist_link_stats s;
-    const struct dist_link *l = w->pos.at ? NULL : cluster_next_link(w->f->cluster, &w->pos.id);
+    const struct dist_link *l = w->pos.at || w->pos.counter ? NULL : cluster_next_link(w->f->cluster, &w->pos.id);
     if (!l)
         return step_missing(w);
     dist_link_stats(l, &s);
     GIVE(w, node_columns, TEXT(dist_link_node(l)), NUMBER(1), NUMBER(age_ms(w->f, s.up_since_us)), WORD(s.address),
          WORD(s.outgoing ? "us" : "them"), NUMBER(w->f->config && w->f->config->node.tls_certificate),
-         NUMBER(w->f->calls ? remote_calls_on(w->f->calls, dist_link_handle(l)) : 0), WORD(""));
+         NUMBER(w->f->calls ? remote_calls_on(w->f->calls, dist_link_handle(l)) : 0), WORD(""),
+         TEXT(found_by(w->f, dist_link_node(l))));
     return true;
 }
 

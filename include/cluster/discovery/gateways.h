@@ -18,6 +18,9 @@ struct gateways_options {
     struct process_table *processes;
     struct timers *timers;
     struct remote_calls *calls;
+    /* cluster_unlisted_port() and cluster_set_port(), for gateways that no epmd knows (N-052). Both may be NULL. */
+    uint16_t (*own_port)(const struct cluster *c);
+    void (*set_port)(struct cluster *c, struct slice node, uint16_t port);
 };
 
 /* NULL with *e when there is no room for its process. */
@@ -27,7 +30,9 @@ void gateways_free(struct gateways *g);
 void gateways_link_up(struct gateways *g, struct dist_link *l);
 /* That node is a gateway, whoever says so: the configuration. The caller keeps the connection. BG_ELIMIT, BG_ENOMEM. */
 int gateways_add(struct gateways *g, struct slice node) MUST_CHECK;
-/* 'Elixir.Beamgate':gateway/0, by which gateways are told from other hidden nodes. */
+/* Takes that back. A gateway that is connected stays one. */
+void gateways_remove(struct gateways *g, struct slice node);
+/* 'Elixir.Beamgate':gateway/0, by which gateways are told from other hidden nodes, and port/0. */
 struct rpc_group rpc_gateways(struct gateways *g);
 
 /* From now on message hears what the parts called name on other gateways send to this one, and met, which may be NULL,

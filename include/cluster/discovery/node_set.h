@@ -62,6 +62,8 @@ void node_registry_fini(struct node_registry *r);
 void node_registry_notify(struct node_registry *r, struct slice node, bool up, struct dist_link *link);
 /* Asks for a round of discovery at once, because a node that fits a pattern is lost or begins to stop (N-041). */
 void node_registry_look_again(const struct node_registry *r);
+/* Returns whether any set has the node by its name. */
+bool node_registry_names(const struct node_registry *r, struct slice node);
 /* Returns whether any set has a pattern. */
 bool node_registry_has_patterns(const struct node_registry *r);
 /* Returns whether the node fits a pattern of any set. */

@@ -66,7 +66,7 @@ void cluster_stop(struct cluster *c, void (*done)(void *ctx), void *ctx);
 
 /* Keeps a connection to this node from now on; connects as soon as possible, again whenever it is lost.
  * node: "alive@host", or "alive@host:port" to do without epmd. BG_EINVAL for an illegal name, our own, or one without
- * port when epmd is off; BG_ELIMIT, BG_ENOMEM. A known peer is BG_OK. */
+ * port when epmd is off and there is no default port; BG_ELIMIT, BG_ENOMEM. A known peer is BG_OK. */
 int cluster_add_peer(struct cluster *c, struct slice node) MUST_CHECK;
 /* Ends that: an attempt under way is given up, a connection that is up stays, but is not made again. node as given to
  * cluster_add_peer(), without its port; a node that is no peer is fine. Not from within a callback of the cluster that
@@ -77,6 +77,33 @@ void cluster_remove_peer(struct cluster *c, struct slice node);
  * the next attempt comes within reconnect_min_ms. True: the connection is being made, and nothing speaks against it so
  * far. */
 bool cluster_want(struct cluster *c, struct slice node, bool now);
+/* Sets the port of the nodes that are given none (N-044). With 0, their epmd is asked. */
+void cluster_set_default_port(struct cluster *c, uint16_t port);
+/* The node that cluster_want() looks for listens on this port, and no epmd knows that (N-052). */
+void cluster_set_port(struct cluster *c, struct slice node, uint16_t port);
+/* Returns the port that other gateways cannot learn from an epmd, or 0 if they can. */
+uint16_t cluster_unlisted_port(const struct cluster *c);
+
+/* Where a node was found, and which of its starts was found there. */
+struct node_place {
+    char ip[INET6_ADDRSTRLEN];
+    uint16_t port;
+    uint32_t creation;
+};
+/* Keeps a connection to a node that discovery has found, until cluster_forget(). It is dialled at the place, or by its
+ * name while no place was given or cluster_add_peer() names it (N-042). The pause between attempts begins anew when the
+ * node has restarted. Returns BG_OK, BG_EINVAL, BG_ELIMIT or BG_ENOMEM. */
+int cluster_found(struct cluster *c, struct slice node, const struct node_place *place) MUST_CHECK;
+/* Ends that, unless something else wants the node (N-051). A link stays up. */
+void cluster_forget(struct cluster *c, struct slice node);
+/* Returns whether the node is connected or looked for. */
+bool cluster_knows(const struct cluster *c, struct slice node);
+/* Returns whether a handshake that this side began with the node is under way. */
+bool cluster_is_dialling(const struct cluster *c, struct slice node);
+/* Returns whether this node may use its name: it is not stopping, and no epmd has given the name to another. */
+bool cluster_may_dial(const struct cluster *c);
+/* Returns the link that this side has opened to the address, which is written as in dist_link_stats, or NULL. */
+struct dist_link *cluster_link_at(const struct cluster *c, const char *address);
 /* Up links only; NULL otherwise. */
 struct dist_link *cluster_link(const struct cluster *c, struct slice node);
 /* By dist_link_handle(): for those who remember a link across turns. */
@@ -95,7 +122,7 @@ bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_n
 void cluster_flush(struct cluster *c);
 /* The port the node listens on. */
 uint16_t cluster_port(const struct cluster *c);
-/* True while the name stands in epmd (or epmd is off). */
+/* True while the name stands in epmd (or epmd is off, or this host has never had one: N-052). */
 bool cluster_registered(const struct cluster *c);
 /* True when the name could not be registered because another node holds it: fatal, *e (may be NULL) says so (D-07). */
 bool cluster_failed(const struct cluster *c, struct err *e);

@@ -37,7 +37,8 @@ enum handshake_head { HS_HEAD_TCP = 2, HS_HEAD_TLS = 4 };
 
 enum handshake_result {
     HS_MORE,  /* nothing to decide: come back with more bytes */
-    HS_NAMED, /* accepting: h->peer calls; call dist_handshake_status(), then feed the rest */
+    HS_NAMED, /* accepting: h->peer calls; call dist_handshake_status(), then feed the rest.
+               * Dialling without a name: h->peer has answered, and the handshake has ended (N-042) */
     HS_ALIVE, /* dialling: call dist_handshake_go_on(), then feed the rest */
     HS_DONE,  /* both sides have proved the cookie; what was not used is the first packet's beginning (D-05) */
     HS_FAILED /* e says why (code BG_EEXIST: it only gave way to another connection of the two nodes); write out what is
@@ -82,8 +83,8 @@ struct dist_handshake {
     uint8_t packet[4 + HANDSHAKE_PACKET_MAX];
 };
 
-/* Accepting: peer is ignored. Dialling: peer is the wanted node's name (valid per node_name_split), and our first
- * packet is appended to out. self must outlive h. */
+/* Accepting: peer is ignored. Dialling: peer is the wanted node's name (valid per node_name_split), or empty to
+ * learn it; our first packet is appended to out. self must outlive h. */
 void dist_handshake_init(struct dist_handshake *h, enum handshake_role role, enum handshake_head head,
                          const struct node_identity *self, struct slice peer, struct buf *out);
 /* Takes bytes of the peer up to the end of the packet that needs an answer from the caller or ends the handshake.

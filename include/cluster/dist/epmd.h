@@ -12,7 +12,7 @@
 #include "base/timers.h"
 #include "cluster/dist/node_identity.h"
 
-enum { EPMD_PORT_DEFAULT = 4369, EPMD_ANSWER_MAX = 1024 };
+enum { EPMD_PORT_DEFAULT = 4369, EPMD_ANSWER_MAX = 1024, EPMD_NAMES_MAX = 64 * 1024 };
 
 struct epmd_answer {
     uint16_t port;
@@ -31,6 +31,11 @@ void epmd_local_address(struct sockaddr_storage *addr);
 int epmd_parse_port(struct slice in, struct epmd_answer *a) MUST_CHECK;
 int epmd_parse_alive(struct slice in) MUST_CHECK;
 
+/* Checks the whole answer to NAMES (N-022) and sets *names to its lines. Returns BG_OK or BG_EINVAL. */
+int epmd_parse_names(struct slice in, struct slice *names) MUST_CHECK;
+/* Takes the first line off *names. Returns BG_OK, BG_EGONE at the end, or BG_EINVAL. *alive is printable ASCII. */
+int epmd_next_name(struct slice *names, struct slice *alive, uint16_t *port) MUST_CHECK;
+
 struct epmd_lookup;
 /* rc: BG_OK; BG_EGONE: not registered; BG_ESYS: no epmd could be reached; BG_EINVAL: what answered is no epmd.
  * why: for the log, a constant. */
@@ -39,6 +44,11 @@ typedef void epmd_lookup_fn(void *ctx, int rc, const struct epmd_answer *a, cons
  * gone. NULL when it could not even begin, for the reason in errno. Knows no deadline: the caller cancels. */
 struct epmd_lookup *epmd_lookup_new(uv_loop_t *loop, const struct sockaddr *addr, struct slice alive,
                                     epmd_lookup_fn *fn, void *ctx) MUST_CHECK;
+/* rc and why are as above. names is for epmd_next_name(), and valid during the call. */
+typedef void epmd_names_fn(void *ctx, int rc, struct slice names, const char *why);
+/* Asks an epmd for all its names, and is otherwise like epmd_lookup_new(). */
+struct epmd_lookup *epmd_names_new(uv_loop_t *loop, const struct sockaddr *addr, epmd_names_fn *fn,
+                                   void *ctx) MUST_CHECK;
 /* fn will not be called. */
 void epmd_lookup_cancel(struct epmd_lookup *q);
 
@@ -56,6 +66,8 @@ void epmd_registration_free(struct epmd_registration *r);
 bool epmd_name_is_ours(const struct epmd_registration *r);
 /* Whether the name stands now. */
 bool epmd_registered(const struct epmd_registration *r);
+/* Whether no epmd has answered on this host so far. The name then counts as ours (N-052). */
+bool epmd_is_absent(const struct epmd_registration *r);
 /* True when the name was never ours and is held by another node: *e (may be NULL) says so. Final. */
 bool epmd_registration_failed(const struct epmd_registration *r, struct err *e);
 

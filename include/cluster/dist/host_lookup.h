@@ -10,7 +10,7 @@
 
 #include "base/list.h"
 
-enum { HOST_ADDRESSES_MAX = 8 };
+enum { HOST_ADDRESSES_MAX = 8, HOST_EACH_MAX = 1024 };
 
 /* IPv4 first, because a BEAM listens on IPv4 unless told otherwise (-proto_dist inet6_tcp). No port is set. */
 struct host_addresses {
@@ -31,6 +31,9 @@ struct host_lookup {
     struct list waits;
     /* a->count 0: there is none, and why, a constant, says the reason. a is valid during the call. */
     void (*fn)(struct host_lookup *q, const struct host_addresses *a, const char *why);
+    /* NULL, or is given each address of a fresh answer before fn is called, up to HOST_EACH_MAX. It must not begin or
+     * cancel a lookup. Who sets it is never given the addresses of an earlier answer. */
+    void (*each)(struct host_lookup *q, const struct sockaddr *address);
 };
 
 /* fn comes once, never before this returns. One question at a time is asked for each host; who asks while one is late is

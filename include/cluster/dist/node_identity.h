@@ -48,6 +48,9 @@ struct node_address {
  * digits, _ - and also dots. BG_EINVAL. */
 int node_address_parse(struct slice text, struct node_address *a) MUST_CHECK;
 
+/* Returns whether the text is a name as node_address_parse() gives it, without port and brackets. */
+bool node_name_is_valid(struct slice name);
+
 /* The pid term of a local process: handle index as id, generation as serial. */
 void node_put_pid(const struct node_identity *id, struct buf *b, handle_t h);
 /* A reference of ours that carries a handle: words = 3: index, generation, 0. */

@@ -29,6 +29,7 @@ struct facts {
     const struct loop_meter *loop_meter;
     const struct timers *timers;
     struct cluster *cluster;
+    const struct seen_nodes *seen; /* what discovery has seen */
     struct process_table *processes;
     struct remote_calls *calls;
     struct edge *edge;

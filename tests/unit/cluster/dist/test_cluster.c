@@ -471,12 +471,17 @@ static void a_call_brings_the_next_attempt_forward(void **state)
 /* What no connection can be made to is no peer, and nothing to wait for. */
 static void names_that_cannot_be_called_are_not_looked_for(void **state)
 {
-    static const char *const names[] = {"a@127.0.0.1", "b@127.0.0.1", "b@127.0.0.1:4711", "nobody", "@", ""};
+    static const char *const names[] = {"a@127.0.0.1", "b@127.0.0.1:4711", "nobody", "@", ""};
     (void)state;
     struct rig_node *a = rig_start(&rig, "a@127.0.0.1", "secret"); /* without epmd */
     for (size_t i = 0; i < ARRAY_SIZE(names); i++)
         assert_false(cluster_want(a->cluster, slice_str(names[i]), true));
     assert_int_equal(rig.timers.count, 0);
+    /* A node without a port is not waited for either, but it is reached once there is a default port (N-044). */
+    struct rig_node *b = rig_start(&rig, "b@127.0.0.1", "secret");
+    assert_false(cluster_want(a->cluster, SLICE_LIT("b@127.0.0.1"), true));
+    cluster_set_default_port(a->cluster, cluster_port(b->cluster));
+    rig_until(&rig, 5000, a->ups == 1);
 }
 
 /* At night one line a minute can be read; one for each attempt cannot. */

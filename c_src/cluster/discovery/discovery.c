@@ -1,0 +1,248 @@
+/*
+ * discovery.c: see discovery.h. DNS names are left to address_scan.c; seeds and connected nodes are asked here.
+ *
+ * Invariant: the cluster holds a node as found only while it has a record here that fits.
+ */
+#include "cluster/discovery/discovery.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "base/slots.h"
+#include "cluster/discovery/address_scan.h"
+
+enum {
+    KEEP_ROUNDS = 3,
+    ROUND_GAP_US = 100 * 1000, /* the least time between two rounds */
+    EPMD_WAIT_US = 10 * 1000,  /* between looks at whether the gateway may dial yet */
+    ANSWER_US = 5 * 1000 * 1000
+};
+
+/* Seeds and DNS may both list a node. The former is told only if the latter does not. */
+static const char by_dns[] = "dns";
+static const char by_seed[] = "seed";
+
+struct discovery {
+    struct discovery_options o;
+    struct address_scan *scan;
+    struct node_set *seeds;
+    struct seen_nodes seen;
+    struct slots questions; /* the records of the nodes that are being asked */
+    uint64_t interval_us;
+    uint64_t round_us; /* when the last round began */
+    struct timer round;
+    struct log_repeat failing;
+};
+
+static uint64_t now_us(const struct discovery *d)
+{
+    return d->o.timers->now_us;
+}
+
+/* What the sources list */
+
+/* place is NULL if the node is to be dialled by its name. */
+static void on_listed(struct discovery *d, struct slice node, const char *address, const struct node_place *place)
+{
+    bool fits = node_registry_fits(d->o.registry, node);
+    if (slice_is(node, d->o.self->name) || (!fits && cluster_knows(d->o.cluster, node)))
+        return;
+    struct seen_node *n = seen_nodes_need(&d->seen, node, fits);
+    if (!n)
+        return;
+    if (fits && (!n->source || !n->fits))
+        log_info("cluster", "found a node", "node=%s by=%s", log_text(node), place ? by_dns : by_seed);
+    if (place || !n->source)
+        n->source = place ? by_dns : by_seed;
+    if (place)
+        slice_cstr(slice_str(address), n->address, sizeof(n->address));
+    n->fits = fits;
+    n->listed_us = now_us(d);
+    if (fits && cluster_found(d->o.cluster, node, place) != BG_OK && log_repeat_pass(&d->failing, "failed"))
+        log_warning("cluster", "no room for a node that was found", "node=%s", log_text(node));
+}
+
+static void on_scanned(void *ctx, struct slice node, const char *address, const struct node_place *place)
+{
+    on_listed(ctx, node, address, place);
+}
+
+static void on_other(void *ctx, struct slice alive, const char *address)
+{
+    struct discovery *d = ctx;
+    struct seen_node *n = cluster_link_at(d->o.cluster, address) ? NULL : seen_nodes_need(&d->seen, alive, false);
+    if (!n)
+        return;
+    n->source = by_dns;
+    n->listed_us = now_us(d);
+    slice_cstr(slice_str(address), n->address, sizeof(n->address));
+}
+
+/* DNS lists nodes that have gone or have not started in every deploy. That matters only while nodes are missing. */
+static void on_scan_failed(void *ctx, const char *address, const char *why)
+{
+    struct discovery *d = ctx;
+    log_debug("cluster", "no node at an address", "address=%s reason=\"%s\"", address, why);
+    if (node_registry_unmatched(d->o.registry, NULL, NULL) > 0 && log_repeat_pass(&d->failing, "failed"))
+        log_warning("cluster", "no node at an address of discovery.dns", "address=%s reason=\"%s\" hint=\"%s\"",
+                    address, why, "nodes without epmd need discovery.port");
+}
+
+/* Asking nodes */
+
+static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct discovery *d = owner;
+    struct seen_node *asked = slots_get(&d->questions, tag);
+    struct term_reader r = term_reader(value);
+    struct slice node;
+    uint32_t count = 0;
+    slots_remove(&d->questions, tag);
+    asked->is_asked = false;
+    if (outcome != CALL_RETURN || term_read_list(&r, &count) != BG_OK)
+        return;
+    for (; count > 0 && term_read_atom(&r, &node) == BG_OK; count--)
+        if (node_name_is_valid(node))
+            on_listed(d, node, NULL, NULL);
+}
+
+static void ask_for_nodes(struct discovery *d, struct slice node)
+{
+    static const char no_arguments[] = {106}; /* NIL_EXT */
+    struct seen_node *n = seen_nodes_need(&d->seen, node, true);
+    handle_t question = n && !n->is_asked ? slots_add(&d->questions, n) : HANDLE_NONE;
+    if (question == HANDLE_NONE)
+        return;
+    n->is_asked = remote_call(d->o.calls, node, CALL_REX, "erlang", "nodes", slice_make(no_arguments, 1), ANSWER_US,
+                              on_nodes, d, question) != HANDLE_NONE;
+    if (!n->is_asked)
+        slots_remove(&d->questions, question);
+}
+
+/* Hidden nodes, such as other gateways, are asked only if they are seeds. */
+static void ask_connected(struct discovery *d)
+{
+    uint32_t pos = 0;
+    for (struct dist_link *l = cluster_next_link(d->o.cluster, &pos); l; l = cluster_next_link(d->o.cluster, &pos)) {
+        struct slice node = dist_link_node(l);
+        if (node_set_find(d->seeds, node) < d->seeds->count ||
+            (!dist_link_is_hidden(l) && node_registry_fits(d->o.registry, node)))
+            ask_for_nodes(d, node);
+    }
+}
+
+static void on_seed(void *owner, uint32_t index, bool up, struct dist_link *link)
+{
+    (void)index;
+    (void)link;
+    if (up)
+        discovery_look_again(owner);
+}
+
+/* Rounds */
+
+/* A node that a reload has taken out of all patterns is forgotten at once. */
+static void forget_nodes(struct discovery *d, uint64_t keep_us)
+{
+    struct list *next = NULL;
+    for (struct list *it = d->seen.all.next; it != &d->seen.all; it = next) {
+        struct seen_node *n = container_of(it, struct seen_node, item);
+        struct slice node = slice_str(n->name);
+        bool still_fits = n->fits && node_registry_fits(d->o.registry, node);
+        next = it->next;
+        if (still_fits && cluster_link(d->o.cluster, node))
+            n->listed_us = now_us(d);
+        if (n->is_asked || (still_fits == n->fits && now_us(d) - n->listed_us <= keep_us))
+            continue;
+        cluster_forget(d->o.cluster, node);
+        seen_nodes_remove(&d->seen, n);
+    }
+}
+
+static void schedule(struct discovery *d, uint64_t at_us)
+{
+    if (timer_arm(d->o.timers, &d->round, at_us) != BG_OK)
+        log_error("cluster", "no memory for a timer: nodes are not looked for until the next reload", "");
+}
+
+/* Nodes are forgotten by time, so that the rounds that a deploy adds do not hasten that. */
+static void on_round(struct timer *timer)
+{
+    struct discovery *d = container_of(timer, struct discovery, round);
+    bool has_patterns = node_registry_has_patterns(d->o.registry);
+    if (has_patterns && !cluster_may_dial(d->o.cluster)) {
+        schedule(d, now_us(d) + EPMD_WAIT_US);
+        return;
+    }
+    d->round_us = now_us(d);
+    schedule(d, d->round_us + d->interval_us);
+    forget_nodes(d, KEEP_ROUNDS * d->interval_us);
+    if (!has_patterns)
+        return;
+    address_scan_round(d->scan, KEEP_ROUNDS * d->interval_us);
+    ask_connected(d);
+}
+
+void discovery_look_again(struct discovery *d)
+{
+    if (!d || !d->interval_us)
+        return;
+    uint64_t soonest = d->round_us + ROUND_GAP_US;
+    schedule(d, soonest > now_us(d) ? soonest : now_us(d));
+}
+
+/* The whole */
+
+int discovery_configure(struct discovery *d, const struct discovery_sources *sources)
+{
+    d->interval_us = (uint64_t)sources->interval_ms * 1000U;
+    int names = address_scan_configure(d->scan, sources->dns, sources->dns_count, sources->port);
+    int seeds = node_set_replace(d->seeds, sources->seeds, sources->seeds_count);
+    discovery_look_again(d);
+    return names != BG_OK ? names : seeds;
+}
+
+const struct seen_nodes *discovery_seen(const struct discovery *d)
+{
+    return &d->seen;
+}
+
+struct discovery *discovery_new(const struct discovery_options *o)
+{
+    enum { QUESTIONS_MAX = 4096 };
+    struct discovery *d = calloc(1, sizeof(*d));
+    if (!d)
+        return NULL;
+    d->o = *o;
+    d->round.fn = on_round;
+    seen_nodes_init(&d->seen, o->registry);
+    slots_init(&d->questions, QUESTIONS_MAX);
+    d->scan = address_scan_new(&(struct scan_options){
+        .loop = o->loop,
+        .timers = o->timers,
+        .cluster = o->cluster,
+        .registry = o->registry,
+        .timeout_us = o->epmd_timeout_us,
+        .events = {on_scanned, on_other, on_scan_failed, d},
+    });
+    d->seeds = node_set_of(o->registry, "discovery.nodes", NULL, 0, NULL);
+    if (!d->scan || !d->seeds) {
+        discovery_free(d);
+        return NULL;
+    }
+    node_set_watch(d->seeds, on_seed, d);
+    return d;
+}
+
+void discovery_free(struct discovery *d)
+{
+    if (!d)
+        return;
+    timer_disarm(d->o.timers, &d->round);
+    remote_calls_forget(d->o.calls, d);
+    address_scan_free(d->scan);
+    node_set_free(d->seeds);
+    slots_fini(&d->questions);
+    seen_nodes_fini(&d->seen);
+    free(d);
+}

@@ -1,0 +1,79 @@
+/*
+ * discovery_setup.c: starts discovery and the two sets of nodes that have no other owner, node.gateways and
+ * pubsub.nodes, and gives them the settings of each reload (N-053).
+ */
+#include "base/log.h"
+#include "cluster/discovery/discovery.h"
+#include "server_state.h"
+
+/* Only a hidden node can be a gateway, so a wide pattern in node.gateways takes no other node for one. */
+static void on_gateway_member(void *server, uint32_t index, bool added)
+{
+    struct server *s = server;
+    struct slice node = s->listed_gateways->nodes[index];
+    const struct dist_link *l = cluster_link(s->cluster, node);
+    if (!s->gateways || (added && node_set_by_pattern(s->listed_gateways, index) && l && !dist_link_is_hidden(l)))
+        return;
+    if (!added)
+        gateways_remove(s->gateways, node);
+    else if (gateways_add(s->gateways, node) != BG_OK)
+        log_limited(LOG_WARNING, "server", "no room for a gateway of node.gateways", "node=%s", log_text(node));
+}
+
+static int configure(struct server *s, const struct server_config *c)
+{
+    const struct discovery_sources sources = {
+        .dns = c->discovery.dns,
+        .dns_count = c->discovery.dns_count,
+        .seeds = c->discovery.nodes,
+        .seeds_count = c->discovery.nodes_count,
+        .port = c->discovery.port,
+        .interval_ms = c->discovery.interval_ms,
+    };
+    cluster_set_default_port(s->cluster, c->discovery.port);
+    bool whole = discovery_configure(s->discovery, &sources) == BG_OK;
+    whole = node_set_replace(s->listed_gateways, c->node.gateways, c->node.gateways_count) == BG_OK && whole;
+    whole = node_set_replace(s->pubsub_nodes, c->pubsub.nodes, c->pubsub.nodes_count) == BG_OK && whole;
+    return whole ? BG_OK : BG_ENOMEM;
+}
+
+static void look_again(void *server)
+{
+    discovery_look_again(((struct server *)server)->discovery);
+}
+
+int server_start_discovery(struct server *s, struct err *e)
+{
+    s->discovery = discovery_new(&(struct discovery_options){
+        .loop = &s->loop,
+        .timers = &s->timers,
+        .self = &s->self,
+        .cluster = s->cluster,
+        .calls = s->calls,
+        .registry = &s->nodes,
+        .epmd_timeout_us = (uint64_t)s->config->node.handshake_timeout_s * 1000000U / 2,
+    });
+    s->listed_gateways = node_set_of(&s->nodes, "node.gateways", NULL, 0, NULL);
+    s->pubsub_nodes = node_set_of(&s->nodes, "pubsub.nodes", NULL, 0, NULL);
+    if (!s->discovery || !s->listed_gateways || !s->pubsub_nodes)
+        return err_set(e, BG_ENOMEM, 0, "no memory for discovery");
+    node_set_watch(s->listed_gateways, NULL, s);
+    node_set_watch_members(s->listed_gateways, on_gateway_member);
+    s->nodes.look_again = look_again;
+    s->facts.seen = discovery_seen(s->discovery);
+    return configure(s, s->config) == BG_OK ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the lists of nodes");
+}
+
+void server_reload_discovery(struct server *s, const struct server_config *before, const struct server_config *now)
+{
+    (void)before;
+    if (configure(s, now) != BG_OK)
+        log_error("server", "no memory for the lists of nodes", "hint=\"some entries are missing; reload again\"");
+}
+
+void server_stop_discovery(struct server *s)
+{
+    discovery_free(s->discovery);
+    s->discovery = NULL;
+    s->facts.seen = NULL;
+}

@@ -1,0 +1,42 @@
+/*
+ * seen_nodes.h: the names that discovery has seen lately, whether they fit a pattern or not (N-054). The module does no
+ * I/O.
+ */
+#ifndef BEAMGATE_SEEN_NODES_H
+#define BEAMGATE_SEEN_NODES_H
+
+#include "base/map.h"
+#include "cluster/discovery/node_set.h"
+
+struct seen_node {
+    struct list item;
+    const char *source; /* "dns" or "seed"; NULL if the node is only known by its link */
+    char address[64];   /* empty if a seed has listed it */
+    uint64_t listed_us;
+    bool fits;
+    bool is_asked; /* a call of erlang:nodes/0 is under way there */
+    char name[];   /* only the part before the @, if epmd has listed a name that fits no pattern */
+};
+
+struct seen_nodes {
+    const struct node_registry *registry;
+    struct map by_name;
+    struct list all;
+};
+
+/* Makes an empty table. The registry is borrowed. */
+void seen_nodes_init(struct seen_nodes *seen, const struct node_registry *registry);
+/* Frees the table and all its records. */
+void seen_nodes_fini(struct seen_nodes *seen);
+/* Returns the record of the name, which is made if there is none. Returns NULL without memory or if the table is full.
+ * Names that do not fit may only take a part of the table. */
+struct seen_node *seen_nodes_need(struct seen_nodes *seen, struct slice name, bool fits);
+/* Removes and frees the record. */
+void seen_nodes_remove(struct seen_nodes *seen, struct seen_node *n);
+/* Returns how the node was found: "list" if a set names it, "dns", "seed", or "" if in none of these ways. seen may be
+ * NULL. */
+const char *seen_nodes_source(const struct seen_nodes *seen, struct slice node);
+/* Walks the names that fit no pattern: start with *pos = 0. Returns NULL at the end, or if seen is NULL. */
+const struct seen_node *seen_nodes_next_unfit(const struct seen_nodes *seen, size_t *pos);
+
+#endif
