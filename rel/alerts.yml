@@ -24,6 +24,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has never loaded {{ $value }} of its services"
           description: "beamgate ctl services says which, and why."
+      - alert: BeamgateApplicationUnavailable
+        expr: beamgate_applications_unavailable > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no ready node for {{ $value }} of its applications"
+          description: "Their clients get 503. beamgate ctl applications shows the nodes, and the log says why."
+      - alert: BeamgatePatternUnmatched
+        expr: beamgate_node_patterns_unmatched > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No node matches {{ $value }} of the patterns of {{ $labels.instance }}"
+          description: "beamgate ctl health names the patterns, and beamgate ctl nodes the nodes that were seen."
       - alert: BeamgateNodeDoesNotAnswer
         expr: beamgate_breakers_open > 0
         for: 5m

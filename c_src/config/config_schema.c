@@ -441,7 +441,7 @@ TABLES(relay, RELAY);
     R##_TEXTS(channel_settings, roles, false, check_bare_name) \
     R##_TEXT(channel_settings, join_module, false, 255, NULL, check_atom) \
     R##_TEXT(channel_settings, join_function, false, 255, NULL, check_atom) \
-    R##_TEXTS(channel_settings, join_nodes, false, check_peer) \
+    R##_LIVE_TEXTS(channel_settings, join_nodes, false, check_peer) \
     R##_NUMBER(channel_settings, join_timeout_ms, false, 10, 60000, 5000) \
     R##_SWITCH(channel_settings, broadcasts, TOGGLE_OFF) \
     R##_SECTION(channel_settings, history, false) \
@@ -469,7 +469,7 @@ TABLES(channels, CHANNELS);
     R##_NUMBER(auth_settings, max_age_s, false, 0, 1000000000, 0) \
     R##_TEXT(auth_settings, module, false, 255, NULL, check_atom) \
     R##_TEXT(auth_settings, function, false, 255, NULL, check_atom) \
-    R##_TEXTS(auth_settings, nodes, false, check_peer) \
+    R##_LIVE_TEXTS(auth_settings, nodes, false, check_peer) \
     R##_NUMBER(auth_settings, timeout_ms, false, 10, 60000, 5000) \
     R##_NUMBER(auth_settings, cache_ms, false, 0, 3600000, 0)
 TABLES(auth, AUTH);
@@ -491,7 +491,7 @@ TABLES(refusals, REFUSALS);
     R##_TEXT(socket_settings, origin_module, false, 255, NULL, check_atom) \
     R##_TEXT(socket_settings, origin_function, false, 255, NULL, check_atom) \
     R##_TERMS(socket_settings, origin_args) \
-    R##_TEXTS(socket_settings, origin_nodes, false, check_peer) \
+    R##_LIVE_TEXTS(socket_settings, origin_nodes, false, check_peer) \
     R##_NUMBER(socket_settings, origin_timeout_ms, false, 10, 60000, 5000) \
     R##_NUMBER(socket_settings, origin_cache_ms, false, 0, 3600000, 0) \
     R##_NUMBER(socket_settings, timeout_ms, false, 1000, 86400000, 60000) \
@@ -643,7 +643,7 @@ TABLES(rate_limiter, RATE_LIMITER);
 TABLES(limits, LIMITS);
 
 #define APPLICATIONS(R) \
-    R##_TEXTS(application_settings, nodes, true, check_peer) \
+    R##_LIVE_TEXTS(application_settings, nodes, true, check_peer) \
     R##_TEXT(application_settings, endpoint, false, 255, NULL, check_atom) \
     R##_TEXTS(application_settings, paths, false, check_path) \
     R##_NUMBER(application_settings, rejoin_rate, false, 1, 1000000, 1000) \

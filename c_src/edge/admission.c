@@ -272,6 +272,23 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
     identity_fini(&up->who);
 }
 
+/* Until an application has told its paths, a socket that we do not know may be one of them. 503 lets a proxy try the
+ * next gateway. */
+static enum route_result answer_unknown(const struct edge *ed, const struct http_head *h, struct http_response *res)
+{
+    const struct guest_ops *guests = ed->paths.guests;
+    struct slice path = h->path;
+    struct slice last = SLICE_NONE;
+    for (struct slice part; (part = http_path_part(&path)).len;)
+        last = part;
+    if (!guests || !(slice_is(last, "websocket") || slice_is(last, "longpoll")) || !guests->may_be_ours(guests->ctx))
+        return ROUTE_NEXT;
+    res->status = 503;
+    res->content_type = "text/plain; charset=utf-8";
+    buf_puts(&res->body, "no node of an application is ready");
+    return ROUTE_ANSWERED;
+}
+
 static enum route_result on_request(void *ctx, const struct http_request *req, struct http_response *res)
 {
     struct edge *ed = ctx;
@@ -279,7 +296,7 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     const struct client_source *from = req->from;
     bool go = judge_request(ed, h, from, req->again ? ed->origin : ORIGIN_NOT_ASKED, res);
     if (!ed->upgrade.config)
-        return ROUTE_NEXT;
+        return answer_unknown(ed, h, res);
     if (go && ed->upgrade.ask_origin.len)
         go = ask_origin(ed, res) && judge_request(ed, h, from, ORIGIN_ALLOWED, res);
     if (!ed->upgrade.polls)

@@ -11,11 +11,14 @@ struct attempt {
     const struct remote_function *fn;
     struct remote_ask *ask;
     enum call_outcome *why;
+    bool last_choice; /* also nodes that are stopping (N-049) */
 };
 
 static uint64_t try_node(void *ctx, uint32_t index)
 {
     const struct attempt *a = ctx;
+    if (!a->last_choice && !a->call->node_up(a->call->ctx, a->fn->nodes->nodes[index]))
+        return NODE_UNUSABLE;
     a->ask->out = a->call->ask(a->call->ctx, a->fn->nodes->nodes[index], slice_str(a->fn->module),
                                slice_str(a->fn->function), a->ask->nargs, a->why);
     return a->ask->out ? 0 : NODE_UNUSABLE;
@@ -27,8 +30,11 @@ struct buf *remote_ask_begin(const struct call_ops *call, const struct remote_fu
     struct node_search search = {.first = *turn};
     *why = CALL_NODEDOWN;
     ask->nargs = nargs;
-    if (!node_set_choose(fn->nodes, &search, try_node, &(struct attempt){call, fn, ask, why}))
-        return NULL;
+    if (!node_set_choose(fn->nodes, &search, try_node, &(struct attempt){call, fn, ask, why, false})) {
+        search.passed = 0;
+        if (!node_set_choose(fn->nodes, &search, try_node, &(struct attempt){call, fn, ask, why, true}))
+            return NULL;
+    }
     *turn += search.passed + 1;
     ask->at = ask->out->len;
     ask->starting = *why == CALL_ABSENT;

@@ -111,7 +111,7 @@ static bool take_origin_function(struct guest_host *host, struct slice mfa)
     c->origin_check = ORIGIN_FUNCTION;
     c->origin_function = (struct remote_function){.module = base + m,
                                                   .function = base + f,
-                                                  .nodes = host->app->members,
+                                                  .nodes = host->app->asked,
                                                   .timeout_ms = ORIGIN_TIMEOUT_MS};
     c->origin_args = slice_make(base + a, host->texts.len - a);
     c->origin_args_count = n;
@@ -187,6 +187,20 @@ static struct guest_host *find(void *ctx, struct slice path, const struct socket
     return NULL;
 }
 
+/* An application with paths in the file has no others. */
+static bool may_be_ours(void *ctx)
+{
+    struct hosted *h = ctx;
+    bool unknown = false;
+    for (uint32_t i = 0; i < h->o.applications_count; i++) {
+        if (h->apps[i].learnt || h->apps[i].set->paths_count > 0)
+            continue;
+        app_hasten(&h->apps[i]);
+        unknown = true;
+    }
+    return unknown;
+}
+
 void app_hear(struct app *app, struct slice name)
 {
     const size_t prefix = strlen("Elixir.");
@@ -222,15 +236,6 @@ static bool guest_listens(const struct guest *g, struct slice pubsub, bool other
 
 /* ---- connections to nodes ---- */
 
-static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
-{
-    struct app_node *n = &((struct app *)owner)->nodes[index];
-    if (up)
-        node_link_up(n, link);
-    else if (n->link == dist_link_handle(link))
-        node_link_down(n);
-}
-
 /* A turn of the loop for each thousand: a node may have had a hundred thousand clients. */
 static void on_rest(struct timer *t)
 {
@@ -245,6 +250,14 @@ void hosted_link_down(struct hosted *h)
         timer_arm_in(h->o.timers, &h->rest, 0);
 }
 
+uint32_t hosted_unavailable(const struct hosted *h)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; h && i < h->o.applications_count; i++)
+        count += !app_is_available(&h->apps[i]);
+    return count;
+}
+
 /* ---- beginning and end ---- */
 
 static int app_init(struct app *app, struct hosted *h, const struct application_settings *set, struct err *e)
@@ -254,18 +267,9 @@ static int app_init(struct app *app, struct hosted *h, const struct application_
     list_init(&app->lost);
     app->tell_lost.fn = app_tell_lost;
     app->give.fn = app_give_turns;
-    app->members = node_set_of(h->o.nodes, "applications", set->nodes, set->nodes_count, e);
-    if (!app->members)
-        return BG_EINVAL;
-    app->nodes = calloc(app->members->count, sizeof(*app->nodes));
-    if (!app->nodes)
-        return BG_ENOMEM;
-    for (; app->nodes_count < app->members->count; app->nodes_count++) {
-        struct app_node *n = &app->nodes[app->nodes_count];
-        node_init(n, app);
-        slice_cstr(app->members->nodes[app->nodes_count], n->at.name, sizeof(n->at.name));
-    }
-    node_set_watch(app->members, on_node, app);
+    int rc = app_members_init(app, e);
+    if (rc != BG_OK)
+        return rc;
     for (uint32_t i = 0; i < set->paths_count; i++)
         if (!host_need(app, slice_str(set->paths[i])))
             return BG_ENOMEM;
@@ -276,16 +280,13 @@ static void app_fini(struct app *app)
 {
     timer_disarm(app->h->o.timers, &app->tell_lost);
     timer_disarm(app->h->o.timers, &app->give);
-    for (uint32_t i = 0; i < app->nodes_count; i++)
-        node_fini(&app->nodes[i]);
+    app_members_fini(app);
     for (struct guest_host *host = app->hosts, *next; host; host = next) {
         next = host->next;
         host_free(host);
     }
     for (uint32_t i = 0; i < PUBSUBS_MAX; i++)
         free(app->pubsub[i]);
-    free(app->nodes);
-    node_set_free(app->members);
 }
 
 static const struct process_ops own_ops = {.kind = "hosted", .exit = process_stay};
@@ -304,7 +305,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
     buf_init(&h->text, 0);
     buf_init(&h->frame, 0);
     h->ops = (struct guest_ops){h,           find,       guest_connect, guest_forget, guest_begin, guest_message,
-                                guest_bytes, guest_show, guest_end,     guest_listens};
+                                guest_bytes, guest_show, guest_end,     guest_listens, may_be_ours};
     h->apps = calloc(o->applications_count, sizeof(*h->apps));
     h->pid = process_start(o->processes, &own_ops, h);
     int rc = h->apps && h->pid != HANDLE_NONE ? BG_OK : BG_ENOMEM;

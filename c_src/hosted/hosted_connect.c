@@ -506,8 +506,8 @@ static const struct app_node *any_node(const struct guest_host *host)
 {
     const struct app *app = host->app;
     for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (node_socket(&app->nodes[i], host))
-            return &app->nodes[i];
+        if (node_socket(app->nodes[i], host))
+            return app->nodes[i];
     return NULL;
 }
 
@@ -533,8 +533,10 @@ static unsigned take_request(struct guest *g, const struct http_head *h, const s
     const struct app_node *n = any_node(g->host);
     struct slice session = SLICE_NONE, auth, handler[3];
     struct buf token;
-    if (!n)
+    if (!n) {
+        app_hasten(g->host->app);
         return 503;
+    }
     const struct node_socket *s = node_socket(n, g->host);
     c->polls = is_polled(h);
     const struct slice options = buf_slice(&options_for(s, c->polls)->all);

@@ -6,6 +6,7 @@
  *   hosted_channel.c  messages in both directions, and how channels end
  *   hosted_serializer.c  the same for clients whose messages only the application can read
  *   hosted_request.c  a client's HTTP request as terms
+ *   hosted_members.c  which nodes an application has
  *   hosted_node.c     the nodes: which are ready, who may ask them when
  *   hosted_transport.c  a client's process on the application's node, where that is wanted
  *   hosted_learn.c    what a node tells of its application
@@ -56,8 +57,12 @@ struct app {
     struct hosted *h;
     const struct application_settings *set;
     struct node_set *members;
-    struct app_node *nodes; /* one for each member, in the same order */
+    struct node_set *asked;  /* of the members those that are named in full or serve it: for an Origin function (N-047) */
+    struct app_node **nodes; /* one for each member, in the same order; then former members that are still in use */
     uint32_t nodes_count;
+    struct timer sweep;  /* frees former members */
+    struct timer hasten; /* see app_hasten() */
+    bool learnt;         /* a node has told its paths */
     struct guest_host *hosts;
     char *pubsub[PUBSUBS_MAX]; /* those that we have joined, as in MyApp.PubSub: more than one only after a deploy */
     struct list turns;         /* who waits for any node */
@@ -72,6 +77,20 @@ struct guest_host *host_need(struct app *app, struct slice path);
 void app_hear(struct app *app, struct slice name);
 /* Takes over what a node has told: the options of the socket, and of its endpoint check_origin and url. */
 void host_configure(struct guest_host *host, struct slice options, struct slice check_origin, struct slice url);
+
+/* ---- hosted_members.c ---- */
+
+/* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */
+int app_members_init(struct app *app, struct err *e);
+void app_members_fini(struct app *app);
+/* Whether one of its nodes takes clients. */
+bool app_is_available(const struct app *app);
+/* Looks for its nodes that are away without the usual pauses, while clients wait or a node drains. */
+void app_hasten(struct app *app);
+/* Whether only a pattern makes it a member (N-046). */
+bool node_by_pattern(const struct app_node *n);
+/* Enters a member into app->asked. */
+void node_may_be_asked(const struct app_node *n);
 
 /* ---- hosted_learn.c ---- */
 
@@ -169,6 +188,10 @@ struct app_node {
     struct timer probe;
     handle_t probing;
     uint64_t closed_until_us; /* it was stopping: the probe is not believed before */
+    uint64_t up_us;           /* when its link came up */
+    bool member;              /* false: the application's list no longer has it */
+    bool stopping;            /* it has said so on this link (N-049) */
+    bool bystander;           /* it fits a pattern, but has not shown that it serves clients (N-046) */
     struct log_repeat trouble;
 };
 
@@ -198,6 +221,10 @@ struct slice node_watched(const struct app_node *n, uint8_t *room);
 void node_closes(struct app_node *n, const char *why);
 /* Looks now whether it takes joins: something there has failed. */
 void node_look(struct app_node *n);
+/* Whether new clients may go there. */
+bool node_takes_clients(const struct app_node *n);
+/* Gives out the turns that are free, in the next turn of the loop. */
+void app_give_soon(struct app *app);
 /* app->tell_lost, app->give. */
 void app_tell_lost(struct timer *t);
 void app_give_turns(struct timer *t);

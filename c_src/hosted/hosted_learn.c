@@ -126,8 +126,10 @@ static const char *take_endpoint(struct learning *l, struct slice value)
     l->name_at += 1 + name.len;
     if (!term_is_atom(value, "true"))
         return NULL;
-    if (l->learnt->endpoint)
+    if (l->learnt->endpoint) {
+        l->node->bystander = false; /* the operator has to know */
         return "it has several endpoints: name one in applications[].endpoint";
+    }
     l->learnt->endpoint = slice_dup(name);
     return l->learnt->endpoint ? NULL : "no memory";
 }
@@ -422,6 +424,58 @@ static const char *take_pubsub(struct learning *l, struct slice value)
     return NULL;
 }
 
+/* ---- whether a node that only fits a pattern serves clients (N-046) ---- */
+
+/* The broadcasts of a worker are heard all the same. */
+static bool ask_worker_pubsub(struct learning *l, struct buf **out)
+{
+    return l->node->bystander && ask_pubsub(l, out);
+}
+
+static bool ask_flame(struct learning *l, struct buf **out)
+{
+    static const struct slice name = SLICE_LIT("k\0\14FLAME_PARENT"); /* STRING_EXT */
+    if (!l->node->bystander || l->item > 0)
+        return false;
+    *out = node_call(l->node, "os", "getenv", 1);
+    if (*out)
+        term_put_raw(*out, name);
+    return true;
+}
+
+/* N-013. */
+static const char *take_flame(struct learning *l, struct slice value)
+{
+    (void)l;
+    return value.len && !term_is_atom(value, "false") ? "it is a FLAME runner" : NULL;
+}
+
+/* N-029: the endpoint's otp_app, then Phoenix.Endpoint.server?/2. */
+static bool ask_server(struct learning *l, struct buf **out)
+{
+    if (!l->node->bystander)
+        return false;
+    if (l->item == 0)
+        return ask_config(l, "otp_app", out);
+    *out = node_call(l->node, "Elixir.Phoenix.Endpoint", "server?", 2);
+    if (*out) {
+        term_put_raw(*out, buf_slice(&l->kept));
+        term_put_atom(*out, l->learnt->endpoint);
+    }
+    return true;
+}
+
+static const char *take_server(struct learning *l, struct slice value)
+{
+    if (l->item == 0) {
+        buf_add_slice(&l->kept, value);
+        return l->kept.len ? NULL : "its endpoint does not run";
+    }
+    buf_fini(&l->kept);
+    l->node->bystander = term_is_atom(value, "false");
+    return l->node->bystander ? "its endpoint has server: false" : NULL;
+}
+
 /* ---- what the configuration wants ---- */
 
 static bool ask_transport(struct learning *l, struct buf **out)
@@ -577,6 +631,9 @@ static const struct {
     {ask_names, take_names},
     {ask_endpoint, take_endpoint},
     {ask_sockets, take_sockets},
+    {ask_worker_pubsub, take_pubsub},
+    {ask_flame, take_flame},
+    {ask_server, take_server},
     {ask_module, take_module},
     {ask_options, take_options},
     {ask_start, take_start},
@@ -664,6 +721,7 @@ void learn_begin(struct app_node *n)
         return; /* the next look at the node tries again */
     }
     l->node = n;
+    n->bystander = node_by_pattern(n);
     n->learning = l;
     buf_init(&l->names, NAMES_MAX);
     buf_init(&l->check_origin, OPTIONS_MAX);

@@ -18,6 +18,7 @@ enum {
     PROBE_TIMEOUT_MS = 5000,
     CLOSED_US = 5000000, /* after it has refused a join */
     BUSY_MAX = 128,      /* connects and joins that it works on at a time (H-093) */
+    STARTING_US = 60000000, /* after that a bystander is asked once a round (N-046) */
     TELL_LOST_US = 10000
 };
 
@@ -60,10 +61,16 @@ static void run_turn(struct app_node *n, struct turn *t)
     t->run(t);
 }
 
+bool node_takes_clients(const struct app_node *n)
+{
+    return n->member && n->state == NODE_READY;
+}
+
 static uint64_t load_of(void *host, uint32_t index)
 {
-    const struct app_node *n = &((const struct guest_host *)host)->app->nodes[index];
-    bool usable = n->state == NODE_READY && n->busy < BUSY_MAX && node_socket(n, host);
+    const struct app *app = ((const struct guest_host *)host)->app;
+    const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL; /* memory was out */
+    bool usable = n && node_takes_clients(n) && n->busy < BUSY_MAX && node_socket(n, host);
     return usable ? n->guests_count + n->busy : NODE_UNUSABLE;
 }
 
@@ -71,7 +78,7 @@ static uint64_t load_of(void *host, uint32_t index)
 static struct app_node *choose(const struct app *app, const struct guest_host *host)
 {
     struct node_search search = {0};
-    return node_set_choose(app->members, &search, load_of, (void *)(uintptr_t)host) ? &app->nodes[search.passed] : NULL;
+    return node_set_choose(app->members, &search, load_of, (void *)(uintptr_t)host) ? app->nodes[search.passed] : NULL;
 }
 
 /* One that takes this connect now. */
@@ -84,7 +91,7 @@ static struct app_node *admit(struct app *app, const struct turn *t)
 static bool has_room(const struct app *app)
 {
     for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (app->nodes[i].state == NODE_READY && app->nodes[i].busy < BUSY_MAX)
+        if (node_takes_clients(app->nodes[i]) && app->nodes[i]->busy < BUSY_MAX)
             return true;
     return false;
 }
@@ -105,7 +112,7 @@ void app_give_turns(struct timer *timer)
     struct list passed;
     list_init(&passed);
     for (uint32_t i = 0; i < app->nodes_count; i++)
-        give_node(&app->nodes[i]);
+        give_node(app->nodes[i]);
     while (!list_empty(&app->turns) && has_room(app)) {
         struct turn *t = container_of(app->turns.next, struct turn, link);
         struct app_node *n = admit(app, t);
@@ -120,7 +127,7 @@ void app_give_turns(struct timer *timer)
         list_append(&app->turns, link);
 }
 
-static void give_soon(struct app *app)
+void app_give_soon(struct app *app)
 {
     if (!timer_armed(&app->give))
         timer_arm_in(app->h->o.timers, &app->give, 0);
@@ -149,7 +156,9 @@ void turn_connect(struct turn *t, const struct guest *g, void (*run)(struct turn
     }
     list_append(&app->turns, &t->link);
     if (has_room(app)) /* those before may all have their share */
-        give_soon(app);
+        app_give_soon(app);
+    else if (!app_is_available(app))
+        app_hasten(app);
 }
 
 void turn_end(struct turn *t)
@@ -164,7 +173,7 @@ void turn_end(struct turn *t)
     if (t->host)
         lasting_give(&n->connects, t->client, 1);
     if (!list_empty(&n->turns) || !list_empty(&n->app->turns))
-        give_soon(n->app);
+        app_give_soon(n->app);
 }
 
 /* ---- clients whose node has gone ---- */
@@ -202,8 +211,8 @@ static void lose_guests(struct app_node *n)
 static void tell_trouble(struct app_node *n, const char *why)
 {
     if (log_repeat_pass(&n->trouble, why))
-        log_warning("hosted", "a node of an application takes no new clients", "node=%s reason=\"%s\"", n->at.name,
-                    why);
+        log_write(n->bystander ? LOG_INFO : LOG_WARNING, "hosted", "a node of an application takes no new clients",
+                  "node=%s reason=\"%s\"", n->at.name, why);
 }
 
 /* One line for whoever wants to know what is served, and where. */
@@ -230,7 +239,7 @@ static void enter(struct app_node *n, enum node_state state)
     }
     if (state == NODE_SILENT)
         lose_guests(n);
-    give_soon(n->app);
+    app_give_soon(n->app);
 }
 
 static void look_in(struct app_node *n, uint32_t ms)
@@ -250,10 +259,10 @@ static void on_probed(void *owner, uint64_t tag, enum call_outcome outcome, stru
     if (outcome == CALL_TIMEOUT) {
         tell_trouble(n, "it does not answer");
         enter(n, NODE_SILENT);
-    } else if (open && n->app->h->o.timers->now_us >= n->closed_until_us) {
+    } else if (open && !n->stopping && n->app->h->o.timers->now_us >= n->closed_until_us) {
         enter(n, NODE_READY);
-    } else if (!open) {
-        tell_trouble(n, "its endpoint does not run");
+    } else if (!open || n->stopping) {
+        tell_trouble(n, n->stopping ? "it is stopping" : "its endpoint does not run");
         enter(n, NODE_CLOSED);
     }
     look_in(n, n->state == NODE_READY ? PROBE_MS : LOOK_MS);
@@ -295,6 +304,7 @@ void node_look(struct app_node *n)
 void node_closes(struct app_node *n, const char *why)
 {
     n->closed_until_us = n->app->h->o.timers->now_us + CLOSED_US;
+    app_hasten(n->app);
     if (n->state != NODE_READY)
         return;
     tell_trouble(n, why);
@@ -305,10 +315,14 @@ void node_closes(struct app_node *n, const char *why)
 void node_learnt(struct app_node *n, struct learnt *l, const char *why)
 {
     if (why) {
+        const struct hosted_options *o = &n->app->h->o;
+        bool idle = n->bystander && o->timers->now_us - n->up_us >= STARTING_US && o->round_ms > LOOK_MS;
         tell_trouble(n, why);
-        look_in(n, LOOK_MS);
+        look_in(n, idle ? o->round_ms : LOOK_MS);
         return;
     }
+    n->app->learnt = true;
+    node_may_be_asked(n);
     learnt_free(n->learnt);
     n->learnt = l;
     look_in(n, 0);
@@ -356,6 +370,8 @@ void node_link_up(struct app_node *n, struct dist_link *l)
     n->pid = process_start(n->app->h->o.processes, &node_ops, n);
     n->link = dist_link_handle(l);
     n->closed_until_us = 0;
+    n->up_us = n->app->h->o.timers->now_us;
+    n->stopping = false;
     look_in(n, 0);
 }
 
@@ -374,6 +390,7 @@ void node_link_down(struct app_node *n)
     look_in(n, 1);
     lose_guests(n);
     enter(n, NODE_AWAY);
+    app_hasten(n->app);
 }
 
 void node_init(struct app_node *n, struct app *app)
@@ -390,6 +407,8 @@ void node_fini(struct app_node *n)
     process_end_atom(n->app->h->o.processes, n->pid, "shutdown");
     buf_fini(&n->watch);
     learn_stop(n);
+    if (n->probing != HANDLE_NONE)
+        n->app->h->o.call.cancel(n->app->h->o.call.ctx, n->probing);
     learnt_free(n->learnt);
     learnt_free(n->forgotten);
     lasting_fini(&n->connects);

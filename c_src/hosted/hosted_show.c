@@ -17,7 +17,7 @@ static struct app_node *node_at(const struct hosted *h, size_t at)
 {
     for (uint32_t i = 0; i < h->o.applications_count; i++) {
         if (at < h->apps[i].nodes_count)
-            return &h->apps[i].nodes[at];
+            return h->apps[i].nodes[at];
         at -= h->apps[i].nodes_count;
     }
     return NULL;
@@ -33,7 +33,7 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
     buf_reset(&h->text);
     node_put_paths(n, &h->text);
     *to = (struct hosted_node){.name = slice_str(n->at.name),
-                               .state = states[n->state],
+                               .state = n->member ? states[n->state] : "removed",
                                .endpoint = n->learnt ? slice_str(n->learnt->endpoint) : SLICE_NONE,
                                .paths = buf_slice(&h->text),
                                .clients = n->guests_count,

@@ -1,8 +1,8 @@
 /*
- * applications.c: the Phoenix applications of the configuration: their nodes are connected for as long as the gateway
- * runs, and their clients are served by hosted/.
+ * applications.c: the Phoenix applications of the configuration: the gateway stays connected to their
+ * nodes, and their clients are served by hosted/.
  */
-#include "server_state.h"
+#include "reload.h"
 
 int server_start_applications(struct server *s, struct err *e)
 {
@@ -19,9 +19,16 @@ int server_start_applications(struct server *s, struct err *e)
         .pubsub = s->pubsub,
         .applications = c->applications,
         .applications_count = c->applications_count,
+        .round_ms = c->discovery.interval_ms,
     };
     if (!c->applications_count)
         return BG_OK;
     s->hosted = hosted_new(&o, e);
     return s->hosted ? BG_OK : BG_ENOMEM;
+}
+
+void applications_reload(struct server *s, const struct server_config *before, const struct server_config *now)
+{
+    (void)before;
+    hosted_reload(s->hosted, now->applications, now->applications_count, now->discovery.interval_ms);
 }

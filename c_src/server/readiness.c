@@ -83,6 +83,7 @@ static void on_status(struct timer *t)
         memcpy(s->status, text, sizeof(text));
     missing[0] = '\0';
     s->metrics.value[METRIC_SERVICES_MISSING] = facts_missing_services(&s->facts, missing, sizeof(missing));
+    server_count_nodes(s);
     if (timer_arm_in(&s->timers, t, STATUS_US) != BG_OK)
         log_error("server", "no memory for a timer: systemd is told no more", "");
 }

@@ -44,9 +44,10 @@ static const struct reload_part parts[] = {
     {NULL, access_reload_prepare, access_reload_apply, access_reload_drop}, /* the token may stand in a file */
     {NULL, certificates_prepare, certificates_apply, certificates_drop},
     {"rate_limiter.", NULL, limiter_reload, NULL},
-    {NULL, NULL, server_reload_discovery, NULL}, /* any list may have gained a pattern */
+    {NULL, NULL, applications_reload, NULL},
     {"services", NULL, services_reload, NULL},
     {NULL, NULL, sockets_reload, NULL}, /* keys stand in files */
+    {NULL, NULL, server_reload_discovery, NULL}, /* any list may have gained a pattern */
     {NULL, NULL, limits_reload, NULL}, /* of several sections */
 };
 

@@ -39,4 +39,7 @@ void limits_reload(struct server *s, const struct server_config *before, const s
 /* services.c */
 void services_reload(struct server *s, const struct server_config *before, const struct server_config *now);
 
+/* applications.c: the lists of nodes. */
+void applications_reload(struct server *s, const struct server_config *before, const struct server_config *now);
+
 #endif

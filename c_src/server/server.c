@@ -72,11 +72,13 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
     (void)reason;
     observer_link_down(s->observer, l);
     hosted_link_down(s->hosted);
+    hosted_node_down(s->hosted, dist_link_node(l));
     node_registry_notify(&s->nodes, dist_link_node(l), false, l); /* before the process table hears of it */
     dist_dispatch_link_down(s->dispatch, l);
     telemetry_link_down(s->telemetry_handlers, dist_link_handle(l));
     if (s->gateway)
         gateway_node_down(s->gateway, dist_link_node(l));
+    server_node_leaves(s, dist_link_node(l));
 }
 
 /* ---- starting ------------------------------------------------------------------------------------------ */
@@ -177,6 +179,7 @@ static int start_receiver(struct server *s, struct err *e)
         .db = s->db,
         .failed = s->failed,
         .puller = s->puller,
+        .call = remote_calls_ops(s->calls, call_way(s)),
         .metrics = &s->metrics,
         .rules = &s->access.rules,
         .token = slice_optional(p->token),
@@ -554,7 +557,7 @@ static int (*const parts[])(struct server *s, struct err *e) = {
     start_processes, start_configs,      start_edge,          server_start_limiter,
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
-    server_start_snapshot, server_start_status, start_functions,
+    server_start_snapshot, server_start_deploys, server_start_status, start_functions,
 };
 
 static int start(struct server *s, const char *cookie, struct err *e)
@@ -738,6 +741,7 @@ void server_free(struct server *s)
     timer_disarm(&s->timers, &s->drain_timer);
     timer_disarm(&s->timers, &s->leave_timer);
     timer_disarm(&s->timers, &s->status_timer);
+    timer_disarm(&s->timers, &s->deploy_timer);
     s->ending = true;
     if (s->gateway)
         (void)gateway_lines_end(s->gateway); /* They hold askers of the edge. */

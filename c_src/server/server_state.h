@@ -84,6 +84,8 @@ struct server {
     struct config_puller *puller;
     struct function_checks *checks;
     struct config_receiver *receiver;
+    struct timer deploy_timer;  /* while functions are being replaced */
+    struct asked_function *asked; /* the connect, join and Origin functions */
     struct snapshot *snapshot; /* NULL: what is pushed is not written */
     struct edge *edge;
     struct probes probes;
@@ -177,6 +179,13 @@ int server_start_applications(struct server *s, struct err *e) MUST_CHECK;
 
 /* services.c: the services of the configuration. 0, or a negative code with the text for the operator. */
 int server_add_services(struct server *s, struct err *e);
+
+/* deploys.c: has the nodes watched for the beginning of their stop. */
+int server_start_deploys(struct server *s, struct err *e);
+/* The node has begun to stop, or its link has gone. */
+void server_node_leaves(struct server *s, struct slice node);
+/* Sets the gauges of missing nodes, and drops the metrics of nodes that are forgotten (N-051, N-054). */
+void server_count_nodes(struct server *s);
 
 /* snapshot_file.c: pushed functions over a restart. A file that cannot be used is no error. BG_ENOMEM. */
 int server_start_snapshot(struct server *s, struct err *e);

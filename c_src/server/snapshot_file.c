@@ -207,16 +207,14 @@ void server_pushes_changed(void *server)
 
 struct restored {
     struct server *s;
-    unsigned taken, refused;
+    unsigned refused;
 };
 
 /* Each by itself: one that the configuration does not allow any more keeps no other out. */
 static void restore(void *ctx, struct slice nodes, struct slice term)
 {
     struct restored *r = ctx;
-    if (config_receiver_restore(r->s->receiver, term, nodes))
-        r->taken++;
-    else
+    if (!config_receiver_restore(r->s->receiver, term, nodes))
         r->refused++;
 }
 
@@ -233,9 +231,13 @@ static void read_snapshot(struct snapshot *n)
     if (rc != BG_OK && rc != BG_EGONE)
         log_error("config", "pushed functions not read", "file=%s reason=\"%s\" hint=\"services must push again\"",
                   log_text(slice_str(n->path)), e.text);
-    if (r.taken || r.refused)
+    struct config_receiver_status status;
+    uint32_t services = 0; /* a service has a record for each node that has pushed it */
+    for (size_t pos = 0; config_receiver_next(n->s->receiver, &pos, &status);)
+        services++;
+    if (services || r.refused)
         log_info("config", "pushed functions read", "file=%s services=%u refused=%u", log_text(slice_str(n->path)),
-                 r.taken, r.refused);
+                 services, r.refused);
 }
 
 /* ---- life ---------------------------------------------------------------------------------------------- */

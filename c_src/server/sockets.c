@@ -1,11 +1,12 @@
 /*
  * sockets.c: what the configuration says about sockets, in the form in which the edge wants it: one array each of
  * sockets, channels and ways to tell who a client is. Built once at start; texts stay the configuration's, which
- * outlives the server. Only keys change later, by their watches.
+ * outlives the server. Only keys and lists of nodes change later.
  */
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "cluster/discovery/function_nodes.h"
 #include "codec/term.h"
 #include "config/auth_setup.h"
 #include "key_watch.h"
@@ -13,10 +14,24 @@
 
 /* ---- functions that are asked -------------------------------------------------------------------------- */
 
+struct asked_function {
+    struct asked_function *next;
+    struct function_nodes at;
+};
+
 static int ask_at(struct server *s, char *const *nodes, uint32_t count, struct remote_function *fn, struct err *e)
 {
-    fn->nodes = node_set_of(&s->nodes, "sockets", nodes, count, e);
-    if (!fn->nodes)
+    struct asked_function *f = calloc(1, sizeof(*f));
+    if (f) {
+        *f = (struct asked_function){s->asked, {.call = remote_calls_ops(s->calls, CALL_REX), .timers = &s->timers,
+                                                .module = slice_str(fn->module), .function = slice_str(fn->function)}};
+        s->asked = f;
+    }
+    if (!f || function_nodes_init(&f->at, SLICE_LIT("sockets")) != BG_OK ||
+        function_nodes_replace(&f->at, nodes, count) != BG_OK)
+        return err_set(e, BG_ENOMEM, 0, "sockets: no memory for the nodes");
+    fn->nodes = f->at.nodes;
+    if (node_set_start(f->at.listed, &s->nodes, e) != BG_OK)
         return BG_EINVAL;
     if (mfa_rules_allow(&s->access.rules, slice_str(fn->module), slice_str(fn->function)))
         return BG_OK;
@@ -214,8 +229,13 @@ int server_make_sockets(struct server *s, struct err *e)
     return rc;
 }
 
+/* All links have ended by now, so no node is being asked whether it has a function. */
 void server_free_sockets(struct server *s)
 {
+    for (struct asked_function *f; (f = s->asked) != NULL; free(f)) {
+        s->asked = f->next;
+        function_nodes_fini(&f->at);
+    }
     for (uint32_t i = 0; s->key_watches && i < s->auth_count; i++)
         key_watch_free(s->key_watches[i]);
     free(s->key_watches);
@@ -226,10 +246,40 @@ void server_free_sockets(struct server *s)
     free(s->refusals);
 }
 
+/* ---- reload -------------------------------------------------------------------------------------------- */
+
+/* The nodes of another function are not taken: that change needs a restart. */
+static void reload_nodes(struct server *s, const struct remote_function *fn, const char *module, const char *function,
+                         char *const *nodes, uint32_t count)
+{
+    if (!fn->nodes || !module || !function || strcmp(fn->module, module) != 0 || strcmp(fn->function, function) != 0)
+        return;
+    for (struct asked_function *f = s->asked; f; f = f->next)
+        if (f->at.nodes == fn->nodes && function_nodes_replace(&f->at, nodes, count) != BG_OK)
+            log_error("server", "no memory for the nodes of a function", "module=%s function=%s", module, function);
+}
+
+static void reload_socket(struct server *s, const struct socket_config *to, const struct socket_settings *from)
+{
+    reload_nodes(s, &to->origin_function, from->origin_module, from->origin_function, from->origin_nodes,
+                 from->origin_nodes_count);
+    for (uint32_t i = 0; i < to->auth_count && i < from->auth_count; i++) {
+        const struct auth_settings *a = &from->auth[i];
+        reload_nodes(s, &to->auth[i].remote, a->module, a->function, a->nodes, a->nodes_count);
+    }
+    for (uint32_t i = 0; i < to->channels_count && i < from->channels_count; i++) {
+        const struct channel_settings *ch = &from->channels[i];
+        if (strcmp(to->channels[i].topic, ch->topic) == 0)
+            reload_nodes(s, &to->channels[i].join, ch->join_module, ch->join_function, ch->join_nodes, ch->join_nodes_count);
+    }
+}
+
 void sockets_reload(struct server *s, const struct server_config *before, const struct server_config *now)
 {
     (void)before;
-    (void)now;
+    for (uint32_t i = 0; i < s->config->sockets_count && i < now->sockets_count; i++)
+        if (strcmp(s->sockets[i].path, now->sockets[i].path) == 0)
+            reload_socket(s, &s->sockets[i], &now->sockets[i]);
     edge_forget_known(s->edge);
     for (uint32_t i = 0; i < s->auth_count; i++)
         if (s->key_watches[i])

@@ -26,7 +26,8 @@ typedef void call_done_fn(void *owner, uint64_t tag, enum call_outcome outcome, 
 
 struct call_ops {
     void *ctx;
-    /* Whether it is connected. To ask, like begin(), is to name it: a node that is not connected is looked for. */
+    /* Whether it is connected and not stopping. A stopping node can still be called, as the last choice (N-049). To ask, like
+     * begin(), is to name it: a node that is not connected is looked for. */
     bool (*node_up)(void *ctx, struct slice node);
     /* Opens a call of module:function on node, writing straight into the link's output: the caller appends exactly
      * nargs argument terms to the returned buffer, then commits or aborts before it does anything else.

@@ -146,6 +146,8 @@
     X(EPMD_REGISTRATIONS, "epmd_registrations_total", "times the node name was registered")             \
     X(PULL_ROUNDS, "pull_rounds_total", "pulls of one service begun")                                   \
     X(SERVICES_MISSING, "services_missing", "services of the configuration that were never loaded") \
+    X(APPLICATIONS_UNAVAILABLE, "applications_unavailable", "applications without a node that takes clients") \
+    X(PATTERNS_UNMATCHED, "node_patterns_unmatched", "patterns in lists of nodes that no connected node matches") \
     X(PULL_FAILURES, "pull_failures_total", "pulls of one service that failed")                         \
     X(PUSHES, "pushes_total", "pushes of a service's functions accepted")                               \
     X(PUSHES_SKIPPED, "pushes_skipped_total", "pushes of a version that is here already")               \

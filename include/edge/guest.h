@@ -42,6 +42,8 @@ struct guest_ops {
     void (*end)(struct guest *g);
     /* Whether its application uses the PubSub of that name. For an application without one the answer is `otherwise`. */
     bool (*listens)(const struct guest *g, struct slice pubsub, bool otherwise);
+    /* Whether a path that find() does not know may still be a host's, because an application has not told its paths yet. */
+    bool (*may_be_ours)(void *ctx);
 };
 
 /* ---- for the edge: who waits for an answer ---- */

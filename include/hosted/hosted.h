@@ -25,6 +25,7 @@ struct hosted_options {
     struct pubsub *pubsub; /* to hear of "disconnect" */
     const struct application_settings *applications;
     uint32_t applications_count;
+    uint32_t round_ms; /* discovery.interval_ms: how often a matching node that serves no clients is asked again */
 };
 
 /* The options are copied, what they point to is borrowed. NULL: e says why. */
@@ -33,6 +34,14 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e) MUST_CH
 void hosted_free(struct hosted *h);
 /* Some link has gone. The processes that were linked to its node are told in the next turns of the loop. */
 void hosted_link_down(struct hosted *h);
+/* The same for that node, before the process table hears of it. The node sets tell only of their members. */
+void hosted_node_down(struct hosted *h, struct slice node);
+/* The node has begun to stop: it gets no new client on this link (N-049). */
+void hosted_node_stops(struct hosted *h, struct slice node);
+/* Takes the lists of nodes from a reloaded file, unless it has another number of applications (N-053). */
+void hosted_reload(struct hosted *h, const struct application_settings *now, uint32_t count, uint32_t round_ms);
+/* Returns how many applications have no node that takes clients. */
+uint32_t hosted_unavailable(const struct hosted *h);
 
 /* For people. Texts are valid until the next call of any of these. */
 

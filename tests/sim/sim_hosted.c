@@ -272,7 +272,7 @@ static void check_empty(struct hosting *w)
     sim_rule(w->s, w->hosted->guests.count + w->hosted->channels.count == 0, "%u clients and %u channels are left",
              w->hosted->guests.count, w->hosted->channels.count);
     for (uint32_t i = 0; i < HOSTING; i++) {
-        const struct app_node *n = &w->hosted->apps[0].nodes[i];
+        const struct app_node *n = w->hosted->apps[0].nodes[i];
         sim_rule(w->s, n->guests_count + n->busy + n->connects.used == 0, "%s has %u clients, %u turns and %zu connects",
                  n->at.name, n->guests_count, n->busy, n->connects.used);
     }

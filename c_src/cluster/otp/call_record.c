@@ -23,8 +23,9 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
     return callee;
 }
 
-static void callee_free(struct callee *callee)
+static void callee_free(struct remote_calls *rc, struct callee *callee)
 {
+    timer_disarm(rc->timers, &callee->status_timer);
     free(callee->user);
     free(callee);
 }
@@ -76,7 +77,10 @@ struct call *call_new(struct remote_calls *rc, struct callee *callee, bool spawn
 void call_drop(struct remote_calls *rc, struct call *call)
 {
     timer_disarm(rc->timers, &call->timeout.timer);
-    call->callee->in_flight -= list_linked(&call->by_link);
+    if (list_linked(&call->by_link)) {
+        call->callee->in_flight -= !call->uncounted;
+        rc->uncounted -= call->uncounted;
+    }
     list_remove(&call->by_link);
     slots_remove(&rc->slots, call->self);
     pool_give(rc, call);
@@ -175,9 +179,9 @@ void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome o
         note_absent(rc, call->callee, call->function);
         outcome = call->question ? CALL_ABSENT : outcome;
     }
-    call_drop(rc, call);
-    if (counters[outcome] >= 0)
+    if (counters[outcome] >= 0 && !call->uncounted)
         metric_inc(rc->metrics, (enum metric)counters[outcome]);
+    call_drop(rc, call);
     fn(owner, tag, outcome, value);
 }
 
@@ -278,7 +282,7 @@ void remote_call_on_link_down(struct remote_calls *rc, struct dist_link *l)
         call_finish(rc, call, dist_link_keeps(l, call->at) ? CALL_BUSY : CALL_NODEDOWN, SLICE_NONE);
     }
     peer_take(&rc->callees, dist_link_handle(l));
-    callee_free(callee);
+    callee_free(rc, callee);
 }
 
 void calls_fini(struct remote_calls *rc)
@@ -289,7 +293,7 @@ void calls_fini(struct remote_calls *rc)
         timer_disarm(rc->timers, &call->timeout.timer);
     struct callee *callee;
     for (pos = 0; (callee = peer_next(&rc->callees, &pos));)
-        callee_free(callee);
+        callee_free(rc, callee);
     while (rc->chunks) {
         struct pool_chunk *chunk = rc->chunks;
         rc->chunks = chunk->next;

@@ -231,6 +231,8 @@ static struct callee *callee_at(struct remote_calls *rc, struct slice node, stru
         look_for(rc, node, why);
     if (!callee)
         return NULL;
+    if (!callee->calls_of && rc->stops && !urgent)
+        call_status_watch(rc, callee);
     *key = urgent ? 0 : callee_function_key(rc, callee, module, function);
     if (!callee_lacks(rc, callee, *key))
         return callee;
@@ -334,8 +336,9 @@ handle_t remote_call_commit(struct remote_calls *rc, uint64_t timeout_us, call_d
     call->owner = owner;
     call->tag = tag;
     list_append(&call->callee->calls, &call->by_link);
-    call->callee->in_flight++;
-    metric_inc(rc->metrics, METRIC_CALLS);
+    call->callee->in_flight += !call->uncounted;
+    rc->uncounted += call->uncounted;
+    metric_add(rc->metrics, METRIC_CALLS, !call->uncounted);
     return call->self;
 }
 
@@ -435,7 +438,7 @@ void remote_call_on_link_up(struct remote_calls *rc, struct dist_link *l)
 
 uint32_t remote_calls_in_flight(const struct remote_calls *rc)
 {
-    return rc->slots.count;
+    return rc->slots.count - rc->uncounted;
 }
 
 /* ---- for the rules ---- */
@@ -453,10 +456,13 @@ static uint32_t op_nodes(void *ctx, struct buf *out)
 static bool op_node_up(void *ctx, struct slice node)
 {
     struct way_ctx *w = ctx;
-    bool up = cluster_link(w->calls->cluster, node) != NULL;
-    if (!up)
+    const struct dist_link *l = cluster_link(w->calls->cluster, node);
+    if (!l) {
         (void)cluster_want(w->calls->cluster, node, false);
-    return up;
+        return false;
+    }
+    const struct callee *callee = peer_get(&w->calls->callees, dist_link_handle(l));
+    return !callee || !callee->stopping;
 }
 
 static struct buf *op_begin(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,

@@ -2,6 +2,7 @@
  * remote_call_internal.h: calls of functions on other nodes, as the files that make them see them. Each calls only
  * those below it:
  *   remote_call.c  sending them
+ *   call_status.c  whether a node is stopping
  *   call_program.c what erl_eval runs around some of them
  *   call_answer.c  what comes back
  *   call_record.c  a call in flight, and the node that it goes to
@@ -46,6 +47,7 @@ struct call {
     bool left_to_run;       /* its worker is never killed, and so need not be known */
     bool evaluated;         /* sent inside the expressions of call_program.c */
     bool sends_result;      /* its worker answers with a message, as rex does, unless the function fails */
+    bool uncounted;         /* a question of call_status.c: metrics and counts of calls leave it out */
 };
 
 _Static_assert(sizeof(struct call) <= 168, "one for each request in flight: 100,000 take 17 MB, which the pool keeps");
@@ -78,6 +80,9 @@ struct callee {
     char *user; /* pid term of the node's user process, the group leader of what we run there */
     size_t user_len;
     bool down;
+    bool stopping;                 /* it has said so (N-049) */
+    struct remote_calls *calls_of; /* NULL: nobody watches its status */
+    struct timer status_timer;
 };
 
 struct way_ctx {
@@ -95,6 +100,9 @@ struct remote_calls {
     struct pool_chunk *chunks;
     struct peer_table callees;
     struct way_ctx ways[CALL_WAYS];
+    node_stops_fn *stops; /* NULL: no node is asked for its status */
+    void *stops_ctx;
+    uint32_t uncounted; /* such calls in flight */
     bool spawn_wanted; /* somebody has asked for a SPAWN_REQUEST: ask each new link for its user process at once */
 
     struct buf pid;       /* our pid */
@@ -113,6 +121,11 @@ struct remote_calls {
     struct buf *open_buf;
     uint32_t open_nargs;
 };
+
+/* ---- call_status.c ---- */
+
+/* Asks the node for its status from now on. */
+void call_status_watch(struct remote_calls *rc, struct callee *callee);
 
 /* ---- call_program.c ---- */
 

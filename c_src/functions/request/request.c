@@ -25,6 +25,7 @@
 #include "request_limit.h"
 #include "request_link.h"
 #include "request_native.h"
+#include "request_nodes.h"
 #include "request_order.h"
 #include "request_report.h"
 #include "request_result.h"
@@ -157,6 +158,11 @@ struct node_selector *gateway_node_selector(const struct gateway *gw)
     return gw->selector;
 }
 
+void gateway_keep_nodes(struct gateway *gw, bool (*keep)(void *ctx, struct slice node), void *ctx)
+{
+    function_times_keep_nodes(gw->times, keep, ctx);
+}
+
 const struct function_times *gateway_times(const struct gateway *gw)
 {
     return gw->times;
@@ -219,6 +225,8 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     enum config_lookup found = named ? config_db_find(gw->o.db, service, type, version, &fc) : CONFIG_NOT_FOUND;
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
+    if (found == CONFIG_FOUND && gw->replacing && nodes_being_replaced(gw, fc) && link_wait(r))
+        return STEP_AGAIN;
     if (found == CONFIG_FOUND)
         r->fc = fun_config_ref(fc);
     if (gw->traces_on && r->fc)

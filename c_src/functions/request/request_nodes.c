@@ -1,7 +1,8 @@
 /*
  * request_nodes.c: functions whose nodes are not a list but a question, {M, F, A} (E-160). The library evaluates it on
  * the gateway for each request; here it is asked by rpc, first on the node that delivered the config, then on the others
- * of its service, and the answer holds for nodes_cache_ms. When nobody answers, the last answer goes on holding.
+ * of its service, and the answer holds for nodes_cache_ms, or until none of its nodes is usable.
+ * When nobody answers, the last answer goes on holding.
  * Requests that need the same answer at the same time ask once.
  * {erlang, nodes, []} and {'Elixir.Node', list, []} are what we are connected to.
  *
@@ -13,13 +14,14 @@
 
 #include "request_link.h"
 
-enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000 };
+enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000, UNUSABLE_US = 100000 };
 
 /* The answer to one question. Counted: requests that chose from it hold it. */
 struct node_list {
     uint32_t refs;
     uint32_t count;
     uint64_t expires_us;
+    uint64_t unusable_until_us; /* until then it holds even if none of its nodes is usable */
     struct slice key;
     struct buf text;    /* key and names */
     struct slice *name; /* point into text */
@@ -60,10 +62,44 @@ static struct node_list *last_list(struct gateway *gw, const struct fun_config *
     return map_get(&gw->node_lists, buf_slice(&gw->message));
 }
 
+/* Whether one of them is connected and not stopping. */
+static bool any_usable(const struct gateway *gw, const struct slice *nodes, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (gw->o.call.node_up(gw->o.call.ctx, nodes[i]))
+            return true;
+    return false;
+}
+
 static struct node_list *find_list(struct gateway *gw, const struct fun_config *fc)
 {
     struct node_list *l = last_list(gw, fc);
-    return l && l->expires_us > gw->o.timers->now_us ? l : NULL;
+    uint64_t now = gw->o.timers->now_us;
+    if (!l || l->expires_us <= now)
+        return NULL;
+    return l->count == 0 || l->unusable_until_us > now || any_usable(gw, l->name, l->count) ? l : NULL;
+}
+
+void gateway_node_leaves(struct gateway *gw)
+{
+    struct node_list *l;
+    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
+        l->unusable_until_us = 0;
+}
+
+void gateway_set_replacing(struct gateway *gw, bool (*replacing)(void *ctx, struct slice service), void *ctx)
+{
+    gw->replacing = replacing;
+    gw->replacing_ctx = ctx;
+}
+
+bool nodes_being_replaced(struct gateway *gw, const struct fun_config *fc)
+{
+    uint32_t count;
+    if (!gw->replacing(gw->replacing_ctx, fc->service))
+        return false;
+    const struct slice *nodes = gateway_known_nodes(gw, fc, &count);
+    return !any_usable(gw, nodes, count);
 }
 
 /* -- reading an answer --------------------------------------------------------------------------- */
@@ -110,6 +146,7 @@ static struct node_list *keep_list(struct gateway *gw, const struct fun_config *
         return NULL;
     }
     l->expires_us = gw->o.timers->now_us + (uint64_t)gw->o.nodes_cache_ms * 1000;
+    l->unusable_until_us = gw->o.timers->now_us + UNUSABLE_US;
     if (gw->node_lists.count >= LISTS_MAX)
         node_lists_forget(gw);
     struct node_list *old = map_get(&gw->node_lists, l->key);
@@ -233,6 +270,7 @@ static bool use_last_list(struct request *r)
     if (!l)
         return false;
     l->expires_us = r->gw->o.timers->now_us + ASK_AGAIN_US;
+    l->unusable_until_us = r->gw->o.timers->now_us + UNUSABLE_US;
     use_list(r, l);
     return true;
 }

@@ -6,6 +6,8 @@
 
 /* E-160: finds out the nodes of a config that gives them as {M, F, A}. */
 enum step nodes_resolve(struct request *r, struct failure *f);
+/* Whether the function has no usable node, and its service is getting the FunConfigs of another one (N-048). */
+bool nodes_being_replaced(struct gateway *gw, const struct fun_config *fc);
 /* The nodes the request may be called on. */
 const struct slice *request_nodes(const struct request *r, uint32_t *count);
 /* Node i of the candidates. */

@@ -2,7 +2,7 @@
  * function_times.c: see function_times.h. A function remembers its place here, so that a request costs a few
  * instructions; a node is found in a map.
  *
- * Invariant: places are given out once and stay. What a place says of a function that has gone is still true.
+ * Invariant: the places of functions are given out once and stay. What a place says of a function that has gone is still true.
  */
 #include "functions/rules/function_times.h"
 
@@ -147,6 +147,21 @@ void function_times_call(struct function_times *t, const struct fun_config *fc, 
             n = add_node(t, fc->service, node, key);
     }
     histogram_add(&n->calls, us);
+}
+
+void function_times_keep_nodes(struct function_times *t, bool (*keep)(void *ctx, struct slice node), void *ctx)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < t->nodes; i++) {
+        struct timed_node *n = t->node[i];
+        if (keep(ctx, n->node)) {
+            t->node[kept++] = n;
+            continue;
+        }
+        map_del(&t->by_name, slice_make(n->service.ptr, n->service.len + 1 + n->node.len));
+        free(n);
+    }
+    t->nodes = kept;
 }
 
 const struct timed_node *function_times_next_node(const struct function_times *t, size_t *pos)

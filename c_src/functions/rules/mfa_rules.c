@@ -48,6 +48,11 @@ static bool gives_names_only(const struct mfa *m)
            (slice_is(m->module, "Elixir.Node") && slice_is(m->function, "list"));
 }
 
+bool mfa_rules_allow_nodes(const struct mfa_rules *rules, const struct mfa *nodes)
+{
+    return gives_names_only(nodes) || mfa_rules_allow(rules, nodes->module, nodes->function);
+}
+
 const struct mfa *mfa_rules_refused(const struct mfa_rules *rules, const struct fun_config *fc)
 {
     const struct mfa *const named[] = {&fc->mfa, &fc->permission_callback, &fc->before_execute, &fc->after_execute,
@@ -56,7 +61,7 @@ const struct mfa *mfa_rules_refused(const struct mfa_rules *rules, const struct 
         if (named[i]->present && !mfa_rules_allow(rules, named[i]->module, named[i]->function))
             return named[i];
     const struct mfa *nodes = &fc->nodes_mfa;
-    if (nodes->present && !gives_names_only(nodes) && !mfa_rules_allow(rules, nodes->module, nodes->function))
+    if (nodes->present && !mfa_rules_allow_nodes(rules, nodes))
         return nodes;
     return NULL;
 }

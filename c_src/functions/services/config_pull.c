@@ -12,6 +12,9 @@
  * only what two rounds some seconds apart have missed is removed (S-058). A node that has just come up is asked first,
  * as it may bring something new, and again soon while it answers badly, since its application may still be starting.
  *
+ * A version says nothing about nodes, and FunConfigs often name the node that delivers them. So the version and the list
+ * stored last count only while that node serves; when it leaves, another one is asked at once (N-048).
+ *
  * Invariants: in IDLE the timer runs for the next round; a call in flight belongs to the current round, since whatever
  * ends a round cancels its calls first, so no result is ever stale.
  *
@@ -26,6 +29,7 @@
 
 #include "base/backoff.h"
 #include "base/log.h"
+#include "cluster/discovery/node_pattern.h"
 #include "functions/rules/telemetry.h"
 #include "functions/services/function_check.h"
 
@@ -49,12 +53,23 @@ static void check_modules(struct pulled_service *s);
 
 static uint32_t node_index(const struct pulled_service *s)
 {
-    return node_search_index(s->nodes, &s->search);
+    return node_search_index(s->asked, &s->search);
 }
 
 static struct slice node_now(const struct pulled_service *s)
 {
-    return s->nodes->nodes[node_index(s)];
+    return s->asked->nodes[node_index(s)];
+}
+
+/* Membership comes first: to ask whether a node is up makes the gateway look for it. */
+static bool serves(const struct pulled_service *s, struct slice node)
+{
+    return node_set_find(s->nodes, node) < s->nodes->count && s->o->call.node_up(s->o->call.ctx, node);
+}
+
+static bool source_has_left(const struct pulled_service *s)
+{
+    return s->source[0] && !serves(s, slice_str(s->source));
 }
 
 /* Appends Elixir's inspect of an atom. */
@@ -97,8 +112,16 @@ static void put_error(const struct pulled_service *s, const char *what, enum ter
     buf_fini(&b);
 }
 
+static bool is_away(enum call_outcome outcome)
+{
+    return outcome == CALL_NODEDOWN || outcome == CALL_CONNECTING;
+}
+
+/* What a node has answered says more than that another one is away. */
 static void set_error(struct pulled_service *s, const char *what, enum call_outcome outcome, struct slice value)
 {
+    if (s->error[0] && is_away(outcome) && !is_away(s->error_kind))
+        return;
     s->error_kind = outcome;
     put_error(s, what, TERM_SHOWN, value, s->error);
     put_error(s, what, TERM_SHOWN_SHAPE, value, s->logged_error);
@@ -173,7 +196,7 @@ static uint64_t second_look_ms(const struct pulled_service *s)
 static uint64_t next_pull_ms(const struct pulled_service *s)
 {
     uint64_t interval = s->o->pull_interval_ms;
-    if (s->newcomer || (s->failures > 0 && s->answered))
+    if (s->newcomer[0] || (s->failures > 0 && s->answered))
         return backoff_pause(PULL_YOUNG_MS, s->young, interval);
     if (s->failures > 0)
         return backoff_pause(interval, s->failures, PULL_BACKOFF_MAX_MS);
@@ -183,15 +206,18 @@ static uint64_t next_pull_ms(const struct pulled_service *s)
 /* The only way back to IDLE. */
 static void end_round(struct pulled_service *s)
 {
-    uint64_t ms = s->again || (s->came_up && s->newcomer) ? 0 : next_pull_ms(s);
+    uint64_t ms = s->again || (s->came_up && s->newcomer[0]) ? 0 : next_pull_ms(s);
     cancel_calls(s);
     release_round(s);
+    node_set_free(s->asked);
+    s->asked = NULL;
+    s->replacing = s->replacing && s->again && source_has_left(s);
     s->state = PULL_IDLE;
     s->tried_once = true;
     s->again = s->came_up = false;
-    s->young += s->newcomer || s->failures > 0;
+    s->young += s->newcomer[0] || s->failures > 0;
     if (s->young >= YOUNG_TRIES)
-        s->newcomer = 0;
+        s->newcomer[0] = '\0';
     /* Also a next round that is due now goes by the timer, so that rounds do not pile up on the stack. */
     step_in(s, ms);
 }
@@ -258,7 +284,7 @@ static void succeed(struct pulled_service *s, uint32_t stored)
     s->failures = 0;
     s->last_error[0] = '\0';
     s->pulled_at_us = s->o->timers->now_us;
-    if (!s->newcomer)
+    if (!s->newcomer[0])
         s->young = 0;
     end_round(s);
 }
@@ -266,9 +292,9 @@ static void succeed(struct pulled_service *s, uint32_t stored)
 /* The node whose turn it is has said all that it has. */
 static void delivered(struct pulled_service *s)
 {
-    s->delivered_by = node_index(s) + 1;
-    if (s->newcomer == s->delivered_by)
-        s->newcomer = 0;
+    slice_cstr(node_now(s), s->delivered_by, sizeof(s->delivered_by));
+    if (slice_is(node_now(s), s->newcomer))
+        s->newcomer[0] = '\0';
 }
 
 /* At debug level: this is what nearly every round comes to. */
@@ -302,7 +328,7 @@ static uint64_t send_call(struct pulled_service *s, uint32_t index, struct slice
                           const struct call_args *args, call_done_fn *done)
 {
     enum call_outcome why = CALL_NODEDOWN;
-    s->call = send_to(s, s->nodes->nodes[index], module, function, args, done, &why);
+    s->call = send_to(s, s->asked->nodes[index], module, function, args, done, &why);
     if (s->call != HANDLE_NONE)
         return 0;
     set_error(s, "", why, SLICE_NONE);
@@ -331,10 +357,10 @@ static void next_node(struct pulled_service *s)
     s->args.turned = s->version_args.turned = false;
 }
 
-/* What the last full pull stored is all there still. */
+/* What the last full pull stored is all there still, and so is its node. */
 static bool store_intact(const struct pulled_service *s)
 {
-    return !s->forced && config_db_losses(s->o->db) == s->losses;
+    return !s->forced && config_db_losses(s->o->db) == s->losses && !source_has_left(s);
 }
 
 static void on_version(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -371,7 +397,7 @@ static uint64_t try_version(void *ctx, uint32_t index)
 static void ask_version(struct pulled_service *s)
 {
     s->state = PULL_VERSION;
-    if (node_set_choose(s->nodes, &s->search, try_version, s))
+    if (node_set_choose(s->asked, &s->search, try_version, s))
         return;
     s->search.passed = 0;
     ask_configs(s);
@@ -491,11 +517,8 @@ static uint64_t try_configs(void *ctx, uint32_t index)
 static void ask_configs(struct pulled_service *s)
 {
     s->state = PULL_CONFIGS;
-    if (node_set_choose(s->nodes, &s->search, try_configs, s))
-        return;
-    /* Shown with the node that failed last. */
-    s->search.passed = s->nodes->count - 1;
-    fail_round(s);
+    if (!node_set_choose(s->asked, &s->search, try_configs, s))
+        fail_round(s);
 }
 
 /* ---- modules ---- */
@@ -615,21 +638,23 @@ static bool is_settled(const struct pulled_service *s)
 static void offer_done(struct pulled_service *s)
 {
     const struct config_offer *o = &s->offer;
-    bool changed = s->delivered_by == 0 || s->stored != o->stored || s->refused != o->refused || o->removed > 0 ||
-                   (s->list_hash != 0 && s->list_hash != s->new_hash);
+    bool changed = !s->delivered_by[0] || source_has_left(s) || s->stored != o->stored || s->refused != o->refused ||
+                   o->removed > 0 || (s->list_hash != 0 && s->list_hash != s->new_hash);
     log_pulled(s, changed);
     s->settled = is_settled(s);
     s->list_hash = s->settled && o->refused == 0 ? s->new_hash : 0;
     /* A node that has just come up may tell the version of a list that it is still filling. */
-    if (s->newcomer == node_index(s) + 1)
+    if (slice_is(node_now(s), s->newcomer))
         s->settled = false;
     s->refused_hash = o->refused_hash;
     s->stored = o->stored;
     s->refused = o->refused;
     if (o->stored > 0 && all_loaded(s))
         delivered(s);
-    else if (s->delivered_by == 0)
-        s->delivered_by = node_index(s) + 1;
+    else if (!s->delivered_by[0])
+        slice_cstr(node_now(s), s->delivered_by, sizeof(s->delivered_by));
+    if (o->stored > 0)
+        slice_cstr(node_now(s), s->source, sizeof(s->source));
     if (all_loaded(s))
         keep_version(s);
     else
@@ -696,9 +721,9 @@ static void look_for_missing(struct pulled_service *s)
 {
     enum call_outcome why;
     s->state = PULL_OTHERS;
-    while (config_db_misses(s->o->db, s->config.service, s->offer.mark) && s->others_asked + 1 < s->nodes->count) {
-        uint32_t i = (node_index(s) + ++s->others_asked) % s->nodes->count;
-        s->call = send_to(s, s->nodes->nodes[i], s->config.module, s->config.function, &s->args, on_other, &why);
+    while (config_db_misses(s->o->db, s->config.service, s->offer.mark) && s->others_asked + 1 < s->asked->count) {
+        uint32_t i = (node_index(s) + ++s->others_asked) % s->asked->count;
+        s->call = send_to(s, s->asked->nodes[i], s->config.module, s->config.function, &s->args, on_other, &why);
         if (s->call != HANDLE_NONE)
             return;
     }
@@ -766,15 +791,39 @@ static void check_modules(struct pulled_service *s)
 
 /* ---- life ---- */
 
+/* Who has answered before does so again, unless somebody may bring something new. Nodes that are stopping or away come last
+ * (N-049). NULL without memory. */
+static struct node_set *nodes_in_order(const struct pulled_service *s)
+{
+    const struct node_set *all = s->nodes;
+    uint32_t first = node_set_find(all, slice_str(s->newcomer[0] ? s->newcomer : s->delivered_by));
+    struct node_set *order = node_set_new(s->config.service);
+    for (uint32_t i = 0; order && i < 2 * all->count; i++) {
+        struct slice node = all->nodes[(first + i) % all->count];
+        if ((i >= all->count || s->o->call.node_up(s->o->call.ctx, node)) && node_set_add(order, node) != BG_OK) {
+            node_set_free(order);
+            return NULL;
+        }
+    }
+    return order;
+}
+
+static void fail_without_nodes(struct pulled_service *s)
+{
+    s->error_kind = CALL_NODEDOWN;
+    snprintf(s->error, sizeof(s->error), "%s", s->asked ? "no matching node has the function" : "out of memory");
+    memcpy(s->logged_error, s->error, sizeof(s->error));
+    fail_round(s);
+}
+
 static void start_round(struct pulled_service *s)
 {
     metric_inc(s->o->metrics, METRIC_PULL_ROUNDS);
     tell_began(s);
-    if (s->newcomer && !s->o->call.node_up(s->o->call.ctx, s->nodes->nodes[s->newcomer - 1]))
-        s->newcomer = 0;
-    /* Who has answered before does so again, unless somebody may bring something new. */
-    uint32_t best = s->newcomer ? s->newcomer : s->delivered_by;
-    s->search = (struct node_search){.first = best ? best - 1 : 0};
+    if (!serves(s, slice_str(s->newcomer)))
+        s->newcomer[0] = '\0';
+    s->asked = nodes_in_order(s);
+    s->search = (struct node_search){0};
     s->others_asked = 0;
     s->args.turned = s->version_args.turned = s->answered = false;
     s->forced = s->again_forced;
@@ -783,7 +832,9 @@ static void start_round(struct pulled_service *s)
     buf_reset(&s->new_version);
     if (s->forced)
         buf_reset(&s->version);
-    if (s->config.version_module.len > 0 && s->config.version_function.len > 0)
+    if (!s->asked || s->asked->count == 0)
+        fail_without_nodes(s);
+    else if (s->config.version_module.len > 0 && s->config.version_function.len > 0)
         ask_version(s);
     else
         ask_configs(s);
@@ -817,18 +868,37 @@ void pulled_service_pull(struct pulled_service *s, bool force)
 }
 
 /* A node that comes up is asked before the others. A running round is left alone: it may be asking that node. */
-static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
+static void on_node(void *owner, struct slice node)
 {
     struct pulled_service *s = owner;
-    (void)link;
-    if (!up)
-        return;
-    s->newcomer = index + 1;
+    if (s->state == PULL_IDLE && !timer_armed(&s->timer))
+        return; /* it is being added, and has nodes that are up already */
+    slice_cstr(node, s->newcomer, sizeof(s->newcomer));
     s->young = 0;
     if (s->state == PULL_IDLE)
         pulled_service_pull(s, false);
     else
         s->came_up = true;
+}
+
+bool pulled_service_has_node(const struct pulled_service *s)
+{
+    for (uint32_t i = 0; i < s->nodes->count; i++)
+        if (s->o->call.node_up(s->o->call.ctx, s->nodes->nodes[i]))
+            return true;
+    return false;
+}
+
+/* The functions of a pushed service that was not pulled yet may come from any of its nodes. A round that is under way may be
+ * about to store those of the node that leaves. Without another node there is nobody to ask until one comes up. */
+void pulled_service_node_leaves(struct pulled_service *s, struct slice node)
+{
+    bool pushed_there = !s->source[0] && s->config.start == PULL_PUSHED && node_set_find(s->nodes, node) < s->nodes->count;
+    bool being_asked = s->state != PULL_IDLE && slice_eq(node, node_now(s));
+    if (!(slice_is(node, s->source) || pushed_there || being_asked) || !pulled_service_has_node(s))
+        return;
+    s->replacing = true;
+    pulled_service_pull(s, false);
 }
 
 void pulled_service_pull_in(struct pulled_service *s, uint64_t ms)
@@ -848,13 +918,6 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
 {
     struct service_config *to = &s->config;
     struct arena *a = &s->memory;
-    s->nodes = node_set_new(from->service);
-    if (!s->nodes)
-        return false;
-    for (uint32_t i = 0; i < from->nodes_count; i++)
-        if (node_set_add(s->nodes, from->nodes[i]) != BG_OK)
-            return false;
-    node_set_watch(s->nodes, on_node, s);
     to->start = from->start;
     to->required = from->required;
     to->service = arena_copy(a, from->service);
@@ -865,6 +928,26 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
     return to->service.ptr && to->module.ptr && to->function.ptr && to->version_module.ptr &&
            to->version_function.ptr && copy_args(a, from->args, &to->args, &s->args) &&
            copy_args(a, from->version_args, &to->version_args, &s->version_args);
+}
+
+/* Only the operator may write patterns: one that a node has pushed names no node. */
+static bool copy_nodes(struct pulled_service *s, const struct service_config *from)
+{
+    struct function_nodes *f = &s->supporters;
+    *f = (struct function_nodes){.call = s->o->call, .timers = s->o->timers, .module = s->config.module,
+                                 .function = s->config.function, .usable = on_node, .owner = s};
+    char **entries = calloc(from->nodes_count, sizeof(*entries));
+    bool good = entries && function_nodes_init(f, from->service) == BG_OK;
+    uint32_t count = 0;
+    for (uint32_t i = 0; good && i < from->nodes_count; i++)
+        if (from->start != PULL_PUSHED || !node_is_pattern(from->nodes[i]))
+            good = (entries[count++] = slice_dup(from->nodes[i])) != NULL;
+    good = good && function_nodes_replace(f, entries, count) == BG_OK;
+    while (count > 0)
+        free(entries[--count]);
+    free(entries);
+    s->nodes = f->nodes;
+    return good;
 }
 
 struct pulled_service *pulled_service_new(const struct config_puller_options *o, const struct service_config *config)
@@ -879,7 +962,7 @@ struct pulled_service *pulled_service_new(const struct config_puller_options *o,
     buf_init(&s->new_version, VERSION_MAX);
     buf_init(&s->version, VERSION_MAX);
     buf_init(&s->list, LIST_MAX);
-    if (copy_config(s, config))
+    if (copy_config(s, config) && copy_nodes(s, config))
         return s;
     pulled_service_free(s);
     return NULL;
@@ -895,7 +978,8 @@ void pulled_service_free(struct pulled_service *s)
     buf_fini(&s->new_version);
     buf_fini(&s->version);
     buf_fini(&s->list);
-    node_set_free(s->nodes);
+    node_set_free(s->asked);
+    function_nodes_fini(&s->supporters);
     arena_fini(&s->memory);
     free(s);
 }

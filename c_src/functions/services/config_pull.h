@@ -4,6 +4,7 @@
 #ifndef BEAMGATE_CONFIG_PULL_H
 #define BEAMGATE_CONFIG_PULL_H
 
+#include "cluster/discovery/function_nodes.h"
 #include "functions/rules/config_offer.h"
 #include "functions/services/config_puller.h"
 
@@ -12,7 +13,8 @@ enum {
     PULL_YOUNG_MS = 500,          /* S-050: after a node that is up has answered badly; then doubling */
     PULL_DOUBT_MS = 5000,         /* S-058: between two looks at what has gone */
     PULL_BACKOFF_MAX_MS = 300000, /* S-050 */
-    PULL_ERROR_MAX = 320
+    PULL_ERROR_MAX = 320,
+    PULL_NAME_MAX = 256 /* of a node, with its zero byte */
 };
 
 enum pull_state { PULL_IDLE, PULL_VERSION, PULL_CONFIGS, PULL_MODULES, PULL_STORING, PULL_OTHERS, PULL_KEEPING, PULL_REMOVING };
@@ -36,7 +38,8 @@ struct call_args {
 struct pulled_service {
     const struct config_puller_options *o;
     struct service_config config; /* slices in memory */
-    struct node_set *nodes;
+    struct function_nodes supporters;
+    const struct node_set *nodes; /* those of them that may be asked */
     struct call_args args;
     struct call_args version_args;
     struct arena memory;
@@ -44,7 +47,8 @@ struct pulled_service {
     enum pull_state state;
 
     /* this round */
-    struct node_search search; /* stands at the node that is being asked */
+    struct node_set *asked;    /* the nodes in the order in which they are asked; a copy, since members come and go */
+    struct node_search search; /* stands at the one that is being asked */
     uint64_t began_us; /* while somebody wants to be told only */
     bool forced;
     handle_t call;
@@ -73,12 +77,14 @@ struct pulled_service {
     uint64_t losses;      /* of the store when the list was stored last */
     uint64_t doubt;       /* mark of the offer that first missed something; 0: none did */
     uint64_t doubt_us;
-    uint32_t newcomer;    /* index + 1 of the node that came up last and has not delivered yet; 0: none */
     uint32_t young;       /* rounds since that have to be tried again soon */
     uint32_t stored;
     uint32_t refused;
     uint32_t failures;     /* rounds in a row */
-    uint32_t delivered_by; /* node index + 1; 0: nobody yet */
+    char newcomer[PULL_NAME_MAX];     /* the node that came up last and has not delivered yet; empty: none */
+    char delivered_by[PULL_NAME_MAX]; /* the node that answered well last; empty: none yet */
+    char source[PULL_NAME_MAX];       /* the node whose FunConfigs are in the store; empty: none yet */
+    bool replacing;                   /* that node has left, and the others are being asked (N-048) */
     uint64_t pulled_at_us;
     char last_error[PULL_ERROR_MAX];
     bool tried_once;
@@ -94,6 +100,10 @@ struct pulled_service *pulled_service_new(const struct config_puller_options *o,
 void pulled_service_free(struct pulled_service *s);
 /* Begins a round, or, during one, asks for another. */
 void pulled_service_pull(struct pulled_service *s, bool force);
+/* The node has begun to stop or has gone. If it delivered the functions, they are pulled from another one (N-048). */
+void pulled_service_node_leaves(struct pulled_service *s, struct slice node);
+/* Whether one of its nodes is connected and not stopping. */
+bool pulled_service_has_node(const struct pulled_service *s);
 /* Makes the timer begin the next round in so many milliseconds. IDLE only. */
 void pulled_service_pull_in(struct pulled_service *s, uint64_t ms);
 

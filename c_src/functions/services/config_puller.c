@@ -113,20 +113,12 @@ bool config_puller_node_up(const struct config_puller *p, struct slice node)
     return p->o.call.node_up(p->o.call.ctx, node);
 }
 
-/* Then there will be no link_up to wait for. */
-static bool some_node_up(const struct config_puller *p, const struct pulled_service *s)
-{
-    for (uint32_t i = 0; i < s->nodes->count; i++)
-        if (config_puller_node_up(p, s->nodes->nodes[i]))
-            return true;
-    return false;
-}
-
+/* With a node that is up there will be no link_up to wait for. */
 static uint64_t first_pull_ms(const struct config_puller *p, const struct pulled_service *s)
 {
     if (s->config.start == PULL_PUSHED)
         return p->o.pull_interval_ms;
-    return some_node_up(p, s) ? 0 : PULL_FIRST_MS;
+    return pulled_service_has_node(s) ? 0 : PULL_FIRST_MS;
 }
 
 /* Services come one by one and rarely: growing by one each time is enough. */
@@ -154,7 +146,7 @@ int config_puller_add(struct config_puller *p, const struct service_config *conf
     if (!s)
         return err_set(e, BG_ENOMEM, 0, "no memory for the service %s", log_text(config->service));
     /* A node that a push or an operator names is used while it connects by itself, also if we cannot dial it. */
-    rc = node_set_start(s->nodes, p->o.nodes, e);
+    rc = node_set_start(s->supporters.listed, p->o.nodes, e);
     if (rc != BG_OK && config->start == PULL_CONFIGURED) {
         pulled_service_free(s);
         return rc;
@@ -197,13 +189,27 @@ bool config_puller_pull_one(struct config_puller *p, struct slice service)
     return at < p->count;
 }
 
+void config_puller_node_leaves(struct config_puller *p, struct slice node)
+{
+    for (uint32_t i = 0; i < p->count; i++)
+        pulled_service_node_leaves(p->services[i], node);
+}
+
 /* ---- status ---- */
+
+bool config_puller_replacing(const struct config_puller *p, struct slice service)
+{
+    for (uint32_t i = 0; i < p->count; i++)
+        if (p->services[i]->replacing && (!service.ptr || slice_eq(p->services[i]->config.service, service)))
+            return true;
+    return false;
+}
 
 bool config_puller_awaits(const struct config_puller *p, struct slice service)
 {
     uint32_t i = find(p, service);
     const struct pulled_service *s = i < p->count ? p->services[i] : NULL;
-    if (!s || s->delivered_by > 0 || s->config.start == PULL_PUSHED)
+    if (!s || s->delivered_by[0] || s->config.start == PULL_PUSHED)
         return false;
     return s->refused_since_us == 0 || p->o.timers->now_us - s->refused_since_us < STARTING_US;
 }
@@ -215,7 +221,7 @@ struct pull_progress config_puller_progress(const struct config_puller *p)
         const struct pulled_service *s = p->services[i];
         if (s->config.start != PULL_CONFIGURED)
             continue;
-        bool loaded = s->delivered_by > 0;
+        bool loaded = s->delivered_by[0] != '\0';
         sum.total++;
         sum.loaded += loaded;
         sum.untried += !s->tried_once;
@@ -233,7 +239,7 @@ bool config_puller_next(const struct config_puller *p, size_t *pos, struct confi
         .config = &s->config,
         .nodes = s->nodes,
         .version = buf_slice(&s->version),
-        .node = s->delivered_by > 0 ? s->nodes->nodes[s->delivered_by - 1] : SLICE_NONE,
+        .node = s->delivered_by[0] ? slice_str(s->delivered_by) : SLICE_NONE,
         .failures = s->failures,
         .last_error = s->last_error,
         .stored = s->stored,

@@ -14,6 +14,7 @@
 #include <time.h>
 
 #include "base/log.h"
+#include "cluster/discovery/node_pattern.h"
 #include "functions/rules/config_offer.h"
 #include "functions/rules/telemetry.h"
 #include "functions/services/function_check.h"
@@ -22,40 +23,18 @@ enum {
     INVALID_SHOWN_MAX = 100,
     AT_ONCE_BYTES = 32 * 1024,  /* of a push that is taken without waiting: some 0.5 ms */
     STEP_FUNCTIONS = 100,       /* in one turn: under a millisecond */
+    NODES_TIMEOUT_US = 5000000,
+    NODE_ATOM_MAX = 256,
     JOBS_MAX = 64,              /* pushes that wait */
     JOBS_BYTES_MAX = 128 * 1024 * 1024
 };
 
 /* ---- who may push ---- */
 
-/* * stands for any characters. Each * need only be tried at its first place that fits: no recursion, and the time is
- * bounded by the product of the lengths. */
-static bool fits(struct slice pattern, struct slice text)
-{
-    size_t p = 0, t = 0, star = SIZE_MAX, retry = 0;
-    while (t < text.len) {
-        if (p < pattern.len && pattern.ptr[p] == '*') {
-            star = p++;
-            retry = t;
-        } else if (p < pattern.len && pattern.ptr[p] == text.ptr[t]) {
-            p++;
-            t++;
-        } else if (star != SIZE_MAX) {
-            p = star + 1;
-            t = ++retry;
-        } else {
-            return false;
-        }
-    }
-    while (p < pattern.len && pattern.ptr[p] == '*')
-        p++;
-    return p == pattern.len;
-}
-
 static bool node_fits(const struct push_rule *rule, struct slice node)
 {
     for (uint32_t i = 0; i < rule->nodes_count; i++)
-        if (fits(rule->nodes[i], node))
+        if (node_glob(rule->nodes[i], node))
             return true;
     return false;
 }
@@ -72,7 +51,7 @@ static bool nodes_fit(const struct push_rule *rule, const struct pushed *p)
 static bool is_allowed(const struct config_receiver *r, const struct pushed *p)
 {
     for (uint32_t i = 0; i < r->o.allow_count; i++)
-        if (fits(r->o.allow[i].service, p->config.service) && nodes_fit(&r->o.allow[i], p))
+        if (node_glob(r->o.allow[i].service, p->config.service) && nodes_fit(&r->o.allow[i], p))
             return true;
     return !r->o.allow;
 }
@@ -145,7 +124,10 @@ struct push {
     char *node_text;
     bool force;
     bool token_good;
-    bool accepted;
+    bool accepted; /* or skipped */
+    bool replaces; /* a standby, or a push of the known version after its first node has left (N-048) */
+    bool restored; /* from the snapshot, while no node is connected yet */
+    bool joins;    /* restored, and the term is that of another node */
     struct pushed *now; /* what stands for it once it is accepted */
     struct push_check check;
     struct config_offer offer;
@@ -284,6 +266,18 @@ static void none_stored(struct push *p)
     refuse(p, "all_invalid", true);
 }
 
+/* A node that has pushed may connect after the gateway has restored its push. */
+static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
+{
+    struct pushed *p = owner;
+    (void)index;
+    (void)link;
+    if (!up)
+        return;
+    config_push_replace(p->r, p);
+    config_push_ask_nodes(p);
+}
+
 /* S-026, S-027. The functions are in the store; the new record stands in the place of the old one. */
 static void accepted(struct push *p)
 {
@@ -301,29 +295,52 @@ static void accepted(struct push *p)
     }
     r->kept_bytes = kept_without(p, old) + now->term.len;
     pushed_take_over(r, now, old);
+    if (old)
+        standbys_take_over(r, now, old);
     if (old && old->pulled != now->pulled)
         p->offer.removed += pushed_remove_functions(r, now->config.service, old->pulled);
     pushed_follow_pull(r, now);
     node_set_start(now->nodes, r->o.nodes, NULL);
+    node_set_watch(now->nodes, on_node, now);
+    config_push_ask_nodes(now);
     pushed_changed(r);
-    metric_inc(r->o.metrics, METRIC_PUSHES);
+    metric_inc(r->o.metrics, p->replaces ? METRIC_PUSHES_SKIPPED : METRIC_PUSHES);
     log_accepted(p);
     tell_accepted(p);
     function_check(r->o.checks, p->config.service, p->node);
-    push_put_pair(&p->answer, "ok", "accepted");
+    if (p->replaces)
+        put_skipped(&p->answer);
+    else
+        push_put_pair(&p->answer, "ok", "accepted");
     pushed_free(old);
     p->now = NULL;
     p->accepted = true;
     p->state = PUSH_DONE;
 }
 
-/* The node serves what is here, too: it can be asked when the others are away. */
+/* The node serves what is here, too: it can be asked when the others are away, and its FunConfigs can replace theirs. */
 static void skip(struct push *p, struct pushed *old)
 {
     pushed_join(p->r, old, p->node);
+    if (!p->joins && !slice_eq(p->node, pushed_origin(old))) {
+        standby_keep(p->r, old, p->node, buf_slice(&p->now->term));
+        pushed_changed(p->r);
+    }
     metric_inc(p->r->o.metrics, METRIC_PUSHES_SKIPPED);
     put_skipped(&p->answer);
+    p->accepted = true;
     p->state = PUSH_DONE;
+}
+
+/* A function that names the nodes falls under the same rules as that of a FunConfig (S-083). */
+static bool may_ask_nodes(const struct push *p)
+{
+    struct mfa mfa;
+    struct arena memory;
+    arena_init(&memory);
+    bool allowed = !push_config_nodes_function(&p->config, &memory, &mfa) || mfa_rules_allow_nodes(p->r->o.rules, &mfa);
+    arena_fini(&memory);
+    return allowed;
 }
 
 /* Why the sender may not push this service; NULL: it may. The token comes first, so that whoever has none learns nothing of
@@ -332,6 +349,8 @@ static const char *sender_refusal(struct push *p)
 {
     if (!p->token_good)
         return "invalid_push_token";
+    if (!may_ask_nodes(p))
+        return "mfa_not_allowed";
     if (!pushed_find_nodes(p->r, p->now, p->node))
         return "out_of_memory";
     return is_allowed(p->r, p->now) ? NULL : "push_not_allowed";
@@ -347,10 +366,25 @@ static const char *room_refusal(struct push *p, struct pushed *old)
     return reserve_place(p, old) ? NULL : "out_of_memory";
 }
 
+/* The end of a push that the gateway makes itself, of a standby. */
+static void answer_nobody(void *ctx, uint64_t tag, struct slice answer)
+{
+    (void)ctx;
+    (void)tag;
+    (void)answer;
+}
+
 static void judge(struct push *p)
 {
     struct pushed *old = old_of(p);
     bool is_same = old && !p->force && slice_eq(old->config.version, p->config.version);
+    if (p->done == answer_nobody && (!is_same || config_puller_node_up(p->r->o.puller, pushed_origin(old)))) {
+        p->state = PUSH_DONE; /* another push or a delete came first */
+        return;
+    }
+    p->replaces = is_same && !p->restored && !config_puller_node_up(p->r->o.puller, pushed_origin(old)) &&
+                  config_puller_node_up(p->r->o.puller, p->node);
+    is_same = is_same && !p->replaces;
     const char *why = sender_refusal(p);
     if (!why && !is_same)
         why = room_refusal(p, old);
@@ -409,6 +443,7 @@ static struct push *push_new(struct config_receiver *r, const struct push_config
     p->now = calloc(1, sizeof(*p->now));
     p->node_text = slice_dup(node);
     if (p->now) {
+        p->now->r = r;
         buf_init(&p->now->term, 0);
         push_config_put(from, &p->now->term, &p->now->config);
     }
@@ -533,12 +568,13 @@ static struct slice take_name(struct slice *names)
 }
 
 /* Its token was good when it was accepted; what else is asked of a push is asked again. */
-static bool restore(struct config_receiver *r, struct slice config, struct slice node, struct buf *out)
+static bool restore(struct config_receiver *r, struct slice config, struct slice node, bool joins, struct buf *out)
 {
     struct push *p = begin(r, config, SLICE_NONE, node, out);
     if (!p)
         return false;
-    p->token_good = true;
+    p->token_good = p->restored = true;
+    p->joins = joins;
     run_to_end(p);
     bool taken = p->accepted;
     push_free(p);
@@ -550,9 +586,9 @@ bool config_receiver_restore(struct config_receiver *r, struct slice config, str
 {
     struct buf out;
     buf_init(&out, 0);
-    bool taken = restore(r, config, take_name(&nodes), &out);
+    bool taken = restore(r, config, take_name(&nodes), false, &out);
     while (taken && nodes.len > 0)
-        restore(r, config, take_name(&nodes), &out);
+        restore(r, config, take_name(&nodes), true, &out);
     buf_fini(&out);
     return taken;
 }
@@ -566,7 +602,7 @@ bool config_receiver_push_later(struct config_receiver *r, struct slice config, 
                                 struct buf *out, config_push_done_fn *done, void *ctx, uint64_t tag)
 {
     struct push refused = {.r = r, .node = node};
-    if (r->jobs_count >= JOBS_MAX || r->jobs_bytes + config.len > JOBS_BYTES_MAX) {
+    if ((r->jobs_count >= JOBS_MAX && done != answer_nobody) || r->jobs_bytes + config.len > JOBS_BYTES_MAX) {
         push_put_pair(out, "error", "too_many_pushes");
         refuse(&refused, "too_many_pushes", true);
         return false;
@@ -582,6 +618,78 @@ bool config_receiver_push_later(struct config_receiver *r, struct slice config, 
     r->jobs_count++;
     r->jobs_bytes += p->bytes;
     r->step.fn = on_step;
+    p->token_good = p->token_good || done == answer_nobody; /* it was good when the push was skipped */
     next_step(r);
     return true;
+}
+
+/* ---- following the nodes ---- */
+
+bool config_receiver_replacing(const struct config_receiver *r, struct slice service)
+{
+    for (const struct list *it = r->jobs.next; it != &r->jobs; it = it->next) {
+        const struct push *p = container_of(it, struct push, all);
+        if (p->done == answer_nobody && (!service.ptr || slice_eq(p->config.service, service)))
+            return true;
+    }
+    return false;
+}
+
+void config_push_replace(struct config_receiver *r, const struct pushed *p)
+{
+    const struct standby *s = r->o.timers ? standby_needed(r, p) : NULL;
+    struct buf refusal; /* it is in the log */
+    if (!s)
+        return;
+    buf_init(&refusal, 0);
+    config_receiver_push_later(r, s->term, SLICE_NONE, s->node, &refusal, answer_nobody, NULL, 0);
+    buf_fini(&refusal);
+}
+
+static bool may_serve(const struct config_receiver *r, const struct pushed *p, struct slice node)
+{
+    for (uint32_t i = 0; i < r->o.allow_count; i++)
+        if (node_glob(r->o.allow[i].service, p->config.service) && node_fits(&r->o.allow[i], node))
+            return true;
+    return !r->o.allow;
+}
+
+/* The nodes of the answer join the service as later pushers do. */
+static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct pushed *p = owner;
+    struct term_reader list = term_reader(value);
+    struct slice item, node;
+    uint32_t n = 0;
+    (void)tag;
+    p->question = HANDLE_NONE;
+    if (outcome != CALL_RETURN || term_read_list(&list, &n) != BG_OK) {
+        log_limited(LOG_WARNING, "config", "the function that names the nodes of a pushed service gave no list", "service=%s",
+                    log_text(p->config.service));
+        return;
+    }
+    for (n = n < PUSHERS_MAX ? n : PUSHERS_MAX; n > 0 && term_skip(&list, &item) == BG_OK; n--)
+        if (!term_is_nil(item) && term_text(item, &node) && node.len < NODE_ATOM_MAX && memchr(node.ptr, '@', node.len) &&
+            !slice_eq(node, p->r->o.self) && may_serve(p->r, p, node))
+            pushed_join(p->r, p, node);
+}
+
+void config_push_ask_nodes(struct pushed *p)
+{
+    const struct call_ops *call = &p->r->o.call;
+    struct mfa mfa;
+    struct arena memory;
+    enum call_outcome why;
+    arena_init(&memory);
+    bool wanted = call->ask && push_config_nodes_function(&p->config, &memory, &mfa);
+    for (uint32_t i = 0; wanted && p->question == HANDLE_NONE && i < p->nodes->count; i++) {
+        struct slice node = p->nodes->nodes[i];
+        struct buf *out =
+            call->node_up(call->ctx, node) ? call->ask(call->ctx, node, mfa.module, mfa.function, mfa.args_count, &why) : NULL;
+        if (!out)
+            continue;
+        buf_add_slice(out, mfa.args);
+        p->question = call->commit(call->ctx, NODES_TIMEOUT_US, on_nodes, p, 0);
+    }
+    arena_fini(&memory);
 }

@@ -60,8 +60,10 @@ void config_receiver_free(struct config_receiver *r)
     if (!r)
         return;
     config_push_drop(r);
-    while ((p = map_next(&r->services, &pos, NULL)))
+    while ((p = map_next(&r->services, &pos, NULL))) {
+        standbys_free(r, p);
         pushed_free(p);
+    }
     map_fini(&r->services);
     forget_token(r);
     free(r);
@@ -148,7 +150,19 @@ void config_receiver_delete(struct config_receiver *r, struct slice service)
     uint32_t removed = pushed_remove_functions(r, p->config.service, p->pulled);
     log_info("config", "pushed service deleted", "service=%s removed=%u", log_text(p->config.service), removed);
     pushed_changed(r);
+    standbys_free(r, p);
     pushed_free(p);
+}
+
+void config_receiver_node_leaves(struct config_receiver *r, struct slice node)
+{
+    struct pushed *p;
+    for (size_t pos = 0; (p = map_next(&r->services, &pos, NULL));) {
+        if (p->taking || node_set_find(p->nodes, node) == p->nodes->count)
+            continue;
+        config_push_replace(r, p);
+        config_push_ask_nodes(p);
+    }
 }
 
 void config_receiver_put_status(const struct config_receiver *r, struct buf *out)
@@ -167,11 +181,26 @@ void config_receiver_put_status(const struct config_receiver *r, struct buf *out
     }
 }
 
+/* *pos is a place in the map and, in its low bits, how many records of the service there have been given. A standby is a
+ * record of its own behind that of its service, so restoring it is a skipped push. */
 bool config_receiver_next_stored(const struct config_receiver *r, size_t *pos, struct buf *nodes, struct slice *term)
 {
-    const struct pushed *p = next(r, pos);
+    enum { RECORDS = 2048 }; /* more than a service has nodes */
+    size_t place = *pos / RECORDS, given = *pos % RECORDS;
+    const struct pushed *p = next(r, &place);
     if (!p)
         return false;
+    const struct standby *standby = NULL, *following = p->standbys;
+    for (size_t i = 0; i < given && following; i++) {
+        standby = following;
+        following = following->next;
+    }
+    *pos = following && given + 1 < RECORDS ? *pos + 1 : place * RECORDS;
+    if (standby) {
+        buf_add_slice(nodes, standby->node);
+        *term = standby->term;
+        return true;
+    }
     buf_add_slice(nodes, p->nodes->nodes[0]);
     for (uint32_t i = p->named; i < p->nodes->count; i++) {
         buf_putc(nodes, ' ');

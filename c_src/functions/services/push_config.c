@@ -2,8 +2,8 @@
  * push_config.c: see push_config.h. The rules are the library's, with its messages in its order; where it would
  * crash on what it does not expect (a service that has no text, a list too long to be meant), there is a message, too.
  *
- * Invariant: what has no problems has a service and a version that are text, at least one node and at least one
- * config, and all configs name that service.
+ * Invariant: what has no problems has a service and a version that are text, at least one node or a function
+ * that names them, at least one config, and all configs name that service.
  *
  * It stores nothing and decides nothing: that is config_receiver.c.
  */
@@ -84,6 +84,27 @@ static bool is_longer(struct slice list, uint32_t max)
     struct term_reader r = term_reader(list);
     uint32_t n;
     return term_read_list(&r, &n) == BG_OK && n > max;
+}
+
+bool push_config_nodes_function(const struct push_config *p, struct arena *memory, struct mfa *mfa)
+{
+    struct term_reader r = term_reader(p->field[PUSH_NODES]);
+    struct slice args;
+    uint32_t arity;
+    *mfa = (struct mfa){.present = true};
+    return term_read_tuple(&r, &arity) == BG_OK && arity == 3 && term_read_atom(&r, &mfa->module) == BG_OK &&
+           term_read_atom(&r, &mfa->function) == BG_OK && term_skip(&r, &args) == BG_OK &&
+           fun_config_args(memory, args, &mfa->args, &mfa->args_count) == BG_OK;
+}
+
+static bool nodes_are_function(const struct push_config *p)
+{
+    struct mfa mfa;
+    struct arena memory;
+    arena_init(&memory);
+    bool is_function = push_config_nodes_function(p, &memory, &mfa);
+    arena_fini(&memory);
+    return is_function;
 }
 
 static bool nodes_are_good(struct slice nodes)
@@ -189,7 +210,7 @@ void push_check_begin(struct push_check *c, struct push_config *p)
     else if (!term_text(p->field[PUSH_SERVICE], &p->service) || p->service.len == 0 ||
              p->service.len > FUN_CONFIG_NAME_MAX)
         c->problems[c->count++] = "service must be an atom or a string of 1 to 512 bytes";
-    if (!nodes_are_good(p->field[PUSH_NODES]))
+    if (!nodes_are_good(p->field[PUSH_NODES]) && !nodes_are_function(p))
         c->problems[c->count++] = "nodes must be a non-empty list of atoms or strings";
     if (term_read_binary(&r, &p->version) != BG_OK || p->version.len == 0)
         c->problems[c->count++] = "config_version must be a non-empty string";

@@ -38,6 +38,9 @@ struct push_config {
  * term_check(). */
 bool push_config_read(struct push_config *p, struct slice term) MUST_CHECK;
 
+/* Whether nodes is {Module, Function, Args}. *mfa points into the config and into memory. */
+bool push_config_nodes_function(const struct push_config *p, struct arena *memory, struct mfa *mfa);
+
 /* F-091: the rules, some configs at a time. */
 enum { PUSH_PROBLEMS_MAX = 8 };
 struct push_check {

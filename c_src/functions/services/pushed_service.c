@@ -12,9 +12,16 @@ void pushed_free(struct pushed *p)
 {
     if (!p)
         return;
+    if (p->question != HANDLE_NONE)
+        p->r->o.call.cancel(p->r->o.call.ctx, p->question);
     buf_fini(&p->term);
     node_set_free(p->nodes);
     free(p);
+}
+
+struct slice pushed_origin(const struct pushed *p)
+{
+    return p->nodes->nodes[0];
 }
 
 void pushed_changed(const struct config_receiver *r)
@@ -69,6 +76,15 @@ void pushed_take_over(const struct config_receiver *r, struct pushed *now, const
     }
 }
 
+/* The oldest of the later nodes that is away, or else the oldest. */
+static uint32_t least_needed(const struct config_receiver *r, const struct pushed *p)
+{
+    for (uint32_t i = p->named; i + 1 < p->nodes->count; i++)
+        if (!config_puller_node_up(r->o.puller, p->nodes->nodes[i]))
+            return i;
+    return p->named;
+}
+
 void pushed_join(struct config_receiver *r, struct pushed *p, struct slice pusher)
 {
     uint32_t before = p->nodes->count;
@@ -76,7 +92,7 @@ void pushed_join(struct config_receiver *r, struct pushed *p, struct slice pushe
     if (node_set_add(p->nodes, pusher) != BG_OK || p->nodes->count == before)
         return;
     if (p->nodes->count - p->named > PUSHERS_MAX)
-        node_set_remove(p->nodes, p->named);
+        node_set_remove(p->nodes, least_needed(r, p));
     pushed_follow_pull(r, p);
     pushed_changed(r);
 }

@@ -88,7 +88,7 @@ static void put_node(const struct facts *f, bool registered, struct buf *out)
 static void put_own(const struct facts *f, bool ready, const char *reason, struct buf *out)
 {
     term_put_map(out, 6);
-    pair_atom(out, "status", ready ? "ok" : "degraded");
+    pair_atom(out, "status", ready && !facts_lacks_nodes(f) ? "ok" : "degraded");
     pair_text(out, "version", BEAMGATE_VERSION);
     pair_flag(out, "ready", ready);
     pair_text(out, "reason", reason);
@@ -118,7 +118,7 @@ enum rpc_outcome diag_health_check(void *ctx, const struct rpc_call *call, struc
     bool ready = f->cluster && facts_ready(f, reason, sizeof(reason));
     bool strained = is_strained(f, max_memory_bytes);
     term_put_map(out, 4);
-    pair_atom(out, "status", !registered ? "error" : strained || !ready ? "degraded" : "ok");
+    pair_atom(out, "status", !registered ? "error" : strained || !ready || facts_lacks_nodes(f) ? "degraded" : "ok");
     pair_atom(out, "node", f->self->name);
     pair_key(out, "checked_at_ms");
     term_put_int(out, clock_wall_ms());

@@ -69,13 +69,43 @@ uint32_t facts_missing_services(const struct facts *f, char *text, size_t size)
     return missing;
 }
 
+struct unmatched {
+    char *text;
+    size_t size;
+    uint32_t count;
+};
+
+static void add_unmatched(void *ctx, const struct node_set *set, const char *pattern)
+{
+    struct unmatched *u = ctx;
+    (void)set;
+    if (u->count++ == 0)
+        add(u->text, u->size, "; ", SLICE_LIT("no node matches"));
+    add(u->text, u->size, u->count == 1 ? " " : ", ", slice_str(pattern));
+}
+
+/* A gateway may well be the only one. */
+static void note_empty(void *ctx, const struct node_set *set, const char *pattern)
+{
+    (void)pattern;
+    *(bool *)ctx |= set->count == 0 && strcmp(set->name, "node.gateways") != 0;
+}
+
+bool facts_lacks_nodes(const struct facts *f)
+{
+    bool lacks = hosted_unavailable(f->hosted) > 0;
+    if (f->nodes)
+        node_registry_unmatched(f->nodes, note_empty, &lacks);
+    return lacks;
+}
+
 static void put_reason(const struct facts *f, char *reason, size_t size)
 {
     const struct pull_progress p = config_puller_progress(f->puller);
     snprintf(reason, size, "%s", f->draining ? "draining" : "");
     if (!cluster_registered(f->cluster))
         add(reason, size, "; ", SLICE_LIT("not registered with epmd"));
-    if (!has_applications(f))
+    if (hosted_unavailable(f->hosted) > 0)
         add(reason, size, "; ", SLICE_LIT("no node of an application is ready"));
     if (p.loaded < p.total) {
         char loaded[64];
@@ -83,6 +113,8 @@ static void put_reason(const struct facts *f, char *reason, size_t size)
         add(reason, size, "; ", slice_str(loaded));
     }
     facts_missing_services(f, reason, size);
+    if (f->nodes)
+        node_registry_unmatched(f->nodes, add_unmatched, &(struct unmatched){reason, size, 0});
 }
 
 bool facts_ready(const struct facts *f, char *reason, size_t size)

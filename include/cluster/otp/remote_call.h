@@ -64,6 +64,11 @@ handle_t remote_spawn(struct remote_calls *rc, handle_t link, struct slice leade
                       const char *function, uint32_t arity, struct slice args, uint64_t timeout_us, call_done_fn *fn,
                       void *owner, uint64_t tag);
 
+/* From now on each node that is called through begin() or ask() is asked twice a second whether it is stopping (N-049).
+ * stops(ctx, node) is called once for a link, and call_ops.node_up() is false for the rest of that link. */
+typedef void node_stops_fn(void *ctx, struct slice node);
+void remote_calls_watch_stops(struct remote_calls *rc, node_stops_fn *stops, void *ctx);
+
 /* The operations the rules use, over one way. */
 struct call_ops remote_calls_ops(struct remote_calls *rc, enum call_way way);
 

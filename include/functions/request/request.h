@@ -214,6 +214,13 @@ void gateway_links_changed(struct gateway *gw);
 void gateway_node_up(struct gateway *gw, struct slice node);
 /* A node is no longer connected: streams that it feeds end. */
 void gateway_node_down(struct gateway *gw, struct slice node);
+/* Some node has begun to stop or has gone: cached lists of nodes that name no usable one are asked for again. */
+void gateway_node_leaves(struct gateway *gw);
+/* While replacing(ctx, service) is true, a request whose function has no usable node waits for the FunConfig of another
+ * node (N-048), and looks again at each gateway_links_changed(). NULL ends that. */
+void gateway_set_replacing(struct gateway *gw, bool (*replacing)(void *ctx, struct slice service), void *ctx);
+/* Drops the call times of the nodes for which keep says false (N-051). */
+void gateway_keep_nodes(struct gateway *gw, bool (*keep)(void *ctx, struct slice node), void *ctx);
 /* The client wants no more of a stream of its channel (E-152 want): it ends with F-118. request_id: raw JSON. False when
  * the channel has no such stream. */
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id);

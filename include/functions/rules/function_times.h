@@ -36,7 +36,9 @@ void function_times_free(struct function_times *t);
 void function_times_request(struct function_times *t, struct fun_config *fc, enum request_result how, uint64_t us);
 /* A node has answered a call of that function, or it was given up. */
 void function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us);
-/* All of them: start with *pos = 0; NULL at the end. Valid as long as t. */
+/* Drops the times of the nodes for which keep says false. */
+void function_times_keep_nodes(struct function_times *t, bool (*keep)(void *ctx, struct slice node), void *ctx);
+/* All of them: start with *pos = 0; NULL at the end. A function is valid as long as t, a node until the loop turns. */
 const struct timed_function *function_times_next(const struct function_times *t, size_t *pos);
 /* Adds all its requests to *all; returns how many of them have failed. */
 uint64_t function_times_sum(const struct timed_function *f, struct histogram *all);

@@ -20,6 +20,8 @@ struct mfa_rules {
 
 /* Some modules are never allowed, some only where allow names them (S-081). rules NULL: nothing is named. */
 bool mfa_rules_allow(const struct mfa_rules *rules, struct slice module, struct slice function);
+/* The same for a function that names nodes: erlang:nodes and Node.list are always allowed. */
+bool mfa_rules_allow_nodes(const struct mfa_rules *rules, const struct mfa *nodes);
 /* Every function that the config names: its own, hooks, permission callback and nodes function (S-083 want); of the
  * last, erlang:nodes and Node.list are allowed, since they give names only. NULL when all are allowed, else one that is not. */
 const struct mfa *mfa_rules_refused(const struct mfa_rules *rules, const struct fun_config *fc);

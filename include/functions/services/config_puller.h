@@ -83,8 +83,12 @@ struct config_puller_status {
 };
 /* Every service, in the order they were added: start with *pos = 0. False at the end. */
 bool config_puller_next(const struct config_puller *p, size_t *pos, struct config_puller_status *s);
-/* Whether the node is connected, as the puller sees it. */
+/* Whether the node is connected and not stopping, as the puller sees it. */
 bool config_puller_node_up(const struct config_puller *p, struct slice node);
+/* The node has begun to stop or has gone: services whose functions it delivered are pulled from another (N-048). */
+void config_puller_node_leaves(struct config_puller *p, struct slice node);
+/* Whether such a pull is under way for the service; with SLICE_NONE, for any service. */
+bool config_puller_replacing(const struct config_puller *p, struct slice service);
 /* All services now; force forgets the stored versions first (S-053). Resets the timers. */
 void config_puller_pull(struct config_puller *p, bool force);
 /* The same for one service. False: there is none of that name. */

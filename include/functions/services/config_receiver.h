@@ -20,6 +20,7 @@ struct push_rule {
 struct config_receiver_options {
     struct slice self; /* this node's name */
     struct node_registry *nodes;
+    struct call_ops call; /* asks a function for the nodes of a service; all zero: none is asked */
     struct config_db *db;
     struct config_failed *failed;
     struct config_puller *puller; /* for services that name the function to pull by (S-026) */
@@ -38,6 +39,8 @@ struct config_receiver_options {
 
 /* Bounds besides max_services: functions of one push, and bytes of all PushConfigs as they are kept for display. */
 enum { PUSH_FUNCTIONS_MAX = 10000, PUSH_KEPT_BYTES_MAX = 64 * 1024 * 1024 };
+/* The bytes of all skipped pushes that are kept (N-048). */
+enum { PUSH_STANDBY_BYTES_MAX = 32 * 1024 * 1024 };
 
 /* NULL when memory is out. */
 struct config_receiver *config_receiver_new(const struct config_receiver_options *o) MUST_CHECK;
@@ -65,8 +68,13 @@ bool config_receiver_push_later(struct config_receiver *r, struct slice config, 
 /* What was accepted before a restart, as config_receiver_next_stored() gave it: taken as a push whose token is good.
  * False when it is refused now. Any checked term, any nodes. */
 bool config_receiver_restore(struct config_receiver *r, struct slice config, struct slice nodes);
-/* Every accepted PushConfig, its token unreadable, and who pushed it, appended to nodes with blanks between: start with
- * *pos = 0; false at the end. Borrowed until the next change. */
+/* The node has begun to stop or has gone. Functions that it pushed are replaced, in later turns of the loop, by those that
+ * another node has pushed with the same version (N-048). */
+void config_receiver_node_leaves(struct config_receiver *r, struct slice node);
+/* Whether that is under way for the service; with SLICE_NONE, for any service. */
+bool config_receiver_replacing(const struct config_receiver *r, struct slice service);
+/* Every accepted PushConfig and each kept one of the same version, its token unreadable, and who pushed it, appended to
+ * nodes with blanks between: start with *pos = 0; false at the end. Borrowed until the next change. */
 bool config_receiver_next_stored(const struct config_receiver *r, size_t *pos, struct buf *nodes, struct slice *term);
 /* S-014: appends {ok, matched}, {ok, mismatch, Stored} or {error, not_found}. Any terms. */
 void config_receiver_verify(const struct config_receiver *r, struct slice service, struct slice version,

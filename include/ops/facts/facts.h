@@ -35,6 +35,7 @@ struct facts {
     struct edge *edge;
     struct hosted *hosted; /* NULL: no application is configured */
     struct gateway *gateway;
+    const struct node_registry *nodes;
     struct rate_limiter *limiter; /* NULL: switched off */
     struct config_db *db;
     struct config_failed *failed;
@@ -56,6 +57,9 @@ bool facts_ready(const struct facts *f, char *reason, size_t size);
 /* The services of the configuration that were never loaded, by name, appended to text; what does not fit is cut.
  * Returns how many. */
 uint32_t facts_missing_services(const struct facts *f, char *text, size_t size);
+/* Whether clients are refused for want of nodes: an application has none that is ready, or a list of nodes has nothing but
+ * patterns that no node matches. The reason of facts_ready() says which. */
+bool facts_lacks_nodes(const struct facts *f);
 /* After a start some patience is due, for epmd and for services that are slow to answer. */
 bool facts_patient(const struct facts *f);
 

@@ -9,6 +9,8 @@ tests:
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="ok"}', values: 0+6000x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="internal"}', values: 0+60x30}
       - {series: 'beamgate_services_missing{job="beamgate",instance="a"}', values: 0x30}
+      - {series: 'beamgate_applications_unavailable{job="beamgate",instance="a"}', values: 0x30}
+      - {series: 'beamgate_node_patterns_unmatched{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_breakers_open{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_loop_lag_seconds_bucket{job="beamgate",instance="a",le="0.001"}', values: 0+60x30}
       - {series: 'beamgate_loop_lag_seconds_bucket{job="beamgate",instance="a",le="+Inf"}', values: 0+60x30}
@@ -24,6 +26,8 @@ tests:
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="ok"}', values: 0+80x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="timeout"}', values: 0+20x30}
       - {series: 'beamgate_services_missing{job="beamgate",instance="a"}', values: 1x30}
+      - {series: 'beamgate_applications_unavailable{job="beamgate",instance="a"}', values: 1x30}
+      - {series: 'beamgate_node_patterns_unmatched{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_breakers_open{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_loop_lag_seconds_bucket{job="beamgate",instance="a",le="0.1"}', values: 0+60x30}
       - {series: 'beamgate_loop_lag_seconds_bucket{job="beamgate",instance="a",le="0.25"}', values: 0+120x30}
@@ -38,6 +42,8 @@ tests:
           - {labels: '{alertname="BeamgateDown"}', value: 1}
           - {labels: '{alertname="BeamgateErrors"}', value: 1}
           - {labels: '{alertname="BeamgateServiceMissing"}', value: 1}
+          - {labels: '{alertname="BeamgateApplicationUnavailable"}', value: 1}
+          - {labels: '{alertname="BeamgatePatternUnmatched"}', value: 1}
           - {labels: '{alertname="BeamgateNodeDoesNotAnswer"}', value: 1}
           - {labels: '{alertname="BeamgateLoopBusy"}', value: 1}
           - {labels: '{alertname="BeamgateFiles"}', value: 1}

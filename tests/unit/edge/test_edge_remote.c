@@ -29,6 +29,12 @@ static uint32_t calls_made, calls_cancelled;
 static bool node_is_down, node_is_starting;
 static char called[256]; /* module:function@node/nargs of the last call */
 
+static bool fake_node_up(void *ctx, struct slice node)
+{
+    (void)ctx;
+    return !node_is_down && !slice_is(node, "down@h");
+}
+
 static struct buf *fake_begin(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
                               enum call_outcome *why)
 {
@@ -115,7 +121,7 @@ static int begin(void **state)
     log_set_level(LOG_ERROR);
     rig_init(&r);
     r.options.call = (struct call_ops){
-        .ask = fake_begin, .commit = fake_commit, .abort = fake_abort, .cancel = fake_cancel};
+        .node_up = fake_node_up, .ask = fake_begin, .commit = fake_commit, .abort = fake_abort, .cancel = fake_cancel};
     method = (struct auth_method){
         .type = AUTH_REMOTE,
         .user_id_path = "user_id",

@@ -514,8 +514,12 @@ static void another_node_stands_in_for_the_one_that_delivered(void **state)
     f->up = "b@h";
     run_ms(f, 30000);
     answer(f, "b@h", VERSION, "1");
-    expect_no_call(f);
+    answer(f, "b@h", CONFIGS, offer("get/M")); /* N-048: the version says nothing about nodes */
+    answer(f, "b@h", LOADED, "true");
     assert_slice_is(status(f).node, "b@h");
+    run_ms(f, 30000);
+    answer(f, "b@h", VERSION, "1");
+    expect_no_call(f);
 }
 
 /* S-057: texts; S-090: recorded; the rest is stored (partial success). */

@@ -1,0 +1,170 @@
+/*
+ * function_nodes.c: see function_nodes.h. A candidate is asked for Module:module_info(exports), which also loads the
+ * module (N-030). It has either that question in flight or its timer armed.
+ */
+#include "cluster/discovery/function_nodes.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "codec/term.h"
+
+enum {
+    STARTING_US = 60 * 1000 * 1000, /* what a node may take to load its application */
+    SOON_US = 250 * 1000,
+    LATER_US = 5 * 1000 * 1000,
+    TIMEOUT_US = 5 * 1000 * 1000
+};
+
+struct candidate {
+    struct list link;
+    struct function_nodes *f;
+    struct timer timer;
+    handle_t question;
+    uint64_t since_us;
+    bool logged;
+    struct slice node;
+};
+
+static void candidate_free(struct candidate *c)
+{
+    if (c->question != HANDLE_NONE)
+        c->f->call.cancel(c->f->call.ctx, c->question);
+    timer_disarm(c->f->timers, &c->timer);
+    list_remove(&c->link);
+    free(c);
+}
+
+static void ask_later(struct candidate *c)
+{
+    struct timers *timers = c->f->timers;
+    timer_arm_in(timers, &c->timer, timers->now_us - c->since_us < STARTING_US ? SOON_US : LATER_US);
+}
+
+/* exports is [{Function, Arity}]. Any arity will do, so that wrong arguments end in an error that names them. */
+static bool has_function(struct slice exports, struct slice function)
+{
+    struct term_reader list = term_reader(exports);
+    struct slice item;
+    uint32_t n;
+    uint32_t arity;
+    if (term_read_list(&list, &n) != BG_OK)
+        return false;
+    while (n-- > 0 && term_skip(&list, &item) == BG_OK) {
+        struct term_reader pair = term_reader(item);
+        if (term_read_tagged_slice(&pair, function, &arity) == BG_OK)
+            return true;
+    }
+    return false;
+}
+
+static void on_exports(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct candidate *c = owner;
+    struct function_nodes *f = c->f;
+    (void)tag;
+    c->question = HANDLE_NONE;
+    if (outcome == CALL_RETURN && has_function(value, f->function) && node_set_add(f->nodes, c->node) == BG_OK) {
+        if (f->usable)
+            f->usable(f->owner, c->node);
+        candidate_free(c);
+        return;
+    }
+    if (!c->logged && (outcome == CALL_RETURN || outcome == CALL_EXIT)) {
+        log_info("cluster", "a matching node is not asked until it has the function", "node=%s module=%s function=%s",
+                 log_text(c->node), log_text(f->module), log_text(f->function));
+        c->logged = true;
+    }
+    ask_later(c);
+}
+
+static void ask(struct timer *t)
+{
+    struct candidate *c = container_of(t, struct candidate, timer);
+    const struct call_ops *call = &c->f->call;
+    enum call_outcome why;
+    struct buf *out = call->begin(call->ctx, c->node, c->f->module, SLICE_LIT("module_info"), 1, &why);
+    if (out) {
+        term_put_atom(out, "exports");
+        c->question = call->commit(call->ctx, TIMEOUT_US, on_exports, c, 0);
+    }
+    if (c->question == HANDLE_NONE)
+        ask_later(c);
+}
+
+static bool add_candidate(struct function_nodes *f, struct slice node)
+{
+    struct candidate *c = calloc(1, sizeof(*c) + node.len);
+    if (!c)
+        return false;
+    char *text = (char *)(c + 1);
+    c->f = f;
+    c->timer.fn = ask;
+    c->since_us = f->timers->now_us;
+    c->node = slice_keep(&text, node);
+    list_append(&f->candidates, &c->link);
+    return timer_arm_in(f->timers, &c->timer, 0) == BG_OK;
+}
+
+static void forget(struct function_nodes *f, struct slice node)
+{
+    uint32_t index = node_set_find(f->nodes, node);
+    if (index < f->nodes->count)
+        node_set_remove(f->nodes, index);
+    for (struct list *it = f->candidates.next; it != &f->candidates; it = it->next) {
+        struct candidate *c = container_of(it, struct candidate, link);
+        if (slice_eq(c->node, node)) {
+            candidate_free(c);
+            return;
+        }
+    }
+}
+
+/* function_nodes_replace() adds the named ones again, and reports it if memory is out. */
+static void on_member(void *owner, uint32_t index, bool added)
+{
+    struct function_nodes *f = owner;
+    struct slice node = f->listed->nodes[index];
+    if (!added)
+        forget(f, node);
+    else if (node_set_by_pattern(f->listed, index) ? !add_candidate(f, node) : node_set_add(f->nodes, node) != BG_OK)
+        log_limited(LOG_ERROR, "cluster", "no memory for a node", "node=%s", log_text(node));
+}
+
+static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
+{
+    struct function_nodes *f = owner;
+    struct slice node = f->listed->nodes[index];
+    (void)link;
+    if (up && f->usable && node_set_find(f->nodes, node) < f->nodes->count)
+        f->usable(f->owner, node);
+}
+
+int function_nodes_init(struct function_nodes *f, struct slice name)
+{
+    list_init(&f->candidates);
+    f->listed = node_set_new(name);
+    f->nodes = node_set_new(name);
+    if (!f->listed || !f->nodes)
+        return BG_ENOMEM;
+    node_set_watch(f->listed, on_node, f);
+    node_set_watch_members(f->listed, on_member);
+    return BG_OK;
+}
+
+void function_nodes_fini(struct function_nodes *f)
+{
+    for (struct list *it; f->listed && (it = list_pop(&f->candidates)) != NULL;)
+        candidate_free(container_of(it, struct candidate, link));
+    node_set_free(f->listed);
+    node_set_free(f->nodes);
+}
+
+int function_nodes_replace(struct function_nodes *f, char *const *entries, uint32_t count)
+{
+    int rc = node_set_replace(f->listed, entries, count);
+    for (uint32_t i = 0; rc == BG_OK && i < f->listed->count; i++)
+        if (!node_set_by_pattern(f->listed, i))
+            rc = node_set_add(f->nodes, f->listed->nodes[i]);
+    return rc;
+}

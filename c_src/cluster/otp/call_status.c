@@ -1,0 +1,65 @@
+/*
+ * call_status.c: finds out that a node has begun to stop. Such a node keeps its link and answers calls for many seconds
+ * while its applications end (N-031), so each node that the gateway calls is asked for init:get_status() twice a second
+ * (N-049).
+ *
+ * A watched node has either its timer armed or one question in flight, until it says that it stops.
+ */
+#include "remote_call_internal.h"
+
+enum { PAUSE_US = 500 * 1000 };
+/* A node that hangs is not asked again: it answers when it recovers, or its link ends. */
+#define TIMEOUT_US (UINT64_C(3600) * 1000 * 1000)
+
+static void ask_in(struct callee *callee, uint64_t us)
+{
+    timer_arm_in(callee->calls_of->timers, &callee->status_timer, us);
+}
+
+/* A peer that does not have the function is no BEAM, and is not asked again. */
+static void on_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct callee *callee = owner;
+    struct remote_calls *rc = callee->calls_of;
+    const struct dist_link *link = cluster_link_by_handle(rc->cluster, callee->link);
+    struct term_reader r = term_reader(value);
+    uint32_t arity;
+    (void)tag;
+    if (!link || callee->down || outcome == CALL_EXIT)
+        return;
+    if (outcome != CALL_RETURN || term_read_tagged(&r, "stopping", &arity) != BG_OK) {
+        ask_in(callee, PAUSE_US);
+        return;
+    }
+    callee->stopping = true;
+    rc->stops(rc->stops_ctx, dist_link_node(link));
+}
+
+static void ask(struct timer *t)
+{
+    struct callee *callee = container_of(t, struct callee, status_timer);
+    struct remote_calls *rc = callee->calls_of;
+    const struct dist_link *link = cluster_link_by_handle(rc->cluster, callee->link);
+    enum call_outcome why = CALL_NODEDOWN;
+    if (!link)
+        return;
+    if (remote_call_begin(rc, dist_link_node(link), CALL_REX, SLICE_LIT("init"), SLICE_LIT("get_status"), 0, &why)) {
+        rc->open->uncounted = true;
+        if (remote_call_commit(rc, TIMEOUT_US, on_status, callee, 0) != HANDLE_NONE)
+            return;
+    }
+    ask_in(callee, PAUSE_US);
+}
+
+void call_status_watch(struct remote_calls *rc, struct callee *callee)
+{
+    callee->calls_of = rc;
+    callee->status_timer.fn = ask;
+    ask_in(callee, 0);
+}
+
+void remote_calls_watch_stops(struct remote_calls *rc, node_stops_fn *stops, void *ctx)
+{
+    rc->stops = stops;
+    rc->stops_ctx = ctx;
+}

@@ -1,0 +1,243 @@
+/*
+ * hosted_members.c: which nodes an application has. Members come and go with deploys and reloads (N-040, N-053). A node
+ * that is no longer a member gets no new clients, and is forgotten when its last one has left.
+ */
+#include "hosted_internal.h"
+
+#include <stdlib.h>
+
+enum { SWEEP_US = 1000 * 1000, HASTEN_US = 50 * 1000 };
+
+static struct app_node *node_named(const struct app *app, struct slice name)
+{
+    for (uint32_t i = 0; i < app->nodes_count; i++)
+        if (slice_is(name, app->nodes[i]->at.name))
+            return app->nodes[i];
+    return NULL;
+}
+
+/* Returns NULL without memory. */
+static struct app_node *node_add(struct app *app, struct slice name)
+{
+    struct app_node **nodes = realloc((void *)app->nodes, (app->nodes_count + 1) * sizeof(struct app_node *));
+    if (!nodes)
+        return NULL;
+    app->nodes = nodes;
+    struct app_node *n = malloc(sizeof(*n));
+    if (!n)
+        return NULL;
+    node_init(n, app);
+    slice_cstr(name, n->at.name, sizeof(n->at.name));
+    nodes[app->nodes_count++] = n;
+    return n;
+}
+
+/* The members come first, in the order of their set, so that an index means the same in both. */
+static void move_to(struct app *app, const struct app_node *n, uint32_t place)
+{
+    uint32_t i = 0;
+    while (app->nodes[i] != n)
+        i++;
+    struct app_node *moved = app->nodes[i];
+    for (; i < place; i++)
+        app->nodes[i] = app->nodes[i + 1];
+    for (; i > place; i--)
+        app->nodes[i] = app->nodes[i - 1];
+    app->nodes[place] = moved;
+}
+
+/* A client that has lost its node points to it until it has been told. */
+static bool is_unused(const struct app_node *n)
+{
+    return !n->member && n->guests_count == 0 && n->busy == 0 && list_empty(&n->turns) && list_empty(&n->app->lost);
+}
+
+static void sweep(struct timer *t)
+{
+    struct app *app = container_of(t, struct app, sweep);
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        struct app_node *n = app->nodes[i];
+        if (is_unused(n)) {
+            node_fini(n);
+            free(n);
+        } else {
+            app->nodes[kept++] = n;
+        }
+    }
+    app->nodes_count = kept;
+    if (kept > app->members->count)
+        timer_arm_in(app->h->o.timers, t, SWEEP_US);
+}
+
+void node_may_be_asked(const struct app_node *n)
+{
+    if (n->member && node_set_add(n->app->asked, slice_str(n->at.name)) != BG_OK)
+        log_limited(LOG_ERROR, "hosted", "no memory for a node", "node=%s", n->at.name);
+}
+
+static void member_removed(struct app *app, struct app_node *n)
+{
+    uint32_t index = node_set_find(app->asked, slice_str(n->at.name));
+    if (index < app->asked->count)
+        node_set_remove(app->asked, index);
+    n->member = false;
+    move_to(app, n, app->nodes_count - 1);
+    timer_arm_in(app->h->o.timers, &app->sweep, 0);
+}
+
+static void on_member(void *owner, uint32_t index, bool added)
+{
+    struct app *app = owner;
+    struct slice name = app->members->nodes[index];
+    struct app_node *n = node_named(app, name);
+    if (!n && added)
+        n = node_add(app, name);
+    if (!n) {
+        log_limited(LOG_ERROR, "hosted", "no memory for a node", "node=%s", log_text(name));
+        return;
+    }
+    if (!added) {
+        member_removed(app, n);
+        return;
+    }
+    n->member = true;
+    move_to(app, n, index < app->nodes_count ? index : app->nodes_count - 1);
+    if (n->learnt || !node_set_by_pattern(app->members, index))
+        node_may_be_asked(n);
+    app_give_soon(app);
+}
+
+static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
+{
+    struct app *app = owner;
+    struct app_node *n = node_named(app, app->members->nodes[index]);
+    if (n && up && n->link != dist_link_handle(link))
+        node_link_up(n, link);
+    else if (n && !up && n->link == dist_link_handle(link))
+        node_link_down(n);
+}
+
+bool node_by_pattern(const struct app_node *n)
+{
+    const struct node_set *members = n->app->members;
+    uint32_t index = node_set_find(members, slice_str(n->at.name));
+    return index < members->count && node_set_by_pattern(members, index);
+}
+
+bool app_is_available(const struct app *app)
+{
+    for (uint32_t i = 0; i < app->nodes_count; i++)
+        if (node_takes_clients(app->nodes[i]))
+            return true;
+    return false;
+}
+
+static bool is_draining(const struct app_node *n)
+{
+    return n->link != HANDLE_NONE && (n->stopping || n->closed_until_us > n->app->h->o.timers->now_us);
+}
+
+/* The pause between attempts to reach a node has grown while it was away. It is reconnect_min_ms at most for as long as
+ * clients wait or a node drains. */
+static void hasten(struct timer *t)
+{
+    struct app *app = container_of(t, struct app, hasten);
+    bool urgent = !list_empty(&app->turns) && !app_is_available(app);
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        const struct app_node *n = app->nodes[i];
+        urgent = urgent || is_draining(n);
+        if (n->member && n->link == HANDLE_NONE)
+            (void)cluster_want(app->h->o.cluster, slice_str(n->at.name), true);
+    }
+    if (urgent)
+        timer_arm_in(app->h->o.timers, t, HASTEN_US);
+}
+
+void app_hasten(struct app *app)
+{
+    if (!timer_armed(&app->hasten))
+        timer_arm_in(app->h->o.timers, &app->hasten, 0);
+}
+
+void hosted_node_down(struct hosted *h, struct slice node)
+{
+    for (uint32_t i = 0; h && i < h->o.applications_count; i++) {
+        struct app_node *n = node_named(&h->apps[i], node);
+        if (n && !n->member && n->link != HANDLE_NONE)
+            node_link_down(n);
+    }
+}
+
+void hosted_node_stops(struct hosted *h, struct slice node)
+{
+    for (uint32_t i = 0; h && i < h->o.applications_count; i++) {
+        struct app_node *n = node_named(&h->apps[i], node);
+        if (!n || n->link == HANDLE_NONE)
+            continue;
+        n->stopping = true;
+        node_closes(n, "it is stopping");
+    }
+}
+
+static bool shares_entry(const struct node_set *members, const struct application_settings *set)
+{
+    for (uint32_t i = 0; i < set->nodes_count; i++) {
+        if (node_set_find(members, slice_str(set->nodes[i])) < members->count)
+            return true;
+        for (uint32_t k = 0; k < members->patterns_count; k++)
+            if (strcmp(members->patterns[k], set->nodes[i]) == 0)
+                return true;
+    }
+    return false;
+}
+
+/* An application keeps its paths, so it follows its nodes if the file has put it in another place. */
+static uint32_t place_in(const struct app *app, const struct application_settings *now, uint32_t place)
+{
+    for (uint32_t i = 0; i < app->h->o.applications_count && !shares_entry(app->members, &now[place]); i++)
+        if (shares_entry(app->members, &now[i]))
+            return i;
+    return place;
+}
+
+void hosted_reload(struct hosted *h, const struct application_settings *now, uint32_t count, uint32_t round_ms)
+{
+    if (!h)
+        return;
+    h->o.round_ms = round_ms;
+    for (uint32_t i = 0; count == h->o.applications_count && i < count; i++) {
+        const struct application_settings *set = &now[place_in(&h->apps[i], now, i)];
+        if (node_set_replace(h->apps[i].members, set->nodes, set->nodes_count) != BG_OK)
+            log_error("hosted", "no memory for the nodes of an application", "");
+    }
+}
+
+int app_members_init(struct app *app, struct err *e)
+{
+    app->sweep.fn = sweep;
+    app->hasten.fn = hasten;
+    app->members = node_set_new(SLICE_LIT("applications"));
+    app->asked = node_set_new(SLICE_LIT("applications"));
+    if (!app->members || !app->asked)
+        return BG_ENOMEM;
+    node_set_watch(app->members, on_node, app);
+    node_set_watch_members(app->members, on_member);
+    if (node_set_replace(app->members, app->set->nodes, app->set->nodes_count) != BG_OK ||
+        app->nodes_count < app->members->count)
+        return BG_ENOMEM;
+    return node_set_start(app->members, app->h->o.nodes, e) == BG_OK ? BG_OK : BG_EINVAL;
+}
+
+void app_members_fini(struct app *app)
+{
+    timer_disarm(app->h->o.timers, &app->sweep);
+    timer_disarm(app->h->o.timers, &app->hasten);
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        node_fini(app->nodes[i]);
+        free(app->nodes[i]);
+    }
+    free((void *)app->nodes);
+    node_set_free(app->members);
+    node_set_free(app->asked);
+}
