@@ -103,7 +103,7 @@ expect "an empty BEAMGATE_COOKIE is an error" 78 'BEAMGATE_COOKIE: the cookie is
 expect "an empty BEAMGATE_PUSH_TOKEN is an error" 78 'BEAMGATE_PUSH_TOKEN: the push token is empty' \
     env BEAMGATE_PUSH_TOKEN= "$bin" --check "$tmp/good.yml"
 
-expect "--application must be a node" 78 '^--application: is not a node name' "$bin" --application x --cookie-file "$tmp/cookie"
+expect "--application must be a node" 78 '^--application: is not a node name' "$bin" --application x@ --cookie-file "$tmp/cookie"
 expect "--application sees a bad port" 78 'listen.port: "x" is not' "$bin" --application a@b --port x --cookie-file "$tmp/cookie"
 expect "--application needs no file" 2 'needs no file' "$bin" --application a@b "$tmp/good.yml"
 expect "--port alone means nothing" 2 'listen.port' "$bin" --port 1 "$tmp/good.yml"

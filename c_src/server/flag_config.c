@@ -2,7 +2,9 @@
 #include "flag_config.h"
 
 #include <arpa/inet.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 #include <uv.h>
 
 #include "cluster/dist/node_identity.h"
@@ -135,12 +137,27 @@ static void put_pair(struct buf *yaml, const char *key, const char *value)
     put_value(yaml, slice_str(value));
 }
 
+/* Completes a name without a host as --sname does, with this machine's name up to the first dot. Returns any other text
+ * as it is. */
+static const char *whole_name(const char *text, char *room, size_t size)
+{
+    char host[NODE_NAME_MAX + 1] = "";
+    if (strpbrk(text, "@*") || gethostname(host, sizeof(host) - 1) != 0)
+        return text;
+    int length = snprintf(room, size, "%s@%.*s", text, (int)strcspn(host, "."), host);
+    return length > 0 && (size_t)length < size ? room : text;
+}
+
 static void put_list(struct buf *yaml, const char *key, const struct flags *f, enum flag kind)
 {
     buf_printf(yaml, "%s: [", key);
-    for (unsigned i = 0; i < f->count; i++)
+    for (unsigned i = 0; i < f->count; i++) {
+        char name[NODE_NAME_MAX + 1];
+        const char *value = f->given[i].value;
+        bool is_node = kind == FLAG_APPLICATION || kind == FLAG_SERVICE_NODE;
         if (f->given[i].kind == kind)
-            put_value(yaml, slice_str(f->given[i].value));
+            put_value(yaml, slice_str(is_node ? whole_name(value, name, sizeof(name)) : value));
+    }
     buf_puts(yaml, "], ");
 }
 
@@ -234,6 +251,8 @@ static void put_ports(struct buf *yaml, const struct flags *f)
 /* Parses a node's name, which may be written as Elixir prints it: :a@b or :"a@b". */
 static int parse_node(const char *text, struct node_address *at)
 {
+    char room[NODE_NAME_MAX + 1];
+    text = whole_name(text, room, sizeof(room));
     struct slice name = slice_str(text + (text[0] == ':'));
     if (text[0] == ':' && name.len > 2 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"')
         name = slice_make(name.ptr + 1, name.len - 2);

@@ -93,6 +93,11 @@ sockets:
     assert.match(stdout, /learned from a@127.0.0.1, b@127.0.0.1, c@127.0.0.1;/);
   });
 
+  it("--application completes a name without a host as --sname does (N-068)", () => {
+    const { stdout } = check(["--application", "s"], { BEAMGATE_COOKIE: "cookie" });
+    assert.ok(stdout.includes(`learned from s@${require("node:os").hostname().split(".")[0]};`), stdout);
+  });
+
   it("--application prefers RELEASE_COOKIE to the file in the home folder (N-068)", () => {
     write(".erlang.cookie", "");
     const args = ["--application", "a@127.0.0.1"];

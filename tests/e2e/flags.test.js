@@ -80,7 +80,7 @@ describe("flags in place of a file", () => {
     [["--service", "users=MyApp.Supporter"], 2, /write --service as/],
     [["--service", "MyApp.Supporter.get_config"], 2, /write --service as/],
     [["--service-arg", "1", ...DEMO], 2, /after its --service/],
-    [[...SERVICE, "--service-node", "svc", "--auth", "param:u"], 78, /^--service-node: is not a node name/],
+    [[...SERVICE, "--service-node", "svc@", "--auth", "param:u"], 78, /^--service-node: is not a node name/],
     [["--application", "a@b", "--auth", "param:u"], 2, /--auth goes with --service/],
     [["--application", "a@b", "--address", "a\nb: c"], 2, /control character/],
     [["--application", "a@b", "--address", ""], 2, /is empty/],
