@@ -46,7 +46,7 @@ TEST_CFLAGS := -I. -Itests/support
 
 # Kept, so that a change of the program only links the tests anew.
 .SECONDARY: $(UNIT:%=$(BUILD)/unit/%.o)
-.PHONY: phoenix release record-release systemd install uninstall deb all bench-codec clean help unit unit-build fuzz-build layers fuzz fuzz-run sim sim-run bench demo test e2e fuzz-e2e deps erl_src cli soak observer \
+.PHONY: deploys phoenix release record-release systemd install uninstall deb all bench-codec clean help unit unit-build fuzz-build layers fuzz fuzz-run sim sim-run bench demo test e2e fuzz-e2e deps erl_src cli soak observer \
         observer-clicks observer-load observer-soak torture torture-run lint lint-new format
 all: $(BUILD)/beamgate ## build the gateway
 
@@ -230,6 +230,9 @@ fuzz-e2e: ## hostile clients by seed against a sanitized gateway (SEED=1 ROUNDS=
 soak: ## everything at once against sanitized gateways, SOAK_SECONDS=600 (SEED=1 repeats the choices)
 	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined all erl_src
 	$(Q)BEAMGATE=build/$(CC)-san/beamgate E2E_SLOW=3 SOAK_SECONDS=$(or $(SOAK_SECONDS),600) node tests/e2e/run.js soak
+
+deploys: all erl_src ## replace all nodes three times on each platform, then 200 nodes (needs network namespaces)
+	$(Q)DEPLOYS=3 REPLACED=200 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js discovery
 
 interop: all erl_src ## the gateway among nodes of OTP 26 to 29, whose links break ROUNDS=100 times (OTP=28 for one)
 	$(Q)ROUNDS=$(or $(ROUNDS),100) OTP="$(OTP)" BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js interop

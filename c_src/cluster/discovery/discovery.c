@@ -18,7 +18,6 @@ enum {
     ANSWER_US = 5 * 1000 * 1000
 };
 
-/* Seeds and DNS may both list a node. The former is told only if the latter does not. */
 static const char by_dns[] = "dns";
 static const char by_seed[] = "seed";
 
@@ -41,19 +40,19 @@ static uint64_t now_us(const struct discovery *d)
 
 /* What the sources list */
 
-/* place is NULL if the node is to be dialled by its name. */
+/* place is NULL if a seed lists the node. A seed says nothing about the place that DNS has given, so it does not keep
+ * that from being forgotten; the node is then found anew, and dialled by its name. */
 static void on_listed(struct discovery *d, struct slice node, const char *address, const struct node_place *place)
 {
     bool fits = node_registry_fits(d->o.registry, node);
     if (slice_is(node, d->o.self->name) || (!fits && cluster_knows(d->o.cluster, node)))
         return;
     struct seen_node *n = seen_nodes_need(&d->seen, node, fits);
-    if (!n)
+    if (!n || (!place && n->source == by_dns))
         return;
     if (fits && (!n->source || !n->fits))
         log_info("cluster", "found a node", "node=%s by=%s", log_text(node), place ? by_dns : by_seed);
-    if (place || !n->source)
-        n->source = place ? by_dns : by_seed;
+    n->source = place ? by_dns : by_seed;
     if (place)
         slice_cstr(slice_str(address), n->address, sizeof(n->address));
     n->fits = fits;
