@@ -62,8 +62,8 @@ const linked = (gateway, name) =>
   });
 
 async function reload(gateway, options) {
-  const text = settings(options, gateway.socket);
-  fs.writeFileSync(gateway.file, text.replace("@PORT@", gateway.port).replace("@COOKIE_FILE@", platform.run.cookieFile));
+  const text = settings(options, gateway.socket).replace("@PORT@", gateway.port);
+  fs.writeFileSync(gateway.file, text.replace("@COOKIE_FILE@", platform.run.cookieFile));
   assert.deepEqual(JSON.parse(await ctl(gateway, "reload", "--json")).needs_restart, []);
 }
 
@@ -128,7 +128,7 @@ async function replaceAllNodes(style) {
       await Promise.all([platform.remove(node), gateway.waitLine(new RegExp(`link down.*${node.node}"`))
         .then(() => stops.push({ from, seen: Date.now() }))]);
     }
-    for (const node of fresh) await eventually(() => calls.log.some((c) => c.node === node.node), `${node.node} serves`);
+    for (const { node } of fresh) await eventually(() => calls.log.some((c) => c.node === node), `${node} serves`);
     old = fresh;
   }
   await calls.stop();
@@ -209,7 +209,8 @@ describe("discovery", { skip }, () => {
   });
 
   it("lets gateways without epmd find each other through a node (N-052)", async () => {
-    const [, ...hosts] = await Promise.all([startNode("container"), ...[1, 2].map(() => platform.host({ epmd: false }))]);
+    const hosts = await Promise.all([1, 2].map(() => platform.host({ epmd: false })));
+    await startNode("container");
     const first = await startGateway({ name: "beamgate@@IP@" }, hosts[0]);
     await first.waitLine(/link up/);
     await startGateway({ name: "beamgate@@IP@" }, hosts[1]);
@@ -246,7 +247,8 @@ describe("discovery", { skip }, () => {
     };
     const [good, bad] = await Promise.all([start("good", true), start("bad", false)]);
     const ours = certs.leaf("gateway", ca, { names: "DNS:10.77.0.1" });
-    const gateway = await startGateway({ node: `tls_certificate: ${ours.crt}, tls_key: ${ours.key}, tls_ca: ${ca.crt}` });
+    const node = `tls_certificate: ${ours.crt}, tls_key: ${ours.key}, tls_ca: ${ca.crt}`;
+    const gateway = await startGateway({ node });
     await linked(gateway, good.node);
     await gateway.waitLine(new RegExp(`cannot connect.*${bad.node}.*mismatch`));
     assert.equal(await bad.run("Node.list(:connected)"), "[]");

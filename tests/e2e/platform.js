@@ -58,7 +58,9 @@ class NameServer {
   answer(question, limit) {
     const labels = [];
     let at = 12;
-    for (; question[at]; at += question[at] + 1) labels.push(question.toString("latin1", at + 1, at + 1 + question[at]));
+    for (; question[at]; at += question[at] + 1) {
+      labels.push(question.toString("latin1", at + 1, at + 1 + question[at]));
+    }
     const name = labels.join(".");
     const type = question.readUInt16BE(at + 1);
     this.asked.add(name);
@@ -90,7 +92,8 @@ class NameServer {
       if (this.mode !== "hang") udp.send(this.answer(question, 512), from.port, from.address);
     });
     await new Promise((resolve) => udp.bind(53, address, resolve));
-    await new Promise((resolve) => net.createServer((socket) => this.serve(socket)).unref().listen(53, address, resolve));
+    const tcp = net.createServer((socket) => this.serve(socket)).unref();
+    await new Promise((resolve) => tcp.listen(53, address, resolve));
   }
 }
 
@@ -101,7 +104,9 @@ const STYLES = {
   }),
   kubernetes: (host) => ({ name: ["--name", `myapp@${host.ipv4}`] }),
   container: () => ({ name: ["--sname", "myapp"] }),
-  "no epmd": (host) => ({ name: ["--name", `myapp@${host.ipv4}`], flags: `-erl_epmd_port ${COMMON_PORT}`, epmd: false }),
+  "no epmd": (host) => ({
+    name: ["--name", `myapp@${host.ipv4}`], flags: `-erl_epmd_port ${COMMON_PORT}`, epmd: false,
+  }),
 };
 
 class Platform {
@@ -133,7 +138,8 @@ class Platform {
     await holder.waitLine(/^made$/);
     const via = ["nsenter", "--net", "--uts", "--target", String(holder.process.pid)];
     const host = { name, via, ipv4: `10.77.${n >> 8}.${n & 255}`, ipv6: `fd77::${n.toString(16)}`, children: [holder] };
-    await shell(`ip link add v${n} type veth peer name eth0 netns ${holder.process.pid}; ip link set v${n} master hub up`);
+    await shell(`ip link add v${n} type veth peer name eth0 netns ${holder.process.pid}
+      ip link set v${n} master hub up`);
     await shell(`ip link set lo up; ip address add ${host.ipv4}/16 dev eth0
       ip address add ${host.ipv6}/64 dev eth0 nodad; ip link set eth0 up`, via);
     if (epmd) {
@@ -146,7 +152,8 @@ class Platform {
   // Starts a node that runs TestNode on the host. `name` is ["--name", NAME], ["--sname", NAME] or [].
   async beam(host, { name, flags = "", main = "TestNode.main()", env = {} }) {
     const erl = `+S 2 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false ${flags}`;
-    const args = [...host.via.slice(1), "elixir", ...name, "-pa", path.join(ROOT, "build/erl"), "--erl", erl, "-e", main];
+    const code = path.join(ROOT, "build", "erl");
+    const args = [...host.via.slice(1), "elixir", ...name, "-pa", code, "--erl", erl, "-e", main];
     const options = { env: { ...this.run.env, ...env }, cwd: this.run.dir };
     const node = this.run.add(new BeamNode(name[1] ?? "node", host.via[0], args, options));
     node.node = /=> ready (\S+)/.exec(await node.waitLine(/=> ready/, 30000))[1];
@@ -171,7 +178,8 @@ class Platform {
 
   // Starts a gateway on the host, whose address replaces @IP@. Its port is also open on the test's own loopback.
   async gateway(host, text, options = {}) {
-    const gateway = await this.run.gateway(text.replaceAll("@IP@", host.ipv4), { ...options, via: host.via, wait: false });
+    const settings = text.replaceAll("@IP@", host.ipv4);
+    const gateway = await this.run.gateway(settings, { ...options, via: host.via, wait: false });
     const forward = (near) => {
       const far = net.connect(gateway.port, host.ipv4);
       for (const [from, to] of [[near, far], [far, near]]) from.unref().on("error", () => to.destroy()).pipe(to);
