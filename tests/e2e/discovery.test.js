@@ -24,7 +24,9 @@ let gateways = [];
 let nodes = [];
 let sockets = 0;
 
-function settings({ discovery = DNS, node = "", name = "beamgate@10.77.0.1", list = '"myapp*@*"', more = "" }, socket) {
+function settings(options, socket) {
+  const { discovery = DNS, node = "", name = "beamgate@10.77.0.1", list = '"myapp*@*"' } = options;
+  const { history = "", more = "" } = options;
   return `node: {name: "${name}", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 400, ${node}}
 discovery: {interval_ms: ${INTERVAL_MS}, ${discovery}}
 listen: {address: 0.0.0.0, port: @PORT@}
@@ -32,7 +34,7 @@ control: {socket: ${socket}}
 sockets:
   - path: /socket
     user_id_param: user_id
-    channels: [{topic: "api:*", event: api}, {topic: "news:*", broadcasts: true}]
+    channels: [{topic: "api:*", event: api}, {topic: "news:*", broadcasts: true, ${history}}]
 pubsub: {names: [MyApp.PubSub], nodes: [${list}]}
 ${more}`;
 }
@@ -69,7 +71,9 @@ async function reload(gateway, options) {
 
 // Returns a function that waits until a client of the gateway hears a broadcast of a node.
 async function listen(gateway) {
-  const conn = await (await Conn.open(gateway)).join("news:1");
+  const conn = await Conn.open(gateway);
+  conn.send(["1", "1", "news:1", "phx_join", {}]);
+  assert.match(await conn.recv(), /"status":"ok"/);
   const heard = new Set();
   conn.ws.on("message", (frame) => heard.add(JSON.parse(frame)[4].from));
   const message = '%{__struct__: Phoenix.Socket.Broadcast, topic: "news:1", event: "e", payload: %{from: node()}}';
@@ -208,12 +212,19 @@ describe("discovery", { skip }, () => {
     await (await listen(gateway))(other);
   });
 
-  it("lets gateways without epmd find each other through a node (N-052)", async () => {
+  it("lets gateways without epmd find each other through a node, and copy histories (N-052)", async () => {
     const hosts = await Promise.all([1, 2].map(() => platform.host({ epmd: false })));
-    await startNode("container");
-    const first = await startGateway({ name: "beamgate@@IP@" }, hosts[0]);
-    await first.waitLine(/link up/);
-    await startGateway({ name: "beamgate@@IP@" }, hosts[1]);
+    const node = await startNode("container");
+    const options = { name: "beamgate@@IP@", history: "history: {last_only: true}" };
+    const first = await startGateway(options, hosts[0]);
+    await (await listen(first))(node);
+    platform.dns.mode = "hang"; // the second one finds no node for a second, and must wait for the histories
+    const recover = setTimeout(() => (platform.dns.mode = "answer"), 700);
+    const second = await startGateway(options, hosts[1]).finally(() => clearTimeout(recover));
+    const conn = await Conn.open(second);
+    conn.send(["1", "1", "news:1", "phx_join", { recover: "" }]);
+    await conn.recv();
+    assert.equal((await conn.recvJson())[4].from, node.node);
     await linked(first, `beamgate@${hosts[1].ipv4}`);
   });
 

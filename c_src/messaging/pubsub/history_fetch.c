@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "cluster/discovery/node_set.h"
 #include "edge/history_copy.h"
 
 #define PART "history" /* among gateways; only those with histories have it */
@@ -113,7 +114,7 @@ static bool knows_all(const struct history_fetch *f)
     for (size_t pos = 0; cluster_next_missing(f->o.cluster, &pos, &m);)
         if (!m.reason || !m.reason[0]) /* its first attempt is under way */
             return false;
-    return true;
+    return !node_registry_has_patterns(f->o.nodes); /* discovery may yet find a node */
 }
 
 static void on_timer(struct timer *t)

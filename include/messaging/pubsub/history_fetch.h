@@ -15,6 +15,7 @@ struct history_fetch_options {
     struct gateways *gateways;
     const struct cluster *cluster;
     struct timers *timers;
+    const struct node_registry *nodes;
 };
 
 /* All is borrowed. NULL: e says why. */
