@@ -443,7 +443,6 @@ static bool ask_flame(struct learning *l, struct buf **out)
     return true;
 }
 
-/* N-013. */
 static const char *take_flame(struct learning *l, struct slice value)
 {
     (void)l;
