@@ -12,7 +12,7 @@ const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, within } = requ
 const { block, fill } = require("./manual");
 
 const SOURCES = [".gitignore", "Makefile", "c_src", "erl_src", "include", "mix.exs", "rel", "tests/unit"];
-const ALWAYS_COMPILED = /(main|node_identity|transport_source)\.o$/;
+const ALWAYS_COMPILED = /(main|node_identity|epmd|transport_source)\.o$/;
 let run, project, env;
 
 function write(file, text) {
@@ -74,6 +74,7 @@ describe("beamgate as a Mix dependency", () => {
     const settings = fill(block("install.md", "elixir", "Beamgate.Release"), {
       "git: URL": `git: "${publish()}"`,
       "copy/1": "copy/1, :tar",
+      "steps:": "include_erts: false, steps:", // packing the runtime would take most of the time
     });
     write(path.join(project, "mix.exs"), `defmodule MyApp.MixProject do\nuse Mix.Project\n${settings}\nend\n`);
     write(path.join(project, "lib/users.ex"), block("services.md", "elixir", "MyApp.Supporter"));
