@@ -28,7 +28,8 @@ HARDEN := $(if $(SANITIZE),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong -fstac
 SAN := $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined)
 BASE_CFLAGS = -std=gnu11 -D_REENTRANT -DBEAMGATE_VERSION='"$(VERSION)"' -Iinclude -isystem $(ERL_INTERFACE)/include $(PKG_CFLAGS)
 ALL_CFLAGS = $(BASE_CFLAGS) -pthread -fno-omit-frame-pointer $(WARN) $(HARDEN) $(SAN) $(CFLAGS)
-LIBS = -L$(ERL_INTERFACE)/lib -lei $(PKG_LIBS) -lm -lpthread
+# --no-relax: GNU ld 2.40 turns a push into a call in a libei.a from a newer assembler, such as conda-forge's.
+LIBS = -Wl,--no-relax -L$(ERL_INTERFACE)/lib -lei $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
