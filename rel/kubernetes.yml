@@ -40,7 +40,7 @@ spec:
       containers:
         - name: beamgate
           image: beamgate:0.2.0
-          # epmd lets the gateways find each other. It ends with the container.
+          # epmd is optional, and lets nodes connect first. It ends with the container.
           command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
           args:
             - --application=myapp*@*
