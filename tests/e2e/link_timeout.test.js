@@ -158,6 +158,17 @@ describe("links", { concurrency: true }, () => {
     assert.doesNotMatch(gateway.log(1000), /link down/);
   });
 
+  it("a gateway that dials another gateway has no timeout to warn of (D-27)", async (t) => {
+    const run = await newRun(t);
+    const svc = await run.beam("svc");
+    const other = await run.gateway(settings(svc.node), { name: "other" });
+    const gateway = await run.gateway(settings(svc.node, `, gateways: ["${other.node}"]`));
+    await gateway.waitLine(/link up.*other@/);
+    await eventually(async () => (await guards(svc)) === 2, "both have set the timeout on the real node");
+    await sleep(1000);
+    assert.doesNotMatch(gateway.log(1000) + other.log(1000), /cannot set a timeout/);
+  });
+
   it("a node that still holds the gateway's old link is not taken for a clash of names", async (t) => {
     const run = await newRun(t);
     const svc = await run.beam("svc");

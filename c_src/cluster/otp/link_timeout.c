@@ -70,7 +70,9 @@ static void on_set(void *owner, uint64_t link, enum call_outcome outcome, struct
 {
     struct link_timeout *t = owner;
     const struct dist_link *l = cluster_link_by_handle(t->cluster, link);
-    if (!l || outcome == CALL_NODEDOWN)
+    struct term_reader reason = term_reader(value);
+    /* Another gateway has no such function, and never waits for a link. */
+    if (!l || outcome == CALL_NODEDOWN || (outcome == CALL_EXIT && term_read_tagged_of(&reason, "undef", 2)))
         return;
     if (outcome == CALL_RETURN && term_is_atom(value, "ok"))
         remote_script_start(&t->guard, l);
@@ -116,7 +118,7 @@ static void on_os_type(void *owner, uint64_t link, enum call_outcome outcome, st
     const struct dist_link *l = cluster_link_by_handle(t->cluster, link);
     if (l && outcome == CALL_TIMEOUT)
         link_timeout_set(t, l);
-    if (!l || outcome != CALL_RETURN) /* Another gateway has no such function, and never waits for a link. */
+    if (!l || outcome != CALL_RETURN) /* A gateway of 0.1.0 may lack this function. */
         return;
     struct buf args;
     buf_init(&args, 0);
