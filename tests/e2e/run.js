@@ -1,4 +1,4 @@
-// Runs end-to-end test files one after another with node:test: `node run.js [--tap] [NAME...]`, NAME as in NAME.test.js,
+// Runs end-to-end test files with node:test, E2E_JOBS (1) at a time: `node run.js [--tap] [NAME...]`, NAME as in NAME.test.js,
 // all without. (The flag that does this on the command line is newer than Debian 12's Node.)
 "use strict";
 const fs = require("node:fs");
@@ -11,7 +11,7 @@ const names = args.filter((a) => a !== "--tap");
 const all = fs.readdirSync(__dirname).filter((f) => f.endsWith(".test.js")).sort();
 const files = (names.length ? names.map((n) => `${n}.test.js`) : all).map((f) => path.join(__dirname, f));
 
-const stream = run({ files, concurrency: 1 });
+const stream = run({ files, concurrency: Number(process.env.E2E_JOBS || 1) });
 stream.on("test:fail", () => {
   process.exitCode = 1;
 });

@@ -1,6 +1,6 @@
 /*
  * sim.h: the simulator of the request pipeline: one process, one thread, a clock of its own, and everything that
- * happens chosen by a seed. Around the real c_src/functions/request/*.c stand
+ * happens chosen by a seed. Around the real sources of c_src/functions/request stand
  *   sim_cluster.c  nodes and calls: either calls of its own, or the real remote_call.c on links that only exist here
  *   sim_client.c   channels that come, leave and read slowly
  *   sim_oracle.c   what may be answered to a request, and what must hold after every event
