@@ -55,8 +55,14 @@ async function join(gateway, topic, recover = "", user) {
   return { conn, ...reply[4].response, numbers: frames.map((frame) => frame[4].n) };
 }
 
+// Each attempt closes its connections, because a user may have only so many.
 function gapEnds(gateway) {
-  const recovers = async () => (await join(gateway, "news:1", (await join(gateway, "news:1")).position)).recovered;
+  const recovers = async () => {
+    const first = await join(gateway, "news:1");
+    const second = await join(gateway, "news:1", first.position);
+    await Promise.all([first.conn.close(), second.conn.close()]);
+    return second.recovered;
+  };
   return eventually(recovers, "a new position holds");
 }
 
