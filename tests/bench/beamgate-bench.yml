@@ -27,7 +27,7 @@ sockets:
 
 services:
   - service: bench_service
-    nodes: ["bench_service@127.0.0.1"]
+    nodes: [@NODES@]
     module: bench_service
     function: configs
     args: [@FUNCTIONS@]

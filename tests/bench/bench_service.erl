@@ -25,7 +25,14 @@ configs(Count) ->
     Echo = fun_config(<<"echo">>, echo, #{<<"msg">> => string}, [<<"msg">>]),
     List = fun_config(<<"list_users">>, list_users, nil, nil),
     More = [fun_config(name(N), echo, #{<<"msg">> => string}, [<<"msg">>]) || N <- lists:seq(4, Count)],
-    {ok, [Echo, List, checked_config() | More]}.
+    {ok, [Echo, List, checked_config() | More] ++ anywhere_configs(Echo)}.
+
+%% Replicas are called PREFIX_N, and offer an echo that runs on any node with the same prefix.
+anywhere_configs(Echo) ->
+    [Prefix | _] = string:split(atom_to_list(node()), "_"),
+    {ok, Names} = erl_epmd:names({127, 0, 0, 1}),
+    Nodes = [list_to_atom(Name ++ "@127.0.0.1") || {Name, _} <- Names, lists:prefix(Prefix ++ "_", Name)],
+    [Echo#{request_type => <<"echo_anywhere">>, nodes => lists:sort(Nodes)} || Prefix =/= "bench"].
 
 %% Five arguments of as many types, and a permission.
 checked_config() ->

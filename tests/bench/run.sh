@@ -8,7 +8,7 @@
 #                took less than a tenth of a core ends the case; of several the least disturbed is shown
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the case compare measures beside this one
-#   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions heartbeat pipeline join rpc idle hosted lost_node auth
+#   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast crowds micro phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -25,8 +25,9 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions heartbeat pipeline join rpc idle hosted lost_node auth start broadcast crowds micro phoenix}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast crowds micro phoenix}
 connections="1 16 64 256"
+service_nodes=bench_service@127.0.0.1
 idle_connections=10000
 starts=${quick:+3}
 starts=${starts:-5}
@@ -109,7 +110,8 @@ start_node() {
 }
 
 write_config() { # CALL_WAY FUNCTIONS [LIMITS]: LIMITS are lines of YAML
-    sed -e "s|@DIR@|$dir|; s|@PORT@|$port|; s|@CALL_WAY@|$1|; s|@FUNCTIONS@|$2|" "$here/beamgate-bench.yml" > "$dir/gateway.yml"
+    sed -e "s|@DIR@|$dir|; s|@PORT@|$port|; s|@CALL_WAY@|$1|; s|@FUNCTIONS@|$2|" \
+        -e "s|@NODES@|$service_nodes|" "$here/beamgate-bench.yml" > "$dir/gateway.yml"
     printf '%s\n' "${3:-}" >> "$dir/gateway.yml"
 }
 
@@ -278,6 +280,43 @@ function_cases() {
     port=$first_port
 }
 
+start_replicas() { # PREFIX COUNT: more nodes of the service; their pids are added to replicas
+    for i in $(seq "$2"); do
+        erl -noinput -name "$1_$i@127.0.0.1" -start_epmd false -pa "$dir" -pa "$elixir_ebin" +S 1 +SDcpu 1 +SDio 1 \
+            +sbwt none +sbwtdcpu none +sbwtdio none -s bench_service main > "$dir/$1_$i.out" 2>&1 &
+        pids="$pids $!" replicas="$replicas $!"
+        wait_for ready "$dir/$1_$i.out"
+    done
+}
+
+# One gateway lists two nodes, and another finds 100 by DNS and a pattern. echo runs on the node that delivered it, and
+# echo_anywhere on all of them by lot, so that few calls share a write.
+discovery_case() {
+    first_port=$port replicas=
+    anywhere='{"service":"bench_service","request_type":"echo_anywhere","request_id":"r$ID","args":{"msg":"m$ID"}}'
+    start_replicas listed 2
+    start_replicas found 100
+    service_nodes='listed_1@127.0.0.1, listed_2@127.0.0.1'
+    start_gateway erpc 3
+    set -- "listed:$port:$gateway"
+    port=$((port + 3)) service_nodes='"found_*@*"'
+    start_gateway erpc 3 'discovery: {dns: [localhost]}'
+    set -- "$@" "found:$port:$gateway"
+    sleep 10 # Each node that comes up is pulled from.
+    for turn in $(seq "$rounds"); do
+        for one in "$@"; do
+            gateway=${one##*:} port=${one#*:}
+            port=${port%:*}
+            repeat=1 requests "budget_${one%%:*}_one" 64 --mode request --payload-template echo
+            repeat=1 requests "budget_${one%%:*}_all" 64 --mode request --payload-template "$anywhere"
+        done
+        set -- "$2" "$1"
+    done
+    for one in "$@"; do stop "${one##*:}" TERM; done
+    for one in $replicas; do stop "$one" KILL; done
+    port=$first_port service_nodes=bench_service@127.0.0.1
+}
+
 caller() { # LABEL CALLERS RATE SECONDS NODE PID MODULE: calls into a node by rpc; the line goes to calls.jsonl
     erl -noinput -name "bench_caller_$1@127.0.0.1" -start_epmd false -pa "$dir" +sbwt none +sbwtdcpu none +sbwtdio none \
         -s bench_caller main -extra "$1" "$5@127.0.0.1" "$6" "$2" "$3" "$4" "$7" >> "$dir/calls.jsonl" 2> "$dir/caller.log"
@@ -412,6 +451,7 @@ wants budget && budget_case
 wants compare && compare_case
 wants spawn && spawn_cases
 wants functions && function_cases
+wants discovery && discovery_case
 wants rpc && rpc_case
 wants idle && idle_case
 wants hosted && hosted_case
