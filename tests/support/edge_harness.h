@@ -136,7 +136,8 @@ static inline void fake_push(struct gateway *gw, handle_t channel, struct slice 
         }
         buf_putc(out, '"');
     } else {
-        buf_printf(out, "{\"got\":%.*s,\"user\":\"%.*s\"}", (int)payload.len, payload.ptr, (int)user.len, user.ptr);
+        buf_printf(out, "{\"got\":%.*s,\"user\":\"%.*s\"}", (int)payload.len, payload.ptr ? payload.ptr : "", (int)user.len,
+                   user.ptr ? user.ptr : "");
     }
     gw->client.push_end(gw->client.ctx, channel, true);
 }

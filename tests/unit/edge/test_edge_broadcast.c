@@ -415,9 +415,10 @@ static void on_joined(void *ctx, handle_t channel, const struct channel_config *
     strcat(seen, "joined ");
 }
 
-static void on_ended(void *ctx, handle_t channel)
+static void on_ended(void *ctx, handle_t channel, bool missed)
 {
     (void)ctx;
+    (void)missed;
     (void)channel;
     strcat(seen, "ended ");
 }

@@ -482,7 +482,7 @@ static void large_histories_are_copied_in_pages(void **state)
 {
     enum { TOPICS = 5000 };
     uint64_t cursor = 0;
-    char name[16];
+    char name[24];
     int pages = 1;
     (void)state;
     w.one.topics.histories.total = w.two.topics.histories.total = 100000000;
@@ -499,7 +499,7 @@ static void large_histories_are_copied_in_pages(void **state)
 static void topics_that_nobody_joins_are_bounded(void **state)
 {
     (void)state;
-    char name[16];
+    char name[24];
     for (int i = 0; i < 1000; i++) {
         snprintf(name, sizeof(name), "t%d", i);
         assert_int_equal(topics_broadcast(&w.one.topics, slice_str(name), SLICE_LIT("e"), SLICE_LIT("1"), false), BG_OK);

@@ -646,7 +646,7 @@ static void a_value_that_is_used_outlives_a_flood(void **state)
 static uint64_t flood_us(unsigned limits)
 {
     enum { FLOOD = 5000 };
-    char type[8], user[16];
+    char type[16], user[16];
     struct timespec from, to;
     struct rate_limit *api = calloc(limits, sizeof(*api));
     char(*name)[8] = calloc(limits, sizeof(*name));
