@@ -421,7 +421,8 @@ static void check_node_lists(const struct whole *w)
     size_t dns_line = config_line_of(w->source, "discovery.dns");
     if (all.pattern && !all.has_name && !c->discovery.dns_count)
         config_warning(w->report, w->name, all.pattern_line,
-                       "nothing looks for nodes that fit %s; set discovery.dns or discovery.nodes", all.pattern);
+                       "nothing looks for nodes that fit %s; set discovery.dns or discovery.nodes (with flags alone, "
+                       "DNS_CLUSTER_QUERY)", all.pattern);
     if (c->discovery.dns_count && !all.pattern)
         config_warning(w->report, w->name, dns_line, "discovery: dns finds nothing, as no list of nodes has a pattern");
     if (c->discovery.dns_count && !is_on(c->node.epmd) && !c->discovery.port)

@@ -133,9 +133,10 @@ describe("pulled functions", () => {
   it("follow a pattern, skip nodes without the supporter, and leave no labels (N-047, N-051, N-054)", async () => {
     const [worker, ...nodes] = await beams("app-worker", "app-1", "app-2", "app-3");
     await start(service(["app*@*"]), { node: ", reconnect_max_ms: 100" });
-    assert.match(await reason(), /no node matches app\*@\*/);
+    assert.match(await reason(), /no connected node matches app\*@\*$/);
+    await gateway.waitLine(/functions not pulled.*check module and function/);
     const health = await ctl("health");
-    assert.deepEqual([health.code, /no node matches app\*@\*/.test(health.stdout)], [6, true]);
+    assert.deepEqual([health.code, /no connected node matches app\*@\*/.test(health.stdout)], [6, true]);
     await gaugeIs("node_patterns_unmatched", 1);
     await unload(worker);
     await connect(worker);

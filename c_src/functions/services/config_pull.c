@@ -128,9 +128,9 @@ static void set_error(struct pulled_service *s, const char *what, enum call_outc
 }
 
 /* What the operator can do about it. */
-static const char *hint(enum call_outcome outcome)
+static const char *hint(const struct pulled_service *s)
 {
-    switch (outcome) {
+    switch (s->error_kind) {
     case CALL_RETURN:
         return "the function must return {:ok, list of FunConfig}, and not too many";
     case CALL_EXIT:
@@ -141,6 +141,8 @@ static const char *hint(enum call_outcome outcome)
         return "the function took longer than the pull timeout";
     case CALL_NODEDOWN:
     case CALL_CONNECTING:
+        if (s->supporters.listed->patterns_count > 0)
+            return "no connected node both matches and has the supporter: see beamgate ctl nodes, and check module and function";
         return "start the node or correct its name; it is asked at once when it comes up";
     case CALL_BUSY:
         return "the call did not reach the node: the link was lost or is full, or the node is at its process limit";
@@ -271,7 +273,7 @@ static void fail_round(struct pulled_service *s)
     log_write(level, "config", "functions not pulled",
                 "service=%s reason=%s failures=%u kept=%zu retry_in_ms=%llu hint=\"%s\"", log_text(s->config.service),
                 log_text(slice_str(s->logged_error)), s->failures, config_db_source_count(s->o->db, s->config.service),
-                (unsigned long long)next_pull_ms(s), hint(s->error_kind));
+                (unsigned long long)next_pull_ms(s), hint(s));
     log_debug("config", "why functions were not pulled", "service=%s reason=%s", log_text(s->config.service),
               log_long_text(slice_str(s->error)));
     tell_ended(s, 0, true);

@@ -80,7 +80,7 @@ static void add_unmatched(void *ctx, const struct node_set *set, const char *pat
     struct unmatched *u = ctx;
     (void)set;
     if (u->count++ == 0)
-        add(u->text, u->size, "; ", SLICE_LIT("no node matches"));
+        add(u->text, u->size, "; ", SLICE_LIT("no connected node matches"));
     add(u->text, u->size, u->count == 1 ? " " : ", ", slice_str(pattern));
 }
 
