@@ -241,7 +241,12 @@ describe("discovery", { skip }, () => {
       await sender.run(`:rpc.call(:"beamgate@${hosts[0].ipv4}", Beamgate, :broadcast, ["news:1", "e", %{}])`);
       return conn.inbox.items.length > 0;
     }, "a broadcast passes between the gateways");
-    assert.equal(count(one, /handshake failed/) + count(two, /handshake failed/), 0, one.log() + two.log());
+    // When both dial at once, the slower one may give up before it has said its name.
+    for (const [gateway, other] of [[one, hosts[1]], [two, hosts[0]]]) {
+      const failures = gateway.lines.filter((line) => line.includes("handshake failed"));
+      const isGivenUp = (line) => line.includes(`address=${other.ipv4}:`) && line.includes('node=""');
+      assert.ok(failures.length <= 1 && failures.every(isGivenUp), gateway.log());
+    }
   });
 
   it("checks a found node's certificate against the host in its name (N-042)", async () => {

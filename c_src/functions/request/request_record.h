@@ -209,11 +209,11 @@ struct gateway {
     struct lasting after_alone;  /* and those of them that no request waits for */
     uint32_t traces_on;          /* a bit for each trace */
     struct trace_filter traces[TRACES_MAX];
-    struct gateway_pool pools[2]; /* the same by kind: async and none, stream */
+    struct gateway_pool pools[2];                       /* the same by kind: async and none, stream */
     bool (*replacing)(void *ctx, struct slice service); /* see gateway_set_replacing() */
     void *replacing_ctx;
-    struct map node_lists;        /* answers of {M, F, A}, see request_nodes.c */
-    struct map node_questions;    /* those that are under way */
+    struct map node_lists;     /* answers of {M, F, A}, see request_nodes.c */
+    struct map node_questions; /* those that are under way */
     struct list lines;
     struct list for_link; /* requests, see request_link.c */
     struct timer link_timer;

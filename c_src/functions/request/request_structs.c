@@ -4,9 +4,9 @@
  * The gateway writes dates, decimals and sets itself unless that node implements Nestru.Encoder for them (E-2311). It
  * caches which of them a node implements, so that a result with a date needs no second call.
  */
+#include "request_structs.h"
 #include "functions/rules/node_json.h"
 #include "request_nodes.h"
-#include "request_structs.h"
 
 #include <stdio.h>
 

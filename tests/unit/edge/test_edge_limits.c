@@ -1,4 +1,5 @@
 /* test_edge_limits.c: what the edge does at each limit, over real sockets, and that a dry run does nothing. */
+#include "edge/console.h"
 #include "edge_harness.h"
 
 #include "base/gather.h"
@@ -295,6 +296,8 @@ static void operators_find_room_on_a_port_of_their_own(void **state)
     set(&r, LIMIT_CONNECTIONS, 1);
     set(&r, LIMIT_ADDRESS_CONNECTIONS, 1);
     start(&r);
+    struct console pages = {.admin_only = true};
+    assert_int_equal(console_start(&pages, edge_routes(r.edge), NULL), BG_OK);
     int client = ws_open(&r, V2);
     ask(&r, 0, health, "HTTP/1.1 503 ");
     ask(&r, 1, health, "HTTP/1.1 200 ");
@@ -308,6 +311,7 @@ static void operators_find_room_on_a_port_of_their_own(void **state)
     ask(&r, 1, health, "HTTP/1.1 200 ");
     ask(&r, 1, upgrade, "HTTP/1.1 503 ");
     rig_stop(&r);
+    console_fini(&pages);
 }
 
 /* Each at one, and in a dry run; ten sockets of one user, from one address, at one moment. */
