@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the usual linter of each language on the files that tests/lint/skipped.txt does not name, or formats them.
 # Usage: lint.sh check|format [FILE...]. LINT_CFLAGS holds the compiler's flags for clang-tidy; `make lint-new` and
-# `make format` set it. PLT_APPS names the applications whose types dialyzer knows.
+# `make format` set it.
 set -uo pipefail
 cd "$(dirname "$0")/../.." || exit 1
 mode=$1
@@ -44,22 +44,32 @@ tidy() {
     return $status
 }
 
-# Checks the types of Erlang and Elixir source. The table of OTP's types is built once, when it is first needed.
+# Prints the files of the modules that the compiled modules in a folder call or implement.
+called_modules() {
+    erl -noshell "${@:2}" -eval '
+        [Dir] = init:get_plain_arguments(),
+        Own = [beam_lib:chunks(File, [imports, attributes]) || File <- filelib:wildcard(Dir ++ "/*.beam")],
+        Used = [[M || {M, _, _} <- Calls] ++ proplists:append_values(behaviour, Attributes)
+                || {ok, {_, [{imports, Calls}, {attributes, Attributes}]}} <- Own],
+        Called = lists:usort([erlang | lists:append(Used)]),
+        [io:format("~s~n", [File]) || M <- Called, File <- [code:where_is_file(atom_to_list(M) ++ ".beam")], is_list(File)],
+        halt().' -extra "$1"
+}
+
+# Checks the types of Erlang and Elixir source, against those of the modules that it calls. A table of all of OTP and
+# Elixir would take five minutes to build.
 dialyze() {
-    local apps plt out elixir_ebin sources status
+    local sources elixir_lib paths out status
     sources=$(cat)
     [ -n "$sources" ] || return 0
-    elixir_ebin=$(elixir -e 'IO.write(:code.lib_dir(:elixir))')/ebin
-    read -ra apps <<<"${PLT_APPS:-erts kernel stdlib elixir mix}"
-    plt=build/lint/$(tr ' ' - <<<"${apps[*]}").plt
-    mkdir -p build/lint
-    # Exit code 2 means that OTP's own code has warnings.
-    [ -f "$plt" ] || dialyzer -pa "$elixir_ebin" -pa "$elixir_ebin/../../mix/ebin" --build_plt --output_plt "$plt" --apps "${apps[@]}" >"$plt.log" ||
-        [ $? = 2 ] || return 1
+    elixir_lib=$(elixir -e 'IO.write(Path.dirname(:code.lib_dir(:elixir)))')
+    paths=(-pa "$elixir_lib/elixir/ebin" -pa "$elixir_lib/mix/ebin")
     out=$(mktemp -d)
     { grep '\.erl$' <<<"$sources" || true; } | run erlc -Werror +debug_info +warn_missing_spec -o "$out" &&
         { grep '\.ex$' <<<"$sources" || true; } | run elixirc --warnings-as-errors -pa build/erl -o "$out" &&
-        dialyzer -pa "$elixir_ebin" -pa "$elixir_ebin/../../mix/ebin" --quiet --no_check_plt --plt "$plt" "$out"
+        called_modules "$out" "${paths[@]}" |
+        run dialyzer "${paths[@]}" --quiet --build_plt --output_plt "$out/called.plt" &&
+        dialyzer "${paths[@]}" --quiet --no_check_plt --plt "$out/called.plt" "$out"
     status=$?
     rm -rf "$out"
     return $status

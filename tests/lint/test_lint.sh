@@ -4,7 +4,6 @@ cd "$(dirname "$0")/../.." || exit 1
 . tests/expect.sh
 dir=build/lint/samples
 mkdir -p $dir
-export PLT_APPS=erts
 
 # lint NAME EXIT_CODE PATTERN FILE TEXT: writes the file with printf's escapes, and checks it.
 lint() {
@@ -26,4 +25,6 @@ lint "Erlang without types fails" 1 'missing specification' sample.erl "${erlang
 lint "a wrong type in Erlang fails" 1 'Invalid type spec' sample.erl "$erlang-spec one() -> atom().\none() -> 1.\n"
 lint "a wrong type in Elixir fails" 1 'Invalid type spec' bad.ex \
     'defmodule Sample do\n  @spec one() :: atom()\n  def one, do: 1\nend\n'
+lint "a wrong call of a library fails" 1 'lists:seq' sample.erl \
+    "$erlang-spec one() -> list().\none() -> lists:seq(a, 2).\n"
 checks_done
