@@ -238,7 +238,7 @@ function clicks(otp, { elixir, skip }) {
     let gui, visitors;
     const steady = [];
     try {
-      const svc = await run.beam("svc");
+      const svc = await run.beam("svc", { flags: "+SDcpu 1" }); // see observer_gui.js
       // Those that stay send no heartbeat.
       const gateway = await run.gateway(config().replace("    user_id_param: user_id\n", "    user_id_param: user_id\n    timeout_ms: 86400000\n"));
       for (let i = 0; i < 5; i++) steady.push(await (await Conn.open(gateway, `user_id=steady${i}&vsn=2.0.0`)).join());

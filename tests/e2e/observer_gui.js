@@ -31,7 +31,9 @@ class ObserverGui {
     if (pictures) fs.mkdirSync(pictures, { recursive: true });
     run.env.DISPLAY = gui.display;
     try {
-      gui.node = await run.beam(name, { elixir });
+      // After a change of node, Observer may subtract that node's dirty schedulers from the gateway's one scheduler in
+      // a late sample, and crash if there are more than one.
+      gui.node = await run.beam(name, { elixir, flags: "+SDcpu 1" });
     } finally {
       delete run.env.DISPLAY;
     }

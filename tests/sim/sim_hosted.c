@@ -416,6 +416,7 @@ static void end(struct hosting *w)
     transports_fini(&w->edge.transports);
     gate_free(w->edge.phoenix.gate);
     hosted_free(w->hosted);
+    node_registry_fini(&w->registry);
     dist_dispatch_free(w->dispatch);
     remote_calls_free(s->rc);
     process_table_free(w->processes);

@@ -471,6 +471,7 @@ static void end(struct dist_link *l)
         w.ops->forget(w.ops->ctx, w.connecting);
     node_went(l);
     hosted_free(w.h);
+    node_registry_fini(&w.registry);
     process_table_free(w.pt);
     transports_fini(&w.transports);
     assert_always(w.timers.count == 0);

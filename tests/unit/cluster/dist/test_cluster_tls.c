@@ -141,7 +141,8 @@ static void what_was_queued_arrives_before_the_end(void **state)
     two_init(&t, tls("gw", "ca", TLS_1_2), tls("gw2", "ca", TLS_1_2));
     rig_add_peer(t.a, t.b);
     rig_until(&t.r, 5000, t.a->ups == 1 && t.b->ups == 1);
-    memset(text, 'x', sizeof(text) - 1);
+    /* Under valgrind a busy machine does not encrypt 5 MB in the two seconds that a stop may take. */
+    memset(text, 'x', (sizeof(text) - 1) / (getenv("UNDER_VALGRIND") ? 10 : 1));
     for (int i = 0; i < 10; i++)
         assert_int_equal(rig_send(rig_link(t.a, t.b), text), BG_OK);
     rig_wake(&t.r.wake); /* the time to drain begins now, however long that took */

@@ -123,6 +123,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
     config_puller_free(f->p);
+    node_registry_fini(&f->nodes);
     for (unsigned i = 0; i < f->count; i++) {
         assert_false(f->calls[i].open); /* answered, or cancelled when the puller went */
         buf_fini(&f->calls[i].args);
