@@ -93,6 +93,10 @@ unit: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN)) ## unit tests (T=test_json for 
 	$(if $(UNIT_CHOSEN),,$(error tests/unit has no test or folder $(T)))
 	$(Q)bad=0; for t in $(UNIT_CHOSEN); do echo "== $$t"; $(TEST_WRAP) $(BUILD)/unit/$$t || bad=1; done; exit $$bad
 
+.PHONY: valgrind
+valgrind: ## the unit tests under valgrind, in about ten minutes (T as for unit)
+	+$(Q)UNDER_VALGRIND=1 $(MAKE) --no-print-directory unit TEST_WRAP="valgrind -q --error-exitcode=99 --leak-check=full"
+
 # Fuzzers link the library built with the same sanitizers; seeds are copied, so the tree stays as it is.
 FUZZ := $(patsubst tests/fuzz/%.c,%,$(sort $(wildcard tests/fuzz/fuzz_*.c)))
 FUZZ_SECONDS ?= 10

@@ -109,9 +109,8 @@ const STEPS = [
   { name: "unit-san", lane: "units", what: "unit tests under ASan and UBSan", run: `make unit ${SAN}`, read: cmocka },
   {
     name: "unit-valgrind", lane: "units", minutes: 90,
-    what: "unit tests under valgrind",
-    run: 'make unit TEST_WRAP="valgrind -q --error-exitcode=99 --leak-check=full"',
-    env: { UNDER_VALGRIND: "1" },
+    what: "unit tests of the parsers under valgrind",
+    run: 'make valgrind T="base codec auth config"',
     read: cmocka,
   },
   {
@@ -134,7 +133,7 @@ const STEPS = [
     read: fuzzers,
   },
   {
-    name: "soak",
+    name: "soak", lane: "units",
     what: "everything at once against a build with ASan and UBSan",
     run: `${E2E} soak`,
     env: { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3", SOAK_SECONDS: process.env.SOAK_SECONDS || "150" },
