@@ -452,6 +452,14 @@ describe("Chromium", () => {
   });
 });
 
+describe("the key exchange", () => {
+  it("is the post-quantum one where OpenSSL has it, else X25519", async () => {
+    const [major, minor] = execFileSync("openssl", ["version"], { encoding: "utf8" }).match(/\d+/g).map(Number);
+    const hasIt = major > 3 || minor >= 5;
+    assert.match(await sClient([]), hasIt ? /group: X25519MLKEM768/ : /Temp Key: X25519,/);
+  });
+});
+
 describe("draining", () => {
   it("tells TLS clients to come back, and ends", async () => {
     const conns = await Promise.all(Array.from({ length: 10 }, () => open()));
@@ -460,13 +468,5 @@ describe("draining", () => {
     const ends = conns.map((c) => c.closed);
     await gateway.stop();
     for (const end of await Promise.all(ends)) assert.equal(end.code, 1012);
-  });
-});
-
-describe("the key exchange", () => {
-  it("is the post-quantum one where OpenSSL has it, else X25519", async () => {
-    const [major, minor] = execFileSync("openssl", ["version"], { encoding: "utf8" }).match(/\d+/g).map(Number);
-    const hasIt = major > 3 || minor >= 5;
-    assert.match(await sClient([]), hasIt ? /group: X25519MLKEM768/ : /Temp Key: X25519,/);
   });
 });
