@@ -142,7 +142,8 @@ static const char *hint(const struct pulled_service *s)
     case CALL_NODEDOWN:
     case CALL_CONNECTING:
         if (s->supporters.listed->patterns_count > 0)
-            return "no connected node both matches and has the supporter: see beamgate ctl nodes, and check module and function";
+            return "no connected node both matches and has the supporter: see beamgate ctl nodes, and "
+                   "check module and function";
         return "start the node or correct its name; it is asked at once when it comes up";
     case CALL_BUSY:
         return "the call did not reach the node: the link was lost or is full, or the node is at its process limit";
