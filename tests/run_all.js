@@ -75,10 +75,9 @@ const simulator = (text, ok) => one(text, ok && /^sim: \d+ seeds, \d+ requests, 
 
 // In this order. Steps with a lane run beside those of the other lanes, each lane in turn: "nodes" and "units" mostly wait, for
 // nodes, browsers and deadlines, and "computes" takes what they leave of two cores. All others run alone. The lanes find
-// everything built: two makes in one build directory would be in each other's way.
+// everything built that they share: two makes in one build directory would be in each other's way.
 const STEPS = [
   { name: "build-gcc", what: "build with gcc -Werror", run: `make ${J} CC=gcc WERROR=1`, read: one, vital: true },
-  { name: "build-clang", what: "build with clang -Werror, as the fuzzers need it", run: `make ${J} fuzz-build WERROR=1`, read: one },
   {
     name: "build-san",
     what: "build with ASan and UBSan",
@@ -121,6 +120,7 @@ const STEPS = [
     env: { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" },
     read: tap,
   },
+  { name: "build-clang", lane: "computes", what: "build with clang -Werror, as the fuzzers need it", run: `make ${J} fuzz-build WERROR=1`, read: one },
   { name: "lint", lane: "computes", minutes: 60, what: "cppcheck and clang-tidy", run: "nice make lint", read: one },
   { name: "lint-new", lane: "computes", what: "linters on new files", run: "nice make lint-new", read: one },
   { name: "lint-test", lane: "computes", what: "linters refuse bad files", run: "sh tests/lint/test_lint.sh", read: checks },
