@@ -456,7 +456,9 @@ describe("the key exchange", () => {
   it("is the post-quantum one where OpenSSL has it, else X25519", async () => {
     const [major, minor] = execFileSync("openssl", ["version"], { encoding: "utf8" }).match(/\d+/g).map(Number);
     const hasIt = major > 3 || minor >= 5;
-    assert.match(await sClient([]), hasIt ? /group: X25519MLKEM768/ : /Temp Key: X25519,/);
+    // The client names its groups, because a system's openssl.cnf may narrow the default ones.
+    const text = await sClient(["-groups", hasIt ? "X25519MLKEM768:X25519:P-384" : "X25519:P-384"]);
+    assert.match(text, hasIt ? /group: X25519MLKEM768/ : /Temp Key: X25519,/);
   });
 });
 
