@@ -1,7 +1,8 @@
-// The rules for JavaScript files that tests/lint/skipped.txt does not name.
+// The rules for JavaScript and TypeScript files that tests/lint/skipped.txt does not name.
 "use strict";
 const js = require("@eslint/js");
 const globals = require("globals");
+const typescript = require("typescript-eslint");
 
 module.exports = [
   js.configs.recommended,
@@ -17,4 +18,5 @@ module.exports = [
       semi: "error",
     },
   },
+  ...typescript.configs.recommended.map((config) => ({ ...config, files: ["**/*.ts", "**/*.mts"] })),
 ];

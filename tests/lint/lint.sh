@@ -90,7 +90,7 @@ check_list() {
 }
 
 c=$(named '\.[ch]$')
-js=$(named '\.[cm]?js$')
+js=$(named '\.[cm]?[jt]s$')
 elixir=$(named '\.exs?$')
 if [ "$mode" = format ]; then
     run clang-format -i <<<"$c" || failed=1
