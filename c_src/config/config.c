@@ -441,6 +441,7 @@ static void check_whole(const struct whole *w)
     for (uint32_t i = 0; i <= w->c->listeners_count && i <= LISTENERS_MAX; i++)
         check_listener(w, i);
     check_admin(w);
+    config_check_api(w->c, w->source);
     for (uint32_t i = 0; i < w->c->sockets_count; i++) {
         check_socket(w, i);
         advise_order(w, i);

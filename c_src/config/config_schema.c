@@ -653,6 +653,26 @@ TABLES(limits, LIMITS);
     R##_SWITCH(application_settings, ignore_callbacks, TOGGLE_OFF)
 TABLES(applications, APPLICATIONS);
 
+#define HTTP_API(R) \
+    R##_TEXT(http_api_settings, path, false, 255, NULL, check_path) \
+    R##_TEXT(http_api_settings, socket, false, 255, NULL, check_path) \
+    R##_TEXT(http_api_settings, channel, false, 255, NULL, check_topic) \
+    R##_LIVE_TEXTS(http_api_settings, functions, false, config_check_function_pattern) \
+    R##_NUMBER(http_api_settings, idempotency_ttl_ms, false, 100, 86400000, 600000) \
+    R##_NUMBER(http_api_settings, idempotency_max_bytes, false, 4096, 1024 * MiB, 64 * MiB)
+TABLES(http_api, HTTP_API);
+
+#define MCP(R) \
+    R##_TEXT(mcp_settings, path, false, 255, NULL, check_path) \
+    R##_TEXT(mcp_settings, socket, false, 255, NULL, check_path) \
+    R##_TEXT(mcp_settings, channel, false, 255, NULL, check_topic) \
+    R##_LIVE_TEXTS(mcp_settings, functions, false, config_check_function_pattern) \
+    R##_TEXT(mcp_settings, text, false, 16, "json", config_check_mcp_text) \
+    R##_TEXT(mcp_settings, instructions, false, TEXT_MAX, NULL, NULL) \
+    R##_TEXT(mcp_settings, resource, false, 255, NULL, config_check_public_url) \
+    R##_TEXTS(mcp_settings, authorization_servers, false, config_check_public_url)
+TABLES(mcp, MCP);
+
 #define CONSOLE(R) \
     R##_SWITCH(console_settings, enabled, TOGGLE_OFF) \
     R##_TEXT(console_settings, phoenix_js, false, TEXT_MAX, NULL, NULL)
@@ -709,6 +729,8 @@ TABLES(control, CONTROL);
     R##_SECTION(server_config, requests, false) \
     R##_SECTION(server_config, rate_limiter, false) \
     R##_SECTION(server_config, limits, false) \
+    R##_SECTION(server_config, http_api, false) \
+    R##_SECTION(server_config, mcp, false) \
     R##_SECTION(server_config, console, false) \
     R##_SECTION(server_config, admin, false) \
     R##_SECTION(server_config, opentelemetry, false) \
@@ -721,7 +743,7 @@ const struct section config_section = {top_options, ARRAY_SIZE(top_options)};
 bool config_is_guard(const char *key)
 {
     static const char *const guards[] = {
-        "auth", "roles", "require_user", "join_module", "join_function", "join_nodes", "origins", "host", "paths",
+        "auth", "roles", "require_user", "join_module", "join_function", "join_nodes", "origins", "host", "paths", "functions",
         "mfa_allowlist", "allow", "cookie", "cookie_file", "token", "token_file", "secret", "secret_file", "issuer",
         "audience", "max_age_s", "listen_address", "tls_certificate", "tls_key", "tls_ca", "tls_client_ca"};
     for (size_t i = 0; i < ARRAY_SIZE(guards); i++)

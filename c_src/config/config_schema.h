@@ -92,6 +92,12 @@ void config_replace_text(char **where, const char *text);
 /* Whether text names one of the deprecated limits that requests.max_in_flight_per_client replaces. */
 bool config_is_deprecated_limit(const char *text);
 
+/* config_api.c: the checks of http_api and mcp. */
+const char *config_check_function_pattern(const char *text);
+const char *config_check_mcp_text(const char *text);
+const char *config_check_public_url(const char *text);
+void config_check_api(const struct server_config *c, const struct config_source *source);
+
 /* config_otel.c */
 void config_take_otel(struct opentelemetry_settings *t, const struct otel_environment *env, struct config_report *report);
 

@@ -323,6 +323,31 @@ struct limits_settings {
     uint32_t max_processes;
 };
 
+/* Functions by plain HTTP. */
+struct http_api_settings {
+    char *path;       /* NULL: it is off */
+    char *socket;     /* the path of one; NULL: the first */
+    char *channel;    /* the topic of one of its channels; NULL: the first */
+    char **functions; /* SERVICE/FUNCTION, with * for any characters; none: all */
+    uint32_t functions_count;
+    uint32_t idempotency_ttl_ms;
+    uint32_t idempotency_max_bytes;
+};
+
+/* Functions as tools of the Model Context Protocol. The first members mean what they mean in http_api_settings. */
+struct mcp_settings {
+    char *path;
+    char *socket;
+    char *channel;
+    char **functions; /* there is at least one */
+    uint32_t functions_count;
+    char *text; /* json or toon */
+    char *instructions;
+    char *resource; /* the URL by which clients know the endpoint; NULL: no metadata is served */
+    char **authorization_servers;
+    uint32_t authorization_servers_count;
+};
+
 struct console_settings {
     enum toggle enabled;
     char *phoenix_js;
@@ -411,6 +436,8 @@ struct server_config {
     struct requests_settings requests;
     struct rate_limiter_settings rate_limiter;
     struct limits_settings limits;
+    struct http_api_settings http_api;
+    struct mcp_settings mcp;
     struct console_settings console;
     struct admin_settings admin;
     struct opentelemetry_settings opentelemetry;

@@ -1,0 +1,92 @@
+/* config_api.c: the checks of the sections http_api and mcp. */
+#include "config_schema.h"
+
+#include <stdio.h>
+
+#include "base/text.h"
+
+const char *config_check_function_pattern(const char *text)
+{
+    const char *slash = strchr(text, '/');
+    return slash && slash != text && slash[1] ? NULL : "is not SERVICE/FUNCTION; write it as user_service/get_* or */*";
+}
+
+const char *config_check_mcp_text(const char *text)
+{
+    return strcmp(text, "json") == 0 || strcmp(text, "toon") == 0 ? NULL : "is neither json nor toon";
+}
+
+/* The URL stands between quotes in a header. */
+const char *config_check_public_url(const char *text)
+{
+    struct slice rest = slice_str(text);
+    bool ok = slice_take(&rest, SLICE_LIT("https://")) || slice_take(&rest, SLICE_LIT("http://"));
+    for (size_t i = 0; i < rest.len; i++)
+        ok = ok && rest.ptr[i] > ' ' && rest.ptr[i] <= '~' && !strchr("\"\\#?", rest.ptr[i]);
+    return ok && rest.len && rest.ptr[0] != '/' ? NULL
+                                                : "is not a URL without query; write it as https://example.com/mcp";
+}
+
+static size_t line_of(const struct config_source *source, const char *section, const char *key)
+{
+    char path[96];
+    snprintf(path, sizeof(path), "%s.%s", section, key);
+    size_t line = config_line_of(source, path);
+    return line ? line : config_line_of(source, section);
+}
+
+static void report(const struct config_source *source, const char *section, const char *key, const char *text)
+{
+    config_error(source->report, source->name, line_of(source, section, key), "%s.%s: %s", section, key, text);
+}
+
+/* Returns the socket that the section names, or NULL after an error. */
+static const struct socket_settings *check_socket(const struct server_config *c, const struct config_source *source,
+                                                  const char *section, const char *path, const char *topic)
+{
+    const struct socket_settings *s = NULL;
+    const struct channel_settings *ch = NULL;
+    for (uint32_t i = 0; !s && i < c->sockets_count; i++)
+        if (!path || strcmp(path, c->sockets[i].path) == 0)
+            s = &c->sockets[i];
+    for (uint32_t i = 0; s && !ch && i < s->channels_count; i++)
+        if (!topic || strcmp(topic, s->channels[i].topic) == 0)
+            ch = &s->channels[i];
+    if (!s)
+        report(source, section, "socket", "must be the path of one of sockets");
+    else if (!ch)
+        report(source, section, "channel", "must be the topic of one of that socket's channels");
+    else if (ch->join_module)
+        report(source, section, "channel",
+               "the channel has a join function, and an HTTP request joins nothing; name a channel without one");
+    return s;
+}
+
+static void check_mcp(const struct server_config *c, const struct config_source *source)
+{
+    const struct mcp_settings *m = &c->mcp;
+    const struct socket_settings *s = check_socket(c, source, "mcp", m->socket, m->channel);
+    if (!m->functions_count)
+        report(source, "mcp", "functions", "must list the functions that are tools, such as [\"user_service/get_*\"]");
+    if (!m->resource != !m->authorization_servers_count)
+        report(source, "mcp", "resource", "this option and authorization_servers need each other");
+    if (c->http_api.path && strcmp(c->http_api.path, m->path) == 0)
+        report(source, "mcp", "path", "is http_api.path too");
+    for (uint32_t i = 0; s && m->resource && i < s->auth_count; i++)
+        if (strcmp(s->auth[i].type, "jwt") == 0 &&
+            (!s->auth[i].audience || strcmp(s->auth[i].audience, m->resource) != 0))
+            report(source, "mcp", "resource",
+                   "must be the audience of the socket's JWTs, or tokens for other servers would be accepted");
+}
+
+void config_check_api(const struct server_config *c, const struct config_source *source)
+{
+    if (c->http_api.path)
+        check_socket(c, source, "http_api", c->http_api.socket, c->http_api.channel);
+    else if (config_line_of(source, "http_api"))
+        report(source, "http_api", "path", "is missing; write it as /api");
+    if (c->mcp.path)
+        check_mcp(c, source);
+    else if (config_line_of(source, "mcp"))
+        report(source, "mcp", "path", "is missing; write it as /mcp");
+}
