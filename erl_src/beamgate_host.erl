@@ -64,7 +64,7 @@
 
 -record(link, {gateway, max_bytes, clients = #{}, servers = #{}, items = [], count = 0, bytes = 0,
                known = #{}, known_bytes = 0, newest}).
--record(client, {collector, id, pid, max_bytes, warden, handler, state, taken = 0, unwritten = 0}).
+-record(client, {collector, id, pid, max_bytes, endpoint, warden, handler, state, taken = 0, unwritten = 0}).
 
 %%% What the gateway asks
 
@@ -75,8 +75,10 @@ start(Gateway, #{max_frame_bytes := MaxBytes}) ->
 
 %% A supervisor answers neither while it starts its children nor while it stops them.
 -spec ready(module()) -> boolean().
-ready(Endpoint) ->
-    try not stopping() andalso is_list(gen_server:call(Endpoint, count_children, 2000))
+ready(Endpoint) -> ready(Endpoint, 2000).
+
+ready(Endpoint, Timeout) ->
+    try not stopping() andalso is_list(gen_server:call(Endpoint, count_children, Timeout))
     catch exit:_ -> false
     end.
 
@@ -509,7 +511,7 @@ get_http_protocol(_) -> 'HTTP/1.1'.
 %%% A WebSocket. Close codes and exit reasons are Bandit's (A-074).
 
 websocket(Endpoint, Headers, {Handler, State, Options}, #client{collector = Collector, id = Id} = Client) ->
-    C = Client#client{handler = Handler, state = State},
+    C = Client#client{endpoint = Endpoint, handler = Handler, state = State},
     link(C#client.warden),
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
     Told = maps:merge(options(Endpoint, Options), identity(State)),
@@ -569,8 +571,8 @@ terminate(Reason, C) -> finish({error, Reason}, close(1011), C).
 result({ok, S}, C) -> {noreply, C#client{state = S}};
 result({push, Frames, S}, C) -> {noreply, send_frames(Frames, C#client{state = S})};
 result({reply, _, Frames, S}, C) -> result({push, Frames, S}, C);
-result({stop, {shutdown, restart}, S}, C) ->
-    finish(normal, case stopping() of true -> leaving; false -> close(1012) end, C#client{state = S});
+result({stop, {shutdown, restart}, S}, #client{endpoint = Endpoint} = C) -> % One client is drained, or all are.
+    finish(normal, case ready(Endpoint, 250) of true -> close(1012); false -> leaving end, C#client{state = S});
 result({stop, {shutdown, disconnected}, S}, C) -> result({stop, normal, S}, C);
 result({stop, normal, S}, C) -> result({stop, normal, 1000, S}, C);
 result({stop, Reason, S}, C) -> result({stop, Reason, 1011, S}, C);

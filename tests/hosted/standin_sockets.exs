@@ -2,36 +2,25 @@
 Code.require_file("standin.exs", __DIR__)
 
 defmodule App.PublicSocket do
-  def connect(request) do
-    with {:ok, {state, socket}} <- App.UserSocket.connect(request), do: {:ok, {state, %{socket | handler: __MODULE__}}}
-  end
+  use Phoenix.Socket
 
-  def __channel__("lobby"), do: {App.RoomChannel, []}
-  def __channel__(_), do: nil
+  channel("lobby", App.RoomChannel)
+
+  def connect(_params, socket, _info), do: {:ok, assign(socket, :user, "anonymous")}
+  def id(_socket), do: nil
 end
 
 defmodule App.SecondSocket do
-  def connect(request) do
-    with {:ok, {state, socket}} <- App.UserSocket.connect(request) do
-      {:ok, {state, %{socket | handler: __MODULE__, assigns: %{info: Map.delete(request.connect_info, :peer_data)}}}}
-    end
-  end
+  use Phoenix.Socket
 
-  def __channel__("room:" <> _), do: {App.SecondChannel, [assigns: %{role: "second"}]}
-  def __channel__(_), do: nil
+  channel("room:*", App.SecondChannel, assigns: %{role: "second"})
+
+  def connect(_params, socket, info), do: {:ok, assign(socket, :info, Map.delete(info, :peer_data))}
+  def id(_socket), do: nil
 end
 
 defmodule App.SecondChannel do
-  def child_spec(_), do: %{id: __MODULE__, start: {Task, :start, [&join/0]}, restart: :temporary}
-
-  defp join do
-    receive do
-      {Phoenix.Channel, _payload, {pid, ref}, socket} ->
-        monitor = Process.monitor(socket.transport_pid)
-        send(pid, {ref, {:ok, socket.assigns}})
-        receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
-    end
-  end
+  def join(_topic, _params, socket), do: {:ok, socket.assigns, socket}
 end
 
 connect_info = [:auth_token, :peer_data, :peer_data, :user_agent, user_agent: "fixed", tier: 1, tier: 2]
