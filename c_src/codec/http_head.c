@@ -16,7 +16,7 @@ enum { METHOD_MAX = 16 };
 /* RFC 9110 section 5.6.2. */
 static bool is_token_char(unsigned char c)
 {
-    if ((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'))
+    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || (c >= '0' && c <= '9'))
         return true;
     return c != '\0' && strchr("!#$%&'*+-.^_`|~", c) != NULL;
 }
@@ -185,15 +185,18 @@ int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struc
             return err_set(e, BG_ELIMIT, pos, "too many headers");
         if (!header_parse(line, &h->headers[h->headers_count++]))
             return err_set(e, BG_EINVAL, pos, "malformed header");
+        if (h->headers[h->headers_count - 1].name.len > HTTP_NAME_MAX)
+            return err_set(e, BG_ELIMIT, pos, "header name too long");
     }
     return need_more(bytes, e);
 }
 
 bool http_header_next(const struct http_head *h, const char *name, uint32_t *pos, struct slice *value)
 {
+    const struct slice wanted = slice_str(name);
     while (*pos < h->headers_count) {
         const struct http_header *header = &h->headers[(*pos)++];
-        if (!slice_eq_nocase(header->name, slice_str(name)))
+        if (header->name.len != wanted.len || !slice_eq_nocase(header->name, wanted))
             continue;
         *value = header->value;
         return true;
@@ -229,10 +232,12 @@ int http_body_length(const struct http_head *h, size_t *len)
     uint32_t pos = 0, other = 0;
     struct slice value;
     *len = 0;
-    bool chunked = http_header_next(h, "transfer-encoding", &other, &value);
+    bool coded = http_header_next(h, "transfer-encoding", &other, &value);
+    bool chunked = coded && h->minor && slice_eq_nocase(value, SLICE_LIT("chunked")) &&
+                   !http_header_next(h, "transfer-encoding", &other, &value);
     if (!http_header_next(h, "content-length", &pos, &value))
-        return chunked ? BG_ELIMIT : BG_OK;
-    if (chunked || value.len == 0 || value.len > DIGITS_MAX)
+        return chunked ? BG_EMORE : coded ? BG_EINVAL : BG_OK;
+    if (coded || value.len == 0 || value.len > DIGITS_MAX)
         return BG_EINVAL;
     for (size_t i = 0; i < value.len; i++) {
         if (value.ptr[i] < '0' || value.ptr[i] > '9')

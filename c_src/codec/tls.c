@@ -25,12 +25,6 @@ enum { TICKET_KEYS = 80, TICKET_KEYS_S = 6 * 3600, TICKET_LIFE_S = 2 * 3600, CHA
 static const char ciphers_1_2[] =
     "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"
     "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305";
-#if OPENSSL_VERSION_NUMBER >= 0x30500000L
-/* The post-quantum group is preferred, as in OpenSSL's own list. "?": if it is there; "*": a client sends its key share. */
-static const char groups[] = "?*X25519MLKEM768/*X25519:prime256v1:secp384r1";
-#else
-static const char groups[] = "X25519:prime256v1:secp384r1";
-#endif
 
 struct tls_context {
     struct tls_options o;
@@ -153,7 +147,8 @@ static int load_ca(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
     return BG_OK;
 }
 
-/* Tickets are the only way to resume: they cost us no memory. One is enough, since a client resumes one connection. */
+/* Tickets are the only way to resume: they cost us no memory. One is enough, since a client resumes one connection.
+ * The groups of the key exchange are left to OpenSSL and its configuration. */
 static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
 {
     static const unsigned char id[] = "beamgate";
@@ -166,7 +161,7 @@ static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
     if (o->http)
         SSL_CTX_set_alpn_select_cb(ctx, choose_alpn, NULL);
     return SSL_CTX_set_min_proto_version(ctx, o->min_version == TLS_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1 &&
-           SSL_CTX_set_cipher_list(ctx, ciphers_1_2) == 1 && SSL_CTX_set1_groups_list(ctx, groups) == 1 &&
+           SSL_CTX_set_cipher_list(ctx, ciphers_1_2) == 1 &&
            SSL_CTX_set_num_tickets(ctx, 1) == 1 && SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1) == 1;
 }
 
@@ -329,18 +324,25 @@ void tls_session_free(struct tls_session *s)
     free(s);
 }
 
+/* Clearing costs as much as a small record does, even when the queue is empty. */
+static void clear_errors(void)
+{
+    if (ERR_peek_error())
+        ERR_clear_error();
+}
+
 static void enter(struct tls_session *s, struct slice *in, struct buf *out)
 {
     s->in = in;
     s->out = out;
-    ERR_clear_error();
+    clear_errors();
 }
 
 static void leave(struct tls_session *s)
 {
     s->in = NULL;
     s->out = NULL;
-    ERR_clear_error();
+    clear_errors();
 }
 
 /* A refused certificate is told by its own reason, everything else by OpenSSL's. */
@@ -406,6 +408,19 @@ void tls_close(struct tls_session *s, struct buf *out)
     enter(s, NULL, out);
     SSL_shutdown(s->ssl);
     leave(s);
+}
+
+int tls_peer_certificate(const struct tls_session *s, struct buf *out)
+{
+    const X509 *x = SSL_get0_peer_certificate(s->ssl);
+    if (!x)
+        return BG_OK;
+    int len = i2d_X509(x, NULL);
+    uint8_t *dst = len > 0 ? buf_reserve(out, (size_t)len) : NULL;
+    if (!dst || i2d_X509(x, &dst) != len)
+        return BG_ENOMEM;
+    out->len += (size_t)len;
+    return BG_OK;
 }
 
 const char *tls_version(const struct tls_session *s)

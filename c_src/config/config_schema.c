@@ -410,6 +410,7 @@ TABLES(discovery, DISCOVERY);
     R##_LIVE_NUMBER(listen_settings, max_pending, false, 1, 1000000, 4096) \
     R##_LIVE_NUMBER(listen_settings, max_head_bytes, false, 256, HTTP_HEAD_MAX, HTTP_HEAD_MAX) \
     R##_LIVE_NUMBER(listen_settings, max_headers, false, 5, HTTP_HEADERS_MAX, HTTP_HEADERS_MAX) \
+    R##_NUMBER(listen_settings, keep_alive_ms, false, 1000, 3600000, 75000) \
     PORT(R, listen_settings) \
     R##_TEXTS(listen_settings, trusted_proxies, false, check_range)
 TABLES(listen, LISTEN);

@@ -330,13 +330,14 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
         .socket_bytes = phoenix_socket_size(up->config, &up->who, ip),
         .max_message_bytes = up->config->max_frame_bytes,
         .idle_timeout_ms = up->config->timeout_ms,
-        .tls_conn = from->tls_conn,
+        .bridge = from->bridge,
     };
-    struct transport *t = enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
+    struct transport *t = fd >= 0 && enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
     if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {
         ws_drop(t);
         gate_leave(ed->gate, from, ed->o.timers->now_us);
-        close(fd);
+        if (fd >= 0)
+            close(fd);
     } else if (!seat_user(ed, t->socket, from)) {
         drop_client(t);
         http_refuse(fd, 429);
@@ -371,12 +372,15 @@ bool admission_start(struct edge *ed)
 {
     const struct edge_options *o = &ed->o;
     const struct http_options http = {
-        .loop = o->loop,
+        .bridges = &ed->bridges,
         .timers = o->timers,
         .metrics = o->metrics,
         .limits = o->limits,
         .gate = ed->gate,
         .messages = &ed->transports.bufs.kept,
+        .max_unsent_bytes = o->max_buffered_bytes,
+        .max_unread_us = (uint64_t)o->max_unread_ms * 1000,
+        .keep_alive_us = (uint64_t)o->keep_alive_ms * 1000,
         .handlers =
             {.ctx = ed, .identify = on_identify, .body = route_body, .request = route_request, .upgrade = on_upgrade},
     };

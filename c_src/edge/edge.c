@@ -54,15 +54,11 @@ static uint32_t others(void *ctx)
     return ed->transports.count - long_polls_waiting(ed->polls);
 }
 
-static int client_tcp(void *ctx, handle_t tls_conn)
-{
-    const struct edge *ed = ctx;
-    return ed->entrance ? entrance_tcp(ed->entrance, tls_conn) : -1;
-}
-
-/* libwebsockets makes tables by descriptor; of a TLS client it gets one in three (tls_server.h). */
+/* libwebsockets makes tables by descriptor; of a TLS client it gets one in three (bridge.h). */
 static uint32_t max_descriptors(const struct edge_options *o)
 {
+    if (o->max_files)
+        return o->max_files;
     for (uint32_t i = 0; i < o->listeners_count; i++)
         if (o->listeners[i].tls)
             return o->limits->value[LIMIT_CONNECTIONS] * FILES_PER_TLS_CLIENT;
@@ -120,8 +116,7 @@ static int start_ws(struct edge *ed, struct err *e)
         .loop = ed->o.loop,
         .transports = &ed->transports,
         .max_descriptors = max_descriptors(&ed->o),
-        .tcp = client_tcp,
-        .ctx = ed,
+        .bridges = &ed->bridges,
     };
     ed->ws = ws_server_new(&o, e);
     return ed->ws ? BG_OK : BG_ESYS;
@@ -152,6 +147,9 @@ static int open_entrance(struct edge *ed, struct err *e)
         .limits = ed->o.limits,
         .gate = ed->gate,
         .http = ed->http,
+        .conns = &ed->conns,
+        .bridges = &ed->bridges,
+        .max_files = ed->o.max_files,
         .others = others,
         .ctx = ed,
     };
@@ -174,6 +172,8 @@ struct edge *edge_new(const struct edge_options *o, struct err *e)
         free(ed);
         return NULL;
     }
+    conns_init(&ed->conns, o->loop, o->timers, o->limits, ed->gate);
+    bridges_init(&ed->bridges);
     int rc = phoenix_init(&ed->phoenix, o->processes, &ed->o.call, o->metrics);
     ed->phoenix.limits = o->limits;
     ed->phoenix.gate = ed->gate;
@@ -196,8 +196,10 @@ void edge_free(struct edge *ed)
         return;
     timer_disarm(ed->o.timers, &ed->drain);
     entrance_free(ed->entrance);
-    ed->entrance = NULL; /* client_tcp() may still be asked */
+    ed->entrance = NULL;
     http_server_free(ed->http);
+    bridges_fini(&ed->bridges);
+    conns_fini(&ed->conns);
     connects_free(ed->connects);
     origin_checks_free(ed->origins);
     guests_fini(&ed->guests);

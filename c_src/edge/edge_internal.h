@@ -17,6 +17,8 @@ struct edge {
     struct phoenix phoenix;
     struct entrance *entrance;
     struct http_server *http;
+    struct conns conns;
+    struct bridges bridges;
     struct transports transports;
     struct ws_server *ws;
     struct long_polls *polls;

@@ -11,10 +11,12 @@
 
 #include "base/log.h"
 #include "net/listener.h"
-#include "net/proxy_server.h"
-#include "net/tls_server.h"
+#include "net/preamble.h"
 
-enum { ADMIN_ROOM = 64 }; /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
+enum {
+    ADMIN_ROOM = 64, /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
+    SPARE_FILES = 64 /* beyond max_files, for the few plain clients that need a bridge */
+};
 
 struct way {
     struct entrance *entrance;
@@ -25,8 +27,8 @@ struct way {
 struct entrance {
     struct entrance_options o;
     struct way *ways; /* one per listener */
-    struct proxy_server *proxies;
-    struct tls_server *tls;
+    struct preamble_step proxy;
+    struct preamble_step tls;
     struct ip_address untrusted; /* the last that was told of, see tell_untrusted() */
 };
 
@@ -40,10 +42,10 @@ static void refuse(const struct way *w, int fd, unsigned status)
 }
 
 /* From here on it speaks HTTP in plaintext. */
-static void to_http(void *ctx, int fd, const struct client_source *from)
+static void to_http(void *ctx, struct conn *c)
 {
-    const struct entrance *en = ctx;
-    http_server_adopt(en->o.http, fd, from);
+    const struct way *w = ctx;
+    http_server_adopt(w->entrance->o.http, c);
 }
 
 static void on_starved(void *ctx, int fd)
@@ -68,16 +70,17 @@ static bool is_trusted(const struct entrance_options *o, const struct client_sou
 /* The client's address is known, as far as the connection tells it. A trusted proxy is not counted itself: its clients
  * are, when their requests have been read (entrance_identify). Neither is an operator, who may come from the address of all
  * clients. */
-static void let_in(void *ctx, int fd, struct client_source *from)
+static void let_in(void *ctx, struct conn *c)
 {
     struct way *w = ctx;
+    struct client_source *from = &c->from;
     struct entrance_options *o = &w->entrance->o;
     if (!from->admin && !is_trusted(o, from) && !gate_enter(o->gate, from, o->timers->now_us))
-        refuse(w, fd, 429);
+        refuse(w, conn_detach(c), 429);
     else if (w->config->tls)
-        tls_server_adopt(w->entrance->tls, fd, w->config->tls, from);
+        preamble_shake(&w->entrance->tls, c, w->config->tls, w);
     else
-        to_http(w->entrance, fd, from);
+        to_http(w, c);
 }
 
 static void refuse_stranger(struct way *w, int fd, const struct client_source *from)
@@ -88,11 +91,32 @@ static void refuse_stranger(struct way *w, int fd, const struct client_source *f
     close(fd);
 }
 
+static uint32_t clients(const struct entrance *en)
+{
+    return entrance_count(en) + http_server_count(en->o.http) + en->o.others(en->o.ctx);
+}
+
+/* Whether so many more descriptors are to be had. Only a client with a bridge takes more than one. */
+static bool has_files(const struct entrance *en, uint32_t more, bool admin)
+{
+    uint32_t used = clients(en) + BRIDGE_FILES * en->o.bridges->open.count;
+    return !en->o.max_files || used + more <= en->o.max_files + SPARE_FILES + (admin ? ADMIN_ROOM : 0);
+}
+
+static bool has_room_for_bridge(void *ctx, const struct client_source *from)
+{
+    const struct entrance *en = ctx;
+    while (!has_files(en, BRIDGE_FILES, from->admin))
+        if (!http_server_make_room(en->o.http))
+            return !limit_refuse(en->o.limits, LIMIT_CONNECTIONS, 0, slice_str(from->text));
+    return true;
+}
+
 static bool is_full(const struct way *w)
 {
-    const struct entrance_options *o = &w->entrance->o;
-    uint32_t room = o->limits->value[LIMIT_CONNECTIONS] + (w->config->admin ? ADMIN_ROOM : 0);
-    return entrance_count(w->entrance) + http_server_count(o->http) + o->others(o->ctx) >= room;
+    const struct entrance *en = w->entrance;
+    uint32_t room = en->o.limits->value[LIMIT_CONNECTIONS] + (w->config->admin ? ADMIN_ROOM : 0);
+    return clients(en) >= room || !has_files(en, 1, w->config->admin);
 }
 
 static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
@@ -102,6 +126,7 @@ static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
     struct client_source from;
     client_source_init(&from, peer, o->timers->now_us);
     from.admin = w->config->admin;
+    from.local_port = listener_port(w->listener);
     if (!from.admin) {
         metric_inc(o->metrics, METRIC_CLIENT_ACCEPTED);
         pace(w);
@@ -111,12 +136,15 @@ static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
         refuse(w, fd, 503);
         return;
     }
-    if (!w->config->proxy_protocol)
-        let_in(w, fd, &from);
-    else if (is_trusted(o, &from))
-        proxy_server_adopt(w->entrance->proxies, fd, &from, w);
-    else
+    if (w->config->proxy_protocol && !is_trusted(o, &from)) {
         refuse_stranger(w, fd, &from);
+        return;
+    }
+    struct conn *c = conn_new(o->conns, fd, &from);
+    if (c && w->config->proxy_protocol)
+        preamble_read_proxy(&w->entrance->proxy, c, w);
+    else if (c)
+        let_in(w, c);
 }
 
 static int way_open(struct way *w, struct err *e)
@@ -142,28 +170,15 @@ static int way_open(struct way *w, struct err *e)
     return BG_OK;
 }
 
-static int start_steps(struct entrance *en, const struct entrance_options *o)
+static void start_steps(struct entrance *en, const struct entrance_options *o)
 {
-    const struct tls_server_options to = {
-        .loop = o->loop,
-        .timers = o->timers,
-        .metrics = o->metrics,
-        .limits = o->limits,
-        .gate = o->gate,
-        .ready = to_http,
-        .ctx = en,
-    };
     en->o = *o;
-    const struct proxy_server_options po = {
-        .loop = o->loop,
-        .timers = o->timers,
-        .metrics = o->metrics,
-        .limits = o->limits,
-        .ready = let_in,
-    };
-    en->tls = tls_server_new(&to);
-    en->proxies = en->tls ? proxy_server_new(&po) : NULL;
-    return en->proxies ? BG_OK : BG_ENOMEM;
+    en->proxy.done = let_in;
+    en->tls.done = to_http;
+    conn_queue_init(&en->proxy.queue);
+    conn_queue_init(&en->tls.queue);
+    o->bridges->has_room = has_room_for_bridge;
+    o->bridges->ctx = en;
 }
 
 struct entrance *entrance_new(const struct entrance_options *o, struct err *e)
@@ -171,15 +186,12 @@ struct entrance *entrance_new(const struct entrance_options *o, struct err *e)
     struct entrance *en = calloc(1, sizeof(*en));
     if (en)
         en->ways = calloc(o->listeners_count, sizeof(*en->ways));
-    if (!en || !en->ways || start_steps(en, o) != BG_OK) {
-        if (en) {
-            tls_server_free(en->tls);
-            free(en->ways);
-        }
+    if (!en || !en->ways) {
         free(en);
         err_set(e, BG_ENOMEM, 0, "no memory");
         return NULL;
     }
+    start_steps(en, o);
     for (uint32_t i = 0; i < o->listeners_count; i++) {
         en->ways[i] = (struct way){.entrance = en, .config = &o->listeners[i]};
         if (way_open(&en->ways[i], e) != BG_OK) {
@@ -204,8 +216,9 @@ void entrance_free(struct entrance *en)
         return;
     for (uint32_t i = 0; i < en->o.listeners_count; i++)
         listener_free(en->ways[i].listener);
-    proxy_server_free(en->proxies);
-    tls_server_free(en->tls);
+    conn_queue_drop(&en->proxy.queue);
+    conn_queue_drop(&en->tls.queue);
+    en->o.bridges->has_room = NULL;
     free(en->ways);
     free(en);
 }
@@ -244,12 +257,7 @@ bool entrance_identify(struct entrance *en, const struct http_head *h, struct cl
 
 uint32_t entrance_count(const struct entrance *en)
 {
-    return tls_server_count(en->tls) + proxy_server_count(en->proxies);
-}
-
-int entrance_tcp(const struct entrance *en, handle_t tls_conn)
-{
-    return tls_server_tcp(en->tls, tls_conn);
+    return en->proxy.queue.count + en->tls.queue.count + en->o.bridges->closing;
 }
 
 uint16_t entrance_port(const struct entrance *en, uint32_t i)

@@ -8,17 +8,21 @@
  */
 #include "net/client_source.h"
 
+#include <netinet/in.h>
 #include <strings.h>
 
 void client_source_init(struct client_source *from, const struct sockaddr *peer, uint64_t now_us)
 {
     *from = (struct client_source){.peer = ip_of_socket(peer), .accepted_us = now_us};
     client_source_set(from, &from->peer);
+    if (peer->sa_family == AF_INET || peer->sa_family == AF_INET6) /* Both have the port in the same place. */
+        from->port = ntohs(((const struct sockaddr_in *)(const void *)peer)->sin_port);
 }
 
 void client_source_set(struct client_source *from, const struct ip_address *address)
 {
     from->address = *address;
+    from->port = 0;
     ip_text(address, from->text);
 }
 

@@ -11,7 +11,7 @@
 struct ws_conn {
     struct transport t;
     void *wsi; /* struct lws; NULL once lws has let go */
-    handle_t tls_conn;
+    handle_t bridge;
     struct throttle throttle;
     struct client_buf *in; /* a message that came in pieces; NULL between messages */
     struct timer timer;    /* idle, while held the end of that, and once closing the deadline of the close */

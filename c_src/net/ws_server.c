@@ -73,14 +73,16 @@ static struct timers *timers_of(const struct ws_conn *c)
     return c->t.shared->o.timers;
 }
 
+static struct bridges *bridges_of(const struct ws_conn *c)
+{
+    return server_of(c->wsi)->o.bridges;
+}
+
 /* It knows how far the client has come. */
 static int on_tcp(const struct transport *t)
 {
     const struct ws_conn *c = container_of(t, const struct ws_conn, t);
-    if (c->tls_conn == HANDLE_NONE)
-        return lws_get_socket_fd(c->wsi);
-    const struct ws_options *o = &server_of(c->wsi)->o;
-    return o->tcp(o->ctx, c->tls_conn);
+    return c->bridge == HANDLE_NONE ? lws_get_socket_fd(c->wsi) : bridge_tcp(bridges_of(c), c->bridge);
 }
 
 /* --- holding back ------------------------------------------------------------------------------------------------- */
@@ -155,19 +157,33 @@ static void finish_close(struct ws_conn *c)
     shutdown(lws_get_socket_fd(c->wsi), SHUT_WR);
 }
 
+/* Whether the kernel has yet to take frames that were handed down. */
+static bool is_blocked(const struct ws_conn *c)
+{
+    return c->bridge == HANDLE_NONE ? lws_partial_buffered(c->wsi) : bridge_blocked(bridges_of(c), c->bridge);
+}
+
+/* False: the socket is of no use any more. */
+static bool hand_down(const struct ws_conn *c, struct slice frames)
+{
+    if (c->bridge != HANDLE_NONE)
+        return bridge_write(bridges_of(c), c->bridge, frames);
+    return lws_write(c->wsi, (unsigned char *)frames.ptr, frames.len, LWS_WRITE_HTTP) >= 0;
+}
+
 static void conn_flush(struct ws_conn *c)
 {
     struct client_buf *out = c->t.out;
     if (c->t.state != TRANSPORT_OPEN)
         transport_ended(&c->t);
-    while (out && client_buf_left(out) && !lws_partial_buffered(c->wsi)) {
+    while (out && client_buf_left(out) && !is_blocked(c)) {
         struct slice frames = client_buf_next(&c->t.shared->bufs, out, CLIENT_BUF_CHUNK);
-        if (lws_write(c->wsi, (unsigned char *)frames.ptr, frames.len, LWS_WRITE_HTTP) < 0) {
+        if (!hand_down(c, frames)) {
             conn_break(c);
             return;
         }
         client_buf_sent(out, frames.len);
-        out->unwritten = lws_partial_buffered(c->wsi) ? frames.len : 0;
+        out->unwritten = is_blocked(c) ? frames.len : 0;
         metric_add(c->t.shared->o.metrics, METRIC_CLIENT_BYTES_OUT, frames.len);
     }
     if (out && client_buf_unsent(out) == 0) {
@@ -191,11 +207,18 @@ static void on_flush(struct transport *t, bool turn_ends)
 /* SERVER_WRITEABLE: what lws held is gone. */
 static void on_writeable(struct ws_conn *c)
 {
-    if (!lws_partial_buffered(c->wsi)) {
+    if (!is_blocked(c)) {
         c->t.out->unwritten = 0;
         timer_disarm(timers_of(c), &c->t.out->deadline);
     }
     conn_flush(c);
+}
+
+static void on_bridge_drained(void *owner)
+{
+    struct ws_conn *c = owner;
+    if (c->t.out)
+        on_writeable(c);
 }
 
 /* --- closing ------------------------------------------------------------------------------------------------------ */
@@ -273,6 +296,7 @@ static void on_lws_closes(struct ws_conn *c, struct lws *wsi)
 /* lws lets go of the connection. */
 static void conn_gone(struct ws_conn *c)
 {
+    bridge_watch(bridges_of(c), c->bridge, NULL, NULL);
     c->wsi = NULL;
     c->t.state = TRANSPORT_BROKEN;
     transport_ended(&c->t);
@@ -316,6 +340,8 @@ static void conn_kill(struct ws_conn *c)
     int fd = lws_get_socket_fd(c->wsi);
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
     shutdown(fd, SHUT_RDWR);
+    if (is_blocked(c))
+        bridge_abort(bridges_of(c), c->bridge);
     timer_arm_in(timers_of(c), &c->timer, CLOSE_TIMEOUT_US);        /* should it need another push */
     lws_set_timeout(c->wsi, PENDING_TIMEOUT_CLOSE_SEND, LWS_TO_KILL_SYNC); /* c may be gone now */
 }
@@ -398,6 +424,7 @@ static void on_established(struct ws_conn *c, struct lws *wsi)
 {
     server_of(wsi)->adopting = NULL;
     c->wsi = wsi;
+    bridge_watch(bridges_of(c), c->bridge, on_bridge_drained, c);
     c->last_rx_us = timers_of(c)->now_us;
     c->timer.fn = on_timer;
     transport_opened(&c->t);
@@ -492,7 +519,7 @@ struct transport *ws_new(struct ws_server *ws, const struct ws_client *client)
     c->t.socket = (struct phoenix_socket *)(c + 1);
     c->max_message_bytes = client->max_message_bytes;
     c->idle_timeout_ms = client->idle_timeout_ms & IDLE_TIMEOUT_MAX_MS;
-    c->tls_conn = client->tls_conn;
+    c->bridge = client->bridge;
     return &c->t;
 }
 

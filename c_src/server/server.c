@@ -91,27 +91,29 @@ static bool has_tls(const struct server_config *c)
     return false;
 }
 
-/* Sets the soft limit to what the configuration needs. Returns how many clients fit: more would be an accept() that
- * fails over and over instead of the answer that max_connections gives. */
+/* Sets the soft limit to what the configuration needs. Returns how many descriptors clients may take: more would
+ * be an accept() that fails over and over instead of the answer that max_connections gives. */
 static uint32_t limit_files(const struct server_config *c)
 {
     struct rlimit r;
     rlim_t each = has_tls(c) ? FILES_PER_TLS_CLIENT : 1;
-    rlim_t clients = c->limits.max_connections, want = clients * each + FILES_BESIDE_CLIENTS;
+    rlim_t clients = c->limits.max_connections, files = clients * each, want = files + FILES_BESIDE_CLIENTS;
     rlim_t for_discovery = c->discovery.dns_count ? HOST_EACH_MAX : 0; /* a connection to each address */
     if (getrlimit(RLIMIT_NOFILE, &r) < 0)
-        return c->limits.max_connections;
+        return (uint32_t)files;
     if (r.rlim_max != RLIM_INFINITY && r.rlim_max < want) {
-        clients = (r.rlim_max > 2 * FILES_BESIDE_CLIENTS ? r.rlim_max - FILES_BESIDE_CLIENTS : r.rlim_max / 2) / each;
+        files = r.rlim_max > 2 * FILES_BESIDE_CLIENTS ? r.rlim_max - FILES_BESIDE_CLIENTS : r.rlim_max / 2;
         want = r.rlim_max;
         log_warning("server", "the limit of open files allows fewer clients than limits.max_connections",
-                    "max_connections=%llu open_files=%llu hint=\"raise LimitNOFILE in the systemd unit, or ulimit -n\"",
-                    (unsigned long long)clients, (unsigned long long)want);
+                    "max_connections=%llu open_files=%llu with_tls=%llu hint=\"%s\"",
+                    (unsigned long long)(files < clients ? files : clients), (unsigned long long)want,
+                    (unsigned long long)(files / FILES_PER_TLS_CLIENT),
+                    "raise LimitNOFILE in the systemd unit, or ulimit -n");
     }
     r.rlim_cur = want + for_discovery < r.rlim_max ? want + for_discovery : r.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &r) < 0)
         log_warning("server", "cannot set the limit of open files", "wanted=%llu", (unsigned long long)want);
-    return (uint32_t)clients;
+    return (uint32_t)files;
 }
 
 /* Each start_x() fills one part of *s and leaves it NULL when it fails: server_free() takes any prefix apart. */
@@ -321,6 +323,8 @@ static int start_edge(struct server *s, struct err *e)
     o.tell_gateway = tell_gateway;
     o.tell_ctx = s;
     o.max_unread_ms = c->limits.max_unread_ms;
+    o.keep_alive_ms = c->listen.keep_alive_ms;
+    o.max_files = s->client_files;
     o.max_history_bytes = c->limits.max_history_bytes;
     o.json = json_limits(s);
     s->edge = edge_new(&o, e);
@@ -633,7 +637,9 @@ struct server *server_new(const struct server_config *config, const char *cookie
     server_init_peers(s);
     loop_meter_init(&s->loop_meter, now);
     signal(SIGPIPE, SIG_IGN); /* a peer that goes away is an error code, not the end */
-    s->facts.max_connections = limit_files(config);
+    s->client_files = limit_files(config);
+    s->facts.max_connections =
+        s->client_files < config->limits.max_connections ? s->client_files : config->limits.max_connections;
     limit_init(&s->limits, &s->metrics);
     server_apply_limits(s, config);
     if (handle_signals)

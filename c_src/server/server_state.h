@@ -55,6 +55,7 @@ struct server {
     uv_signal_t signals[SERVER_SIGNALS];
     bool has_signals;
     struct metrics metrics;
+    uint32_t client_files; /* descriptors that clients may take */
     struct client_limits limits;
     struct timers timers;
     struct loop_meter loop_meter;

@@ -20,7 +20,7 @@
     X(CONNECTS, "limits.connects_per_s", 5000, "accepting waits") \
     X(PENDING, "listen.max_pending", 4096, "the oldest is dropped") \
     X(HANDSHAKE, "listen.handshake_timeout_ms", 10000, "dropped") \
-    X(HEAD_BYTES, "listen.max_head_bytes", 16384, "431") \
+    X(HEAD_BYTES, "listen.max_head_bytes", 524288, "431") \
     X(HEADERS, "listen.max_headers", 100, "431") \
     X(USER_CONNECTIONS, "limits.max_connections_per_user", 100, "429") \
     X(MESSAGES, "limits.messages_per_s", 500, "delayed") \

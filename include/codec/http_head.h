@@ -7,7 +7,8 @@
 
 #include "base/buf.h"
 
-enum { HTTP_HEAD_MAX = 16 * 1024, HTTP_HEADERS_MAX = 100, HTTP_TARGET_MAX = 10000 };
+/* Bandit takes a request line and 50 headers of 10,000 bytes each. */
+enum { HTTP_HEAD_MAX = 512 * 1024, HTTP_HEADERS_MAX = 100, HTTP_TARGET_MAX = 10000, HTTP_NAME_MAX = 16 * 1024 };
 
 struct http_header {
     struct slice name; /* as sent; compare with http_header_is() */
@@ -26,7 +27,8 @@ struct http_head {
 
 /* Looks at the bytes received so far. 0: *h is filled and *used is the size of the head with its empty line;
  * BG_EMORE: go on reading; BG_EINVAL: no HTTP/1.x request, or HTTP/1.1 without exactly one Host;
- * BG_ELIMIT: longer than HTTP_HEAD_MAX, more than HTTP_HEADERS_MAX headers, or a target of more than HTTP_TARGET_MAX bytes,
+ * BG_ELIMIT: longer than HTTP_HEAD_MAX, more than HTTP_HEADERS_MAX headers, a name of more than HTTP_NAME_MAX bytes,
+ * or a target of more than HTTP_TARGET_MAX bytes,
  * as h->target_too_long says. Empty lines in front of a request do not count (RFC 9112 section 2.2). */
 int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struct err *e) MUST_CHECK;
 
@@ -40,8 +42,8 @@ bool http_header_next(const struct http_head *h, const char *name, uint32_t *pos
 /* True when one of the comma-separated elements of any header `name` is `token`, in any case. */
 bool http_header_has(const struct http_head *h, const char *name, const char *token);
 
-/* The length of the body behind the head (RFC 9112 section 6.3). 0, with *len; BG_EINVAL: two readers could find its end in two
- * places; BG_ELIMIT: it comes in chunks, which nobody here reads. */
+/* The length of the body behind the head (RFC 9112 section 6.3). 0, with *len; BG_EMORE: it comes in
+ * chunks (http_chunks.h); BG_EINVAL: two readers could find its end in two places, or it has another coding. */
 int http_body_length(const struct http_head *h, size_t *len) MUST_CHECK;
 
 /* Appends to out the value of a query parameter, %xx and + decoded. Of several the last counts, as in Plug. 0: found;

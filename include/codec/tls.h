@@ -63,6 +63,8 @@ long tls_read(struct tls_session *s, struct slice *in, struct buf *out, void *ds
 int tls_write(struct tls_session *s, struct slice plain, struct buf *out) MUST_CHECK;
 /* Tells the peer that nothing more follows (close_notify). */
 void tls_close(struct tls_session *s, struct buf *out);
+/* After the handshake: appends the peer's certificate as DER, if it has shown one. BG_OK or BG_ENOMEM. */
+int tls_peer_certificate(const struct tls_session *s, struct buf *out) MUST_CHECK;
 /* "TLSv1.3", and the name of the cipher suite, for logs; constants. */
 const char *tls_version(const struct tls_session *s);
 const char *tls_cipher(const struct tls_session *s);

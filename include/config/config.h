@@ -59,6 +59,7 @@ struct listen_settings {
     uint32_t max_pending;
     uint32_t max_head_bytes;
     uint32_t max_headers;
+    uint32_t keep_alive_ms;
     char *tls_certificate; /* files; NULL, and then the others too: no TLS */
     char *tls_key;
     char *tls_client_ca;   /* NULL: clients show no certificate */

@@ -20,7 +20,7 @@ struct guest;
 struct guest_ops;
 struct http_response;
 
-enum { FILES_PER_TLS_CLIENT = 3 }; /* descriptors of one client that speaks TLS to us */
+enum { FILES_PER_TLS_CLIENT = 3 }; /* descriptors of one WebSocket with TLS */
 
 /* One port that clients can reach. */
 struct listener_config {
@@ -56,6 +56,8 @@ struct edge_options {
     bool (*tell_gateway)(void *ctx, struct slice node, struct slice msg);
     void *tell_ctx;
     uint32_t max_unread_ms;         /* time for it to take 64 KiB of them: 30000 */
+    uint32_t keep_alive_ms;         /* between two HTTP requests of a connection; 0: 75000 */
+    uint32_t max_files;             /* descriptors for all clients; 0: no bound */
     struct json_limits json;        /* of a client's message; beyond them the socket closes with 1011 */
     size_t max_held_bytes;          /* the same of all clients, and of messages that are still coming in */
     size_t max_history_bytes;       /* of all messages that are kept for clients that come back */

@@ -21,6 +21,9 @@ struct entrance_options {
     struct client_limits *limits;
     struct gate *gate;
     struct http_server *http;
+    struct conns *conns;
+    struct bridges *bridges;
+    uint32_t max_files; /* descriptors for all clients; 0: no bound */
     /* Clients that others hold and that count towards LIMIT_CONNECTIONS. */
     uint32_t (*others)(void *ctx);
     void *ctx;
@@ -36,10 +39,8 @@ void entrance_free(struct entrance *en);
  * counted at the gate only now. So is a further request of a connection, unless it is known, that is, of a client who is in
  * already. False: it is refused there. */
 bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known) MUST_CHECK;
-/* Clients on their way to HTTP, and those whose TLS is not yet at its end though HTTP is. */
+/* Clients on their way to HTTP, and those whose bridge outlives their WebSocket. */
 uint32_t entrance_count(const struct entrance *en);
-/* The TCP socket of a client with from->tls_conn, for asking the kernel about it and nothing else; -1: gone. */
-int entrance_tcp(const struct entrance *en, handle_t tls_conn);
 /* The port of listener i. */
 uint16_t entrance_port(const struct entrance *en, uint32_t i);
 

@@ -16,7 +16,10 @@ struct client_source {
     bool kept;                 /* its connection has had an answer before */
     bool tls;                  /* the client speaks TLS, to us or to the trusted proxy */
     bool admin;                /* it came to a port for operators */
-    handle_t tls_conn;         /* HANDLE_NONE: the socket is the client's; else see entrance_tcp() */
+    uint16_t port;             /* the client's own; 0 where a header has named its address */
+    uint16_t local_port;       /* of the listener */
+    struct slice certificate;  /* of the TLS peer, as DER, until the request is answered or upgraded; may be empty */
+    handle_t bridge;           /* of an upgraded client (bridge.h); HANDLE_NONE: the socket is the client's own */
     uint64_t accepted_us;      /* when it came: what it has to say first counts from here */
     struct gate_address *at;   /* its place at the gate, once it is in; whoever has the connection gives it back */
 };

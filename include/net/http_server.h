@@ -2,18 +2,16 @@
  * http_server.h: clients until they are answered or become WebSockets: reading a request against a deadline, writing its
  * response, closing in order. Who comes here is the entrance's affair.
  *
- * A connection is for one request, unless its response says `keep`: long polling has thousands of requests on each.
+ * A connection is for one request, unless its response says `keep`. Pipelined requests are answered one after another.
  */
 #ifndef BEAMGATE_HTTP_SERVER_H
 #define BEAMGATE_HTTP_SERVER_H
-
-#include <uv.h>
 
 #include "base/asker.h"
 #include "base/metrics.h"
 #include "base/timers.h"
 #include "codec/http_head.h"
-#include "net/gate.h"
+#include "net/bridge.h"
 
 struct http_server;
 
@@ -23,6 +21,7 @@ struct http_response {
     const char *cache_control; /* NULL: the usual one */
     bool keep;                 /* the connection is for further requests, if this one allows that */
     bool give_back;            /* gone() gets the body if the client has not taken all of it */
+    bool verbatim;             /* the headers are an application's: only date, length and connection are added */
     struct buf headers;        /* further lines, each with its end; like body */
     struct buf body;          /* emptied and freed by the server */
 };
@@ -39,21 +38,27 @@ struct http_handlers {
      * has let it go on. */
     bool (*request)(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
                     struct http_response *res);
-    /* fd is the callee's, non-blocking; nothing behind the request head has been read from it. So is from->at. */
+    /* fd is the callee's, non-blocking; what follows the request head can be read from it. So is from->at. fd is -1 if
+     * there is no room for a bridge: the callee only forgets the client, which the server refuses. */
     void (*upgrade)(void *ctx, int fd, const struct http_head *h, struct client_source *from);
 };
 
 /* A held client has gone, or has waited until its deadline. unsent: the body of an answer with
  * give_back, valid during the call; else empty. */
 typedef void http_gone_fn(void *ctx, uint64_t tag, struct slice unsent);
+/* The client of a stream has taken all that had to wait. ctx and tag are those of http_server_hold(). */
+typedef void http_drained_fn(void *ctx, uint64_t tag);
 
 struct http_options {
-    uv_loop_t *loop;
+    struct bridges *bridges;
     struct timers *timers;
     struct metrics *metrics;
     struct client_limits *limits; /* LIMIT_HANDSHAKE: from accept to the end of the request head, and again for the response */
     struct gate *gate;
     struct common *messages; /* the room for unfinished messages, which bodies and unread answers share; NULL: no bound */
+    size_t max_unsent_bytes; /* of a stream (LIMIT_BUFFERED); 0: no bound */
+    uint64_t max_unread_us;  /* of a stream (LIMIT_UNREAD); 0: the time of LIMIT_HANDSHAKE */
+    uint64_t keep_alive_us;  /* between two requests; 0: 75 s */
     struct http_handlers handlers;
 };
 
@@ -61,8 +66,8 @@ struct http_options {
 struct http_server *http_server_new(const struct http_options *o) MUST_CHECK;
 /* Drops every connection; each frees itself in a later turn of the loop. Not from a callback. NULL is allowed. */
 void http_server_free(struct http_server *s);
-/* Serves a new client on the stream socket fd, which is the server's from now on, as is from->at: one request. */
-void http_server_adopt(struct http_server *s, int fd, const struct client_source *from);
+/* Serves a new client, whose connection is the server's from now on. If its input holds a request, that is handled at once. */
+void http_server_adopt(struct http_server *s, struct conn *conn);
 /* From within request(): the client waits for http_server_release() or http_server_resume(), as long as its deadline
  * allows. ctx and tag are what gone() is called with, unless it is NULL; the server's handlers hear no more of the client
  * once it has been. HANDLE_NONE without memory. */
@@ -70,6 +75,8 @@ handle_t http_server_hold(struct http_server *s, http_gone_fn *gone, void *ctx, 
 /* The held client may wait for as long as it takes, and costs little meanwhile: its request head is forgotten, and without a
  * body it takes no place at the gate. Only for http_server_release(). */
 void http_server_hold_long(struct http_server *s, handle_t held);
+/* The same, but the body is forgotten too, and the client keeps its place at the gate. */
+void http_server_hold_seated(struct http_server *s, handle_t held);
 /* The body of the request that request() is called for, or of a held client's; empty on a stale handle. */
 struct slice http_server_body(const struct http_server *s);
 struct slice http_server_held_body(const struct http_server *s, handle_t held);
@@ -80,10 +87,24 @@ const struct client_source *http_server_source(const struct http_server *s, hand
 /* Ends the waiting: request() is called again for the same request head. Harmless on a stale handle. */
 void http_server_resume(struct http_server *s, handle_t held);
 /* Ends the waiting: res NULL makes it a WebSocket (upgrade() is called, with h NULL), else it is answered with *res,
- * whose body stays the caller's. With give_back the handle lives until the client has taken the answer. Harmless on a stale
- * handle. */
+ * whose body stays the caller's. With give_back the handle lives until the client has taken the answer. With res it may be
+ * called from within the client's own request(). Harmless on a stale handle. */
 void http_server_release(struct http_server *s, handle_t held, const struct http_response *res);
-/* Drops a client that is held or still takes an answer with give_back: gone() is called. Harmless on a stale handle. */
+
+/* Ends the waiting with a response whose body follows in pieces: in chunks, or for HTTP/1.0 until the connection closes.
+ * res->body is the first piece, and stays the caller's. The handle lives until http_server_stream_end(), or until gone()
+ * is called: the client has left, or reads too slowly. A stream has no deadline while the client keeps up. drained may
+ * be NULL. None of the four stream functions calls gone() or drained() itself, and all are harmless on a stale handle. */
+void http_server_stream(struct http_server *s, handle_t held, const struct http_response *res, http_drained_fn *drained);
+/* Sends a piece, or queues what the socket does not take. A client that lets more than max_unsent_bytes wait beside its
+ * largest piece, or that takes less than 16 KiB in max_unread_us, is dropped. */
+void http_server_stream_write(struct http_server *s, handle_t held, struct slice piece);
+/* The bytes that wait for the client. A writer that can pause does so while this is not 0, until drained() is called. */
+size_t http_server_stream_unsent(const struct http_server *s, handle_t held);
+/* Ends the body after what is queued. The handle is stale from now on, and no callback follows. */
+void http_server_stream_end(struct http_server *s, handle_t held);
+
+/* Drops a client that is held, is streamed to or still takes an answer with give_back: gone() is called. Harmless on a stale handle. */
 void http_server_drop(struct http_server *s, handle_t held);
 /* Closes the connection that has waited longest for another request. False: there is none. */
 bool http_server_make_room(struct http_server *s);

@@ -8,6 +8,7 @@
 
 #include <uv.h>
 
+#include "net/bridge.h"
 #include "net/transport.h"
 
 struct ws_server;
@@ -16,16 +17,14 @@ struct ws_options {
     uv_loop_t *loop;
     struct transports *transports;
     uint32_t max_descriptors; /* that clients may take, those included that are not given to ws_adopt() */
-    /* The TCP socket of a client whose TLS somebody else has ended, for asking the kernel about it; -1: it is gone. */
-    int (*tcp)(void *ctx, handle_t tls_conn);
-    void *ctx;
+    struct bridges *bridges;
 };
 
 struct ws_client {
     size_t socket_bytes;        /* size of its transport.socket, which shares the allocation */
     uint32_t max_message_bytes; /* a longer message closes with 1009, P-075 */
     uint32_t idle_timeout_ms;   /* no data for so long closes with 1002, P-079; 0: never */
-    handle_t tls_conn;          /* HANDLE_NONE: the socket is the client's; else ws_options.tcp knows which is */
+    handle_t bridge;            /* HANDLE_NONE: the socket is the client's; else it is the far end of this bridge */
 };
 
 /* The options are copied, what they point to is borrowed. NULL with a text for the operator when libwebsockets does not

@@ -379,7 +379,7 @@ describe("a kept connection", () => {
       "a list of lengths": [head("POST", "Content-Length: 0, 0\r\n"), 400],
       "a length with a sign": [head("POST", "Content-Length: +5\r\n"), 400],
       "a length and chunks": [head("POST", "Content-Length: 4\r\nTransfer-Encoding: chunked\r\n"), 400],
-      chunks: [head("POST", "Transfer-Encoding: chunked\r\n"), 411],
+      "no chunks": [head("POST", "Transfer-Encoding: chunked\r\n"), 400],
       "a body that is too long": [head("POST", "Content-Length: 1000001\r\n"), 413],
       "a GET with a body": [head("GET", `Content-Length: ${hidden.length}\r\n`), 200],
     };

@@ -10,10 +10,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "codec/http_chunks.h"
 #include "fuzz.h"
 #include "net/http_server.h"
 
-enum { BODY_MOST = 3000, REQUESTS_MAX = 1000, QUIET_TURNS = 4 };
+enum { BODY_MOST = 3000, REQUESTS_MAX = 1000, QUIET_TURNS = 4, INPUT_MAX = 64 * 1024 };
 
 static struct {
     uv_loop_t loop;
@@ -21,7 +22,9 @@ static struct {
     struct metrics metrics;
     struct client_limits limits;
     struct gate *gate;
+    struct conns conns;
     struct http_server *http;
+    struct buf joined; /* the data of all chunks; it never moves */
     struct slice expected[REQUESTS_MAX]; /* body of each request that must come */
     uint32_t count, seen;
     handle_t held;
@@ -74,16 +77,37 @@ static void start(void)
     limit_init(&w.limits, &w.metrics);
     w.gate = gate_new(&w.limits);
     const struct http_options o = {
-        .loop = &w.loop,
         .timers = &w.timers,
         .metrics = &w.metrics,
         .limits = &w.limits,
         .gate = w.gate,
         .handlers = {.identify = on_identify, .body = on_body, .request = on_request, .upgrade = on_upgrade},
     };
+    conns_init(&w.conns, &w.loop, &w.timers, &w.limits, w.gate);
+    assert_always(buf_reserve(&w.joined, INPUT_MAX));
     log_set_level(LOG_ERROR);
     w.http = http_server_new(&o);
     assert_always(w.gate && w.http);
+}
+
+/* Takes a body off the bytes. False: it is malformed, unfinished or too long. */
+static bool take_body(struct slice *bytes, int rc, size_t len, struct slice *body)
+{
+    struct http_chunks chunks = {0};
+    size_t begin = w.joined.len;
+    if (rc == BG_OK && len <= BODY_MOST && len <= bytes->len) {
+        *body = slice_make(bytes->ptr, len);
+        *bytes = slice_make(bytes->ptr + len, bytes->len - len);
+        return true;
+    }
+    if (rc != BG_EMORE)
+        return false;
+    while (rc == BG_EMORE && bytes->len) {
+        rc = http_chunks_read(&chunks, bytes, body);
+        buf_add_slice(&w.joined, *body);
+    }
+    *body = slice_make(w.joined.data + begin, w.joined.len - begin);
+    return rc == BG_OK && body->len <= BODY_MOST;
 }
 
 /* Reads the bytes from the front. */
@@ -92,15 +116,17 @@ static void expect(struct slice bytes)
     struct http_head h;
     size_t used, len;
     w.count = w.seen = 0;
+    buf_reset(&w.joined);
     while (w.count < REQUESTS_MAX && http_head_parse(bytes, &h, &used, NULL) == BG_OK) {
         int rc = http_body_length(&h, &len);
         bool post = slice_is(h.method, "POST");
-        if (post && (rc != BG_OK || len > BODY_MOST || bytes.len - used < len))
+        struct slice body = SLICE_NONE;
+        bytes = slice_make(bytes.ptr + used, bytes.len - used);
+        if (post && !take_body(&bytes, rc, len, &body))
             return;
-        w.expected[w.count++] = post ? slice_make(bytes.ptr + used, len) : SLICE_NONE;
-        if (rc != BG_OK || (!post && len) || !h.minor || http_header_has(&h, "connection", "close"))
+        w.expected[w.count++] = body;
+        if ((!post && (rc != BG_OK || len)) || !h.minor || http_header_has(&h, "connection", "close"))
             return;
-        bytes = slice_make(bytes.ptr + used + len, bytes.len - used - len);
     }
 }
 
@@ -131,7 +157,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     int fd[2];
     struct client_source from = {.accepted_us = 1000000};
-    if (size < 2 || size > HTTP_HEAD_MAX * 4)
+    if (size < 2 || size > INPUT_MAX)
         return 0;
     if (!w.http)
         start();
@@ -140,7 +166,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     expect(slice_make(data + 1, size - 1));
     assert_always(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fd) == 0 &&
                   gate_enter(w.gate, &from, w.timers.now_us));
-    http_server_adopt(w.http, fd[0], &from);
+    struct conn *conn = conn_new(&w.conns, fd[0], &from);
+    assert_always(conn);
+    http_server_adopt(w.http, conn);
     for (size_t at = 1; at < size; at += piece) {
         if (send(fd[1], data + at, size - at < piece ? size - at : piece, MSG_NOSIGNAL) < 0)
             break;

@@ -104,7 +104,7 @@ static void what_is_not_clearly_http_is_refused(void **state)
 static void heads_are_limited(void **state)
 {
     (void)state;
-    static char text[64 * 1024];
+    static char text[2 * HTTP_HEAD_MAX];
     struct http_head h;
     size_t used, n = (size_t)snprintf(text, sizeof(text), "GET / HTTP/1.1\r\nHost: x\r\n");
     for (int i = 0; i < HTTP_HEADERS_MAX - 1; i++)
@@ -212,8 +212,11 @@ static void a_body_has_one_length_or_none(void **state)
         {"Content-Length: 5\r\nContent-Length: 5\r\n", BG_EINVAL, 0},
         {"Content-Length: -5\r\n", BG_EINVAL, 0},
         {"Content-Length: 0x5\r\n", BG_EINVAL, 0},
-        {"Transfer-Encoding: chunked\r\n", BG_ELIMIT, 0},
-        {"Transfer-Encoding: identity\r\n", BG_ELIMIT, 0},
+        {"Transfer-Encoding: chunked\r\n", BG_EMORE, 0},
+        {"Transfer-Encoding: Chunked \r\n", BG_EMORE, 0},
+        {"Transfer-Encoding: gzip, chunked\r\n", BG_EINVAL, 0},
+        {"Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n", BG_EINVAL, 0},
+        {"Transfer-Encoding: identity\r\n", BG_EINVAL, 0},
         {"Content-Length: 5\r\nTransfer-Encoding: chunked\r\n", BG_EINVAL, 0},
     };
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {

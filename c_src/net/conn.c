@@ -1,0 +1,428 @@
+/*
+ * conn.c: see conn.h.
+ *
+ * A change of what is watched costs two system calls. So a connection stays watched for reading until input piles up,
+ * and is watched for writing only while output waits: a request and its response cost one recv() and one send().
+ *
+ * Output is encrypted only as fast as the socket takes it, so a large message is spread over many turns of the loop.
+ */
+#include "net/conn.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/log.h"
+
+enum {
+    READ_MIN = 4096,
+    SEAL_MAX = 4 * TLS_RECORD_MAX, /* bytes that are encrypted for one send() */
+    SEAL_TURN_MAX = 512 * 1024,    /* and in one go */
+    OWED_MAX = 2 * SEAL_MAX /* While more ciphertext waits, input is not read, since TLS may have to answer it. */
+};
+
+static void on_poll(uv_poll_t *poll, int status, int events);
+
+void conns_init(struct conns *all, uv_loop_t *loop, struct timers *ts, struct client_limits *limits, struct gate *gate)
+{
+    all->loop = loop;
+    all->timers = ts;
+    all->limits = limits;
+    all->gate = gate;
+    buf_init(&all->sealed, 0);
+}
+
+void conns_fini(struct conns *all)
+{
+    buf_fini(&all->sealed);
+}
+
+/* --- events ------------------------------------------------------------------------------------------------------- */
+
+static bool reads(const struct conn *c)
+{
+    return !c->eof && c->in.len < c->want && c->wire.len < OWED_MAX;
+}
+
+/* Watches for what can be done next. During the owner's callback this waits until it has returned. */
+static void watch(struct conn *c)
+{
+    if (c->fd < 0 || c->calling)
+        return;
+    int events = c->woken || c->failure || conn_unsent(c) ? UV_WRITABLE : 0;
+    if (reads(c))
+        events |= UV_READABLE;
+    else if (!c->hung_up)
+        events |= UV_DISCONNECT;
+    if (events == c->events)
+        return;
+    c->events = events;
+    if (events)
+        uv_poll_start(&c->poll, events, on_poll);
+    else
+        uv_poll_stop(&c->poll);
+}
+
+static void tell_owner(struct conn *c)
+{
+    c->calling = true;
+    c->woken = false;
+    c->changed(c);
+    c->calling = false;
+    watch(c);
+}
+
+/* A socket that is shut down is always ready, so the owner hears of the failure in the next turn. */
+static void fail(struct conn *c, enum conn_failure why)
+{
+    if (c->failure)
+        return;
+    c->failure = why;
+    shutdown(c->fd, SHUT_RDWR);
+}
+
+static void fail_now(struct conn *c, enum conn_failure why)
+{
+    if (!c->failure)
+        c->failure = why;
+    conn_arrived(c);
+    tell_owner(c);
+}
+
+void conn_wake(struct conn *c)
+{
+    c->woken = true;
+    watch(c);
+}
+
+/* --- writing ------------------------------------------------------------------------------------------------------ */
+
+/* Returns how many bytes the kernel has taken. */
+static size_t send_some(struct conn *c, struct slice bytes)
+{
+    ssize_t n = bytes.len && !c->failure ? send(c->fd, bytes.ptr, bytes.len, MSG_NOSIGNAL) : 0;
+    if (n < 0 && errno != EAGAIN && errno != EINTR)
+        fail(c, CONN_BROKEN);
+    if (n <= 0)
+        return 0;
+    c->sent += (size_t)n;
+    return (size_t)n;
+}
+
+static void keep(struct conn *c, struct buf *b, struct slice bytes, size_t from)
+{
+    if (from < bytes.len && !c->failure)
+        buf_add(b, bytes.ptr + from, bytes.len - from);
+    if (!buf_ok(b))
+        fail(c, CONN_BROKEN);
+}
+
+/* Sends what TLS has just produced, behind the ciphertext that waits. */
+static void send_sealed(struct conn *c)
+{
+    struct buf *sealed = &c->all->sealed;
+    if (!buf_ok(sealed))
+        fail(c, CONN_BROKEN);
+    keep(c, &c->wire, buf_slice(sealed), c->wire.len ? 0 : send_some(c, buf_slice(sealed)));
+    buf_reset(sealed);
+}
+
+/* Returns how many bytes of plaintext have left, or have become ciphertext that waits. */
+static size_t send_plaintext(struct conn *c, struct slice bytes)
+{
+    size_t done = 0;
+    if (!c->tls)
+        return send_some(c, bytes);
+    while (done < bytes.len && done < SEAL_TURN_MAX && !c->wire.len && !c->failure) {
+        size_t n = bytes.len - done < SEAL_MAX ? bytes.len - done : SEAL_MAX;
+        if (tls_write(c->tls, slice_make(bytes.ptr + done, n), &c->all->sealed) != BG_OK)
+            fail(c, CONN_BROKEN);
+        send_sealed(c);
+        done += n;
+    }
+    return done;
+}
+
+static void send_close_notify(struct conn *c)
+{
+    if (!c->tls || c->fin || c->failure || conn_unsent(c))
+        return;
+    tls_close(c->tls, &c->all->sealed);
+    send_sealed(c);
+}
+
+static void end_output(struct conn *c)
+{
+    if (!c->ending || c->fin)
+        return;
+    send_close_notify(c);
+    if (conn_unsent(c))
+        return;
+    c->fin = true;
+    shutdown(c->fd, SHUT_WR);
+}
+
+static void flush(struct conn *c)
+{
+    if (c->wire.len) {
+        buf_consume(&c->wire, send_some(c, buf_slice(&c->wire)));
+        if (!c->wire.len)
+            buf_fini(&c->wire);
+    }
+    if (c->out.len) {
+        c->out_at += send_plaintext(c, slice_make(c->out.data + c->out_at, c->out.len - c->out_at));
+        if (c->out_at > c->out.len / 2) {
+            buf_consume(&c->out, c->out_at);
+            c->out_at = 0;
+        }
+        if (!c->out.len)
+            buf_fini(&c->out);
+    }
+    end_output(c);
+}
+
+void conn_write(struct conn *c, struct slice bytes)
+{
+    if (c->ending)
+        return;
+    keep(c, &c->out, bytes, conn_unsent(c) ? 0 : send_plaintext(c, bytes));
+    watch(c);
+}
+
+void conn_shutdown(struct conn *c)
+{
+    c->ending = true;
+    end_output(c);
+    watch(c);
+}
+
+/* --- reading ------------------------------------------------------------------------------------------------------ */
+
+static void fail_tls(struct conn *c, const struct err *e)
+{
+    if (c->shaking)
+        log_limited(LOG_INFO, "edge", "TLS handshake failed", "peer=%s reason=%s", c->from.text,
+                    log_text(slice_str(e->text)));
+    else
+        log_debug("edge", "TLS error, closing", "peer=%s reason=%s", c->from.text, log_text(slice_str(e->text)));
+    c->failure = CONN_BAD_TLS;
+}
+
+static int shake(struct conn *c, struct slice *bytes, struct err *e)
+{
+    int rc = tls_handshake(c->tls, bytes, &c->all->sealed, e);
+    if (rc != BG_OK)
+        return rc == BG_EMORE ? BG_OK : rc;
+    c->shaking = false;
+    if (tls_peer_certificate(c->tls, &c->certificate) != BG_OK)
+        fail(c, CONN_BROKEN);
+    c->from.certificate = buf_slice(&c->certificate);
+    return BG_OK;
+}
+
+/* Each tls_read() has room for a whole record, so nothing stays behind in the session when the bytes are used up. */
+static void decrypt(struct conn *c, struct slice bytes)
+{
+    struct conns *all = c->all;
+    struct err e;
+    long n = c->shaking ? shake(c, &bytes, &e) : 0;
+    while (n >= 0 && bytes.len && !c->shaking) {
+        n = tls_read(c->tls, &bytes, &all->sealed, all->opened, sizeof(all->opened), &e);
+        if (n > 0)
+            keep(c, &c->in, slice_make(all->opened, (size_t)n), 0);
+    }
+    send_sealed(c);
+    if (n == BG_EGONE)
+        c->eof = c->hung_up = true;
+    else if (n < 0)
+        fail_tls(c, &e);
+}
+
+static void receive(struct conn *c)
+{
+    size_t room = c->want - c->in.len;
+    room = room < READ_MIN ? READ_MIN : room > CONN_READ_MAX ? CONN_READ_MAX : room;
+    ssize_t n = recv(c->fd, c->all->received, room, 0);
+    if (n < 0 && errno != EAGAIN && errno != EINTR)
+        c->failure = CONN_BROKEN;
+    else if (n == 0)
+        c->eof = c->hung_up = true;
+    else if (n > 0 && c->tls)
+        decrypt(c, slice_make(c->all->received, (size_t)n));
+    else if (n > 0)
+        keep(c, &c->in, slice_make(c->all->received, (size_t)n), 0);
+}
+
+static void on_poll(uv_poll_t *poll, int status, int events)
+{
+    struct conn *c = poll->data;
+    if (status < 0 && !c->failure)
+        c->failure = CONN_BROKEN;
+    if (events & UV_DISCONNECT)
+        c->hung_up = true;
+    if (events & UV_WRITABLE && !c->failure)
+        flush(c);
+    if (events & UV_READABLE && !c->failure && reads(c))
+        receive(c);
+    tell_owner(c);
+}
+
+void conn_want(struct conn *c, size_t bytes)
+{
+    c->want = bytes;
+    watch(c);
+}
+
+void conn_consume(struct conn *c, size_t n)
+{
+    if (n == c->in.len)
+        buf_fini(&c->in);
+    else if (n)
+        buf_consume(&c->in, n);
+    watch(c);
+}
+
+void conn_start_tls(struct conn *c, struct tls_context *t)
+{
+    struct buf first = c->in;
+    buf_init(&c->in, 0);
+    c->shaking = true;
+    c->tls = tls_session_new(t, TLS_ACCEPTING, NULL);
+    if (!c->tls)
+        fail(c, CONN_BROKEN);
+    else if (first.len)
+        decrypt(c, buf_slice(&first));
+    c->woken = first.len > 0;
+    buf_fini(&first);
+    conn_want(c, TLS_RECORD_MAX);
+}
+
+/* --- deadlines ---------------------------------------------------------------------------------------------------- */
+
+static bool refused(const struct conn *c, enum limit which)
+{
+    return limit_refuse(c->all->limits, which, 0, slice_str(c->from.text));
+}
+
+static void on_deadline(struct timer *t)
+{
+    struct conn *c = container_of(t, struct conn, deadline);
+    if (c->deadline_limit != LIMIT_COUNT && !c->extended && !refused(c, c->deadline_limit)) {
+        c->extended = true;
+        timer_arm_in(c->all->timers, t, LIMIT_HANDSHAKE_DRY_US);
+        return;
+    }
+    fail_now(c, CONN_LATE);
+}
+
+void conn_deadline(struct conn *c, uint64_t at_us, enum limit which)
+{
+    c->deadline_limit = which;
+    c->extended = false;
+    if (timer_arm(c->all->timers, &c->deadline, at_us) == BG_OK)
+        return;
+    fail(c, CONN_BROKEN);
+    watch(c);
+}
+
+void conn_arrived(struct conn *c)
+{
+    timer_disarm(c->all->timers, &c->deadline);
+    if (!c->queue)
+        return;
+    list_remove(&c->node);
+    c->queue->count--;
+    c->queue = NULL;
+}
+
+void conn_queue_init(struct conn_queue *q)
+{
+    list_init(&q->waiting);
+    q->count = 0;
+}
+
+void conn_await(struct conn *c, struct conn_queue *q, uint64_t since_us)
+{
+    const struct client_limits *l = c->all->limits;
+    conn_arrived(c);
+    c->queue = q;
+    list_append(&q->waiting, &c->node);
+    q->count++;
+    conn_deadline(c, since_us + (uint64_t)l->value[LIMIT_HANDSHAKE] * 1000, LIMIT_HANDSHAKE);
+    struct conn *oldest = container_of(q->waiting.next, struct conn, node);
+    if (q->count > l->value[LIMIT_PENDING] && oldest != c && refused(oldest, LIMIT_PENDING))
+        fail_now(oldest, CONN_CROWDED);
+}
+
+void conn_queue_drop(struct conn_queue *q)
+{
+    while (q->count)
+        fail_now(container_of(q->waiting.next, struct conn, node), CONN_STOPPED);
+}
+
+/* --- beginning and end -------------------------------------------------------------------------------------------- */
+
+struct conn *conn_new(struct conns *all, int fd, const struct client_source *from)
+{
+    struct conn *c = calloc(1, sizeof(*c));
+    if (!c || uv_poll_init(all->loop, &c->poll, fd) != 0) {
+        struct client_source gone = *from;
+        gate_leave(all->gate, &gone, all->timers->now_us);
+        close(fd);
+        free(c);
+        return NULL;
+    }
+    c->all = all;
+    c->fd = fd;
+    c->from = *from;
+    c->poll.data = c;
+    c->deadline.fn = on_deadline;
+    return c;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct conn *c = handle->data;
+    buf_fini(&c->in);
+    buf_fini(&c->out);
+    buf_fini(&c->wire);
+    buf_fini(&c->certificate);
+    tls_session_free(c->tls);
+    free(c);
+}
+
+int conn_detach(struct conn *c)
+{
+    int fd = c->fd;
+    conn_arrived(c);
+    gate_leave(c->all->gate, &c->from, c->all->timers->now_us);
+    uv_close((uv_handle_t *)&c->poll, on_closed);
+    c->fd = -1;
+    return fd;
+}
+
+void conn_close(struct conn *c)
+{
+    send_close_notify(c);
+    close(conn_detach(c));
+}
+
+static void reset_at_close(const struct conn *c)
+{
+    static const struct linger reset = {.l_onoff = 1, .l_linger = 0};
+    setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+}
+
+void conn_reset(struct conn *c)
+{
+    reset_at_close(c);
+    close(conn_detach(c));
+}
+
+void conn_abort(struct conn *c)
+{
+    reset_at_close(c);
+    fail(c, CONN_BROKEN);
+    watch(c);
+}
