@@ -6,8 +6,20 @@ defmodule DemoService.Users do
   @moduledoc false
   @count 50
 
+  # The gateway shows each @doc and the result of each @spec in OpenAPI, TypeScript and MCP.
+  @type user :: %{id: String.t(), name: String.t(), email: String.t()}
+
+  @doc "Returns the user with this id."
+  @spec get_user(String.t()) :: {:ok, user} | {:error, :not_found}
   def get_user(id), do: user(id)
+
+  @doc "Returns the user with this id, and the version of the answer."
+  @spec get_user_v2(String.t()) ::
+          {:ok, %{id: String.t(), name: String.t(), email: String.t(), v: 2}} | {:error, :not_found}
   def get_user_v2(id), do: with({:ok, user} <- user(id), do: {:ok, Map.put(user, :v, 2)})
+
+  @doc "Lists all users."
+  @spec list_users() :: {:ok, [user]}
   def list_users, do: {:ok, Enum.map(1..@count, &build/1)}
 
   defp user(id) do
@@ -24,7 +36,12 @@ defmodule DemoService.Api do
   @moduledoc false
   alias PhoenixGenApi.Structs.StreamHelper
 
+  @doc "Returns the message."
+  @spec echo(String.t()) :: {:ok, String.t()}
   def echo(msg), do: {:ok, msg}
+
+  @doc "Adds two numbers."
+  @spec add(number, number) :: {:ok, number}
   def add(a, b), do: {:ok, a + b}
 
   def slow(ms) do
@@ -38,7 +55,7 @@ defmodule DemoService.Api do
   def whoami(request_info), do: {:ok, Map.take(request_info, [:user_id, :device_id, :request_id])}
   def fail(reason), do: {:error, reason}
 
-  # Sends n numbers to whoever asked, four a second, from a process of its own.
+  @doc "Sends n numbers to whoever asked, four a second, from a process of its own."
   def countdown(n, request_info) do
     stream = %StreamHelper{stream_pid: request_info.stream_pid, request_id: request_info.request_id}
     spawn(fn -> count_down(stream, min(n, 100)) end)

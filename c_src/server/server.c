@@ -17,6 +17,7 @@
 #include "functions/request/request_decode.h"
 #include "functions/services/executor.h"
 #include "functions/services/function_check.h"
+#include "functions/services/function_docs.h"
 #include "ops/admin/admin.h"
 #include "ops/admin/otlp.h"
 #include "ops/ctl/ctl.h"
@@ -209,6 +210,7 @@ static int start_configs(struct server *s, struct err *e)
     s->failed = config_failed_new(FAILED_CONFIGS_MAX);
     const struct call_ops call = remote_calls_ops(s->calls, call_way(s));
     s->checks = s->db ? function_checks_new(&call, s->db) : NULL;
+    s->docs = s->db ? function_docs_new(&call, s->db, &s->timers) : NULL;
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
         .call = call,
@@ -223,7 +225,7 @@ static int start_configs(struct server *s, struct err *e)
         .telemetry = &s->telemetry,
         .checks = s->checks,
     };
-    s->puller = s->checks && s->failed ? config_puller_new(&o) : NULL;
+    s->puller = s->checks && s->docs && s->failed ? config_puller_new(&o) : NULL;
     return s->puller ? start_receiver(s, e) : err_set(e, BG_ENOMEM, 0, "no memory for the function store");
 }
 
@@ -724,6 +726,7 @@ static void free_parts(struct server *s)
     config_receiver_free(s->receiver);
     config_puller_free(s->puller);
     function_checks_free(s->checks);
+    function_docs_free(s->docs);
     presences_free(s->presences);
     hosted_free(s->hosted);
     relay_calls_free(s->relay_calls);

@@ -84,6 +84,7 @@ struct server {
     struct access next_access; /* during a reload */
     struct config_puller *puller;
     struct function_checks *checks;
+    struct function_docs *docs;
     struct config_receiver *receiver;
     struct timer deploy_timer;  /* while functions are being replaced */
     struct asked_function *asked; /* the connect, join and Origin functions */

@@ -68,6 +68,7 @@ struct config_db {
     size_t max;
     uint64_t marks;  /* never begins anew, as sources come and go */
     uint64_t losses;
+    uint64_t generation;
     size_t relays; /* entries that send messages to relay groups */
     struct metrics *metrics;
 };
@@ -331,6 +332,7 @@ bool config_db_offers_relay(const struct config_db *db)
 static void entry_remove(struct config_db *db, struct entry *e)
 {
     struct entry *last = db->all[--db->count];
+    db->generation++;
     db->all[e->at] = last;
     last->at = e->at;
     source_leave(db, e);
@@ -344,6 +346,8 @@ static void entry_remove(struct config_db *db, struct entry *e)
 /* Puts a config into its entry; the same one again changes nothing of what the service said. */
 static void entry_set(struct config_db *db, struct entry *e, struct fun_config *fc)
 {
+    bool same = e->fc && slice_eq(e->fc->term, fc->term) && slice_eq(e->fc->origin, fc->origin);
+    bool was_disabled = e->fc && e->fc->disabled;
     if (e->fc != fc)
         e->declared_disabled = fc->disabled;
     db->relays += is_relay(fc);
@@ -353,6 +357,7 @@ static void entry_set(struct config_db *db, struct entry *e, struct fun_config *
     e->fc = fc;
     tell_unknown(e->source, fc);
     entry_apply_words(db, e);
+    db->generation += !same || was_disabled != fc->disabled;
     group_choose(e->group);
 }
 
@@ -477,6 +482,11 @@ uint64_t config_db_losses(const struct config_db *db)
     return db->losses;
 }
 
+uint64_t config_db_generation(const struct config_db *db)
+{
+    return db->generation;
+}
+
 size_t config_db_source_count(const struct config_db *db, struct slice source)
 {
     const struct source *s = map_get(&db->sources, source);
@@ -559,6 +569,7 @@ int config_db_set_disabled(struct config_db *db, struct slice service, struct sl
     for (struct list *it = g->entries.next; it != &g->entries; it = it->next)
         entry_apply_words(db, in_group(it));
     group_choose(g);
+    db->generation++;
     return rc;
 }
 
@@ -634,13 +645,17 @@ void config_db_free(struct config_db *db)
     free(db);
 }
 
-static int compare_entries(const void *a, const void *b)
+int config_db_compare(const struct fun_config *x, const struct fun_config *y)
 {
-    const struct fun_config *x = *(const struct fun_config *const *)a, *y = *(const struct fun_config *const *)b;
     int c = slice_compare(x->service, y->service);
     if (c == 0)
         c = slice_compare(x->request_type, y->request_type);
     return c ? c : slice_compare(x->version, y->version);
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    return config_db_compare(*(const struct fun_config *const *)a, *(const struct fun_config *const *)b);
 }
 
 struct fun_config **config_db_sorted(const struct config_db *db, struct slice service, size_t *count)

@@ -15,8 +15,12 @@ __asm__(".pushsection .rodata\n"
         "node_json_source:\n"
         ".incbin \"erl_src/node_json.exs\"\n"
         ".byte 0\n"
+        ".global node_docs_source\n"
+        "node_docs_source:\n"
+        ".incbin \"erl_src/node_docs.exs\"\n"
+        ".byte 0\n"
         ".popsection\n");
-extern const char node_json_source[];
+extern const char node_json_source[], node_docs_source[];
 
 /* A node that has never compiled anything must load the compiler first. */
 #define COMPILE_US UINT64_C(10000000)
@@ -24,25 +28,34 @@ extern const char node_json_source[];
 /* The agent makes calls that arrive together wait for one compilation. */
 static const char loader[] =
     "Agent.start(fn -> nil end, name: name, hibernate_after: 1000)\n"
-    "source = String.replace(source, \"Beamgate.NodeJson\", inspect(name))\n"
+    "source = String.replace(source, [\"Beamgate.NodeJson\", \"Beamgate.NodeDocs\"], inspect(name))\n"
     "load = fn _ -> :erlang.module_loaded(name) or Code.compile_string(source, \"node_json.exs\") != [] end\n"
     "Agent.update(name, load, :infinity)\n"
     "name.encode(kind, value)\n";
 
-static struct slice module_name(void)
+static const char *source_of(const struct node_json_call *call)
+{
+    return call->kind == NODE_JSON_DOCS ? node_docs_source : node_json_source;
+}
+
+static struct slice module_name(const struct node_json_call *call)
 {
     static const uint64_t key[2] = {0, 0};
-    static char name[64];
+    static char names[2][64];
+    bool docs = call->kind == NODE_JSON_DOCS;
+    char *name = names[docs];
     if (!name[0]) {
-        uint64_t hash = hash_keyed(key, node_json_source, strlen(node_json_source));
-        (void)snprintf(name, sizeof(name), "Elixir.Beamgate.NodeJson.V%016" PRIx64, hash);
+        uint64_t hash = hash_keyed(key, source_of(call), strlen(source_of(call)));
+        (void)snprintf(name, sizeof(names[0]), "Elixir.Beamgate.Node%s.V%016" PRIx64, docs ? "Docs" : "Json", hash);
     }
     return slice_str(name);
 }
 
 static void put_kind(struct buf *out, const struct node_json_call *call)
 {
-    term_put_atom(out, call->kind == NODE_JSON_RESULT ? "result" : "payload");
+    static const char *const kinds[] = {
+        [NODE_JSON_PAYLOAD] = "payload", [NODE_JSON_RESULT] = "result", [NODE_JSON_DOCS] = "docs"};
+    term_put_atom(out, kinds[call->kind]);
 }
 
 static void put_value(struct buf *out, const struct node_json_call *call)
@@ -69,9 +82,9 @@ static void put_loader(struct buf *out, const struct node_json_call *call)
     put_variable(out, "value");
     put_value(out, call);
     put_variable(out, "name");
-    term_put_atom_slice(out, module_name());
+    term_put_atom_slice(out, module_name(call));
     put_variable(out, "source");
-    term_put_text(out, node_json_source);
+    term_put_text(out, source_of(call));
     term_put_nil(out);
 }
 
@@ -79,7 +92,7 @@ handle_t node_json_ask(const struct call_ops *ops, struct slice node, const stru
                        bool *with_source)
 {
     enum call_outcome why;
-    struct buf *out = *with_source ? NULL : ops->begin(ops->ctx, node, module_name(), SLICE_LIT("encode"), 2, &why);
+    struct buf *out = *with_source ? NULL : ops->begin(ops->ctx, node, module_name(call), SLICE_LIT("encode"), 2, &why);
     if (out) {
         put_kind(out, call);
         put_value(out, call);

@@ -41,6 +41,8 @@ size_t config_db_sweep(struct config_db *db, struct slice source);
 /* Grows whenever an entry goes other than by a sweep, or to another source: then what a source has put once need not be
  * there any more. */
 uint64_t config_db_losses(const struct config_db *db);
+/* Grows whenever an entry comes, goes or changes. The same config offered again by the same node is no change. */
+uint64_t config_db_generation(const struct config_db *db);
 /* How many entries the source holds now. */
 size_t config_db_source_count(const struct config_db *db, struct slice source);
 
@@ -67,4 +69,6 @@ struct fun_config *config_db_next(const struct config_db *db, size_t *pos);
 /* The same in the order of service, type and version; of one service, or of all when it is SLICE_NONE. The caller frees
  * the array. NULL when there is none, or no memory. */
 struct fun_config **config_db_sorted(const struct config_db *db, struct slice service, size_t *count) MUST_CHECK;
+/* That order: below, at or above 0 as x stands before, with or behind y. */
+int config_db_compare(const struct fun_config *x, const struct fun_config *y);
 #endif

@@ -1,0 +1,56 @@
+/* config_walk.c: see config_walk.h. This is a heapsort that can pause. */
+#include "functions/rules/config_walk.h"
+
+#include <stdlib.h>
+
+enum { STEP_US = 1000 };
+
+static void sift_down(struct config_walk *w, size_t at)
+{
+    struct fun_config *fc = w->heap[at];
+    for (size_t child = 2 * at + 1; child < w->count; at = child, child = 2 * at + 1) {
+        if (child + 1 < w->count && config_db_compare(w->heap[child + 1], w->heap[child]) < 0)
+            child++;
+        if (config_db_compare(fc, w->heap[child]) <= 0)
+            break;
+        w->heap[at] = w->heap[child];
+    }
+    w->heap[at] = fc;
+}
+
+int config_walk_begin(struct config_walk *w, const struct config_db *db)
+{
+    struct fun_config *fc;
+    *w = (struct config_walk){.heap = calloc(config_db_count(db) + 1, sizeof(struct fun_config *))};
+    if (!w->heap)
+        return BG_ENOMEM;
+    for (size_t pos = 0; (fc = config_db_next(db, &pos));)
+        if (!fc->disabled)
+            w->heap[w->count++] = fun_config_ref(fc);
+    w->unordered = w->count / 2;
+    return BG_OK;
+}
+
+bool config_walk_step(struct config_walk *w, void (*visit)(void *ctx, const struct fun_config *fc), void *ctx)
+{
+    for (uint64_t end_us = clock_now_us() + STEP_US; w->count > 0 && clock_now_us() < end_us;) {
+        if (w->unordered > 0) {
+            sift_down(w, --w->unordered);
+            continue;
+        }
+        struct fun_config *first = w->heap[0];
+        w->heap[0] = w->heap[--w->count];
+        sift_down(w, 0);
+        visit(ctx, first);
+        fun_config_unref(first);
+    }
+    return w->count > 0;
+}
+
+void config_walk_end(struct config_walk *w)
+{
+    while (w->count > 0)
+        fun_config_unref(w->heap[--w->count]);
+    free(w->heap);
+    *w = (struct config_walk){0};
+}

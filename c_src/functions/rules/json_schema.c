@@ -1,0 +1,141 @@
+/* json_schema.c: see json_schema.h. The schemas follow the checks of args.c (E-110..E-127). */
+#include "functions/rules/json_schema.h"
+
+#include <inttypes.h>
+
+#include "codec/transcode.h"
+
+/* An untyped list holds only these (E-116), and a map with options holds these and lists of them (E-127). */
+#define SCALARS "{\"type\":[\"string\",\"number\",\"boolean\"]}"
+#define MAP_VALUE "{\"anyOf\":[" SCALARS ",{\"type\":\"array\",\"items\":" SCALARS "}]}"
+
+static const struct {
+    const char *type;
+    const char *keywords;
+} forms[] = {
+    [ARG_STRING] = {"string", ""},
+    [ARG_NUM] = {"number", ""},
+    [ARG_BOOLEAN] = {"boolean", ""},
+    [ARG_UUID] = {"string", ",\"format\":\"uuid\""},
+    [ARG_DATETIME] = {"string", ",\"format\":\"date-time\""},
+    [ARG_NAIVE_DATETIME] = {"string", ",\"description\":\"ISO 8601 date and time, as in 2026-03-01T10:00:00\""},
+    [ARG_LIST] = {"array", ",\"items\":" SCALARS},
+    [ARG_LIST_STRING] = {"array", ""},
+    [ARG_LIST_NUM] = {"array", ",\"items\":{\"type\":\"number\"}"},
+    [ARG_LIST_UUID] = {"array", ",\"items\":{\"type\":\"string\",\"format\":\"uuid\"}"},
+    [ARG_LIST_MAP] = {"array", ",\"items\":{\"type\":\"object\",\"additionalProperties\":true}"},
+    [ARG_MAP] = {"object", ""},
+    [ARG_ANY] = {NULL, ""},
+};
+
+static void put_limit(struct buf *out, const char *keyword, uint64_t own, uint32_t otherwise)
+{
+    uint64_t limit = own ? own : otherwise;
+    buf_printf(out, ",\"%s\":%" PRIu64, keyword, own == ARG_LIMIT_NOTHING ? 0 : limit);
+}
+
+/* Writes the names as the elements of an array, or as keys with this value. A repeated name is written once. */
+static void put_names(struct buf *out, const struct slice *names, uint32_t count, const char *value)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t first = 0;
+        while (!slice_eq(names[first], names[i]))
+            first++;
+        if (first < i)
+            continue;
+        buf_puts(out, i ? "," : "");
+        json_put_text(out, names[i]);
+        buf_puts(out, value);
+    }
+}
+
+static void put_map_keys(struct buf *out, const struct arg_spec *arg)
+{
+    if (!arg->checked_map) {
+        buf_puts(out, ",\"additionalProperties\":true");
+        return;
+    }
+    if (arg->required_count) {
+        buf_puts(out, ",\"required\":[");
+        put_names(out, arg->required, arg->required_count, "");
+        buf_putc(out, ']');
+    }
+    bool closed = arg->accept_count > 0;
+    buf_puts(out, ",\"properties\":{");
+    put_names(out, closed ? arg->accept : arg->required, closed ? arg->accept_count : arg->required_count,
+              ":" MAP_VALUE);
+    buf_printf(out, "},\"additionalProperties\":%s", closed ? "false" : MAP_VALUE);
+}
+
+/* Tools follow "$ref" wherever it stands, so a default in which a string begins with a dollar sign is left out. So is a
+ * default that has no JSON. */
+static void put_default(struct buf *out, const struct arg_spec *arg, const char *comma)
+{
+    if (!arg->default_term.ptr || !buf_ok(out))
+        return;
+    size_t before = out->len;
+    buf_printf(out, "%s\"default\":", comma);
+    bool usable = term_to_json(arg->default_term, out, NULL, NULL) == BG_OK;
+    for (size_t i = before + 1; usable && i < out->len; i++)
+        usable = out->data[i] != '$' || out->data[i - 1] != '"';
+    if (!usable)
+        buf_truncate(out, before);
+}
+
+static void put_arg(struct buf *out, const struct arg_spec *arg, const struct args_limits *limits)
+{
+    const char *type = forms[arg->type].type;
+    buf_putc(out, '{');
+    if (type)
+        buf_printf(out, arg->allow_nil ? "\"type\":[\"%s\",\"null\"]" : "\"type\":\"%s\"", type);
+    buf_puts(out, forms[arg->type].keywords);
+    /* The gateway counts bytes and JSON Schema counts characters, so maxLength is an upper bound. */
+    if (arg->type == ARG_STRING)
+        put_limit(out, "maxLength", arg->max_bytes, limits->string_max_bytes);
+    if (arg->type == ARG_LIST_STRING) {
+        buf_puts(out, ",\"items\":{\"type\":\"string\"");
+        put_limit(out, "maxLength", arg->max_item_bytes, limits->string_max_bytes);
+        buf_putc(out, '}');
+    }
+    if (type && strcmp(type, "array") == 0)
+        put_limit(out, "maxItems", arg->max_items, limits->list_max_items);
+    if (arg->type == ARG_MAP) {
+        put_limit(out, "maxProperties", arg->max_items, limits->map_max_items);
+        put_map_keys(out, arg);
+    }
+    put_default(out, arg, type ? "," : "");
+    buf_putc(out, '}');
+}
+
+const struct arg_spec *json_schema_user_arg(const struct fun_config *fc)
+{
+    if (fc->permission != PERMIT_ARG || fc->permission_callback.present)
+        return NULL;
+    return fun_config_arg(fc, fc->permission_arg, NULL);
+}
+
+void json_schema_put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits,
+                          bool without_user)
+{
+    const struct arg_spec *left_out = without_user ? json_schema_user_arg(fc) : NULL;
+    uint32_t written = 0;
+    buf_puts(out, "{\"type\":\"object\",\"properties\":{");
+    for (const struct arg_spec *arg = fc->args; fc->args_count && arg < fc->args + fc->args_count; arg++) {
+        if (arg == left_out)
+            continue;
+        buf_puts(out, written++ ? "," : "");
+        json_put_text(out, arg->name);
+        buf_putc(out, ':');
+        put_arg(out, arg, limits);
+    }
+    buf_putc(out, '}');
+    written = 0;
+    for (const struct arg_spec *arg = fc->args; fc->args_count && arg < fc->args + fc->args_count; arg++) {
+        if (arg == left_out || arg->allow_nil || arg->default_term.ptr)
+            continue;
+        buf_puts(out, written++ ? "," : ",\"required\":[");
+        json_put_text(out, arg->name);
+    }
+    buf_puts(out, written ? "]" : "");
+    buf_puts(out, ",\"additionalProperties\":false}");
+}

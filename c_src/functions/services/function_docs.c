@@ -1,0 +1,346 @@
+/*
+ * function_docs.c: see function_docs.h. A round walks the store in pieces, queues each module that it meets, and asks a
+ * few nodes at a time; erl_src/node_docs.exs answers there. A module whose node does not answer keeps what it had.
+ */
+#include "functions/services/function_docs.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "codec/json.h"
+#include "functions/rules/args.h"
+#include "functions/rules/node_json.h"
+
+enum {
+    FRESH_US = 3000000,
+    WAIT_US = 5000000,
+    CALL_US = 5000000,
+    CALLS_MAX = 8,
+    CONFIGS_A_TURN = 1000,
+    MODULE_BYTES_MAX = 1024 * 1024,
+    CACHE_BYTES_MAX = 32 * 1024 * 1024,
+    MEMBER_BYTES = 128, /* The index costs about so much for each function. */
+    NAME_BYTES = 4 * 255,
+    KEY_BYTES = 8 + NAME_BYTES
+};
+
+/* This is one module as a set of nodes runs it. */
+struct module {
+    struct list queued;
+    struct fun_config *sample; /* While the module is queued or asked, this config names its nodes. */
+    uint64_t round;            /* This is the last round that has met it. */
+    struct buf json;           /* This is the node's answer. */
+    struct map index;          /* It leads from "name/arity" to the start of that member's value in json. */
+    size_t bytes;
+    size_t key_len;
+    char key[];
+};
+
+struct question {
+    struct module *module; /* It is NULL while the place is free. */
+    handle_t call;
+    bool with_source;
+};
+
+struct function_docs {
+    struct call_ops call;
+    const struct config_db *db;
+    struct timers *timers;
+    struct map modules;
+    size_t bytes;
+    uint64_t changes;
+    struct list waiters;
+    struct list queue;
+    struct question questions[CALLS_MAX];
+    struct timer step;
+    struct timer deadline; /* Nobody waits longer than this. It is armed only during a round. */
+    bool running;
+    size_t pos;
+    uint64_t round;
+    uint64_t db_generation; /* The last round began with this state of the store. */
+    uint64_t fresh_until_us;
+};
+
+static bool has_listed_nodes(const struct fun_config *fc)
+{
+    return fc->nodes_kind == NODES_LIST && fc->nodes_count > 0;
+}
+
+static struct slice module_key(const struct fun_config *fc, char key[KEY_BYTES])
+{
+    uint64_t nodes = has_listed_nodes(fc) ? 0 : hash_bytes(fc->origin.ptr, fc->origin.len);
+    for (uint32_t i = 0; has_listed_nodes(fc) && i < fc->nodes_count; i++)
+        nodes += hash_bytes(fc->nodes[i].ptr, fc->nodes[i].len);
+    put_be64((uint8_t *)key, nodes);
+    char *end = key + sizeof(nodes);
+    slice_keep(&end, slice_make(fc->mfa.module.ptr, fc->mfa.module.len < NAME_BYTES ? fc->mfa.module.len : NAME_BYTES));
+    return slice_make(key, (size_t)(end - key));
+}
+
+static void forget_answer(struct function_docs *d, struct module *m)
+{
+    d->changes += m->json.len > 0;
+    d->bytes -= m->bytes;
+    m->bytes = 0;
+    map_fini(&m->index);
+    buf_fini(&m->json);
+}
+
+static void module_free(struct function_docs *d, struct module *m)
+{
+    forget_answer(d, m);
+    fun_config_unref(m->sample);
+    free(m);
+}
+
+static void take_answer(struct function_docs *d, struct module *m, struct slice json)
+{
+    if (slice_eq(json, buf_slice(&m->json)))
+        return;
+    forget_answer(d, m);
+    if (json.len > MODULE_BYTES_MAX || d->bytes + json.len > CACHE_BYTES_MAX) {
+        log_limited(LOG_WARNING, "config", "the documentation of a module is too large and is left out",
+                    "module=%s bytes=%zu", log_text(m->sample->mfa.module), json.len);
+        return;
+    }
+    struct json_iter it;
+    struct slice key, value, name;
+    buf_add_slice(&m->json, json);
+    json_iter_init(&it, buf_slice(&m->json));
+    m->bytes = json.len;
+    while (it.object && json_iter_next(&it, &key, &value))
+        if (json_string_plain(key, &name) && map_put(&m->index, name, (void *)value.ptr) == BG_OK)
+            m->bytes += MEMBER_BYTES;
+    d->bytes += m->bytes;
+    d->changes++;
+}
+
+/* ---- asking ---- */
+
+static struct slice node_for(const struct function_docs *d, const struct fun_config *fc)
+{
+    for (uint32_t i = 0; has_listed_nodes(fc) && i < fc->nodes_count; i++)
+        if (d->call.node_up(d->call.ctx, fc->nodes[i]))
+            return fc->nodes[i];
+    return fc->origin;
+}
+
+static void end_question(struct question *q)
+{
+    fun_config_unref(q->module->sample);
+    q->module->sample = NULL;
+    *q = (struct question){0};
+}
+
+static call_done_fn on_answer;
+
+static void ask(struct function_docs *d, struct question *q)
+{
+    struct slice node = node_for(d, q->module->sample);
+    struct buf name;
+    buf_init(&name, 0);
+    term_put_atom_slice(&name, q->module->sample->mfa.module);
+    const struct node_json_call call = {.kind = NODE_JSON_DOCS,
+                                        .terms = buf_slice(&name),
+                                        .timeout_us = CALL_US,
+                                        .done = on_answer,
+                                        .owner = d,
+                                        .tag = (uint64_t)(q - d->questions)};
+    q->call = node.len && buf_ok(&name) ? node_json_ask(&d->call, node, &call, &q->with_source) : HANDLE_NONE;
+    buf_fini(&name);
+    if (q->call == HANDLE_NONE)
+        end_question(q);
+}
+
+static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct function_docs *d = owner;
+    struct question *q = &d->questions[tag];
+    struct slice json;
+    struct err why;
+    int rc = node_json_read(outcome, value, &q->with_source, &json, &why);
+    if (rc == BG_OK)
+        take_answer(d, q->module, json);
+    else if (rc != BG_EMORE)
+        log_limited(LOG_INFO, "config", "a node has not given the documentation of a module", "module=%s",
+                    log_text(q->module->sample->mfa.module));
+    if (rc == BG_EMORE)
+        ask(d, q);
+    else
+        end_question(q);
+    timer_arm_in(d->timers, &d->step, 0);
+}
+
+/* ---- a round ---- */
+
+static void meet(struct function_docs *d, struct fun_config *fc)
+{
+    char bytes[KEY_BYTES];
+    struct slice key = module_key(fc, bytes);
+    struct module *m = map_get(&d->modules, key);
+    if (!m) {
+        m = calloc(1, sizeof(*m) + key.len);
+        if (!m)
+            return;
+        m->key_len = key.len;
+        memcpy(m->key, key.ptr, key.len);
+        if (map_put(&d->modules, slice_make(m->key, key.len), m) != BG_OK) {
+            free(m);
+            return;
+        }
+    }
+    if (m->round == d->round)
+        return;
+    m->round = d->round;
+    m->sample = fun_config_ref(fc);
+    list_append(&d->queue, &m->queued);
+}
+
+/* A waiter may begin to wait again from its callback. */
+static void release_waiters(struct timer *t)
+{
+    struct function_docs *d = container_of(t, struct function_docs, deadline);
+    struct list ready;
+    list_init(&ready);
+    list_append_all(&ready, &d->waiters);
+    while (!list_empty(&ready)) {
+        struct docs_waiter *w = container_of(list_pop(&ready), struct docs_waiter, link);
+        w->ready(w);
+    }
+}
+
+static void end_round(struct function_docs *d)
+{
+    struct module *m;
+    /* A walk over a store that has changed meanwhile may have missed modules that are still in use. */
+    bool complete = d->db_generation == config_db_generation(d->db);
+    for (size_t pos = 0; (m = map_next(&d->modules, &pos, NULL));) {
+        if (m->round + (complete ? 0 : 1) >= d->round)
+            continue;
+        map_del(&d->modules, slice_make(m->key, m->key_len));
+        module_free(d, m);
+        pos--;
+    }
+    d->running = false;
+    d->fresh_until_us = d->timers->now_us + FRESH_US;
+    timer_disarm(d->timers, &d->deadline);
+    release_waiters(&d->deadline);
+}
+
+static void on_step(struct timer *t)
+{
+    struct function_docs *d = container_of(t, struct function_docs, step);
+    struct fun_config *fc;
+    for (unsigned n = 0; n < CONFIGS_A_TURN && (fc = config_db_next(d->db, &d->pos)); n++)
+        if (!fc->is_native)
+            meet(d, fc);
+    unsigned asked = 0;
+    for (struct question *q = d->questions; q < d->questions + CALLS_MAX; q++) {
+        if (!q->module && !list_empty(&d->queue)) {
+            q->module = container_of(list_pop(&d->queue), struct module, queued);
+            ask(d, q);
+        }
+        asked += q->module != NULL;
+    }
+    if (d->pos < config_db_count(d->db) || (asked < CALLS_MAX && !list_empty(&d->queue)))
+        timer_arm_in(d->timers, t, 0);
+    else if (asked == 0)
+        end_round(d);
+}
+
+static void begin_round(struct function_docs *d)
+{
+    d->running = timer_arm_in(d->timers, &d->step, 0) == BG_OK;
+    if (!d->running)
+        return;
+    timer_arm_in(d->timers, &d->deadline, WAIT_US);
+    d->round++;
+    d->pos = 0;
+    d->db_generation = config_db_generation(d->db);
+}
+
+bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
+{
+    bool fresh = d->timers->now_us < d->fresh_until_us && d->db_generation == config_db_generation(d->db);
+    if (!d->running && !fresh)
+        begin_round(d);
+    if (!timer_armed(&d->deadline))
+        return true;
+    if (w) {
+        function_docs_cancel(w);
+        list_append(&d->waiters, &w->link);
+    }
+    return false;
+}
+
+void function_docs_cancel(struct docs_waiter *w)
+{
+    if (w->link.next)
+        list_remove(&w->link);
+}
+
+/* ---- the cache ---- */
+
+static struct slice member_of_kind(struct slice object, struct slice name, enum json_kind kind)
+{
+    struct slice value = json_kind(object) == JSON_OBJECT ? json_member(object, name) : SLICE_NONE;
+    return json_kind(value) == kind ? value : SLICE_NONE;
+}
+
+struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc)
+{
+    char key[KEY_BYTES];
+    char name[KEY_BYTES];
+    struct function_doc doc = {0};
+    const struct module *m = map_get(&d->modules, module_key(fc, key));
+    (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
+    const char *start = m ? map_get(&m->index, slice_str(name)) : NULL;
+    if (!start)
+        return doc;
+    struct slice member = slice_make(start, (size_t)(json_skip(start, slice_end(buf_slice(&m->json))) - start));
+    doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
+    /* An encoder or an after hook may make anything of the value (E-044, E-0441), and chunks have no spec. */
+    bool returns_value = fc->response_type == RESPONSE_SYNC || fc->response_type == RESPONSE_ASYNC;
+    if (returns_value && !fc->result_encoder.present && !fc->after_execute.present)
+        doc.result = member_of_kind(member, SLICE_LIT("result"), JSON_OBJECT);
+    return doc;
+}
+
+uint64_t function_docs_generation(const struct function_docs *d)
+{
+    return config_db_generation(d->db) + d->changes;
+}
+
+struct function_docs *function_docs_new(const struct call_ops *call, const struct config_db *db, struct timers *timers)
+{
+    struct function_docs *d = calloc(1, sizeof(*d));
+    if (!d)
+        return NULL;
+    d->call = *call;
+    d->db = db;
+    d->timers = timers;
+    d->step.fn = on_step;
+    d->deadline.fn = release_waiters;
+    map_init(&d->modules);
+    list_init(&d->waiters);
+    list_init(&d->queue);
+    return d;
+}
+
+void function_docs_free(struct function_docs *d)
+{
+    if (!d)
+        return;
+    timer_disarm(d->timers, &d->step);
+    timer_disarm(d->timers, &d->deadline);
+    for (struct question *q = d->questions; q < d->questions + CALLS_MAX; q++)
+        if (q->module)
+            d->call.cancel(d->call.ctx, q->call);
+    while (!list_empty(&d->waiters))
+        list_pop(&d->waiters);
+    struct module *m;
+    for (size_t pos = 0; (m = map_next(&d->modules, &pos, NULL));)
+        module_free(d, m);
+    map_fini(&d->modules);
+    free(d);
+}

@@ -1,0 +1,22 @@
+/* config_walk.h: visits the enabled functions in the order of service, name and version, a few in each turn of the
+ * loop. A walk sees the store as it was at the start, and sorts as it goes, so that no step takes long. */
+#ifndef BEAMGATE_CONFIG_WALK_H
+#define BEAMGATE_CONFIG_WALK_H
+
+#include "functions/rules/config_db.h"
+
+/* A walk that is all zero has ended. */
+struct config_walk {
+    struct fun_config **heap; /* It holds a reference to each function that is still to come. */
+    size_t count;
+    size_t unordered; /* So many places at its start are not yet part of the heap. */
+};
+
+/* Begins a walk. Returns BG_OK or BG_ENOMEM. */
+int config_walk_begin(struct config_walk *w, const struct config_db *db) MUST_CHECK;
+/* Calls visit for the next functions, for about a millisecond. visit borrows fc. Returns false after the last one. */
+bool config_walk_step(struct config_walk *w, void (*visit)(void *ctx, const struct fun_config *fc), void *ctx);
+/* Frees the walk, whether or not it has reached its end. */
+void config_walk_end(struct config_walk *w);
+
+#endif

@@ -1,0 +1,16 @@
+/* json_schema.h: describes the arguments of a function in JSON Schema 2020-12, for OpenAPI, MCP and TypeScript. */
+#ifndef BEAMGATE_JSON_SCHEMA_H
+#define BEAMGATE_JSON_SCHEMA_H
+
+#include "functions/rules/args.h"
+
+/* Returns the argument that must equal the user's id (E-052), or NULL. Over HTTP and MCP the gateway fills it in. */
+const struct arg_spec *json_schema_user_arg(const struct fun_config *fc);
+
+/* Appends the schema of the `args` object. limits supplies the bounds that an argument does not set itself. With
+ * without_user, the argument that json_schema_user_arg() returns is left out. The text is valid JSON whatever the names
+ * are, unless out has failed. */
+void json_schema_put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits,
+                          bool without_user);
+
+#endif
