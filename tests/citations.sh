@@ -9,7 +9,7 @@
 # in tests/citations.untested with the reason why no test can state it.
 cd "$(dirname "$0")/.." || exit 1
 bad=0
-letter='(HC|[BCDEFGHKLNOPRSTV])'
+letter='(HC|[ABCDEFGHKLNOPRSTVW])'
 curves='^P-(256|384|521)$' # of NIST, not of the contract
 cited=$(git grep -hoIE "\b$letter-[0-9]{2,4}\b" -- c_src include erl_src rel README.md CONTRIBUTING.md CHANGELOG.md docs tests \
     ':!docs/internals/spec' ':!tests/data/fuzz' | sort -u | grep -vE "$curves")

@@ -504,7 +504,7 @@ static bool may_pass_on(const struct long_polls *all, const struct client_source
     const struct transport_options *o = &all->o.transports->o;
     struct token_bucket *bytes = from->at ? gate_bytes(from->at) : NULL;
     uint32_t len = (uint32_t)http_server_body(*all->o.http).len;
-    return !bytes || !token_bucket_take(bytes, &o->limits->rate[LIMIT_ADDRESS_BYTES], o->timers->now_us, len) ||
+    return !bytes || !gate_take_bytes(o->limits, bytes, o->timers->now_us, len) ||
            !limit_refuse(o->limits, LIMIT_ADDRESS_BYTES, 0, slice_str(from->text));
 }
 

@@ -15,13 +15,15 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "base/shared_clients.h"
 
-enum { RESTING_MAX = 65536, FORGET_STEP = 2 };
+enum { RESTING_MAX = 65536, FORGET_STEP = 2, SETTLE_BYTES = 4096 };
 
 struct gate_address {
     struct ip_address net;
     uint32_t connections;
     uint32_t holds;
+    uint32_t unsettled; /* bytes that the other workers do not know of */
     struct token_bucket connects;
     struct token_bucket bytes;
     struct list resting;
@@ -129,7 +131,7 @@ static struct gate_address *address_get(struct gate *g, const struct ip_address 
         return NULL;
     a->net = net;
     list_init(&a->resting);
-    asker_init(&a->asker, hash_bytes(net.bytes, sizeof(net.bytes)), false);
+    asker_init(&a->asker, shared_clients_id(g->limits->shared, key_of(a)), false);
     if (map_put(&g->addresses, key_of(a), a) != BG_OK) {
         free(a);
         return NULL;
@@ -150,13 +152,26 @@ static void rest(struct gate *g, struct gate_address *a, uint64_t now_us)
     }
 }
 
+/* Whether one more may join count, which is this worker's part. If so, the other workers know of it. */
+static bool take_place(struct client_limits *l, enum limit which, const struct asker *who, uint32_t count, struct slice ip)
+{
+    enum shared_subject what = who->is_user ? SHARED_USER_CONNECTIONS : SHARED_ADDRESS_CONNECTIONS;
+    if (shared_count_raise(l->shared, what, who->id, count + 1, l->value[which]))
+        return true;
+    if (limit_refuse(l, which, 0, ip))
+        return false;
+    shared_count_set(l->shared, what, who->id, count + 1);
+    return true;
+}
+
 static bool may_enter(struct gate *g, struct gate_address *a, struct slice ip, uint64_t now_us, bool anew)
 {
     struct client_limits *l = g->limits;
-    if (anew && !token_bucket_try(&a->connects, &l->rate[LIMIT_ADDRESS_CONNECTS], now_us) &&
+    const struct token_rate *rate = &l->rate[LIMIT_ADDRESS_CONNECTS];
+    if (anew && !shared_bucket_try(l->shared, SHARED_ADDRESS_CONNECTS, a->asker.id, &a->connects, rate, now_us) &&
         limit_refuse(l, LIMIT_ADDRESS_CONNECTS, 0, ip))
         return false;
-    return a->connections < l->value[LIMIT_ADDRESS_CONNECTIONS] || !limit_refuse(l, LIMIT_ADDRESS_CONNECTIONS, 0, ip);
+    return take_place(l, LIMIT_ADDRESS_CONNECTIONS, &a->asker, a->connections, ip);
 }
 
 static bool enter(struct gate *g, struct client_source *from, uint64_t now_us, bool anew)
@@ -199,6 +214,18 @@ struct token_bucket *gate_bytes(struct gate_address *at)
     return &at->bytes;
 }
 
+uint64_t gate_settle_bytes(const struct client_limits *l, struct token_bucket *bytes, uint64_t now_us, uint32_t n)
+{
+    const struct token_rate *rate = &l->rate[LIMIT_ADDRESS_BYTES];
+    struct gate_address *a = gate_address_of(bytes);
+    a->unsettled += n;
+    if (a->unsettled >= SETTLE_BYTES || a->unsettled >= l->value[LIMIT_ADDRESS_BYTES] / 16) {
+        shared_bucket_settle(l->shared, SHARED_ADDRESS_BYTES, a->asker.id, bytes, rate, now_us, a->unsettled);
+        a->unsettled = 0;
+    }
+    return token_bucket_debt_us(bytes, rate, now_us);
+}
+
 struct gate_address *gate_address_of(struct token_bucket *bytes)
 {
     return bytes ? container_of(bytes, struct gate_address, bytes) : NULL;
@@ -208,7 +235,10 @@ void gate_leave(struct gate *g, struct client_source *from, uint64_t now_us)
 {
     struct gate_address *a = from->at;
     from->at = NULL;
-    if (a && --a->connections == 0)
+    if (!a)
+        return;
+    shared_count_set(g->limits->shared, SHARED_ADDRESS_CONNECTIONS, a->asker.id, --a->connections);
+    if (a->connections == 0)
         rest(g, a, now_us);
 }
 
@@ -223,25 +253,11 @@ static struct gate_user *user_new(struct gate *g, struct slice id)
         return NULL;
     u->len = (uint16_t)id.len;
     memcpy(u->id, id.ptr, id.len);
-    asker_init(&u->asker, hash_bytes(id.ptr, id.len), true);
+    asker_init(&u->asker, shared_clients_id(g->limits->shared, id), true);
     if (map_put(&g->users, slice_make(u->id, u->len), u) != BG_OK) {
         free(u);
         return NULL;
     }
-    return u;
-}
-
-struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice ip)
-{
-    struct gate_user *u = map_get(&g->users, id);
-    if (!u)
-        u = user_new(g, id);
-    else if (u->sockets >= g->limits->value[LIMIT_USER_CONNECTIONS] &&
-             limit_refuse(g->limits, LIMIT_USER_CONNECTIONS, 0, ip))
-        return NULL;
-    if (u)
-        u->sockets++;
-    tell_counts(g);
     return u;
 }
 
@@ -255,11 +271,27 @@ static void forget_unused(struct gate *g, struct gate_user *u)
     tell_counts(g);
 }
 
+struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice ip)
+{
+    struct gate_user *u = map_get(&g->users, id);
+    if (!u)
+        u = user_new(g, id);
+    if (!u)
+        return NULL;
+    if (!take_place(g->limits, LIMIT_USER_CONNECTIONS, &u->asker, u->sockets, ip)) {
+        forget_unused(g, u);
+        return NULL;
+    }
+    u->sockets++;
+    tell_counts(g);
+    return u;
+}
+
 void gate_user_leave(struct gate *g, struct gate_user *u)
 {
     if (!u)
         return;
-    u->sockets--;
+    shared_count_set(g->limits->shared, SHARED_USER_CONNECTIONS, u->asker.id, --u->sockets);
     forget_unused(g, u);
 }
 

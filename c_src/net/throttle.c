@@ -3,6 +3,7 @@
  */
 #include "net/throttle.h"
 
+#include "net/gate.h"
 #include "net/tcp_bytes.h"
 
 #define FLOOD_REST_US UINT64_C(1000000) /* half a burst: who needs no more has rested */
@@ -49,7 +50,7 @@ enum throttle_verdict throttle_take(struct throttle *th, const struct transport 
     uint64_t now_us = t->shared->o.timers->now_us;
     uint32_t cost = (uint32_t)len + FRAME_COST;
     const uint64_t debt_us[] = {
-        t->address_bytes ? token_bucket_take(t->address_bytes, &rate[LIMIT_ADDRESS_BYTES], now_us, cost) : 0,
+        t->address_bytes ? gate_take_bytes(t->shared->o.limits, t->address_bytes, now_us, cost) : 0,
         token_bucket_take(&th->bytes, &rate[LIMIT_BYTES], now_us, cost),
         whole ? token_bucket_take(&th->messages, &rate[LIMIT_MESSAGES], now_us, 1) : 0,
     };

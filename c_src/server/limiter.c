@@ -100,6 +100,7 @@ int server_start_limiter(struct server *s, struct err *e)
     s->cleanup_timer.fn = on_cleanup;
     if (!s->limiter || timer_arm_in(&s->timers, &s->cleanup_timer, (uint64_t)c->cleanup_interval_ms * 1000) != BG_OK)
         return err_set(e, BG_ENOMEM, 0, "no memory for the rate limiter");
+    rate_limiter_share(s->limiter, s->counters.rates);
     int rc = set_global(s, e);
     return rc == BG_OK ? set_api(s, e) : rc;
 }

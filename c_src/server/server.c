@@ -741,6 +741,7 @@ static void free_parts(struct server *s)
     config_db_free(s->db);
     access_fini(&s->access);
     node_identity_fini(&s->self);
+    server_free_counters(s);
 }
 
 void server_free(struct server *s)

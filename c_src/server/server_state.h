@@ -24,6 +24,7 @@
 #include "messaging/pubsub/history_fetch.h"
 #include "hosted/hosted.h"
 #include "ops/facts/facts.h"
+#include "base/shared_memory.h"
 #include "functions/rules/rate_limiter.h"
 #include "ops/rpc/rpc_api.h"
 #include "cluster/otp/rpc_later.h"
@@ -45,6 +46,13 @@ struct certificate {
     const char *file;
 };
 
+struct shared_counters {
+    struct shared_memory memory;
+    struct shared_table *rates; /* NULL without workers */
+    struct timer retry;
+    bool is_private; /* the memory is this process's own */
+};
+
 struct server {
     struct facts facts; /* what those are told that tell about it; its parts are filled in when all have started */
     const struct server_config *config;  /* of the start: for options that are not live */
@@ -57,6 +65,7 @@ struct server {
     struct metrics metrics;
     uint32_t client_files; /* descriptors that clients may take */
     struct client_limits limits;
+    struct shared_counters counters;
     struct timers timers;
     struct loop_meter loop_meter;
     struct gather gather;
@@ -193,6 +202,15 @@ void server_count_nodes(struct server *s);
 int server_start_snapshot(struct server *s, struct err *e);
 void server_end_snapshot(struct server *s); /* before the receiver goes */
 void server_pushes_changed(void *server);
+
+/* shared_counters.c */
+/* Makes the limits of this worker hold for all that share the memory file fd, which is borrowed. It is called before the
+ * parts start. */
+int server_share_counters(struct server *s, int fd, struct err *e) MUST_CHECK;
+/* The workers' memory, or a private one for a gateway without workers. Returns NULL and sets e on failure. */
+const struct shared_memory *server_shared_memory(struct server *s, struct err *e) MUST_CHECK;
+/* It is called after all parts are freed. */
+void server_free_counters(struct server *s);
 
 /* limiter.c */
 /* Makes the rate limiter with the configured limits, if it is switched on. */

@@ -34,6 +34,7 @@ struct asker {
     struct waiting *waiting; /* his requests that wait for a place; NULL: there are none */
     uint32_t held[COMMON_KINDS];
     bool is_user;
+    bool published; /* the other workers know of its requests in flight */
 };
 
 _Static_assert(sizeof(struct asker) <= 40, "there may be one per connection, which may take 3 KB in all");

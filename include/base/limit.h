@@ -11,6 +11,8 @@
 #include "base/metrics.h"
 #include "base/token_bucket.h"
 
+struct shared_clients;
+
 /* X(id and counter, option, default, what happens). A default of 0: the value is kept by whoever enforces it. In a dry
  * run the largest value that the option may have holds instead. */
 #define LIMIT_ROWS(X) \
@@ -59,6 +61,7 @@ extern const struct limit_row limit_rows[LIMIT_COUNT];
 /* Held by the server, read by all who enforce: a changed value counts from the next time that it is looked at. */
 struct client_limits {
     struct metrics *metrics;
+    struct shared_clients *shared;       /* what the other workers count; NULL without workers */
     uint32_t value[LIMIT_COUNT];         /* 0 where somebody else keeps it */
     struct token_rate rate[LIMIT_COUNT]; /* of those that are rates: limit_ready() */
     bool dry_run[LIMIT_COUNT];

@@ -118,6 +118,7 @@
     X(STICKY_FORGOTTEN, "sticky_forgotten_total", "choices of sticky nodes forgotten, or not remembered, for want of room") \
     X(RATE_LIMIT_VALUES, "rate_limit_values", "values that rate limits count now")                      \
     X(RATE_LIMIT_EVICTED, "rate_limit_evicted_total", "values forgotten before their window was over, for want of room") \
+    X(SHARED_LOCK_FAILURES, "shared_lock_failures_total", "times a worker counted alone, since another hung in shared memory") \
     X(RATE_LIMIT_FAILURES, "rate_limit_failures_total", "times a rate limit could not count a request") \
     X(CALLS, "calls_total", "remote calls sent")                                                        \
     X(CALLS_TIMEOUT, "calls_timeout_total", "remote calls that timed out", "call_failures_total{reason=\"timeout\"}") \

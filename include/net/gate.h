@@ -47,6 +47,14 @@ void gate_hold(struct asker *a);
 void gate_release(struct gate *g, struct asker *a, uint64_t now_us);
 /* What has come from there, for LIMIT_ADDRESS_BYTES: a new connection is no new start. */
 struct token_bucket *gate_bytes(struct gate_address *at);
+/* The part of gate_take_bytes() for workers: every few KiB it tells the others, and learns what they have taken. */
+uint64_t gate_settle_bytes(const struct client_limits *l, struct token_bucket *bytes, uint64_t now_us, uint32_t n);
+/* Takes n bytes from the bucket of gate_bytes(). Returns the address's debt in microseconds. */
+static inline uint64_t gate_take_bytes(const struct client_limits *l, struct token_bucket *bytes, uint64_t now_us, uint32_t n)
+{
+    uint64_t debt_us = token_bucket_take(bytes, &l->rate[LIMIT_ADDRESS_BYTES], now_us, n);
+    return l->shared ? gate_settle_bytes(l, bytes, now_us, n) : debt_us;
+}
 /* The way back; NULL for NULL. */
 struct gate_address *gate_address_of(struct token_bucket *bytes);
 /* It leaves. Harmless when it is not in. */

@@ -14,6 +14,7 @@
 
 #include <stdlib.h>
 
+#include "base/shared_clients.h"
 #include "request_report.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
@@ -33,6 +34,32 @@ static size_t in_flight_of(const struct asker *a, const struct request_list *wai
     return waiting->of_socket ? *waiting->of_socket : 0;
 }
 
+/* Workers tell each other of a user's requests in steps of a 64th of the limit, so most users never cost a lock. */
+static uint32_t publishing_step(const struct client_limits *l)
+{
+    return l->value[LIMIT_CLIENT_IN_FLIGHT] / 64 + 1;
+}
+
+static bool client_has_room(const struct client_limits *l, const struct asker *a, const struct request_list *waiting)
+{
+    uint32_t next = (uint32_t)in_flight_of(a, waiting) + 1, max = l->value[LIMIT_CLIENT_IN_FLIGHT];
+    if (l->shared && a->is_user && next % publishing_step(l) == 0)
+        return shared_count_fits(l->shared, SHARED_USER_REQUESTS, a->id, next, max);
+    return next <= max;
+}
+
+/* The asker's requests in flight were `before` a moment ago. */
+static void publish_in_flight(const struct client_limits *l, struct asker *a, uint32_t before)
+{
+    if (!l || !l->shared || !a->is_user)
+        return;
+    uint32_t step = publishing_step(l), now = a->held[COMMON_REQUESTS];
+    if (now / step == before / step && (now > 0 || !a->published))
+        return;
+    shared_count_set(l->shared, SHARED_USER_REQUESTS, a->id, now - now % step);
+    a->published = now >= step;
+}
+
 /* The counter for the narrowest of channel, socket and user that has max requests in flight by itself. */
 static enum metric counter_of_scope(const struct request_list *waiting, uint32_t max)
 {
@@ -50,7 +77,7 @@ bool share_has_room(const struct gateway *gw, const struct request_list *waiting
         return false;
     if (!asker_fits(a, &gw->kept, bytes) && refuse_at(gw, LIMIT_KEPT_BYTES, who))
         return false;
-    if (!gw->o.limits || in_flight_of(a, waiting) < gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT])
+    if (!gw->o.limits || client_has_room(gw->o.limits, a, waiting))
         return true;
     metric_inc(gw->o.limits->metrics, counter_of_scope(waiting, gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT]));
     return !refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who);
@@ -84,6 +111,7 @@ void share_enter(struct request *r)
     list_append(&r->waiting->head, &r->in_channel);
     count_in_flight(r, 1);
     asker_take(r->asker, &r->gw->in_flight, 1);
+    publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] - 1);
     metric_inc(r->gw->o.metrics, METRIC_REQUESTS_IN_FLIGHT);
 }
 
@@ -94,6 +122,7 @@ void share_leave(struct request *r)
     list_remove(&r->in_channel);
     count_in_flight(r, UINT32_MAX);
     asker_give(r->asker, &r->gw->in_flight, 1);
+    publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] + 1);
     set_weight(r, 0);
     metric_dec(r->gw->o.metrics, METRIC_REQUESTS_IN_FLIGHT);
 }

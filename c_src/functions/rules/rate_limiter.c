@@ -365,18 +365,6 @@ static struct slice value_of(struct rate_limiter *rl, const struct pass *p, cons
     return p->subject ? rate_subject_value(rl, p->subject, key) : p->value;
 }
 
-/* An exhausted limit. True when the request may go on all the same. */
-static bool on_exhausted(const struct rate_limiter *rl, struct limit *l, struct counter *c, struct rate_result *res)
-{
-    struct rate_finding f = {&l->set, c ? c->count : 0, retry_after_ms(rl, c, &l->set)};
-    l->refused++;
-    if (!l->set.dry_run)
-        res->refused = f;
-    else if (res->dry_count++ == 0)
-        res->dry = f;
-    return l->set.dry_run;
-}
-
 /* With a million values each step of a search is a line from memory: the searches of all limits of a request are begun
  * before the first is waited for. Only for keys whose value costs nothing to find. */
 static void look_ahead(struct rate_limiter *rl, struct limit *const *at, size_t count, struct pass *p)
@@ -420,10 +408,10 @@ static bool look_at(struct rate_limiter *rl, struct limit *l, struct pass *p)
     if (c)
         drop_expired(rl, c);
     if ((c ? c->count : 0) >= l->set.max_requests)
-        return on_exhausted(rl, l, c, p->res);
+        return rate_limit_exhausted(l, (struct rate_finding){&l->set, c ? c->count : 0, retry_after_ms(rl, c, &l->set)}, p->res);
     if (c)
         c->serial = rl->serial;
-    rl->hits[p->hits++] = (struct hit){l, c, hash};
+    rl->hits[p->hits++] = (struct hit){l, c, hash, rl->shared ? rate_shared_key(rl, l, value) : 0};
     return true;
 }
 
@@ -449,10 +437,11 @@ static enum rate_verdict count_hits(struct rate_limiter *rl, const struct pass *
     for (size_t i = 0; i < p->hits; i++)
         if (!prepare(rl, &rl->hits[i], p) && !rl->o.fail_open && !rl->hits[i].limit->set.dry_run)
             return RATE_UNAVAILABLE;
-    for (size_t i = 0; i < p->hits; i++)
+    enum rate_verdict verdict = rl->shared && p->hits ? rate_shared_count(rl, p->hits, p->res) : RATE_ALLOWED;
+    for (size_t i = 0; verdict == RATE_ALLOWED && i < p->hits; i++)
         if (rl->hits[i].counter)
             record(rl, rl->hits[i].counter);
-    return RATE_ALLOWED;
+    return verdict;
 }
 
 static bool look_at_all(struct rate_limiter *rl, struct limit *const *at, size_t count, struct pass *p)
@@ -524,7 +513,9 @@ bool rate_limiter_next_status(struct rate_limiter *rl, uint64_t now_us, struct r
     struct counter *c = find(rl, l, value, hash_value(l, value));
     if (c)
         drop_expired(rl, c);
-    uint32_t current = c ? c->count : 0, max = l->set.max_requests;
+    uint32_t current = rate_shared_requests(rl, l, value), max = l->set.max_requests;
+    if (c && c->count > current)
+        current = c->count;
     *st = (struct rate_status){&l->set, current, current < max ? max - current : 0};
     return true;
 }
@@ -536,16 +527,23 @@ void rate_limiter_reset(struct rate_limiter *rl, struct rate_scope scope, struct
         struct counter *c = find(rl, l, value, hash_value(l, value));
         if (c)
             counter_free(rl, c);
+        rate_shared_reset(rl, l, value);
     }
 }
 
-void rate_limiter_clear(struct rate_limiter *rl)
+static void clear_own(struct rate_limiter *rl)
 {
     struct limit *l;
     unsigned all = UINT32_MAX;
     for (size_t i = 0; (l = rate_limit_at(rl, i)) != NULL; i++)
         counters_free(rl, l, &all);
     free_dead(rl, &all);
+}
+
+void rate_limiter_clear(struct rate_limiter *rl)
+{
+    clear_own(rl);
+    rate_shared_clear(rl);
 }
 
 /* -- upkeep ---------------------------------------------------------------------------------------------- */
@@ -637,7 +635,7 @@ void rate_limiter_free(struct rate_limiter *rl)
 {
     if (!rl)
         return;
-    rate_limiter_clear(rl);
+    clear_own(rl);
     rate_limits_free(rl);
     buf_fini(&rl->text);
     free(rl->bucket);

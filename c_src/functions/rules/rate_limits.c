@@ -75,6 +75,25 @@ static bool same_limit(const struct rate_limit *a, const struct rate_limit *b)
     return a->window_ms == b->window_ms && same_key(&a->key, &b->key) && compare_scope(&a->scope, &b->scope) == 0;
 }
 
+uint32_t rate_limit_twins_before(const struct rate_limiter *rl, const struct limit *l)
+{
+    const struct limit_list *list = l->set.scope.service.len ? &rl->api : &rl->global;
+    uint32_t twins = 0;
+    for (uint32_t i = 0; i < l->position; i++)
+        twins += same_limit(&list->at[i]->set, &l->set);
+    return twins;
+}
+
+bool rate_limit_exhausted(struct limit *l, struct rate_finding f, struct rate_result *res)
+{
+    l->refused++;
+    if (!l->set.dry_run)
+        res->refused = f;
+    else if (res->dry_count++ == 0)
+        res->dry = f;
+    return l->set.dry_run;
+}
+
 static bool text_ok(struct slice text)
 {
     return text.len > 0 && text.len <= RATE_TEXT_MAX;
@@ -185,6 +204,7 @@ static void keep_known(struct limit_list *old, struct limit_list *list)
         known->set.max_requests = fresh->set.max_requests;
         known->set.dry_run = fresh->set.dry_run;
         known->position = fresh->position;
+        known->shared_name = 0;
         list->at[i] = known;
         free(fresh);
     }

@@ -13,6 +13,7 @@
 #include "base/metrics.h"
 
 struct buf;
+struct shared_table;
 
 enum {
     RATE_LIMITS_MAX = 10000,           /* limits in one list */
@@ -75,6 +76,8 @@ struct rate_limiter;
 /* The caller frees it with rate_limiter_free(). NULL: no memory. */
 struct rate_limiter *rate_limiter_new(const struct rate_limiter_options *o) MUST_CHECK;
 void rate_limiter_free(struct rate_limiter *rl);
+/* From now on the limits hold for all processes that share this table, which is borrowed. */
+void rate_limiter_share(struct rate_limiter *rl, struct shared_table *table);
 
 /* -- requests -------------------------------------------------------------------------------------------- */
 
