@@ -18,6 +18,7 @@ libwebsockets libwebsockets-dev        libwebsockets-devel  libwebsockets-dev   
 evlib_uv      libwebsockets-evlib-uv   libwebsockets        libwebsockets-evlib_uv   libwebsockets
 libuv         libuv1-dev               libuv-devel          libuv-dev                libuv
 jansson       libjansson-dev           jansson-devel        jansson-dev              jansson
+libcurl       libcurl4-openssl-dev     libcurl-devel        curl-dev                 curl
 libssl        libssl-dev               openssl-devel        openssl-dev              openssl
 yaml-0.1      libyaml-dev              libyaml-devel        yaml-dev                 libyaml'
 
@@ -37,7 +38,7 @@ missing=
 command -v "${compiler%% *}" >/dev/null || missing="$missing compiler"
 command -v pkg-config >/dev/null || missing="$missing pkg-config"
 [ -e "$erl_interface/include/ei.h" ] || missing="$missing ei.h"
-for library in libwebsockets libuv jansson libssl yaml-0.1; do
+for library in libwebsockets libuv jansson libcurl libssl yaml-0.1; do
     pkg-config --exists "$library" 2>/dev/null || missing="$missing $library"
 done
 has_libuv_support || missing="$missing evlib_uv"

@@ -14,16 +14,27 @@
 #include <openssl/pem.h>
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "codec/base64.h"
 #include "jwt_internal.h"
 
-enum { SECRET_MAX = 4096, RSA_BITS_MIN = 2048, RSA_BITS_MAX = 8192, P256_HALF = 32, ED25519_KEY = 32, KEY_BYTES_MAX = 8192 };
+enum { SECRET_MAX = 4096, RSA_BITS_MIN = 2048, RSA_BITS_MAX = 8192, KEY_BYTES_MAX = 8192 };
+enum { COORDINATE_MAX = 66, ED25519_KEY = 32 };
 
 static const struct jwt_algorithm algorithms[] = {
-    {"HS256", EVP_sha256, EVP_PKEY_HMAC, false}, {"HS384", EVP_sha384, EVP_PKEY_HMAC, false},
-    {"HS512", EVP_sha512, EVP_PKEY_HMAC, false}, {"RS256", EVP_sha256, EVP_PKEY_RSA, false},
-    {"PS256", EVP_sha256, EVP_PKEY_RSA, true},   {"ES256", EVP_sha256, EVP_PKEY_EC, false},
-    {"EdDSA", NULL, EVP_PKEY_ED25519, false},
+    {"HS256", EVP_sha256, EVP_PKEY_HMAC, false, NULL, 0},
+    {"HS384", EVP_sha384, EVP_PKEY_HMAC, false, NULL, 0},
+    {"HS512", EVP_sha512, EVP_PKEY_HMAC, false, NULL, 0},
+    {"RS256", EVP_sha256, EVP_PKEY_RSA, false, NULL, 0},
+    {"RS384", EVP_sha384, EVP_PKEY_RSA, false, NULL, 0},
+    {"RS512", EVP_sha512, EVP_PKEY_RSA, false, NULL, 0},
+    {"PS256", EVP_sha256, EVP_PKEY_RSA, true, NULL, 0},
+    {"PS384", EVP_sha384, EVP_PKEY_RSA, true, NULL, 0},
+    {"PS512", EVP_sha512, EVP_PKEY_RSA, true, NULL, 0},
+    {"ES256", EVP_sha256, EVP_PKEY_EC, false, "prime256v1", 32},
+    {"ES384", EVP_sha384, EVP_PKEY_EC, false, "secp384r1", 48},
+    {"ES512", EVP_sha512, EVP_PKEY_EC, false, "secp521r1", COORDINATE_MAX},
+    {"EdDSA", NULL, EVP_PKEY_ED25519, false, NULL, 0},
 };
 
 /* NULL for a name that is not in the table. */
@@ -80,10 +91,10 @@ static int take_secret(struct jwt_key *k, struct slice key, struct err *e)
     return BG_OK;
 }
 
-static bool is_p256(EVP_PKEY *pkey)
+static bool is_on_curve(EVP_PKEY *pkey, const char *curve)
 {
     char group[32] = "";
-    return EVP_PKEY_get_group_name(pkey, group, sizeof(group), NULL) == 1 && strcmp(group, "prime256v1") == 0;
+    return EVP_PKEY_get_group_name(pkey, group, sizeof(group), NULL) == 1 && strcmp(group, curve) == 0;
 }
 
 /* That the key is one for its algorithm. */
@@ -91,20 +102,28 @@ static int check_pkey(const struct jwt_key *k, struct err *e)
 {
     int bits = EVP_PKEY_get_bits(k->pkey);
     if (EVP_PKEY_get_base_id(k->pkey) != k->alg->key_type ||
-        (k->alg->key_type == EVP_PKEY_EC && !is_p256(k->pkey)))
+        (k->alg->key_type == EVP_PKEY_EC && !is_on_curve(k->pkey, k->alg->curve)))
         return err_set(e, BG_EINVAL, 0, "its key is not one for %s", k->alg->name);
     if (k->alg->key_type == EVP_PKEY_RSA && (bits < RSA_BITS_MIN || bits > RSA_BITS_MAX))
         return err_set(e, BG_EINVAL, 0, "its key has %d bits; wanted are %d to %d", bits, RSA_BITS_MIN, RSA_BITS_MAX);
     return BG_OK;
 }
 
+/* A certificate only carries the key. The operator has chosen it, so its dates and its signature do not count. */
 static int take_pem(struct jwt_key *k, struct slice key, struct err *e)
 {
     BIO *bio = key.len <= INT32_MAX ? BIO_new_mem_buf(key.ptr, (int)key.len) : NULL;
     k->pkey = bio ? PEM_read_bio_PUBKEY(bio, NULL, NULL, NULL) : NULL;
+    if (bio && !k->pkey && BIO_reset(bio) == 1) {
+        X509 *certificate = PEM_read_bio_X509(bio, NULL, NULL, NULL);
+        k->pkey = certificate ? X509_get_pubkey(certificate) : NULL;
+        X509_free(certificate);
+    }
     BIO_free(bio);
     ERR_clear_error();
-    return k->pkey ? check_pkey(k, e) : err_set(e, BG_EINVAL, 0, "holds no public key in PEM form (BEGIN PUBLIC KEY)");
+    if (k->pkey)
+        return check_pkey(k, e);
+    return err_set(e, BG_EINVAL, 0, "holds no public key in PEM form (BEGIN PUBLIC KEY or BEGIN CERTIFICATE)");
 }
 
 static struct jwt_keys *keys_alloc(size_t count, struct err *e)
@@ -170,9 +189,10 @@ static EVP_PKEY *pkey_from(const char *kind, OSSL_PARAM *params)
     return pkey;
 }
 
-static EVP_PKEY *rsa_of(const json_t *jwk, struct buf *n, struct buf *e)
+static EVP_PKEY *rsa_of(const json_t *jwk, const struct jwt_algorithm *alg, struct buf *n, struct buf *e)
 {
     OSSL_PARAM *params = NULL;
+    (void)alg;
     if (!bytes_of(jwk, "n", n) || !bytes_of(jwk, "e", e) || n->len > RSA_BITS_MAX / 8 + 1 || e->len > 8)
         return NULL;
     OSSL_PARAM_BLD *bld = OSSL_PARAM_BLD_new();
@@ -188,25 +208,27 @@ static EVP_PKEY *rsa_of(const json_t *jwk, struct buf *n, struct buf *e)
 }
 
 /* OpenSSL checks that the point is on the curve. */
-static EVP_PKEY *p256_of(const json_t *jwk, struct buf *x, struct buf *y)
+static EVP_PKEY *ec_of(const json_t *jwk, const struct jwt_algorithm *alg, struct buf *x, struct buf *y)
 {
-    uint8_t point[1 + 2 * P256_HALF] = {4};
+    uint8_t point[1 + 2 * COORDINATE_MAX] = {4};
+    size_t half = alg->coordinate_bytes;
     OSSL_PARAM *params = NULL;
-    if (!bytes_of(jwk, "x", x) || !bytes_of(jwk, "y", y) || x->len != P256_HALF || y->len != P256_HALF)
+    if (!bytes_of(jwk, "x", x) || !bytes_of(jwk, "y", y) || x->len != half || y->len != half)
         return NULL;
-    memcpy(point + 1, x->data, P256_HALF);
-    memcpy(point + 1 + P256_HALF, y->data, P256_HALF);
+    memcpy(point + 1, x->data, half);
+    memcpy(point + 1 + half, y->data, half);
     OSSL_PARAM_BLD *bld = OSSL_PARAM_BLD_new();
-    if (bld && OSSL_PARAM_BLD_push_utf8_string(bld, OSSL_PKEY_PARAM_GROUP_NAME, "prime256v1", 0) == 1 &&
-        OSSL_PARAM_BLD_push_octet_string(bld, OSSL_PKEY_PARAM_PUB_KEY, point, sizeof(point)) == 1)
+    if (bld && OSSL_PARAM_BLD_push_utf8_string(bld, OSSL_PKEY_PARAM_GROUP_NAME, alg->curve, 0) == 1 &&
+        OSSL_PARAM_BLD_push_octet_string(bld, OSSL_PKEY_PARAM_PUB_KEY, point, 1 + 2 * half) == 1)
         params = OSSL_PARAM_BLD_to_param(bld);
     EVP_PKEY *pkey = pkey_from("EC", params);
     OSSL_PARAM_BLD_free(bld);
     return pkey;
 }
 
-static EVP_PKEY *ed25519_of(const json_t *jwk, struct buf *x, struct buf *unused)
+static EVP_PKEY *ed25519_of(const json_t *jwk, const struct jwt_algorithm *alg, struct buf *x, struct buf *unused)
 {
+    (void)alg;
     (void)unused;
     bool ok = bytes_of(jwk, "x", x) && x->len == ED25519_KEY;
     return ok ? EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, x->data, x->len) : NULL;
@@ -217,10 +239,12 @@ static const struct kind {
     const char *crv; /* NULL: has none */
     int key_type;
     const char *alg; /* when the key does not say; NULL: it must */
-    EVP_PKEY *(*make)(const json_t *jwk, struct buf *a, struct buf *b);
+    EVP_PKEY *(*make)(const json_t *jwk, const struct jwt_algorithm *alg, struct buf *a, struct buf *b);
 } kinds[] = {
     {"RSA", NULL, EVP_PKEY_RSA, "RS256", rsa_of},
-    {"EC", "P-256", EVP_PKEY_EC, "ES256", p256_of},
+    {"EC", "P-256", EVP_PKEY_EC, "ES256", ec_of},
+    {"EC", "P-384", EVP_PKEY_EC, "ES384", ec_of},
+    {"EC", "P-521", EVP_PKEY_EC, "ES512", ec_of},
     {"OKP", "Ed25519", EVP_PKEY_ED25519, "EdDSA", ed25519_of},
     {"oct", NULL, EVP_PKEY_HMAC, NULL, NULL},
 };
@@ -255,26 +279,29 @@ static const struct jwt_algorithm *algorithm_of(const json_t *jwk, const struct 
     if (json_object_get(jwk, "alg"))
         alg = algorithm_named(text_of(jwk, "alg"));
     else
-        alg = want && want->key_type == kind->key_type ? want : algorithm_named(kind->alg);
+        alg = want && want->key_type == kind->key_type && !kind->crv ? want : algorithm_named(kind->alg);
     return alg && alg->key_type == kind->key_type && (!want || alg == want) ? alg : NULL;
 }
 
-/* Returns BG_OK, or BG_EINVAL with the reason why this is not a key for us. */
-static int take_jwk(const json_t *jwk, const char *wanted, struct jwt_key *k, struct buf *a, struct buf *b, struct err *e)
+/* Returns BG_OK, BG_EGONE for a key that is meant for something else, or another error for one that cannot be used. */
+static int take_jwk(const json_t *jwk, const char *wanted, bool published, struct jwt_key *k, struct buf *a, struct buf *b,
+                    struct err *e)
 {
     const struct kind *kind = kind_of(jwk);
     const char *kid = text_of(jwk, "kid");
-    if (!kind)
-        return err_set(e, BG_EINVAL, 0, "its kty and crv are none of RSA, EC P-256, OKP Ed25519 and oct");
     if (!may_verify(jwk))
-        return err_set(e, BG_EINVAL, 0, "its use or key_ops is not for verifying signatures");
+        return err_set(e, BG_EGONE, 0, "its use or key_ops is not for verifying signatures");
+    if (!kind)
+        return err_set(e, BG_EINVAL, 0, "its kty and crv are none of RSA, EC P-256, P-384, P-521, OKP Ed25519 and oct");
+    if (published && !kind->make)
+        return err_set(e, BG_EINVAL, 0, "it is a secret, with which anybody who reads the URL could sign");
     k->alg = algorithm_of(jwk, kind, wanted);
     if (!k->alg)
-        return err_set(e, BG_EINVAL, 0, "it is not for %s", wanted ? wanted : "a supported alg");
+        return err_set(e, wanted ? BG_EGONE : BG_EINVAL, 0, "it is not for %s", wanted ? wanted : "a supported alg");
     if ((kid && strlen(kid) > JWT_KID_MAX) || (json_object_get(jwk, "kid") && !kid))
         return err_set(e, BG_EINVAL, 0, "its kid is no string of at most %d bytes", JWT_KID_MAX);
     if (kind->make)
-        k->pkey = kind->make(jwk, a, b);
+        k->pkey = kind->make(jwk, k->alg, a, b);
     if (kind->make ? !k->pkey : !bytes_of(jwk, "k", a))
         return err_set(e, BG_EINVAL, 0, "its key material is missing or invalid");
     int rc = kind->make ? check_pkey(k, e) : take_secret(k, buf_slice(a), e);
@@ -291,16 +318,21 @@ static bool is_double(const struct jwt_keys *keys, const struct jwt_key *k)
     return false;
 }
 
-static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, struct err *e)
+static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, bool published, struct err *e)
 {
     struct buf a, b;
-    struct err first = {0};
+    struct err first = {0}, why = {0};
     int rc = BG_OK;
     buf_init(&a, KEY_BYTES_MAX);
     buf_init(&b, KEY_BYTES_MAX);
     for (size_t i = 0; rc == BG_OK && i < json_array_size(list); i++) {
         struct jwt_key k = {0};
-        bool ours = take_jwk(json_array_get(list, i), alg, &k, &a, &b, i ? NULL : &first) == BG_OK;
+        int taken = take_jwk(json_array_get(list, i), alg, published, &k, &a, &b, &why);
+        bool ours = taken == BG_OK;
+        if (!ours && i == 0)
+            first = why;
+        if (!ours && taken != BG_EGONE && keys->skipped++ == 0)
+            err_set(&keys->first_skipped, taken, 0, "key %zu: %s", i + 1, why.text);
         if (ours && is_double(keys, &k))
             rc = err_set(e, BG_EINVAL, 0, "two of its keys have the same kid");
         else if (ours)
@@ -318,7 +350,7 @@ static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, 
     return err_set(e, BG_EINVAL, 0, "none of its keys can be used%s%s", first.text[0] ? "; the first: " : "", first.text);
 }
 
-struct jwt_keys *jwt_keys_parse(struct slice jwks, const char *alg, struct err *e)
+static struct jwt_keys *parse_set(struct slice jwks, const char *alg, bool published, struct err *e)
 {
     json_error_t where = {0}; /* Its text is not shown, because it quotes the file, which may hold secrets. */
     json_t *root = jwks.len <= JWKS_BYTES_MAX ? json_loadb(jwks.ptr, jwks.len, JSON_REJECT_DUPLICATES, &where) : NULL;
@@ -334,10 +366,27 @@ struct jwt_keys *jwt_keys_parse(struct slice jwks, const char *alg, struct err *
         err_set(e, BG_ELIMIT, 0, "holds %zu keys; allowed are %d", n, JWKS_KEYS_MAX);
     else
         keys = keys_alloc(n, e);
-    if (keys && take_all(keys, list, alg, e) != BG_OK) {
+    if (keys && take_all(keys, list, alg, published, e) != BG_OK) {
         jwt_keys_free(keys);
         keys = NULL;
     }
     json_decref(root);
     return keys;
+}
+
+struct jwt_keys *jwt_keys_parse(struct slice jwks, const char *alg, struct err *e)
+{
+    return parse_set(jwks, alg, false, e);
+}
+
+struct jwt_keys *jwt_keys_parse_published(struct slice jwks, const char *alg, struct err *e)
+{
+    return parse_set(jwks, alg, true, e);
+}
+
+void jwt_keys_log_skipped(const struct jwt_keys *keys, const char *source)
+{
+    if (keys->skipped)
+        log_warning("server", "some JWT keys cannot be used", "source=%s count=%u first=\"%s\"", log_text(slice_str(source)),
+                    keys->skipped, keys->first_skipped.text);
 }

@@ -13,14 +13,13 @@
 #include <openssl/err.h>
 #include <openssl/hmac.h>
 #include <openssl/rsa.h>
+#include <stdio.h>
 
 #include "base/text.h"
 #include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/transcode.h"
 #include "jwt_internal.h"
-
-enum { P256_HALF = 32 };
 
 /* --- signature ---------------------------------------------------------------------------------------------------- */
 
@@ -33,11 +32,11 @@ static bool right_mac(const struct jwt_key *k, struct slice text, struct slice s
 }
 
 /* JWS has r and s side by side (RFC 7518 section 3.4), OpenSSL wants DER. The caller frees *der. */
-static int ecdsa_der(struct slice raw, unsigned char **der)
+static int ecdsa_der(struct slice raw, int half, unsigned char **der)
 {
     const unsigned char *p = (const unsigned char *)raw.ptr;
-    ECDSA_SIG *sig = raw.len == 2 * P256_HALF ? ECDSA_SIG_new() : NULL;
-    BIGNUM *r = sig ? BN_bin2bn(p, P256_HALF, NULL) : NULL, *s = sig ? BN_bin2bn(p + P256_HALF, P256_HALF, NULL) : NULL;
+    ECDSA_SIG *sig = raw.len == 2 * (size_t)half ? ECDSA_SIG_new() : NULL;
+    BIGNUM *r = sig ? BN_bin2bn(p, half, NULL) : NULL, *s = sig ? BN_bin2bn(p + half, half, NULL) : NULL;
     int n = -1;
     if (r && s && ECDSA_SIG_set0(sig, r, s) == 1) {
         n = i2d_ECDSA_SIG(sig, der);
@@ -70,7 +69,7 @@ static bool right_signature(const struct jwt_key *k, struct slice text, struct s
     if (k->alg->key_type != EVP_PKEY_EC)
         return right_digest(k, text, signature.ptr, signature.len);
     unsigned char *der = NULL;
-    int n = ecdsa_der(signature, &der);
+    int n = ecdsa_der(signature, (int)k->alg->coordinate_bytes, &der);
     bool ok = n > 0 && right_digest(k, text, der, (size_t)n);
     OPENSSL_free(der);
     return ok;
@@ -116,7 +115,7 @@ static enum token_verdict choose_key(const struct jwt_keys *keys, struct slice h
     if (!member(header, "alg", &alg) || json_kind(alg) != JSON_STRING || member(header, "crit", &crit) ||
         (kid.ptr && json_kind(kid) != JSON_STRING))
         return TOKEN_MALFORMED;
-    for (uint32_t i = 0; i < keys->count; i++) {
+    for (uint32_t i = 0; keys && i < keys->count; i++) {
         if (!key_fits(keys, &keys->key[i], alg, kid))
             continue;
         *key = &keys->key[i];
@@ -172,12 +171,67 @@ static bool names_audience(struct slice claims, const char *audience)
     return false;
 }
 
+static bool names_an_audience(const struct jwt_rules *rules, struct slice claims)
+{
+    for (uint32_t i = 0; i < rules->audiences_count; i++)
+        if (names_audience(claims, rules->audiences[i]))
+            return true;
+    return rules->audiences_count == 0;
+}
+
+/* wanted is a binary, an integer or a boolean. YAML cannot tell an id of digits from a number, so both fit an integer. */
+static bool is_value(struct slice have, struct slice wanted)
+{
+    struct slice text;
+    int64_t number = 0;
+    char digits[24];
+    if (!term_as_int(wanted, &number) || !term_as_binary(have, &text))
+        return term_equal(have, wanted);
+    snprintf(digits, sizeof(digits), "%lld", (long long)number);
+    return slice_is(text, digits);
+}
+
+/* The claim is the value, or a list or a string of scopes that contains it. */
+static bool has_claim(struct slice data, const char *path, struct slice wanted)
+{
+    struct slice have, item, scopes, scope;
+    uint32_t n = 0;
+    if (!token_find(data, path, &have))
+        return false;
+    if (token_path_is_scope(path) && term_as_binary(have, &scopes) && term_as_binary(wanted, &scope))
+        while (scopes.len)
+            if (slice_eq(slice_split(&scopes, ' '), scope))
+                return true;
+    struct term_reader r = term_reader(have);
+    if (term_read_list(&r, &n) != BG_OK)
+        return is_value(have, wanted);
+    for (; n > 0 && term_skip(&r, &item) == BG_OK; n--)
+        if (is_value(item, wanted))
+            return true;
+    return false;
+}
+
+static bool has_required_claims(struct slice required, struct slice data)
+{
+    struct term_reader r = term_reader(required);
+    struct slice name, wanted;
+    char path[256];
+    uint32_t n = 0;
+    if (required.len && term_read_map(&r, &n) != BG_OK)
+        return false;
+    for (; n > 0; n--)
+        if (term_read_atom(&r, &name) != BG_OK || term_skip(&r, &wanted) != BG_OK ||
+            !has_claim(data, slice_cstr(name, path, sizeof(path)), wanted))
+            return false;
+    return true;
+}
+
 static enum token_verdict check_claims(const struct jwt_rules *rules, struct slice claims, uint64_t now_ms)
 {
     struct slice iss;
     if (rules->issuer && (!member(claims, "iss", &iss) || !is_text(iss, rules->issuer)))
         return TOKEN_WRONG_ISSUER;
-    if (rules->audience && !names_audience(claims, rules->audience))
+    if (!names_an_audience(rules, claims))
         return TOKEN_WRONG_AUDIENCE;
     return check_times(rules, claims, now_ms);
 }
@@ -226,6 +280,8 @@ enum token_verdict jwt_verify(const struct jwt_keys *keys, const struct jwt_rule
     if (v == TOKEN_OK && json_to_term(claims, scratch, &bounds, NULL) != BG_OK)
         v = TOKEN_BAD_CONTENT;
     *data = buf_slice(scratch);
+    if (v == TOKEN_OK && !has_required_claims(rules->required, *data))
+        v = TOKEN_WRONG_CLAIM;
     buf_fini(&work);
     return v;
 }

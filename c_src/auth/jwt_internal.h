@@ -13,6 +13,8 @@ struct jwt_algorithm {
     const EVP_MD *(*digest)(void); /* NULL: the key has its own */
     int key_type;                  /* EVP_PKEY_..., or EVP_PKEY_HMAC for a secret */
     bool pss;
+    const char *curve;       /* OpenSSL has this name for the curve of an EC key. */
+    size_t coordinate_bytes; /* A coordinate on it, and each half of a signature, is so long. */
 };
 
 struct jwt_key {
@@ -26,6 +28,8 @@ struct jwt_key {
 struct jwt_keys {
     bool any_kid; /* a single key of the operator's, for every token */
     uint32_t count;
+    uint32_t skipped; /* So many signature keys of the set cannot be used. */
+    struct err first_skipped;
     struct jwt_key key[];
 };
 

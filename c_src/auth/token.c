@@ -15,25 +15,50 @@ const char *token_verdict_text(enum token_verdict v)
         [TOKEN_BAD_CONTENT] = "content not acceptable",
         [TOKEN_EXPIRED] = "expired (see max_age_s, leeway_s)",
         [TOKEN_NO_MEMORY] = "no memory",
-        [TOKEN_NO_KEY] = "no key fits its algorithm and kid (see algorithm, key_file, jwks_file)",
+        [TOKEN_NO_KEY] = "no key fits its algorithm and kid (see algorithm, key_file, jwks_file, jwks_url)",
         [TOKEN_NOT_YET] = "not valid yet (see leeway_s)",
         [TOKEN_WRONG_ISSUER] = "issued by somebody else (see issuer)",
         [TOKEN_WRONG_AUDIENCE] = "meant for somebody else (see audience)",
+        [TOKEN_WRONG_CLAIM] = "a claim is missing or has another value (see required_claims)",
     };
     return text[v];
 }
 
 bool token_find(struct slice term, const char *path, struct slice *value)
 {
+    /* Each step has a map, and the part of the path that is being tried as its key. */
+    struct {
+        struct slice map;
+        const char *key, *next;
+    } steps[TOKEN_PATH_PARTS_MAX] = {{term, path, path}};
     *value = term;
-    for (int i = 0; path && *path; i++) {
-        size_t n = strcspn(path, ".");
+    if (!path || !*path)
+        return true;
+    for (int i = 0; i >= 0;) {
+        if (!*steps[i].next) {
+            i--;
+            continue;
+        }
+        const char *end = steps[i].next + strcspn(steps[i].next, ".");
+        steps[i].next = *end ? end + 1 : end;
         /* Keys are atoms or binaries: %{user_id: 1} and %{"user_id" => 1} are both common. */
-        if (i == TOKEN_PATH_PARTS_MAX || !term_map_find(*value, slice_make(path, n), value))
-            return false;
-        path += path[n] ? n + 1 : n;
+        if (!term_map_find(steps[i].map, slice_make(steps[i].key, (size_t)(end - steps[i].key)), value))
+            continue;
+        if (!*steps[i].next)
+            return true;
+        if (i + 1 < TOKEN_PATH_PARTS_MAX) {
+            steps[i + 1].map = *value;
+            steps[i + 1].key = steps[i + 1].next = steps[i].next;
+            i++;
+        }
     }
-    return true;
+    return false;
+}
+
+bool token_path_is_scope(const char *path)
+{
+    const char *dot = strrchr(path, '.'), *name = dot ? dot + 1 : path;
+    return strcmp(name, "scope") == 0 || strcmp(name, "scp") == 0;
 }
 
 int token_put_id(struct slice term, struct buf *out)

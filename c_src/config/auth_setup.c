@@ -4,6 +4,9 @@
  */
 #include "config/auth_setup.h"
 
+#include <errno.h>
+#include <unistd.h>
+
 #include "base/file.h"
 
 static const struct {
@@ -88,6 +91,10 @@ static int make_key(const struct auth_settings *from, struct auth_method *to, st
         return make_phoenix_key(from, to, e);
     if (to->type != AUTH_JWT)
         return BG_OK;
+    if (from->jwks_ca_file && access(from->jwks_ca_file, R_OK) != 0)
+        return err_set(e, BG_ESYS, 0, "%s: cannot be read: %s", from->jwks_ca_file, strerror(errno));
+    if (from->jwks_url)
+        return BG_OK; /* The server fetches the keys once it runs. */
     to->jwt_keys = auth_load_keys(from, e);
     return to->jwt_keys ? BG_OK : BG_EINVAL;
 }
@@ -113,7 +120,12 @@ int auth_setup(const struct auth_settings *from, struct auth_method *to, struct 
         .roles_path = from->roles_path,
         .device_id_path = from->device_id_path,
         .max_age_s = from->max_age_s,
-        .jwt_rules = {from->issuer, from->audience, from->leeway_s, from->max_age_s},
+        .jwt_rules = {.issuer = from->issuer,
+                      .audiences = (const char *const *)from->audience,
+                      .audiences_count = from->audience_count,
+                      .required = buf_slice(&from->required_claims),
+                      .leeway_s = from->leeway_s,
+                      .max_age_s = from->max_age_s},
     };
     if (to->type == AUTH_JWT && !to->user_id_path)
         to->user_id_path = "sub";

@@ -74,7 +74,7 @@ static void check_mcp(const struct server_config *c, const struct config_source 
         report(source, "mcp", "path", "is http_api.path too");
     for (uint32_t i = 0; s && m->resource && i < s->auth_count; i++)
         if (strcmp(s->auth[i].type, "jwt") == 0 &&
-            (!s->auth[i].audience || strcmp(s->auth[i].audience, m->resource) != 0))
+            (s->auth[i].audience_count != 1 || strcmp(s->auth[i].audience[0], m->resource) != 0))
             report(source, "mcp", "resource",
                    "must be the audience of the socket's JWTs, or tokens for other servers would be accepted");
 }

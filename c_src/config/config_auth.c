@@ -97,8 +97,12 @@ static const char *stray_key(const struct auth_settings *a, unsigned takes)
         {"algorithm", KEY_ALGORITHM, a->algorithm != NULL},
         {"key_file", KEY_KEYS, a->key_file != NULL},
         {"jwks_file", KEY_KEYS, a->jwks_file != NULL},
+        {"jwks_url", KEY_KEYS, a->jwks_url != NULL},
+        {"jwks_ca_file", KEY_KEYS, a->jwks_ca_file != NULL},
+        {"jwks_refresh_s", KEY_KEYS, a->jwks_refresh_s != 0},
+        {"required_claims", KEY_CLAIMS, a->required_claims.len != 0},
         {"issuer", KEY_CLAIMS, a->issuer != NULL},
-        {"audience", KEY_CLAIMS, a->audience != NULL},
+        {"audience", KEY_CLAIMS, a->audience_count != 0},
         {"leeway_s", KEY_CLAIMS, a->leeway_s != 0},
         {"user_id_path", KEY_USER, a->user_id_path != NULL},
         {"roles_path", KEY_USER, a->roles_path != NULL},
@@ -128,11 +132,37 @@ static const char *phoenix_problem(const struct auth_settings *a)
     return NULL;
 }
 
+static bool has_plain_values(struct slice map)
+{
+    struct term_reader r = term_reader(map);
+    struct slice name, value, text;
+    int64_t number = 0;
+    uint32_t n = 0;
+    if (map.len && term_read_map(&r, &n) != BG_OK)
+        return false;
+    for (; n > 0; n--) {
+        if (term_skip(&r, &name) != BG_OK || term_skip(&r, &value) != BG_OK)
+            return false;
+        if (!(term_as_binary(value, &text) && text.len) && !term_as_int(value, &number) && !term_is_atom(value, "true") &&
+            !term_is_atom(value, "false"))
+            return false;
+    }
+    return true;
+}
+
 static const char *jwt_problem(const struct auth_settings *a)
 {
     bool has_secret = a->secret || a->secret_file;
-    if (!!a->secret + !!a->secret_file + !!a->key_file + !!a->jwks_file != 1)
-        return "needs one of secret_file, secret, key_file and jwks_file";
+    if (!!a->secret + !!a->secret_file + !!a->key_file + !!a->jwks_file + !!a->jwks_url != 1)
+        return "needs one of secret_file, secret, key_file, jwks_file and jwks_url";
+    if (!has_plain_values(buf_slice(&a->required_claims)))
+        return "takes strings, integers, true and false in required_claims; put other values in quotes";
+    if (a->jwks_file && (strncmp(a->jwks_file, "https://", 8) == 0 || strncmp(a->jwks_file, "http://", 7) == 0))
+        return "has a URL in jwks_file; use jwks_url";
+    if (a->jwks_url)
+        return a->algorithm && jwt_algorithm_has_secret(a->algorithm) ? "takes no secret keys from jwks_url" : NULL;
+    if (a->jwks_ca_file || a->jwks_refresh_s)
+        return "takes jwks_ca_file and jwks_refresh_s only with jwks_url";
     if (!a->jwks_file && !a->algorithm)
         return "needs algorithm beside its key";
     if (a->algorithm && !a->jwks_file && jwt_algorithm_has_secret(a->algorithm) != has_secret)

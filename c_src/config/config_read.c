@@ -392,6 +392,10 @@ static bool read_option(struct reader *r, const struct option *o, const struct c
     }
     if (o->kind == OPT_SECTION) {
         read_section(r, o->child, n, member);
+    } else if (o->single && n->kind == NODE_SCALAR) {
+        struct config_node item = *n, list = {.kind = NODE_LIST, .line = n->line, .first = &item, .count = 1};
+        item.next = NULL;
+        read_list(r, o, &list, object);
     } else if (is_list) {
         if (expect(r, n, NODE_LIST, wanted))
             read_list(r, o, n, object);

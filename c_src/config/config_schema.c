@@ -27,6 +27,7 @@
 #include "messaging/relay/relay.h"
 #include "functions/request/request.h"
 #include "codec/topic.h"
+#include "net/http_client.h"
 
 /* ---- checks -------------------------------------------------------------------------------------------- */
 
@@ -122,7 +123,8 @@ static const char *check_digest(const char *text)
 
 static const char *check_algorithm(const char *text)
 {
-    return jwt_algorithm_known(text) ? NULL : "is not known; use HS256, HS384, HS512, RS256, PS256, ES256 or EdDSA";
+    return jwt_algorithm_known(text) ? NULL : "is not known; use HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, "
+                                              "PS512, ES256, ES384, ES512 or EdDSA";
 }
 
 static const char *check_origin(const char *text)
@@ -227,10 +229,12 @@ const char *config_check_level(const char *text)
 
 const char *config_check_endpoint(const char *text)
 {
-    struct origin o;
-    return origin_parse(slice_str(text), &o) == BG_OK && slice_is(o.scheme, "http")
-               ? NULL
-               : "is not the address of a collector; write http://127.0.0.1:4318, without a path";
+    return http_client_url_valid(text) ? NULL : "is not an http:// or https:// URL without a user or password";
+}
+
+static const char *check_header_name(const char *text)
+{
+    return config_is_header_name(slice_str(text)) ? NULL : "is not the name of a header";
 }
 
 const char *config_check_name(const char *text)
@@ -348,6 +352,7 @@ enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
 #define RULE_SECTION(s, m, req) {.kind = OPT_SECTION, AT(s, m), .child = &m##_section, .required = (req)},
 #define RULE_SECTIONS(s, m, req) SECTIONS_RULE(s, m, req, false)
 #define RULE_TEXTS(s, m, req, chk) TEXTS_RULE(s, m, req, chk, false)
+#define RULE_TEXT_OR_TEXTS(s, m) {.kind = OPT_TEXTS, LIST_AT(s, m), .min = 1, .max = ITEMS_MAX, .single = true},
 #define RULE_TERMS(s, m) {.kind = OPT_TERMS, AT(s, m), .max = 255},
 #define RULE_PAIRS(s, m) {.kind = OPT_PAIRS, AT(s, m), .max = 32},
 #define RULE_LIVE_TEXT(s, m, req, most, def, chk) TEXT_RULE(s, m, req, most, def, chk, true)
@@ -412,6 +417,7 @@ TABLES(discovery, DISCOVERY);
     R##_LIVE_NUMBER(listen_settings, max_headers, false, 5, HTTP_HEADERS_MAX, HTTP_HEADERS_MAX) \
     R##_NUMBER(listen_settings, keep_alive_ms, false, 1000, 3600000, 75000) \
     PORT(R, listen_settings) \
+    R##_TEXT(listen_settings, client_address_header, false, 64, "X-Forwarded-For", check_header_name) \
     R##_TEXTS(listen_settings, trusted_proxies, false, check_range)
 TABLES(listen, LISTEN);
 
@@ -461,8 +467,12 @@ TABLES(channels, CHANNELS);
     R##_TEXT(auth_settings, algorithm, false, 16, NULL, check_algorithm) \
     R##_TEXT(auth_settings, key_file, false, TEXT_MAX, NULL, NULL) \
     R##_TEXT(auth_settings, jwks_file, false, TEXT_MAX, NULL, NULL) \
+    R##_TEXT(auth_settings, jwks_url, false, TEXT_MAX, NULL, config_check_endpoint) \
+    R##_TEXT(auth_settings, jwks_ca_file, false, TEXT_MAX, NULL, NULL) \
+    R##_NUMBER(auth_settings, jwks_refresh_s, false, 0, 86400, 0) \
     R##_TEXT(auth_settings, issuer, false, TEXT_MAX, NULL, NULL) \
-    R##_TEXT(auth_settings, audience, false, TEXT_MAX, NULL, NULL) \
+    R##_TEXT_OR_TEXTS(auth_settings, audience) \
+    R##_PAIRS(auth_settings, required_claims) \
     R##_NUMBER(auth_settings, leeway_s, false, 0, 3600, 0) \
     R##_TEXT(auth_settings, user_id_path, false, 255, NULL, NULL) \
     R##_TEXT(auth_settings, roles_path, false, 255, NULL, NULL) \
@@ -687,6 +697,9 @@ TABLES(admin, ADMIN);
 
 #define OPENTELEMETRY(R) \
     R##_TEXT(opentelemetry_settings, endpoint, false, 255, NULL, config_check_endpoint) \
+    R##_TEXT(opentelemetry_settings, traces_endpoint, false, TEXT_MAX, NULL, config_check_endpoint) \
+    R##_TEXT(opentelemetry_settings, headers, false, ATTRIBUTES_MAX, NULL, NULL) \
+    R##_TEXT(opentelemetry_settings, ca_file, false, TEXT_MAX, NULL, NULL) \
     R##_TEXT(opentelemetry_settings, service_name, false, 255, "beamgate", NULL) \
     R##_TEXT(opentelemetry_settings, resource_attributes, false, ATTRIBUTES_MAX, NULL, config_check_attributes) \
     R##_NUMBER(opentelemetry_settings, one_in, false, 0, 1000000000, 0) \
@@ -746,7 +759,8 @@ bool config_is_guard(const char *key)
     static const char *const guards[] = {
         "auth", "roles", "require_user", "join_module", "join_function", "join_nodes", "origins", "host", "paths", "functions",
         "mfa_allowlist", "allow", "cookie", "cookie_file", "token", "token_file", "secret", "secret_file", "issuer",
-        "audience", "max_age_s", "listen_address", "tls_certificate", "tls_key", "tls_ca", "tls_client_ca"};
+        "audience", "required_claims", "jwks_ca_file", "ca_file",
+        "max_age_s", "listen_address", "tls_certificate", "tls_key", "tls_ca", "tls_client_ca"};
     for (size_t i = 0; i < ARRAY_SIZE(guards); i++)
         if (strcmp(key, guards[i]) == 0)
             return true;

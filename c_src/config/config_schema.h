@@ -36,6 +36,7 @@ struct option {
     option_check_fn *check;
     const struct section *child;
     bool required;
+    bool single; /* One text may stand for a list of one. */
     bool live; /* a reload can change it; for a list: and everything inside */
 };
 
@@ -99,6 +100,7 @@ const char *config_check_public_url(const char *text);
 void config_check_api(const struct server_config *c, const struct config_source *source);
 
 /* config_otel.c */
+bool config_is_header_name(struct slice name);
 void config_take_otel(struct opentelemetry_settings *t, const struct otel_environment *env, struct config_report *report);
 
 /* config_auth.c */

@@ -15,7 +15,7 @@ struct show {
 
 static bool is_secret(const char *key)
 {
-    static const char *const ends[] = {"cookie", "secret", "token", "password"};
+    static const char *const ends[] = {"cookie", "secret", "token", "password", "headers"};
     size_t n = strlen(key);
     for (size_t i = 0; i < ARRAY_SIZE(ends); i++)
         if (n >= strlen(ends[i]) && strcmp(key + n - strlen(ends[i]), ends[i]) == 0)

@@ -100,6 +100,12 @@ static void refuse_client(struct edge *ed, handle_t client, const struct refusal
 static void on_connect(void *ctx, handle_t client, struct upgrade *up, bool accepted)
 {
     struct edge *ed = ctx;
+    if (accepted && up->host) { /* The key of its token has arrived, and the application has yet to be asked. */
+        identity_fini(&up->who);
+        ed->origin = ORIGIN_ALLOWED;
+        http_server_resume(ed->http, client);
+        return;
+    }
     if (up->polls) {
         ed->upgrade = *up;
         answer_poller(ed, client, accepted ? 0 : up->undecided ? 500 : 403);

@@ -7,9 +7,11 @@
  */
 #include "edge/authenticate.h"
 
+#include <stdio.h>
 #include <strings.h>
 
 #include "base/log.h"
+#include "base/text.h"
 #include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/origin.h"
@@ -205,6 +207,8 @@ struct inquiry {
     struct buf token;
     struct buf scratch;
     const char *refusal; /* why a method has refused; NULL: none has */
+    bool signed_by_known_key; /* The token was refused for its content, so other keys would not help. */
+    bool unknown_key;         /* A method with an issuer has no key for the token. */
 };
 
 /* The user is what the connect parameter says. Of one that is refused nothing may stay, since a token that is tried
@@ -238,34 +242,61 @@ static bool find_token(struct inquiry *q, const char *param)
     return q->token.len > 0;
 }
 
-static int put_role(struct slice term, struct buf *roles)
+/* An empty text is no role. */
+static int put_role_text(struct slice text, struct buf *roles, uint32_t *count)
 {
-    struct term_reader r = term_reader(term);
-    struct slice text;
-    if (term_read_atom(&r, &text) == BG_OK && text.len && !memchr(text.ptr, '\0', text.len))
-        buf_add_slice(roles, text);
-    else if (token_put_id(term, roles) != BG_OK)
+    if (!text.len)
+        return BG_OK;
+    if (memchr(text.ptr, '\0', text.len) || utf8_valid_prefix(text.ptr, text.len) != text.len)
         return BG_EINVAL;
+    buf_add_slice(roles, text);
     buf_putc(roles, '\0');
-    return buf_ok(roles) ? BG_OK : BG_ELIMIT;
+    return ++*count <= ROLES_MAX && buf_ok(roles) ? BG_OK : BG_ELIMIT;
 }
 
-/* One role, or a list of roles. */
+static int put_role(struct slice term, struct buf *roles, uint32_t *count)
+{
+    struct slice text;
+    int64_t number = 0;
+    char digits[24];
+    if (term_is_nil(term))
+        return BG_OK;
+    if (term_as_atom(term, &text) || term_as_binary(term, &text))
+        return put_role_text(text, roles, count);
+    if (!term_as_int(term, &number))
+        return BG_EINVAL;
+    snprintf(digits, sizeof(digits), "%lld", (long long)number);
+    return put_role_text(slice_str(digits), roles, count);
+}
+
+/* Roles are one role, a list, a string of scopes, or the keys of a map whose values are neither false nor nil. */
 static int take_roles(struct slice data, const char *path, struct buf *roles)
 {
-    struct slice at, role;
-    uint32_t n;
-    if (!path || !token_find(data, path, &at))
+    struct slice at, role, value;
+    uint32_t n = 0, count = 0;
+    int rc = BG_OK;
+    if (!path)
         return BG_OK;
+    if (!token_find(data, path, &at)) {
+        log_debug("edge", "the client has nothing at roles_path", "roles_path=%s", log_text(slice_str(path)));
+        return BG_OK;
+    }
+    if (token_path_is_scope(path) && term_as_binary(at, &value)) {
+        while (rc == BG_OK && value.len)
+            rc = put_role_text(slice_split(&value, ' '), roles, &count);
+        return rc;
+    }
     struct term_reader r = term_reader(at);
-    if (term_read_list(&r, &n) != BG_OK)
-        return put_role(at, roles);
-    if (n > ROLES_MAX)
-        return BG_ELIMIT;
-    for (uint32_t i = 0; i < n; i++)
-        if (term_skip(&r, &role) != BG_OK || put_role(role, roles) != BG_OK)
+    bool map = term_peek(&r) == TERM_MAP;
+    if ((map ? term_read_map(&r, &n) : term_read_list(&r, &n)) != BG_OK)
+        return put_role(at, roles, &count);
+    for (; rc == BG_OK && n > 0; n--) {
+        if (term_skip(&r, &role) != BG_OK || (map && term_skip(&r, &value) != BG_OK))
             return BG_EINVAL;
-    return BG_OK;
+        if (!map || !(term_is_nil(value) || term_is_atom(value, "false")))
+            rc = put_role(role, roles, &count);
+    }
+    return rc;
 }
 
 /* As requests will carry it. */
@@ -295,8 +326,9 @@ static const char *take_rest(const struct auth_method *method, struct slice data
 {
     if (take_device(data, method->device_id_path, who) != BG_OK)
         return "the device is not acceptable";
-    if (take_roles(data, method->roles_path, &who->roles) != BG_OK)
-        return "the roles are not acceptable";
+    int rc = take_roles(data, method->roles_path, &who->roles);
+    if (rc != BG_OK)
+        return rc == BG_ELIMIT ? "there are more than 256 roles, or 16 KiB of them" : "the roles are not acceptable";
     buf_add_slice(&who->assigns, data);
     return buf_ok(&who->assigns) ? NULL : "there is too much in it";
 }
@@ -325,13 +357,30 @@ const char *identity_take_assigns(const struct auth_method *method, struct slice
     return why;
 }
 
+static enum token_verdict verify_jwt(const struct auth_method *m, const struct identity *who, struct slice token,
+                                     uint64_t now_ms, struct buf *scratch, struct slice *data)
+{
+    struct jwt_rules rules = m->jwt_rules;
+    if (who->audience) {
+        rules.audiences = &who->audience;
+        rules.audiences_count = 1;
+    }
+    return jwt_verify(m->jwt_keys, &rules, token, now_ms, scratch, data);
+}
+
 static enum token_verdict verify(struct inquiry *q, const struct auth_method *m, struct slice *data)
 {
     struct slice token = buf_slice(&q->token);
     if (m->type == AUTH_JWT)
-        return jwt_verify(m->jwt_keys, &m->jwt_rules, token, q->now_ms, &q->scratch, data);
+        return verify_jwt(m, q->who, token, q->now_ms, &q->scratch, data);
     return (m->type == AUTH_PHOENIX_TOKEN ? phoenix_token_verify : phoenix_token_decrypt)(
         &m->key, token, q->now_ms, m->max_age_s, &q->scratch, data);
+}
+
+/* An issuer may also replace a key and keep its id, or name none. */
+static bool may_need_new_key(enum token_verdict v)
+{
+    return v == TOKEN_NO_KEY || v == TOKEN_BAD_SIGNATURE;
 }
 
 static int take_token(struct inquiry *q, const struct auth_method *method)
@@ -344,7 +393,9 @@ static int take_token(struct inquiry *q, const struct auth_method *method)
     if (!why)
         return BG_OK;
     if (!q->refusal || v != TOKEN_MALFORMED) /* of several methods, the one whose token it was */
-        q->refusal = why;
+        q->refusal = q->token.len > TOKEN_MAX || !buf_ok(&q->token) ? "the token is longer than 16 KiB" : why;
+    q->unknown_key = q->unknown_key || (v == TOKEN_NO_KEY && method->key_source);
+    q->signed_by_known_key = q->signed_by_known_key || (v != TOKEN_MALFORMED && !may_need_new_key(v));
     forget(q->who);
     return BG_EINVAL;
 }
@@ -379,6 +430,51 @@ static bool is_token(const struct auth_method *method)
     return method->type < AUTH_PARAM;
 }
 
+/* All methods have refused. Only now are issuers asked, so that the tokens of one issuer cause no fetches at another. */
+static int ask_issuers(struct inquiry *q)
+{
+    struct slice data;
+    for (uint32_t i = 0; i < q->config->auth_count && !q->signed_by_known_key; i++) {
+        const struct auth_method *m = &q->config->auth[i];
+        if (!m->key_source || !find_token(q, m->param))
+            continue;
+        /* A signature is not checked twice: without keys, only the form of the token is. */
+        if (jwt_verify(NULL, &m->jwt_rules, buf_slice(&q->token), q->now_ms, &q->scratch, &data) != TOKEN_NO_KEY)
+            continue;
+        m->key_source->refresh(m->key_source);
+        if (m->key_source->awaited && !q->who->ask && q->unknown_key) {
+            q->who->ask = m;
+            buf_add_slice(&q->who->token, buf_slice(&q->token));
+        }
+    }
+    return q->who->ask ? BG_EMORE : BG_EINVAL;
+}
+
+int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, struct identity *who, const char **why)
+{
+    struct buf scratch;
+    struct slice data;
+    bool awaited = false, has_key = false;
+    buf_init(&scratch, TOKEN_MAX);
+    *why = token_verdict_text(TOKEN_NO_KEY);
+    for (uint32_t i = 0; *why && i < config->auth_count; i++) {
+        const struct auth_method *m = &config->auth[i];
+        if (!m->key_source)
+            continue;
+        awaited = awaited || m->key_source->awaited;
+        forget(who);
+        enum token_verdict v = verify_jwt(m, who, buf_slice(&who->token), now_ms, &scratch, &data);
+        has_key = has_key || v != TOKEN_NO_KEY;
+        if (v != TOKEN_NO_KEY)
+            *why = v == TOKEN_OK ? take_identity(m, data, who) : token_verdict_text(v);
+    }
+    buf_fini(&scratch);
+    if (!*why)
+        return BG_OK;
+    forget(who);
+    return awaited && !has_key ? BG_EMORE : BG_EINVAL;
+}
+
 static int try_all(struct inquiry *q, const struct offers *offers)
 {
     bool wants_token = false;
@@ -392,7 +488,7 @@ static int try_all(struct inquiry *q, const struct offers *offers)
         if (rc == BG_OK || rc == BG_EMORE)
             return rc;
     }
-    return BG_EINVAL;
+    return ask_issuers(q);
 }
 
 /* A browser that has offered protocols takes an answer without one for a refusal (P-017). */

@@ -14,12 +14,15 @@
 #include "edge/phoenix_socket.h"
 #include "edge/connect_info.h"
 
-enum { KEY_MAX = 64, REASON_MAX = 200 };
+enum { KEY_MAX = 64, REASON_MAX = 200, KEYS_LOOK_US = 50000, KEYS_WAIT_US = 8000000 };
 
 struct question {
     struct client_question base; /* about, empty: not to be kept; what is kept are the assigns */
     struct upgrade up;
     char key[KEY_MAX]; /* up.key points here: the request head has gone */
+    struct connects *owner;
+    struct timer look; /* It is armed while the client waits for the keys of an issuer. */
+    uint64_t look_until_us;
 };
 
 struct connects {
@@ -48,6 +51,7 @@ static void put_about(struct buf *about, const struct upgrade *up, const struct 
 static void question_free(struct client_question *base)
 {
     struct question *q = container_of(base, struct question, base);
+    timer_disarm(q->owner->o.timers, &q->look);
     identity_fini(&q->up.who);
     buf_fini(&base->about);
     remote_ask_fini(&base->ask);
@@ -171,6 +175,7 @@ static struct question *question_new(struct connects *cs, struct upgrade *up, ui
         free(q);
         return NULL;
     }
+    q->owner = cs;
     q->up = *up;
     if (up->key.len)
         memcpy(q->key, up->key.ptr, up->key.len);
@@ -203,12 +208,47 @@ static bool accept_known(struct connects *cs, struct upgrade *up, const struct b
            !identity_take_assigns(up->who.ask, assigns, &up->who);
 }
 
+/* ---- clients that wait for the keys of an issuer ---- */
+
+static void on_look(struct timer *t)
+{
+    struct question *q = container_of(t, struct question, look);
+    struct connects *cs = q->owner;
+    const char *why = NULL;
+    int rc = edge_authenticate_again(q->up.config, (uint64_t)clock_wall_ms(), &q->up.who, &why);
+    if (rc == BG_EMORE && cs->o.timers->now_us < q->look_until_us && timer_arm_in(cs->o.timers, t, KEYS_LOOK_US) == BG_OK)
+        return;
+    client_question_take(&cs->questions, q->base.tag);
+    if (rc != BG_OK)
+        refuse(cs, &q->up, why);
+    cs->o.done(cs->o.ctx, q->base.client, &q->up, rc == BG_OK);
+    if (rc == BG_OK)
+        identity_init(&q->up.who); /* The callee has taken it over. */
+    question_free(&q->base);
+}
+
+static int await_keys(struct connects *cs, struct upgrade *up, uint64_t *tag)
+{
+    struct question *q = question_new(cs, up, tag);
+    if (q) {
+        q->look.fn = on_look;
+        q->look_until_us = cs->o.timers->now_us + KEYS_WAIT_US;
+        if (timer_arm_in(cs->o.timers, &q->look, KEYS_LOOK_US) == BG_OK)
+            return BG_EMORE;
+        client_question_forget(&cs->questions, *tag);
+    }
+    refuse(cs, up, "too many clients wait for the keys of the issuer");
+    return BG_EINVAL;
+}
+
 int connects_ask(struct connects *cs, const struct http_head *h, const struct client_source *from, struct upgrade *up,
                  uint64_t *tag)
 {
     struct buf about;
     const char *why = "finds no room";
     char reason[96];
+    if (up->who.ask->type == AUTH_JWT)
+        return await_keys(cs, up, tag);
     put_about(&about, up, h);
     bool known = accept_known(cs, up, &about);
     struct question *q = known ? NULL : question_new(cs, up, tag);

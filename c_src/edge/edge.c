@@ -143,6 +143,7 @@ static int open_entrance(struct edge *ed, struct err *e)
         .listeners = ed->o.listeners,
         .listeners_count = ed->o.listeners_count,
         .trusted = ed->o.trusted,
+        .client_address_header = ed->o.client_address_header,
         .trusted_count = ed->o.trusted_count,
         .limits = ed->o.limits,
         .gate = ed->gate,

@@ -6,6 +6,7 @@
  */
 #include "edge/entrance.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -223,16 +224,23 @@ void entrance_free(struct entrance *en)
     free(en);
 }
 
+static const char *address_header(const struct entrance_options *o)
+{
+    return o->client_address_header ? o->client_address_header : "X-Forwarded-For";
+}
+
 /* A proxy that nobody has named: all its clients count as one, which shows only when they are many. Told once, until another
  * does the same. */
 static void tell_untrusted(struct entrance *en, const struct http_head *h, const struct client_source *from)
 {
     uint32_t pos = 0;
     struct slice says;
-    if (ip_same(&from->peer, &en->untrusted) || !http_header_next(h, "x-forwarded-for", &pos, &says))
+    if (ip_same(&from->peer, &en->untrusted) || !http_header_next(h, address_header(&en->o), &pos, &says))
         return;
     en->untrusted = from->peer;
-    log_limited(LOG_WARNING, "edge", "X-Forwarded-For is ignored: it comes from an address that is not trusted",
+    char message[160];
+    snprintf(message, sizeof(message), "%s is ignored: it comes from an address that is not trusted", address_header(&en->o));
+    log_limited(LOG_WARNING, "edge", message,
                 "peer=%s says=%s hint=\"if this is your proxy, add it to listen.trusted_proxies; until then its "
                 "clients share the "
                 "limits of one\"",
@@ -251,7 +259,7 @@ bool entrance_identify(struct entrance *en, const struct http_head *h, struct cl
         gate_leave(o->gate, from, o->timers->now_us);
         return gate_enter(o->gate, from, o->timers->now_us);
     }
-    client_source_forwarded(from, h, o->trusted, o->trusted_count);
+    client_source_forwarded(from, h, address_header(o), o->trusted, o->trusted_count);
     return (known ? gate_return : gate_enter)(o->gate, from, o->timers->now_us);
 }
 

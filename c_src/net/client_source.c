@@ -9,7 +9,8 @@
 #include "net/client_source.h"
 
 #include <netinet/in.h>
-#include <strings.h>
+
+#include "base/text.h"
 
 void client_source_init(struct client_source *from, const struct sockaddr *peer, uint64_t now_us)
 {
@@ -64,23 +65,57 @@ static bool last_value(const struct http_head *h, const char *name, struct slice
     return found;
 }
 
-void client_source_forwarded(struct client_source *from, const struct http_head *h, const struct ip_range *trusted,
-                             uint32_t count)
+/* Traefik says wss for an upgrade. */
+static bool is_secure(struct slice scheme)
 {
-    struct slice list, scheme;
+    return slice_eq_nocase(scheme, SLICE_LIT("https")) || slice_eq_nocase(scheme, SLICE_LIT("wss"));
+}
+
+/* Takes the last part off a list whose separators do not count inside quotes. Since it reads from the end, a quote that
+ * a client has left open cannot swallow what a proxy has appended. */
+static struct slice take_last_quoted(struct slice *list, char separator)
+{
+    size_t at = list->len;
+    for (bool quoted = false; at && (quoted || list->ptr[at - 1] != separator); at--)
+        if (list->ptr[at - 1] == '"' && !(quoted && at > 1 && list->ptr[at - 2] == '\\'))
+            quoted = !quoted;
+    struct slice part = slice_make(list->ptr + at, list->len - at);
+    list->len = at ? at - 1 : 0;
+    return http_trim(part);
+}
+
+/* Reads an element of Forwarded, such as for="[2001:db8::7]:4711";proto=https, and returns the value of its for. */
+static struct slice read_forwarded(struct slice element, bool *tls)
+{
+    struct slice node = SLICE_LIT("");
+    while (element.len) {
+        struct slice value = take_last_quoted(&element, ';'), name = slice_split(&value, '=');
+        if (value.len >= 2 && value.ptr[0] == '"' && value.ptr[value.len - 1] == '"')
+            value = slice_make(value.ptr + 1, value.len - 2);
+        if (value.len && slice_eq_nocase(name, SLICE_LIT("for")))
+            node = value;
+        else if (value.len && slice_eq_nocase(name, SLICE_LIT("proto")))
+            *tls = is_secure(value);
+    }
+    return node;
+}
+
+void client_source_forwarded(struct client_source *from, const struct http_head *h, const char *header,
+                             const struct ip_range *trusted, uint32_t count)
+{
+    struct slice list, scheme, name = slice_str(header);
     struct ip_address a;
+    bool standard = slice_eq_nocase(name, SLICE_LIT("forwarded"));
     if (!ip_in_ranges(&from->address, trusted, count))
         return;
-    if (last_value(h, "x-forwarded-proto", &scheme)) {
-        scheme = http_trim(take_last(&scheme));
-        from->tls = scheme.len == 5 && strncasecmp(scheme.ptr, "https", 5) == 0;
-    }
+    if (last_value(h, "x-forwarded-proto", &scheme))
+        from->tls = is_secure(http_trim(take_last(&scheme)));
     for (uint32_t i = h->headers_count; i > 0; i--) {
-        const struct http_header *header = &h->headers[i - 1];
-        if (header->name.len != 15 || strncasecmp(header->name.ptr, "x-forwarded-for", 15) != 0)
+        if (!slice_eq_nocase(h->headers[i - 1].name, name))
             continue;
-        for (list = header->value; list.len && ip_in_ranges(&from->address, trusted, count);) {
-            if (parse_element(take_last(&list), &a) != BG_OK)
+        for (list = h->headers[i - 1].value; list.len && ip_in_ranges(&from->address, trusted, count);) {
+            struct slice node = standard ? read_forwarded(take_last_quoted(&list, ','), &from->tls) : take_last(&list);
+            if (parse_element(node, &a) != BG_OK)
                 return; /* who wrote this is trusted, but what it says means nothing */
             client_source_set(from, &a);
         }

@@ -56,6 +56,7 @@ static void on_read(uv_work_t *work, int status)
         w->loaded = NULL;
         log_info("server", "JWT keys read again", "file=%s keys=%u", log_text(slice_str(path)),
                  jwt_keys_count(w->to->jwt_keys));
+        jwt_keys_log_skipped(w->to->jwt_keys, path);
     } else if (status == 0) {
         metric_inc(w->metrics, METRIC_KEY_FILE_FAILURES);
         log_error("server", "JWT keys not reloaded, the old ones stay in use", "reason=\"%s\"", w->why.text);

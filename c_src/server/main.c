@@ -190,16 +190,15 @@ static const char *take_variable(const char *name, char *copy, size_t size)
     return copy;
 }
 
+static const char *read_variable(const char *name)
+{
+    return getenv(name);
+}
+
 static void take_environment(struct command *cmd, struct environment *e)
 {
     cmd->with.cookie = take_variable("BEAMGATE_COOKIE", e->cookie, sizeof(e->cookie));
-    cmd->with.otel = (struct otel_environment){
-        .endpoint = getenv("OTEL_EXPORTER_OTLP_ENDPOINT"),
-        .service = getenv("OTEL_SERVICE_NAME"),
-        .attributes = getenv("OTEL_RESOURCE_ATTRIBUTES"),
-        .sampler = getenv("OTEL_TRACES_SAMPLER"),
-        .sampler_arg = getenv("OTEL_TRACES_SAMPLER_ARG"),
-    };
+    cmd->with.otel.get = read_variable;
     cmd->with.push_token = take_variable("BEAMGATE_PUSH_TOKEN", e->push_token, sizeof(e->push_token));
 }
 

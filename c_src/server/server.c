@@ -314,6 +314,7 @@ static int start_edge(struct server *s, struct err *e)
     o.listeners = s->listeners;
     o.listeners_count = s->listeners_count;
     o.trusted = s->trusted;
+    o.client_address_header = c->listen.client_address_header;
     o.trusted_count = c->listen.trusted_proxies_count;
     o.sockets = s->sockets;
     o.sockets_count = c->sockets_count;
@@ -344,8 +345,9 @@ static int start_spans(struct server *s, struct span_ops *ops, struct err *e)
     const struct opentelemetry_settings *t = &s->config->opentelemetry;
     const struct otlp_options o = {.loop = &s->loop, .timers = &s->timers, .metrics = &s->metrics, .endpoint = t->endpoint,
                                    .service_name = t->service_name, .instance = s->self.name,
-                                   .attributes = t->resource_attributes};
-    if (!t->endpoint)
+                                   .attributes = t->resource_attributes, .traces_endpoint = t->traces_endpoint,
+                                   .headers = t->headers, .ca_file = t->ca_file};
+    if (!t->endpoint && !t->traces_endpoint)
         return BG_OK;
     s->otlp = otlp_new(&o);
     *ops = (struct span_ops){s->otlp, otlp_span, t->one_in, t->max_per_s};

@@ -9,6 +9,7 @@
 #include "cluster/discovery/function_nodes.h"
 #include "codec/term.h"
 #include "config/auth_setup.h"
+#include "key_fetch.h"
 #include "key_watch.h"
 #include "reload.h"
 
@@ -131,8 +132,11 @@ static enum origin_check origin_check_of(const struct socket_settings *s)
 static int watch_keys(struct server *s, const struct auth_settings *from, struct auth_method *to, struct err *e)
 {
     enum { LOOK_MS = 5000 };
+    if (from->jwks_url)
+        return key_fetch_start(&s->loop, &s->timers, &s->metrics, from, to, e);
     if (to->type != AUTH_JWT || !auth_keys_file(from))
         return BG_OK;
+    jwt_keys_log_skipped(to->jwt_keys, auth_keys_file(from));
     struct key_watch *w = key_watch_new(&s->loop, &s->metrics, from, to, LOOK_MS);
     s->key_watches[to - s->auth] = w;
     return w ? BG_OK : err_set(e, BG_ENOMEM, 0, "the file %s cannot be watched", auth_keys_file(from));
@@ -196,6 +200,19 @@ static void tell_open(const struct socket_settings *from)
                     from->path);
 }
 
+/* Cognito's access tokens name their application in client_id, and Keycloak's and Clerk's in azp. */
+static void tell_any_audience(const struct socket_settings *from)
+{
+    for (uint32_t i = 0; i < from->auth_count; i++) {
+        const struct auth_settings *a = &from->auth[i];
+        struct slice claims = buf_slice(&a->required_claims), value;
+        bool named = claims.len && (term_map_get(claims, "client_id", &value) || term_map_get(claims, "azp", &value));
+        if (strcmp(a->type, "jwt") == 0 && !a->audience_count && !named)
+            log_warning("server", "this socket accepts JWTs that are meant for other applications",
+                        "path=%s hint=\"set audience, or client_id or azp in required_claims\"", from->path);
+    }
+}
+
 /* config->sockets as the edge wants them. */
 int server_make_sockets(struct server *s, struct err *e)
 {
@@ -215,6 +232,7 @@ int server_make_sockets(struct server *s, struct err *e)
         const struct socket_settings *from = &c->sockets[i];
         rc = edge_channels(s, from, s->channels + used, e);
         tell_open(from);
+        tell_any_audience(from);
         s->sockets[i] = edge_socket(c, from);
         if (rc == BG_OK)
             rc = ask_origin(s, from, &s->sockets[i], e);
@@ -238,6 +256,8 @@ void server_free_sockets(struct server *s)
     }
     for (uint32_t i = 0; s->key_watches && i < s->auth_count; i++)
         key_watch_free(s->key_watches[i]);
+    for (uint32_t i = 0; s->auth && i < s->auth_count; i++)
+        key_fetch_stop(&s->auth[i]);
     free(s->key_watches);
     free(s->sockets);
     auth_clear(s->auth, s->auth_count);
@@ -284,4 +304,6 @@ void sockets_reload(struct server *s, const struct server_config *before, const 
     for (uint32_t i = 0; i < s->auth_count; i++)
         if (s->key_watches[i])
             key_watch_now(s->key_watches[i]);
+        else if (s->auth[i].key_source)
+            s->auth[i].key_source->refresh(s->auth[i].key_source);
 }

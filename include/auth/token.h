@@ -7,7 +7,7 @@
 
 #include "codec/term.h"
 
-enum { TOKEN_MAX = 8192, TOKEN_DEPTH_MAX = 16, TOKEN_PATH_PARTS_MAX = 8 };
+enum { TOKEN_MAX = 16384, TOKEN_DEPTH_MAX = 16, TOKEN_PATH_PARTS_MAX = 8 };
 
 enum token_verdict {
     TOKEN_OK,
@@ -19,15 +19,19 @@ enum token_verdict {
     TOKEN_NO_KEY, /* none of ours is for its algorithm and kid */
     TOKEN_NOT_YET,
     TOKEN_WRONG_ISSUER,
-    TOKEN_WRONG_AUDIENCE
+    TOKEN_WRONG_AUDIENCE,
+    TOKEN_WRONG_CLAIM
 };
 
 /* For log lines. */
 const char *token_verdict_text(enum token_verdict v);
 
 /* The value at a path of map keys joined by dots, each an atom or a binary ("user.id"); an empty path is the term
- * itself. False when there is none. */
+ * itself. A key may contain dots; where several readings fit, the one with the shorter first keys counts. False when
+ * there is none. */
 bool token_find(struct slice term, const char *path, struct slice *value);
+/* Returns whether the path ends in scope or scp, whose strings are lists divided by spaces (RFC 8693 section 4.2). */
+bool token_path_is_scope(const char *path);
 /* Appends the text that a user id, or a role, is: of a binary its bytes, of an integer the decimal digits. BG_EINVAL
  * for other terms (an atom is no user), for what is empty, not UTF-8 or holds a zero byte. */
 int token_put_id(struct slice term, struct buf *out) MUST_CHECK;

@@ -19,6 +19,7 @@
     X(CLIENT_AUTH_REFUSED, "client_auth_refused_total", "upgrades refused because authentication failed")           \
     X(CONNECT_CALLS, "connect_calls_total", "connect functions of services asked about a client") \
     X(CONNECT_FAILURES, "connect_failures_total", "connect functions that gave no answer") \
+    X(KEY_FETCH_FAILURES, "key_fetch_failures_total", "requests to a jwks_url that brought no usable keys") \
     X(KEY_FILE_FAILURES, "key_file_failures_total", "files with JWT keys that changed and could not be used") \
     X(PROXY_REFUSED, "proxy_refused_total", "connections refused on ports for proxies")                  \
     X(ADMIN_REFUSED, "admin_refused_total", "pages for operators refused: without the token, or too many at a time") \

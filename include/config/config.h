@@ -67,6 +67,7 @@ struct listen_settings {
     enum toggle proxy_protocol;
     char **trusted_proxies; /* each for ip_range_parse() */
     uint32_t trusted_proxies_count;
+    char *client_address_header;
 };
 
 /* One more port; the members mean what they mean in listen_settings. */
@@ -125,8 +126,13 @@ struct auth_settings {
     char *algorithm; /* of JWTs; NULL: what the keys in jwks_file are for */
     char *key_file;
     char *jwks_file;
+    char *jwks_url;
+    char *jwks_ca_file;
+    uint32_t jwks_refresh_s; /* 0 stands for the default. */
     char *issuer;
-    char *audience;
+    char **audience;
+    uint32_t audience_count;
+    struct buf required_claims; /* It holds a map as a term, or nothing. */
     uint32_t leeway_s;
     char *user_id_path;
     char *roles_path;
@@ -363,7 +369,10 @@ struct admin_settings {
 
 /* Where spans go. */
 struct opentelemetry_settings {
-    char *endpoint; /* http://HOST[:PORT]; NULL: there are none */
+    char *endpoint;        /* This is the base URL. Without either URL there are no traces. */
+    char *traces_endpoint; /* This is the whole URL, and goes before the other. */
+    char *headers;         /* baggage.h reads them; NULL: none */
+    char *ca_file;
     char *service_name;
     char *resource_attributes; /* as baggage.h reads them; NULL: none */
     uint32_t one_in;
@@ -477,11 +486,7 @@ void config_free(struct server_config *c);
 
 /* OpenTelemetry's variables OTEL_...; NULL or empty: not set. They count where the file leaves an option at its default. */
 struct otel_environment {
-    const char *endpoint;    /* EXPORTER_OTLP_ENDPOINT */
-    const char *service;     /* SERVICE_NAME */
-    const char *attributes;  /* RESOURCE_ATTRIBUTES */
-    const char *sampler;     /* TRACES_SAMPLER */
-    const char *sampler_arg; /* TRACES_SAMPLER_ARG */
+    const char *(*get)(const char *name); /* It returns a variable, as getenv() does. With NULL none is set. */
 };
 
 /* What the command line and the environment say; NULL where they say nothing. */

@@ -9,7 +9,7 @@
 #include "codec/traceparent.h"
 #include "edge/edge.h"
 
-enum { ASSIGNS_MAX = 8192, USER_ID_MAX = 1024, DEVICE_ID_MAX = 255, ROLES_MAX = 32, ROLES_BYTES_MAX = 2048 };
+enum { ASSIGNS_MAX = 16384, USER_ID_MAX = 1024, DEVICE_ID_MAX = 255, ROLES_MAX = 256, ROLES_BYTES_MAX = 16384 };
 
 /* What is known about a client after its request was accepted. */
 struct identity {
@@ -17,7 +17,8 @@ struct identity {
     struct buf roles;        /* each followed by a zero byte */
     struct buf device_id;    /* raw JSON string; empty: requests say it */
     struct buf assigns;      /* the term that told who this is; empty: none did */
-    const struct auth_method *ask; /* its function decides, once it has been asked */
+    const struct auth_method *ask; /* Its function decides; or it is a jwt method, whose keys are being fetched. */
+    const char *audience;    /* The caller may set this: a JWT must then name it, in place of its method's audiences. */
     struct buf token;        /* for that function: what came in Authorization or the subprotocol */
     char traceparent[TRACEPARENT_LEN + 1]; /* of its requests that bring none; empty: none */
     bool phoenix_subprotocol; /* to be answered with sec-websocket-protocol: phoenix (P-015) */
@@ -39,6 +40,10 @@ void identity_fini(struct identity *who);
  * nobody. */
 int edge_authenticate(const struct socket_config *config, const struct http_head *h, uint64_t now_ms, struct metrics *m,
                       struct identity *who) MUST_CHECK;
+/* Decides about a client whose who->ask is a jwt method, with the keys that are known at now_ms. Returns BG_OK; BG_EMORE
+ * while keys are still awaited; or BG_EINVAL with *why, which the caller logs. */
+int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, struct identity *who, const char **why)
+    MUST_CHECK;
 /* Appends the token that the client has offered in its subprotocols, if any (P-013). NULL, or why it is refused. */
 const char *edge_offered_token(const struct http_head *h, struct buf *token);
 /* Takes user, roles and device from what a function of the services has returned; none of them must be there. NULL, or

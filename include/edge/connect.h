@@ -24,7 +24,8 @@ struct connect_options {
 struct connects *connects_new(const struct connect_options *o) MUST_CHECK;
 /* Forgets who waits. NULL is allowed. */
 void connects_free(struct connects *cs);
-/* Asks the function of up->who.ask. 0: accepted at once, since it has said yes to the same before; up->who is filled.
+/* Asks the function of up->who.ask, or waits for its keys if it is a jwt method.
+ * 0: accepted at once, since it has said yes to the same before; up->who is filled.
  * BG_EMORE: up has been taken over, *tag is for connects_hold(). BG_EINVAL: refused, counted and logged. */
 int connects_ask(struct connects *cs, const struct http_head *h, const struct client_source *from, struct upgrade *up,
                  uint64_t *tag) MUST_CHECK;

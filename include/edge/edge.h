@@ -45,6 +45,7 @@ struct edge_options {
     uint32_t listeners_count;
     const struct ip_range *trusted; /* proxies that are believed what they say about the client */
     uint32_t trusted_count;
+    const char *client_address_header; /* They name the client in this header; NULL stands for X-Forwarded-For. */
     const struct socket_config *sockets;
     uint32_t sockets_count;
     struct client_limits *limits;          /* may change while the edge runs */

@@ -18,6 +18,7 @@ struct entrance_options {
     uint32_t listeners_count;
     const struct ip_range *trusted; /* proxies */
     uint32_t trusted_count;
+    const char *client_address_header; /* They name the client in this header; NULL stands for X-Forwarded-For. */
     struct client_limits *limits;
     struct gate *gate;
     struct http_server *http;

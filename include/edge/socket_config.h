@@ -48,6 +48,12 @@ enum auth_type {
     AUTH_NONE    /* The client is anonymous. */
 };
 
+/* The issuer from which a jwt method's keys are fetched. */
+struct key_source {
+    void (*refresh)(struct key_source *source); /* Has the keys fetched as soon as that is allowed. */
+    bool awaited;                               /* A fetch is due or under way, and clients should wait for it. */
+};
+
 /* One way to identify a client. Its files have been read and its keys derived. */
 struct auth_method {
     enum auth_type type;
@@ -58,6 +64,7 @@ struct auth_method {
     uint32_t max_age_s;
     struct phoenix_key key;
     struct jwt_keys *jwt_keys; /* The server owns them, and may replace them between turns of the loop. */
+    struct key_source *key_source; /* It is NULL unless the keys come from a URL. */
     struct jwt_rules jwt_rules;
     struct remote_function remote;
 };

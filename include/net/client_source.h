@@ -28,9 +28,10 @@ struct client_source {
 void client_source_init(struct client_source *from, const struct sockaddr *peer, uint64_t now_us);
 /* A trusted proxy says who the client is. */
 void client_source_set(struct client_source *from, const struct ip_address *address);
-/* Where from->address is one of the trusted proxies': takes the client's address from X-Forwarded-For, the rightmost
- * that is not trusted, and from X-Forwarded-Proto whether it speaks TLS. */
-void client_source_forwarded(struct client_source *from, const struct http_head *h, const struct ip_range *trusted,
-                             uint32_t count);
+/* Where from->address is one of the trusted proxies': takes the client's address from the header of that name, the
+ * rightmost that is not trusted, and from X-Forwarded-Proto whether it speaks TLS. The header Forwarded is read as
+ * RFC 7239 says, and its proto goes first. No other header counts, because proxies pass on those that they do not set. */
+void client_source_forwarded(struct client_source *from, const struct http_head *h, const char *header,
+                             const struct ip_range *trusted, uint32_t count);
 
 #endif

@@ -25,7 +25,7 @@ Version: $version
 Architecture: $arch
 Maintainer: beamgate <beamgate@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: $depends
+Depends: $depends, ca-certificates
 Recommends: erlang-base
 Section: net
 Priority: optional

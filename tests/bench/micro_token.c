@@ -30,7 +30,8 @@ static char tokens[KINDS][TOKEN_MAX + 1];
 static struct jwt_keys *keys[KINDS];
 static struct phoenix_key phoenix;
 static struct buf scratch;
-static const struct jwt_rules rules = {.issuer = "iss", .audience = "gw", .leeway_s = 5};
+static const char *const audiences[] = {"gw"};
+static const struct jwt_rules rules = {.issuer = "iss", .audiences = audiences, .audiences_count = 1, .leeway_s = 5};
 
 static FILE *open_file(const char *name)
 {

@@ -1,4 +1,4 @@
-/* fuzz_proxy.c: headers of the PROXY protocol, whole and cut, and X-Forwarded-For as a header line of a request. */
+/* fuzz_proxy.c: headers of the PROXY protocol, whole and cut, and X-Forwarded-For and Forwarded as header lines of a request. */
 #include "fuzz.h"
 
 #include "net/client_source.h"
@@ -18,9 +18,8 @@ static void check_header(struct slice in)
     assert_always(proxy_header_parse(slice_make(in.ptr, used - 1), &again, &used_again) == BG_EMORE);
 }
 
-static void check_forwarded(struct slice in)
+static void check_forwarded(struct slice in, const char *name)
 {
-    static const char start[] = "GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: ";
     struct ip_range trusted[2];
     struct client_source from = {.tls = false};
     struct http_head h;
@@ -32,11 +31,11 @@ static void check_forwarded(struct slice in)
     assert_always(ip_parse(SLICE_LIT("10.0.0.1"), &from.peer) == BG_OK);
     client_source_set(&from, &from.peer);
     buf_init(&head, HTTP_HEAD_MAX);
-    buf_puts(&head, start);
+    buf_printf(&head, "GET / HTTP/1.1\r\nHost: a\r\n%s: ", name);
     buf_add_slice(&head, in);
     buf_puts(&head, "\r\n\r\n");
     if (buf_ok(&head) && http_head_parse(buf_slice(&head), &h, &used, &e) == BG_OK)
-        client_source_forwarded(&from, &h, trusted, 2);
+        client_source_forwarded(&from, &h, name, trusted, 2);
     struct ip_address shown;
     assert_always(ip_parse(slice_str(from.text), &shown) == BG_OK && ip_same(&shown, &from.address));
     assert_always(ip_same(&from.peer, &from.peer) && ip_in_range(&from.peer, &trusted[0]));
@@ -46,6 +45,7 @@ static void check_forwarded(struct slice in)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     check_header(slice_make(data, size));
-    check_forwarded(slice_make(data, size));
+    check_forwarded(slice_make(data, size), "X-Forwarded-For");
+    check_forwarded(slice_make(data, size), "Forwarded");
     return 0;
 }

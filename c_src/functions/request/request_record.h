@@ -31,7 +31,7 @@ enum {
     TIMEOUT_INFINITY_MS = 25000, /* E-181 */
     REQUEST_KEEP_BYTES = 1024,   /* memory a pooled request keeps in each buffer */
     INSPECT_MAX = 2048,          /* bytes of an inspected reason */
-    HOOK_ROLES_MAX = 64          /* roles that a hook may give; more are dropped, which only takes rights away */
+    HOOK_ROLES_MAX = 256         /* roles that a hook may give; more are dropped, which only takes rights away */
 };
 
 /* Bytes of a request's text buffer. */

@@ -102,3 +102,23 @@ void otlp_put_span(struct buf *out, const struct trace_span *s)
         buf_printf(out, ",\"status\":{\"code\":%d}", STATUS_ERROR);
     buf_putc(out, '}');
 }
+
+uint32_t otlp_read_rejected(struct slice answer, uint32_t sent, struct buf *message)
+{
+    static const struct json_limits limits = {.max_depth = 8, .max_keys = 64};
+    struct json_reader r = json_reader(answer);
+    struct slice all;
+    uint64_t rejected = 0;
+    if (!answer.len || json_peek(&r) != JSON_OBJECT || json_value(&r, &limits, &all, NULL) != BG_OK)
+        return 0;
+    struct slice partial = json_member(all, SLICE_LIT("partialSuccess"));
+    if (!partial.ptr || json_kind(partial) != JSON_OBJECT)
+        return 0;
+    struct slice text = json_member(partial, SLICE_LIT("errorMessage")), n = json_member(partial, SLICE_LIT("rejectedSpans"));
+    if (text.ptr && json_kind(text) == JSON_STRING)
+        json_string_text(text, message);
+    /* Protobuf's JSON writes a number of 64 bits with or without quotes. */
+    for (size_t i = n.len && n.ptr[0] == '"'; i < n.len && n.ptr[i] >= '0' && n.ptr[i] <= '9' && rejected < sent; i++)
+        rejected = rejected * 10 + (uint64_t)(n.ptr[i] - '0');
+    return rejected < sent ? (uint32_t)rejected : sent;
+}

@@ -11,5 +11,8 @@
 void otlp_put_head(struct buf *out, const char *service_name, const char *instance, const char *attributes);
 void otlp_put_span(struct buf *out, const struct trace_span *s);
 void otlp_put_tail(struct buf *out);
+/* Reads partialSuccess in a collector's answer. Returns how many of the sent spans it rejects, and appends its message.
+ * Any other answer gives 0. */
+uint32_t otlp_read_rejected(struct slice answer, uint32_t sent, struct buf *message);
 
 #endif

@@ -9,7 +9,6 @@
 
 #include "base/metrics.h"
 #include "base/timers.h"
-#include "cluster/dist/host_lookup.h"
 #include "functions/request/request_span.h"
 
 struct otlp;
@@ -18,10 +17,13 @@ struct otlp_options {
     uv_loop_t *loop;
     struct timers *timers;
     struct metrics *metrics;
-    const char *endpoint;     /* http://HOST[:PORT] */
+    const char *endpoint;     /* /v1/traces is appended to this URL, unless it ends so. */
     const char *service_name; /* as the traces have it */
     const char *instance;     /* this gateway's name */
     const char *attributes;   /* more about it, as baggage.h reads them; NULL: none */
+    const char *traces_endpoint; /* If this URL is set, it is used as it is, in place of endpoint. */
+    const char *headers;         /* baggage.h reads them; NULL: none */
+    const char *ca_file;         /* NULL: the authorities of the system */
 };
 
 /* Texts are borrowed. NULL without memory. */

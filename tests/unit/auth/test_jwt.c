@@ -8,7 +8,8 @@
 #define DIR "tests/data/tokens/"
 #define AT_MS 1700000060000ull
 
-static const struct jwt_rules rules = {.issuer = "iss", .audience = "gw", .leeway_s = 5};
+static const char *const audiences[] = {"gw"};
+static const struct jwt_rules rules = {.issuer = "iss", .audiences = audiences, .audiences_count = 1, .leeway_s = 5};
 
 static struct slice file_text(const char *name)
 {
@@ -94,7 +95,7 @@ static void a_set_passes_over_what_it_cannot_use(void **state)
     static const struct {
         const char *alg;
         uint32_t count;
-    } kept[] = {{NULL, 5}, {"RS256", 1}, {"PS256", 1}, {"ES256", 1}, {"EdDSA", 1}, {"HS256", 2}, {"HS512", 1}};
+    } kept[] = {{NULL, 6}, {"ES384", 1}, {"RS256", 1}, {"PS256", 1}, {"ES256", 1}, {"EdDSA", 1}, {"HS256", 2}, {"HS512", 1}};
     struct err e = {0};
     for (size_t i = 0; i < ARRAY_SIZE(kept); i++) {
         struct jwt_keys *keys = jwt_keys_parse(file_text("jwks.json"), kept[i].alg, &e);

@@ -303,7 +303,7 @@ static void what_the_file_says_is_what_the_struct_holds(void **state)
     assert_string_equal(c->sockets[1].auth[2].jwks_file, "/etc/beamgate/jwks.json");
     assert_string_equal(c->sockets[1].auth[2].algorithm, "RS256");
     assert_string_equal(c->sockets[1].auth[2].issuer, "https://id.example.com");
-    assert_string_equal(c->sockets[1].auth[2].audience, "gw");
+    assert_string_equal(c->sockets[1].auth[2].audience[0], "gw");
     assert_int_equal(c->sockets[1].auth[2].leeway_s, 30);
     assert_string_equal(c->sockets[1].auth[2].device_id_path, "device.id");
     assert_string_equal(c->sockets[1].auth[3].key_file, "/etc/beamgate/jwt.pem");
@@ -456,6 +456,25 @@ static void options_of_the_command_line_win_and_are_checked_too(void **state)
     config_free(c);
 }
 
+static const char *otel_values[5];
+
+static const char *otel_variable(const char *name)
+{
+    static const char *const names[] = {"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_SERVICE_NAME", "OTEL_RESOURCE_ATTRIBUTES",
+                                        "OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG"};
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+        if (strcmp(name, names[i]) == 0)
+            return otel_values[i];
+    return NULL;
+}
+
+static struct otel_environment otel(const char *endpoint, const char *service, const char *attributes, const char *sampler,
+                                    const char *arg)
+{
+    memcpy(otel_values, (const char *[]){endpoint, service, attributes, sampler, arg}, sizeof(otel_values));
+    return (struct otel_environment){otel_variable};
+}
+
 static void the_environment_of_opentelemetry_fills_what_the_file_leaves_out(void **state)
 {
     static const struct {
@@ -469,7 +488,7 @@ static void the_environment_of_opentelemetry_fills_what_the_file_leaves_out(void
     for (size_t i = 0; i < ARRAY_SIZE(samplers); i++) {
         struct server_config *c = load_as_file(DATA "valid/smallest.yml");
         const struct config_overrides o = {
-            .otel = {"http://there:4318", NULL, "service.name=a%2Bb,region=eu", samplers[i].sampler, samplers[i].arg}};
+            .otel = otel("http://there:4318", NULL, "service.name=a%2Bb,region=eu", samplers[i].sampler, samplers[i].arg)};
         assert_int_equal(config_override(c, &o, &report), BG_OK);
         assert_string_equal(c->opentelemetry.endpoint, "http://there:4318");
         assert_string_equal(c->opentelemetry.service_name, "a+b");
@@ -478,7 +497,7 @@ static void the_environment_of_opentelemetry_fills_what_the_file_leaves_out(void
         config_free(c);
     }
     struct server_config *c = load_as_file(DATA "valid/everything.yml");
-    struct config_overrides o = {.otel = {"http://there:4318", "other", "a=b", "always_off", NULL}};
+    struct config_overrides o = {.otel = otel("http://there:4318", "other", "a=b", "always_off", NULL)};
     assert_int_equal(config_override(c, &o, &report), BG_OK);
     assert_string_equal(c->opentelemetry.endpoint, "http://127.0.0.1:4318");
     assert_string_equal(c->opentelemetry.service_name, "edge");
@@ -492,19 +511,19 @@ static void what_it_says_wrong_is_a_warning(void **state)
 {
     (void)state;
     struct server_config *c = load_as_file(DATA "valid/smallest.yml");
-    struct config_overrides o = {.otel = {"grpc://there", NULL, "a=b,a=c", "xray", NULL}};
+    struct config_overrides o = {.otel = otel("grpc://there", NULL, "a=b,a=c", "xray", NULL)};
     assert_int_equal(config_override(c, &o, &report), BG_OK);
-    o.otel = (struct otel_environment){"http://there:4318", NULL, "a", "parentbased_traceidratio", "1.5"};
+    o.otel = otel("http://there:4318", NULL, "a", "parentbased_traceidratio", "1.5");
     assert_int_equal(config_override(c, &o, &report), BG_OK);
     assert_int_equal(c->opentelemetry.one_in, 0);
     assert_null(c->opentelemetry.resource_attributes);
-    o.otel = (struct otel_environment){.sampler = "always_off"};
+    o.otel = otel(NULL, NULL, NULL, "always_off", NULL);
     assert_int_equal(config_override(c, &o, &report), BG_OK);
     assert_null(c->opentelemetry.endpoint);
     assert_string_equal(
         report_text(),
-        "OTEL_EXPORTER_OTLP_ENDPOINT: warning: \"grpc://there\" is not the address of a collector; write http://127.0.0.1:4318, "
-        "without a path; it is ignored\n"
+        "OTEL_EXPORTER_OTLP_ENDPOINT: warning: \"grpc://there\" is not an http:// or https:// URL without a user or "
+        "password; it is ignored\n"
         "OTEL_RESOURCE_ATTRIBUTES: warning: \"a=b,a=c\" has a name twice; it is ignored\n"
         "OTEL_TRACES_SAMPLER: warning: \"xray\" is not known here; it is ignored. Use parentbased_traceidratio, "
         "parentbased_always_on, parentbased_always_off, always_on or always_off\n"

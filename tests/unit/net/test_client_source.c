@@ -7,7 +7,7 @@
 #include "net/client_source.h"
 
 /* The client, after a request from peer with these headers; 10.0.0.0/8 and 2001:db8:ffff::/48 are trusted. */
-static struct client_source after(const char *peer, const char *headers)
+static struct client_source after_with(const char *name, const char *peer, const char *headers)
 {
     struct ip_range trusted[2];
     struct client_source from = {.tls = false};
@@ -21,8 +21,45 @@ static struct client_source after(const char *peer, const char *headers)
     assert_int_equal(ip_parse(slice_str(peer), &from.peer), BG_OK);
     client_source_set(&from, &from.peer);
     assert_int_equal(http_head_parse(slice_str(head), &h, &used, &e), BG_OK);
-    client_source_forwarded(&from, &h, trusted, 2);
+    client_source_forwarded(&from, &h, name, trusted, 2);
     return from;
+}
+
+static struct client_source after(const char *peer, const char *headers)
+{
+    return after_with("X-Forwarded-For", peer, headers);
+}
+
+static void only_the_named_header_counts(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *name, *headers, *client;
+        bool tls;
+    } cases[] = {
+        {"X-Forwarded-For", "X-Forwarded-Proto: wss", "10.0.0.1", true},
+        {"X-Forwarded-For", "X-Forwarded-Proto: ws", "10.0.0.1", false},
+        {"X-Forwarded-For", "Forwarded: for=192.0.2.7;proto=https", "10.0.0.1", false},
+        {"Fly-Client-IP", "fly-client-ip: 192.0.2.7\r\nX-Forwarded-For: 192.0.2.9", "192.0.2.7", false},
+        {"Fly-Client-IP", "X-Forwarded-For: 192.0.2.9", "10.0.0.1", false},
+        {"Forwarded", "Forwarded: For=192.0.2.7;Proto=https;by=10.0.0.1", "192.0.2.7", true},
+        {"Forwarded", "Forwarded: for=\"[2001:db8::7]:4711\";proto=\"https\"", "2001:db8::7", true},
+        {"Forwarded", "Forwarded: for=192.0.2.9;proto=https, for=192.0.2.7;proto=http", "192.0.2.7", false},
+        {"Forwarded", "Forwarded: for=192.0.2.7;proto=https\r\nForwarded: for=10.0.0.2;proto=http", "192.0.2.7", true},
+        {"Forwarded", "Forwarded: for=192.0.2.9;x=\", for=192.0.2.7", "192.0.2.7", false},
+        {"Forwarded", "Forwarded: for=192.0.2.7;host=\"a\\\",for=192.0.2.9;proto=https\"", "192.0.2.7", false},
+        {"Forwarded", "Forwarded: for=192.0.2.9, for=unknown;proto=https", "10.0.0.1", true},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        char headers[256];
+        snprintf(headers, sizeof(headers), "%s\r\n", cases[i].headers);
+        struct client_source from = after_with(cases[i].name, "10.0.0.1", headers);
+        assert_string_equal(from.text, cases[i].client);
+        assert_int_equal(from.tls, cases[i].tls);
+        from = after_with(cases[i].name, "198.51.100.1", headers);
+        assert_string_equal(from.text, "198.51.100.1");
+        assert_false(from.tls);
+    }
 }
 
 #define XFF "X-Forwarded-For: "
@@ -93,6 +130,7 @@ static void the_scheme_is_what_the_last_proxy_says(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_named_header_counts),
         cmocka_unit_test(the_rightmost_address_that_is_no_proxy_is_the_client),
         cmocka_unit_test(from_others_nothing_is_believed),
         cmocka_unit_test(what_is_no_address_ends_the_search),

@@ -16,7 +16,8 @@ static void spans_without_a_collector_are_bounded(void **state)
     (void)state;
     timers_init(&timers, 1000000);
     assert_int_equal(uv_loop_init(&loop), 0);
-    const struct otlp_options o = {&loop, &timers, &metrics, "http://127.0.0.1:1", "edge", "a@h", "region=eu"};
+    const struct otlp_options o = {.loop = &loop, .timers = &timers, .metrics = &metrics, .endpoint = "http://127.0.0.1:1",
+                                   .service_name = "edge", .instance = "a@h", .attributes = "region=eu"};
     struct otlp *t = otlp_new(&o);
     assert_non_null(t);
     for (int i = 0; i < GIVEN; i++)

@@ -1,0 +1,339 @@
+/*
+ * http_client.c: see http_client.h.
+ *
+ * Names are resolved by host_lookup.c and handed to libcurl, because libcurl waits for its own resolver thread when a
+ * request is dropped, which would block the loop for as long as a name server is silent.
+ */
+#include "net/http_client.h"
+
+#include <curl/curl.h>
+#include <stdlib.h>
+
+struct http_client {
+    struct http_client_options o;
+    CURLM *multi;
+    CURL *easy;
+    char *host, *port; /* libcurl has allocated them. An IPv6 address is in brackets. */
+    struct curl_slist *headers, *addresses;
+    struct host_lookups *hosts;
+    struct host_lookup lookup;
+    struct list sockets;
+    struct timer deadline;
+    struct timer wakeup; /* libcurl asks for this one. */
+    bool transferring;
+    struct buf body;
+    char error[CURL_ERROR_SIZE];
+};
+
+/* A socket that libcurl wants watched. It frees itself when its handle is closed. */
+struct watched_socket {
+    uv_poll_t poll;
+    struct list in_client;
+    struct http_client *client;
+    curl_socket_t fd;
+};
+
+/* ---- the end of a request ---- */
+
+static void stop(struct http_client *c)
+{
+    host_lookup_cancel(&c->lookup);
+    timer_disarm(c->o.timers, &c->deadline);
+    if (c->transferring)
+        curl_multi_remove_handle(c->multi, c->easy);
+    c->transferring = false;
+}
+
+static void finish(struct http_client *c, const char *error)
+{
+    long status = 0;
+    curl_off_t retry_after = 0;
+    struct buf body = c->body;
+    if (c->transferring) {
+        curl_easy_getinfo(c->easy, CURLINFO_RESPONSE_CODE, &status);
+        curl_easy_getinfo(c->easy, CURLINFO_RETRY_AFTER, &retry_after);
+    }
+    stop(c);
+    buf_init(&c->body, c->o.max_body_bytes);
+    const struct http_client_answer answer = {.status = (unsigned)status,
+                                              .error = error,
+                                              .body = error ? SLICE_NONE : buf_slice(&body),
+                                              .retry_after_s = retry_after > 0 ? (uint64_t)retry_after : 0};
+    c->o.done(c->o.ctx, &answer);
+    buf_fini(&body);
+}
+
+static const char *error_text(const struct http_client *c, CURLcode code)
+{
+    if (code == CURLE_OK)
+        return NULL;
+    if (!buf_ok(&c->body))
+        return "the answer is too large";
+    /* Other details hold durations, so that a lasting failure would look new each time. */
+    return code == CURLE_PEER_FAILED_VERIFICATION && c->error[0] ? c->error : curl_easy_strerror(code);
+}
+
+static void on_deadline(struct timer *t)
+{
+    finish(container_of(t, struct http_client, deadline), "it does not answer in time");
+}
+
+/* ---- libcurl on the loop ---- */
+
+static void drive(struct http_client *c, curl_socket_t fd, int events)
+{
+    int left = 0;
+    curl_multi_socket_action(c->multi, fd, events, &left);
+    const CURLMsg *m = curl_multi_info_read(c->multi, &left);
+    if (m && m->msg == CURLMSG_DONE)
+        finish(c, error_text(c, m->data.result));
+}
+
+static void on_wakeup(struct timer *t)
+{
+    drive(container_of(t, struct http_client, wakeup), CURL_SOCKET_TIMEOUT, 0);
+}
+
+/* If the timer cannot be armed, the deadline ends the request. */
+static int set_wakeup(CURLM *multi, long ms, void *ctx)
+{
+    struct http_client *c = ctx;
+    (void)multi;
+    if (ms < 0)
+        timer_disarm(c->o.timers, &c->wakeup);
+    else
+        (void)timer_arm_in(c->o.timers, &c->wakeup, ms ? (uint64_t)(ms + 1) * 1000 : 0); /* libcurl rounds down. */
+    return 0;
+}
+
+static void on_ready(uv_poll_t *poll, int status, int events)
+{
+    const struct watched_socket *s = container_of(poll, struct watched_socket, poll);
+    int ready = (events & UV_READABLE ? CURL_CSELECT_IN : 0) | (events & UV_WRITABLE ? CURL_CSELECT_OUT : 0);
+    drive(s->client, s->fd, status < 0 ? CURL_CSELECT_IN | CURL_CSELECT_OUT : ready);
+}
+
+static void on_unwatched(uv_handle_t *handle)
+{
+    free(container_of(handle, struct watched_socket, poll));
+}
+
+static void unwatch(struct watched_socket *s)
+{
+    list_remove(&s->in_client);
+    uv_close((uv_handle_t *)&s->poll, on_unwatched);
+}
+
+static struct watched_socket *watched_socket_new(struct http_client *c, curl_socket_t fd)
+{
+    struct watched_socket *s = calloc(1, sizeof(*s));
+    if (!s || uv_poll_init_socket(c->o.loop, &s->poll, fd) != 0) {
+        free(s);
+        return NULL;
+    }
+    s->client = c;
+    s->fd = fd;
+    list_append(&c->sockets, &s->in_client);
+    curl_multi_assign(c->multi, fd, s);
+    return s;
+}
+
+/* If the socket cannot be watched, the deadline ends the request. */
+static int set_watch(CURL *easy, curl_socket_t fd, int what, void *ctx, void *socket_ctx)
+{
+    struct watched_socket *s = socket_ctx;
+    (void)easy;
+    if (what == CURL_POLL_REMOVE) {
+        if (s)
+            unwatch(s);
+        return 0;
+    }
+    s = s ? s : watched_socket_new(ctx, fd);
+    if (s)
+        uv_poll_start(&s->poll, (what & CURL_POLL_IN ? UV_READABLE : 0) | (what & CURL_POLL_OUT ? UV_WRITABLE : 0),
+                      on_ready);
+    return 0;
+}
+
+static size_t on_body(char *data, size_t size, size_t count, void *ctx)
+{
+    struct buf *body = ctx;
+    buf_add(body, data, size * count);
+    return buf_ok(body) ? size * count : 0;
+}
+
+/* ---- the start of a request ---- */
+
+/* Gives libcurl the line HOST:PORT:ADDRESS,ADDRESS, which replaces an earlier one. */
+static bool set_addresses(struct http_client *c, const struct host_addresses *found)
+{
+    struct buf line;
+    buf_init(&line, 0);
+    buf_printf(&line, "%s:%s:", c->host, c->port);
+    for (unsigned i = 0; i < found->count; i++) {
+        char text[INET6_ADDRSTRLEN] = "";
+        uv_ip_name((const struct sockaddr *)&found->at[i], text, sizeof(text));
+        buf_printf(&line, found->at[i].ss_family == AF_INET6 ? "%s[%s]" : "%s%s", i ? "," : "", text);
+    }
+    buf_putc(&line, '\0');
+    curl_slist_free_all(c->addresses);
+    c->addresses = buf_ok(&line) ? curl_slist_append(NULL, (const char *)line.data) : NULL;
+    buf_fini(&line);
+    return curl_easy_setopt(c->easy, CURLOPT_RESOLVE, c->addresses) == CURLE_OK && c->addresses;
+}
+
+static void on_resolved(struct host_lookup *q, const struct host_addresses *found, const char *why)
+{
+    struct http_client *c = container_of(q, struct http_client, lookup);
+    c->transferring = found->count && (c->host[0] == '[' || set_addresses(c, found)) &&
+                      curl_multi_add_handle(c->multi, c->easy) == CURLM_OK;
+    if (!c->transferring)
+        finish(c, found->count ? "no memory" : why);
+}
+
+int http_client_send(struct http_client *c, struct slice body)
+{
+    struct slice host = slice_str(c->host);
+    assert_always(!timer_armed(&c->deadline));
+    if (host.ptr[0] == '[')
+        host = slice_make(host.ptr + 1, host.len - 2);
+    curl_easy_setopt(c->easy, CURLOPT_HTTPHEADER, c->headers);
+    curl_easy_setopt(c->easy, CURLOPT_POSTFIELDSIZE, (long)body.len);
+    curl_easy_setopt(c->easy, CURLOPT_POSTFIELDS, body.ptr);
+    curl_easy_setopt(c->easy, CURLOPT_POST, body.ptr ? 1L : 0L);
+    if (timer_arm_in(c->o.timers, &c->deadline, c->o.timeout_us) == BG_OK &&
+        host_lookup_begin(c->hosts, host, &c->lookup) == BG_OK)
+        return BG_OK;
+    stop(c);
+    return BG_ENOMEM;
+}
+
+/* ---- the client ---- */
+
+static bool lacks(CURLU *url, CURLUPart part)
+{
+    char *text = NULL;
+    bool absent = curl_url_get(url, part, &text, 0) != CURLUE_OK;
+    curl_free(text);
+    return absent;
+}
+
+static bool is_ascii(const char *text)
+{
+    while (*text > ' ' && *text < 0x7f)
+        text++;
+    return !*text;
+}
+
+/* The caller frees *host and *port with curl_free(), also after a failure. */
+static bool split_url(const char *text, char **host, char **port)
+{
+    const char *rest = strstr(text, "://");
+    bool web = strncasecmp(text, "http://", 7) == 0 || strncasecmp(text, "https://", 8) == 0;
+    CURLU *url = web && rest && rest[3] != '/' && is_ascii(text) ? curl_url() : NULL;
+    bool ok = url && curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK && lacks(url, CURLUPART_USER) &&
+              lacks(url, CURLUPART_PASSWORD) && lacks(url, CURLUPART_FRAGMENT) &&
+              curl_url_get(url, CURLUPART_HOST, host, 0) == CURLUE_OK && is_ascii(*host) && strlen(*host) <= 253 &&
+              curl_url_get(url, CURLUPART_PORT, port, CURLU_DEFAULT_PORT) == CURLUE_OK;
+    curl_url_cleanup(url);
+    return ok;
+}
+
+bool http_client_url_valid(const char *url)
+{
+    char *host = NULL, *port = NULL;
+    bool ok = split_url(url, &host, &port);
+    curl_free(host);
+    curl_free(port);
+    return ok;
+}
+
+int http_client_add_header(struct http_client *c, struct slice name, struct slice value)
+{
+    struct buf line;
+    buf_init(&line, 0);
+    buf_add_slice(&line, name);
+    buf_puts(&line, value.len ? ": " : ";"); /* The second form is libcurl's for an empty value. */
+    buf_add_slice(&line, value);
+    buf_putc(&line, '\0');
+    struct curl_slist *all = buf_ok(&line) ? curl_slist_append(c->headers, (const char *)line.data) : NULL;
+    buf_fini(&line);
+    c->headers = all ? all : c->headers;
+    return all ? BG_OK : BG_ENOMEM;
+}
+
+/* Of the system's folder OpenSSL reads only the certificates that it needs, whereas parsing the system's bundle would
+ * hold the loop up. So the bundle is used only where libcurl knows no folder. */
+static bool set_authorities(CURL *easy, const char *ca_file)
+{
+    char *folder = NULL;
+    if (ca_file)
+        return curl_easy_setopt(easy, CURLOPT_CAINFO, ca_file) == CURLE_OK &&
+               curl_easy_setopt(easy, CURLOPT_CAPATH, NULL) == CURLE_OK;
+#if CURL_AT_LEAST_VERSION(7, 84, 0)
+    curl_easy_getinfo(easy, CURLINFO_CAPATH, &folder);
+#endif
+    return !folder || curl_easy_setopt(easy, CURLOPT_CAINFO, NULL) == CURLE_OK;
+}
+
+static bool configure(struct http_client *c, const struct http_client_options *o)
+{
+    curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, set_watch);
+    curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
+    curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, set_wakeup);
+    curl_multi_setopt(c->multi, CURLMOPT_TIMERDATA, c);
+    curl_easy_setopt(c->easy, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(c->easy, CURLOPT_ERRORBUFFER, c->error);
+    curl_easy_setopt(c->easy, CURLOPT_WRITEFUNCTION, on_body);
+    curl_easy_setopt(c->easy, CURLOPT_WRITEDATA, &c->body);
+    /* With HTTP/1.1 a request that times out takes its connection along, so that a dead one is not used again. */
+    curl_easy_setopt(c->easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    curl_easy_setopt(c->easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    c->headers = curl_slist_append(NULL, "Expect:"); /* A large body does not wait for 100 Continue. */
+    return c->headers && set_authorities(c->easy, o->ca_file) &&
+           curl_easy_setopt(c->easy, CURLOPT_URL, o->url) == CURLE_OK &&
+           curl_easy_setopt(c->easy, CURLOPT_PROXY, "") == CURLE_OK &&
+           curl_easy_setopt(c->easy, CURLOPT_USERAGENT, "beamgate/" BEAMGATE_VERSION) == CURLE_OK;
+}
+
+struct http_client *http_client_new(const struct http_client_options *o)
+{
+    struct http_client *c = calloc(1, sizeof(*c));
+    if (!c || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+        free(c);
+        return NULL;
+    }
+    c->o = *o;
+    c->deadline.fn = on_deadline;
+    c->wakeup.fn = on_wakeup;
+    c->lookup.fn = on_resolved;
+    list_init(&c->sockets);
+    buf_init(&c->body, o->max_body_bytes);
+    c->hosts = host_lookups_new(o->loop, o->resolve ? o->resolve : getaddrinfo);
+    c->multi = curl_multi_init();
+    c->easy = curl_easy_init();
+    if (c->hosts && c->multi && c->easy && split_url(o->url, &c->host, &c->port) && configure(c, o))
+        return c;
+    http_client_free(c);
+    return NULL;
+}
+
+void http_client_free(struct http_client *c)
+{
+    if (!c)
+        return;
+    stop(c);
+    curl_easy_cleanup(c->easy);
+    curl_multi_cleanup(c->multi);
+    while (!list_empty(&c->sockets))
+        unwatch(container_of(c->sockets.next, struct watched_socket, in_client));
+    timer_disarm(c->o.timers, &c->wakeup);
+    host_lookups_free(c->hosts);
+    curl_slist_free_all(c->headers);
+    curl_slist_free_all(c->addresses);
+    curl_free(c->host);
+    curl_free(c->port);
+    buf_fini(&c->body);
+    free(c);
+    curl_global_cleanup();
+}
