@@ -82,15 +82,15 @@ static void keys_follow_their_file_and_a_wrong_file_changes_nothing(void **state
     key_watch_now(w); /* as SIGHUP does; two at once are two reads, one after the other */
     key_watch_now(w);
     copy_first();
-    turn_until_keys(5, 0);
+    turn_until_keys(6, 0);
     write_file("{\"keys\":[");
-    turn_until_keys(5, 1);
+    turn_until_keys(6, 1);
     assert_int_equal(unlink(path), 0);
     for (int i = 0; i < 100; i++) {
         uv_run(&loop, UV_RUN_NOWAIT);
         usleep(1000);
     }
-    assert_int_equal(jwt_keys_count(method.jwt_keys), 5);
+    assert_int_equal(jwt_keys_count(method.jwt_keys), 6);
     write_file(SECOND);
     turn_until_keys(1, metrics.value[METRIC_KEY_FILE_FAILURES]);
     key_watch_now(w);
