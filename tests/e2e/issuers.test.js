@@ -7,7 +7,7 @@ const https = require("node:https");
 const { after, before, describe, it } = require("node:test");
 const { Certs } = require("./certs");
 const { Conn } = require("./client");
-const { Run, config, eventually } = require("./harness");
+const { ROOT, Run, config, eventually } = require("./harness");
 
 const rsa = crypto.generateKeyPairSync("rsa", { modulusLength: 2048 });
 const ec = (namedCurve) => crypto.generateKeyPairSync("ec", { namedCurve });
@@ -26,7 +26,7 @@ function jwt(claims, { alg = "ES256", kid = "old", key = old.privateKey } = {}) 
   return `${text}.${b64(crypto.sign(`sha${alg.slice(2)}`, text, { key, dsaEncoding: "ieee-p1363", ...pss }))}`;
 }
 
-let run, gateway, server, leaf;
+let run, gateway, shared, server, leaf;
 const fetches = {};
 const issuers = {
   "/all": serve(
@@ -35,6 +35,7 @@ const issuers = {
     { kty: "oct", kid: "secret", alg: "HS256", k: b64(SECRET) },
   ),
   "/rotating": serve(jwk(old, "old")),
+  "/hosted": serve(jwk(old, "old")),
   "/down": serve(jwk(old, "old")),
   "/slow": serve(jwk(old, "old")),
   "/large": (response) => response.end(" ".repeat(300000)),
@@ -78,8 +79,15 @@ before(async () => {
     ([name, method]) => `  - {path: /${name}, auth: [{type: jwt, ${method}}], channels: ${channels}}\n`,
   );
   const text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, `sockets:\n${sockets.join("")}`);
-  await run.beam("svc");
+  const svc = await run.beam("svc");
+  await svc.run(`defmodule Pass do def before(request, config), do: {:ok, request, config} end
+    TestService.Supporter.extra([TestService.Supporter.fun("hooked", :echo, [{"msg", :string}],
+      before_execute: {Pass, :before}, check_permission: {:role, ["admin"]})])`);
   gateway = await run.gateway(text);
+  shared = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+listen: {port: @PORT@}
+applications: [{nodes: [app@127.0.0.1]}]
+sockets: [{path: /public, auth: [{type: jwt, ${from("hosted")}}], channels: [{topic: api}]}]\n`;
 });
 after(async () => {
   try {
@@ -90,8 +98,8 @@ after(async () => {
   }
 });
 
-const open = (name, token) =>
-  Conn.open(gateway, "vsn=2.0.0", { path: `/${name}/websocket`, headers: { authorization: `Bearer ${token}` } });
+const open = (name, token, at = gateway) =>
+  Conn.open(at, "vsn=2.0.0", { path: `/${name}/websocket`, headers: { authorization: `Bearer ${token}` } });
 const status = (name, token) =>
   open(name, token).then(
     (conn) => conn.close().then(() => 101),
@@ -101,6 +109,7 @@ const status = (name, token) =>
 async function isAdmin(name, claims) {
   const conn = await (await open(name, jwt(claims))).join();
   const { success } = (await conn.call("perm_role", { msg: "m" })).push;
+  assert.equal((await conn.call("hooked", { msg: "m" })).push.success, success, "behind a hook");
   conn.send(["9", "9", "staff", "phx_join", {}]);
   assert.equal((await conn.recvJson())[4].status, success ? "ok" : "error");
   await conn.close();
@@ -189,6 +198,18 @@ describe("keys", { concurrency: true }, () => {
     assert.deepEqual([...new Set(await Promise.all(forged))], [403]);
     const times = fetches["/rotating"];
     assert.ok(times.length <= 2 + (times.at(-1) - times[0]) / 5000, `fetched at ${times}`);
+  });
+
+  it("an application is still asked about a client that has waited for a key", async () => {
+    const standin = JSON.stringify(`${ROOT}/tests/hosted/standin_sockets.exs`);
+    await run.beam("app", { main: `Code.require_file(${standin}); TestNode.main()` });
+    const hosting = await run.gateway(shared, { name: "hosting" });
+    await hosting.waitLine(/JWT keys fetched/);
+    issuers["/hosted"] = serve(jwk(fresh, "fresh"));
+    const conn = await open("public", jwt({}, { kid: "fresh", key: fresh.privateKey }), hosting);
+    conn.send(["1", "1", "lobby", "phx_join", {}]);
+    assert.equal((await conn.recvJson())[4].status, "ok");
+    await conn.close();
   });
 
   it("known keys stay while the issuer is down or silent", async () => {
