@@ -20,6 +20,7 @@ libuv         libuv1-dev               libuv-devel          libuv-dev           
 jansson       libjansson-dev           jansson-devel        jansson-dev              jansson
 libcurl       libcurl4-openssl-dev     libcurl-devel        curl-dev                 curl
 libssl        libssl-dev               openssl-devel        openssl-dev              openssl
+zlib          zlib1g-dev               zlib-devel           zlib-dev                 zlib
 yaml-0.1      libyaml-dev              libyaml-devel        yaml-dev                 libyaml'
 
 # Succeeds if libwebsockets can run on libuv, by itself or through a plugin that it loads at the start.

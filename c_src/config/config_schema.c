@@ -508,6 +508,7 @@ TABLES(refusals, REFUSALS);
     R##_NUMBER(socket_settings, timeout_ms, false, 1000, 86400000, 60000) \
     R##_SWITCH(socket_settings, long_poll, TOGGLE_ON) \
     R##_NUMBER(socket_settings, long_poll_ms, false, 500, 15000, 10000) \
+    R##_SWITCH(socket_settings, compress, TOGGLE_OFF) \
     R##_NUMBER(socket_settings, max_channels, false, 1, 100000, 100) \
     R##_NUMBER(socket_settings, max_frame_bytes, false, 1024, 1024 * MiB, 10000000) \
     R##_NUMBER(socket_settings, max_topic_bytes, false, 16, 65535, 1024) \

@@ -337,6 +337,7 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
         .max_message_bytes = up->config->max_frame_bytes,
         .idle_timeout_ms = up->config->timeout_ms,
         .bridge = from->bridge,
+        .deflate = up->config->compress || up->compress ? up->deflate : DEFLATE_NONE,
     };
     struct transport *t = fd >= 0 && enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
     if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {

@@ -124,6 +124,7 @@ bool upgrade_check(const struct socket_paths *r, const struct http_head *h, stru
         res->status = 403;
         return false;
     }
+    up->deflate = deflate_offer_of(h);
     if (upgrade_headers_right(h, res, &up->key))
         return true;
     log_limited(LOG_WARNING, "edge", "invalid WebSocket request, refusing",

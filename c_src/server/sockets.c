@@ -181,6 +181,7 @@ static struct socket_config edge_socket(const struct server_config *c, const str
         .origins_count = from->origins_count,
         .timeout_ms = from->timeout_ms,
         .poll_ms = is_on(from->long_poll) ? from->long_poll_ms : 0,
+        .compress = is_on(from->compress),
         .max_channels = from->max_channels,
         .max_frame_bytes = from->max_frame_bytes,
         .max_topic_bytes = from->max_topic_bytes,

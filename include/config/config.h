@@ -174,6 +174,7 @@ struct socket_settings {
     uint32_t timeout_ms;
     enum toggle long_poll;
     uint32_t long_poll_ms;
+    enum toggle compress;
     uint32_t max_channels;
     uint32_t max_frame_bytes;
     uint32_t max_topic_bytes;

@@ -2,6 +2,7 @@
 #ifndef BEAMGATE_UPGRADE_H
 #define BEAMGATE_UPGRADE_H
 
+#include "codec/deflate.h"
 #include "codec/channel_frame.h"
 #include "codec/poll_token.h"
 #include "edge/authenticate.h"
@@ -33,6 +34,8 @@ struct upgrade {
     const struct socket_config *config;
     enum serializer serializer;
     struct slice key; /* It points into the request head. */
+    enum deflate_offer deflate;
+    bool compress; /* The application wants compression, whatever config says. */
     struct identity who;
     struct guest_host *host;       /* If this is set, that application decides last, and has the channels. */
     struct guest *guest;           /* The application has admitted the client. */

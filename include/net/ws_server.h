@@ -8,6 +8,7 @@
 
 #include <uv.h>
 
+#include "codec/deflate.h"
 #include "net/bridge.h"
 #include "net/transport.h"
 
@@ -25,6 +26,7 @@ struct ws_client {
     uint32_t max_message_bytes; /* a longer message closes with 1009, P-075 */
     uint32_t idle_timeout_ms;   /* no data for so long closes with 1002, P-079; 0: never */
     handle_t bridge;            /* HANDLE_NONE: the socket is the client's; else it is the far end of this bridge */
+    enum deflate_offer deflate; /* the offer of compression to accept, W-018 */
 };
 
 /* The options are copied, what they point to is borrowed. NULL with a text for the operator when libwebsockets does not

@@ -1,0 +1,225 @@
+/*
+ * deflate.c: see deflate.h. zlib works on streams, so a large message is compressed and inflated a piece at a time.
+ */
+#include "codec/deflate.h"
+
+#include <stdlib.h>
+#include <strings.h>
+#define ZLIB_CONST
+#include <zlib.h>
+
+#include "codec/http_head.h"
+
+enum {
+    RAW_WINDOW = -15, /* The window has 32 KiB, and the data has no zlib header. */
+    LEVEL = 1,        /* Higher levels save a tenth more for up to three times the work (W-017). */
+    MEMORY_LEVEL = 8,
+    INFLATE_STEP = 8 * 1024,
+    AT_BLOCK_END = 128 /* This is a bit of z_stream.data_type. */
+};
+
+/* A flush ends with these bytes. The sender leaves them out at the end of a message (RFC 7692 7.2.1). */
+static const uint8_t flush_tail[] = {0, 0, 0xff, 0xff};
+
+/* --- offers ------------------------------------------------------------------------------------------------------- */
+
+static struct slice trimmed(struct slice s)
+{
+    while (s.len && (s.ptr[0] == ' ' || s.ptr[0] == '\t'))
+        s = slice_make(s.ptr + 1, s.len - 1);
+    while (s.len && (s.ptr[s.len - 1] == ' ' || s.ptr[s.len - 1] == '\t'))
+        s.len--;
+    return s;
+}
+
+/* Removes the text up to the next separator outside quotes from rest, and returns it. */
+static struct slice next_item(struct slice *rest, char separator)
+{
+    size_t n = 0;
+    for (bool quoted = false; n < rest->len && (quoted || rest->ptr[n] != separator); n++)
+        quoted ^= rest->ptr[n] == '"';
+    struct slice item = slice_make(rest->ptr, n);
+    *rest = n < rest->len ? slice_make(rest->ptr + n + 1, rest->len - n - 1) : SLICE_LIT("");
+    return trimmed(item);
+}
+
+static bool is_word(struct slice s, const char *word)
+{
+    return s.len == strlen(word) && strncasecmp(s.ptr, word, s.len) == 0;
+}
+
+/* Returns 8 to 15, or 0 if the value is no size of a window. */
+static int window_bits(struct slice value)
+{
+    static const char *const sizes[] = {"8", "9", "10", "11", "12", "13", "14", "15"};
+    value = trimmed(value);
+    if (value.len >= 2 && value.ptr[0] == '"' && value.ptr[value.len - 1] == '"')
+        value = slice_make(value.ptr + 1, value.len - 2);
+    for (size_t i = 0; i < ARRAY_SIZE(sizes); i++)
+        if (slice_is(value, sizes[i]))
+            return 8 + (int)i;
+    return 0;
+}
+
+enum { SERVER_CONTEXT = 1, CLIENT_CONTEXT = 2, SERVER_WINDOW = 4, CLIENT_WINDOW = 8 };
+
+/* Returns the bit of a parameter, or 0 if we cannot accept it. */
+static unsigned parameter_bit(struct slice parameter)
+{
+    bool has_value = memchr(parameter.ptr, '=', parameter.len) != NULL;
+    struct slice name = next_item(&parameter, '=');
+    if (is_word(name, "server_no_context_takeover") && !has_value)
+        return SERVER_CONTEXT;
+    if (is_word(name, "client_no_context_takeover") && !has_value)
+        return CLIENT_CONTEXT;
+    if (is_word(name, "server_max_window_bits") && window_bits(parameter) == -RAW_WINDOW)
+        return SERVER_WINDOW;
+    if (is_word(name, "client_max_window_bits") && (!has_value || window_bits(parameter)))
+        return CLIENT_WINDOW;
+    return 0;
+}
+
+static enum deflate_offer read_offer(struct slice offer)
+{
+    unsigned seen = 0;
+    if (!is_word(next_item(&offer, ';'), "permessage-deflate"))
+        return DEFLATE_NONE;
+    while (offer.len) {
+        unsigned bit = parameter_bit(next_item(&offer, ';'));
+        if (!bit || (seen & bit))
+            return DEFLATE_NONE;
+        seen |= bit;
+    }
+    return seen & SERVER_WINDOW ? DEFLATE_WINDOW_NAMED : DEFLATE_OFFERED;
+}
+
+enum deflate_offer deflate_offer_of(const struct http_head *h)
+{
+    enum deflate_offer found = DEFLATE_NONE;
+    struct slice offers;
+    for (uint32_t pos = 0; !found && http_header_next(h, "sec-websocket-extensions", &pos, &offers);)
+        while (!found && offers.len)
+            found = read_offer(next_item(&offers, ','));
+    return found;
+}
+
+/* --- compressing -------------------------------------------------------------------------------------------------- */
+
+struct deflater {
+    z_stream stream;
+};
+
+struct deflater *deflater_new(void)
+{
+    struct deflater *d = calloc(1, sizeof(*d));
+    if (d && deflateInit2(&d->stream, LEVEL, Z_DEFLATED, RAW_WINDOW, MEMORY_LEVEL, Z_DEFAULT_STRATEGY) == Z_OK)
+        return d;
+    free(d);
+    return NULL;
+}
+
+void deflater_free(struct deflater *d)
+{
+    if (d)
+        deflateEnd(&d->stream);
+    free(d);
+}
+
+/* A stored block needs no compressor. The block that a flush would add is written too, if the message ends. */
+static void put_stored(struct buf *out, struct slice part, bool last)
+{
+    const uint8_t header[] = {0, (uint8_t)part.len, 0, (uint8_t)~part.len, 0xff};
+    buf_add(out, header, sizeof(header));
+    buf_add_slice(out, part);
+    if (last)
+        buf_putc(out, 0);
+}
+
+void deflater_put(struct deflater *d, struct buf *out, struct slice part, bool last)
+{
+    enum { STORED_MAX = 255, FLUSH_BYTES = 16 };
+    z_stream *s = &d->stream;
+    if (part.len <= STORED_MAX) {
+        put_stored(out, part, last);
+        return;
+    }
+    deflateReset(s);
+    size_t room = deflateBound(s, part.len) + FLUSH_BYTES;
+    s->next_out = buf_reserve(out, room);
+    if (!s->next_out)
+        return;
+    s->avail_out = (uInt)room;
+    s->next_in = (const Bytef *)part.ptr;
+    s->avail_in = (uInt)part.len;
+    int rc = deflate(s, Z_SYNC_FLUSH);
+    assert_always(rc == Z_OK && s->avail_out > 0);
+    out->len += room - s->avail_out - (last ? sizeof(flush_tail) : 0);
+}
+
+/* --- inflating ---------------------------------------------------------------------------------------------------- */
+
+struct inflater {
+    z_stream stream;
+    bool in_stream; /* Data has come since the start of the message, or since a final block. */
+    bool in_block;
+};
+
+struct inflater *inflater_new(void)
+{
+    struct inflater *z = calloc(1, sizeof(*z));
+    if (z && inflateInit2(&z->stream, RAW_WINDOW) == Z_OK)
+        return z;
+    free(z);
+    return NULL;
+}
+
+void inflater_free(struct inflater *z)
+{
+    if (z)
+        inflateEnd(&z->stream);
+    free(z);
+}
+
+void inflater_reset(struct inflater *z)
+{
+    inflateReset(&z->stream);
+    z->in_stream = z->in_block = false;
+}
+
+/* Output passes through a small buffer, so that out grows only by what there is, and never beyond max_len. */
+static int inflate_all(struct inflater *z, struct buf *out, size_t max_len, struct slice data)
+{
+    uint8_t step[INFLATE_STEP];
+    z_stream *s = &z->stream;
+    s->next_in = (const Bytef *)data.ptr;
+    s->avail_in = (uInt)data.len;
+    do {
+        s->next_out = step;
+        s->avail_out = sizeof(step);
+        int rc = inflate(s, Z_SYNC_FLUSH);
+        if (rc == Z_BUF_ERROR) /* Nothing was left to do. */
+            return BG_OK;
+        if (rc != Z_OK && rc != Z_STREAM_END)
+            return rc == Z_MEM_ERROR ? BG_ENOMEM : BG_EINVAL;
+        size_t len = sizeof(step) - s->avail_out;
+        if (out->len + len > max_len)
+            return BG_ELIMIT;
+        buf_add(out, step, len);
+        if (!buf_ok(out))
+            return BG_ENOMEM;
+        z->in_stream = true;
+        z->in_block = !(s->data_type & AT_BLOCK_END);
+        if (rc == Z_STREAM_END) /* More blocks may follow a final one (RFC 7692 7.2.3.4). */
+            inflater_reset(z);
+    } while (s->avail_in > 0 || s->avail_out == 0);
+    return BG_OK;
+}
+
+int inflater_take(struct inflater *z, struct buf *out, size_t max_len, struct slice piece, bool last)
+{
+    int rc = piece.len ? inflate_all(z, out, max_len, piece) : BG_OK;
+    if (rc != BG_OK || !last || !z->in_stream)
+        return rc;
+    rc = inflate_all(z, out, max_len, slice_make(flush_tail, sizeof(flush_tail)));
+    return rc == BG_OK && z->in_block ? BG_EINVAL : rc;
+}
