@@ -326,6 +326,11 @@ static void drop_client(struct transport *t)
     ws_drop(t);
 }
 
+static struct slice subprotocol_line(const struct upgrade *up)
+{
+    return up->who.phoenix_subprotocol ? SLICE_LIT("Sec-WebSocket-Protocol: phoenix\r\n") : SLICE_NONE;
+}
+
 static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct client_source *from)
 {
     struct edge *ed = ctx;
@@ -351,7 +356,7 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
     } else if (up->guest && phoenix_socket_host(t->socket, &up->guest, up->guest_id) != BG_OK) {
         drop_client(t);
         http_refuse(fd, 503);
-    } else if (ws_adopt(ed->ws, t, fd, up->key, up->who.phoenix_subprotocol ? "phoenix" : NULL) != BG_OK) {
+    } else if (ws_adopt(ed->ws, t, fd, up->key, subprotocol_line(up)) != BG_OK) {
         log_limited(LOG_WARNING, "edge", "upgrade failed", "peer=%s", from->text);
         drop_client(t);
     } else {

@@ -54,17 +54,6 @@ static uint32_t others(void *ctx)
     return ed->transports.count - long_polls_waiting(ed->polls);
 }
 
-/* libwebsockets makes tables by descriptor; of a TLS client it gets one in three (bridge.h). */
-static uint32_t max_descriptors(const struct edge_options *o)
-{
-    if (o->max_files)
-        return o->max_files;
-    for (uint32_t i = 0; i < o->listeners_count; i++)
-        if (o->listeners[i].tls)
-            return o->limits->value[LIMIT_CONNECTIONS] * FILES_PER_TLS_CLIENT;
-    return o->limits->value[LIMIT_CONNECTIONS];
-}
-
 /* The first channel that matches counts, as for joins (P-050); another socket's may have the history. */
 static struct history_limits history_limits(void *edge, struct slice topic)
 {
@@ -115,7 +104,6 @@ static int start_ws(struct edge *ed, struct err *e)
     const struct ws_options o = {
         .loop = ed->o.loop,
         .transports = &ed->transports,
-        .max_descriptors = max_descriptors(&ed->o),
         .bridges = &ed->bridges,
     };
     ed->ws = ws_server_new(&o, e);

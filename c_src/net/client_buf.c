@@ -80,7 +80,7 @@ struct client_buf *client_buf_get(struct client_bufs *all, size_t limit)
 
 void client_buf_count(struct client_bufs *all, struct client_buf *cb)
 {
-    size_t now = cb->b.len + cb->shared.len, more = now - cb->counted;
+    size_t now = cb->b.len + cb->shared.len + cb->extra, more = now - cb->counted;
     client_bufs_keep(all, more);
     if (cb->asker)
         cb->asker->held[COMMON_MESSAGE_BYTES] += (uint32_t)more;
@@ -96,6 +96,7 @@ void client_buf_put(struct client_bufs *all, struct client_buf **slot)
     timer_disarm(all->timers, &cb->deadline);
     forget_shared(cb);
     buf_reset(&cb->b);
+    cb->extra = 0;
     client_buf_count(all, cb);
     if (all->free_count >= FREE_MAX) {
         destroy(cb);
@@ -104,7 +105,7 @@ void client_buf_put(struct client_bufs *all, struct client_buf **slot)
     buf_shrink(&cb->b, KEEP_BYTES);
     buf_shrink(&cb->shared, KEEP_BYTES);
     cb->asker = NULL;
-    cb->sent.own = cb->open = cb->unwritten = cb->largest = 0;
+    cb->sent.own = cb->compressed = cb->open = cb->unwritten = cb->largest = 0;
     cb->frame_open = false;
     cb->next = all->free;
     all->free = cb;
@@ -138,6 +139,13 @@ static size_t put_frame_header(uint8_t *p, unsigned first, size_t len)
     p[1] = 127;
     put_be64(p + 2, len);
     return HEADER_MAX;
+}
+
+void frame_put(struct buf *out, unsigned first, struct slice payload)
+{
+    uint8_t header[HEADER_MAX];
+    buf_add(out, header, put_frame_header(header, first, payload.len));
+    buf_add_slice(out, payload);
 }
 
 enum { FINAL = 0x80 };
@@ -211,6 +219,7 @@ struct shared_frames *shared_frames_new(struct client_bufs *all, enum frame_type
     f->all = all;
     f->refs = 1;
     f->home = NULL;
+    f->compressed = NULL;
     f->len = 0;
     unsigned first = (unsigned)type;
     do {
@@ -226,12 +235,39 @@ struct shared_frames *shared_frames_new(struct client_bufs *all, enum frame_type
     return f;
 }
 
+/* The number of the frame with the byte at this offset. All frames but the last have one size. */
+static size_t frame_index(size_t offset)
+{
+    return offset / (FRAME_HEADER + FRAGMENT);
+}
+
+struct slice shared_frames_compressed(const struct shared_frames *f, size_t index)
+{
+    return f->compressed ? f->compressed[index] : SLICE_NONE;
+}
+
+void shared_frames_keep_compressed(struct shared_frames *f, size_t index, struct slice frame)
+{
+    if (!f->compressed)
+        f->compressed = calloc(frame_index(f->len - 1) + 1, sizeof(*f->compressed));
+    char *copy = f->compressed ? malloc(frame.len) : NULL;
+    if (!copy)
+        return;
+    f->compressed[index] = slice_make(memcpy(copy, frame.ptr, frame.len), frame.len);
+    client_bufs_keep(f->all, frame.len);
+}
+
 void shared_frames_unref(struct shared_frames *f)
 {
     if (!f || --f->refs > 0)
         return;
     if (f->home)
         *f->home = NULL;
+    for (size_t i = 0; f->compressed && i <= frame_index(f->len - 1); i++) {
+        client_bufs_keep(f->all, -f->compressed[i].len);
+        free((void *)f->compressed[i].ptr);
+    }
+    free(f->compressed);
     client_bufs_keep(f->all, -f->len);
     free(f);
 }
@@ -282,6 +318,20 @@ static struct shared_frames *step(const struct client_buf *cb, struct send_point
     at->in_shared = 0;
     at->shared++;
     return ref->frames;
+}
+
+struct queued_frame client_buf_peek(const struct client_buf *cb)
+{
+    struct slice whole = frames_at(cb, cb->sent, 0);
+    const uint8_t *p = (const uint8_t *)whole.ptr;
+    assert_always(p);
+    size_t header = p[1] < 126 ? 2 : p[1] == 126 ? FRAME_HEADER : HEADER_MAX;
+    struct queued_frame f = {.whole = whole, .payload = slice_make(p + header, whole.len - header), .first = p[0]};
+    if (cb->sent.shared < shared_count(cb) && shared_at(cb, cb->sent.shared)->at == cb->sent.own) {
+        f.shared = shared_at(cb, cb->sent.shared)->frames;
+        f.index = frame_index(cb->sent.in_shared);
+    }
+    return f;
 }
 
 /* Small frames that lie apart leave together, and with what follows: a system call costs more than copying them. */
@@ -342,4 +392,5 @@ void client_buf_drop_unsent(struct client_buf *cb)
 {
     forget_shared(cb);
     buf_truncate(&cb->b, cb->sent.own);
+    cb->compressed = 0;
 }

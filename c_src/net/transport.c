@@ -120,8 +120,30 @@ void transport_close(struct transport *t, enum close_code code)
 {
     if (t->state != TRANSPORT_OPEN)
         return;
+    if (t->end == TRANSPORT_LOST)
+        t->end = TRANSPORT_CLOSED_BY_US;
     t->ops->close(t, code);
     transport_ended(t);
+}
+
+void transport_close_with(struct transport *t, unsigned code, struct slice reason)
+{
+    if (t->state != TRANSPORT_OPEN || !t->ops->close_with) {
+        transport_close(t, CLOSE_NORMAL);
+        return;
+    }
+    t->end = TRANSPORT_CLOSED_BY_US;
+    t->ops->close_with(t, code, reason);
+    transport_ended(t);
+}
+
+void transport_pause(struct transport *t, bool paused)
+{
+    if (t->paused == paused)
+        return;
+    t->paused = paused;
+    if (t->state == TRANSPORT_OPEN && t->ops->pause)
+        t->ops->pause(t);
 }
 
 /* The client does not read: the frames that have not been sent yet are dropped. May run deep inside somebody's

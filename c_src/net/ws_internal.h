@@ -1,6 +1,6 @@
 /*
- * ws_internal.h: a WebSocket connection, for ws_server.c (libwebsockets, writing, closing) and ws_protocol.c (which
- * knows no socket).
+ * ws_internal.h: a WebSocket connection, for ws_server.c (libwebsockets, writing, closing), and for ws_protocol.c and
+ * ws_compress.c, which know no socket.
  */
 #ifndef BEAMGATE_WS_INTERNAL_H
 #define BEAMGATE_WS_INTERNAL_H
@@ -11,39 +11,65 @@
 struct ws_conn {
     struct transport t;
     void *wsi; /* struct lws; NULL once lws has let go */
+    uv_poll_t poll;
+    struct list waiting; /* among those with work for a later slice of the loop's time */
     handle_t bridge;
     struct throttle throttle;
     struct client_buf *in; /* a message that came in pieces; NULL between messages */
+    struct inflater *inflater; /* only while that message is a compressed one */
     struct timer timer;    /* idle, while held the end of that, and once closing the deadline of the close */
     uint64_t last_rx_us;
     uint32_t max_message_bytes;
     uint32_t idle_timeout_ms : 28;
-    bool to_hold : 1;   /* it has sent too much: held from the end of the turn on */
-    bool held : 1;      /* it is not read from */
-    bool mid_frame : 1; /* the next piece belongs to a frame that has begun */
+    unsigned events : 3; /* what poll waits for */
+    unsigned deflate : 2; /* enum deflate_offer: what was agreed */
+    bool held : 1;        /* it has sent too much, and is not read from */
+    bool leaving : 1;     /* its peer has ended the stream, and it waits for its turn to be read */
+    bool lws_closes : 1;  /* lws has begun to close it */
+    bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
 };
-enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1 };
+enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1, WS_RSV1 = 0x40 };
 
-_Static_assert(sizeof(struct ws_conn) <= 184, "with its socket and short texts it fits malloc's 288-byte class");
+/* What all connections with compression share. Zeroed to begin with. */
+struct ws_codec {
+    struct deflater *deflater;
+    struct inflater *inflater; /* a spare one, or NULL */
+    struct buf payload, frames;
+    size_t work; /* bytes that were compressed since the caller cleared it */
+};
 
 /* A piece of a message, as it was read. */
 struct ws_piece {
     struct slice bytes;
     size_t rest; /* bytes of its frame that are yet to come */
+    unsigned reserved; /* the RSV bits of its frame, where they stand in the first byte */
     bool binary;
     bool first;          /* of the message */
     bool final;          /* with it the message is complete */
     const uint8_t *read; /* the buffer that it was read into, of WS_READ bytes; NULL: not known */
 };
-enum { WS_READ = 4096 };
+enum { WS_READ = WS_HEADERS_MAX + 2048 }; /* The 101 is written in that buffer, too. */
 
-/* Looks at a piece, and keeps it in c->in unless it is the whole message. Returns 0, or the code to close with. */
-int ws_message_take(struct ws_conn *c, const struct ws_piece *p) MUST_CHECK;
-/* Appends the request that libwebsockets gets to see. Its answer, the 101, goes to the client. False: the client's key
- * cannot be one. */
-bool ws_put_request(struct buf *out, struct slice key) MUST_CHECK;
+/* Looks at a piece, and keeps it in c->in, inflated if need be, unless it is a whole plain message. Returns 0, or the
+ * code to close with. */
+int ws_message_take(struct ws_conn *c, struct ws_codec *codec, const struct ws_piece *p) MUST_CHECK;
+/* Forgets the message that is kept, if there is one. */
+void ws_message_drop(struct ws_conn *c);
+/* Appends the request that libwebsockets gets to see, with a further header line unless that is NULL. Its answer, the
+ * 101, goes to the client. False: the client's key cannot be one. */
+bool ws_put_request(struct buf *out, struct slice key, const char *line) MUST_CHECK;
 /* What a peer's close frame with this body is answered with. */
 enum close_code ws_close_answer(struct slice body);
+
+enum { WS_COMPRESS_AT_ONCE = 64 * 1024 }; /* This takes 0.2 to 2 ms. */
+
+/* Makes ready to compress. False if out of memory. */
+bool ws_codec_start(struct ws_codec *codec) MUST_CHECK;
+void ws_codec_fini(struct ws_codec *codec);
+/* Takes the next frames out of the buffer, which must have some, and returns them compressed, valid until the next
+ * call. It stops when codec->work reaches WS_COMPRESS_AT_ONCE, which it must be below. Empty if out of memory; frames
+ * are lost then. */
+struct slice ws_compress_next(struct ws_codec *codec, struct client_buf *out);
 
 #endif

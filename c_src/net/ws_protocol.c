@@ -3,7 +3,8 @@
  * socket.
  *
  * libwebsockets hands up messages in pieces. A message in one piece is never copied; the pieces of any other are kept,
- * with bounds on its size, on its time, and on the sum of all clients.
+ * with bounds on its size, on its time, and on the sum of all clients. A compressed message is inflated as its pieces
+ * come, so those bounds hold for what it inflates to (W-019).
  *
  * libwebsockets accepts unmasked frames, and lengths in a longer form than necessary (P-077). Where the header still
  * lies in front of the payload, in the buffer that libwebsockets reads into, it is checked here.
@@ -64,6 +65,57 @@ static int keep(struct ws_conn *c, const struct ws_piece *p)
     return buf_ok(&c->in->b) ? 0 : CLOSE_TRY_LATER;
 }
 
+/* The inflater is lent for the time of one message, and counts as part of it. */
+static bool begin_inflating(struct ws_conn *c, struct ws_codec *codec)
+{
+    c->in = in_attach(c);
+    if (!c->in)
+        return false;
+    c->in->extra = INFLATER_BYTES;
+    c->inflater = codec->inflater ? codec->inflater : inflater_new();
+    codec->inflater = NULL;
+    return c->inflater != NULL;
+}
+
+static void end_inflating(struct ws_conn *c, struct ws_codec *codec)
+{
+    inflater_free(codec->inflater);
+    inflater_reset(c->inflater);
+    codec->inflater = c->inflater;
+    c->inflater = NULL;
+    c->in->extra = 0;
+}
+
+/* Returns 0 or the code to close with. A piece inflates to about 1 MB at most, so shares are checked afterwards. */
+static int keep_inflated(struct ws_conn *c, struct ws_codec *codec, const struct ws_piece *p)
+{
+    struct transports *all = c->t.shared;
+    if (!c->inflater && !begin_inflating(c, codec))
+        return CLOSE_TRY_LATER;
+    struct client_buf *in = c->in;
+    in->b.limit = all->o.limits->dry_run[LIMIT_MESSAGE_BYTES] ? MESSAGE_CEILING : c->max_message_bytes;
+    int rc = inflater_take(c->inflater, &in->b, in->b.limit, p->bytes, p->final);
+    if ((rc == BG_ELIMIT || in->b.len > c->max_message_bytes) && (refuse_long(c, in->b.len) || rc == BG_ELIMIT))
+        return CLOSE_TOO_BIG;
+    if (rc != BG_OK)
+        return rc == BG_EINVAL ? CLOSE_BAD_UTF8 : CLOSE_TRY_LATER;
+    if (p->final) {
+        end_inflating(c, codec);
+        return 0;
+    }
+    if (!asker_fits(in->asker, &all->bufs.kept, in->b.len + in->extra - in->counted))
+        return CLOSE_TRY_LATER;
+    client_buf_count(&all->bufs, in);
+    return 0;
+}
+
+void ws_message_drop(struct ws_conn *c)
+{
+    inflater_free(c->inflater);
+    c->inflater = NULL;
+    client_buf_put(&c->t.shared->bufs, &c->in);
+}
+
 /* --- headers ------------------------------------------------------------------------------------------------------ */
 
 /* True when len ends at end, in the shortest of the three encodings; mask_bit: 0x80 or 0. */
@@ -80,7 +132,7 @@ static bool length_before(const uint8_t *end, uint64_t len, int mask_bit)
  * in the buffer is looked at: a header that came with an earlier read, or partly, gets the benefit of the doubt. */
 static bool is_malformed(const struct ws_piece *p)
 {
-    enum { MASK = 4, OPCODE = 0x7f };
+    enum { MASK = 4, OPCODE = 0x3f };
     const uint8_t *payload = (const uint8_t *)p->bytes.ptr;
     if (!p->read || payload < p->read || payload >= p->read + WS_READ)
         return false;
@@ -93,15 +145,20 @@ static bool is_malformed(const struct ws_piece *p)
     return before == header && (p->read[0] & OPCODE) == opcode && length_before(payload, len, 0);
 }
 
-int ws_message_take(struct ws_conn *c, const struct ws_piece *p)
+int ws_message_take(struct ws_conn *c, struct ws_codec *codec, const struct ws_piece *p)
 {
     bool frame_begins = !c->mid_frame;
     c->mid_frame = p->rest > 0;
+    /* RSV1 marks the first frame of a compressed message, and no other (RFC 7692 6.1). */
+    if (frame_begins && p->reserved && (p->reserved != WS_RSV1 || !c->deflate || c->in))
+        return CLOSE_PROTOCOL;
     if (frame_begins && p->bytes.len && is_malformed(p))
         return CLOSE_PROTOCOL;
     /* Endless empty fragments cost the peer nothing and us a callback each (P-078). */
     if (p->bytes.len == 0 && p->rest == 0 && !p->final && !p->first)
         return CLOSE_POLICY;
+    if (p->reserved || c->inflater)
+        return keep_inflated(c, codec, p);
     if (!p->final || c->in || p->bytes.len > c->max_message_bytes)
         return keep(c, p);
     return 0;
@@ -123,14 +180,16 @@ static bool key_is_sane(struct slice key)
     return true;
 }
 
-bool ws_put_request(struct buf *out, struct slice key)
+bool ws_put_request(struct buf *out, struct slice key, const char *line)
 {
     if (!key_is_sane(key))
         return false;
     buf_puts(out, "GET / HTTP/1.1\r\nHost: beamgate\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
                   "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ");
     buf_add_slice(out, key);
-    buf_puts(out, "\r\n\r\n");
+    buf_puts(out, "\r\n");
+    buf_puts(out, line ? line : "");
+    buf_puts(out, "\r\n");
     return true;
 }
 

@@ -1,18 +1,20 @@
 /*
- * ws_server.c: see ws_server.h. The only file that knows libwebsockets.
+ * ws_server.c: see ws_server.h. Only this file and ws_contexts.c know libwebsockets.
  *
- * What Debian's 4.1.6 does well is kept: parsing and unmasking of frames, control frames, the TCP plumbing on libuv.
+ * What Debian's 4.1.6 does well is kept: parsing and unmasking of frames, control frames, partial writes.
  * What it does badly is kept away from it:
  *  - HTTP from strangers never reaches it. It is given a request head that this file writes itself, so its HTTP/2
  *    code, its RAW fallback for CONNECT, its 128-byte limit for Sec-WebSocket-Protocol and its stale pointer after an
  *    unknown Upgrade are out of reach; every callback that would mean such a thing closes the connection all the same.
- *  - A WRITEABLE request per message costs four epoll_ctl calls. Frames come complete with their header, and are
+ *  - It has no event loop here. This file polls each socket and calls lws_service_fd(), and so decides when a client
+ *    is read, how much of it, and how many of a crowd that leaves are closed in one turn (W-013).
+ *  - Frames come complete with their header, and are
  *    handed down as raw bytes (LWS_WRITE_HTTP on a ws connection ends in lws_issue_raw) once per loop turn, always
  *    whole frames. What the kernel does not take is kept by lws in front of its own pongs and closes, so frames never
- *    mix; until that is gone (lws_partial_buffered) nothing more is handed down, and lws itself asks for WRITEABLE.
+ *    mix; until that is gone (lws_partial_buffered) nothing more is handed down.
  *  - Its UTF-8 check also judges the payload of pongs, so it is off: the JSON scanner checks every text message.
  *  - It takes frames that it should refuse: ws_protocol.c looks at them again.
- *  - Its timeouts only run after I/O on the loop; the deadlines here are ours.
+ *  - Its timeouts never run; the deadlines here are ours.
  *
  * Known deviations from RFC 6455 that 4.1.6 forces on us:
  *   an unmasked frame, or a length that is not minimal, is     see ws_protocol.c
@@ -21,41 +23,43 @@
  *   a peer's close gets FIN but no close frame while it        lws closes at once when it holds a partial write
  *     leaves frames of ours unread
  *   of several pings in one read only the first is answered    lws keeps one pong (allowed by RFC 6455 5.5.3)
- *   after an error that lws finds itself FIN follows the       lws tells nobody when its close frame has left
- *     close frame 50 ms later
+ *   with compression, RSV1 on an empty pong, or on a ping      lws shows neither frame
+ *     that is not read by itself, is overlooked
  */
-#define _GNU_SOURCE /* dl_iterate_phdr */
 #include "ws_internal.h"
 
-#include <dlfcn.h>
 #include <errno.h>
-#include <libwebsockets.h>
-#include <link.h>
 #include <stdlib.h>
 #include <strings.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/log.h"
+#include "codec/json.h"
 #include "net/tcp_bytes.h"
+#include "ws_contexts.h"
 
 enum {
     RX_BUFFER = 1008,    /* per connection, allocated by lws with 20 bytes more: it fits malloc's 1,040-byte class */
     TX_PACKET = 1 << 24, /* most bytes of one send(): more than any chunk, so that each is one call */
-    SPARE_FDS = 1024,    /* descriptors that are not ours: links, files, listeners */
-    FREE_TURNS = 100
+    READ_AT_ONCE = 128 * 1024, /* of one client's long frame in one turn, counted after inflating */
+    ENDS_AT_ONCE = 32,         /* clients that may leave in one turn without waiting for a slice */
+    SLICE_US = 2000
 };
 #define CLOSE_TIMEOUT_US UINT64_C(3000000)
-#define LWS_CLOSES_US UINT64_C(50000)
 
 struct ws_server {
     struct ws_options o;
-    struct lws_context *context;
-    struct lws_vhost *vhost;
+    struct ws_contexts contexts;
+    struct ws_codec codec;
     struct ws_conn *adopting; /* the connection whose upgrade lws is working on right now */
-    const char *subprotocol;  /* what it is answered with, or NULL */
-    const uint8_t *serv_buf;  /* where lws reads into; NULL until known */
+    struct slice headers;     /* what it is answered with */
+    struct list waiting;      /* connections with work for a later slice */
+    struct timer slice;
+    uint64_t turn_us; /* the turn of the loop in which ends were counted */
+    uint32_t ends;
+    size_t received; /* what the present call of lws has handed up; 1 more for each piece */
+    bool writeable;  /* the present call of lws has said that it has nothing to send */
 };
 
 static struct ws_conn *conn_of(struct transport *t)
@@ -63,9 +67,14 @@ static struct ws_conn *conn_of(struct transport *t)
     return container_of(t, struct ws_conn, t);
 }
 
-static struct ws_server *server_of(struct lws *wsi)
+static struct ws_context *context_of(struct lws *wsi)
 {
     return lws_context_user(lws_get_context(wsi));
+}
+
+static struct ws_server *server_of(struct lws *wsi)
+{
+    return context_of(wsi)->owner;
 }
 
 static struct timers *timers_of(const struct ws_conn *c)
@@ -85,6 +94,51 @@ static int on_tcp(const struct transport *t)
     return c->bridge == HANDLE_NONE ? lws_get_socket_fd(c->wsi) : bridge_tcp(bridges_of(c), c->bridge);
 }
 
+/* --- polling ------------------------------------------------------------------------------------------------------ */
+
+static void on_poll(uv_poll_t *poll, int status, int events);
+
+/* The kernel has not taken all that was written, so nothing more is. */
+static bool is_blocked(const struct ws_conn *c)
+{
+    return c->bridge == HANDLE_NONE ? lws_partial_buffered(c->wsi) : bridge_blocked(bridges_of(c), c->bridge);
+}
+
+/* Once lws closes, it reads nothing until its partial write has left. */
+static bool may_read(const struct ws_conn *c)
+{
+    if (c->leaving || (c->lws_closes && lws_partial_buffered(c->wsi)))
+        return false;
+    return c->t.state != TRANSPORT_OPEN || !(c->held || c->t.paused);
+}
+
+/* Brings what the socket is polled for up to date. That costs system calls only if it changes. */
+static void watch(struct ws_conn *c)
+{
+    if (!c->wsi)
+        return;
+    unsigned events = may_read(c) ? UV_READABLE | UV_DISCONNECT : 0;
+    if (!c->leaving && lws_partial_buffered(c->wsi))
+        events |= UV_WRITABLE;
+    if (events == c->events)
+        return;
+    c->events = events & (UV_READABLE | UV_WRITABLE | UV_DISCONNECT);
+    if (events)
+        uv_poll_start(&c->poll, (int)events, on_poll);
+    else
+        uv_poll_stop(&c->poll);
+}
+
+/* Leaves the connection's work to on_slice(). */
+static void put_off(struct ws_conn *c)
+{
+    struct ws_server *ws = server_of(c->wsi);
+    if (!list_linked(&c->waiting))
+        list_append(&ws->waiting, &c->waiting);
+    if (!timer_armed(&ws->slice) && timer_arm_in(timers_of(c), &ws->slice, 0) != BG_OK)
+        log_limited(LOG_ERROR, "edge", "no memory for a timer: clients wait for the next one", "");
+}
+
 /* --- holding back ------------------------------------------------------------------------------------------------- */
 
 static void arm_idle_timer(struct ws_conn *c)
@@ -93,46 +147,39 @@ static void arm_idle_timer(struct ws_conn *c)
         timer_arm_in(timers_of(c), &c->timer, (uint64_t)c->idle_timeout_ms * 1000);
 }
 
-/* Lets a connection be read again, or forgets that it was to be held. */
-static void let_go(struct ws_conn *c)
+/* It could not be heard: the idle time begins again. */
+static void read_again(struct ws_conn *c)
 {
-    c->to_hold = false;
-    if (!c->held)
-        return;
-    c->held = false;
-    /* It could not be heard: the idle time begins again. */
-    c->throttle.let_go_us = c->last_rx_us = timers_of(c)->now_us;
+    c->last_rx_us = timers_of(c)->now_us;
     arm_idle_timer(c);
-    if (c->wsi)
-        lws_rx_flow_control(c->wsi, 1);
+    watch(c);
 }
 
 static void on_hold_over(struct ws_conn *c)
 {
     uint64_t debt_us = throttle_debt_us(&c->throttle, &c->t); /* others of its address may have gone on */
-    if (debt_us == 0 || timer_arm_in(timers_of(c), &c->timer, debt_us) != BG_OK)
-        let_go(c);
+    if (debt_us > 0 && timer_arm_in(timers_of(c), &c->timer, debt_us) == BG_OK)
+        return;
+    c->held = false;
+    c->throttle.let_go_us = timers_of(c)->now_us;
+    read_again(c);
 }
 
-/* Between two reads, so that lws has nothing of theirs in hand, which it would have to keep. */
-static void hold_back(struct ws_conn *c)
+static void on_pause(struct transport *t)
 {
-    c->to_hold = false;
-    /* One that has begun to end meanwhile needs its timer for that. */
-    c->held = c->t.state == TRANSPORT_OPEN &&
-              timer_arm_in(timers_of(c), &c->timer, throttle_debt_us(&c->throttle, &c->t)) == BG_OK;
-    if (c->held)
-        lws_rx_flow_control(c->wsi, 0);
+    struct ws_conn *c = conn_of(t);
+    if (t->paused || c->held)
+        watch(c);
+    else
+        read_again(c);
 }
 
-/* Counts what came. False when the connection must be closed. */
+/* Counts what came; a hold begins after this read. False when the connection must be closed. */
 static bool count_input(struct ws_conn *c, size_t len, bool whole)
 {
-    enum throttle_verdict v = throttle_take(&c->throttle, &c->t, c->held || c->to_hold, len, whole);
-    if (v == THROTTLE_HOLD) {
-        c->to_hold = true;
-        transport_want_flush(&c->t);
-    }
+    enum throttle_verdict v = throttle_take(&c->throttle, &c->t, c->held, len, whole);
+    if (v == THROTTLE_HOLD)
+        c->held = timer_arm_in(timers_of(c), &c->timer, throttle_debt_us(&c->throttle, &c->t)) == BG_OK;
     return v != THROTTLE_CLOSE;
 }
 
@@ -157,13 +204,6 @@ static void finish_close(struct ws_conn *c)
     shutdown(lws_get_socket_fd(c->wsi), SHUT_WR);
 }
 
-/* Whether the kernel has yet to take frames that were handed down. */
-static bool is_blocked(const struct ws_conn *c)
-{
-    return c->bridge == HANDLE_NONE ? lws_partial_buffered(c->wsi) : bridge_blocked(bridges_of(c), c->bridge);
-}
-
-/* False: the socket is of no use any more. */
 static bool hand_down(const struct ws_conn *c, struct slice frames)
 {
     if (c->bridge != HANDLE_NONE)
@@ -171,20 +211,36 @@ static bool hand_down(const struct ws_conn *c, struct slice frames)
     return lws_write(c->wsi, (unsigned char *)frames.ptr, frames.len, LWS_WRITE_HTTP) >= 0;
 }
 
-static void conn_flush(struct ws_conn *c)
+/* Returns false if the connection is of no use any more. */
+static bool write_next(struct ws_conn *c, struct ws_codec *codec)
 {
     struct client_buf *out = c->t.out;
+    struct slice frames =
+        c->deflate ? ws_compress_next(codec, out) : client_buf_next(&c->t.shared->bufs, out, CLIENT_BUF_CHUNK);
+    if (!frames.len || !hand_down(c, frames))
+        return false;
+    if (!c->deflate)
+        client_buf_sent(out, frames.len);
+    out->unwritten = is_blocked(c) ? frames.len : 0;
+    metric_add(c->t.shared->o.metrics, METRIC_CLIENT_BYTES_OUT, frames.len);
+    return true;
+}
+
+static void conn_flush(struct ws_conn *c)
+{
+    struct ws_codec *codec = &server_of(c->wsi)->codec;
     if (c->t.state != TRANSPORT_OPEN)
         transport_ended(&c->t);
-    while (out && client_buf_left(out) && !is_blocked(c)) {
-        struct slice frames = client_buf_next(&c->t.shared->bufs, out, CLIENT_BUF_CHUNK);
-        if (!hand_down(c, frames)) {
+    struct client_buf *out = c->t.out;
+    for (codec->work = 0; out && client_buf_left(out) && !is_blocked(c);) {
+        if (codec->work >= WS_COMPRESS_AT_ONCE) {
+            put_off(c);
+            break;
+        }
+        if (!write_next(c, codec)) {
             conn_break(c);
             return;
         }
-        client_buf_sent(out, frames.len);
-        out->unwritten = is_blocked(c) ? frames.len : 0;
-        metric_add(c->t.shared->o.metrics, METRIC_CLIENT_BYTES_OUT, frames.len);
     }
     if (out && client_buf_unsent(out) == 0) {
         client_buf_put(&c->t.shared->bufs, &c->t.out);
@@ -192,22 +248,21 @@ static void conn_flush(struct ws_conn *c)
         client_buf_compact(&c->t.shared->bufs, out);
         transport_expect_progress(&c->t);
     }
-    if (!c->t.out)
+    if (!c->t.out && !c->lws_closes)
         finish_close(c);
+    watch(c);
 }
 
 static void on_flush(struct transport *t, bool turn_ends)
 {
-    struct ws_conn *c = conn_of(t);
-    if (turn_ends && c->to_hold)
-        hold_back(c);
-    conn_flush(c);
+    (void)turn_ends;
+    conn_flush(conn_of(t));
 }
 
-/* SERVER_WRITEABLE: what lws held is gone. */
+/* The kernel may have taken what was written last. */
 static void on_writeable(struct ws_conn *c)
 {
-    if (!is_blocked(c)) {
+    if (c->t.out && !is_blocked(c)) {
         c->t.out->unwritten = 0;
         timer_disarm(timers_of(c), &c->t.out->deadline);
     }
@@ -223,38 +278,54 @@ static void on_bridge_drained(void *owner)
 
 /* --- closing ------------------------------------------------------------------------------------------------------ */
 
-static void put_close_frame(struct ws_conn *c, enum close_code code)
+static void put_close_frame(struct ws_conn *c, unsigned code, struct slice reason)
 {
-    const uint8_t frame[] = {0x80 | FRAME_CLOSE, 2, (uint8_t)(code >> 8), (uint8_t)code};
+    enum { REASON_MAX = 123 };
+    size_t len = reason.len ? utf8_valid_prefix(reason.ptr, reason.len < REASON_MAX ? reason.len : REASON_MAX) : 0;
+    const uint8_t head[] = {0x80 | FRAME_CLOSE, (uint8_t)(2 + len), (uint8_t)(code >> 8), (uint8_t)code};
     struct client_buf *out = transport_out(&c->t);
     if (!out)
         return;
     out->b.failed = false;
-    out->b.limit = 0; /* four bytes more, whatever the bound says */
-    buf_add(&out->b, frame, sizeof(frame));
+    out->b.limit = 0; /* one short frame more, whatever the bound says */
+    if (!buf_reserve(&out->b, sizeof(head) + len))
+        return;
+    buf_add(&out->b, head, sizeof(head));
+    buf_add(&out->b, reason.ptr, len);
 }
 
-/* What is queued, then a close frame with code and no text, if it is one that can be sent, then FIN. */
-static void on_close(struct transport *t, enum close_code code)
+/* What is queued, then a close frame, if the code is one that can be sent, then FIN. */
+static void on_close_with(struct transport *t, unsigned code, struct slice reason)
 {
     struct ws_conn *c = conn_of(t);
     t->state = TRANSPORT_CLOSING;
-    let_go(c);
-    client_buf_put(&t->shared->bufs, &c->in);
+    ws_message_drop(c);
     if (code != CLOSE_ABNORMAL)
-        put_close_frame(c, code);
+        put_close_frame(c, code, reason);
     transport_want_flush(&c->t);
     timer_arm_in(timers_of(c), &c->timer, CLOSE_TIMEOUT_US);
 }
 
+static void on_close(struct transport *t, enum close_code code)
+{
+    on_close_with(t, code, SLICE_NONE);
+}
+
 static const struct transport_ops ws_transport = {
-    .name = "websocket", .flush = on_flush, .close = on_close, .tcp = on_tcp};
+    .name = "websocket",
+    .flush = on_flush,
+    .close = on_close,
+    .tcp = on_tcp,
+    .close_with = on_close_with,
+    .pause = on_pause,
+};
 
 /* The peer closes: answer at once, then let lws end the connection without a word of its own (returns -1). */
 static int on_peer_close(struct ws_conn *c, struct slice body)
 {
     if (c->t.state == TRANSPORT_OPEN) {
-        on_close(&c->t, ws_close_answer(body));
+        c->t.end = TRANSPORT_CLOSED_BY_PEER;
+        on_close(&c->t, lws_get_reserved_bits(c->wsi) ? CLOSE_PROTOCOL : ws_close_answer(body));
         conn_flush(c); /* tells ended() too */
     }
     return -1;
@@ -283,17 +354,22 @@ static void on_lws_closes(struct ws_conn *c, struct lws *wsi)
     else if (peer_is_gone(wsi))
         code = 0;
     c->t.state = TRANSPORT_CLOSING;
+    c->lws_closes = true;
     transport_ended(&c->t);
     if (!code)
         return;
-    /* lws sends the frame when the socket is writeable, and does not tell: FIN follows a moment later. */
-    timer_arm_in(timers_of(c), &c->timer, LWS_CLOSES_US);
+    timer_arm_in(timers_of(c), &c->timer, CLOSE_TIMEOUT_US);
     metric_inc(c->t.shared->o.metrics, METRIC_CLIENT_BAD_FRAMES);
     log_limited(LOG_INFO, "edge", "WebSocket protocol error, closing", "conn=%u code=%u", c->t.id, code);
     lws_close_reason(wsi, (enum lws_close_status)code, NULL, 0);
 }
 
-/* lws lets go of the connection. */
+static void on_poll_closed(uv_handle_t *poll)
+{
+    free(container_of(poll, struct ws_conn, poll));
+}
+
+/* lws lets go of the connection, and closes its socket next. The record lives until the end of libuv's turn. */
 static void conn_gone(struct ws_conn *c)
 {
     bridge_watch(bridges_of(c), c->bridge, NULL, NULL);
@@ -301,9 +377,10 @@ static void conn_gone(struct ws_conn *c)
     c->t.state = TRANSPORT_BROKEN;
     transport_ended(&c->t);
     timer_disarm(timers_of(c), &c->timer);
-    client_buf_put(&c->t.shared->bufs, &c->in);
+    list_remove(&c->waiting);
+    ws_message_drop(c);
     transport_gone(&c->t);
-    free(c);
+    uv_close((uv_handle_t *)&c->poll, on_poll_closed);
 }
 
 /* When data last came in, also such that lws keeps to itself (pings): asked only when the messages look idle. */
@@ -319,6 +396,8 @@ static void on_idle_timer(struct ws_conn *c)
 {
     struct timers *ts = timers_of(c);
     uint64_t idle_us = (uint64_t)c->idle_timeout_ms * 1000;
+    if (c->t.paused)
+        return;
     if (ts->now_us >= c->last_rx_us + idle_us)
         c->last_rx_us = kernel_last_rx_us(c, ts->now_us);
     if (ts->now_us >= c->last_rx_us + idle_us && !transport_refused(&c->t, LIMIT_IDLE))
@@ -329,21 +408,30 @@ static void on_idle_timer(struct ws_conn *c)
     }
     metric_inc(c->t.shared->o.metrics, METRIC_CLIENT_IDLE_CLOSED);
     log_debug("edge", "client is silent, closing", "conn=%u idle_ms=%u", c->t.id, c->idle_timeout_ms);
+    c->t.end = TRANSPORT_TIMED_OUT;
     transport_close(&c->t, CLOSE_PROTOCOL);
 }
 
-/* The close took too long, or the socket is broken. With a partial write in hand lws would go on trying; after a
- * shutdown its next try fails, and it lets go. The reset frees what the kernel holds for a peer that does not read. */
+/* Tells lws of events on the socket. If it begins to close but holds a partial write, it tells nobody. */
+static void serve(struct ws_conn *c, short events)
+{
+    struct lws_pollfd p = {.fd = lws_get_socket_fd(c->wsi), .events = events, .revents = events};
+    if (lws_service_fd(lws_get_context(c->wsi), &p) == 0 || !c->wsi)
+        return;
+    c->lws_closes = true;
+    if (c->t.state == TRANSPORT_OPEN)
+        transport_close(&c->t, CLOSE_ABNORMAL);
+}
+
+/* The close took too long, or the socket is broken. The reset frees what the kernel holds for a peer that does not
+ * read. */
 static void conn_kill(struct ws_conn *c)
 {
     static const struct linger reset = {.l_onoff = 1, .l_linger = 0};
-    int fd = lws_get_socket_fd(c->wsi);
-    setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
-    shutdown(fd, SHUT_RDWR);
+    setsockopt(lws_get_socket_fd(c->wsi), SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
     if (is_blocked(c))
         bridge_abort(bridges_of(c), c->bridge);
-    timer_arm_in(timers_of(c), &c->timer, CLOSE_TIMEOUT_US);        /* should it need another push */
-    lws_set_timeout(c->wsi, PENDING_TIMEOUT_CLOSE_SEND, LWS_TO_KILL_SYNC); /* c may be gone now */
+    serve(c, POLLHUP);
 }
 
 static void on_timer(struct timer *t)
@@ -353,9 +441,6 @@ static void on_timer(struct timer *t)
         on_hold_over(c);
     } else if (c->t.state == TRANSPORT_OPEN) {
         on_idle_timer(c);
-    } else if (c->t.state == TRANSPORT_CLOSING && !c->t.out && !c->half_closed) {
-        finish_close(c);
-        timer_arm_in(timers_of(c), t, CLOSE_TIMEOUT_US);
     } else if (c->wsi) {
         conn_kill(c);
     }
@@ -363,39 +448,62 @@ static void on_timer(struct timer *t)
 
 /* --- reading ------------------------------------------------------------------------------------------------------ */
 
+static void refuse(struct ws_conn *c, enum close_code code)
+{
+    metric_inc(c->t.shared->o.metrics, METRIC_CLIENT_BAD_FRAMES);
+    log_limited(LOG_INFO, "edge", "message refused, closing", "conn=%u code=%d", c->t.id, code);
+    transport_close(&c->t, code);
+}
+
 /* A ping or a pong came. lws answers the first ping of a read and keeps the others to itself: a read's worth is
  * counted. */
-static void on_control(struct ws_conn *c)
+static void on_control(struct ws_conn *c, bool reserved)
 {
     throttle_note_frame(&c->throttle, 0);
-    if (c->t.state == TRANSPORT_OPEN && !count_input(c, RX_BUFFER, true))
+    if (c->t.state != TRANSPORT_OPEN)
+        return;
+    if (reserved)
+        refuse(c, CLOSE_PROTOCOL);
+    else if (!count_input(c, RX_BUFFER, true))
         transport_close(&c->t, CLOSE_POLICY);
 }
 
-/* Most messages are one piece and are handed up where they lie. */
+static void on_pong(struct ws_conn *c, struct slice payload)
+{
+    const struct transport_handlers *handlers = &c->t.shared->o.handlers;
+    c->last_rx_us = timers_of(c)->now_us;
+    on_control(c, lws_get_reserved_bits(c->wsi) != 0);
+    if (c->t.state == TRANSPORT_OPEN && handlers->pong)
+        handlers->pong(c->t.socket, payload);
+}
+
+/* Most messages are one piece and are handed up where they lie. Rates count what a piece inflates to (W-021). */
 static void on_receive(struct ws_conn *c, struct lws *wsi, struct slice bytes)
 {
+    const struct ws_context *context = context_of(wsi);
+    struct ws_server *ws = context->owner;
     c->last_rx_us = timers_of(c)->now_us;
     if (c->t.state != TRANSPORT_OPEN)
         return;
     const struct ws_piece p = {
         .bytes = bytes,
         .rest = lws_remaining_packet_payload(wsi),
+        .reserved = lws_get_reserved_bits(wsi),
         .binary = lws_frame_is_binary(wsi) != 0,
         .first = lws_is_first_fragment(wsi) != 0,
         .final = lws_is_final_fragment(wsi) != 0,
-        .read = server_of(wsi)->serv_buf,
+        .read = context->serv_buf,
     };
     if (!c->mid_frame)
         throttle_note_frame(&c->throttle, bytes.len + p.rest);
-    /* A libwebsockets that was built without extensions does not look at these bits (RFC 6455 5.2). */
-    int code = lws_get_reserved_bits(wsi) ? CLOSE_PROTOCOL : ws_message_take(c, &p);
-    if (code == 0 && !count_input(c, bytes.len, p.final))
+    size_t had = c->in ? c->in->b.len : 0;
+    int code = ws_message_take(c, &ws->codec, &p);
+    size_t len = c->in && c->in->b.len - had > bytes.len ? c->in->b.len - had : bytes.len;
+    ws->received += len + 1;
+    if (!count_input(c, len, p.final) && code == 0)
         code = CLOSE_POLICY;
     if (code) {
-        metric_inc(c->t.shared->o.metrics, METRIC_CLIENT_BAD_FRAMES);
-        log_limited(LOG_INFO, "edge", "message refused, closing", "conn=%u code=%d", c->t.id, code);
-        transport_close(&c->t, (enum close_code)code);
+        refuse(c, (enum close_code)code);
         return;
     }
     if (!p.final)
@@ -406,45 +514,146 @@ static void on_receive(struct ws_conn *c, struct lws *wsi, struct slice bytes)
     client_buf_put(&c->t.shared->bufs, &whole);
 }
 
+/* Lets lws send one thing: its partial write, a pong or its close frame. Returns false if it had nothing. */
+static bool let_write(struct ws_conn *c, struct ws_server *ws)
+{
+    ws->writeable = false;
+    serve(c, POLLOUT);
+    return !ws->writeable;
+}
+
+/* Whether the read that has just brought a ping consisted of one with RSV1. */
+static bool ping_is_reserved(const struct ws_conn *c, const struct ws_server *ws)
+{
+    const uint8_t *read = context_of(c->wsi)->serv_buf;
+    return !ws->received && lws_get_reserved_bits(c->wsi) && read && read[0] == (0x80 | WS_RSV1 | FRAME_PING);
+}
+
+/* lws does not say that it owes a pong or a close frame, so it is asked after each read. That takes no system call. */
+static void let_answer(struct ws_conn *c, struct ws_server *ws)
+{
+    if (!c->wsi || lws_partial_buffered(c->wsi) || !let_write(c, ws) || !c->wsi)
+        return;
+    if (!c->lws_closes)
+        on_control(c, ping_is_reserved(c, ws));
+    else if (!lws_partial_buffered(c->wsi))
+        finish_close(c);
+}
+
+/* A read that lws has filled in the middle of a frame is followed by the next at once. */
+static void when_readable(struct ws_conn *c, struct ws_server *ws)
+{
+    enum { HEADER_MAX = 14 };
+    size_t total = 0;
+    do {
+        ws->received = 0;
+        serve(c, POLLIN);
+        total += ws->received;
+    } while (c->wsi && c->mid_frame && ws->received > RX_BUFFER - HEADER_MAX && total < READ_AT_ONCE && may_read(c));
+    let_answer(c, ws);
+}
+
+static void when_writable(struct ws_conn *c, struct ws_server *ws)
+{
+    if (lws_partial_buffered(c->wsi))
+        serve(c, POLLOUT);
+    ws->received = 1; /* A ping that is answered here was read earlier. */
+    let_answer(c, ws);
+    if (c->wsi)
+        on_writeable(c);
+}
+
+/* Counts a client that leaves. Returns true if it is one of a crowd. */
+static bool is_crowd(struct ws_server *ws, uint64_t now_us)
+{
+    if (ws->turn_us != now_us) {
+        ws->turn_us = now_us;
+        ws->ends = 0;
+    }
+    return ++ws->ends > ENDS_AT_ONCE;
+}
+
+/* After an error, libuv has stopped the poll. */
+static void on_poll(uv_poll_t *poll, int status, int events)
+{
+    struct ws_conn *c = container_of(poll, struct ws_conn, poll);
+    struct ws_server *ws = server_of(c->wsi);
+    if (status < 0)
+        c->events = 0;
+    if ((status < 0 || (events & UV_DISCONNECT)) && is_crowd(ws, timers_of(c)->now_us)) {
+        c->leaving = true;
+        put_off(c);
+    } else if (status < 0) {
+        serve(c, POLLHUP);
+    } else {
+        if (events & UV_WRITABLE)
+            when_writable(c, ws);
+        if (c->wsi && (events & (UV_READABLE | UV_DISCONNECT)) && may_read(c))
+            when_readable(c, ws);
+    }
+    watch(c);
+}
+
+/* Closes clients of a crowd, and compresses further pieces of long messages. One is served however late it is. */
+static void on_slice(struct timer *t)
+{
+    struct ws_server *ws = container_of(t, struct ws_server, slice);
+    uint64_t end_us = clock_now_us() + SLICE_US;
+    for (bool late = false; !late && !list_empty(&ws->waiting); late = clock_now_us() >= end_us) {
+        struct ws_conn *c = container_of(list_pop(&ws->waiting), struct ws_conn, waiting);
+        bool left = c->leaving;
+        c->leaving = false;
+        if (left && may_read(c))
+            when_readable(c, ws);
+        if (c->wsi)
+            conn_flush(c);
+    }
+    if (!list_empty(&ws->waiting))
+        timer_arm_in(ws->o.transports->o.timers, t, 0);
+}
+
 /* lws reads into one buffer for all connections. It shows while it writes a 101 into it, behind what args says is left
  * of it. Only 4.1 to 4.3 are known to do so; from 5.0 on lws refuses unmasked frames itself. */
-static void learn_serv_buf(struct ws_server *ws, const struct lws_process_html_args *args)
+static void learn_serv_buf(struct ws_context *context, const struct lws_process_html_args *args)
 {
 #if LWS_LIBRARY_VERSION_MAJOR == 4 && LWS_LIBRARY_VERSION_MINOR >= 1 && LWS_LIBRARY_VERSION_MINOR <= 3
-    ws->serv_buf = (const uint8_t *)args->p + args->max_len - WS_READ;
+    context->serv_buf = (const uint8_t *)args->p + args->max_len - WS_READ;
 #else
-    (void)ws;
+    (void)context;
     (void)args;
 #endif
 }
 
 /* --- libwebsockets ------------------------------------------------------------------------------------------------ */
 
-static void on_established(struct ws_conn *c, struct lws *wsi)
+static int on_established(struct ws_conn *c, struct lws *wsi)
 {
-    server_of(wsi)->adopting = NULL;
+    struct ws_server *ws = server_of(wsi);
+    if (uv_poll_init(ws->o.loop, &c->poll, lws_get_socket_fd(wsi)) != 0)
+        return -1;
+    ws->adopting = NULL;
     c->wsi = wsi;
     bridge_watch(bridges_of(c), c->bridge, on_bridge_drained, c);
-    c->last_rx_us = timers_of(c)->now_us;
     c->timer.fn = on_timer;
     transport_opened(&c->t);
-    arm_idle_timer(c);
+    read_again(c);
+    return 0;
 }
 
-/* Into the 101. lws itself would answer only with the name of one of its protocols, and ours has none. */
-static int add_subprotocol(const struct ws_server *ws, struct lws_process_html_args *args)
+/* Into the 101, which lws ends with an empty line. */
+static int add_headers(const struct ws_server *ws, struct lws_process_html_args *args)
 {
-    if (!ws->adopting || !ws->subprotocol)
+    if (!ws->adopting || !ws->headers.len)
         return 0;
-    int n = snprintf(args->p, (size_t)args->max_len, "Sec-WebSocket-Protocol: %s\r\n", ws->subprotocol);
-    if (n < 0 || n >= args->max_len)
+    if (ws->headers.len + sizeof("\r\n") > (size_t)args->max_len)
         return -1;
-    args->p += n;
+    memcpy(args->p, ws->headers.ptr, ws->headers.len);
+    args->p += ws->headers.len;
     return 0;
 }
 
 /* In place of lws's own, which the dynamic linker lets a program do: its messages of every level are compiled in, some
- * fifteen on the way of one WebSocket message, and switched off (context_new()) each still costs a look at the level
+ * fifteen on the way of one WebSocket message, and switched off (ws_contexts.c) each still costs a look at the level
  * behind two calls with variable arguments. NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c): the name is lws's */
 void _lws_log(int filter, const char *format, ...)
 {
@@ -465,24 +674,18 @@ static int on_lws(struct lws *wsi, enum lws_callback_reasons reason, void *user,
         /* h2c above all: never anything but a WebSocket. */
         return in && strcasecmp(in, "websocket") == 0 ? 0 : -1;
     case LWS_CALLBACK_ADD_HEADERS:
-        learn_serv_buf(server_of(wsi), in);
-        return add_subprotocol(server_of(wsi), in);
+        learn_serv_buf(context_of(wsi), in);
+        return add_headers(server_of(wsi), in);
     case LWS_CALLBACK_ESTABLISHED:
-        on_established(c, wsi);
-        return 0;
+        return on_established(c, wsi);
     case LWS_CALLBACK_RECEIVE:
         on_receive(c, wsi, slice_make(in, len));
         return 0;
     case LWS_CALLBACK_RECEIVE_PONG:
-        c->last_rx_us = timers_of(c)->now_us;
-        on_control(c);
+        on_pong(c, slice_make(in, len));
         return 0;
     case LWS_CALLBACK_SERVER_WRITEABLE:
-        /* Asked for by us, or by lws for its pong. */
-        if (c->t.out)
-            on_writeable(c);
-        else
-            on_control(c);
+        server_of(wsi)->writeable = true;
         return 0;
     case LWS_CALLBACK_WS_PEER_INITIATED_CLOSE:
         return on_peer_close(c, slice_make(in, len));
@@ -510,6 +713,15 @@ static const struct lws_protocols protocols[] = {
     {.name = NULL},
 };
 
+/* Returns what is agreed with a client that makes this offer. */
+static enum deflate_offer accept_offer(struct ws_server *ws, enum deflate_offer offer)
+{
+    if (offer != DEFLATE_NONE && !ws_extension_line(offer))
+        log_limited(LOG_WARNING, "edge", "compression needs libwebsockets 4.1 to 4.3 with extensions, declining",
+                    "version=%s", LWS_LIBRARY_VERSION);
+    return ws_extension_line(offer) && ws_codec_start(&ws->codec) ? offer : DEFLATE_NONE;
+}
+
 struct transport *ws_new(struct ws_server *ws, const struct ws_client *client)
 {
     struct ws_conn *c = calloc(1, sizeof(*c) + client->socket_bytes);
@@ -520,6 +732,8 @@ struct transport *ws_new(struct ws_server *ws, const struct ws_client *client)
     c->max_message_bytes = client->max_message_bytes;
     c->idle_timeout_ms = client->idle_timeout_ms & IDLE_TIMEOUT_MAX_MS;
     c->bridge = client->bridge;
+    c->deflate = accept_offer(ws, client->deflate) & 3U;
+    list_init(&c->waiting);
     return &c->t;
 }
 
@@ -529,20 +743,21 @@ void ws_drop(struct transport *t)
         free(conn_of(t));
 }
 
-int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key, const char *subprotocol)
+int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key, struct slice headers)
 {
     struct ws_conn *c = conn_of(t);
     struct buf head;
     buf_init(&head, 0);
-    if (!ws_put_request(&head, key)) {
+    if (!ws_put_request(&head, key, ws_extension_line(c->deflate))) {
         close(fd);
         return BG_EINVAL;
     }
     ws->adopting = c;
-    ws->subprotocol = subprotocol;
+    ws->headers = headers;
+    const struct ws_context *context = ws_context_for(&ws->contexts, fd);
     struct lws *wsi = NULL;
-    if (buf_ok(&head))
-        wsi = lws_adopt_socket_vhost_readbuf(ws->vhost, fd, (const char *)head.data, head.len);
+    if (context && buf_ok(&head))
+        wsi = lws_adopt_socket_vhost_readbuf(context->vhost, fd, (const char *)head.data, head.len);
     else
         close(fd);
     buf_fini(&head);
@@ -553,68 +768,6 @@ int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key
     return opened ? BG_OK : BG_ESYS;
 }
 
-static int find_plugin(struct dl_phdr_info *library, size_t size, void *name)
-{
-    (void)size;
-    if (!strstr(library->dlpi_name, "libwebsockets-evlib"))
-        return 0;
-    snprintf(name, PATH_MAX, "%s", library->dlpi_name);
-    return 1;
-}
-
-/* What of lws speaks libuv is a plugin, which it unloads with its context, even while handles of it are still closing:
- * after a shortage of memory they may. Their callbacks have to be there then. */
-static void keep_plugin(void)
-{
-    char name[PATH_MAX];
-    if (dl_iterate_phdr(find_plugin, name))
-        (void)dlopen(name, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE); /* never closed: that is what it is for */
-}
-
-/* lws makes tables for as many descriptors as the process may open, and clears them: 16 MB at a limit of a million.
- * It gets to see only what it can need. Returns the limit to restore. */
-static struct rlimit limit_fds(uint32_t max_descriptors)
-{
-    struct rlimit was, now;
-    getrlimit(RLIMIT_NOFILE, &was);
-    now = was;
-    if (now.rlim_cur > (rlim_t)max_descriptors + SPARE_FDS)
-        now.rlim_cur = (rlim_t)max_descriptors + SPARE_FDS;
-    setrlimit(RLIMIT_NOFILE, &now);
-    return was;
-}
-
-static struct lws_context *context_new(struct ws_server *ws)
-{
-    /* All zero: lws sends no pings of its own; the idle timer is ours. */
-    static const lws_retry_bo_t no_keepalive;
-    void *loops[] = {ws->o.loop};
-    struct lws_context_creation_info info = {
-        .port = CONTEXT_PORT_NO_LISTEN_SERVER,
-        .protocols = protocols,
-        .options = LWS_SERVER_OPTION_LIBUV | LWS_SERVER_OPTION_EXPLICIT_VHOSTS,
-        .foreign_loops = loops,
-        .alpn = "http/1.1",
-        .timeout_secs = 10,
-        .keepalive_timeout = 5,
-        .max_http_header_data = 1024,
-        .pt_serv_buf_size = WS_READ,
-        .retry_and_idle_policy = &no_keepalive,
-        .vhost_name = "beamgate",
-        .gid = (gid_t)-1,
-        .uid = (uid_t)-1,
-        .user = ws,
-    };
-    lws_set_log_level(0, NULL);
-    struct rlimit was = limit_fds(ws->o.max_descriptors);
-    struct lws_context *context = lws_create_context(&info);
-    if (context)
-        ws->vhost = lws_create_vhost(context, &info);
-    setrlimit(RLIMIT_NOFILE, &was);
-    keep_plugin();
-    return context;
-}
-
 struct ws_server *ws_server_new(const struct ws_options *o, struct err *e)
 {
     struct ws_server *ws = calloc(1, sizeof(*ws));
@@ -623,8 +776,11 @@ struct ws_server *ws_server_new(const struct ws_options *o, struct err *e)
         return NULL;
     }
     ws->o = *o;
-    ws->context = context_new(ws);
-    if (!ws->context || !ws->vhost) {
+    ws->contexts.protocols = protocols;
+    ws->contexts.owner = ws;
+    ws->slice.fn = on_slice;
+    list_init(&ws->waiting);
+    if (!ws_context_for(&ws->contexts, 0)) {
         err_set(e, BG_ESYS, 0, "libwebsockets did not start");
         ws_server_free(ws);
         return NULL;
@@ -636,17 +792,8 @@ void ws_server_free(struct ws_server *ws)
 {
     if (!ws)
         return;
-    if (ws->context) {
-        /* lws closes its wake-up descriptor at once and again in the next turn. Events that are due come first, so
-         * that they do not open a socket with that number in between. */
-        uv_run(ws->o.loop, UV_RUN_NOWAIT);
-        /* The first call begins to close the connections and lws's own libuv handles, which takes turns of the loop;
-         * with a foreign loop lws frees its context only when it is called again after that. Meanwhile it calls
-         * back into the edge, so this is the one part that cannot leave the wait to the server. */
-        lws_context_destroy(ws->context);
-        for (int i = 0; i < FREE_TURNS; i++)
-            uv_run(ws->o.loop, UV_RUN_NOWAIT);
-        lws_context_destroy(ws->context);
-    }
+    ws_contexts_fini(&ws->contexts);
+    timer_disarm(ws->o.transports->o.timers, &ws->slice);
+    ws_codec_fini(&ws->codec);
     free(ws);
 }

@@ -15,7 +15,14 @@
 struct transport;
 
 /* The opcodes of RFC 6455. */
-enum frame_type { FRAME_CONTINUATION = 0, FRAME_TEXT = 1, FRAME_BINARY = 2, FRAME_CLOSE = 8 };
+enum frame_type {
+    FRAME_CONTINUATION = 0,
+    FRAME_TEXT = 1,
+    FRAME_BINARY = 2,
+    FRAME_CLOSE = 8,
+    FRAME_PING = 9,
+    FRAME_PONG = 10
+};
 
 enum { CLIENT_BUF_CHUNK = 64 * 1024 }; /* sent at once, and what a slow client has to read in its time */
 
@@ -29,6 +36,7 @@ struct shared_frames {
     uint32_t refs;
     size_t len;
     struct shared_frames **home; /* who finds them there has no reference; NULL: nobody */
+    struct slice *compressed;    /* each frame as clients with compression get it; NULL until one does */
     uint8_t bytes[];
 };
 
@@ -45,11 +53,13 @@ struct client_buf {
     struct transport *of;
     struct asker *asker; /* whose share it counts against; NULL: nobody's */
     size_t counted;      /* bytes of it that are in client_bufs.kept */
+    size_t extra;        /* memory elsewhere that counts with it */
     struct client_buf *next;
     /* Only for frames. b has the client's own; the open one begins at open. */
     struct buf shared; /* struct shared_ref: frames that stand between those of b */
     size_t shared_left; /* their bytes that have not been sent */
     struct send_point sent;
+    size_t compressed; /* payload of the next frame that has left already, in compressed pieces */
     size_t open;
     bool frame_open;
     size_t unwritten; /* upper bound of what the kernel has not taken of those sent */
@@ -96,6 +106,23 @@ void shared_frames_unref(struct shared_frames *f);
  * Returns the bytes of the whole message; 0 if out of memory, and nothing of it is there then. */
 size_t client_buf_share(struct client_buf *cb, struct shared_frames *f) MUST_CHECK;
 
+/* The compressed form of frame number index, or an empty slice if none is kept. */
+struct slice shared_frames_compressed(const struct shared_frames *f, size_t index);
+/* Keeps a copy of that form as long as f lives, if there is memory for it. */
+void shared_frames_keep_compressed(struct shared_frames *f, size_t index, struct slice frame);
+/* Appends a whole frame. first is its first byte: flags and opcode. */
+void frame_put(struct buf *out, unsigned first, struct slice payload);
+
+/* A frame that waits in a buffer. */
+struct queued_frame {
+    struct slice whole, payload;
+    unsigned first;               /* its first byte */
+    struct shared_frames *shared; /* NULL if it is the client's own */
+    size_t index;                 /* its number among those */
+};
+
+/* The next frame to send; there must be one. Valid until the buffer changes. */
+struct queued_frame client_buf_peek(const struct client_buf *cb);
 /* The frames to send next: as many whole ones as fit into most bytes, at least one. Empty if all have been sent. Valid
  * until any buffer is asked again. */
 struct slice client_buf_next(struct client_bufs *all, const struct client_buf *cb, size_t most);

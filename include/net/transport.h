@@ -44,6 +44,10 @@ struct transport_ops {
     void (*close)(struct transport *t, enum close_code code);
     /* The client's TCP socket, only for asking the kernel about it; -1 if there is none now. */
     int (*tcp)(const struct transport *t);
+    /* As close, with any code and a reason. NULL if the transport has neither. */
+    void (*close_with)(struct transport *t, unsigned code, struct slice reason);
+    /* t->paused has changed. NULL if the transport cannot stop reading. */
+    void (*pause)(struct transport *t);
 };
 
 /* What the transport tells the socket: message* ended release. */
@@ -58,6 +62,8 @@ struct transport_handlers {
     bool (*leave)(struct phoenix_socket *s);
     /* The last call. The socket gives back what it holds; its memory belongs to the transport. */
     void (*release)(struct phoenix_socket *s);
+    /* A pong with a payload came; libwebsockets shows neither pings nor empty pongs. May be NULL. */
+    void (*pong)(struct phoenix_socket *s, struct slice payload);
 };
 
 struct transport_options {
@@ -85,6 +91,9 @@ struct transports {
 
 enum transport_state { TRANSPORT_NEW, TRANSPORT_OPEN, TRANSPORT_CLOSING, TRANSPORT_BROKEN };
 
+/* Why a conversation is over. */
+enum transport_end { TRANSPORT_LOST, TRANSPORT_CLOSED_BY_US, TRANSPORT_CLOSED_BY_PEER, TRANSPORT_TIMED_OUT };
+
 /* The first member of each transport's own struct. */
 struct transport {
     const struct transport_ops *ops;
@@ -98,6 +107,8 @@ struct transport {
     uint32_t id;   /* conn=N in the log; 0 until it is open */
     uint8_t state; /* enum transport_state */
     bool told_ended;
+    bool paused;
+    uint8_t end; /* enum transport_end, from ended() on */
 };
 
 /* The options are copied, what they point to is borrowed. */
@@ -129,6 +140,12 @@ void transport_flush(struct transport *t);
 /* Sends the queued frames, then closes with this code. Calls ended() before it returns. Does nothing if the
  * conversation is over. */
 void transport_close(struct transport *t, enum close_code code);
+/* The same with any code that may be sent, and a reason in UTF-8, which is cut to 123 bytes. A transport that cannot
+ * send them closes as with CLOSE_NORMAL. */
+void transport_close_with(struct transport *t, unsigned code, struct slice reason);
+/* Stops reading from the client, or goes on. What has been read is still delivered. The idle timeout starts anew
+ * after a pause, and a pause is no part of a flood. */
+void transport_pause(struct transport *t, bool paused);
 /* Bytes of frames that the kernel has not taken yet. */
 size_t transport_unsent(const struct transport *t);
 

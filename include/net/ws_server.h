@@ -1,5 +1,5 @@
 /*
- * ws_server.h: WebSockets as a transport. The box around libwebsockets: nobody else includes it.
+ * ws_server.h: WebSockets as a transport. The box around libwebsockets: nobody outside it includes that.
  *
  * The HTTP server reads the upgrade request and hands the TCP connection over to ws_adopt().
  */
@@ -17,7 +17,6 @@ struct ws_server;
 struct ws_options {
     uv_loop_t *loop;
     struct transports *transports;
-    uint32_t max_descriptors; /* that clients may take, those included that are not given to ws_adopt() */
     struct bridges *bridges;
 };
 
@@ -32,16 +31,19 @@ struct ws_client {
 /* The options are copied, what they point to is borrowed. NULL with a text for the operator when libwebsockets does not
  * start. */
 struct ws_server *ws_server_new(const struct ws_options *o, struct err *e) MUST_CHECK;
-/* Drops every connection, and runs the loop until libwebsockets has closed its handles. Not from a callback. */
+/* Drops every connection; their memory is freed in the next turn of the loop. Not from a callback. */
 void ws_server_free(struct ws_server *ws);
 
 /* A transport for ws_adopt(), or NULL if out of memory. Its socket is zeroed memory: the caller fills it in first. */
 struct transport *ws_new(struct ws_server *ws, const struct ws_client *client) MUST_CHECK;
 /* Frees a transport that was not adopted; it may be NULL. */
 void ws_drop(struct transport *t);
-/* Takes the socket fd (also on failure) and answers 101 with the Sec-WebSocket-Accept of key, and with subprotocol (a
- * token) unless that is NULL. From now on the transport frees itself. On failure (BG_ESYS, BG_EINVAL) no handler is
- * called, and the caller still has to ws_drop() it. */
-int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key, const char *subprotocol) MUST_CHECK;
+
+enum { WS_HEADERS_MAX = 16 * 1024 };
+
+/* Takes the socket fd (also on failure) and answers 101 with the Sec-WebSocket-Accept of key, and with headers: checked
+ * lines that each end in CRLF, of WS_HEADERS_MAX bytes at most. From now on the transport frees itself. On failure
+ * (BG_ESYS, BG_EINVAL) no handler is called, and the caller still has to ws_drop() it. */
+int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key, struct slice headers) MUST_CHECK;
 
 #endif

@@ -320,7 +320,7 @@ static int on_tcp(const struct transport *t)
     return -1;
 }
 
-static const struct transport_ops conn_ops = {"websocket", on_flush, on_close, on_tcp};
+static const struct transport_ops conn_ops = {.name = "websocket", .flush = on_flush, .close = on_close, .tcp = on_tcp};
 
 static void part(struct visitor *v)
 {

@@ -305,7 +305,7 @@ static void client_release(struct phoenix_socket *s)
     (void)s;
 }
 
-static const struct transport_ops client_ops = {"websocket", client_flush, client_close, NULL};
+static const struct transport_ops client_ops = {.name = "websocket", .flush = client_flush, .close = client_close};
 
 void socket_config_default(struct socket_config *c)
 {

@@ -1,0 +1,147 @@
+/*
+ * ws_contexts.c: see ws_contexts.h.
+ */
+#include "ws_contexts.h"
+
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "ws_internal.h"
+
+enum {
+    RANGE_MIN = 512,
+    RANGE_PART = 32, /* Higher ranges grow, so that all tables together take a bounded amount for each client. */
+    SPARE_FDS = 8    /* A context opens up to three descriptors, and other threads may open some meanwhile. */
+};
+
+/* --- permessage-deflate ------------------------------------------------------------------------------------------- */
+
+#if !defined(LWS_WITHOUT_EXTENSIONS) && LWS_LIBRARY_VERSION_MAJOR == 4 && LWS_LIBRARY_VERSION_MINOR <= 3
+
+/* This extension does nothing: with it the library names it in the 101, and lets RSV1 through (W-018). */
+static int on_extension(struct lws_context *context, const struct lws_extension *extension, struct lws *wsi,
+                        enum lws_extension_callback_reasons reason, void *user, void *in, size_t len)
+{
+    static const struct lws_ext_options options[] = {{"server_no_context_takeover", EXTARG_NONE},
+                                                     {"client_no_context_takeover", EXTARG_NONE},
+                                                     {"server_max_window_bits=15", EXTARG_NONE},
+                                                     {NULL, EXTARG_NONE}};
+    (void)context, (void)extension, (void)wsi, (void)user, (void)len;
+    if (reason == LWS_EXT_CB_CONSTRUCT)
+        *(const struct lws_ext_options **)in = options;
+    return 0;
+}
+
+static const struct lws_extension extension_list[] = {{"permessage-deflate", on_extension, ""}, {NULL, NULL, NULL}};
+static const struct lws_extension *const extensions = extension_list;
+
+#else
+
+static const struct lws_extension *const extensions = NULL;
+
+#endif
+
+#define DEFLATE_LINE                                                                                                   \
+    "Sec-WebSocket-Extensions: permessage-deflate; server_no_context_takeover; client_no_context_takeover"
+
+const char *ws_extension_line(enum deflate_offer offer)
+{
+    if (offer == DEFLATE_NONE || extensions == NULL)
+        return NULL;
+    return offer == DEFLATE_WINDOW_NAMED ? DEFLATE_LINE "; server_max_window_bits=15\r\n" : DEFLATE_LINE "\r\n";
+}
+
+/* --- contexts ----------------------------------------------------------------------------------------------------- */
+
+/* Returns the number of the range with this descriptor, and sets *end to the first descriptor beyond it. */
+static size_t range_of(int fd, rlim_t *end)
+{
+    size_t range = 0;
+    for (*end = RANGE_MIN; *end <= (rlim_t)fd; range++)
+        *end += *end / RANGE_PART > RANGE_MIN ? *end / RANGE_PART : RANGE_MIN;
+    return range;
+}
+
+/* Returns a limit of open files that leaves SPARE_FDS descriptors free, or 0 if not so many are left. */
+static rlim_t limit_with_room(void)
+{
+    int fds[SPARE_FDS];
+    size_t n = 0;
+    while (n < SPARE_FDS && (fds[n] = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)) >= 0)
+        n++;
+    rlim_t limit = n == SPARE_FDS ? (rlim_t)fds[n - 1] + 1 : 0;
+    while (n)
+        close(fds[--n]);
+    return limit;
+}
+
+static void context_free(struct ws_context *x)
+{
+    if (x && x->lws)
+        lws_context_destroy(x->lws);
+    free(x);
+}
+
+static void context_start(struct ws_context *x, const struct lws_protocols *protocols)
+{
+    static const lws_retry_bo_t no_keepalive; /* The library sends no pings of its own. */
+    const struct lws_context_creation_info info = {
+        .port = CONTEXT_PORT_NO_LISTEN_SERVER,
+        .protocols = protocols,
+        .extensions = extensions,
+        .options = LWS_SERVER_OPTION_EXPLICIT_VHOSTS,
+        .alpn = "http/1.1",
+        .max_http_header_data = 1024,
+        .pt_serv_buf_size = WS_READ,
+        .retry_and_idle_policy = &no_keepalive,
+        .vhost_name = "beamgate",
+        .gid = (gid_t)-1,
+        .uid = (uid_t)-1,
+        .user = x,
+    };
+    lws_set_log_level(0, NULL);
+    x->lws = lws_create_context(&info);
+    if (x->lws)
+        x->vhost = lws_create_vhost(x->lws, &info);
+}
+
+/* The library sizes its tables by the limit of open files, and walks through one of them at each close. So it gets to
+ * see a limit that just covers the range. */
+static struct ws_context *context_new(const struct ws_contexts *all, rlim_t end)
+{
+    struct rlimit real;
+    rlim_t room = limit_with_room();
+    struct ws_context *x = room && getrlimit(RLIMIT_NOFILE, &real) == 0 ? calloc(1, sizeof(*x)) : NULL;
+    if (!x)
+        return NULL;
+    struct rlimit shown = {.rlim_cur = end > room ? end : room, .rlim_max = real.rlim_max};
+    if (shown.rlim_cur < real.rlim_cur)
+        setrlimit(RLIMIT_NOFILE, &shown);
+    x->owner = all->owner;
+    context_start(x, all->protocols);
+    setrlimit(RLIMIT_NOFILE, &real);
+    if (x->vhost)
+        return x;
+    context_free(x);
+    return NULL;
+}
+
+struct ws_context *ws_context_for(struct ws_contexts *all, int fd)
+{
+    rlim_t end;
+    size_t range = range_of(fd, &end);
+    assert_always(range < WS_CONTEXTS_MAX);
+    if (!all->of_range[range])
+        all->of_range[range] = context_new(all, end);
+    return all->of_range[range];
+}
+
+void ws_contexts_fini(struct ws_contexts *all)
+{
+    for (size_t i = 0; i < WS_CONTEXTS_MAX; i++) {
+        context_free(all->of_range[i]);
+        all->of_range[i] = NULL;
+    }
+}
