@@ -63,7 +63,7 @@ $(BUILD)/%.o: c_src/%.c | $(BUILD)/.requirements
 	@echo "  CC    $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(BUILD)/hosted/transport_source.o: erl_src/transport.erl
+$(BUILD)/hosted/hosted_load.o: erl_src/beamgate_host.erl
 $(BUILD)/functions/rules/node_json.o: erl_src/node_json.exs erl_src/node_docs.exs
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
 $(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_client.js

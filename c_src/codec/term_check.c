@@ -351,41 +351,11 @@ struct walk {
     struct level outer[TERM_DEPTH_MAX];
 };
 
-/* Returns what follows the iodata at p, or NULL when it is none. Counting the terms to come needs no stack. */
-static const uint8_t *skip_iodata(const uint8_t *p, const uint8_t *end)
-{
-    for (uint64_t pending = 1, children; p && pending > 0; pending += children - 1) {
-        if (p == end ||
-            (*p != TAG_LIST && *p != TAG_BINARY && *p != TAG_SMALL_INT && *p != TAG_NIL && *p != TAG_STRING))
-            return NULL;
-        p = term_head(p, end, &children);
-    }
-    return p;
-}
-
-/* Returns what follows {socket_push, Opcode, Iodata} at p, or NULL for any other term. The iodata has no depth limit,
- * because JSON libraries add a level of list for each character that they escape (H-053). */
-static const uint8_t *skip_socket_push(const uint8_t *p, const uint8_t *end)
-{
-    struct slice tag;
-    if (end - p < 2 || p[0] != TAG_SMALL_TUPLE || p[1] != 3)
-        return NULL;
-    p = term_atom_text(p + 2, end, &tag);
-    if (!p || !slice_is(tag, "socket_push") || !atom_ok(p, end))
-        return NULL;
-    return skip_iodata(term_atom_text(p, end, &tag), end);
-}
-
 /* One term that easy_leaf() left: a leaf, or the beginning of a container, whose level is entered. */
 static int enter(struct walk *w, struct err *e)
 {
     uint64_t children;
-    const uint8_t *p = w->p, *next = skip_socket_push(p, w->end);
-    if (next) {
-        w->p = next;
-        return BG_OK;
-    }
-    next = term_open(p, w->end, &children);
+    const uint8_t *p = w->p, *next = term_open(p, w->end, &children);
     bool fun = *p == TAG_NEW_FUN;
     if (!next) {
         next = term_head(p, w->end, &children);
@@ -404,7 +374,7 @@ static int enter(struct walk *w, struct err *e)
 }
 
 /* Most packets: easy terms in so few containers that these cannot be nested too deep, however they lie in each other.
- * Binaries, bytes and lists come first: a frame of 100 bytes from an application has as many of them (H-053). Returns what
+ * Binaries, bytes and lists come first, because they are the most frequent. Returns what
  * follows, or NULL when the closer look is needed. */
 static const uint8_t *check_easy(const uint8_t *p, const uint8_t *end, unsigned max_depth)
 {

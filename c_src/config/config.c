@@ -505,6 +505,21 @@ static void apply_deprecated_limits(struct server_config *c, const struct whole 
     }
 }
 
+static void warn_of_application_options(const struct whole *w)
+{
+    static const char *const keys[] = {"transport", "ignore_callbacks", "max_socket_bytes"};
+    char path[64];
+    for (uint32_t i = 0; i < w->c->applications_count; i++) {
+        for (size_t k = 0; k < ARRAY_SIZE(keys); k++) {
+            snprintf(path, sizeof(path), "applications[%u].%s", i, keys[k]);
+            size_t line = config_line_of(w->source, path);
+            if (line)
+                config_warning(w->report, w->name, line,
+                               "%s is deprecated and has no effect, because the whole socket runs on its node", path);
+        }
+    }
+}
+
 /* ---- parse, read, free --------------------------------------------------------------------------------- */
 
 struct server_config *config_parse(const char *name, struct slice text, struct config_report *report)
@@ -519,6 +534,7 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
         const struct whole whole = {name, c, report, &source};
         resolve_names(c);
         apply_deprecated_limits(c, &whole);
+        warn_of_application_options(&whole);
         check_whole(&whole);
     }
     if (report->errors > PROBLEMS_MAX)

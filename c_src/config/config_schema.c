@@ -283,6 +283,12 @@ static const char *check_transport(const char *text)
     return strcmp(text, "gateway") == 0 || strcmp(text, "node") == 0 ? NULL : "is neither gateway nor node";
 }
 
+static const char *check_node_loss(const char *text)
+{
+    bool known = strcmp(text, "auto") == 0 || strcmp(text, "keep") == 0 || strcmp(text, "close") == 0;
+    return known ? NULL : "is none of auto, keep and close";
+}
+
 static const char *check_rate_key(const char *text)
 {
     struct rate_key key;
@@ -658,6 +664,9 @@ TABLES(limits, LIMITS);
     R##_LIVE_TEXTS(application_settings, nodes, true, check_peer) \
     R##_TEXT(application_settings, endpoint, false, 255, NULL, check_atom) \
     R##_TEXTS(application_settings, paths, false, check_path) \
+    R##_TEXTS(application_settings, hosts, false, check_host) \
+    R##_NUMBER(application_settings, port, false, 0, 65535, 0) \
+    R##_TEXT(application_settings, on_node_loss, false, 16, "auto", check_node_loss) \
     R##_NUMBER(application_settings, rejoin_rate, false, 1, 1000000, 1000) \
     R##_TEXTS(application_settings, rejoin_topics, false, check_rejoin_topic) \
     R##_NUMBER(application_settings, max_socket_bytes, false, 1024, 16 * MiB, 65536) \

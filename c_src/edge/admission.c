@@ -7,13 +7,35 @@
 
 #include "base/log.h"
 
-/* Counts the socket against its user, if it has one. Returns false if that user has too many sockets. */
-static bool seat_user(struct edge *ed, struct phoenix_socket *s, struct client_source *from)
+/* Counts the socket against its user, if it has one, or else against the id that its application has given it. Returns
+ * false if that user has too many sockets. */
+static bool seat_user(struct edge *ed, const struct upgrade *up, struct phoenix_socket *s, struct client_source *from)
 {
-    struct slice id = buf_slice(&ed->upgrade.who.user_id);
+    struct slice id = buf_slice(&up->who.user_id);
+    if (!id.len && up->admission && up->admission->id.len <= UINT16_MAX)
+        id = up->admission->id;
     struct gate_user *user = id.len ? gate_user_enter(ed->gate, id, slice_str(from->text)) : NULL;
     phoenix_socket_seat(s, from, user);
     return user || !id.len;
+}
+
+static bool seat_guest(const struct upgrade *up, struct phoenix_socket *s)
+{
+    return !up->admission || phoenix_socket_host(s, &up->admission->guest, up->admission->id) == BG_OK;
+}
+
+bool admission_seat_session(struct edge *ed, struct transport *t, const struct upgrade *up,
+                            const struct client_source *from)
+{
+    struct client_source seat = *from;
+    seat.at = NULL;
+    if (phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, slice_str(from->text)) != BG_OK)
+        return false;
+    if (gate_return(ed->gate, &seat, ed->o.timers->now_us) && seat_user(ed, up, t->socket, &seat) &&
+        seat_guest(up, t->socket))
+        return true;
+    phoenix_socket_fini(t->socket);
+    return false;
 }
 
 /* Opens a session for ed->upgrade and puts its token into res. The session outlives connections, so it is counted
@@ -21,16 +43,9 @@ static bool seat_user(struct edge *ed, struct phoenix_socket *s, struct client_s
 static void open_poller(struct edge *ed, const struct client_source *from, struct http_response *res)
 {
     struct upgrade *up = &ed->upgrade;
-    struct client_source seat = *from;
     struct slice ip = slice_str(from->text);
-    seat.at = NULL;
     struct transport *t = long_poll_new(ed->polls, up->config, phoenix_socket_size(up->config, &up->who, ip));
-    if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {
-        long_poll_drop(t);
-        http_poll_answer(res, 500);
-    } else if (!gate_return(ed->gate, &seat, ed->o.timers->now_us) || !seat_user(ed, t->socket, &seat) ||
-               (up->guest && phoenix_socket_host(t->socket, &up->guest, up->guest_id) != BG_OK)) {
-        phoenix_socket_fini(t->socket);
+    if (!t || !admission_seat_session(ed, t, up, from)) {
         long_poll_drop(t);
         http_poll_answer(res, 500);
     } else {
@@ -126,51 +141,12 @@ static void on_origin_gone(void *ctx, uint64_t tag, struct slice unsent)
     origin_checks_forget(ed->origins, tag);
 }
 
-static void on_guest_gone(void *ctx, uint64_t ticket, struct slice unsent)
+void admission_let_in(struct edge *ed, handle_t client)
 {
-    struct edge *ed = ctx;
-    (void)unsent;
-    guests_forget(&ed->guests, ticket);
-}
-
-/* Holds the client and asks the application that has its channels. These answers are never cached. */
-static void ask_host(struct edge *ed, const struct http_head *h, const struct client_source *from,
-                     struct http_response *res)
-{
-    uint64_t ticket = guests_ask(&ed->guests, h, from, &ed->upgrade, &res->status);
-    if (ticket != HANDLE_NONE)
-        guests_hold(&ed->guests, ticket, http_server_hold(ed->http, on_guest_gone, ed, ticket));
-}
-
-void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
-{
-    ed->guests.ops = ed->paths.guests = ed->phoenix.guests = ops;
-}
-
-void edge_admit(struct edge *ed, uint64_t ticket, struct guest *g, enum serializer v, struct slice id,
-                const struct http_response *res)
-{
-    struct guest_waiting *w = guests_take(&ed->guests, ticket);
-    if (w && g) {
-        ed->upgrade = w->up; /* on_upgrade() is called next and reads it. */
-        ed->upgrade.serializer = v;
-        ed->upgrade.guest = g;
-        ed->upgrade.guest_id = id;
-        identity_init(&w->up.who);
-        if (w->up.polls)
-            answer_poller(ed, w->client, 0);
-        else
-            http_server_release(ed->http, w->client, NULL);
-        g = ed->upgrade.guest;
-        identity_fini(&ed->upgrade.who);
-    } else if (w && w->up.polls) {
-        answer_poller(ed, w->client, res->status >= 500 ? 500 : 403);
-    } else if (w) {
-        http_server_release(ed->http, w->client, res);
-    }
-    if (g)
-        ed->guests.ops->end(g); /* Its client has gone, or found no room. */
-    guests_free(w);
+    if (ed->upgrade.polls)
+        answer_poller(ed, client, 0);
+    else
+        http_server_release(ed->http, client, NULL); /* This calls on_upgrade(). */
 }
 
 /* Does for the Origin what ask_service() does for the user. */
@@ -200,16 +176,22 @@ static void on_origin(void *ctx, handle_t client, enum origin_word word)
 /* Returns the socket if the request belongs to a live session of long polling, and so is no new client (L-081). */
 static const struct socket_config *polled_socket(const struct edge *ed, const struct http_head *h)
 {
-    struct guest_host *host;
-    const struct socket_config *config = poll_socket(&ed->paths, h->path, &host);
+    const struct socket_config *config = poll_socket(&ed->paths, h->path);
     struct poll_token token;
     return config && poll_token_of(h, &token) && long_poll_lives(ed->polls, config, &token) ? config : NULL;
+}
+
+static enum guest_poll polls_application(const struct edge *ed, const struct http_head *h)
+{
+    const struct guest_ops *guests = ed->paths.guests;
+    return guests && !poll_socket(&ed->paths, h->path) ? guests->polls(guests->ctx, h) : GUEST_POLL_NONE;
 }
 
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from)
 {
     const struct edge *ed = ctx;
-    return entrance_identify(ed->entrance, h, from, polled_socket(ed, h) != NULL) ? 0 : 429;
+    bool known = polled_socket(ed, h) || polls_application(ed, h) == GUEST_POLL_SESSION;
+    return entrance_identify(ed->entrance, h, from, known) ? 0 : 429;
 }
 
 /* Only the media type counts, whatever its parameters are (L-046, L-047). */
@@ -229,9 +211,11 @@ static bool has_lines(const struct http_head *h)
 static size_t on_body(void *ctx, const struct http_head *h)
 {
     enum { LINES_BYTES = 8000000 };
-    const struct socket_config *config = slice_is(h->method, "POST") ? polled_socket(ctx, h) : NULL;
-    if (!config)
+    if (!slice_is(h->method, "POST"))
         return 0;
+    const struct socket_config *config = polled_socket(ctx, h);
+    if (!config)
+        return polls_application(ctx, h) == GUEST_POLL_NONE ? 0 : LINES_BYTES;
     uint32_t one = config->max_frame_bytes;
     return has_lines(h) && one < LINES_BYTES ? LINES_BYTES : one;
 }
@@ -243,11 +227,13 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     struct upgrade *up = &ed->upgrade;
     *up = (struct upgrade){.tls = from->tls, .admin = from->admin, .origin = origin};
     identity_init(&up->who);
-    up->config = up->admin ? NULL : poll_socket(&ed->paths, h->path, &up->host);
+    up->config = up->admin ? NULL : poll_socket(&ed->paths, h->path);
     up->polls = up->config != NULL;
     if (!up->polls)
-        up->config = upgrade_socket(&ed->paths, h->path, &up->host);
-    bool upgrade = up->config && (up->polls ? poll_check : upgrade_check)(&ed->paths, h, res, up);
+        up->config = upgrade_socket(&ed->paths, h->path);
+    if (up->config || !up->admin)
+        upgrade_find_host(&ed->paths, h, from->local_port, up);
+    bool upgrade = up->forwards || (up->config && (up->polls ? poll_check : upgrade_check)(&ed->paths, h, res, up));
     if (upgrade && from->admin && ed->drain.fn) {
         res->status = 503;
         upgrade = false;
@@ -255,7 +241,7 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     if (upgrade && ed->upgrade.who.ask)
         upgrade = ask_service(ed, h, from, res);
     if (upgrade && ed->upgrade.host && !ed->upgrade.ask_origin.len) {
-        ask_host(ed, h, from, res);
+        guests_ask(ed, h, from, res);
         upgrade = false;
     }
     if (!upgrade)
@@ -283,10 +269,7 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
 static enum route_result answer_unknown(const struct edge *ed, const struct http_head *h, struct http_response *res)
 {
     const struct guest_ops *guests = ed->paths.guests;
-    struct slice path = h->path;
-    struct slice last = SLICE_NONE;
-    for (struct slice part; (part = http_path_part(&path)).len;)
-        last = part;
+    struct slice last = http_path_last(h->path);
     if (!guests || !(slice_is(last, "websocket") || slice_is(last, "longpoll")) || !guests->may_be_ours(guests->ctx))
         return ROUTE_NEXT;
     res->status = 503;
@@ -326,8 +309,20 @@ static void drop_client(struct transport *t)
     ws_drop(t);
 }
 
-static struct slice subprotocol_line(const struct upgrade *up)
+static bool names_subprotocol(struct slice lines)
 {
+    static const struct slice name = SLICE_LIT("sec-websocket-protocol:");
+    for (size_t at = 0; at + name.len <= lines.len; at++)
+        if ((at == 0 || lines.ptr[at - 1] == '\n') && strncasecmp(lines.ptr + at, name.ptr, name.len) == 0)
+            return true;
+    return false;
+}
+
+/* An application makes the headers of its 101 itself, the subprotocol among them. */
+static struct slice upgrade_headers(const struct upgrade *up)
+{
+    if (up->admission && (up->forwards || !up->who.phoenix_subprotocol || names_subprotocol(up->admission->headers)))
+        return up->admission->headers;
     return up->who.phoenix_subprotocol ? SLICE_LIT("Sec-WebSocket-Protocol: phoenix\r\n") : SLICE_NONE;
 }
 
@@ -339,10 +334,10 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
     struct slice ip = slice_str(from->text);
     const struct ws_client client = {
         .socket_bytes = phoenix_socket_size(up->config, &up->who, ip),
-        .max_message_bytes = up->config->max_frame_bytes,
-        .idle_timeout_ms = up->config->timeout_ms,
+        .max_message_bytes = up->forwards ? up->admission->max_frame_bytes : up->config->max_frame_bytes,
+        .idle_timeout_ms = up->forwards ? up->admission->timeout_ms : up->config->timeout_ms,
         .bridge = from->bridge,
-        .deflate = up->config->compress || up->compress ? up->deflate : DEFLATE_NONE,
+        .deflate = up->config->compress || (up->admission && up->admission->compress) ? up->deflate : DEFLATE_NONE,
     };
     struct transport *t = fd >= 0 && enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
     if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {
@@ -350,13 +345,13 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
         gate_leave(ed->gate, from, ed->o.timers->now_us);
         if (fd >= 0)
             close(fd);
-    } else if (!seat_user(ed, t->socket, from)) {
+    } else if (!seat_user(ed, up, t->socket, from)) {
         drop_client(t);
         http_refuse(fd, 429);
-    } else if (up->guest && phoenix_socket_host(t->socket, &up->guest, up->guest_id) != BG_OK) {
+    } else if (!seat_guest(up, t->socket)) {
         drop_client(t);
         http_refuse(fd, 503);
-    } else if (ws_adopt(ed->ws, t, fd, up->key, subprotocol_line(up)) != BG_OK) {
+    } else if (ws_adopt(ed->ws, t, fd, up->key, upgrade_headers(up)) != BG_OK) {
         log_limited(LOG_WARNING, "edge", "upgrade failed", "peer=%s", from->text);
         drop_client(t);
     } else {

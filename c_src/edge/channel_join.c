@@ -34,6 +34,12 @@ static const struct channel_config *config_for(const struct phoenix_socket *s, s
     return i < config->channels_count ? &config->channels[i] : NULL;
 }
 
+bool channel_is_configured(const struct phoenix_socket *s, struct slice topic)
+{
+    enum topic_match match;
+    return config_for(s, topic, &match) != NULL;
+}
+
 /* --- refusals ----------------------------------------------------------------------------------------------------- */
 
 static bool is_too_long(const struct phoenix_socket *s, size_t len, size_t most)
@@ -52,7 +58,7 @@ static uint32_t pending_joins(const struct phoenix_socket *s)
     return s->extra ? join_count(&s->extra->joining) : 0;
 }
 
-struct slice phoenix_join_refusal(struct phoenix_socket *s, const struct channel_frame *f)
+static struct slice limit_refusal(struct phoenix_socket *s, const struct channel_frame *f)
 {
     const size_t quotes = 2;
     if (joins_too_often(s))
@@ -69,10 +75,10 @@ struct slice phoenix_join_refusal(struct phoenix_socket *s, const struct channel
 static struct slice refusal_of(struct phoenix_socket *s, const struct channel_frame *f,
                                const struct channel_config *config, bool again, struct slice *join_ref)
 {
-    const struct slice refusal = phoenix_join_refusal(s, f);
+    const struct slice refusal = limit_refusal(s, f);
     *join_ref = f->join_ref;
-    if (refusal.ptr || (!config && client_guest(s)))
-        return refusal; /* a host says itself how many it may join */
+    if (refusal.ptr)
+        return refusal;
     if (!config) {
         *join_ref = json_null; /* P-049 */
         return unmatched_topic;
@@ -169,8 +175,6 @@ void channel_join(struct phoenix_socket *s, struct channel *ch, const struct cha
         refusal = unauthorized;
     if (refusal.ptr)
         refuse(s, join_ref, f, refusal);
-    else if (!config)
-        s->px->guests->message(client_guest(s), f, SLICE_LIT("phx_join"));
     else if (!config->join.module)
         accept_join(s, ch, config, f, json_empty, SLICE_NONE);
     else if (ask(s, config, f) != BG_OK)

@@ -195,6 +195,8 @@ void edge_free(struct edge *ed)
     ws_server_free(ed->ws);
     ed->http = NULL;
     long_polls_free(ed->polls);
+    (void)edge_drain_rest(ed); /* These are the sessions of edge_admit_session(). */
+    edge_flush(ed);
     phoenix_fini(&ed->phoenix);
     transports_fini(&ed->transports);
     gate_free(ed->gate);

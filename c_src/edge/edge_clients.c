@@ -46,15 +46,13 @@ uint32_t edge_disconnect_clients(struct edge *ed, struct slice user, uint32_t co
 
 uint32_t edge_disconnect(struct edge *ed, struct slice id)
 {
-    connects_forget_known(ed->connects, id);
-    return phoenix_disconnect(&ed->phoenix, id);
+    return edge_disconnect_by_broadcast(ed, id, false);
 }
 
-uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own)
+uint32_t edge_disconnect_by_broadcast(struct edge *ed, struct slice id, bool on_pubsub)
 {
-    if (own)
-        connects_forget_known(ed->connects, id);
-    return phoenix_disconnect_on(&ed->phoenix, id, pubsub, own);
+    connects_forget_known(ed->connects, id);
+    return phoenix_disconnect(&ed->phoenix, id, on_pubsub);
 }
 
 void edge_forget_known(struct edge *ed)

@@ -10,6 +10,11 @@
 #include "edge/phoenix_socket.h"
 #include "net/ws_server.h"
 
+struct guests {
+    const struct guest_ops *ops; /* This is NULL if no application is hosted. */
+    struct slots waiting;        /* These clients wait for an application's answer. */
+};
+
 struct edge {
     struct edge_options o;
     struct http_routes routes;
@@ -38,5 +43,17 @@ struct edge {
 /* Registers the route of the sockets, and creates ed->http, ed->connects and ed->origins. Returns false without memory.
  */
 bool admission_start(struct edge *ed) MUST_CHECK;
+/* Gives the held client of ed->upgrade a WebSocket or a session of long polling. */
+void admission_let_in(struct edge *ed, handle_t client);
+/* Starts the socket of t, a session that outlives connections, and counts it against the connection limits. After false
+ * the caller frees t. */
+bool admission_seat_session(struct edge *ed, struct transport *t, const struct upgrade *up,
+                            const struct client_source *from) MUST_CHECK;
+
+void guests_init(struct guests *gs);
+void guests_fini(struct guests *gs);
+/* Forwards the request of ed->upgrade to its application and holds the client. If that fails, res is the answer. */
+void guests_ask(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                struct http_response *res);
 
 #endif

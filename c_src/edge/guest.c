@@ -1,18 +1,25 @@
-/*
- * guest.c: see guest.h. Clients who wait until the host of their path has said whether they may come in.
- */
-#include "edge/guest.h"
+/* guest.c: holds the clients whose request is with an application, and passes the application's answer on. */
+#include "edge_internal.h"
 
 #include <stdlib.h>
 
-enum { WAITING_MAX = 100000 };
+#include "phoenix_internal.h"
+
+enum { WAITING_MAX = 1 << 20 };
+
+struct guest_waiting {
+    struct upgrade up;
+    char key[64]; /* up.key points here, because the request head is not kept. */
+    handle_t client;
+    handle_t asked;
+};
 
 void guests_init(struct guests *gs)
 {
     slots_init(&gs->waiting, WAITING_MAX);
 }
 
-void guests_free(struct guest_waiting *w)
+static void waiting_free(struct guest_waiting *w)
 {
     if (w)
         identity_fini(&w->up.who);
@@ -24,50 +31,116 @@ void guests_fini(struct guests *gs)
     uint32_t pos = 0;
     struct guest_waiting *w;
     while ((w = slots_next(&gs->waiting, &pos, NULL)) != NULL)
-        guests_free(w);
+        waiting_free(w);
     slots_fini(&gs->waiting);
 }
 
-struct guest_waiting *guests_take(struct guests *gs, uint64_t ticket)
+void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
 {
-    return slots_remove(&gs->waiting, ticket);
+    ed->guests.ops = ed->paths.guests = ed->phoenix.guests = ops;
 }
 
-uint64_t guests_ask(struct guests *gs, const struct http_head *h, const struct client_source *from, struct upgrade *up,
-                    unsigned *status)
+static void on_gone(void *ctx, uint64_t ticket, struct slice unsent)
 {
+    struct guests *gs = ctx;
+    struct guest_waiting *w = slots_remove(&gs->waiting, ticket);
+    (void)unsent;
+    if (w)
+        gs->ops->forget(gs->ops->ctx, w->asked);
+    waiting_free(w);
+}
+
+static enum guest_wish wish_of(const struct upgrade *up)
+{
+    if (up->polls)
+        return GUEST_POLLING;
+    return up->key.len ? GUEST_WEBSOCKET : GUEST_FORWARD;
+}
+
+void guests_ask(struct edge *ed, const struct http_head *h, const struct client_source *from, struct http_response *res)
+{
+    struct guests *gs = &ed->guests;
+    struct upgrade *up = &ed->upgrade;
     struct guest_waiting *w = up->key.len <= sizeof(w->key) ? calloc(1, sizeof(*w)) : NULL;
     uint64_t ticket = w ? slots_add(&gs->waiting, w) : HANDLE_NONE;
-    *status = 503;
+    const struct guest_request req = {up->host, wish_of(up), h, from, http_server_body(ed->http), ticket};
+    bool waits = false;
+    res->status = up->key.len <= sizeof(w->key) ? 503 : 400;
     if (ticket != HANDLE_NONE)
-        w->asked = gs->ops->connect(gs->ops->ctx, up->host, h, from, ticket, status);
+        w->asked = gs->ops->request(gs->ops->ctx, &req, &waits);
     if (ticket == HANDLE_NONE || w->asked == HANDLE_NONE) {
         slots_remove(&gs->waiting, ticket);
         free(w);
-        return HANDLE_NONE;
-    }
-    if (up->key.len)
-        memcpy(w->key, up->key.ptr, up->key.len);
-    w->up = *up;
-    w->up.key = slice_make(w->key, up->key.len);
-    identity_init(&up->who);
-    return ticket;
-}
-
-void guests_hold(struct guests *gs, uint64_t ticket, handle_t client)
-{
-    struct guest_waiting *w = slots_get(&gs->waiting, ticket);
-    if (w && client != HANDLE_NONE)
-        w->client = client;
-    else
-        guests_forget(gs, ticket);
-}
-
-void guests_forget(struct guests *gs, uint64_t ticket)
-{
-    struct guest_waiting *w = guests_take(gs, ticket);
-    if (!w)
         return;
-    gs->ops->forget(gs->ops->ctx, w->asked);
-    guests_free(w);
+    }
+    char *at = w->key;
+    w->up = *up;
+    w->up.key = slice_keep(&at, up->key);
+    identity_init(&up->who);
+    w->client = http_server_hold(ed->http, on_gone, gs, ticket);
+    if (w->client == HANDLE_NONE)
+        on_gone(gs, ticket, SLICE_NONE);
+    else if (waits)
+        http_server_hold_long(ed->http, w->client);
+}
+
+void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
+{
+    struct guest_waiting *w = slots_remove(&ed->guests.waiting, ticket);
+    if (w)
+        http_server_release(ed->http, w->client, res);
+    waiting_free(w);
+}
+
+void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *a)
+{
+    struct guest_waiting *w = slots_remove(&ed->guests.waiting, ticket);
+    struct guest_admission rest = *a;
+    if (w) {
+        ed->upgrade = w->up;
+        ed->upgrade.admission = &rest;
+        if (a->own_serializer)
+            ed->upgrade.serializer = SERIALIZER_OWN;
+        identity_init(&w->up.who);
+        admission_let_in(ed, w->client);
+        ed->upgrade.admission = NULL;
+        identity_fini(&ed->upgrade.who);
+    }
+    if (rest.guest)
+        ed->guests.ops->end(rest.guest); /* Its client has left, or has found no room. */
+    waiting_free(w);
+}
+
+struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
+                                     const struct transport_ops *ops)
+{
+    const struct guest_waiting *w = slots_get(&ed->guests.waiting, ticket);
+    const struct client_source *from = w && !ed->drain.fn ? http_server_source(ed->http, w->client) : NULL;
+    struct guest_admission rest = *a;
+    struct transport *t = NULL;
+    if (from)
+        t = calloc(1, sizeof(*t) + phoenix_socket_size(w->up.config, &w->up.who, slice_str(from->text)));
+    if (t) {
+        struct upgrade up = w->up;
+        up.admission = &rest;
+        transport_init(t, &ed->transports, ops);
+        t->socket = (struct phoenix_socket *)(t + 1);
+        if (admission_seat_session(ed, t, &up, from)) {
+            transport_opened(t);
+            return t;
+        }
+    }
+    free(t);
+    if (rest.guest)
+        ed->guests.ops->end(rest.guest);
+    return NULL;
+}
+
+int edge_set_guest_id(struct transport *t, struct slice id)
+{
+    struct phoenix_socket *s = t->socket;
+    if (id.len)
+        return socket_id_set(s, id);
+    socket_id_leave(s->px, s->extra);
+    return socket_id_enter(s);
 }

@@ -151,7 +151,7 @@ static void poller_free(struct poller *s)
 {
     handle_t client = s->fetch;
     slots_remove(&s->all->sessions, s->self);
-    s->all->o.transports->o.metrics->value[METRIC_CLIENT_POLLING] = s->all->sessions.count;
+    metric_dec(s->t.shared->o.metrics, METRIC_CLIENT_POLLING);
     set_fetch(s, HANDLE_NONE);
     answer_status(s, client, 500);
     end_sends(s);
@@ -649,7 +649,7 @@ void long_poll_open(struct transport *t, struct http_response *res)
 {
     struct poller *s = poller_of(t);
     transport_opened(t);
-    s->all->o.transports->o.metrics->value[METRIC_CLIENT_POLLING] = s->all->sessions.count;
+    metric_inc(t->shared->o.metrics, METRIC_CLIENT_POLLING);
     arm_life(s);
     http_poll_answer(res, 200);
     buf_reset(&res->body);

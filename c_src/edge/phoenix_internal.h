@@ -185,6 +185,8 @@ void recovery_begin(const struct recovery *r);
 
 /* ---- channel_join.c ---- */
 
+/* Tells whether a channel of the socket's configuration has this topic, which is raw JSON. */
+bool channel_is_configured(const struct phoenix_socket *s, struct slice topic);
 /* phx_join (P-045..P-052); ch: the channel that has the topic already, or NULL. */
 void channel_join(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f);
 /* join_options.done: a function of the services has decided. */

@@ -26,18 +26,8 @@ static void on_event(struct phoenix_socket *s, struct channel *ch, const struct 
 {
     if (ch)
         channel_event(ch, f, event);
-    else if (client_guest(s))
-        s->px->guests->message(client_guest(s), f, event);
     else
         client_reply_error(s, json_null, f, SLICE_LIT("{\"reason\":\"unmatched topic\"}"));
-}
-
-static void on_leave(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f)
-{
-    if (!ch && client_guest(s))
-        s->px->guests->message(client_guest(s), f, SLICE_LIT("phx_leave"));
-    else
-        channel_leave(s, ch, f);
 }
 
 static const struct {
@@ -45,7 +35,7 @@ static const struct {
     void (*fn)(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f);
 } protocol_events[] = {
     {SLICE_LIT("phx_join"), channel_join},
-    {SLICE_LIT("phx_leave"), on_leave},
+    {SLICE_LIT("phx_leave"), channel_leave},
 };
 
 static void dispatch(struct phoenix_socket *s, const struct channel_frame *f)
@@ -75,11 +65,16 @@ static bool is_heartbeat(const struct channel_frame *f)
 }
 
 /* Rare enough to ask the kernel each time. */
-static void on_heartbeat(struct phoenix_socket *s, const struct channel_frame *f)
+static void measure_rtt(const struct phoenix_socket *s)
 {
     uint32_t rtt_us = tcp_rtt_us(s->transport->ops->tcp(s->transport));
     if (rtt_us)
         histogram_add(&s->px->metrics->time[TIME_CLIENT_RTT], rtt_us);
+}
+
+static void on_heartbeat(struct phoenix_socket *s, const struct channel_frame *f)
+{
+    measure_rtt(s);
     client_reply(s, json_null, f->ref, f->topic, "ok", json_empty);
 }
 
@@ -106,8 +101,6 @@ static enum limit bound_broken(const struct err *e)
 static int parse(struct phoenix_socket *s, bool binary, struct slice message, struct channel_frame *f, struct err *e)
 {
     struct json_limits lim = *s->px->json;
-    if (client_guest(s))
-        lim.max_payload = 0; /* only functions have that bound */
     bool deeper = false, wider = false;
     int rc;
     while ((rc = channel_frame_parse(client_serializer(s), binary, message, &lim, f, e)) == BG_ELIMIT) {
@@ -122,13 +115,30 @@ static int parse(struct phoenix_socket *s, bool binary, struct slice message, st
     return rc;
 }
 
-/* H-057: all its topics are the guest's, since nobody here can read which one is meant. */
-static void on_bytes(struct phoenix_socket *s, bool binary, struct slice message)
+/* Tells whether a guest's message is for a channel of the gateway. It reads only the head. */
+static bool is_for_gateway(struct phoenix_socket *s, bool binary, struct slice message)
 {
-    if (!binary && utf8_valid_prefix(message.ptr, message.len) != message.len)
+    static const struct json_limits head_only = {.max_depth = JSON_DEPTH_MAX, .max_payload = 1};
+    struct channel_frame f;
+    if (client_serializer(s) == SERIALIZER_OWN ||
+        channel_frame_parse(client_serializer(s), binary, message, &head_only, &f, NULL) != BG_OK ||
+        channel_frame_normalize(&f, &s->px->scratch) != BG_OK)
+        return false;
+    return channel_is_configured(s, f.topic);
+}
+
+/* Heartbeats go to the application too. Those of phoenix.js end with these bytes. */
+static void forward(struct phoenix_socket *s, bool binary, struct slice message)
+{
+    static const struct slice beat = SLICE_LIT("\"phoenix\",\"heartbeat\",{}]");
+    if (!binary && utf8_valid_prefix(message.ptr, message.len) != message.len) {
+        metric_inc(s->px->metrics, METRIC_CLIENT_BAD_FRAMES);
         transport_close(s->transport, CLOSE_BAD_UTF8);
-    else if (client_guest(s))
-        s->px->guests->bytes(client_guest(s), binary, message);
+        return;
+    }
+    if (message.len > beat.len && slice_eq(slice_make(slice_end(message) - beat.len, beat.len), beat))
+        measure_rtt(s);
+    s->px->guests->message(client_guest(s), binary ? FRAME_BINARY : FRAME_TEXT, message);
 }
 
 static void on_message(struct phoenix_socket *s, bool binary, struct slice message)
@@ -136,8 +146,8 @@ static void on_message(struct phoenix_socket *s, bool binary, struct slice messa
     struct channel_frame f;
     struct err e; /* set only where it is needed: it is long */
     s->messages++;
-    if (client_serializer(s) == SERIALIZER_OWN)
-        on_bytes(s, binary, message);
+    if (client_guest(s) && !is_for_gateway(s, binary, message))
+        forward(s, binary, message);
     else if (parse(s, binary, message, &f, &e) != BG_OK ||
              (channel_frame_normalize(&f, &s->px->scratch) != BG_OK && err_set(&e, BG_ENOMEM, 0, "no memory")))
         close_bad(s, binary, message, &e);
@@ -147,6 +157,12 @@ static void on_message(struct phoenix_socket *s, bool binary, struct slice messa
         dispatch(s, &f);
     else if (join_queue(&s->extra->joining, f.topic, binary, message) != BG_OK)
         client_reply_error(s, json_null, &f, SLICE_LIT("{\"reason\":\"too many messages wait for the join\"}"));
+}
+
+static void on_pong(struct phoenix_socket *s, struct slice payload)
+{
+    if (client_guest(s))
+        s->px->guests->message(client_guest(s), FRAME_PONG, payload);
 }
 
 /* A message that waited for the join of its topic. */
@@ -207,6 +223,8 @@ static void put_state(void *owner, handle_t self, struct process_state *st)
     process_state_uint(st, "client_messages", s->messages);
     process_state_uint(st, "channels", s->channels_count);
     process_state_uint(st, "idle_timeout_ms", s->config->timeout_ms);
+    if (client_guest(s))
+        s->px->guests->state(client_guest(s), st);
 }
 
 static const struct process_ops socket_ops = {
@@ -319,14 +337,13 @@ int phoenix_socket_init(struct phoenix *px, struct transport *t, const struct so
 
 int phoenix_socket_host(struct phoenix_socket *s, struct guest **g, struct slice id)
 {
-    const struct guest_seat seat = {s->transport, s->process};
     if (!extra_make(s))
         return BG_ENOMEM;
     s->extra->guest = *g;
     *g = NULL;
     if (id.len && socket_id_set(s, id) != BG_OK)
         return BG_ENOMEM;
-    s->px->guests->begin(s->extra->guest, &seat);
+    s->px->guests->begin(s->extra->guest, s->transport, client_serializer(s));
     return BG_OK;
 }
 
@@ -379,21 +396,18 @@ static bool on_leave_asked(struct phoenix_socket *s)
     return s->in_flight == 0;
 }
 
-/* Whether a "disconnect" on that PubSub is meant for the socket. */
-static bool listens_to(const struct phoenix_socket *s, struct slice pubsub, bool own)
+static bool is_closed_by_phoenix(const struct phoenix_socket *s)
 {
-    if (!pubsub.len || (own && socket_id_is_configured(s)))
-        return true;
-    return s->extra->guest && s->px->guests->listens(s->extra->guest, pubsub, own);
+    return client_guest(s) && s->px->guests->has_pubsub(client_guest(s)) && !socket_id_is_configured(s);
 }
 
-uint32_t phoenix_disconnect_on(struct phoenix *px, struct slice id, struct slice pubsub, bool own)
+uint32_t phoenix_disconnect(struct phoenix *px, struct slice id, bool on_pubsub)
 {
     uint32_t closed = 0;
     /* Closing takes the socket off the list, and the last one the list away. */
     for (struct phoenix_socket *s = socket_id_first(px, id), *next; s; s = next) {
         next = socket_id_next(s);
-        if (!listens_to(s, pubsub, own))
+        if (on_pubsub && is_closed_by_phoenix(s))
             continue;
         for (struct channel *ch = s->channels; ch; ch = ch->next) /* what was broadcast before (B-009) */
             if (channel_member(ch))
@@ -405,15 +419,10 @@ uint32_t phoenix_disconnect_on(struct phoenix *px, struct slice id, struct slice
     return closed;
 }
 
-uint32_t phoenix_disconnect(struct phoenix *px, struct slice id)
-{
-    return phoenix_disconnect_on(px, id, SLICE_NONE, true);
-}
-
 struct transport_handlers phoenix_handlers(void)
 {
     return (struct transport_handlers){
-        .message = on_message, .ended = on_ended, .leave = on_leave_asked, .release = phoenix_socket_fini};
+        .message = on_message, .ended = on_ended, .leave = on_leave_asked, .release = phoenix_socket_fini, .pong = on_pong};
 }
 
 /* --- what all sockets share --------------------------------------------------------------------------------------- */

@@ -55,21 +55,10 @@ bool poll_check(const struct socket_paths *r, const struct http_head *h, struct 
     return up->wish != POLL_NOTHING || rc == BG_EMORE;
 }
 
-/* The path differs from that of the WebSocket only in its last part. */
-const struct socket_config *poll_socket(const struct socket_paths *r, struct slice path, struct guest_host **host)
+const struct socket_config *poll_socket(const struct socket_paths *r, struct slice path)
 {
-    static const struct slice polled = SLICE_LIT("/longpoll"), upgraded = SLICE_LIT("/websocket");
-    enum { PATH_MAX_BYTES = 512 };
-    char text[PATH_MAX_BYTES];
-    while (path.len && path.ptr[path.len - 1] == '/')
-        path.len--;
-    size_t before = path.len - polled.len;
-    *host = NULL;
-    if (path.len < polled.len || before + upgraded.len > sizeof(text) ||
-        !slice_eq(slice_make(path.ptr + before, polled.len), polled))
-        return NULL;
-    memcpy(text, path.ptr, before);
-    memcpy(text + before, upgraded.ptr, upgraded.len);
-    const struct socket_config *config = upgrade_socket(r, slice_make(text, before + upgraded.len), host);
-    return config && config->poll_ms ? config : NULL;
+    for (uint32_t i = 0; i < r->options->sockets_count; i++)
+        if (http_path_is(path, r->options->sockets[i].path, "longpoll"))
+            return r->options->sockets[i].poll_ms ? &r->options->sockets[i] : NULL;
+    return NULL;
 }

@@ -23,6 +23,10 @@ static bool choose_serializer(struct slice query, struct upgrade *up)
     bool v2 = in_range(vsn, "2.0.0", "2.1.0-0");
     bool known = rc == BG_EGONE || (vsn.len < VSN_MAX && (v2 || in_range(vsn, "1.0.0", "1.1.0-0")));
     up->serializer = v2 ? SERIALIZER_V2 : SERIALIZER_V1;
+    if (!known && up->host) { /* An application may have serializers of its own (H-057). */
+        up->serializer = SERIALIZER_OWN;
+        known = true;
+    }
     if (!known) /* The rest of the query is not logged, because it may hold tokens. */
         log_limited(LOG_INFO, "edge", "vsn is neither 1.0 nor 2.0, refusing", "path=%s vsn=%s", up->config->path,
                     log_text(vsn));
@@ -97,12 +101,19 @@ int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h
     return rc;
 }
 
-/* A hosted application has serializers of its own (H-057). */
 bool upgrade_check_client(const struct socket_paths *r, const struct http_head *h, struct upgrade *up)
 {
-    bool known = up->host || choose_serializer(h->query, up);
-    return known &&
+    return choose_serializer(h->query, up) &&
            edge_authenticate(up->config, h, (uint64_t)clock_wall_ms(), r->options->metrics, &up->who) != BG_EINVAL;
+}
+
+static void log_bad_handshake(const struct upgrade *up, const struct http_response *res)
+{
+    log_limited(LOG_WARNING, "edge", "invalid WebSocket request, refusing",
+                "path=%s reason=%s hint=\"let the proxy pass the upgrade on; nginx: proxy_http_version 1.1, "
+                "proxy_set_header Upgrade "
+                "$http_upgrade, proxy_set_header Connection upgrade\"",
+                up->config->path, log_text(buf_slice(&res->body)));
 }
 
 /* The order is method, Origin, serializer and user, upgrade headers (P-008). A connect function comes last, so that a
@@ -127,11 +138,7 @@ bool upgrade_check(const struct socket_paths *r, const struct http_head *h, stru
     up->deflate = deflate_offer_of(h);
     if (upgrade_headers_right(h, res, &up->key))
         return true;
-    log_limited(LOG_WARNING, "edge", "invalid WebSocket request, refusing",
-                "path=%s reason=%s hint=\"let the proxy pass the upgrade on; nginx: proxy_http_version 1.1, "
-                "proxy_set_header Upgrade "
-                "$http_upgrade, proxy_set_header Connection upgrade\"",
-                up->config->path, log_text(buf_slice(&res->body)));
+    log_bad_handshake(up, res);
     return false;
 }
 
@@ -144,21 +151,60 @@ static bool has_connect_function(const struct socket_config *config)
     return false;
 }
 
-/* The path is that of the socket followed by the transport's name (P-002). A configured socket, which an application
- * may share, goes before the application's own. */
-const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path, struct guest_host **host)
+/* The path is that of the socket followed by the transport's name (P-002). */
+static const struct socket_config *socket_with(const struct socket_paths *r, struct slice path, const char *transport)
 {
-    const struct socket_config *ours = NULL, *theirs = NULL;
-    for (uint32_t i = 0; !ours && i < r->options->sockets_count; i++)
-        if (http_path_is(path, r->options->sockets[i].path, "websocket"))
-            ours = &r->options->sockets[i];
-    *host = r->guests ? r->guests->find(r->guests->ctx, path, &theirs) : NULL;
-    if (*host && ours && has_connect_function(ours)) {
+    for (uint32_t i = 0; i < r->options->sockets_count; i++)
+        if (http_path_is(path, r->options->sockets[i].path, transport))
+            return &r->options->sockets[i];
+    return NULL;
+}
+
+const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path)
+{
+    return socket_with(r, path, "websocket");
+}
+
+struct slice http_path_last(struct slice path)
+{
+    struct slice last = SLICE_NONE;
+    for (struct slice part; (part = http_path_part(&path)).len;)
+        last = part;
+    return last;
+}
+
+/* The application answers an invalid handshake itself, after its own checks. */
+static void take_handshake(const struct http_head *h, struct upgrade *up)
+{
+    struct http_response res = {0};
+    if (!slice_is(h->method, "GET"))
+        return;
+    up->deflate = deflate_offer_of(h);
+    if (!upgrade_headers_right(h, &res, &up->key)) {
+        up->key = SLICE_NONE;
+        if (slice_is(http_path_last(h->path), "websocket"))
+            log_bad_handshake(up, &res);
+    }
+    buf_fini(&res.body);
+}
+
+void upgrade_find_host(const struct socket_paths *r, const struct http_head *h, uint16_t port, struct upgrade *up)
+{
+    const struct socket_config *theirs = NULL;
+    /* A configured socket without long polling must not be reached that way, past its checks. */
+    if (!r->guests || (!up->config && socket_with(r, h->path, "longpoll")))
+        return;
+    up->host = r->guests->find(r->guests->ctx, h, port, &theirs);
+    if (up->host && !up->config) {
+        up->config = theirs;
+        up->forwards = true;
+        up->serializer = SERIALIZER_OWN;
+        take_handshake(h, up);
+    } else if (up->host && has_connect_function(up->config)) {
         log_limited(LOG_WARNING, "edge",
                     "a path of an application is not served for it: the socket has a connect function",
                     "path=%s hint=\"give the socket in the configuration another path, or no auth of type remote\"",
-                    ours->path);
-        *host = NULL;
+                    up->config->path);
+        up->host = NULL;
     }
-    return ours ? ours : theirs;
 }

@@ -1,54 +1,52 @@
 /*
- * hosted_internal.h: applications on their own nodes, as the files that host them see them:
- *   hosted.c          the part as a whole: whose a path is, connections to nodes, beginning and end
- *   hosted_connect.c  whether a client may come in, and its way to another node
- *   hosted_join.c     how it joins a topic
- *   hosted_channel.c  messages in both directions, and how channels end
- *   hosted_serializer.c  the same for clients whose messages only the application can read
- *   hosted_request.c  a client's HTTP request as terms
- *   hosted_members.c  which nodes an application has
- *   hosted_node.c     the nodes: which are ready, who may ask them when
- *   hosted_transport.c  a client's process on the application's node, where that is wanted
- *   hosted_learn.c    what a node tells of its application
- *   hosted_options.c  of that the options of its sockets
- *   hosted_show.c     all that as people see it
+ * hosted_internal.h: what the files of this folder share. The gateway is a remote web server for an application's
+ * sockets: it forwards requests and frames, and imitates no rule of Phoenix.
  *
- * A client is a guest of the edge. It has one pid here (H-064), that of its socket, and all its channels on one node.
- * What is sent to a node is built from fixed shapes; what the application has said about a client is kept as bytes.
+ *   hosted.c            the start and the end of the whole part
+ *   hosted_members.c    which nodes an application has
+ *   hosted_node.c       whether a node takes clients
+ *   hosted_load.c       loads the gateway's module into a node
+ *   hosted_learn.c      what a node tells of its endpoint
+ *   hosted_paths.c      which requests are forwarded, and to which application
+ *   hosted_request.c    a request as a term
+ *   hosted_exchange.c   one request on one node, and the queue for admissions
+ *   hosted_collector.c  the batches that come from a node; hosted_item.c reads them
+ *   hosted_guest.c      a client: its admission, its frames, flow control
+ *   hosted_topics.c     the topics that a client has joined, read from its frames
+ *   hosted_move.c       what happens to a client that loses its node
+ *   hosted_forward.c    requests that are no WebSockets, and the application's own long polling
+ *   hosted_bridge.c     long polling on a path that the gateway shares with the application
+ *   hosted_show.c       all that as people see it
  */
 #ifndef BEAMGATE_HOSTED_INTERNAL_H
 #define BEAMGATE_HOSTED_INTERNAL_H
 
-#include "base/asker.h"
 #include "base/log.h"
+#include "cluster/otp/remote_script.h"
 #include "codec/term_pairs.h"
 #include "edge/guest.h"
-#include "edge/remote_ask.h"
 #include "hosted/hosted.h"
+#include "hosted_item.h"
 
 struct hosted {
     struct hosted_options o;
     struct guest_ops ops;
     struct app *apps;
-    struct slots guests;
-    struct slots channels;                /* a channel's handle is also the reference in its join's reply */
-    handle_t pid;                         /* ends processes for those who have gone */
-    const struct process_ops *socket_ops; /* what the edge's processes show of a client */
-    struct timer rest;                    /* of what clients hear of a node that has gone */
-    struct buf text, frame;               /* scratch */
+    struct slots exchanges; /* A handle is the Id by which a node knows the request. */
+    struct slots asked;     /* These exchanges have a client that waits at the edge. */
+    struct slots topics;
+    struct map sessions;    /* These are the applications' long-polling sessions, by their tokens. */
+    struct buf text, names; /* These are scratch space. */
 };
 
-/* ---- hosted.c ---- */
-
-/* A path of an application, as the edge sees it. It stays, whatever nodes come and go. */
+/* A socket path of an application. It stays, whatever nodes come and go. */
 struct guest_host {
     struct socket_config config;
     struct app *app;
     struct guest_host *next;
-    char *path;       /* /socket, may hold parts such as :room */
-    char *websocket;  /* /websocket: what stands behind it in requests */
-    struct buf texts; /* that the configuration refers to */
-    char **origins;
+    bool listed; /* applications[].paths has it. */
+    bool warned; /* The log has said that another application has it too. */
+    char path[];
 };
 
 enum { PUBSUBS_MAX = 4 };
@@ -57,384 +55,373 @@ struct app {
     struct hosted *h;
     const struct application_settings *set;
     struct node_set *members;
-    struct node_set *asked;  /* of the members those that are named in full or serve it: for an Origin function (N-047) */
-    struct app_node **nodes; /* one for each member, in the same order; then former members that are still in use */
+    struct app_node **nodes; /* The members come first, in their order, then former ones that are still in use. */
     uint32_t nodes_count;
-    struct timer sweep;  /* frees former members */
-    struct timer hasten; /* see app_hasten() */
-    bool learnt;         /* a node has told its paths */
+    struct timer sweep;  /* It frees former members. */
+    struct timer hasten; /* See app_hasten(). */
+    bool learnt;         /* A node has told its paths. */
+    bool has_pubsub;
+    char *joined[PUBSUBS_MAX]; /* The gateway has joined these PubSubs. A deploy may rename one. */
+    char url_host[256];
     struct guest_host *hosts;
-    char *pubsub[PUBSUBS_MAX]; /* those that we have joined, as in MyApp.PubSub: more than one only after a deploy */
-    struct list turns;         /* who waits for any node */
-    struct timer give;         /* turns that have become free */
-    struct list lost;          /* clients who are still to hear that their channels have gone */
-    struct timer tell_lost;
+    struct list waiting; /* These exchanges wait for a node with room. */
+    struct timer give;
+    struct list lost;    /* These guests have lost their node, and wait for their turn to move. */
+    struct list closing; /* These have lost it, and are about to be closed. */
+    struct timer pace;
+    uint64_t next_moves_us;
 };
-
-/* The one for a path; made at the first call. NULL without memory, or when there are too many. */
-struct guest_host *host_need(struct app *app, struct slice path);
-/* Joins the application's PubSub, an atom's text, for broadcasts of "disconnect" (H-030). */
-void app_hear(struct app *app, struct slice name);
-/* Takes over what a node has told: the options of the socket, and of its endpoint check_origin and url. */
-void host_configure(struct guest_host *host, struct slice options, struct slice check_origin, struct slice url);
 
 /* ---- hosted_members.c ---- */
 
 /* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */
 int app_members_init(struct app *app, struct err *e);
 void app_members_fini(struct app *app);
-/* Whether one of its nodes takes clients. */
+/* Tells whether one of its nodes takes clients. */
 bool app_is_available(const struct app *app);
 /* Looks for its nodes that are away without the usual pauses, while clients wait or a node drains. */
 void app_hasten(struct app *app);
-/* Whether only a pattern makes it a member (N-046). */
+/* Tells whether only a pattern makes it a member (N-046). */
 bool node_by_pattern(const struct app_node *n);
-/* Enters a member into app->asked. */
-void node_may_be_asked(const struct app_node *n);
 
 /* ---- hosted_learn.c ---- */
 
-/* Options of a socket for one transport (H-013). */
-struct socket_options {
-    struct buf all;     /* what load_config/2 made of them */
-    struct buf connect; /* what connect/1 gets */
-};
-
-/* A socket as one node serves it. */
+/* A socket as one node serves it. The slices point into learnt.term. */
 struct node_socket {
-    struct node_socket *next;
-    struct guest_host *host;
-    char *module; /* an atom's text, as all names here */
-    struct socket_options websocket, longpoll; /* the latter empty: as the former */
+    struct guest_host *host; /* It is NULL if applications[].paths leaves the socket out. */
+    struct slice path;
+    struct slice routes; /* This is a list of binaries. */
+    struct slice term;   /* This map has all that the node has told of it. */
 };
 
-/* A module with channels, and the child spec that its node gave for it. */
-struct channel_kind {
-    struct channel_kind *next;
-    struct buf spec;
-    char module[];
-};
-
-/* A topic, and what __channel__/1 has said of it. */
-struct known_topic {
-    struct channel_kind *kind;
-    struct buf assigns; /* empty: none of its own */
-    size_t len;
-    char text[]; /* the key: the socket's path, a zero byte, and the topic as raw JSON */
-};
-
-/* What a node has told of its application, since it was connected. */
+/* A node's description of its endpoint. The slices point into term. */
 struct learnt {
-    char *endpoint;
-    struct node_socket *sockets;
-    struct channel_kind *kinds;
-    struct map topics; /* of the last minute */
-    uint64_t topics_until_us;
-    bool start_child_4; /* older than Phoenix 1.7.2 */
-    bool connect_info_4;
-    struct buf message; /* pairs that every Phoenix.Socket.Message has, besides its own five */
-    uint32_t message_pairs;
-    struct buf conn; /* the same of a Plug.Conn */
-    uint32_t conn_pairs;
+    struct slice term;
+    struct slice endpoint, phoenix, plug;
+    bool demands_certificate;
+    uint32_t sockets_count;
+    struct node_socket sockets[];
 };
 
-/* Asks a node that is connected; node_learnt() is the answer. */
-void learn_begin(struct app_node *n);
-void learn_stop(struct app_node *n);
-void learnt_free(struct learnt *l);
-void learnt_forget_topics(struct learnt *l);
-/* Child specs, too. */
-void learnt_forget_channels(struct learnt *l);
-
-/* ---- hosted_options.c ---- */
-
-/* The value of an option; false: it is not there. */
-bool option_get(struct slice options, const char *key, struct slice *value);
-void options_init(struct socket_options *o);
-void options_fini(struct socket_options *o);
-/* False: they are too long, or there was no memory. */
-bool options_ok(const struct socket_options *o);
-/* What load_config/2 has to complete: the options that an endpoint has for the socket, and of those the ones for that
- * transport (empty: none). */
-void options_begin(struct socket_options *o, struct slice of_socket, struct slice of_transport);
-/* Its answer. */
-void options_take(struct socket_options *o, struct slice loaded);
-const struct socket_options *options_for(const struct node_socket *s, bool polls);
+/* Takes the answer of the module's describe/1 into n->learnt. Returns NULL, or why the node cannot serve clients; that
+ * text is valid until the next call. */
+const char *learn_take(struct app_node *n, struct slice answer);
+/* Returns the socket as that node serves it, or NULL. */
+const struct node_socket *node_socket(const struct app_node *n, const struct guest_host *host);
 
 /* ---- hosted_node.c ---- */
 
 enum node_state {
-    NODE_AWAY,   /* not connected, or what it serves is not known yet */
-    NODE_CLOSED, /* its endpoint takes no joins: it starts, or stops */
+    NODE_AWAY,   /* It is not connected, or has not told what it serves. */
+    NODE_CLOSED, /* Its endpoint starts or stops. */
     NODE_READY,
-    NODE_SILENT /* it does not answer */
+    NODE_SILENT /* It does not answer. */
+};
+
+/* A pid whose node is known otherwise. All zero means none. */
+struct remote_pid {
+    uint32_t id, serial, creation;
 };
 
 struct app_node {
     struct app *app;
     struct node_address at;
     enum node_state state;
-    handle_t link;    /* HANDLE_NONE: not connected */
-    handle_t pid;     /* lives as long as the connection */
-    struct buf watch; /* the pid of a process there that ends with that one: child specs name it (H-041) */
+    handle_t link; /* It is HANDLE_NONE while the node is not connected. */
+    handle_t pid;  /* The collector sends to this process, and ends with it. */
+    struct remote_pid collector;
+    char module[64]; /* This is the name of the module there, once it is loaded. */
+    struct remote_script script;
+    uint64_t loading_until_us;
+    struct known_frames *known;
     struct learnt *learnt;
-    struct learnt *forgotten;  /* to be freed when its clients have been dealt with: it may know 10,000 topics */
-    struct learning *learning; /* under way */
-    struct list guests;        /* clients whose channels are there */
+    uint64_t learnt_us;
+    struct list exchanges; /* These have had no answer yet. */
+    struct list guests;
     uint32_t guests_count;
-    struct list turns; /* who waits until it has less to do */
-    uint32_t busy;           /* turns that run there */
-    struct lasting connects; /* those of them that are connects, by client */
+    uint32_t pollers;        /* So many of the guests use long polling. */
+    uint32_t busy;           /* So many admissions run there. */
+    struct lasting connects; /* This counts them by address. */
     struct timer probe;
     handle_t probing;
-    uint64_t closed_until_us; /* it was stopping: the probe is not believed before */
-    uint64_t up_us;           /* when its link came up */
-    bool member;              /* false: the application's list no longer has it */
-    bool stopping;            /* it has said so on this link (N-049) */
-    bool bystander;           /* it fits a pattern, but has not shown that it serves clients (N-046) */
+    uint64_t up_us;
+    bool member;    /* It is false once the application's list has dropped the node. */
+    bool stopping;  /* It has said so on this link (N-049). */
+    bool bystander; /* It fits a pattern, but has not shown that it serves clients (N-046). */
     struct log_repeat trouble;
 };
 
-/* The right to ask a node something that costs it work. All zero at first. */
-struct turn {
-    struct list link;
-    struct app_node *node; /* whose it is */
-    const struct guest_host *host; /* of a connect; NULL: a join's */
-    uint64_t client;               /* of a connect */
-    void (*run)(struct turn *t);
-    bool asked, runs;
-};
+enum { NODE_BUSY_MAX = 128 }; /* A node works on so many admissions at a time (H-093). */
 
 void node_init(struct app_node *n, struct app *app);
 void node_fini(struct app_node *n);
 void node_link_up(struct app_node *n, struct dist_link *l);
 void node_link_down(struct app_node *n);
-/* It has told what it serves, or *why not yet. */
-void node_learnt(struct app_node *n, struct learnt *l, const char *why);
-/* What the process that is to be n->watch asks n->pid for. */
-#define WATCH "beamgate_watch"
-/* Takes it. False: there is another one. */
-bool node_watch(struct app_node *n, struct slice pid);
-/* Whom a child spec names: that process, or n->pid where there is none. room: PROCESS_PID_MAX bytes. */
-struct slice node_watched(const struct app_node *n, uint8_t *room);
-/* It refuses joins: it is stopping, or its endpoint is. */
+/* Gives it no new clients until it says again that it is ready. */
 void node_closes(struct app_node *n, const char *why);
-/* Looks now whether it takes joins: something there has failed. */
-void node_look(struct app_node *n);
-/* Whether new clients may go there. */
+/* Ends the collector, so that all clients lose the node, and starts another soon. */
+void node_restart(struct app_node *n, const char *why);
 bool node_takes_clients(const struct app_node *n);
-/* Gives out the turns that are free, in the next turn of the loop. */
-void app_give_soon(struct app *app);
-/* app->tell_lost, app->give. */
-void app_tell_lost(struct timer *t);
-void app_give_turns(struct timer *t);
-/* The socket as that node serves it; NULL: it does not. */
-struct node_socket *node_socket(const struct app_node *n, const struct guest_host *host);
-struct dist_link *node_link(const struct app_node *n);
-/* t->run(t) is called when it is the turn of t at that node, maybe at once, and whatever the node's state is then. */
-void turn_take(struct turn *t, struct app_node *n, void (*run)(struct turn *t));
-/* The same for a connect, at any node that is ready: t->node says which. It takes as long as the application likes, so a
- * client's address has only its share of a node's turns, by the rule of asker.h. */
-void turn_connect(struct turn *t, const struct guest *g, void (*run)(struct turn *t));
-/* Harmless when it has none and waits for none. */
-void turn_end(struct turn *t);
-/* Opens a call on the node, for node_commit(). NULL: it takes none now. */
-struct buf *node_call(const struct app_node *n, const char *module, const char *function, uint32_t nargs);
-handle_t node_commit(const struct app_node *n, uint32_t timeout_ms, call_done_fn *done, void *owner, uint64_t tag);
+/* Opens a message to a process of the node, for node_commit(). Returns NULL if the link takes none. */
+struct buf *node_begin(const struct app_node *n, struct remote_pid to, enum link_urgency urgency);
+bool node_commit(const struct app_node *n);
 
-/* ---- hosted_show.c ---- */
+/* ---- hosted_load.c ---- */
 
-/* Appends the paths of its sockets, with blanks between them. */
-void node_put_paths(const struct app_node *n, struct buf *out);
+/* Has the node load the module and start a collector. n->pid then gets {beamgate_started, Module, Collector} or
+ * {beamgate_failed, Reason}. */
+void load_begin(struct app_node *n, const struct dist_link *l);
+
+/* ---- hosted_paths.c ---- */
+
+/* Returns the record of a path, which the first call makes. Returns NULL without memory, or if there are too many. */
+struct guest_host *host_need(struct app *app, struct slice path);
+/* This is guest_ops.find. */
+struct guest_host *host_find(void *hosted, const struct http_head *h, uint16_t port,
+                             const struct socket_config **config);
+/* Tells whether the path is one of the socket's own routes, and so cannot be a page. */
+bool host_has_route(const struct guest_host *host, struct slice path);
+bool any_host_has_route(const struct hosted *h, struct slice path);
+/* Tells whether a node has that socket, or may get requests for that path without one. */
+bool host_is_on(const struct guest_host *host, const struct app_node *n);
+/* Warns if nothing tells the clients of this path from those of another application. */
+void host_check_taken(struct guest_host *host);
 
 /* ---- hosted_request.c ---- */
 
-/* What is remembered of the request: its parameters and connect_info, both as terms. */
-/* Appends the params map of a request to that path. BG_EINVAL, BG_ELIMIT: they are not acceptable. */
-int request_put_params(struct buf *out, const struct http_head *h, const struct guest_host *host) MUST_CHECK;
-/* Appends the pairs of connect_info that these options of a socket name, but the session; returns how many. *session: the
- * option of that name, if there is one. */
-uint32_t request_put_info(struct buf *out, struct slice options, const struct http_head *h,
-                          const struct client_source *from, struct slice token, struct slice *session);
-/* Appends the request as a Plug.Conn for that node (H-024). */
-void request_put_conn(struct buf *out, const struct app_node *n, const struct http_head *h,
-                      const struct client_source *from, struct slice params);
-
-/* ---- hosted_connect.c ---- */
-
-struct remote_pid {
-    uint32_t id, serial, creation; /* all zero: none */
+/* A client's request, kept so that another node can get it. It is one allocation, for free(). */
+struct saved_request {
+    uint32_t pairs_len, headers_len, query_len, headers_count;
+    bool has_origin;
+    char bytes[];
 };
 
-/* A client of the edge whose channels are on the application's nodes. */
-struct guest {
-    struct hosted *h;
+/* What a long-polling request of the gateway's own adds to a saved one. */
+struct request_extra {
+    struct slice method, token, content_type, body;
+};
+
+/* Returns NULL without memory. */
+struct saved_request *request_save(const struct guest_request *req) MUST_CHECK;
+/* Appends the map that the module makes a Plug.Conn of. */
+void request_put(struct buf *out, const struct saved_request *saved, const struct request_extra *extra);
+
+/* ---- hosted_exchange.c ---- */
+
+struct exchange;
+
+struct exchange_ops {
+    /* Appends the request. It is called again for each node that is tried. */
+    void (*put_request)(const struct exchange *x, struct buf *out);
+    /* Takes an item that is no frame, from node n. An item that ends the request has ended x already. */
+    void (*item)(struct exchange *x, struct app_node *n, const struct item *it);
+    /* No node has answered, and x has ended. */
+    void (*failed)(struct exchange *x);
+    /* The client has left the edge before the answer. It is NULL if x is not in hosted.asked. */
+    void (*forget)(struct exchange *x);
+};
+
+/* One request on one node, and after an upgrade its stream of frames. */
+struct exchange {
+    const struct exchange_ops *ops;
     struct guest_host *host;
-    struct app_node *node; /* where its channels are; NULL: nowhere now */
-    struct list of_node;   /* among node->guests, or app->lost */
-    handle_t self;
-    handle_t process;
-    uint64_t client;                 /* its address, by the id of its asker */
-    struct transport *transport;     /* NULL: it is not in yet */
-    struct hosted_channel *channels; /* the newest first */
-    struct connecting *connecting;   /* NULL: it has a socket on its node, or is lost */
-    struct own_serializer *own;      /* NULL: it speaks one that we know */
-    /* Its request (params, connect_info) and its Socket: the pairs that never change, and its assigns. Terms. */
-    char *kept;
-    uint32_t params_len, info_len, pairs_len, assigns_len;
-    uint32_t max_channels;
-    uint16_t pairs, channels_count;
-    uint8_t serializer;
-    struct remote_pid transport_pid; /* its process on the node, where that is wanted */
-    handle_t transport_monitor;
-    handle_t transport_call;
-    bool lost; /* node has gone, and the client does not know that of all its channels */
+    struct app_node *node; /* It is NULL unless the request is on a node. */
+    struct list link;      /* It is in app->waiting or node->exchanges until the answer. */
+    handle_t id;
+    uint64_t client; /* This stands for the client's address. */
+    struct timer timer;
+    uint8_t tries, waited;
+    bool admits;   /* It runs the socket's connect, and so takes one of the node's places. */
+    bool pinned;   /* No other node may be asked. */
+    bool upgraded; /* It is the x of a guest, and gets frames. */
 };
 
-handle_t guest_connect(void *ctx, struct guest_host *host, const struct http_head *h, const struct client_source *from,
-                       uint64_t ticket, unsigned *status);
-void guest_forget(void *ctx, handle_t asked);
+void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct guest_host *host, uint64_t client);
+/* Sends an admission to the node with the fewest clients, as soon as one has room. */
+void exchange_admit(struct exchange *x);
+/* Sends a request that may take any time to that node, or to any for NULL. Returns false if that fails at once. */
+bool exchange_send(struct exchange *x, struct app_node *n) MUST_CHECK;
+/* Ends it without a callback; later items of its Id are dropped. It may be started again. */
+void exchange_end(struct exchange *x);
+/* Takes an item that is no frame. x is NULL if the Id is not known. */
+void exchange_item(struct exchange *x, struct app_node *n, const struct item *it);
+/* Fails those that have no answer from the node yet; with polls_only, only those that are no admissions. */
+void exchanges_fail(struct app_node *n, bool polls_only);
+/* Tells a client's process that the client has gone. why is a term. */
+void exchange_tell_gone(const struct app_node *n, struct remote_pid pid, struct slice why);
+/* Gives out the free places in the next turn of the loop, by app_give_places(). */
+void app_give_soon(struct app *app);
+void app_give_places(struct timer *t);
+
+/* ---- hosted_collector.c ---- */
+
+/* Takes {beamgate, Collector, Items}, from the list on. */
+void collector_take(struct app_node *n, struct term_reader items);
+/* Frees the frames that are known by number. */
+void collector_forget(struct app_node *n);
+
+/* ---- hosted_guest.c ---- */
+
+enum guest_state {
+    GUEST_ASKING, /* It waits for its first admission. */
+    GUEST_SETTLED,
+    GUEST_LOST,   /* It is in app->lost. */
+    GUEST_MOVING, /* It waits for an admission on another node. */
+    GUEST_CLOSING
+};
+
+struct guest {
+    struct exchange x;
+    struct app_node *node; /* It is NULL unless the guest is settled. */
+    struct list of_node;   /* It is in node->guests, app->lost or app->closing. */
+    struct transport *transport;
+    struct saved_request *request;   /* It is NULL if the guest will never move. */
+    struct hosted_channel *channels; /* They are in the order of joining. */
+    struct client_buf *held;         /* These messages of the client wait to be sent. It may be NULL. */
+    struct poll_bridge *bridge;      /* It is set if the gateway polls the application for the client. */
+    struct poll_session *session;    /* It is set if the client polls the application itself. */
+    uint64_t ticket;
+    handle_t asked;
+    struct remote_pid pid; /* This is its process on the node. */
+    uint32_t unacked;      /* The node has not returned credit for so much of the client's frames. */
+    uint32_t unwritten;    /* The node has not had credit for so much of its frames. */
+    uint32_t topic_bytes;
+    uint16_t channels_count;
+    uint16_t joins_pending;
+    char heartbeat[14];      /* This is the ref of a heartbeat without an answer, as JSON, or "". */
+    uint8_t state;           /* enum guest_state */
+    uint8_t serializer;      /* It is SERIALIZER_OWN until the client has shown that it speaks V1 or V2. */
+    uint8_t told_serializer; /* The node has named this one. */
+    uint8_t backoff;
+    bool opaque : 1; /* Its topics are not known, so it cannot move. */
+    bool quick : 1;  /* It has asked for the quick rejoin. */
+    bool paused : 1;
+    bool off_route : 1; /* Its path is no route of a socket. */
+};
+
+static inline struct hosted *guest_part(const struct guest *g)
+{
+    return g->x.host->app->h;
+}
+
+/* Returns a guest on no node, or NULL without memory. */
+struct guest *guest_new(struct guest_host *host, uint64_t client) MUST_CHECK;
+/* Starts the admission of a WebSocket, or of a session of the gateway's long polling. See guest_ops.request. */
+handle_t guest_request(struct hosted *h, const struct guest_request *req);
+/* These three are guest_ops.begin, .message and .end. */
+void guest_begin(struct guest *g, struct transport *t, enum serializer v);
+void guest_message(struct guest *g, enum frame_type type, struct slice payload);
 void guest_end(struct guest *g);
-/* Gives it a socket on another node; its joins go on when it has one. It may end within this call. */
-void guest_move(struct guest *g);
-/* Takes it off its node. */
+/* This is exchange_ops.forget of a guest. */
+void guest_forget(struct exchange *x);
+/* Counts it among the clients of that node. */
+void guest_settle(struct guest *g, struct app_node *n);
+/* Takes it off its node, and ends its requests there. */
 void guest_leave_node(struct guest *g);
-/* Its socket is on a node that takes joins. */
-bool guest_settled(const struct guest *g);
-struct slice guest_pairs(const struct guest *g);
-struct slice guest_assigns(const struct guest *g);
+/* Node n has admitted it, for the first time or after a move. g may have ended when this returns. */
+void guest_admitted(struct guest *g, struct app_node *n, struct guest_admission *a);
+/* The application has answered its admission with that response instead. g has ended when this returns. */
+void guest_refused(struct guest *g, const struct item *response);
+/* No node has answered its admission. g has ended when this returns. */
+void guest_unanswered(struct guest *g, unsigned status);
+/* Sends a message of the client to its node. Returns false if g has ended. */
+bool guest_send(struct guest *g, enum frame_type type, struct slice payload);
+/* Keeps a message in g->held. Returns false if g has ended. */
+bool guest_hold(struct guest *g, enum frame_type type, struct slice payload);
+/* Reads the held message at *at, and moves *at behind it. Returns false at the end. */
+bool held_next(const struct client_buf *held, size_t *at, enum frame_type *type, struct slice *payload);
+/* Stops or resumes reading from the client, by g->unacked. */
+void guest_check_window(struct guest *g);
+/* Writes a frame of the application to the client. shared may be NULL. may_end is topics_may_end() of it. */
+void guest_frame(struct guest *g, enum frame_type type, struct slice payload, struct shared_frames *shared,
+                 bool may_end);
+/* Calls fn by g->x.timer, later each time while g->backoff is not reset. */
+void guest_look_later(struct guest *g, timer_fn *fn);
 
-/* ---- hosted_transport.c ---- */
+/* ---- hosted_topics.c ---- */
 
-/* Whether the application wants its clients' transports on its own nodes (H-066). */
-bool transport_wanted(const struct guest *g);
-/* Starts it on g->node; the guest's joins go on when it is there. */
-void transport_start(struct guest *g);
-void transport_forget(struct guest *g);
-/* Ends it: the client leaves the node. When the client goes it ends by itself, as Phoenix' own does. */
-void transport_end(const struct guest *g);
-/* The pid that the application knows: that process, or the client's own. room: PROCESS_PID_MAX bytes. */
-struct slice transport_pid(const struct guest *g, uint8_t *room);
-/* It watches a channel, whose end then comes as a message. False: the node takes nothing. */
-bool transport_watch(struct guest *g, struct slice channel);
-/* Loads its module, question by question, as the steps of hosted_learn.c. */
-bool transport_ask(struct app_node *n, struct buf *kept, uint32_t item, struct buf **out);
-const char *transport_take(struct buf *kept, uint32_t item, struct slice value);
-
-/* ---- hosted_serializer.c ---- */
-
-/* Which one a module is, an atom's text. */
-enum serializer serializer_of(struct slice module);
-/* Takes the serializer that the application has chosen for the client. NULL, or why it cannot be hosted: also where one
- * that is in already would get another. */
-const char *serializer_take(struct guest *g, struct slice socket);
-/* Nothing that was asked of its node comes back; it is asked again by serializer_go_on(), when there is another. */
-void serializer_stop(struct guest *g);
-void serializer_go_on(struct guest *g);
-void serializer_free(struct guest *g);
-/* guest_ops.bytes. */
-void guest_bytes(struct guest *g, bool binary, struct slice message);
-/* Keeps a frame behind messages that are still to be encoded. False: there are none. */
-bool serializer_holds(struct guest *g, bool binary, struct slice frame);
-/* Messages for a client with g->own; names are raw JSON, the payload is a term. */
-void serializer_reply(struct guest *g, struct slice join_ref, struct slice ref, struct slice topic, const char *status,
-                      struct slice payload);
-/* The same with {} or {"reason": Text}, raw JSON. */
-void serializer_reply_own(struct guest *g, struct slice join_ref, struct slice ref, struct slice topic,
-                          const char *status, struct slice response);
-void serializer_push_own(struct guest *g, struct slice ref, struct slice topic, const char *event,
-                         struct slice payload);
-/* Appends the Phoenix.Socket.Reply that encode!/1 takes. */
-void reply_put(struct buf *out, struct slice join_ref, struct slice ref, struct slice topic, const char *status,
-               struct slice payload);
-
-/* ---- hosted_join.c ---- */
+enum topic_state { TOPIC_JOINING, TOPIC_JOINED, TOPIC_LEAVING, TOPIC_REJOINING };
 
 /* A topic that a guest has joined, or joins. */
 struct hosted_channel {
     struct guest *guest;
     struct hosted_channel *next;
     handle_t self;
-    handle_t monitor;
-    struct joining *joining; /* NULL: it has joined */
-    struct again *again;     /* what it takes to join again for the client; NULL: the client does that */
-    struct remote_pid pid;   /* of its process, on guest->node */
-    uint16_t topic_len, join_ref_len;
-    bool null_join_ref; /* joined without one (P-052): join_ref holds the ref of the join */
-    bool leaving;
-    bool replaced; /* another one for its topic waits for its end */
-    char text[];   /* topic, join_ref: raw JSON */
+    char *join; /* This is the client's join, if another node may get it, or NULL. */
+    uint32_t join_len;
+    uint16_t topic_len, join_ref_len, ref_len;
+    uint8_t state;      /* enum topic_state */
+    uint8_t closes_due; /* So many phx_close are for earlier joins with the same join_ref. */
+    char text[];        /* These are topic, join_ref and ref, as JSON. */
 };
 
-void hosted_join_ask(struct guest *g, const struct channel_frame *f);
-/* The guest has a socket on a node: those that wait for that begin. */
-void hosted_joins_start(struct guest *g);
-/* {Ref, Reply}. False: it is none. */
-bool hosted_join_answered(struct guest *g, struct slice msg);
-/* Its process has ended before it answered. */
-void hosted_join_died(struct hosted_channel *ch);
-/* Whoever had the topic has ended: ch, if it waited for that, begins. closes: the join_ref with which the old one is
- * still to be closed; empty: it has been. */
-void hosted_join_unblocked(struct hosted_channel *ch, struct slice closes);
-/* Keeps a message until the join is answered. */
-void hosted_join_queue(struct hosted_channel *ch, const struct channel_frame *f, struct slice event);
-/* Keeps a frame of its topic that overtakes the answer, or drops it when it can belong to none. False: it may go. */
-bool hosted_join_holds(struct guest *g, bool binary, struct slice frame);
-/* Its node has gone or closes: begins to join again for the client, who hears nothing unless that fails (H-091). False:
- * it is not to be. The guest has to move then. */
-bool hosted_join_again(struct hosted_channel *ch);
-/* Its guest leaves the node: what it has begun there ends, and it waits for a socket on another one. */
-void hosted_join_restart(struct hosted_channel *ch);
-/* Ends the process of a join that nobody waits for any more: it would not end by itself (H-046). */
-void hosted_join_orphan(const struct hosted_channel *ch);
-/* Ends a join without an answer. */
-void hosted_join_stop(struct hosted_channel *ch);
-
-/* ---- hosted_channel.c ---- */
-
-void guest_begin(struct guest *g, const struct guest_seat *seat);
-void guest_message(struct guest *g, const struct channel_frame *f, struct slice event);
-void guest_show(const struct guest *g, struct edge_client *to);
-/* The client has its node no longer: each channel joins again elsewhere, or gets phx_error. */
-void guest_lose_node(struct guest *g);
-/* The same when the node has gone; what it was joining goes on elsewhere. */
-void guest_tell_lost(struct guest *g);
-/* A reply of our own; all but status are raw JSON, the response {} or {"reason": Text} for a client with g->own. */
-void guest_reply(struct guest *g, struct slice join_ref, struct slice ref, struct slice topic, const char *status,
-                 struct slice response);
-/* phx_close or phx_error. */
-void guest_put_end(struct guest *g, struct slice ref, struct slice topic, const char *event, struct slice payload);
-void guest_frame(struct guest *g, bool binary, struct slice frame);
-/* The same, whatever waits. */
-void guest_write(struct guest *g, bool binary, struct slice frame);
-/* {socket_push, text | binary, Iodata}: a frame for the client. False: it is none that can be read. */
-bool guest_push(struct guest *g, struct slice msg);
-
 struct slice channel_topic(const struct hosted_channel *ch);
-/* As pushes and replies carry it. */
-struct slice channel_join_ref(const struct hosted_channel *ch);
-/* For people: joining, joined or leaving. */
+/* Returns joining, joined or leaving. */
 const char *channel_state(const struct hosted_channel *ch);
-/* The newest for a topic, raw JSON; or NULL. */
+void channel_enter(struct hosted_channel *ch, enum topic_state state);
+/* Returns the channel of a topic, which is JSON, or NULL. */
 struct hosted_channel *channel_of(const struct guest *g, struct slice topic);
-/* Takes it out of everything and frees it. Nobody is told. */
+/* Frees it. Nobody is told. */
 void channel_forget(struct hosted_channel *ch);
-/* The same when its client goes or leaves the node: what has not joined yet would not end by itself (H-046). */
-void channel_abandon(struct hosted_channel *ch);
-/* Sends its process an exit signal; reason: a term. False: it has none, or the node cannot be reached. */
-bool channel_exit(const struct hosted_channel *ch, struct slice reason);
-/* A pid of the guest's node. */
-void guest_put_pid(struct buf *out, const struct guest *g, struct remote_pid pid);
-/* The same to a process that belongs to nobody. */
-void pid_exit(struct hosted *h, struct slice pid, struct slice reason);
-/* Opens a message to its process, for channel_commit(); NULL: the node takes nothing now. */
-struct buf *channel_begin(const struct hosted_channel *ch);
-bool channel_commit(const struct hosted_channel *ch);
-/* Raw JSON as a term. */
-void channel_put_json(struct buf *out, struct slice json);
-/* The payload of a client's message as channels get it. */
-void channel_put_payload(struct buf *out, const struct guest *g, const struct channel_frame *f);
+/* Sends the client phx_error for it, and frees it. */
+void channel_lost(struct hosted_channel *ch);
+/* Reads the head of a client's message. If it is neither V1 nor V2, the guest becomes opaque and this returns false. */
+bool topics_read_head(struct guest *g, bool binary, struct slice message, struct channel_frame *f);
+/* Notes a join, a leave or a heartbeat that goes to the node. */
+void topics_note(struct guest *g, const struct channel_frame *f, struct slice message);
+/* Tells cheaply whether a text frame of the application may be phx_close or phx_error. */
+bool topics_may_end(struct slice frame);
+/* Notes what a frame of the application says of the topics. Returns false if the client must not get it. */
+bool topics_watch(struct guest *g, bool binary, struct slice frame);
+/* Answers the heartbeat that was noted last, unless the node has. */
+void topics_answer_heartbeat(struct guest *g);
+/* Writes a message of the gateway's own. ref, topic and payload are JSON. */
+void topics_push(struct guest *g, struct slice ref, struct slice topic, const char *event, struct slice payload);
 
-extern const struct slice exit_shutdown, exit_duplicate, exit_kill;
+/* ---- hosted_move.c ---- */
+
+/* The guest has lost its node. It is moved or closed in a later turn of the loop. */
+void guest_lose_node(struct guest *g);
+/* Starts the move of a lost guest at once. */
+void guest_move(struct guest *g);
+/* Another node has admitted it. g may have ended when this returns. */
+void guest_moved(struct guest *g);
+/* This is the function of app->pace. */
+void app_pace_moves(struct timer *t);
+
+/* ---- hosted_forward.c ---- */
+
+/* Forwards a request that is no WebSocket handshake. See guest_ops.request. */
+handle_t forward_request(struct hosted *h, const struct guest_request *req, bool *waits);
+/* This is guest_ops.polls. */
+enum guest_poll forward_polls(void *hosted, const struct http_head *h);
+/* Gives the application's response to the client of a ticket. With off_route a page becomes 404. */
+void forward_response(struct hosted *h, uint64_t ticket, const struct item *response, bool off_route);
+/* Answers with a status and no body. */
+void forward_status(struct hosted *h, uint64_t ticket, unsigned status);
+/* Ends a long-polling session of Phoenix on its node. It does nothing if pid is none. */
+void session_disconnect(const struct app_node *n, struct remote_pid pid);
+/* The guest of a session has ended. */
+void session_end(struct poll_session *s);
+void sessions_fini(struct hosted *h);
+
+/* ---- hosted_bridge.c ---- */
+
+/* Makes the guest one for which the gateway polls the application. Returns false without memory. */
+bool bridge_init(struct guest *g) MUST_CHECK;
+/* Sends the held messages, one request at a time. */
+void bridge_flush(struct guest *g);
+/* Ends its requests and forgets its session. */
+void bridge_stop(struct guest *g);
+/* Starts to poll in the next turn of the loop. */
+void bridge_poll_soon(struct guest *g);
+
+/* ---- hosted_show.c ---- */
+
+/* Appends the paths of its sockets, with blanks between them. */
+void node_put_paths(const struct app_node *n, struct buf *out);
+/* These two are guest_ops.show and .state. */
+void guest_show(const struct guest *g, struct edge_client *to);
+void guest_put_state(const struct guest *g, struct process_state *st);
 
 #endif

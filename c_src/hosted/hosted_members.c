@@ -46,10 +46,9 @@ static void move_to(struct app *app, const struct app_node *n, uint32_t place)
     app->nodes[place] = moved;
 }
 
-/* A client that has lost its node points to it until it has been told. */
 static bool is_unused(const struct app_node *n)
 {
-    return !n->member && n->guests_count == 0 && n->busy == 0 && list_empty(&n->turns) && list_empty(&n->app->lost);
+    return !n->member && n->guests_count == 0 && list_empty(&n->exchanges);
 }
 
 static void sweep(struct timer *t)
@@ -70,17 +69,8 @@ static void sweep(struct timer *t)
         timer_arm_in(app->h->o.timers, t, SWEEP_US);
 }
 
-void node_may_be_asked(const struct app_node *n)
-{
-    if (n->member && node_set_add(n->app->asked, slice_str(n->at.name)) != BG_OK)
-        log_limited(LOG_ERROR, "hosted", "no memory for a node", "node=%s", n->at.name);
-}
-
 static void member_removed(struct app *app, struct app_node *n)
 {
-    uint32_t index = node_set_find(app->asked, slice_str(n->at.name));
-    if (index < app->asked->count)
-        node_set_remove(app->asked, index);
     n->member = false;
     move_to(app, n, app->nodes_count - 1);
     timer_arm_in(app->h->o.timers, &app->sweep, 0);
@@ -103,8 +93,6 @@ static void on_member(void *owner, uint32_t index, bool added)
     }
     n->member = true;
     move_to(app, n, index < app->nodes_count ? index : app->nodes_count - 1);
-    if (n->learnt || !node_set_by_pattern(app->members, index))
-        node_may_be_asked(n);
     app_give_soon(app);
 }
 
@@ -135,7 +123,7 @@ bool app_is_available(const struct app *app)
 
 static bool is_draining(const struct app_node *n)
 {
-    return n->link != HANDLE_NONE && (n->stopping || n->closed_until_us > n->app->h->o.timers->now_us);
+    return n->link != HANDLE_NONE && n->stopping;
 }
 
 /* The pause between attempts to reach a node has grown while it was away. It is reconnect_min_ms at most for as long as
@@ -143,7 +131,7 @@ static bool is_draining(const struct app_node *n)
 static void hasten(struct timer *t)
 {
     struct app *app = container_of(t, struct app, hasten);
-    bool urgent = !list_empty(&app->turns) && !app_is_available(app);
+    bool urgent = !list_empty(&app->waiting) && !app_is_available(app);
     for (uint32_t i = 0; i < app->nodes_count; i++) {
         const struct app_node *n = app->nodes[i];
         urgent = urgent || is_draining(n);
@@ -218,8 +206,7 @@ int app_members_init(struct app *app, struct err *e)
     app->sweep.fn = sweep;
     app->hasten.fn = hasten;
     app->members = node_set_new(SLICE_LIT("applications"));
-    app->asked = node_set_new(SLICE_LIT("applications"));
-    if (!app->members || !app->asked)
+    if (!app->members)
         return BG_ENOMEM;
     node_set_watch(app->members, on_node, app);
     node_set_watch_members(app->members, on_member);
@@ -239,5 +226,4 @@ void app_members_fini(struct app *app)
     }
     free((void *)app->nodes);
     node_set_free(app->members);
-    node_set_free(app->asked);
 }

@@ -1,64 +1,33 @@
 /*
- * hosted_node.c: the nodes of an application: which takes joins, which gets the next client, and how many may ask it at
- * a time.
+ * hosted_node.c: follows whether a node of an application takes clients.
  *
- * A node is reachable before its endpoint runs and after that has stopped (H-084), so each is asked: whether it is
- * there at all, and whether it takes joins (H-014). It is asked often while it does not, and now and then while it
- * does, since one that hangs breaks no connection for a minute.
+ * A node is reachable before its endpoint runs and after that has stopped, so the gateway asks it (H-014): often while
+ * it is not ready or has polling clients (A-022), and else once a second, since a node that hangs breaks no connection.
  */
 #include "hosted_internal.h"
 
 #include <stdlib.h>
 
-#include "cluster/otp/gen_call.h"
+#include "cluster/dist/dist_send.h"
 
 enum {
-    LOOK_MS = 250,   /* while it is not ready */
-    PROBE_MS = 5000, /* while it is */
-    PROBE_TIMEOUT_MS = 5000,
-    CLOSED_US = 5000000, /* after it has refused a join */
-    BUSY_MAX = 128,      /* connects and joins that it works on at a time (H-093) */
-    STARTING_US = 60000000, /* after that a bystander is asked once a round (N-046) */
-    TELL_LOST_US = 10000
+    LOOK_MS = 250,
+    PROBE_MS = 1000,
+    PROBE_TIMEOUT_US = 6000000,
+    DESCRIBE_US = 5000000,
+    LOADING_US = 30000000,
+    STARTING_US = 60000000, /* After that a bystander is asked once a round (N-046). */
+    REASON_SHOWN = 150
 };
 
-struct dist_link *node_link(const struct app_node *n)
+static const struct hosted_options *options_of(const struct app_node *n)
 {
-    return cluster_link_by_handle(n->app->h->o.cluster, n->link);
+    return &n->app->h->o;
 }
 
-struct node_socket *node_socket(const struct app_node *n, const struct guest_host *host)
+static struct dist_link *node_link(const struct app_node *n)
 {
-    struct node_socket *s = n->learnt ? n->learnt->sockets : NULL;
-    while (s && s->host != host)
-        s = s->next;
-    return s;
-}
-
-/* ---- calls ---- */
-
-struct buf *node_call(const struct app_node *n, const char *module, const char *function, uint32_t nargs)
-{
-    const struct call_ops *call = &n->app->h->o.call;
-    enum call_outcome why;
-    return call->begin(call->ctx, slice_str(n->at.name), slice_str(module), slice_str(function), nargs, &why);
-}
-
-handle_t node_commit(const struct app_node *n, uint32_t timeout_ms, call_done_fn *done, void *owner, uint64_t tag)
-{
-    const struct call_ops *call = &n->app->h->o.call;
-    return call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, owner, tag);
-}
-
-/* ---- turns ---- */
-
-static void run_turn(struct app_node *n, struct turn *t)
-{
-    list_remove(&t->link);
-    t->node = n;
-    t->runs = true;
-    n->busy++;
-    t->run(t);
+    return cluster_link_by_handle(options_of(n)->cluster, n->link);
 }
 
 bool node_takes_clients(const struct app_node *n)
@@ -66,144 +35,22 @@ bool node_takes_clients(const struct app_node *n)
     return n->member && n->state == NODE_READY;
 }
 
-static uint64_t load_of(void *host, uint32_t index)
+struct buf *node_begin(const struct app_node *n, struct remote_pid to, enum link_urgency urgency)
 {
-    const struct app *app = ((const struct guest_host *)host)->app;
-    const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL; /* memory was out */
-    bool usable = n && node_takes_clients(n) && n->busy < BUSY_MAX && node_socket(n, host);
-    return usable ? n->guests_count + n->busy : NODE_UNUSABLE;
+    struct dist_link *l = node_link(n);
+    struct buf *out = l ? dist_link_begin(l, urgency) : NULL;
+    if (!out)
+        return NULL;
+    dist_put_head(out, DIST_SEND, 2);
+    term_put_atom(out, "");
+    term_put_pid(out, &(struct term_pid){slice_str(n->at.name), to.id, to.serial, to.creation});
+    term_put_version(out);
+    return out;
 }
 
-/* The one with the fewest clients (H-090); NULL: none is ready, or all have enough to do. */
-static struct app_node *choose(const struct app *app, const struct guest_host *host)
+bool node_commit(const struct app_node *n)
 {
-    struct node_search search = {0};
-    return node_set_choose(app->members, &search, load_of, (void *)(uintptr_t)host) ? app->nodes[search.passed] : NULL;
-}
-
-/* One that takes this connect now. */
-static struct app_node *admit(struct app *app, const struct turn *t)
-{
-    struct app_node *n = choose(app, t->host);
-    return n && lasting_take(&n->connects, t->client, 1) ? n : NULL;
-}
-
-static bool has_room(const struct app *app)
-{
-    for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (node_takes_clients(app->nodes[i]) && app->nodes[i]->busy < BUSY_MAX)
-            return true;
-    return false;
-}
-
-/* Those who wait for a node that has closed get their turn at once: they go elsewhere. */
-static void give_node(struct app_node *n)
-{
-    while (!list_empty(&n->turns) && (n->busy < BUSY_MAX || n->state != NODE_READY))
-        run_turn(n, container_of(n->turns.next, struct turn, link));
-}
-
-/* Turns are given here, and never while one ends: whoever ends one may stand in the middle of something. What runs may
- * end and take others, so the lists are looked at anew each time; those whose socket no node serves now, or whose client
- * has his share, are passed over. */
-void app_give_turns(struct timer *timer)
-{
-    struct app *app = container_of(timer, struct app, give);
-    struct list passed;
-    list_init(&passed);
-    for (uint32_t i = 0; i < app->nodes_count; i++)
-        give_node(app->nodes[i]);
-    while (!list_empty(&app->turns) && has_room(app)) {
-        struct turn *t = container_of(app->turns.next, struct turn, link);
-        struct app_node *n = admit(app, t);
-        if (n) {
-            run_turn(n, t);
-            continue;
-        }
-        list_remove(&t->link);
-        list_append(&passed, &t->link);
-    }
-    for (struct list *link; (link = list_pop(&passed)) != NULL;)
-        list_append(&app->turns, link);
-}
-
-void app_give_soon(struct app *app)
-{
-    if (!timer_armed(&app->give))
-        timer_arm_in(app->h->o.timers, &app->give, 0);
-}
-
-/* Who finds nobody waiting does not wait for the loop either. */
-void turn_take(struct turn *t, struct app_node *n, void (*run)(struct turn *t))
-{
-    *t = (struct turn){.run = run, .asked = true};
-    list_init(&t->link);
-    if (list_empty(&n->turns) && n->busy < BUSY_MAX)
-        run_turn(n, t);
-    else
-        list_append(&n->turns, &t->link);
-}
-
-void turn_connect(struct turn *t, const struct guest *g, void (*run)(struct turn *t))
-{
-    struct app *app = g->host->app;
-    *t = (struct turn){.host = g->host, .client = g->client, .run = run, .asked = true};
-    list_init(&t->link);
-    struct app_node *n = list_empty(&app->turns) ? admit(app, t) : NULL;
-    if (n) {
-        run_turn(n, t);
-        return;
-    }
-    list_append(&app->turns, &t->link);
-    if (has_room(app)) /* those before may all have their share */
-        app_give_soon(app);
-    else if (!app_is_available(app))
-        app_hasten(app);
-}
-
-void turn_end(struct turn *t)
-{
-    struct app_node *n = t->runs ? t->node : NULL;
-    if (t->asked)
-        list_remove(&t->link);
-    t->asked = t->runs = false;
-    if (!n)
-        return;
-    n->busy--;
-    if (t->host)
-        lasting_give(&n->connects, t->client, 1);
-    if (!list_empty(&n->turns) || !list_empty(&n->app->turns))
-        app_give_soon(n->app);
-}
-
-/* ---- clients whose node has gone ---- */
-
-/* A few at a time: phoenix.js joins again after a second, all at the same moment otherwise (H-093). */
-void app_tell_lost(struct timer *t)
-{
-    struct app *app = container_of(t, struct app, tell_lost);
-    uint32_t n = (uint32_t)((uint64_t)app->set->rejoin_rate * TELL_LOST_US / 1000000) + 1;
-    struct list *node;
-    while (n-- > 0 && (node = list_pop(&app->lost)) != NULL)
-        guest_tell_lost(container_of(node, struct guest, of_node));
-    if (!list_empty(&app->lost))
-        timer_arm_in(app->h->o.timers, t, TELL_LOST_US);
-}
-
-static void lose_guests(struct app_node *n)
-{
-    struct app *app = n->app;
-    struct list *node;
-    if (n->guests_count)
-        log_warning("hosted", "clients have lost their node and join again on another",
-                    "node=%s clients=%u rejoins_per_s=%u", n->at.name, n->guests_count, app->set->rejoin_rate);
-    while ((node = list_pop(&n->guests)) != NULL) {
-        container_of(node, struct guest, of_node)->lost = true;
-        list_append(&app->lost, node);
-    }
-    n->guests_count = 0;
-    if (!list_empty(&app->lost) && !timer_armed(&app->tell_lost))
-        timer_arm_in(app->h->o.timers, &app->tell_lost, 0);
+    return dist_link_commit(node_link(n)) == BG_OK;
 }
 
 /* ---- states ---- */
@@ -212,19 +59,34 @@ static void tell_trouble(struct app_node *n, const char *why)
 {
     if (log_repeat_pass(&n->trouble, why))
         log_write(n->bystander ? LOG_INFO : LOG_WARNING, "hosted", "a node of an application takes no new clients",
-                  "node=%s reason=\"%s\"", n->at.name, why);
+                  "node=%s reason=%s", n->at.name, log_long_text(slice_str(why)));
 }
 
-/* One line for whoever wants to know what is served, and where. */
-static void tell_ready(struct app_node *n)
+static void tell_ready(const struct app_node *n)
 {
+    const struct application_settings *set = n->app->set;
     struct buf paths;
     buf_init(&paths, 1024);
     node_put_paths(n, &paths);
     log_info("hosted", "the application is ready for clients",
-             "node=%s endpoint=%s sockets=%s page=ws://localhost:%u%s", n->at.name, n->learnt->endpoint,
-             log_text(buf_slice(&paths)), edge_port(n->app->h->o.edge, 0), n->learnt->sockets->host->path);
+             "node=%s endpoint=%.*s sockets=%s page=ws://localhost:%u%s", n->at.name, (int)n->learnt->endpoint.len,
+             n->learnt->endpoint.ptr, log_text(buf_slice(&paths)),
+             set->port ? set->port : edge_port(options_of(n)->edge, 0), n->app->hosts->path);
     buf_fini(&paths);
+}
+
+static void lose_guests(struct app_node *n, bool polls_only)
+{
+    struct list *it, *next;
+    if (!polls_only && n->guests_count)
+        log_warning("hosted", "clients have lost their node", "node=%s clients=%u rejoins_per_s=%u", n->at.name,
+                    n->guests_count, n->app->set->rejoin_rate);
+    list_each_safe (it, next, &n->guests) {
+        struct guest *g = container_of(it, struct guest, of_node);
+        if (!polls_only || g->session || g->bridge)
+            guest_lose_node(g);
+    }
+    exchanges_fail(n, polls_only);
 }
 
 static void enter(struct app_node *n, enum node_state state)
@@ -236,47 +98,190 @@ static void enter(struct app_node *n, enum node_state state)
     if (state == NODE_READY) {
         n->trouble = (struct log_repeat){0};
         tell_ready(n);
+        app_give_soon(n->app);
+    } else if (state == NODE_CLOSED) {
+        lose_guests(n, true); /* A stopping endpoint tells its WebSockets by itself, but not those who poll. */
     }
-    if (state == NODE_SILENT)
-        lose_guests(n);
-    app_give_soon(n->app);
 }
 
 static void look_in(struct app_node *n, uint32_t ms)
 {
-    timer_arm_in(n->app->h->o.timers, &n->probe, (uint64_t)ms * 1000);
+    timer_arm_in(options_of(n)->timers, &n->probe, (uint64_t)ms * 1000);
 }
 
-static void on_probed(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+/* The collector ends with n->pid, and the clients' processes with the collector. So a node that wakes up later cannot
+ * send their old frames (A-016). */
+static void stop_collector(struct app_node *n, enum node_state state)
+{
+    process_end_atom(options_of(n)->processes, n->pid, "shutdown");
+    n->pid = HANDLE_NONE;
+    n->collector = (struct remote_pid){0};
+    n->loading_until_us = 0;
+    n->state = state;
+    lose_guests(n, false);
+    collector_forget(n);
+}
+
+void node_restart(struct app_node *n, const char *why)
+{
+    tell_trouble(n, why);
+    stop_collector(n, NODE_CLOSED);
+    look_in(n, LOOK_MS);
+}
+
+void node_closes(struct app_node *n, const char *why)
+{
+    app_hasten(n->app);
+    if (n->state != NODE_READY)
+        return;
+    tell_trouble(n, why);
+    enter(n, NODE_CLOSED);
+    look_in(n, LOOK_MS);
+}
+
+static void not_ready(struct app_node *n, const char *why)
+{
+    const struct hosted_options *o = options_of(n);
+    bool idle = n->bystander && o->timers->now_us - n->up_us >= STARTING_US && o->round_ms > LOOK_MS;
+    tell_trouble(n, why);
+    if (n->state != NODE_AWAY || n->learnt)
+        enter(n, NODE_CLOSED);
+    n->learnt_us = 0;
+    look_in(n, idle ? o->round_ms : LOOK_MS);
+}
+
+static void not_ready_because(struct app_node *n, const char *why, struct slice value)
+{
+    struct buf text;
+    buf_init(&text, 0);
+    buf_printf(&text, "%s: ", why);
+    term_inspect_as(TERM_SHOWN_SHAPE, value, &text, REASON_SHOWN);
+    buf_putc(&text, '\0');
+    not_ready(n, buf_ok(&text) ? (const char *)text.data : why);
+    buf_fini(&text);
+}
+
+/* ---- the collector ---- */
+
+static void on_started(struct app_node *n, struct term_reader r)
+{
+    const struct hosted_options *o = options_of(n);
+    struct slice module, collector;
+    struct term_pid pid;
+    if (n->collector.creation || term_read_atom(&r, &module) != BG_OK || term_skip(&r, &collector) != BG_OK)
+        return;
+    r = term_reader(collector);
+    if (term_read_pid(&r, &pid) != BG_OK || !slice_is(pid.node, n->at.name) ||
+        process_monitor(o->processes, n->pid, node_link(n), collector) == HANDLE_NONE)
+        return;
+    slice_cstr(module, n->module, sizeof(n->module));
+    n->collector = (struct remote_pid){pid.id, pid.serial, pid.creation};
+    n->learnt_us = 0;
+    look_in(n, 0);
+}
+
+static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg)
 {
     struct app_node *n = owner;
-    struct term_reader r = term_reader(value);
-    bool open = outcome == CALL_RETURN && term_peek(&r) == TERM_REF;
-    (void)tag;
+    struct term_reader batch = term_reader(msg), started = batch;
+    struct term_pid sender;
+    struct slice why;
+    (void)self;
+    if (dist_link_handle(from) != n->link)
+        return;
+    if (term_read_tagged_of(&batch, "beamgate", 3) && term_read_pid(&batch, &sender) == BG_OK) {
+        if (sender.id == n->collector.id && sender.serial == n->collector.serial)
+            collector_take(n, batch);
+    } else if (term_read_tagged_of(&started, "beamgate_started", 3)) {
+        on_started(n, started);
+    } else if (term_as_pair(msg, "beamgate_failed", &why) && !n->collector.creation) {
+        n->loading_until_us = 0;
+        if (term_is_atom(why, "no_phoenix"))
+            not_ready(n, "no endpoint runs there");
+        else
+            not_ready_because(n, "it cannot load the gateway's module", why);
+    }
+}
+
+/* Frames are lost with the batch, and the numbers of later ones would be wrong. */
+static void on_unread(void *owner, handle_t self)
+{
+    (void)self;
+    node_restart(owner, "it has sent more at once than node.max_packet_bytes");
+}
+
+static void on_down(void *owner, handle_t self, handle_t monitor, struct slice reason)
+{
+    (void)self;
+    (void)monitor;
+    if (!term_is_atom(reason, "noconnection")) /* Else node_link_down() follows. */
+        node_restart(owner, "the gateway's process there has ended");
+}
+
+static const struct process_ops node_ops = {
+    .kind = "hosted", .exit = process_stay, .message = on_message, .unread = on_unread, .down = on_down};
+
+static void start_collector(struct app_node *n, const struct dist_link *l)
+{
+    const struct hosted_options *o = options_of(n);
+    look_in(n, LOOK_MS);
+    if (o->timers->now_us < n->loading_until_us)
+        return;
+    if (n->pid == HANDLE_NONE)
+        n->pid = process_start(o->processes, &node_ops, n);
+    if (n->pid == HANDLE_NONE)
+        return;
+    n->bystander = !n->learnt && node_by_pattern(n);
+    n->loading_until_us = o->timers->now_us + LOADING_US;
+    load_begin(n, l);
+}
+
+/* ---- questions ---- */
+
+enum question { ASK_DESCRIBE, ASK_READY };
+
+static void on_answer(void *owner, uint64_t question, enum call_outcome outcome, struct slice value)
+{
+    struct app_node *n = owner;
     n->probing = HANDLE_NONE;
-    if (outcome == CALL_NODEDOWN)
+    look_in(n, LOOK_MS);
+    if (outcome == CALL_NODEDOWN || outcome == CALL_BUSY)
         return;
     if (outcome == CALL_TIMEOUT) {
         tell_trouble(n, "it does not answer");
-        enter(n, NODE_SILENT);
-    } else if (open && !n->stopping && n->app->h->o.timers->now_us >= n->closed_until_us) {
+        stop_collector(n, NODE_SILENT);
+    } else if (!n->collector.creation) {
+        n->state = NODE_CLOSED;
+        look_in(n, 0);
+    } else if (outcome != CALL_RETURN) {
+        not_ready_because(n, "the gateway's module has failed there", value);
+    } else if (question == ASK_DESCRIBE) {
+        const char *why = learn_take(n, value);
+        n->learnt_us = options_of(n)->timers->now_us;
+        look_in(n, 0);
+        if (why)
+            not_ready(n, why);
+    } else if (n->stopping || !term_is_atom(value, "true")) {
+        not_ready(n, n->stopping ? "it is stopping" : "its endpoint does not run");
+    } else {
         enter(n, NODE_READY);
-    } else if (!open || n->stopping) {
-        tell_trouble(n, n->stopping ? "it is stopping" : "its endpoint does not run");
-        enter(n, NODE_CLOSED);
+        look_in(n, n->pollers ? LOOK_MS : PROBE_MS);
     }
-    look_in(n, n->state == NODE_READY ? PROBE_MS : LOOK_MS);
 }
 
-/* H-014: a reference when joins are taken. */
-static void probe(struct app_node *n)
+/* The description is asked for again and again, because a code reload changes it. */
+static void ask(struct app_node *n)
 {
-    struct buf *out = node_call(n, n->learnt->endpoint, "config", 1);
+    const struct hosted_options *o = options_of(n);
+    const char *named = n->app->set->endpoint;
+    bool describe = !n->learnt_us || o->timers->now_us - n->learnt_us >= DESCRIBE_US;
+    enum call_outcome why;
+    struct buf *out = remote_call_begin(o->calls, slice_str(n->at.name), CALL_REX, slice_str(n->module),
+                                        slice_str(describe ? "describe" : "ready"), 1, &why);
     if (out) {
-        term_put_tuple(out, 2);
-        term_put_atom(out, "socket");
-        term_put_atom(out, n->learnt->sockets->module);
-        n->probing = node_commit(n, PROBE_TIMEOUT_MS, on_probed, n, 0);
+        /* A second endpoint that starts later does not take the node from its clients. */
+        term_put_atom_slice(out, n->learnt ? n->learnt->endpoint : slice_str(named ? named : "undefined"));
+        n->probing = remote_call_commit(o->calls, PROBE_TIMEOUT_US, on_answer, n, describe ? ASK_DESCRIBE : ASK_READY);
     }
     if (n->probing == HANDLE_NONE)
         look_in(n, LOOK_MS);
@@ -285,111 +290,40 @@ static void probe(struct app_node *n)
 static void on_look(struct timer *t)
 {
     struct app_node *n = container_of(t, struct app_node, probe);
-    learnt_free(n->forgotten);
-    n->forgotten = NULL;
-    if (n->link == HANDLE_NONE || n->learning || n->probing != HANDLE_NONE)
+    const struct dist_link *l = node_link(n);
+    if (!l || n->probing != HANDLE_NONE)
         return;
-    if (n->learnt)
-        probe(n);
+    if (n->collector.creation || n->state == NODE_SILENT)
+        ask(n);
     else
-        learn_begin(n);
+        start_collector(n, l);
 }
 
-void node_look(struct app_node *n)
-{
-    if (n->link != HANDLE_NONE && n->probing == HANDLE_NONE)
-        look_in(n, 0);
-}
-
-void node_closes(struct app_node *n, const char *why)
-{
-    n->closed_until_us = n->app->h->o.timers->now_us + CLOSED_US;
-    app_hasten(n->app);
-    if (n->state != NODE_READY)
-        return;
-    tell_trouble(n, why);
-    enter(n, NODE_CLOSED);
-    node_look(n);
-}
-
-void node_learnt(struct app_node *n, struct learnt *l, const char *why)
-{
-    if (why) {
-        const struct hosted_options *o = &n->app->h->o;
-        bool idle = n->bystander && o->timers->now_us - n->up_us >= STARTING_US && o->round_ms > LOOK_MS;
-        tell_trouble(n, why);
-        look_in(n, idle ? o->round_ms : LOOK_MS);
-        return;
-    }
-    n->app->learnt = true;
-    node_may_be_asked(n);
-    learnt_free(n->learnt);
-    n->learnt = l;
-    look_in(n, 0);
-}
-
-bool node_watch(struct app_node *n, struct slice pid)
-{
-    struct term_reader r = term_reader(pid);
-    struct term_pid at;
-    if (!n->watch.len && term_read_pid(&r, &at) == BG_OK && slice_is(at.node, n->at.name) &&
-        process_monitor(n->app->h->o.processes, n->pid, node_link(n), pid) != HANDLE_NONE)
-        term_put_raw(&n->watch, pid);
-    return n->watch.len && term_equal(buf_slice(&n->watch), pid);
-}
-
-struct slice node_watched(const struct app_node *n, uint8_t *room)
-{
-    return n->watch.len ? buf_slice(&n->watch) : process_pid(n->app->h->o.processes, n->pid, room);
-}
-
-/* It waits as long as it gets no answer. One is enough, where the node was slow to say that it had started another. */
-static void on_call(void *owner, handle_t self, struct dist_link *from, const struct gen_call *call)
-{
-    struct app_node *n = owner;
-    uint8_t room[PROCESS_PID_MAX];
-    if (!term_is_atom(call->request, WATCH) || !node_watch(n, call->pid))
-        (void)gen_reply(from, process_pid(n->app->h->o.processes, self, room), call, SLICE_LIT("w\2ok"));
-}
-
-/* Somebody there has ended it, and child specs name it. */
-static void on_down(void *owner, handle_t self, handle_t monitor, struct slice reason)
-{
-    struct app_node *n = owner;
-    (void)self, (void)monitor, (void)reason;
-    buf_fini(&n->watch);
-    if (n->learnt)
-        learnt_forget_channels(n->learnt);
-}
-
-static const struct process_ops node_ops = {
-    .kind = "hosted", .exit = process_stay, .call = on_call, .down = on_down};
+/* ---- the link ---- */
 
 void node_link_up(struct app_node *n, struct dist_link *l)
 {
-    n->pid = process_start(n->app->h->o.processes, &node_ops, n);
     n->link = dist_link_handle(l);
-    n->closed_until_us = 0;
-    n->up_us = n->app->h->o.timers->now_us;
+    n->up_us = options_of(n)->timers->now_us;
     n->stopping = false;
     look_in(n, 0);
 }
 
+static void forget_link(struct app_node *n)
+{
+    n->link = HANDLE_NONE;
+    remote_call_cancel(options_of(n)->calls, n->probing);
+    n->probing = HANDLE_NONE;
+    timer_disarm(options_of(n)->timers, &n->probe);
+    stop_collector(n, NODE_AWAY);
+    free(n->learnt);
+    n->learnt = NULL;
+    n->learnt_us = 0;
+}
+
 void node_link_down(struct app_node *n)
 {
-    const struct call_ops *call = &n->app->h->o.call;
-    n->link = HANDLE_NONE;
-    process_end_atom(n->app->h->o.processes, n->pid, "shutdown");
-    buf_fini(&n->watch);
-    learn_stop(n);
-    call->cancel(call->ctx, n->probing);
-    n->probing = HANDLE_NONE;
-    learnt_free(n->forgotten);
-    n->forgotten = n->learnt;
-    n->learnt = NULL;
-    look_in(n, 1);
-    lose_guests(n);
-    enter(n, NODE_AWAY);
+    forget_link(n);
     app_hasten(n->app);
 }
 
@@ -397,19 +331,13 @@ void node_init(struct app_node *n, struct app *app)
 {
     *n = (struct app_node){.app = app, .probe = {.fn = on_look}};
     list_init(&n->guests);
-    list_init(&n->turns);
-    lasting_init(&n->connects, BUSY_MAX);
+    list_init(&n->exchanges);
+    lasting_init(&n->connects, NODE_BUSY_MAX);
 }
 
 void node_fini(struct app_node *n)
 {
-    timer_disarm(n->app->h->o.timers, &n->probe);
-    process_end_atom(n->app->h->o.processes, n->pid, "shutdown");
-    buf_fini(&n->watch);
-    learn_stop(n);
-    if (n->probing != HANDLE_NONE)
-        n->app->h->o.call.cancel(n->app->h->o.call.ctx, n->probing);
-    learnt_free(n->learnt);
-    learnt_free(n->forgotten);
+    forget_link(n);
+    remote_calls_forget(options_of(n)->calls, &n->script);
     lasting_fini(&n->connects);
 }

@@ -3,13 +3,19 @@
  */
 #include "hosted_internal.h"
 
+#include "cluster/otp/process_state.h"
+
 /* ---- nodes ---- */
 
 void node_put_paths(const struct app_node *n, struct buf *out)
 {
     const char *before = "";
-    for (const struct node_socket *s = n->learnt ? n->learnt->sockets : NULL; s; s = s->next, before = " ")
-        buf_printf(out, "%s%s", before, s->host->path);
+    for (const struct guest_host *host = n->app->hosts; n->learnt && host; host = host->next) {
+        if (!host_is_on(host, n))
+            continue;
+        buf_printf(out, "%s%s", before, host->path);
+        before = " ";
+    }
 }
 
 /* NULL: there are no more. */
@@ -34,7 +40,9 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
     node_put_paths(n, &h->text);
     *to = (struct hosted_node){.name = slice_str(n->at.name),
                                .state = n->member ? states[n->state] : "removed",
-                               .endpoint = n->learnt ? slice_str(n->learnt->endpoint) : SLICE_NONE,
+                               .endpoint = n->learnt ? n->learnt->endpoint : SLICE_NONE,
+                               .phoenix = n->learnt && n->learnt->phoenix.len ? n->learnt->phoenix : SLICE_NONE,
+                               .plug = n->learnt && n->learnt->plug.len ? n->learnt->plug : SLICE_NONE,
                                .paths = buf_slice(&h->text),
                                .clients = n->guests_count,
                                .asked = n->busy};
@@ -44,67 +52,55 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
 
 /* ---- their sockets ---- */
 
-/* The keys alone: a session comes with what signs it. */
-static void put_info_keys(const struct node_socket *s, struct buf *out)
-{
-    struct slice list, element, key;
-    const char *before = "";
-    uint32_t n, arity;
-    if (!option_get(buf_slice(&s->websocket.all), "connect_info", &list))
-        return;
-    struct term_reader r = term_reader(list);
-    if (term_read_list(&r, &n) != BG_OK)
-        return;
-    while (n-- > 0 && term_skip(&r, &element) == BG_OK) {
-        struct term_reader e = term_reader(element);
-        if (term_peek(&e) == TERM_TUPLE && term_read_tuple(&e, &arity) != BG_OK)
-            continue;
-        if (term_read_atom(&e, &key) != BG_OK)
-            continue;
-        buf_puts(out, before);
-        buf_add_slice(out, key);
-        before = " ";
-    }
-}
-
-static void put_origins(const struct socket_config *c, struct buf *out)
-{
-    switch (c->origin_check) {
-    case ORIGIN_ANY: buf_puts(out, "any"); break;
-    case ORIGIN_CONNECTION: buf_puts(out, "that of the request"); break;
-    case ORIGIN_FUNCTION: buf_printf(out, "%s.%s", c->origin_function.module, c->origin_function.function); break;
-    case ORIGIN_SAME_HOST: buf_puts(out, c->host ? c->host : "the request's host"); break;
-    case ORIGIN_LIST:
-        for (uint32_t i = 0; i < c->origins_count; i++)
-            buf_printf(out, "%s%s", i ? " " : "", c->origins[i]);
-        break;
-    }
-}
-
 bool hosted_next_socket(struct hosted *h, size_t *node, size_t *pos, struct hosted_socket *to)
 {
-    const struct app_node *n;
-    const struct node_socket *s = NULL;
-    for (; (n = node_at(h, *node)) != NULL; ++*node, *pos = 0) {
-        s = n->learnt ? n->learnt->sockets : NULL;
-        for (size_t i = 0; s && i < *pos; i++)
-            s = s->next;
-        if (s)
-            break;
+    for (const struct app_node *n; (n = node_at(h, *node)) != NULL; ++*node, *pos = 0) {
+        while (n->learnt && *pos < n->learnt->sockets_count) {
+            const struct node_socket *s = &n->learnt->sockets[(*pos)++];
+            if (!s->host)
+                continue;
+            *to = (struct hosted_socket){
+                .node = slice_str(n->at.name),
+                .module = item_text(s->term, "module"),
+                .path = s->path,
+                .timeout_ms = item_number(s->term, "timeout", s->host->config.timeout_ms),
+                .max_frame_bytes = item_number(s->term, "max_frame_size", s->host->config.max_frame_bytes),
+                .origins = item_text(s->term, "origins"),
+                .connect_info = item_text(s->term, "connect_info")};
+            return true;
+        }
     }
-    if (!n)
-        return false;
-    buf_reset(&h->text);
-    put_origins(&s->host->config, &h->text);
-    buf_reset(&h->frame);
-    put_info_keys(s, &h->frame);
-    *to = (struct hosted_socket){.node = slice_str(n->at.name),
-                                 .module = slice_str(s->module),
-                                 .config = &s->host->config,
-                                 .origins = buf_slice(&h->text),
-                                 .connect_info = buf_slice(&h->frame)};
-    ++*pos;
-    return true;
+    return false;
+}
+
+/* ---- clients ---- */
+
+void guest_show(const struct guest *g, struct edge_client *to)
+{
+    to->channels += g->channels_count;
+    if (g->node)
+        to->node = slice_str(g->node->at.name);
+}
+
+/* The topics are [{Topic, State}], the newest first. */
+void guest_put_state(const struct guest *g, struct process_state *st)
+{
+    enum { TOPICS_SHOWN = 100 };
+    const struct hosted_channel *shown[TOPICS_SHOWN];
+    struct buf *text = &guest_part(g)->text;
+    uint32_t count = 0;
+    process_state_text(st, "node", g->node ? slice_str(g->node->at.name) : SLICE_NONE);
+    process_state_uint(st, "hosted_channels", g->channels_count);
+    for (const struct hosted_channel *ch = g->channels; ch && count < TOPICS_SHOWN; ch = ch->next)
+        shown[count++] = ch;
+    struct buf *out = process_state_value(st, "hosted_topics");
+    struct term_list_mark list = term_list_open(out);
+    for (; count-- > 0; list.count++) {
+        term_put_tuple(out, 2);
+        term_put_binary(out, json_string_in(channel_topic(shown[count]), text));
+        term_put_atom(out, channel_state(shown[count]));
+    }
+    term_list_close(out, &list);
 }
 
 /* ---- topics ---- */
@@ -112,7 +108,7 @@ bool hosted_next_socket(struct hosted *h, size_t *node, size_t *pos, struct host
 bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to)
 {
     handle_t self;
-    const struct hosted_channel *ch = slots_next(&h->channels, pos, &self);
+    const struct hosted_channel *ch = slots_next(&h->topics, pos, &self);
     if (!ch)
         return false;
     const struct guest *g = ch->guest;
@@ -125,5 +121,5 @@ bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to)
 
 uint32_t hosted_topics(const struct hosted *h)
 {
-    return h->channels.count;
+    return h->topics.count;
 }

@@ -9,14 +9,14 @@ int server_start_applications(struct server *s, struct err *e)
     const struct server_config *c = s->config;
     const struct hosted_options o = {
         .edge = s->edge,
-        .self = &s->self,
         .cluster = s->cluster,
         .nodes = &s->nodes,
         .processes = s->processes,
-        .call = remote_calls_ops(s->calls, CALL_REX),
+        .calls = s->calls,
         .timers = &s->timers,
         .metrics = &s->metrics,
-        .pubsub = s->pubsub,
+        .pubsub = c->sockets_count > 0 && c->pubsub.names_count == 0 ? s->pubsub : NULL, /* B-026 */
+        .max_packet_bytes = c->node.max_packet_bytes,
         .applications = c->applications,
         .applications_count = c->applications_count,
         .round_ms = c->discovery.interval_ms,

@@ -15,6 +15,7 @@ static const struct {
     bool needs_service;
 } kinds[FLAG_KINDS] = {
     [FLAG_APPLICATION] = {"application", "applications", false},
+    [FLAG_ENDPOINT] = {"endpoint", "applications[].endpoint", false},
     [FLAG_SERVICE] = {"service", "services", false},
     [FLAG_SERVICE_ARG] = {"service-arg", "services[].args", true},
     [FLAG_SERVICE_NODE] = {"service-node", "services[].nodes", true},
@@ -95,6 +96,8 @@ int flags_check(const struct flags *f, bool has_file, struct err *e)
         return err_set(e, BG_EINVAL, 0, "%s needs no file; in a file it is %ss", source, source + 2);
     for (unsigned i = 0; i < f->count; i++) {
         enum flag kind = f->given[i].kind;
+        if (kind == FLAG_ENDPOINT && !has(f, FLAG_APPLICATION))
+            return err_set(e, BG_EINVAL, 0, "--endpoint goes with --application; in a file it is %s", kinds[kind].option);
         if (!source || (kinds[kind].needs_service && !has(f, FLAG_SERVICE)))
             return err_set(e, BG_EINVAL, 0, "--%s goes with %s--service; in a file it is %s", kinds[kind].name,
                            kinds[kind].needs_service ? "" : "--application or ", kinds[kind].option);
@@ -335,6 +338,7 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
     if (has(f, FLAG_APPLICATION)) {
         buf_puts(&yaml, "applications: [{");
         put_list(&yaml, "nodes", f, FLAG_APPLICATION);
+        put_pair(&yaml, "endpoint", value_of(f, FLAG_ENDPOINT, NULL));
         buf_puts(&yaml, "}]\n");
     }
     if (has(f, FLAG_SERVICE))

@@ -38,6 +38,7 @@ static const char usage[] =
     "\n"
     "Without a file (+ may be repeated):\n"
     "    + --application NODE   serve the sockets of the Phoenix application on that node\n"
+    "      --endpoint MODULE    its endpoint, if the node runs several\n"
     "    + --service NAME=MODULE.FUNCTION\n"
     "                           serve on /socket the functions that this supporter returns\n"
     "    + --service-arg VALUE  an argument for the supporter of the --service before it\n"

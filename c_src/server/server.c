@@ -72,7 +72,6 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
     struct server *s = ctx;
     (void)reason;
     observer_link_down(s->observer, l);
-    hosted_link_down(s->hosted);
     hosted_node_down(s->hosted, dist_link_node(l));
     node_registry_notify(&s->nodes, dist_link_node(l), false, l); /* before the process table hears of it */
     dist_dispatch_link_down(s->dispatch, l);

@@ -39,8 +39,7 @@ enum term_kind {
 
 /* Walks exactly one term at the start of data without recursion, checking every length against len,
  * nesting against max_depth, that floats are finite and atoms at most 255 characters of valid
- * UTF-8. COMPRESSED (80), atom cache references and unknown tags are refused. A frame of a Phoenix serializer,
- * {socket_push, Opcode, Iodata}, counts as a leaf however deep its iodata is, so each reader bounds its own stack.
+ * UTF-8. COMPRESSED (80), atom cache references and unknown tags are refused.
  * Returns 0 and the term's size in *used; BG_EINVAL, or BG_ELIMIT for what is well formed but not read (nested too deep, a
  * native record of OTP 29), with *e filled. */
 int term_check(const void *data, size_t len, unsigned max_depth, size_t *used, struct err *e) MUST_CHECK;

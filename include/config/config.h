@@ -235,6 +235,11 @@ struct application_settings {
     uint32_t rejoin_rate;
     char **rejoin_topics; /* patterns: joined again for the client */
     uint32_t rejoin_topics_count;
+    char **hosts; /* it serves only requests with one of these in Host; none: all */
+    uint32_t hosts_count;
+    uint32_t port;      /* it serves only the listener with this port; 0: all */
+    char *on_node_loss; /* auto, keep or close */
+    /* These three are deprecated and have no effect. */
     uint32_t max_socket_bytes;
     char *transport; /* gateway or node */
     enum toggle ignore_callbacks;

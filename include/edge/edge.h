@@ -16,9 +16,7 @@
 
 struct edge;
 struct gather;
-struct guest;
 struct guest_ops;
-struct http_response;
 
 enum { FILES_PER_TLS_CLIENT = 3 }; /* descriptors of one WebSocket with TLS */
 
@@ -77,10 +75,6 @@ void edge_set_gateway(struct edge *ed, struct gateway *gw);
 struct client_ops edge_client_ops(struct edge *ed);
 /* Whom other paths belong to, and what no channel of ours has: see guest.h. ops is borrowed until edge_free(). */
 void edge_set_guests(struct edge *ed, const struct guest_ops *ops);
-/* The answer to guest_ops.connect(). With a guest the client is let in, and speaks v; edge_disconnect() knows it by id, if
- * that is not empty. Without it is refused with *res, whose body stays the caller's. */
-void edge_admit(struct edge *ed, uint64_t ticket, struct guest *g, enum serializer v, struct slice id,
-                const struct http_response *res);
 /* Long polling works whichever gateway a request comes to (L-024): there is another gateway on that node, or no longer; and
  * what it says. */
 void edge_meet_gateway(struct edge *ed, struct slice node, bool up);
@@ -112,9 +106,9 @@ uint32_t edge_next_clients(const struct edge *ed, uint32_t after, uint32_t max,
 /* Closes the sockets with that id (socket_config.id) with 1001, as a broadcast of "disconnect" does in Phoenix (P-010),
  * and forgets what connect functions have said about them. Returns how many that were. */
 uint32_t edge_disconnect(struct edge *ed, struct slice id);
-/* The same for a "disconnect" on the PubSub of that name (B-026): it closes the sockets of the applications that use
- * this PubSub, and with own also those that have their id from the gateway's configuration. */
-uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own);
+/* The same for a broadcast of "disconnect" (B-026). If it came on a PubSub, it spares the sockets of applications that
+ * have one, because Phoenix closes these. */
+uint32_t edge_disconnect_by_broadcast(struct edge *ed, struct slice id, bool on_pubsub);
 /* The same for the clients of a user, and for one by its number (0: none). Looks at every client once. */
 uint32_t edge_disconnect_clients(struct edge *ed, struct slice user, uint32_t conn);
 /* Forgets what connect and Origin functions have said: the rules may have changed. */

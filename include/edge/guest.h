@@ -1,9 +1,9 @@
 /*
- * guest.h: clients whose channels live elsewhere. A part above the edge knows whose a path is, says who may connect
- * there, and gets what these clients send for topics that no channel of ours has. What goes back to a client is written
- * into its transport.
+ * guest.h: clients whose socket runs in an application on another node. A part above the edge knows which paths belong
+ * to applications, forwards the requests for them, and gets the messages that no channel of the gateway takes. It
+ * writes the application's frames into the client's transport.
  *
- * The life of a guest: connect(), edge_admit(), begin(), message()*, end().
+ * The life of a guest is request(), edge_admit(), begin(), message()*, end().
  */
 #ifndef BEAMGATE_GUEST_H
 #define BEAMGATE_GUEST_H
@@ -11,67 +11,75 @@
 #include "edge/upgrade.h"
 #include "net/transport.h"
 
-struct guest;      /* a client, as that part sees it */
-struct guest_host; /* whom a path belongs to */
+struct guest;      /* This is a client as that part sees it. */
+struct guest_host; /* This is a socket path of an application. */
+struct process_state;
 
-/* What the edge has for a guest that is in. */
-struct guest_seat {
-    struct transport *transport; /* until end() */
-    handle_t process;            /* stands for the client; the host may adopt it, and the edge ends it after end() */
+enum guest_wish {
+    GUEST_FORWARD,   /* The request is no WebSocket handshake, and gets the application's response. */
+    GUEST_WEBSOCKET, /* The client becomes a WebSocket if the application upgrades. */
+    GUEST_POLLING    /* The client gets a long-polling session of the gateway if the application opens one. */
 };
+
+struct guest_request {
+    struct guest_host *host;
+    enum guest_wish wish;
+    const struct http_head *head;
+    const struct client_source *from;
+    struct slice body;
+    uint64_t ticket; /* The answer names it. */
+};
+
+/* What a request has to do with an application's own long polling. */
+enum guest_poll { GUEST_POLL_NONE, GUEST_POLL_UNKNOWN_TOKEN, GUEST_POLL_SESSION };
 
 struct guest_ops {
     void *ctx;
-    /* Whose the path of an upgrade request is; NULL: nobody's. *config: how the edge treats who connects there; it
-     * lives as long as the edge. */
-    struct guest_host *(*find)(void *ctx, struct slice path, const struct socket_config **config);
-    /* May this client come in? edge_admit() is the answer, never before this returns. Returns what forget() knows it
-     * by; HANDLE_NONE: it is refused with *status. */
-    handle_t (*connect)(void *ctx, struct guest_host *host, const struct http_head *h, const struct client_source *from,
-                        uint64_t ticket, unsigned *status);
-    /* It has gone before the answer. */
-    void (*forget)(void *ctx, handle_t asked);
-    void (*begin)(struct guest *g, const struct guest_seat *seat);
-    /* Names in f are raw JSON, as channel_frame_normalize() leaves them; event: its text. */
-    void (*message)(struct guest *g, const struct channel_frame *f, struct slice event);
-    /* Whatever a client with SERIALIZER_OWN sends, in place of message(). */
-    void (*bytes)(struct guest *g, bool binary, struct slice message);
-    /* Adds to what is shown of the client. */
-    void (*show)(const struct guest *g, struct edge_client *to);
-    /* The last call for each guest that was admitted, also for one that never began. */
-    void (*end)(struct guest *g);
-    /* Whether its application uses the PubSub of that name. For an application without one the answer is `otherwise`. */
-    bool (*listens)(const struct guest *g, struct slice pubsub, bool otherwise);
-    /* Whether a path that find() does not know may still be a host's, because an application has not told its paths yet. */
+    /* Returns the path that serves a request which came to that port, or NULL. *config lives as long as the edge. */
+    struct guest_host *(*find)(void *ctx, const struct http_head *h, uint16_t port,
+                               const struct socket_config **config);
+    /* Tells whether a path that find() does not know may be one that an application has not told yet. */
     bool (*may_be_ours)(void *ctx);
+    enum guest_poll (*polls)(void *ctx, const struct http_head *h);
+    /* Forwards a request. edge_admit() or edge_respond() follows, never before this returns. Returns the handle for
+     * forget(), or HANDLE_NONE if the answer is 503. *waits is set if the response may take any time. */
+    handle_t (*request)(void *ctx, const struct guest_request *req, bool *waits);
+    /* The client has left before the answer. */
+    void (*forget)(void *ctx, handle_t asked);
+    /* The guest may use t until end(). v is SERIALIZER_OWN unless the gateway has channels on that socket too. */
+    void (*begin)(struct guest *g, struct transport *t, enum serializer v);
+    /* Takes a message, a ping or a pong of the client. Text is valid UTF-8. */
+    void (*message)(struct guest *g, enum frame_type type, struct slice payload);
+    /* These two add to what people see of the client. */
+    void (*show)(const struct guest *g, struct edge_client *to);
+    void (*state)(const struct guest *g, struct process_state *st);
+    /* This is the last call for each guest that was admitted, also for one that never began. */
+    void (*end)(struct guest *g);
+    /* Tells whether the application has a PubSub, on which its sockets hear "disconnect" by themselves. */
+    bool (*has_pubsub)(const struct guest *g);
 };
 
-/* ---- for the edge: who waits for an answer ---- */
-
-struct guests {
-    const struct guest_ops *ops; /* NULL: all channels are ours */
-    struct slots waiting;
+/* An application's yes. The slices are read before the call returns. */
+struct guest_admission {
+    struct guest *guest;
+    struct slice id;      /* edge_disconnect() and the limit for each user know the socket by it. It may be empty. */
+    struct slice headers; /* These lines go into the 101. */
+    uint32_t timeout_ms;  /* This and the next are ignored where the path is also in the configuration. */
+    uint32_t max_frame_bytes;
+    bool compress;
+    bool own_serializer; /* Its frames cannot be read here, so it gets no channels of the gateway (H-057). */
 };
 
-struct guest_waiting {
-    struct upgrade up;
-    char key[64]; /* up.key points here: the request head has gone */
-    handle_t client;
-    handle_t asked; /* what connect() returned */
-};
-
-void guests_init(struct guests *gs);
-/* Forgets who waits. */
-void guests_fini(struct guests *gs);
-/* Asks up->host. The ticket, and up has been taken over; HANDLE_NONE: the client is refused with *status. */
-uint64_t guests_ask(struct guests *gs, const struct http_head *h, const struct client_source *from, struct upgrade *up,
-                    unsigned *status) MUST_CHECK;
-/* Who waits, for http_server_release(). HANDLE_NONE forgets the question. */
-void guests_hold(struct guests *gs, uint64_t ticket, handle_t client);
-/* The client has gone. Harmless on a stale ticket. */
-void guests_forget(struct guests *gs, uint64_t ticket);
-/* The answer has come: the caller's, for guests_free(). NULL: nobody waits any more. */
-struct guest_waiting *guests_take(struct guests *gs, uint64_t ticket);
-void guests_free(struct guest_waiting *w);
+/* Lets the client of a request in. Takes over a->guest, which may have ended when this returns. */
+void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *a);
+/* Answers the client of a request. The buffers of res stay the caller's. It is harmless on a stale ticket. */
+void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res);
+/* Counts the sender of a forwarded request as a client, whose long-polling session is on the node. Returns an open
+ * transport with these ops, which the caller frees after transport_gone(). Returns NULL if a limit refuses the client,
+ * or without memory. Takes over a->guest in either case. The request still needs edge_respond(). */
+struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
+                                     const struct transport_ops *ops);
+/* Gives the socket of t another id, which may be empty. Returns BG_OK or BG_ENOMEM. */
+int edge_set_guest_id(struct transport *t, struct slice id) MUST_CHECK;
 
 #endif

@@ -17,6 +17,8 @@
 /* What the sockets of one edge share. */
 enum { CHANNEL_WATCHES_MAX = 4 };
 
+struct guest;
+
 struct phoenix {
     const struct guest_ops *guests; /* NULL: all channels are ours */
     struct gateway *gateway; /* NULL until it is there: requests are answered with an error */
@@ -64,9 +66,6 @@ void phoenix_socket_seat(struct phoenix_socket *s, struct client_source *from, s
 /* Its topics that are not ours are the guest's, which is taken over (*g becomes NULL), known by id if that is not empty, and
  * begins. BG_ENOMEM. */
 int phoenix_socket_host(struct phoenix_socket *s, struct guest **g, struct slice id) MUST_CHECK;
-/* Why a client's limits do not allow this join, as the response to it; SLICE_NONE: they do. For hosts of clients whose
- * messages are not read here (guest_ops.bytes); each call counts as a join. */
-struct slice phoenix_join_refusal(struct phoenix_socket *s, const struct channel_frame *f);
 /* The process that stands for it; HANDLE_NONE when there was no room for one. */
 handle_t phoenix_socket_process(const struct phoenix_socket *s);
 /* Fills what the socket knows: user, address, path, channels. */
@@ -75,9 +74,7 @@ void phoenix_socket_show(const struct phoenix_socket *s, struct edge_client *to)
 void phoenix_put_id(struct buf *out, const char *template, struct slice user);
 /* fanout.deliver. */
 void phoenix_deliver(void *phoenix, const struct member *m, struct message *first, const struct message *last);
-/* P-010: closes the sockets of that id with 1001. Returns how many that were. */
-uint32_t phoenix_disconnect(struct phoenix *px, struct slice id);
-/* See edge_disconnect_on(). An empty pubsub stands for all. */
-uint32_t phoenix_disconnect_on(struct phoenix *px, struct slice id, struct slice pubsub, bool own);
+/* P-010: closes the sockets of that id with 1001, see edge_disconnect_by_broadcast(). Returns how many that were. */
+uint32_t phoenix_disconnect(struct phoenix *px, struct slice id, bool on_pubsub);
 
 #endif

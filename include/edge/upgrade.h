@@ -8,6 +8,7 @@
 #include "edge/authenticate.h"
 #include "edge/http_routes.h"
 
+struct guest_admission;
 struct guest_host;
 
 /* The sockets that clients can reach. */
@@ -35,19 +36,22 @@ struct upgrade {
     enum serializer serializer;
     struct slice key; /* It points into the request head. */
     enum deflate_offer deflate;
-    bool compress; /* The application wants compression, whatever config says. */
     struct identity who;
     struct guest_host *host;       /* If this is set, that application decides last, and has the channels. */
-    struct guest *guest;           /* The application has admitted the client. */
-    struct slice guest_id;         /* The application knows the socket by this id, which may be empty. */
+    bool forwards;                 /* The path is only an application's, so none of the gateway's checks apply. */
+    struct guest_admission *admission; /* The application has admitted the client. Its guest is NULL once it is taken. */
     const struct refusal *refusal; /* A client that a service refuses gets this answer, or else 403. */
     bool undecided;                /* The client is refused because no service has answered. */
 };
 
-/* Returns the socket whose WebSocket has this path, or NULL. *host becomes the application that serves it, or NULL. */
-const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path, struct guest_host **host);
-/* Does the same for the path of long polling. */
-const struct socket_config *poll_socket(const struct socket_paths *r, struct slice path, struct guest_host **host);
+/* These two return the configured socket whose WebSocket, or whose long polling, has this path, or NULL. */
+const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path);
+const struct socket_config *poll_socket(const struct socket_paths *r, struct slice path);
+/* Sets up->host if an application serves the request, which came to that port. If up->config is NULL then, the path is
+ * only the application's: up->config and up->forwards are set, and up->key if the request is a valid handshake. */
+void upgrade_find_host(const struct socket_paths *r, const struct http_head *h, uint16_t port, struct upgrade *up);
+/* Returns the last part of a path. */
+struct slice http_path_last(struct slice path);
 /* These two check a request for up->config; false means that res is the answer. After true the caller asks about
  * up->ask_origin, if that is set, and checks again; or about up->who.ask, if that is set. The caller frees up->who. */
 bool upgrade_check(const struct socket_paths *r, const struct http_head *h, struct http_response *res,

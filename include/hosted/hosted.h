@@ -1,12 +1,12 @@
 /*
- * hosted.h: ordinary Phoenix applications behind this gateway (H-): their clients' connections are here, and their
- * channels, Presence and LiveViews on their own nodes, unmodified. What an application serves is learned from its
- * nodes.
+ * hosted.h: ordinary Phoenix applications behind this gateway (A-, H-). Their clients' connections end here. Each request
+ * for a socket goes through the endpoint's call/2 on one of their nodes, where a module of the gateway drives the socket.
  */
 #ifndef BEAMGATE_HOSTED_H
 #define BEAMGATE_HOSTED_H
 
 #include "cluster/discovery/node_set.h"
+#include "cluster/otp/remote_call.h"
 #include "config/config.h"
 #include "edge/edge.h"
 #include "messaging/pubsub/pubsub.h"
@@ -15,14 +15,14 @@ struct hosted;
 
 struct hosted_options {
     struct edge *edge;
-    const struct node_identity *self;
     struct cluster *cluster;
     struct node_registry *nodes;
     struct process_table *processes;
-    struct call_ops call;
+    struct remote_calls *calls;
     struct timers *timers;
     struct metrics *metrics;
-    struct pubsub *pubsub; /* to hear of "disconnect" */
+    struct pubsub *pubsub; /* joins each application's PubSub; NULL: the gateway has no use for them */
+    uint32_t max_packet_bytes; /* node.max_packet_bytes: it bounds a frame of an application */
     const struct application_settings *applications;
     uint32_t applications_count;
     uint32_t round_ms; /* discovery.interval_ms: how often a matching node that serves no clients is asked again */
@@ -32,9 +32,7 @@ struct hosted_options {
 struct hosted *hosted_new(const struct hosted_options *o, struct err *e) MUST_CHECK;
 /* After edge_free(), so that there are no clients left. NULL is allowed, here and below. */
 void hosted_free(struct hosted *h);
-/* Some link has gone. The processes that were linked to its node are told in the next turns of the loop. */
-void hosted_link_down(struct hosted *h);
-/* The same for that node, before the process table hears of it. The node sets tell only of their members. */
+/* The link to that node has gone. The node sets tell only of their members. */
 void hosted_node_down(struct hosted *h, struct slice node);
 /* The node has begun to stop: it gets no new client on this link (N-049). */
 void hosted_node_stops(struct hosted *h, struct slice node);
@@ -51,8 +49,9 @@ struct hosted_node {
     const char *state;
     struct slice endpoint; /* an atom's text; empty: not known yet */
     struct slice paths;    /* of its sockets, with blanks between them */
+    struct slice phoenix, plug; /* their versions; empty: not known */
     uint32_t clients;
-    uint32_t asked; /* connects and joins that it works on now */
+    uint32_t asked; /* connects that it works on now */
 };
 /* Walks them: start with *pos = 0; false at the end. */
 bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to);
@@ -61,7 +60,8 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to);
 struct hosted_socket {
     struct slice node;
     struct slice module;                /* an atom's text */
-    const struct socket_config *config; /* as learned: options of the file for the same path are not in it */
+    struct slice path;
+    uint32_t timeout_ms, max_frame_bytes; /* 0: no bound */
     struct slice origins;               /* which pages may connect */
     struct slice connect_info;          /* the keys, with blanks between them */
 };

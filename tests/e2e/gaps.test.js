@@ -231,22 +231,15 @@ describe("gaps", { concurrency: 3 }, () => {
 
   inCluster("another PubSub or dispatcher reaches nobody who is not its own", async ({ run, svc, one }) => {
     const standin = JSON.stringify(path.join(ROOT, "tests", "hosted", "standin.exs"));
-    let app = await run.beam("app1", { main: `Code.require_file(${standin}); TestNode.main()` });
+    const app = await run.beam("app1", { main: `Code.require_file(${standin}); TestNode.main()` });
     await one.waitLine(/ready for clients/);
-    if (REAL) {
-      const member = await run.beam("member");
-      await startPubSub(member, "App.PubSub");
-      await member.run(`Node.connect(:"${app.node}")`);
-      app = member;
-    }
-    await hears(app, one, REAL ? "App.PubSub.Adapter_2" : "App.PubSub.Adapter");
     const hosted = await Conn.open(one, "user=u1&vsn=2.0.0");
     const listen = async () => {
       const conn = await Conn.open(one, "user_id=u1&vsn=2.0.0", { path: "/own/websocket" });
       return conn.join("news:1");
     };
     let own = await listen();
-    await say(app, "news:1", 1, { name: "App.PubSub" });
+    await app.run('App.Endpoint.broadcast("news:1", "n", %{n: 1})');
     await say(svc, "news:1", 2, { dispatcher: "MyApp.ToNobody" });
     await say(svc, "news:1", 3);
     assert.deepEqual(await next({ conn: own }), ["n", { n: 3 }]);
@@ -256,7 +249,7 @@ describe("gaps", { concurrency: 3 }, () => {
     assert.equal((await own.closed).code, 1001);
     assert.deepEqual(await hosted.fence(), []);
     own = await listen();
-    await say(app, "user:u1", 0, { event: "disconnect", name: "App.PubSub" });
+    await app.run('App.Endpoint.broadcast("user:u1", "disconnect", %{})');
     assert.equal((await hosted.closed).code, 1001);
     assert.deepEqual(await own.fence(), []);
   }, `${settings.replace("path: /socket", "path: /own")}applications: [{nodes: ["app1@127.0.0.1"]}]\n`);

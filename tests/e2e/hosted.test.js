@@ -12,7 +12,9 @@ const { PollConn } = require("./poller");
 const { settled, spySocket } = require("./phoenix_client");
 
 const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
-let run, gateway, apps, hanging;
+// `gateway` shares the path /socket with the application, and `plain` has no sockets of its own.
+const PLAIN = config("hosted.yml").replace(/^sockets:[^]*?(?=^applications:)/m, "");
+let run, gateway, plain, apps, hanging;
 
 // The node runs the stand-in, and what the tests tell it.
 async function app(name) {
@@ -37,25 +39,28 @@ before(async () => {
   await app("app1");
   gateway = await run.gateway(`${config("hosted.yml")}control:\n  socket: ${run.dir}/ctl.sock\n`); // ready: a node takes clients
   assert.equal(readyLines("app1"), 1);
+  plain = await run.gateway(PLAIN, { name: "plain" });
   hanging = hang();
   hanging.catch(() => {}); // its case tells
 });
 after(() => run?.stop());
 
-// What a client sees whose only node stands still for a while: [the end of its room, how long that took, the answer to its next
-// join, how many processes the room has then]. The gateway takes seconds to be sure, so this runs beside the other cases.
+// What a client sees whose only node stands still for a while: [how it is closed, how long that took, the answer to its
+// next join, how many processes the room has then]. The gateway takes seconds to be sure, so this runs beside the other cases.
 async function hang() {
   const node = await app("app3");
   const where = await run.gateway(config("hosted.yml").replace(/nodes: .*/, "nodes: [app3@127.0.0.1]"), { name: "beamgate3" });
-  const conn = await Conn.open(where, "user=ann&vsn=2.0.0");
+  let conn = await Conn.open(where, "user=ann&vsn=2.0.0");
   conn.send(["1", "1", "room:hang", "phx_join", {}]);
   await conn.recvJson();
   await node.freeze();
   const from = Date.now();
-  const end = await conn.recvJson(30000);
+  const end = await conn.recv(30000);
   const took = Date.now() - from;
-  conn.send(["2", "2", "room:hang", "phx_join", {}]);
   node.thaw();
+  await eventually(() => where.lines.filter((l) => l.includes("ready for clients")).length === 2, "it is ready again");
+  conn = await Conn.open(where, "user=ann&vsn=2.0.0");
+  conn.send(["2", "2", "room:hang", "phx_join", {}]);
   const answer = await conn.recvJson();
   const members = () => node.run('length(:pg.get_members(:channels, "room:hang"))');
   await eventually(async () => (await members()) === "1", "the room's old process ends").catch(() => {});
@@ -70,64 +75,54 @@ const DEEP = "Enum.reduce(1..10_000, 65, fn _, l -> [l] end)";
 
 // What a client sends, and all that it gets before the next line.
 const SCRIPT = [
-  ["a heartbeat (H-055)", [null, "0", "phoenix", "heartbeat", {}], [reply(null, "0", "phoenix", {})]],
+  ["a heartbeat (A-014)", [null, "0", "phoenix", "heartbeat", {}], [reply(null, "0", "phoenix", {})]],
   ["a join whose channel pushes at once (HC-04)", ["1", "1", "room:1", "phx_join", { greet: true }],
     [joined("1", "room:1", { greet: true }), ["1", null, "room:1", "hello", { from: "server" }], [null, null, "room:1", "entered", { user: "ann" }]]],
-  ["an event with a reply (H-050)", ["1", "2", "room:1", "echo", { a: [1, null, 1.5, "x", { b: "é" }] }],
+  ["an event with a reply", ["1", "2", "room:1", "echo", { a: [1, null, 1.5, "x", { b: "é" }] }],
     [reply("1", "2", "room:1", { a: [1, null, 1.5, "x", { b: "é" }] })]],
   ["an error reply", ["1", "3", "room:1", "refuse", { no: 1 }], [reply("1", "3", "room:1", { no: 1 }, "error")]],
   ["a push", ["1", "4", "room:1", "push", { x: 1 }], [["1", null, "room:1", "pushed", { x: 1 }]]],
   ["a broadcast", ["1", "5", "room:1", "shout", { x: 2 }], [[null, null, "room:1", "shout", { x: 2 }]]],
   ["binary frames", binary(0, ["1", "6", "room:1", "bin"], "abc"), [binary(1, ["1", "6", "room:1", "ok"], "abc")]],
-  ["an outdated join_ref (H-055)", ["0", "7", "room:1", "echo", {}], []],
-  ["assigns of the topic (H-041)", ["8", "8", "guest:1", "phx_join", {}], [joined("8", "guest:1", {}, "guest")]],
-  ["a topic without channel (H-040)", ["9", "9", "nix", "phx_join", {}], [reply(null, "9", "nix", { reason: "unmatched topic" }, "error")]],
+  ["an outdated join_ref", ["0", "7", "room:1", "echo", {}], []],
+  ["assigns of the topic", ["8", "8", "guest:1", "phx_join", {}], [joined("8", "guest:1", {}, "guest")]],
+  ["a topic without channel", ["9", "9", "nix", "phx_join", {}], [reply(null, "9", "nix", { reason: "unmatched topic" }, "error")]],
   ["a topic that is not joined", ["9", "10", "room:9", "echo", {}], [reply(null, "10", "room:9", { reason: "unmatched topic" }, "error")]],
   ["a join that is refused", ["11", "11", "room:deny", "phx_join", {}], [reply("11", "11", "room:deny", { reason: "unauthorized" }, "error")]],
   ["a join that crashes", ["12", "12", "room:crash", "phx_join", {}], [reply("12", "12", "room:crash", { reason: "join crashed" }, "error")]],
-  ["a reply that only the application can encode (HC-07, H-047)", ["12", "12d", "room:date", "phx_join", {}],
+  ["a reply that only the application can encode (HC-07)", ["12", "12d", "room:date", "phx_join", {}],
     [reply("12", "12d", "room:date", { user: "ann", role: null, params: {}, at: "2026-01-02T03:04:05Z" })]],
-  ["a reply that nobody can encode (HC-07, H-047)", ["12", "12t", "room:tuple", "phx_join", {}], [reply("12", "12t", "room:tuple", { reason: "join crashed" }, "error")]],
-  ["a second join of a topic (H-049)", ["13", "13", "room:1", "phx_join", {}], [joined("13", "room:1"), ["1", "1", "room:1", "phx_close", {}]]],
+  ["a second join of a topic", ["13", "13", "room:1", "phx_join", {}], [joined("13", "room:1"), ["1", "1", "room:1", "phx_close", {}]]],
   ["a channel that stops (HC-08)", ["8", "14", "guest:1", "stop", { why: "normal" }], [["8", "8", "guest:1", "phx_close", {}]]],
   ["a channel that crashes (HC-08)", ["13", "15", "room:1", "stop", {}], [["13", "13", "room:1", "phx_error", { reason: "channel_crash" }]]],
   ["a join without join_ref (P-052)", [null, "16", "room:1", "phx_join", {}], [reply(null, "16", "room:1", { user: "ann", role: null, params: {} })]],
-  ["a leave (H-056)", ["16", "17", "room:1", "phx_leave", {}], [reply("16", "17", "room:1", {}), [null, null, "room:1", "phx_close", {}]]],
+  ["a leave", [null, "17", "room:1", "phx_leave", {}], [reply("16", "17", "room:1", {}), [null, null, "room:1", "phx_close", {}]]],
   ["a leave of what is not joined", ["16", "18", "room:1", "phx_leave", {}], [reply("16", "18", "room:1", {})]],
   ["a function channel on the same socket", ["19", "19", "api:x", "phx_join", {}], [reply("19", "19", "api:x", {})]],
 ];
 
 const parse = (frame) => (typeof frame === "string" ? JSON.parse(frame) : frame);
 
-describe("the script of a client", () => {
-  let conn;
-  before(async () => (conn = await Conn.open(gateway, "user=ann&vsn=2.0.0")));
-  after(() => conn.close());
-  for (const [what, message, expected] of SCRIPT)
-    it(what, async () => {
-      conn.send(message);
-      const got = [];
-      while (got.length < expected.length) got.push(parse(await conn.recv()));
-      assert.deepEqual(got, expected);
-      assert.deepEqual(await conn.fence(), []);
-    });
-});
+const SHARED_ONLY = "a function channel on the same socket";
 
-it("a topic that no channel has is named in the log, as Phoenix does (H-055)", () => gateway.waitLine(/no channel of the application has the topic.*nix/));
-
-describe("the same by long polling, but for binary frames (L-060)", () => {
-  let conn;
-  before(async () => (conn = await PollConn.open(gateway, "user=ann&vsn=2.0.0")));
-  after(() => conn.terminate());
-  for (const [what, message, expected] of SCRIPT)
-    it(what, async () => {
-      conn.send(message);
-      const wanted = expected.filter((frame) => !Buffer.isBuffer(frame));
-      const got = [];
-      while (got.length < wanted.length) got.push(JSON.parse(await conn.inbox.take()));
-      assert.deepEqual(got, wanted);
-    });
-});
+for (const [path, way] of ["a shared path", "the application's path"].flatMap((p) => [[p, Conn], [p, PollConn]]))
+  describe(`the script of a client on ${path}, by ${way === Conn ? "WebSocket" : "long polling (A-020, A-023)"}`, () => {
+    const shared = path === "a shared path";
+    let conn;
+    before(async () => (conn = await way.open(shared ? gateway : plain, "user=ann&vsn=2.0.0")));
+    after(() => conn.terminate());
+    for (const [what, message, expected] of SCRIPT) {
+      if (what === SHARED_ONLY && !shared) continue;
+      if (way === PollConn && Buffer.isBuffer(message)) continue; // Phoenix cannot send its reply in a poll.
+      it(what, async () => {
+        conn.send(message);
+        const got = [];
+        while (got.length < expected.length) got.push(parse(await conn.inbox.take()));
+        assert.deepEqual(got, expected);
+        if (way === Conn) assert.deepEqual(await conn.fence(), []);
+      });
+    }
+  });
 
 // A client of the application's own serializer, which reverses V2: the fields of a text frame, the bytes of a binary one.
 const reversed = (frame) => (Buffer.isBuffer(frame) ? Buffer.from(frame).reverse() : JSON.stringify(JSON.parse(frame).reverse()));
@@ -144,8 +139,7 @@ async function openReversed(way, { query = "vsn=3.0.0", to = gateway, ...options
 describe("an application's own serializer (H-057)", () => {
   // What is not as with V1 and V2.
   const other = {
-    "a reply that nobody can encode (HC-07, H-047)": null, // closes the client: see below
-    "a function channel on the same socket": [reply(null, "19", "api:x", { reason: "unmatched topic" }, "error")],
+    [SHARED_ONLY]: [reply(null, "19", "api:x", { reason: "unmatched topic" }, "error")],
   };
   const script = SCRIPT.map(([what, message, expected]) => [what, message, what in other ? other[what] : expected]).filter(([, , expected]) => expected);
 
@@ -154,18 +148,15 @@ describe("an application's own serializer (H-057)", () => {
       let conn;
       before(async () => (conn = await openReversed(way, { query })));
       after(() => conn.terminate());
-      for (const [what, message, expected] of script)
+      for (const [what, message, expected] of script.filter(([, message]) => way === Conn || !Buffer.isBuffer(message)))
         it(what, async () => {
           conn.send(message);
-          const wanted = way === Conn ? expected : expected.filter((frame) => !Buffer.isBuffer(frame));
           const got = [];
-          while (got.length < wanted.length) got.push(parse(await conn.recv?.() ?? await conn.inbox.take()));
-          assert.deepEqual(got, wanted);
+          while (got.length < expected.length) got.push(parse(await conn.inbox.take()));
+          assert.deepEqual(got, expected);
           if (way === Conn) assert.deepEqual(await conn.fence(), []);
         });
     });
-
-  it("is named in the log, since it costs", () => gateway.waitLine(/serializer of its own.*path=\/socket serializer=\S*App.ReverseSerializer/));
 
   const join = async (conn, topic = "room:own") => {
     conn.send(["1", "1", topic, "phx_join", {}]);
@@ -173,21 +164,15 @@ describe("an application's own serializer (H-057)", () => {
     return conn;
   };
 
-  it("keeps the order of a client's messages, whatever one takes, and no other client waits", async () => {
-    const [slow, other] = [await join(await openReversed(Conn)), await join(await openReversed(Conn))];
-    slow.send(["1", "2", "room:own", "echo", { decode: "Process.sleep(700); message" }]);
-    for (let n = 3; n < 100; n++) slow.send(n % 2 ? ["1", `${n}`, "room:own", "echo", { n }] : binary(0, ["1", `${n}`, "room:own", "bin"], `${n}`));
-    other.send(["1", "2", "room:own", "echo", {}]);
-    assert.deepEqual(await other.recvJson(), reply("1", "2", "room:own", {}));
-    assert.equal(slow.inbox.items.length, 0);
-    assert.equal((await slow.recvJson())[1], "2");
+  it("keeps the order of a client's messages", async () => {
+    const conn = await join(await openReversed(Conn));
+    for (let n = 3; n < 100; n++) conn.send(n % 2 ? ["1", `${n}`, "room:own", "echo", { n }] : binary(0, ["1", `${n}`, "room:own", "bin"], `${n}`));
     for (let n = 3; n < 100; n++)
-      assert.deepEqual(parse(await slow.recv()), n % 2 ? reply("1", `${n}`, "room:own", { n }) : binary(1, ["1", `${n}`, "room:own", "ok"], `${n}`));
-    await slow.close();
-    await other.close();
+      assert.deepEqual(parse(await conn.recv()), n % 2 ? reply("1", `${n}`, "room:own", { n }) : binary(1, ["1", `${n}`, "room:own", "ok"], `${n}`));
+    await conn.close();
   });
 
-  it("gives the reply of a join before what its channel sends (H-042)", async () => {
+  it("gives the reply of a join before what its channel sends", async () => {
     const conn = await openReversed(Conn);
     for (let n = 0; n < 50; n++) conn.send([`${n}`, `${n}`, `room:own${n}`, "phx_join", { greet: true }]);
     const seen = {};
@@ -199,23 +184,10 @@ describe("an application's own serializer (H-057)", () => {
     await conn.close();
   });
 
-  for (const [what, code] of [
-    ["raises", 'raise "no"'], ["throws", "throw(:no)"], ["returns no message", ":ok"], ["returns a message without topic", "Map.delete(message, :topic)"],
-    ["returns names that are none", "%{message | ref: self()}"], ["returns endless names", '%{message | topic: String.duplicate("x", 100_000)}'],
-    ["returns what is too deep to be read", `%{message | payload: ${DEEP}}`],
-  ])
-    it(`closes a client whose message it cannot decode: it ${what}`, async () => {
-      const conn = await join(await openReversed(Conn));
-      conn.send(["1", "2", "room:own", "echo", { decode: code }]);
-      assert.equal((await conn.closed).code, 1011);
-    });
-
-  it("leaves the limits of joins as they are", async () => {
-    const conn = await openReversed(Conn);
-    const topic = `room:${"x".repeat(1024)}`;
-    conn.send(["1", "1", topic, "phx_join", {}]);
-    assert.deepEqual(await conn.recvJson(), reply("1", "1", topic, { reason: "topic too long" }, "error"));
-    await conn.close();
+  it("closes a client whose message it cannot decode", async () => {
+    const conn = await join(await openReversed(Conn));
+    conn.ws.send("no JSON");
+    assert.equal((await conn.closed).code, 1011);
   });
 
   it("closes a client for whom it cannot encode", async () => {
@@ -231,28 +203,16 @@ describe("an application's own serializer (H-057)", () => {
   });
 
   it("closes a client for whom its node has another after a deploy", async () => {
-    const conn = await join(await openReversed(Conn));
+    const conn = await join(await Conn.open(gateway, "user=ann&vsn=2.0.0"));
     const times = readyLines("app1");
-    await apps.app1.run(`:persistent_term.put(:serializer, Phoenix.Socket.V2.JSONSerializer); Node.disconnect(:"${gateway.node}")`);
-    assert.equal((await conn.closed).code, 1001);
+    await apps.app1.run(`:persistent_term.put(:serializer, App.ReverseSerializer); Node.disconnect(:"${gateway.node}")`);
+    assert.equal((await conn.closed).code, 1012);
     await apps.app1.run(":persistent_term.erase(:serializer)");
     await ready("app1", times + 1);
   });
-
-  it("closes a client that sends faster than it decodes; others go on", async () => {
-    const other = await join(await openReversed(Conn));
-    const fast = await join(await openReversed(Conn, { localAddress: "127.0.0.2" }));
-    fast.send(["1", "2", "room:own", "echo", { decode: "Process.sleep(:infinity)" }]);
-    const much = "x".repeat(1e6);
-    for (let n = 0; n < 12; n++) fast.send(["1", "3", "room:own", "echo", { much }]);
-    assert.equal((await fast.closed).code, 1013);
-    other.send(["1", "2", "room:own", "echo", {}]);
-    assert.deepEqual(await other.recvJson(), reply("1", "2", "room:own", {}));
-    await other.close();
-  });
 });
 
-it("the application knows how its clients speak, and gets what it asks for of each kind (H-013, H-020)", async () => {
+it("the application knows how its clients speak, and gets what it asks for of each kind", async () => {
   for (const [way, via, info] of [[Conn, "websocket", ["session"]], [PollConn, "longpoll", ["user_agent"]]]) {
     const conn = await way.open(gateway, "user=ann&vsn=2.0.0");
     conn.send(["1", "1", "room:via", "phx_join", {}]);
@@ -266,7 +226,7 @@ it("the application knows how its clients speak, and gets what it asks for of ea
 describe("connecting", () => {
   for (const [what, query, status] of [
     ["is refused by the application (HC-02)", "reject=1&vsn=2.0.0", 403],
-    ["is refused with a reason, answered by its error handler (H-023)", "reject=busy&vsn=2.0.0", 429],
+    ["is refused with a reason, answered by its error handler", "reject=busy&vsn=2.0.0", 429],
     ["is refused with a version that nobody speaks", "vsn=4.0.0", 403],
   ])
     it(what, () => assert.rejects(Conn.open(gateway, query), { status }));
@@ -283,7 +243,6 @@ describe("the answer of an error handler", () => {
 describe("a broadcast of disconnect", () => {
   it("closes the sockets of that id on all gateways; the ids are the application's (HC-14, H-030)", async () => {
     const other = await run.gateway(config("hosted.yml"), { name: "beamgate2" });
-    for (const where of [gateway, other]) await where.waitLine(/node is a member of PubSub.*App.PubSub/);
     const conns = await Promise.all([0, 1, 2, 3].map((i) => Conn.open(i < 3 ? gateway : other, `user=${i ? "bob" : "eve"}&vsn=2.0.0`)));
     await apps.app1.run('App.Endpoint.broadcast("user:bob", "disconnect", %{})');
     for (const conn of conns.slice(1)) assert.equal((await conn.closed).code, 1001);
@@ -307,69 +266,39 @@ describe("beamgate --application NODE --port N", () => {
     assert.equal((await other.kill("SIGTERM")).code, 0);
     assert.equal((await conn.closed).code, 1012);
     // Any other reason is an error in the application's log (HC-09, H-063).
-    await eventually(async () => (await apps.app1.run(ended)) === "{:shutdown, :closed}", "the channel has ended as with its client");
+    await eventually(async () => (await apps.app1.run(ended)) === "{:shutdown, :local_closed}", "the channel has ended as with its client");
   });
 });
 
-describe("an application that wants its transports on its own node (H-066)", () => {
-  const local = async (where, ref) => {
-    const conn = await Conn.open(where, "user=ann&vsn=2.0.0");
-    conn.send(["1", "1", "room:1", "phx_join", {}]);
-    assert.deepEqual(await conn.recvJson(), joined("1", "room:1"));
-    conn.send(["1", ref, "room:1", "local", {}]);
-    return { conn, answer: await conn.recvJson() };
-  };
-
-  it("is told of the option when it would need it", async () => {
-    const { conn, answer } = await local(gateway, "2");
-    assert.deepEqual(answer, ["1", "1", "room:1", "phx_error", { reason: "channel_crash" }]);
-    await gateway.waitLine(/takes its transport for a process of its own node.*transport to node/);
-    await conn.close();
-  });
-
-  it("has them there, and its sockets are looked at (HC-16, HC-18, H-016)", async () => {
-    const own = "defmodule App.OwnSocket do\ndef __channel__(_), do: nil\ndef init(s), do: {:ok, s}\nend";
-    await apps.app1.run(`[{m, code}] = Code.compile_string(${JSON.stringify(own)}); File.write!("#{m}.beam", code); :code.add_patha(~c".")`);
-    await apps.app1.run(':persistent_term.put(:more_sockets, [{"/own", App.OwnSocket, []}, {"/raw", App.RoomChannel, []}])');
-    const text = config("hosted.yml").replace('"app2@127.0.0.1"]', '"app2@127.0.0.1"]\n    transport: node');
-    const other = await run.gateway(text, { name: "beamgate2", wait: false });
-    await other.waitLine(/ready for clients.*sockets="\/socket"/);
-    assert.ok(other.lines.some((l) => /callback of its own.*App.OwnSocket callback=init/.test(l)), other.log());
-    assert.ok(other.lines.some((l) => /without channels cannot be hosted.*App.RoomChannel/.test(l)), other.log());
-    const { conn, answer } = await local(other, "2");
-    assert.deepEqual(answer, reply("1", "2", "room:1", { alive: true }));
-    conn.send(["1", "3", "room:1", "stop", {}]);
-    assert.deepEqual(await conn.recvJson(), ["1", "1", "room:1", "phx_error", { reason: "channel_crash" }]);
-    conn.send(["4", "4", "room:1", "phx_join", {}]);
-    assert.deepEqual(await conn.recvJson(), joined("4", "room:1"));
-    conn.send(["4", "5", "room:1", "phx_leave", {}]);
-    assert.deepEqual([await conn.recvJson(), await conn.recvJson()], [reply("4", "5", "room:1", {}), ["4", "4", "room:1", "phx_close", {}]]);
-    await conn.close();
-    const theirs = await openReversed(Conn, { to: other }); // H-057
-    theirs.send(["1", "1", "room:1", "phx_join", { greet: true }]);
-    theirs.send(["1", "2", "room:1", "local", {}]);
-    const got = [await theirs.recvJson(), await theirs.recvJson(), await theirs.recvJson(), await theirs.recvJson()];
-    assert.deepEqual([got[0], got[3]], [joined("1", "room:1", { greet: true }), reply("1", "2", "room:1", { alive: true })]);
-    await theirs.close();
-    await other.stop();
-  });
+it("the transport is a process of the application's node, and the options for that are accepted (HC-18)", async () => {
+  const old = "\n    transport: node\n    ignore_callbacks: true\n    max_socket_bytes: 1024";
+  const other = await run.gateway(PLAIN.replace('"app2@127.0.0.1"]', `$&${old}`), { name: "beamgate2" });
+  for (const option of ["transport", "ignore_callbacks", "max_socket_bytes"])
+    assert.match(other.log(1000), new RegExp(`applications\\[0\\].${option} is deprecated and has no effect`));
+  assert.doesNotMatch(plain.log(1000), /deprecated/);
+  const conn = await Conn.open(other, `user=ann&vsn=2.0.0&long=${"x".repeat(2000)}`);
+  conn.send(["1", "1", "room:1", "phx_join", {}]);
+  assert.deepEqual(await conn.recvJson(), joined("1", "room:1"));
+  conn.send(["1", "2", "room:1", "local", {}]);
+  assert.deepEqual(await conn.recvJson(), reply("1", "2", "room:1", { alive: true }));
+  await other.stop();
 });
 
 // Whatever the application's processes send to a client's, they end that client at most.
 const RAW = [
   ["iodata with an improper tail (HC-13)", '{:socket_push, :text, [?", ~c"ab" | "c\\""]}', "abc"],
   ["iodata that is 200 lists deep", '{:socket_push, :text, Enum.reduce(1..200, "1", fn _, l -> [l] end)}', 1],
-  ["no iodata (HC-13, H-053)", "{:socket_push, :text, [256]}", 1011],
-  ["iodata that is 10,000 lists deep (HC-13, H-053)", `{:socket_push, :text, [?", ${DEEP}, ?"]}`, "A"],
-  ["deep lists that are no iodata (H-053)", `{:socket_push, :text, [${DEEP}, 256]}`, 1011],
-  ["a broadcast of disconnect (HC-19, H-058)", '%{__struct__: Phoenix.Socket.Broadcast, topic: "x", event: "disconnect", payload: nil}', 1001],
-  ["exit signals that a transport traps (HC-19, H-065)", "(Process.exit(transport, :shutdown); Process.exit(transport, :odd); Process.exit(transport, :normal))", null],
-  ["a signal that it does not (HC-19, H-065)", "Process.exit(transport, :kill)", 1006],
+  ["no iodata (HC-13)", "{:socket_push, :text, [256]}", 1011],
+  ["iodata that is 10,000 lists deep (HC-13)", `{:socket_push, :text, [?", ${DEEP}, ?"]}`, "A"],
+  ["deep lists that are no iodata", `{:socket_push, :text, [${DEEP}, 256]}`, 1011],
+  ["a broadcast of disconnect (HC-19)", '%{__struct__: Phoenix.Socket.Broadcast, topic: "x", event: "disconnect", payload: nil}', 1001],
+  ["exit signals that a transport traps (HC-19)", "(Process.exit(transport, :shutdown); Process.exit(transport, :odd); Process.exit(transport, :normal))", null],
+  ["a signal that it does not (HC-19)", "Process.exit(transport, :kill)", 1006],
   ["the end of a process that is nobody's channel", "{:socket_close, spawn(fn -> nil end), :normal}", null],
   ["an answer to a join that nobody has asked", "{make_ref(), {:ok, %{}}}", null],
   ["a DOWN of a channel that watches itself", "{:DOWN, make_ref(), :process, spawn(fn -> nil end), :odd}", null],
   ["odd tuples", "{:socket_push, :text}", null],
-  ["a call", "{:\"$gen_call\", {me, make_ref()}, :hello}", null],
+  ["a call", "{:\"$gen_call\", {me, make_ref()}, :hello}", 1011],
   ["what LiveView sends during uploads", ":garbage_collect", null],
 ];
 
@@ -398,7 +327,7 @@ it("a process that is linked to the transport ends with its client (HC-20, H-062
   conn.send(["1", "3", "room:raw", "echo", {}]);
   assert.deepEqual([await conn.recvJson(), await conn.recvJson()], [joined("1", "room:raw"), reply("1", "3", "room:raw", {})]);
   await conn.close();
-  await eventually(async () => (await apps.app1.run(":persistent_term.get(:linked, nil)")) === "{:shutdown, :closed}", "it has ended");
+  await eventually(async () => (await apps.app1.run(":persistent_term.get(:linked, nil)")) === "{:shutdown, :local_closed}", "it has ended");
 });
 
 describe("a slow connect", () => {
@@ -418,43 +347,17 @@ describe("a slow connect", () => {
   });
 });
 
-it("a client that does not read its application's messages is closed, others of the node go on (H-111)", async () => {
-  const [slow, other] = await Promise.all([0, 1].map(() => Conn.open(gateway, "user=ann&vsn=2.0.0")));
-  for (const conn of [slow, other]) {
-    conn.send(["1", "1", "room:raw", "phx_join", {}]);
-    assert.deepEqual(await conn.recvJson(), joined("1", "room:raw"));
-  }
-  slow.ws._socket.pause();
-  const flood = '(for _ <- 1..400, do: send(transport, {:socket_push, :text, String.duplicate("x", 100_000)}); nil)';
-  slow.send(["1", "2", "room:raw", "raw", { term: flood }]);
-  await gateway.waitLine(/client reads too slowly, closing/);
-  other.send(["1", "2", "room:raw", "echo", {}]);
-  assert.deepEqual(await other.recvJson(), reply("1", "2", "room:raw", {}));
-  slow.terminate();
-  await other.close();
-});
-
-describe("a slow join", () => {
-  it("holds up its topic only, in order (HC-05, H-043)", async () => {
-    const conn = await Conn.open(gateway, "user=ann&vsn=2.0.0");
-    conn.send(["1", "1", "room:slow", "phx_join", { ms: 700 }]);
-    conn.send(["1", "2", "room:slow", "echo", { n: 1 }]);
-    conn.send(["3", "3", "room:other", "phx_join", {}]);
-    assert.deepEqual(await conn.recvJson(), joined("3", "room:other"));
-    assert.deepEqual(await conn.recvJson(), joined("1", "room:slow", { ms: 700 }));
-    assert.deepEqual(await conn.recvJson(), reply("1", "2", "room:slow", { n: 1 }));
-    await conn.close();
-  });
-
-  it("ends with its client (HC-06, H-046)", async () => {
-    const conn = await Conn.open(gateway, "user=ann&vsn=2.0.0");
-    const joining = "match?({_, [_ | _]}, i = Process.info(p, :current_stacktrace)) and Enum.any?(elem(i, 1), &match?({App.RoomChannel, :join, _, _}, &1))";
-    const count = () => apps.app1.run(`length(for p <- Process.list(), ${joining}, do: p)`);
-    conn.send(["1", "1", "room:slow", "phx_join", { ms: 600000 }]);
-    await eventually(async () => (await count()) === "1", "the join runs");
-    await conn.close();
-    await eventually(async () => (await count()) === "0", "it has ended");
-  });
+it("a slow join keeps the order of a client's messages, and holds up no other client (HC-05, A-015)", async () => {
+  const [conn, other] = await Promise.all([0, 1].map(() => Conn.open(gateway, "user=ann&vsn=2.0.0")));
+  conn.send(["1", "1", "room:slow", "phx_join", { ms: 1500 }]);
+  conn.send(["1", "2", "room:slow", "echo", { n: 1 }]);
+  conn.send(["3", "3", "api:x", "phx_join", {}]);
+  other.send(["3", "3", "room:other", "phx_join", {}]);
+  assert.deepEqual(await other.recvJson(), joined("3", "room:other"));
+  assert.deepEqual(await conn.recvJson(), reply("3", "3", "api:x", {}));
+  assert.deepEqual(await conn.recvJson(), joined("1", "room:slow", { ms: 1500 }));
+  assert.deepEqual(await conn.recvJson(), reply("1", "2", "room:slow", { n: 1 }));
+  await Promise.all([conn.close(), other.close()]);
 });
 
 describe("what operators see", () => {
@@ -466,9 +369,10 @@ describe("what operators see", () => {
     assert.equal((await conn.recvJson())[4].status, "ok");
     conn.send(["1", "2", "room:raw", "raw", { term: "receive do :go -> nil end" }]);
     conn.send(["1", "3", "room:raw", "phx_leave", {}]);
-    conn.send(["4", "4", "room:slow", "phx_join", { ms: 600000 }]);
     conn.send(["5", "5", 'room:"é', "phx_join", {}]);
     assert.equal((await conn.recvJson())[2], 'room:"é');
+    conn.send(["4", "4", "room:slow", "phx_join", { ms: 600000 }]);
+    await conn.join("api:fence", "6"); // The gateway has read what came before.
 
     const [{ id }] = await ctl("clients", "--user=ops");
     const row = (topic, state) => ({ client: id, topic, state, node: "app1@127.0.0.1" });
@@ -479,46 +383,43 @@ describe("what operators see", () => {
 
     const state = `:"${gateway.node}" |> :rpc.call(:erlang, :processes, []) |> Enum.map(&(try do :sys.get_state(&1) catch :exit, _ -> nil end)) |> Enum.find(&(&1[:user_id] == "ops"))`;
     assert.equal(await apps.app1.run(`s = ${state}; {s.node, s.hosted_topics}`),
-      '{"app1@127.0.0.1", [{"room:\\"é", :joined}, {"room:slow", :joining}, {"room:raw", :leaving}]}');
+      '{"app1@127.0.0.1", [{"room:slow", :joining}, {"room:\\"é", :joined}, {"room:raw", :leaving}]}');
     await apps.app1.run('for pid <- :pg.get_members(:channels, "room:raw"), do: send(pid, :go)');
-    assert.deepEqual(await conn.recvJson(), reply("1", "3", "room:raw", {}));
     await conn.close();
   });
 
-  it("what was learned from the nodes, and before that what will be (H-012, H-013)", async () => {
+  it("what was learned from the nodes, and before that what will be (H-010)", async () => {
     const node = "app1@127.0.0.1";
     const [app1, app2] = (await ctl("applications")).sort((a, b) => (a.node < b.node ? -1 : 1));
     assert.deepEqual([app1.state, app1.endpoint, app1.sockets], ["ready", "Elixir.App.Endpoint", "/socket"]);
+    assert.deepEqual([app2.phoenix, app2.plug], [null, null]);
     assert.deepEqual([app2.state, app2.endpoint, app2.sockets], ["away", null, null]);
     const [socket] = await ctl("sockets");
     assert.deepEqual(socket, {
-      node, path: "/socket", module: "Elixir.App.UserSocket", timeout_ms: 60000, max_frame_bytes: 10000000, origins: "any", connect_info: "session",
+      node, path: "/socket", module: "Elixir.App.UserSocket", timeout_ms: 60000, max_frame_bytes: 0, origins: "any", connect_info: "session",
     });
     const { stdout } = await promisify(execFile)(BINARY, ["--check", gateway.file]);
     assert.match(stdout, /: good\napplications\[0\]: .* learned from app1@127.0.0.1, app2@127.0.0.1; see `beamgate ctl applications`/);
   });
 
-  it("counters of joins that were accepted, refused, or left alone by their client (H-046)", async () => {
+  it("counters of joins that were accepted or refused", async () => {
     const before = await gateway.state();
     const moved = async () => {
       const now = await gateway.state();
       return ["joins", "join_refusals", "orphans"].map((name) => (now.get(`hosted_${name}_total`) || 0) - (before.get(`hosted_${name}_total`) || 0));
     };
     const conn = await Conn.open(gateway, "user=ann&vsn=2.0.0");
-    conn.send(["1", "1", "room:slow", "phx_join", { ms: 600000 }]);
     conn.send(["2", "2", "room:deny", "phx_join", {}]);
     assert.equal((await conn.recvJson())[4].status, "error");
     conn.send(["3", "3", "room:2", "phx_join", {}]);
     assert.deepEqual(await conn.recvJson(), joined("3", "room:2"));
     assert.deepEqual(await moved(), [1, 1, 0]);
     await conn.close();
-    await eventually(async () => (await moved())[2] === 1, "the join without a client is counted");
   });
 });
 
 describe("nodes that come and go", () => {
   let socket, frames, channel, feed, own;
-  const lost = ["1", "1", "room:own", "phx_error", { reason: "channel_crash" }];
   const where = async () => (await settled(channel.push("where", {})))[1].node;
   const joins = () => frames.received.items.filter((f) => f.includes('"params"')).length;
 
@@ -556,12 +457,8 @@ describe("nodes that come and go", () => {
     await apps.app1.run("App.Endpoint.stop()");
     await movedTo("app2", 2);
     await feedIsOn("app2", "2");
-    assert.deepEqual(await own.recvJson(), lost); // H-057: what the nodes write for it, too
-    own.send(["1", "2", "room:feed", "where", {}]);
-    assert.deepEqual(await own.recvJson(), reply("1", "2", "room:feed", { node: "app2@127.0.0.1" }));
-    own.send(["1", "1", "room:own", "phx_join", {}]);
-    assert.deepEqual(await own.recvJson(), joined("1", "room:own"));
-    assert.equal(await gateway.metric("hosted_rejoins_total"), 2);
+    assert.equal((await own.closed).code, 1012); // The gateway cannot write what it reads.
+    assert.equal(await gateway.metric("hosted_rejoins_total"), 1);
     const conn = await Conn.open(gateway, "user=ann&vsn=2.0.0");
     conn.send(["1", "1", "room:2", "phx_join", {}]);
     await conn.recvJson();
@@ -570,18 +467,19 @@ describe("nodes that come and go", () => {
     await conn.close();
   });
 
-  it("a node that dies, too; joins wait for one that starts (H-082, HC-11)", async () => {
-    const decode = 'if node() == :"app2@127.0.0.1", do: (:persistent_term.put(:decoding, true); Process.sleep(:infinity)), else: message';
-    own.send(["4", "4", "room:late", "phx_join", { decode }]); // which this node does not read any more
-    await eventually(async () => (await apps.app2.run(":persistent_term.get(:decoding, false)")) === "true", "it is being decoded");
-    await apps.app2.kill();
-    await within(10000, eventually(() => frames.received.items.some((f) => f.includes("phx_error")), "phx_error"), "phx_error");
+  it("a node that dies, too; a join that it has not answered goes to the next (H-082, HC-11)", async () => {
+    const times = readyLines("app1");
     await apps.app1.run("App.Endpoint.start()");
+    await ready("app1", times + 1);
+    await apps.app2.freeze();
+    feed.send(["4", "4", "room:late", "phx_join", {}]);
+    feed.send([null, "5", "phoenix", "heartbeat", {}]);
+    await feed.join("api:fence", "6");
+    await apps.app2.kill();
+    assert.deepEqual([await feed.recvJson(), await feed.recvJson()], [reply(null, "5", "phoenix", {}), joined("4", "room:late")]);
     await movedTo("app1", 3);
     await feedIsOn("app1", "3");
     await feed.close();
-    assert.deepEqual([await own.recvJson(), await own.recvJson()], [lost, joined("4", "room:late", { decode })]);
-    await own.close();
   });
 });
 
@@ -620,9 +518,9 @@ it("a deploy, node by node, costs none of 1,000 clients its connection, and no m
   }
 });
 
-it("a node that hangs loses its clients within seconds, and gets them back when it goes on (H-082)", async () => {
+it("a node that hangs loses its clients within seconds, and takes new ones when it goes on (H-082, A-057)", async () => {
   const { end, took, answer, members } = await hanging;
-  assert.deepEqual(end, ["1", "1", "room:hang", "phx_error", { reason: "channel_crash" }]);
+  assert.equal(end, '(WS close code=1012 reason="")');
   assert.ok(took < patience(15000), `${took} ms`);
   assert.deepEqual([answer, members], [joined("2", "room:hang"), "1"]);
 });

@@ -9,9 +9,9 @@ const { Conn } = require("./client");
 
 const REAL = Boolean(process.env.PHOENIX_APP);
 const HAS_AUTH_TOKEN = !REAL || (process.env.PHOENIX || "1.8") >= "1.8";
-const settings = (more) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
+const settings = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
 listen: {port: @PORT@}
-applications: [{nodes: [app@127.0.0.1]${more}}]\n`;
+applications: [{nodes: [app@127.0.0.1]}]\n`;
 const servers = {};
 let run;
 
@@ -33,8 +33,7 @@ function startStandin() {
 before(async () => {
   run = await Run.start();
   await (REAL ? startPhoenix() : startStandin());
-  servers.gateway = await run.gateway(settings(""));
-  servers["transport: node"] = await run.gateway(settings(", transport: node"), { name: "second" });
+  servers.gateway = await run.gateway(settings);
 });
 after(() => run?.stop());
 
@@ -47,10 +46,11 @@ const nested = (levels) => (levels ? { content: [nested(levels - 1)] } : {});
 const PAYLOADS = {
   "252 lines": { t: "a line\n".repeat(252) },
   "5,000 lines of HTML": { t: '<option value="1" class="a">\\</option>\n'.repeat(5000) },
-  "a document of 30 levels": nested(30), // a client may not send more: requests.max_depth
+  "10,000 lines": { t: "a line\n".repeat(10000) },
+  "a document of 100 levels": nested(100),
 };
 
-for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : [])])
+for (const name of ["gateway", ...(REAL ? ["own endpoint"] : [])])
   describe(name, () => {
     async function open(t, socket, options) {
       const conn = await Conn.open(servers[name], "user=ann&vsn=2.0.0", { path: `${socket}/websocket`, ...options });
@@ -58,7 +58,7 @@ for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : 
       return conn;
     }
 
-    it("a topic that was joined through one socket stays unmatched on another (H-040)", async (t) => {
+    it("a topic that was joined through one socket stays unmatched on another", async (t) => {
       assert.equal((await join(await open(t, "/socket"), "room:private")).status, "ok");
       const visitor = await open(t, "/public");
       const unmatched = { status: "error", response: { reason: "unmatched topic" } };
@@ -66,7 +66,7 @@ for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : 
       assert.equal((await join(visitor, "lobby")).status, "ok");
     });
 
-    it("a key that connect_info repeats has its last value, and other clients stay joined (H-025)", async (t) => {
+    it("a key that connect_info repeats has its last value, and other clients stay joined", async (t) => {
       const other = await open(t, "/socket");
       await join(other, "room:other");
       const protocols = ["phoenix", `base64url.bearer.phx.${Buffer.from("secret").toString("base64url")}`];
@@ -78,7 +78,7 @@ for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : 
       assert.deepEqual(await other.recvJson(), ["1", "2", "room:other", "phx_reply", { status: "ok", response: {} }]);
     });
 
-    it("two sockets route one topic to their own channels, whichever is first (H-040)", async (t) => {
+    it("two sockets route one topic to their own channels, whichever is first", async (t) => {
       const wanted = { "/socket": ["ann", null], "/second": [undefined, "second"] };
       for (const order of [["/socket", "/second"], ["/second", "/socket"]])
         for (const socket of [...order, ...order]) {
@@ -88,7 +88,7 @@ for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : 
     });
 
     for (const [what, payload] of Object.entries(PAYLOADS))
-      it(`a join reply, a reply and a broadcast may hold ${what} (H-053)`, async (t) => {
+      it(`a join reply, a reply and a broadcast may hold ${what}`, async (t) => {
         const [sender, listener] = [await open(t, "/socket"), await open(t, "/socket")];
         const topic = `room:${what}`;
         assert.deepEqual((await join(sender, topic, payload)).response.params, payload);
@@ -102,7 +102,7 @@ for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : 
 
     // Only the stand-in has a reply with a struct, and a serializer of its own.
     if (!REAL)
-      it("a frame that the node encodes on request may hold many lines (H-047, H-053)", async (t) => {
+      it("a frame that the node encodes on request may hold many lines", async (t) => {
         const payload = PAYLOADS["252 lines"];
         assert.deepEqual((await join(await open(t, "/socket"), "room:date", payload)).response.params, payload);
         const own = await Conn.open(servers[name], "vsn=3.0.0");
@@ -115,7 +115,7 @@ for (const name of ["gateway", "transport: node", ...(REAL ? ["own endpoint"] : 
 it("a ready application makes the gateway ready without a service, unless that is required", async () => {
   const start = (name, required) => {
     const service = `{service: absent, nodes: [app@127.0.0.1], module: No.Such, function: get, required: ${required}}`;
-    return run.gateway(`${settings("")}services: [${service}]\n`, { name, wait: false });
+    return run.gateway(`${settings}services: [${service}]\n`, { name, wait: false });
   };
   const [strict, lenient] = [await start("strict", true), await start("lenient", false)];
   await lenient.ready();

@@ -76,7 +76,7 @@ const broadcast = (svc, times) =>
     task = Task.async(fn -> Enum.max(for _ <- 1..${times}, do: div(elem(:timer.tc(once), 0), 1000)) end)
     case Task.yield(task, 40_000), do: ({:ok, ms} -> ms; nil -> :stalled)`);
 
-// Sends 20 MB to a pid of the gateway, as a broadcast to 2,000 hosted clients does. Resolves with the time for all.
+// Sends 20 MB to a pid of the gateway. Resolves with the time for all.
 const fanOut = (svc) =>
   svc.run(`pid = :persistent_term.get(:gateway_pid)
     text = String.duplicate("x", 10_000)
@@ -128,6 +128,34 @@ describe("links", { concurrency: true }, () => {
       await eventually(async () => (await guards(svc)) === 1, "only the new link has a guard");
       assert.doesNotMatch(svc.lines.slice(from).join("\n"), /error|crash|warning/i);
     });
+
+  it("a frozen gateway holds up no process of a node that broadcasts to its hosted clients (A-033, A-034)", async (t) => {
+    const run = await newRun(t);
+    const app = await run.beam("app", { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
+    const gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
+listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
+    const join = async () => {
+      const conn = await Conn.open(gateway, "vsn=2.0.0");
+      conn.send(["1", "1", "room:all", "phx_join", {}]);
+      assert.equal((await conn.recvJson())[4].status, "ok");
+    };
+    await Promise.all(Array.from({ length: 50 }, join));
+    await gateway.freeze();
+    // Each client is also sent texts of its own, so that the link fills. It ends when the node has cut the link.
+    const outcome = await app.run(`channels = :pg.get_members(:channels, "room:all")
+      sockets = Enum.filter(Process.list(), &match?({_, :serve, 3}, :proc_lib.translate_initial_call(&1)))
+      50 = length(sockets)
+      rounds = Stream.take_while(1..3000, fn _ -> Process.sleep(10); Enum.any?(sockets, &Process.alive?/1) end)
+      suspended = for n <- rounds do
+        App.Endpoint.broadcast("room:all", "n", %{n: n, text: String.duplicate("x", 10_000)})
+        if n <= 10, do: for(pid <- sockets, do: send(pid, {:socket_push, :binary, :rand.bytes(50_000)}))
+        Enum.count(sockets ++ channels, &(Process.info(&1, :status) == {:status, :suspended}))
+      end
+      {Enum.sum(suspended), Enum.count(sockets, &Process.alive?/1)}`, 60000).finally(() => gateway.thaw());
+    assert.equal(outcome, "{0, 0}");
+    await eventually(() => gateway.lines.filter((l) => l.includes("ready for clients")).length === 2, "it is back");
+    await join();
+  });
 
   it("the node keeps no process for a gateway that stays away (D-27)", async (t) => {
     const { svc, gateway } = await start(t, "plain");

@@ -12,7 +12,7 @@ const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, within } = requ
 const { block, fill } = require("./manual");
 
 const SOURCES = [".gitignore", "Makefile", "c_src", "erl_src", "include", "mix.exs", "rel", "tests/unit"];
-const ALWAYS_COMPILED = /(main|node_identity|epmd|transport_source)\.o$/;
+const ALWAYS_COMPILED = /(main|node_identity|epmd|hosted_load)\.o$/;
 let run, project, env;
 
 function write(file, text) {

@@ -66,15 +66,6 @@ static void show(struct slice term)
     buf_fini(&out);
 }
 
-static bool has_frame(struct slice term)
-{
-    static const char tag[] = "socket_push";
-    for (size_t at = 0; at + strlen(tag) <= term.len; at++)
-        if (memcmp(term.ptr + at, tag, strlen(tag)) == 0)
-            return true;
-    return false;
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     size_t used = 0;
@@ -84,8 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (rc == 0) {
         assert_always(used <= size);
         assert_always(term_skip(&r, &term) == 0 && term.len == used);
-        /* Only the iodata of a frame may be too deep to be compared. */
-        assert_always(term_equal(term, term) || has_frame(term));
+        assert_always(term_equal(term, term));
         for (size_t cut = 0; cut < used && used < 64; cut++)
             assert_always(term_check(data, cut, TERM_DEPTH_DEFAULT, &used, NULL) != 0);
     }

@@ -22,26 +22,3 @@ struct client_ops edge_client_ops(struct edge *ed)
 {
     return ed->clients.session ? ed->clients : phoenix_client_ops(&ed->phoenix);
 }
-
-void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
-{
-    ed->guests.ops = ed->phoenix.guests = ops;
-}
-
-void edge_admit(struct edge *ed, uint64_t ticket, struct guest *g, enum serializer v, struct slice id,
-                const struct http_response *res)
-{
-    struct guest_waiting *w = guests_take(&ed->guests, ticket);
-    assert_always(w && !g == (res != NULL)); /* who has gone is forgotten, and never admitted */
-    w->up.serializer = v;
-    ed->admitted(ed, w, &g, id);
-    if (g)
-        ed->guests.ops->end(g);
-    guests_free(w);
-}
-
-uint16_t edge_port(const struct edge *ed, uint32_t i)
-{
-    (void)ed;
-    return (uint16_t)i;
-}

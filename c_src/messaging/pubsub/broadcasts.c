@@ -37,17 +37,17 @@ struct broadcasts {
 /* ---- to clients ---------------------------------------------------------------------------------------- */
 
 /* A topic may be the id of sockets (P-010). Besides, the event is one like any other (B-024). */
-static void disconnect_sockets(const struct broadcasts *b, const struct broadcast *m, bool own)
+static void disconnect_sockets(const struct broadcasts *b, const struct broadcast *m)
 {
     if (slice_is(m->event, "disconnect"))
         log_info("server", "disconnected by broadcast", "id=%s sockets=%u", log_text(m->topic),
-                 edge_disconnect_on(b->o.edge, m->topic, m->pubsub, own));
+                 edge_disconnect_by_broadcast(b->o.edge, m->topic, m->pubsub.len > 0));
 }
 
 static void deliver(void *ctx, const struct broadcast *m)
 {
     const struct broadcasts *b = ctx;
-    disconnect_sockets(b, m, true);
+    disconnect_sockets(b, m);
     (void)topics_broadcast(b->o.topics, m->topic, m->event, m->payload, m->binary); /* counts and logs what it drops */
 }
 
@@ -90,13 +90,12 @@ static void refuse(void *ctx, struct slice node, const struct broadcast *m, cons
     metric_inc(b->o.metrics, METRIC_BROADCASTS_REFUSED);
     log_limited(LOG_WARNING, "server", "broadcast does not reach clients", "node=%s topic=%s event=%s reason=%s",
                 log_text(node), log_text(m->topic), log_text(m->event), log_text(slice_str(why)));
-    disconnect_sockets(b, m, true);
+    disconnect_sockets(b, m);
 }
 
-/* Of a PubSub that is not the gateway's own only "disconnect" counts, for the sockets of its application (B-026). */
+/* Nothing of a PubSub that is not the gateway's own reaches its clients (B-026). */
 static void on_foreign(const struct broadcasts *b, const struct broadcast *m)
 {
-    disconnect_sockets(b, m, false);
     if (topics_has(b->o.topics, m->topic))
         log_limited(LOG_INFO, "server", "broadcast of another PubSub is not for the gateway's topics",
                     "name=%s topic=%s hint=\"add the name to pubsub.names if it is\"", log_text(m->pubsub), log_text(m->topic));

@@ -292,6 +292,7 @@ static bool step_config(struct fact_walk *w)
 static const struct fact_column application_columns[] = {
     {"node", FACT_ATOM, "NODE"},          {"state", FACT_ATOM, "STATE"},   {"endpoint", FACT_ATOM, "ENDPOINT"},
     {"clients", FACT_NUMBER, "CLIENTS"}, {"asked", FACT_NUMBER, "ASKED"},  {"sockets", FACT_TEXT, "SOCKETS"},
+    {"phoenix", FACT_TEXT, "PHOENIX"},    {"plug", FACT_TEXT, "PLUG"},
 };
 
 static bool step_applications(struct fact_walk *w)
@@ -300,7 +301,7 @@ static bool step_applications(struct fact_walk *w)
     if (!hosted_next_node(w->f->hosted, &w->pos.at, &n))
         return false;
     GIVE(w, application_columns, TEXT(n.name), WORD(n.state), TEXT(n.endpoint.len ? n.endpoint : SLICE_NONE), NUMBER(n.clients),
-         NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE));
+         NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE), TEXT(n.phoenix), TEXT(n.plug));
     return true;
 }
 
@@ -317,8 +318,8 @@ static bool step_sockets(struct fact_walk *w)
     struct hosted_socket s;
     if (!hosted_next_socket(w->f->hosted, &w->pos.at, &w->pos.then, &s))
         return false;
-    GIVE(w, socket_columns, TEXT(s.node), WORD(s.config->path), TEXT(s.module), NUMBER(s.config->timeout_ms),
-         NUMBER(s.config->max_frame_bytes), TEXT(s.origins), TEXT(s.connect_info.len ? s.connect_info : SLICE_NONE));
+    GIVE(w, socket_columns, TEXT(s.node), TEXT(s.path), TEXT(s.module), NUMBER(s.timeout_ms),
+         NUMBER(s.max_frame_bytes), TEXT(s.origins), TEXT(s.connect_info.len ? s.connect_info : SLICE_NONE));
     return true;
 }
 

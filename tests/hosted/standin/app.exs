@@ -27,6 +27,7 @@ defmodule App.UserSocket do
 
   channel("room:*", App.RoomChannel)
   channel("guest:*", App.RoomChannel, assigns: %{role: "guest"})
+  channel("lv:*", App.RoomChannel)
 
   def connect(%{"reject" => "busy"}, _socket, _info), do: {:error, :busy}
   def connect(%{"reject" => _}, _socket, _info), do: :error

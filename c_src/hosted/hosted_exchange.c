@@ -1,0 +1,266 @@
+/*
+ * hosted_exchange.c: one request on one node. An admission runs the application's connect/3, which takes as long as it
+ * likes, so a node gets a bounded number at a time, and an address only its share of these (H-093).
+ */
+#include "hosted_internal.h"
+
+enum {
+    TRIES_MAX = 4,
+    WAIT_US = 1500000, /* An admission waits for so long while no node is ready, */
+    WAITS_MAX = 6      /* and so many times as long in all. */
+};
+
+static struct hosted *part_of(const struct exchange *x)
+{
+    return x->host->app->h;
+}
+
+void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct guest_host *host, uint64_t client)
+{
+    *x = (struct exchange){.ops = ops, .host = host, .client = client};
+    list_init(&x->link);
+}
+
+void app_give_soon(struct app *app)
+{
+    if (!list_empty(&app->waiting) && !timer_armed(&app->give))
+        timer_arm_in(app->h->o.timers, &app->give, 0);
+}
+
+static void give_place_back(struct exchange *x)
+{
+    struct app_node *n = x->node;
+    list_remove(&x->link);
+    if (!n || !x->admits || x->upgraded)
+        return;
+    n->busy--;
+    lasting_give(&n->connects, x->client, 1);
+    app_give_soon(n->app);
+}
+
+static void leave_node(struct exchange *x)
+{
+    give_place_back(x);
+    slots_remove(&part_of(x)->exchanges, x->id);
+    x->id = HANDLE_NONE;
+    x->node = NULL;
+    x->upgraded = false;
+}
+
+static void finish(struct exchange *x)
+{
+    leave_node(x);
+    timer_disarm(part_of(x)->o.timers, &x->timer);
+}
+
+void exchange_end(struct exchange *x)
+{
+    const struct app_node *n = x->node;
+    struct buf *out = n && !x->upgraded && n->collector.creation ? node_begin(n, n->collector, LINK_DATA) : NULL;
+    if (out) {
+        term_put_tagged(out, "cancel", 2);
+        term_put_int(out, (int64_t)x->id);
+        (void)node_commit(n); /* Without it the request ends by itself. */
+    }
+    finish(x);
+}
+
+static void fail(struct exchange *x)
+{
+    exchange_end(x);
+    x->ops->failed(x);
+}
+
+/* Each attempt has a new Id. */
+static bool send_to(struct exchange *x, struct app_node *n)
+{
+    struct hosted *h = part_of(x);
+    handle_t id = n->collector.creation ? slots_add(&h->exchanges, x) : HANDLE_NONE;
+    struct buf *out = id != HANDLE_NONE ? node_begin(n, n->collector, LINK_DATA) : NULL;
+    if (out) {
+        term_put_tagged(out, "request", 4);
+        term_put_int(out, (int64_t)id);
+        term_put_atom_slice(out, n->learnt->endpoint);
+        x->ops->put_request(x, out);
+    }
+    if (!out || !node_commit(n)) {
+        slots_remove(&h->exchanges, id);
+        return false;
+    }
+    x->id = id;
+    x->node = n;
+    list_remove(&x->link);
+    list_append(&n->exchanges, &x->link);
+    return true;
+}
+
+static uint64_t load_of(void *exchange, uint32_t index)
+{
+    const struct exchange *x = exchange;
+    const struct app *app = x->host->app;
+    const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL;
+    bool usable = n && node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
+    return usable ? n->guests_count + n->busy : NODE_UNUSABLE;
+}
+
+/* Returns the node with the fewest clients (H-090), or NULL if none is ready and has room. */
+static struct app_node *choose(struct exchange *x)
+{
+    const struct app *app = x->host->app;
+    struct node_search search = {0};
+    return node_set_choose(app->members, &search, load_of, x) ? app->nodes[search.passed] : NULL;
+}
+
+static bool try_admit(struct exchange *x)
+{
+    struct app_node *n = choose(x);
+    if (!n || !lasting_take(&n->connects, x->client, 1))
+        return false;
+    if (!send_to(x, n)) {
+        lasting_give(&n->connects, x->client, 1);
+        return false;
+    }
+    n->busy++;
+    metric_inc(part_of(x)->o.metrics, METRIC_HOSTED_CONNECTS);
+    return true;
+}
+
+static bool has_room(const struct app *app)
+{
+    for (uint32_t i = 0; i < app->nodes_count; i++)
+        if (node_takes_clients(app->nodes[i]) && app->nodes[i]->busy < NODE_BUSY_MAX)
+            return true;
+    return false;
+}
+
+/* It passes over those whose address has its share, or whose socket no ready node has. */
+void app_give_places(struct timer *t)
+{
+    struct app *app = container_of(t, struct app, give);
+    struct list *it, *next;
+    list_each_safe (it, next, &app->waiting) {
+        if (!has_room(app))
+            break;
+        (void)try_admit(container_of(it, struct exchange, link));
+    }
+}
+
+static void on_waited(struct timer *t)
+{
+    struct exchange *x = container_of(t, struct exchange, timer);
+    if (++x->waited >= WAITS_MAX || (!x->node && !app_is_available(x->host->app))) {
+        log_limited(LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s", x->host->path);
+        fail(x);
+        return;
+    }
+    timer_arm_in(part_of(x)->o.timers, t, WAIT_US);
+    app_give_soon(x->host->app);
+}
+
+static void enqueue(struct exchange *x)
+{
+    struct app *app = x->host->app;
+    if (list_empty(&app->waiting) && try_admit(x))
+        return;
+    list_append(&app->waiting, &x->link);
+    if (has_room(app))
+        app_give_soon(app);
+    else if (!app_is_available(app))
+        app_hasten(app);
+}
+
+void exchange_admit(struct exchange *x)
+{
+    x->admits = true;
+    x->pinned = false;
+    x->tries = x->waited = 0;
+    x->timer.fn = on_waited;
+    timer_arm_in(part_of(x)->o.timers, &x->timer, WAIT_US);
+    enqueue(x);
+}
+
+bool exchange_send(struct exchange *x, struct app_node *n)
+{
+    x->admits = false;
+    x->pinned = n != NULL;
+    n = n ? n : choose(x);
+    return n && send_to(x, n);
+}
+
+static void try_another(struct exchange *x)
+{
+    leave_node(x);
+    bool may = !x->pinned && ++x->tries < TRIES_MAX;
+    if (may && x->admits)
+        enqueue(x);
+    else if (!may || !exchange_send(x, NULL))
+        fail(x);
+}
+
+/* An admission whose node is lost has reached no client, so it may run again elsewhere, as it would if the client tried
+ * again. A poll may have delivered messages, and is never repeated. */
+void exchanges_fail(struct app_node *n, bool polls_only)
+{
+    struct list due;
+    struct list *it, *next;
+    list_init(&due);
+    list_each_safe (it, next, &n->exchanges) {
+        if (polls_only && container_of(it, struct exchange, link)->admits)
+            continue;
+        list_remove(it);
+        list_append(&due, it);
+    }
+    while ((it = list_pop(&due)) != NULL) {
+        struct exchange *x = container_of(it, struct exchange, link);
+        if (x->admits)
+            try_another(x);
+        else
+            fail(x);
+    }
+}
+
+void exchange_tell_gone(const struct app_node *n, struct remote_pid pid, struct slice why)
+{
+    struct buf *out = node_begin(n, pid, LINK_PROTOCOL);
+    if (!out)
+        return;
+    term_put_tagged(out, "beamgate", 3);
+    term_put_atom(out, "gone");
+    term_put_raw(out, why);
+    (void)node_commit(n); /* If that fails the link is closed, which ends the process too. */
+}
+
+void exchange_item(struct exchange *x, struct app_node *n, const struct item *it)
+{
+    if (it->kind == ITEM_UPGRADED && (!x || x->upgraded))
+        exchange_tell_gone(n, (struct remote_pid){it->pid.id, it->pid.serial, it->pid.creation},
+                           SLICE_LIT("h\2w\5errorw\6closed"));
+    if (!x)
+        return;
+    switch (it->kind) {
+    case ITEM_UNAVAILABLE:
+        if (x->upgraded)
+            return;
+        list_remove(&x->link); /* So node_closes() does not fail it. */
+        handle_t id = x->id;
+        node_closes(n, "its endpoint does not run");
+        if (slots_get(&n->app->h->exchanges, id))
+            try_another(x);
+        return;
+    case ITEM_UPGRADED:
+        if (x->upgraded)
+            return;
+        give_place_back(x);
+        timer_disarm(part_of(x)->o.timers, &x->timer);
+        x->upgraded = true;
+        break;
+    case ITEM_RESPONSE:
+    case ITEM_CLOSE:
+    case ITEM_LEAVING:
+        finish(x);
+        break;
+    default:
+        break;
+    }
+    x->ops->item(x, n, it);
+}

@@ -1,0 +1,372 @@
+/*
+ * hosted_forward.c: forwards the requests that are no WebSocket handshakes. Nearly all are long polling, which Phoenix
+ * does itself (A-020).
+ *
+ * The gateway reads the answers, and remembers each session's node by its token (A-022). A session is also a client of
+ * the edge, so limits count it, operators see it and can disconnect it. Once it has ended, its polls get an empty 503,
+ * which makes phoenix.js connect again at once.
+ */
+#include "hosted_internal.h"
+
+#include <stdlib.h>
+
+#include "net/gate.h"
+
+enum {
+    SESSION_REQUESTS_MAX = 16, /* phoenix.js has two at a time, and old versions one for each message. */
+    SESSION_IDLE_US = 15000000,
+    LINES_FOLLOWED = 100, /* Phoenix takes no more from one body. */
+    RESPONSE_HEADERS_MAX = 64 * 1024
+};
+
+struct poll_session {
+    struct hosted *h;
+    struct guest *guest; /* It is NULL once the session has ended. */
+    struct list requests;
+    struct timer idle;
+    uint32_t requests_count;
+    uint32_t token_len;
+    char token[];
+};
+
+struct forward {
+    struct exchange x;
+    struct list of_session;
+    struct poll_session *session; /* It is NULL if the request has no token that is known here. */
+    struct saved_request *request;
+    uint64_t ticket;
+    handle_t asked;
+    struct remote_pid server; /* This is the process of the session that the request opens, if the node has told. */
+    struct buf id;
+    struct buf body;
+    bool off_route;
+    char method[];
+};
+
+/* ---- responses ---- */
+
+void forward_status(struct hosted *h, uint64_t ticket, unsigned status)
+{
+    edge_respond(h->o.edge, ticket, &(struct http_response){.status = status});
+}
+
+void forward_response(struct hosted *h, uint64_t ticket, const struct item *response, bool off_route)
+{
+    struct http_response res = {
+        .status = (unsigned)response->number, .keep = response->number == 200, .verbatim = true};
+    if (off_route && response->number < 300) {
+        forward_status(h, ticket, 404);
+        return;
+    }
+    buf_init(&res.headers, RESPONSE_HEADERS_MAX);
+    bool valid =
+        response->number >= 200 && response->number < 1000 && item_put_headers(response->headers, &res.headers);
+    buf_add_slice(&res.body, response->bytes);
+    if (valid && buf_ok(&res.body)) {
+        edge_respond(h->o.edge, ticket, &res);
+    } else {
+        log_limited(LOG_WARNING, "hosted", "a response of the application cannot be sent", "status=%u", res.status);
+        forward_status(h, ticket, 500);
+    }
+    buf_fini(&res.headers);
+    buf_fini(&res.body);
+}
+
+/* ---- sessions ---- */
+
+static void forward_free(struct forward *f)
+{
+    struct hosted *h = f->x.host->app->h;
+    struct poll_session *s = f->session;
+    exchange_end(&f->x);
+    list_remove(&f->of_session);
+    if (s && --s->requests_count == 0)
+        timer_arm_in(h->o.timers, &s->idle, SESSION_IDLE_US);
+    slots_remove(&h->asked, f->asked);
+    free(f->request);
+    buf_fini(&f->id);
+    buf_fini(&f->body);
+    free(f);
+}
+
+static void forward_fail(struct forward *f, unsigned status)
+{
+    forward_status(f->x.host->app->h, f->ticket, status);
+    forward_free(f);
+}
+
+void session_disconnect(const struct app_node *n, struct remote_pid pid)
+{
+    struct buf *out = pid.creation ? node_begin(n, pid, LINK_PROTOCOL) : NULL;
+    if (!out)
+        return;
+    term_put_map(out, 4);
+    pair_atom(out, "__struct__", "Elixir.Phoenix.Socket.Broadcast");
+    pair_text(out, "topic", "");
+    pair_text(out, "event", "disconnect");
+    pair_atom(out, "payload", "nil");
+    (void)node_commit(n); /* Without it the session ends when nobody polls. */
+}
+
+void session_end(struct poll_session *s)
+{
+    s->guest = NULL;
+    metric_dec(s->h->o.metrics, METRIC_CLIENT_POLLING);
+    for (struct list *it; (it = list_pop(&s->requests)) != NULL;)
+        forward_fail(container_of(it, struct forward, of_session), 503);
+}
+
+static void session_free(struct poll_session *s)
+{
+    timer_disarm(s->h->o.timers, &s->idle);
+    map_del(&s->h->sessions, slice_make(s->token, s->token_len));
+    free(s);
+}
+
+/* The session stays on its node: the client may go on polling through another gateway. */
+static void session_forget(struct poll_session *s)
+{
+    if (s->guest) {
+        s->guest->pid = (struct remote_pid){0};
+        transport_close(s->guest->transport, CLOSE_NORMAL);
+    }
+    session_free(s);
+}
+
+static void on_idle(struct timer *t)
+{
+    session_forget(container_of(t, struct poll_session, idle));
+}
+
+void sessions_fini(struct hosted *h)
+{
+    struct poll_session *s;
+    for (size_t pos = 0; (s = map_next(&h->sessions, &pos, NULL)) != NULL;) {
+        timer_disarm(h->o.timers, &s->idle);
+        free(s);
+    }
+    map_fini(&h->sessions);
+}
+
+static void on_flush(struct transport *t, bool turn_ends)
+{
+    if (!turn_ends || t->state == TRANSPORT_OPEN)
+        return;
+    transport_gone(t);
+    free(t);
+}
+
+static void on_close(struct transport *t, enum close_code code)
+{
+    (void)code;
+    t->state = TRANSPORT_CLOSING;
+    transport_want_flush(t);
+}
+
+static int on_tcp(const struct transport *t)
+{
+    (void)t;
+    return -1;
+}
+
+static const struct transport_ops session_ops = {
+    .name = "longpoll", .flush = on_flush, .close = on_close, .tcp = on_tcp};
+
+/* Returns false if a limit refuses the client, or without memory. */
+static bool session_open(const struct forward *f, struct app_node *n, struct slice token)
+{
+    struct hosted *h = n->app->h;
+    struct poll_session *s = map_get(&h->sessions, token) ? NULL : calloc(1, sizeof(*s) + token.len);
+    struct guest *g = s ? guest_new(f->x.host, f->x.client) : NULL;
+    if (!g) {
+        free(s);
+        return false;
+    }
+    char *at = s->token;
+    s->h = h;
+    s->token_len = (uint32_t)token.len;
+    s->idle.fn = on_idle;
+    s->guest = g;
+    list_init(&s->requests);
+    g->session = s;
+    g->pid = f->server;
+    guest_settle(g, n);
+    metric_inc(h->o.metrics, METRIC_CLIENT_POLLING);
+    if (map_put(&h->sessions, slice_keep(&at, token), s) != BG_OK) {
+        guest_end(g);
+    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct guest_admission){.guest = g, .id = buf_slice(&f->id)},
+                                  &session_ops)) {
+        timer_arm_in(h->o.timers, &s->idle, SESSION_IDLE_US);
+        return true;
+    }
+    session_free(s);
+    return false;
+}
+
+/* ---- requests ---- */
+
+static void follow_messages(struct guest *g, struct slice messages)
+{
+    struct hosted *h = guest_part(g);
+    struct slice key, message;
+    struct json_iter it;
+    json_iter_init(&it, messages);
+    while (json_iter_next(&it, &key, &message)) {
+        metric_inc(h->o.metrics, METRIC_CLIENT_FRAMES_OUT);
+        if (json_kind(message) == JSON_STRING)
+            (void)topics_watch(g, false, json_string_in(message, &h->text));
+    }
+}
+
+static void on_response(struct forward *f, struct app_node *n, const struct item *it)
+{
+    struct hosted *h = n->app->h;
+    struct poll_session *s = f->session;
+    struct poll_reply reply = {0};
+    bool polled = !f->off_route && it->number == 200 && poll_reply_read(it->bytes, &reply);
+    bool gone = polled && reply.status == 410;
+    if (gone && reply.token.len && !session_open(f, n, reply.token)) {
+        struct http_response res = {0};
+        http_poll_answer(&res, 500);
+        edge_respond(h->o.edge, f->ticket, &res);
+        buf_fini(&res.headers);
+        buf_fini(&res.body);
+    } else {
+        forward_response(h, f->ticket, it, f->off_route);
+    }
+    if (f->x.admits && (it->number >= 300 || reply.status == 403))
+        metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
+    forward_free(f);
+    if (!s || !s->guest || !polled)
+        return;
+    metric_add(h->o.metrics, METRIC_CLIENT_BYTES_OUT, it->bytes.len);
+    follow_messages(s->guest, reply.messages);
+    if (gone)
+        session_forget(s);
+}
+
+static void on_item(struct exchange *x, struct app_node *n, const struct item *it)
+{
+    struct forward *f = container_of(x, struct forward, x);
+    const struct remote_pid pid = {it->pid.id, it->pid.serial, it->pid.creation};
+    if (it->kind == ITEM_RESPONSE) {
+        on_response(f, n, it);
+    } else if (it->kind == ITEM_SESSION) {
+        f->server = pid;
+        buf_reset(&f->id);
+        buf_add_slice(&f->id, it->bytes);
+    } else if (it->kind == ITEM_UPGRADED) { /* The request was no valid handshake. */
+        exchange_tell_gone(n, pid, SLICE_LIT("h\2w\5errorw\6closed"));
+        forward_fail(f, 400);
+    } else if (it->kind != ITEM_CREDIT) {
+        forward_fail(f, it->kind == ITEM_CLOSE ? 500 : 503);
+    }
+}
+
+static void put_request(const struct exchange *x, struct buf *out)
+{
+    const struct forward *f = container_of(x, const struct forward, x);
+    request_put(out, f->request, &(struct request_extra){.method = slice_str(f->method), .body = buf_slice(&f->body)});
+}
+
+static void on_failed(struct exchange *x)
+{
+    forward_fail(container_of(x, struct forward, x), 503);
+}
+
+static void on_forget(struct exchange *x)
+{
+    forward_free(container_of(x, struct forward, x));
+}
+
+static const struct exchange_ops forward_ops = {put_request, on_item, on_failed, on_forget};
+
+/* The result is valid until h->text is used again. */
+static struct slice token_of(struct hosted *h, const struct http_head *head)
+{
+    struct slice token;
+    uint32_t pos = 0;
+    if (http_header_next(head, "x-phoenix-longpoll-token", &pos, &token))
+        return token;
+    buf_reset(&h->text);
+    return http_query_get(head->query, "token", &h->text) == BG_OK ? buf_slice(&h->text) : SLICE_NONE;
+}
+
+enum guest_poll forward_polls(void *hosted, const struct http_head *head)
+{
+    struct hosted *h = hosted;
+    if (!any_host_has_route(h, head->path) || http_header_has(head, "upgrade", "websocket"))
+        return GUEST_POLL_NONE;
+    struct slice token = token_of(h, head);
+    const struct poll_session *s = token.len ? map_get(&h->sessions, token) : NULL;
+    if (s && s->guest)
+        return GUEST_POLL_SESSION;
+    return token.len ? GUEST_POLL_UNKNOWN_TOKEN : GUEST_POLL_NONE;
+}
+
+/* A body is one message, or one on each line, of which the binary ones are in base64 and never joins. */
+static void follow_body(struct guest *g, struct slice body)
+{
+    struct metrics *m = guest_part(g)->o.metrics;
+    metric_add(m, METRIC_CLIENT_BYTES_IN, body.len);
+    for (unsigned n = 0; body.len && n < LINES_FOLLOWED; n++) {
+        const char *end = memchr(body.ptr, '\n', body.len);
+        struct slice line = slice_make(body.ptr, end ? (size_t)(end - body.ptr) : body.len);
+        body = end ? slice_make(end + 1, body.len - line.len - 1) : SLICE_NONE;
+        metric_inc(m, METRIC_CLIENT_FRAMES_IN);
+        if (json_kind(line) == JSON_ARRAY || json_kind(line) == JSON_OBJECT)
+            guest_message(g, FRAME_TEXT, line);
+    }
+}
+
+static struct forward *forward_new(struct hosted *h, const struct guest_request *req)
+{
+    struct slice method = req->head->method;
+    struct forward *f = calloc(1, sizeof(*f) + method.len + 1);
+    if (!f)
+        return NULL;
+    exchange_init(&f->x, &forward_ops, req->host, req->from->at ? gate_asker(req->from->at)->id : 0);
+    list_init(&f->of_session);
+    slice_cstr(method, f->method, method.len + 1);
+    f->ticket = req->ticket;
+    f->off_route = !host_has_route(req->host, req->head->path);
+    f->request = request_save(req);
+    f->asked = slots_add(&h->asked, &f->x);
+    buf_add_slice(&f->body, req->body);
+    if (f->request && f->asked != HANDLE_NONE && buf_ok(&f->body))
+        return f;
+    forward_free(f);
+    return NULL;
+}
+
+static bool send_in_session(struct forward *f, struct poll_session *s)
+{
+    if (!s->guest || !s->guest->node || s->guest->x.host->app != f->x.host->app ||
+        s->requests_count >= SESSION_REQUESTS_MAX || !exchange_send(&f->x, s->guest->node))
+        return false;
+    f->session = s;
+    s->requests_count++;
+    list_append(&s->requests, &f->of_session);
+    timer_disarm(s->h->o.timers, &s->idle);
+    follow_body(s->guest, buf_slice(&f->body));
+    buf_fini(&f->body); /* No other node will get it. */
+    return true;
+}
+
+/* Any node can reach a session that another gateway has seen begin. */
+handle_t forward_request(struct hosted *h, const struct guest_request *req, bool *waits)
+{
+    struct forward *f = forward_new(h, req);
+    if (!f)
+        return HANDLE_NONE;
+    struct slice token = f->off_route ? SLICE_NONE : token_of(h, req->head);
+    struct poll_session *s = token.len ? map_get(&h->sessions, token) : NULL;
+    *waits = token.len > 0;
+    if (!token.len) {
+        exchange_admit(&f->x);
+    } else if (!(s ? send_in_session(f, s) : exchange_send(&f->x, NULL))) {
+        forward_free(f);
+        return HANDLE_NONE;
+    }
+    return f->asked;
+}

@@ -1,0 +1,177 @@
+/* hosted_item.c: see hosted_item.h. */
+#include "hosted_item.h"
+
+#include <ctype.h>
+#include <strings.h>
+
+#include "codec/json.h"
+
+enum { POLL_TOKEN_MAX = 2048 };
+
+static bool read_number(struct term_reader *r, int64_t lowest, int64_t highest, int64_t *to)
+{
+    return term_read_int(r, to) == BG_OK && *to >= lowest && *to <= highest;
+}
+
+static bool read_frame(struct term_reader *r, struct item *to)
+{
+    to->kind = ITEM_FRAME;
+    if (term_read_is_atom(r, "text"))
+        to->type = FRAME_TEXT;
+    else if (term_read_is_atom(r, "binary"))
+        to->type = FRAME_BINARY;
+    else if (term_read_is_atom(r, "ping"))
+        to->type = FRAME_PING;
+    else if (term_read_is_atom(r, "pong"))
+        to->type = FRAME_PONG;
+    else
+        return false;
+    return term_read_binary(r, &to->bytes) == BG_OK;
+}
+
+static bool read_tagged(struct term_reader *r, struct item *to)
+{
+    struct slice tag;
+    uint32_t arity;
+    if (term_read_tuple(r, &arity) != BG_OK || arity == 0 || term_read_atom(r, &tag) != BG_OK)
+        return false;
+    if (arity == 2 && slice_is(tag, "credit")) {
+        to->kind = ITEM_CREDIT;
+        return read_number(r, 0, UINT32_MAX, &to->number);
+    }
+    if (arity == 4 && slice_is(tag, "upgraded")) {
+        to->kind = ITEM_UPGRADED;
+        return term_read_pid(r, &to->pid) == BG_OK && term_skip(r, &to->headers) == BG_OK &&
+               term_skip(r, &to->options) == BG_OK;
+    }
+    if (arity == 4 && slice_is(tag, "response")) {
+        to->kind = ITEM_RESPONSE;
+        return read_number(r, 0, INT64_MAX, &to->number) && term_skip(r, &to->headers) == BG_OK &&
+               term_read_binary(r, &to->bytes) == BG_OK;
+    }
+    if (arity == 3 && slice_is(tag, "session")) {
+        to->kind = ITEM_SESSION;
+        return term_read_pid(r, &to->pid) == BG_OK &&
+               (term_read_is_atom(r, "nil") || term_read_binary(r, &to->bytes) == BG_OK);
+    }
+    to->kind = ITEM_CLOSE;
+    return arity == 3 && slice_is(tag, "close") && read_number(r, 0, INT64_MAX, &to->number) &&
+           term_read_binary(r, &to->bytes) == BG_OK;
+}
+
+bool item_read(struct term_reader *r, struct item *to)
+{
+    uint32_t arity;
+    int64_t id;
+    to->bytes = SLICE_NONE;
+    to->pid = (struct term_pid){0};
+    if (term_read_tuple(r, &arity) != BG_OK) {
+        to->kind = ITEM_FORGET;
+        return term_read_is_atom(r, "forget");
+    }
+    if ((arity != 2 && arity != 3) || term_read_int(r, &id) != BG_OK)
+        return false;
+    to->id = (handle_t)id;
+    if (arity == 3)
+        return read_frame(r, to);
+    switch (term_peek(r)) {
+    case TERM_INT:
+        to->kind = ITEM_REPEAT;
+        return read_number(r, 0, UINT32_MAX, &to->number);
+    case TERM_ATOM:
+        to->kind = term_read_is_atom(r, "leaving") ? ITEM_LEAVING : ITEM_UNAVAILABLE;
+        return to->kind == ITEM_LEAVING || term_read_is_atom(r, "unavailable");
+    default:
+        return read_tagged(r, to);
+    }
+}
+
+static bool consists_of(struct slice text, const char *besides_alphanumerics)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (!isalnum((unsigned char)text.ptr[i]) && !(text.ptr[i] && strchr(besides_alphanumerics, text.ptr[i])))
+            return false;
+    return text.len > 0;
+}
+
+static bool is_header_value(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.ptr[i] == '\r' || text.ptr[i] == '\n' || text.ptr[i] == '\0')
+            return false;
+    return true;
+}
+
+static bool has_name(struct slice name, const char *wanted)
+{
+    return name.len == strlen(wanted) && strncasecmp(name.ptr, wanted, name.len) == 0;
+}
+
+static bool belongs_to_connection(struct slice name)
+{
+    static const char *const names[] = {
+        "connection",        "content-length", "date", "keep-alive", "sec-websocket-accept", "sec-websocket-extensions",
+        "transfer-encoding", "upgrade"};
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+        if (has_name(name, names[i]))
+            return true;
+    return false;
+}
+
+bool item_put_headers(struct slice headers, struct buf *out)
+{
+    struct term_reader r = term_reader(headers);
+    struct slice name, value;
+    uint32_t count;
+    if (term_read_list(&r, &count) != BG_OK)
+        return false;
+    while (count-- > 0) {
+        if (!term_read_tuple_of(&r, 2) || term_read_binary(&r, &name) != BG_OK ||
+            term_read_binary(&r, &value) != BG_OK || !consists_of(name, "!#$%&'*+-.^_`|~") || !is_header_value(value))
+            return false;
+        if (!belongs_to_connection(name)) {
+            buf_add_slice(out, name);
+            buf_puts(out, ": ");
+            buf_add_slice(out, value);
+            buf_puts(out, "\r\n");
+        }
+    }
+    return buf_ok(out);
+}
+
+uint32_t item_number(struct slice map, const char *key, uint32_t fallback)
+{
+    struct slice value;
+    int64_t n;
+    if (!term_map_get(map, key, &value))
+        return fallback;
+    if (term_as_int(value, &n) && n >= 0)
+        return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
+    return term_is_atom(value, "infinity") ? 0 : fallback;
+}
+
+struct slice item_text(struct slice map, const char *key)
+{
+    struct slice value, text;
+    return term_map_get(map, key, &value) && !term_is_nil(value) && term_text(value, &text) ? text : SLICE_NONE;
+}
+
+bool poll_reply_read(struct slice body, struct poll_reply *to)
+{
+    struct json_reader r = json_reader(body);
+    struct slice object;
+    if (json_value(&r, &json_limits_default, &object, NULL) != BG_OK || json_kind(object) != JSON_OBJECT)
+        return false;
+    struct slice status = json_member(object, SLICE_LIT("status")), token = json_member(object, SLICE_LIT("token"));
+    if (json_kind(status) != JSON_NUMBER)
+        return false;
+    double number = json_number_double(status);
+    to->status = number >= 100 && number < 600 ? (unsigned)number : 0;
+    if (json_kind(token) != JSON_STRING || !json_string_plain(token, &to->token) || to->token.len > POLL_TOKEN_MAX ||
+        !consists_of(to->token, "-._~="))
+        to->token = SLICE_NONE;
+    to->messages = json_member(object, SLICE_LIT("messages"));
+    if (json_kind(to->messages) != JSON_ARRAY)
+        to->messages = SLICE_NONE;
+    return to->status != 0;
+}

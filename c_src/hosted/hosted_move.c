@@ -1,0 +1,125 @@
+/*
+ * hosted_move.c: a client that loses its node is closed with 1012, or keeps its connection and is admitted by another
+ * node with its original request (A-057). applications[].on_node_loss chooses. Such a client hears of the loss only
+ * when the next node has admitted it, so that its joins find a socket there.
+ */
+#include "hosted_internal.h"
+
+enum { PACE_US = 10000, CLOSES_AT_ONCE = 500 };
+
+static bool has_live_view(const struct guest *g)
+{
+    static const struct slice prefix = SLICE_LIT("\"lv:");
+    for (const struct hosted_channel *ch = g->channels; ch; ch = ch->next)
+        if (ch->topic_len > prefix.len && memcmp(ch->text, prefix.ptr, prefix.len) == 0)
+            return true;
+    return false;
+}
+
+/* LiveView comes back sooner on a new connection than after phx_error, unless its page shortens the wait (A-052). */
+static bool may_stay(const struct guest *g)
+{
+    const char *policy = g->x.host->app->set->on_node_loss;
+    if (!g->request || g->opaque || g->serializer == SERIALIZER_OWN || strcmp(policy, "close") == 0)
+        return false;
+    return g->quick || strcmp(policy, "keep") == 0 || !has_live_view(g);
+}
+
+void guest_lose_node(struct guest *g)
+{
+    struct app *app = g->x.host->app;
+    bool stays = may_stay(g);
+    guest_leave_node(g);
+    g->state = stays ? GUEST_LOST : GUEST_CLOSING;
+    list_append(stays ? &app->lost : &app->closing, &g->of_node);
+    if (!stays || !timer_armed(&app->pace))
+        timer_arm_in(app->h->o.timers, &app->pace, 0);
+    if (!stays)
+        return;
+    client_buf_put(&g->transport->shared->bufs, &g->held);
+    g->unacked = 0;
+    guest_check_window(g);
+    topics_answer_heartbeat(g);
+}
+
+void guest_move(struct guest *g)
+{
+    list_remove(&g->of_node);
+    g->state = GUEST_MOVING;
+    exchange_admit(&g->x);
+}
+
+/* Moves are paced, because phoenix.js rejoins after a fixed time, and all clients would do so at once (H-093). */
+void app_pace_moves(struct timer *t)
+{
+    struct app *app = container_of(t, struct app, pace);
+    uint64_t now_us = app->h->o.timers->now_us;
+    struct list *it;
+    for (uint32_t n = 0; n < CLOSES_AT_ONCE && (it = list_pop(&app->closing)) != NULL; n++)
+        transport_close(container_of(it, struct guest, of_node)->transport, CLOSE_RESTART);
+    if (now_us >= app->next_moves_us) {
+        uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
+        for (; moved < most && !list_empty(&app->lost); moved++)
+            guest_move(container_of(app->lost.next, struct guest, of_node));
+        app->next_moves_us = now_us + (uint64_t)moved * 1000000 / rate;
+    }
+    if (!list_empty(&app->closing))
+        timer_arm_in(app->h->o.timers, t, 0);
+    else if (!list_empty(&app->lost))
+        timer_arm(app->h->o.timers, t, app->next_moves_us);
+}
+
+/* Sends the joins that had no reply and those of rejoin_topics (H-091). The other topics get phx_error, in the order of
+ * joining. Returns false if g has ended. */
+static bool renew_topics(struct guest *g)
+{
+    if (g->quick) /* A-054 */
+        topics_push(g, SLICE_LIT("null"), SLICE_LIT("\"beamgate\""), "moved", SLICE_LIT("{}"));
+    for (struct hosted_channel *ch = g->channels, *next; ch; ch = next) {
+        next = ch->next;
+        ch->closes_due = 0;
+        if (!ch->join) {
+            channel_lost(ch);
+            continue;
+        }
+        if (ch->state == TOPIC_JOINED) {
+            channel_enter(ch, TOPIC_REJOINING);
+            metric_inc(guest_part(g)->o.metrics, METRIC_HOSTED_REJOINS);
+        }
+        if (!guest_send(g, FRAME_TEXT, slice_make(ch->join, ch->join_len)))
+            return false;
+    }
+    return true;
+}
+
+/* A message for a topic that has had phx_error is dropped: Phoenix would answer that the topic is unmatched. */
+static void send_held(struct guest *g, const struct client_buf *held)
+{
+    struct channel_frame f;
+    struct slice payload;
+    enum frame_type type;
+    for (size_t at = 0; held_next(held, &at, &type, &payload);) {
+        if (topics_read_head(g, type == FRAME_BINARY, payload, &f)) {
+            topics_note(g, &f, payload);
+            if (!g->opaque && !channel_of(g, f.topic) && !slice_is(f.event, "\"phx_leave\""))
+                continue;
+        }
+        if (!guest_send(g, type, payload))
+            return;
+    }
+}
+
+void guest_moved(struct guest *g)
+{
+    struct client_bufs *bufs = &g->transport->shared->bufs;
+    struct client_buf *held = g->held;
+    metric_inc(guest_part(g)->o.metrics, METRIC_HOSTED_MOVES);
+    g->held = NULL;
+    g->unacked = 0;
+    guest_check_window(g);
+    if (g->bridge)
+        bridge_poll_soon(g);
+    if (renew_topics(g))
+        send_held(g, held);
+    client_buf_put(bufs, &held);
+}

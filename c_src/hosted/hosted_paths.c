@@ -1,0 +1,203 @@
+/*
+ * hosted_paths.c: decides which requests are forwarded, and to which application. An endpoint's call/2 is the whole
+ * application, so only what lies below a socket's path may reach it (A-013).
+ */
+#include "hosted_internal.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#include "edge/connect_info.h"
+
+enum { HOSTS_MAX = 64 };
+
+static struct guest_host *host_named(const struct app *app, struct slice path)
+{
+    struct guest_host *host = app->hosts;
+    while (host && !slice_is(path, host->path))
+        host = host->next;
+    return host;
+}
+
+struct guest_host *host_need(struct app *app, struct slice path)
+{
+    struct guest_host *host = host_named(app, path), **last = &app->hosts;
+    uint32_t count = 0;
+    if (host)
+        return host;
+    for (; *last; last = &(*last)->next)
+        count++;
+    host = count < HOSTS_MAX ? calloc(1, sizeof(*host) + path.len + 1) : NULL;
+    if (!host)
+        return NULL;
+    slice_cstr(path, host->path, path.len + 1);
+    socket_config_default(&host->config);
+    host->config.path = host->path;
+    host->app = app;
+    return *last = host;
+}
+
+/* Returns the bytes of a pattern's part that stand before its :name or *name. */
+static size_t fixed_bytes(struct slice part)
+{
+    size_t n = 0;
+    while (n < part.len && part.ptr[n] != ':' && part.ptr[n] != '*')
+        n++;
+    return n;
+}
+
+/* Removes the parts that match a pattern of Plug.Router from the front of path. */
+static bool take_pattern(struct slice *path, struct slice pattern)
+{
+    for (struct slice want; (want = http_path_part(&pattern)).len;) {
+        struct slice part = http_path_part(path);
+        size_t fixed = fixed_bytes(want);
+        if (fixed == want.len ? !slice_eq(part, want)
+                              : part.len < fixed || (fixed && memcmp(part.ptr, want.ptr, fixed) != 0))
+            return false;
+        if (fixed < want.len && want.ptr[fixed] == '*')
+            path->len = 0;
+        else if (!part.len)
+            return false;
+    }
+    return true;
+}
+
+static bool has_route(const struct node_socket *s, struct slice path)
+{
+    struct term_reader r = term_reader(s->routes);
+    struct slice route;
+    uint32_t count;
+    if (term_read_list(&r, &count) != BG_OK)
+        return false;
+    while (count-- > 0 && term_read_binary(&r, &route) == BG_OK) {
+        struct slice rest = path;
+        if (take_pattern(&rest, route) && !http_path_part(&rest).len)
+            return true;
+    }
+    return false;
+}
+
+/* With host NULL it looks at the sockets that applications[].paths leaves out. */
+static bool app_has_route(const struct app *app, const struct guest_host *host, struct slice path)
+{
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        const struct learnt *l = app->nodes[i]->learnt;
+        for (uint32_t k = 0; l && k < l->sockets_count; k++)
+            if (l->sockets[k].host == host && has_route(&l->sockets[k], path))
+                return true;
+    }
+    return false;
+}
+
+bool host_has_route(const struct guest_host *host, struct slice path)
+{
+    return app_has_route(host->app, host, path);
+}
+
+bool any_host_has_route(const struct hosted *h, struct slice path)
+{
+    for (uint32_t i = 0; i < h->o.applications_count; i++) {
+        for (const struct guest_host *host = h->apps[i].hosts; host; host = host->next) {
+            struct slice rest = path;
+            if (take_pattern(&rest, slice_str(host->path)) && host_has_route(host, path))
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool is_declared(const struct guest_host *host)
+{
+    for (uint32_t i = 0; i < host->app->nodes_count; i++)
+        if (node_socket(host->app->nodes[i], host))
+            return true;
+    return false;
+}
+
+bool host_is_on(const struct guest_host *host, const struct app_node *n)
+{
+    return node_socket(n, host) || (host->listed && !is_declared(host));
+}
+
+static bool has_fixed_beginning(const struct guest_host *host)
+{
+    struct slice path = slice_str(host->path), first = http_path_part(&path);
+    return first.len && fixed_bytes(first) == first.len;
+}
+
+/* Tells whether a request below the path, but on none of its routes, is forwarded. It may be an upgrade that the
+ * application's router takes, so it is if it only reads. */
+static bool takes_other_paths(const struct guest_host *host, const struct http_head *h)
+{
+    if (!has_fixed_beginning(host) && !http_header_has(h, "upgrade", "websocket"))
+        return false;
+    if (!app_is_available(host->app))
+        return true; /* The answer is 503. */
+    return (host->listed || (has_fixed_beginning(host) && is_declared(host))) && slice_is(h->method, "GET") &&
+           !app_has_route(host->app, NULL, h->path);
+}
+
+static bool is_name(struct slice name, const char *wanted)
+{
+    return name.len && name.len == strlen(wanted) && strncasecmp(name.ptr, wanted, name.len) == 0;
+}
+
+/* Returns 0 if the application does not serve that name and port, and more the better it fits (H-011). */
+static unsigned app_fit(const struct app *app, struct slice name, uint16_t port)
+{
+    const struct application_settings *set = app->set;
+    bool named = false;
+    for (uint32_t i = 0; i < set->hosts_count; i++)
+        named = named || is_name(name, set->hosts[i]);
+    if ((set->hosts_count && !named) || (set->port && set->port != port))
+        return 0;
+    return 1 + (named ? 4u : 0) + (set->port ? 2u : 0) + is_name(name, app->url_host);
+}
+
+struct guest_host *host_find(void *hosted, const struct http_head *h, uint16_t port,
+                             const struct socket_config **config)
+{
+    const struct hosted *all = hosted;
+    const struct client_source nowhere = {0};
+    struct guest_host *best = NULL;
+    unsigned best_fit = 0;
+    int64_t named_port;
+    struct slice name = remote_host(h, &nowhere, &named_port);
+    for (uint32_t i = 0; i < all->o.applications_count; i++) {
+        unsigned fit = 2 * app_fit(&all->apps[i], name, port);
+        for (struct guest_host *host = all->apps[i].hosts; fit && host; host = host->next) {
+            struct slice rest = h->path;
+            if (!take_pattern(&rest, slice_str(host->path)))
+                continue;
+            bool routed = host_has_route(host, h->path);
+            if (fit + routed > best_fit && (routed || takes_other_paths(host, h))) {
+                best = host;
+                best_fit = fit + routed;
+            }
+        }
+    }
+    if (best)
+        *config = &best->config;
+    return best;
+}
+
+static bool are_told_apart(const struct app *a, const struct app *b)
+{
+    return a->set->hosts_count || b->set->hosts_count || a->set->port != b->set->port ||
+           strcasecmp(a->url_host, b->url_host) != 0;
+}
+
+void host_check_taken(struct guest_host *host)
+{
+    const struct hosted *h = host->app->h;
+    for (uint32_t i = 0; !host->warned && i < h->o.applications_count; i++) {
+        const struct app *other = &h->apps[i];
+        if (other == host->app || !other->learnt || !host_named(other, slice_str(host->path)) ||
+            are_told_apart(other, host->app))
+            continue;
+        host->warned = true;
+        log_warning("hosted", "two applications have the same path, and the first in the file gets all its clients",
+                    "path=%s hint=\"set applications[].hosts or applications[].port\"", host->path);
+    }
+}

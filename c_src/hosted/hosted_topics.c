@@ -1,0 +1,326 @@
+/*
+ * hosted_topics.c: follows which topics a client has joined, for operators and for the day that it loses its node. It
+ * reads the head of a V1 or V2 frame and a reply's status, and changes no frame (A-012). It refuses nothing: a client
+ * that it cannot follow becomes opaque, and is closed if it loses its node.
+ */
+#define _GNU_SOURCE /* memmem */
+#include "hosted_internal.h"
+
+#include <stdlib.h>
+
+#include "codec/json_skim.h"
+#include "codec/topic.h"
+
+enum {
+    CHANNELS_MAX = 1024,
+    NAME_MAX_BYTES = 2048,
+    TOPIC_BYTES_MAX = 256 * 1024, /* This bounds the names and joins that are kept for one client. */
+    JOIN_MAX = 64 * 1024,
+    END_FRAME_MAX = 8 * 1024,
+    BINARY_REPLY = 1,
+    BINARY_REPLY_HEAD = 5
+};
+
+static const struct json_limits head_only = {.max_depth = JSON_DEPTH_MAX, .max_payload = 1};
+static const struct slice json_null = SLICE_LIT("null");
+
+struct slice channel_topic(const struct hosted_channel *ch)
+{
+    return slice_make(ch->text, ch->topic_len);
+}
+
+static struct slice channel_join_ref(const struct hosted_channel *ch)
+{
+    return slice_make(ch->text + ch->topic_len, ch->join_ref_len);
+}
+
+static struct slice channel_ref(const struct hosted_channel *ch)
+{
+    return slice_make(ch->text + ch->topic_len + ch->join_ref_len, ch->ref_len);
+}
+
+static bool is_pending(const struct hosted_channel *ch)
+{
+    return ch->state == TOPIC_JOINING || ch->state == TOPIC_REJOINING;
+}
+
+const char *channel_state(const struct hosted_channel *ch)
+{
+    if (is_pending(ch))
+        return "joining";
+    return ch->state == TOPIC_LEAVING ? "leaving" : "joined";
+}
+
+void channel_enter(struct hosted_channel *ch, enum topic_state state)
+{
+    ch->guest->joins_pending -= is_pending(ch);
+    ch->state = (uint8_t)state;
+    ch->guest->joins_pending += is_pending(ch);
+}
+
+struct hosted_channel *channel_of(const struct guest *g, struct slice topic)
+{
+    struct hosted_channel *ch = g->channels;
+    while (ch && !slice_eq(channel_topic(ch), topic))
+        ch = ch->next;
+    return ch;
+}
+
+static void drop_join(struct hosted_channel *ch)
+{
+    ch->guest->topic_bytes -= ch->join_len;
+    free(ch->join);
+    ch->join = NULL;
+    ch->join_len = 0;
+}
+
+void channel_forget(struct hosted_channel *ch)
+{
+    struct guest *g = ch->guest;
+    struct hosted_channel **at = &g->channels;
+    while (*at != ch)
+        at = &(*at)->next;
+    *at = ch->next;
+    drop_join(ch);
+    g->joins_pending -= is_pending(ch);
+    g->topic_bytes -= ch->topic_len + ch->join_ref_len + ch->ref_len;
+    g->channels_count--;
+    metric_dec(guest_part(g)->o.metrics, METRIC_CHANNEL_JOINED);
+    slots_remove(&guest_part(g)->topics, ch->self);
+    free(ch);
+}
+
+/* ---- frames of the gateway's own ---- */
+
+void topics_push(struct guest *g, struct slice ref, struct slice topic, const char *event, struct slice payload)
+{
+    struct buf *out = transport_frame_begin(g->transport);
+    if (!out)
+        return;
+    frame_put_push_head(out, (enum serializer)g->serializer, ref, ref, topic, slice_str(event));
+    buf_add_slice(out, payload);
+    frame_put_push_tail(out, (enum serializer)g->serializer, topic);
+    transport_frame_end(g->transport, FRAME_TEXT);
+}
+
+void channel_lost(struct hosted_channel *ch)
+{
+    topics_push(ch->guest, channel_join_ref(ch), channel_topic(ch), "phx_error",
+                SLICE_LIT("{\"reason\":\"channel_crash\"}"));
+    channel_forget(ch);
+}
+
+void topics_answer_heartbeat(struct guest *g)
+{
+    struct buf *out = g->heartbeat[0] ? transport_frame_begin(g->transport) : NULL;
+    if (out) {
+        frame_put_reply(out, (enum serializer)g->serializer, json_null, slice_str(g->heartbeat),
+                        SLICE_LIT("\"phoenix\""), "ok", SLICE_LIT("{}"));
+        transport_frame_end(g->transport, FRAME_TEXT);
+    }
+    g->heartbeat[0] = '\0';
+}
+
+/* ---- from the client ---- */
+
+static bool is_ref(struct slice json)
+{
+    return json_kind(json) == JSON_STRING || json_kind(json) == JSON_NULL || json_kind(json) == JSON_NUMBER;
+}
+
+static bool read_head(const struct guest *g, enum serializer v, bool binary, struct slice frame,
+                      struct channel_frame *f)
+{
+    return channel_frame_parse(v, binary, frame, &head_only, f, NULL) == BG_OK &&
+           channel_frame_normalize(f, &guest_part(g)->names) == BG_OK && is_ref(f->join_ref) && is_ref(f->ref) &&
+           json_kind(f->topic) == JSON_STRING && json_kind(f->event) == JSON_STRING;
+}
+
+static void become_opaque(struct guest *g)
+{
+    g->opaque = true;
+    g->heartbeat[0] = '\0';
+    while (g->channels)
+        channel_forget(g->channels);
+}
+
+bool topics_read_head(struct guest *g, bool binary, struct slice message, struct channel_frame *f)
+{
+    enum serializer v = (enum serializer)g->serializer;
+    if (g->opaque)
+        return false;
+    if (v == SERIALIZER_OWN)
+        v = message.len && message.ptr[0] == '{' ? SERIALIZER_V1 : SERIALIZER_V2;
+    if (read_head(g, v, binary, message, f))
+        g->serializer = (uint8_t)v;
+    else
+        become_opaque(g);
+    return !g->opaque;
+}
+
+static bool is_rejoined_by_gateway(const struct hosted_channel *ch)
+{
+    const struct application_settings *set = ch->guest->x.host->app->set;
+    struct slice text = slice_make(ch->text + 1, ch->topic_len - 2u);
+    for (uint32_t i = 0; i < set->rejoin_topics_count; i++)
+        if (topic_match(set->rejoin_topics[i], text, SLICE_NONE) == TOPIC_MATCHES)
+            return true;
+    return false;
+}
+
+/* A join that is not kept ends with phx_error if the node is lost. */
+static void keep_join(struct hosted_channel *ch, struct slice message)
+{
+    struct guest *g = ch->guest;
+    if (!g->request || message.len > JOIN_MAX || g->topic_bytes + message.len > TOPIC_BYTES_MAX / 2)
+        return;
+    ch->join = slice_dup(message);
+    ch->join_len = ch->join ? (uint32_t)message.len : 0;
+    g->topic_bytes += ch->join_len;
+}
+
+static struct hosted_channel *channel_new(struct guest *g, const struct channel_frame *f)
+{
+    size_t len = f->topic.len + f->join_ref.len + f->ref.len;
+    bool fits = len <= NAME_MAX_BYTES && g->topic_bytes + len <= TOPIC_BYTES_MAX && g->channels_count < CHANNELS_MAX;
+    struct hosted_channel *ch = fits ? calloc(1, sizeof(*ch) + len) : NULL, **last = &g->channels;
+    if (ch)
+        ch->self = slots_add(&guest_part(g)->topics, ch);
+    if (!ch || ch->self == HANDLE_NONE) {
+        free(ch);
+        return NULL;
+    }
+    char *at = ch->text;
+    ch->topic_len = (uint16_t)slice_keep(&at, f->topic).len;
+    ch->join_ref_len = (uint16_t)slice_keep(&at, f->join_ref).len;
+    ch->ref_len = (uint16_t)slice_keep(&at, f->ref).len;
+    ch->guest = g;
+    ch->state = TOPIC_JOINING;
+    while (*last)
+        last = &(*last)->next;
+    g->topic_bytes += (uint32_t)len;
+    g->channels_count++;
+    g->joins_pending++;
+    metric_inc(guest_part(g)->o.metrics, METRIC_CHANNEL_JOINED);
+    return *last = ch;
+}
+
+/* Phoenix closes the earlier channel of a topic after its reply to the new join. */
+static void note_join(struct guest *g, const struct channel_frame *f, struct slice message)
+{
+    struct hosted_channel *old = channel_of(g, f->topic);
+    uint8_t closes_due = old && slice_eq(channel_join_ref(old), f->join_ref) ? (uint8_t)(old->closes_due + 1) : 0;
+    if (old && old->state == TOPIC_REJOINING)
+        g->opaque = true; /* The reply to the gateway's join would not be known as such. */
+    if (old)
+        channel_forget(old);
+    struct hosted_channel *ch = g->opaque ? NULL : channel_new(g, f);
+    if (!ch) {
+        become_opaque(g);
+        return;
+    }
+    ch->closes_due = closes_due;
+    if (!f->binary)
+        keep_join(ch, message);
+}
+
+void topics_note(struct guest *g, const struct channel_frame *f, struct slice message)
+{
+    if (slice_is(f->event, "\"phx_join\"")) {
+        note_join(g, f, message);
+    } else if (slice_is(f->event, "\"phx_leave\"")) {
+        struct hosted_channel *ch = channel_of(g, f->topic);
+        bool meant = ch && (slice_eq(f->join_ref, channel_join_ref(ch)) || slice_eq(f->join_ref, json_null) ||
+                            slice_eq(channel_join_ref(ch), json_null));
+        if (meant)
+            drop_join(ch);
+        if (meant && ch->state == TOPIC_JOINED)
+            channel_enter(ch, TOPIC_LEAVING);
+    } else if (slice_is(f->topic, "\"phoenix\"") && f->ref.len < sizeof(g->heartbeat)) {
+        slice_cstr(f->ref, g->heartbeat, sizeof(g->heartbeat));
+    }
+}
+
+/* ---- from the application ---- */
+
+bool topics_may_end(struct slice frame)
+{
+    static const struct slice names[] = {SLICE_LIT("\"phx_close\""), SLICE_LIT("\"phx_error\"")};
+    enum { V2_TAIL = 96 };
+    if (frame.len == 0 || frame.len > END_FRAME_MAX)
+        return false;
+    if (frame.ptr[0] == '[' && frame.len > V2_TAIL)
+        frame = slice_make(slice_end(frame) - V2_TAIL, V2_TAIL);
+    return memmem(frame.ptr, frame.len, names[0].ptr, names[0].len) ||
+           memmem(frame.ptr, frame.len, names[1].ptr, names[1].len);
+}
+
+/* Reads a binary reply (P-032), whose status goes into f->event. */
+static bool read_binary_reply(const struct guest *g, struct slice frame, struct channel_frame *f)
+{
+    struct slice *const names[] = {&f->join_ref, &f->ref, &f->topic, &f->event};
+    size_t at = BINARY_REPLY_HEAD;
+    if (frame.len < at || frame.ptr[0] != BINARY_REPLY)
+        return false;
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        size_t len = (uint8_t)frame.ptr[1 + i];
+        if (len > frame.len - at)
+            return false;
+        *names[i] = slice_make(frame.ptr + at, len);
+        at += len;
+    }
+    f->binary = true;
+    return channel_frame_normalize(f, &guest_part(g)->names) == BG_OK;
+}
+
+static struct slice status_of(const struct channel_frame *f)
+{
+    if (f->binary)
+        return f->event;
+    struct slice payload = f->unread.ptr ? f->unread : f->payload;
+    const char *begin = json_skip_space(payload.ptr, slice_end(payload));
+    return json_skim(slice_make(begin, (size_t)(slice_end(payload) - begin)), SLICE_LIT("status"));
+}
+
+/* The client never hears the reply to a join of the gateway; if that is refused, it hears of the loss (H-091). */
+static bool on_join_reply(struct hosted_channel *ch, bool ok)
+{
+    struct metrics *m = guest_part(ch->guest)->o.metrics;
+    bool again = ch->state == TOPIC_REJOINING;
+    metric_inc(m, ok ? METRIC_HOSTED_JOINS : METRIC_HOSTED_JOIN_REFUSALS);
+    metric_inc(m, ok ? METRIC_CHANNEL_JOINS : METRIC_CHANNEL_JOIN_ERRORS);
+    if (ok) {
+        channel_enter(ch, TOPIC_JOINED);
+        if (!is_rejoined_by_gateway(ch))
+            drop_join(ch);
+    } else if (again) {
+        channel_lost(ch);
+    } else {
+        channel_forget(ch);
+    }
+    return !again;
+}
+
+bool topics_watch(struct guest *g, bool binary, struct slice frame)
+{
+    struct channel_frame f;
+    if (g->opaque || g->serializer == SERIALIZER_OWN ||
+        !(binary ? read_binary_reply(g, frame, &f) : read_head(g, (enum serializer)g->serializer, false, frame, &f)))
+        return true;
+    bool reply = binary || slice_is(f.event, "\"phx_reply\""), closes = slice_is(f.event, "\"phx_close\"");
+    if (reply && slice_is(f.topic, "\"phoenix\"") && slice_is(f.ref, g->heartbeat))
+        g->heartbeat[0] = '\0';
+    struct hosted_channel *ch = reply || closes || slice_is(f.event, "\"phx_error\"") ? channel_of(g, f.topic) : NULL;
+    if (!ch)
+        return true;
+    if (reply)
+        return !is_pending(ch) || !slice_eq(f.ref, channel_ref(ch)) ||
+               on_join_reply(ch, slice_is(status_of(&f), "\"ok\""));
+    if (!slice_eq(f.ref, channel_join_ref(ch))) /* An end has the join_ref as its ref, also in V1. */
+        return true;
+    if (ch->closes_due)
+        ch->closes_due--;
+    else if (!is_pending(ch))
+        channel_forget(ch);
+    return true;
+}
