@@ -84,6 +84,7 @@ $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 
 # This test counts how often a head is parsed.
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
+$(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=uv_poll_start
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 
@@ -169,7 +170,7 @@ $(BUILD)/bench/%.o: tests/bench/%.c
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(BUILD)/bench/loadgen: $(BENCH_OBJ)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lm
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lssl -lcrypto -lm
 
 $(BUILD)/bench/lws_echo: $(BUILD)/bench/lws_echo.o
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(shell pkg-config --libs libwebsockets libuv)

@@ -174,7 +174,7 @@ int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struc
     /* Judged before the rest has come: what does not even begin like HTTP is not waited for. */
     if (!chop_cr(&line) || !request_line_parse(line, h))
         return err_set(e, BG_EINVAL, pos, "no HTTP/1.x request line");
-    for (pos = next; line_at(bytes, pos, &line, &next); pos = next) {
+    for (pos = next; line_at(bytes, pos, &line, &next) && line.len <= HTTP_LINE_MAX; pos = next) {
         if (!chop_cr(&line))
             return err_set(e, BG_EINVAL, pos, "bare line feed");
         if (line.len == 0) {
@@ -185,10 +185,8 @@ int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struc
             return err_set(e, BG_ELIMIT, pos, "too many headers");
         if (!header_parse(line, &h->headers[h->headers_count++]))
             return err_set(e, BG_EINVAL, pos, "malformed header");
-        if (h->headers[h->headers_count - 1].name.len > HTTP_NAME_MAX)
-            return err_set(e, BG_ELIMIT, pos, "header name too long");
     }
-    return need_more(bytes, e);
+    return bytes.len - pos > HTTP_LINE_MAX ? err_set(e, BG_ELIMIT, pos, "header too long") : need_more(bytes, e);
 }
 
 bool http_header_next(const struct http_head *h, const char *name, uint32_t *pos, struct slice *value)

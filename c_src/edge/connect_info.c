@@ -46,7 +46,7 @@ static struct slice lower(struct slice name, char *room)
 /* Writes the headers whose name begins with one of two prefixes, as a list of pairs. */
 static void put_headers(struct buf *out, const struct http_head *h, const char *prefix, const char *other)
 {
-    char name[HTTP_NAME_MAX];
+    char name[HTTP_LINE_MAX];
     uint32_t n = 0;
     for (uint32_t i = 0; i < h->headers_count; i++)
         n += begins_with(h->headers[i].name, prefix) || begins_with(h->headers[i].name, other);

@@ -26,6 +26,7 @@ struct http_exchange {
     struct buf answer; /* a body that is given back unless the client takes it all */
     struct http_chunks chunks;
     size_t scanned;   /* bytes of an unfinished head that have been looked at */
+    size_t line;      /* where its last line begins */
     size_t body_len;  /* by Content-Length */
     size_t body_max;  /* of the route */
     size_t largest;   /* piece of a stream since nothing waited */

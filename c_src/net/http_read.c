@@ -176,19 +176,19 @@ static bool head_is_within_limits(const struct http_client *c, size_t len, int r
     return rc != BG_OK || headers <= l->value[LIMIT_HEADERS] || !http_refused(c, LIMIT_HEADERS);
 }
 
-/* Whether the input behind its first `seen` bytes can change what the parser says. A usual head is parsed at each new
- * line and a longer one only at an empty line, so that a head which trickles in does not cost the square of its size.
- */
-static bool is_worth_parsing(struct slice in, size_t seen)
+/* Whether the new input can change what the parser says. A usual head is parsed at each new line, and a longer one only
+ * at a line that ends it or is too long, so that a head which trickles in does not cost the square of its size. */
+static bool is_worth_parsing(struct http_exchange *x, struct slice in)
 {
-    if (in.len >= HTTP_HEAD_MAX || (seen < HTTP_USUAL_HEAD && in.len >= HTTP_USUAL_HEAD))
-        return true;
-    for (const char *lf; seen < in.len && (lf = memchr(in.ptr + seen, '\n', in.len - seen)) != NULL;) {
-        if (in.len < HTTP_USUAL_HEAD || lf[-1] != '\r' || lf[-2] == '\n')
-            return true;
-        seen = (size_t)(lf - in.ptr) + 1;
+    bool usual = x->scanned < HTTP_USUAL_HEAD;
+    bool worth = in.len >= HTTP_HEAD_MAX || (usual && in.len >= HTTP_USUAL_HEAD);
+    for (const char *lf; x->scanned < in.len && (lf = memchr(in.ptr + x->scanned, '\n', in.len - x->scanned));) {
+        size_t len = (size_t)(lf - in.ptr) - x->line;
+        worth = worth || usual || len < 2 || len > HTTP_LINE_MAX || lf[-1] != '\r';
+        x->scanned = x->line += len + 1;
     }
-    return false;
+    x->scanned = in.len;
+    return worth || in.len - x->line > HTTP_LINE_MAX;
 }
 
 /* Empty lines in front of a request do not count (RFC 9112 section 2.2). */
@@ -201,7 +201,7 @@ static void skip_empty_lines(struct http_client *c)
     if (!n)
         return;
     conn_consume(c->conn, n);
-    c->x.scanned = 0;
+    c->x.scanned = c->x.line = 0;
 }
 
 /* The head keeps the memory that it was read into, so the slices of it stay valid while more input arrives. */
@@ -240,8 +240,7 @@ void http_read_head(struct http_client *c)
     skip_empty_lines(c);
     struct slice in = buf_slice(&c->conn->in);
     h.headers_count = 0;
-    int rc = is_worth_parsing(in, c->x.scanned) ? http_head_parse(in, &h, &used, &e) : BG_EMORE;
-    c->x.scanned = in.len;
+    int rc = is_worth_parsing(&c->x, in) ? http_head_parse(in, &h, &used, &e) : BG_EMORE;
     if (rc == BG_ELIMIT && h.target_too_long)
         refuse_long_address(c);
     else if (!head_is_within_limits(c, rc == BG_OK ? used : in.len, rc, h.headers_count))

@@ -3,7 +3,7 @@
  * and when input behind the upgrade request has been read already.
  *
  * libwebsockets gets one end of a socket pair. The client's input goes through the pair, and so do the 101, pongs and
- * closes that libwebsockets writes itself. Our frames go straight to the connection (W-041).
+ * closes that libwebsockets writes itself. Our frames go straight to the connection.
  */
 #ifndef BEAMGATE_BRIDGE_H
 #define BEAMGATE_BRIDGE_H

@@ -46,6 +46,7 @@ static void watch(struct run *r, struct conn *c, int op, uint32_t events)
 
 void conn_close(struct run *r, struct conn *c)
 {
+    conn_forget_tls(c);
     if (c->fd >= 0)
         close(c->fd);
     if (c->state == CONN_READY)
@@ -128,7 +129,7 @@ static void send_bytes(struct run *r, struct conn *c, const uint8_t *p, size_t n
 {
     ssize_t sent = 0;
     if (c->unsent_len == 0) {
-        sent = send(c->fd, p, n, MSG_NOSIGNAL);
+        sent = conn_send(c, p, n);
         if (sent < 0 && errno != EAGAIN) {
             conn_lost(r, c, "send", errno);
             return;
@@ -141,7 +142,7 @@ static void send_bytes(struct run *r, struct conn *c, const uint8_t *p, size_t n
 
 static void send_unsent(struct run *r, struct conn *c)
 {
-    ssize_t sent = send(c->fd, c->unsent, c->unsent_len, MSG_NOSIGNAL);
+    ssize_t sent = conn_send(c, c->unsent, c->unsent_len);
     if (sent < 0 && errno != EAGAIN) {
         conn_lost(r, c, "send", errno);
         return;
@@ -364,7 +365,7 @@ static void conn_readable(struct run *r, struct conn *c)
     size_t have = c->rest_len;
     if (have > 0)
         memcpy(r->rbuf, c->rest, have);
-    ssize_t n = recv(c->fd, r->rbuf + have, RBUF_SIZE - have, 0);
+    ssize_t n = conn_recv(c, r->rbuf + have, RBUF_SIZE - have);
     if (n <= 0) {
         if (n == 0 || errno != EAGAIN)
             conn_lost(r, c, "connection ended", n == 0 ? 0 : errno);
@@ -386,6 +387,10 @@ static void conn_connected(struct run *r, struct conn *c)
     getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &size);
     if (error) {
         conn_lost(r, c, "connect", error);
+        return;
+    }
+    if (r->opt.tls && !conn_shake(c)) {
+        conn_lost(r, c, "TLS handshake", 0);
         return;
     }
     if (r->first_connect_ns == 0)

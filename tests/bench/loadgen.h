@@ -46,6 +46,7 @@ struct options {
     double warmup;
     enum mode mode;
     bool json;
+    bool tls;
     const char *expect[MAX_EXPECT]; /* texts that the first answer must hold, $ID allowed */
     unsigned expect_count;
     struct proc_target procs[MAX_PROCS];
@@ -138,6 +139,7 @@ struct slot {
 
 struct conn {
     int fd;
+    struct ssl_st *ssl; /* NULL without TLS */
     uint32_t index;
     enum conn_state state;
     uint64_t begun_ns;
@@ -189,6 +191,14 @@ void conn_event(struct run *r, struct conn *c, uint32_t events);
 /* Puts all requests of a ready connection on their way. */
 void conn_start(struct run *r, struct conn *c);
 void conn_close(struct run *r, struct conn *c);
+
+/* lg_tls.c: does the whole handshake on the connected socket, blocking. The certificate is not verified. */
+bool conn_shake(struct conn *c);
+/* As send() and recv(), through TLS if the connection has it. */
+ssize_t conn_send(struct conn *c, const void *p, size_t n);
+ssize_t conn_recv(struct conn *c, void *p, size_t n);
+/* Frees the TLS session, if there is one. */
+void conn_forget_tls(struct conn *c);
 
 /* Judges one text message for a ready connection (answers.c); false when the connection must not go on. */
 bool answer_take(struct run *r, struct conn *c, const char *text, size_t len);

@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the case compare measures beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast crowds micro phoenix
+#                start broadcast tls crowds micro phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
@@ -25,7 +25,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast crowds micro phoenix}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds micro phoenix}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -463,6 +463,10 @@ if wants lost_node; then
     BEAMGATE="$build/beamgate" CLIENTS=${quick:+2000} node "$here/lost_node.js" || die "case lost_node failed"
 fi
 if wants broadcast; then echo && "$build/bench/fan_out"; fi
+if wants tls; then
+    echo
+    BEAMGATE="$build/beamgate" ROUNDS=$rounds node "$here/tls.js" || die "case tls failed"
+fi
 if wants crowds && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo
     BEAMGATE="$build/beamgate" node "$here/crowds.js" || die "case crowds failed"
