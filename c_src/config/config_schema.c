@@ -503,6 +503,7 @@ TABLES(refusals, REFUSALS);
     R##_SECTIONS(socket_settings, auth, false) \
     R##_SECTIONS(socket_settings, refusals, false) \
     R##_TEXT(socket_settings, id, false, 255, NULL, check_socket_id) \
+    R##_TEXT(socket_settings, serializer, false, 16, "json", config_check_mcp_text) \
     R##_TEXT(socket_settings, check_origin, false, 8, "true", check_origin) \
     R##_TEXTS(socket_settings, origins, false, check_origin_pattern) \
     R##_TEXT(socket_settings, origin_module, false, 255, NULL, check_atom) \

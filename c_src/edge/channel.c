@@ -62,13 +62,13 @@ static void send_end(struct channel *ch, struct slice event, struct slice payloa
 {
     struct phoenix_socket *s = ch->socket;
     struct slice ref = ch->null_join_ref && client_serializer(s) != SERIALIZER_V1 ? json_null : join_ref_of(ch);
-    struct buf *out = transport_frame_begin(s->transport);
+    struct buf *out = client_frame_begin(s);
     if (!out)
         return;
     frame_put_push_head(out, client_serializer(s), ref, ref, topic_of(ch), event);
     buf_add_slice(out, payload);
     frame_put_push_tail(out, client_serializer(s), topic_of(ch));
-    transport_frame_end(s->transport, FRAME_TEXT);
+    client_frame_end(s);
 }
 
 static void leave_socket(struct channel *ch)
@@ -407,7 +407,7 @@ static const struct session *ops_session(void *ctx, handle_t channel)
 static void push(struct channel *ch, struct slice event, struct slice payload, struct shared_frames *rest)
 {
     struct transport *t = ch->socket->transport;
-    struct buf *out = transport_frame_begin(t);
+    struct buf *out = client_frame_begin(ch->socket);
     if (!out)
         return;
     frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch), event);
@@ -417,12 +417,13 @@ static void push(struct channel *ch, struct slice event, struct slice payload, s
     }
     buf_add_slice(out, payload);
     frame_put_push_tail(out, client_serializer(ch->socket), topic_of(ch));
-    transport_frame_end(t, FRAME_TEXT);
+    client_frame_end(ch->socket);
 }
 
 static void send_message(struct channel *ch, bool wants_position, struct message *msg)
 {
-    struct shared_frames *frames = message_frames(msg, client_serializer(ch->socket), wants_position);
+    enum serializer v = ch->socket->config->toon ? SERIALIZER_TOON : client_serializer(ch->socket);
+    struct shared_frames *frames = message_frames(msg, v, wants_position);
     if (msg->kind == MESSAGE_PUSH)
         push(ch, msg->event.len ? msg->event : slice_str(ch->config->event), msg->payload, frames);
     else if (frames)
@@ -477,7 +478,7 @@ void channel_joined(struct channel *ch)
 static struct buf *ops_push_begin(void *ctx, handle_t channel)
 {
     struct channel *ch = channel_by_handle(ctx, channel);
-    struct buf *out = ch ? transport_frame_begin(ch->socket->transport) : NULL;
+    struct buf *out = ch ? client_frame_begin(ch->socket) : NULL;
     if (out)
         frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch),
                             slice_str(ch->config->event));
@@ -494,7 +495,7 @@ static void ops_push_end(void *ctx, handle_t channel, bool keep)
         return;
     }
     frame_put_push_tail(transport_frame_buf(ch->socket->transport), client_serializer(ch->socket), topic_of(ch));
-    transport_frame_end(ch->socket->transport, FRAME_TEXT);
+    client_frame_end(ch->socket);
 }
 
 static void ops_reply(void *ctx, handle_t channel, struct slice ref, const char *status, struct slice response)

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "codec/toon.h"
 
 enum {
     SLICE_US = 1000,
@@ -90,7 +91,20 @@ static int put_frame(const struct message *m, enum serializer v, struct slice po
     return buf_ok(out) ? BG_OK : BG_ENOMEM;
 }
 
-/* In V1 bytes cannot be sent, and the topic of each client's own channel stands behind the payload. */
+static int put_toon_frame(const struct message *m, struct slice position, struct buf *out)
+{
+    struct buf json;
+    buf_init(&json, 0);
+    out->limit = m->fanout->bufs->kept.total / WAITING_PART; /* Indentation can multiply the size. */
+    int rc = put_frame(m, SERIALIZER_V2, position, &json);
+    if (rc == BG_OK && (rc = toon_from_json(buf_slice(&json), out)) != BG_OK)
+        count_dropped(m->fanout, m->topic, "it is too large as TOON");
+    buf_fini(&json);
+    return rc;
+}
+
+/* In V1 bytes cannot be sent, and the topic of each client's own channel stands behind the payload. A push in TOON is
+ * converted as a whole. */
 static bool can_share(const struct message *m, enum serializer v)
 {
     return m->kind == MESSAGE_BROADCAST || (v == SERIALIZER_V2 && (m->kind == MESSAGE_BINARY || m->payload.len >= PUSH_SHARED));
@@ -102,12 +116,15 @@ struct shared_frames *message_frames(struct message *m, enum serializer v, bool 
         [MESSAGE_BROADCAST] = FRAME_TEXT, [MESSAGE_BINARY] = FRAME_BINARY, [MESSAGE_PUSH] = FRAME_CONTINUATION};
     bool positioned = with_position && m->position.number && m->kind != MESSAGE_BINARY;
     char position[POSITION_MAX];
-    struct shared_frames **frames = &m->frames[2 * positioned + (v == SERIALIZER_V2)];
+    if (v == SERIALIZER_TOON && m->kind == MESSAGE_BINARY)
+        v = SERIALIZER_V2;
+    struct shared_frames **frames = &m->frames[3 * positioned + (v == SERIALIZER_TOON ? 2 : v == SERIALIZER_V2)];
     struct buf text;
     if (*frames || !can_share(m, v))
         return *frames;
     buf_init(&text, 0);
-    if (put_frame(m, v, positioned ? position_print(&m->position, position) : SLICE_LIT("null"), &text) == BG_OK)
+    struct slice ref = positioned ? position_print(&m->position, position) : SLICE_LIT("null");
+    if ((v == SERIALIZER_TOON ? put_toon_frame(m, ref, &text) : put_frame(m, v, ref, &text)) == BG_OK)
         *frames = shared_frames_new(m->fanout->bufs, types[m->kind], buf_slice(&text));
     buf_fini(&text);
     return *frames;

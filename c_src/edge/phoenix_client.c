@@ -7,6 +7,8 @@
  */
 #include "phoenix_internal.h"
 
+#include "codec/toon.h"
+
 char *client_put_text(char *at, struct slice part)
 {
     if (part.len)
@@ -96,14 +98,41 @@ bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, s
     return !why;
 }
 
+struct buf *client_frame_begin(struct phoenix_socket *s)
+{
+    struct buf *out = transport_frame_begin(s->transport);
+    s->px->frame_start = out ? out->len : 0;
+    return out;
+}
+
+static void convert_to_toon(struct buf *frame, size_t start)
+{
+    struct buf json;
+    if (!buf_ok(frame))
+        return;
+    buf_init(&json, 0);
+    buf_add(&json, frame->data + start, frame->len - start);
+    buf_truncate(frame, start);
+    if (!buf_ok(&json) || toon_from_json(buf_slice(&json), frame) != BG_OK)
+        frame->failed = true;
+    buf_fini(&json);
+}
+
+void client_frame_end(struct phoenix_socket *s)
+{
+    if (s->config->toon)
+        convert_to_toon(transport_frame_buf(s->transport), s->px->frame_start);
+    transport_frame_end(s->transport, FRAME_TEXT);
+}
+
 void client_reply(struct phoenix_socket *s, struct slice join_ref, struct slice ref, struct slice topic,
                   const char *status, struct slice response)
 {
-    struct buf *out = transport_frame_begin(s->transport);
+    struct buf *out = client_frame_begin(s);
     if (!out)
         return;
     frame_put_reply(out, client_serializer(s), join_ref, ref, topic, status, response);
-    transport_frame_end(s->transport, FRAME_TEXT);
+    client_frame_end(s);
 }
 
 void client_reply_error(struct phoenix_socket *s, struct slice join_ref, const struct channel_frame *f,

@@ -84,6 +84,11 @@ static inline enum serializer client_serializer(const struct phoenix_socket *s)
     return (enum serializer)s->serializer;
 }
 
+/* These are transport_frame_begin() and transport_frame_end() for a text frame that is written as JSON. On a TOON
+ * socket the second one converts it. */
+struct buf *client_frame_begin(struct phoenix_socket *s);
+void client_frame_end(struct phoenix_socket *s);
+
 static inline struct slice client_ip(const struct phoenix_socket *s)
 {
     return slice_make(s->text, s->ip_len);

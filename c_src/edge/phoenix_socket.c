@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "codec/term.h"
+#include "codec/toon.h"
 #include "net/tcp_bytes.h"
 
 static const struct slice json_null = SLICE_LIT("null");
@@ -163,6 +164,35 @@ static void on_pong(struct phoenix_socket *s, struct slice payload)
 {
     if (client_guest(s))
         s->px->guests->message(client_guest(s), FRAME_PONG, payload);
+}
+
+/* A table repeats its keys in each row of the JSON, so the bound on a payload holds for both forms. */
+static void on_toon_message(struct phoenix_socket *s, struct slice message)
+{
+    enum { ROOM_FOR_NAMES = 128 * 1024 };
+    size_t max_payload = s->px->json->max_payload;
+    struct buf json;
+    struct err e;
+    buf_init(&json, max_payload ? max_payload + ROOM_FOR_NAMES : s->config->max_frame_bytes);
+    int rc = message.len > json.limit ? BG_ELIMIT : toon_to_json(message, JSON_DEPTH_MAX, &json, &e);
+    if (rc == BG_OK) {
+        on_message(s, false, buf_slice(&json));
+    } else if (message.len > json.limit || !buf_ok(&json)) {
+        log_limited(LOG_INFO, "edge", "TOON message exceeds requests.max_payload_bytes, closing", "conn=%u bytes=%zu",
+                    s->transport->id, message.len);
+        transport_close(s->transport, CLOSE_TOO_BIG);
+    } else {
+        close_bad(s, false, message, &e);
+    }
+    buf_fini(&json);
+}
+
+static void on_client_message(struct phoenix_socket *s, bool binary, struct slice message)
+{
+    if (s->config->toon && !binary)
+        on_toon_message(s, message);
+    else
+        on_message(s, binary, message);
 }
 
 /* A message that waited for the join of its topic. */
@@ -422,7 +452,8 @@ uint32_t phoenix_disconnect(struct phoenix *px, struct slice id, bool on_pubsub)
 struct transport_handlers phoenix_handlers(void)
 {
     return (struct transport_handlers){
-        .message = on_message, .ended = on_ended, .leave = on_leave_asked, .release = phoenix_socket_fini, .pong = on_pong};
+        .message = on_client_message, .ended = on_ended, .leave = on_leave_asked, .release = phoenix_socket_fini,
+        .pong = on_pong};
 }
 
 /* --- what all sockets share --------------------------------------------------------------------------------------- */

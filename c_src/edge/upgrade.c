@@ -30,6 +30,11 @@ static bool choose_serializer(struct slice query, struct upgrade *up)
     if (!known) /* The rest of the query is not logged, because it may hold tokens. */
         log_limited(LOG_INFO, "edge", "vsn is neither 1.0 nor 2.0, refusing", "path=%s vsn=%s", up->config->path,
                     log_text(vsn));
+    if (known && up->config->toon && (!v2 || up->host)) {
+        log_limited(LOG_INFO, "edge", "a TOON socket needs vsn=2.0.0 and a path that no application has, refusing",
+                    "path=%s vsn=%s", up->config->path, log_text(vsn));
+        known = false;
+    }
     buf_fini(&text);
     return known;
 }

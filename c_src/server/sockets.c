@@ -167,6 +167,12 @@ static int make_auth(struct server *s, struct err *e)
     return BG_OK;
 }
 
+/* Such a socket has no long polling, whose batches separate messages by line ends. */
+static bool is_toon(const struct socket_settings *from)
+{
+    return from->serializer && strcmp(from->serializer, "toon") == 0;
+}
+
 static struct socket_config edge_socket(const struct server_config *c, const struct socket_settings *from)
 {
     return (struct socket_config){
@@ -180,7 +186,8 @@ static struct socket_config edge_socket(const struct server_config *c, const str
         .origins = from->origins,
         .origins_count = from->origins_count,
         .timeout_ms = from->timeout_ms,
-        .poll_ms = is_on(from->long_poll) ? from->long_poll_ms : 0,
+        .poll_ms = is_on(from->long_poll) && !is_toon(from) ? from->long_poll_ms : 0,
+        .toon = is_toon(from),
         .compress = is_on(from->compress),
         .max_channels = from->max_channels,
         .max_frame_bytes = from->max_frame_bytes,

@@ -10,7 +10,8 @@
 enum serializer {
     SERIALIZER_V1,
     SERIALIZER_V2,
-    SERIALIZER_OWN /* an application's own, which nothing here reads or writes (H-057) */
+    SERIALIZER_OWN, /* an application's own, which nothing here reads or writes (H-057) */
+    SERIALIZER_TOON /* V2 with TOON for JSON; the functions here do not take it, since the edge converts whole frames */
 };
 
 /* One message from a client. For text frames every field is the raw JSON of that element (strings

@@ -161,6 +161,7 @@ struct socket_settings {
     struct refusal_settings *refusals;
     uint32_t refusals_count;
     char *id;            /* with {user_id}; NULL: sockets have none */
+    char *serializer;    /* json or toon */
     char *check_origin;  /* true, false, conn or remote */
     char **origins;      /* patterns for origin_parse_pattern(); when given, check_origin is true and they decide */
     uint32_t origins_count;

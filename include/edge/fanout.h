@@ -34,7 +34,7 @@ struct message {
     struct list in_history;
     struct position position; /* there, for members who want to know it (B-201) */
     uint64_t sent_us;
-    struct shared_frames *frames[4]; /* made for the first who needs them */
+    struct shared_frames *frames[6]; /* made for the first who needs them */
     struct slice topic;   /* raw JSON; for MESSAGE_BINARY bare, as event */
     struct slice event;   /* empty for MESSAGE_PUSH: that of the member's channel */
     struct slice payload; /* raw JSON, or bytes */

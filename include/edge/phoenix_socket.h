@@ -34,6 +34,7 @@ struct phoenix {
     struct session session; /* of the socket whose request is being worked on */
     struct buf scratch;     /* names of the message at hand, when they had to be rewritten */
     struct buf event;       /* the text of its event, when that had escapes */
+    size_t frame_start;     /* where the payload of the open frame begins in its buffer */
     struct fanout fanout;
     struct topics topics;
     struct list replays; /* channels that are behind: recovery.c */

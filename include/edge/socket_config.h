@@ -87,6 +87,7 @@ struct socket_config {
     uint32_t refusals_count;
     uint32_t timeout_ms;      /* An idle client is closed after this time (P-043). */
     uint32_t poll_ms;         /* A poll waits for so long (L-041); 0 turns long polling off. */
+    bool toon;                /* Text frames are the TOON of V2 frames. */
     uint32_t max_channels;    /* A client may join so many channels (P-012). */
     uint32_t max_frame_bytes; /* A message may be so long (P-075). */
     uint32_t max_topic_bytes; /* A topic may be so long (P-151). */
