@@ -66,6 +66,7 @@ $(BUILD)/%.o: c_src/%.c | $(BUILD)/.requirements
 $(BUILD)/hosted/hosted_load.o: erl_src/beamgate_host.erl
 $(BUILD)/functions/rules/node_json.o: erl_src/node_json.exs erl_src/node_docs.exs
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
+$(BUILD)/ops/ctl/ctl_types.o: c_src/ops/ctl/typed_client.ts
 $(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_client.js
 
 $(BUILD)/libbeamgate.a: $(LIB_OBJ)

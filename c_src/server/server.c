@@ -616,6 +616,7 @@ static int start_ctl(struct server *s, struct err *e)
         .stop = stop_for_ctl,
         .stay = server_stay,
         .puller = s->puller,
+        .docs = s->docs,
         .edge = s->edge,
         .group = s->config->control.group,
         .ctx = s,

@@ -140,7 +140,7 @@ static struct group *group_new(struct config_db *db, struct slice key)
 
 /* E-031, E-032 want: whatever has a version goes before what has none; equal precedence (they differ in build
  * metadata, or are no versions at all) is decided by the text, so that the choice is stable. */
-static bool goes_before(const struct fun_config *a, const struct fun_config *b)
+bool config_db_is_later(const struct fun_config *a, const struct fun_config *b)
 {
     if (!a->version.ptr || !b->version.ptr)
         return a->version.ptr != NULL;
@@ -158,7 +158,7 @@ static void group_choose(struct group *g)
     g->latest = NULL;
     for (struct list *it = g->entries.next; it != &g->entries; it = it->next) {
         struct fun_config *fc = in_group(it)->fc;
-        if (!fc->disabled && (!g->latest || goes_before(fc, g->latest)))
+        if (!fc->disabled && (!g->latest || config_db_is_later(fc, g->latest)))
             g->latest = fc;
     }
 }

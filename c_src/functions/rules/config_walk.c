@@ -31,18 +31,33 @@ int config_walk_begin(struct config_walk *w, const struct config_db *db)
     return BG_OK;
 }
 
-bool config_walk_step(struct config_walk *w, void (*visit)(void *ctx, const struct fun_config *fc), void *ctx)
+/* Takes all versions of the first function off the heap. */
+static void visit_versions(struct config_walk *w, config_visit_fn *visit, void *ctx)
 {
-    for (uint64_t end_us = clock_now_us() + STEP_US; w->count > 0 && clock_now_us() < end_us;) {
-        if (w->unordered > 0) {
-            sift_down(w, --w->unordered);
-            continue;
-        }
-        struct fun_config *first = w->heap[0];
+    struct fun_config *versions[CONFIG_DB_VERSIONS];
+    const struct fun_config *latest = w->heap[0];
+    size_t count = 0;
+    do {
+        versions[count] = w->heap[0];
+        latest = config_db_is_later(versions[count], latest) ? versions[count] : latest;
+        count++;
         w->heap[0] = w->heap[--w->count];
         sift_down(w, 0);
-        visit(ctx, first);
-        fun_config_unref(first);
+    } while (w->count > 0 && count < CONFIG_DB_VERSIONS && slice_eq(w->heap[0]->service, latest->service) &&
+             slice_eq(w->heap[0]->request_type, latest->request_type));
+    for (size_t i = 0; i < count; i++)
+        visit(ctx, versions[i], versions[i] == latest);
+    for (size_t i = 0; i < count; i++)
+        fun_config_unref(versions[i]);
+}
+
+bool config_walk_step(struct config_walk *w, config_visit_fn *visit, void *ctx)
+{
+    for (uint64_t end_us = clock_now_us() + STEP_US; w->count > 0 && clock_now_us() < end_us;) {
+        if (w->unordered > 0)
+            sift_down(w, --w->unordered);
+        else
+            visit_versions(w, visit, ctx);
     }
     return w->count > 0;
 }

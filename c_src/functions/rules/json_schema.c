@@ -131,7 +131,7 @@ void json_schema_put_args(struct buf *out, const struct fun_config *fc, const st
     buf_putc(out, '}');
     written = 0;
     for (const struct arg_spec *arg = fc->args; fc->args_count && arg < fc->args + fc->args_count; arg++) {
-        if (arg == left_out || arg->allow_nil || arg->default_term.ptr)
+        if (arg == left_out || !json_schema_is_required(arg))
             continue;
         buf_puts(out, written++ ? "," : ",\"required\":[");
         json_put_text(out, arg->name);

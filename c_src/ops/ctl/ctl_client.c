@@ -260,15 +260,20 @@ static void put_json(const json_t *v, size_t flags, struct buf *out)
 }
 
 /* For people: every line is made harmless by itself. */
-static void put_json_lines(const json_t *v, struct buf *out)
+static void put_safe_lines(const char *line, struct buf *out)
 {
-    char *text = json_dumps(v, JSON_INDENT(2) | JSON_ENCODE_ANY), *line = text;
-    for (char *nl; line; line = nl) {
+    for (const char *nl; line && *line; line = nl) {
         nl = strchr(line, '\n');
         size_t n = nl ? (size_t)(nl++ - line) : strlen(line);
         ctl_put_safe(slice_make(line, n), out);
         buf_putc(out, '\n');
     }
+}
+
+static void put_json_lines(const json_t *v, struct buf *out)
+{
+    char *text = json_dumps(v, JSON_INDENT(2) | JSON_ENCODE_ANY);
+    put_safe_lines(text, out);
     free(text);
 }
 
@@ -301,7 +306,7 @@ static void take_row(struct answer *a, json_t *row)
 {
     struct buf out;
     enum ctl_view view = a->in->command->view;
-    if (view != VIEW_LINES && view != VIEW_RESPONSES) {
+    if (view != VIEW_LINES && view != VIEW_TEXT && view != VIEW_RESPONSES) {
         json_array_append(a->rows, row);
         return;
     }
@@ -310,6 +315,8 @@ static void take_row(struct answer *a, json_t *row)
         put_json(row, JSON_COMPACT, &out);
     else if (view == VIEW_RESPONSES)
         put_response(a, row, &out);
+    else if (view == VIEW_TEXT)
+        put_safe_lines(json_string_value(json_object_get(row, "text")), &out);
     else
         ctl_print_line(row, &out);
     if (a->in->json && json_is_false(json_object_get(row, "success")))

@@ -347,6 +347,7 @@ static const char *const top_options[] = {
     "by=ORDER", "time, requests or errors", "seconds=N", "what happens in so long: 2", NULL};
 static const char *const whom_options[] = {"user=ID", "all sockets of this user", "conn=N", "the one with this number", NULL};
 static const char *const all_option[] = {"all", "every part, with its process and its memory", NULL};
+static const char *const client_option[] = {"client", "also print a typed client for phoenix.js", NULL};
 static const char *const wait_option[] = {"wait", "until the gateway has ended", NULL};
 
 #define TABLE VIEW_TABLE, step_table, NULL, false
@@ -363,6 +364,9 @@ const struct ctl_command ctl_commands[] = {
      VIEW_RANKING, ctl_step_top, NULL, false},
     {"stats", "", "counts and sizes of all parts", NULL, 0, 0, NULL, VIEW_TREE, step_rpc, "statistics", false},
     {"flows", OF_SERVICE, "the functions that clients may call", NULL, 0, 1, NULL, TABLE},
+    {"types", OF_SERVICE, "the functions as TypeScript types",
+     "Descriptions and result types come from @doc and @spec, where the nodes have them.", 0, 1, client_option, VIEW_TEXT,
+     ctl_step_types, NULL, false},
     {"call-flow", "SERVICE TYPE", "what happens to a request of this function, step by step", NULL, 2, 2, version_option,
      VIEW_TREE, step_rpc, "call_flow", false},
     {"cluster", "", "asks each connected node for its services and registered processes",

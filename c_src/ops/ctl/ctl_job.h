@@ -55,6 +55,7 @@ struct ctl_job {
     struct fact_position pos;
     struct cluster_view *view;
     struct ctl_top *top;
+    struct ctl_types *types;
     handle_t run;
     struct timer timer;
     uint32_t trace;
@@ -69,6 +70,7 @@ void ctl_end(struct ctl_job *job, const char *error);
 ctl_step_fn ctl_step_call;  /* ctl_call.c */
 ctl_step_fn ctl_step_top;   /* ctl_top.c */
 ctl_step_fn ctl_step_trace; /* ctl_trace.c */
+ctl_step_fn ctl_step_types; /* ctl_types.c */
 
 /* Appends any checked term as JSON (ctl_json.c): atoms as strings, tuples and lists as arrays, what JSON cannot hold as
  * the text that inspect gives. */

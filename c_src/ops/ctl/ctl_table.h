@@ -27,6 +27,7 @@ enum ctl_view {
     VIEW_TABLE,    /* the table of facts that has the command's name, by its key */
     VIEW_RANKING,  /* the same in the order in which it comes */
     VIEW_LINES,    /* rows as they come, one a line */
+    VIEW_TEXT,     /* rows have whole lines of text */
     VIEW_RESPONSES /* rows are Responses: results as they come, errors to standard error */
 };
 
@@ -50,7 +51,7 @@ const struct ctl_command *ctl_find(struct slice name);
 /* A heading of `beamgate ctl --help` and its commands, which NULL ends. Every command is in exactly one group. */
 struct ctl_group {
     const char *title;
-    const char *commands[8];
+    const char *commands[10];
 };
 
 extern const struct ctl_group ctl_groups[];

@@ -71,4 +71,6 @@ struct fun_config *config_db_next(const struct config_db *db, size_t *pos);
 struct fun_config **config_db_sorted(const struct config_db *db, struct slice service, size_t *count) MUST_CHECK;
 /* That order: below, at or above 0 as x stands before, with or behind y. */
 int config_db_compare(const struct fun_config *x, const struct fun_config *y);
+/* Whether a request without a version gets a rather than b, of two enabled versions of one function. */
+bool config_db_is_later(const struct fun_config *a, const struct fun_config *b);
 #endif

@@ -14,8 +14,10 @@ struct config_walk {
 
 /* Begins a walk. Returns BG_OK or BG_ENOMEM. */
 int config_walk_begin(struct config_walk *w, const struct config_db *db) MUST_CHECK;
-/* Calls visit for the next functions, for about a millisecond. visit borrows fc. Returns false after the last one. */
-bool config_walk_step(struct config_walk *w, void (*visit)(void *ctx, const struct fun_config *fc), void *ctx);
+/* This borrows fc. latest says that a request without a version gets it. */
+typedef void config_visit_fn(void *ctx, const struct fun_config *fc, bool latest);
+/* Calls visit for the next functions, for about a millisecond. Returns false after the last one. */
+bool config_walk_step(struct config_walk *w, config_visit_fn *visit, void *ctx);
 /* Frees the walk, whether or not it has reached its end. */
 void config_walk_end(struct config_walk *w);
 

@@ -7,6 +7,12 @@
 /* Returns the argument that must equal the user's id (E-052), or NULL. Over HTTP and MCP the gateway fills it in. */
 const struct arg_spec *json_schema_user_arg(const struct fun_config *fc);
 
+/* Tells whether a request must bring the argument (E-102, E-103). */
+static inline bool json_schema_is_required(const struct arg_spec *arg)
+{
+    return !arg->allow_nil && !arg->default_term.ptr;
+}
+
 /* Appends the schema of the `args` object. limits supplies the bounds that an argument does not set itself. With
  * without_user, the argument that json_schema_user_arg() returns is left out. The text is valid JSON whatever the names
  * are, unless out has failed. */

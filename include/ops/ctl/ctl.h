@@ -16,6 +16,7 @@ struct config_puller;
 struct edge;
 struct executor;
 struct facts;
+struct function_docs;
 struct reload_report;
 struct rpc_table;
 struct server_config;
@@ -34,6 +35,7 @@ struct ctl_options {
     struct tracer *tracer;
     struct executor *executor;
     struct config_puller *puller;
+    struct function_docs *docs;
     struct edge *edge;
     struct diagnostics *diagnostics;
     /* What can be done to the gateway. */
