@@ -165,7 +165,13 @@ static bool is_bare_value(struct slice s)
         if (special[(uint8_t)s.ptr[i]])
             return false;
     return s.len > 0 && !strchr(" -#", s.ptr[0]) && s.ptr[s.len - 1] != ' ' && !looks_like_number(s) &&
-           !slice_among(s, words, ARRAY_SIZE(words)) && !slice_begins(s, SLICE_LIT("\xef\xbb\xbf"));
+           !slice_among(s, words, ARRAY_SIZE(words));
+}
+
+/* A reader drops a byte order mark at the start of a document. */
+static bool is_bare_root(struct slice s)
+{
+    return is_bare_value(s) && !slice_begins(s, SLICE_LIT("\xef\xbb\xbf"));
 }
 
 static bool is_bare_key(struct slice s)
@@ -396,7 +402,11 @@ int toon_from_json(struct slice json, struct buf *out)
     buf_init(&facts, 0);
     int rc = json.len < UINT32_MAX && buf_reserve(&facts, 1) ? survey(json, &facts) : BG_ELIMIT;
     struct writer w = {.s = {.p = json.ptr, .end = slice_end(json)}, .out = out, .facts = facts.data};
-    if (rc == BG_OK)
+    struct scanner start = w.s;
+    struct slice first = next_token(&start);
+    if (json_kind(first) == JSON_STRING)
+        put_string(&w, first, is_bare_root);
+    else if (rc == BG_OK)
         put_document(&w);
     buf_fini(&w.room);
     buf_fini(&facts);
