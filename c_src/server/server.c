@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
+#include "api/openapi.h"
 #include "base/text.h"
 #include "certificates.h"
 #include "cluster/dist/host_lookup.h"
@@ -280,6 +281,21 @@ static bool tell_gateway(void *ctx, struct slice node, struct slice msg)
     return s->gateways && gateways_send_to(s->gateways, node, edge_part, msg);
 }
 
+/* The document is shown to whom the console shows the functions. */
+static int start_openapi(struct server *s, struct http_routes *routes, struct err *e)
+{
+    const struct server_config *c = s->config;
+    const struct requests_settings *r = &c->requests;
+    const struct openapi_options o = {.path = c->http_api.path, .admin_only = s->console.admin_only, .db = s->db,
+                                      .docs = s->docs, .timers = &s->timers, .live = &s->live,
+                                      .limits = {r->string_max_bytes, r->list_max_items, r->map_max_items, json_limits(s)}};
+    s->openapi = openapi_new(&o, routes);
+    s->console.http_api = (struct console_http_api){.path = o.path, .socket = c->http_api.socket, .port = c->listen.port,
+                                                    .tls = c->listen.tls_certificate != NULL, .offers = openapi_offers,
+                                                    .ctx = s->openapi};
+    return s->openapi ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the OpenAPI document");
+}
+
 /* The admin pages come first: on their port, their token guards all routes that follow but the probes. */
 static int start_routes(struct server *s, struct err *e)
 {
@@ -291,6 +307,8 @@ static int start_routes(struct server *s, struct err *e)
     probes_add_routes(&s->probes, routes);
     s->console = (struct console){.admin_only = !is_on(c->console.enabled), .phoenix_js = c->console.phoenix_js,
                                   .db = s->db, .sockets = s->sockets, .sockets_count = c->sockets_count};
+    if (c->http_api.path && start_openapi(s, routes, e) != BG_OK)
+        return BG_ENOMEM;
     return s->admin || !s->console.admin_only ? console_start(&s->console, routes, e) : BG_OK;
 }
 
@@ -761,6 +779,7 @@ void server_free(struct server *s)
     relay_groups_end(s->relay_groups);
     free_senders(s);
     admin_free(s->admin);
+    openapi_free(s->openapi);
     edge_free(s->edge);
     s->edge = NULL;
     console_fini(&s->console);

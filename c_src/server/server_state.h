@@ -94,6 +94,7 @@ struct server {
     struct config_puller *puller;
     struct function_checks *checks;
     struct function_docs *docs;
+    struct openapi *openapi;
     struct config_receiver *receiver;
     struct timer deploy_timer;  /* while functions are being replaced */
     struct asked_function *asked; /* the connect, join and Origin functions */

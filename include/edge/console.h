@@ -5,6 +5,16 @@
 #include "edge/http_routes.h"
 #include "edge/socket_config.h"
 
+/* The console makes its curl lines from this. */
+struct console_http_api {
+    const char *path;   /* It is NULL if there is no HTTP API. */
+    const char *socket; /* Callers are authenticated as on this socket; NULL stands for the first. */
+    uint16_t port;      /* Clients use this port, */
+    bool tls;           /* and this says how. */
+    bool (*offers)(const void *ctx, const struct fun_config *fc);
+    const void *ctx;
+};
+
 /* The caller fills in all members but script. They are borrowed. */
 struct console {
     bool admin_only;        /* The console is served only on ports for operators. */
@@ -12,6 +22,7 @@ struct console {
     struct config_db *db;
     const struct socket_config *sockets;
     uint32_t sockets_count;
+    struct console_http_api http_api;
     struct buf script;
 };
 

@@ -1,0 +1,306 @@
+/* openapi.c: see openapi.h. Every client is held until the document is current, and is then sent it in pieces. */
+#include "api/openapi.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "cluster/discovery/node_pattern.h"
+#include "functions/rules/config_walk.h"
+#include "openapi_document.h"
+
+enum {
+    DOCUMENT_BYTES_MAX = 128 * 1024 * 1024,
+    PIECE_BYTES = 64 * 1024,
+    CLIENTS_A_TURN = 8,
+    KEEP_US = 60000000, /* A document that nobody asks for is freed after this time. */
+    CONDITION_BYTES = 256,
+    VERSION_BYTES = 17
+};
+
+struct document {
+    struct buf text;
+    uint64_t key;  /* This stands for all that it was made from. */
+    uint64_t hash; /* It depends only on the text, so that all gateways give the same ETag. */
+    size_t paths;
+    char version[VERSION_BYTES];
+};
+
+struct reader {
+    struct list link;
+    struct openapi *api;
+    struct http_server *server;
+    handle_t held;
+    bool streaming;
+    size_t sent;
+    char if_none_match[CONDITION_BYTES];
+};
+
+struct openapi {
+    struct openapi_options o;
+    struct document current;
+    struct document next;
+    struct config_walk walk;
+    struct docs_waiter docs_waiter;
+    bool docs_asked;
+    struct list waiting; /* These readers wait for a current document. */
+    struct list ready;   /* These can be answered, or sent their next piece. */
+    struct list blocked; /* These have not yet taken their last piece. */
+    struct timer work;
+    struct timer expiry;
+};
+
+static void schedule(struct openapi *api)
+{
+    timer_arm_in(api->o.timers, &api->work, 0);
+}
+
+/* ---- readers ---- */
+
+static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
+{
+    struct reader *r = ctx;
+    (void)tag;
+    (void)unsent;
+    list_remove(&r->link);
+    free(r);
+}
+
+static void on_drained(void *ctx, uint64_t tag)
+{
+    struct reader *r = ctx;
+    (void)tag;
+    list_remove(&r->link);
+    list_append(&r->api->ready, &r->link);
+    schedule(r->api);
+}
+
+static void drop_readers(struct list *readers, bool only_streaming)
+{
+    struct list *it, *next;
+    list_each_safe (it, next, readers) {
+        const struct reader *r = container_of(it, struct reader, link);
+        if (r->streaming || !only_streaming)
+            http_server_drop(r->server, r->held);
+    }
+}
+
+/* Answers at once, and returns false, unless the document is to follow in pieces. */
+static bool begin_answer(struct reader *r, const struct document *d)
+{
+    struct http_response res = {
+        .status = 200, .content_type = "application/json", .cache_control = "no-cache", .keep = true};
+    if (!buf_ok(&d->text)) {
+        res.status = 500;
+        buf_puts(&res.body,
+                 "{\"code\":\"internal\",\"message\":\"the document is too large; narrow http_api.functions\"}");
+    } else {
+        buf_printf(&res.headers, "etag: \"%s\"\r\n", d->version);
+        if (strstr(r->if_none_match, d->version) || strcmp(r->if_none_match, "*") == 0)
+            res.status = 304;
+        else if (d->text.len <= PIECE_BYTES)
+            buf_add_slice(&res.body, buf_slice(&d->text));
+        else
+            r->streaming = true;
+    }
+    if (r->streaming)
+        http_server_stream(r->server, r->held, &res, on_drained);
+    else
+        http_server_release(r->server, r->held, &res);
+    buf_fini(&res.headers);
+    buf_fini(&res.body);
+    return r->streaming;
+}
+
+static void serve(struct openapi *api, struct reader *r)
+{
+    if (r->streaming || begin_answer(r, &api->current)) {
+        struct slice piece = slice_drop(buf_slice(&api->current.text), r->sent);
+        piece.len = piece.len < PIECE_BYTES ? piece.len : PIECE_BYTES;
+        r->sent += piece.len;
+        http_server_stream_write(r->server, r->held, piece);
+        if (r->sent < api->current.text.len) {
+            list_append(http_server_stream_unsent(r->server, r->held) ? &api->blocked : &api->ready, &r->link);
+            return;
+        }
+        http_server_stream_end(r->server, r->held);
+    }
+    free(r);
+}
+
+/* ---- the document ---- */
+
+bool openapi_offers(const void *openapi, const struct fun_config *fc)
+{
+    const struct http_api_settings *s = &(*((const struct openapi *)openapi)->o.live)->http_api;
+    for (uint32_t i = 0; i < s->functions_count; i++) {
+        struct slice rest = slice_str(s->functions[i]);
+        struct slice first = slice_split(&rest, '/');
+        if (node_glob(first, fc->service) && node_glob(rest, fc->request_type))
+            return true;
+    }
+    return s->functions_count == 0;
+}
+
+/* A document depends on the functions, their documentation, and the patterns that a reload may change. */
+static uint64_t current_key(const struct openapi *api)
+{
+    const struct http_api_settings *s = &(*api->o.live)->http_api;
+    uint64_t key = function_docs_generation(api->o.docs);
+    for (uint32_t i = 0; i < s->functions_count; i++)
+        key = hash_keyed((const uint64_t[]){key, 0}, s->functions[i], strlen(s->functions[i]));
+    return key;
+}
+
+static void add_function(void *ctx, const struct fun_config *fc, bool latest)
+{
+    struct openapi *api = ctx;
+    struct document *d = &api->next;
+    if (!latest || !buf_ok(&d->text) || !openapi_offers(api, fc))
+        return;
+    size_t start = d->text.len;
+    buf_puts(&d->text, d->paths++ ? ",\n" : "\n");
+    openapi_put_path(&d->text, &api->o, fc);
+    d->hash = hash_keyed((const uint64_t[]){d->hash, 0}, d->text.data + start, d->text.len - start);
+}
+
+static void begin_document(struct openapi *api)
+{
+    struct document *d = &api->next;
+    *d = (struct document){.key = current_key(api)};
+    d->hash = hash_keyed((const uint64_t[]){0, 0}, BEAMGATE_VERSION, strlen(BEAMGATE_VERSION));
+    buf_init(&d->text, DOCUMENT_BYTES_MAX);
+    openapi_put_head(&d->text);
+    d->text.failed |= config_walk_begin(&api->walk, api->o.db) != BG_OK;
+}
+
+/* Only one document is kept. Whoever is still reading one with another text loses the connection, and can ask again. */
+static void end_document(struct openapi *api)
+{
+    struct document *d = &api->next;
+    config_walk_end(&api->walk);
+    (void)snprintf(d->version, sizeof(d->version), "%016" PRIx64, d->hash);
+    openapi_put_tail(&d->text, d->version);
+    if (d->hash != api->current.hash || !buf_ok(&d->text)) {
+        drop_readers(&api->ready, true);
+        drop_readers(&api->blocked, true);
+    }
+    buf_fini(&api->current.text);
+    api->current = *d;
+    *d = (struct document){0};
+}
+
+static bool is_being_made(const struct openapi *api)
+{
+    return api->next.text.limit > 0;
+}
+
+/* Does a piece of the work towards a current document. Returns true when there is one. */
+static bool update_document(struct openapi *api)
+{
+    if (!is_being_made(api)) {
+        if (api->current.text.len && api->current.key == current_key(api))
+            return true;
+        begin_document(api);
+    }
+    if (config_walk_step(&api->walk, add_function, api))
+        return false;
+    end_document(api);
+    return true;
+}
+
+static void on_docs(struct docs_waiter *w)
+{
+    struct openapi *api = container_of(w, struct openapi, docs_waiter);
+    api->docs_asked = true;
+    schedule(api);
+}
+
+static void on_work(struct timer *t)
+{
+    struct openapi *api = container_of(t, struct openapi, work);
+    if (!api->docs_asked && !list_empty(&api->waiting))
+        api->docs_asked = function_docs_refresh(api->o.docs, &api->docs_waiter);
+    if (api->docs_asked && update_document(api)) {
+        api->docs_asked = false;
+        list_append_all(&api->ready, &api->waiting);
+    }
+    for (int i = 0; i < CLIENTS_A_TURN && !list_empty(&api->ready); i++)
+        serve(api, container_of(list_pop(&api->ready), struct reader, link));
+    if (api->docs_asked || !list_empty(&api->ready))
+        schedule(api);
+    timer_arm_in(api->o.timers, &api->expiry, KEEP_US);
+}
+
+static void on_expiry(struct timer *t)
+{
+    struct openapi *api = container_of(t, struct openapi, expiry);
+    if (list_empty(&api->ready) && list_empty(&api->blocked))
+        buf_fini(&api->current.text);
+    else
+        timer_arm_in(api->o.timers, t, KEEP_US);
+}
+
+/* ---- the route ---- */
+
+static enum route_result on_request(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    struct openapi *api = ctx;
+    const struct http_head *h = req->head;
+    if (!http_path_is(h->path, api->o.path, "openapi.json"))
+        return ROUTE_NEXT;
+    if (!slice_is(h->method, "GET") && !slice_is(h->method, "HEAD")) {
+        res->status = 405;
+        buf_puts(&res->headers, "allow: GET, HEAD\r\n");
+        return ROUTE_ANSWERED;
+    }
+    struct reader *r = calloc(1, sizeof(*r));
+    handle_t held = r ? http_server_hold(req->server, on_gone, r, 0) : HANDLE_NONE;
+    if (held == HANDLE_NONE) {
+        free(r);
+        res->status = 503;
+        return ROUTE_ANSWERED;
+    }
+    *r = (struct reader){.api = api, .server = req->server, .held = held};
+    struct slice condition;
+    uint32_t pos = 0;
+    if (http_header_next(h, "if-none-match", &pos, &condition))
+        slice_cstr(condition, r->if_none_match, sizeof(r->if_none_match));
+    http_server_hold_long(req->server, held);
+    list_append(&api->waiting, &r->link);
+    schedule(api);
+    return ROUTE_ANSWERED;
+}
+
+struct openapi *openapi_new(const struct openapi_options *o, struct http_routes *routes)
+{
+    struct openapi *api = calloc(1, sizeof(*api));
+    if (!api)
+        return NULL;
+    api->o = *o;
+    api->docs_waiter.ready = on_docs;
+    api->work.fn = on_work;
+    api->expiry.fn = on_expiry;
+    list_init(&api->waiting);
+    list_init(&api->ready);
+    list_init(&api->blocked);
+    http_routes_add(routes, (struct http_route){.handle = on_request}, api, o->admin_only);
+    return api;
+}
+
+void openapi_free(struct openapi *api)
+{
+    if (!api)
+        return;
+    drop_readers(&api->waiting, false);
+    drop_readers(&api->ready, false);
+    drop_readers(&api->blocked, false);
+    timer_disarm(api->o.timers, &api->work);
+    timer_disarm(api->o.timers, &api->expiry);
+    function_docs_cancel(&api->docs_waiter);
+    config_walk_end(&api->walk);
+    buf_fini(&api->current.text);
+    buf_fini(&api->next.text);
+    free(api);
+}

@@ -1,0 +1,35 @@
+/*
+ * openapi.h: serves the OpenAPI 3.1 document of the HTTP API. It describes the latest version of each function. The
+ * document is made when somebody asks, a piece in each turn of the loop, and is kept until a function or its
+ * documentation changes.
+ */
+#ifndef BEAMGATE_OPENAPI_H
+#define BEAMGATE_OPENAPI_H
+
+#include "config/config.h"
+#include "edge/http_routes.h"
+#include "functions/rules/args.h"
+#include "functions/services/function_docs.h"
+
+struct openapi;
+
+/* What the members point to is borrowed. */
+struct openapi_options {
+    const char *path; /* This is http_api.path. */
+    bool admin_only;  /* The document is served only on ports for operators. */
+    const struct config_db *db;
+    struct function_docs *docs;
+    struct timers *timers;
+    struct args_limits limits;
+    const struct server_config *const *live; /* The newest configuration is found here. */
+};
+
+/* Registers PATH/openapi.json, which must happen before the API registers its own route. Returns NULL without memory.
+ */
+struct openapi *openapi_new(const struct openapi_options *o, struct http_routes *routes) MUST_CHECK;
+/* Drops the clients that still wait, so the HTTP server must still exist. NULL is allowed. */
+void openapi_free(struct openapi *api);
+/* Tells whether the HTTP API offers a function now. The first argument is a struct openapi. */
+bool openapi_offers(const void *openapi, const struct fun_config *fc);
+
+#endif
