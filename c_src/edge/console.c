@@ -89,11 +89,13 @@ static void put_args(struct buf *out, const struct fun_config *fc)
     }
 }
 
-static void put_function(struct buf *out, const struct fun_config *fc)
+static void put_function(struct buf *out, const struct console *c, const struct fun_config *fc)
 {
     put_member(out, '{', "service", fc->service);
     put_member(out, ',', "request_type", fc->request_type);
     put_member(out, ',', "version", fc->version);
+    if (c->http_api.path && c->http_api.offers(c->http_api.ctx, fc))
+        buf_puts(out, ",\"http\":true");
     buf_printf(out, ",\"response_type\":\"%s\",\"args\":[", response_type_name(fc->response_type));
     put_args(out, fc);
     buf_puts(out, "]}");
@@ -105,6 +107,7 @@ static void put_socket(struct buf *out, const struct socket_config *s)
     put_member(out, '{', "path", slice_str(s->path));
     put_member(out, ',', "user_id_param", user ? slice_str(user) : SLICE_NONE);
     put_token_params(out, s);
+    buf_puts(out, s->toon ? ",\"toon\":true" : "");
     buf_puts(out, ",\"channels\":[");
     for (uint32_t k = 0; k < s->channels_count; k++) {
         buf_puts(out, k ? "," : "");
@@ -113,6 +116,15 @@ static void put_socket(struct buf *out, const struct socket_config *s)
         buf_putc(out, '}');
     }
     buf_puts(out, "]}");
+}
+
+static void put_http_api(struct buf *out, const struct console *c)
+{
+    const struct console_http_api *api = &c->http_api;
+    buf_puts(out, ",\"http_api\":");
+    put_member(out, '{', "path", slice_str(api->path));
+    put_member(out, ',', "socket", slice_str(api->socket ? api->socket : c->sockets[0].path));
+    buf_printf(out, ",\"port\":%u,\"scheme\":\"%s\"}", api->port, api->tls ? "https" : "http");
 }
 
 /* Returns the number in the parameter `from`, or 0. */
@@ -149,10 +161,12 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
         if (fc->disabled)
             continue;
         buf_puts(out, comma);
-        put_function(out, fc);
+        put_function(out, c, fc);
         comma = ",";
     }
     buf_putc(out, ']');
+    if (c->http_api.path)
+        put_http_api(out, c);
     if (fc)
         buf_printf(out, ",\"next\":%zu", pos);
     buf_putc(out, '}');

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "base/log.h"
+#include "base/text.h"
 #include "codec/base64.h"
 #include "config/config.h"
 #include "metrics_page.h"
@@ -168,30 +169,39 @@ static void get_metrics(struct admin *a, const struct http_request *req, struct 
         metrics_page_init(&r->page, a->f, wants_open_metrics(req->head), buf_slice(&r->chosen), &r->text);
 }
 
-/* ---- /failed.json: functions that were refused, for the console ------------------------------------------ */
+/* ---- tables of facts, for the console ------------------------------------------------------------------ */
 
 struct rows {
     const struct fact_table *table;
     struct buf *out;
 };
 
-static void put_failed(void *ctx, const struct fact_cell *row)
+static void put_row(void *ctx, const struct fact_cell *row)
 {
     const struct rows *l = ctx;
     buf_puts(l->out, l->out->len > 1 ? "," : "");
     fact_put_object(l->table, row, l->out);
 }
 
-/* The newest; the command line has all. */
-static void get_failed(const struct admin *a, struct http_response *res)
+static const struct fact_table *table_at(struct slice path)
+{
+    static const char *const paths[] = {"/failed.json", "/applications.json", "/sockets.json", "/channels.json"};
+    if (!slice_among(path, paths, ARRAY_SIZE(paths)))
+        return NULL;
+    return fact_table_find(slice_make(path.ptr + 1, path.len - strlen("/.json")));
+}
+
+/* The first rows; the command line has all. */
+static void get_table(const struct admin *a, const struct fact_table *table, struct http_response *res)
 {
     enum { SHOWN = 200 };
     struct fact_position pos = {0};
-    struct rows l = {fact_table_find(SLICE_LIT("failed")), &res->body};
+    struct rows l = {table, &res->body};
     res->status = 200;
     res->content_type = "application/json";
     buf_putc(&res->body, '[');
-    (void)fact_table_read(l.table, a->f, &pos, SHOWN, put_failed, &l);
+    if (fact_table_exists(table, a->f))
+        (void)fact_table_read(table, a->f, &pos, SHOWN, put_row, &l);
     buf_putc(&res->body, ']');
 }
 
@@ -208,14 +218,15 @@ static enum route_result handle(void *ctx, const struct http_request *req, struc
         return ROUTE_ANSWERED;
     }
     bool metrics = slice_is(h->path, "/metrics");
-    if (!metrics && !slice_is(h->path, "/failed.json"))
+    const struct fact_table *table = table_at(h->path);
+    if (!metrics && !table)
         return ROUTE_NEXT;
     if (!slice_is(h->method, "GET"))
         res->status = 405;
     else if (metrics)
         get_metrics(a, req, res);
     else
-        get_failed(a, res);
+        get_table(a, table, res);
     return ROUTE_ANSWERED;
 }
 
