@@ -208,10 +208,17 @@ describe("a service that an operator adds", () => {
     assert.equal((await result("plain", "user_service", {})).success, true, "its functions stay");
   });
 
+  it("is pulled from the nodes that a function names (F-081)", async () => {
+    assert.equal(await puller("add", `[%{${service} | nodes: {Node, :list, [:this]}}]`), ":ok");
+    await eventually(async () => (await puller("get_api_list", '"user_service"')).includes('"plain"'), "the pull");
+    assert.match(await puller("get_services", ""), /nodes: \{Node, :list, \[:this\]\}/);
+    assert.equal(await puller("delete", `[${service}]`), ":ok");
+  });
+
   it("raises when it cannot be pulled", async () => {
     const raised = (e) => `try do :erpc.call(${GW}, PhoenixGenApi.ConfigPuller, :add, [${e}]) rescue x -> x end`;
     assert.match(await svc.run(raised(":x")), /nodes must be a list of ServiceConfig/);
-    assert.match(await svc.run(raised(`[%{${service} | nodes: {M, :f, []}}]`)), /must be a list of 1 to 1024 node names/);
+    assert.match(await svc.run(raised(`[%{${service} | nodes: []}]`)), /must be a list of 1 to 1024 node names/);
   });
 });
 

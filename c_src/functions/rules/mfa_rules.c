@@ -5,6 +5,8 @@
  */
 #include "functions/rules/mfa_rules.h"
 
+#include "codec/term.h"
+
 static const char *const never[] = {"os", "file", "code", "erlang", "net", "rpc", "global", "inet"};
 
 /* Modules of Erlang and Elixir by which a client's text runs code or commands, reads or writes files, opens connections, or
@@ -64,4 +66,15 @@ const struct mfa *mfa_rules_refused(const struct mfa_rules *rules, const struct 
     if (nodes->present && !mfa_rules_allow_nodes(rules, nodes))
         return nodes;
     return NULL;
+}
+
+bool mfa_read(struct slice term, struct arena *memory, struct mfa *mfa)
+{
+    struct term_reader r = term_reader(term);
+    struct slice args;
+    uint32_t arity;
+    *mfa = (struct mfa){.present = true};
+    return term_read_tuple(&r, &arity) == BG_OK && arity == 3 && term_read_atom(&r, &mfa->module) == BG_OK &&
+           term_read_atom(&r, &mfa->function) == BG_OK && term_skip(&r, &args) == BG_OK &&
+           fun_config_args(memory, args, &mfa->args, &mfa->args_count) == BG_OK;
 }

@@ -22,6 +22,7 @@
  * functions of a service whose nodes are down stay.
  */
 #include "config_pull.h"
+#include "pull_nodes.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -924,11 +925,12 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
     to->start = from->start;
     to->required = from->required;
     to->service = arena_copy(a, from->service);
+    to->nodes_function = arena_copy(a, from->nodes_function);
     to->module = arena_copy(a, from->module);
     to->function = arena_copy(a, from->function);
     to->version_module = arena_copy(a, from->version_module);
     to->version_function = arena_copy(a, from->version_function);
-    return to->service.ptr && to->module.ptr && to->function.ptr && to->version_module.ptr &&
+    return to->service.ptr && to->nodes_function.ptr && to->module.ptr && to->function.ptr && to->version_module.ptr &&
            to->version_function.ptr && copy_args(a, from->args, &to->args, &s->args) &&
            copy_args(a, from->version_args, &to->version_args, &s->version_args);
 }
@@ -939,7 +941,7 @@ static bool copy_nodes(struct pulled_service *s, const struct service_config *fr
     struct function_nodes *f = &s->supporters;
     *f = (struct function_nodes){.call = s->o->call, .timers = s->o->timers, .module = s->config.module,
                                  .function = s->config.function, .usable = on_node, .owner = s};
-    char **entries = calloc(from->nodes_count, sizeof(*entries));
+    char **entries = calloc(from->nodes_count + 1, sizeof(*entries));
     bool good = entries && function_nodes_init(f, from->service) == BG_OK;
     uint32_t count = 0;
     for (uint32_t i = 0; good && i < from->nodes_count; i++)
@@ -950,6 +952,8 @@ static bool copy_nodes(struct pulled_service *s, const struct service_config *fr
         free(entries[--count]);
     free(entries);
     s->nodes = f->nodes;
+    if (good && from->nodes_function.len > 0)
+        good = (s->nodes_function = pull_nodes_new(s->o, from, f)) != NULL;
     return good;
 }
 
@@ -982,6 +986,7 @@ void pulled_service_free(struct pulled_service *s)
     buf_fini(&s->version);
     buf_fini(&s->list);
     node_set_free(s->asked);
+    pull_nodes_free(s->nodes_function);
     function_nodes_fini(&s->supporters);
     arena_fini(&s->memory);
     free(s);

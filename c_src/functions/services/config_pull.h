@@ -40,6 +40,7 @@ struct pulled_service {
     struct service_config config; /* slices in memory */
     struct function_nodes supporters;
     const struct node_set *nodes; /* those of them that may be asked */
+    struct pull_nodes *nodes_function; /* NULL: the nodes are a list */
     struct call_args args;
     struct call_args version_args;
     struct arena memory;

@@ -85,6 +85,16 @@ static bool may_call(const struct service_config *s, const struct mfa_rules *rul
            (s->version_module.len == 0 || mfa_rules_allow(r, s->version_module, s->version_function));
 }
 
+static bool may_ask_nodes(const struct service_config *s, const struct mfa_rules *rules)
+{
+    struct arena scratch;
+    struct mfa mfa;
+    arena_init(&scratch);
+    bool allowed = mfa_read(s->nodes_function, &scratch, &mfa) && mfa_rules_allow_nodes(rules, &mfa);
+    arena_fini(&scratch);
+    return allowed;
+}
+
 /* Everything that copying could stumble over, told in words; what is left for it is memory. */
 static int check_config(const struct service_config *s, const struct mfa_rules *rules, struct err *e)
 {
@@ -92,7 +102,9 @@ static int check_config(const struct service_config *s, const struct mfa_rules *
     const char *service = log_text(s->service);
     if (!is_name(s->service, FUN_CONFIG_NAME_MAX))
         return err_set(e, BG_EINVAL, 0, "a service to pull from needs a name of 1 to %d bytes", FUN_CONFIG_NAME_MAX);
-    if (s->nodes_count == 0 || s->nodes_count > NODES_MAX)
+    if (s->nodes_function.len > 0 && !may_ask_nodes(s, rules))
+        return err_set(e, BG_EINVAL, 0, "service %s: nodes is no list, and no function that may be called", service);
+    if ((s->nodes_count == 0 && s->nodes_function.len == 0) || s->nodes_count > NODES_MAX)
         return err_set(e, BG_EINVAL, 0, "service %s needs 1 to %d nodes", service, NODES_MAX);
     for (uint32_t i = 0; i < s->nodes_count; i++)
         if (!is_name(s->nodes[i], ATOM_MAX))

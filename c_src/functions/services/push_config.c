@@ -88,13 +88,7 @@ static bool is_longer(struct slice list, uint32_t max)
 
 bool push_config_nodes_function(const struct push_config *p, struct arena *memory, struct mfa *mfa)
 {
-    struct term_reader r = term_reader(p->field[PUSH_NODES]);
-    struct slice args;
-    uint32_t arity;
-    *mfa = (struct mfa){.present = true};
-    return term_read_tuple(&r, &arity) == BG_OK && arity == 3 && term_read_atom(&r, &mfa->module) == BG_OK &&
-           term_read_atom(&r, &mfa->function) == BG_OK && term_skip(&r, &args) == BG_OK &&
-           fun_config_args(memory, args, &mfa->args, &mfa->args_count) == BG_OK;
+    return mfa_read(p->field[PUSH_NODES], memory, mfa);
 }
 
 static bool nodes_are_function(const struct push_config *p)

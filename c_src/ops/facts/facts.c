@@ -73,14 +73,29 @@ struct unmatched {
     char *text;
     size_t size;
     uint32_t count;
+    size_t list_at; /* where the patterns begin in text */
 };
+
+/* In the list each pattern follows a space. Several lists of nodes may have the same one. */
+static bool is_listed(const char *list, const char *pattern)
+{
+    size_t n = strlen(pattern);
+    for (const char *at = strchr(list, ' '); at; at = strchr(at + 1, ' '))
+        if (strncmp(at + 1, pattern, n) == 0 && (at[n + 1] == ',' || at[n + 1] == '\0'))
+            return true;
+    return false;
+}
 
 static void add_unmatched(void *ctx, const struct node_set *set, const char *pattern)
 {
     struct unmatched *u = ctx;
     (void)set;
-    if (u->count++ == 0)
+    if (u->count > 0 && is_listed(u->text + u->list_at, pattern))
+        return;
+    if (u->count++ == 0) {
         add(u->text, u->size, "; ", SLICE_LIT("no connected node matches"));
+        u->list_at = strlen(u->text);
+    }
     add(u->text, u->size, u->count == 1 ? " " : ", ", slice_str(pattern));
 }
 
@@ -114,7 +129,7 @@ static void put_reason(const struct facts *f, char *reason, size_t size)
     }
     facts_missing_services(f, reason, size);
     if (f->nodes)
-        node_registry_unmatched(f->nodes, add_unmatched, &(struct unmatched){reason, size, 0});
+        node_registry_unmatched(f->nodes, add_unmatched, &(struct unmatched){reason, size, 0, 0});
 }
 
 bool facts_ready(const struct facts *f, char *reason, size_t size)

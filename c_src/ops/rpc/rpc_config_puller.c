@@ -22,7 +22,7 @@ static struct slice args_of(struct slice term, const char *key)
     return fun_config_field(term, key, &value) && !term_is_nil(value) ? value : SLICE_NONE;
 }
 
-/* Names of nodes, atoms or texts. False when it is no such list: a function that gives the nodes cannot run here. */
+/* Names of nodes, atoms or texts. False when it is no such list. */
 static bool read_nodes(struct slice term, struct slice **nodes, uint32_t *count)
 {
     struct slice list, item;
@@ -47,7 +47,7 @@ static bool find_service(const struct config_api *a, struct slice service, struc
     return false;
 }
 
-static int add_service(const struct config_api *a, struct slice term, struct err *e)
+static int add_service(const struct config_api *a, const struct rpc_call *call, struct slice term, struct err *e)
 {
     struct slice *nodes = NULL;
     struct service_config c = {
@@ -59,9 +59,14 @@ static int add_service(const struct config_api *a, struct slice term, struct err
         .version_function = fun_config_field_text(term, "version_function"),
         .version_args = args_of(term, "version_args"),
         .start = PULL_ADDED,
+        .added_by = call->caller_node,
     };
+    struct term_reader given = term_reader(args_of(term, "nodes"));
+    uint32_t arity;
     int rc = BG_OK;
-    if (!read_nodes(term, &nodes, &c.nodes_count))
+    if (term_read_tuple(&given, &arity) == BG_OK)
+        c.nodes_function = args_of(term, "nodes");
+    else if (!read_nodes(term, &nodes, &c.nodes_count))
         rc = err_set(e, BG_EINVAL, 0, "service %s: nodes must be a list of 1 to %d node names", log_text(c.service),
                      FUN_CONFIG_LIST_MAX);
     c.nodes = nodes;
@@ -72,8 +77,9 @@ static int add_service(const struct config_api *a, struct slice term, struct err
 }
 
 /* S-061: gone, or was not there. */
-static int delete_service(const struct config_api *a, struct slice term, struct err *e)
+static int delete_service(const struct config_api *a, const struct rpc_call *call, struct slice term, struct err *e)
 {
+    (void)call;
     (void)e;
     config_puller_delete(a->puller, fun_config_field_text(term, "service"));
     return BG_OK;
@@ -83,7 +89,7 @@ static int delete_service(const struct config_api *a, struct slice term, struct 
  * (S-060) instead of being passed over. */
 static enum rpc_outcome change(void *ctx, const struct rpc_call *call, struct buf *out)
 {
-    int (*take)(const struct config_api *, struct slice, struct err *) =
+    int (*take)(const struct config_api *, const struct rpc_call *, struct slice, struct err *) =
         slice_is(call->function, "add") ? add_service : delete_service;
     struct term_reader r = term_reader(call->argv[0]), check;
     struct slice item, name;
@@ -97,7 +103,7 @@ static enum rpc_outcome change(void *ctx, const struct rpc_call *call, struct bu
             !term_is_atom(name, struct_name))
             return rpc_argument_error(out, slice_str(e.text));
     for (uint32_t i = 0; i < n; i++)
-        if (term_skip(&r, &item) != BG_OK || take(ctx, item, &e) != BG_OK)
+        if (term_skip(&r, &item) != BG_OK || take(ctx, call, item, &e) != BG_OK)
             return rpc_argument_error(out, slice_str(e.text));
     return rpc_put_atom(out, "ok");
 }
@@ -116,6 +122,19 @@ static void put_args(struct buf *out, const char *key, struct slice list)
         term_put_nil(out);
 }
 
+static void put_nodes(const struct config_puller_status *status, struct buf *out)
+{
+    if (status->config->nodes_function.len > 0) {
+        term_put_raw(out, status->config->nodes_function);
+        return;
+    }
+    if (status->nodes->count > 0)
+        term_put_list(out, status->nodes->count);
+    for (uint32_t i = 0; i < status->nodes->count; i++)
+        term_put_atom_slice(out, status->nodes->nodes[i]);
+    term_put_nil(out);
+}
+
 static void put_config(const struct config_api *a, const struct config_puller_status *status, struct buf *out)
 {
     const struct service_config *c = status->config;
@@ -124,10 +143,7 @@ static void put_config(const struct config_api *a, const struct config_puller_st
     pair_atom(out, "__struct__", struct_name);
     pair_binary(out, "service", c->service);
     pair_key(out, "nodes");
-    term_put_list(out, status->nodes->count);
-    for (uint32_t i = 0; i < status->nodes->count; i++)
-        term_put_atom_slice(out, status->nodes->nodes[i]);
-    term_put_nil(out); /* there is at least one node */
+    put_nodes(status, out);
     pair_name(out, "module", c->module);
     pair_name(out, "function", c->function);
     put_args(out, "args", c->args);

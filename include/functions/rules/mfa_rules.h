@@ -18,6 +18,8 @@ struct mfa_rules {
     size_t allow_count;
 };
 
+/* Reads {Module, Function, Args}, or returns false. *mfa points into term and memory. */
+bool mfa_read(struct slice term, struct arena *memory, struct mfa *mfa);
 /* Some modules are never allowed, some only where allow names them (S-081). rules NULL: nothing is named. */
 bool mfa_rules_allow(const struct mfa_rules *rules, struct slice module, struct slice function);
 /* The same for a function that names nodes: erlang:nodes and Node.list are always allowed. */

@@ -37,6 +37,8 @@ struct service_config {
     struct slice version_args;
     enum pull_start start;
     bool required; /* the gateway is not ready before it was loaded */
+    struct slice nodes_function; /* the term {Module, Function, Args} in place of nodes; empty: none */
+    struct slice added_by;       /* the node on which that is called first */
 };
 
 struct config_puller_options {

@@ -449,7 +449,7 @@ static void services_to_pull_from_are_shown_and_deleted(void **state)
     expect(PULLER, "get_services", "[]", "%{}");
 }
 
-/* S-060; F-081: nodes are a list, nothing is evaluated here; what cannot be pulled is an error and not passed over. */
+/* S-060; F-081: what cannot be pulled is an error and not passed over. */
 static void what_is_no_list_of_services_raises(void **state)
 {
     (void)state;
@@ -457,7 +457,9 @@ static void what_is_no_list_of_services_raises(void **state)
     expect_argument_error("add", "[:x]", text);
     expect_argument_error("add", "[[%{service: :chat}]]", text);
     expect_argument_error("delete", "['abc']", text);
-    expect_argument_error("add", "[[" SERVICE("nodes: {MyApp, :nodes, []}, " SUPPORTER) "]]",
+    expect_argument_error("add", "[[" SERVICE("nodes: {:os, :cmd, []}, " SUPPORTER) "]]",
+                          "service \"chat\": nodes is no list, and no function that may be called");
+    expect_argument_error("add", "[[" SERVICE("nodes: :local, " SUPPORTER) "]]",
                           "service \"chat\": nodes must be a list of 1 to 1024 node names");
     expect_argument_error("add", "[[" SERVICE("nodes: [:svc@localhost], module: :os, function: :cmd") "]]",
                           "service \"chat\": a function by which it is pulled may not be called");
