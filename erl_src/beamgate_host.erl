@@ -274,12 +274,14 @@ server(Endpoint, none, Collector) ->
                       lists:member(Tag, [Endpoint, ranch_listener_sup, ranch_embedded_sup])],
     Child = #{id => {?MODULE, Collector}, start => {?MODULE, start_warden, [Collector]}, restart => temporary,
               shutdown => ?SHUTDOWN_MS + 1000},
-    Server = case supervisor:start_child(hd(Servers ++ [Endpoint]), Child) of
-                 {ok, Warden} -> {Warden, adapter()};
-                 {error, {already_started, Warden}} -> {Warden, adapter()}
+    Warden = case supervisor:start_child(hd(Servers ++ [Endpoint]), Child) of
+                 {ok, Pid} -> Pid;
+                 {error, {already_started, Pid}} -> Pid
              end,
-    Collector ! {server, Endpoint, Server},
-    Server.
+    Adapter = adapter(),
+    _ = Adapter =:= test andalso application:set_env(plug, validate_header_keys_during_test, false),
+    Collector ! {server, Endpoint, {Warden, Adapter}},
+    {Warden, Adapter}.
 
 -spec start_warden(pid()) -> {ok, pid()}.
 start_warden(Collector) ->
@@ -437,7 +439,6 @@ conn(Adapter, #{request_path := Path, peer := #{address := Address}} = Request, 
 
 %% The test adapter does not get the client's path, since it would make an atom of a scheme in it (A-071).
 blank_conn(test, #{body := Body, peer := Peer, sock := Sock, ssl := Ssl}, _) ->
-    application:set_env(plug, validate_header_keys_during_test, false),
     Conn = ?TEST:put_peer_data(?TEST:conn(<<"GET">>, <<"/">>, Body), Peer),
     case erlang:function_exported(?TEST, put_sock_data, 2) of
         true -> ?TEST:put_ssl_data(?TEST:put_sock_data(Conn, Sock), Ssl);

@@ -3,6 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
+const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("./harness");
@@ -10,6 +11,7 @@ const { Presence } = require("phoenix");
 const { Conn } = require("./client");
 const { PollConn } = require("./poller");
 const { settled, spySocket } = require("./phoenix_client");
+const { slowLink } = require("../hosted/slow_link");
 
 const APP = path.join(ROOT, "tests", "hosted", "phoenix_app");
 const skip = process.env.PHOENIX_APP ? false : "needs the packages of Phoenix: make phoenix";
@@ -29,7 +31,7 @@ async function app(name) {
   const env = { ...run.env, PORT: `${port}`, CHECK_ORIGIN: "false", LOG_LEVEL: "warning", ...more };
   const from = gateway.lines.length;
   apps[name] = Object.assign(run.add(new Child(name, "elixir", args, { env, cwd: APP })), { port });
-  await gateway.waitLine(new RegExp(`ready for clients.*${name}@`), 30000, from);
+  await gateway.waitLine(new RegExp(`ready for clients.*${name}@`), 120000, from);
 }
 
 before(async () => {
@@ -45,7 +47,6 @@ const stop = (n, event, payload = {}) => [
   [`${n}`, `${n}`, "guest:1", "phx_join", { bye: true }],
   [`${n}`, `${n + 1}`, "guest:1", event, payload],
 ];
-const STALE = "37";
 const SCRIPT = [
   [null, "0", "phoenix", "heartbeat", {}], room(1, "phx_join", { greet: true }), room(2, "echo", { a: [1, null, 1.5, "x\n", { b: "é" }] }),
   room(3, "refuse", { b: 2 }), room(4, "status"), room(5, "silent"), room(6, "sleepy"), room(7, "later", { ms: 20 }), room(8, "task", { x: 1 }),
@@ -53,7 +54,7 @@ const SCRIPT = [
   ["1", "14", "nix:1", "phx_join", {}], ["1", "15", "room:deny", "phx_join", {}], ["1", "16", "room:crash", "phx_join", {}],
   ...stop(20, "stop", { why: "normal" }), ...stop(22, "stop", { why: "shutdown" }), ...stop(24, "stop", { why: "tuple" }),
   ...stop(26, "stop", { why: "reply" }), ...stop(28, "stop", { why: "odd" }), ...stop(30, "exit"), ...stop(32, "crash"),
-  room(34, "nonsense"), ["35", "35", "room:1", "phx_join", {}], ["36", "36", "room:1", "phx_join", {}], ["35", STALE, "room:1", "echo", {}],
+  room(34, "nonsense"), ["35", "35", "room:1", "phx_join", {}], ["36", "36", "room:1", "phx_join", {}], ["35", "37", "room:1", "echo", {}],
   ["36", "38", "room:1", "phx_leave", {}], ["36", "39", "room:1", "phx_leave", {}], [null, "40", "room:2", "phx_join", {}],
   [null, "41", "room:2", "echo", {}], [null, "42", "room:2", "crash", {}], ["43", "43", "lobby", "phx_join", {}], ["43", "44", "lobby", "echo", "text"],
 ];
@@ -72,25 +73,16 @@ const soon = ({ items, takers }) =>
     });
   });
 
-// Up to 1.7, Phoenix answers messages with an outdated join_ref, and gives no reason in phx_error. Behind the gateway it is as in 1.8.
-const asNewest = (frames) => {
-  if (PHOENIX >= "1.8") return frames;
-  const event = (frame) => frame.event ?? frame[3];
-  const isStale = (frame) => (frame.ref ?? frame[1]) === STALE;
-  const reason = { reason: "channel_crash" };
-  return frames.filter((frame) => !isStale(frame)).map((frame) => {
-    if (event(frame) !== "phx_error") return frame;
-    return Array.isArray(frame) ? [...frame.slice(0, 4), reason] : { ...frame, payload: reason };
-  });
-};
-
 async function play(where, version) {
   const conn = await Conn.open(where, `user=ann${version ? `&vsn=${version}` : ""}`);
   const got = [];
   for (const message of SCRIPT) {
     const [join_ref, ref, topic, event, payload] = message;
     conn.send(version === "2.0.0" ? message : { join_ref, ref, topic, event, payload });
-    if (event === "phx_join") got.push(await conn.recvJson());
+    if (["phx_join", "later", "task"].includes(event)) got.push(await conn.recvJson());
+    if (["stop", "exit", "crash", "nonsense"].includes(event))
+      do got.push(await conn.recvJson());
+      while (!/^phx_(close|error)$/.test(got.at(-1)[3] ?? got.at(-1).event));
     for (let frame; (frame = await soon(conn.inbox)); ) got.push(JSON.parse(frame));
   }
   await conn.close();
@@ -100,7 +92,7 @@ async function play(where, version) {
 describe("a real Phoenix application", { skip }, () => {
   for (const version of ["2.0.0", ""])
     it(`answers alike by both ways, vsn ${version || "missing"} (HC-01)`, async () => {
-      assert.deepEqual(await play(gateway, version), asNewest(await play(apps.a1, version)));
+      assert.deepEqual(await play(gateway, version), await play(apps.a1, version));
     });
 
   for (const [query, status] of [["reject=1", 403], ["reject=busy", PHOENIX >= "1.6" ? 429 : 403], ["vsn=3.0.0", 403]])
@@ -184,7 +176,7 @@ presence: [{module: Demo.Presence, pubsub: Demo.PubSub, topics: ["club:*"]}]\n`;
     svc = await run.beam("svc");
     gateways = await Promise.all(["one", "two"].map((name) => run.gateway(text, { name, wait: false })));
     const members = () => phoenix(":pg", "get_members", 'Phoenix.PubSub, :"Elixir.Demo.PubSub.Adapter"');
-    await eventually(async () => (await members()).match(/#PID/g)?.length === 4, "three gateways and the node are members of its PubSub");
+    await eventually(async () => (await members()).match(/#PID/g)?.length === 3, "two gateways and the node are members of its PubSub");
   });
 
   it("get what any function of Phoenix broadcasts, in order (B-005, B-006, B-008)", async () => {
@@ -264,6 +256,28 @@ presence: [{module: Demo.Presence, pubsub: Demo.PubSub, topics: ["club:*"]}]\n`;
   });
 });
 
+const skipAbsinthe = skip || (PHOENIX < "1.8" && "the application has Absinthe with Phoenix 1.8");
+it("Absinthe answers alike: a query, and a subscription that a mutation triggers", { skip: skipAbsinthe }, async () => {
+  const seen = [];
+  for (const where of [gateway, apps.a1]) {
+    const conn = await Conn.open(where, "user=ann&vsn=2.0.0", { path: "/graphql/websocket" });
+    const doc = (query) => conn.send(["1", "2", "__absinthe__:control", "doc", { query }]);
+    await conn.join("__absinthe__:control");
+    doc("{ me }");
+    const me = (await conn.recvJson())[4];
+    doc("subscription { said }");
+    const { subscriptionId } = (await conn.recvJson())[4].response;
+    await sleep(200); // its channel collects the transport's garbage meanwhile
+    doc('mutation { say(text: "hello") }');
+    const frames = [await conn.recvJson(), await conn.recvJson()];
+    const published = frames.find((frame) => frame[2] === subscriptionId);
+    seen.push([me, frames.find((frame) => frame !== published), published[3], published[4].result]);
+    await conn.close();
+  }
+  assert.deepEqual([seen[0][0].response, seen[0][3]], [{ data: { me: "ann" } }, { data: { said: "hello" } }]);
+  assert.deepEqual(seen[0], seen[1]);
+});
+
 it("its channels go on on another node when theirs stops, on the same connection (HC-10, H-081)", { skip }, async (t) => {
   const { socket, frames } = spySocket(gateway, { params: { user: "ann" } });
   t.after(() => socket.disconnect());
@@ -281,9 +295,18 @@ it("its channels go on on another node when theirs stops, on the same connection
 const skipLiveView = skip || (PHOENIX < "1.6" && "the application has LiveViews from Phoenix 1.6 on");
 describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
   let context, page;
-  const seen = { sockets: 0, closed: 0, loads: 0 };
-  const text = async (selector) => (await page.textContent(selector)).trim();
-  const shows = (selector, wanted) => eventually(async () => (await text(selector)).includes(wanted), `${selector} shows ${wanted}`);
+  const shows = (selector, wanted, where = page, ms = 10000) =>
+    eventually(async () => (await where.textContent(selector)).includes(wanted), `${selector} shows ${wanted}`, ms);
+
+  // The page's `seen` counts its loads and its sockets.
+  async function visit(query) {
+    const tab = Object.assign(await context.newPage(), { seen: { sockets: 0, loads: 0 } });
+    tab.on("load", () => tab.seen.loads++);
+    tab.on("websocket", () => tab.seen.sockets++);
+    await tab.goto(`http://127.0.0.1:${apps.a2.port}/?${query}`);
+    await tab.waitForSelector(".phx-connected");
+    return tab;
+  }
 
   before(async () => {
     if (skipLiveView) return;
@@ -292,21 +315,17 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
       executablePath: process.env.CHROMIUM || "/usr/bin/chromium",
       args: ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
     });
-    page = await context.newPage();
-    page.on("load", () => seen.loads++);
-    page.on("websocket", (ws) => {
-      seen.sockets++;
-      ws.on("close", () => seen.closed++);
-    });
-    await page.goto(`http://127.0.0.1:${apps.a2.port}/?as=ann`);
-    await page.waitForSelector(".phx-connected");
+    context.setDefaultTimeout(120000);
+    page = await visit("as=ann");
   });
   after(() => context?.close());
 
-  it("has the visitor's session, components, patches, navigation and hooks (H-026)", async () => {
+  it("has the visitor's session, components, forms, patches, navigation and hooks", async () => {
     await shows("#who", "ann at a2@127.0.0.1");
     await page.click("#one button");
     await shows("#one b", "1");
+    await page.fill("#note input", "typed");
+    await shows("#noted", "typed");
     await page.click("#patch");
     await shows("#item", "item=7");
     await page.click("#tell");
@@ -315,20 +334,85 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
     await shows("#flash", "jumped");
   });
 
-  it("takes an upload, and recovers from a crash", async () => {
-    const buffer = crypto.randomBytes(1000000);
-    await page.setInputFiles("input[type=file]", { name: "big", mimeType: "application/octet-stream", buffer });
+  it("takes an upload of 200 MB on the same connection, and recovers from a crash", async () => {
+    const [file, buffer] = [path.join(run.dir, "big"), crypto.randomBytes(200000000)];
+    fs.writeFileSync(file, buffer);
+    await page.setInputFiles("input[type=file]", file);
     await page.waitForSelector(".entry");
     await page.click("#upload button");
-    await shows(".file", `1000000 ${crypto.createHash("md5").update(buffer).digest("hex")}`);
+    await shows("#board", `200000000 ${crypto.createHash("md5").update(buffer).digest("hex")}`, page, 300000);
     await page.click("#crash");
     await eventually(async () => !(await page.$(".file")), "a new view");
+    assert.deepEqual(page.seen, { sockets: 1, loads: 1 });
   });
 
-  it("goes on on another node when its own stops, on the same connection (H-081)", async () => {
+  it("works by long polling", async () => {
+    const polling = await visit("poll");
+    await polling.fill("#note input", "polled");
+    await shows("#noted", "polled", polling);
+    assert.equal(polling.seen.sockets, 0);
+    await polling.close();
+  });
+
+  it("loses its user when another tab logs out", async () => {
+    await (await visit("out=1")).close();
+    await shows("#who", "nobody at");
+    await page.close();
+  });
+
+  // Records for how long the page was not connected.
+  function watchOutages() {
+    const { document, performance, MutationObserver } = globalThis;
+    const view = document.querySelector("[data-phx-main]");
+    let since;
+    globalThis.outages = [];
+    new MutationObserver(() => {
+      if (!view.classList.contains("phx-connected")) since ??= performance.now();
+      else if (since) since = void globalThis.outages.push(Math.round(performance.now() - since));
+    }).observe(view, { attributeFilter: ["class"] });
+  }
+
+  it("keeps its form in rolling deploys, and is back twice as fast with the quick rejoin (A-054)", async (t) => {
+    let [serving, next] = ["a2", "a1"];
+    const own = await slowLink(() => apps[serving].port, 80);
+    const hosted = await slowLink(() => gateway.port, 80);
+    t.after(() => [own, hosted].forEach((link) => link.close()));
+    const queries = { own: `socket=${own.port}`, gateway: `socket=${hosted.port}`, quick: `socket=${hosted.port}&quick` };
+    const tabs = {};
+    for (const [name, query] of Object.entries(queries)) {
+      tabs[name] = await visit(query);
+      await tabs[name].fill("#note input", name);
+      await shows("#noted", name, tabs[name]);
+      await tabs[name].evaluate(watchOutages);
+    }
+
+    // Four deploys restart only the application, which saves the time that a node needs to boot. The last stops the node.
+    const deployer = await run.beam("deployer");
+    const application = (name, verb) => deployer.run(`:erpc.call(:"${name}@127.0.0.1", Application, :${verb}, [:demo])`, 60000);
     await app("a1");
-    apps.a2.process.kill("SIGTERM");
-    await shows("#who", "ann at a1@127.0.0.1");
-    assert.deepEqual(seen, { sockets: 1, closed: 0, loads: 1 });
+    for (let deploy = 1; deploy <= 5; deploy++) {
+      [serving, next] = [next, serving];
+      if (deploy < 5) await application(next, "stop");
+      else apps[next].process.kill("SIGTERM");
+      for (const [name, tab] of Object.entries(tabs)) {
+        await shows("#who", `at ${serving}@`, tab);
+        await tab.waitForSelector(".phx-connected");
+        await shows("#noted", name, tab);
+      }
+      if (deploy === 5) break;
+      const from = gateway.lines.length;
+      await application(next, "start");
+      await gateway.waitLine(new RegExp(`ready for clients.*${next}@`), 30000, from);
+    }
+
+    const best = {};
+    for (const [name, tab] of Object.entries(tabs)) {
+      const outages = await tab.evaluate(() => globalThis.outages);
+      t.diagnostic(`${name}: the page was dead for ${outages.join(", ")} ms`);
+      assert.equal(outages.length, 5, name);
+      assert.deepEqual(tab.seen, { sockets: name === "quick" ? 1 : 6, loads: 1 }, name);
+      best[name] = Math.min(...outages); // a busy machine only adds to a time
+    }
+    assert.ok(best.quick * 2 <= best.own && best.gateway <= best.own * 1.2, JSON.stringify(best));
   });
 });

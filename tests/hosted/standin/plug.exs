@@ -55,7 +55,7 @@ defmodule Plug.Conn do
   end
 
   def fetch_query_params(conn) do
-    query = conn.query_string |> URI.query_decoder() |> Map.new()
+    query = conn.query_string |> URI.query_decoder() |> Map.new() |> Map.delete("")
     %{conn | query_params: query, params: Map.merge(query, conn.params)}
   end
 

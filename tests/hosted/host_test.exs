@@ -1,0 +1,447 @@
+# Tests of erl_src/beamgate_host.erl. The test's process takes the gateway's place. tests/e2e/host_module.test.js runs
+# this on the stand-in, and `make phoenix` on Phoenix.
+real = Code.ensure_loaded?(Phoenix.Token)
+
+if real do
+  Application.put_env(:phoenix, :json_library, Jason)
+  for name <- [:phoenix, :bandit], do: {:ok, _} = Application.ensure_all_started(name)
+  {:ok, _} = Supervisor.start_link([{Phoenix.PubSub, name: Host.PubSub}], strategy: :one_for_one)
+else
+  Code.require_file("standin/load.exs", __DIR__)
+  StandIn.PubSub.start(Host.PubSub)
+end
+
+Application.put_env(:host, Host.Endpoint,
+  adapter: Bandit.PhoenixAdapter,
+  server: true,
+  http: [ip: {127, 0, 0, 1}, port: 0],
+  url: [host: "host.test"],
+  check_origin: ["//a.test", "//b.test"],
+  pubsub_server: Host.PubSub,
+  secret_key_base: String.duplicate("host", 16),
+  render_errors: [view: Host.ErrorView, accepts: ["html"]]
+)
+
+defmodule Host.ErrorView do
+  def render(template, _assigns), do: template
+end
+
+defmodule Host.Socket do
+  use Phoenix.Socket
+
+  channel("room:*", Host.Channel)
+
+  def connect(params, socket, _info), do: {:ok, assign(socket, :user, params["user"])}
+  def id(socket), do: socket.assigns.user
+end
+
+defmodule Host.Channel do
+  use Phoenix.Channel
+
+  def join(_topic, _payload, socket), do: {:ok, socket}
+  def terminate(reason, _socket), do: send(HostTest, {:channel_ends, reason})
+end
+
+# Does what the functions that it is sent tell it to.
+defmodule Host.Raw do
+  def child_spec(_), do: %{id: __MODULE__, start: {Task, :start_link, [fn -> :ok end]}, restart: :transient}
+  def connect(%{params: %{"raise" => _}}), do: raise("no entry")
+  def connect(%{params: params}), do: {:ok, params}
+  def init(%{"crash" => _}), do: raise("no start")
+  def init(params), do: {:ok, params}
+  def handle_in(_frame, state), do: {:ok, state}
+  def handle_info(function, state) when is_function(function), do: {:push, function.(), state}
+  def handle_info(other, state), do: {:push, {:text, "unexpected #{inspect(other)}"}, state}
+
+  def terminate(reason, _state) do
+    broadcast = Host.Endpoint.broadcast("any", "bye", %{})
+
+    if test = Process.whereis(HostTest),
+      do: send(test, {:terminated, reason, broadcast, Process.whereis(Host.Endpoint)})
+  end
+end
+
+defmodule Host.Endpoint do
+  use Phoenix.Endpoint, otp_app: :host
+
+  socket("/socket", Host.Socket, websocket: [connect_info: [:peer_data, tier: 1]], longpoll: [path: "/poll/:n"])
+  socket("/raw", Host.Raw, websocket: [timeout: 5000, max_frame_size: 99, compress: true, fullsweep_after: 7])
+
+  def call(%{path_info: ["refuse"]} = conn, _) do
+    seen = inspect({conn.method, conn.remote_ip, get_sock_data(conn).port, conn |> read_body() |> elem(1)})
+    conn |> put_resp_header("Retry-After", "5") |> send_resp(429, seen)
+  end
+
+  def call(%{path_info: ["large"]} = conn, _), do: send_resp(conn, 200, :binary.copy("x", 3_000_000))
+  def call(%{path_info: ["silent"]} = conn, _), do: conn
+  def call(%{path_info: ["killed"]}, _), do: Process.exit(self(), :kill)
+  def call(conn, options), do: conn |> inform(103, [{"link", "</a>"}]) |> super(options)
+end
+
+defmodule Host do
+  use Application
+
+  @impl true
+  def start(_type, _arguments), do: Supervisor.start_link([Host.Endpoint], strategy: :one_for_one)
+
+  @doc "Loads the module under this name, as the gateway does."
+  def load(name) do
+    source = File.read!(Path.expand("../../erl_src/beamgate_host.erl", __DIR__))
+    file = Path.join(File.cwd!(), "#{name}.erl")
+    File.write!(file, String.replace(source, "-module(beamgate_host)", "-module(#{name})"))
+    {:ok, ^name, code} = :compile.file(to_charlist(file), [:binary, :report, :warnings_as_errors])
+    :ok = :code.atomic_load([{name, ~c"beamgate", code}])
+  end
+end
+
+:ok = :application.load({:application, :host, mod: {Host, []}})
+Host.load(:host_one)
+ExUnit.start(assert_receive_timeout: 20_000, timeout: 180_000, capture_log: true)
+
+defmodule HostTest do
+  use ExUnit.Case
+  import ExUnit.CaptureLog
+
+  @compile {:no_warn_undefined, [:host_one, :host_two]}
+  @max_bytes 2_000_000
+  @borrowed [Bandit.HTTP2.Adapter, Plug.Cowboy.Conn]
+
+  setup do
+    Process.register(self(), HostTest)
+    :ok = Application.ensure_started(:host)
+    on_exit(fn -> Application.stop(:host) end)
+    %{collector: start(:host_one)}
+  end
+
+  # The gateway's process hands the test each item as a message of its own, and reports each batch's size.
+  defp start(module) do
+    test = self()
+    gateway = spawn_link(fn -> relay(test) end)
+    Process.put(:gateway, gateway)
+    module.start(gateway, %{max_frame_bytes: @max_bytes})
+  end
+
+  defp relay(test) do
+    receive do
+      {:beamgate, _, items} ->
+        send(test, {:batch, :erlang.external_size(items)})
+        Enum.each(items, &send(test, &1))
+        relay(test)
+
+      :stop ->
+        :ok
+    end
+  end
+
+  defp request(collector, id, target, more \\ %{}) do
+    %URI{path: path, query: query} = URI.parse(target)
+    handshake = [{"sec-websocket-key", "k"}, {"sec-websocket-version", "13"}]
+
+    request = %{
+      method: "GET",
+      scheme: :http,
+      host: "host.test",
+      port: 80,
+      request_path: path,
+      query_string: query || "",
+      req_headers: [{"host", "host.test"}, {"connection", "Upgrade"}, {"upgrade", "websocket"} | handshake],
+      peer: %{address: {192, 0, 2, 1}, port: 5, ssl_cert: nil},
+      sock: %{address: {192, 0, 2, 2}, port: 6}
+    }
+
+    send(collector, {:request, id, Host.Endpoint, Map.merge(request, more)})
+  end
+
+  defp open(collector, id, target \\ "/raw/websocket") do
+    request(collector, id, target)
+    assert_receive {^id, {:upgraded, pid, _headers, _options}}
+    pid
+  end
+
+  defp push(pid, frames), do: send(pid, fn -> frames end)
+
+  # Returns once all that the client has sent so far is in the mailbox.
+  defp settle(collector, pid) do
+    eventually(fn -> Process.info(pid, [:status, :message_queue_len])[:status] == :waiting end)
+    request(collector, :fence, "/refuse")
+    assert_receive {:fence, {:response, 429, _, _}}
+  end
+
+  defp eventually(check, tries \\ 2000) do
+    unless check.() do
+      assert tries > 0
+      Process.sleep(10)
+      eventually(check, tries - 1)
+    end
+  end
+
+  defp items(id), do: for(item <- elem(Process.info(self(), :messages), 1), match?({^id, _}, item), do: elem(item, 1))
+
+  defp reconfigure(changes) do
+    original = Application.get_env(:host, Host.Endpoint)
+    Application.stop(:host)
+    Application.put_env(:host, Host.Endpoint, Keyword.merge(original, changes))
+    on_exit(fn -> Application.put_env(:host, Host.Endpoint, original) end)
+    :ok = Application.start(:host)
+  end
+
+  defp set_version(name, version) do
+    key = {:loaded, name}
+    [{^key, application}] = :ets.lookup(:ac_tab, key)
+    at = Enum.find_index(Tuple.to_list(application), &(&1 == Application.spec(name, :vsn)))
+    :ets.insert(:ac_tab, {key, put_elem(application, at, version)})
+    on_exit(fn -> :ets.insert(:ac_tab, {key, application}) end)
+  end
+
+  describe "describe/1" do
+    test "finds the endpoint, and tells its sockets and versions" do
+      assert {:ok, description} = :host_one.describe(:undefined)
+      assert %{endpoint: Host.Endpoint, pubsub: Host.PubSub, host: "host.test", warnings: []} = description
+      assert %{server: true, flame: false, websockets: true, client_cert: false} = description
+      assert description.phoenix == to_string(Application.spec(:phoenix, :vsn))
+      assert description.plug == to_string(Application.spec(:plug, :vsn))
+      assert [socket, raw] = description.sockets
+      assert %{path: "/socket", module: Host.Socket, routes: ["/socket/websocket", "/socket/poll/:n"]} = socket
+      assert %{origins: "//a.test //b.test", connect_info: "peer_data tier", timeout: 60_000} = socket
+      assert %{routes: ["/raw/websocket"], timeout: 5000, max_frame_size: 99} = raw
+    end
+
+    test "tells what the listeners demand, and that the endpoint does not serve (A-073)" do
+      tls = [thousand_island_options: [transport_options: [fail_if_no_peer_cert: true]]]
+      reconfigure(server: false, http: false, https: [websocket_options: [enabled: false]] ++ tls)
+      assert {:ok, %{server: false, websockets: false, client_cert: true}} = :host_one.describe(Host.Endpoint)
+      assert :host_one.ready(Host.Endpoint)
+    end
+
+    test "warns above the newest tested versions" do
+      set_version(:phoenix, ~c"1.10.0-rc.1")
+      set_version(:plug, ~c"1.19.99")
+      assert {:ok, %{warnings: ["phoenix 1.10.0-rc.1 is newer than 1.8" <> _]}} = :host_one.describe(:undefined)
+    end
+
+    test "an endpoint that does not run has no description, and runs no request", %{collector: collector} do
+      Application.stop(:host)
+      assert {:error, "no endpoint runs there"} = :host_one.describe(:undefined)
+      assert {:error, "its endpoint does not run"} = :host_one.describe(Host.Endpoint)
+      refute :host_one.ready(Host.Endpoint)
+      request(collector, 1, "/raw/websocket")
+      assert_receive {1, :unavailable}
+      :ok = Application.start(:host)
+      open(collector, 2)
+    end
+  end
+
+  describe "a request" do
+    test "reports the socket's id and options", %{collector: collector} do
+      request(collector, 1, "/socket/websocket?vsn=2.0.0&user=ann")
+      assert_receive {1, {:upgraded, _, _, %{id: "ann", serializer: Phoenix.Socket.V2.JSONSerializer} = options}}
+      refute Map.has_key?(options, :max_frame_size)
+      request(collector, 2, "/raw/websocket")
+      assert_receive {2, {:upgraded, pid, _, options}}
+      assert options == %{handler: Host.Raw, timeout: 5000, timeout_code: 1002, max_frame_size: 99, compress: true}
+      assert elem(Process.info(pid, :garbage_collection), 1)[:fullsweep_after] == 7
+    end
+
+    test "takes the options of the listener where the socket has none", %{collector: collector} do
+      reconfigure(server: false, http: [websocket_options: [compress: false, max_frame_size: 0]])
+      request(collector, 1, "/socket/websocket")
+      assert_receive {1, {:upgraded, _, _, %{max_frame_size: :infinity}}}
+      request(collector, 2, "/raw/websocket")
+      assert_receive {2, {:upgraded, _, _, %{max_frame_size: 99, compress: false}}}
+    end
+
+    test "that opens long polling reports the session and its id", %{collector: collector} do
+      request(collector, 1, "/socket/poll/1?vsn=2.0.0&user=ann")
+      assert_receive {1, {:response, 200, _, _}}
+      assert_received {1, {:session, pid, "ann"}}
+      monitor = Process.monitor(pid)
+      send(pid, struct(Phoenix.Socket.Broadcast, event: "disconnect"))
+      assert_receive {:DOWN, ^monitor, _, _, _}
+    end
+
+    test "that fails is logged with its conn, and answered (A-076)", %{collector: collector} do
+      for {id, target} <- [{1, "/raw/websocket?raise=1"}, {2, "/silent"}, {3, "/large"}] do
+        :logger.add_primary_filter(:spy, {fn event, test -> send(test, event) end, self()})
+        request(collector, id, target)
+        assert_receive {^id, {:response, 500, _, _}}
+        assert_receive %{level: :error, meta: meta}
+        :logger.remove_primary_filter(:spy)
+        if id < 3, do: assert(%{conn: %Plug.Conn{}, domain: [:elixir, :bandit], crash_reason: {_, _}} = meta)
+      end
+
+      request(collector, 4, "/killed")
+      assert_receive {4, {:close, 1006, ""}}
+    end
+
+    test "whose init/1 crashes is logged (A-076)", %{collector: collector} do
+      assert capture_log(fn ->
+               open(collector, 1, "/raw/websocket?crash=1")
+               assert_receive {1, {:close, 1006, ""}}
+             end) =~ "no start"
+    end
+  end
+
+  for {adapter, taken, version} <- [
+        {Bandit.HTTP2.Adapter, [], ~c"0.5.9"},
+        {Plug.Adapters.Test.Conn, [Bandit.HTTP2.Adapter], ~c"0.5.9"},
+        {Plug.Cowboy.Conn, [Bandit.HTTP2.Adapter], ~c"0.5.6"}
+      ],
+      # Only the stand-in can play an older WebSockAdapter.
+      version == ~c"0.5.9" or not real do
+    test "#{inspect(adapter)} carries the request as it came (A-005, A-071, A-079)", %{collector: collector} do
+      unload = fn -> for name <- @borrowed, do: {:code.purge(name), :code.delete(name), :code.purge(name)} end
+      unload.()
+      on_exit(unload)
+      on_exit(fn -> Application.put_env(:plug, :validate_header_keys_during_test, true) end)
+      for name <- unquote(taken), do: Module.create(name, nil, __ENV__)
+      set_version(:websock_adapter, unquote(version))
+
+      request(collector, 1, "/refuse", %{method: "get", body: "a body"})
+      assert_receive {1, {:response, 429, headers, ~s({"get", {192, 0, 2, 1}, 6, "a body"})}}
+      assert {"Retry-After", "5"} in headers
+
+      request(collector, 2, "/raw/websocket")
+      assert_receive {2, {:upgraded, pid, _, %{timeout: 5000, max_frame_size: 99, compress: true}}}
+      push(pid, {:text, "first"})
+      assert_receive {2, :text, text}
+      assert text == "first"
+
+      request(collector, 3, "/raw/websocket?raise=1")
+      assert_receive {3, {:response, 500, _, "500.html"}}
+
+      testing = unquote(adapter == Plug.Adapters.Test.Conn)
+      {:ok, %{warnings: warnings}} = :host_one.describe(:undefined)
+      assert Enum.any?(warnings, &(&1 =~ "validate_header_keys_during_test")) == testing
+      assert Application.get_env(:plug, :validate_header_keys_during_test, true) != testing
+      assert function_exported?(unquote(adapter), :beamgate, 0) != testing
+    end
+  end
+
+  describe "frames" do
+    test "cross the link once, and then by their number (A-031)", %{collector: collector} do
+      pids = for id <- 1..50, do: open(collector, id)
+      text = :binary.copy("x", 5000)
+      for pid <- pids, do: push(pid, [{:text, ["a", text]}, {:binary, ["a", text]}])
+      for id <- 1..50, _ <- 1..2, do: assert_receive(item when elem(item, 0) == id)
+      {:messages, messages} = Process.info(self(), :messages)
+      assert Enum.sum(for {:batch, size} <- messages, do: size) < 2 * 5001 + 50 * 500
+    end
+
+    test "keep their order while their numbers are reused (A-031)", %{collector: collector} do
+      texts = for n <- 1..2000, do: "#{rem(n * n, 701)}"
+      push(open(collector, 1), for(text <- texts, do: {:text, text}))
+      assert read(length(texts), %{}) == texts
+    end
+
+    test "come in batches of bounded size", %{collector: collector} do
+      pids = for id <- 1..20, do: open(collector, id)
+      :erlang.suspend_process(collector)
+      for {pid, n} <- Enum.with_index(pids), do: push(pid, {:binary, :binary.copy(<<n>>, @max_bytes)})
+      eventually(fn -> elem(Process.info(collector, :message_queue_len), 1) >= 20 end)
+      :erlang.resume_process(collector)
+      for id <- 1..20, do: assert_receive({^id, :binary, _})
+      {:messages, messages} = Process.info(self(), :messages)
+      assert Enum.max(for {:batch, size} <- messages, do: size) <= @max_bytes + 4_194_304
+    end
+
+    test "that are too large or no iodata end their client alone", %{collector: collector} do
+      [large, wrong, other] = for id <- 1..3, do: open(collector, id)
+      push(large, {:binary, :binary.copy("x", @max_bytes + 1)})
+      push(wrong, {:text, [:atom]})
+      for id <- 1..2, do: assert_receive({^id, {:close, 1011, ""}})
+      push(other, {:text, "alive"})
+      assert_receive {3, :text, "alive"}
+    end
+
+    test "from the client are credited as the handler takes them (A-081)", %{collector: collector} do
+      pid = open(collector, 1)
+      send(pid, fn -> receive(do: (:go -> [])) end)
+      for _ <- 1..22, do: send(pid, {:beamgate, :text, :binary.copy("x", 1024)})
+      settle(collector, pid)
+      assert items(1) == []
+      send(pid, :go)
+      for _ <- 1..2, do: assert_receive({1, {:credit, 33_792}})
+    end
+
+    test "to the client wait for credit (A-083)", %{collector: collector} do
+      pid = open(collector, 1)
+      push(pid, List.duplicate({:binary, :binary.copy("x", 65_536 - 64)}, 100))
+      assert_receive {1, :binary, _}
+      settle(collector, pid)
+      assert length(items(1)) == 15
+      send(pid, {:beamgate, :written, 524_288})
+      eventually(fn -> length(items(1)) >= 23 end)
+      settle(collector, pid)
+      assert length(items(1)) == 23
+      send(pid, {:beamgate, :gone, :remote})
+      assert_receive {:terminated, :remote, _, _}
+    end
+  end
+
+  defp read(0, _), do: []
+
+  defp read(count, known) do
+    receive do
+      :forget -> read(count, %{})
+      {1, :text, text} -> [text | read(count - 1, Map.put(known, map_size(known), text))]
+      {1, number} -> [Map.fetch!(known, number) | read(count - 1, known)]
+    end
+  end
+
+  describe "the end" do
+    test "of the application drains, and terminate/2 still has the endpoint (A-075)", %{collector: collector} do
+      joined = open(collector, 1, "/socket/websocket?vsn=2.0.0")
+      send(joined, {:beamgate, :text, ~s(["1","1","room:1","phx_join",{}])})
+      assert_receive {1, :text, _}
+      assert :application.get_application(open(collector, 2)) == {:ok, :host}
+      push(open(collector, 3), List.duplicate({:binary, :binary.copy("x", 1_048_576)}, 2))
+      assert_receive {3, :binary, _}
+      Application.stop(:host)
+      for _ <- 2..3, do: assert_received({:terminated, :shutdown, :ok, endpoint} when is_pid(endpoint))
+      assert_received {:channel_ends, {:shutdown, :draining}}
+      for id <- 1..3, do: assert_receive({^id, :leaving})
+    end
+
+    test "of the gateway leaves no process and no line in the log (A-070)" do
+      before = Process.list()
+      collector = start(:host_one)
+      pids = for id <- 1..20, do: open(collector, id, "/socket/websocket?vsn=2.0.0")
+      for pid <- pids, do: send(pid, {:beamgate, :text, ~s(["1","1","room:1","phx_join",{}])})
+      for id <- 1..20, do: assert_receive(item when elem(item, 0) == id)
+      push(open(collector, 21), List.duplicate({:binary, :binary.copy("x", 1_048_576)}, 2))
+      assert_receive {21, :binary, _}
+      started = Process.list() -- before
+
+      assert capture_log([level: :warning], fn ->
+               send(Process.get(:gateway), :stop)
+               eventually(fn -> not Enum.any?(started, &Process.alive?/1) end)
+             end) == ""
+
+      assert length(started) > 40
+      assert_received {:terminated, {:error, :closed}, _, _}
+    end
+
+    test "of one version leaves the clients of another (A-003)", %{collector: old} do
+      gateway = Process.get(:gateway)
+      Host.load(:host_two)
+      new = start(:host_two)
+      [one, two] = [open(old, 1), open(new, 2)]
+      send(gateway, :stop)
+      eventually(fn -> not Process.alive?(one) end)
+      push(two, {:text, "alive"})
+      assert_receive {2, :text, "alive"}
+      request(new, 3, "/refuse")
+      assert_receive {3, {:response, 429, _, _}}
+    end
+  end
+
+  test "the collector waits at normal priority and works at high priority (A-084)", %{collector: collector} do
+    pid = open(collector, 1)
+    eventually(fn -> Process.info(collector, [:status, :priority]) == [status: :waiting, priority: :normal] end)
+    :erlang.trace_pattern({:erlang, :process_flag, 2}, true)
+    :erlang.trace(collector, true, [:call])
+    push(pid, {:text, "work"})
+    assert_receive {:trace, ^collector, :call, {:erlang, :process_flag, [:priority, :high]}}
+    :erlang.trace_pattern({:erlang, :process_flag, 2}, false)
+  end
+end
