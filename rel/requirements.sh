@@ -15,7 +15,6 @@ compiler      gcc,libc6-dev            gcc                  build-base,linux-hea
 pkg-config    pkg-config               pkgconf              pkgconf                  pkgconf
 ei.h          erlang-dev               erlang-erl_interface erlang-dev               erlang
 libwebsockets libwebsockets-dev        libwebsockets-devel  libwebsockets-dev        libwebsockets
-evlib_uv      libwebsockets-evlib-uv   libwebsockets        libwebsockets-evlib_uv   libwebsockets
 libuv         libuv1-dev               libuv-devel          libuv-dev                libuv
 jansson       libjansson-dev           jansson-devel        jansson-dev              jansson
 libcurl       libcurl4-openssl-dev     libcurl-devel        curl-dev                 curl
@@ -23,26 +22,13 @@ libssl        libssl-dev               openssl-devel        openssl-dev         
 zlib          zlib1g-dev               zlib-devel           zlib-dev                 zlib
 yaml-0.1      libyaml-dev              libyaml-devel        yaml-dev                 libyaml'
 
-# Succeeds if libwebsockets can run on libuv, by itself or through a plugin that it loads at the start.
-has_libuv_support() {
-    header=$(pkg-config --variable=includedir libwebsockets 2>/dev/null)/lws_config.h
-    grep -qs '^#define LWS_WITH_LIBUV' "$header" || return 1
-    grep -qs '^#define LWS_WITH_EVLIB_PLUGINS' "$header" || return 0
-    folder=$(pkg-config --variable=libdir libwebsockets)
-    for plugin in "$folder"/libwebsockets-evlib_uv.so "$folder"*/libwebsockets-evlib_uv.so "$folder"/*/libwebsockets-evlib_uv.so; do
-        [ -e "$plugin" ] && return 0
-    done
-    return 1
-}
-
 missing=
 command -v "${compiler%% *}" >/dev/null || missing="$missing compiler"
 command -v pkg-config >/dev/null || missing="$missing pkg-config"
 [ -e "$erl_interface/include/ei.h" ] || missing="$missing ei.h"
-for library in libwebsockets libuv jansson libcurl libssl yaml-0.1; do
+for library in libwebsockets libuv jansson zlib libcurl libssl yaml-0.1; do
     pkg-config --exists "$library" 2>/dev/null || missing="$missing $library"
 done
-has_libuv_support || missing="$missing evlib_uv"
 [ -n "$missing" ] || exit 0
 
 # Prints the command $2 with the missing packages of column $1.

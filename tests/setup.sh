@@ -9,7 +9,7 @@ what=${1:-test}
 
 # Commands that may come from elsewhere than Debian (command:package), then packages.
 commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs npm:npm"
-packages="libwebsockets-dev libwebsockets-evlib-uv libuv1-dev libjansson-dev libssl-dev
+packages="libwebsockets-dev libuv1-dev libjansson-dev libssl-dev
     libyaml-dev zlib1g-dev libcurl4-openssl-dev libcmocka-dev"
 # An Erlang from asdf, mise or conda brings its own headers.
 case $(command -v erl) in

@@ -7,7 +7,7 @@
 #   WINDOW=3     seconds of each measured window     REPEAT=1   windows per case at most: one in which other processes
 #                took less than a tenth of a core ends the case; of several the least disturbed is shown
 #   ROUNDS=5     of the cases budget and compare
-#   BASELINE=path/to/beamgate   another program, which the case compare measures beside this one
+#   BASELINE=path/to/beamgate   another program, which the cases compare and edge measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds micro phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
@@ -470,6 +470,10 @@ fi
 if wants crowds && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo
     BEAMGATE="$build/beamgate" node "$here/crowds.js" || die "case crowds failed"
+fi
+if wants edge && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
+    echo
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/edge.js" || die "case edge failed"
 fi
 if wants micro; then echo && "$build/bench/micro"; fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then

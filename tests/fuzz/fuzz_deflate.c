@@ -1,0 +1,64 @@
+/* fuzz_deflate.c: offers of permessage-deflate, compressed messages whole and in pieces, and the way there and back. */
+#include "fuzz.h"
+
+#include "codec/deflate.h"
+#include "codec/http_head.h"
+
+enum { MAX_LEN = 20000 };
+
+static void check_offer(struct slice in)
+{
+    struct http_head h = {.headers_count = 1};
+    h.headers[0] = (struct http_header){SLICE_LIT("Sec-WebSocket-Extensions"), in};
+    assert_always(deflate_offer_of(&h) == DEFLATE_NONE || in.len >= strlen("permessage-deflate"));
+}
+
+static int inflate_in_pieces(struct inflater *z, struct buf *out, size_t max_len, struct slice in, size_t piece)
+{
+    int rc = BG_OK;
+    inflater_reset(z);
+    for (; rc == BG_OK && in.len > piece; in = slice_make(in.ptr + piece, in.len - piece))
+        rc = inflater_take(z, out, max_len, slice_make(in.ptr, piece), false);
+    return rc == BG_OK ? inflater_take(z, out, max_len, in, true) : rc;
+}
+
+/* Where a message is cut makes no difference, and the bound holds. */
+static void check_inflating(struct inflater *z, struct slice in)
+{
+    struct buf whole = {0};
+    struct buf pieces = {0};
+    int rc = inflate_in_pieces(z, &whole, MAX_LEN, in, SIZE_MAX);
+    int again = inflate_in_pieces(z, &pieces, MAX_LEN, in, 1 + in.len % 7);
+    assert_always(whole.len <= MAX_LEN && pieces.len <= MAX_LEN);
+    assert_always((rc == BG_OK) == (again == BG_OK));
+    assert_always(rc != BG_OK || slice_eq(buf_slice(&whole), buf_slice(&pieces)));
+    buf_fini(&whole);
+    buf_fini(&pieces);
+}
+
+static void check_round_trip(struct deflater *d, struct inflater *z, struct slice in)
+{
+    struct buf packed = {0};
+    struct buf back = {0};
+    size_t head = (uint8_t)in.ptr[0] * in.len / 255;
+    deflater_put(d, &packed, slice_make(in.ptr, head), false);
+    deflater_put(d, &packed, slice_make(in.ptr + head, in.len - head), true);
+    assert_always(inflate_in_pieces(z, &back, in.len, buf_slice(&packed), 100) == BG_OK);
+    assert_always(slice_eq(buf_slice(&back), in));
+    buf_fini(&packed);
+    buf_fini(&back);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct deflater *d = deflater_new();
+    struct inflater *z = inflater_new();
+    assert_always(d && z);
+    check_offer(slice_make(data, size));
+    check_inflating(z, slice_make(data, size));
+    if (size)
+        check_round_trip(d, z, slice_make(data, size));
+    deflater_free(d);
+    inflater_free(z);
+    return 0;
+}
