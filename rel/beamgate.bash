@@ -6,7 +6,7 @@ _beamgate_names() {
 }
 
 _beamgate_ctl() {
-    local commands=" health top stats flows types call-flow cluster nodes links services failed limits counters global-counters clients groups pools applications sockets channels breakers sticky call trace config pull reload disconnect drain undrain log-level "
+    local commands=" health top stats flows types call-flow cluster nodes links services failed limits counters global-counters clients groups pools applications sockets channels breakers sticky call trace config pull reload disconnect drain undrain workers upgrade log-level "
     local i command= service=
     for ((i = 2; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
@@ -53,7 +53,7 @@ _beamgate() {
     --name | --application | --endpoint | --service* | --auth | --topic | --*address | --*port | --trusted-proxy) return ;;
     esac
     local words="-c --config --application --endpoint --port --check --cookie-file --name --log-level --version --help"
-    words+=" --service --service-arg --service-node --auth --topic --address --trusted-proxy --admin-address --admin-port"
+    words+=" --service --service-arg --service-node --auth --topic --address --trusted-proxy --admin-address --admin-port --workers"
     [ "$COMP_CWORD" -eq 1 ] && words="ctl $words"
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$2")
     case $2 in

@@ -33,6 +33,7 @@ static int log_fd = 2;
 static int own_fd = -1; /* log_fd, when it was opened here */
 static bool to_journal;
 static log_form_fn *form_now;
+static char origin[32]; /* with a blank before it */
 uint64_t log_requests_from_us = UINT64_MAX;
 static atomic_ulong lost; /* lines, since the last that was written; the thread pool logs, too */
 static const char *const level_name[] = {"debug", "info", "warning", "error"};
@@ -66,6 +67,11 @@ int log_level_parse(struct slice name, enum log_level *level)
 void log_set_form(log_form_fn *form)
 {
     form_now = form;
+}
+
+void log_set_origin(const char *field)
+{
+    snprintf(origin, sizeof(origin), " %s", field);
 }
 
 void log_set_requests(bool all, uint32_t slow_ms)
@@ -173,7 +179,7 @@ void log_write(enum log_level level, const char *part, const char *msg, const ch
     if (!log_enabled(level))
         return;
     char line[LOG_LINE_MAX];
-    size_t room = sizeof(line) - 1, n = put_head(line, room, level, part, msg);
+    size_t origin_len = strlen(origin), room = sizeof(line) - 1 - origin_len, n = put_head(line, room, level, part, msg);
     if (fmt[0] != '\0' && n + 1 < room) {
         line[n++] = ' ';
         va_list ap;
@@ -182,6 +188,8 @@ void log_write(enum log_level level, const char *part, const char *msg, const ch
         va_end(ap);
         n += more < 0 ? 0 : (size_t)more < room - n ? (size_t)more : room - n - 1;
     }
+    memcpy(line + n, origin, origin_len + 1);
+    n += origin_len;
     line[n++] = '\n';
     put_line(line, n);
 }

@@ -19,7 +19,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-enum { TICKET_KEYS = 80, TICKET_KEYS_S = 6 * 3600, TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8 };
+enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8 };
 
 /* 1.2 only: what Mozilla's "intermediate" has, without finite-field Diffie-Hellman. 1.3 has no bad ones. */
 static const char ciphers_1_2[] =
@@ -243,18 +243,26 @@ int64_t tls_context_expires(const struct tls_context *t)
     return t->expires_s;
 }
 
+void tls_context_set_ticket_keys(struct tls_context *t, const uint8_t keys[TLS_TICKET_KEYS_BYTES])
+{
+    uint8_t copy[TLS_TICKET_KEYS_BYTES];
+    memcpy(copy, keys, sizeof(copy));
+    SSL_CTX_set_tlsext_ticket_keys(t->ctx, copy, sizeof(copy));
+    OPENSSL_cleanse(copy, sizeof(copy));
+    t->tickets_since_s = time(NULL);
+}
+
 /* Who gets hold of a ticket key reads what was sent under its tickets: so no key is old. Clients with older tickets do
  * a whole handshake. */
 static void renew_ticket_keys(struct tls_context *t)
 {
-    uint8_t keys[TICKET_KEYS];
+    uint8_t keys[TLS_TICKET_KEYS_BYTES];
     int64_t now = time(NULL);
-    if (now - t->tickets_since_s < TICKET_KEYS_S && now >= t->tickets_since_s)
+    if (now - t->tickets_since_s < TLS_TICKET_KEYS_S && now >= t->tickets_since_s)
         return;
     random_bytes(keys, sizeof(keys));
-    SSL_CTX_set_tlsext_ticket_keys(t->ctx, keys, sizeof(keys));
+    tls_context_set_ticket_keys(t, keys);
     OPENSSL_cleanse(keys, sizeof(keys));
-    t->tickets_since_s = now;
 }
 
 /* --- sessions ----------------------------------------------------------------------------------------------------- */

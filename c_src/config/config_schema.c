@@ -18,6 +18,7 @@
 #include "codec/http_head.h"
 #include "auth/jwt.h"
 #include "base/limit.h"
+#include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/node_identity.h"
 #include "functions/rules/node_selector.h"
@@ -287,6 +288,13 @@ static const char *check_node_loss(const char *text)
 {
     bool known = strcmp(text, "auto") == 0 || strcmp(text, "keep") == 0 || strcmp(text, "close") == 0;
     return known ? NULL : "is none of auto, keep and close";
+}
+
+static const char *check_workers(const char *text)
+{
+    unsigned n;
+    bool is_count = slice_decimal(slice_str(text), CONFIG_WORKERS_MAX, &n) && n > 0;
+    return is_count || strcmp(text, "auto") == 0 ? NULL : "is neither auto nor a number from 1 to 128";
 }
 
 static const char *check_rate_key(const char *text)
@@ -738,6 +746,7 @@ TABLES(drain, DRAIN);
 TABLES(control, CONTROL);
 
 #define TOP(R) \
+    R##_TEXT(server_config, workers, false, 16, NULL, check_workers) \
     R##_SECTION(server_config, node, false) \
     R##_SECTION(server_config, discovery, false) \
     R##_SECTION(server_config, listen, true) \

@@ -24,6 +24,7 @@ enum {
     ACCEPT_BATCH = 64 /* clients taken per loop turn, so that the others are served meanwhile */
 };
 #define STARVED_PAUSE_US UINT64_C(100000)
+#define YIELD_US UINT64_C(1000)
 
 struct listener {
     struct listener_options o;
@@ -37,7 +38,14 @@ struct listener {
     struct timer retry;
 };
 
+static const struct listener_sharing *sharing; /* NULL: the sockets are this process's own */
+
 static void on_readable(uv_poll_t *poll, int status, int events);
+
+void listener_share(const struct listener_sharing *s)
+{
+    sharing = s;
+}
 
 static int spare_open(void)
 {
@@ -91,6 +99,11 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     for (int i = 0; i < ACCEPT_BATCH && !timer_armed(&l->retry); i++) {
         struct sockaddr_storage peer;
         socklen_t len = sizeof(peer);
+        if (sharing && !sharing->may_accept(sharing->ctx, l->fd)) {
+            if (i == 0) /* Otherwise the queue may be empty, and the next turn tells. */
+                listener_pause(l, YIELD_US);
+            return;
+        }
         int fd = accept4(l->fd, (struct sockaddr *)&peer, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0 && (errno == EINTR || errno == ECONNABORTED))
             continue;
@@ -185,17 +198,26 @@ static int open_socket(const struct listener_options *o, const struct sockaddr_s
     return -1;
 }
 
-static int start(struct listener *l, struct err *e)
+int listener_open(const struct listener_options *o, struct err *e)
 {
     struct sockaddr_storage ss;
     socklen_t len;
-    if (address_parse(l->o.address, l->o.port, &ss, &len) != BG_OK)
-        return err_set(e, BG_EINVAL, 0, "\"%s\" is no IP address", l->o.address);
-    l->fd = inherited(l->o.port);
+    if (address_parse(o->address, o->port, &ss, &len) != BG_OK)
+        return err_set(e, BG_EINVAL, 0, "\"%s\" is no IP address", o->address);
+    int fd = inherited(o->port);
+    if (fd < 0)
+        fd = open_socket(o, &ss, len);
+    return fd >= 0 ? fd : err_set(e, BG_ESYS, 0, "cannot listen on %s port %u: %s", o->address, o->port, strerror(errno));
+}
+
+static int start(struct listener *l, struct err *e)
+{
+    struct sockaddr_storage ss = {0};
+    socklen_t len = sizeof(ss);
+    l->fd = sharing ? sharing->socket(sharing->ctx, &l->o, e) : listener_open(&l->o, e);
     if (l->fd < 0)
-        l->fd = open_socket(&l->o, &ss, len);
-    len = sizeof(ss);
-    if (l->fd < 0 || getsockname(l->fd, (struct sockaddr *)&ss, &len) != 0)
+        return l->fd;
+    if (getsockname(l->fd, (struct sockaddr *)&ss, &len) != 0)
         return err_set(e, BG_ESYS, 0, "cannot listen on %s port %u: %s", l->o.address, l->o.port, strerror(errno));
     l->port = port_of(&ss);
     if (uv_poll_init(l->o.loop, &l->poll, l->fd) != 0)

@@ -11,6 +11,13 @@
 
 enum { FRAME_CEILING = 1 << 30 }; /* the largest limits.max_buffered_bytes that can be configured */
 
+static _Atomic uint32_t *shared_id;
+
+void transports_share_ids(_Atomic uint32_t *last_id)
+{
+    shared_id = last_id;
+}
+
 void transports_init(struct transports *all, const struct transport_options *o)
 {
     *all = (struct transports){.o = *o};
@@ -52,7 +59,7 @@ void transport_opened(struct transport *t)
 {
     struct transports *all = t->shared;
     t->state = TRANSPORT_OPEN;
-    t->id = ++all->last_id;
+    t->id = all->last_id = shared_id ? ++*shared_id : all->last_id + 1;
     list_append(&all->all, &t->all);
     count(all, all->count + 1);
 }

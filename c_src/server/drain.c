@@ -74,6 +74,7 @@ static void close_clients(struct timer *t)
 {
     struct server *s = container_of(t, struct server, drain_timer);
     const struct drain_settings *d = &s->live->drain;
+    s->closing = true;
     server_notify("STOPPING=1"); /* For systemd there is no way back from here. */
     log_info("server", "closing clients with 1012, each when its requests are answered",
              "connections=%u in_flight=%u batch=%u "
@@ -115,11 +116,19 @@ bool server_stay(void *server)
     return true;
 }
 
+void server_retire(struct server *s)
+{
+    s->facts.draining = true;
+    if (!s->closing)
+        close_clients(&s->drain_timer);
+}
+
+/* A worker is asked twice when a signal goes to the whole group of processes. */
 void server_stop(struct server *s)
 {
     if (!s->facts.draining) {
         begin_drain(s);
-    } else if (!s->done) {
+    } else if (!s->done && !s->worker) {
         log_warning("server", "stopping at once: asked a second time", "connections=%u", edge_connections(s->edge));
         server_finish(s, EXIT_FORCED);
     }

@@ -26,6 +26,7 @@ static const struct {
     [FLAG_TRUSTED_PROXY] = {"trusted-proxy", "listen.trusted_proxies", false},
     [FLAG_ADMIN_ADDRESS] = {"admin-address", "admin.address", false},
     [FLAG_ADMIN_PORT] = {"admin-port", "admin.port", false},
+    [FLAG_WORKERS] = {"workers", "workers", false},
 };
 
 const char *flag_name(enum flag kind)
@@ -331,6 +332,12 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
     if (!read_nodes(f, &nodes, report))
         return NULL;
     buf_init(&yaml, 0);
+    if (has(f, FLAG_WORKERS)) {
+        buf_puts(&yaml, "workers: ");
+        put_value(&yaml, slice_str(value_of(f, FLAG_WORKERS, "")));
+        buf_truncate(&yaml, buf_ok(&yaml) ? yaml.len - strlen(", ") : 0);
+        buf_putc(&yaml, '\n');
+    }
     put_ports(&yaml, f);
     put_node(&yaml, nodes.first_host, has_name);
     if (nodes.has_pattern && has_variable("DNS_CLUSTER_QUERY"))

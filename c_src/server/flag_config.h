@@ -17,6 +17,7 @@ enum flag {
     FLAG_TRUSTED_PROXY,
     FLAG_ADMIN_ADDRESS,
     FLAG_ADMIN_PORT,
+    FLAG_WORKERS,
     FLAG_KINDS
 };
 

@@ -12,6 +12,7 @@
 #include <signal.h>
 
 #include "ops/diagnostics/diagnostics.h"
+#include "worker.h"
 
 const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
 
@@ -109,6 +110,8 @@ static void turn(struct server *s)
     timers_run(&s->timers, s->timers.now_us, TIMERS_A_TURN);
     check_cluster(s);
     server_watch_start(s);
+    if (s->worker)
+        worker_turn(s);
     cluster_flush(s->cluster);
     edge_flush(s->edge);
     wait_for_events(s);
@@ -118,6 +121,8 @@ static void turn(struct server *s)
 int server_run(struct server *s)
 {
     s->timers.now_us = clock_now_us();
+    if (s->worker)
+        worker_catch_up(s);
     while (!s->done)
         turn(s);
     log_info("server", "stopped", "exit_code=%d", s->exit_code);

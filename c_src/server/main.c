@@ -17,6 +17,8 @@
 #include "config/config_files.h"
 #include "flag_config.h"
 #include "ops/ctl/ctl.h"
+#include "parent.h"
+#include "worker.h"
 
 #define DEFAULT_FILE "/etc/beamgate/beamgate.yml"
 #define DEFAULT_COOKIE_FILE "/etc/beamgate/cookie"
@@ -50,6 +52,7 @@ static const char usage[] =
     "    + --trusted-proxy IP   the address or range of a proxy in front\n"
     "      --admin-port N       the port for /metrics and the console (none)\n"
     "      --admin-address IP   its address (127.0.0.1)\n"
+    "      --workers N          so many worker processes, or auto for one on each core (a single process)\n"
     "NODE may be a pattern such as 'myapp*@*'; such nodes are found at the addresses of DNS_CLUSTER_QUERY. The cookie\n"
     "may also come from RELEASE_COOKIE, else from ~/.erlang.cookie. token: checks a Phoenix.Token with SECRET_KEY_BASE.\n"
     "\n"
@@ -64,7 +67,7 @@ static const char usage[] =
     "${NAME:-default}.\n"
     "\n"
     "Signals: SIGTERM and SIGINT close all clients with 1012 and leave the cluster (a second one stops at once),\n"
-    "SIGHUP reads the configuration again, SIGUSR1 writes the state to the log.\n"
+    "SIGHUP reads the configuration again, SIGUSR1 writes the state to the log, SIGUSR2 upgrades the workers.\n"
     "\n"
     "Exit codes: 0 stopped as asked, or the checked file is good; 1 cannot start or go on; 2 wrong usage; 4 stopped\n"
     "before everything was closed; 78 the configuration or the cookie is not usable.\n";
@@ -76,6 +79,8 @@ struct command {
     bool without_file; /* the flags are the configuration, and file is their name in messages */
     struct config_overrides with;
     char cookie_path[512];
+    char **argv;
+    struct worker *worker; /* NULL: this process is no worker */
 };
 
 /* OPT_FLAG plus an enum flag is that flag's number. */
@@ -231,15 +236,23 @@ static int take_cookie(const struct server_config *c, const struct command *cmd,
     return rc;
 }
 
+static struct server_config *load(const struct command *cmd, struct config_report *r)
+{
+    if (cmd->without_file)
+        return flags_config(&cmd->flags, cmd->with.name != NULL, r);
+    return cmd->worker ? worker_load_config(cmd->worker, cmd->file, r) : config_load(cmd->file, r);
+}
+
 /* Everything that must be right before a start. A file may be checked on another machine than it is for, so there a
  * missing cookie or name is a warning. */
 static struct server_config *prepare(const struct command *cmd, char *cookie, size_t size, struct config_report *r)
 {
-    struct server_config *c =
-        cmd->without_file ? flags_config(&cmd->flags, cmd->with.name != NULL, r) : config_load(cmd->file, r);
+    struct server_config *c = load(cmd, r);
     if (!c)
         return NULL;
     int rc = config_override(c, &cmd->with, r);
+    if (rc == BG_OK && cmd->worker)
+        rc = worker_adapt_config(cmd->worker, c, r);
     if (!c->node.name)
         config_note(r, !cmd->check, cmd->file, "no node name: set node.name or give --name");
     if (cmd->check && !names_cookie(c, cmd) && !cmd->with.default_cookie_file)
@@ -305,9 +318,11 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     struct reloader again = {cmd, cookie};
     heap_return_large_blocks();
     server_apply_log(NULL, &c->log);
-    if (!names_cookie(c, cmd))
+    if (!names_cookie(c, cmd) && !cmd->worker)
         log_info("server", "using the default cookie file", "path=%s", log_text(slice_str(cmd->with.default_cookie_file)));
-    struct server *s = server_new(c, cookie, true, &e);
+    if (c->workers && !cmd->worker)
+        return parent_run(c, cmd->argv);
+    struct server *s = server_new_process(c, cookie, cmd->worker, &e);
     if (!s) {
         log_error("server", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;
@@ -318,11 +333,13 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     return rc;
 }
 
-/* SIGHUP and SIGUSR1 would end the process before the loop has them; they wait until it does: start_signals(). */
+/* SIGHUP and SIGUSR1 would end the process before the loop has them; they wait until it does: start_signals().
+ * Only the parent of workers takes SIGUSR2. */
 static void hold_signals(void)
 {
     sigset_t held;
     sigemptyset(&held);
+    sigaddset(&held, SIGUSR2);
     for (size_t i = 0; i < SERVER_SIGNALS; i++)
         sigaddset(&held, server_signals[i]);
     sigprocmask(SIG_BLOCK, &held, NULL);
@@ -332,7 +349,9 @@ int main(int argc, char **argv)
 {
     char cookie[NODE_COOKIE_MAX + 1] = "";
     struct environment environment;
-    struct command cmd = {0};
+    struct command cmd = {.argv = argv};
+    static struct worker worker;
+    struct err e;
     struct config_report report;
     if (argc > 1 && strcmp(argv[1], "ctl") == 0)
         return ctl_main(argc - 1, argv + 1);
@@ -343,6 +362,11 @@ int main(int argc, char **argv)
     int rc = take_options(&cmd, argc, argv);
     if (rc != -1)
         return rc;
+    if ((rc = worker_attach(&worker, &e)) < 0) {
+        log_error("server", "cannot start", "reason=\"%s\"", e.text);
+        return EXIT_FAILED;
+    }
+    cmd.worker = rc ? &worker : NULL;
     take_environment(&cmd, &environment);
     find_default_cookie(&cmd);
     config_report_init(&report);
@@ -351,7 +375,8 @@ int main(int argc, char **argv)
         config_free(c);
         c = NULL;
     }
-    print_report(&report);
+    if (!c || !cmd.worker) /* The parent has shown the warnings. */
+        print_report(&report);
     if (c && cmd.check)
         rc = tell_good(c, cmd.file, buf_slice(&report.advice));
     config_report_fini(&report);

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "certificates.h"
 #include "codec/log_json.h"
+#include "worker.h"
 
 /* ---- parts that need a line only ----------------------------------------------------------------------- */
 
@@ -174,6 +175,8 @@ int server_reload(struct server *s, struct reload_report *r)
         return refused(r, rc);
     }
     take(s, &c, now);
+    if (s->worker)
+        worker_reloaded(s);
     each_line(&r->messages.text, log_warned);
     each_line(&r->changed, log_changed);
     each_line(&r->restart, log_restart);

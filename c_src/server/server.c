@@ -26,6 +26,7 @@
 #include "ops/observer/observer.h"
 #include "ops/rpc/telemetry_handlers.h"
 #include "ports.h"
+#include "worker.h"
 
 /* Descriptors beside the clients': links to other nodes, epmd, the log, libuv's own. */
 enum { FILES_BESIDE_CLIENTS = 1024, FAILED_CONFIGS_MAX = 1000 };
@@ -258,9 +259,9 @@ static bool clients_make_groups(const struct server_config *c)
     return false;
 }
 
-static bool is_ready(void *ctx, char *reason, size_t size)
+bool server_is_ready(void *server, char *reason, size_t size)
 {
-    const struct server *s = ctx;
+    const struct server *s = server;
     if (!facts_ready(&s->facts, reason, size))
         return false;
     if (!history_fetch_is_over(s->history_fetch)) {
@@ -303,7 +304,7 @@ static int start_routes(struct server *s, struct err *e)
     struct http_routes *routes = edge_routes(s->edge);
     if (c->admin.port && !(s->admin = admin_new(&c->admin, &s->facts, &s->timers, &s->metrics, routes, e)))
         return BG_EINVAL;
-    s->probes = (struct probes){is_ready, s};
+    s->probes = (struct probes){s->worker ? worker_gateway_ready : server_is_ready, s};
     probes_add_routes(&s->probes, routes);
     s->console = (struct console){.admin_only = !is_on(c->console.enabled), .phoenix_js = c->console.phoenix_js,
                                   .db = s->db, .sockets = s->sockets, .sockets_count = c->sockets_count};
@@ -613,15 +614,16 @@ static void stop_for_ctl(void *server)
     server_stop(server);
 }
 
-/* Last, so that whoever finds the socket finds everything. */
+/* Last, so that whoever finds the socket finds everything. A worker gets its commands from the parent, which limits
+ * them and may be a turn ahead. */
 static int start_ctl(struct server *s, struct err *e)
 {
     char path[512];
-    if (!ctl_socket_path(s->config, path, sizeof(path)))
+    if (!s->worker && !ctl_socket_path(s->config, path, sizeof(path)))
         return BG_OK;
     const struct ctl_options o = {
-        .path = path,
-        .max_clients = s->config->control.max_clients,
+        .path = s->worker ? NULL : path,
+        .max_clients = s->config->control.max_clients * (s->worker ? 4 : 1),
         .loop = &s->loop,
         .timers = &s->timers,
         .facts = &s->facts,
@@ -643,7 +645,8 @@ static int start_ctl(struct server *s, struct err *e)
     return s->ctl ? BG_OK : BG_ESYS;
 }
 
-struct server *server_new(const struct server_config *config, const char *cookie, bool handle_signals, struct err *e)
+static struct server *make_server(const struct server_config *config, const char *cookie, bool handle_signals,
+                                  struct worker *worker, struct err *e)
 {
     uint64_t now = clock_now_us();
     struct server *s = calloc(1, sizeof(*s));
@@ -653,6 +656,9 @@ struct server *server_new(const struct server_config *config, const char *cookie
         return NULL;
     }
     s->config = s->live = config;
+    s->worker = worker;
+    if (worker)
+        worker_prepare(s);
     s->facts.started_us = now;
     s->facts.started_wall_ms = (uint64_t)clock_wall_ms();
     timers_init(&s->timers, now);
@@ -666,12 +672,23 @@ struct server *server_new(const struct server_config *config, const char *cookie
     server_apply_limits(s, config);
     if (handle_signals)
         server_start_signals(s);
-    if (start(s, cookie, e) != BG_OK || start_ctl(s, e) != BG_OK) {
+    if (start(s, cookie, e) != BG_OK || start_ctl(s, e) != BG_OK || (worker && worker_start(s, e) != BG_OK)) {
         server_free(s);
         return NULL;
     }
     diagnostics_log_start(&s->facts);
     return s;
+}
+
+struct server *server_new(const struct server_config *config, const char *cookie, bool handle_signals, struct err *e)
+{
+    return make_server(config, cookie, handle_signals, NULL, e);
+}
+
+struct server *server_new_process(const struct server_config *config, const char *cookie, struct worker *worker,
+                                  struct err *e)
+{
+    return make_server(config, cookie, true, worker, e);
 }
 
 uint16_t server_port(const struct server *s)
@@ -768,6 +785,8 @@ void server_free(struct server *s)
 {
     if (!s)
         return;
+    if (s->worker)
+        worker_end(s);
     timer_disarm(&s->timers, &s->drain_timer);
     timer_disarm(&s->timers, &s->leave_timer);
     timer_disarm(&s->timers, &s->status_timer);

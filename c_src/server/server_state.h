@@ -59,6 +59,7 @@ struct server {
     const struct server_config *live;    /* the newest: for options that are; see reload.h */
     struct server_config *reloaded;      /* the same when it is the server's own, else NULL */
     struct settings_source source;
+    struct worker *worker; /* NULL: the gateway is one process; see worker.h */
     uv_loop_t loop;
     uv_signal_t signals[SERVER_SIGNALS];
     bool has_signals;
@@ -142,6 +143,7 @@ struct server {
     struct ctl_server *ctl; /* NULL: no command line */
     struct timer drain_timer; /* the end of what a stop waits for at present */
     struct timer leave_timer; /* looks whether the cluster can be left */
+    bool closing;             /* the drain cannot be taken back any more */
     bool cut_short;           /* drain.timeout_ms ended requests */
     struct timer status_timer;
     char status[192];   /* what systemd was told last */
@@ -152,6 +154,9 @@ struct server {
     int exit_code;
 };
 
+/* server.c: tells whether this process can serve; reason says what is missing. */
+bool server_is_ready(void *server, char *reason, size_t size);
+
 /* loop.c */
 enum { TIMERS_A_TURN = 1000 };
 void server_start_signals(struct server *s);
@@ -161,6 +166,8 @@ void server_finish(struct server *s, int exit_code);
 
 /* drain.c: cancels a drain that still waits for drain.delay_ms. Returns false when there is no such drain. */
 bool server_stay(void *server);
+/* Drains without drain.delay_ms, for a worker whose ports stay open. */
+void server_retire(struct server *s);
 
 /* discovery_setup.c: discovery, node.gateways and pubsub.nodes. The start needs s->gateways. */
 int server_start_discovery(struct server *s, struct err *e);

@@ -27,6 +27,8 @@ void log_open(int fd);
  * returns how many; 0: it stays as it is. NULL: all do. It may be called from any thread. */
 typedef size_t log_form_fn(const char *line, size_t n, char *out, size_t size);
 void log_set_form(log_form_fn *form);
+/* Ends every line with this field, such as worker=2. It is copied, and set before there are threads. */
+void log_set_origin(const char *field);
 /* Requests that have a line of their own when they end: all of them, or those that took so long (0: none). */
 void log_set_requests(bool all, uint32_t slow_ms);
 extern uint64_t log_requests_from_us; /* set by the last: those that took at least so long; read only */

@@ -42,6 +42,10 @@ int tls_context_prepare(struct tls_context *t, struct err *e) MUST_CHECK;
 void tls_context_apply(struct tls_context *t);
 /* Forgets what was prepared. */
 void tls_context_drop(struct tls_context *t);
+enum { TLS_TICKET_KEYS_BYTES = 80, TLS_TICKET_KEYS_S = 6 * 3600 };
+/* Uses these keys for session tickets, until tls_context_apply() or for TLS_TICKET_KEYS_S. Contexts that have the same
+ * keys resume each other's sessions. */
+void tls_context_set_ticket_keys(struct tls_context *t, const uint8_t keys[TLS_TICKET_KEYS_BYTES]);
 /* When the certificate ends, in seconds since 1970; INT64_MAX without one. */
 int64_t tls_context_expires(const struct tls_context *t);
 

@@ -431,7 +431,10 @@ struct security_settings {
     uint32_t admin_actions_count;
 };
 
+enum { CONFIG_WORKERS_MAX = 128 };
+
 struct server_config {
+    char *workers; /* "auto" or a number; NULL: one process */
     struct node_settings node;
     struct discovery_settings discovery;
     struct listen_settings listen;

@@ -25,6 +25,19 @@ struct listener_options {
     void *ctx;
 };
 
+/* For a process whose listening sockets are another's, and shared with further ones. */
+struct listener_sharing {
+    /* Returns the socket for these options, or a negative code with a text. */
+    int (*socket)(void *ctx, const struct listener_options *o, struct err *e);
+    /* Tells whether the next connection on fd is for this process. If not, it is asked again a moment later. */
+    bool (*may_accept)(void *ctx, int fd);
+    void *ctx;
+};
+
+/* It holds for all listeners that this process makes from now on. *s is borrowed. */
+void listener_share(const struct listener_sharing *s);
+/* Returns a listening socket for o's address and port, which may be systemd's, or a negative code with a text. */
+int listener_open(const struct listener_options *o, struct err *e) MUST_CHECK;
 /* Listens. NULL with a text for the operator. */
 struct listener *listener_new(const struct listener_options *o, struct err *e) MUST_CHECK;
 /* Accepts nothing for so long; who comes meanwhile waits in the kernel's queue. Also from `accepted`. */

@@ -113,6 +113,8 @@ struct transport {
 
 /* The options are copied, what they point to is borrowed. */
 void transports_init(struct transports *all, const struct transport_options *o);
+/* Numbers the clients of this process by a counter that other processes use too. */
+void transports_share_ids(_Atomic uint32_t *last_id);
 /* Every transport must be gone. */
 void transports_fini(struct transports *all);
 /* Sends what is queued. Called once per loop turn, before the loop waits. */

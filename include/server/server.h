@@ -8,6 +8,7 @@
 #include "config/config.h"
 
 struct server;
+struct worker;
 
 /* What the process exits with; rel/beamgate.1 and docs/cli.md list them. */
 enum exit_code {
@@ -28,10 +29,14 @@ extern const int server_signals[SERVER_SIGNALS];
  * NULL with *e when it cannot start; nothing is left then. */
 struct server *server_new(const struct server_config *config, const char *cookie, bool handle_signals,
                           struct err *e) MUST_CHECK;
+/* The same, with signals, for a process that may be one of several workers. worker may be NULL, and must outlive the
+ * server. */
+struct server *server_new_process(const struct server_config *config, const char *cookie, struct worker *worker,
+                                  struct err *e) MUST_CHECK;
 /* Serves until it is stopped. Returns the exit code. */
 int server_run(struct server *s);
 /* As SIGTERM: clients are closed with 1012 in batches, then the node leaves the cluster, then server_run() returns.
- * Asked a second time, it returns at once. */
+ * Asked a second time, it returns at once, unless it is a worker. */
 void server_stop(struct server *s);
 void server_free(struct server *s);
 

@@ -16,12 +16,14 @@
 #include "config/config.h"
 #include "metrics_page.h"
 #include "net/http_server.h"
+#include "ops/admin/metrics_sum.h"
 #include "ops/facts/fact_json.h"
 
 enum {
     READERS_MAX = 4,                  /* pages that are made at a time; Prometheus reads one */
     PAGE_BYTES_MAX = 16 * 1024 * 1024, /* ten times what 200 functions and 1,000 nodes give */
     PIECE_US = 1000,
+    SUM_US = 4000000, /* so long a reader waits for the sum of all workers */
     ADMIN_TOKEN_MAX = 4096
 };
 
@@ -41,6 +43,8 @@ struct admin {
     struct metrics *metrics;
     struct buf token; /* empty: none is asked for */
     struct reader readers[READERS_MAX];
+    struct admin_sharing sharing; /* all zero in a single process */
+    struct reader own;            /* makes a worker's own page while its timer is armed */
 };
 
 /* ---- the token ----------------------------------------------------------------------------------------- */
@@ -111,18 +115,68 @@ static void end_reader(struct reader *r)
     buf_fini(&r->chosen);
 }
 
-static void on_turn(struct timer *t)
+/* Returns true if the page goes on in the next turn. */
+static bool make_piece(struct reader *r, uint64_t until_us)
 {
-    struct reader *r = container_of(t, struct reader, timer);
-    uint64_t until_us = clock_now_us() + PIECE_US;
     bool more = true;
     while (more && buf_ok(&r->text) && clock_now_us() < until_us)
         more = metrics_page_step(&r->page);
-    if (more && buf_ok(&r->text) && timer_arm_in(r->admin->timers, t, 0) == BG_OK)
-        return;
+    if (more && buf_ok(&r->text) && timer_arm_in(r->admin->timers, &r->timer, 0) == BG_OK)
+        return true;
     r->text.failed = r->text.failed || more;
-    answer(r);
+    return false;
+}
+
+static void on_turn(struct timer *t)
+{
+    struct reader *r = container_of(t, struct reader, timer);
+    if (r->admin->sharing.ask)
+        http_server_release(r->server, r->client, &(struct http_response){.status = 503}); /* The sum has not come. */
+    else if (make_piece(r, clock_now_us() + PIECE_US))
+        return;
+    else
+        answer(r);
     end_reader(r);
+}
+
+static void make_own(struct reader *r, uint64_t until_us)
+{
+    if (make_piece(r, until_us))
+        return;
+    if (buf_ok(&r->text))
+        r->admin->sharing.made(r->admin->sharing.ctx, buf_slice(&r->text));
+    metrics_page_fini(&r->page);
+    end_reader(r);
+}
+
+static void on_own_turn(struct timer *t)
+{
+    make_own(container_of(t, struct reader, timer), clock_now_us() + PIECE_US);
+}
+
+void admin_share_metrics(struct admin *a, const struct admin_sharing *s)
+{
+    a->sharing = *s;
+    a->own = (struct reader){.admin = a, .timer.fn = on_own_turn};
+    buf_init(&a->own.text, PAGE_BYTES_MAX);
+}
+
+void admin_make_metrics(struct admin *a, bool at_once)
+{
+    if (!timer_armed(&a->own.timer))
+        metrics_page_init(&a->own.page, a->f, false, SLICE_NONE, &a->own.text);
+    make_own(&a->own, at_once ? UINT64_MAX : clock_now_us() + PIECE_US);
+}
+
+void admin_answer_metrics(struct admin *a, struct slice page)
+{
+    for (struct reader *r = a->readers; r < a->readers + READERS_MAX; r++) {
+        if (r->client == HANDLE_NONE)
+            continue;
+        metrics_sum_expose(&r->page.x, page);
+        answer(r);
+        end_reader(r);
+    }
 }
 
 /* Prometheus names both formats, and this one first. */
@@ -159,7 +213,8 @@ static void get_metrics(struct admin *a, const struct http_request *req, struct 
         res->status = 400;
         return;
     }
-    if (timer_arm_in(a->timers, &r->timer, 0) != BG_OK)
+    if ((a->sharing.ask && !a->sharing.ask(a->sharing.ctx)) ||
+        timer_arm_in(a->timers, &r->timer, a->sharing.ask ? SUM_US : 0) != BG_OK)
         return;
     r->server = req->server;
     r->client = http_server_hold(r->server, NULL, NULL, 0); /* the page is made even if the client goes */

@@ -418,6 +418,12 @@ const struct ctl_command ctl_commands[] = {
      NULL, true},
     {"undrain", "", "cancel a drain that still waits for drain.delay_ms", NULL, 0, 0, NULL, VIEW_LINES, step_undrain, NULL,
      true},
+    {"workers", "", "the worker processes, their states and connections", NULL, 0, 0, NULL, VIEW_TREE, ctl_step_workers, NULL,
+     false},
+    {"upgrade", "", "replace the workers one at a time, as SIGUSR2 does",
+     "The new workers run the program and the configuration that are on disk. No connection is refused meanwhile. The\n"
+     "command waits for the end; if the first new worker cannot start, the old ones go on (exit code 1).",
+     0, 0, NULL, VIEW_TREE, ctl_step_workers, NULL, true},
     {"log-level", "[LEVEL]", "show or change the log level until the next start",
      "LEVEL is debug, info, warning or error. A reload of a file whose log.level has changed sets it again.", 0, 1, NULL,
      VIEW_TREE, step_log_level, NULL, true},

@@ -4,13 +4,13 @@
 #include "ctl_table.h"
 
 const struct ctl_group ctl_groups[] = {
-    {"Status", {"health", "top", "stats", "config"}},
+    {"Status", {"health", "top", "stats", "config", "workers"}},
     {"Functions", {"flows", "call-flow", "call", "trace", "services", "failed", "pools", "types"}},
     {"Clients", {"clients", "groups"}},
     {"Phoenix applications", {"applications", "sockets", "channels"}},
     {"Cluster", {"nodes", "links", "cluster", "breakers", "sticky"}},
     {"Rate limits", {"limits", "counters", "global-counters"}},
-    {"Control", {"reload", "pull", "disconnect", "drain", "undrain", "log-level"}},
+    {"Control", {"reload", "upgrade", "pull", "disconnect", "drain", "undrain", "log-level"}},
 };
 const size_t ctl_groups_count = ARRAY_SIZE(ctl_groups);
 

@@ -56,6 +56,7 @@ struct ctl_job {
     struct cluster_view *view;
     struct ctl_top *top;
     struct ctl_types *types;
+    struct ctl_fanout *fanout;
     handle_t run;
     struct timer timer;
     uint32_t trace;
@@ -71,6 +72,7 @@ ctl_step_fn ctl_step_call;  /* ctl_call.c */
 ctl_step_fn ctl_step_top;   /* ctl_top.c */
 ctl_step_fn ctl_step_trace; /* ctl_trace.c */
 ctl_step_fn ctl_step_types; /* ctl_types.c */
+ctl_step_fn ctl_step_workers; /* ctl_workers.c; in the parent of workers it answers every command */
 
 /* Appends any checked term as JSON (ctl_json.c): atoms as strings, tuples and lists as arrays, what JSON cannot hold as
  * the text that inspect gives. */

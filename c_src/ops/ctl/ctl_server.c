@@ -164,7 +164,8 @@ static void finish(struct ctl_conn *c, const char *error)
 /* A job that waits has nothing to do itself: what has come for it is passed on. */
 static enum ctl_step step(struct ctl_job *job, struct buf *out)
 {
-    enum ctl_step how = job->waits ? CTL_WAIT : job->command->step(job, out);
+    ctl_step_fn *fn = job->o->workers ? ctl_step_workers : job->command->step;
+    enum ctl_step how = job->waits ? CTL_WAIT : fn(job, out);
     job->waits = how == CTL_WAIT;
     if (!job->waits)
         return how;
@@ -324,18 +325,10 @@ static void admit(struct ctl_server *server, struct ctl_conn *c)
         close_conn(c);
 }
 
-/* libuv listens no more until the connection is accepted: that is when a place is free. */
-static void on_connection(uv_stream_t *stream, int status)
+/* A place must be free. */
+static struct ctl_conn *open_conn(struct ctl_server *server)
 {
-    struct ctl_server *server = stream->data;
     struct ctl_conn *c = server->conns;
-    if (status != 0) {
-        log_limited(LOG_ERROR, "ctl", "cannot accept a connection", "reason=\"%s\"", uv_strerror(status));
-        return;
-    }
-    server->waiting = server->count > server->o.max_clients;
-    if (server->waiting)
-        return;
     while (c->state != CONN_FREE)
         c++;
     *c = (struct ctl_conn){.server = server, .state = CONN_ASKING, .timer.fn = on_timer, .job.o = &server->o};
@@ -345,6 +338,33 @@ static void on_connection(uv_stream_t *stream, int status)
     buf_init(&c->job.later, CTL_LATER_MAX);
     assert_always(uv_pipe_init(server->o.loop, &c->pipe, 0) == 0);
     c->pipe.data = c;
+    return c;
+}
+
+void ctl_server_adopt(struct ctl_server *server, int fd)
+{
+    struct ctl_conn *c = server->count > server->o.max_clients ? NULL : open_conn(server);
+    if (c && uv_pipe_open(&c->pipe, fd) == 0) {
+        admit(server, c);
+        return;
+    }
+    close(fd);
+    if (c)
+        close_conn(c);
+}
+
+/* libuv listens no more until the connection is accepted: that is when a place is free. */
+static void on_connection(uv_stream_t *stream, int status)
+{
+    struct ctl_server *server = stream->data;
+    if (status != 0) {
+        log_limited(LOG_ERROR, "ctl", "cannot accept a connection", "reason=\"%s\"", uv_strerror(status));
+        return;
+    }
+    server->waiting = server->count > server->o.max_clients;
+    if (server->waiting)
+        return;
+    struct ctl_conn *c = open_conn(server);
     if (uv_accept(stream, (uv_stream_t *)&c->pipe) == 0)
         admit(server, c);
     else
@@ -429,7 +449,7 @@ struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e)
     }
     c->o = *o;
     c->o.max_clients = max;
-    if (start_listening(c, e) == BG_OK)
+    if (!o->path || start_listening(c, e) == BG_OK)
         return c;
     ctl_server_free(c);
     return NULL;

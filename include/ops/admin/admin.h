@@ -15,6 +15,20 @@ struct facts;
  * operator. Registers its route, whose token also guards the routes that are registered later. */
 struct admin *admin_new(const struct admin_settings *s, const struct facts *f, struct timers *timers, struct metrics *m,
                         struct http_routes *routes, struct err *e) MUST_CHECK;
+
+/* For one of several workers, whose /metrics shows the sum of all. */
+struct admin_sharing {
+    bool (*ask)(void *ctx); /* It asks for the sum, which comes by admin_answer_metrics(); false says that it cannot. */
+    void (*made)(void *ctx, struct slice page); /* It gets this worker's own page, unless memory has run out. */
+    void *ctx;
+};
+/* *s is copied. */
+void admin_share_metrics(struct admin *a, const struct admin_sharing *s);
+/* Makes the own page for made(): in pieces, or with at_once before it returns. */
+void admin_make_metrics(struct admin *a, bool at_once);
+/* Answers all who wait for /metrics with this page of metrics_sum_write(). */
+void admin_answer_metrics(struct admin *a, struct slice page);
+
 /* Before the edge. NULL is fine. */
 void admin_free(struct admin *a);
 

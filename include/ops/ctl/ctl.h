@@ -23,13 +23,43 @@ struct server_config;
 struct timers;
 struct tracer;
 
+/* A worker as its parent sees it. The texts are valid until the loop turns. */
+struct ctl_worker {
+    int pid;
+    uint32_t generation;
+    const char *node, *version, *state;
+    bool answers; /* Its loop turns. */
+    bool ready;
+    bool leaves; /* It drains while the others go on. */
+    uint32_t connections, drain_timeout_ms, restarts;
+    uint64_t uptime_ms;
+};
+
+/* What the commands work with in the parent of workers. Slots are numbered from 0 to count, which is the spare's. */
+struct ctl_workers {
+    uint32_t count;
+    bool (*show)(void *ctx, uint32_t slot, struct ctl_worker *w); /* It fills *w, and tells whether there is a process. */
+    int (*connect)(void *ctx, uint32_t slot); /* It returns a socket on which that worker takes a command, or -1. */
+    void (*stop)(void *ctx);
+    /* These return BG_OK, or a negative code with a text. upgraded returns BG_EMORE while the upgrade is under way. */
+    int (*stay)(void *ctx, struct err *e);
+    int (*upgrade)(void *ctx, struct err *e);
+    int (*upgraded)(void *ctx, struct err *e);
+    void *ctx;
+    struct json_t *shown, *gone; /* private: the counters of `stats` */
+};
+
+/* Frees the private members. */
+void ctl_workers_fini(struct ctl_workers *all);
+
 /* What the commands work with; all is borrowed, the path for the start only. */
 struct ctl_options {
-    const char *path;     /* of the socket; one that a gateway left behind is replaced */
+    const char *path;     /* of the socket; one that a gateway left behind is replaced. NULL: see ctl_server_adopt() */
     const char *group;    /* whose members may look, but change nothing; NULL: only this user and root may use it */
     uint32_t max_clients; /* command lines at a time; 0: 8 */
     uv_loop_t *loop;
     struct timers *timers;
+    struct ctl_workers *workers; /* In the parent of workers it stands for all that follows. */
     const struct facts *facts;
     const struct rpc_table *rpc; /* commands that other nodes can call, too, are run by their names there */
     struct tracer *tracer;
@@ -48,6 +78,8 @@ struct ctl_options {
 
 /* *o is copied. NULL with a text for the operator. */
 struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e) MUST_CHECK;
+/* Serves a command on a connected socket, which is the server's from now on. */
+void ctl_server_adopt(struct ctl_server *server, int fd);
 /* Ends every command; the memory is freed once the loop has closed the handles. NULL is fine. */
 void ctl_server_free(struct ctl_server *c);
 /* The path to listen on: of the configuration, ctl.sock in the directory that systemd gives, or one in the user's private

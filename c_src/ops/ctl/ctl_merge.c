@@ -1,0 +1,152 @@
+/* ctl_merge.c: see ctl_merge.h. Where workers differ about the state of something, the worst state is shown. */
+#include "ctl_merge.h"
+
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "ops/facts/fact_tables.h"
+
+static const struct ctl_merge rules[] = {
+    {"health", CTL_ASK_STAYING, false, NULL, NULL},
+    {"stats", CTL_ASK_RUNNING, false, "connections requests_in_flight calls_in_flight", "beamgate"},
+    {"top", CTL_ASK_RUNNING, true, "requests errors time_ms", NULL},
+    {"nodes", CTL_ASK_STAYING, true, "calls", NULL},
+    {"links", CTL_ASK_RUNNING, true, "bytes_in bytes_out unsent_bytes", NULL},
+    {"limits", CTL_ASK_RUNNING, true, "refused", NULL},
+    {"pools", CTL_ASK_RUNNING, true, "running waiting free executed failed", NULL},
+    {"applications", CTL_ASK_RUNNING, true, "clients asked", NULL},
+    {"breakers", CTL_ASK_RUNNING, true, "failures", NULL},
+    {"sticky", CTL_ASK_RUNNING, false, NULL, NULL},
+    {"clients", CTL_ASK_RUNNING, false, NULL, NULL},
+    {"channels", CTL_ASK_RUNNING, false, NULL, NULL},
+    {"trace", CTL_ASK_RUNNING, false, NULL, NULL},
+    {"disconnect", CTL_ASK_EVERYBODY, false, "closed", NULL},
+    {"pull", CTL_ASK_EVERYBODY, false, NULL, NULL},
+    {"reload", CTL_ASK_EVERYBODY, false, NULL, NULL},
+    {"log-level", CTL_ASK_EVERYBODY, false, NULL, NULL},
+};
+
+/* Every worker has its own copy of what these gauges measure. */
+static const char *const copies[] = {"applications_unavailable",
+                                     "breakers_open",
+                                     "configs",
+                                     "links_up",
+                                     "node_patterns_unmatched",
+                                     "rate_limit_values",
+                                     "relay_groups",
+                                     "relay_members",
+                                     "services_missing",
+                                     "telemetry_handlers",
+                                     "tls_certificate_days",
+                                     "tls_certificate_expiry",
+                                     "traces"};
+
+const struct ctl_merge *ctl_merge_rule(const char *command)
+{
+    static const struct ctl_merge one = {"", CTL_ASK_ONE, false, NULL, NULL};
+    for (size_t i = 0; i < ARRAY_SIZE(rules); i++)
+        if (strcmp(command, rules[i].command) == 0)
+            return &rules[i];
+    return &one;
+}
+
+static json_int_t number_of(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
+static bool says(const json_t *object, const char *key, const char *word)
+{
+    return slice_is(slice_optional(json_string_value(json_object_get(object, key))), word);
+}
+
+static void add_sums(const char *sums, json_t *into, const json_t *from)
+{
+    for (struct slice rest = slice_optional(sums); rest.len;) {
+        char key[32];
+        slice_cstr(slice_split(&rest, ' '), key, sizeof(key));
+        if (json_is_integer(json_object_get(from, key)))
+            json_object_set_new(into, key, json_integer(number_of(into, key) + number_of(from, key)));
+    }
+}
+
+/* Ranks a row or a value by how much it should worry an operator. */
+static int badness(const json_t *v)
+{
+    if (says(v, "status", "error") || says(v, "state", "open") || json_is_false(json_object_get(v, "up")))
+        return 2;
+    bool has_state = json_object_get(v, "state") && !says(v, "state", "closed") && !says(v, "state", "ready");
+    return has_state || says(v, "status", "degraded");
+}
+
+static void merge_times(json_t *into, const json_t *from)
+{
+    json_int_t a = number_of(into, "requests"), b = number_of(from, "requests");
+    json_int_t us = a * number_of(into, "mean_us") + b * number_of(from, "mean_us");
+    json_object_set_new(into, "mean_us", json_integer(a + b > 0 ? us / (a + b) : 0));
+    if (number_of(from, "p99_us") > number_of(into, "p99_us"))
+        json_object_set(into, "p99_us", json_object_get(from, "p99_us"));
+}
+
+void ctl_merge_row(const struct ctl_merge *rule, json_t *rows, json_t *row)
+{
+    const struct fact_table *t = fact_table_find(slice_str(rule->command));
+    json_t *cells = json_array();
+    for (uint32_t i = 0; i < t->keys; i++)
+        json_array_append(cells, json_object_get(row, t->columns[i].name));
+    char *key = json_dumps(cells, JSON_COMPACT);
+    json_t *known = key ? json_object_get(rows, key) : NULL;
+    if (known && strcmp(rule->command, "top") == 0)
+        merge_times(known, row);
+    if (known && badness(row) <= badness(known)) {
+        add_sums(rule->sums, known, row);
+    } else if (key) {
+        add_sums(rule->sums, row, known);
+        json_object_set(rows, key, row);
+    }
+    free(key);
+    json_decref(cells);
+}
+
+json_t *ctl_merge_list(const struct ctl_merge *rule, json_t *rows, struct slice by)
+{
+    const char *order = slice_is(by, "requests") ? "requests" : slice_is(by, "errors") ? "errors" : "time_ms", *key;
+    bool is_ranking = strcmp(rule->command, "top") == 0;
+    json_t *list = json_array(), *row;
+    json_object_foreach(rows, key, row)
+    {
+        size_t at = json_array_size(list);
+        while (is_ranking && at > 0 && number_of(json_array_get(list, at - 1), order) < number_of(row, order))
+            at--;
+        json_array_insert(list, at, row);
+    }
+    return list;
+}
+
+void ctl_merge_metrics(json_t *into, json_t *from, bool only_counters)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach(from, key, value)
+    {
+        json_int_t a = number_of(into, key), b = json_integer_value(value);
+        bool is_copy = slice_among(slice_str(key), copies, ARRAY_SIZE(copies));
+        size_t len = strlen(key), suffix = strlen("_total");
+        if (!only_counters || (len > suffix && strcmp(key + len - suffix, "_total") == 0))
+            json_object_set_new(into, key, json_integer(!is_copy ? a + b : a > b ? a : b));
+    }
+}
+
+void ctl_merge_value(const struct ctl_merge *rule, json_t **all, json_t *value)
+{
+    if (!*all || badness(value) > badness(*all)) {
+        json_decref(*all);
+        *all = json_incref(value);
+        return;
+    }
+    json_t *into = rule->object ? json_object_get(*all, rule->object) : *all;
+    json_t *from = rule->object ? json_object_get(value, rule->object) : value;
+    add_sums(rule->sums, into, from);
+    if (rule->object)
+        ctl_merge_metrics(json_object_get(into, "metrics"), json_object_get(from, "metrics"), false);
+}

@@ -1,0 +1,296 @@
+/*
+ * parent.c: the parent's start, loop and end, and what it tells systemd. It is no node and reads nothing from clients.
+ * Each turn of the loop compares the board with what should be, so no event has to be remembered.
+ */
+#define _GNU_SOURCE /* memfd_create */
+#include "parent.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/auxv.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "codec/log_json.h"
+#include "codec/tls.h"
+#include "cpu_count.h"
+#include "net/listener.h"
+#include "parent_state.h"
+#include "ports.h"
+#include "server_state.h"
+
+/* A worker makes keys of its own after TLS_TICKET_KEYS_S, so the parent is a minute ahead of that. */
+#define TICKETS_US ((TLS_TICKET_KEYS_S - 60) * UINT64_C(1000000))
+#define STATUS_US UINT64_C(1000000)
+
+static const int parent_signals[PARENT_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2, SIGCHLD};
+
+/* ---- stopping ------------------------------------------------------------------------------------------ */
+
+void parent_stop(struct parent *p)
+{
+    enum { LEAVING_MS = 10000 };
+    char text[64];
+    uint64_t longest_ms = 0;
+    if (p->board->stopping)
+        return;
+    p->board->stopping = true;
+    upgrade_fail(p, "the gateway stops");
+    for (uint32_t i = 0; i <= p->board->count; i++) {
+        uint64_t ms = (uint64_t)p->board->seats[i].drain_delay_ms + p->board->seats[i].drain_timeout_ms;
+        longest_ms = ms > longest_ms ? ms : longest_ms;
+    }
+    snprintf(text, sizeof(text), "EXTEND_TIMEOUT_USEC=%llu", (unsigned long long)(longest_ms + LEAVING_MS) * 1000);
+    server_notify(text);
+    children_send(p, WORKER_STOP);
+}
+
+void parent_quit(struct parent *p, int exit_code)
+{
+    if (p->quitting)
+        return;
+    p->quitting = true;
+    p->exit_code = exit_code;
+    p->board->stopping = true;
+    upgrade_fail(p, "the gateway stops");
+    children_send(p, WORKER_QUIT);
+}
+
+/* Clients are refused from here on, unless systemd holds the socket too. */
+static void close_ports(struct parent *p)
+{
+    for (uint32_t i = 0; !p->ports_closed && i < p->board->sockets_count; i++)
+        close(p->board->sockets[i].fd);
+    p->ports_closed = true;
+}
+
+static bool closes_clients(const struct parent *p)
+{
+    for (uint32_t i = 0; i <= p->board->count; i++)
+        if (p->board->seats[i].state == WORKER_CLOSING && !p->children[i].retiring)
+            return true;
+    return children_count(p, WORKER_STARTING, WORKER_CLOSING) == 0;
+}
+
+static void on_signal(uv_signal_t *h, int signum)
+{
+    struct parent *p = h->data;
+    struct err e;
+    if (signum == SIGCHLD) {
+        children_reap(p);
+    } else if (signum == SIGUSR2) {
+        (void)upgrade_begin(p, &e);
+    } else if (signum == SIGHUP || signum == SIGUSR1) {
+        for (uint32_t i = 0; i <= p->board->count; i++)
+            if (p->children[i].pid)
+                kill(p->children[i].pid, signum);
+    } else if (!p->board->stopping) {
+        parent_stop(p);
+    } else {
+        log_warning("workers", "stopping at once: asked a second time", "");
+        parent_quit(p, EXIT_FORCED);
+    }
+}
+
+/* ---- telling ------------------------------------------------------------------------------------------- */
+
+static void watch_start(struct parent *p)
+{
+    uint32_t named = 0, count = p->board->count;
+    for (uint32_t i = 0; i < count; i++)
+        named += p->board->seats[i].has_name;
+    if (!p->started_told && named == count)
+        p->started_told = server_notify("READY=1");
+    if (!p->board->started && children_count(p, WORKER_READY, WORKER_READY) >= count) {
+        p->board->started = true;
+        log_info("workers", "all workers are ready", "workers=%u", count);
+    }
+}
+
+/* The package's script looks for "workers" at the beginning of the text. */
+static void tell_status(struct parent *p)
+{
+    char text[sizeof(p->status)];
+    const char *reason = "";
+    for (uint32_t i = 0; i <= p->board->count && !reason[0]; i++)
+        if (!p->children[i].retiring)
+            reason = p->board->seats[i].reason;
+    if (getenv("WATCHDOG_USEC"))
+        server_notify("WATCHDOG=1");
+    snprintf(text, sizeof(text), "STATUS=workers ready: %u of %u%s%s%.200s",
+             children_count(p, WORKER_READY, WORKER_READY), p->board->count, p->upgrade.step ? "; upgrading" : "",
+             reason[0] ? "; " : "", reason);
+    if (strcmp(text, p->status) != 0 && server_notify(text))
+        memcpy(p->status, text, sizeof(text));
+    p->status_us = p->timers.now_us;
+}
+
+void parent_renew_tickets(struct parent *p)
+{
+    for (uint32_t i = 0; i < p->board->sockets_count; i++)
+        random_bytes(p->board->sockets[i].ticket_keys, WORKER_TICKET_BYTES);
+    p->board->ticket_epoch++;
+    p->tickets_us = p->timers.now_us;
+}
+
+static void on_tick(struct timer *t)
+{
+    struct parent *p = container_of(t, struct parent, tick);
+    assert_always(timer_arm_in(&p->timers, t, WORKER_BEAT_US) == BG_OK); /* It has just left its place in the heap. */
+    log_set_level((enum log_level)p->board->log_level);
+    log_set_form(p->board->log_json ? log_json : NULL);
+    children_watch(p);
+    if (p->timers.now_us - p->status_us >= STATUS_US)
+        tell_status(p);
+    if (p->timers.now_us - p->tickets_us >= TICKETS_US)
+        parent_renew_tickets(p);
+}
+
+/* ---- the loop ------------------------------------------------------------------------------------------ */
+
+static void on_wake(uv_timer_t *h)
+{
+    uv_stop(h->loop);
+}
+
+static void supervise(struct parent *p)
+{
+    for (;;) {
+        uint64_t now = clock_now_us();
+        timers_run(&p->timers, now, 0);
+        if (!p->board->stopping) {
+            upgrade_go_on(p);
+            children_fill(p);
+            watch_start(p);
+        }
+        if (p->board->stopping && !p->ports_closed && closes_clients(p)) {
+            server_notify("STOPPING=1");
+            close_ports(p);
+        }
+        if (p->board->stopping && children_count(p, WORKER_STARTING, WORKER_CLOSING) == 0)
+            return;
+        uint64_t next = timers_next(&p->timers);
+        uv_update_time(&p->loop);
+        uv_timer_start(&p->wake, on_wake, next > now ? (next - now + 999) / 1000 : 0, 0);
+        uv_run(&p->loop, UV_RUN_ONCE);
+    }
+}
+
+/* ---- start and end ------------------------------------------------------------------------------------- */
+
+static uint32_t count_workers(const struct server_config *c)
+{
+    _Static_assert(CONFIG_WORKERS_MAX + 1 == WORKER_SLOTS, "a slot for each worker and for the spare");
+    uint32_t n = strcmp(c->workers, "auto") == 0 ? cpu_count() : (uint32_t)strtoul(c->workers, NULL, 10);
+    return n < CONFIG_WORKERS_MAX ? n : CONFIG_WORKERS_MAX;
+}
+
+static int make_board(struct parent *p, struct err *e)
+{
+    void *at = MAP_FAILED;
+    p->board_fd = memfd_create("beamgate-workers", 0);
+    if (p->board_fd >= 0 && ftruncate(p->board_fd, sizeof(*p->board)) == 0)
+        at = mmap(NULL, sizeof(*p->board), PROT_READ | PROT_WRITE, MAP_SHARED, p->board_fd, 0);
+    if (at == MAP_FAILED)
+        return err_set(e, BG_ESYS, 0, "no shared memory for the workers: %s", strerror(errno));
+    p->board = at;
+    p->board->count = count_workers(p->config);
+    p->board->log_level = log_level_now();
+    p->board->log_json = strcmp(p->config->log.format, "json") == 0;
+    p->board->counters_fd = memfd_create("beamgate-counters", 0);
+    if (p->board->counters_fd < 0)
+        return err_set(e, BG_ESYS, 0, "no shared memory for the counters: %s", strerror(errno));
+    if (p->config->node.listen_port && p->config->node.listen_port + p->board->count > UINT16_MAX)
+        return err_set(e, BG_EINVAL, 0, "node.listen_port needs %u more ports behind it", p->board->count);
+    return BG_OK;
+}
+
+static int open_port(struct parent *p, const char *address, uint16_t port, struct err *e)
+{
+    if (p->board->sockets_count == WORKER_SOCKETS)
+        return err_set(e, BG_ELIMIT, 0, "workers can share at most %d ports", WORKER_SOCKETS);
+    struct worker_socket *s = &p->board->sockets[p->board->sockets_count];
+    s->fd = listener_open(&(struct listener_options){.address = address, .port = port}, e);
+    if (s->fd < 0)
+        return BG_ESYS;
+    slice_cstr(slice_str(address), s->address, sizeof(s->address));
+    s->port = port;
+    p->board->sockets_count++;
+    return BG_OK;
+}
+
+static int open_ports(struct parent *p, struct err *e)
+{
+    const struct server_config *c = p->config;
+    struct held_ports held = ports_hold(c);
+    int rc = BG_OK;
+    for (uint32_t i = 0; rc == BG_OK && i <= c->listeners_count; i++)
+        rc = open_port(p, config_listener(c, i).address, config_listener(c, i).port, e);
+    if (rc == BG_OK && c->admin.port)
+        rc = open_port(p, c->admin.address, c->admin.port, e);
+    ports_release(&held);
+    if (rc == BG_OK)
+        listener_tell_unused();
+    return rc;
+}
+
+static void start_loop(struct parent *p)
+{
+    sigset_t taken;
+    sigemptyset(&taken);
+    signal(SIGPIPE, SIG_IGN);
+    assert_always(uv_loop_init(&p->loop) == 0 && uv_timer_init(&p->loop, &p->wake) == 0);
+    for (unsigned i = 0; i < PARENT_SIGNALS; i++) {
+        assert_always(uv_signal_init(&p->loop, &p->signals[i]) == 0);
+        p->signals[i].data = p;
+        assert_always(uv_signal_start(&p->signals[i], on_signal, parent_signals[i]) == 0);
+        sigaddset(&taken, parent_signals[i]);
+    }
+    sigprocmask(SIG_UNBLOCK, &taken, NULL);
+    timers_init(&p->timers, clock_now_us());
+    p->tick.fn = on_tick;
+    assert_always(timer_arm_in(&p->timers, &p->tick, 0) == BG_OK);
+}
+
+static int start(struct parent *p, struct err *e)
+{
+    for (uint32_t i = 0; i < WORKER_SLOTS; i++)
+        p->children[i] = (struct child){.parent = p, .slot = i};
+    if (release_open(p, &p->release, p->program, e) != BG_OK || make_board(p, e) != BG_OK || open_ports(p, e) != BG_OK)
+        return BG_ESYS;
+    parent_renew_tickets(p);
+    return reports_start(p, e);
+}
+
+static void end(struct parent *p)
+{
+    reports_end(p);
+    uv_close((uv_handle_t *)&p->wake, NULL);
+    for (unsigned i = 0; i < PARENT_SIGNALS; i++)
+        uv_close((uv_handle_t *)&p->signals[i], NULL);
+    uv_run(&p->loop, UV_RUN_DEFAULT);
+    (void)uv_loop_close(&p->loop);
+    timers_fini(&p->timers);
+    release_close(&p->release);
+}
+
+int parent_run(const struct server_config *c, char **argv)
+{
+    struct parent p = {.config = c, .argv = argv, .started_wall_ms = (uint64_t)clock_wall_ms()};
+    struct err e = {0};
+    unsigned long path = getauxval(AT_EXECFN); /* Links are not resolved, so an upgrade may repoint one. */
+    memcpy(&p.program, &path, sizeof(p.program));
+    start_loop(&p);
+    if (start(&p, &e) == BG_OK) {
+        log_info("workers", "starting the workers", "workers=%u", p.board->count);
+        supervise(&p);
+        log_info("workers", "all workers have stopped", "exit_code=%d", p.exit_code);
+    } else {
+        log_error("server", "cannot start", "reason=\"%s\"", e.text);
+        p.exit_code = EXIT_FAILED;
+    }
+    end(&p);
+    return p.exit_code;
+}

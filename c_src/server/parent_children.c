@@ -1,0 +1,295 @@
+/* parent_children.c: starts workers, hears them, and replaces those that end or hang. */
+#define _GNU_SOURCE /* O_PATH, environ */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "parent_state.h"
+#include "server/server.h"
+
+/* Silence is counted in ticks of the parent, so a machine that was suspended does not make every worker look dead. */
+enum { HANG_TICKS = 10000000 / WORKER_BEAT_US, START_TICKS = 6 * HANG_TICKS };
+#define BACKOFF_MIN_US UINT64_C(100000)
+#define BACKOFF_MAX_US UINT64_C(10000000)
+#define STEADY_US UINT64_C(10000000) /* A worker that has lived so long is replaced at once. */
+
+/* ---- releases ------------------------------------------------------------------------------------------ */
+
+int release_open(struct parent *p, struct release *r, const char *path, struct err *e)
+{
+    *r = (struct release){.number = ++p->releases, .start_config_fd = -1, .live_config_fd = -1};
+    r->program_fd = open(path, O_PATH | O_CLOEXEC);
+    return r->program_fd >= 0 ? BG_OK : err_set(e, BG_ESYS, 0, "cannot open %s: %s", path, strerror(errno));
+}
+
+static void replace_fd(int *fd, int other)
+{
+    if (*fd >= 0)
+        close(*fd);
+    *fd = other;
+}
+
+void release_close(struct release *r)
+{
+    replace_fd(&r->program_fd, -1);
+    replace_fd(&r->start_config_fd, -1);
+    replace_fd(&r->live_config_fd, -1);
+}
+
+/* Returns NULL for a worker that a failed upgrade has left. */
+static struct release *release_of(const struct child *c)
+{
+    struct parent *p = c->parent;
+    if (c->release == p->release.number)
+        return &p->release;
+    return c->release == p->upgrade.other.number && p->upgrade.other.program_fd >= 0 ? &p->upgrade.other : NULL;
+}
+
+/* ---- messages ------------------------------------------------------------------------------------------ */
+
+/* Takes over *fd if the text is to be kept. */
+static void take_config(struct child *c, int message, int *fd)
+{
+    struct release *r = release_of(c);
+    if (!r || *fd < 0 || (message == WORKER_START_CONFIG && r->start_config_fd >= 0))
+        return;
+    replace_fd(message == WORKER_START_CONFIG ? &r->start_config_fd : &r->live_config_fd, *fd);
+    *fd = -1;
+    if (message == WORKER_LIVE_CONFIG) {
+        r->reloads++;
+        parent_renew_tickets(c->parent); /* The authorities that vouch for clients may have changed. */
+    }
+}
+
+/* A worker that was started in the middle of a reload has not been asked to take part. */
+static void catch_up(struct child *c)
+{
+    const struct release *r = release_of(c);
+    if (r && c->pid && c->reloads != UINT32_MAX && c->reloads != r->reloads)
+        kill(c->pid, SIGHUP);
+    c->reloads = UINT32_MAX;
+}
+
+static void read_messages(struct child *c)
+{
+    int message, fd;
+    while ((message = worker_receive(c->channel, &fd)) >= 0) {
+        if (message == WORKER_START_CONFIG || message == WORKER_LIVE_CONFIG)
+            take_config(c, message, &fd);
+        else if (message == WORKER_CHANGED)
+            catch_up(c);
+        else if (message == WORKER_WANT_METRICS)
+            reports_want_metrics(c);
+        else if (message == WORKER_METRICS)
+            reports_take_metrics(c, fd);
+        replace_fd(&fd, -1);
+    }
+    if (message == BG_EGONE)
+        uv_poll_stop(c->poll);
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    (void)status;
+    (void)events;
+    read_messages(poll->data);
+}
+
+void children_send(struct parent *p, enum worker_message message)
+{
+    for (uint32_t i = 0; i <= p->board->count; i++)
+        if (p->children[i].pid)
+            worker_send(p->children[i].channel, message, -1);
+}
+
+void child_retire(struct child *c)
+{
+    if (c->pid && !c->retiring)
+        c->retiring = worker_send(c->channel, WORKER_RETIRE, -1);
+}
+
+uint32_t children_count(const struct parent *p, enum worker_state first, enum worker_state last)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i <= p->board->count; i++) {
+        uint32_t state = p->board->seats[i].state;
+        n += p->children[i].pid && state >= first && state <= last;
+    }
+    return n;
+}
+
+/* ---- starting ------------------------------------------------------------------------------------------ */
+
+static void pass_on(int fd)
+{
+    if (fd >= 0)
+        (void)fcntl(fd, F_SETFD, 0);
+}
+
+/* The parent has one thread, so the child may call anything. Only the parent talks to systemd. */
+static _Noreturn void become_worker(const struct child *c, const struct release *r, pid_t parent)
+{
+    const struct parent *p = c->parent;
+    char value[48];
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
+        _exit(EXIT_FAILED);
+    pass_on(child_seat(c)->channel_fd);
+    pass_on(r->start_config_fd);
+    pass_on(r->live_config_fd);
+    for (uint32_t i = 0; i < p->board->sockets_count; i++)
+        pass_on(p->board->sockets[i].fd);
+    snprintf(value, sizeof(value), "%d:%d:%u", WORKER_PROTOCOL, p->board_fd, c->slot);
+    unsetenv("NOTIFY_SOCKET");
+    if (setenv(WORKER_VARIABLE, value, 1) == 0)
+        fexecve(r->program_fd, p->argv, environ);
+    log_error("workers", "cannot run the program", "path=%s reason=\"%s\"", log_text(slice_str(p->program)),
+              strerror(errno));
+    _exit(EXIT_FAILED);
+}
+
+/* The signals stay blocked in the child until its loop takes them. */
+static pid_t spawn(const struct child *c, const struct release *r)
+{
+    sigset_t held, before;
+    pid_t parent = getpid();
+    sigemptyset(&held);
+    sigaddset(&held, SIGUSR2);
+    for (unsigned i = 0; i < SERVER_SIGNALS; i++)
+        sigaddset(&held, server_signals[i]);
+    sigprocmask(SIG_BLOCK, &held, &before);
+    pid_t pid = fork();
+    if (pid == 0)
+        become_worker(c, r, parent);
+    sigprocmask(SIG_SETMASK, &before, NULL);
+    return pid;
+}
+
+static void on_poll_closed(uv_handle_t *h)
+{
+    free(h);
+}
+
+static void clear(struct child *c)
+{
+    uv_close((uv_handle_t *)c->poll, on_poll_closed);
+    close(c->channel);
+    child_seat(c)->state = WORKER_ABSENT;
+    memset(child_seat(c), 0, sizeof(struct worker_seat));
+    *c = (struct child){.parent = c->parent, .slot = c->slot, .failures = c->failures, .restarts = c->restarts};
+}
+
+bool child_start(struct child *c, const struct release *r)
+{
+    struct parent *p = c->parent;
+    struct worker_seat *seat = child_seat(c);
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) != 0)
+        return false;
+    c->poll = malloc(sizeof(*c->poll));
+    if (!c->poll || uv_poll_init(&p->loop, c->poll, pair[0]) != 0) {
+        free(c->poll);
+        close(pair[0]);
+        close(pair[1]);
+        return false;
+    }
+    c->poll->data = c;
+    c->channel = pair[0];
+    c->release = r->number;
+    c->reloads = r->reloads;
+    c->started_us = p->timers.now_us;
+    seat->generation = ++p->generations;
+    seat->channel_fd = pair[1];
+    seat->start_config_fd = r->start_config_fd;
+    seat->live_config_fd = r->live_config_fd;
+    seat->state = WORKER_STARTING;
+    c->pid = spawn(c, r);
+    close(pair[1]);
+    if (c->pid < 0) {
+        clear(c);
+        return false;
+    }
+    uv_poll_start(c->poll, UV_READABLE, on_readable);
+    log_info("workers", "worker started", "worker=%u pid=%d", c->slot + 1, (int)c->pid);
+    return true;
+}
+
+/* Returns the pause before the next start in this slot. */
+static uint64_t back_off(struct child *c)
+{
+    uint64_t us = c->failures == 0 ? 0 : c->failures > 8 ? BACKOFF_MAX_US : BACKOFF_MIN_US << (c->failures - 1);
+    us = us < BACKOFF_MAX_US ? us : BACKOFF_MAX_US;
+    c->failures++;
+    c->next_start_us = c->parent->timers.now_us + us;
+    return us;
+}
+
+void children_fill(struct parent *p)
+{
+    for (struct child *c = p->children; c < p->children + p->board->count; c++) {
+        if (c->pid || p->timers.now_us < c->next_start_us || child_start(c, &p->release))
+            continue;
+        log_error("workers", "cannot start a worker", "worker=%u reason=\"%s\"", c->slot + 1, strerror(errno));
+        (void)back_off(c);
+    }
+}
+
+/* ---- ending -------------------------------------------------------------------------------------------- */
+
+static void on_ended(struct child *c, int status)
+{
+    struct parent *p = c->parent;
+    int code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_FAILED, pid = (int)c->pid;
+    bool retired = c->retiring, is_spare = c->slot == p->board->count;
+    bool in_order = code == EXIT_STOPPED || code == EXIT_FORCED;
+    char how[32];
+    snprintf(how, sizeof(how), WIFEXITED(status) ? "exit_code=%d" : "signal=%d",
+             WIFEXITED(status) ? code : WTERMSIG(status));
+    c->pid = 0;
+    read_messages(c);
+    reports_child_gone(c);
+    if (retired || p->timers.now_us - c->started_us >= STEADY_US)
+        c->failures = 0;
+    clear(c);
+    if (p->board->stopping || retired || is_spare) {
+        log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s", c->slot + 1, pid,
+                  how);
+        if (p->board->stopping && p->exit_code == EXIT_STOPPED)
+            p->exit_code = code;
+    } else if (!p->started_told && WIFEXITED(status) && !in_order) {
+        log_error("workers", "a worker cannot start", "worker=%u %s", c->slot + 1, how);
+        parent_quit(p, code);
+    } else {
+        c->restarts++;
+        log_write(in_order ? LOG_WARNING : LOG_ERROR, "workers", "worker ended and is replaced",
+                  "worker=%u pid=%d %s pause_ms=%llu", c->slot + 1, pid, how, (unsigned long long)back_off(c) / 1000);
+    }
+}
+
+/* As process 1 of a container, the parent also gets children that are not its own. */
+void children_reap(struct parent *p)
+{
+    int status;
+    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;)
+        for (uint32_t i = 0; i <= p->board->count; i++)
+            if (p->children[i].pid == pid)
+                on_ended(&p->children[i], status);
+}
+
+void children_watch(struct parent *p)
+{
+    for (struct child *c = p->children; c <= p->children + p->board->count; c++) {
+        uint64_t beat_us = child_seat(c)->beat_us;
+        c->silent_ticks = !c->pid || beat_us != c->seen_beat_us ? 0 : c->silent_ticks + 1;
+        c->seen_beat_us = beat_us;
+        if (c->killed || c->silent_ticks < (beat_us ? HANG_TICKS : START_TICKS))
+            continue;
+        log_error("workers", "worker hangs and is killed", "worker=%u pid=%d silent_s=%u", c->slot + 1, (int)c->pid,
+                  c->silent_ticks / (1000000 / WORKER_BEAT_US));
+        c->killed = kill(c->pid, SIGKILL) == 0;
+    }
+}

@@ -1,0 +1,336 @@
+/* worker.c: a worker's dealings with its parent. See worker.h. */
+#include "worker.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/text.h"
+#include "codec/tls.h"
+#include "net/transport.h"
+#include "ops/admin/admin.h"
+#include "ops/ctl/ctl.h"
+#include "server_state.h"
+
+enum { CONFIG_BYTES_MAX = 16 * 1024 * 1024 };
+#define SILENT_US UINT64_C(2000000)
+
+/* ---- before the server --------------------------------------------------------------------------------- */
+
+static struct worker_board *map_board(int fd)
+{
+    struct stat st;
+    if (fstat(fd, &st) != 0 || st.st_size != sizeof(struct worker_board))
+        return NULL;
+    void *at = mmap(NULL, sizeof(struct worker_board), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    close(fd);
+    return at == MAP_FAILED ? NULL : at;
+}
+
+int worker_attach(struct worker *w, struct err *e)
+{
+    struct slice rest = slice_optional(getenv(WORKER_VARIABLE));
+    unsigned protocol, fd, slot;
+    char field[32];
+    if (!rest.ptr)
+        return 0;
+    if (!slice_decimal(slice_split(&rest, ':'), UINT16_MAX, &protocol) || protocol != WORKER_PROTOCOL)
+        return err_set(e, BG_EINVAL, 0, "this release cannot work under the running parent; restart the gateway");
+    *w = (struct worker){0};
+    if (!slice_decimal(slice_split(&rest, ':'), UINT16_MAX, &fd) || !slice_decimal(rest, WORKER_SLOTS - 1, &slot) ||
+        !(w->board = map_board((int)fd)))
+        return err_set(e, BG_EINVAL, 0, WORKER_VARIABLE " is set, but not by a parent; unset it");
+    w->slot = slot;
+    w->seat = &w->board->seats[slot];
+    w->generation = w->seat->generation;
+    w->counters_fd = w->board->counters_fd;
+    w->next_config_fd = w->seat->start_config_fd;
+    (void)prctl(PR_SET_NAME, "beamgate"); /* Older kernels name it after the descriptor of the program. */
+    snprintf(field, sizeof(field), "worker=%u", slot + 1);
+    log_set_origin(field);
+    return 1;
+}
+
+struct server_config *worker_load_config(struct worker *w, const char *path, struct config_report *report)
+{
+    struct err e;
+    int fd = w->next_config_fd;
+    w->next_config_fd = -1;
+    w->read_file = fd < 0;
+    file_wipe(&w->config_text);
+    bool has_text = fd < 0 ? file_read(path, CONFIG_BYTES_MAX, &w->config_text, NULL, &e) == BG_OK
+                           : worker_read_text(fd, &w->config_text);
+    if (fd >= 0)
+        close(fd);
+    if (has_text)
+        return config_parse(path, buf_slice(&w->config_text), report);
+    w->read_file = false;
+    return config_load(path, report); /* It reports why the file cannot be read. */
+}
+
+int worker_adapt_config(const struct worker *w, struct server_config *c, struct config_report *report)
+{
+    const char *at = c->node.name ? strchr(c->node.name, '@') : NULL;
+    char name[2 * WORKER_TEXT_BYTES];
+    if (w->slot == 0 || !at)
+        return BG_OK;
+    snprintf(name, sizeof(name), "%.*s-w%u%s", (int)(at - c->node.name), c->node.name, w->slot + 1, at);
+    if (c->node.listen_port && c->node.listen_port + w->slot > UINT16_MAX) {
+        config_note(report, true, "workers", "node.listen_port needs a port behind it for each further worker");
+        return BG_EINVAL;
+    }
+    if (c->node.listen_port)
+        c->node.listen_port = (uint16_t)(c->node.listen_port + w->slot);
+    return config_override(c, &(struct config_overrides){.name = name}, report);
+}
+
+static int take_socket(void *ctx, const struct listener_options *o, struct err *e)
+{
+    struct worker *w = ctx;
+    for (uint32_t i = 0; i < w->board->sockets_count; i++) {
+        const struct worker_socket *s = &w->board->sockets[i];
+        if (!w->taken[i] && s->port == o->port && strcmp(s->address, o->address) == 0) {
+            w->taken[i] = true;
+            return s->fd;
+        }
+    }
+    return err_set(e, BG_EINVAL, 0, "listening on %s port %u needs a restart", o->address, o->port);
+}
+
+void worker_prepare(struct server *s)
+{
+    struct worker *w = s->worker;
+    w->sharing = (struct listener_sharing){take_socket, worker_may_accept, w};
+    listener_share(&w->sharing);
+    transports_share_ids(&w->board->last_client_id);
+}
+
+/* ---- the parent's messages ----------------------------------------------------------------------------- */
+
+static void send_metrics(void *ctx, struct slice page)
+{
+    const struct worker *w = ctx;
+    worker_send_text(w->seat->channel_fd, WORKER_METRICS, page);
+}
+
+static bool want_metrics(void *ctx)
+{
+    const struct worker *w = ctx;
+    return worker_send(w->seat->channel_fd, WORKER_WANT_METRICS, -1);
+}
+
+static void take_metrics(struct server *s, int fd)
+{
+    struct buf page = {0};
+    if (s->admin && worker_read_text(fd, &page))
+        admin_answer_metrics(s->admin, buf_slice(&page));
+    buf_fini(&page);
+}
+
+/* Takes over *fd if it is to stay open. */
+static void obey(struct worker *w, int message, int *fd)
+{
+    struct server *s = w->server;
+    switch (message) {
+    case WORKER_STOP:
+        server_stop(s);
+        break;
+    case WORKER_STAY:
+        (void)server_stay(s);
+        break;
+    case WORKER_QUIT:
+        server_finish(s, EXIT_FORCED);
+        break;
+    case WORKER_RETIRE:
+        server_retire(s);
+        break;
+    case WORKER_ALL_METRICS:
+        take_metrics(s, *fd);
+        break;
+    case WORKER_MAKE_METRICS:
+        if (s->admin)
+            admin_make_metrics(s->admin, false);
+        else
+            send_metrics(w, SLICE_NONE);
+        break;
+    case WORKER_COMMAND:
+        if (*fd >= 0)
+            ctl_server_adopt(s->ctl, *fd);
+        *fd = -1;
+        break;
+    default:
+        break;
+    }
+}
+
+static void on_channel(uv_poll_t *poll, int status, int events)
+{
+    struct worker *w = poll->data;
+    int message, fd;
+    (void)status;
+    (void)events;
+    while ((message = worker_receive(w->seat->channel_fd, &fd)) >= 0) {
+        obey(w, message, &fd);
+        if (fd >= 0)
+            close(fd);
+    }
+    if (message == BG_EGONE)
+        server_finish(w->server, EXIT_FAILED);
+}
+
+/* ---- the board ----------------------------------------------------------------------------------------- */
+
+/* Each listener has keys of its own, so a ticket of one does not pass the client certificates of another. */
+static void take_ticket_keys(struct worker *w)
+{
+    _Static_assert((int)WORKER_TICKET_BYTES == (int)TLS_TICKET_KEYS_BYTES, "the board holds whole keys");
+    const struct server *s = w->server;
+    w->ticket_epoch = w->board->ticket_epoch;
+    for (uint32_t i = 0; i < s->listeners_count; i++)
+        if (s->listeners[i].tls)
+            tls_context_set_ticket_keys(s->listeners[i].tls, w->board->sockets[i].ticket_keys);
+}
+
+static void on_beat(struct timer *t)
+{
+    struct worker *w = container_of(t, struct worker, beat);
+    struct server *s = w->server;
+    char reason[WORKER_TEXT_BYTES];
+    (void)server_is_ready(s, reason, sizeof(reason) - 1);
+    slice_cstr(slice_str(reason), w->seat->reason, sizeof(w->seat->reason));
+    w->seat->drain_delay_ms = s->live->drain.delay_ms;
+    w->seat->drain_timeout_ms = s->live->drain.timeout_ms;
+    worker_meet_siblings(w);
+    if (timer_arm_in(&s->timers, t, WORKER_BEAT_US) != BG_OK)
+        server_finish(s, EXIT_FAILED);
+}
+
+/* A worker that was ready stays so. The others are not waited for longer than services are. */
+static enum worker_state state_of(struct worker *w)
+{
+    struct server *s = w->server;
+    char reason[WORKER_TEXT_BYTES];
+    if (s->facts.draining)
+        return s->closing ? WORKER_CLOSING : WORKER_DRAINING;
+    if (!w->was_ready) {
+        worker_meet_siblings(w);
+        w->was_ready =
+            server_is_ready(s, reason, sizeof(reason)) && (worker_has_met_siblings(w) || !facts_patient(&s->facts));
+    }
+    return w->was_ready ? WORKER_READY : WORKER_UNREADY;
+}
+
+void worker_turn(struct server *s)
+{
+    struct worker *w = s->worker;
+    struct worker_seat *seat = w->seat;
+    enum worker_state state = state_of(w);
+    atomic_store_explicit(&seat->beat_us, s->timers.now_us, memory_order_relaxed);
+    atomic_store_explicit(&seat->connections, edge_connections(s->edge), memory_order_relaxed);
+    if (w->ticket_epoch != w->board->ticket_epoch)
+        take_ticket_keys(w);
+    if (w->log_level != log_level_now())
+        w->board->log_level = w->log_level = log_level_now();
+    if (state == seat->state && seat->has_name == s->started_told)
+        return;
+    seat->state = state;
+    seat->has_name = s->started_told;
+    worker_send(seat->channel_fd, WORKER_CHANGED, -1);
+}
+
+/* Only ready workers accept while there is one, so one is enough once all have started. */
+bool worker_gateway_ready(void *server, char *reason, size_t size)
+{
+    struct server *s = server;
+    const struct worker_board *b = s->worker->board;
+    bool own = server_is_ready(s, reason, size);
+    uint32_t ready = 0;
+    for (uint32_t i = 0; i <= b->count; i++)
+        ready += b->seats[i].state == WORKER_READY && worker_is_responsive(&b->seats[i], s->timers.now_us, SILENT_US);
+    bool all = !b->stopping && ready >= (b->started ? 1 : b->count);
+    if (all != own)
+        snprintf(reason, size, "%s", all ? "" : b->stopping ? "draining" : "not all workers are ready yet");
+    return all;
+}
+
+/* ---- start and end ------------------------------------------------------------------------------------- */
+
+/* The other workers reach this one on the machine itself, whatever the host in its name resolves to. */
+static void fill_seat(const struct server *s, struct worker_seat *seat)
+{
+    const char *ip = s->config->node.listen_address;
+    if (!ip || strcmp(ip, "0.0.0.0") == 0)
+        ip = "127.0.0.1";
+    slice_cstr(slice_str(strcmp(ip, "::") == 0 ? "::1" : ip), seat->node_ip, sizeof(seat->node_ip));
+    slice_cstr(slice_str(s->self.name), seat->node, sizeof(seat->node));
+    slice_cstr(SLICE_LIT(BEAMGATE_VERSION), seat->version, sizeof(seat->version));
+    seat->node_port = cluster_port(s->cluster);
+    seat->creation = s->self.creation;
+}
+
+static void send_config(struct worker *w, enum worker_message message)
+{
+    if (w->read_file && !worker_send_text(w->seat->channel_fd, message, buf_slice(&w->config_text)))
+        log_warning("workers", "cannot hand the configuration to the parent", "");
+    file_wipe(&w->config_text);
+}
+
+int worker_start(struct server *s, struct err *e)
+{
+    struct worker *w = s->worker;
+    for (uint32_t i = 0; i < w->board->sockets_count; i++)
+        if (!w->taken[i])
+            return err_set(e, BG_EINVAL, 0, "closing port %u needs a restart", w->board->sockets[i].port);
+    if (uv_poll_init(&s->loop, &w->channel, w->seat->channel_fd) != 0)
+        return err_set(e, BG_ESYS, 0, "cannot hear the parent");
+    w->server = s;
+    w->channel.data = w;
+    uv_poll_start(&w->channel, UV_READABLE, on_channel);
+    if (s->admin)
+        admin_share_metrics(s->admin, &(struct admin_sharing){want_metrics, send_metrics, w});
+    fill_seat(s, w->seat);
+    send_config(w, WORKER_START_CONFIG);
+    w->beat.fn = on_beat;
+    return timer_arm_in(&s->timers, &w->beat, 0) == BG_OK ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for a timer");
+}
+
+/* The spare of an upgrade has read the file itself, and brings the log's settings with it. */
+void worker_catch_up(struct server *s)
+{
+    struct worker *w = s->worker;
+    bool has_newest = w->read_file;
+    if (w->seat->live_config_fd >= 0) {
+        struct reload_report report;
+        w->next_config_fd = w->seat->live_config_fd;
+        reload_report_init(&report);
+        (void)server_reload(s, &report); /* It logs its outcome itself. */
+        reload_report_fini(&report);
+    }
+    if (!has_newest)
+        log_set_level((enum log_level)w->board->log_level);
+    w->board->log_level = w->log_level = log_level_now();
+    w->board->log_json = strcmp(s->live->log.format, "json") == 0;
+}
+
+void worker_reloaded(struct server *s)
+{
+    s->worker->board->log_json = strcmp(s->live->log.format, "json") == 0;
+    send_config(s->worker, WORKER_LIVE_CONFIG);
+}
+
+void worker_end(struct server *s)
+{
+    struct worker *w = s->worker;
+    file_wipe(&w->config_text);
+    if (!w->server)
+        return;
+    w->seat->state = WORKER_CLOSING;
+    if (s->admin)
+        admin_make_metrics(s->admin, true);
+    timer_disarm(&s->timers, &w->beat);
+    uv_close((uv_handle_t *)&w->channel, NULL);
+}

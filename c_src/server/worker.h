@@ -1,0 +1,74 @@
+/* worker.h: what a gateway does in addition when it is one of several workers under a parent. */
+#ifndef BEAMGATE_WORKER_H
+#define BEAMGATE_WORKER_H
+
+#include <uv.h>
+
+#include "base/timers.h"
+#include "config/config.h"
+#include "net/listener.h"
+#include "worker_board.h"
+
+struct server;
+
+/* Another worker, as this one has last seen it. */
+struct sibling {
+    uint32_t generation; /* 0: none */
+    char node[WORKER_TEXT_BYTES];
+};
+
+struct worker {
+    uint32_t slot;       /* No other living worker has it. It is 0 for the worker with the configured node name. */
+    uint32_t generation; /* No earlier worker of this parent had it, and later ones have a larger one. It is not 0. */
+    int counters_fd;     /* A file in memory that all workers have. The parent neither sizes nor touches it. */
+    /* The rest is private to worker*.c. */
+    struct worker_board *board;
+    struct worker_seat *seat;
+    struct server *server;
+    uv_poll_t channel;
+    struct timer beat;
+    struct listener_sharing sharing;
+    bool taken[WORKER_SOCKETS];
+    struct sibling siblings[WORKER_SLOTS];
+    int next_config_fd; /* The next configuration is read from it; -1 says to read the file. */
+    bool read_file;     /* config_text is from the file. */
+    struct buf config_text;
+    uint32_t ticket_epoch;
+    enum log_level log_level;
+    bool was_ready;
+};
+
+/* Returns 1 with *w filled in if this process was started as a worker, 0 if it was not, or BG_EINVAL with a text. */
+int worker_attach(struct worker *w, struct err *e) MUST_CHECK;
+/* Loads the configuration as config_load() does. At the start of a worker that replaces another, it is the text that
+ * the other workers run with. */
+struct server_config *worker_load_config(struct worker *w, const char *path, struct config_report *report) MUST_CHECK;
+/* Gives c this worker's node name and port. Returns BG_OK, or BG_EINVAL with the problem in the report. */
+int worker_adapt_config(const struct worker *w, struct server_config *c, struct config_report *report) MUST_CHECK;
+
+/* These are for a server whose member `worker` is set. */
+/* Makes the listeners use the parent's sockets. It is called before they are made. */
+void worker_prepare(struct server *s);
+/* Begins to hear the parent. It is called when all parts have started. Returns BG_OK, or a negative code with a text.
+ */
+int worker_start(struct server *s, struct err *e) MUST_CHECK;
+/* Catches up with the reloads and the log level of the other workers. It is called before the first turn. */
+void worker_catch_up(struct server *s);
+/* Tells the parent and the other workers how this one is. It is called in each turn of the loop. */
+void worker_turn(struct server *s);
+/* Tells the parent of a reload that has succeeded. */
+void worker_reloaded(struct server *s);
+/* Answers /ready for the whole gateway, as struct probes asks. */
+bool worker_gateway_ready(void *server, char *reason, size_t size);
+/* Hands the last metrics to the parent. It is called while all parts still exist. */
+void worker_end(struct server *s);
+
+/* worker_siblings.c */
+/* Connects to the workers that are new on the board, and forgets those that have gone. */
+void worker_meet_siblings(struct worker *w);
+/* Tells whether all workers that serve are connected and known as gateways. */
+bool worker_has_met_siblings(const struct worker *w);
+/* Tells whether the next connection is this worker's to accept, as struct listener_sharing asks. */
+bool worker_may_accept(void *worker, int fd);
+
+#endif

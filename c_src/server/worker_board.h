@@ -1,0 +1,118 @@
+/*
+ * worker_board.h: what the parent and its workers share: a page of memory that tells how each worker is, and a socket
+ * pair for each worker on which they send short messages.
+ *
+ * After an upgrade the parent is of an older release than its workers. A change of anything in this file therefore
+ * needs a new WORKER_PROTOCOL; such a release can only be reached by a restart. Each field has one writer and no lock,
+ * so a worker may die at any instruction.
+ */
+#ifndef BEAMGATE_WORKER_BOARD_H
+#define BEAMGATE_WORKER_BOARD_H
+
+#include <netinet/in.h>
+#include <stdatomic.h>
+
+#include "base/buf.h"
+
+/* The variable that makes a process a worker. It holds WORKER_PROTOCOL and the descriptor of the board, as in "1:7",
+ * followed by ":SLOT". */
+#define WORKER_VARIABLE "BEAMGATE_WORKER"
+
+enum {
+    WORKER_PROTOCOL = 1,
+    WORKER_SLOTS = 129, /* The slot behind the last worker is that of the spare. */
+    WORKER_SOCKETS = 66,
+    WORKER_TICKET_BYTES = 80,
+    WORKER_TEXT_BYTES = 256,
+    WORKER_BEAT_US = 100000
+};
+
+enum worker_state {
+    WORKER_ABSENT,
+    WORKER_STARTING, /* Its loop does not turn yet. */
+    WORKER_UNREADY,
+    WORKER_READY,
+    WORKER_DRAINING, /* It waits for drain.delay_ms. */
+    WORKER_CLOSING
+};
+
+/* The parent fills a seat before it starts the worker, and clears it when the worker is gone. In between only the
+ * worker writes to it. */
+struct worker_seat {
+    _Alignas(64) _Atomic uint32_t state;
+    _Atomic uint32_t connections;
+    _Atomic uint64_t beat_us;  /* CLOCK_MONOTONIC when its loop last turned */
+    _Atomic uint32_t has_name; /* It is registered with epmd, or does without. */
+    _Atomic uint32_t drain_delay_ms;
+    _Atomic uint32_t drain_timeout_ms;
+    uint32_t generation;
+    int32_t channel_fd;
+    int32_t start_config_fd; /* The text of the configuration at the last start or upgrade; -1 says to read the file. */
+    int32_t live_config_fd;  /* The text at the last reload, or -1. */
+    /* These are valid from WORKER_UNREADY on. */
+    uint32_t creation;
+    uint16_t node_port;
+    char node_ip[INET6_ADDRSTRLEN];
+    char node[WORKER_TEXT_BYTES];
+    char version[32];
+    char reason[WORKER_TEXT_BYTES]; /* What it lacks. A reader may see a mixture of two texts. */
+};
+
+/* A listening socket. The descriptor has the same number in every process. */
+struct worker_socket {
+    char address[72];
+    uint16_t port; /* as configured */
+    int32_t fd;
+    uint8_t ticket_keys[WORKER_TICKET_BYTES];
+};
+
+struct worker_board {
+    uint32_t count; /* of workers, without the spare */
+    int32_t counters_fd;
+    uint32_t sockets_count;
+    _Atomic uint32_t started;      /* All workers have been ready once. */
+    _Atomic uint32_t stopping;     /* The whole gateway drains. */
+    _Atomic uint32_t ticket_epoch; /* It grows after new ticket keys have been written. */
+    /* Any worker writes these. */
+    _Atomic uint32_t log_level;
+    _Atomic uint32_t log_json;
+    _Alignas(64) _Atomic uint32_t last_client_id;
+    struct worker_socket sockets[WORKER_SOCKETS];
+    struct worker_seat seats[WORKER_SLOTS];
+};
+
+/* A message is one of these bytes, and some bring a descriptor. */
+enum worker_message {
+    /* From the parent. */
+    WORKER_STOP = 's',
+    WORKER_STAY = 'y',
+    WORKER_QUIT = 'q',
+    WORKER_RETIRE = 'r',       /* Drain without drain.delay_ms, because the others go on. */
+    WORKER_COMMAND = 'c',      /* with a connection that carries a command of `beamgate ctl` */
+    WORKER_MAKE_METRICS = 'm', /* The answer is WORKER_METRICS. */
+    WORKER_ALL_METRICS = 'a',  /* with a file */
+    /* From a worker. */
+    WORKER_CHANGED = 'C',      /* Its state has changed. */
+    WORKER_START_CONFIG = 'S', /* with a file */
+    WORKER_LIVE_CONFIG = 'L',  /* with a file */
+    WORKER_WANT_METRICS = 'W', /* The answer is WORKER_ALL_METRICS. */
+    WORKER_METRICS = 'M'       /* with a file */
+};
+
+/* Sends a message without waiting. fd is -1 or a descriptor, which stays the caller's. Returns whether it was sent. */
+bool worker_send(int channel, enum worker_message message, int fd);
+/* Sends a message with a file in memory that holds the text. */
+bool worker_send_text(int channel, enum worker_message message, struct slice text);
+/* Returns the next message, BG_EMORE if none waits, or BG_EGONE if the other side has gone. *fd is -1 or a descriptor
+ * that the caller closes. */
+int worker_receive(int channel, int *fd) MUST_CHECK;
+/* Appends the content of a file in memory to out. Returns false if it cannot be read or does not fit. */
+bool worker_read_text(int fd, struct buf *out) MUST_CHECK;
+
+/* Tells whether the worker's loop has turned within the last within_us. */
+static inline bool worker_is_responsive(const struct worker_seat *seat, uint64_t now_us, uint64_t within_us)
+{
+    return seat->state >= WORKER_UNREADY && seat->beat_us + within_us >= now_us;
+}
+
+#endif
