@@ -241,6 +241,11 @@ soak: ## everything at once against sanitized gateways, SOAK_SECONDS=600 (SEED=1
 deploys: all erl_src ## replace all nodes three times on each platform, then 200 nodes (needs network namespaces)
 	$(Q)DEPLOYS=3 REPLACED=200 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js discovery
 
+.PHONY: workers
+workers: all erl_src ## 20 upgrades and 12 lost workers under 1,000 clients, then other end-to-end tests with three workers
+	$(Q)WORKERS_FULL=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js workers workers_upgrade
+	$(Q)E2E_WORKERS=3 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js calls limits rate_limiter push pubsub long_poll
+
 interop: all erl_src ## the gateway among nodes of OTP 26 to 29, whose links break ROUNDS=100 times (OTP=28 for one)
 	$(Q)ROUNDS=$(or $(ROUNDS),100) OTP="$(OTP)" BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js interop
 

@@ -672,7 +672,8 @@ static struct server *make_server(const struct server_config *config, const char
     server_apply_limits(s, config);
     if (handle_signals)
         server_start_signals(s);
-    if (start(s, cookie, e) != BG_OK || start_ctl(s, e) != BG_OK || (worker && worker_start(s, e) != BG_OK)) {
+    if ((worker && server_share_counters(s, worker->counters_fd, e) != BG_OK) || start(s, cookie, e) != BG_OK ||
+        start_ctl(s, e) != BG_OK || (worker && worker_start(s, e) != BG_OK)) {
         server_free(s);
         return NULL;
     }

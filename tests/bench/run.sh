@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare and edge measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds micro phoenix
+#                start broadcast tls crowds workers micro phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
@@ -25,7 +25,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds micro phoenix}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds workers micro phoenix}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -280,6 +280,25 @@ function_cases() {
     port=$first_port
 }
 
+# One and two workers, without and with the rate limits, all up at a time and measured in turns.
+workers_case() {
+    first_port=$port gateways=
+    set --
+    for name in without_rate_limits with_shared_rate_limits; do
+        for count in 1 2; do
+            port=$((port + 1))
+            [ "$port" != "$ERL_EPMD_PORT" ] || port=$((port + 1))
+            start_gateway rex 3 "$(printf 'workers: %s\ncontrol: {socket: %s}\n%s' "$count" "$dir/$port.sock" \
+                "$([ $name = without_rate_limits ] || echo "$limits")")"
+            gateways="$gateways $gateway"
+            set -- "$@" "$name:$port:$dir/$port.sock"
+        done
+    done
+    BEAMGATE="$program" node "$here/workers.js" "$loadgen" "$rounds" "$checked" "$@" || die "case workers failed"
+    for gateway in $gateways; do stop "$gateway" TERM; done
+    port=$first_port
+}
+
 start_replicas() { # PREFIX COUNT: more nodes of the service; their pids are added to replicas
     for i in $(seq "$2"); do
         erl -noinput -name "$1_$i@127.0.0.1" -start_epmd false -pa "$dir" -pa "$elixir_ebin" +S 1 +SDcpu 1 +SDio 1 \
@@ -475,6 +494,7 @@ if wants edge && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/edge.js" || die "case edge failed"
 fi
+if wants workers; then echo && workers_case; fi
 if wants micro; then echo && "$build/bench/micro"; fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo

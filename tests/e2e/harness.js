@@ -19,6 +19,9 @@ const patience = (ms) => ms * SLOW;
 // For what must happen sooner or later: who waits for an event loses nothing by waiting longer on a busy machine.
 const atLast = (ms) => Math.max(patience(ms), 60000);
 
+// With E2E_WORKERS=3 every gateway has so many workers, unless its configuration says otherwise.
+const WORKERS = Number(process.env.E2E_WORKERS || 0);
+
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 // Rejects with what (a text or a function that makes one) when the promise takes longer than ms.
@@ -220,12 +223,20 @@ class Gateway extends Child {
     const from = this.lines.length;
     this.process.kill("SIGUSR1");
     await this.waitLine(/uptime_s=/, 5000, from);
+    for (let n = 1; n <= WORKERS; n++) await this.waitLine(new RegExp(`uptime_s=.* worker=${n}$`), 5000, from);
     await sleep(patience(30)); // the metrics follow in the same burst
-    const values = new Map();
+    const byWorker = new Map();
     for (const line of this.lines.slice(from)) {
+      const worker = / worker=(\d+)$/.exec(line)?.[1];
+      const own = byWorker.get(worker) ?? byWorker.set(worker, new Map()).get(worker);
       const metric = /name=(\w+) value=(\d+)/.exec(line);
-      if (metric) values.set(metric[1], Number(metric[2]));
-      else if (line.includes("uptime_s=")) for (const m of line.matchAll(/(\w+)=(\d+)/g)) values.set(m[1], Number(m[2]));
+      if (metric) own.set(metric[1], Number(metric[2]));
+      else if (line.includes("uptime_s=")) for (const m of line.matchAll(/(\w+)=(\d+)/g)) own.set(m[1], Number(m[2]));
+    }
+    const values = new Map();
+    for (const [name, value] of [...byWorker.values()].flatMap((own) => [...own])) {
+      const isCopy = /^(configs|functions|services_missing|rate_limit_values|uptime_s)$/.test(name);
+      values.set(name, isCopy ? Math.max(values.get(name) || 0, value) : (values.get(name) || 0) + value);
     }
     return values;
   }
@@ -235,8 +246,14 @@ class Gateway extends Child {
   }
 
   rss() {
-    const m = /VmRSS:\s+(\d+) kB/.exec(fs.readFileSync(`/proc/${this.process.pid}/status`, "utf8"));
-    return Number(m[1]);
+    const kb = (pid) => Number(/VmRSS:\s+(\d+) kB/.exec(fs.readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
+    return this.pids().reduce((sum, pid) => sum + kb(pid), 0);
+  }
+
+  // The process, and the workers that it has started last.
+  pids() {
+    const started = this.lines.map((line) => /msg="worker started" worker=(\d+) pid=(\d+)/.exec(line)).filter(Boolean);
+    return [this.process.pid, ...new Map(started.map((m) => [m[1], Number(m[2])])).values()];
   }
 
   // Ends it as an operator would and holds it to a clean end: exit code 0 and no sanitizer report.
@@ -352,7 +369,7 @@ class Run {
       .replaceAll("@NAME@", `${name}@127.0.0.1`)
       .replaceAll("@COOKIE_FILE@", this.cookieFile)
       .replaceAll("@ROOT@", ROOT);
-    fs.writeFileSync(file, text);
+    fs.writeFileSync(file, WORKERS && !/^workers:/m.test(text) ? `${text}\nworkers: ${WORKERS}\n` : text);
     const sanitizerLog = path.join(this.dir, `sanitizer-${name}-${port}`);
     const options = {
       env: {
@@ -388,4 +405,4 @@ class Run {
 
 const config = (name = "beamgate-test.yml") => fs.readFileSync(path.join(__dirname, name), "utf8");
 
-module.exports = { BINARY, BeamNode, Child, ROOT, Run, atLast, config, eventually, freePort, httpGet, linesOf, patience, sleep, within };
+module.exports = { BINARY, BeamNode, Child, ROOT, Run, WORKERS, atLast, config, eventually, freePort, httpGet, linesOf, patience, sleep, within };

@@ -126,7 +126,8 @@ describe("a worker that fails", () => {
   it("takes only its own clients with it, and no counter goes backwards", async () => {
     const conns = await openMany(30);
     await Promise.all(conns.map((conn) => conn.call("echo", { msg: "x" })));
-    const [metrics, stats, clients] = [await gateway.scrape(), await gateway.json("stats"), await gateway.json("clients")];
+    const counted = async () => (await gateway.json("stats")).beamgate.metrics.requests_ok_total;
+    const [metrics, requests, clients] = [await gateway.scrape(), await counted(), await gateway.json("clients")];
     await replace((await gateway.whole())[1]);
     for (const { user, worker } of clients) {
       const conn = conns[Number(user.slice(1))];
@@ -138,7 +139,7 @@ describe("a worker that fails", () => {
     assert.equal(now.get(OK) - metrics.get(OK), clients.filter((c) => c.worker !== 2).length);
     assert.equal(now.get("beamgate_worker_restarts_total") - metrics.get("beamgate_worker_restarts_total"), 1);
     assert.equal(now.get("process_start_time_seconds"), metrics.get("process_start_time_seconds"));
-    assert.ok((await gateway.json("stats")).beamgate.metrics.requests_ok_total > stats.beamgate.metrics.requests_ok_total);
+    assert.ok((await counted()) > requests);
     await closeAll(conns);
   });
 

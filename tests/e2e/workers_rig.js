@@ -93,7 +93,8 @@ class Crowd {
       if (!channel.canPush()) continue;
       const id = `${name}_${n}`;
       const answered = new Promise((resolve) => (settle = resolve));
-      const push = channel.push("api", { service: "user_service", request_type: "echo", request_id: id, args: { msg: id } });
+      const request = { service: "user_service", request_type: "echo", request_id: id, args: { msg: id } };
+      const push = channel.push("api", request);
       const answer = await answered;
       push.cancelTimeout();
       if (!answer) this.unanswered++;

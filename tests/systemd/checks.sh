@@ -162,6 +162,27 @@ expect "the request that ran is answered" 0 '"slept":2500' cat /tmp/slow.log
 expect "then its client is closed as at a restart" 0 '^closed with 1012$' cat /tmp/slow.log
 expect "and systemd calls that a success" 0 '^success 0$' echo "$(unit Result) $(unit ExecMainStatus)"
 
+# ---- workers ---------------------------------------------------------------------------------------------------
+cp "$config" /tmp/single.yml
+echo 'workers: 2' >>"$config"
+systemctl start beamgate.socket
+expect "workers start on the port that systemd holds" 0 '' systemctl start beamgate
+until_ok "a status that counts the workers" status_says '^workers ready: 2 of 2$'
+main=$(unit MainPID)
+rm /tmp/enough
+(while [ ! -e /tmp/enough ]; do curl -sSf http://127.0.0.1:4000/ready 2>&1 || echo refused; done) >/tmp/ready.log &
+asking=$!
+expect "the package upgrades the workers" 0 'workers are being upgraded' dpkg --install "$deb"
+until_ok "the end of the upgrade" sh -c 'journalctl -q -o cat -u beamgate | grep "upgrade finished"'
+touch /tmp/enough
+wait $asking
+expect "and refuses nobody" 0 "^0 refused of [1-9].* $main\$" \
+    echo "$(grep -c refused /tmp/ready.log) refused of $(grep -c . /tmp/ready.log) $(unit MainPID)"
+expect "a reload reaches the workers" 0 '' systemctl reload beamgate
+expect "their stop takes the time that it needs" 0 '' systemctl stop beamgate.socket beamgate
+expect "and is a success" 0 '^success 0$' echo "$(unit Result) $(unit ExecMainStatus)"
+cp /tmp/single.yml "$config"
+
 # ---- upgrading and removing ------------------------------------------------------------------------------------
 service_node 'erlang:halt()' >/dev/null 2>&1
 systemctl start beamgate
