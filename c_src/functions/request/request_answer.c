@@ -14,7 +14,9 @@
 #include "request_share.h"
 #include "request_structs.h"
 
-enum held_kind { HELD_RESULT, HELD_ERROR, HELD_ERROR_RETRY };
+/* The byte in front of a held error also has its failure_kind, above these bits. */
+enum held_kind { HELD_RESULT, HELD_ERROR, HELD_ERROR_RETRY, HELD_KINDS = 4 };
+_Static_assert(FAILURE_KINDS * HELD_KINDS <= 256, "both fit into one byte");
 
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {
@@ -102,7 +104,7 @@ void answer_hold(struct request *r, uint8_t kind, struct slice bytes)
 static void hold_response(struct request *r, const struct response *resp)
 {
     if (resp->error.ptr)
-        answer_hold(r, resp->can_retry ? HELD_ERROR_RETRY : HELD_ERROR, resp->error);
+        answer_hold(r, (uint8_t)(resp->failure * HELD_KINDS + (resp->can_retry ? HELD_ERROR_RETRY : HELD_ERROR)), resp->error);
     else
         answer_hold(r, HELD_RESULT, resp->result_term);
 }
@@ -141,7 +143,9 @@ static void send_held(struct request *r, const struct failure *f)
 {
     struct slice bytes = slice_make(r->held.data + 1, r->held.len - 1);
     const struct response result = {.result_term = bytes};
-    const struct response error = {.error = bytes, .can_retry = r->held.data[0] == HELD_ERROR_RETRY};
+    const struct response error = {.error = bytes,
+                                   .can_retry = r->held.data[0] % HELD_KINDS == HELD_ERROR_RETRY,
+                                   .failure = r->held.data[0] / HELD_KINDS};
     (void)f;
     (void)send_last(r, r->held.data[0] == HELD_RESULT ? &result : &error);
 }
@@ -170,6 +174,7 @@ static void on_after_done(struct request *r, enum call_outcome outcome, struct s
                                      .what = "after_execute made an error of the result"};
         if (resp.error.ptr && r->held.data[0] == HELD_RESULT)
             log_failed(r, &made);
+        resp.failure = (uint8_t)(r->held.data[0] == HELD_RESULT ? made.kind : r->held.data[0] / HELD_KINDS);
         answer_forget(r);
         finish_response(r, &resp);
         return;
@@ -199,7 +204,7 @@ void finish_response(struct request *r, const struct response *resp)
 static struct response response_of(const struct failure *f, struct slice text)
 {
     const struct failure_row *row = &failure_rows[f->kind];
-    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry};
+    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry, .failure = f->kind};
 }
 
 /* "TEXT OF THE KIND: more" */

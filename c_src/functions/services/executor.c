@@ -21,6 +21,7 @@ struct executor {
     struct gateway *gateway;
     struct list runs;
     uint32_t count;
+    uint32_t of_clients; /* of count */
     bool closing;
 };
 
@@ -30,12 +31,17 @@ struct run {
     const struct executor_ops *ops;
     void *owner;
     handle_t process;
-    struct session who;
-    struct slice *roles;
+    const struct session *who;
     struct request_list waiting;
-    struct timer timer; /* whether it is over */
+    struct timeout look; /* whether it is over */
     bool replied;
-    char text[]; /* of who */
+};
+
+/* A run with its own copy of who asks. The texts follow the roles. */
+struct copied_run {
+    struct run run;
+    struct session who;
+    struct slice roles[];
 };
 
 /* ---- life ---- */
@@ -43,11 +49,11 @@ struct run {
 static void run_free(struct run *r)
 {
     struct executor *ex = r->executor;
-    timer_disarm(ex->timers, &r->timer);
+    timer_disarm(ex->timers, &r->look.timer);
     list_remove(&r->all);
     ex->count--;
-    process_end_atom(ex->processes, r->process, "normal");
-    free(r->roles);
+    ex->of_clients -= r->waiting.asker != NULL;
+    process_end(ex->processes, r->process, SLICE_LIT("\x77\x06normal"));
     free(r);
 }
 
@@ -69,16 +75,16 @@ static void run_done(struct run *r)
 /* The pipeline is not on the stack here. */
 static void on_timer(struct timer *t)
 {
-    struct run *r = container_of(t, struct run, timer);
+    struct run *r = container_of(t, struct run, look.timer);
     if ((r->replied && list_empty(&r->waiting.head)) ||
-        timer_arm_in(r->executor->timers, t, LOOK_AGAIN_US) != BG_OK)
+        timeout_arm_in(r->executor->timers, &r->look, LOOK_AGAIN_US) != BG_OK)
         run_done(r);
 }
 
 /* Looks in the next turn whether that was all. */
 static void look_soon(struct run *r)
 {
-    (void)timer_arm_in(r->executor->timers, &r->timer, 0);
+    (void)timeout_arm_in(r->executor->timers, &r->look, 0);
 }
 
 /* exit/2 by somebody, or the one it works for has ended. */
@@ -112,7 +118,7 @@ static const struct session *ops_session(void *ctx, handle_t channel)
 {
     const struct executor *ex = ctx;
     const struct run *r = run_of(ex, channel);
-    return r ? &r->who : ex->clients.session(ex->clients.ctx, channel);
+    return r ? r->who : ex->clients.session(ex->clients.ctx, channel);
 }
 
 /* A run takes Responses as they are, before they become frames; BG_EGONE sends the pipeline to the edge. */
@@ -153,10 +159,12 @@ static void ops_reply(void *ctx, handle_t channel, struct slice ref, const char 
     r->ops->reply(r->owner, strcmp(status, "ok") == 0, response);
 }
 
-/* The edge does not know the handle of a run, which is never behind. */
 static bool ops_is_behind(void *ctx, handle_t channel)
 {
     const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    const struct run *r = run_of(ctx, channel);
+    if (r)
+        return r->ops->is_behind && r->ops->is_behind(r->owner);
     return clients->is_behind && clients->is_behind(clients->ctx, channel);
 }
 
@@ -173,51 +181,56 @@ struct client_ops executor_client_ops(struct executor *ex)
 
 /* ---- running ---- */
 
-/* Who asks is copied: the caller's terms die with its packet, the request may live for minutes. */
-static struct run *run_new(struct executor *ex, const struct session *who)
+/* r has its session and its list. It is freed if it cannot start. */
+static handle_t run_start(struct executor *ex, struct run *r, struct slice payload, const struct channel_rules *rules)
 {
-    size_t size = who->user_id.len + who->ip_address.len;
-    for (uint32_t i = 0; i < who->roles_count; i++)
-        size += who->roles[i].len;
-    struct run *r = calloc(1, sizeof(*r) + size);
-    struct slice *roles = calloc(who->roles_count + 1u, sizeof(*roles));
-    if (!r || !roles) {
-        free(r);
-        free(roles);
-        return NULL;
-    }
-    char *at = r->text;
-    for (uint32_t i = 0; i < who->roles_count; i++)
-        roles[i] = slice_keep(&at, who->roles[i]);
-    r->who = (struct session){.user_id = slice_keep(&at, who->user_id), .roles = roles, .roles_count = who->roles_count};
-    r->who.is_operator = who->is_operator;
-    r->who.ip_address = slice_keep(&at, who->ip_address);
     r->executor = ex;
-    r->roles = roles;
-    r->timer.fn = on_timer;
-    request_list_init(&r->waiting);
-    r->waiting.closing = ex->closing;
+    r->look.timer.fn = on_timer;
     list_append(&ex->runs, &r->all);
     ex->count++;
-    return r;
-}
-
-handle_t executor_run(struct executor *ex, struct slice payload, const struct session *who,
-                      const struct channel_rules *rules, const struct executor_ops *ops, void *owner)
-{
-    struct run *r = ex->count < EXECUTOR_RUNS_MAX ? run_new(ex, who) : NULL;
-    if (!r)
-        return HANDLE_NONE;
-    r->ops = ops;
-    r->owner = owner;
+    ex->of_clients += r->waiting.asker != NULL;
     r->process = process_start(ex->processes, &run_ops, r);
-    if (r->process == HANDLE_NONE || timer_arm_in(ex->timers, &r->timer, LOOK_AGAIN_US) != BG_OK) {
+    if (r->process == HANDLE_NONE || timeout_arm_in(ex->timers, &r->look, LOOK_AGAIN_US) != BG_OK) {
         run_free(r);
         return HANDLE_NONE;
     }
     handle_t h = r->process;
-    gateway_request(ex->gateway, h, &r->waiting, &r->who, rules, SLICE_LIT("null"), payload, NULL);
+    gateway_request(ex->gateway, h, &r->waiting, r->who, rules, SLICE_LIT("null"), payload, NULL);
     return h;
+}
+
+/* Who asks is copied: the caller's terms die with its packet, the request may live for minutes. */
+handle_t executor_run(struct executor *ex, struct slice payload, const struct session *who,
+                      const struct channel_rules *rules, const struct executor_ops *ops, void *owner)
+{
+    size_t size = sizeof(struct copied_run) + who->user_id.len + who->ip_address.len;
+    for (uint32_t i = 0; i < who->roles_count; i++)
+        size += sizeof(struct slice) + who->roles[i].len;
+    struct copied_run *c = ex->count - ex->of_clients < EXECUTOR_RUNS_MAX ? calloc(1, size) : NULL;
+    if (!c)
+        return HANDLE_NONE;
+    char *at = (char *)(c->roles + who->roles_count);
+    for (uint32_t i = 0; i < who->roles_count; i++)
+        c->roles[i] = slice_keep(&at, who->roles[i]);
+    c->who = (struct session){.user_id = slice_keep(&at, who->user_id), .roles = c->roles, .roles_count = who->roles_count};
+    c->who.is_operator = who->is_operator;
+    c->who.ip_address = slice_keep(&at, who->ip_address);
+    c->run = (struct run){.ops = ops, .owner = owner, .who = &c->who};
+    request_list_init(&c->run.waiting);
+    c->run.waiting.closing = ex->closing;
+    return run_start(ex, &c->run, payload, rules);
+}
+
+handle_t executor_run_for(struct executor *ex, struct asker *asker, struct slice payload, const struct session *who,
+                          const struct channel_rules *rules, const struct executor_ops *ops, void *owner)
+{
+    struct run *r = malloc(sizeof(*r));
+    if (!r)
+        return HANDLE_NONE;
+    *r = (struct run){.ops = ops, .owner = owner, .who = who};
+    request_list_init(&r->waiting);
+    r->waiting.asker = asker;
+    return run_start(ex, r, payload, rules);
 }
 
 bool executor_watch(struct executor *ex, handle_t run, struct dist_link *l, struct slice pid)

@@ -66,7 +66,7 @@ static void on_timeout(struct timer *t)
     ctl_end(container_of(t, struct ctl_job, timer), "no answer within the time given");
 }
 
-static const struct executor_ops call_ops = {on_response, on_reply, on_done};
+static const struct executor_ops call_ops = {.response = on_response, .reply = on_reply, .done = on_done};
 
 /* ---- the request --------------------------------------------------------------------------------------- */
 

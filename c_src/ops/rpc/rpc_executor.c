@@ -181,7 +181,7 @@ static enum rpc_outcome exit_with(struct buf *out, const char *reason)
 static enum rpc_outcome run(struct executor_api *a, const struct rpc_call *call, const struct rpc_request *q,
                             const struct channel_rules *rules, struct buf *out)
 {
-    static const struct executor_ops ops = {on_response, on_reply, on_done};
+    static const struct executor_ops ops = {.response = on_response, .reply = on_reply, .done = on_done};
     struct handed_over *h = handed_over_new(a, call);
     if (!h)
         return exit_with(out, "system_limit");

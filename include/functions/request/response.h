@@ -18,6 +18,7 @@ struct response {
     bool async;
     bool has_more;
     bool can_retry;
+    uint8_t failure; /* of an error: its enum failure_kind, which is not sent */
 };
 
 /* Appends the object. request_id: raw JSON. structs: as for term_to_json(), or NULL. Returns 0; BG_EMORE when they found some;

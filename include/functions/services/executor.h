@@ -1,6 +1,6 @@
 /*
- * executor.h: requests that come from no client: handed over by rpc, or by the command line. They run through the same
- * pipeline as a client's, on a channel of their own that is no WebSocket's: its process in the process table.
+ * executor.h: requests that come on no channel: by rpc, by the command line, or by HTTP. They run through the same
+ * pipeline as the others, on a channel of their own that is no WebSocket's: its process in the process table.
  */
 #ifndef BEAMGATE_EXECUTOR_H
 #define BEAMGATE_EXECUTOR_H
@@ -11,7 +11,7 @@
 
 struct executor;
 
-enum { EXECUTOR_RUNS_MAX = 10000 }; /* at once; beside them the pipeline's own limits hold */
+enum { EXECUTOR_RUNS_MAX = 10000 }; /* at once, without those of clients; beside them the pipeline's own limits hold */
 
 /* What the asker hears, in this order, some of it before executor_run() returns. */
 struct executor_ops {
@@ -23,6 +23,8 @@ struct executor_ops {
     void (*reply)(void *owner, bool ok, struct slice text);
     /* Last, in a later turn of the loop: nothing follows, the handle is stale. Not after executor_cancel(). */
     void (*done)(void *owner);
+    /* As in client_ops. NULL: it never is. */
+    bool (*is_behind)(void *owner);
 };
 
 /* Runs payload (raw JSON, checked; copied where it must be) as who, whose roles count as authenticated, with rules.
@@ -30,6 +32,10 @@ struct executor_ops {
  * then nothing is called. */
 handle_t executor_run(struct executor *ex, struct slice payload, const struct session *who,
                       const struct channel_rules *rules, const struct executor_ops *ops, void *owner) MUST_CHECK;
+/* The same for a client. The request counts in the share of asker, and is run also after executor_close(). Nothing of who
+ * is copied: it must last until the run has ended, as must asker. */
+handle_t executor_run_for(struct executor *ex, struct asker *asker, struct slice payload, const struct session *who,
+                          const struct channel_rules *rules, const struct executor_ops *ops, void *owner) MUST_CHECK;
 /* The run ends with the process pid of that link's node: it is dropped, and done is called. False: it cannot be
  * watched. */
 bool executor_watch(struct executor *ex, handle_t run, struct dist_link *l, struct slice pid) MUST_CHECK;
