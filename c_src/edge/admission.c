@@ -74,7 +74,7 @@ static void answer_poller(struct edge *ed, handle_t client, unsigned refused)
     buf_fini(&res.body);
 }
 
-static void on_connect_gone(void *ctx, uint64_t tag, struct slice unsent)
+void admission_connect_gone(void *ctx, uint64_t tag, struct slice unsent)
 {
     struct edge *ed = ctx;
     (void)unsent;
@@ -91,7 +91,7 @@ static bool ask_service(struct edge *ed, const struct http_head *h, const struct
         return true;
     res->status = 403;
     if (rc == BG_EMORE) {
-        handle_t client = http_server_hold(ed->http, on_connect_gone, ed, tag);
+        handle_t client = http_server_hold(ed->http, admission_connect_gone, ed, tag);
         connects_hold(ed->connects, tag, client);
         res->status = 503; /* This is sent only if the client could not be held. */
     }
@@ -121,6 +121,10 @@ static void on_connect(void *ctx, handle_t client, struct upgrade *up, bool acce
         http_server_resume(ed->http, client);
         return;
     }
+    if (up->calls) {
+        caller_decided(ed, client, up, accepted);
+        return;
+    }
     if (up->polls) {
         ed->upgrade = *up;
         answer_poller(ed, client, accepted ? 0 : up->undecided ? 500 : 403);
@@ -134,7 +138,7 @@ static void on_connect(void *ctx, handle_t client, struct upgrade *up, bool acce
     http_server_release(ed->http, client, NULL);
 }
 
-static void on_origin_gone(void *ctx, uint64_t tag, struct slice unsent)
+void admission_origin_gone(void *ctx, uint64_t tag, struct slice unsent)
 {
     struct edge *ed = ctx;
     (void)unsent;
@@ -158,7 +162,7 @@ static bool ask_origin(struct edge *ed, struct http_response *res)
         return true;
     res->status = 403;
     if (rc == BG_EMORE) {
-        handle_t client = http_server_hold(ed->http, on_origin_gone, ed, tag);
+        handle_t client = http_server_hold(ed->http, admission_origin_gone, ed, tag);
         origin_checks_hold(ed->origins, tag, client);
         res->status = 503;
     }
@@ -190,7 +194,7 @@ static enum guest_poll polls_application(const struct edge *ed, const struct htt
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from)
 {
     const struct edge *ed = ctx;
-    bool known = polled_socket(ed, h) || polls_application(ed, h) == GUEST_POLL_SESSION;
+    bool known = http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) || polls_application(ed, h) == GUEST_POLL_SESSION;
     return entrance_identify(ed->entrance, h, from, known) ? 0 : 429;
 }
 

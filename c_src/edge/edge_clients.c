@@ -39,6 +39,8 @@ uint32_t edge_disconnect_clients(struct edge *ed, struct slice user, uint32_t co
         transport_close(t, CLOSE_GOING_AWAY);
         closed++;
     }
+    if (user.len)
+        closed += caller_disconnect(ed, SLICE_NONE, user);
     if (closed)
         edge_forget_known(ed);
     return closed;
@@ -52,7 +54,7 @@ uint32_t edge_disconnect(struct edge *ed, struct slice id)
 uint32_t edge_disconnect_by_broadcast(struct edge *ed, struct slice id, bool on_pubsub)
 {
     connects_forget_known(ed->connects, id);
-    return phoenix_disconnect(&ed->phoenix, id, on_pubsub);
+    return phoenix_disconnect(&ed->phoenix, id, on_pubsub) + caller_disconnect(ed, id, SLICE_NONE);
 }
 
 void edge_forget_known(struct edge *ed)

@@ -2,6 +2,7 @@
 #ifndef BEAMGATE_EDGE_INTERNAL_H
 #define BEAMGATE_EDGE_INTERNAL_H
 
+#include "edge/caller.h"
 #include "edge/connect.h"
 #include "edge/entrance.h"
 #include "edge/guest.h"
@@ -33,6 +34,9 @@ struct edge {
     struct guests guests;
     struct upgrade upgrade;  /* It lasts from a request to on_upgrade(), which follows at once. */
     enum origin_word origin; /* This is the verdict on the request that is being resumed. */
+    struct upgrade *decided; /* This is the caller that is being resumed after its connect function, */
+    bool accepted;           /* and what that has said. */
+    const struct caller_watch *caller_watch;
     struct timer drain;
     uint32_t drain_batch;
     uint32_t drain_interval_ms;
@@ -55,5 +59,12 @@ void guests_fini(struct guests *gs);
 /* Forwards the request of ed->upgrade to its application and holds the client. If that fails, res is the answer. */
 void guests_ask(struct edge *ed, const struct http_head *h, const struct client_source *from,
                 struct http_response *res);
+
+/* These tell the Origin function or the connect function that the client with this tag has gone. ctx is the edge. */
+http_gone_fn admission_origin_gone, admission_connect_gone;
+/* caller.c: resumes the request of a caller about whom a connect function has decided. */
+void caller_decided(struct edge *ed, handle_t client, struct upgrade *up, bool accepted);
+/* Tells the caller_watch, if there is one, and returns what it says. */
+uint32_t caller_disconnect(struct edge *ed, struct slice id, struct slice user);
 
 #endif

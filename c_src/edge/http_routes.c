@@ -1,10 +1,9 @@
 /* http_routes.c: finds the route that answers an HTTP request. It knows no route itself. */
 #include "edge/http_routes.h"
 
-/* Removes the parts of other from the front of path. Returns false if path does not begin with them. */
-static bool take_parts(struct slice *path, const char *other)
+bool http_path_take(struct slice *path, const char *base)
 {
-    struct slice rest = slice_str(other), part;
+    struct slice rest = slice_str(base), part;
     while ((part = http_path_part(&rest)).len)
         if (!slice_eq(http_path_part(path), part))
             return false;
@@ -13,7 +12,7 @@ static bool take_parts(struct slice *path, const char *other)
 
 bool http_path_is(struct slice path, const char *base, const char *last)
 {
-    return take_parts(&path, base) && take_parts(&path, last) && http_path_part(&path).len == 0;
+    return http_path_take(&path, base) && http_path_take(&path, last) && http_path_part(&path).len == 0;
 }
 
 void http_routes_add(struct http_routes *r, struct http_route route, void *ctx, bool admin_only)
@@ -61,4 +60,12 @@ size_t http_routes_max_body(const struct http_routes *r, const struct http_head 
         if (r->entries[i].route.max_body)
             max = r->entries[i].route.max_body(r->entries[i].ctx, h);
     return max;
+}
+
+bool http_routes_is_call(const struct http_routes *r, const struct http_head *h)
+{
+    for (uint32_t i = 0; i < r->count; i++)
+        if (r->entries[i].route.is_call && r->entries[i].route.is_call(r->entries[i].ctx, h))
+            return true;
+    return false;
 }

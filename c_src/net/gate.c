@@ -231,6 +231,24 @@ struct gate_address *gate_address_of(struct token_bucket *bytes)
     return bytes ? container_of(bytes, struct gate_address, bytes) : NULL;
 }
 
+void gate_note_refusal(struct gate *g, const struct client_source *from, uint64_t now_us)
+{
+    token_bucket_take(&from->at->connects, &g->limits->rate[LIMIT_ADDRESS_CONNECTS], now_us, 1);
+}
+
+bool gate_may_request(struct gate *g, const struct client_source *from, size_t bytes, uint64_t now_us)
+{
+    struct client_limits *l = g->limits;
+    if (token_bucket_debt_us(&from->at->connects, &l->rate[LIMIT_ADDRESS_CONNECTS], now_us) &&
+        limit_refuse(l, LIMIT_ADDRESS_CONNECTS, 0, slice_str(from->text)))
+        return false;
+    if (token_bucket_debt_us(&from->at->bytes, &l->rate[LIMIT_ADDRESS_BYTES], now_us) &&
+        limit_refuse(l, LIMIT_ADDRESS_BYTES, 0, slice_str(from->text)))
+        return false;
+    token_bucket_take(&from->at->bytes, &l->rate[LIMIT_ADDRESS_BYTES], now_us, (uint32_t)bytes);
+    return true;
+}
+
 void gate_leave(struct gate *g, struct client_source *from, uint64_t now_us)
 {
     struct gate_address *a = from->at;
@@ -293,6 +311,15 @@ void gate_user_leave(struct gate *g, struct gate_user *u)
         return;
     shared_count_set(g->limits->shared, SHARED_USER_CONNECTIONS, u->asker.id, --u->sockets);
     forget_unused(g, u);
+}
+
+struct asker *gate_hold_user(struct gate *g, struct slice id)
+{
+    struct gate_user *u = map_get(&g->users, id);
+    if (!u && !(u = user_new(g, id)))
+        return NULL;
+    u->holds++;
+    return &u->asker;
 }
 
 void gate_hold(struct asker *a)

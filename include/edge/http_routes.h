@@ -23,6 +23,8 @@ struct http_route {
     enum route_result (*handle)(void *ctx, const struct http_request *req, struct http_response *res);
     /* Returns how many bytes of body this request may have. Without this function it may have none. */
     size_t (*max_body)(void *ctx, const struct http_head *h);
+    /* Tells whether this is a call with its own credentials, which does not count as a connect. May be NULL. */
+    bool (*is_call)(void *ctx, const struct http_head *h);
 };
 
 enum { HTTP_ROUTES_MAX = 32 };
@@ -43,6 +45,10 @@ void http_routes_add(struct http_routes *r, struct http_route route, void *ctx, 
 bool http_routes_answer(const struct http_routes *r, const struct http_request *req, struct http_response *res);
 /* Returns the size of the body that the first route with such a limit allows for this request, or 0. */
 size_t http_routes_max_body(const struct http_routes *r, const struct http_head *h);
+/* Tells whether some route says so of this request. */
+bool http_routes_is_call(const struct http_routes *r, const struct http_head *h);
+/* Removes the parts of base from the front of *path. Returns false if it does not begin with them. */
+bool http_path_take(struct slice *path, const char *base);
 /* Tells whether path consists of the parts of base followed by those of last. Empty parts do not count. */
 bool http_path_is(struct slice path, const char *base, const char *last);
 

@@ -29,6 +29,7 @@ struct upgrade {
     bool admin; /* The request came to a port for operators. */
     enum origin_word origin;
     bool polls; /* The client uses long polling. */
+    bool calls; /* The request is a call, and wants no socket (caller.h). */
     enum poll_wish wish;
     struct poll_token session;
     struct slice ask_origin; /* If this is set, a function must allow this Origin before the other checks run. */

@@ -45,6 +45,12 @@ struct asker *gate_asker(struct gate_address *at);
  * connection. Both do nothing for NULL. */
 void gate_hold(struct asker *a);
 void gate_release(struct gate *g, struct asker *a, uint64_t now_us);
+/* Returns the asker of a user, with a hold; NULL without memory. id has at most UINT16_MAX bytes. */
+struct asker *gate_hold_user(struct gate *g, struct slice id) MUST_CHECK;
+/* Requests that carry their own credentials do not count as connects, unless these are refused: then say so here. */
+void gate_note_refusal(struct gate *g, const struct client_source *from, uint64_t now_us);
+/* Counts the bytes of such a request. False, counted and logged: its address has sent too much, or was refused too often. */
+bool gate_may_request(struct gate *g, const struct client_source *from, size_t bytes, uint64_t now_us) MUST_CHECK;
 /* What has come from there, for LIMIT_ADDRESS_BYTES: a new connection is no new start. */
 struct token_bucket *gate_bytes(struct gate_address *at);
 /* The part of gate_take_bytes() for workers: every few KiB it tells the others, and learns what they have taken. */
