@@ -40,9 +40,8 @@ static void report(const struct config_source *source, const char *section, cons
     config_error(source->report, source->name, line_of(source, section, key), "%s.%s: %s", section, key, text);
 }
 
-/* Returns the socket that the section names, or NULL after an error. */
-static const struct socket_settings *check_socket(const struct server_config *c, const struct config_source *source,
-                                                  const char *section, const char *path, const char *topic)
+static void check_socket(const struct server_config *c, const struct config_source *source, const char *section,
+                         const char *path, const char *topic)
 {
     const struct socket_settings *s = NULL;
     const struct channel_settings *ch = NULL;
@@ -59,24 +58,18 @@ static const struct socket_settings *check_socket(const struct server_config *c,
     else if (ch->join_module)
         report(source, section, "channel",
                "the channel has a join function, and an HTTP request joins nothing; name a channel without one");
-    return s;
 }
 
 static void check_mcp(const struct server_config *c, const struct config_source *source)
 {
     const struct mcp_settings *m = &c->mcp;
-    const struct socket_settings *s = check_socket(c, source, "mcp", m->socket, m->channel);
+    check_socket(c, source, "mcp", m->socket, m->channel);
     if (!m->functions_count)
         report(source, "mcp", "functions", "must list the functions that are tools, such as [\"user_service/get_*\"]");
     if (!m->resource != !m->authorization_servers_count)
         report(source, "mcp", "resource", "this option and authorization_servers need each other");
     if (c->http_api.path && strcmp(c->http_api.path, m->path) == 0)
         report(source, "mcp", "path", "is http_api.path too");
-    for (uint32_t i = 0; s && m->resource && i < s->auth_count; i++)
-        if (strcmp(s->auth[i].type, "jwt") == 0 &&
-            (s->auth[i].audience_count != 1 || strcmp(s->auth[i].audience[0], m->resource) != 0))
-            report(source, "mcp", "resource",
-                   "must be the audience of the socket's JWTs, or tokens for other servers would be accepted");
 }
 
 void config_check_api(const struct server_config *c, const struct config_source *source)

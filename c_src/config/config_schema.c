@@ -689,7 +689,7 @@ TABLES(applications, APPLICATIONS);
     R##_TEXT(http_api_settings, channel, false, 255, NULL, check_topic) \
     R##_LIVE_TEXTS(http_api_settings, functions, false, config_check_function_pattern) \
     R##_NUMBER(http_api_settings, idempotency_ttl_ms, false, 100, 86400000, 600000) \
-    R##_NUMBER(http_api_settings, idempotency_max_bytes, false, 4096, 1024 * MiB, 64 * MiB)
+    R##_NUMBER(http_api_settings, idempotency_max_bytes, false, 65536, 1024 * MiB, 64 * MiB)
 TABLES(http_api, HTTP_API);
 
 #define MCP(R) \

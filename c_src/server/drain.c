@@ -82,6 +82,7 @@ static void close_clients(struct timer *t)
              edge_connections(s->edge), gateway_in_flight(s->gateway), d->batch, d->interval_ms);
     wait_in_drain(s, d->timeout_ms, on_drain_timeout);
     executor_close(s->executor);
+    api_drain(s->api);
     relay_groups_leave(s->relay_groups);
     edge_drain(s->edge, d->batch, d->interval_ms, on_clients_gone, s);
 }

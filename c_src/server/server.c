@@ -446,6 +446,18 @@ static int start_gateway(struct server *s, struct err *e)
     return BG_OK;
 }
 
+static int start_api(struct server *s, struct err *e)
+{
+    struct api_options o = {.config = s->config, .live = &s->live, .sockets = s->sockets, .edge = s->edge,
+                                  .executor = s->executor, .docs = s->docs, .db = s->db, .timers = &s->timers, .metrics = &s->metrics,
+                                  .limits = &s->limits, .gather = &s->gather, .json = json_limits(s)};
+    if (!s->config->http_api.path && !s->config->mcp.path)
+        return BG_OK;
+    o.memory = server_shared_memory(s, e);
+    s->api = o.memory ? api_new(&o, e) : NULL;
+    return s->api ? BG_OK : BG_ESYS;
+}
+
 /* The edge is gone before the cluster is left. */
 static void on_gateway_message(void *ctx, struct slice node, struct slice msg)
 {
@@ -583,7 +595,7 @@ static int (*const parts[])(struct server *s, struct err *e) = {
     start_processes, start_configs,      start_edge,          server_start_limiter,
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
-    server_start_snapshot, server_start_deploys, server_start_status, start_functions,
+    server_start_snapshot, server_start_deploys, server_start_status, start_api, start_functions,
 };
 
 static int start(struct server *s, const char *cookie, struct err *e)
@@ -798,6 +810,7 @@ void server_free(struct server *s)
     ctl_server_free(s->ctl);
     relay_groups_end(s->relay_groups);
     free_senders(s);
+    api_free(s->api);
     admin_free(s->admin);
     openapi_free(s->openapi);
     edge_free(s->edge);

@@ -11,6 +11,7 @@
 #include "functions/services/config_receiver.h"
 #include "cluster/otp/dist_dispatch.h"
 #include "cluster/otp/link_timeout.h"
+#include "api/api.h"
 #include "base/list.h"
 #include "messaging/pubsub/broadcasts.h"
 #include "messaging/relay/relay_calls.h"
@@ -109,6 +110,7 @@ struct server {
     struct executor *executor;
     struct executor_api executor_api;
     struct gateway *gateway;
+    struct api *api; /* NULL: neither http_api nor mcp is configured */
     struct tracer *tracer;
     struct trace_api trace_api;
     struct listener_config *listeners; /* the edge's view of config->listen and config->listeners */

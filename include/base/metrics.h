@@ -60,6 +60,11 @@
     X(LIMIT_BUFFERED, "limit_buffered_total", "sockets closed: too many bytes unsent")                      \
     X(LIMIT_UNREAD, "limit_unread_total", "sockets closed: the client read too little for too long")        \
     X(HTTP_REQUESTS, "http_requests_total", "HTTP requests read, upgrades included")                    \
+    X(API_HTTP_CALLS, "api_http_calls_total", "calls by the HTTP API", "api_calls_total{transport=\"http\"}") \
+    X(API_MCP_CALLS, "api_mcp_calls_total", "calls by MCP", "api_calls_total{transport=\"mcp\"}") \
+    X(API_REFUSED, "api_refused_total", "requests to the HTTP API or MCP refused before a call") \
+    X(API_STREAMS, "api_streams", "streamed responses of the HTTP API and MCP open now") \
+    X(API_REPLAYS, "api_replays_total", "answers repeated for an Idempotency-Key") \
     X(HTTP_LONG_ADDRESSES, "http_long_addresses_total", "requests refused with 414: address over 10000 bytes") \
     X(CLIENT_CONNECTED, "client_connected", "clients connected now, by WebSocket or long polling")      \
     X(CLIENT_POLLING, "client_polling", "those of them that speak by long polling")                     \

@@ -154,12 +154,28 @@ async function makeCalls(port) {
   return wrong;
 }
 
+const curlLine = (port) =>
+  `curl 'http://127.0.0.1:${port}/api/demo/get_user?user_id=me' -H 'Content-Type: application/json' -d '{"user_id":"7"}'`;
+
+// The same function over plain HTTP, by the line that is printed. Returns how many answers were wrong.
+async function callByHttp(port) {
+  const request = { method: "POST", headers: { "content-type": "application/json" }, body: '{"user_id":"7"}' };
+  const curl = spawnSync("sh", ["-c", curlLine(port)], { encoding: "utf8", env: { ...env, no_proxy: "127.0.0.1" } });
+  const body = curl.status === 127 ? (await httpGet(port, "/api/demo/get_user?user_id=me", request)).body : curl.stdout;
+  say(`\n-> ${curlLine(port)}\n<- ${body}`);
+  if (body.includes('"name":"User Number 7"')) return 0;
+  say("   WRONG");
+  return 1;
+}
+
 function whatNext(port, admin) {
   say(`
 What to try next:
   open    http://127.0.0.1:${port}/                 a page to join, choose a function and see the frames
   watch   http://127.0.0.1:${admin}/                 the admin port: the same page with a Live tab, and /metrics
   socket  ws://127.0.0.1:${port}/socket/websocket   topic api:demo, event phoenix_gen_api
+  http    ${curlLine(port)}
+  mcp     http://127.0.0.1:${port}/mcp?user_id=me   the address for an AI agent
 ${CTL_SOCKET ? `  look    ${path.relative(ROOT, BINARY)} ctl -s ${CTL_SOCKET} health\n` : ""}  paste   into node, in this folder:
 
   const { Socket } = require("phoenix"); const s = new Socket("ws://127.0.0.1:${port}/socket", { transport: require("ws").WebSocket, params: { user_id: "me" } }); s.connect(); const c = s.channel("api:demo"); c.on("phoenix_gen_api", console.log); c.join().receive("ok", () => c.push("phoenix_gen_api", { service: "demo", request_type: "get_user", request_id: "1", args: { user_id: "7" } }));
@@ -184,7 +200,7 @@ async function main() {
   await startEpmd();
   await startService();
   const { port, admin } = await startGateway();
-  const wrong = await makeCalls(port);
+  const wrong = (await makeCalls(port)) + (await callByHttp(port));
   await deploy({ start, say, env, dir: DIR, cookieFile: cookie() });
   if (ONCE) return stop(wrong ? 1 : 0);
   whatNext(port, admin);

@@ -9,6 +9,7 @@ const { after, before, describe, it } = require("node:test");
 const { BeamNode, ROOT, Run, eventually, freePort, patience, sleep } = require("./harness");
 const { Conn } = require("./client");
 const { TOPIC, summarize } = require("../gen_api/frames");
+const { byChannel, byHttp, fitsHttp } = require("../gen_api/http");
 const table = require("../gen_api/table");
 
 const PROJECT = path.join(ROOT, "tests", "gen_api");
@@ -20,6 +21,7 @@ sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", ev
 services: [{service: table, nodes: [svc@127.0.0.1], module: Table, function: configs}]
 rate_limiter:
   api_limits: [{service: table, request_type: rate_limit, key: user_id, max_requests: 1, window_ms: 600000}]
+http_api: {path: /api}
 limits: {connects_per_s_per_address: 10000}
 `;
 
@@ -29,7 +31,8 @@ const payloadsOf = (row) =>
   (row.send ?? [{}]).map((more, i) => ({ service: "table", request_type: row.name, request_id: `r${i + 1}`, ...more }));
 const isCalled = (row) => payloadsOf(row).length > 0;
 
-let run, svc, beamgate, library, expected;
+let run, svc, beamgate, httpGateway, library, expected;
+const ourFrames = new Map();
 
 function serviceSource() {
   const functions = rows
@@ -85,6 +88,7 @@ async function converse(gateway, row, count, quietMs) {
   for (let seen = -1; seen !== texts.length; await sleep(quietMs)) seen = texts.length;
   const frames = await conn.fence();
   conn.terminate();
+  if (gateway === beamgate) ourFrames.set(row, frames);
   return summarize(row.ignore ? frames.map((text) => text.replace(row.ignore, "(ignored)")) : frames);
 }
 
@@ -117,6 +121,7 @@ before(async () => {
   expected = JSON.parse(fs.readFileSync(RECORDING, "utf8"));
   assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name), "run make phoenix-record");
   beamgate = await run.gateway(SETTINGS);
+  httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // It has rate limit counters of its own.
 });
 after(() => run?.stop());
 
@@ -136,6 +141,15 @@ for (const [title, group] of Object.entries(table))
         assert.equal(Boolean(row.differs), Boolean(row.beamgate), "a difference needs its reason and its frames");
         if (row.differs) assert.notDeepEqual(ours[row.name], expected[row.name], "the row no longer differs");
       });
+
+    it("gives the same results by HTTP as by channel", async (t) => {
+      const fitting = group.filter((row) => isCalled(row) && fitsHttp(row));
+      await svc.run("Shop.Service.reset()");
+      const answers = await Promise.all(fitting.map((row) => byHttp(httpGateway, row, payloadsOf(row))));
+      const byName = (answerOf) => Object.fromEntries(fitting.map((row, i) => [row.name, answerOf(row, i)]));
+      assert.deepEqual(byName((_, i) => answers[i]), byName((row) => byChannel(ourFrames.get(row), row, payloadsOf(row))));
+      t.diagnostic(`${fitting.length} rows`);
+    });
   });
 
 describe("a service with the real library", { skip: MODE ? false : "needs PhoenixGenApi: make phoenix" }, () => {

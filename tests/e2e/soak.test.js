@@ -12,6 +12,7 @@ const { ROOT, Run, config, eventually, patience, sleep, within } = require("./ha
 const { random } = require("./attack");
 const { Conn } = require("./client");
 const { CLUB, Client, KINDS, Ledger, live } = require("./soak");
+const { callByHttp } = require("./soak_http");
 const { CHANNEL, Gaps } = require("./soak_gaps");
 
 const SECONDS = Number(process.env.SOAK_SECONDS || 15);
@@ -39,6 +40,8 @@ const configOf = (way, dir) =>
     .replace('["svc@127.0.0.1"]', JSON.stringify(names)) +
   `requests: {max_in_flight_per_client: 500}
 control: {socket: "${path.join(dir, way)}.sock"}
+http_api: {path: /api}
+mcp: {path: /mcp, functions: ["soak/*"]}
 security: {admin_actions: [enable_tracing, disable_tracing]}
 applications: [{nodes: ["app1@127.0.0.1", "app2@127.0.0.1"]}]
 pubsub: {names: [MyApp.PubSub], nodes: [ops@127.0.0.1]}
@@ -186,7 +189,7 @@ async function club(all) {
 }
 
 // Gauges that say what is held for somebody: nothing is when nobody is there.
-const HELD = ["requests_in_flight", "client_connected", "channel_joined", "client_buffered_bytes", "client_users"];
+const HELD = ["requests_in_flight", "client_connected", "channel_joined", "client_buffered_bytes", "client_users", "api_streams"];
 
 it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: patience(SECONDS * 1000 + 180000) }, async (t) => {
   const ledger = Object.assign(new Ledger(), { gateways });
@@ -198,7 +201,8 @@ it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: p
     clients.push(await new Client(ledger, random(SEED * 100 + i), `u${i >> 1}`).connect(gateways[i % gateways.length]));
   const told = () => `${ledger.violations.slice(0, 10).join("\n")}\n${ledger}\nevents:\n${log.slice(-40).join("\n")}`;
   const randoms = Array.from({ length: 7 }, (_, i) => random(SEED * 100 + 50 + i));
-  await Promise.all([...clients.map((c) => live(c, over)), shake(random(SEED), over, log), gaps.live(randoms, over)]);
+  const callers = [0, 1, 2, 3].map((i) => callByHttp(ledger, random(SEED * 100 + 70 + i), `u${i}`, over));
+  await Promise.all([...clients.map((c) => live(c, over)), ...callers, shake(random(SEED), over, log), gaps.live(randoms, over)]);
   const counts = JSON.stringify(gaps.counts);
   assert.deepEqual(gaps.violations.slice(0, 10), [], counts);
   assert.ok(gaps.counts.told > 0 && gaps.counts.recovered + gaps.counts.moved > 0, counts);

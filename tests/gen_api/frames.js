@@ -32,4 +32,4 @@ const push = (fields, n = 1) => ["1", null, TOPIC, "api", response(fields, n)];
 const failure = (error, n = 1, fields = {}) => push({ success: false, error, ...fields }, n);
 const reply = (status, text, n = 1) => ["1", `ref${n}`, TOPIC, "phx_reply", { response: text, status }];
 
-module.exports = { TOPIC, failure, push, reply, response, summarize };
+module.exports = { TOPIC, failure, parse, push, reply, response, summarize };

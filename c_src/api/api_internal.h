@@ -1,0 +1,170 @@
+/*
+ * api_internal.h: what the files of the HTTP API and MCP share. A route (http_api.c, mcp.c) admits the caller
+ * (api_access.c), reads the request (api_request.c, mcp_request.c) and starts a call (api_call.c), whose format turns
+ * the outcome into the response.
+ */
+#ifndef BEAMGATE_API_INTERNAL_H
+#define BEAMGATE_API_INTERNAL_H
+
+#include "api/api.h"
+#include "api_error.h"
+#include "edge/caller.h"
+#include "functions/services/function_docs.h"
+#include "idempotency.h"
+
+enum { API_ID_MAX = 128 };
+
+/* http_api or mcp. */
+struct api_endpoint {
+    struct api *api;
+    const char *path;
+    const struct socket_config *socket;
+    const struct channel_config *channel;
+    struct channel_rules rules;
+    const char *audience; /* JWTs must be for it, unless it is NULL. */
+    struct buf challenge; /* This is the header line of a 401. */
+    enum metric calls;
+};
+
+struct api {
+    struct api_options o;
+    struct api_endpoint http, mcp;
+    struct http_server *server; /* It is known from the first request on. */
+    struct gate *gate;
+    struct caller_watch watch;
+    struct idempotency keys;
+    struct list calls; /* All are here, */
+    struct list ready; /* and here those that have something to send. */
+    struct timer flush;
+    struct lasting collected; /* These are the bytes of streams that become one result. */
+    struct list listeners;    /* These calls are subscriptions; see mcp_tools.c. */
+    struct timer tools_timer;
+    uint64_t tools_inputs, tools_hash;
+    uint64_t id_base, id_count;
+    struct buf service, function, version, payload, scratch; /* They belong to the request that is being read. */
+    struct identity who;                                     /* So does this. */
+    struct http_response response;                           /* It keeps its memory from one answer to the next. */
+    bool draining;
+};
+
+/* ---- api_access.c ---- */
+
+/* A request on its way to a call. The slices last until its route returns. */
+struct api_visit {
+    struct api_endpoint *endpoint;
+    const struct http_request *req;
+    struct http_response *res; /* Its headers go into every answer, also into a later one. */
+    struct slice id;           /* This is the request_id, in characters that need no escape in JSON or a header. */
+    struct session who;        /* The roles are not filled in: see role_texts. */
+    struct slice role_texts;   /* Each role is followed by a zero byte. */
+    char id_room[32];
+};
+
+/* Fills *v and checks the Origin, the method and who calls. Returns true if the route goes on; otherwise res is the
+ * answer, or the request is held. */
+bool api_admit(struct api_visit *v, struct api_endpoint *endpoint, const struct http_request *req,
+               struct http_response *res) MUST_CHECK;
+/* Answers with an error before any call was made. Always returns false. */
+bool api_refuse(const struct api_visit *v, enum api_code code, const char *message);
+/* Fills res with a result or an error, as the HTTP API sends it. */
+void api_put_outcome(const struct api_endpoint *endpoint, const struct api_outcome *outcome, struct slice id,
+                     struct http_response *res);
+/* Checks the media type and the JSON of the body, and returns it in *json; an empty body gives an empty slice. A code
+ * other than API_OK comes with its message in e. */
+enum api_code api_read_body(const struct api_visit *v, struct slice *json, struct err *e);
+/* Appends JSON without line ends, which can only be blanks that an application's own encoder has written. */
+void api_put_on_one_line(struct buf *out, struct slice json);
+/* Returns how many bytes a body may have. */
+size_t api_max_body(const struct api_endpoint *endpoint);
+/* Tells whether SERVICE/FUNCTION fits one of the patterns. */
+bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, struct slice function);
+/* Tells whether the caller has one of these roles. */
+bool api_has_role(const struct api_visit *v, struct slice role);
+
+/* ---- api_call.c ---- */
+
+struct api_call;
+
+/* How a route writes what becomes of its calls. */
+struct api_format {
+    /* Fills in the whole response of a call that has sent no item. */
+    void (*answer)(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res);
+    /* Appends an item of a stream. With NULL the items are only collected. */
+    void (*item)(const struct api_call *c, struct slice json, struct buf *out);
+    /* Appends what follows the last item. */
+    void (*end)(const struct api_call *c, const struct api_outcome *outcome, struct buf *out);
+    bool events;   /* Items are server-sent events, or else lines of JSON. */
+    bool collects; /* The result of a stream is the array of its items. */
+};
+
+/* What a route wants to have run. The slices are copied. */
+struct api_order {
+    const struct api_format *format;
+    struct slice service, function;
+    struct slice version;              /* With ptr NULL it is the latest. */
+    const struct fun_config *fc;       /* It is NULL if the store has no such function. */
+    struct slice args;                 /* This is a checked object, or empty. */
+    struct slice notes[2];             /* These are for the format. */
+    uint32_t timeout_ms;               /* With 0 only the function's own timeout holds. */
+    bool modern;                       /* This is for the format too. */
+    bool detached;                     /* An async function is answered with 202. */
+    const struct idempotency_key *key; /* It is entered as running, or NULL. */
+};
+
+struct api_call {
+    struct api_endpoint *endpoint;
+    const struct api_format *format;
+    struct list all, ready, listens;
+    handle_t client; /* It is HANDLE_NONE when the response is complete, or its client has gone. */
+    handle_t run;    /* It is HANDLE_NONE when the pipeline has finished. */
+    struct asker *asker;
+    struct gate_user *seat;     /* A subscription counts as a socket of this user. */
+    struct docs_waiter docs;    /* A list of tools waits for their descriptions. */
+    struct timer timer;         /* It is due at the deadline, or for the next sign of life. */
+    uint64_t deadline_us;       /* It is 0 without a deadline. */
+    struct api_outcome outcome; /* Its text is in result. */
+    struct buf result;
+    struct buf out; /* These items have not been given to the HTTP server. */
+    size_t collected;
+    uint32_t items;
+    bool ended;     /* There is an outcome. */
+    bool responded; /* The pipeline has given a Response, */
+    bool replied;   /* and its reply. */
+    bool is_stream, is_open, detached, keyed, modern, subscribes, bad_arguments;
+    struct idempotency_key key;
+    struct slice id, headers, notes[2];
+    struct session who;
+    struct slice roles[]; /* The texts follow. */
+};
+
+/* Holds the request and runs the function. If that cannot be done, v->res is the answer. */
+void api_call_start(const struct api_visit *v, const struct api_order *order);
+/* Holds the request for a stream that the route writes itself, by appending to out and calling api_call_send().
+ * Returns NULL when v->res is the answer. */
+struct api_call *api_call_open(const struct api_visit *v, const struct api_order *order);
+/* Has what the call holds sent before the loop waits again. */
+void api_call_send(struct api_call *c);
+/* Gives the call its outcome, unless it has one, and has that sent. message is a JSON string. */
+void api_call_end(struct api_call *c, enum api_code code, const char *message);
+/* Prepares api->calls. */
+void api_calls_init(struct api *api);
+/* Drops all calls with their clients. */
+void api_calls_fini(struct api *api);
+
+/* ---- mcp_tools.c ---- */
+
+/* Returns the function that a tool's name stands for, or NULL. */
+const struct fun_config *mcp_tool_find(const struct api *api, struct slice name);
+/* Appends the members "tools" and, unless it is the last page, "nextCursor". The page begins behind the name `after`.
+ */
+void mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out);
+/* From now on the format of the call gets an empty item whenever the tools have changed. */
+void mcp_tools_watch(struct api_call *c);
+
+/* ---- the routes ---- */
+
+/* These add the routes of api->http and api->mcp. */
+void http_api_start(struct api *api);
+void mcp_start(struct api *api);
+
+#endif

@@ -1,0 +1,33 @@
+/* api_request.h: reads what a request of the HTTP API asks for from its head. It does no I/O. */
+#ifndef BEAMGATE_API_REQUEST_H
+#define BEAMGATE_API_REQUEST_H
+
+#include "codec/http_head.h"
+#include "codec/json.h"
+
+/* The slices point into the head. */
+struct api_request {
+    struct slice key;    /* This is the Idempotency-Key without quotes; its ptr is NULL without one. */
+    uint32_t timeout_ms; /* It is 0 without a Connect-Timeout-Ms. */
+    bool has_version;
+    bool events;   /* Accept names text/event-stream. */
+    bool detached; /* Prefer has respond-async. */
+};
+
+/* Returns the value of the first header with that name, or SLICE_NONE. */
+struct slice api_header(const struct http_head *h, const char *name);
+/* Tells whether text has 1 to max visible ASCII characters, none of which needs an escape in JSON. */
+bool api_is_id(struct slice text, size_t max);
+/* Tells whether the Content-Type is application/json, whatever its parameters are. */
+bool api_is_json(const struct http_head *h);
+/* Checks that body is one JSON value within the limits, and returns it without outer blanks. e has a message for the
+ * caller unless the result is BG_OK. */
+int api_check_json(struct slice body, const struct json_limits *limits, struct slice *json, struct err *e) MUST_CHECK;
+
+/* Decodes the two segments of path into service and function. Returns false if it has not exactly two that are UTF-8.
+ */
+bool api_request_names(struct slice path, struct buf *service, struct buf *function) MUST_CHECK;
+/* Fills *r, and version if r->has_version. Returns NULL, or a message for the caller. */
+const char *api_request_read(const struct http_head *h, struct api_request *r, struct buf *version);
+
+#endif

@@ -1,0 +1,172 @@
+/* http_api.c: the route POST PATH/SERVICE/FUNCTION, and its formats: JSON, server-sent events and NDJSON. */
+#include "api_internal.h"
+
+#include "api_request.h"
+
+static void put_answer(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
+{
+    api_put_outcome(c->endpoint, outcome, c->id, res);
+}
+
+static void put_event(const struct api_call *c, struct slice json, struct buf *out)
+{
+    buf_puts(out, "id: ");
+    json_put_int(out, c->items);
+    buf_puts(out, "\nevent: next\ndata: ");
+    api_put_on_one_line(out, json);
+    buf_puts(out, "\n\n");
+}
+
+static void put_last_event(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
+{
+    buf_puts(out, api_is_error(outcome->code) ? "event: error\ndata: " : "event: complete\ndata: null");
+    if (api_is_error(outcome->code))
+        api_put_error(out, outcome, c->id);
+    buf_puts(out, "\n\n");
+}
+
+static void put_line(const struct api_call *c, struct slice json, struct buf *out)
+{
+    (void)c;
+    buf_puts(out, "{\"result\":");
+    api_put_on_one_line(out, json);
+    buf_puts(out, "}\n");
+}
+
+static void put_last_line(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
+{
+    if (!api_is_error(outcome->code))
+        return;
+    buf_puts(out, "{\"error\":");
+    api_put_error(out, outcome, c->id);
+    buf_puts(out, "}\n");
+}
+
+static const struct api_format as_events = {
+    .answer = put_answer, .item = put_event, .end = put_last_event, .events = true};
+static const struct api_format as_lines = {.answer = put_answer, .item = put_line, .end = put_last_line};
+
+/* ---- Idempotency-Key ---- */
+
+static void replay(const struct api_visit *v, const struct buf *kept)
+{
+    const struct api_outcome outcome = {(enum api_code)kept->data[0], false, slice_make(kept->data + 1, kept->len - 1)};
+    metric_inc(v->endpoint->api->o.metrics, METRIC_API_REPLAYS);
+    buf_puts(&v->res->headers, "idempotent-replayed: true\r\n");
+    api_put_outcome(v->endpoint, &outcome, v->id, v->res);
+}
+
+/* Returns true if the key is new, and is entered as running. Otherwise the request has its answer. */
+static bool enter_key(const struct api_visit *v, const struct api_order *order, struct slice text,
+                      struct idempotency_key *key)
+{
+    static const struct api_outcome refusals[] = {
+        [IDEMPOTENCY_RUNNING] = {API_CONFLICT, true,
+                                 SLICE_LIT("\"a request with this Idempotency-Key is still running\"")},
+        [IDEMPOTENCY_MISMATCH] = {API_KEY_REUSED, false,
+                                  SLICE_LIT("\"this Idempotency-Key was used with another body or version\"")},
+        [IDEMPOTENCY_FULL] = {API_EXHAUSTED, true, SLICE_LIT("\"there is no room for another Idempotency-Key\"")},
+        [IDEMPOTENCY_NOT_KEPT] = {API_CONFLICT, false,
+                                  SLICE_LIT("\"this request has run, but its answer was too large to keep\"")},
+    };
+    const struct api *api = v->endpoint->api;
+    struct buf kept = {0};
+    if (order->fc && order->fc->response_type == RESPONSE_STREAM)
+        return api_refuse(v, API_INVALID, "a stream cannot have an Idempotency-Key");
+    const struct idempotency_texts texts = {.is_user = v->who.user_id.len > 0,
+                                            .owner = v->who.user_id.len ? v->who.user_id : v->who.ip_address,
+                                            .service = order->service,
+                                            .function = order->function,
+                                            .key = text,
+                                            .version = order->version,
+                                            .args = order->args.len ? order->args : SLICE_LIT("{}")};
+    *key = idempotency_key_make(&api->keys, &texts);
+    enum idempotency_state state = idempotency_begin(&api->keys, key, api->o.timers->now_us, &kept);
+    if (state == IDEMPOTENCY_ANSWERED && buf_ok(&kept)) {
+        replay(v, &kept);
+    } else if (state != IDEMPOTENCY_NEW) {
+        metric_inc(api->o.metrics, METRIC_API_REFUSED);
+        api_put_outcome(v->endpoint, &refusals[buf_ok(&kept) ? state : IDEMPOTENCY_FULL], v->id, v->res);
+    }
+    buf_fini(&kept);
+    return state == IDEMPOTENCY_NEW;
+}
+
+/* ---- the route ---- */
+
+/* The pipeline says what is wrong with a function that the store does not have. */
+static bool find_function(const struct api_visit *v, struct slice path, struct api_order *order)
+{
+    struct api *api = v->endpoint->api;
+    const struct http_api_settings *live = &(*api->o.live)->http_api;
+    struct fun_config *fc = NULL;
+    if (!api_request_names(path, &api->service, &api->function))
+        return api_refuse(v, API_NOT_FOUND, "the path must end in SERVICE/FUNCTION");
+    order->service = buf_slice(&api->service);
+    order->function = buf_slice(&api->function);
+    if (live->functions_count &&
+        !api_is_listed(live->functions, live->functions_count, order->service, order->function))
+        return api_refuse(v, API_NOT_FOUND, failure_rows[FAILURE_UNSUPPORTED].text);
+    if (config_db_find(api->o.db, order->service, order->function, order->version, &fc) == CONFIG_FOUND)
+        order->fc = fc;
+    return true;
+}
+
+static bool read_args(const struct api_visit *v, struct slice *args)
+{
+    struct err e;
+    enum api_code code = api_read_body(v, args, &e);
+    if (code != API_OK)
+        return api_refuse(v, code, e.text);
+    return !args->len || json_kind(*args) == JSON_OBJECT ||
+           api_refuse(v, API_INVALID, "the body must be a JSON object");
+}
+
+static void call(const struct api_visit *v, struct slice path)
+{
+    struct api *api = v->endpoint->api;
+    struct api_request r;
+    struct idempotency_key key;
+    const char *wrong = api_request_read(v->req->head, &r, &api->version);
+    if (wrong) {
+        api_refuse(v, API_INVALID, wrong);
+        return;
+    }
+    struct api_order order = {.format = r.events ? &as_events : &as_lines,
+                              .version = r.has_version ? buf_slice(&api->version) : SLICE_NONE,
+                              .timeout_ms = r.timeout_ms,
+                              .detached = r.detached,
+                              .key = r.key.ptr ? &key : NULL};
+    if (find_function(v, path, &order) && read_args(v, &order.args) &&
+        (!order.key || enter_key(v, &order, r.key, &key)))
+        api_call_start(v, &order);
+}
+
+static bool is_call(void *ctx, const struct http_head *h)
+{
+    struct slice path = h->path;
+    return http_path_take(&path, ((const struct api_endpoint *)ctx)->path);
+}
+
+static size_t max_body(void *ctx, const struct http_head *h)
+{
+    return is_call(ctx, h) ? api_max_body(ctx) : 0;
+}
+
+static enum route_result on_request(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    struct api_endpoint *endpoint = ctx;
+    struct slice path = req->head->path;
+    struct api_visit v;
+    if (req->from->admin || !http_path_take(&path, endpoint->path))
+        return ROUTE_NEXT;
+    if (api_admit(&v, endpoint, req, res))
+        call(&v, path);
+    return ROUTE_ANSWERED;
+}
+
+void http_api_start(struct api *api)
+{
+    const struct http_route route = {.handle = on_request, .max_body = max_body, .is_call = is_call};
+    http_routes_add(edge_routes(api->o.edge), route, &api->http, false);
+}

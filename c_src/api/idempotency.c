@@ -1,0 +1,146 @@
+/*
+ * idempotency.c: see idempotency.h. A key is a record whose queue is the answer. An owner is a record whose queue has a
+ * charge for each of its answered keys, the oldest first. Running keys are not charged: the limits on requests in
+ * flight bound them.
+ */
+#include "idempotency.h"
+
+enum { REQUEST, ANSWERED, LENGTH }; /* the state of a key */
+enum { HELD };                      /* the state of an owner: the sum of its charges, in bytes */
+
+/* A charge is one word: the millisecond at which it ends, and below it a number of units. */
+enum { UNIT_BYTES = 64, UNIT_BITS = 24 };
+
+/* A key whose worker has died while it ran is freed so much later than an answered one. */
+#define RUNNING_US UINT64_C(3600000000)
+
+static uint64_t hash_name(const struct idempotency *s, uint64_t seed, const struct idempotency_texts *texts)
+{
+    const struct slice parts[] = {texts->owner, texts->service, texts->function, texts->key};
+    for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
+        seed = shared_table_hash(s->table, seed, parts[i]);
+    return seed;
+}
+
+struct idempotency_key idempotency_key_make(const struct idempotency *s, const struct idempotency_texts *texts)
+{
+    uint64_t request = shared_table_hash(s->table, hash_name(s, 4 + texts->is_user, texts), texts->version);
+    return (struct idempotency_key){.owner = shared_table_hash(s->table, texts->is_user, texts->owner),
+                                    .name = hash_name(s, 2 + texts->is_user, texts),
+                                    .request = shared_table_hash(s->table, request, texts->args)};
+}
+
+static struct shared_record *find_live(const struct idempotency *s, uint64_t key, uint64_t now_us)
+{
+    struct shared_record *r = shared_table_find(s->table, key);
+    if (!r || r->expires_us > now_us)
+        return r;
+    shared_table_remove(s->table, r);
+    return NULL;
+}
+
+/* Returns the bytes that the owner's answered keys take. */
+static uint64_t held_by(const struct idempotency *s, uint64_t owner, uint64_t now_us)
+{
+    struct shared_record *r = find_live(s, owner, now_us);
+    while (r && r->length > 0) {
+        uint64_t charge = *shared_table_word(s->table, r, 0);
+        if ((charge >> UNIT_BITS) * 1000 > now_us)
+            break;
+        shared_table_pop(s->table, r);
+        r->state[HELD] -= (charge & ((UINT64_C(1) << UNIT_BITS) - 1)) * UNIT_BYTES;
+    }
+    return r ? r->state[HELD] : 0;
+}
+
+/* Tells whether the owner, with so many bytes more, holds at most what then is free. */
+static bool fits(const struct idempotency *s, uint64_t owner, size_t bytes, uint64_t now_us)
+{
+    uint64_t needed = held_by(s, owner, now_us) + 2 * bytes;
+    (void)shared_table_make_room(s->table, needed, now_us, false);
+    return needed <= shared_table_free_bytes(s->table);
+}
+
+/* The sum grows first and shrinks last, so a worker that is killed in between can only leave it too high. */
+static void charge(const struct idempotency *s, uint64_t owner, size_t bytes, uint64_t now_us)
+{
+    struct shared_record *r = find_live(s, owner, now_us);
+    uint64_t units = (bytes + UNIT_BYTES - 1) / UNIT_BYTES;
+    uint64_t word = (now_us + s->ttl_us) / 1000 << UNIT_BITS | units;
+    if (!r && !(r = shared_table_add(s->table, owner)))
+        return;
+    r->expires_us = now_us + s->ttl_us;
+    r->state[HELD] += units * UNIT_BYTES;
+    if (!shared_table_append(s->table, r, slice_make(&word, sizeof(word))))
+        r->state[HELD] -= units * UNIT_BYTES;
+}
+
+static enum idempotency_state recall(const struct idempotency *s, const struct shared_record *r, uint64_t request,
+                                     struct buf *answer)
+{
+    if (r->state[REQUEST] != request)
+        return IDEMPOTENCY_MISMATCH;
+    if (!r->state[ANSWERED])
+        return IDEMPOTENCY_RUNNING;
+    if (!r->state[LENGTH])
+        return IDEMPOTENCY_NOT_KEPT;
+    uint8_t *to = buf_reserve(answer, r->state[LENGTH]);
+    if (to) {
+        shared_table_read(s->table, r, to, r->state[LENGTH]);
+        answer->len += r->state[LENGTH];
+    }
+    return IDEMPOTENCY_ANSWERED;
+}
+
+enum idempotency_state idempotency_begin(const struct idempotency *s, const struct idempotency_key *key,
+                                         uint64_t now_us, struct buf *answer)
+{
+    enum idempotency_state state = IDEMPOTENCY_FULL;
+    if (!shared_table_lock(s->table))
+        return state;
+    struct shared_record *r = find_live(s, key->name, now_us);
+    if (r) {
+        state = recall(s, r, key->request, answer);
+    } else if (fits(s, key->owner, shared_table_cost(NULL, 1), now_us) &&
+               (r = shared_table_add(s->table, key->name)) != NULL) {
+        r->state[REQUEST] = key->request;
+        r->expires_us = now_us + s->ttl_us + RUNNING_US;
+        state = IDEMPOTENCY_NEW;
+    }
+    shared_table_unlock(s->table);
+    return state;
+}
+
+static struct shared_record *find_running(const struct idempotency *s, const struct idempotency_key *key)
+{
+    struct shared_record *r = shared_table_find(s->table, key->name);
+    return r && r->state[REQUEST] == key->request && !r->state[ANSWERED] ? r : NULL;
+}
+
+/* Without the lock the key stays running, which never lets a request run twice. */
+void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us,
+                        struct slice answer)
+{
+    if (!shared_table_lock(s->table))
+        return;
+    bool has_room = answer.len && fits(s, key->owner, shared_table_cost(NULL, answer.len), now_us);
+    struct shared_record *r = find_running(s, key);
+    if (r) {
+        size_t kept = has_room && shared_table_append(s->table, r, answer) ? answer.len : 0;
+        r->state[LENGTH] = kept;
+        r->state[ANSWERED] = true;
+        r->expires_us = now_us + s->ttl_us;
+        charge(s, key->owner, shared_table_cost(NULL, kept), now_us);
+    }
+    shared_table_unlock(s->table);
+}
+
+void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key)
+{
+    if (!shared_table_lock(s->table))
+        return;
+    struct shared_record *r = find_running(s, key);
+    if (r)
+        shared_table_remove(s->table, r);
+    shared_table_unlock(s->table);
+}

@@ -1,0 +1,53 @@
+/*
+ * idempotency.h: the answers to requests with an Idempotency-Key, in the memory that all workers share. A key is never
+ * evicted before its time, since its request would then run twice; a new key is refused instead. Owners share the
+ * memory by the rule of asker.h. Times are monotonic.
+ */
+#ifndef BEAMGATE_IDEMPOTENCY_H
+#define BEAMGATE_IDEMPOTENCY_H
+
+#include "base/buf.h"
+#include "base/shared_table.h"
+
+/* The caller opens and closes the table. */
+struct idempotency {
+    struct shared_table *table;
+    uint64_t ttl_us;
+};
+
+/* These are hashes under the table's secret. */
+struct idempotency_key {
+    uint64_t owner;
+    uint64_t name;    /* This covers the owner too, */
+    uint64_t request; /* and this covers both, independently: an answer is found by 128 bits. */
+};
+
+enum idempotency_state {
+    IDEMPOTENCY_NEW,     /* The caller runs the request, and then calls idempotency_finish() or idempotency_forget(). */
+    IDEMPOTENCY_RUNNING, /* The first request with this key has no answer yet. */
+    IDEMPOTENCY_MISMATCH, /* The key was used for another request. */
+    IDEMPOTENCY_FULL,     /* The owner has its share of the memory, or the table cannot be locked. */
+    IDEMPOTENCY_ANSWERED, /* The answer has been appended, unless the buffer has failed. */
+    IDEMPOTENCY_NOT_KEPT  /* The request has run, but its answer found no room. */
+};
+
+/* What a key is made of. */
+struct idempotency_texts {
+    bool is_user; /* Otherwise the owner is an address. */
+    struct slice owner;
+    struct slice service, function, key;
+    struct slice version, args;
+};
+
+/* Returns the key for these texts, which is the same in every worker. */
+struct idempotency_key idempotency_key_make(const struct idempotency *s, const struct idempotency_texts *texts);
+/* Looks the key up, and enters it as running if it is new. */
+enum idempotency_state idempotency_begin(const struct idempotency *s, const struct idempotency_key *key,
+                                         uint64_t now_us, struct buf *answer);
+/* Keeps the answer of a running key for ttl_us, if it fits. An empty one counts as not kept. */
+void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us,
+                        struct slice answer);
+/* Frees a running key whose request has had no effect. */
+void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key);
+
+#endif

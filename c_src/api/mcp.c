@@ -1,0 +1,336 @@
+/*
+ * mcp.c: the route of the Model Context Protocol over Streamable HTTP, without sessions, and its metadata for OAuth
+ * (RFC 9728). The first note of each call is the id of its request; the second is a progress token or a cursor.
+ */
+#include "api_internal.h"
+
+#include "base/text.h"
+#include "codec/toon.h"
+#include "mcp_request.h"
+#include "net/gate.h"
+
+#define SERVER_INFO "{\"name\":\"beamgate\",\"version\":\"" BEAMGATE_VERSION "\"}"
+#define SUBSCRIPTION_META "\"_meta\":{\"io.modelcontextprotocol/subscriptionId\":"
+
+static const char well_known[] = "/.well-known/oauth-protected-resource";
+
+/* ---- JSON-RPC ---- */
+
+static void put_head(struct buf *out, struct slice id)
+{
+    buf_puts(out, "{\"jsonrpc\":\"2.0\",\"id\":");
+    buf_add_slice(out, id);
+}
+
+/* The caller appends at least one member, and two closing braces. */
+static void begin_result(struct buf *out, struct slice id, bool modern)
+{
+    put_head(out, id);
+    buf_puts(out, modern ? ",\"result\":{\"resultType\":\"complete\"," : ",\"result\":{");
+}
+
+static void put_cache_hint(struct buf *out, const struct api *api)
+{
+    buf_printf(out, ",\"ttlMs\":%u,\"cacheScope\":\"private\"", (*api->o.live)->pull.interval_ms);
+}
+
+/* An older client takes 404 for the end of its session. */
+static void refuse(const struct api_visit *v, const struct mcp_request *r, enum mcp_error error, const char *message)
+{
+    struct buf *out = &v->res->body;
+    metric_inc(v->endpoint->api->o.metrics, METRIC_API_REFUSED);
+    v->res->status = error == MCP_NO_METHOD || error == MCP_INVALID_PARAMS ? 200 : 400;
+    if (error == MCP_NO_METHOD && r->modern)
+        v->res->status = 404;
+    v->res->content_type = "application/json";
+    put_head(out, r->id);
+    buf_printf(out, ",\"error\":{\"code\":%d,\"message\":", error);
+    json_put_text(out, slice_str(message));
+    if (error == MCP_UNSUPPORTED_VERSION) {
+        buf_puts(out, ",\"data\":{\"supported\":");
+        mcp_put_versions(out);
+        buf_puts(out, ",\"requested\":");
+        json_put_text(out, r->version);
+        buf_putc(out, '}');
+    }
+    buf_puts(out, "}}");
+}
+
+/* Answers initialize, server/discover and ping. Only a subscription can tell that the tools have changed. */
+static void introduce(const struct api_visit *v, const struct mcp_request *r)
+{
+    const struct api *api = v->endpoint->api;
+    const char *instructions = api->o.config->mcp.instructions;
+    struct buf *out = &v->res->body;
+    v->res->status = 200;
+    v->res->content_type = "application/json";
+    if (r->method == MCP_PING) {
+        put_head(out, r->id);
+        buf_puts(out, r->modern ? ",\"result\":{\"resultType\":\"complete\"}}" : ",\"result\":{}}");
+        return;
+    }
+    begin_result(out, r->id, r->modern);
+    if (r->modern) {
+        buf_puts(out, "\"_meta\":{\"io.modelcontextprotocol/serverInfo\":" SERVER_INFO "},"
+                      "\"capabilities\":{\"tools\":{\"listChanged\":true}},\"supportedVersions\":");
+        mcp_put_versions(out);
+        put_cache_hint(out, api);
+    } else {
+        buf_puts(out, "\"serverInfo\":" SERVER_INFO ",\"capabilities\":{\"tools\":{}},\"protocolVersion\":");
+        json_put_text(out, mcp_is_older(r->version) ? r->version : SLICE_LIT(MCP_NEWEST_OLDER));
+    }
+    if (instructions) {
+        buf_puts(out, ",\"instructions\":");
+        json_put_text(out, slice_str(instructions));
+    }
+    buf_puts(out, "}}");
+}
+
+/* ---- tools/call ---- */
+
+/* Appends the string that a model reads for a JSON value. */
+static void put_text(const struct api_call *c, struct slice json, struct buf *out)
+{
+    struct buf toon = {0};
+    bool as_toon = strcmp(c->endpoint->api->o.config->mcp.text, "toon") == 0 && toon_from_json(json, &toon) == BG_OK;
+    json_put_text(out, as_toon && toon.len ? buf_slice(&toon) : json);
+    buf_fini(&toon);
+}
+
+/* An error is a result too, so that the model can mend its call. */
+static void put_result(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
+{
+    begin_result(out, c->notes[0], c->modern);
+    buf_puts(out, "\"content\":[{\"type\":\"text\",\"text\":");
+    if (outcome->code == API_OK)
+        put_text(c, outcome->json, out);
+    else
+        buf_add_slice(out, outcome->code == API_ACCEPTED ? SLICE_LIT("\"accepted\"") : outcome->json);
+    buf_puts(out, api_is_error(outcome->code) ? "}],\"isError\":true" : "}],\"isError\":false");
+    if (outcome->code == API_OK && (c->modern || json_kind(outcome->json) == JSON_OBJECT)) {
+        buf_puts(out, ",\"structuredContent\":");
+        api_put_on_one_line(out, outcome->json);
+    }
+    buf_puts(out, "}}");
+}
+
+static void answer_call(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
+{
+    res->content_type = "application/json";
+    put_result(c, outcome, &res->body);
+}
+
+static void put_progress(const struct api_call *c, struct slice json, struct buf *out)
+{
+    buf_puts(out, "data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/progress\",\"params\":{\"progressToken\":");
+    buf_add_slice(out, c->notes[1]);
+    buf_printf(out, ",\"progress\":%u,\"message\":", c->items);
+    put_text(c, json, out);
+    buf_puts(out, "}}\n\n");
+}
+
+static void put_result_event(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
+{
+    buf_puts(out, "data: ");
+    put_result(c, outcome, out);
+    buf_puts(out, "\n\n");
+}
+
+static void call_tool(struct api_visit *v, const struct mcp_request *r)
+{
+    static const struct api_format plain = {.answer = answer_call, .collects = true};
+    static const struct api_format with_progress = {
+        .answer = answer_call, .item = put_progress, .end = put_result_event, .events = true, .collects = true};
+    const struct fun_config *fc = mcp_tool_find(v->endpoint->api, r->name);
+    struct trace_context trace;
+    if (!fc) {
+        refuse(v, r, MCP_INVALID_PARAMS, "Unknown tool");
+        return;
+    }
+    if (r->traceparent.len == TRACEPARENT_LEN && traceparent_parse(r->traceparent, &trace) == BG_OK && trace.sampled)
+        v->who.traceparent = r->traceparent;
+    const struct api_order order = {.format = r->progress_token.len ? &with_progress : &plain,
+                                    .service = fc->service,
+                                    .function = fc->request_type,
+                                    .fc = fc,
+                                    .args = r->arguments,
+                                    .notes = {r->id, r->progress_token},
+                                    .modern = r->modern};
+    api_call_start(v, &order);
+}
+
+/* ---- tools/list ---- */
+
+static void answer_list(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
+{
+    (void)outcome;
+    res->content_type = "application/json";
+    begin_result(&res->body, c->notes[0], c->modern);
+    mcp_tools_put(c, c->notes[1], &res->body);
+    if (c->modern)
+        put_cache_hint(&res->body, c->endpoint->api);
+    buf_puts(&res->body, "}}");
+}
+
+static void on_docs(struct docs_waiter *w)
+{
+    api_call_end(container_of(w, struct api_call, docs), API_OK, "null");
+}
+
+static void list_tools(const struct api_visit *v, const struct mcp_request *r)
+{
+    static const struct api_format format = {.answer = answer_list};
+    const struct api_order order = {.format = &format, .notes = {r->id, r->name}, .modern = r->modern};
+    struct api_call *c = api_call_open(v, &order);
+    if (!c)
+        return;
+    c->docs.ready = on_docs;
+    if (function_docs_refresh(v->endpoint->api->o.docs, &c->docs))
+        on_docs(&c->docs);
+}
+
+/* ---- subscriptions/listen ---- */
+
+static void put_notification(const struct api_call *c, const char *method, const char *more, struct buf *out)
+{
+    buf_printf(out, "data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/%s\",\"params\":{%s" SUBSCRIPTION_META,
+               method, more);
+    buf_add_slice(out, c->notes[0]);
+    buf_puts(out, "}}}\n\n");
+}
+
+static void put_change(const struct api_call *c, struct slice nothing, struct buf *out)
+{
+    (void)nothing;
+    put_notification(c, "tools/list_changed", "", out);
+}
+
+static void put_listen_result(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
+{
+    (void)outcome;
+    buf_puts(out, "data: ");
+    begin_result(out, c->notes[0], true);
+    buf_puts(out, SUBSCRIPTION_META);
+    buf_add_slice(out, c->notes[0]);
+    buf_puts(out, "}}}\n\n");
+}
+
+/* A subscription lasts like a socket, so it counts as one of its user's. Its acknowledgement always opens the stream.
+ */
+static void listen_for_changes(const struct api_visit *v, const struct mcp_request *r)
+{
+    static const struct api_format format = {.item = put_change, .end = put_listen_result, .events = true};
+    const struct api_order order = {.format = &format, .notes = {r->id}, .modern = true};
+    struct api *api = v->endpoint->api;
+    struct gate_user *seat = v->who.user_id.len ? gate_user_enter(api->gate, v->who.user_id, v->who.ip_address) : NULL;
+    if (v->who.user_id.len && !seat) {
+        api_refuse(v, API_EXHAUSTED, "this user has too many sockets and subscriptions");
+        return;
+    }
+    struct api_call *c = api_call_open(v, &order);
+    if (!c) {
+        gate_user_leave(api->gate, seat);
+        return;
+    }
+    c->seat = seat;
+    c->is_stream = c->subscribes = true;
+    put_notification(c, "subscriptions/acknowledged",
+                     r->wants_tool_changes ? "\"notifications\":{\"toolsListChanged\":true}," : "\"notifications\":{},",
+                     &c->out);
+    api_call_send(c);
+    if (api->draining)
+        api_call_end(c, API_OK, "null");
+    else if (r->wants_tool_changes)
+        mcp_tools_watch(c);
+}
+
+/* ---- the routes ---- */
+
+static void serve(struct api_visit *v)
+{
+    struct mcp_request r = {.id = SLICE_LIT("null")};
+    struct slice json;
+    struct err e;
+    enum api_code code = api_read_body(v, &json, &e);
+    if (code == API_MEDIA_TYPE) {
+        api_refuse(v, code, e.text);
+        return;
+    }
+    enum mcp_error error =
+        code == API_OK ? mcp_request_read(v->req->head, json, &r, &v->endpoint->api->function) : MCP_PARSE_ERROR;
+    if (error != MCP_FINE)
+        refuse(v, &r, error, error == MCP_PARSE_ERROR ? e.text : r.message);
+    else if (r.method == MCP_NOTIFICATION)
+        v->res->status = 202;
+    else if (r.method == MCP_CALL)
+        call_tool(v, &r);
+    else if (r.method == MCP_LIST)
+        list_tools(v, &r);
+    else if (r.method == MCP_LISTEN)
+        listen_for_changes(v, &r);
+    else
+        introduce(v, &r);
+}
+
+/* Returns the path of mcp.resource, which may be empty. */
+static const char *resource_path(const char *url)
+{
+    const char *host = strstr(url, "://") + strlen("://");
+    return host + strcspn(host, "/");
+}
+
+/* Clients look below the well-known path for the resource's own path, and then for none. */
+static bool answer_metadata(const struct mcp_settings *m, const struct http_head *h, struct http_response *res)
+{
+    if (!m->resource ||
+        !(http_path_is(h->path, well_known, resource_path(m->resource)) || http_path_is(h->path, well_known, "")))
+        return false;
+    buf_puts(&res->headers, "access-control-allow-origin: *\r\naccess-control-allow-headers: *\r\n");
+    res->status = slice_is(h->method, "OPTIONS") ? 204 : 405;
+    if (!slice_is(h->method, "GET") && !slice_is(h->method, "HEAD"))
+        return true;
+    res->status = 200;
+    res->content_type = "application/json";
+    buf_printf(&res->body, "{\"resource\":\"%s\",\"bearer_methods_supported\":[\"header\"],\"authorization_servers\":[",
+               m->resource);
+    for (uint32_t i = 0; i < m->authorization_servers_count; i++)
+        buf_printf(&res->body, "%s\"%s\"", i ? "," : "", m->authorization_servers[i]);
+    buf_puts(&res->body, "]}");
+    return true;
+}
+
+static bool is_call(void *ctx, const struct http_head *h)
+{
+    return http_path_is(h->path, ((const struct api_endpoint *)ctx)->path, "");
+}
+
+static size_t max_body(void *ctx, const struct http_head *h)
+{
+    return is_call(ctx, h) ? api_max_body(ctx) : 0;
+}
+
+static enum route_result on_request(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    struct api_endpoint *endpoint = ctx;
+    struct api_visit v;
+    if (req->from->admin)
+        return ROUTE_NEXT;
+    if (!is_call(ctx, req->head))
+        return answer_metadata(&endpoint->api->o.config->mcp, req->head, res) ? ROUTE_ANSWERED : ROUTE_NEXT;
+    if (api_admit(&v, endpoint, req, res))
+        serve(&v);
+    return ROUTE_ANSWERED;
+}
+
+void mcp_start(struct api *api)
+{
+    const struct http_route route = {.handle = on_request, .max_body = max_body, .is_call = is_call};
+    const char *url = api->o.config->mcp.resource;
+    http_routes_add(edge_routes(api->o.edge), route, &api->mcp, false);
+    if (!url)
+        return;
+    const char *path = resource_path(url);
+    buf_reset(&api->mcp.challenge);
+    buf_printf(&api->mcp.challenge, "www-authenticate: Bearer resource_metadata=\"%.*s%s%s\"\r\n", (int)(path - url),
+               url, well_known, path);
+}

@@ -1,0 +1,44 @@
+/* mcp_request.h: reads one JSON-RPC message of the Model Context Protocol and checks it against its headers. No I/O. */
+#ifndef BEAMGATE_MCP_REQUEST_H
+#define BEAMGATE_MCP_REQUEST_H
+
+#include "codec/http_head.h"
+
+/* Requests of the modern revision stand by themselves. Clients of the older ones begin with `initialize`. */
+#define MCP_MODERN "2026-07-28"
+#define MCP_NEWEST_OLDER "2025-11-25"
+
+enum mcp_error {
+    MCP_FINE = 0,
+    MCP_PARSE_ERROR = -32700,
+    MCP_INVALID_REQUEST = -32600,
+    MCP_NO_METHOD = -32601,
+    MCP_INVALID_PARAMS = -32602,
+    MCP_HEADER_MISMATCH = -32020,
+    MCP_UNSUPPORTED_VERSION = -32022
+};
+
+enum mcp_method { MCP_NOTIFICATION, MCP_INITIALIZE, MCP_PING, MCP_DISCOVER, MCP_LIST, MCP_CALL, MCP_LISTEN };
+
+/* The slices are raw JSON inside the message, or empty, unless their comment says otherwise. */
+struct mcp_request {
+    enum mcp_method method;
+    bool modern;
+    struct slice id;      /* It is null where the message has none that can be answered. */
+    struct slice version; /* This is the text of the revision that the client asks for. */
+    struct slice name;    /* This is the text of a tool's name, or of a cursor. */
+    struct slice arguments;
+    struct slice progress_token;
+    struct slice traceparent; /* This is a text. */
+    bool wants_tool_changes;
+    const char *message; /* It explains an error, and needs no escapes in JSON. */
+};
+
+/* Fills *r from a checked JSON value, as far as it is right. Texts with escapes are resolved into room. */
+enum mcp_error mcp_request_read(const struct http_head *h, struct slice json, struct mcp_request *r, struct buf *room);
+/* Tells whether this is one of the older revisions that are served. */
+bool mcp_is_older(struct slice version);
+/* Appends the array of all revisions that are served. */
+void mcp_put_versions(struct buf *out);
+
+#endif

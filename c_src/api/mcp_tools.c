@@ -1,0 +1,194 @@
+/* mcp_tools.c: the functions that mcp.functions lists, as tools named SERVICE.FUNCTION: finds, lists and watches them.
+ */
+#include "api_internal.h"
+
+#include "base/text.h"
+#include "functions/rules/json_schema.h"
+#include "functions/rules/permission.h"
+
+enum { TOOL_NAME_MAX = 128, PAGE_TOOLS = 100, PAGE_BYTES = 1024 * 1024, WATCH_US = 200000 };
+
+struct tool {
+    const struct fun_config *fc;
+    size_t len;
+    char name[TOOL_NAME_MAX];
+};
+
+static bool is_listed(const struct api *api, struct slice service, struct slice function)
+{
+    const struct mcp_settings *live = &(*api->o.live)->mcp;
+    return api_is_listed(live->functions, live->functions_count, service, function);
+}
+
+static bool is_tool_name(struct slice name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        char c = name.ptr[i];
+        if (!((c | 0x20) >= 'a' && (c | 0x20) <= 'z') && !(c >= '0' && c <= '9') && c != '_' && c != '.' && c != '-')
+            return false;
+    }
+    return name.len <= TOOL_NAME_MAX;
+}
+
+/* Both halves may have dots. The longest service that has such a function counts. */
+const struct fun_config *mcp_tool_find(const struct api *api, struct slice name)
+{
+    for (size_t dot = is_tool_name(name) ? name.len : 0; dot-- > 0;) {
+        struct slice service = slice_make(name.ptr, dot);
+        struct slice function = slice_drop(name, dot + 1);
+        struct fun_config *fc;
+        if (name.ptr[dot] == '.' && is_listed(api, service, function) &&
+            config_db_find(api->o.db, service, function, SLICE_NONE, &fc) == CONFIG_FOUND)
+            return fc;
+    }
+    return NULL;
+}
+
+static struct slice name_of(const struct tool *t)
+{
+    return slice_make(t->name, t->len);
+}
+
+/* Returns false unless the function is listed and has a name that a tool can have. */
+static bool name_tool(const struct api *api, const struct fun_config *fc, struct tool *t)
+{
+    char *at = t->name;
+    if (!is_listed(api, fc->service, fc->request_type))
+        return false;
+    t->fc = fc;
+    t->len = fc->service.len + 1 + fc->request_type.len;
+    if (t->len <= TOOL_NAME_MAX) {
+        slice_keep(&at, fc->service);
+        *at++ = '.';
+        slice_keep(&at, fc->request_type);
+    }
+    if (t->len <= TOOL_NAME_MAX && is_tool_name(name_of(t)))
+        return true;
+    log_limited(LOG_WARNING, "api", "a function is no tool: its name must have at most 128 of A-Z a-z 0-9 _ . -",
+                "service=%s request_type=%s", log_text(fc->service), log_text(fc->request_type));
+    return false;
+}
+
+/* What a callback or an argument decides is not known before the call. */
+static bool may_call(const struct fun_config *fc, const struct session *who)
+{
+    if (fc->permission == PERMIT_ARG && !fc->permission_callback.present)
+        return who->user_id.len > 0;
+    return permission_check(fc, who->user_id, who->roles, who->roles_count, SLICE_NONE) != PERMISSION_DENIED;
+}
+
+/* Fills page with the first max tools behind `after`, in the order of their names, and returns how many they are. Of
+ * the versions of a function, the one that a call would get stands for the tool. */
+static size_t choose_tools(const struct api_call *c, struct slice after, struct tool *page, size_t max)
+{
+    const struct api *api = c->endpoint->api;
+    const struct fun_config *fc;
+    struct tool t;
+    size_t count = 0;
+    for (size_t pos = 0; (fc = config_db_next(api->o.db, &pos)) != NULL;) {
+        if (!name_tool(api, fc, &t) || slice_compare(name_of(&t), after) <= 0)
+            continue;
+        size_t at = count;
+        while (at > 0 && slice_compare(name_of(&t), name_of(&page[at - 1])) < 0)
+            at--;
+        if (at == max || !may_call(fc, &c->who) || mcp_tool_find(api, name_of(&t)) != fc)
+            continue;
+        count += count < max;
+        memmove(page + at + 1, page + at, (count - at - 1) * sizeof(*page));
+        page[at] = t;
+    }
+    return count;
+}
+
+/* The older revisions know only objects as structured results. */
+static bool has_output_schema(const struct api_call *c, const struct fun_config *fc, struct slice schema)
+{
+    return schema.len && json_kind(schema) == JSON_OBJECT &&
+           (fc->response_type == RESPONSE_SYNC || fc->response_type == RESPONSE_ASYNC) &&
+           (c->modern || slice_is(json_member(schema, SLICE_LIT("type")), "\"object\""));
+}
+
+static void put_tool(const struct api_call *c, const struct tool *t, struct buf *out)
+{
+    const struct api_options *o = &c->endpoint->api->o;
+    const struct requests_settings *r = &o->config->requests;
+    const struct args_limits limits = {r->string_max_bytes, r->list_max_items, r->map_max_items, o->json};
+    struct function_doc doc = function_docs_find(o->docs, t->fc);
+    buf_puts(out, "{\"name\":");
+    json_put_text(out, name_of(t));
+    if (doc.description.len) {
+        buf_puts(out, ",\"description\":");
+        buf_add_slice(out, doc.description);
+    }
+    buf_puts(out, ",\"inputSchema\":");
+    json_schema_put_args(out, t->fc, &limits, true);
+    if (has_output_schema(c, t->fc, doc.result)) {
+        buf_puts(out, ",\"outputSchema\":");
+        buf_add_slice(out, doc.result);
+    }
+    buf_putc(out, '}');
+}
+
+void mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out)
+{
+    struct tool page[PAGE_TOOLS + 1];
+    size_t count = choose_tools(c, after, page, ARRAY_SIZE(page));
+    size_t n = 0;
+    buf_puts(out, "\"tools\":[");
+    for (; n < count && n < PAGE_TOOLS && (n == 0 || out->len < PAGE_BYTES); n++) {
+        buf_puts(out, n ? "," : "");
+        put_tool(c, &page[n], out);
+    }
+    buf_putc(out, ']');
+    if (n < count) {
+        buf_puts(out, ",\"nextCursor\":");
+        json_put_text(out, name_of(&page[n - 1]));
+    }
+}
+
+/* Tells whether the listed functions differ from those of the last look. Other functions are nobody's business here. */
+static bool tools_have_changed(struct api *api)
+{
+    const struct mcp_settings *live = &(*api->o.live)->mcp;
+    const struct fun_config *fc;
+    uint64_t inputs = config_db_generation(api->o.db);
+    uint64_t hash = 0;
+    for (uint32_t i = 0; i < live->functions_count; i++)
+        inputs += hash_bytes(live->functions[i], strlen(live->functions[i]));
+    if (inputs == api->tools_inputs)
+        return false;
+    for (size_t pos = 0; (fc = config_db_next(api->o.db, &pos)) != NULL;)
+        if (!fc->disabled && is_listed(api, fc->service, fc->request_type))
+            hash += hash_bytes(fc->term_head.ptr, fc->term_head.len);
+    bool changed = hash != api->tools_hash;
+    api->tools_inputs = inputs;
+    api->tools_hash = hash;
+    return changed;
+}
+
+/* A push of many functions takes several turns of the loop, so the store is looked at from time to time. */
+static void on_watch(struct timer *t)
+{
+    struct api *api = container_of(t, struct api, tools_timer);
+    if (list_empty(&api->listeners))
+        return;
+    (void)timer_arm_in(api->o.timers, t, WATCH_US); /* It takes the place that it has just left. */
+    if (!tools_have_changed(api))
+        return;
+    for (struct list *at = api->listeners.next; at != &api->listeners; at = at->next) {
+        struct api_call *c = container_of(at, struct api_call, listens);
+        c->format->item(c, SLICE_NONE, &c->out);
+        api_call_send(c);
+    }
+}
+
+void mcp_tools_watch(struct api_call *c)
+{
+    struct api *api = c->endpoint->api;
+    if (list_empty(&api->listeners))
+        (void)tools_have_changed(api);
+    list_append(&api->listeners, &c->listens);
+    api->tools_timer.fn = on_watch;
+    if (!timer_armed(&api->tools_timer) && timer_arm_in(api->o.timers, &api->tools_timer, WATCH_US) != BG_OK)
+        api_call_end(c, API_OK, "null");
+}

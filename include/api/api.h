@@ -1,0 +1,37 @@
+/* api.h: the HTTP API and MCP. Each translates a request into one for the pipeline, and the answer back. */
+#ifndef BEAMGATE_API_H
+#define BEAMGATE_API_H
+
+#include "config/config.h"
+#include "edge/edge.h"
+
+struct api;
+struct executor;
+struct function_docs;
+struct shared_memory;
+
+/* Everything is borrowed until api_free(). */
+struct api_options {
+    const struct server_config *config;      /* This is the configuration of the start, */
+    const struct server_config *const *live; /* and this is where the newest one is found. */
+    const struct socket_config *sockets;     /* There is one for each of config->sockets. */
+    struct edge *edge;
+    struct executor *executor;
+    const struct config_db *db;
+    struct function_docs *docs;
+    const struct shared_memory *memory; /* The HTTP API keeps its idempotency keys there. */
+    struct timers *timers;
+    struct metrics *metrics;
+    struct client_limits *limits;
+    struct gather *gather;
+    struct json_limits json;
+};
+
+/* Adds the routes that are configured to the edge. Returns NULL and sets e on failure. */
+struct api *api_new(const struct api_options *o, struct err *e) MUST_CHECK;
+/* Ends the subscriptions, and closes each connection after its answer from here on. NULL is allowed. */
+void api_drain(struct api *api);
+/* Drops all calls. Call it before edge_free(), with no turn of the loop in between. NULL is allowed. */
+void api_free(struct api *api);
+
+#endif

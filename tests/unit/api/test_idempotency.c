@@ -1,0 +1,121 @@
+/* test_idempotency.c: keys hold for all workers and for their time, and no owner takes another's room. */
+#define _GNU_SOURCE
+#include "unit.h"
+
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "c_src/api/idempotency.h"
+
+enum { TTL_US = 1000000, BYTES = 65536, START_US = 5000000 };
+
+static struct metrics metrics;
+static struct shared_memory memory[2];
+static struct idempotency store[2]; /* as two workers have it */
+static struct buf answer;
+static int fd;
+
+static int begin(void **state)
+{
+    (void)state;
+    fd = memfd_create("test", 0);
+    for (size_t i = 0; i < ARRAY_SIZE(store); i++) {
+        assert_int_equal(shared_memory_open(&memory[i], dup(fd), &metrics, NULL), BG_OK);
+        store[i] = (struct idempotency){shared_table_open(&memory[i], SHARED_IDEMPOTENCY, BYTES, NULL), TTL_US};
+        assert_non_null(store[i].table);
+    }
+    return 0;
+}
+
+static int end(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(store); i++) {
+        shared_table_close(store[i].table);
+        close(memory[i].fd);
+    }
+    buf_fini(&answer);
+    return close(fd);
+}
+
+static struct idempotency_key key_of(int worker, const char *user, const char *key, const char *args)
+{
+    const struct idempotency_texts texts = {
+        .is_user = true, .owner = slice_str(user), .key = slice_str(key), .args = slice_str(args)};
+    return idempotency_key_make(&store[worker], &texts);
+}
+
+static enum idempotency_state ask(int worker, const char *user, const char *key, const char *args, uint64_t now_us)
+{
+    const struct idempotency_key k = key_of(worker, user, key, args);
+    buf_reset(&answer);
+    return idempotency_begin(&store[worker], &k, now_us, &answer);
+}
+
+static void a_key_holds_in_another_worker_until_its_time_is_over(void **state)
+{
+    const struct idempotency_key key = key_of(0, "ann", "k", "{}");
+    const uint64_t done_us = START_US + 3 * TTL_US;
+    (void)state;
+    assert_int_equal(ask(0, "ann", "k", "{}", START_US), IDEMPOTENCY_NEW);
+    assert_int_equal(ask(1, "ann", "k", "{}", done_us), IDEMPOTENCY_RUNNING);
+    idempotency_finish(&store[0], &key, done_us, SLICE_LIT("the answer"));
+    assert_int_equal(ask(1, "ann", "k", "{}", done_us + TTL_US - 1), IDEMPOTENCY_ANSWERED);
+    assert_true(slice_is(buf_slice(&answer), "the answer"));
+    assert_int_equal(ask(1, "ann", "k", "[]", done_us), IDEMPOTENCY_MISMATCH);
+    assert_int_equal(ask(1, "ann", "k", "[]", done_us + TTL_US), IDEMPOTENCY_NEW);
+}
+
+static void texts_do_not_run_into_each_other(void **state)
+{
+    const struct idempotency_texts address = {
+        .owner = SLICE_LIT("ann"), .key = SLICE_LIT("k"), .args = SLICE_LIT("{}")};
+    const struct idempotency_key key = idempotency_key_make(&store[0], &address);
+    (void)state;
+    assert_int_equal(ask(0, "ann", "k", "{}", START_US), IDEMPOTENCY_NEW);
+    assert_int_equal(ask(0, "an", "nk", "{}", START_US), IDEMPOTENCY_NEW);
+    assert_int_equal(idempotency_begin(&store[0], &key, START_US, &answer), IDEMPOTENCY_NEW);
+    idempotency_forget(&store[1], &key);
+    assert_int_equal(idempotency_begin(&store[0], &key, START_US, &answer), IDEMPOTENCY_NEW);
+}
+
+/* Returns how many answers of 500 bytes the user gets in, one a millisecond. */
+static unsigned fill(const char *user, uint64_t now_us)
+{
+    static const char text[500];
+    char name[32];
+    for (unsigned n = 0;; n++, now_us += 1000) {
+        snprintf(name, sizeof(name), "%llu", (unsigned long long)now_us);
+        const struct idempotency_key key = key_of(0, user, name, "{}");
+        if (ask(0, user, name, "{}", now_us) == IDEMPOTENCY_FULL)
+            return n;
+        idempotency_finish(&store[0], &key, now_us, slice_make(text, sizeof(text)));
+        if (ask(1, user, name, "{}", now_us) == IDEMPOTENCY_NOT_KEPT)
+            return n;
+    }
+}
+
+static void one_owner_gets_half_and_gets_it_back(void **state)
+{
+    enum { HALF = BYTES / 2 / 640 };
+    (void)state;
+    assert_in_range(fill("ann", START_US), HALF - 5, HALF);
+    assert_in_range(fill("bob", START_US + 100000), HALF / 2 - 5, HALF / 2);
+    assert_int_equal(ask(0, "ann", "5000000", "{}", START_US + 200000), IDEMPOTENCY_ANSWERED);
+    assert_int_equal(fill("ann", START_US + 900000), 0);
+    for (uint64_t round = 2; round < 50; round += 2)
+        assert_in_range(fill("ann", START_US + round * TTL_US), HALF - 5, HALF);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_key_holds_in_another_worker_until_its_time_is_over),
+        TEST(texts_do_not_run_into_each_other),
+        TEST(one_owner_gets_half_and_gets_it_back),
+    };
+    return cmocka_run_group_tests_name("idempotency", tests, NULL, NULL);
+}
