@@ -194,6 +194,8 @@ static int64_t first_echo(struct run *r, const char *text, size_t len)
 
 static int64_t reply_number(struct run *r, const char *text, size_t len)
 {
+    if (r->opt.mode == MODE_HTTP)
+        return len == sizeof("\"m\"") - 1 + ID_DIGITS ? find_number(text, len, "\"m") : -1;
     if (r->reply.known)
         return pattern_match(&r->reply, text, len);
     return r->opt.mode == MODE_ECHO ? first_echo(r, text, len) : first_reply(r, text, len);

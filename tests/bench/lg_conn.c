@@ -171,10 +171,36 @@ static void queue_frame(struct run *r, struct conn *c, const struct template *t,
     r->sbuf_len += t->len;
 }
 
+static void put_path(const struct run *r, const struct conn *c, char *path, size_t size)
+{
+    const char *mark = strstr(r->opt.path, "%d");
+    if (mark)
+        snprintf(path, size, "%.*s%u%s", (int)(mark - r->opt.path), r->opt.path, c->index, mark + 2);
+    else
+        snprintf(path, size, "%s", r->opt.path);
+}
+
+/* The headers are those that curl sends. */
+static void queue_post(struct run *r, struct conn *c, uint32_t number)
+{
+    enum { POST_MAX = 1024 };
+    char path[512];
+    put_path(r, c, path, sizeof(path));
+    if (r->sbuf_len + POST_MAX > SBUF_SIZE)
+        flush(r, c);
+    r->sbuf_len += (size_t)snprintf((char *)r->sbuf + r->sbuf_len, POST_MAX,
+                                    "POST %s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: loadgen\r\nAccept: */*\r\n"
+                                    "Content-Type: application/json\r\nContent-Length: 19\r\n\r\n{\"msg\":\"m%08u\"}",
+                                    path, number);
+}
+
 void conn_send_request(struct run *r, struct conn *c, struct slot *s)
 {
     s->state = r->opt.mode == MODE_REQUEST ? SLOT_WAIT_PUSH : SLOT_WAIT_REPLY;
-    queue_frame(r, c, &r->request, s->number);
+    if (r->opt.mode == MODE_HTTP)
+        queue_post(r, c, s->number);
+    else
+        queue_frame(r, c, &r->request, s->number);
     s->sent_ns = now_ns();
 }
 
@@ -200,11 +226,7 @@ static void send_pong(struct run *r, struct conn *c, const struct frame *f)
 static void send_upgrade(struct run *r, struct conn *c)
 {
     char path[512], text[1024];
-    const char *mark = strstr(r->opt.path, "%d");
-    if (mark)
-        snprintf(path, sizeof(path), "%.*s%u%s", (int)(mark - r->opt.path), r->opt.path, c->index, mark + 2);
-    else
-        snprintf(path, sizeof(path), "%s", r->opt.path);
+    put_path(r, c, path, sizeof(path));
     int n = snprintf(text, sizeof(text),
                      "GET %s HTTP/1.1\r\nHost: %s:%u\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
                      "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: " WS_KEY "\r\n\r\n",
@@ -325,10 +347,29 @@ static bool take_frame(struct run *r, struct conn *c, const struct frame *f)
     return false;
 }
 
+/* Returns how many bytes the responses at text took. The body is judged, so an error is a wrong answer. */
+static size_t take_responses(struct run *r, struct conn *c, const char *text, size_t len)
+{
+    static const char name[] = "content-length: ";
+    size_t used = 0;
+    for (const char *end; (end = memmem(text + used, len - used, "\r\n\r\n", 4)) != NULL;) {
+        const char *length = memmem(text + used, (size_t)(end - text) - used, name, sizeof(name) - 1);
+        size_t at = (size_t)(end - text) + 4, body = length ? strtoul(length + sizeof(name) - 1, NULL, 10) : 0;
+        if (body > len - at)
+            break;
+        if (!take_text(r, c, text + at, body))
+            return len;
+        used = at + body;
+    }
+    return used;
+}
+
 /* Returns how many bytes at p are done with; stops when the connection ended or began anew. */
 static size_t take_bytes(struct run *r, struct conn *c, const uint8_t *p, size_t len)
 {
     size_t used = 0;
+    if (r->opt.mode == MODE_HTTP)
+        return take_responses(r, c, (const char *)p, len);
     if (c->state == CONN_UPGRADING) {
         used = take_upgrade(r, c, (const char *)p, len);
         if (used == 0 || c->state == CONN_DEAD)
@@ -395,6 +436,11 @@ static void conn_connected(struct run *r, struct conn *c)
     }
     if (r->first_connect_ns == 0)
         r->first_connect_ns = now_ns();
+    if (r->opt.mode == MODE_HTTP) {
+        watch(r, c, EPOLL_CTL_MOD, EPOLLIN);
+        conn_is_ready(r, c);
+        return;
+    }
     send_upgrade(r, c);
 }
 

@@ -22,7 +22,7 @@ static const struct option OPTIONS[] = {
     {"--host", OPT_TEXT, AT(host), 0, 0, "IPv4 address of the gateway (127.0.0.1)"},
     {"--port", OPT_UINT, AT(port), 1, 65535, "its port (4000)"},
     {"--path", OPT_TEXT, AT(path), 0, 0, "path of the socket; %d is the connection's index"},
-    {"--mode", OPT_MODE, AT(mode), 0, 0, "request | reply | echo | heartbeat | idle | hear | join | start (request)"},
+    {"--mode", OPT_MODE, AT(mode), 0, 0, "request | reply | echo | heartbeat | idle | hear | join | http | start (request)"},
     {"--connections", OPT_UINT, AT(connections), 1, 200000, "connections (64)"},
     {"--inflight", OPT_UINT, AT(inflight), 1, 1024, "outstanding requests per connection (1)"},
     {"--rate", OPT_UINT, AT(rate), 0, 10000000, "requests a second in all; 0: each when the last one is answered (0)"},
@@ -46,6 +46,7 @@ enum { OPTION_COUNT = sizeof(OPTIONS) / sizeof(OPTIONS[0]) };
 static const char *const MODES[] = {
     [MODE_REQUEST] = "request", [MODE_REPLY] = "reply", [MODE_ECHO] = "echo", [MODE_HEARTBEAT] = "heartbeat",
     [MODE_IDLE] = "idle",       [MODE_HEAR] = "hear",   [MODE_JOIN] = "join", [MODE_START] = "start",
+    [MODE_HTTP] = "http",
 };
 
 const char *mode_name(enum mode m)

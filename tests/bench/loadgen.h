@@ -18,6 +18,7 @@ enum mode {
     MODE_IDLE,      /* join and sit: memory per connection */
     MODE_HEAR,      /* join and count what somebody else broadcasts */
     MODE_JOIN,      /* connect, upgrade, join, drop, again: the cost of a connection */
+    MODE_HTTP,      /* no WebSocket: POST {"msg": text} to the path on a kept connection; the text must come back */
     MODE_START      /* spawn a gateway, measure until its first right answer */
 };
 
