@@ -505,7 +505,7 @@ static int ask(struct inquiry *q)
 
 /* Of which trace the client is a part: a page says it in a parameter, a proxy in the header. One that nobody records says
  * nothing about the requests of a client that may stay for days. */
-static void take_trace(const struct http_head *h, struct identity *who)
+void identity_take_trace(const struct http_head *h, struct identity *who)
 {
     struct trace_context c;
     struct slice value;
@@ -538,7 +538,7 @@ int edge_authenticate(const struct socket_config *config, const struct http_head
     buf_fini(&q.offered);
     buf_fini(&q.token);
     buf_fini(&q.scratch);
-    take_trace(h, who);
+    identity_take_trace(h, who);
     if (rc == BG_EINVAL)
         edge_refused(config, m, q.refusal ? q.refusal : "no token (see param)");
     return rc;

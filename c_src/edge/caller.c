@@ -1,6 +1,10 @@
 /* caller.c: see caller.h. Calls share the questions and the caches of the sockets. */
 #include "edge_internal.h"
 
+#include "base/text.h"
+
+enum { VERIFIED_US = 1000000, CREDENTIALS_MAX = 8192 };
+
 /* The checks run in order, so a request that comes back from its connect function has passed the Origin. */
 enum caller_verdict caller_check_origin(struct edge *ed, const struct socket_config *config,
                                         const struct http_request *req)
@@ -20,6 +24,76 @@ enum caller_verdict caller_check_origin(struct edge *ed, const struct socket_con
     handle_t client = http_server_hold(ed->http, admission_origin_gone, ed, tag);
     origin_checks_hold(ed->origins, tag, client);
     return client == HANDLE_NONE ? CALLER_UNDECIDED : CALLER_WAITS;
+}
+
+static void put_counted(struct buf *out, struct slice text)
+{
+    buf_add(out, &text.len, sizeof(text.len));
+    buf_add_slice(out, text);
+}
+
+static void take_counted(struct slice *from, struct buf *out)
+{
+    size_t len;
+    memcpy(&len, from->ptr, sizeof(len));
+    buf_add(out, from->ptr + sizeof(len), len);
+    *from = slice_drop(*from, sizeof(len) + len);
+}
+
+/* Appends all that edge_authenticate() looks at to tell who calls. */
+static void put_credentials(struct buf *out, const struct socket_config *config, const struct http_head *h,
+                            const char *audience)
+{
+    const struct slice names[] = {SLICE_LIT("authorization"), SLICE_LIT("x-phoenix-authtoken"),
+                                  SLICE_LIT("sec-websocket-protocol")};
+    const void *const rules[] = {config, audience};
+    buf_add(out, (const void *)rules, sizeof(rules));
+    put_counted(out, h->query);
+    for (uint32_t i = 0; i < h->headers_count; i++) {
+        for (size_t k = 0; k < ARRAY_SIZE(names); k++) {
+            if (!slice_eq_nocase(h->headers[i].name, names[k]))
+                continue;
+            buf_putc(out, (int)k);
+            put_counted(out, h->headers[i].value);
+        }
+    }
+}
+
+static void remember(struct edge *ed, struct buf *credentials, const struct identity *who)
+{
+    struct buf known = {0};
+    put_counted(&known, buf_slice(&who->user_id));
+    put_counted(&known, buf_slice(&who->roles));
+    put_counted(&known, buf_slice(&who->device_id));
+    if (buf_ok(&known))
+        yes_cache_keep(&ed->verified, credentials, buf_slice(&known), SLICE_NONE, ed->o.timers->now_us + VERIFIED_US);
+    buf_fini(&known);
+}
+
+/* Checking a signature can cost ten times as much as the call, so a token is checked once a second. Only a token gives
+ * assigns. */
+static int authenticate(struct edge *ed, const struct socket_config *config, const struct http_head *h,
+                        struct identity *who)
+{
+    struct buf credentials = {.limit = CREDENTIALS_MAX};
+    struct slice known;
+    int rc;
+    if (config->auth_count)
+        put_credentials(&credentials, config, h, who->audience);
+    bool has_key = credentials.len && buf_ok(&credentials);
+    if (has_key && yes_cache_find(&ed->verified, buf_slice(&credentials), ed->o.timers->now_us, &known)) {
+        take_counted(&known, &who->user_id);
+        take_counted(&known, &who->roles);
+        take_counted(&known, &who->device_id);
+        identity_take_trace(h, who);
+        rc = buf_ok(&who->user_id) && buf_ok(&who->roles) && buf_ok(&who->device_id) ? BG_OK : BG_ENOMEM;
+    } else {
+        rc = edge_authenticate(config, h, (uint64_t)clock_wall_ms(), ed->o.metrics, who);
+        if (rc == BG_OK && has_key && who->assigns.len)
+            remember(ed, &credentials, who);
+    }
+    buf_fini(&credentials);
+    return rc;
 }
 
 static enum caller_verdict ask_function(struct edge *ed, const struct socket_config *config,
@@ -50,7 +124,7 @@ enum caller_verdict caller_authenticate(struct edge *ed, const struct socket_con
         identity_init(&up->who);
         return CALLER_ACCEPTED;
     }
-    int rc = edge_authenticate(config, req->head, (uint64_t)clock_wall_ms(), ed->o.metrics, who);
+    int rc = authenticate(ed, config, req->head, who);
     if (rc == BG_EMORE)
         return ask_function(ed, config, req, who);
     return rc == BG_OK ? CALLER_ACCEPTED : CALLER_REFUSED;

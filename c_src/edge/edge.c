@@ -154,6 +154,7 @@ struct edge *edge_new(const struct edge_options *o, struct err *e)
         return NULL;
     }
     ed->o = *o;
+    yes_cache_init(&ed->verified);
     guests_init(&ed->guests);
     ed->gate = gate_new(o->limits);
     if (!ed->gate) {
@@ -191,6 +192,7 @@ void edge_free(struct edge *ed)
     conns_fini(&ed->conns);
     connects_free(ed->connects);
     origin_checks_free(ed->origins);
+    yes_cache_fini(&ed->verified);
     guests_fini(&ed->guests);
     ws_server_free(ed->ws);
     ed->http = NULL;

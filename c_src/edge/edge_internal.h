@@ -9,6 +9,7 @@
 #include "edge/long_poll.h"
 #include "edge/origin_check.h"
 #include "edge/phoenix_socket.h"
+#include "edge/yes_cache.h"
 #include "net/ws_server.h"
 
 struct guests {
@@ -37,6 +38,7 @@ struct edge {
     struct upgrade *decided; /* This is the caller that is being resumed after its connect function, */
     bool accepted;           /* and what that has said. */
     const struct caller_watch *caller_watch;
+    struct yes_cache verified; /* These tokens of callers were right a moment ago. */
     struct timer drain;
     uint32_t drain_batch;
     uint32_t drain_interval_ms;

@@ -49,6 +49,8 @@ const char *edge_offered_token(const struct http_head *h, struct buf *token);
 /* Takes user, roles and device from what a function of the services has returned; none of them must be there. NULL, or
  * why it is not acceptable: then *who is empty. */
 const char *identity_take_assigns(const struct auth_method *method, struct slice assigns, struct identity *who);
+/* Takes the trace that the request names; edge_authenticate() does so too. */
+void identity_take_trace(const struct http_head *h, struct identity *who);
 /* Counts and logs a refusal. reason may hold what a service has said. */
 void edge_refused(const struct socket_config *config, struct metrics *m, const char *reason);
 

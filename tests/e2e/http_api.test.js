@@ -123,9 +123,22 @@ describe("calls", () => {
     assert.match((await call("kinds/may_arg_map", { v: {} })).json, /"id" => "u1"/);
   });
 
+  it("remembers a verified token with its roles, but only for a moment", async () => {
+    const token = as("u3", { roles: ["admin"], exp: Math.floor(Date.now() / 1000) + 3600 });
+    for (let i = 0; i < 3; i++) assert.equal((await call("kinds/may_role", { v: 1 }, token)).status, 200);
+    assert.equal((await call("web/info?token=wrong", {}, token)).status, 401);
+    const brief = () => as("u3", { exp: Math.floor(Date.now() / 1000) + 2 });
+    const accepted = async (t) => (await call("web/info", {}, t)).status === 200 && t;
+    const expiring = await eventually(() => accepted(brief()), "the token is accepted");
+    await eventually(async () => !(await accepted(expiring)), "the token expires although it is in use");
+  });
+
   it("tells the function the user, the request's id and the trace", async () => {
     const trace = "0af7651916cd43dd8448eb211c80319c";
-    const { json } = await call("web/info", {}, { "x-request-id": "r9", traceparent: `00-${trace}-b7ad6b7169203331-01` });
+    const traceparent = `00-${trace}-b7ad6b7169203331-01`;
+    const known = as("u1");
+    await call("web/info", {}, known);
+    const { json } = await call("web/info", {}, { ...known, "x-request-id": "r9", traceparent });
     assert.deepEqual([json.user_id, json.request_id, json.traceparent.split("-")[1]], ["u1", "r9", trace]);
     assert.match((await call("web/info", {}, { "x-request-id": 'a"b' })).json.request_id, /^[0-9a-f]{32}$/);
   });
@@ -282,8 +295,9 @@ describe("other settings", () => {
     const remote = await another("http_api: {path: /v1/api, socket: /remote}");
     const info = (token, origin = "https://shop.example") =>
       post(remote, "/v1/api/web/info", {}, { ...bearer(token), origin });
-    const answer = await eventually(async () => ((a) => a.status === 200 && a)(await info("user:ann")), "ann is let in");
-    assert.deepEqual([answer.json.user_id, answer.headers["access-control-allow-origin"]], ["ann", "https://shop.example"]);
+    await eventually(async () => (await info("user:ann")).status === 200, "ann is let in");
+    const { json, headers } = await info("user:ann");
+    assert.deepEqual([json.user_id, headers["access-control-allow-origin"]], ["ann", "https://shop.example"]);
     assert.equal((await info("user:bob", null)).json.user_id, "bob");
     assertError(await info("user:ann", "https://no.example"), 403, /Origin/);
     assertError(await info("user:ann", "https://raise.example"), 503, /unavailable/);

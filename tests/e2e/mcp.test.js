@@ -34,7 +34,8 @@ const push = (to, service, count) =>
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
-  const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), { '"]}': `", ${LISTED}], instructions: Ask.}` });
+  const more = { '"]}': `", ${LISTED}], instructions: Ask.}` };
+  const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), more);
   gateway = await run.gateway(settings(`${section}${LIMITS}`));
 });
 after(async () => {
@@ -60,7 +61,8 @@ for (const revision of [MODERN, "2025-11-25"])
       const web = ["count", "count_async", "count_none", "flood", "info", "limited", "limited_after", "table", "text"];
       const others = ["demo.countdown", "demo.get_user", "kinds.may_arg", "kinds.stream", "kinds.sync"];
       assert.deepEqual(await names(client), [...others, ...web.map((name) => `web.${name}`)]);
-      assert.ok((await names(await connect(revision, { token: jwt("a", { roles: "admin" }) }))).includes("kinds.may_role"));
+      const admin = await connect(revision, { token: jwt("a", { roles: "admin" }) });
+      assert.ok((await names(admin)).includes("kinds.may_role"));
       assert.deepEqual([client.getServerVersion().name, client.getInstructions()], ["beamgate", "Ask."]);
       await gateway.waitLine(/a function is no tool/);
     });
@@ -221,9 +223,10 @@ describe("as a resource server, with TOON", () => {
   });
 
   it("takes only tokens for itself, whatever the socket takes", async () => {
-    for (const token of [jwt("u1"), jwt("u1", { aud: "https://other.example" })])
+    for (const token of [jwt("u1"), jwt("u1", { aud: "https://other.example" })]) {
+      assert.equal((await post(guarded, "/api/web/table", {}, bearer(token))).status, 200);
       assert.equal((await post(guarded, "/mcp", {}, bearer(token))).status, 401);
-    assert.equal((await post(guarded, "/api/web/table")).status, 200);
+    }
   });
 
   it("writes results as TOON", async () => {

@@ -27,7 +27,8 @@ async function byApi(gateway, name, q, headers, signal) {
 }
 
 async function byMcp(gateway, name, q, _headers, signal) {
-  const request = { jsonrpc: "2.0", id: q.v, method: "tools/call", params: { name: `soak.${name}`, arguments: q.args } };
+  const params = { name: `soak.${name}`, arguments: q.args };
+  const request = { jsonrpc: "2.0", id: q.v, method: "tools/call", params };
   const answer = JSON.parse((await post(gateway, "/mcp", q, request, {}, signal)).text);
   assert.equal(answer.id, q.v);
   if (answer.error) return { error: `unsupported: ${answer.error.message}` };
