@@ -34,7 +34,11 @@ after(async () => {
 
 describe("the console of a gateway with functions", () => {
   let gateway;
-  const choose = (name) => at("list").getByRole("button", { name, exact: true }).click();
+
+  async function choose(name) {
+    await at("search").fill(name);
+    await at("list").getByRole("button", { name, exact: true }).click();
+  }
 
   before(async () => {
     await run.beam("svc");

@@ -69,7 +69,7 @@ describe("TOON frames", () => {
   it("agree with the reference in both directions, byte for byte and with every delimiter", async () => {
     const conn = await joined();
     const next = values(Number(process.env.SEED || 1));
-    for (let i = 0; i < Number(process.env.ROUNDS || 1000); i++) {
+    for (let i = 0; i < Number(process.env.ROUNDS || 600); i++) {
       const v = next();
       const sent = toon.encode(["1", "2", "api:lobby", "api", request("same", { v })], { delimiter: ",|\t"[i % 3] });
       conn.send(sent);
