@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "api_internal.h"
 #include "base/text.h"
-#include "cluster/discovery/node_pattern.h"
 #include "functions/rules/config_walk.h"
 #include "openapi_document.h"
 
@@ -134,13 +134,7 @@ static void serve(struct openapi *api, struct reader *r)
 bool openapi_offers(const void *openapi, const struct fun_config *fc)
 {
     const struct http_api_settings *s = &(*((const struct openapi *)openapi)->o.live)->http_api;
-    for (uint32_t i = 0; i < s->functions_count; i++) {
-        struct slice rest = slice_str(s->functions[i]);
-        struct slice first = slice_split(&rest, '/');
-        if (node_glob(first, fc->service) && node_glob(rest, fc->request_type))
-            return true;
-    }
-    return s->functions_count == 0;
+    return s->functions_count == 0 || api_is_listed(s->functions, s->functions_count, fc->service, fc->request_type);
 }
 
 /* A document depends on the functions, their documentation, and the patterns that a reload may change. */
