@@ -200,6 +200,12 @@ struct entrance *entrance_new(const struct entrance_options *o, struct err *e)
             return NULL;
         }
     }
+    for (uint32_t i = 0; i < o->listeners_count; i++) {
+        if (listener_take_siblings(en->ways[i].listener, e) != BG_OK) {
+            entrance_free(en);
+            return NULL;
+        }
+    }
     listener_tell_unused();
     return en;
 }

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "codec/ip_address.h"
 
 enum {
     BACKLOG = 4096,
@@ -36,6 +37,7 @@ struct listener {
     uint16_t port;
     uv_poll_t poll;
     struct timer retry;
+    struct listener *sibling; /* for a further socket of systemd with the same port */
 };
 
 static const struct listener_sharing *sharing; /* NULL: the sockets are this process's own */
@@ -63,8 +65,9 @@ static void on_retry(struct timer *t)
 
 void listener_pause(struct listener *l, uint64_t delay_us)
 {
-    if (!l->stopped && timer_arm_in(l->o.timers, &l->retry, delay_us) == BG_OK)
-        uv_poll_stop(&l->poll);
+    for (; l; l = l->sibling)
+        if (!l->stopped && timer_arm_in(l->o.timers, &l->retry, delay_us) == BG_OK)
+            uv_poll_stop(&l->poll);
 }
 
 /* No descriptor is left: use the spare one to turn the first client away, so that it does not hang until we have one.
@@ -164,26 +167,63 @@ static int inherited_count(void)
     return n < 0 ? 0 : n > INHERITED_MAX ? INHERITED_MAX : (int)n;
 }
 
-/* The socket that systemd has opened for this port; -1: there is none. It outlives us, so that clients who come during a
- * restart wait instead of being refused. Taken ones are closed when a program is executed, which tells them from the others. */
-static int inherited(uint16_t port)
+/* Taken sockets are closed when a program is executed, which tells them from the others. */
+static bool is_untaken(int fd, struct sockaddr_storage *ss)
 {
-    for (int fd = INHERITED_FIRST, n = port ? inherited_count() : 0; fd < INHERITED_FIRST + n; fd++)
-        if (listens_on(fd, port) && fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && fcntl(fd, F_SETFL, O_NONBLOCK) == 0)
-            return fd;
-    return -1;
+    socklen_t len = sizeof(*ss);
+    int flags = fcntl(fd, F_GETFD);
+    *ss = (struct sockaddr_storage){0};
+    return flags >= 0 && !(flags & FD_CLOEXEC) && getsockname(fd, (struct sockaddr *)ss, &len) == 0;
+}
+
+/* Takes a socket that systemd has opened for this port, the one with the wanted address if there is one; -1: there is
+ * none. It outlives us, so that clients who come during a restart wait instead of being refused. */
+static int inherited(uint16_t port, const struct sockaddr_storage *wanted)
+{
+    struct ip_address want = ip_of_socket((const struct sockaddr *)wanted);
+    struct sockaddr_storage ss;
+    int best = -1;
+    for (int fd = INHERITED_FIRST, n = port ? inherited_count() : 0; fd < INHERITED_FIRST + n; fd++) {
+        if (!is_untaken(fd, &ss) || !listens_on(fd, port))
+            continue;
+        struct ip_address has = ip_of_socket((const struct sockaddr *)&ss);
+        if (best < 0 || ip_same(&has, &want))
+            best = fd;
+    }
+    return best >= 0 && fcntl(best, F_SETFD, FD_CLOEXEC) == 0 && fcntl(best, F_SETFL, O_NONBLOCK) == 0 ? best : -1;
+}
+
+static bool has_inherited(uint16_t port)
+{
+    struct sockaddr_storage ss;
+    for (int fd = INHERITED_FIRST, n = inherited_count(); fd < INHERITED_FIRST + n; fd++)
+        if (is_untaken(fd, &ss) && listens_on(fd, port))
+            return true;
+    return false;
+}
+
+int listener_take_siblings(struct listener *l, struct err *e)
+{
+    for (; l->o.port && has_inherited(l->o.port); l = l->sibling) {
+        l->sibling = listener_new(&l->o, e);
+        if (!l->sibling)
+            return BG_ESYS;
+    }
+    return BG_OK;
 }
 
 void listener_tell_unused(void)
 {
     for (int fd = INHERITED_FIRST, n = inherited_count(); fd < INHERITED_FIRST + n; fd++) {
-        struct sockaddr_storage ss = {0};
-        socklen_t len = sizeof(ss);
-        int flags = fcntl(fd, F_GETFD);
-        if (flags >= 0 && !(flags & FD_CLOEXEC) && getsockname(fd, (struct sockaddr *)&ss, &len) == 0)
-            log_warning("edge", "systemd holds a port open that the configuration does not name",
-                        "port=%u hint=\"%s\"", port_of(&ss),
-                        "ListenStream of beamgate.socket must have the port of listen.port");
+        struct sockaddr_storage ss;
+        char text[IP_TEXT_MAX];
+        if (!is_untaken(fd, &ss))
+            continue;
+        struct ip_address address = ip_of_socket((const struct sockaddr *)&ss);
+        ip_text(&address, text);
+        log_warning("edge", "systemd holds a port open that the configuration does not name",
+                    "port=%u address=%s hint=\"%s\"", port_of(&ss), text,
+                    "name this address and port in listen or listeners, or change ListenStream of beamgate.socket");
     }
 }
 
@@ -204,7 +244,7 @@ int listener_open(const struct listener_options *o, struct err *e)
     socklen_t len;
     if (address_parse(o->address, o->port, &ss, &len) != BG_OK)
         return err_set(e, BG_EINVAL, 0, "\"%s\" is no IP address", o->address);
-    int fd = inherited(o->port);
+    int fd = inherited(o->port, &ss);
     if (fd < 0)
         fd = open_socket(o, &ss, len);
     return fd >= 0 ? fd : err_set(e, BG_ESYS, 0, "cannot listen on %s port %u: %s", o->address, o->port, strerror(errno));
@@ -254,7 +294,7 @@ static void on_closed(uv_handle_t *handle)
         free(l);
 }
 
-void listener_stop(struct listener *l)
+static void stop_one(struct listener *l)
 {
     if (l->stopped)
         return;
@@ -269,16 +309,28 @@ void listener_stop(struct listener *l)
     l->fd = -1;
 }
 
-void listener_free(struct listener *l)
+void listener_stop(struct listener *l)
 {
-    if (!l)
-        return;
-    listener_stop(l);
+    for (; l; l = l->sibling)
+        stop_one(l);
+}
+
+static void free_one(struct listener *l)
+{
+    stop_one(l);
     if (l->spare_fd >= 0)
         close(l->spare_fd);
     l->released = true;
     if (!l->poll_open)
         free(l);
+}
+
+void listener_free(struct listener *l)
+{
+    for (struct listener *next; l; l = next) {
+        next = l->sibling;
+        free_one(l);
+    }
 }
 
 uint16_t listener_port(const struct listener *l)

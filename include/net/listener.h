@@ -47,7 +47,10 @@ void listener_stop(struct listener *l);
 /* Stops it; the memory is freed once the loop has closed its handle. Not from a callback. NULL is allowed. */
 void listener_free(struct listener *l);
 uint16_t listener_port(const struct listener *l);
-/* When all have been made: warns of sockets that systemd has opened for us and that none of them has taken, since whoever
+/* When all have been made: l also serves the sockets of systemd that have its port and that none has taken, as for IPv4
+ * and IPv6. BG_ESYS with a text for the operator. */
+int listener_take_siblings(struct listener *l, struct err *e) MUST_CHECK;
+/* After that: warns of sockets that systemd has opened for us and that none of them has taken, since whoever
  * connects there waits for ever. */
 void listener_tell_unused(void);
 
