@@ -214,6 +214,15 @@ until_ok "the state in the log" grep -q 'part=state msg="server"' "$tmp/log"
 kill -TERM "$pid"
 ended "signals that come before the loop turns are taken when it does" 0 'part=state msg="server"'
 
+for files in 8192:info 2048:warning; do
+    (ulimit -n "${files%:*}" && exec "$bin" "$tmp/good.yml" 2>"$tmp/log") &
+    pid=$!
+    until_ok "the start" grep -q 'msg="ready"' "$tmp/log"
+    kill -TERM "$pid"
+    ended "with ${files%:*} open files, the default for clients has the level ${files#*:}" 0 "level=${files#*:} .*limit of open files"
+    : >"$tmp/log"
+done
+
 # Standard error is a full pipe that somebody holds open and nobody reads.
 mkfifo "$tmp/unread"
 exec 3<>"$tmp/unread"

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 
 #include "codec/term.h"
+#include "worker.h"
+#include "worker_changes.h"
 
 enum { CLEANUP_STEP = 1000, CLEANUP_AGAIN_US = 10000 };
 
@@ -112,6 +114,8 @@ void limiter_reload(struct server *s, const struct server_config *before, const 
     struct err e;
     (void)before;
     (void)now;
+    if (s->worker)
+        worker_changes_limits_reloaded(s->worker->changes);
     if (s->limiter && (set_global(s, &e) != BG_OK || set_api(s, &e) != BG_OK))
         log_error("config", "rate limits not changed", "reason=\"%s\"", e.text);
 }

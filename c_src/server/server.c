@@ -27,6 +27,7 @@
 #include "ops/rpc/telemetry_handlers.h"
 #include "ports.h"
 #include "worker.h"
+#include "worker_changes.h"
 
 /* Descriptors beside the clients': links to other nodes, epmd, the log, libuv's own. */
 enum { FILES_BESIDE_CLIENTS = 1024, FAILED_CONFIGS_MAX = 1000 };
@@ -97,6 +98,7 @@ static bool has_tls(const struct server_config *c)
  * be an accept() that fails over and over instead of the answer that max_connections gives. */
 static uint32_t limit_files(const struct server_config *c)
 {
+    enum { PLENTY_OF_CLIENTS = 5000 }; /* From here on, a default that does not fit is no cause for a warning. */
     struct rlimit r;
     rlim_t each = has_tls(c) ? FILES_PER_TLS_CLIENT : 1;
     rlim_t clients = c->limits.max_connections, files = clients * each, want = files + FILES_BESIDE_CLIENTS;
@@ -106,11 +108,13 @@ static uint32_t limit_files(const struct server_config *c)
     if (r.rlim_max != RLIM_INFINITY && r.rlim_max < want) {
         files = r.rlim_max > 2 * FILES_BESIDE_CLIENTS ? r.rlim_max - FILES_BESIDE_CLIENTS : r.rlim_max / 2;
         want = r.rlim_max;
-        log_warning("server", "the limit of open files allows fewer clients than limits.max_connections",
-                    "max_connections=%llu open_files=%llu with_tls=%llu hint=\"%s\"",
-                    (unsigned long long)(files < clients ? files : clients), (unsigned long long)want,
-                    (unsigned long long)(files / FILES_PER_TLS_CLIENT),
-                    "raise LimitNOFILE in the systemd unit, or ulimit -n");
+        bool is_plenty = clients == limit_rows[LIMIT_CONNECTIONS].fallback && files / each >= PLENTY_OF_CLIENTS;
+        log_write(is_plenty ? LOG_INFO : LOG_WARNING, "server",
+                  "the limit of open files allows fewer clients than limits.max_connections",
+                  "max_connections=%llu open_files=%llu with_tls=%llu hint=\"%s\"",
+                  (unsigned long long)(files < clients ? files : clients), (unsigned long long)want,
+                  (unsigned long long)(files / FILES_PER_TLS_CLIENT),
+                  "raise LimitNOFILE in the systemd unit, or ulimit -n");
     }
     r.rlim_cur = want + for_discovery < r.rlim_max ? want + for_discovery : r.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &r) < 0)
@@ -774,6 +778,8 @@ static void free_parts(struct server *s)
     otlp_free(s->otlp);
     server_stop_limiter(s);
     config_receiver_free(s->receiver);
+    if (s->worker)
+        worker_changes_free(s->worker->changes);
     config_puller_free(s->puller);
     function_checks_free(s->checks);
     function_docs_free(s->docs);

@@ -19,6 +19,7 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "functions/services/push_snapshot.h"
+#include "worker.h"
 
 enum { DEBOUNCE_US = 1000000, RETRY_US = 5000000 };
 
@@ -28,6 +29,7 @@ struct snapshot {
     struct timer timer;
     struct buf body;
     struct buf nodes; /* of the service that is gathered */
+    uint32_t slot;   /* of the worker: two may write for a moment, and must not share the temporary file */
     size_t pos;      /* in the receiver's services */
     bool gathering;
     bool changed;    /* since what is being gathered or written was begun */
@@ -85,7 +87,7 @@ static void write_snapshot(struct snapshot *n)
 {
     char temporary[1100];
     n->error.text[0] = '\0';
-    snprintf(temporary, sizeof(temporary), "%s.tmp", n->path);
+    snprintf(temporary, sizeof(temporary), "%s.tmp%.0u", n->path, n->slot);
     if (!write_file(temporary, n->path, buf_slice(&n->body)))
         err_set(&n->error, BG_ESYS, 0, "%s", strerror(errno));
 }
@@ -169,10 +171,20 @@ static void begin_gathering(struct snapshot *n)
     n->changed = false;
 }
 
+/* All workers have the same pushes. One that starts finds in the journal those that its predecessor has not written. */
+static bool is_writer(const struct server *s)
+{
+    return !s->worker || worker_is_first(s->worker);
+}
+
 /* What changes during the gathering makes it begin anew: positions may have moved. */
 static void on_timer(struct timer *t)
 {
     struct snapshot *n = container_of(t, struct snapshot, timer);
+    if (!is_writer(n->s)) {
+        n->gathering = n->changed = false;
+        return;
+    }
     if (!n->gathering || n->changed)
         begin_gathering(n);
     if (gather(n, &n->body)) {
@@ -252,6 +264,7 @@ int server_start_snapshot(struct server *s, struct err *e)
         return err_set(e, BG_ENOMEM, 0, "no memory for the snapshot");
     n->s = s;
     n->path = path;
+    n->slot = s->worker ? s->worker->slot : 0;
     n->timer.fn = on_timer;
     buf_init(&n->body, SNAPSHOT_BODY_MAX);
     buf_init(&n->nodes, 0);
@@ -269,7 +282,7 @@ void server_end_snapshot(struct server *s)
     timer_disarm(&s->timers, &n->timer);
     s->snapshot = NULL;
     n->ended = true;
-    n->changed = n->changed || n->gathering;
+    n->changed = (n->changed || n->gathering) && is_writer(s);
     n->pos = 0;
     buf_init(&n->last, SNAPSHOT_BODY_MAX);
     while ((n->changed || n->writing) && gather(n, &n->last))

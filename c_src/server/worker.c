@@ -15,6 +15,7 @@
 #include "ops/admin/admin.h"
 #include "ops/ctl/ctl.h"
 #include "server_state.h"
+#include "worker_changes.h"
 
 enum { CONFIG_BYTES_MAX = 16 * 1024 * 1024 };
 #define SILENT_US UINT64_C(2000000)
@@ -218,8 +219,8 @@ static enum worker_state state_of(struct worker *w)
         return s->closing ? WORKER_CLOSING : WORKER_DRAINING;
     if (!w->was_ready) {
         worker_meet_siblings(w);
-        w->was_ready =
-            server_is_ready(s, reason, sizeof(reason)) && (worker_has_met_siblings(w) || !facts_patient(&s->facts));
+        w->was_ready = worker_changes_caught_up(w->changes) && server_is_ready(s, reason, sizeof(reason)) &&
+                       (worker_has_met_siblings(w) || !facts_patient(&s->facts));
     }
     return w->was_ready ? WORKER_READY : WORKER_UNREADY;
 }
@@ -228,6 +229,7 @@ void worker_turn(struct server *s)
 {
     struct worker *w = s->worker;
     struct worker_seat *seat = w->seat;
+    worker_changes_turn(w->changes);
     enum worker_state state = state_of(w);
     atomic_store_explicit(&seat->beat_us, s->timers.now_us, memory_order_relaxed);
     atomic_store_explicit(&seat->connections, edge_connections(s->edge), memory_order_relaxed);
@@ -285,6 +287,9 @@ int worker_start(struct server *s, struct err *e)
     for (uint32_t i = 0; i < w->board->sockets_count; i++)
         if (!w->taken[i])
             return err_set(e, BG_EINVAL, 0, "closing port %u needs a restart", w->board->sockets[i].port);
+    w->changes = worker_changes_new(s, e);
+    if (!w->changes)
+        return BG_ENOMEM;
     if (uv_poll_init(&s->loop, &w->channel, w->seat->channel_fd) != 0)
         return err_set(e, BG_ESYS, 0, "cannot hear the parent");
     w->server = s;

@@ -25,6 +25,7 @@ struct worker {
     struct worker_board *board;
     struct worker_seat *seat;
     struct server *server;
+    struct worker_changes *changes;
     uv_poll_t channel;
     struct timer beat;
     struct listener_sharing sharing;
@@ -64,6 +65,8 @@ bool worker_gateway_ready(void *server, char *reason, size_t size);
 void worker_end(struct server *s);
 
 /* worker_siblings.c */
+/* Tells whether no running worker has a lower number. That worker does what only one should. */
+bool worker_is_first(const struct worker *w);
 /* Connects to the workers that are new on the board, and forgets those that have gone. */
 void worker_meet_siblings(struct worker *w);
 /* Tells whether all workers that serve are connected and known as gateways. */

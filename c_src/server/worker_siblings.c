@@ -54,6 +54,14 @@ void worker_meet_siblings(struct worker *w)
     }
 }
 
+bool worker_is_first(const struct worker *w)
+{
+    for (uint32_t i = 0; i < w->slot; i++)
+        if (w->board->seats[i].state >= WORKER_UNREADY)
+            return false;
+    return true;
+}
+
 /* At the first start all are waited for, later only those that answer. */
 bool worker_has_met_siblings(const struct worker *w)
 {

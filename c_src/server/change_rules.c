@@ -1,0 +1,115 @@
+/* change_rules.c: see change_rules.h. */
+#include "change_rules.h"
+
+#include "functions/rules/fun_config.h"
+
+#define LIBRARY "Elixir.PhoenixGenApi"
+
+enum { LIMITS_SUBJECT = 1, JOINED_PUSHES_MAX = 128 };
+
+/* A function that ends in * is a prefix. A module of NULL is any module of the library. */
+static const struct {
+    const char *module;
+    const char *function;
+    enum change_kind kind;
+} rules[] = {
+    {"Elixir.Beamgate", "disconnect", CHANGE_COUNTING},
+    {LIBRARY ".ConfigReceiver", "push", CHANGE_PUSH},
+    {LIBRARY, "push_config", CHANGE_PUSH},
+    {LIBRARY ".ConfigReceiver", "delete_pushed_service", CHANGE_UNPUSH},
+    {LIBRARY ".ConfigDb", "disable", CHANGE_DISABLE},
+    {LIBRARY ".ConfigDb", "enable", CHANGE_ENABLE},
+    {LIBRARY ".ConfigDb", "add", CHANGE_LASTING},
+    {LIBRARY ".ConfigDb", "batch_add", CHANGE_LASTING},
+    {LIBRARY ".ConfigDb", "update", CHANGE_LASTING},
+    {LIBRARY ".ConfigDb", "delete", CHANGE_LASTING},
+    {LIBRARY ".ConfigDb", "clear", CHANGE_LASTING},
+    {LIBRARY ".ConfigPuller", "add", CHANGE_LASTING},
+    {LIBRARY ".ConfigPuller", "delete", CHANGE_LASTING},
+    {LIBRARY ".ConfigPuller", "pull", CHANGE_PASSING},
+    {LIBRARY ".ConfigPuller", "force_pull", CHANGE_PASSING},
+    {LIBRARY ".ConfigFailed", "record", CHANGE_PASSING},
+    {LIBRARY ".ConfigFailed", "clear", CHANGE_PASSING},
+    {LIBRARY, "clear_failed_configs", CHANGE_PASSING},
+    {LIBRARY ".NodeSelector", "reset_round_robin", CHANGE_PASSING},
+    {LIBRARY ".RateLimiter", "clear", CHANGE_PASSING},
+    {NULL, "reset_rate_limit", CHANGE_PASSING},
+    {NULL, "set_global_limits", CHANGE_LIMITS},
+    {NULL, "add_global_limit", CHANGE_LIMITS},
+    {NULL, "remove_global_limit", CHANGE_LIMITS},
+    {LIBRARY ".RateLimiter", "update_config", CHANGE_LIMITS},
+    {LIBRARY, "update_rate_limit_config", CHANGE_LIMITS},
+    {LIBRARY ".Tracer", "enable_*", CHANGE_LASTING},
+    {LIBRARY ".Tracer", "disable_*", CHANGE_LASTING},
+    {LIBRARY ".Tracer", "clear", CHANGE_LASTING},
+    {LIBRARY ".Tracer", "set_enabled", CHANGE_SETTING},
+    {NULL, "attach_default_logger", CHANGE_LASTING},
+    {NULL, "attach_*", CHANGE_HANDLER},
+    {NULL, "detach_*", CHANGE_LASTING},
+};
+
+enum change_kind change_kind_of(const struct rpc_entry *e)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
+        size_t n = strcspn(rules[i].function, "*");
+        bool module = rules[i].module ? strcmp(e->module, rules[i].module) == 0
+                                      : strncmp(e->module, LIBRARY, strlen(LIBRARY)) == 0;
+        if (module && strncmp(e->function, rules[i].function, rules[i].function[n] ? n : n + 1) == 0)
+            return rules[i].kind;
+    }
+    return CHANGE_NONE;
+}
+
+bool change_is_refusal(struct slice answer)
+{
+    struct term_reader r = term_reader(answer);
+    return term_read_tagged_of(&r, "error", 2);
+}
+
+/* An accepted push replaces all earlier ones of its service. A skipped one adds its node to the service. */
+static void settle_push(struct shared_journal *j, const struct shared_memory *m, uint64_t number, struct slice service,
+                        struct slice skipped_node)
+{
+    uint64_t accepted = shared_memory_hash(m, CHANGE_PUSH, service);
+    uint64_t joined = shared_memory_hash(m, accepted, SLICE_NONE);
+    if (skipped_node.len > 0) {
+        shared_journal_file(j, shared_memory_hash(m, joined, skipped_node), number, 1);
+        shared_journal_file(j, joined, number, JOINED_PUSHES_MAX);
+    } else {
+        shared_journal_file(j, accepted, number, 1);
+        shared_journal_file(j, joined, 0, 0);
+    }
+}
+
+static uint64_t subject_of(const struct shared_memory *m, enum change_kind kind, const struct rpc_call *call)
+{
+    uint64_t subject = shared_memory_hash(m, 0, call->module);
+    if (kind != CHANGE_DISABLE && kind != CHANGE_ENABLE)
+        subject = shared_memory_hash(m, subject, call->function);
+    for (unsigned i = 0; kind != CHANGE_SETTING && i < call->argc; i++)
+        subject = shared_memory_hash(m, subject, call->argv[i]);
+    return subject;
+}
+
+void change_settle(struct shared_journal *j, const struct shared_memory *m, enum change_kind kind, uint64_t number,
+                   const struct rpc_call *call, struct slice answer)
+{
+    struct term_reader r = term_reader(answer);
+    struct slice service = SLICE_NONE;
+    if (kind == CHANGE_PASSING || kind == CHANGE_COUNTING || answer.len == 0 || change_is_refusal(answer))
+        shared_journal_remove(j, number);
+    else if (kind == CHANGE_PUSH)
+        settle_push(j, m, number, fun_config_field_text(call->argv[0], "service"),
+                    term_read_tagged_of(&r, "ok", 3) ? call->caller_node : SLICE_NONE);
+    else if (kind == CHANGE_UNPUSH && term_text(call->argv[0], &service))
+        settle_push(j, m, number, service, SLICE_NONE);
+    else
+        shared_journal_file(j, subject_of(m, kind, call), number, 1);
+    if (kind == CHANGE_LIMITS && answer.len > 0 && !change_is_refusal(answer))
+        shared_journal_file(j, LIMITS_SUBJECT, number, UINT32_MAX);
+}
+
+void change_forget_limits(struct shared_journal *j)
+{
+    shared_journal_file(j, LIMITS_SUBJECT, 0, 0);
+}

@@ -1,0 +1,33 @@
+/* change_rules.h: which rpc functions change a gateway, and how long the workers' journal keeps a call of each (W-054).
+ */
+#ifndef BEAMGATE_CHANGE_RULES_H
+#define BEAMGATE_CHANGE_RULES_H
+
+#include "base/shared_journal.h"
+#include "cluster/otp/rpc_server.h"
+
+enum change_kind {
+    CHANGE_NONE,
+    CHANGE_PASSING,  /* Only the workers that run now apply it. */
+    CHANGE_COUNTING, /* The same, and the answer is the sum of theirs. */
+    CHANGE_LASTING,  /* It holds until the same call comes again. */
+    CHANGE_SETTING,  /* It holds until the same function is called again. */
+    CHANGE_DISABLE,  /* It holds until its function is enabled, and waits for a function that is not pulled yet. */
+    CHANGE_ENABLE,
+    CHANGE_LIMITS,  /* It holds until a reload. */
+    CHANGE_HANDLER, /* It needs a connection to the caller's node. */
+    CHANGE_PUSH,
+    CHANGE_UNPUSH,
+};
+
+/* What kind of change a function of the rpc table is. */
+enum change_kind change_kind_of(const struct rpc_entry *e);
+/* All workers have applied the entry `number`, with this answer. Removes it, or the entries that it supersedes. */
+void change_settle(struct shared_journal *j, const struct shared_memory *m, enum change_kind kind, uint64_t number,
+                   const struct rpc_call *call, struct slice answer);
+/* Removes the changes of rate limits. */
+void change_forget_limits(struct shared_journal *j);
+/* Whether an answer is {error, _}. */
+bool change_is_refusal(struct slice answer);
+
+#endif

@@ -1,0 +1,427 @@
+/*
+ * worker_changes.c: see worker_changes.h.
+ *
+ * An entry is the term {Module, Function, Node, GroupLeader, Arg1, ...}; the first four are binaries. Functions are
+ * named, not numbered, since the workers of two releases share the journal during an upgrade.
+ */
+#include "worker_changes.h"
+
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "change_rules.h"
+#include "cluster/otp/rpc_args.h"
+#include "server_state.h"
+#include "worker.h"
+
+enum {
+    JOURNAL_BYTES = 256 << 20,
+    HEAD_FIELDS = 4,
+    ARGS_MAX = 4,
+    POLL_US = 1000,
+    RETRY_US = 100000,
+    RETRIES_MAX = 10000,
+    TURN_US = 2000,
+    ANSWER_WITHIN_US =
+        3000000, /* A pusher waits five seconds. A worker that is later applies the entry when it wakes. */
+    CONNECT_WITHIN_US = 10000000,
+};
+#define PART "changes"
+
+/* A function of the rpc table, as it was before the journal took its place. */
+struct original {
+    struct worker_changes *changes;
+    enum change_kind kind;
+    rpc_fn *fn;
+    void *ctx;
+};
+
+struct entry {
+    struct rpc_call call;
+    struct slice argv[ARGS_MAX];
+    const struct original *original;
+};
+
+/* An entry that this worker has written. */
+struct own {
+    struct list all;
+    uint64_t number;
+    uint64_t deadline_us;
+    handle_t waiter;
+    enum rpc_outcome outcome;
+    struct buf text;
+    struct buf answer;
+};
+
+/* An entry that lacks its function or its node. */
+struct retry {
+    struct list all;
+    uint64_t number;
+    uint64_t since_us;
+};
+
+struct worker_changes {
+    struct server *s;
+    struct shared_journal *journal;
+    struct original *originals; /* one for each entry of the rpc table */
+    struct list own;
+    struct list retries;
+    uint32_t retries_count;
+    struct timer timer;
+    uint64_t applied;
+    uint64_t history; /* Entries up to this one were written before this worker started. */
+    uint64_t retry_at_us;
+    uint64_t db_generation; /* at the last retry */
+    bool pushing;           /* The entry behind `applied` is a push that takes several turns. */
+};
+
+/* -- entries --------------------------------------------------------------------------------------------- */
+
+static void put_entry(struct buf *out, const struct rpc_call *call)
+{
+    term_put_tuple(out, HEAD_FIELDS + call->argc);
+    term_put_binary(out, call->module);
+    term_put_binary(out, call->function);
+    term_put_binary(out, call->caller_node);
+    term_put_binary(out, call->group_leader);
+    for (unsigned i = 0; i < call->argc; i++)
+        term_put_raw(out, call->argv[i]);
+}
+
+/* False means that this release has no such change. */
+static bool read_entry(const struct worker_changes *c, struct slice text, struct entry *e)
+{
+    struct term_reader r = term_reader(text);
+    struct rpc_call *call = &e->call;
+    struct slice *head[HEAD_FIELDS] = {&call->module, &call->function, &call->caller_node, &call->group_leader};
+    uint32_t arity = 0;
+    *e = (struct entry){.call = {.argv = e->argv, .shape = RPC_SHAPE_NOW}};
+    if (term_read_tuple(&r, &arity) != BG_OK || arity < HEAD_FIELDS || arity > HEAD_FIELDS + ARGS_MAX)
+        return false;
+    for (uint32_t i = 0; i < arity; i++)
+        if ((i < HEAD_FIELDS ? term_read_binary(&r, head[i]) : term_skip(&r, &e->argv[call->argc++])) != BG_OK)
+            return false;
+    const struct rpc_entry *found = rpc_find(&c->s->rpc, call->module, call->function, call->argc);
+    e->original = found ? &c->originals[found - c->s->rpc.entries] : NULL;
+    call->link = cluster_link(c->s->cluster, call->caller_node);
+    return found && e->original->fn;
+}
+
+/* -- applying -------------------------------------------------------------------------------------------- */
+
+static void set_applied(struct worker_changes *c, uint64_t number)
+{
+    c->applied = number;
+    *shared_journal_progress(c->journal, c->s->worker->slot) = number;
+}
+
+static void keep_answer(struct worker_changes *c, uint64_t number, enum rpc_outcome outcome, struct slice answer)
+{
+    list_each (o, struct own, all, &c->own) {
+        if (o->number >= number) {
+            o->outcome = o->number == number ? outcome : o->outcome;
+            buf_add_slice(&o->answer, o->number == number ? answer : SLICE_NONE);
+            return;
+        }
+    }
+}
+
+static void on_pushed(void *ctx, uint64_t number, struct slice answer)
+{
+    struct worker_changes *c = ctx;
+    keep_answer(c, number, RPC_RETURN, answer);
+    c->pushing = false;
+    set_applied(c, number);
+}
+
+/* The token of a push from before the start was good then, and may have been changed since. */
+static void apply_push(struct worker_changes *c, uint64_t number, const struct rpc_call *call, struct buf *out)
+{
+    struct config_receiver *r = c->s->receiver;
+    struct slice options = call->argc > 1 ? call->argv[1] : SLICE_NONE;
+    if (number <= c->history && shared_journal_sum(c->journal, number, 0) > 0)
+        config_receiver_restore(r, call->argv[0], call->caller_node);
+    else if (config_receiver_waits(r, call->argv[0]))
+        c->pushing =
+            config_receiver_push_later(r, call->argv[0], options, call->caller_node, out, on_pushed, c, number);
+    else
+        config_receiver_push(r, call->argv[0], options, call->caller_node, out);
+}
+
+/* Returns false if the entry should be tried again later. */
+static bool run(struct worker_changes *c, uint64_t number, const struct entry *e, struct buf *out)
+{
+    enum change_kind kind = e->original->kind;
+    enum rpc_outcome outcome = RPC_RETURN;
+    if (kind == CHANGE_HANDLER && !e->call.link) {
+        config_puller_node_up(c->s->puller, e->call.caller_node); /* To ask for a node is to dial it. */
+        return false;
+    }
+    if (kind == CHANGE_PUSH)
+        apply_push(c, number, &e->call, out);
+    else
+        outcome = e->original->fn(e->original->ctx, &e->call, out);
+    if (c->pushing)
+        return true;
+    if (out->len == 0)
+        term_put_atom(out, outcome == RPC_RETURN ? "ok" : "function_clause");
+    struct term_reader r = term_reader(buf_slice(out));
+    int64_t count = 0;
+    if (kind == CHANGE_COUNTING && term_read_int(&r, &count) == BG_OK && count > 0)
+        shared_journal_sum(c->journal, number, (uint64_t)count);
+    if (number > c->applied)
+        keep_answer(c, number, outcome, buf_slice(out));
+    return kind != CHANGE_DISABLE || !change_is_refusal(buf_slice(out));
+}
+
+/* Applies the first entry from *number up to last. Returns what shared_journal_read() does. */
+static int apply_first(struct worker_changes *c, uint64_t *number, uint64_t last, bool *again, enum change_kind *kind)
+{
+    struct buf text;
+    struct buf out;
+    struct entry e;
+    buf_init(&text, 0);
+    buf_init(&out, 0);
+    int rc = shared_journal_read(c->journal, number, last, &text);
+    *kind = rc == BG_OK && read_entry(c, buf_slice(&text), &e) ? e.original->kind : CHANGE_NONE;
+    bool is_over = (*kind == CHANGE_PASSING || *kind == CHANGE_COUNTING) && *number <= c->history;
+    *again = *kind != CHANGE_NONE && !is_over && !run(c, *number, &e, &out);
+    buf_fini(&text);
+    buf_fini(&out);
+    return rc;
+}
+
+static void retry_later(struct worker_changes *c, uint64_t number)
+{
+    struct retry *r = c->retries_count < RETRIES_MAX ? malloc(sizeof(*r)) : NULL;
+    if (!r) {
+        log_limited(LOG_ERROR, "workers", "a change that another worker has made is not applied", "entry=%llu",
+                    (unsigned long long)number);
+        return;
+    }
+    *r = (struct retry){.number = number, .since_us = c->s->timers.now_us};
+    list_append(&c->retries, &r->all);
+    c->retries_count++;
+}
+
+static void apply_new(struct worker_changes *c)
+{
+    uint64_t until_us = clock_now_us() + TURN_US;
+    uint64_t last = shared_journal_last(c->journal);
+    int rc = BG_OK;
+    while (rc == BG_OK && !c->pushing && c->applied < last && clock_now_us() < until_us) {
+        uint64_t number = c->applied + 1;
+        enum change_kind kind = CHANGE_NONE;
+        bool again = false;
+        rc = apply_first(c, &number, last, &again, &kind);
+        set_applied(c, rc == BG_OK && !c->pushing ? number : number - 1);
+        if (again)
+            retry_later(c, number);
+    }
+}
+
+/* A handler whose node does not answer is gone for all workers. */
+static void retry_all(struct worker_changes *c)
+{
+    uint64_t now_us = c->s->timers.now_us;
+    for (struct list *it = c->retries.next; it != &c->retries;) {
+        struct retry *r = container_of(it, struct retry, all);
+        uint64_t number = r->number;
+        enum change_kind kind = CHANGE_NONE;
+        bool again = false;
+        it = it->next;
+        int rc = apply_first(c, &number, number, &again, &kind);
+        if (again && kind == CHANGE_HANDLER && now_us > r->since_us + CONNECT_WITHIN_US)
+            shared_journal_remove(c->journal, number);
+        if (again || rc == BG_EMORE)
+            continue;
+        list_remove(&r->all);
+        c->retries_count--;
+        free(r);
+    }
+    c->retry_at_us = now_us + RETRY_US;
+    c->db_generation = config_db_generation(c->s->db);
+}
+
+/* -- answering ------------------------------------------------------------------------------------------- */
+
+/* A worker whose loop does not turn yet has no clients, and catches up before it gets any. */
+static bool all_have_applied(const struct worker_changes *c, uint64_t number)
+{
+    const struct worker_board *b = c->s->worker->board;
+    for (uint32_t i = 0; i <= b->count; i++)
+        if (b->seats[i].state >= WORKER_UNREADY && *shared_journal_progress(c->journal, i) < number)
+            return false;
+    return true;
+}
+
+static void own_free(struct own *o)
+{
+    list_remove(&o->all);
+    buf_fini(&o->text);
+    buf_fini(&o->answer);
+    free(o);
+}
+
+/* The sum of a push says that it was let in. */
+static void finish(struct worker_changes *c, struct own *o)
+{
+    struct entry e;
+    bool known = read_entry(c, buf_slice(&o->text), &e);
+    assert_always(known);
+    enum change_kind kind = e.original->kind;
+    if (kind == CHANGE_COUNTING && o->outcome == RPC_RETURN) {
+        buf_reset(&o->answer);
+        term_put_uint(&o->answer, shared_journal_sum(c->journal, o->number, 0));
+    }
+    if (o->answer.len == 0)
+        rpc_put_error(&o->answer, "workers_unavailable");
+    struct slice answer = buf_slice(&o->answer);
+    if (kind == CHANGE_PUSH && !change_is_refusal(answer))
+        shared_journal_sum(c->journal, o->number, 1);
+    change_settle(c->journal, &c->s->counters.memory, kind, o->number, &e.call,
+                  o->outcome == RPC_RETURN ? answer : SLICE_NONE);
+    rpc_later_answer(c->s->later, o->waiter, o->outcome, answer);
+    own_free(o);
+}
+
+static void answer_callers(struct worker_changes *c)
+{
+    for (struct list *it = c->own.next; it != &c->own;) {
+        struct own *o = container_of(it, struct own, all);
+        it = it->next;
+        if (o->number > c->applied || (c->s->timers.now_us < o->deadline_us && !all_have_applied(c, o->number)))
+            return;
+        finish(c, o);
+    }
+}
+
+void worker_changes_turn(struct worker_changes *c)
+{
+    if (!c || c->s->ending)
+        return;
+    if (!worker_changes_caught_up(c))
+        apply_new(c);
+    if (c->retries_count > 0 && !c->pushing &&
+        (c->s->timers.now_us >= c->retry_at_us || c->db_generation != config_db_generation(c->s->db)))
+        retry_all(c);
+    answer_callers(c);
+    if ((!list_empty(&c->own) || !worker_changes_caught_up(c)) && !timer_armed(&c->timer) &&
+        timer_arm_in(&c->s->timers, &c->timer, POLL_US) != BG_OK)
+        log_limited(LOG_WARNING, "workers", "no memory for a timer: changes are applied late", "");
+}
+
+static void on_timer(struct timer *t)
+{
+    worker_changes_turn(container_of(t, struct worker_changes, timer));
+}
+
+/* The message itself says nothing: it only makes the loop turn. */
+static void on_wake(void *ctx, struct slice node, struct slice message)
+{
+    (void)node;
+    (void)message;
+    worker_changes_turn(ctx);
+}
+
+static void wake_siblings(const struct worker_changes *c)
+{
+    const struct worker *w = c->s->worker;
+    for (uint32_t i = 0; i <= w->board->count; i++)
+        if (w->siblings[i].generation)
+            gateways_send_to(c->s->gateways, slice_str(w->siblings[i].node), PART, SLICE_LIT("j")); /* [] */
+}
+
+/* Takes the place of each changing function. `beamgate ctl` has no link, and asks each worker itself. */
+static enum rpc_outcome through_journal(void *ctx, const struct rpc_call *call, struct buf *out)
+{
+    static const struct rpc_waiter_ops waits;
+    const struct original *original = ctx;
+    struct worker_changes *c = original->changes;
+    if (!call->link)
+        return original->fn(original->ctx, call, out);
+    struct own *o = c->s->ending ? NULL : calloc(1, sizeof(*o));
+    if (!o)
+        return rpc_put_error(out, "workers_unavailable");
+    list_append(&c->own, &o->all);
+    put_entry(&o->text, call);
+    bool lasting = original->kind != CHANGE_PASSING && original->kind != CHANGE_COUNTING;
+    o->number = buf_ok(&o->text) ? shared_journal_add(c->journal, buf_slice(&o->text), lasting) : 0;
+    if (o->number == 0) {
+        own_free(o);
+        log_limited(LOG_ERROR, "workers", "a change is refused: the journal is full, or a worker hangs in it",
+                    "function=%s", log_text(call->function));
+        return rpc_put_error(out, "workers_unavailable");
+    }
+    o->deadline_us = c->s->timers.now_us + ANSWER_WITHIN_US;
+    o->waiter = rpc_later_begin(c->s->later, call, &waits, c);
+    wake_siblings(c);
+    apply_new(c);
+    if (o->waiter != HANDLE_NONE)
+        return RPC_LATER;
+    buf_add_slice(out, buf_slice(&o->answer));
+    return o->outcome;
+}
+
+/* -- life ------------------------------------------------------------------------------------------------ */
+
+bool worker_changes_caught_up(const struct worker_changes *c)
+{
+    return !c || c->applied >= shared_journal_last(c->journal);
+}
+
+/* A worker that starts repeats the last reload of the others, which is older than what the journal holds. */
+void worker_changes_limits_reloaded(struct worker_changes *c)
+{
+    if (c && c->s->worker->seat->state >= WORKER_UNREADY)
+        change_forget_limits(c->journal);
+}
+
+struct worker_changes *worker_changes_new(struct server *s, struct err *e)
+{
+    struct worker_changes *c = calloc(1, sizeof(*c));
+    struct original *originals = calloc(s->rpc.count, sizeof(*originals));
+    struct shared_journal *journal = shared_journal_open(&s->counters.memory, JOURNAL_BYTES, e);
+    if (!c || !originals || !journal || gateways_listen(s->gateways, PART, on_wake, NULL, c) != BG_OK) {
+        if (journal)
+            err_set(e, BG_ENOMEM, 0, "no memory for the workers' journal");
+        shared_journal_close(journal);
+        free(originals);
+        free(c);
+        return NULL;
+    }
+    *c = (struct worker_changes){.s = s, .journal = journal, .originals = originals, .timer.fn = on_timer};
+    c->history = shared_journal_last(journal);
+    list_init(&c->own);
+    list_init(&c->retries);
+    set_applied(c, 0);
+    for (size_t i = 0; i < s->rpc.count; i++) {
+        enum change_kind kind = change_kind_of(&s->rpc.joined[i]);
+        if (kind == CHANGE_NONE)
+            continue;
+        assert_always(s->rpc.joined[i].arity <= ARGS_MAX);
+        originals[i] = (struct original){c, kind, s->rpc.joined[i].fn, s->rpc.ctx_of[i]};
+        s->rpc.joined[i].fn = through_journal;
+        s->rpc.ctx_of[i] = &originals[i];
+    }
+    return c;
+}
+
+void worker_changes_free(struct worker_changes *c)
+{
+    if (!c)
+        return;
+    timer_disarm(&c->s->timers, &c->timer);
+    for (struct list *it = c->own.next; it != &c->own;) {
+        it = it->next;
+        own_free(container_of(it->prev, struct own, all));
+    }
+    for (struct list *it = c->retries.next; it != &c->retries;) {
+        struct retry *r = container_of(it, struct retry, all);
+        it = it->next;
+        free(r);
+    }
+    shared_journal_close(c->journal);
+    free(c->originals);
+    free(c);
+}
