@@ -58,7 +58,8 @@ describe("a change by rpc on one of three workers", () => {
   });
 
   it("ends the same everywhere when pushes reach different workers at once", async () => {
-    const all = `for({n, v} <- Enum.zip(Stream.cycle([${NODES}]), 1..30), do: Task.async(fn -> ${push("n", "race", "#{v}")} end))`;
+    const task = `Task.async(fn -> ${push("n", "race", "#{v}")} end)`;
+    const all = `for({n, v} <- Enum.zip(Stream.cycle([${NODES}]), 1..30), do: ${task})`;
     assert.equal(await svc.run(`${all} |> Task.await_many(30000) |> Enum.uniq()`, 60000), "[ok: :accepted]");
     assert.equal(await svc.run(`${versions("race")} |> Enum.uniq() |> Enum.map(&is_binary/1)`), "[true]");
   });
@@ -74,7 +75,8 @@ describe("a change by rpc on one of three workers", () => {
   it("attaches a telemetry handler to all of them", async () => {
     const handler = "fn _, _, _, me -> send(me, :event) end";
     await svc.run(`counter = spawn(fn -> Process.sleep(:infinity) end); Process.register(counter, :counter)`);
-    const attach = call(NODES[0], "Telemetry", "attach_many", `"h", [[:phoenix_gen_api, :executor, :request, :stop]], ${handler}, :counter`);
+    const stops = "[[:phoenix_gen_api, :executor, :request, :stop]]";
+    const attach = call(NODES[0], "Telemetry", "attach_many", `"h", ${stops}, ${handler}, :counter`);
     assert.equal(await svc.run(attach), ":ok");
     const conns = await Promise.all(Array.from({ length: 12 }, async () => (await Conn.open(gateway)).join()));
     await Promise.all(conns.map((conn) => conn.call("echo", { msg: "x" })));
@@ -101,7 +103,7 @@ describe("a change by rpc on one of three workers", () => {
     assert.equal(await svc.run(states("gone", "v1_1")), thrice(":not_found"));
     assert.equal(await limits(), thrice(1));
     const api = "[{service: s, request_type: f, key: user_id, max_requests: 1, window_ms: 1000}]";
-    fs.appendFileSync(path.join(run.dir, `beamgate-${gateway.port}.yml`), `rate_limiter: {api_limits: ${api}}\n`);
+    fs.appendFileSync(gateway.file, `rate_limiter: {api_limits: ${api}}\n`);
     await gateway.json("reload");
     assert.equal(await limits(), thrice(0));
     await replaceAll();
