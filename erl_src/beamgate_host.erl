@@ -64,7 +64,8 @@
 
 -record(link, {gateway, max_bytes, clients = #{}, servers = #{}, items = [], count = 0, bytes = 0,
                known = #{}, known_bytes = 0, newest}).
--record(client, {collector, id, pid, max_bytes, endpoint, warden, handler, state, taken = 0, unwritten = 0}).
+-record(client, {collector, id, pid, max_bytes, endpoint, server, warden, handler, state, taken = 0,
+                 unwritten = 0}).
 
 %%% What the gateway asks
 
@@ -509,10 +510,10 @@ get_ssl_data(#{ssl := Ssl}) -> Ssl.
 -spec get_http_protocol(map()) -> 'HTTP/1.1'.
 get_http_protocol(_) -> 'HTTP/1.1'.
 
-%%% A WebSocket. Close codes and exit reasons are Bandit's (A-074).
+%%% A WebSocket. Close codes and exit reasons are those of the endpoint's own web server (A-074).
 
 websocket(Endpoint, Headers, {Handler, State, Options}, #client{collector = Collector, id = Id} = Client) ->
-    C = Client#client{endpoint = Endpoint, handler = Handler, state = State},
+    C = Client#client{endpoint = Endpoint, server = web_server(Endpoint), handler = Handler, state = State},
     link(C#client.warden),
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
     Told = maps:merge(options(Endpoint, Options), identity(State)),
@@ -525,11 +526,19 @@ websocket(Endpoint, Headers, {Handler, State, Options}, #client{collector = Coll
         exit({shutdown, Reason})
     end.
 
+%% Phoenix 1.5 and 1.6 have a handler of their own for Cowboy.
+web_server(Endpoint) ->
+    case {Endpoint:config(adapter), erlang:function_exported(Endpoint, '__handler__', 2)} of
+        {'Elixir.Bandit.PhoenixAdapter', _} -> bandit;
+        {_, false} -> cowboy;
+        {_, true} -> phoenix_cowboy
+    end.
+
 %% The socket's options come before those of the endpoint's listener.
 options(Endpoint, Options) ->
     Listener = option([websocket_options], hd(listeners(Endpoint) ++ [[]]), []),
     Told = #{timeout => option([timeout], Options, 60000),
-             timeout_code => case Endpoint:config(adapter) of 'Elixir.Bandit.PhoenixAdapter' -> 1002; _ -> 1000 end,
+             timeout_code => case web_server(Endpoint) of bandit -> 1002; _ -> 1000 end,
              compress => option([compress], Options, false) =:= true andalso option([compress], Listener, true)},
     case option([max_frame_size], Options ++ Listener, nil) of
         nil -> Told;
@@ -572,6 +581,7 @@ terminate(Reason, C) -> finish({error, Reason}, close(1011), C).
 result({ok, S}, C) -> {noreply, C#client{state = S}};
 result({push, Frames, S}, C) -> {noreply, send_frames(Frames, C#client{state = S})};
 result({reply, _, Frames, S}, C) -> result({push, Frames, S}, C);
+result({stop, _, S}, #client{server = phoenix_cowboy} = C) -> result({stop, normal, 1000, S}, C);
 result({stop, {shutdown, restart}, S}, #client{endpoint = Endpoint} = C) -> % One client is drained, or all are.
     finish(normal, case ready(Endpoint, 250) of true -> close(1012); false -> leaving end, C#client{state = S});
 result({stop, {shutdown, disconnected}, S}, C) -> result({stop, normal, S}, C);
@@ -613,17 +623,20 @@ taken(Data, #client{collector = Collector, id = Id, taken = Before} = C) ->
     end.
 
 %% The client learns of the end only after terminate/2 has run.
-finish(Why, Last, #client{handler = H, state = S} = C) ->
+finish(Why, Last, #client{server = phoenix_cowboy} = C) when Why =:= remote; Why =:= {error, closed} ->
+    finish(closed, Last, C);
+finish(Why, Last, #client{server = Server, handler = H, state = S} = C) ->
     _ = try erlang:function_exported(H, terminate, 2) andalso H:terminate(Why, S)
         catch Kind:Reason:Stack -> log(Kind, Reason, Stack, #{})
         end,
     last(Last, C),
-    {stop, exit_reason(Why), finished}.
+    {stop, exit_reason(Why, Server), finished}.
 
-exit_reason(shutdown) -> shutdown;
-exit_reason(timeout) -> {shutdown, read_timeout};
-exit_reason({error, closed}) -> {shutdown, peer_closed};
-exit_reason(_) -> {shutdown, local_closed}.
+exit_reason(shutdown, _) -> shutdown;
+exit_reason(timeout, bandit) -> {shutdown, read_timeout};
+exit_reason({error, closed}, bandit) -> {shutdown, peer_closed};
+exit_reason(_, bandit) -> {shutdown, local_closed};
+exit_reason(_, _) -> normal.
 
 %%% Small things
 

@@ -43,9 +43,9 @@ applications:
   - {nodes: [app@127.0.0.1], endpoint: Table.Endpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.SslEndpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.DeviceEndpoint, port: ${port}}
-`);
+`, { wait: false });
   const ready = () => gateway.lines.filter((line) => line.includes("ready for clients")).length === 3;
-  await eventually(ready, "all three endpoints take clients", 30000);
+  await eventually(ready, "all three endpoints take clients", 120000);
   hosted = { main: gateway.port, device: port };
 });
 

@@ -4,6 +4,7 @@
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
+const http = require("node:http");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("./harness");
@@ -294,22 +295,23 @@ it("its channels go on on another node when theirs stops, on the same connection
 
 const skipLiveView = skip || (PHOENIX < "1.6" && "the application has LiveViews from Phoenix 1.6 on");
 describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
-  let context, page;
+  let context, page, serving;
   const shows = (selector, wanted, where = page, ms = 10000) =>
     eventually(async () => (await where.textContent(selector)).includes(wanted), `${selector} shows ${wanted}`, ms);
 
   // The page's `seen` counts its loads and its sockets.
-  async function visit(query) {
+  async function visit(query, port = apps[serving].port) {
     const tab = Object.assign(await context.newPage(), { seen: { sockets: 0, loads: 0 } });
     tab.on("load", () => tab.seen.loads++);
     tab.on("websocket", () => tab.seen.sockets++);
-    await tab.goto(`http://127.0.0.1:${apps.a2.port}/?${query}`);
+    await tab.goto(`http://127.0.0.1:${port}/?${query}`);
     await tab.waitForSelector(".phx-connected");
     return tab;
   }
 
   before(async () => {
     if (skipLiveView) return;
+    serving = apps.a2 ? "a2" : "a1";
     const { chromium } = require("playwright-core");
     context = await chromium.launchPersistentContext(path.join(run.dir, "chromium"), {
       executablePath: process.env.CHROMIUM || "/usr/bin/chromium",
@@ -321,7 +323,7 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
   after(() => context?.close());
 
   it("has the visitor's session, components, forms, patches, navigation and hooks", async () => {
-    await shows("#who", "ann at a2@127.0.0.1");
+    await shows("#who", `ann at ${serving}@127.0.0.1`);
     await page.click("#one button");
     await shows("#one b", "1");
     await page.fill("#note input", "typed");
@@ -340,18 +342,36 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
     await page.setInputFiles("input[type=file]", file);
     await page.waitForSelector(".entry");
     await page.click("#upload button");
-    await shows("#board", `200000000 ${crypto.createHash("md5").update(buffer).digest("hex")}`, page, 300000);
+    for (let percent = 5; percent < 100; percent += 5) {
+      const reached = (wanted) => {
+        const entry = globalThis.document.querySelector(".entry");
+        return !entry || Number(entry.textContent.split(" ").at(-1)) >= wanted;
+      };
+      await page.waitForFunction(reached, percent, { polling: 200 });
+    }
+    await shows("#board", `200000000 ${crypto.createHash("md5").update(buffer).digest("hex")}`, page, 120000);
     await page.click("#crash");
     await eventually(async () => !(await page.$(".file")), "a new view");
     assert.deepEqual(page.seen, { sockets: 1, loads: 1 });
   });
 
-  it("works by long polling", async () => {
-    const polling = await visit("poll");
+  // A browser sends its cookies with a poll only to the page's own origin, so a proxy stands before both servers.
+  it("works by long polling", async (t) => {
+    const proxy = http.createServer((request, response) => {
+      const { url, method, headers } = request;
+      const { port } = url.startsWith("/live/") ? gateway : apps[serving];
+      const forward = (answer) => answer.pipe(response.writeHead(answer.statusCode, answer.headers));
+      const upstream = http.request({ host: "127.0.0.1", port, path: url, method, headers }, forward);
+      request.pipe(upstream).on("error", () => response.destroy());
+    });
+    await new Promise((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+    t.after(() => proxy.close().closeAllConnections());
+    const { port } = proxy.address();
+    const polling = await visit(`poll&socket=${port}`, port);
+    t.after(() => polling.close());
     await polling.fill("#note input", "polled");
     await shows("#noted", "polled", polling);
     assert.equal(polling.seen.sockets, 0);
-    await polling.close();
   });
 
   it("loses its user when another tab logs out", async () => {
@@ -373,7 +393,7 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
   }
 
   it("keeps its form in rolling deploys, and is back twice as fast with the quick rejoin (A-054)", async (t) => {
-    let [serving, next] = ["a2", "a1"];
+    let next = serving === "a1" ? "a2" : "a1";
     const own = await slowLink(() => apps[serving].port, 80);
     const hosted = await slowLink(() => gateway.port, 80);
     t.after(() => [own, hosted].forEach((link) => link.close()));
@@ -389,7 +409,7 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
     // Four deploys restart only the application, which saves the time that a node needs to boot. The last stops the node.
     const deployer = await run.beam("deployer");
     const application = (name, verb) => deployer.run(`:erpc.call(:"${name}@127.0.0.1", Application, :${verb}, [:demo])`, 60000);
-    await app("a1");
+    await app(next);
     for (let deploy = 1; deploy <= 5; deploy++) {
       [serving, next] = [next, serving];
       if (deploy < 5) await application(next, "stop");
