@@ -19,6 +19,18 @@ const RECORD = NEWEST && Boolean(process.env.RECORD);
 const recorded = RECORD ? {} : JSON.parse(fs.readFileSync(RECORDED, "utf8"));
 // libwebsockets answers a ping without showing it to the gateway. docs/compatibility.md names this difference.
 const DIFFERENT = { "handle_control/2 gets a ping": "the next frame" };
+// Phoenix 1.5 and 1.6 run on Cowboy, which answers these rows in its own way. The gateway answers as Bandit does.
+const COWBOY = REAL && process.env.PHOENIX < "1.7";
+const AS_BANDIT = new Set([
+  "an error handler leaves its response unsent", // 204
+  "a GET without an upgrade", // 426
+  "connect_info has the address, port, URI and headers of the request", // It joins the values of a repeated header.
+  'a raw socket gets "close 4000"', // 1011: these versions know no close codes.
+  "a raw socket's last frames precede its close frame",
+  "a raw socket's init/1 crashes (A-076)", // 1011
+]);
+// These versions render no page for the exception, and Cowboy answers 500.
+if (COWBOY) DIFFERENT["connect/3 raises an exception with a status"] = { status: 410, headers: {}, body: "" };
 let run, tls, own, hosted;
 
 before(async () => {
@@ -66,7 +78,7 @@ async function play(row, ports) {
 
 for (const [name, row] of Object.entries(rows))
   it(name, async () => {
-    const wanted = REAL ? await play(row, own) : recorded[name];
+    const wanted = REAL && !(COWBOY && AS_BANDIT.has(name)) ? await play(row, own) : recorded[name];
     assert.notEqual(wanted, undefined, "the row has an answer");
     if (RECORD) return void (recorded[name] = wanted);
     if (NEWEST) assert.deepEqual(wanted, recorded[name], "the own endpoint answers as recorded");

@@ -63,6 +63,9 @@ end
 
 defmodule Host.Endpoint do
   use Phoenix.Endpoint, otp_app: :host
+  @after_compile __MODULE__
+
+  def __after_compile__(_env, code), do: :persistent_term.put(:endpoint_code, code)
 
   socket("/socket", Host.Socket, websocket: [connect_info: [:peer_data, tier: 1]], longpoll: [path: "/poll/:n"])
   socket("/raw", Host.Raw, websocket: [timeout: 5000, max_frame_size: 99, compress: true, fullsweep_after: 7])
@@ -317,6 +320,21 @@ defmodule HostTest do
     end
   end
 
+  # Phoenix's own code reloader needs a Mix project.
+  unless real do
+    test "a request waits for a code reload that has unloaded the endpoint (A-076)", %{collector: collector} do
+      defmodule Elixir.Phoenix.CodeReloader do
+        def sync, do: :code.load_binary(Host.Endpoint, ~c"reloaded", :persistent_term.get(:endpoint_code))
+      end
+
+      :ets.insert(:ets.new(Host.Endpoint, [:named_table]), {:code_reloader, true})
+      :code.purge(Host.Endpoint)
+      assert :code.delete(Host.Endpoint)
+      :code.purge(Host.Endpoint)
+      open(collector, 1)
+    end
+  end
+
   describe "frames" do
     test "cross the link once, and then by their number (A-031)", %{collector: collector} do
       pids = for id <- 1..50, do: open(collector, id)
@@ -419,6 +437,15 @@ defmodule HostTest do
 
       assert length(started) > 40
       assert_received {:terminated, {:error, :closed}, _, _}
+    end
+
+    test "of a connection is a normal exit where the endpoint has Cowboy (A-074)", %{collector: collector} do
+      reconfigure(server: false, adapter: Phoenix.Endpoint.Cowboy2Adapter)
+      request(collector, 1, "/socket/websocket?vsn=2.0.0")
+      assert_receive {1, {:upgraded, pid, _, %{timeout_code: 1000}}}
+      send(pid, {:beamgate, :text, ~s(["1","1","room:1","phx_join",{}])})
+      send(pid, {:beamgate, :gone, :remote})
+      assert_receive {:channel_ends, {:shutdown, :closed}}
     end
 
     test "of one version leaves the clients of another (A-003)", %{collector: old} do
