@@ -9,7 +9,7 @@ const { Run, config, eventually, freePort } = require("../e2e/harness");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const ROUNDS = Number(process.env.ROUNDS || 5);
-const HEARERS = 1000;
+const HEARERS = Number(process.env.CLIENTS || 1000);
 const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1];
 
 const settings = (port, pair) => `${config().match(/^services:\n(?: .*\n|\n)+/m)[0]}
@@ -42,13 +42,15 @@ async function main(run) {
   const ways = { plain: ["--port", `${gateway.port}`], tls: ["--port", `${port}`, "--tls"] };
   const call = (where) => measure(gateway, where, ["--connections", "64"]);
   const broadcast = async (where) => {
-    const hear = measure(gateway, where, ["--mode", "hear", "--topic", "news:1", "--connections", `${HEARERS}`]);
     const say = 'TestPubSub.broadcast("news:1", "e", %{text: "The quick brown fox jumps over the lazy dog", n: n})';
-    const speak = joined(HEARERS).then(() => svc.run(`for n <- 1..28, do: (${say}; Process.sleep(50)); :ok`));
-    return (await Promise.all([hear, speak]))[0];
+    await svc.run(`Process.register(spawn(fn -> for n <- 1..100_000, do: (${say}; Process.sleep(50)) end), :speaker)`);
+    const us = await measure(gateway, where, ["--mode", "hear", "--topic", "news:1", "--connections", `${HEARERS}`]);
+    await svc.run("Process.exit(Process.whereis(:speaker), :kill)");
+    return us;
   };
+  const cases = [["a call, 64 clients", 2, call], [`a broadcast, for each of ${HEARERS}`, 1.4, broadcast]];
   console.log("tls: CPU time of the gateway, TLS 1.3 with ECDSA");
-  for (const [what, budget, once] of [["a call, 64 clients", 2, call], ["a broadcast, 1 of 1,000", 1.4, broadcast]]) {
+  for (const [what, budget, once] of cases) {
     const took = { plain: [], tls: [] };
     for (let round = 0; round < ROUNDS; round++) {
       for (const way of round % 2 ? ["tls", "plain"] : ["plain", "tls"]) {
