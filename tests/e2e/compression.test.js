@@ -59,7 +59,7 @@ async function offer(offers = ["permessage-deflate"], socket = "/socket") {
   return raw;
 }
 
-describe("an offer of compression", () => {
+describe("an offer of compression (W-018)", () => {
   for (const [offers, wanted, socket] of [
     [["permessage-deflate; client_max_window_bits"], AGREED],
     [["permessage-deflate; server_max_window_bits=15"], `${AGREED}; server_max_window_bits=15`],
@@ -68,7 +68,7 @@ describe("an offer of compression", () => {
     [[], undefined],
     [["permessage-deflate"], undefined, "/plain"],
   ])
-    it(`${JSON.stringify(offers)} at ${socket || "/socket"} is ${wanted ? "accepted" : "declined"} (W-018)`, async () => {
+    it(`${JSON.stringify(offers)} at ${socket || "/socket"} is ${wanted ? "accepted" : "declined"}`, async () => {
       const raw = await offer(offers, socket);
       assert.equal(raw.agreed, wanted);
       raw.send({ rsv: RSV1, payload: deflated(beat("x")) });
