@@ -1,0 +1,387 @@
+/*
+ * hosted_rig.h: the real hosted/ between a made-up edge and a made-up node, svc@h. A question to the node waits until the
+ * test answers it, and a client is a transport that keeps what it gets. The including file stands in for cluster.c, by
+ * fake_link.h or fuzz_link.h.
+ */
+#ifndef BEAMGATE_HOSTED_RIG_H
+#define BEAMGATE_HOSTED_RIG_H
+
+#include <stdlib.h>
+
+#include "c_src/hosted/hosted_internal.h"
+
+enum { RIG_CLIENTS = 4, RIG_COLLECTOR = 5 };
+
+struct rig_client {
+    struct transport *transport; /* It is NULL unless the client is in. */
+    struct guest *guest;
+    handle_t asked; /* It is set while the client waits for an answer. */
+    unsigned status, close_code;
+    bool deaf;        /* It reads nothing. */
+    struct buf heard; /* These are the payloads that it has got, each on a line. */
+};
+
+static struct rig {
+    struct metrics metrics;
+    struct timers timers;
+    struct process_table *processes;
+    struct node_registry registry;
+    struct client_limits limits;
+    struct transports transports;
+    struct hosted *h;
+    const struct guest_ops *ops;
+    struct buf arguments;
+    call_done_fn *done; /* It is set while a question waits. */
+    void *owner;
+    uint64_t tag;
+    struct rig_client clients[RIG_CLIENTS];
+    struct rig_client session; /* This is the newest session of the application's own long polling. */
+} rig;
+
+/* ---- calls to the node ---- */
+
+struct buf *remote_call_begin(struct remote_calls *rc, struct slice node, enum call_way way, struct slice module,
+                              struct slice function, uint32_t nargs, enum call_outcome *why)
+{
+    (void)rc, (void)node, (void)way, (void)module, (void)function, (void)nargs;
+    *why = CALL_BUSY;
+    buf_reset(&rig.arguments);
+    return &rig.arguments;
+}
+
+handle_t remote_call_commit(struct remote_calls *rc, uint64_t timeout_us, call_done_fn *fn, void *owner, uint64_t tag)
+{
+    (void)rc, (void)timeout_us;
+    assert_always(!rig.done && buf_ok(&rig.arguments));
+    rig.done = fn;
+    rig.owner = owner;
+    rig.tag = tag;
+    return handle_make(0, 1);
+}
+
+void remote_call_cancel(struct remote_calls *rc, handle_t call)
+{
+    (void)rc;
+    if (call != HANDLE_NONE)
+        rig.done = NULL;
+}
+
+void remote_calls_forget(struct remote_calls *rc, const void *owner)
+{
+    (void)rc, (void)owner;
+}
+
+void remote_script_start(struct remote_script *s, const struct dist_link *l)
+{
+    (void)s, (void)l;
+}
+
+int pubsub_join(struct pubsub *p, struct slice name)
+{
+    (void)p, (void)name;
+    return BG_OK;
+}
+
+/* ---- the edge ---- */
+
+static inline struct rig_client *rig_client_of(const struct transport *t)
+{
+    return (struct rig_client *)t->socket;
+}
+
+static inline void rig_hear(struct buf *heard, struct slice frames)
+{
+    for (const uint8_t *at = (const uint8_t *)frames.ptr; at < (const uint8_t *)slice_end(frames);) {
+        size_t head = at[1] < 126 ? 2 : at[1] == 126 ? 4 : 10;
+        size_t len = at[1] < 126 ? at[1] : at[1] == 126 ? get_be16(at + 2) : (size_t)get_be64(at + 2);
+        buf_add(heard, at + head, len);
+        if (at[0] & 0x80)
+            buf_putc(heard, '\n');
+        at += head + len;
+    }
+}
+
+static inline void rig_flush(struct transport *t, bool turn_ends)
+{
+    struct rig_client *c = rig_client_of(t);
+    while (!c->deaf && t->out && client_buf_left(t->out)) {
+        struct slice frames = client_buf_next(&rig.transports.bufs, t->out, CLIENT_BUF_CHUNK);
+        rig_hear(&c->heard, frames);
+        client_buf_sent(t->out, frames.len);
+    }
+    if (!c->deaf)
+        client_buf_put(&rig.transports.bufs, &t->out);
+    if (turn_ends && t->state != TRANSPORT_OPEN) {
+        transport_gone(t);
+        free(t);
+    }
+}
+
+static inline void rig_close_with(struct transport *t, unsigned code, struct slice reason)
+{
+    (void)reason;
+    rig_client_of(t)->close_code = code;
+    t->state = TRANSPORT_CLOSING;
+    transport_want_flush(t);
+}
+
+static inline void rig_close(struct transport *t, enum close_code code)
+{
+    rig_close_with(t, code, SLICE_NONE);
+}
+
+static inline int rig_tcp(const struct transport *t)
+{
+    (void)t;
+    return -1;
+}
+
+static inline void rig_ended(struct phoenix_socket *s)
+{
+    struct rig_client *c = (struct rig_client *)s;
+    struct guest *g = c->guest;
+    c->guest = NULL;
+    rig.ops->end(g);
+}
+
+static inline void rig_release(struct phoenix_socket *s)
+{
+    ((struct rig_client *)s)->transport = NULL;
+}
+
+static inline struct transport *rig_seat(struct rig_client *c, struct guest *g, const struct transport_ops *ops)
+{
+    c->transport = calloc(1, sizeof(*c->transport));
+    assert_always(c->transport);
+    transport_init(c->transport, &rig.transports, ops);
+    c->transport->socket = (struct phoenix_socket *)c;
+    c->guest = g;
+    rig.ops->begin(g, c->transport, SERIALIZER_OWN);
+    transport_opened(c->transport);
+    return c->transport;
+}
+
+void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *a)
+{
+    static const struct transport_ops ops = {
+        .name = "websocket", .flush = rig_flush, .close = rig_close, .tcp = rig_tcp, .close_with = rig_close_with};
+    struct rig_client *c = &rig.clients[ticket - 1];
+    (void)ed;
+    assert_always(c->asked != HANDLE_NONE && !c->transport);
+    c->asked = HANDLE_NONE;
+    c->status = 101;
+    (void)rig_seat(c, a->guest, &ops);
+}
+
+struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
+                                     const struct transport_ops *ops)
+{
+    (void)ed, (void)ticket;
+    if (!rig.session.transport)
+        return rig_seat(&rig.session, a->guest, ops);
+    rig.ops->end(a->guest);
+    return NULL;
+}
+
+void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
+{
+    struct rig_client *c = &rig.clients[ticket - 1];
+    (void)ed;
+    if (c->asked == HANDLE_NONE)
+        return;
+    c->asked = HANDLE_NONE;
+    c->status = res->status;
+    buf_add_slice(&c->heard, buf_slice(&res->headers));
+    buf_add_slice(&c->heard, buf_slice(&res->body));
+}
+
+int edge_set_guest_id(struct transport *t, struct slice id)
+{
+    (void)t, (void)id;
+    return BG_OK;
+}
+
+void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
+{
+    (void)ed;
+    rig.ops = ops;
+}
+
+uint16_t edge_port(const struct edge *ed, uint32_t i)
+{
+    (void)ed;
+    return (uint16_t)i;
+}
+
+void socket_config_default(struct socket_config *c)
+{
+    *c = (struct socket_config){0};
+}
+
+void http_poll_answer(struct http_response *res, unsigned status)
+{
+    res->status = status;
+}
+
+/* ---- what a test does ---- */
+
+static inline struct app_node *rig_node(void)
+{
+    return rig.h->apps[0].nodes[0];
+}
+
+static inline void rig_turn(uint64_t us)
+{
+    timers_run(&rig.timers, rig.timers.now_us + us, 0);
+    transports_flush(&rig.transports);
+}
+
+static inline void rig_answer(enum call_outcome outcome, struct slice value)
+{
+    call_done_fn *done = rig.done;
+    rig.done = NULL;
+    if (done)
+        done(rig.owner, rig.tag, outcome, value);
+}
+
+/* Sends {Tag, Before, Collector, After} to the gateway's process for the node; one of the two terms is empty. */
+static inline void rig_send(struct dist_link *l, const char *tag, struct slice before, struct slice after)
+{
+    struct buf msg = {0};
+    term_put_tagged(&msg, tag, 3);
+    term_put_raw(&msg, before);
+    term_put_pid(&msg, &(struct term_pid){SLICE_LIT("svc@h"), RIG_COLLECTOR, 0, 99});
+    term_put_raw(&msg, after);
+    process_deliver(rig.processes, l, SLICE_NONE, rig_node()->pid, buf_slice(&msg));
+    buf_fini(&msg);
+}
+
+static inline void rig_put_description(struct buf *out)
+{
+    term_put_tagged(out, "ok", 2);
+    term_put_map(out, 2);
+    pair_atom(out, "endpoint", "Elixir.E");
+    pair_key(out, "sockets");
+    term_put_list(out, 1);
+    term_put_map(out, 2);
+    pair_text(out, "path", "/socket");
+    pair_key(out, "routes");
+    term_put_list(out, 2);
+    term_put_text(out, "/socket/websocket");
+    term_put_text(out, "/socket/longpoll");
+    term_put_nil(out);
+    term_put_nil(out);
+}
+
+/* Answers as a node with a running endpoint does, until it takes clients. */
+static inline void rig_make_ready(struct dist_link *l)
+{
+    struct buf description = {0};
+    rig_put_description(&description);
+    for (int i = 0; i < 8 && rig_node()->state != NODE_READY; i++) {
+        rig_turn(rig.done || rig_node()->collector.creation ? 1 : 250000);
+        if (rig.done)
+            rig_answer(CALL_RETURN, rig.tag == 0 ? buf_slice(&description) : SLICE_LIT("w\4true"));
+        else if (!rig_node()->collector.creation)
+            rig_send(l, "beamgate_started", SLICE_LIT("w\1m"), SLICE_NONE);
+    }
+    buf_fini(&description);
+}
+
+/* Sends a request of client i, which must neither be in nor wait. Its status stays 0 until there is an answer. */
+static inline void rig_request(unsigned i, enum guest_wish wish, const char *head_text, struct slice body)
+{
+    struct rig_client *c = &rig.clients[i];
+    const struct client_source from = {.text = "127.0.0.1"};
+    const struct socket_config *config;
+    struct http_head head;
+    bool waits;
+    size_t used;
+    assert_always(http_head_parse(slice_str(head_text), &head, &used, NULL) == BG_OK);
+    struct guest_host *host = rig.ops->find(rig.ops->ctx, &head, 0, &config);
+    c->close_code = 0;
+    buf_reset(&c->heard);
+    if (host)
+        c->asked = rig.ops->request(rig.ops->ctx, &(struct guest_request){host, wish, &head, &from, body, i + 1}, &waits);
+    c->status = !host ? 404 : c->asked == HANDLE_NONE ? 503 : 0;
+}
+
+static inline void rig_leave(struct rig_client *c)
+{
+    handle_t asked = c->asked;
+    c->asked = HANDLE_NONE;
+    if (asked != HANDLE_NONE)
+        rig.ops->forget(rig.ops->ctx, asked);
+    if (c->transport)
+        transport_close(c->transport, CLOSE_NORMAL);
+}
+
+static inline void rig_link(struct dist_link *l, bool up)
+{
+    l->up = up;
+    node_registry_notify(&rig.registry, dist_link_node(l), up, l);
+    if (!up)
+        process_link_down(rig.processes, l);
+}
+
+/* The gateway rejoins the topics feed:* itself. */
+static inline void rig_begin(struct cluster *c, const struct node_identity *self)
+{
+    static char node[] = "svc@h", topic[] = "feed:*", policy[] = "auto";
+    static char *nodes[] = {node}, *topics[] = {topic};
+    static const struct application_settings set = {.nodes = nodes,
+                                                    .nodes_count = 1,
+                                                    .rejoin_rate = 1000,
+                                                    .rejoin_topics = topics,
+                                                    .rejoin_topics_count = 1,
+                                                    .on_node_loss = policy};
+    struct err e;
+    log_set_level(LOG_ERROR);
+    rig = (struct rig){0};
+    timers_init(&rig.timers, 1);
+    limit_init(&rig.limits, &rig.metrics);
+    transports_init(&rig.transports,
+                    &(struct transport_options){.timers = &rig.timers,
+                                                .metrics = &rig.metrics,
+                                                .limits = &rig.limits,
+                                                .max_buffered_bytes = 1 << 23,
+                                                .max_frame_bytes = 1 << 23,
+                                                .max_unread_us = 1000000,
+                                                .max_held_bytes = 1 << 26,
+                                                .handlers = {.ended = rig_ended, .release = rig_release}});
+    rig.processes = process_table_new(self, c, &rig.metrics, 16);
+    node_registry_init(&rig.registry, NULL, NULL, NULL);
+    rig.h = hosted_new(&(struct hosted_options){.cluster = c,
+                                                .nodes = &rig.registry,
+                                                .processes = rig.processes,
+                                                .timers = &rig.timers,
+                                                .metrics = &rig.metrics,
+                                                .applications = &set,
+                                                .applications_count = 1},
+                       &e);
+    assert_always(rig.processes && rig.h);
+}
+
+/* Takes everything apart, and checks that nothing is left. */
+static inline void rig_end(struct dist_link *l)
+{
+    for (unsigned i = 0; i < RIG_CLIENTS; i++)
+        rig_leave(&rig.clients[i]);
+    rig_leave(&rig.session);
+    transports_flush(&rig.transports);
+    assert_always(rig.h->exchanges.count == 0 && rig.h->asked.count == 0 && rig.h->topics.count == 0);
+    assert_always(rig_node()->busy == 0 && rig_node()->guests_count == 0 && rig_node()->pollers == 0);
+    rig_link(l, false);
+    hosted_free(rig.h);
+    node_registry_fini(&rig.registry);
+    process_table_free(rig.processes);
+    assert_always(rig.transports.bufs.kept.used == 0);
+    transports_fini(&rig.transports);
+    assert_always(rig.timers.count == 0);
+    timers_fini(&rig.timers);
+    buf_fini(&rig.arguments);
+    for (unsigned i = 0; i < RIG_CLIENTS; i++)
+        buf_fini(&rig.clients[i].heard);
+}
+
+#endif

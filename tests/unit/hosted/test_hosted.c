@@ -1,0 +1,307 @@
+/* test_hosted.c: the gateway's side of hosted sockets, in the cases that depend on the order of events or on exact numbers. */
+#include "fake_link.h"
+#include "hosted_rig.h"
+
+#define UPGRADE "GET /socket/websocket?a=100% HTTP/1.1\r\nHost: [::1]:81\r\nOrigin: HTTP://X\r\n\r\n"
+#define UPGRADED "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer'}}"
+#define JOIN(topic) "[\"1\",\"1\",\"" topic "\",\"phx_join\",{}]"
+#define REPLY(topic, status) "[\"1\",\"1\",\"" topic "\",\"phx_reply\",{\"response\":{},\"status\":\"" status "\"}]"
+#define LOST(topic) "[\"1\",\"1\",\"" topic "\",\"phx_error\",{\"reason\":\"channel_crash\"}]\n"
+
+static struct dist_link *wire;
+static struct rig_client *const ann = &rig.clients[0], *const bob = &rig.clients[1];
+
+/* Returns how many of the packets since the last call hold the text. */
+static unsigned sent(const char *text)
+{
+    unsigned count = 0;
+    for (char *packet; (packet = fake_sent(wire)) != NULL; free(packet))
+        count += strstr(packet, text) != NULL;
+    return count;
+}
+
+/* Returns the Id of the request that was sent last. */
+static handle_t newest_id(void)
+{
+    assert_false(list_empty(&rig_node()->exchanges));
+    return container_of(rig_node()->exchanges.prev, struct exchange, link)->id;
+}
+
+static void tell_item(handle_t id, const char *text, const struct slice *payload)
+{
+    struct buf batch = {0};
+    term_put_list(&batch, 1);
+    term_put_tuple(&batch, payload ? 3 : 2);
+    term_put_int(&batch, (int64_t)id);
+    put_text(&batch, text);
+    if (payload)
+        term_put_binary(&batch, *payload);
+    term_put_nil(&batch);
+    rig_send(wire, "beamgate", SLICE_NONE, buf_slice(&batch));
+    buf_fini(&batch);
+    transports_flush(&rig.transports);
+}
+
+static void tell(handle_t id, const char *what)
+{
+    tell_item(id, what, NULL);
+}
+
+static void tell_frame(handle_t id, struct slice text)
+{
+    tell_item(id, "text", &text);
+}
+
+static void say(const struct rig_client *c, const char *text)
+{
+    rig.ops->message(c->guest, FRAME_TEXT, slice_str(text));
+}
+
+static void expect_heard(struct rig_client *c, const char *text)
+{
+    transports_flush(&rig.transports);
+    assert_slice_is(buf_slice(&c->heard), text);
+    buf_reset(&c->heard);
+}
+
+static handle_t connect_client(unsigned i)
+{
+    rig_request(i, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    handle_t id = newest_id();
+    tell(id, UPGRADED);
+    assert_int_equal(rig.clients[i].status, 101);
+    (void)sent("");
+    return id;
+}
+
+/* The only node says that the socket leaves, and is then ready again. Returns the Id of the new admission. */
+static handle_t leave_and_return(handle_t id)
+{
+    tell(id, "leaving");
+    rig_turn(250000);
+    rig_make_ready(wire);
+    rig_turn(1);
+    (void)sent("");
+    return newest_id();
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    fake_self_init();
+    rig_begin(&fake_cluster, &fake_self);
+    wire = fake_link_up(0, "svc@h");
+    rig_link(wire, true);
+    rig_make_ready(wire);
+    assert_int_equal(rig_node()->state, NODE_READY);
+    (void)sent("");
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    rig_end(wire);
+    fake_cleanup();
+    return 0;
+}
+
+/* */
+static void a_request_goes_as_it_came_with_names_in_lower_case(void **state)
+{
+    (void)state;
+    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    char *packet = fake_sent(wire);
+    assert_non_null(strstr(packet, "{<<\"origin\">>,<<\"HTTP://X\">>}"));
+    assert_non_null(strstr(packet, "query_string=><<\"a=100%\">>"));
+    assert_non_null(strstr(packet, "host=><<\"[::1]\">>,port=>81"));
+    free(packet);
+}
+
+/* */
+static void a_late_upgrade_is_ended_and_its_frames_are_numbered(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    rig_request(1, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    handle_t late = newest_id();
+    rig_leave(bob);
+    tell(late, UPGRADED);
+    assert_int_equal(sent("{beamgate,gone,{error,closed}}"), 1);
+    tell_frame(late, SLICE_LIT("first"));
+    tell_frame(id, SLICE_LIT("second"));
+    tell(id, "0");
+    expect_heard(ann, "second\nfirst\n");
+}
+
+/* */
+static void frames_of_the_node_that_a_client_has_left_are_dropped(void **state)
+{
+    (void)state;
+    handle_t old = connect_client(0);
+    handle_t id = leave_and_return(old);
+    tell(id, UPGRADED);
+    tell_frame(old, SLICE_LIT("stale"));
+    tell_frame(id, SLICE_LIT("fresh"));
+    expect_heard(ann, "fresh\n");
+}
+
+static void an_unknown_number_takes_the_node_from_its_clients(void **state)
+{
+    (void)state;
+    tell(connect_client(0), "0");
+    assert_int_equal(rig_node()->state, NODE_CLOSED);
+    assert_int_equal(ann->guest->state, GUEST_LOST);
+}
+
+/* */
+static void reading_stops_at_64_kb_until_credit_comes(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    for (int i = 0; i < 31; i++)
+        say(ann, "x");
+    assert_false(ann->transport->paused);
+    say(ann, "x");
+    assert_true(ann->transport->paused);
+    assert_int_equal(sent("{beamgate,text,<<\"x\">>}"), 32);
+    tell(id, "{credit,32784}");
+    assert_false(ann->transport->paused);
+}
+
+/* */
+static void credit_waits_for_the_client_and_a_broadcast_is_kept_once(void **state)
+{
+    enum { BYTES = 600000 };
+    (void)state;
+    handle_t first = connect_client(0), second = connect_client(1);
+    char *text = calloc(1, BYTES);
+    ann->deaf = bob->deaf = true;
+    tell_frame(first, slice_make(text, BYTES));
+    free(text);
+    tell(second, "0");
+    rig_turn(200000);
+    assert_int_equal(sent("written"), 0);
+    assert_in_range(rig.transports.bufs.kept.used, BYTES, BYTES + BYTES / 10);
+    ann->deaf = false;
+    transport_flush(ann->transport);
+    rig_turn(200000);
+    assert_int_equal(sent("{beamgate,written,600064}"), 1);
+    assert_int_equal(ann->heard.len, BYTES + 1);
+}
+
+/* A-057, H-091 */
+static void a_move_repeats_joins_and_drops_messages_for_lost_topics(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    say(ann, JOIN("room:1"));
+    say(ann, JOIN("feed:1"));
+    say(ann, JOIN("room:unanswered"));
+    tell_frame(id, SLICE_LIT(REPLY("room:1", "ok")));
+    tell_frame(id, SLICE_LIT(REPLY("feed:1", "ok")));
+    buf_reset(&ann->heard);
+    id = leave_and_return(id);
+    say(ann, "[\"1\",\"2\",\"room:1\",\"dropped\",{}]");
+    say(ann, "[\"1\",\"3\",\"feed:1\",\"kept\",{}]");
+    expect_heard(ann, "");
+    tell(id, UPGRADED);
+    expect_heard(ann, LOST("room:1"));
+    static const char *const order[] = {"feed:1", "room:unanswered", "kept"};
+    for (size_t i = 0; i < ARRAY_SIZE(order); i++) {
+        char *packet = fake_sent(wire);
+        assert_non_null(strstr(packet, order[i]));
+        free(packet);
+    }
+    expect_nothing(wire);
+    tell_frame(id, SLICE_LIT(REPLY("feed:1", "error")));
+    tell_frame(id, SLICE_LIT(REPLY("room:unanswered", "ok")));
+    expect_heard(ann, LOST("feed:1") REPLY("room:unanswered", "ok") "\n");
+}
+
+static void a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    for (int i = 0; i < 2; i++) {
+        say(ann, JOIN("room:1"));
+        tell_frame(id, SLICE_LIT(REPLY("room:1", "ok")));
+    }
+    for (unsigned left = 2; left-- > 0;) {
+        tell_frame(id, SLICE_LIT("[\"1\",\"1\",\"room:1\",\"phx_close\",{}]"));
+        assert_int_equal(hosted_topics(rig.h), left);
+    }
+}
+
+/* */
+static void a_client_with_more_topics_than_are_followed_is_served_but_does_not_move(void **state)
+{
+    char join[64];
+    (void)state;
+    handle_t id = connect_client(0);
+    for (int i = 0; i < 1100; i++) {
+        (void)snprintf(join, sizeof(join), JOIN("room:%d"), i);
+        say(ann, join);
+    }
+    assert_int_equal(sent("phx_join"), 1100);
+    assert_int_equal(hosted_topics(rig.h), 0);
+    tell(id, "leaving");
+    rig_turn(1);
+    expect_heard(ann, "");
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
+static void a_response_keeps_its_headers_unless_one_would_split_it(void **state)
+{
+    (void)state;
+    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    tell(newest_id(), "{response,301,[{<<\"Location\">>,<<\"/x\">>},{<<\"Content-Length\">>,<<\"9\">>}],<<\"go\">>}");
+    assert_int_equal(ann->status, 301);
+    expect_heard(ann, "Location: /x\r\ngo");
+    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    tell(newest_id(), "{response,301,[{<<\"a\">>,<<\"b\r\nc: d\">>}],<<\"\">>}");
+    assert_int_equal(ann->status, 500);
+}
+
+/* */
+static void an_upgrade_without_a_handshake_is_refused(void **state)
+{
+    (void)state;
+    rig_request(0, GUEST_FORWARD, UPGRADE, SLICE_NONE);
+    tell(newest_id(), UPGRADED);
+    assert_int_equal(ann->status, 400);
+    assert_int_equal(sent("{beamgate,gone,"), 1);
+}
+
+/* H-093 */
+static void an_admission_without_an_answer_gets_503(void **state)
+{
+    (void)state;
+    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    for (int i = 0; i < 6; i++) {
+        assert_int_equal(ann->status, 0);
+        rig_turn(1500000);
+    }
+    assert_int_equal(ann->status, 503);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_request_goes_as_it_came_with_names_in_lower_case),
+        TEST(a_late_upgrade_is_ended_and_its_frames_are_numbered),
+        TEST(frames_of_the_node_that_a_client_has_left_are_dropped),
+        TEST(an_unknown_number_takes_the_node_from_its_clients),
+        TEST(reading_stops_at_64_kb_until_credit_comes),
+        TEST(credit_waits_for_the_client_and_a_broadcast_is_kept_once),
+        TEST(a_move_repeats_joins_and_drops_messages_for_lost_topics),
+        TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
+        TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),
+        TEST(a_response_keeps_its_headers_unless_one_would_split_it),
+        TEST(an_upgrade_without_a_handshake_is_refused),
+        TEST(an_admission_without_an_answer_gets_503),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
