@@ -351,13 +351,6 @@ static int put_binary(struct buf *out, enum binary_kind kind, const struct slice
     return BG_OK;
 }
 
-int frame_put_binary_reply(struct buf *out, struct slice join_ref, struct slice ref, struct slice topic,
-                           struct slice status, struct slice data)
-{
-    const struct slice names[] = {join_ref, ref, topic, status};
-    return put_binary(out, BINARY_REPLY, names, ARRAY_SIZE(names), data);
-}
-
 int frame_put_binary_broadcast(struct buf *out, struct slice topic, struct slice event, struct slice data)
 {
     const struct slice names[] = {topic, event};

@@ -94,31 +94,6 @@ void term_put_string(struct buf *b, const char *text)
     buf_add(b, text, n);
 }
 
-static bool is_one_of(struct slice key, const char *const *keys, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++)
-        if (term_is_atom(key, keys[i]))
-            return true;
-    return false;
-}
-
-uint32_t pairs_without(struct buf *b, struct slice map, const char *const *keys, uint32_t count)
-{
-    struct term_reader r = term_reader(map);
-    struct slice key, value;
-    uint32_t n, kept = 0;
-    if (term_read_map(&r, &n) != BG_OK)
-        return 0;
-    while (n-- > 0 && term_skip(&r, &key) == BG_OK && term_skip(&r, &value) == BG_OK) {
-        if (is_one_of(key, keys, count))
-            continue;
-        term_put_raw(b, key);
-        term_put_raw(b, value);
-        kept++;
-    }
-    return kept;
-}
-
 void prop_key(struct buf *b, const char *key)
 {
     term_put_tagged(b, key, 2);

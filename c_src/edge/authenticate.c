@@ -188,13 +188,6 @@ static const char *take_offered_token(const struct http_head *h, const struct of
     return !o->phoenix && (o->others || o->bearers > 1) ? "unknown subprotocol" : NULL;
 }
 
-const char *edge_offered_token(const struct http_head *h, struct buf *token)
-{
-    struct offers offers = {0};
-    count_offers(h, &offers);
-    return take_offered_token(h, &offers, token);
-}
-
 /* --- user --------------------------------------------------------------------------------------------------------- */
 
 /* One request being judged. */

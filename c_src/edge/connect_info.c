@@ -160,28 +160,12 @@ static void put_pair(struct buf *out, int key, const struct http_head *h, const 
         put_value_or_nil(out, key == USER_AGENT ? first_value(h, "user-agent") : token);
 }
 
-bool remote_put_connect_value(struct buf *out, struct slice key, const struct http_head *h,
-                              const struct client_source *from, struct slice token)
-{
-    int i = 0;
-    while (i < KEYS && !slice_is(key, keys[i]))
-        i++;
-    if (i < KEYS)
-        put_pair(out, i, h, from, token);
-    return i < KEYS;
-}
-
 void remote_put_connect_info(struct buf *out, const struct http_head *h, const struct client_source *from,
                              struct slice token)
 {
     term_put_map(out, KEYS);
     for (int i = 0; i < KEYS; i++)
         put_pair(out, i, h, from, token);
-}
-
-void remote_put_headers(struct buf *out, const struct http_head *h)
-{
-    put_headers(out, h, "", "");
 }
 
 struct slice remote_host(const struct http_head *h, const struct client_source *from, int64_t *port)

@@ -17,7 +17,8 @@ enum {
     OUT_FRAME_COST = 64,
     HELD_MAX = 16 * 1024 * 1024,
     HELD_HEAD = 5,
-    BACKOFF_MAX = 7, /* A client that does not read is looked at every 2^7 ms. */
+    KEPT_REQUEST_MAX = 32 * 1024, /* A client with a larger request does not move. */
+    BACKOFF_MAX = 7,              /* A client that does not read is looked at every 2^7 ms. */
     TIMEOUT_MS = 60000,
     FRAME_BYTES = 10000000,
     BANDIT_FRAME_BYTES = 8000000,
@@ -90,7 +91,8 @@ static bool close_for_room(struct guest *g)
     return false;
 }
 
-bool guest_hold(struct guest *g, enum frame_type type, struct slice payload)
+/* Keeps a message in g->held. Returns false if g has ended. */
+static bool guest_hold(struct guest *g, enum frame_type type, struct slice payload)
 {
     struct transports *all = g->transport->shared;
     uint8_t head[HELD_HEAD] = {(uint8_t)type};
@@ -420,7 +422,8 @@ void guest_begin(struct guest *g, struct transport *t, enum serializer v)
         g->serializer = (uint8_t)v;
     if (g->bridge) {
         bridge_poll_soon(g);
-    } else if (strcmp(g->x.host->app->set->on_node_loss, "close") == 0) {
+    } else if (strcmp(g->x.host->app->set->on_node_loss, "close") == 0 ||
+               (g->request && g->request->headers_len + g->request->query_len > KEPT_REQUEST_MAX)) {
         free(g->request);
         g->request = NULL;
     }

@@ -326,8 +326,6 @@ void guest_refused(struct guest *g, const struct item *response);
 void guest_unanswered(struct guest *g, unsigned status);
 /* Sends a message of the client to its node. Returns false if g has ended. */
 bool guest_send(struct guest *g, enum frame_type type, struct slice payload);
-/* Keeps a message in g->held. Returns false if g has ended. */
-bool guest_hold(struct guest *g, enum frame_type type, struct slice payload);
 /* Reads the held message at *at, and moves *at behind it. Returns false at the end. */
 bool held_next(const struct client_buf *held, size_t *at, enum frame_type *type, struct slice *payload);
 /* Stops or resumes reading from the client, by g->unacked. */

@@ -39,10 +39,6 @@ void pair_term(struct buf *b, const char *key, struct slice term);
 void pair_binary(struct buf *b, const char *key, struct slice bytes); /* ptr NULL: nil */
 void pair_name(struct buf *b, const char *key, struct slice atom);    /* empty: nil */
 
-/* Appends the pairs of a map term whose keys are none of these atoms, and returns how many: for a map that is written again
- * with other values under them. 0 for what is no map. */
-uint32_t pairs_without(struct buf *b, struct slice map, const char *const *keys, uint32_t count);
-
 /* Elements {key, Value} of a property list. After prop_key() the value follows. */
 void prop_key(struct buf *b, const char *key);
 void prop_uint(struct buf *b, const char *key, uint64_t v);

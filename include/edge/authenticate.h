@@ -44,8 +44,6 @@ int edge_authenticate(const struct socket_config *config, const struct http_head
  * while keys are still awaited; or BG_EINVAL with *why, which the caller logs. */
 int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, struct identity *who, const char **why)
     MUST_CHECK;
-/* Appends the token that the client has offered in its subprotocols, if any (P-013). NULL, or why it is refused. */
-const char *edge_offered_token(const struct http_head *h, struct buf *token);
 /* Takes user, roles and device from what a function of the services has returned; none of them must be there. NULL, or
  * why it is not acceptable: then *who is empty. */
 const char *identity_take_assigns(const struct auth_method *method, struct slice assigns, struct identity *who);

@@ -8,11 +8,6 @@
 /* Appends the map connect_info as Phoenix gives it (P-011). An empty token becomes nil. */
 void remote_put_connect_info(struct buf *out, const struct http_head *h, const struct client_source *from,
                              struct slice token);
-/* Appends one key of that map and its value. For an unknown key it writes nothing and returns false. */
-bool remote_put_connect_value(struct buf *out, struct slice key, const struct http_head *h,
-                              const struct client_source *from, struct slice token);
-/* Appends all headers as a list of pairs, with their names in lower case. */
-void remote_put_headers(struct buf *out, const struct http_head *h);
 /* Returns the name of this gateway from the Host header. *port becomes its port, or the default of the scheme. */
 struct slice remote_host(const struct http_head *h, const struct client_source *from, int64_t *port);
 /* Appends the client's address as an inet:ip_address(). */

@@ -236,13 +236,14 @@ describe("an application", () => {
   }
 
   it("follows a pattern, and gives no clients to workers or stopping nodes (N-046, N-049, N-054)", async () => {
-    const noServer = "defmodule Phoenix.Endpoint do def server?(_app, _endpoint), do: false end; ";
+    const noServer = "Application.put_env(:app, App.Endpoint, Keyword.put(Application.get_env(:app, App.Endpoint), :server, false))";
     const flame = 'System.put_env("FLAME_PARENT", "x"); ';
-    const starting = Promise.all([app("app-1"), app("app-2"), app("app-job", noServer), app("app-flame", flame)]);
+    const starting = Promise.all([app("app-1"), app("app-2"), app("app-job"), app("app-flame", flame)]);
     await start(`${API.replace("/socket", "/api")}\napplications: [{nodes: ["app*@*"]}]`);
     await assert.rejects(open(), { status: 503 });
     assert.equal((await gateway.get("/elsewhere")).status, 404);
     const [one, two, job, runner] = await starting;
+    await job.run(noServer);
     await Promise.all([one, job, runner].map(connect));
     await logged("ready for clients", "app-1");
     await gateway.waitLine(/level=info.*app-job@.*server: false/);
@@ -253,7 +254,7 @@ describe("an application", () => {
     await connect(two);
     await logged("ready for clients", "app-2");
     await stopSlowly(two);
-    await sleep(5500); // a node that has only drained is believed again after 5 s
+    await sleep(1500); // It has been asked again by then.
     for (let i = 0; i < 3; i++) await client();
     const clients = Object.entries(await nodes()).map(([name, n]) => `${name} ${n.clients}`);
     assert.deepEqual(clients.sort(), ["app-1 6", "app-2 0", "app-flame 0", "app-job 0"]);

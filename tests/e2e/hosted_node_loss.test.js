@@ -45,10 +45,11 @@ async function joined(way, to, query, topics) {
   return conn;
 }
 
-// All clients connect to the node a. Then b starts, and a stops.
+// All clients connect to the node a. Then the endpoint of b starts, and a stops.
 before(async () => {
   run = await Run.start();
-  a = await node("a");
+  [a, b] = await Promise.all([node("a"), node("b")]);
+  await b.run(':persistent_term.put(:banned, ["eve"]); App.Endpoint.stop()');
   const shared = 'sockets: [{path: /socket, channels: [{topic: "api:*"}]}]';
   for (const policy of POLICIES) gateways[policy] = await run.gateway(settings(policy), { name: policy });
   gateways.shared = await run.gateway(settings("auto", shared), { name: "shared" });
@@ -60,8 +61,7 @@ before(async () => {
   await v1.recvJson();
   bridged = await joined(PollConn, gateways.shared, "", ["room:1", "room:feed", "api:1"]);
   poller = await new Poller(gateways.auto, "vsn=2.0.0").open();
-  b = await node("b");
-  await b.run(':persistent_term.put(:banned, ["eve"])');
+  await b.run("App.Endpoint.start()");
   for (const gateway of Object.values(gateways)) await gateway.waitLine(/ready for clients.*node=b@/);
   waiting = poller.request("GET");
   await a.kill("SIGTERM");

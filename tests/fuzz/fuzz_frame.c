@@ -47,8 +47,8 @@ static void check_binary(struct slice m, const struct channel_frame *f)
     struct buf out;
     buf_init(&out, 0);
     assert_always(5 + f->join_ref.len + f->ref.len + f->topic.len + f->event.len + f->payload.len == m.len);
-    assert_always(frame_put_binary_reply(&out, f->join_ref, f->ref, f->topic, f->event, f->payload) == BG_OK);
-    assert_always(out.len == m.len);
+    assert_always(frame_put_binary_broadcast(&out, f->topic, f->event, f->payload) == BG_OK);
+    assert_always(out.len == 3 + f->topic.len + f->event.len + f->payload.len);
     buf_fini(&out);
 }
 

@@ -32,7 +32,8 @@ static void request(unsigned i, unsigned kind)
         {GUEST_WEBSOCKET, "GET /socket/websocket?quick_rejoin=true HTTP/1.1\r\nHost: h\r\nOrigin: o\r\n\r\n", ""},
         {GUEST_POLLING, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", ""},
         {GUEST_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", ""},
-        {GUEST_FORWARD, "POST /socket/longpoll?token=t HTTP/1.1\r\nHost: h\r\n\r\n", "[\"1\",\"1\",\"a\",\"phx_join\",{}]"},
+        {GUEST_FORWARD, "POST /socket/longpoll?token=t HTTP/1.1\r\nHost: h\r\n\r\n",
+         "[\"1\",\"1\",\"a\",\"phx_join\",{}]"},
     };
     if (!rig.clients[i].transport && rig.clients[i].asked == HANDLE_NONE)
         rig_request(i, kinds[kind].wish, kinds[kind].head, slice_str(kinds[kind].body));
@@ -84,7 +85,8 @@ static void take(struct slice term)
     } else if (term_as_binary(term, &bytes)) {
         struct guest *g = rig.clients[bytes.len % RIG_CLIENTS].guest;
         if (g)
-            rig.ops->message(g, utf8_valid_prefix(bytes.ptr, bytes.len) == bytes.len ? FRAME_TEXT : FRAME_BINARY, bytes);
+            rig.ops->message(g, utf8_valid_prefix(bytes.ptr, bytes.len) == bytes.len ? FRAME_TEXT : FRAME_BINARY,
+                             bytes);
     } else if (term_kind(term) == TERM_LIST) {
         rig_send(&cluster.link, "beamgate", SLICE_NONE, term);
     } else if (term_read_tuple(&r, &arity) == BG_OK && arity > 0 && term_read_int(&r, &n) == BG_OK) {

@@ -1,7 +1,7 @@
 /*
- * hosted_rig.h: the real hosted/ between a made-up edge and a made-up node, svc@h. A question to the node waits until the
- * test answers it, and a client is a transport that keeps what it gets. The including file stands in for cluster.c, by
- * fake_link.h or fuzz_link.h.
+ * hosted_rig.h: the real hosted/ between a made-up edge and a made-up node, svc@h. A question to the node waits until
+ * the test answers it, and a client is a transport that keeps what it gets. The including file stands in for cluster.c,
+ * by fake_link.h or fuzz_link.h.
  */
 #ifndef BEAMGATE_HOSTED_RIG_H
 #define BEAMGATE_HOSTED_RIG_H
@@ -302,7 +302,8 @@ static inline void rig_request(unsigned i, enum guest_wish wish, const char *hea
     c->close_code = 0;
     buf_reset(&c->heard);
     if (host)
-        c->asked = rig.ops->request(rig.ops->ctx, &(struct guest_request){host, wish, &head, &from, body, i + 1}, &waits);
+        c->asked =
+            rig.ops->request(rig.ops->ctx, &(struct guest_request){host, wish, &head, &from, body, i + 1}, &waits);
     c->status = !host ? 404 : c->asked == HANDLE_NONE ? 503 : 0;
 }
 

@@ -38,7 +38,6 @@ struct process_table {
     struct map names;
     struct map relations; /* by key; WATCHED_BY and LINKED */
     struct peer_table peers;
-    struct list gone; /* links that are down, with what is left of their relations */
     uint32_t relation_count;
     uint32_t relation_limit;
     struct buf pid_head; /* the part of our pids that never changes */
@@ -106,8 +105,6 @@ struct relation {
 struct link_relations {
     handle_t link;
     struct list relations;
-    struct list patient; /* those of patient processes */
-    struct list gone;
     uint32_t count;
 };
 

@@ -65,7 +65,6 @@ static struct link_relations *relations_of_link(struct process_table *pt, handle
     if (made) {
         peer->link = link;
         list_init(&peer->relations);
-        list_init(&peer->patient);
     }
     return peer;
 }
@@ -93,7 +92,7 @@ static int add_relation(struct process_table *pt, struct process *p, handle_t li
         return BG_ENOMEM;
     }
     list_append(&p->relations, &r->by_process);
-    list_append(p->ops->patient ? &peer->patient : &peer->relations, &r->by_link);
+    list_append(&peer->relations, &r->by_link);
     peer->count++;
     pt->relation_count++;
     *made = r;
@@ -125,7 +124,6 @@ void relations_init(struct process_table *pt, uint32_t max_processes)
         max_processes > UINT32_MAX / 8 ? UINT32_MAX / 2 : max_processes * RELATIONS_PER_PROCESS + RELATIONS_BASE;
     slots_init(&pt->monitors, pt->relation_limit);
     map_init(&pt->relations);
-    list_init(&pt->gone);
 }
 
 void relations_fini(struct process_table *pt)
@@ -133,8 +131,6 @@ void relations_fini(struct process_table *pt)
     struct link_relations *peer;
     for (uint32_t pos = 0; (peer = peer_next(&pt->peers, &pos));)
         free(peer);
-    for (struct list *it; (it = list_pop(&pt->gone));)
-        free(container_of(it, struct link_relations, gone));
     peer_table_fini(&pt->peers);
     slots_fini(&pt->monitors);
     map_fini(&pt->relations);

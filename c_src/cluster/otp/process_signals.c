@@ -160,23 +160,5 @@ void process_link_down(struct process_table *pt, struct dist_link *l)
     while (!list_empty(&peer->relations))
         break_first(pt, &peer->relations);
     peer_take(&pt->peers, dist_link_handle(l));
-    if (list_empty(&peer->patient))
-        free(peer);
-    else
-        list_append(&pt->gone, &peer->gone);
-}
-
-bool process_link_rest(struct process_table *pt, uint32_t most)
-{
-    while (!list_empty(&pt->gone)) {
-        struct link_relations *peer = container_of(pt->gone.next, struct link_relations, gone);
-        for (; !list_empty(&peer->patient); most--) {
-            if (most == 0)
-                return true;
-            break_first(pt, &peer->patient);
-        }
-        list_remove(&peer->gone);
-        free(peer);
-    }
-    return false;
+    free(peer);
 }

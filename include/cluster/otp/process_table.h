@@ -22,9 +22,6 @@ struct process_state;
  * {error, notsup}, so that no caller hangs (D-13). */
 struct process_ops {
     const char *kind; /* "channel", "stream", "service"...: for logs and Observer */
-    /* There may be thousands with one node: when that goes, they hear of it a few at a time, as process_link_rest() is
-     * called. */
-    bool patient;
     /* An ordinary message (SEND, REG_SEND). The term is valid during the call. gen_server calls do not come
      * here but to call; I/O requests are answered before (08 §4.3). */
     void (*message)(void *owner, handle_t self, struct dist_link *from, struct slice msg);
@@ -146,8 +143,6 @@ void process_on_exit2(struct process_table *pt, struct slice from, struct slice 
 void process_on_monitor_exit(struct process_table *pt, struct dist_link *l, struct slice ref, struct slice reason);
 /* Breaks every relation over l, with reason noconnection for our side; nothing is sent. Callbacks may end processes. */
 void process_link_down(struct process_table *pt, struct dist_link *l);
-/* The same for the relations of patient processes, at most so many now. True: there are more. */
-bool process_link_rest(struct process_table *pt, uint32_t most);
 
 /* Monitor and link of a SPAWN_REQUEST on the process that it started: 0, BG_EINVAL, BG_ELIMIT or BG_ENOMEM. */
 int process_add_monitor(struct process_table *pt, handle_t p, struct dist_link *l, struct slice from, struct slice to,

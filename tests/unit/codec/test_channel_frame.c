@@ -287,19 +287,12 @@ static void binary_frames_are_written_as_in_the_vectors(void **state)
     (void)state; /* P-031..P-034, P-037, C-54..C-56, C-58 */
     struct buf out;
     buf_init(&out, 0);
-    assert_int_equal(frame_put_binary_reply(&out, SLICE_LIT("12"), SLICE_LIT("123"), SLICE_LIT("topic"),
-                                            SLICE_LIT("ok"), SLICE_LIT("efg")),
-                     BG_OK);
-    ASSERT_WRITTEN(&out, "\x01\x02\x03\x05\x02"
-                         "12123topicok"
-                         "efg");
     assert_int_equal(frame_put_binary_broadcast(&out, SLICE_LIT("topic"), SLICE_LIT("event"), SLICE_LIT("efg")), BG_OK);
     ASSERT_WRITTEN(&out, "\x02\x05\x05"
                          "topicevent"
                          "efg");
-    assert_int_equal(frame_put_binary_reply(&out, SLICE_NONE, SLICE_NONE, SLICE_LIT("t\xc3\xa9"), SLICE_LIT("e"), SLICE_NONE),
-                     BG_OK);
-    ASSERT_WRITTEN(&out, "\x01\x00\x00\x03\x01"
+    assert_int_equal(frame_put_binary_broadcast(&out, SLICE_LIT("t\xc3\xa9"), SLICE_LIT("e"), SLICE_NONE), BG_OK);
+    ASSERT_WRITTEN(&out, "\x02\x03\x01"
                          "t\xc3\xa9"
                          "e");
     buf_fini(&out);
@@ -313,15 +306,11 @@ static void names_over_255_bytes_write_nothing(void **state)
     const struct slice over = slice_make(long_name, 256), most = slice_make(long_name, 255), ok = SLICE_LIT("a");
     struct buf out;
     buf_init(&out, 0);
-    assert_int_equal(frame_put_binary_reply(&out, over, ok, ok, ok, ok), BG_ELIMIT);
-    assert_int_equal(frame_put_binary_reply(&out, ok, ok, over, ok, ok), BG_ELIMIT);
     assert_int_equal(frame_put_binary_broadcast(&out, ok, over, ok), BG_ELIMIT);
-    assert_int_equal(frame_put_binary_reply(&out, ok, over, ok, ok, ok), BG_ELIMIT);
-    assert_int_equal(frame_put_binary_reply(&out, ok, ok, ok, over, ok), BG_ELIMIT);
     assert_int_equal(frame_put_binary_broadcast(&out, over, ok, ok), BG_ELIMIT);
     assert_int_equal(out.len, 0);
-    assert_int_equal(frame_put_binary_reply(&out, most, most, most, most, over), BG_OK);
-    assert_int_equal(out.len, 5 + 4 * 255 + 256);
+    assert_int_equal(frame_put_binary_broadcast(&out, most, most, over), BG_OK);
+    assert_int_equal(out.len, 3 + 2 * 255 + 256);
     assert_int_equal(out.data[1], 255);
     buf_fini(&out);
 }

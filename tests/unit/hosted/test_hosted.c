@@ -1,4 +1,5 @@
-/* test_hosted.c: the gateway's side of hosted sockets, in the cases that depend on the order of events or on exact numbers. */
+/* test_hosted.c: the gateway's side of hosted sockets, in the cases that depend on the order of events or on exact
+ * numbers. */
 #include "fake_link.h"
 #include "hosted_rig.h"
 

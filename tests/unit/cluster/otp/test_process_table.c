@@ -528,37 +528,6 @@ static void owner_may_end_its_process_while_its_link_goes_down(void **state)
     assert_int_equal(process_relations(world.pt), 0);
 }
 
-static void patient_processes_hear_of_a_lost_link_in_pieces(void **state)
-{
-    (void)state;
-    struct process_ops patient = actor_ops;
-    patient.patient = true;
-    assert_true(process_adopt(world.pt, actor.self, &patient, &actor));
-    for (int round = 0; round < 2; round++) {
-        feed(textf("{1," A ",%s}", me()), NULL);
-        feed(textf("{19," A ",%s," REF "}", me()), NULL);
-        assert_true(process_monitor(world.pt, actor.self, world.l, term("room")) != HANDLE_NONE);
-        free(fake_sent(world.l));
-        link_down(world.l);
-        assert_int_equal(actor.exits + actor.downs, 2 * round);
-        assert_int_equal(process_relations(world.pt), 3);
-        world.l = fake_link_up(0, "svc@h"); /* its relations are others */
-        if (round == 0) {
-            assert_true(process_link_rest(world.pt, 2));
-            assert_int_equal(actor.exits, 1);
-            assert_int_equal(actor.downs, 0);
-            assert_false(process_link_rest(world.pt, 2));
-            assert_int_equal(actor.downs, 1);
-        }
-    }
-    /* One that ends before it has heard owes nobody a word. */
-    process_end_atom(world.pt, actor.self, "normal");
-    assert_false(process_link_rest(world.pt, 1));
-    assert_int_equal(actor.exits + actor.downs, 2);
-    assert_int_equal(process_relations(world.pt), 0);
-    expect_nothing(world.l);
-}
-
 /* ---- bounds ---- */
 
 static void too_many_relations_are_answered_system_limit(void **state)
@@ -625,7 +594,6 @@ int main(void)
         TEST(relations_are_shown_by_kind_and_cut),
         TEST(lost_link_takes_its_relations_along_and_tells_our_side),
         TEST(owner_may_end_its_process_while_its_link_goes_down),
-        TEST(patient_processes_hear_of_a_lost_link_in_pieces),
         TEST(too_many_relations_are_answered_system_limit),
         TEST(full_table_starts_no_process),
     };
