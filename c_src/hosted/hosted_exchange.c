@@ -47,22 +47,10 @@ static void leave_node(struct exchange *x)
     x->upgraded = false;
 }
 
-static void finish(struct exchange *x)
+void exchange_end(struct exchange *x)
 {
     leave_node(x);
     timer_disarm(part_of(x)->o.timers, &x->timer);
-}
-
-void exchange_end(struct exchange *x)
-{
-    const struct app_node *n = x->node;
-    struct buf *out = n && !x->upgraded && n->collector.creation ? node_begin(n, n->collector, LINK_DATA) : NULL;
-    if (out) {
-        term_put_tagged(out, "cancel", 2);
-        term_put_int(out, (int64_t)x->id);
-        (void)node_commit(n); /* Without it the request ends by itself. */
-    }
-    finish(x);
 }
 
 static void fail(struct exchange *x)
@@ -257,7 +245,7 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
     case ITEM_RESPONSE:
     case ITEM_CLOSE:
     case ITEM_LEAVING:
-        finish(x);
+        exchange_end(x);
         break;
     default:
         break;

@@ -24,6 +24,7 @@ struct poll_session {
     struct guest *guest; /* It is NULL once the session has ended. */
     struct list requests;
     struct timer idle;
+    handle_t watcher; /* This process monitors the session's own. It is HANDLE_NONE if that is unknown or has ended. */
     uint32_t requests_count;
     uint32_t token_len;
     char token[];
@@ -108,9 +109,18 @@ void session_disconnect(const struct app_node *n, struct remote_pid pid)
     (void)node_commit(n); /* Without it the session ends when nobody polls. */
 }
 
+static void stop_watching(struct poll_session *s, uint64_t idle_us)
+{
+    process_end_atom(s->h->o.processes, s->watcher, "normal");
+    s->watcher = HANDLE_NONE;
+    if (s->requests_count == 0)
+        timer_arm_in(s->h->o.timers, &s->idle, idle_us);
+}
+
 void session_end(struct poll_session *s)
 {
     s->guest = NULL;
+    stop_watching(s, SESSION_IDLE_US);
     metric_dec(s->h->o.metrics, METRIC_CLIENT_POLLING);
     for (struct list *it; (it = list_pop(&s->requests)) != NULL;)
         forward_fail(container_of(it, struct forward, of_session), 503);
@@ -123,7 +133,7 @@ static void session_free(struct poll_session *s)
     free(s);
 }
 
-/* The session stays on its node: the client may go on polling through another gateway. */
+/* Later polls with its token get Phoenix's own answer. */
 static void session_forget(struct poll_session *s)
 {
     if (s->guest) {
@@ -133,9 +143,35 @@ static void session_forget(struct poll_session *s)
     session_free(s);
 }
 
+/* A session whose process lives is not idle: its client polls through another gateway. */
 static void on_idle(struct timer *t)
 {
-    session_forget(container_of(t, struct poll_session, idle));
+    struct poll_session *s = container_of(t, struct poll_session, idle);
+    if (s->watcher == HANDLE_NONE)
+        session_forget(s);
+}
+
+static void on_server_down(void *owner, handle_t self, handle_t monitor, struct slice reason)
+{
+    const struct poll_session *s = owner;
+    (void)self;
+    (void)monitor;
+    /* The polls of a session that ends with its node get 503 for a while. */
+    bool by_itself = !term_is_atom(reason, "noconnection") && !term_is_atom(reason, "shutdown");
+    stop_watching(owner, by_itself && s->guest->node ? 0 : SESSION_IDLE_US);
+}
+
+static void watch_server(struct poll_session *s, const struct app_node *n, struct remote_pid server)
+{
+    static const struct process_ops ops = {.kind = "hosted", .exit = process_stay, .down = on_server_down};
+    const struct hosted_options *o = &s->h->o;
+    struct dist_link *l = cluster_link_by_handle(o->cluster, n->link);
+    struct buf *pid = &s->h->text;
+    buf_reset(pid);
+    term_put_pid(pid, &(struct term_pid){slice_str(n->at.name), server.id, server.serial, server.creation});
+    s->watcher = server.creation && l && buf_ok(pid) ? process_start(o->processes, &ops, s) : HANDLE_NONE;
+    if (s->watcher == HANDLE_NONE || process_monitor(o->processes, s->watcher, l, buf_slice(pid)) == HANDLE_NONE)
+        stop_watching(s, SESSION_IDLE_US);
 }
 
 void sessions_fini(struct hosted *h)
@@ -196,7 +232,7 @@ static bool session_open(const struct forward *f, struct app_node *n, struct sli
         guest_end(g);
     } else if (edge_admit_session(h->o.edge, f->ticket, &(struct guest_admission){.guest = g, .id = buf_slice(&f->id)},
                                   &session_ops)) {
-        timer_arm_in(h->o.timers, &s->idle, SESSION_IDLE_US);
+        watch_server(s, n, f->server);
         return true;
     }
     session_free(s);

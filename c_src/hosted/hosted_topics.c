@@ -210,11 +210,9 @@ static void note_join(struct guest *g, const struct channel_frame *f, struct sli
 {
     struct hosted_channel *old = channel_of(g, f->topic);
     uint8_t closes_due = old && slice_eq(channel_join_ref(old), f->join_ref) ? (uint8_t)(old->closes_due + 1) : 0;
-    if (old && old->state == TOPIC_REJOINING)
-        g->opaque = true; /* The reply to the gateway's join would not be known as such. */
     if (old)
         channel_forget(old);
-    struct hosted_channel *ch = g->opaque ? NULL : channel_new(g, f);
+    struct hosted_channel *ch = channel_new(g, f);
     if (!ch) {
         become_opaque(g);
         return;

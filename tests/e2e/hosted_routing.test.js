@@ -191,10 +191,12 @@ for (const way of [Conn, PollConn])
     });
   });
 
-it("a session of long polling goes on through another gateway (A-022)", async () => {
+it("a session of long polling goes on through another gateway, and the first can end it (A-022)", async () => {
   const other = await start("other", [entry("App")]);
-  const conn = await PollConn.open(gateway, "vsn=2.0.0", { through: [other] });
-  assert.equal(await join(conn), "anonymous");
+  const conn = await PollConn.open(gateway, "user=far&vsn=2.0.0", { through: [other] });
+  assert.equal(await join(conn, "room:far"), "far");
+  await ctl("disconnect", "user:far");
+  await eventually(async () => (await app.run(':pg.get_members(:channels, "room:far")')) === "[]", "it ends");
   conn.terminate();
   await other.stop();
 });

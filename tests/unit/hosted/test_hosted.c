@@ -234,6 +234,17 @@ static void a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first
     }
 }
 
+static void a_client_that_joins_during_the_gateways_rejoin_is_still_followed(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    say(ann, JOIN("feed:1"));
+    tell_frame(id, SLICE_LIT(REPLY("feed:1", "ok")));
+    tell(leave_and_return(id), UPGRADED);
+    say(ann, "[\"2\",\"2\",\"feed:1\",\"phx_join\",{}]");
+    assert_int_equal(hosted_topics(rig.h), 1);
+}
+
 /* */
 static void a_client_with_more_topics_than_are_followed_is_served_but_does_not_move(void **state)
 {
@@ -286,6 +297,39 @@ static void an_admission_without_an_answer_gets_503(void **state)
     assert_int_equal(ann->status, 503);
 }
 
+/* */
+static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **state)
+{
+    static const char poll[] = "GET /socket/longpoll?token=t HTTP/1.1\r\nHost: h\r\n\r\n";
+    (void)state;
+    rig_request(0, GUEST_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", SLICE_NONE);
+    handle_t id = newest_id();
+    tell(id, "{session,<svc@h:8.0>,nil}");
+    struct buf batch = {0};
+    term_put_list(&batch, 1);
+    term_put_tuple(&batch, 2);
+    term_put_int(&batch, (int64_t)id);
+    term_put_tagged(&batch, "response", 4);
+    term_put_int(&batch, 200);
+    term_put_nil(&batch);
+    term_put_text(&batch, "{\"status\":410,\"token\":\"t\"}");
+    term_put_nil(&batch);
+    rig_send(wire, "beamgate", SLICE_NONE, buf_slice(&batch));
+    buf_fini(&batch);
+    rig_turn(60000000);
+    assert_non_null(rig.session.guest);
+    rig_request(0, GUEST_FORWARD, poll, SLICE_NONE);
+    assert_int_equal(ann->status, 0);
+    node_closes(rig_node(), "it is stopping");
+    assert_int_equal(ann->status, 503);
+    rig_turn(250000);
+    assert_null(rig.session.guest);
+    rig_make_ready(wire);
+    rig_request(0, GUEST_FORWARD, poll, SLICE_NONE);
+    assert_int_equal(rig_node()->state, NODE_READY);
+    assert_int_equal(ann->status, 503);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -299,10 +343,12 @@ int main(void)
         TEST(credit_waits_for_the_client_and_a_broadcast_is_kept_once),
         TEST(a_move_repeats_joins_and_drops_messages_for_lost_topics),
         TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
+        TEST(a_client_that_joins_during_the_gateways_rejoin_is_still_followed),
         TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),
         TEST(a_response_keeps_its_headers_unless_one_would_split_it),
         TEST(an_upgrade_without_a_handshake_is_refused),
         TEST(an_admission_without_an_answer_gets_503),
+        TEST(a_session_that_polls_elsewhere_is_kept_until_its_node_goes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
