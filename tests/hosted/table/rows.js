@@ -297,7 +297,8 @@ rows["a session has the connect_info of longpoll, and takes a batch"] = async (c
   const body = `${LINE}\n${JSON.stringify(["1", "2", "room:1", "info", {}])}`;
   await c.session("/info/longpoll", { method: "POST", headers: NDJSON, body });
   const messages = [];
-  while (messages.length < 2) messages.push(...(await c.session("/info/longpoll")).body.messages);
+  for (let polls = 0; polls < 2 && messages.length < 2; polls++)
+    messages.push(...(await c.session("/info/longpoll")).body.messages);
   return messages;
 };
 
