@@ -28,6 +28,7 @@ const AS_BANDIT = new Set([
   'a raw socket gets "close 4000"', // 1011: these versions know no close codes.
   "a raw socket's last frames precede its close frame",
   "a raw socket's init/1 crashes (A-076)", // 1011
+  "a raw socket times out", // 1000
 ]);
 // These versions render no page for the exception, and Cowboy answers 500.
 if (COWBOY) DIFFERENT["connect/3 raises an exception with a status"] = { status: 410, headers: {}, body: "" };
