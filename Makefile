@@ -241,7 +241,10 @@ soak: ## everything at once against sanitized gateways, SOAK_SECONDS=600 (SEED=1
 deploys: all erl_src ## replace all nodes three times on each platform, then 200 nodes (needs network namespaces)
 	$(Q)DEPLOYS=3 REPLACED=200 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js discovery
 
-.PHONY: workers
+.PHONY: workers bench-scale
+bench-scale: all erl_src ## hold CLIENTS=200000 idle clients on workers, and a tenth of them; compare what each costs
+	$(Q)CLIENTS="$(CLIENTS)" BEAMGATE=$(BUILD)/beamgate node tests/bench/scale.js
+
 workers: all erl_src ## 20 upgrades and 12 lost workers under 1,000 clients, then other end-to-end tests with three workers
 	$(Q)WORKERS_FULL=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js workers workers_upgrade
 	$(Q)E2E_WORKERS=3 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js calls limits rate_limiter push pubsub long_poll
