@@ -82,7 +82,9 @@ static void on_signal(uv_signal_t *h, int signum)
         children_reap(p);
     } else if (signum == SIGUSR2) {
         (void)upgrade_begin(p, &e);
-    } else if (signum == SIGHUP || signum == SIGUSR1) {
+    } else if (signum == SIGUSR1) {
+        p->states_to_log = p->board->count + 1;
+    } else if (signum == SIGHUP) {
         for (uint32_t i = 0; i <= p->board->count; i++)
             if (p->children[i].pid)
                 kill(p->children[i].pid, signum);
@@ -135,6 +137,16 @@ void parent_renew_tickets(struct parent *p)
     p->tickets_us = p->timers.now_us;
 }
 
+/* One worker in each tick logs its state, because all at once would overrun the reader of the log. */
+static void log_next_state(struct parent *p)
+{
+    while (p->states_to_log > 0) {
+        const struct child *c = &p->children[p->board->count + 1 - p->states_to_log--];
+        if (c->pid && kill(c->pid, SIGUSR1) == 0)
+            return;
+    }
+}
+
 static void on_tick(struct timer *t)
 {
     struct parent *p = container_of(t, struct parent, tick);
@@ -142,6 +154,7 @@ static void on_tick(struct timer *t)
     log_set_level((enum log_level)p->board->log_level);
     log_set_form(p->board->log_json ? log_json : NULL);
     children_watch(p);
+    log_next_state(p);
     if (p->timers.now_us - p->status_us >= STATUS_US)
         tell_status(p);
     if (p->timers.now_us - p->tickets_us >= TICKETS_US)

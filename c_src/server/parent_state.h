@@ -76,6 +76,7 @@ struct parent {
     uint64_t tickets_us;
     uint64_t status_us;
     char status[WORKER_TEXT_BYTES + 64];
+    uint32_t states_to_log; /* so many slots, the last ones, still have to answer a SIGUSR1 */
     bool started_told;
     bool ports_closed;
     bool quitting;

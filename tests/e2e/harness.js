@@ -204,6 +204,14 @@ class Gateway extends Child {
     return httpGet(this.port, pathname, options);
   }
 
+  // A reload is over when every worker has logged it.
+  async waitLine(pattern, ms, from = 0) {
+    const line = await super.waitLine(pattern, ms, from);
+    for (let n = 1; n <= WORKERS && line.includes("configuration reloaded"); n++)
+      await super.waitLine(new RegExp(`configuration reloaded.* worker=${n}$`), ms, from);
+    return line;
+  }
+
   // Resolves once /ready says 200, and the log up to that has been read.
   async ready(ms = 20000) {
     const check = async () => {
@@ -221,10 +229,12 @@ class Gateway extends Child {
   // What the gateway logs about itself on SIGUSR1: {connections: 3, ..., requests_total: 17}; what is not there is 0.
   async state() {
     const from = this.lines.length;
-    this.process.kill("SIGUSR1");
-    await this.waitLine(/uptime_s=/, 5000, from);
-    for (let n = 1; n <= WORKERS; n++) await this.waitLine(new RegExp(`uptime_s=.* worker=${n}$`), 5000, from);
-    await sleep(patience(30)); // the metrics follow in the same burst
+    for (const pid of WORKERS ? this.pids().slice(1) : [this.process.pid]) {
+      const own = this.lines.length;
+      process.kill(pid, "SIGUSR1");
+      await this.waitLine(/uptime_s=/, 5000, own);
+      await sleep(patience(30)); // the metrics follow in the same burst
+    }
     const byWorker = new Map();
     for (const line of this.lines.slice(from)) {
       const worker = / worker=(\d+)$/.exec(line)?.[1];

@@ -6,7 +6,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, afterEach, before, beforeEach, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, config, eventually, freePort, sleep } = require("./harness");
+const { BINARY, ROOT, Run, WORKERS, config, eventually, freePort, sleep } = require("./harness");
 const { Conn } = require("./client");
 const { PollConn } = require("./poller");
 const { spySocket } = require("./phoenix_client");
@@ -31,9 +31,11 @@ pubsub: {names: [MyApp.PubSub], max_broadcast_bytes: 100000}\n`;
 });
 after(() => run?.stop());
 
-const membersOf = async (node, group) => (await node.run(`TestPubSub.members(${group})`)).match(/\w+(?=@)/g);
+const membersOf = async (node, group) => (await node.run(`TestPubSub.members(${group})`)).match(/[\w-]+(?=@)/g);
+const withWorkers = (name) => Array.from({ length: WORKERS || 1 }, (_, i) => (i ? `${name}-w${i + 1}` : name));
+const EVERYBODY = [...withWorkers("one"), "other", "svc", ...withWorkers("two")].sort().join();
 const allMembers = (node, group = GROUP) =>
-  eventually(async () => (await membersOf(node, group)).join() === "one,other,svc,two", `all in ${group} on ${node.name}`);
+  eventually(async () => (await membersOf(node, group)).sort().join() === EVERYBODY, `all in ${group} on ${node.name}`);
 
 async function listener(gateway, topic = "news:1", query) {
   const conn = await Conn.open(gateway, query);
