@@ -253,7 +253,8 @@ static void send_items(struct api_call *c)
 static void send_outcome(struct api_call *c, const struct api_outcome *outcome)
 {
     struct http_server *server = api_of(c)->server;
-    if (c->is_open || c->out.len || (c->is_stream && c->format->item && outcome->code == API_OK)) {
+    bool has_items = c->is_open || c->out.len || !buf_ok(&c->out);
+    if (has_items || (c->is_stream && c->format->item && outcome->code == API_OK)) {
         c->format->end(c, outcome, &c->out);
         send_items(c);
         http_server_stream_end(server, c->client);

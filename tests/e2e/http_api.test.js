@@ -277,6 +277,19 @@ describe("Idempotency-Key", () => {
     assert.equal((await keyed("four", { id: "k4", ms: 0 })).json, 1);
   });
 
+  it("holds whichever worker a request meets", async () => {
+    const shared = await another("http_api: {path: /api}\nworkers: 2");
+    const send = (id) => post(shared, "/api/web/count", { id, ms: 0 }, { "idempotency-key": id });
+    await eventually(async () => (await send("k5")).status === 200, "the first answer");
+    const workers = new Set(); // Generated request ids begin with a number that each process draws for itself.
+    await eventually(async () => {
+      const answers = await Promise.all([1, 2, 3, 4].map(() => send("k5")));
+      for (const { status, headers } of answers) if (status === 200) workers.add(headers["x-request-id"].slice(0, 16));
+      return workers.size === 2;
+    }, "both workers have answered");
+    assert.equal(await runs("k5"), 1);
+  });
+
   it("is bounded in bytes, with a share for each user", async () => {
     const small = await another("http_api: {path: /api, idempotency_max_bytes: 65536}");
     const text = (key, bytes, user) => post(small, "/api/web/text", { bytes }, { "idempotency-key": key, ...as(user) });
