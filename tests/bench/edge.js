@@ -9,7 +9,8 @@ const CROWD = Number(process.env.CLIENTS || 18000);
 const ROUNDS = Number(process.env.ROUNDS || 5);
 const settings = (socket = "", more = "") => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {address: 127.0.0.1, port: @PORT@}
-sockets: [{path: /socket, user_id_param: user_id, ${socket}channels: [{topic: "news:*", broadcasts: true}]}]
+sockets: [{path: /socket, user_id_param: user_id, timeout_ms: 3600000,
+  ${socket}channels: [{topic: "news:*", broadcasts: true}]}]
 limits: {connects_per_s: 1000000, connects_per_s_per_address: 1000000, max_connections_per_address: 100000,
   messages_per_s: 10000000, bytes_per_s: 1000000000, bytes_per_s_per_address: 1000000000}
 ${more}\n`;
@@ -33,6 +34,7 @@ async function crowd(run) {
     const c = await loads.inTurns({ alone: connects(empty), beside: connects(full) }, ROUNDS);
     const times = `${(c.beside / c.alone).toFixed(2)} times that beside none`;
     say(`connect and close beside ${CROWD} clients`, times, "budget 1.3", `${us(c.beside)} and ${us(c.alone)}`);
+    if (files(full) < open + CROWD) throw new Error("some of the crowd have been closed");
     let each;
     const wait = await loads.longestWait(targetOf(full), async () => {
       each = await loads.cost(targetOf(full), CROWD, async () => {
