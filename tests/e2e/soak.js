@@ -69,11 +69,12 @@ class Client {
     this.ledger.violations.push(`${this.user}: ${what}: ${String(frame).slice(0, 600)}`);
   }
 
-  // By WebSocket, or one time in three by long polling, whose requests may come to any gateway.
+  // By WebSocket, or one time in three by long polling, whose requests may come to any gateway. Half of the WebSockets compress.
   async connect(gateway) {
     const way = this.random.chance(1 / 3) ? PollConn : Conn;
     const through = this.random.chance(0.5) ? this.ledger.gateways : [gateway];
-    this.conn = await (await way.open(gateway, `user_id=${this.user}&vsn=2.0.0`, { through })).join();
+    this.conn = await (await way.open(gateway, `user_id=${this.user}&vsn=2.0.0`, { through, perMessageDeflate: this.random.chance(0.5) })).join();
+    if (this.conn.ws.extensions) this.ledger.compressing++;
     await this.conn.join(ORDERED);
     this.reader = this.read(this.conn);
     this.joinClub();
@@ -262,6 +263,7 @@ class Ledger {
   clients = 0;
   echoes = 0; // answers of the application's channels
   rejoins = 0;
+  compressing = 0; // connections
   violations = [];
   kinds = new Map();
 

@@ -14,6 +14,7 @@ const { Conn } = require("./client");
 const { CLUB, Client, KINDS, Ledger, live } = require("./soak");
 const { callByHttp } = require("./soak_http");
 const { CHANNEL, Gaps } = require("./soak_gaps");
+const { visitApplication } = require("./soak_hosted");
 
 const SECONDS = Number(process.env.SOAK_SECONDS || 15);
 const SEED = Number(process.env.SEED || Date.now() % 1e6);
@@ -29,7 +30,7 @@ const gateways = [];
 const configOf = (way, dir) =>
   config()
     .replace("listen_address: 127.0.0.1", `listen_address: 127.0.0.1\n  call_way: ${way}`)
-    .replace("user_id_param: user_id", 'user_id_param: user_id\n    long_poll_ms: 1000\n    id: "users:{user_id}"')
+    .replace("user_id_param: user_id", 'user_id_param: user_id\n    long_poll_ms: 1000\n    compress: true\n    id: "users:{user_id}"')
     .replace("channels:\n", `channels:
       - ${CHANNEL}
       - {topic: "ordered:*", event: api, in_order: true}
@@ -110,8 +111,9 @@ const EVENTS = {
     await nodes.s3.kill();
     await startNode("s3");
   },
-  "a node of the application is deployed": async (r) => {
-    await nodes.app2.run("App.Endpoint.stop()").catch(() => {});
+  "the link to a node of the application is cut": (r) => nodes.app1.run(`Node.disconnect(${r.pick(GATEWAYS)})`),
+  "a node of the application is deployed, or dies": async (r) => {
+    if (r.chance(0.7)) await nodes.app2.run("App.Endpoint.stop()").catch(() => {});
     await sleep(r.below(1000));
     await nodes.app2.kill();
     await startApp("app2");
@@ -202,11 +204,15 @@ it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: p
   const told = () => `${ledger.violations.slice(0, 10).join("\n")}\n${ledger}\nevents:\n${log.slice(-40).join("\n")}`;
   const randoms = Array.from({ length: 7 }, (_, i) => random(SEED * 100 + 50 + i));
   const callers = [0, 1, 2, 3].map((i) => callByHttp(ledger, random(SEED * 100 + 70 + i), `u${i}`, over));
-  await Promise.all([...clients.map((c) => live(c, over)), ...callers, shake(random(SEED), over, log), gaps.live(randoms, over)]);
+  const hosted = { frames: 0, moved: 0, closed: 0 };
+  const visitors = [0, 1, 2].map((i) => visitApplication(ledger, hosted, i, random(SEED * 100 + 80 + i), over));
+  await Promise.all([...clients.map((c) => live(c, over)), ...callers, ...visitors, shake(random(SEED), over, log), gaps.live(randoms, over)]);
   const counts = JSON.stringify(gaps.counts);
   assert.deepEqual(gaps.violations.slice(0, 10), [], counts);
   assert.ok(gaps.counts.told > 0 && gaps.counts.recovered + gaps.counts.moved > 0, counts);
   t.diagnostic(`numbered messages: ${counts}`);
+  t.diagnostic(`clients of the application alone: ${JSON.stringify(hosted)}; ${ledger.compressing} other connections compressed`);
+  assert.ok(hosted.frames > 0, told());
 
   await eventually(() => clients.every((c) => c.conn.ws.readyState !== 1 || !c.due()), "every request answered", 30000)
     .catch((e) => assert.fail(`${e.message}\n${clients.map((c) => c.due()).filter(Boolean).join("\n")}\n${told()}`));

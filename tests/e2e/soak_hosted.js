@@ -44,6 +44,8 @@ class Visit {
       this.moved = true;
       return this.next();
     }
+    // The next node knows no channel for what was on its way.
+    if (Number(ref ?? Infinity) < Number(this.joinRef) && payload.status === "error") return this.next();
     assert.deepEqual([joinRef, topic], [this.joinRef, this.kind.topic]);
     if (event !== "phx_error") return { ref, event, payload };
     assert.ok(this.kind.stays, "a LiveView is closed when it loses its node");
