@@ -7,7 +7,8 @@
  *   sim_told.c     telemetry handlers and traces, and what they may be told
  *   sim_load.c     functions, requests, answers and stream messages, valid and not
  *   sim_groups.c   another world: relay groups on several gateways
- *   sim_edge.c     what stands in the place of edge.c in that one
+ *   sim_hosted.h   a third: a whole gateway, nodes of a Phoenix application, and clients that use everything at a time
+ *   sim_edge.c     what stands in the place of edge.c in these two
  *   sim.c          a run: events in an order chosen by chance, the end, the report
  *
  * The oracle knows the rules from docs (E-, F- numbers), not from the pipeline's code. It looks into the pipeline's
@@ -283,7 +284,8 @@ void sim_groups_run(struct sim *s);
 /* What its gateways take for the time. */
 int64_t sim_groups_clock(int64_t now_us);
 
-
+/* sim_hosted.c: the same. */
+void sim_hosted_run(struct sim *s);
 
 /* sim_told.c */
 void sim_told_init(struct sim *s);

@@ -1,0 +1,258 @@
+/*
+ * sim_hosted.h: a whole gateway between the nodes of a Phoenix application and clients that use everything at a time.
+ *
+ *   sim_beam.c     the nodes, their links, and the calls that they answer
+ *   sim_host.c     the module beamgate_host on a node: its collector, numbered frames and credits
+ *   sim_app.c      Phoenix's sockets and channels, as far as a gateway can see them
+ *   sim_visitor.c  the clients, their connections, and what they send
+ *   sim_heard.c    the oracle for what a client is told
+ *   sim_hosted.c   the gateway, what happens around it, and what must hold when all is quiet
+ *
+ * Each message of a client has a number of its own, which is its ref, and for a join also the join_ref. Each frame of
+ * the application has the key "app", which no frame of the gateway has.
+ */
+#ifndef BEAMGATE_SIM_HOSTED_H
+#define BEAMGATE_SIM_HOSTED_H
+
+#include "cluster/dist/dist_message.h"
+#include "edge/guest.h"
+#include "hosted/hosted.h"
+#include "messaging/relay/relay_groups.h"
+#include "sim.h"
+#include "sim_edge.h"
+
+enum { HOSTING = 3, VISITORS = 6, FEEDS = 2, APP_CLOSE_CODE = 4000, LARGE_BYTES = 3000 };
+
+/* These are the application's topics, and after them the gateway's. rejoin_topics may name the second. */
+enum { TOPIC_PLAIN, TOPIC_KEPT, TOPIC_LIVE_VIEW, TOPICS, TOPIC_FUNCTIONS = TOPICS, TOPIC_HEARTBEAT };
+
+/* The module's flow control. */
+enum { IN_WINDOW = 65536, IN_FRAME_COST = 2048, OUT_WINDOW = 1048576, OUT_FRAME_COST = 64, FLOOD_BYTES = 70000 };
+
+struct letter {
+    struct list link;
+    uint32_t number; /* Of a call this is its worker, and of a frame the join that it answers, or 0. */
+    bool binary;
+    size_t len;
+    char bytes[];
+};
+
+/* A queue of letters, the oldest first. */
+struct mail {
+    struct list letters;
+    uint32_t count;
+};
+
+enum proc_kind { PROC_COLLECTOR, PROC_REQUEST, PROC_SOCKET };
+
+/* A process of the module on a node. Its record stays after its end. */
+struct proc {
+    struct beam *beam;
+    uint32_t number; /* This is the id of its pid, which no other process of any node has. */
+    enum proc_kind kind;
+    bool alive;
+    struct mail mail;
+
+    /* These belong to a collector. */
+    struct buf gateway; /* This is the pid that gets the batches. */
+    struct buf watcher; /* This pid and reference monitor the collector. It may be empty. */
+    struct buf items;
+    uint32_t items_count;
+    struct mail known; /* These are the frames since the last `forget`. */
+    bool torn;         /* Its last batches may never count: it has ended, or the gateway has given it up. */
+
+    /* These belong to a request, which becomes a socket. */
+    struct proc *collector;
+    int64_t id;
+    uint32_t visitor, visit;
+    uint64_t busy_until_us;
+    uint32_t join[TOPICS];
+    uint32_t last_said;    /* The gateway has sent it no later message of the client. */
+    size_t unacked, taken; /* The gateway has had no credit for so much, and the process has taken so much of that. */
+    size_t unwritten;
+    struct mail blocked; /* These frames wait for credit. */
+    struct mail owed;    /* These frames have gone to the collector, and the client has not heard them. */
+    unsigned close_code; /* The application has closed the socket with it, or it is 0. */
+    bool left;           /* It has said `leaving`. */
+};
+
+/* A node. The first HOSTING of them run the application. */
+struct beam {
+    struct hosting *w;
+    struct dist_link *link;
+    bool runs;
+    bool hangs;
+    bool open; /* Its endpoint runs. */
+    uint32_t creation;
+    struct mail in, out, calls;
+};
+
+enum said_kind { SAID_JOIN, SAID_EVENT, SAID_LEAVE, SAID_REQUEST, SAID_HEARTBEAT };
+
+/* A message that a client has sent. */
+struct said {
+    enum said_kind kind;
+    uint32_t visitor, visit, topic;
+    uint32_t join;                  /* This join has opened its channel. For a join it is its own number. */
+    const struct proc *sent_to;     /* The gateway has forwarded it there last. It may be NULL. */
+    uint32_t answers, results;      /* Only a request has a result. */
+    const struct proc *accepted_by; /* The client has heard this socket accept the join. It may be NULL. */
+    bool over;                      /* The join's channel has ended, or the client has given it up. */
+    bool told;                      /* The client has had phx_close or phx_error for the join. */
+};
+
+struct visitor_conn {
+    struct transport t;
+    struct visitor *visitor;
+    struct buf message; /* These are the fragments so far. */
+    bool binary;
+};
+
+struct visitor {
+    struct visitor_conn *conn; /* It is NULL unless the client is connected. */
+    handle_t asked;            /* It is HANDLE_NONE unless the client waits for the application's answer. */
+    uint32_t visit;            /* This counts its connections. */
+    enum serializer v;
+    const struct socket_config *alone; /* It is set if the path has no channels of the gateway. */
+    bool hosted;
+    bool quick; /* It asks for the quick rejoin. */
+    bool reads;
+    uint32_t kept_joins;
+    bool may_be_opaque; /* It has joined TOPIC_KEPT anew. If the gateway was doing so too, it follows it no more. */
+    unsigned close_code;
+    struct client_source from;
+    uint32_t join[TOPICS + 1]; /* This is the number of its last join, or 0 if it does not want the topic. */
+    uint32_t heartbeat;
+    uint32_t next[FEEDS]; /* These number the group's messages and the broadcasts of the gateway. */
+    struct proc *socket;  /* The application's last frame came from there. It may be NULL. */
+    uint32_t moves_told;  /* So many `moved` have come. */
+    uint32_t sockets;     /* The application has admitted it so many times. */
+};
+
+struct hosting {
+    struct sim *s;
+    struct edge edge;
+    struct process_table *processes;
+    uint32_t processes_at_rest;
+    struct dist_dispatch *dispatch;
+    struct hosted *hosted;
+    struct application_settings settings;
+    struct node_registry registry;
+    struct relay_groups *groups;
+    struct beam beam[SIM_NODES];
+    struct proc **proc; /* Number i is at i - 1. */
+    uint32_t procs;
+    uint32_t workers;
+    uint32_t known_max; /* A collector forgets its frames when it has so many. */
+    struct visitor visitor[VISITORS];
+    struct said *said; /* Number i is at i - 1. */
+    uint32_t says;
+    uint32_t fed[FEEDS]; /* These count the messages so far. */
+    uint32_t broadcasts;
+    bool tight; /* Clients may have very little unread. */
+    bool calm;  /* The application refuses nobody and answers at once, and memory does not end. */
+};
+
+static inline struct slice letter_bytes(const struct letter *letter)
+{
+    return slice_make(letter->bytes, letter->len);
+}
+
+static inline uint32_t visitor_index(const struct hosting *w, const struct visitor *v)
+{
+    return (uint32_t)(v - w->visitor);
+}
+
+/* Tells by chance whether the application has a bad moment. */
+static inline bool trouble(struct hosting *w, uint32_t percent)
+{
+    return !w->calm && sim_chance(w->s, percent);
+}
+
+static inline bool policy_is(const struct hosting *w, const char *on_node_loss)
+{
+    return strcmp(w->settings.on_node_loss, on_node_loss) == 0;
+}
+
+/* ---- sim_beam.c ---- */
+
+void mail_init(struct mail *m);
+/* Appends a copy, and returns it. */
+struct letter *mail_put(struct mail *m, struct slice bytes);
+/* Returns letter i, which stays in the queue, or NULL. */
+struct letter *mail_at(const struct mail *m, uint32_t i);
+/* Removes letter i, which the caller frees. */
+struct letter *mail_take(struct mail *m, uint32_t i);
+void mail_drop(struct mail *m);
+
+void beam_init(struct beam *b, struct hosting *w, struct dist_link *link);
+void beam_start(struct beam *b);
+/* The link to the gateway is lost, with all that was on its way. */
+void beam_cut_off(struct beam *b);
+void beam_die(struct beam *b);
+/* The gateway has written this packet. This is sim.sent. */
+void beam_sent(struct dist_link *l, struct slice packet);
+/* Takes one packet, or goes on with something that waits. Returns false if there is nothing to do now. */
+bool beam_work(struct beam *b);
+void beam_put_pid(const struct beam *b, struct buf *out, uint32_t number);
+/* Sends a message from the process of that number to a pid of the gateway. */
+void beam_send(struct beam *b, uint32_t number, struct slice to, struct slice message);
+/* Sends a control message, and behind it the message unless that is empty. */
+void beam_post(struct beam *b, enum dist_op op, const struct slice *terms, unsigned n, struct slice message);
+
+/* ---- sim_host.c ---- */
+
+/* Starts a collector for that pid of the gateway, as the loader's script does. */
+void host_start(struct beam *b, struct slice gateway);
+/* Judges a message in the moment that the gateway sends it to p. */
+void host_judge_sent(struct proc *p, struct slice message);
+/* Lets a living process do one thing. Returns false if it has nothing to do now. */
+bool host_work(struct proc *p);
+/* Ends a collector and its clients' processes. */
+void host_end_collector(struct proc *collector);
+/* Stops the endpoint: each socket says `leaving`. */
+void host_stop_endpoint(struct beam *b);
+/* Sends a frame to the socket's client once there is credit. join is the join that it answers, or 0. */
+void host_push(struct proc *p, bool binary, struct slice frame, uint32_t join);
+/* Ends the socket with APP_CLOSE_CODE. */
+void host_close(struct proc *p);
+/* Adds an item that is about nobody, or one that cannot be read. */
+void host_add_stray_item(struct proc *collector, bool readable);
+void host_free(struct hosting *w);
+
+/* ---- sim_app.c ---- */
+
+/* The socket takes a message of its client. */
+void app_handle_in(struct proc *p, struct slice frame);
+/* Each socket of that node that has joined the topic gets the same frame, of at least so many bytes. */
+void app_broadcast(struct beam *b, uint32_t topic, size_t bytes);
+
+/* ---- sim_visitor.c ---- */
+
+extern const char *const topic_names[];
+
+/* Returns the record of that number, or NULL. It moves when a client says more. */
+struct said *said(struct hosting *w, uint32_t number);
+/* Returns the number that follows the first such key in a text, or 0. */
+uint32_t number_after(struct slice text, const char *key);
+void visitor_come(struct hosting *w, struct visitor *v);
+void visitor_go(struct hosting *w, struct visitor *v);
+/* Sends something that fits what the client has joined, unless the gateway does not read from it. */
+void visitor_act(struct hosting *w, struct visitor *v);
+/* Joins the topic unless the client wants it already. */
+void visitor_want(struct hosting *w, struct visitor *v, uint32_t topic);
+/* Lets go of those whose connection was closed. It is due after each turn of the loop. */
+void visitors_part(struct hosting *w);
+
+/* ---- sim_heard.c ---- */
+
+/* Judges a message that the client has read. */
+void heard(struct hosting *w, struct visitor *v, bool binary, struct slice message);
+/* Judges v->close_code, after the client has read all that came before. */
+void heard_close(struct hosting *w, struct visitor *v);
+/* Returns the client's living socket with the highest number, or NULL. */
+struct proc *socket_of(const struct hosting *w, const struct visitor *v);
+/* Checks that the client has got everything. All must be quiet. */
+void heard_everything(struct hosting *w, struct visitor *v);
+
+#endif
