@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare and edge measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge workers micro http phoenix
+#                start broadcast tls crowds edge workers micro http gen_api phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
@@ -25,7 +25,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http phoenix}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http gen_api phoenix}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -37,6 +37,7 @@ results=$dir/results.jsonl
 base=$((12000 + $$ % 2000 * 10)) # below the ephemeral ports
 port=$base
 echo_port=$((base + 1))
+home=$HOME
 export ERL_EPMD_PORT=$((base + 2)) HOME="$dir"
 : > "$results"
 pids=
@@ -499,6 +500,23 @@ if wants micro; then echo && "$build/bench/micro"; fi
 if wants http; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/http.js" || die "case http failed"
+fi
+# The release takes its packages from hex, or from DEPS_DIR.
+gen_api_release() (
+    export MIX_ENV=prod MIX_BUILD_PATH="$gen_api/app" MIX_DEPS_PATH="$gen_api/deps" HOME="$home"
+    cd "$here/../gen_api" || exit 1
+    { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
+)
+if wants gen_api; then
+    echo
+    gen_api=$(dirname "$build")/phoenix-gen-api
+    if gen_api_release > "$dir/release.txt" 2>&1; then
+        BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/gen_api.js" "$gen_api/release/bin/compatibility" ||
+            die "case gen_api failed"
+    else
+        echo "gen_api: not measured, since the release cannot be built; it needs Elixir 1.18, and hex or DEPS_DIR:"
+        tail -n 3 "$dir/release.txt"
+    fi
 fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo

@@ -2,7 +2,8 @@ defmodule Compatibility.MixProject do
   use Mix.Project
 
   def project do
-    [app: :compatibility, version: "1.0.0", elixir: "~> 1.18", deps: deps()]
+    releases = [compatibility: [include_erts: false]]
+    [app: :compatibility, version: "1.0.0", elixir: "~> 1.18", deps: deps(), releases: releases]
   end
 
   def application do

@@ -50,7 +50,10 @@ defmodule Compatibility.Gateway do
     limit = %{service: "table", request_type: "rate_limit", key: :user_id, max_requests: 1, window_ms: 600_000}
     Application.put_env(:phoenix_gen_api, :gen_api, service_configs: [service])
     Application.put_env(:phoenix_gen_api, :rate_limiter, api_limits: [limit])
+    listen(port)
+  end
 
+  def listen(port) do
     Application.put_env(:compatibility, Compatibility.Endpoint,
       adapter: Bandit.PhoenixAdapter,
       http: [ip: {127, 0, 0, 1}, port: port],
