@@ -1,6 +1,6 @@
 // `make bench ONLY=gen_api`: beamgate beside the Elixir gateway of PhoenixGenApi, which runs as a production release
-// without busy waiting. Both take turns with the same load generator and the same service node. Arguments: the release's
-// start script. ROUNDS=5
+// without busy waiting. Both take turns with the same load generator and the same service node. The argument is the
+// release's start script. ROUNDS=5
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
@@ -47,7 +47,8 @@ async function startElixir(run, service, script) {
     ERL_FLAGS: "-start_epmd false +sbwt none +sbwtdcpu none +sbwtdio none",
     BENCH_SERVICE_NODE: service.node,
   };
-  const node = Object.assign(run.add(new Child("elixir", script, ["start"], { env, cwd: run.dir })), { port: await freePort() });
+  const node = run.add(new Child("elixir", script, ["start"], { env, cwd: run.dir }));
+  node.port = await freePort();
   const find = `:rpc.call(${ELIXIR}, PhoenixGenApi.ConfigDb, :get, ["bench_service", "list_users"])`;
   const has = async () => (await service.run(find)).startsWith("{:ok");
   await eventually(has, "the Elixir gateway has the functions", 60000).catch((e) => {
