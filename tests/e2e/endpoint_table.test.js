@@ -22,7 +22,7 @@ const DIFFERENT = { "handle_control/2 gets a ping": "the next frame" };
 // Phoenix 1.5 and 1.6 run on Cowboy, which answers these rows in its own way. The gateway answers as Bandit does.
 const COWBOY = REAL && process.env.PHOENIX < "1.7";
 const AS_BANDIT = new Set([
-  "an error handler leaves its response unsent", // 204
+  ...(process.env.PHOENIX === "1.6" ? ["an error handler leaves its response unsent"] : []), // 204; 1.5 has none.
   "a GET without an upgrade", // 426
   "connect_info has the address, port, URI and headers of the request", // It joins the values of a repeated header.
   'a raw socket gets "close 4000"', // 1011: these versions know no close codes.

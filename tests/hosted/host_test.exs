@@ -5,7 +5,8 @@ real = Code.ensure_loaded?(Phoenix.Token)
 if real do
   Application.put_env(:phoenix, :json_library, Jason)
   for name <- [:phoenix, :bandit], do: {:ok, _} = Application.ensure_all_started(name)
-  {:ok, _} = Supervisor.start_link([{Phoenix.PubSub, name: Host.PubSub}], strategy: :one_for_one)
+  {:ok, pubsub} = Supervisor.start_link([{Phoenix.PubSub, name: Host.PubSub}], strategy: :one_for_one)
+  Process.unlink(pubsub)
 else
   Code.require_file("standin/load.exs", __DIR__)
   StandIn.PubSub.start(Host.PubSub)
