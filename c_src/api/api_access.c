@@ -117,7 +117,7 @@ static bool refuse_stranger(const struct api_visit *v, const struct refusal *how
     return false;
 }
 
-bool api_has_role(const struct api_visit *v, struct slice role)
+static bool has_role(const struct api_visit *v, struct slice role)
 {
     for (struct slice rest = v->role_texts; rest.len;)
         if (slice_eq(slice_split(&rest, '\0'), role))
@@ -132,7 +132,7 @@ static bool admit_to_channel(const struct api_visit *v)
     if (!v->who.user_id.len && (ch->require_user || ch->rules.require_verified_user_id))
         return refuse_stranger(v, NULL);
     for (uint32_t i = 0; i < ch->roles_count; i++)
-        if (api_has_role(v, slice_str(ch->roles[i])))
+        if (has_role(v, slice_str(ch->roles[i])))
             return true;
     return ch->roles_count == 0 || api_refuse(v, API_DENIED, failure_rows[FAILURE_DENIED].text);
 }

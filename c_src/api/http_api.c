@@ -126,7 +126,7 @@ static void call(const struct api_visit *v, struct slice path)
 {
     struct api *api = v->endpoint->api;
     struct api_request r;
-    struct idempotency_key key;
+    struct idempotency_key key = {0};
     const char *wrong = api_request_read(v->req->head, &r, &api->version);
     if (wrong) {
         api_refuse(v, API_INVALID, wrong);
