@@ -9,7 +9,10 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
-enum { UNSENT_MAX = 1024 * 1024 }; /* The gateway does not poll while so much waits for the client. */
+enum {
+    UNSENT_MAX = 1024 * 1024, /* The gateway does not poll while so much waits for the client. */
+    VERDICT_US = 600000       /* The node is asked twice in this time whether it is ready. */
+};
 
 struct poll_bridge {
     struct exchange send;
@@ -17,6 +20,7 @@ struct poll_bridge {
     char *token; /* It is NULL while there is no session. */
     struct buf id;
     size_t sent; /* So many bytes of guest->held have been sent. */
+    bool ended;  /* The application has ended the session. */
 };
 
 static struct slice token_of(const struct guest *g)
@@ -75,8 +79,24 @@ static void on_send_timer(struct timer *t)
 void bridge_flush(struct guest *g)
 {
     struct exchange *send = &g->bridge->send;
-    if (g->held && !send->node)
+    if (g->held && !send->node && !g->bridge->ended)
         timer_arm_in(guest_part(g)->o.timers, &send->timer, 0);
+}
+
+static void close_client(struct timer *t)
+{
+    transport_close(container_of(t, struct guest, x.timer)->transport, CLOSE_GOING_AWAY);
+}
+
+/* A session ends in the same way whether it is disconnected or its node stops. In the second case the node is soon
+ * known not to be ready, and the client moves before this timer closes it. */
+static void session_ended(struct guest *g)
+{
+    exchange_end(&g->x);
+    exchange_end(&g->bridge->send);
+    g->bridge->ended = true;
+    g->x.timer.fn = close_client;
+    timer_arm_in(guest_part(g)->o.timers, &g->x.timer, VERDICT_US);
 }
 
 /* Returns true if the item is a poll's answer with this status or the other. Else the client is closed or moved. */
@@ -88,7 +108,7 @@ static bool is_answer(struct guest *g, const struct item *it, unsigned other, st
     if (it->kind == ITEM_LEAVING)
         guest_lose_node(g);
     else
-        transport_close(g->transport, CLOSE_GOING_AWAY);
+        session_ended(g);
     return false;
 }
 
@@ -211,5 +231,6 @@ void bridge_stop(struct guest *g)
     free(b->token);
     b->token = NULL;
     b->sent = 0;
+    b->ended = false;
     buf_fini(&b->id);
 }

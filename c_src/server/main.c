@@ -287,7 +287,7 @@ static struct server_config *load_again(void *ctx, struct config_report *report)
 /* One line a problem. In the journal each has its priority, as those of the log have. */
 static void print_report(const struct config_report *r)
 {
-    const char *p = (const char *)r->text.data, *end = p + r->text.len;
+    const char *p = (const char *)r->text.data, *end = slice_end(buf_slice(&r->text));
     for (const char *next; p < end; p = next) {
         const char *nl = memchr(p, '\n', (size_t)(end - p));
         next = nl ? nl + 1 : end;

@@ -201,9 +201,19 @@ it("a session of long polling goes on through another gateway, and the first can
   await other.stop();
 });
 
+it("a log-out ends a session of long polling on a shared path (A-023)", async () => {
+  const shared = await start("bridge", [entry("App")], 'sockets: [{path: /socket, channels: [{topic: "api:*"}]}]');
+  const conn = await PollConn.open(shared, "user=bridged&vsn=2.0.0");
+  await join(conn);
+  await app.run('App.Endpoint.broadcast("user:bridged", "disconnect", %{})');
+  assert.match(await conn.inbox.take(), /^\(WS close/);
+  await shared.stop();
+});
+
 it("an endpoint's listener that demands a certificate or disables WebSockets is not passed by (A-073)", async () => {
   const set = (key, value) =>
-    app.run(`Application.put_env(:app, App.Endpoint, Keyword.put(Application.get_env(:app, App.Endpoint), ${key}, ${value}))`);
+    app.run(`config = Keyword.put(Application.get_env(:app, App.Endpoint), ${key}, ${value})
+      Application.put_env(:app, App.Endpoint, config)`);
   await set(":https", "[fail_if_no_peer_cert: true]");
   const to = await start("strict", [entry("App")]);
   await assert.rejects(userAt(to), { status: 503 });
