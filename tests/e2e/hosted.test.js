@@ -340,6 +340,7 @@ describe("a slow connect", () => {
     });
     const waiting = "length(for p <- Process.list(), Process.info(p, :current_function) == {:current_function, {Process, :sleep, 1}}, do: p)";
     await eventually(async () => Number(await apps.app1.run(waiting)) >= 64, "many are being decided");
+    done = 0;
     const other = await Conn.open(gateway, "user=ann&vsn=2.0.0", { localAddress: "127.0.0.2" });
     assert.ok(done <= 64, `${done} came first`); // in one queue with a node's 128 places it would be 73 at least
     await other.close();

@@ -18,6 +18,7 @@ static const struct node_identity self = {.name = "gw@127.0.0.1", .creation = 77
 
 static void link_up(void)
 {
+    cluster.link.up = true;
     cluster.link.closed = false;
     cluster.link.handle++;
     rig_link(&cluster.link, true);
@@ -48,6 +49,7 @@ static void happen(unsigned what)
     } else if (what < 24) {
         rig_turn(what == 20 ? 1 : what == 21 ? 20000 : what == 22 ? 1600000 : 16000000);
     } else if (what == 24) {
+        cluster.link.up = false;
         rig_link(&cluster.link, false);
         link_up();
     } else if (what == 25) {

@@ -317,9 +317,9 @@ static inline void rig_leave(struct rig_client *c)
         transport_close(c->transport, CLOSE_NORMAL);
 }
 
+/* Tells of a link that the caller has put up or down. */
 static inline void rig_link(struct dist_link *l, bool up)
 {
-    l->up = up;
     node_registry_notify(&rig.registry, dist_link_node(l), up, l);
     if (!up)
         process_link_down(rig.processes, l);
