@@ -93,6 +93,8 @@ bool worker_may_accept(void *worker, int fd)
 {
     struct worker *w = worker;
     const struct server *s = w->server;
+    if (!s || s->ending) /* The loop also turns while a server is taken apart. */
+        return false;
     uint32_t own = edge_connections(s->edge), fewest = UINT32_MAX;
     atomic_store_explicit(&w->seat->connections, own, memory_order_relaxed);
     for (uint32_t i = 0; i <= w->board->count; i++) {

@@ -9,7 +9,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { chromium } = require("playwright-core");
 const { Poller } = require("./poller");
-const { ROOT, Run, atLast, config, eventually, freePort, patience, sleep, within } = require("./harness");
+const { ROOT, Run, WORKERS, atLast, config, eventually, freePort, patience, sleep, within } = require("./harness");
 
 const WINDOW = patience(1000);
 const KEY = "k".repeat(32);
@@ -138,7 +138,10 @@ describe("a session", () => {
     socket.pause();
     socket.write(`GET /socket/longpoll?vsn=2.0.0&token=${client.token} HTTP/1.1\r\nHost: x\r\n\r\n`);
     await eventually(async () => (await gateway.metric("client_bytes_out_total")) > n, "it is being answered");
+    await new Promise((resolve) => socket.once("readable", resolve)); // It may have come by way of another worker.
     socket.destroy();
+    const isBack = async () => (await gateway.metric("client_buffered_bytes")) > n;
+    if (WORKERS) await eventually(isBack, "the answer is back at the session's worker");
     const got = await replies(client, 1);
     assert.deepEqual([got[0][4].result.length, refs(got)], [n, ["h"]]);
   });

@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, eventually } = require("./harness");
+const { Run, WORKERS, config, eventually } = require("./harness");
 const { Conn } = require("./client");
 
 let run;
@@ -32,6 +32,7 @@ describe("rate limits", () => {
     }
     assert.equal((await other.call("echo", { msg: "x" })).push.success, true);
     assert.equal(await gateway.metric("requests_rate_limited_total"), 2);
+    if (WORKERS) return gateway.stop(); // The state in the log is each worker's own.
     assert.equal(await gateway.metric("rate_limit_values"), 2);
     await gateway.waitLine(/msg="limits" service="\*" request_type="\*" key="user_id" .* max_requests=2 .* values=2 refused=2/);
     await gateway.stop();

@@ -1,7 +1,7 @@
 // Three workers look like one gateway to operators, and a worker that dies or hangs is replaced.
 "use strict";
 const assert = require("node:assert/strict");
-const { spawn } = require("node:child_process");
+const { spawn, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Run, eventually, httpGet } = require("./harness");
@@ -221,6 +221,13 @@ describe("the parent", () => {
     other.process.kill("SIGTERM");
     await other.waitLine(/stopping: \/ready answers 503/);
     assert.equal((await other.kill("SIGTERM")).code, 4);
+  });
+
+  it("takes --workers, and refuses what is no number of workers", () => {
+    const flags = ["--check", "--application", "app@127.0.0.1", "--workers"];
+    const check = (value) => spawnSync(BINARY, [...flags, value], { env: run.env, encoding: "utf8" });
+    for (const value of ["auto", "128"]) assert.equal(check(value).status, 0, value);
+    for (const value of ["0", "129", "-1", "many"]) assert.match(check(value).stderr, /neither auto nor a number/);
   });
 
   it("starts one worker for auto on one core", async () => {

@@ -121,6 +121,7 @@ describe("on any worker", () => {
     for (const conn of [...conns, ...conns]) passed.push((await conn.call("echo", { msg: "x" })).push.success);
     assert.deepEqual(passed, [...Array(10).fill(true), false, false]);
     assert.equal((await gateway.json("limits"))[0].refused, 2);
+    assert.equal((await gateway.json("counters"))[0].requests, 10);
     await gateway.json("upgrade");
     assert.match((await (await open("hasty")).call("echo", { msg: "x" })).push.error, /Rate limit/);
   });

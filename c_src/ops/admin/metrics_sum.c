@@ -22,7 +22,6 @@ static const char *const largest[] = {
     "beamgate_configs",
     "beamgate_links_up",
     "beamgate_node_patterns_unmatched",
-    "beamgate_rate_limit_values",
     "beamgate_ready",
     "beamgate_relay_groups",
     "beamgate_relay_members",

@@ -12,7 +12,9 @@ static const struct ctl_merge rules[] = {
     {"top", CTL_ASK_RUNNING, true, "requests errors time_ms", NULL},
     {"nodes", CTL_ASK_STAYING, true, "calls", NULL},
     {"links", CTL_ASK_RUNNING, true, "bytes_in bytes_out unsent_bytes", NULL},
-    {"limits", CTL_ASK_RUNNING, true, "refused", NULL},
+    {"limits", CTL_ASK_RUNNING, true, "values refused", NULL},
+    {"counters", CTL_ASK_RUNNING, true, "requests", NULL},
+    {"global-counters", CTL_ASK_RUNNING, true, "requests", NULL},
     {"pools", CTL_ASK_RUNNING, true, "running waiting free executed failed", NULL},
     {"applications", CTL_ASK_RUNNING, true, "clients asked", NULL},
     {"breakers", CTL_ASK_RUNNING, true, "failures", NULL},
@@ -32,7 +34,6 @@ static const char *const copies[] = {"applications_unavailable",
                                      "configs",
                                      "links_up",
                                      "node_patterns_unmatched",
-                                     "rate_limit_values",
                                      "relay_groups",
                                      "relay_members",
                                      "services_missing",
@@ -98,6 +99,8 @@ void ctl_merge_row(const struct ctl_merge *rule, json_t *rows, json_t *row)
     json_t *known = key ? json_object_get(rows, key) : NULL;
     if (known && strcmp(rule->command, "top") == 0)
         merge_times(known, row);
+    if (number_of(row, "last_ms_ago") < number_of(known, "last_ms_ago"))
+        json_object_set(known, "last_ms_ago", json_object_get(row, "last_ms_ago"));
     if (known && badness(row) <= badness(known)) {
         add_sums(rule->sums, known, row);
     } else if (key) {
