@@ -136,7 +136,9 @@ describe("a broadcast", () => {
     await svc.run(`TestPubSub.send_all("news:1", %{__struct__: Phoenix.Socket.Broadcast, topic: "news:1", event: "good", payload: %{}}, Phoenix.PubSub)`);
     for (const conn of conns.slice(0, 3)) assert.deepEqual(await conn.recvJson(), [null, null, "news:1", "good", {}]);
     for (const gateway of gateways()) {
-      assert.equal(await gateway.metric("broadcasts_refused_total"), 4);
+      const refused = () => gateway.metric("broadcasts_refused_total");
+      if (WORKERS) await eventually(async () => (await refused()) >= 4 * WORKERS, "each worker has refused them");
+      assert.equal(await refused(), 4 * (WORKERS || 1));
       assert.ok(gateway.lines.some((l) => /topic="?news:1.*bytes are more than pubsub\.max_broadcast_bytes/.test(l)), gateway.log());
     }
   });
@@ -215,7 +217,8 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
   assert.deepEqual(await visit(one), [undefined]);
   await say(1, 2, 3);
   assert.deepEqual(await visit(one), [true, 3]);
-  assert.deepEqual(await visit(one), [true]);
+  const again = await visit(one); // Another worker does not know the position, and sends the last message once more.
+  assert.deepEqual(again, WORKERS && again.length > 1 ? [true, 3] : [true]);
   await say(4, 5);
   assert.deepEqual(await visit(two), [true, 5]);
   position = "";
