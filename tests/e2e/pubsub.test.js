@@ -137,8 +137,10 @@ describe("a broadcast", () => {
     for (const conn of conns.slice(0, 3)) assert.deepEqual(await conn.recvJson(), [null, null, "news:1", "good", {}]);
     for (const gateway of gateways()) {
       const refused = () => gateway.metric("broadcasts_refused_total");
-      if (WORKERS) await eventually(async () => (await refused()) >= 4 * WORKERS, "each worker has refused them");
-      assert.equal(await refused(), 4 * (WORKERS || 1));
+      // Only a worker with a client on the topic looks at the payload (B-303).
+      const isWhole = (n) => n >= 4 && n <= 4 * WORKERS && n % 4 === 0;
+      if (WORKERS) await eventually(async () => isWhole(await refused()), "workers with listeners have refused them");
+      else assert.equal(await refused(), 4);
       assert.ok(gateway.lines.some((l) => /topic="?news:1.*bytes are more than pubsub\.max_broadcast_bytes/.test(l)), gateway.log());
     }
   });
