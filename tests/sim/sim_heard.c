@@ -66,7 +66,7 @@ static const struct letter *next_owed(struct hosting *w, struct proc *p)
 static bool is_next(struct hosting *w, struct proc *p, bool binary, struct slice frame)
 {
     const struct letter *next = mail_at(&p->owed, 0);
-    if (next && w->visitor[p->visitor].may_be_opaque && slice_eq(letter_bytes(next), frame))
+    if (next && w->visitor[p->visitor].joined_anew && slice_eq(letter_bytes(next), frame))
         return true;
     next = next_owed(w, p);
     return next && next->binary == binary && slice_eq(letter_bytes(next), frame);
@@ -118,7 +118,7 @@ static void heard_reply(struct hosting *w, struct visitor *v, const struct chann
 {
     uint32_t number = number_after(f->ref, "\"");
     struct said *what = own(w, v, number);
-    if (what->answers && what->kind == SAID_JOIN && what->over && v->may_be_opaque)
+    if (what->answers && what->kind == SAID_JOIN && what->over && v->joined_anew)
         return; /* This answers the gateway's join of a channel that the client has given up. */
     sim_rule(w->s, what->answers++ == 0, "%u is answered twice", number);
     sim_rule(w->s, of_application || what->topic >= TOPICS, "the gateway answers %u for the application", number);

@@ -167,15 +167,12 @@ static void flush(struct proc *collector)
     collector->items_count = 0;
 }
 
-/* The module ignores `cancel` for an admission, so that its answer comes late. */
 static void take_request(struct proc *collector, struct slice message)
 {
     struct hosting *w = collector->beam->w;
-    struct term_reader r = term_reader(message), other = r;
+    struct term_reader r = term_reader(message);
     struct slice request, value, query;
     int64_t id;
-    if (term_read_tagged_of(&other, "cancel", 2))
-        return;
     bool valid = term_read_tagged_of(&r, "request", 4) && term_read_int(&r, &id) == BG_OK &&
                  term_read_is_atom(&r, "Elixir.App.Endpoint") && term_skip(&r, &request) == BG_OK &&
                  term_map_get(request, "query_string", &value) && term_as_binary(value, &query);

@@ -318,7 +318,7 @@ static void check_node_loss(struct hosting *w, struct beam *b)
         const struct visitor *v = &w->visitor[i];
         bool stays = !there[i] || must_stay(w, &before[i]);
         if (!v->conn) {
-            sim_rule(w->s, v->close_code == CLOSE_RESTART && (!stays || (there[i] && v->may_be_opaque)),
+            sim_rule(w->s, v->close_code == CLOSE_RESTART && !stays,
                      "client %u is closed with %u, against on_node_loss", i, v->close_code);
             continue;
         }

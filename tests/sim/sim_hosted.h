@@ -118,7 +118,7 @@ struct visitor {
     bool quick; /* It asks for the quick rejoin. */
     bool reads;
     uint32_t kept_joins;
-    bool may_be_opaque; /* It has joined TOPIC_KEPT anew. If the gateway was doing so too, it follows it no more. */
+    bool joined_anew; /* It has joined TOPIC_KEPT twice, so it may hear the reply to a join of the gateway. */
     unsigned close_code;
     struct client_source from;
     uint32_t join[TOPICS + 1]; /* This is the number of its last join, or 0 if it does not want the topic. */

@@ -68,7 +68,7 @@ static void join_topic(struct hosting *w, struct visitor *v, uint32_t topic)
         said(w, v->join[topic])->over = true;
     if (topic == TOPIC_FUNCTIONS)
         memcpy(v->next, w->fed, sizeof(v->next));
-    v->may_be_opaque |= topic == TOPIC_KEPT && v->kept_joins++ > 0 && w->settings.rejoin_topics_count && !w->calm;
+    v->joined_anew |= topic == TOPIC_KEPT && v->kept_joins++ > 0 && w->settings.rejoin_topics_count && !w->calm;
     v->join[topic] = w->says + 1;
     say(w, v, SAID_JOIN, topic, v->join[topic]);
 }
