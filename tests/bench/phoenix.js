@@ -37,6 +37,10 @@ const BROWSER = {
   "Accept-Language": "en-US,en;q=0.9",
   Cookie: `preferences=${"c".repeat(200)}`,
 };
+const HEAP = `[{:instance, _, usage}] =
+  :erpc.call(:"beamgate@127.0.0.1", :observer_backend, :sys_info, [])[:alloc_info][:malloc]
+[{:size, bytes, _, _}] = usage[:mbcs][:blocks][:malloc]
+bytes`;
 const IDLE_CLIENTS = 2000;
 const HIBERNATED_MS = 17000; // Phoenix lets a channel hibernate after 15 s.
 const HEARERS = 1000;
@@ -56,11 +60,12 @@ async function start(run) {
   const env = { ...run.env, PORT: `${port}`, CHECK_ORIGIN: "false", LOG_LEVEL: "warning" };
   const [program, ...rest] = [...SERVERS, "elixir", "--name", "app@127.0.0.1", "--erl", `-start_epmd false ${QUIET}`];
   const app = run.add(new Child("app", program, [...rest, ...mix], { env, cwd: APP }));
-  await gateway.waitLine(/ready for clients.*app@/, 180000);
+  await gateway.waitLine(/ready for clients.*app@/, 60000);
   const other = await run.beam("other", { flags: QUIET });
   const call = (node, mfa) => other.run(`:erpc.call(:"${node}@127.0.0.1", ${mfa})`, 60000);
   const evaluate = (code) => call("app", `Code, :eval_string, [${JSON.stringify(code)}]`);
-  const memory = async (node) => Number(await call(node, ":erlang, :memory, [:total]"));
+  // The gateway's erlang:memory is its resident size, which hides what fits into the free parts of its heap.
+  const memory = async () => [Number(await call("app", ":erlang, :memory, [:total]")), Number(await other.run(HEAP))];
   return { gateway, app, own: { port }, evaluate, memory };
 }
 
@@ -83,10 +88,10 @@ async function connect(to, count, topicOf) {
 async function idleBytes({ memory }, to) {
   (await connect(to, 1, () => "room:idle"))[0].terminate(); // The first client makes the node load code.
   await sleep(500);
-  const before = [await memory("app"), await memory("beamgate")];
+  const before = await memory();
   const conns = await connect(to, IDLE_CLIENTS, () => "room:idle");
   await sleep(HIBERNATED_MS);
-  const after = [await memory("app"), await memory("beamgate")];
+  const after = await memory();
   return { conns, bytes: after.map((bytes, i) => (bytes - before[i]) / IDLE_CLIENTS) };
 }
 
