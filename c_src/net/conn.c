@@ -23,6 +23,7 @@ enum {
 };
 
 static void on_poll(uv_poll_t *poll, int status, int events);
+static void on_its_turn(struct list *node);
 
 void conns_init(struct conns *all, uv_loop_t *loop, struct timers *ts, struct client_limits *limits, struct gate *gate)
 {
@@ -30,11 +31,13 @@ void conns_init(struct conns *all, uv_loop_t *loop, struct timers *ts, struct cl
     all->timers = ts;
     all->limits = limits;
     all->gate = gate;
+    deferred_init(&all->leaving, ts, on_its_turn);
     buf_init(&all->sealed, 0);
 }
 
 void conns_fini(struct conns *all)
 {
+    deferred_fini(&all->leaving);
     buf_fini(&all->sealed);
 }
 
@@ -53,8 +56,10 @@ static void watch(struct conn *c)
     int events = c->woken || c->failure || conn_unsent(c) ? UV_WRITABLE : 0;
     if (reads(c))
         events |= UV_READABLE;
-    else if (!c->hung_up)
+    if (!c->hung_up && !(c->end_seen && reads(c)))
         events |= UV_DISCONNECT;
+    if (list_linked(&c->leaving))
+        events = 0;
     if (events == c->events)
         return;
     c->events = events;
@@ -254,18 +259,42 @@ static void receive(struct conn *c)
         keep(c, &c->in, slice_make(c->all->received, (size_t)n), 0);
 }
 
-static void on_poll(uv_poll_t *poll, int status, int events)
+static void serve(struct conn *c, int events)
 {
-    struct conn *c = poll->data;
-    if (status < 0 && !c->failure)
+    if (c->reset && !c->failure)
         c->failure = CONN_BROKEN;
-    if (events & UV_DISCONNECT)
+    if (events & UV_DISCONNECT && !reads(c))
         c->hung_up = true;
     if (events & UV_WRITABLE && !c->failure)
         flush(c);
     if (events & UV_READABLE && !c->failure && reads(c))
         receive(c);
     tell_owner(c);
+}
+
+static void on_its_turn(struct list *node)
+{
+    serve(container_of(node, struct conn, leaving), UV_READABLE | UV_WRITABLE | UV_DISCONNECT);
+}
+
+/* A client that leaves in a crowd waits for its turn (W-013). After an error, libuv has stopped the poll. */
+static void on_poll(uv_poll_t *poll, int status, int events)
+{
+    struct conn *c = poll->data;
+    if (status < 0) {
+        c->reset = true;
+        c->events = 0;
+    }
+    if (!c->end_seen && (status < 0 || events & UV_DISCONNECT)) {
+        c->end_seen = true;
+        if (deferred_is_crowded(&c->all->leaving)) {
+            deferred_add(&c->all->leaving, &c->leaving);
+            watch(c);
+            return;
+        }
+        deferred_count_end(&c->all->leaving);
+    }
+    serve(c, events);
 }
 
 void conn_want(struct conn *c, size_t bytes)
@@ -378,6 +407,7 @@ struct conn *conn_new(struct conns *all, int fd, const struct client_source *fro
     c->from = *from;
     c->poll.data = c;
     c->deadline.fn = on_deadline;
+    list_init(&c->leaving);
     return c;
 }
 
@@ -395,6 +425,7 @@ static void on_closed(uv_handle_t *handle)
 int conn_detach(struct conn *c)
 {
     int fd = c->fd;
+    list_remove(&c->leaving);
     conn_arrived(c);
     gate_leave(c->all->gate, &c->from, c->all->timers->now_us);
     uv_close((uv_handle_t *)&c->poll, on_closed);

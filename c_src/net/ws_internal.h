@@ -24,7 +24,7 @@ struct ws_conn {
     unsigned events : 3; /* what poll waits for */
     unsigned deflate : 2; /* enum deflate_offer: what was agreed */
     bool held : 1;        /* it has sent too much, and is not read from */
-    bool leaving : 1;     /* its peer has ended the stream, and it waits for its turn to be read */
+    bool leaving : 1;     /* its peer leaves in a crowd, and it waits for its turn to be read */
     bool lws_closes : 1;  /* lws has begun to close it */
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;

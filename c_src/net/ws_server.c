@@ -36,15 +36,14 @@
 
 #include "base/log.h"
 #include "codec/json.h"
+#include "net/deferred.h"
 #include "net/tcp_bytes.h"
 #include "ws_contexts.h"
 
 enum {
     RX_BUFFER = 1008,    /* per connection, allocated by lws with 20 bytes more: it fits malloc's 1,040-byte class */
     TX_PACKET = 1 << 24, /* most bytes of one send(): more than any chunk, so that each is one call */
-    READ_AT_ONCE = 128 * 1024, /* of one client's long frame in one turn, counted after inflating */
-    ENDS_AT_ONCE = 32,         /* clients that may leave in one turn without waiting for a slice */
-    SLICE_US = 2000
+    READ_AT_ONCE = 128 * 1024 /* of one client's long frame in one turn, counted after inflating */
 };
 #define CLOSE_TIMEOUT_US UINT64_C(3000000)
 
@@ -54,10 +53,7 @@ struct ws_server {
     struct ws_codec codec;
     struct ws_conn *adopting; /* the connection whose upgrade lws is working on right now */
     struct slice headers;     /* what it is answered with */
-    struct list waiting;      /* connections with work for a later slice */
-    struct timer slice;
-    uint64_t turn_us; /* the turn of the loop in which ends were counted */
-    uint32_t ends;
+    struct deferred later;
     size_t received; /* what the present call of lws has handed up; 1 more for each piece */
     bool writeable;  /* the present call of lws has said that it has nothing to send */
 };
@@ -129,14 +125,10 @@ static void watch(struct ws_conn *c)
         uv_poll_stop(&c->poll);
 }
 
-/* Leaves the connection's work to on_slice(). */
+/* Leaves the connection's work to on_its_turn(). */
 static void put_off(struct ws_conn *c)
 {
-    struct ws_server *ws = server_of(c->wsi);
-    if (!list_linked(&c->waiting))
-        list_append(&ws->waiting, &c->waiting);
-    if (!timer_armed(&ws->slice) && timer_arm_in(timers_of(c), &ws->slice, 0) != BG_OK)
-        log_limited(LOG_ERROR, "edge", "no memory for a timer: clients wait for the next one", "");
+    deferred_add(&server_of(c->wsi)->later, &c->waiting);
 }
 
 /* --- holding back ------------------------------------------------------------------------------------------------- */
@@ -563,14 +555,15 @@ static void when_writable(struct ws_conn *c, struct ws_server *ws)
         on_writeable(c);
 }
 
-/* Counts a client that leaves. Returns true if it is one of a crowd. */
-static bool is_crowd(struct ws_server *ws, uint64_t now_us)
+/* Whether the client has ended the stream, or a close frame is the next thing to be read. Looking for that costs a
+ * system call, so it is done only while a crowd leaves. */
+static bool is_leaving(const struct ws_conn *c, int status, int events)
 {
-    if (ws->turn_us != now_us) {
-        ws->turn_us = now_us;
-        ws->ends = 0;
-    }
-    return ++ws->ends > ENDS_AT_ONCE;
+    uint8_t first;
+    if (status < 0 || (events & UV_DISCONNECT))
+        return true;
+    return (events & UV_READABLE) && !c->mid_frame &&
+           recv(lws_get_socket_fd(c->wsi), &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 && first == (0x80 | FRAME_CLOSE);
 }
 
 /* After an error, libuv has stopped the poll. */
@@ -580,7 +573,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     struct ws_server *ws = server_of(c->wsi);
     if (status < 0)
         c->events = 0;
-    if ((status < 0 || (events & UV_DISCONNECT)) && is_crowd(ws, timers_of(c)->now_us)) {
+    if (deferred_is_crowded(&ws->later) && is_leaving(c, status, events)) {
         c->leaving = true;
         put_off(c);
     } else if (status < 0) {
@@ -591,25 +584,21 @@ static void on_poll(uv_poll_t *poll, int status, int events)
         if (c->wsi && (events & (UV_READABLE | UV_DISCONNECT)) && may_read(c))
             when_readable(c, ws);
     }
+    if (!c->wsi || (events & UV_DISCONNECT))
+        deferred_count_end(&ws->later);
     watch(c);
 }
 
-/* Closes clients of a crowd, and compresses further pieces of long messages. One is served however late it is. */
-static void on_slice(struct timer *t)
+/* Closes a client of a crowd, or compresses a further piece of a long message. */
+static void on_its_turn(struct list *node)
 {
-    struct ws_server *ws = container_of(t, struct ws_server, slice);
-    uint64_t end_us = clock_now_us() + SLICE_US;
-    for (bool late = false; !late && !list_empty(&ws->waiting); late = clock_now_us() >= end_us) {
-        struct ws_conn *c = container_of(list_pop(&ws->waiting), struct ws_conn, waiting);
-        bool left = c->leaving;
-        c->leaving = false;
-        if (left && may_read(c))
-            when_readable(c, ws);
-        if (c->wsi)
-            conn_flush(c);
-    }
-    if (!list_empty(&ws->waiting))
-        timer_arm_in(ws->o.transports->o.timers, t, 0);
+    struct ws_conn *c = container_of(node, struct ws_conn, waiting);
+    bool left = c->leaving;
+    c->leaving = false;
+    if (left && may_read(c))
+        when_readable(c, server_of(c->wsi));
+    if (c->wsi)
+        conn_flush(c);
 }
 
 /* lws reads into one buffer for all connections. It shows while it writes a 101 into it, behind what args says is left
@@ -778,8 +767,7 @@ struct ws_server *ws_server_new(const struct ws_options *o, struct err *e)
     ws->o = *o;
     ws->contexts.protocols = protocols;
     ws->contexts.owner = ws;
-    ws->slice.fn = on_slice;
-    list_init(&ws->waiting);
+    deferred_init(&ws->later, o->transports->o.timers, on_its_turn);
     if (!ws_context_for(&ws->contexts, 0)) {
         err_set(e, BG_ESYS, 0, "libwebsockets did not start");
         ws_server_free(ws);
@@ -793,7 +781,7 @@ void ws_server_free(struct ws_server *ws)
     if (!ws)
         return;
     ws_contexts_fini(&ws->contexts);
-    timer_disarm(ws->o.transports->o.timers, &ws->slice);
+    deferred_fini(&ws->later);
     ws_codec_fini(&ws->codec);
     free(ws);
 }

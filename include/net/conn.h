@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "base/timers.h"
 #include "codec/tls.h"
+#include "net/deferred.h"
 #include "net/gate.h"
 
 enum { CONN_READ_MAX = 64 * 1024 };
@@ -23,6 +24,7 @@ struct conns {
     struct timers *timers;
     struct client_limits *limits;
     struct gate *gate;
+    struct deferred leaving;
     struct buf sealed; /* what TLS has just encrypted */
     uint8_t received[CONN_READ_MAX];
     uint8_t opened[TLS_RECORD_MAX];
@@ -64,6 +66,8 @@ struct conn {
     bool fin;                  /* our side has been ended, behind all output */
     /* The rest is private. */
     bool ending, woken, calling, extended;
+    bool end_seen, reset; /* what the poll has said of the client's end */
+    struct list leaving;  /* while it waits for its turn among a crowd that leaves */
     int events;
     enum limit deadline_limit;
     size_t want;

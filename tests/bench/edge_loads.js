@@ -121,6 +121,7 @@ if (require.main === module) {
 }
 
 module.exports = {
+  CLOSE,
   HEARTBEAT,
   LARGE,
   broadcasts,

@@ -4,18 +4,25 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
+const tls = require("node:tls");
 const { settings } = require("../bench/edge");
-const { LARGE, connect, connectMany } = require("../bench/edge_loads");
-const { Conn } = require("./client");
+const { CLOSE, HEARTBEAT, LARGE, connect, connectMany } = require("../bench/edge_loads");
+const { Certs } = require("./certs");
 const { Run, eventually, freePort, httpGet, sleep } = require("./harness");
 
 const CROWD = 3000;
-let run, gateway, admin;
+const TLS_CROWD = 1000;
+let run, gateway, admin, secure;
 
 before(async () => {
   run = await Run.start();
   admin = await freePort();
-  gateway = await run.gateway(settings("", `admin: {port: ${admin}}`));
+  const certs = new Certs(run);
+  const ca = certs.authority();
+  const pair = certs.leaf("gateway", ca);
+  secure = { port: await freePort(), tls: { secureContext: tls.createSecureContext({ ca: ca.pem }) } };
+  const listener = `{address: 127.0.0.1, port: ${secure.port}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}`;
+  gateway = await run.gateway(settings("", `admin: {port: ${admin}}\nlisteners: [${listener}]`));
 });
 after(() => run?.stop());
 
@@ -44,19 +51,35 @@ it("a message of 64 KB takes a few turns of the loop, not one for each kilobyte 
   socket.destroy();
 });
 
-it("a client that asks after a crowd has left is answered before that is closed (W-013, W-040)", async () => {
-  const other = await Conn.open(gateway);
-  const crowd = await connectMany({ port: gateway.port }, CROWD, { topic: "news:1" });
-  let closed = 0;
-  for (const socket of crowd) socket.resume().on("close", () => closed++);
-  const answered = new Promise((resolve) => other.ws.once("message", () => resolve(closed)));
+const ends = (socket) => new Promise((resolve) => socket.end(resolve));
+const saysClose = (socket) => new Promise((resolve) => socket.write(CLOSE, resolve));
+
+// The crowd leaves, and then another client asks. Returns how many had been closed when that one was answered.
+async function closedBeforeAnswer(target, count, leave) {
+  const other = await connect(target);
+  const crowd = await connectMany(target, count, { topic: "news:1" });
+  let [ended, closed] = [0, 0];
+  for (const socket of crowd) socket.resume().on("end", () => ended++).on("close", () => closed++);
+  const answered = new Promise((resolve) => other.once("data", () => resolve(ended)));
   await whileFrozen(async () => {
-    await Promise.all(crowd.map((socket) => new Promise((resolve) => socket.end(resolve))));
-    other.send([null, "1", "phoenix", "heartbeat", {}]);
+    await Promise.all(crowd.map(leave));
+    other.write(HEARTBEAT);
   });
-  const closedFirst = await answered;
-  assert.ok(closedFirst < CROWD / 2, `${closedFirst} were closed first`);
-  await eventually(() => closed === CROWD, "all are closed", 30000);
+  const first = await answered;
+  await eventually(() => closed === count, "all are closed", 30000);
   assert.equal(await gateway.metric("channel_joined"), 0);
-  await other.close();
+  other.destroy();
+  return first;
+}
+
+for (const [how, leave] of Object.entries({ "has left": ends, "has sent close frames": saysClose })) {
+  it(`a client that asks after a crowd ${how} is answered before that is closed (W-013, W-040)`, async () => {
+    const first = await closedBeforeAnswer({ port: gateway.port }, CROWD, leave);
+    assert.ok(first < CROWD / 2, `${first} were closed first`);
+  });
+}
+
+it("a client that asks after a TLS crowd has sent close frames is answered before that is closed (W-013)", async () => {
+  const first = await closedBeforeAnswer(secure, TLS_CROWD, saysClose);
+  assert.ok(first < TLS_CROWD / 2, `${first} were closed first`);
 });
