@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare and edge measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge workers micro http gen_api phoenix
+#                start broadcast tls crowds edge large workers micro http gen_api phoenix
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
@@ -494,6 +494,10 @@ fi
 if wants edge && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/edge.js" || die "case edge failed"
+fi
+if wants large && [ -n "${ONLY:-}" ]; then
+    echo
+    BEAMGATE="$build/beamgate" node "$here/large.js" || die "case large failed"
 fi
 if wants workers; then echo && workers_case; fi
 if wants micro; then echo && "$build/bench/micro"; fi
