@@ -706,7 +706,7 @@ struct server *server_new(const struct server_config *config, const char *cookie
 struct server *server_new_process(const struct server_config *config, const char *cookie, struct worker *worker,
                                   struct err *e)
 {
-    return make_server(config, cookie, true, worker, e);
+    return worker ? make_server(config, cookie, true, worker, e) : server_new(config, cookie, true, e);
 }
 
 uint16_t server_port(const struct server *s)

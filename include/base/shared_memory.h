@@ -11,7 +11,15 @@
 #include "base/base.h"
 #include "base/metrics.h"
 
-enum shared_region { SHARED_HEADER, SHARED_RATE_LIMITS, SHARED_CLIENTS, SHARED_IDEMPOTENCY, SHARED_JOURNAL, SHARED_JOURNAL_POSITIONS, SHARED_REGIONS };
+enum shared_region {
+    SHARED_HEADER,
+    SHARED_RATE_LIMITS,
+    SHARED_CLIENTS,
+    SHARED_IDEMPOTENCY,
+    SHARED_JOURNAL,
+    SHARED_JOURNAL_POSITIONS,
+    SHARED_REGIONS
+};
 
 /* The largest size of a region. */
 #define SHARED_REGION_BYTES (UINT64_C(1) << 33)

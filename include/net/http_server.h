@@ -104,7 +104,8 @@ size_t http_server_stream_unsent(const struct http_server *s, handle_t held);
 /* Ends the body after what is queued. The handle is stale from now on, and no callback follows. */
 void http_server_stream_end(struct http_server *s, handle_t held);
 
-/* Drops a client that is held, is streamed to or still takes an answer with give_back: gone() is called. Harmless on a stale handle. */
+/* Drops a client that is held, is streamed to or still takes an answer with give_back: gone() is called. Harmless on a
+ * stale handle. */
 void http_server_drop(struct http_server *s, handle_t held);
 /* Closes the connection that has waited longest for another request. False: there is none. */
 bool http_server_make_room(struct http_server *s);

@@ -204,7 +204,8 @@ void finish_response(struct request *r, const struct response *resp)
 static struct response response_of(const struct failure *f, struct slice text)
 {
     const struct failure_row *row = &failure_rows[f->kind];
-    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry, .failure = f->kind};
+    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry,
+                             .failure = (uint8_t)f->kind};
 }
 
 /* "TEXT OF THE KIND: more" */

@@ -408,7 +408,8 @@ static bool look_at(struct rate_limiter *rl, struct limit *l, struct pass *p)
     if (c)
         drop_expired(rl, c);
     if ((c ? c->count : 0) >= l->set.max_requests)
-        return rate_limit_exhausted(l, (struct rate_finding){&l->set, c ? c->count : 0, retry_after_ms(rl, c, &l->set)}, p->res);
+        return rate_limit_exhausted(l, (struct rate_finding){&l->set, c ? c->count : 0, retry_after_ms(rl, c, &l->set)},
+                                    p->res);
     if (c)
         c->serial = rl->serial;
     rl->hits[p->hits++] = (struct hit){l, c, hash, rl->shared ? rate_shared_key(rl, l, value) : 0};

@@ -443,6 +443,7 @@ static void options_of_the_command_line_win_and_are_checked_too(void **state)
 {
     (void)state;
     struct server_config *c = load_as_file(DATA "valid/everything.yml");
+    buf_reset(&report.text); /* The file has deprecated options, too. */
     struct config_overrides o = {.name = "other@host", .log_level = "error"};
     assert_int_equal(config_override(c, &o, &report), BG_OK);
     assert_string_equal(c->node.name, "other@host");
@@ -497,6 +498,7 @@ static void the_environment_of_opentelemetry_fills_what_the_file_leaves_out(void
         config_free(c);
     }
     struct server_config *c = load_as_file(DATA "valid/everything.yml");
+    buf_reset(&report.text); /* The file has deprecated options, too. */
     struct config_overrides o = {.otel = otel("http://there:4318", "other", "a=b", "always_off", NULL)};
     assert_int_equal(config_override(c, &o, &report), BG_OK);
     assert_string_equal(c->opentelemetry.endpoint, "http://127.0.0.1:4318");
