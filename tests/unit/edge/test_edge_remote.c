@@ -256,7 +256,7 @@ static void whatever_is_no_clear_yes_is_a_no(void **state)
         {CALL_RETURN, "{:ok, %{}, 1}"},
         {CALL_RETURN, "{:ok, %{user_id: \"\"}}"},
         {CALL_RETURN, "{:ok, %{user_id: :atom}}"},
-        {CALL_RETURN, "{:ok, %{user_id: \"u\", roles: %{}}}"},
+        {CALL_RETURN, "{:ok, %{user_id: \"u\", roles: [%{}]}}"},
         {CALL_RETURN, "nil"},
         {CALL_EXIT, ":boom"},
         {CALL_BADRPC, ":nope"},
