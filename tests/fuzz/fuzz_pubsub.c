@@ -65,10 +65,9 @@ uint32_t edge_disconnect(struct edge *ed, struct slice id)
     return 0;
 }
 
-uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own)
+uint32_t edge_disconnect_by_broadcast(struct edge *ed, struct slice id, bool on_pubsub)
 {
-    (void)pubsub;
-    (void)own;
+    (void)on_pubsub;
     return edge_disconnect(ed, id);
 }
 
