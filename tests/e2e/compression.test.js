@@ -170,7 +170,8 @@ describe("compressed frames", () => {
     ["that inflate to a byte more", [{ rsv: RSV1, payload: deflated(beat("").padEnd(100001)) }], 1009, "/small"],
     ["with a final block", [{ rsv: RSV1, payload: Buffer.concat([zlib.deflateRawSync(beat("")), Buffer.alloc(1)]) }]],
     ["with invalid data", [{ rsv: RSV1, payload: Buffer.alloc(20, 0xff) }], 1007],
-    ["that end too early", [{ rsv: RSV1, payload: head }], 1007],
+    // This stored block promises 100 bytes. A block with codes, cut anywhere, may happen to end with the appended tail.
+    ["that end too early", [{ rsv: RSV1, payload: Buffer.from([0, 100, 0, 155, 255, 91]) }], 1007],
     ["without a mask", [{ rsv: RSV1, masked: false, payload: deflated(beat("")) }], 1002],
     ["with RSV2", [{ rsv: RSV1 | 2, payload: whole }], 1002],
     ["with RSV1 on a continuation", [begun, { op: 0, rsv: RSV1, payload: rest }], 1002],
