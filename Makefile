@@ -329,8 +329,8 @@ cppcheck: ## cppcheck over the sources
 	$(Q)cppcheck --std=c11 --enable=warning,performance,portability -q -DCPPCHECK -Iinclude --library=tests/cppcheck.cfg \
 		--suppressions-list=tests/cppcheck.suppress --suppress=missingIncludeSystem --error-exitcode=1 c_src
 
-lint: cppcheck ## cppcheck and clang-tidy over the program
-	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(SRC) -- $(BASE_CFLAGS)
+lint: cppcheck ## cppcheck over the program, and clang-tidy over the sources that lint-new skips
+	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(filter $(file <tests/lint/skipped.txt),$(SRC)) -- $(BASE_CFLAGS)
 
 lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= $(TEST_CFLAGS)
 lint-new: ## the linter of each language on the files that tests/lint/skipped.txt does not name (FILES="a.c b.js")
