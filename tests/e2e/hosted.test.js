@@ -382,7 +382,7 @@ describe("what operators see", () => {
     assert.deepEqual(await ctl("channels", `--client=${id}`, "--topic=room:slow", "--node=app1@127.0.0.1"), [row("room:slow", "joining")]);
     assert.deepEqual(await ctl("channels", `--client=${id}`, "--node=app2@127.0.0.1"), []);
 
-    const state = `:"${gateway.node}" |> :rpc.call(:erlang, :processes, []) |> Enum.map(&(try do :sys.get_state(&1) catch :exit, _ -> nil end)) |> Enum.find(&(&1[:user_id] == "ops"))`;
+    const state = `:"${gateway.node}" |> :rpc.call(:erlang, :processes, []) |> Enum.map(&(try do :sys.get_state(&1) catch :exit, _ -> nil end)) |> Enum.find(&(&1[:user_id] == "ops" and &1[:kind] != :channel))`;
     assert.equal(await apps.app1.run(`s = ${state}; {s.node, s.hosted_topics}`),
       '{"app1@127.0.0.1", [{"room:slow", :joining}, {"room:\\"é", :joined}, {"room:raw", :leaving}]}');
     await apps.app1.run('for pid <- :pg.get_members(:channels, "room:raw"), do: send(pid, :go)');

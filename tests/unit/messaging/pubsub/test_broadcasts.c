@@ -51,10 +51,9 @@ uint32_t edge_disconnect(struct edge *ed, struct slice id)
     return 1;
 }
 
-uint32_t edge_disconnect_on(struct edge *ed, struct slice id, struct slice pubsub, bool own)
+uint32_t edge_disconnect_by_broadcast(struct edge *ed, struct slice id, bool on_pubsub)
 {
-    if (!own)
-        say("only of %.*s: ", (int)pubsub.len, pubsub.ptr);
+    (void)on_pubsub;
     return edge_disconnect(ed, id);
 }
 
@@ -106,7 +105,7 @@ static struct parts new_parts(void)
 {
     static char name[] = "MyApp.PubSub", *names[] = {name};
     static const struct pubsub_settings set = {.names = names, .names_count = 1, .max_broadcast_bytes = 2000};
-    const struct gateways_options go = {&fake_self, &fake_cluster, world.pt, &world.timers, world.rc};
+    const struct gateways_options go = {&fake_self, &fake_cluster, world.pt, &world.timers, world.rc, NULL, NULL};
     const struct pubsub_options po = {&set, &fake_self, &fake_cluster, world.pt, &world.timers, world.rc};
     struct parts p = {.gateways = gateways_new(&go, NULL), .pubsub = pubsub_new(&po, NULL)};
     const struct broadcasts_options bo = {&set, NULL, p.pubsub, p.gateways, &fake_cluster, &world.timers, world.rc, &world.metrics,
