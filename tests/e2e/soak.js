@@ -250,10 +250,10 @@ class Client {
 
   // Leaves in the middle of things: nobody is owed an answer.
   async leave() {
+    this.conn.terminate();
+    await this.reader; // Compressed frames that have arrived are still being inflated.
     this.open.clear();
     this.refs.clear();
-    this.conn.terminate();
-    await this.reader;
   }
 }
 
