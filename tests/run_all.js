@@ -100,7 +100,7 @@ const STEPS = [
     what: "end-to-end tests",
     prepare: "make erl_src build/gcc/short_memory.so",
     run: E2E,
-    env: { E2E_JOBS: process.env.E2E_JOBS || "3" },
+    env: { E2E_JOBS: process.env.E2E_JOBS || "2" },
     read: tap,
   },
   { name: "demo", lane: "nodes", what: "the demo, once", run: "make demo ONCE=1", read: one, env: { ERL_EPMD_PORT: "24369" } },

@@ -194,7 +194,8 @@ static enum guest_poll polls_application(const struct edge *ed, const struct htt
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from)
 {
     const struct edge *ed = ctx;
-    bool known = http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) || polls_application(ed, h) == GUEST_POLL_SESSION;
+    bool known =
+        http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) || polls_application(ed, h) == GUEST_POLL_SESSION;
     return entrance_identify(ed->entrance, h, from, known) ? 0 : 429;
 }
 

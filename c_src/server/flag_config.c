@@ -98,7 +98,8 @@ int flags_check(const struct flags *f, bool has_file, struct err *e)
     for (unsigned i = 0; i < f->count; i++) {
         enum flag kind = f->given[i].kind;
         if (kind == FLAG_ENDPOINT && !has(f, FLAG_APPLICATION))
-            return err_set(e, BG_EINVAL, 0, "--endpoint goes with --application; in a file it is %s", kinds[kind].option);
+            return err_set(e, BG_EINVAL, 0, "--endpoint goes with --application; in a file it is %s",
+                           kinds[kind].option);
         if (!source || (kinds[kind].needs_service && !has(f, FLAG_SERVICE)))
             return err_set(e, BG_EINVAL, 0, "--%s goes with %s--service; in a file it is %s", kinds[kind].name,
                            kinds[kind].needs_service ? "" : "--application or ", kinds[kind].option);

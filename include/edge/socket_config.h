@@ -63,7 +63,7 @@ struct auth_method {
     const char *device_id_path; /* The device is here; with NULL each request names it. */
     uint32_t max_age_s;
     struct phoenix_key key;
-    struct jwt_keys *jwt_keys; /* The server owns them, and may replace them between turns of the loop. */
+    struct jwt_keys *jwt_keys;     /* The server owns them, and may replace them between turns of the loop. */
     struct key_source *key_source; /* It is NULL unless the keys come from a URL. */
     struct jwt_rules jwt_rules;
     struct remote_function remote;

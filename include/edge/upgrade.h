@@ -2,8 +2,8 @@
 #ifndef BEAMGATE_UPGRADE_H
 #define BEAMGATE_UPGRADE_H
 
-#include "codec/deflate.h"
 #include "codec/channel_frame.h"
+#include "codec/deflate.h"
 #include "codec/poll_token.h"
 #include "edge/authenticate.h"
 #include "edge/http_routes.h"
@@ -38,9 +38,10 @@ struct upgrade {
     struct slice key; /* It points into the request head. */
     enum deflate_offer deflate;
     struct identity who;
-    struct guest_host *host;       /* If this is set, that application decides last, and has the channels. */
-    bool forwards;                 /* The path is only an application's, so none of the gateway's checks apply. */
-    struct guest_admission *admission; /* The application has admitted the client. Its guest is NULL once it is taken. */
+    struct guest_host *host; /* If this is set, that application decides last, and has the channels. */
+    bool forwards;           /* The path is only an application's, so none of the gateway's checks apply. */
+    struct guest_admission
+        *admission;                /* The application has admitted the client. Its guest is NULL once it is taken. */
     const struct refusal *refusal; /* A client that a service refuses gets this answer, or else 403. */
     bool undecided;                /* The client is refused because no service has answered. */
 };

@@ -236,7 +236,8 @@ describe("an application", () => {
   }
 
   it("follows a pattern, and gives no clients to workers or stopping nodes (N-046, N-049, N-054)", async () => {
-    const noServer = "Application.put_env(:app, App.Endpoint, Keyword.put(Application.get_env(:app, App.Endpoint), :server, false))";
+    const noServer =
+      "Application.put_env(:app, App.Endpoint, Keyword.put(Application.get_env(:app, App.Endpoint), :server, false))";
     const flame = 'System.put_env("FLAME_PARENT", "x"); ';
     const starting = Promise.all([app("app-1"), app("app-2"), app("app-job"), app("app-flame", flame)]);
     await start(`${API.replace("/socket", "/api")}\napplications: [{nodes: ["app*@*"]}]`);

@@ -147,7 +147,8 @@ for (const [title, group] of Object.entries(table))
       await svc.run("Shop.Service.reset()");
       const answers = await Promise.all(fitting.map((row) => byHttp(httpGateway, row, payloadsOf(row))));
       const byName = (answerOf) => Object.fromEntries(fitting.map((row, i) => [row.name, answerOf(row, i)]));
-      assert.deepEqual(byName((_, i) => answers[i]), byName((row) => byChannel(ourFrames.get(row), row, payloadsOf(row))));
+      const expected = byName((row) => byChannel(ourFrames.get(row), row, payloadsOf(row)));
+      assert.deepEqual(byName((_, i) => answers[i]), expected);
       t.diagnostic(`${fitting.length} rows`);
     });
   });

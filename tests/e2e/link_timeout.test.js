@@ -129,9 +129,10 @@ describe("links", { concurrency: true }, () => {
       assert.doesNotMatch(svc.lines.slice(from).join("\n"), /error|crash|warning/i);
     });
 
-  it("a frozen gateway holds up no process of a node that broadcasts to its hosted clients (A-033, A-034)", async (t) => {
+  it("a frozen gateway holds up no process of a node that broadcasts to hosted clients (A-033, A-034)", async (t) => {
     const run = await newRun(t);
-    const app = await run.beam("app", { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
+    const main = `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()`;
+    const app = await run.beam("app", { main });
     const gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
 listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
     const join = async () => {
