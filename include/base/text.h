@@ -37,7 +37,7 @@ static inline struct slice slice_split(struct slice *s, char separator)
 {
     const char *at = s->len ? memchr(s->ptr, separator, s->len) : NULL;
     struct slice first = slice_make(s->ptr, at ? (size_t)(at - s->ptr) : s->len);
-    *s = at ? slice_drop(*s, first.len + 1) : SLICE_NONE;
+    *s = at ? slice_make(at + 1, s->len - first.len - 1) : SLICE_NONE;
     return first;
 }
 
