@@ -10,6 +10,7 @@
 
 struct ws_conn {
     struct transport t;
+    struct ws_server *server;
     void *wsi; /* struct lws; NULL once lws has let go */
     uv_poll_t poll;
     struct list waiting; /* among those with work for a later slice of the loop's time */

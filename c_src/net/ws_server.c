@@ -80,7 +80,7 @@ static struct timers *timers_of(const struct ws_conn *c)
 
 static struct bridges *bridges_of(const struct ws_conn *c)
 {
-    return server_of(c->wsi)->o.bridges;
+    return c->server->o.bridges;
 }
 
 /* It knows how far the client has come. */
@@ -128,7 +128,7 @@ static void watch(struct ws_conn *c)
 /* Leaves the connection's work to on_its_turn(). */
 static void put_off(struct ws_conn *c)
 {
-    deferred_add(&server_of(c->wsi)->later, &c->waiting);
+    deferred_add(&c->server->later, &c->waiting);
 }
 
 /* --- holding back ------------------------------------------------------------------------------------------------- */
@@ -220,7 +220,7 @@ static bool write_next(struct ws_conn *c, struct ws_codec *codec)
 
 static void conn_flush(struct ws_conn *c)
 {
-    struct ws_codec *codec = &server_of(c->wsi)->codec;
+    struct ws_codec *codec = &c->server->codec;
     if (c->t.state != TRANSPORT_OPEN)
         transport_ended(&c->t);
     struct client_buf *out = c->t.out;
@@ -242,7 +242,9 @@ static void conn_flush(struct ws_conn *c)
     }
     if (!c->t.out && !c->lws_closes)
         finish_close(c);
-    watch(c);
+    /* Frames for a bridge pass lws by, so what its socket is polled for stays the same. */
+    if (c->bridge == HANDLE_NONE || c->t.state != TRANSPORT_OPEN)
+        watch(c);
 }
 
 static void on_flush(struct transport *t, bool turn_ends)
@@ -570,7 +572,7 @@ static bool is_leaving(const struct ws_conn *c, int status, int events)
 static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct ws_conn *c = container_of(poll, struct ws_conn, poll);
-    struct ws_server *ws = server_of(c->wsi);
+    struct ws_server *ws = c->server;
     if (status < 0)
         c->events = 0;
     if (deferred_is_crowded(&ws->later) && is_leaving(c, status, events)) {
@@ -596,9 +598,10 @@ static void on_its_turn(struct list *node)
     bool left = c->leaving;
     c->leaving = false;
     if (left && may_read(c))
-        when_readable(c, server_of(c->wsi));
+        when_readable(c, c->server);
     if (c->wsi)
         conn_flush(c);
+    watch(c);
 }
 
 /* lws reads into one buffer for all connections. It shows while it writes a 101 into it, behind what args says is left
@@ -718,6 +721,7 @@ struct transport *ws_new(struct ws_server *ws, const struct ws_client *client)
         return NULL;
     transport_init(&c->t, ws->o.transports, &ws_transport);
     c->t.socket = (struct phoenix_socket *)(c + 1);
+    c->server = ws;
     c->max_message_bytes = client->max_message_bytes;
     c->idle_timeout_ms = client->idle_timeout_ms & IDLE_TIMEOUT_MAX_MS;
     c->bridge = client->bridge;
