@@ -309,8 +309,8 @@ start_replicas() { # PREFIX COUNT: more nodes of the service; their pids are add
     done
 }
 
-# One gateway lists two nodes, and another finds 100 by DNS and a pattern. echo runs on the node that delivered it, and
-# echo_anywhere on all of them by lot, so that few calls share a write.
+# One gateway lists two nodes, another finds 100 by DNS and a pattern, and a third lists those 100. echo runs on the node
+# that delivered it, and echo_anywhere on all of them by lot, so that few calls share a write.
 discovery_case() {
     first_port=$port replicas=
     anywhere='{"service":"bench_service","request_type":"echo_anywhere","request_id":"r$ID","args":{"msg":"m$ID"}}'
@@ -322,6 +322,9 @@ discovery_case() {
     port=$((port + 3)) service_nodes='"found_*@*"'
     start_gateway erpc 3 'discovery: {dns: [localhost]}'
     set -- "$@" "found:$port:$gateway"
+    port=$((port + 1)) service_nodes=$(seq -s ', ' -f 'found_%g@127.0.0.1' 100)
+    start_gateway erpc 3
+    set -- "$@" "named:$port:$gateway"
     sleep 10 # Each node that comes up is pulled from.
     for turn in $(seq "$rounds"); do
         for one in "$@"; do
@@ -330,7 +333,7 @@ discovery_case() {
             repeat=1 requests "budget_${one%%:*}_one" 64 --mode request --payload-template echo
             repeat=1 requests "budget_${one%%:*}_all" 64 --mode request --payload-template "$anywhere"
         done
-        set -- "$2" "$1"
+        set -- "$2" "$3" "$1"
     done
     for one in "$@"; do stop "${one##*:}" TERM; done
     for one in $replicas; do stop "$one" KILL; done
