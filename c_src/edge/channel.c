@@ -71,6 +71,11 @@ static void send_end(struct channel *ch, struct slice event, struct slice payloa
     client_frame_end(s);
 }
 
+void channel_announce_restart(struct channel *ch)
+{
+    send_end(ch, SLICE_LIT("phx_error"), SLICE_LIT("{\"reason\":\"restart\"}"));
+}
+
 static void leave_socket(struct channel *ch)
 {
     struct phoenix_socket *s = ch->socket;

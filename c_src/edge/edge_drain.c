@@ -6,7 +6,7 @@ static void on_drain(struct timer *t)
 {
     enum { LOOK_MS = 50 };
     struct edge *ed = container_of(t, struct edge, drain);
-    uint32_t closed = transports_close_some(&ed->transports, ed->drain_batch, CLOSE_RESTART, false);
+    uint32_t closed = transports_drain_some(&ed->transports, ed->drain_batch, ed->drain_patience_ms);
     if (ed->transports.count == 0) /* Until then polling clients need their connections. */
         http_server_keep_none(ed->http);
     if (edge_connections(ed) == 0) {
@@ -16,12 +16,14 @@ static void on_drain(struct timer *t)
     timer_arm_in(ed->o.timers, t, (uint64_t)(closed == ed->drain_batch ? ed->drain_interval_ms : LOOK_MS) * 1000);
 }
 
-void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, void (*done)(void *ctx), void *ctx)
+void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
+                void *ctx)
 {
     entrance_stop(ed->entrance);
     ed->drain.fn = on_drain;
     ed->drain_batch = batch ? batch : 1;
     ed->drain_interval_ms = interval_ms;
+    ed->drain_patience_ms = patience_ms;
     ed->drain_done = done;
     ed->drain_ctx = ctx;
     poll_forwards_leave(long_polls_forwards(ed->polls));
@@ -30,5 +32,5 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, void (*do
 
 uint32_t edge_drain_rest(struct edge *ed)
 {
-    return transports_close_some(&ed->transports, UINT32_MAX, CLOSE_RESTART, true);
+    return transports_close_all(&ed->transports, CLOSE_RESTART);
 }

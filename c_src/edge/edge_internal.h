@@ -42,6 +42,7 @@ struct edge {
     struct timer drain;
     uint32_t drain_batch;
     uint32_t drain_interval_ms;
+    uint32_t drain_patience_ms;
     void (*drain_done)(void *ctx);
     void *drain_ctx;
 };

@@ -2,6 +2,7 @@
  * phoenix_internal.h: a client's Phoenix socket and its channels, as the files that make them up see them. Each calls
  * only those below it:
  *   phoenix_socket.c  the client: its messages, heartbeats, limits, beginning and end
+ *   handover.c        its move to another worker
  *   channel_join.c    whether it may join a topic
  *   recovery.c        what it has missed there
  *   channel.c         a topic that it has joined
@@ -27,6 +28,7 @@ struct extra {
     struct guest *guest;  /* NULL: all its channels are ours */
     struct socket_id *id; /* NULL: it has none */
     struct list by_id;
+    struct handover *handover; /* NULL: it stays */
 };
 
 struct phoenix_socket {
@@ -159,6 +161,8 @@ void channel_joined(struct channel *ch);
 void channel_send(struct channel *ch, struct message *m);
 /* The only way out, whatever the cause. */
 void channel_end(struct channel *ch, enum channel_exit how);
+/* Sends phx_error, although the channel goes on until its socket is closed. */
+void channel_announce_restart(struct channel *ch);
 /* True when the event, a text, is the channel's own. */
 bool channel_has_event(const struct channel *ch, struct slice event);
 /* phx_leave; ch NULL: the topic is not joined. */
@@ -187,6 +191,21 @@ struct recovery recovery_find(struct channel *ch, struct slice recover);
 void recovery_put(struct buf *out, const struct recovery *r, struct slice response);
 /* Once for each, after the answer: what was missed follows. */
 void recovery_begin(const struct recovery *r);
+
+/* ---- handover.c ---- */
+
+/* Tells whether the client waits for no request, stream or join. */
+bool handover_is_idle(const struct phoenix_socket *s);
+/* Has its further requests refused with an error that allows a retry. */
+void handover_refuse_requests(struct phoenix_socket *s);
+/* Begins to close the socket as P-085 says. Its requests are served for patience_ms. Returns NULL without memory. */
+struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms) MUST_CHECK;
+/* The following functions allow NULL. */
+void handover_free(struct handover *h);
+/* Returns true if the pong answers the handover's ping, and so concerns nobody else. */
+bool handover_take_pong(struct handover *h, struct slice payload);
+/* Tells whether the client has been told that its channels have failed. */
+bool handover_is_announced(const struct handover *h);
 
 /* ---- channel_join.c ---- */
 

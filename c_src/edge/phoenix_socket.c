@@ -31,11 +31,18 @@ static void on_event(struct phoenix_socket *s, struct channel *ch, const struct 
         client_reply_error(s, json_null, f, SLICE_LIT("{\"reason\":\"unmatched topic\"}"));
 }
 
+/* A client that has been told to leave repeats its join on the next connection (P-085). */
+static void on_join(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f)
+{
+    if (!s->extra || !handover_is_announced(s->extra->handover))
+        channel_join(s, ch, f);
+}
+
 static const struct {
     struct slice event;
     void (*fn)(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f);
 } protocol_events[] = {
-    {SLICE_LIT("phx_join"), channel_join},
+    {SLICE_LIT("phx_join"), on_join},
     {SLICE_LIT("phx_leave"), channel_leave},
 };
 
@@ -162,7 +169,7 @@ static void on_message(struct phoenix_socket *s, bool binary, struct slice messa
 
 static void on_pong(struct phoenix_socket *s, struct slice payload)
 {
-    if (client_guest(s))
+    if (s->extra && !handover_take_pong(s->extra->handover, payload) && client_guest(s))
         s->px->guests->message(client_guest(s), FRAME_PONG, payload);
 }
 
@@ -316,6 +323,7 @@ static void extra_end(struct phoenix_socket *s)
     if (!x)
         return;
     s->extra = NULL;
+    handover_free(x->handover);
     joins_forget(s->px->joins, &x->joining);
     socket_id_leave(s->px, x);
     if (x->guest)
@@ -417,13 +425,20 @@ void phoenix_socket_fini(struct phoenix_socket *s)
     gate_leave(s->px->gate, &from, s->px->timers->now_us);
 }
 
-/* Streams are requests, too. */
-static bool on_leave_asked(struct phoenix_socket *s)
+static bool on_leave_asked(struct phoenix_socket *s, uint32_t patience_ms)
 {
-    s->closing = true;
-    for (struct channel *ch = s->channels; ch; ch = ch->next)
-        ch->waiting.closing = true;
-    return s->in_flight == 0;
+    if (patience_ms && extra_make(s)) {
+        if (s->extra->handover)
+            return false;
+        s->extra->handover = handover_new(s, patience_ms);
+        if (s->extra->handover)
+            return true;
+    }
+    handover_refuse_requests(s);
+    if (!handover_is_idle(s))
+        return false;
+    transport_close(s->transport, CLOSE_RESTART);
+    return true;
 }
 
 static bool is_closed_by_phoenix(const struct phoenix_socket *s)

@@ -76,15 +76,26 @@ void transport_gone(struct transport *t)
     all->o.handlers.release(t->socket);
 }
 
-uint32_t transports_close_some(struct transports *all, uint32_t max, enum close_code code, bool force)
+uint32_t transports_drain_some(struct transports *all, uint32_t max, uint32_t patience_ms)
+{
+    uint32_t leaving = 0;
+    struct list *node, *next;
+    list_each_safe (node, next, &all->all) {
+        const struct transport *t = container_of(node, struct transport, all);
+        if (leaving == max)
+            break;
+        leaving += t->state == TRANSPORT_OPEN && all->o.handlers.leave(t->socket, patience_ms);
+    }
+    return leaving;
+}
+
+uint32_t transports_close_all(struct transports *all, enum close_code code)
 {
     uint32_t closed = 0;
     struct list *node, *next;
     list_each_safe (node, next, &all->all) {
         struct transport *t = container_of(node, struct transport, all);
-        if (closed == max)
-            break;
-        if (t->state == TRANSPORT_OPEN && (force || all->o.handlers.leave(t->socket))) {
+        if (t->state == TRANSPORT_OPEN) {
             transport_close(t, code);
             closed++;
         }

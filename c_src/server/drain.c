@@ -32,6 +32,7 @@ static void leave_when_idle(struct timer *t)
 static void on_clients_gone(void *ctx)
 {
     struct server *s = ctx;
+    executor_close(s->executor);
     s->leave_timer.fn = leave_when_idle;
     leave_when_idle(&s->leave_timer);
 }
@@ -81,10 +82,11 @@ static void close_clients(struct timer *t)
              "interval_ms=%u",
              edge_connections(s->edge), gateway_in_flight(s->gateway), d->batch, d->interval_ms);
     wait_in_drain(s, d->timeout_ms, on_drain_timeout);
-    executor_close(s->executor);
+    if (!s->retiring)
+        executor_close(s->executor);
     api_drain(s->api);
     relay_groups_leave(s->relay_groups);
-    edge_drain(s->edge, d->batch, d->interval_ms, on_clients_gone, s);
+    edge_drain(s->edge, d->batch, d->interval_ms, s->retiring ? d->timeout_ms / 2 : 0, on_clients_gone, s);
 }
 
 /* /ready answers 503 from here on, and everything else goes on until a load balancer has had time to notice. systemd
@@ -120,8 +122,10 @@ bool server_stay(void *server)
 void server_retire(struct server *s)
 {
     s->facts.draining = true;
-    if (!s->closing)
-        close_clients(&s->drain_timer);
+    if (s->closing)
+        return;
+    s->retiring = true;
+    close_clients(&s->drain_timer);
 }
 
 /* A worker is asked twice when a signal goes to the whole group of processes. */

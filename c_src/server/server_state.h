@@ -146,6 +146,7 @@ struct server {
     struct timer drain_timer; /* the end of what a stop waits for at present */
     struct timer leave_timer; /* looks whether the cluster can be left */
     bool closing;             /* the drain cannot be taken back any more */
+    bool retiring;            /* Other workers go on, and take over the clients. */
     bool cut_short;           /* drain.timeout_ms ended requests */
     struct timer status_timer;
     char status[192];   /* what systemd was told last */
@@ -168,7 +169,7 @@ void server_finish(struct server *s, int exit_code);
 
 /* drain.c: cancels a drain that still waits for drain.delay_ms. Returns false when there is no such drain. */
 bool server_stay(void *server);
-/* Drains without drain.delay_ms, for a worker whose ports stay open. */
+/* Drains without drain.delay_ms, for a worker whose ports stay open (P-085). */
 void server_retire(struct server *s);
 
 /* discovery_setup.c: discovery, node.gateways and pubsub.nodes. The start needs s->gateways. */

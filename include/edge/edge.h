@@ -82,8 +82,10 @@ void edge_hear_gateway(struct edge *ed, struct slice node, struct slice msg);
 /* Writes out what the sockets hold; called once per loop turn by the server, before it waits. */
 void edge_flush(struct edge *ed);
 /* Refuses new clients, closes the others with 1012 in batches of batch every interval_ms (P-083, P-074 want), each when
- * its requests are answered, then calls done(ctx). */
-void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, void (*done)(void *ctx), void *ctx);
+ * its requests are answered, then calls done(ctx). With a patience_ms above 0 the clients are handed over to other workers,
+ * and a busy one is served for so long (P-085). */
+void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
+                void *ctx);
 /* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */
 uint32_t edge_drain_rest(struct edge *ed);
 /* One WebSocket, for showing it. Slices and path are valid during the call. */

@@ -57,9 +57,9 @@ struct transport_handlers {
     /* The conversation is over, whoever ended it: nothing more comes in, and nothing can be sent. Never called from
      * within transport_frame_begin() or transport_frame_end(). */
     void (*ended)(struct phoenix_socket *s);
-    /* The gateway drains. True: the client can be closed now. False: it still waits for an answer; the socket starts
-     * nothing new for it, and is asked again. */
-    bool (*leave)(struct phoenix_socket *s);
+    /* The gateway drains, and asks until the socket has closed its client. patience_ms is that of edge_drain(). Returns
+     * true once, when the client counts for a batch. */
+    bool (*leave)(struct phoenix_socket *s, uint32_t patience_ms);
     /* The last call. The socket gives back what it holds; its memory belongs to the transport. */
     void (*release)(struct phoenix_socket *s);
     /* A pong with a payload came; libwebsockets shows neither pings nor empty pongs. May be NULL. */
@@ -119,8 +119,10 @@ void transports_share_ids(_Atomic uint32_t *last_id);
 void transports_fini(struct transports *all);
 /* Sends what is queued. Called once per loop turn, before the loop waits. */
 void transports_flush(struct transports *all);
-/* Closes up to max open clients with this code: those that can leave, or with force any. Returns how many. */
-uint32_t transports_close_some(struct transports *all, uint32_t max, enum close_code code, bool force);
+/* Asks open clients to leave until max of them count for the batch. Returns how many do. */
+uint32_t transports_drain_some(struct transports *all, uint32_t max, uint32_t patience_ms);
+/* Closes all open clients with this code. Returns how many. */
+uint32_t transports_close_all(struct transports *all, enum close_code code);
 /* For diagnostics: calls fn for up to max clients with a greater id than after, in order. fn must change nothing. */
 typedef void transport_seen_fn(void *ctx, const struct transport *t);
 void transports_each_after(const struct transports *all, uint32_t after, uint32_t max, transport_seen_fn *fn,

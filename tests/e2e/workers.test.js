@@ -166,7 +166,7 @@ describe("a worker that fails", () => {
     } finally {
       await crowd.stop();
     }
-    assert.deepEqual(crowd.wrong, []);
+    assert.equal(JSON.stringify(crowd.wrong), "[]");
     assert.deepEqual(crowd.failedConnects.filter((why) => /REFUSED|response/.test(why)), []);
   });
 

@@ -74,7 +74,7 @@ class Crowd {
     }
     this.members = Array.from({ length: size }, (_, i) => {
       const soon = () => 20 + Math.random() * 100;
-      const timing = { reconnectAfterMs: soon, rejoinAfterMs: soon, timeout: atLast(0) };
+      const timing = { reconnectAfterMs: soon, rejoinAfterMs: () => atLast(0), timeout: atLast(0) };
       const socket = new Socket(gateway.url, { transport: Watched, params: { user_id: `u${i}` }, ...timing });
       const channel = socket.channel("api:lobby");
       socket.connect();
@@ -108,6 +108,13 @@ class Crowd {
     await eventually(() => this.members.every((member) => member.channel.canPush()), "all clients have joined");
     const wanted = this.answers + this.members.length;
     await eventually(() => this.answers >= wanted, "further answers");
+  }
+
+  // The reporter cuts nested values short, so the message has them as text.
+  assertFaultless() {
+    const faults = [...this.failedConnects, ...this.wrong].map((fault) => JSON.stringify(fault));
+    const summary = `${this.failedConnects.length} failed connects and ${this.wrong.length} wrong answers`;
+    assert.equal(faults.length, 0, [summary, ...faults.slice(0, 20)].join("\n"));
   }
 
   async stop() {

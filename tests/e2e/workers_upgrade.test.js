@@ -1,8 +1,10 @@
 // Upgrades of a gateway with workers refuse no connection and leak nothing, and one that fails changes nothing.
 "use strict";
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
 const fs = require("node:fs");
 const path = require("node:path");
+const { monitorEventLoopDelay } = require("node:perf_hooks");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Run, config, eventually, freePort, httpGet, sleep } = require("./harness");
 const { Conn } = require("./client");
@@ -54,6 +56,8 @@ describe("an upgrade", () => {
           probes.push(await httpGet(port, "/ready").then((answer) => answer.status, String));
     })();
     const used = [];
+    const lag = monitorEventLoopDelay();
+    lag.enable();
     try {
       for (let round = 0; round < rounds; round++) {
         await crowd.served();
@@ -82,12 +86,15 @@ describe("an upgrade", () => {
     } finally {
       await crowd.stop();
       await probing;
+      lag.disable();
     }
     const [first, last] = [used[0], used.at(-1)];
     t.diagnostic(JSON.stringify({ first, last, answers: crowd.answers, unanswered: crowd.unanswered }));
-    assert.deepEqual([crowd.failedConnects, crowd.wrong], [[], []]);
+    crowd.assertFaultless();
     assert.deepEqual([new Set(crowd.closes), new Set(probes)], [new Set([1012]), new Set([200])]);
-    assert.ok((await gateway.scrape()).get('beamgate_requests_total{result="ok"}') >= crowd.answers);
+    assert.equal((await gateway.scrape()).get('beamgate_requests_total{result="ok"}'), crowd.answers);
+    if (lag.max > 1e9) t.diagnostic("lost requests are not counted, because the clients stood still for a second");
+    else assert.equal(crowd.unanswered, 0, "no request crosses a close");
     assert.ok(last.parentFiles <= first.parentFiles + 2 && last.files <= first.files + 10, "descriptors stay flat");
     const hasQuarantine = fs.readFileSync(`/proc/${parent}/maps`, "utf8").includes("libasan");
     if (hasQuarantine) t.diagnostic("memory is not compared, because the sanitizer holds freed blocks back");
@@ -137,5 +144,60 @@ describe("an upgrade", () => {
     const single = await run.gateway(`${config()}control: {socket: ${socket}}\n`, { name: "single" });
     assert.match((await one.ctl("-s", socket, "upgrade")).err, /set `workers`/);
     assert.deepEqual(childrenOf(single.process.pid), []);
+  });
+});
+
+describe("a client of a worker that is replaced (P-085)", () => {
+  const RESTART = ["1", "1", "api:lobby", "phx_error", { reason: "restart" }];
+  const request = (request_type, args) => ({ service: "user_service", request_type, request_id: "own", args });
+  const echo = async (conn) => (await conn.call("echo", { msg: "x" })).push;
+
+  // Resolves when the worker drains and a stream keeps the client busy. The client answers no ping by itself.
+  async function busyClient(name, timeoutMs) {
+    const one = await startWorkers(run, 1, { name, more: `drain: {timeout_ms: ${timeoutMs}}\n` });
+    const conn = await (await Conn.open(one, undefined, { autoPong: false })).join();
+    const idle = await (await Conn.open(one)).join();
+    conn.send(["1", "2", "api:lobby", "api", request("stream_ticks", { ms: 600000 })]);
+    while ((await conn.recvJson())[3] !== "phx_reply");
+    const upgraded = one.json("upgrade");
+    assert.deepEqual([await idle.recvJson(), (await idle.closed).code], [RESTART, 1012]);
+    await conn.fence();
+    return { conn, upgraded };
+  }
+
+  it("is served while it is busy, and so is a request that crosses the notice to leave", async () => {
+    const { conn, upgraded } = await busyClient("busy", 600000);
+    assert.equal((await echo(conn)).success, true);
+    conn.ws.once("ping", (payload) => {
+      conn.send(["3", "3", "api:other", "phx_join", {}]);
+      conn.send(["1", "4", "api:lobby", "api", request("slow", { ms: 300 })]);
+      conn.ws.pong(payload);
+    });
+    conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
+    while ((await conn.recvJson())[1] !== "stop");
+    assert.deepEqual(await conn.recvJson(), RESTART);
+    assert.equal((await conn.recvJson())[4].success, true);
+    assert.equal((await conn.recvJson())[1], "4");
+    assert.match(await conn.recv(), /WS close code=1012/);
+    await upgraded;
+  });
+
+  it("has new requests refused when half of the drain's time is over", async () => {
+    const { conn, upgraded } = await busyClient("stubborn", 8000);
+    let answer;
+    while ((answer = await echo(conn)).success) await sleep(50);
+    assert.deepEqual([answer.error, answer.can_retry], ["Service temporarily unavailable", true]);
+    conn.ws.once("ping", (payload) => conn.ws.pong(payload));
+    conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
+    assert.equal((await conn.closed).code, 1012);
+    await upgraded;
+  });
+
+  it("is closed although it answers no ping", async () => {
+    const one = await startWorkers(run, 1, { name: "deaf" });
+    const conn = await (await Conn.open(one, undefined, { autoPong: false })).join();
+    await Promise.all([once(conn.ws, "ping"), one.json("upgrade")]);
+    assert.deepEqual([await conn.recvJson(), (await conn.closed).code], [RESTART, 1012]);
+    assert.doesNotMatch(one.log(), /timeout_ms is over/);
   });
 });

@@ -956,7 +956,7 @@ static void drain_closes_in_batches_with_1012(void **state)
         if (i % 2)
             join_as(&r, fd[i], "room:a", "1", OK_REPLY);
     }
-    edge_drain(r.edge, BATCH, 2000, count_done, &done);
+    edge_drain(r.edge, BATCH, 2000, 0, count_done, &done);
     WAIT_FOR(&r, edge_connections(r.edge) == CLIENTS);
     for (int i = 0; i < BATCH; i++)
         expect_close(&r, fd[i], 1012);

@@ -306,7 +306,7 @@ static void operators_find_room_on_a_port_of_their_own(void **state)
     WAIT_FOR(&r, edge_connections(r.edge) == 0);
     ask(&r, 0, console, "HTTP/1.1 404 ");
     r.frozen_us = 0;
-    edge_drain(r.edge, 1, 1, count_drained, &drained);
+    edge_drain(r.edge, 1, 1, 0, count_drained, &drained);
     WAIT_FOR(&r, drained == 1);
     ask(&r, 1, health, "HTTP/1.1 200 ");
     ask(&r, 1, upgrade, "HTTP/1.1 503 ");

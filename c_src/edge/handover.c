@@ -1,0 +1,114 @@
+/*
+ * handover.c: moves a client to another worker without failing or losing a request (P-085).
+ *
+ * A request that crosses a close frame cannot be answered. So the client is first told that its channels have failed,
+ * which makes it keep new requests until it has joined again. Its pong shows that it has read this.
+ */
+#include <stdlib.h>
+
+#include "phoenix_internal.h"
+
+#define LOOK_MIN_US UINT64_C(20000)
+#define LOOK_MAX_US UINT64_C(500000)
+#define PONG_US UINT64_C(3000000)
+#define SCRIPT_US UINT64_C(100000) /* A browser answers a ping before the page has seen the messages in front of it.   \
+                                    */
+
+static const struct slice ping_payload = SLICE_LIT("beamgate:handover");
+
+struct handover {
+    struct timer timer;
+    struct phoenix_socket *socket;
+    uint64_t begun_us;
+    uint64_t patience_us;
+    bool announced;
+    bool awaits_pong;
+};
+
+bool handover_is_idle(const struct phoenix_socket *s)
+{
+    return s->in_flight == 0 && !(s->extra && s->extra->joining.first);
+}
+
+void handover_refuse_requests(struct phoenix_socket *s)
+{
+    s->closing = true;
+    for (struct channel *ch = s->channels; ch; ch = ch->next)
+        ch->waiting.closing = true;
+}
+
+/* The timer is armed already or has just left the heap, so there is room for it. */
+static void look_in(struct handover *h, uint64_t us)
+{
+    timer_arm_in(h->socket->px->timers, &h->timer, us);
+}
+
+static void announce(struct handover *h)
+{
+    struct phoenix_socket *s = h->socket;
+    h->announced = h->awaits_pong = true;
+    look_in(h, h->patience_us < PONG_US ? h->patience_us : PONG_US);
+    for (struct channel *ch = s->channels; ch; ch = ch->next)
+        channel_announce_restart(ch);
+    struct buf *out = transport_frame_begin(s->transport);
+    if (!out)
+        return;
+    buf_add_slice(out, ping_payload);
+    transport_frame_end(s->transport, FRAME_PING);
+}
+
+/* A client with a long request is looked at less and less often. */
+static void on_look(struct timer *t)
+{
+    struct handover *h = container_of(t, struct handover, timer);
+    struct phoenix_socket *s = h->socket;
+    uint64_t waited_us = s->px->timers->now_us - h->begun_us, pause_us = LOOK_MIN_US + waited_us / 16;
+    bool has_pings = s->transport->ops->tcp(s->transport) >= 0;
+    h->awaits_pong = false;
+    if (!handover_is_idle(s)) {
+        if (waited_us >= h->patience_us)
+            handover_refuse_requests(s);
+        look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
+    } else if (!h->announced && s->channels && has_pings) {
+        announce(h);
+    } else {
+        transport_close(s->transport, CLOSE_RESTART);
+    }
+}
+
+struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms)
+{
+    struct handover *h = calloc(1, sizeof(*h));
+    if (!h)
+        return NULL;
+    h->timer.fn = on_look;
+    h->socket = s;
+    h->begun_us = s->px->timers->now_us;
+    h->patience_us = (uint64_t)patience_ms * 1000;
+    if (timer_arm_in(s->px->timers, &h->timer, 0) == BG_OK)
+        return h;
+    free(h);
+    return NULL;
+}
+
+void handover_free(struct handover *h)
+{
+    if (h)
+        timer_disarm(h->socket->px->timers, &h->timer);
+    free(h);
+}
+
+bool handover_take_pong(struct handover *h, struct slice payload)
+{
+    if (!h || !slice_eq(payload, ping_payload))
+        return false;
+    if (h->awaits_pong)
+        look_in(h, SCRIPT_US);
+    h->awaits_pong = false;
+    return true;
+}
+
+bool handover_is_announced(const struct handover *h)
+{
+    return h && h->announced;
+}
