@@ -247,7 +247,8 @@ static void finish_with_text(struct request *r, const struct failure *f, struct 
 
 static void finish_denied(struct request *r, const struct failure *f)
 {
-    const struct response resp = response_of(f, SLICE_NONE);
+    struct response resp = response_of(f, SLICE_NONE);
+    resp.reason = f->words ? f->words : f->what;
     log_failed(r, f);
     if (r->told)
         tell_denied(r, f);

@@ -356,6 +356,8 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     if (outcome != CALL_RETURN) {
         f.what = "permission_callback failed";
         f.reason = value;
+    } else {
+        f.words = "permission_callback did not return true";
     }
     r->go_on(r, &f);
 }
@@ -387,6 +389,7 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
 {
     static const struct failure unasked = {
         .kind = FAILURE_UNDECIDED, .ending = ENDING_DENIED, .what = "permission_callback cannot be asked"};
+    static char why[200];
     bool coming;
     if (permission_is_free(r->fc))
         return STEP_NEXT;
@@ -399,6 +402,7 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
             return STEP_WAITS;
         return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, unasked);
     default:
-        return step_failed(f, (struct failure){.kind = FAILURE_DENIED, .ending = ENDING_DENIED});
+        permission_explain(r->fc, request_user(r->gw, a), why, sizeof(why));
+        return step_failed(f, (struct failure){.kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = why});
     }
 }

@@ -7,6 +7,8 @@
  */
 #include "functions/rules/permission.h"
 
+#include <stdio.h>
+
 #include "codec/json.h"
 
 /* The first value under key, as the JSON decoders of the library choose. */
@@ -84,4 +86,18 @@ enum permission permission_check(const struct fun_config *fc, struct slice user_
         return check_roles(fc, roles, roles_count);
     }
     return PERMISSION_DENIED; /* E-054 */
+}
+
+void permission_explain(const struct fun_config *fc, struct slice user_id, char *text, size_t size)
+{
+    if (fc->permission == PERMIT_ROLE) {
+        snprintf(text, size, "check_permission needs one of these roles:%s", fc->roles_count ? "" : " (none)");
+        for (size_t i = 0, n = strlen(text); i < fc->roles_count && n + 1 < size; i++, n += strlen(text + n))
+            snprintf(text + n, size - n, "%s %.*s", i ? "," : "", (int)fc->roles[i].len, fc->roles[i].ptr);
+    } else if (fc->permission == PERMIT_ARG && user_id.len > 0) {
+        snprintf(text, size, "check_permission needs the user's id in the argument %.*s", (int)fc->permission_arg.len,
+                 fc->permission_arg.ptr);
+    } else {
+        snprintf(text, size, "check_permission needs a user, and the request has none");
+    }
 }

@@ -14,6 +14,12 @@
 
 enum { ROLES_MOST = 64, TIMEOUT_MAX_MS = 86400000 };
 
+static void put_member(struct buf *b, const char *key, struct slice text)
+{
+    buf_printf(b, ",\"%s\":", key);
+    json_put_text(b, text);
+}
+
 /* ---- what the pipeline says ---------------------------------------------------------------------------- */
 
 /* A result that has no JSON is what a client would be told, too (E-010). */
@@ -24,6 +30,11 @@ static int on_response(void *owner, struct slice request_id, const struct respon
     size_t start = job->later.len;
     buf_puts(&job->later, "{\"row\":");
     int rc = response_put(&job->later, request_id, resp, structs, &e);
+    if (rc == BG_OK && resp->reason) {
+        buf_truncate(&job->later, job->later.len - 1); /* The object is opened again. */
+        put_member(&job->later, "reason", slice_str(resp->reason));
+        buf_putc(&job->later, '}');
+    }
     if (rc == BG_OK)
         buf_puts(&job->later, "}\n");
     else
@@ -69,12 +80,6 @@ static void on_timeout(struct timer *t)
 static const struct executor_ops call_ops = {.response = on_response, .reply = on_reply, .done = on_done};
 
 /* ---- the request --------------------------------------------------------------------------------------- */
-
-static void put_member(struct buf *b, const char *key, struct slice text)
-{
-    buf_printf(b, ",\"%s\":", key);
-    json_put_text(b, text);
-}
 
 /* {"request_id":...,"service":...,"request_type":...,"args":...} */
 static bool put_payload(const struct ctl_job *job, struct buf *b)

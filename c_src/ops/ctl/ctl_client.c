@@ -277,11 +277,15 @@ static void put_json_lines(const json_t *v, struct buf *out)
     free(text);
 }
 
-static void tell_error(struct answer *a, const char *error)
+static void tell_error(struct answer *a, const char *error, const char *reason)
 {
     struct buf b;
     buf_init(&b, 0);
     ctl_put_safe(slice_str(error), &b);
+    if (reason) {
+        buf_puts(&b, ": ");
+        ctl_put_safe(slice_str(reason), &b);
+    }
     fprintf(stderr, "beamgate ctl: %.*s\n", (int)b.len, b.data ? (char *)b.data : "");
     buf_fini(&b);
     a->exit_code = CTL_EXIT_REFUSED;
@@ -296,7 +300,7 @@ static void put_response(struct answer *a, const json_t *row, struct buf *out)
     bool ack = first && json_is_true(json_object_get(row, "async")) &&
                (json_is_null(result) || (json_is_string(result) && strcmp(json_string_value(result), "init") == 0));
     if (json_is_false(json_object_get(row, "success")))
-        tell_error(a, error ? error : "the request failed");
+        tell_error(a, error ? error : "the request failed", json_string_value(json_object_get(row, "reason")));
     else if (!ack)
         put_json_lines(result, out);
 }
@@ -337,7 +341,7 @@ static void take_line(struct answer *a, const char *text, size_t n)
         json_decref(a->value);
         a->value = json_incref(value);
     } else if (error) {
-        tell_error(a, error);
+        tell_error(a, error, NULL);
         a->ended = true;
     } else {
         a->ended = json_is_true(json_object_get(line, "end"));

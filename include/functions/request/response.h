@@ -15,6 +15,7 @@ struct response {
     struct slice result_json; /* raw JSON; used when result_term is empty */
     struct slice result_term; /* an encoded term */
     struct slice nested_term; /* beside result_json, which is then a whole Response: the result in that one (E-146) */
+    const char *reason;       /* NULL, or why a permission was denied; only `beamgate ctl call` shows it */
     bool async;
     bool has_more;
     bool can_retry;

@@ -18,6 +18,10 @@ enum permission {
 enum permission permission_check(const struct fun_config *fc, struct slice user_id, const struct slice *roles,
                                  uint32_t roles_count, struct slice args);
 
+/* Writes into text, cut to size, why permission_check() has denied a request of this user. The text holds nothing that
+ * the client has sent. */
+void permission_explain(const struct fun_config *fc, struct slice user_id, char *text, size_t size);
+
 /* Anybody may call it: then nobody need be looked at. */
 static inline bool permission_is_free(const struct fun_config *fc)
 {
