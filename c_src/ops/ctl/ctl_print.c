@@ -138,12 +138,19 @@ static void put_values(const json_t *list, struct buf *out)
     }
 }
 
+static bool is_limit(enum fact_kind kind)
+{
+    return kind == FACT_MAX_BYTES || kind == FACT_MAX_MS;
+}
+
 static void put_cell(const json_t *v, enum fact_kind kind, struct buf *out)
 {
     size_t start = out->len;
-    if (json_is_integer(v) && kind == FACT_BYTES)
+    if (json_is_integer(v) && is_limit(kind) && json_integer_value(v) == 0)
+        buf_puts(out, "none");
+    else if (json_is_integer(v) && (kind == FACT_BYTES || kind == FACT_MAX_BYTES))
         put_bytes((uint64_t)json_integer_value(v), out);
-    else if (json_is_integer(v) && kind == FACT_DURATION_MS)
+    else if (json_is_integer(v) && (kind == FACT_DURATION_MS || kind == FACT_MAX_MS))
         put_duration((uint64_t)json_integer_value(v), out);
     else if (json_is_array(v))
         put_values(v, out);
@@ -165,7 +172,7 @@ struct table {
 
 static bool is_number(const struct fact_column *c)
 {
-    return c->kind == FACT_NUMBER || c->kind == FACT_BYTES || c->kind == FACT_DURATION_MS;
+    return c->kind == FACT_NUMBER || c->kind == FACT_BYTES || c->kind == FACT_DURATION_MS || is_limit(c->kind);
 }
 
 static struct slice cell_text(struct table *t, const json_t *row, const struct fact_column *c)

@@ -308,8 +308,8 @@ static bool step_applications(struct fact_walk *w)
 /* What their nodes have told of their sockets. */
 static const struct fact_column socket_columns[] = {
     {"node", FACT_ATOM, "NODE"},          {"path", FACT_TEXT, "PATH"},
-    {"module", FACT_ATOM, "MODULE"},      {"timeout_ms", FACT_DURATION_MS, "TIMEOUT"},
-    {"max_frame_bytes", FACT_BYTES, "MAX FRAME"}, {"origins", FACT_TEXT, "ORIGINS"},
+    {"module", FACT_ATOM, "MODULE"},      {"timeout_ms", FACT_MAX_MS, "TIMEOUT"},
+    {"max_frame_bytes", FACT_MAX_BYTES, "MAX FRAME"}, {"origins", FACT_TEXT, "ORIGINS"},
     {"connect_info", FACT_TEXT, "CONNECT INFO"},
 };
 

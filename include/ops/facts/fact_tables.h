@@ -18,6 +18,8 @@ enum fact_kind {
     FACT_NUMBER,
     FACT_BYTES,
     FACT_DURATION_MS,
+    FACT_MAX_BYTES, /* bytes, where 0 is no limit */
+    FACT_MAX_MS,    /* a duration, where 0 is no limit */
     FACT_FLAG,
     FACT_TEXTS,
     FACT_TERM /* for nodes only */
