@@ -3,7 +3,7 @@
 
 #include "codec/json.h"
 
-enum { REASON_MAX = 160 };
+enum { REASON_MAX = 160, EXPLAINED_MAX = 512 };
 
 static void get_health(void *ctx, const struct http_request *req, struct http_response *res)
 {
@@ -16,10 +16,11 @@ static void get_health(void *ctx, const struct http_request *req, struct http_re
 /* A gateway that is ready can have a reason too, when it lacks something that it should have. */
 static void get_ready(void *ctx, const struct http_request *req, struct http_response *res)
 {
-    (void)req;
-    char reason[REASON_MAX] = "";
+    char reason[EXPLAINED_MAX] = "";
     const struct probes *p = ctx;
-    bool ready = !p->ready || p->ready(p->ctx, reason, sizeof(reason));
+    bool ready = !p->ready || p->ready(p->ctx, reason, REASON_MAX);
+    if (p->explain && req->from->admin)
+        p->explain(p->ctx, reason, sizeof(reason));
     res->content_type = "application/json";
     res->status = ready ? 200 : 503;
     buf_printf(&res->body, "{\"status\":\"%s\"", ready ? "ready" : "not ready");

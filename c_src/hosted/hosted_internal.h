@@ -145,9 +145,10 @@ struct app_node {
     struct timer probe;
     handle_t probing;
     uint64_t up_us;
-    bool member;    /* It is false once the application's list has dropped the node. */
-    bool stopping;  /* It has said so on this link (N-049). */
-    bool bystander; /* It fits a pattern, but has not shown that it serves clients (N-046). */
+    bool member;             /* It is false once the application's list has dropped the node. */
+    uint64_t quiet_until_us; /* Until then, the log does not say that it has closed. */
+    bool stopping;           /* It has said so on this link (N-049). */
+    bool bystander;          /* It fits a pattern, but has not shown that it serves clients (N-046). */
     struct log_repeat trouble;
 };
 

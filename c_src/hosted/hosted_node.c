@@ -58,8 +58,21 @@ bool node_commit(const struct app_node *n)
 static void tell_trouble(struct app_node *n, const char *why)
 {
     if (log_repeat_pass(&n->trouble, why))
-        log_write(n->bystander ? LOG_INFO : LOG_WARNING, "hosted", "a node of an application takes no new clients",
-                  "node=%s reason=%s", n->at.name, log_long_text(slice_str(why)));
+        log_write(n->bystander || n->stopping ? LOG_INFO : LOG_WARNING, "hosted",
+                  "a node of an application takes no new clients", "node=%s reason=%s", n->at.name,
+                  log_long_text(slice_str(why)));
+}
+
+/* An endpoint may stop before its node is seen to stop (N-049). So for a node that was ready a moment ago, the log
+ * waits for a later look. */
+static void tell_closed(struct app_node *n, const char *why)
+{
+    enum { STOP_SEEN_US = 1500 * 1000 };
+    uint64_t now_us = options_of(n)->timers->now_us;
+    if (n->state == NODE_READY)
+        n->quiet_until_us = now_us + STOP_SEEN_US;
+    if (n->stopping || now_us >= n->quiet_until_us)
+        tell_trouble(n, why);
 }
 
 static void tell_ready(const struct app_node *n)
@@ -79,8 +92,8 @@ static void lose_guests(struct app_node *n, bool polls_only)
 {
     struct list *it, *next;
     if (!polls_only && n->guests_count)
-        log_warning("hosted", "clients have lost their node", "node=%s clients=%u rejoins_per_s=%u", n->at.name,
-                    n->guests_count, n->app->set->rejoin_rate);
+        log_write(n->stopping ? LOG_INFO : LOG_WARNING, "hosted", "clients have lost their node",
+                  "node=%s clients=%u rejoins_per_s=%u", n->at.name, n->guests_count, n->app->set->rejoin_rate);
     list_each_safe (it, next, &n->guests) {
         struct guest *g = container_of(it, struct guest, of_node);
         if (!polls_only || g->session || g->bridge)
@@ -134,7 +147,7 @@ void node_closes(struct app_node *n, const char *why)
     app_hasten(n->app);
     if (n->state != NODE_READY)
         return;
-    tell_trouble(n, why);
+    tell_closed(n, why);
     enter(n, NODE_CLOSED);
     look_in(n, LOOK_MS);
 }
@@ -143,7 +156,7 @@ static void not_ready(struct app_node *n, const char *why)
 {
     const struct hosted_options *o = options_of(n);
     bool idle = n->bystander && o->timers->now_us - n->up_us >= STARTING_US && o->round_ms > LOOK_MS;
-    tell_trouble(n, why);
+    tell_closed(n, why);
     if (n->state != NODE_AWAY || n->learnt)
         enter(n, NODE_CLOSED);
     n->learnt_us = 0;

@@ -38,6 +38,7 @@ static void on_node_stops(void *server, struct slice node)
 {
     struct server *s = server;
     log_info("cluster", "node is stopping: new work goes to other nodes", "node=%s", log_text(node));
+    cluster_expect_down(s->cluster, node);
     hosted_node_stops(s->hosted, node);
     if (node_registry_fits(&s->nodes, node))
         node_registry_look_again(&s->nodes);

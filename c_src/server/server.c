@@ -301,6 +301,11 @@ static int start_openapi(struct server *s, struct http_routes *routes, struct er
     return s->openapi ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the OpenAPI document");
 }
 
+static void explain_readiness(void *server, char *reason, size_t size)
+{
+    facts_add_cause(&((const struct server *)server)->facts, reason, size);
+}
+
 /* The admin pages come first: on their port, their token guards all routes that follow but the probes. */
 static int start_routes(struct server *s, struct err *e)
 {
@@ -308,7 +313,7 @@ static int start_routes(struct server *s, struct err *e)
     struct http_routes *routes = edge_routes(s->edge);
     if (c->admin.port && !(s->admin = admin_new(&c->admin, &s->facts, &s->timers, &s->metrics, routes, e)))
         return BG_EINVAL;
-    s->probes = (struct probes){s->worker ? worker_gateway_ready : server_is_ready, s};
+    s->probes = (struct probes){s->worker ? worker_gateway_ready : server_is_ready, s, explain_readiness};
     probes_add_routes(&s->probes, routes);
     s->console = (struct console){.admin_only = !is_on(c->console.enabled), .phoenix_js = c->console.phoenix_js,
                                   .db = s->db, .sockets = s->sockets, .sockets_count = c->sockets_count};
@@ -482,7 +487,7 @@ static int start_gateways(struct server *s, struct err *e)
 {
     const struct gateways_options o = {
         .self = &s->self, .cluster = s->cluster, .processes = s->processes, .timers = &s->timers, .calls = s->calls,
-        .own_port = cluster_unlisted_port, .set_port = cluster_set_port};
+        .own_port = cluster_unlisted_port, .set_port = cluster_set_port, .expect_down = cluster_expect_down};
     s->gateways = gateways_new(&o, e);
     int rc = s->gateways ? server_start_discovery(s, e) : BG_EINVAL;
     if (rc == BG_OK && gateways_listen(s->gateways, edge_part, on_gateway_message, on_gateway_met, s) != BG_OK)

@@ -8,6 +8,8 @@ struct probes {
     /* Tells whether the gateway is ready, and writes what is missing into reason. Without it the gateway is ready. */
     bool (*ready)(void *ctx, char *reason, size_t size);
     void *ctx;
+    /* Appends to the reason what only the admin port may show. It may be NULL. */
+    void (*explain)(void *ctx, char *reason, size_t size);
 };
 
 /* Registers both pages. p is borrowed. */

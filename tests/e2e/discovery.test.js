@@ -10,7 +10,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const { promisify } = require("node:util");
 const { after, afterEach, before, describe, it } = require("node:test");
-const { BINARY, eventually, patience, sleep } = require("./harness");
+const { BINARY, eventually, freePort, httpGet, patience, sleep } = require("./harness");
 const { Certs, distFlags } = require("./certs");
 const { Conn } = require("./client");
 
@@ -274,6 +274,23 @@ describe("discovery", { skip }, () => {
     const node = await startNode("container");
     const gateway = await startGateway({ discovery: "", list: `"myapp@${node.address}"` });
     await gateway.waitLine(new RegExp(`another node than the wanted one answered: it is called ${node.node}`));
+  });
+
+  it("tells operators, and not the public, why a pattern has no node (N-054)", async () => {
+    const port = await freePort();
+    const gateway = await startGateway({ more: `admin: {port: ${port}}` });
+    const unmatched = "no connected node matches myapp*@*";
+    const names = async (cause) => {
+      const reason = `${unmatched}; likely cause: ${cause}`;
+      await eventually(async () => JSON.parse((await httpGet(port, "/ready")).body).reason?.endsWith(reason), cause);
+      assert.ok((await ctl(gateway, "health").catch((error) => error.stdout)).includes(reason));
+      assert.ok(JSON.parse((await gateway.get("/ready")).body).reason.endsWith(unmatched));
+    };
+    await names("a name of discovery.dns cannot be looked up");
+    const stranger = await startNode("kubernetes", { flags: "-setcookie another" });
+    await names(`${stranger.node} has another cookie`);
+    await startNode("kubernetes");
+    await eventually(async () => !/matches|cause/.test((await httpGet(port, "/ready")).body), "a node matches");
   });
 
   it("is not held up by bad DNS, dead addresses, foreign programs or another cookie (N-028, N-050)", async () => {

@@ -37,6 +37,7 @@ struct dns_name {
     struct host_lookup lookup;
     bool is_asked;
     bool has_address; /* in the answer to the last question */
+    bool has_failed;  /* The last answer that has come had no address. */
     struct log_repeat failing;
     char text[];
 };
@@ -260,11 +261,22 @@ static void on_address(struct host_lookup *lookup, const struct sockaddr *addres
         on_listed(s, &place, s->port == 0);
 }
 
+static bool any_name_fails(const struct address_scan *s)
+{
+    for (const struct list *it = s->names.next; it != &s->names; it = it->next)
+        if (container_of(it, const struct dns_name, item)->has_failed)
+            return true;
+    return false;
+}
+
 static void on_answer(struct host_lookup *lookup, const struct host_addresses *found, const char *why)
 {
     struct dns_name *name = container_of(lookup, struct dns_name, lookup);
+    const struct scan_events *e = &name->scan->o.events;
     (void)found;
     name->is_asked = false;
+    name->has_failed = !name->has_address;
+    e->looked_up(e->ctx, any_name_fails(name->scan));
     if (!name->has_address && log_repeat_pass(&name->failing, "failed"))
         log_warning("cluster", "cannot look up a name of discovery.dns", "name=%s reason=\"%s\"", name->text, why);
 }

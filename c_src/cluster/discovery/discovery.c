@@ -87,6 +87,12 @@ static void on_scan_failed(void *ctx, const char *address, const char *why)
                     address, why, "nodes without epmd need discovery.port");
 }
 
+static void on_looked_up(void *ctx, bool fails)
+{
+    struct discovery *d = ctx;
+    d->seen.dns_fails = fails;
+}
+
 /* Asking nodes */
 
 static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -195,6 +201,7 @@ void discovery_look_again(struct discovery *d)
 int discovery_configure(struct discovery *d, const struct discovery_sources *sources)
 {
     d->interval_us = (uint64_t)sources->interval_ms * 1000U;
+    d->seen.dns_fails = false;
     int names = address_scan_configure(d->scan, sources->dns, sources->dns_count, sources->port);
     int seeds = node_set_replace(d->seeds, sources->seeds, sources->seeds_count);
     discovery_look_again(d);
@@ -222,7 +229,7 @@ struct discovery *discovery_new(const struct discovery_options *o)
         .cluster = o->cluster,
         .registry = o->registry,
         .timeout_us = o->epmd_timeout_us,
-        .events = {on_scanned, on_other, on_scan_failed, d},
+        .events = {on_scanned, on_other, on_scan_failed, on_looked_up, d},
     });
     d->seeds = node_set_of(o->registry, "discovery.nodes", NULL, 0, NULL);
     if (!d->scan || !d->seeds) {

@@ -372,9 +372,12 @@ static void on_part_unread(void *owner, handle_t self)
 static const struct process_ops part_ops = {
     .kind = "gateways", .message = on_part_message, .unread = on_part_unread, .exit = process_stay};
 
+/* A gateway that leaves a group while its link is up is stopping. */
 static void on_changed(void *ctx, struct slice node, struct slice group, bool joined)
 {
     const struct gateways *g = ctx;
+    if (!joined && g->o.expect_down)
+        g->o.expect_down(g->o.cluster, node);
     for (struct list *it = g->parts.next; it != &g->parts; it = it->next) {
         const struct part *p = container_of(it, struct part, node);
         if (slice_is(group, p->name) && p->met)

@@ -72,7 +72,8 @@ static void unlist_link(struct cluster *c, struct dist_link *l, const char *reas
     const char *hint = strcmp(reason, "net_tick_timeout") == 0
                            ? "it was silent for four times node.tick_interval_s, which must be a quarter of its net_ticktime"
                            : "";
-    log_write(p && !c->stopping ? LOG_WARNING : LOG_INFO, "cluster", "link down", "node=%s reason=\"%s\" up_s=%llu%s",
+    log_write(p && !p->stops && !c->stopping ? LOG_WARNING : LOG_INFO, "cluster", "link down",
+              "node=%s reason=\"%s\" up_s=%llu%s",
               log_text(slice_str(l->node)), reason, (unsigned long long)(up_us / 1000000u), cluster_hint(hint).text);
     c->o.events.link_down(c->o.events.ctx, l, reason);
     if (p)

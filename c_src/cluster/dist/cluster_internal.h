@@ -37,6 +37,8 @@ struct peer {
     unsigned short_lives;      /* links in a row that ended almost at once */
     struct log_repeat failing; /* since it was last up */
     bool unreachable;          /* the last attempt came to nothing */
+    bool doubts_cookie;        /* it ended where a node with another cookie ends it */
+    bool stops;                /* the node has announced its stop since it last came up */
     bool on_demand;            /* only calls or discovery name it */
     uint64_t wanted_us;        /* on_demand: when a call last did, or its link went down; 0: never */
     bool found;                /* discovery lists it */

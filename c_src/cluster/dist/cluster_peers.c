@@ -17,6 +17,7 @@ enum {
     PEERS_MAX = 1024,      /* and as many more that only calls name */
     FORGET_PAUSES = 6,     /* of reconnect_max_ms, until a node that nobody names is given up */
     SPARE_US = 500 * 1000, /* a name server's time where the host's last addresses are known */
+    RESTART_US = 60 * 1000 * 1000,
     SHORT_LIFE_US = 5 * 1000 * 1000,
     SHORT_LIVES = 3 /* in a row: somebody else takes the connections */
 };
@@ -38,11 +39,13 @@ static void schedule_with_backoff(struct peer *p)
     schedule(p, half_us + random_u64() % (half_us + 1));
 }
 
+/* A node that has announced its stop gets some time to come back before its absence is a warning. */
 static void report_failure(struct peer *p, const char *why, const char *hint)
 {
+    bool is_expected = p->stops && !p->doubts_cookie && cluster_now_us(p->c) - p->down_us < RESTART_US;
     if (log_repeat_pass(&p->failing, why))
-        log_warning("cluster", "cannot connect", "node=%s reason=\"%s\"%s", log_text(slice_str(p->name)), why,
-                    cluster_hint(hint).text);
+        log_write(is_expected ? LOG_INFO : LOG_WARNING, "cluster", "cannot connect", "node=%s reason=\"%s\"%s",
+                  log_text(slice_str(p->name)), why, cluster_hint(hint).text);
 }
 
 /* ---- one attempt ---------------------------------------------------------------------------------------- */
@@ -68,6 +71,7 @@ void peer_attempt_failed(struct peer *p, const char *why, const char *hint)
     schedule_with_backoff(p);
     if (!why)
         return;
+    p->doubts_cookie = hint == dist_handshake_cookie_hint;
     report_failure(p, why, hint);
     p->unreachable = true;
     if (p->c->o.events.unreachable)
@@ -245,7 +249,7 @@ void peer_up(struct peer *p, struct dist_link *l)
         p->opening = NULL;
     peer_attempt_abandon(p);
     p->is_up = true;
-    p->unreachable = false;
+    p->unreachable = p->doubts_cookie = p->stops = false;
     p->failing = (struct log_repeat){0};
 }
 
@@ -441,12 +445,21 @@ bool cluster_is_dialling(const struct cluster *c, struct slice node)
     return peer_is_dialling(map_get(&c->peers, node));
 }
 
+void cluster_expect_down(struct cluster *c, struct slice node)
+{
+    char name[NODE_NAME_MAX + 1];
+    slice_cstr(node, name, sizeof(name));
+    struct peer *p = cluster_link(c, node) ? cluster_find_peer(c, name) : NULL;
+    if (p)
+        p->stops = true;
+}
+
 bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
 {
     const struct peer *p;
     while ((p = map_next(&c->peers, pos, NULL)) != NULL && p->is_up)
         ;
     if (p)
-        *m = (struct missing_node){slice_str(p->name), p->down_us, p->failing.reason};
+        *m = (struct missing_node){slice_str(p->name), p->down_us, p->failing.reason, p->doubts_cookie};
     return p != NULL;
 }

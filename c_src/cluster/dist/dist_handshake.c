@@ -372,6 +372,8 @@ static enum handshake_result on_ack(struct dist_handshake *h, struct slice p, st
     return done(h);
 }
 
+const char dist_handshake_cookie_hint[] = "is the cookie the same on both sides?";
+
 /* One row a step: what takes its packet, and what it means if the peer stops there. */
 static const struct {
     enum handshake_result (*packet)(struct dist_handshake *, struct slice, struct buf *, struct err *);
@@ -385,7 +387,7 @@ static const struct {
     [HS_WAIT_STATUS] = {on_status, "is it an Erlang node that listens there?"},
     [HS_WAIT_GO_ON] = {NULL, ""},
     [HS_WAIT_CHALLENGE] = {on_challenge, "the peer may wait for an older connection of ours to end; it is tried again"},
-    [HS_WAIT_ACK] = {on_ack, "is the cookie the same on both sides?"},
+    [HS_WAIT_ACK] = {on_ack, dist_handshake_cookie_hint},
     [HS_ENDED] = {NULL, ""},
 };
 

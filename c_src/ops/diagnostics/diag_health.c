@@ -109,13 +109,15 @@ enum rpc_outcome diag_health_check(void *ctx, const struct rpc_call *call, struc
     struct diagnostics *d = ctx;
     const struct facts *f = d->facts;
     struct slice value;
-    char reason[160] = "";
+    char reason[512] = "";
     uint64_t max_memory_bytes = 0;
     if (!diag_read_option(call, "max_memory_bytes", &value))
         return RPC_ERROR;
     (void)diag_read_count(call, "max_memory_bytes", &max_memory_bytes);
     bool registered = f->cluster && cluster_registered(f->cluster);
     bool ready = f->cluster && facts_ready(f, reason, sizeof(reason));
+    if (f->cluster)
+        facts_add_cause(f, reason, sizeof(reason));
     bool strained = is_strained(f, max_memory_bytes);
     term_put_map(out, 4);
     pair_atom(out, "status", !registered ? "error" : strained || !ready || facts_lacks_nodes(f) ? "degraded" : "ok");

@@ -8,6 +8,8 @@
 
 #include <stdio.h>
 
+#include "cluster/discovery/seen_nodes.h"
+
 #define PATIENCE_US UINT64_C(10000000)
 
 uint64_t facts_uptime_us(const struct facts *f)
@@ -112,6 +114,23 @@ bool facts_lacks_nodes(const struct facts *f)
     if (f->nodes)
         node_registry_unmatched(f->nodes, note_empty, &lacks);
     return lacks;
+}
+
+void facts_add_cause(const struct facts *f, char *reason, size_t size)
+{
+    struct missing_node m;
+    if (!f->nodes || node_registry_unmatched(f->nodes, NULL, NULL) == 0)
+        return;
+    for (size_t pos = 0; cluster_next_missing(f->cluster, &pos, &m);) {
+        if (m.doubts_cookie) {
+            add(reason, size, "; ", SLICE_LIT("likely cause:"));
+            add(reason, size, " ", m.node);
+            add(reason, size, " ", SLICE_LIT("has another cookie"));
+            return;
+        }
+    }
+    if (f->seen && f->seen->dns_fails)
+        add(reason, size, "; ", SLICE_LIT("likely cause: a name of discovery.dns cannot be looked up"));
 }
 
 static void put_reason(const struct facts *f, char *reason, size_t size)

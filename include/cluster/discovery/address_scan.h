@@ -17,6 +17,8 @@ struct scan_events {
     /* An epmd lists a node that is not probed, because this part before the @ fits no pattern. */
     void (*other)(void *ctx, struct slice alive, const char *address);
     void (*failed)(void *ctx, const char *address, const char *why);
+    /* Tells after each answer of DNS whether the last one for any name had no address. */
+    void (*looked_up)(void *ctx, bool fails);
     void *ctx;
 };
 

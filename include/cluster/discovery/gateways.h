@@ -21,6 +21,7 @@ struct gateways_options {
     /* cluster_unlisted_port() and cluster_set_port(), for gateways that no epmd knows (N-052). Both may be NULL. */
     uint16_t (*own_port)(const struct cluster *c);
     void (*set_port)(struct cluster *c, struct slice node, uint16_t port);
+    void (*expect_down)(struct cluster *c, struct slice node); /* cluster_expect_down(), or NULL */
 };
 
 /* NULL with *e when there is no room for its process. */

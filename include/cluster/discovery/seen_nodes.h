@@ -22,6 +22,7 @@ struct seen_nodes {
     const struct node_registry *registry;
     struct map by_name;
     struct list all;
+    bool dns_fails; /* The last answer for some name of discovery.dns had no address. */
 };
 
 /* Makes an empty table. The registry is borrowed. */

@@ -96,6 +96,9 @@ struct node_place {
 int cluster_found(struct cluster *c, struct slice node, const struct node_place *place) MUST_CHECK;
 /* Ends that, unless something else wants the node (N-051). A link stays up. */
 void cluster_forget(struct cluster *c, struct slice node);
+/* Notes that a connected node is stopping, so that the end of its link is not logged as a warning, nor are the failed
+ * attempts of the next minute. Does nothing for other nodes. */
+void cluster_expect_down(struct cluster *c, struct slice node);
 /* Returns whether the node is connected or looked for. */
 bool cluster_knows(const struct cluster *c, struct slice node);
 /* Returns whether a handshake that this side began with the node is under way. */
@@ -115,6 +118,7 @@ struct missing_node {
     struct slice node;
     uint64_t down_us;   /* when its connection was lost; 0: it never had one */
     const char *reason; /* of the last attempt; "": there was none */
+    bool doubts_cookie; /* That attempt failed as it does when the cookies differ. */
 };
 /* Walks these: start with *pos = 0; false at the end. Valid until the loop turns. */
 bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m);

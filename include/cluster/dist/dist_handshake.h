@@ -101,6 +101,8 @@ enum handshake_result dist_handshake_go_on(struct dist_handshake *h, bool go_on,
                                            struct err *e) MUST_CHECK;
 /* What it most likely means for the operator that the peer closed, or said nothing more, at this step. */
 const char *dist_handshake_hint(const struct dist_handshake *h);
+/* It returns this very pointer at the step where a peer with another cookie closes. */
+extern const char dist_handshake_cookie_hint[];
 
 /* The rule for a call from `peer` (net_kernel accept_pending): up: a connection to it is up; dialling: we have sent it
  * our name ourselves and wait. Of two simultaneous connects the one of the node with the greater name survives. */

@@ -54,6 +54,9 @@ uint64_t facts_uptime_us(const struct facts *f);
 /* Whether there is something to serve. reason: what is missing, also when it is ready without it; "" when nothing is.
  * NULL: nobody wants to know. */
 bool facts_ready(const struct facts *f, char *reason, size_t size);
+/* Appends to such a reason why a pattern has no node, if one has none and the cause is known. What does not fit is cut.
+ * The text may name a node, so it is for operators only. */
+void facts_add_cause(const struct facts *f, char *reason, size_t size);
 /* The services of the configuration that were never loaded, by name, appended to text; what does not fit is cut.
  * Returns how many. */
 uint32_t facts_missing_services(const struct facts *f, char *text, size_t size);
