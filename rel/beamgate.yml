@@ -40,6 +40,10 @@ push:
   # Keeps the functions that services have pushed across restarts.
   # snapshot_file: /var/lib/beamgate/pushed
 
+# Offers the same functions as POST /api/SERVICE/FUNCTION.
+# http_api:
+#   path: /api
+
 # The gateway can also hold the sockets of a Phoenix application.
 # applications:
 #   - nodes: [my_app@127.0.0.1]

@@ -54,11 +54,7 @@ describe("the manual", () => {
   };
 
   it("calls a function with curl", async () => {
-    assert.deepEqual(JSON.parse(await shell("get_user")), JSON.parse(manual.block("http.md", "json", "email")));
-  });
-
-  it("reads a stream with curl", async () => {
-    assert.equal(await shell("countdown"), `${manual.block("http.md", "text")}\n`);
+    assert.deepEqual(JSON.parse(await shell("Bearer")), JSON.parse(manual.block("http.md", "json", "email")));
   });
 
   it("shows an error", async () => {

@@ -2,10 +2,12 @@
 // paths are replaced. `make phoenix` runs this with the real PhoenixGenApi and Phoenix, `make test` with stand-ins.
 "use strict";
 const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
 const fs = require("node:fs");
 const http = require("node:http");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
 const { Presence, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { Certs } = require("./certs");
@@ -93,6 +95,17 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     assert.ok(responses.every((r) => r.success));
     await conn.close();
   });
+
+  it("pushes its functions with ConfigPusher", async () => {
+    await gateway.kill("SIGTERM");
+    write(dir, "beamgate.yml", fill(block(page, "yaml"), { 4000: gateway.port }).replace(/^services:[^]*/m, ""));
+    await start(run, command("beamgate --cookie-file"), { cwd: dir }).waitLine(/msg="ready"/);
+    const code = JSON.stringify(block(page, "elixir", "ConfigPusher"));
+    const push = `{answer, _} = :rpc.call(:"app@127.0.0.1", Code, :eval_string, [${code}])\nIO.inspect(answer)`;
+    const script = write(run.dir, "push.exs", push);
+    assert.match(await output(start(run, `elixir --name shell@127.0.0.1 ${script}`)), /^\{:ok, :accepted\}$/m);
+    assert.deepEqual(JSON.parse(await output(start(run, command("beamgate ctl")))), { id: "1", name: "Ada" });
+  });
 });
 
 describe("clients of make demo", () => {
@@ -116,6 +129,15 @@ describe("clients of make demo", () => {
     const file = write(run.dir, "client.js", fill(block("clients.md", "js"), { 4000: demo.port }));
     const client = start(run, `${process.execPath} ${file}`, { env: { NODE_PATH: path.join(ROOT, "node_modules") } });
     assert.equal(await output(client), block("clients.md", "text").trim());
+  });
+
+  it("curl calls a function and reads a stream", async () => {
+    const curl = async (text) => {
+      const line = fill(block("http.md", "sh", text), { 4000: demo.port });
+      return (await promisify(execFile)("sh", ["-c", line], { env: { ...run.env, no_proxy: "127.0.0.1" } })).stdout;
+    };
+    assert.deepEqual(JSON.parse(await curl("get_user?")), JSON.parse(block("http.md", "json", "email")));
+    assert.equal(await curl("countdown"), `${block("http.md", "text")}\n`);
   });
 
   it("the admin port has the metrics of the reference, and no others", async () => {
@@ -253,6 +275,22 @@ describe("the topic pages", () => {
       const file = write(run.dir, "check.yml", complete(text).replaceAll("/etc/beamgate", `${run.dir}/etc`));
       await output(start(run, `beamgate --check ${file}`));
     }
+  });
+
+  it("speak TOON with phoenix.js", async (t) => {
+    const gateway = await run.gateway(complete(block("clients.md", "yaml")).replace("4000", "@PORT@"), {
+      args: ["--cookie-file", run.cookieFile],
+    });
+    const here = { 4000: gateway.port, "params:": "transport, params:" };
+    const code = fill(block("clients.md", "js", "toon.encode"), here);
+    const toon = await import("@toon-format/toon");
+    const socket = evaluate(`${code}return socket;`, { Socket, toon, transport: WebSocket });
+    t.after(() => socket.disconnect());
+    socket.connect();
+    const joined = new Promise((resolve) => socket.channel("api:lobby").join().receive("ok", resolve));
+    await within(atLast(5000), joined, "the join");
+    socket.disconnect();
+    await gateway.stop();
   });
 
   it("manage a relay group by rpc", async () => {

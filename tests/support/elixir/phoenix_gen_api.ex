@@ -87,3 +87,18 @@ defmodule PhoenixGenApi.Structs.StreamHelper do
   def send_complete(%__MODULE__{stream_pid: pid}), do: send(pid, :complete)
   def send_error(%__MODULE__{stream_pid: pid}, reason), do: send(pid, {:error, reason})
 end
+
+defmodule PhoenixGenApi.ConfigPusher do
+  @moduledoc false
+  alias PhoenixGenApi.Structs.PushConfig
+
+  def from_service_config(service, nodes, fun_configs, opts) do
+    version = Keyword.fetch!(opts, :config_version)
+    %PushConfig{service: service, nodes: nodes, config_version: version, fun_configs: fun_configs}
+  end
+
+  def push(gateway, %PushConfig{} = config) do
+    config = %{config | push_token: Application.get_env(:phoenix_gen_api, :push_token)}
+    :rpc.call(gateway, PhoenixGenApi.ConfigReceiver, :push, [config, [force: false]], 5_000)
+  end
+end
