@@ -101,9 +101,9 @@ static bool collect(struct api_call *c, struct slice json)
 static int take_item(struct api_call *c, const struct response *resp, struct term_structs *structs)
 {
     struct buf *json = &api_of(c)->scratch;
-    struct slice nested = resp->nested_term.len ? json_member(resp->result_json, SLICE_LIT("result")) : SLICE_NONE;
+    struct slice text = resp->nested_term.len ? json_member(resp->result_json, SLICE_LIT("result")) : resp->result_json;
     buf_shrink(json, KEEP_BYTES);
-    int rc = put_value(json, resp->result_term, nested, structs);
+    int rc = put_value(json, resp->result_term, text, structs);
     if (rc != BG_OK)
         return rc;
     if (json->len > c->result.limit || (c->format->collects && !collect(c, buf_slice(json))))
@@ -118,7 +118,7 @@ static int take_item(struct api_call *c, const struct response *resp, struct ter
 
 static int take_part(struct api_call *c, const struct response *resp, struct term_structs *structs)
 {
-    int rc = resp->result_term.len || resp->nested_term.len ? take_item(c, resp, structs) : BG_OK;
+    int rc = resp->result_term.len || resp->result_json.len ? take_item(c, resp, structs) : BG_OK;
     if (rc != BG_OK || resp->has_more)
         return rc;
     buf_puts(&c->result, c->result.len ? "]" : "[]");
@@ -433,7 +433,7 @@ static void put_payload(struct buf *out, const struct api_visit *v, const struct
 
 void api_call_start(const struct api_visit *v, const struct api_order *order)
 {
-    static const struct executor_ops ops = {on_response, on_reply, on_done, is_behind};
+    static const struct executor_ops ops = {on_response, on_reply, on_done, is_behind, true};
     struct api *api = v->endpoint->api;
     put_payload(&api->payload, v, order);
     struct api_call *c = api_call_open(v, order);

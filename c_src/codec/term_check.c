@@ -444,3 +444,34 @@ int term_check(const void *data, size_t len, unsigned max_depth, size_t *used, s
     *used = (size_t)(w.p - w.start);
     return BG_OK;
 }
+
+/* Returns what follows the head at p, or NULL. A function is left to term_check(), which compares its size. */
+static const uint8_t *check_head(const uint8_t *p, const uint8_t *end, uint64_t *children)
+{
+    const uint8_t *next = easy_leaf(p, end);
+    if (next || p == end || *p == TAG_NEW_FUN)
+        return next;
+    next = term_head(p, end, children);
+    return next && content_ok(p, end) ? next : NULL;
+}
+
+/* What passes with fewer bytes behind it passes with more, so nothing is looked at twice. */
+bool term_check_more(struct term_progress *progress, struct slice so_far, size_t budget)
+{
+    const uint8_t *start = (const uint8_t *)so_far.ptr, *end = (const uint8_t *)slice_end(so_far);
+    uint64_t *pending = progress->pending;
+    for (size_t from = progress->at; progress->at - from < budget && (progress->at == 0 || progress->depth > 0);) {
+        uint64_t children = 0;
+        const uint8_t *next = so_far.len ? check_head(start + progress->at, end, &children) : NULL;
+        if (!next || (children > 0 && progress->depth == TERM_DEPTH_DEFAULT))
+            return false;
+        progress->at = (size_t)(next - start);
+        if (progress->depth > 0)
+            pending[progress->depth - 1]--;
+        if (children > 0)
+            pending[progress->depth++] = children;
+        while (progress->depth > 0 && pending[progress->depth - 1] == 0)
+            progress->depth--;
+    }
+    return progress->at > 0 && progress->depth == 0;
+}

@@ -14,6 +14,7 @@
 
 #include "codec/json_skim.h"
 #include "codec/term.h"
+#include "codec/toon.h"
 #include "codec/transcode.h"
 #include "functions/request/request_decode.h"
 
@@ -503,6 +504,48 @@ static void ops_push_end(void *ctx, handle_t channel, bool keep)
     client_frame_end(ch->socket);
 }
 
+static void *pack_json(const struct push_form *form, struct slice text)
+{
+    (void)form;
+    return shared_frames_build(FRAME_TEXT, text);
+}
+
+static void *pack_toon(const struct push_form *form, struct slice text)
+{
+    struct buf toon;
+    buf_init(&toon, form->limit);
+    void *frames = toon_from_json(text, &toon) == BG_OK && buf_ok(&toon) ? pack_json(form, buf_slice(&toon)) : NULL;
+    buf_fini(&toon);
+    return frames;
+}
+
+static bool ops_push_form(void *ctx, handle_t channel, struct push_form *form)
+{
+    const struct channel *ch = channel_by_handle(ctx, channel);
+    if (!ch || ch->socket->transport->state != TRANSPORT_OPEN)
+        return false;
+    const struct transport_options *o = &ch->socket->transport->shared->o;
+    enum serializer v = client_serializer(ch->socket);
+    frame_put_push_head(&form->head, v, join_ref_of(ch), json_null, topic_of(ch), slice_str(ch->config->event));
+    frame_put_push_tail(&form->tail, v, topic_of(ch));
+    form->limit = o->max_buffered_bytes + o->max_frame_bytes;
+    form->pack = ch->socket->config->toon ? pack_toon : pack_json;
+    return true;
+}
+
+static void ops_push_packed(void *ctx, handle_t channel, void *frames)
+{
+    const struct channel *ch = channel_by_handle(ctx, channel);
+    if (!ch) {
+        free(frames);
+        return;
+    }
+    struct transport *t = ch->socket->transport;
+    shared_frames_count(&t->shared->bufs, frames);
+    transport_share(t, frames);
+    shared_frames_unref(frames);
+}
+
 static void ops_reply(void *ctx, handle_t channel, struct slice ref, const char *status, struct slice response)
 {
     struct channel *ch = channel_by_handle(ctx, channel);
@@ -528,6 +571,8 @@ struct client_ops phoenix_client_ops(struct phoenix *px)
                                .session = ops_session,
                                .push_begin = ops_push_begin,
                                .push_end = ops_push_end,
+                               .push_form = ops_push_form,
+                               .push_packed = ops_push_packed,
                                .reply = ops_reply,
                                .is_behind = ops_is_behind};
 }

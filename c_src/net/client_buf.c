@@ -210,13 +210,13 @@ static struct slice whole_frames(const uint8_t *from, size_t rest, size_t most)
 
 /* --- shared frames ------------------------------------------------------------------------------------------------ */
 
-struct shared_frames *shared_frames_new(struct client_bufs *all, enum frame_type type, struct slice payload)
+struct shared_frames *shared_frames_build(enum frame_type type, struct slice payload)
 {
     size_t fragments = payload.len / FRAGMENT + 1;
     struct shared_frames *f = malloc(sizeof(*f) + payload.len + fragments * HEADER_MAX);
     if (!f)
         return NULL;
-    f->all = all;
+    f->all = NULL;
     f->refs = 1;
     f->home = NULL;
     f->compressed = NULL;
@@ -231,7 +231,20 @@ struct shared_frames *shared_frames_new(struct client_bufs *all, enum frame_type
         payload = slice_make(payload.ptr + n, payload.len - n);
         first = FRAME_CONTINUATION;
     } while (payload.len);
+    return f;
+}
+
+void shared_frames_count(struct client_bufs *all, struct shared_frames *f)
+{
+    f->all = all;
     client_bufs_keep(all, f->len);
+}
+
+struct shared_frames *shared_frames_new(struct client_bufs *all, enum frame_type type, struct slice payload)
+{
+    struct shared_frames *f = shared_frames_build(type, payload);
+    if (f)
+        shared_frames_count(all, f);
     return f;
 }
 

@@ -43,6 +43,7 @@
 enum {
     RX_BUFFER = 1008,    /* per connection, allocated by lws with 20 bytes more: it fits malloc's 1,040-byte class */
     TX_PACKET = 1 << 24, /* most bytes of one send(): more than any chunk, so that each is one call */
+    WRITE_AT_ONCE = 1024 * 1024, /* to a client that reads as fast as it is written to */
     READ_AT_ONCE = 128 * 1024 /* of one client's long frame in one turn, counted after inflating */
 };
 #define CLOSE_TIMEOUT_US UINT64_C(3000000)
@@ -224,8 +225,9 @@ static void conn_flush(struct ws_conn *c)
     if (c->t.state != TRANSPORT_OPEN)
         transport_ended(&c->t);
     struct client_buf *out = c->t.out;
+    size_t had = out ? client_buf_left(out) : 0;
     for (codec->work = 0; out && client_buf_left(out) && !is_blocked(c);) {
-        if (codec->work >= WS_COMPRESS_AT_ONCE) {
+        if (codec->work >= WS_COMPRESS_AT_ONCE || had - client_buf_left(out) >= WRITE_AT_ONCE) {
             put_off(c);
             break;
         }
@@ -591,7 +593,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     watch(c);
 }
 
-/* Closes a client of a crowd, or compresses a further piece of a long message. */
+/* Closes a client of a crowd, or sends a further piece of a long message. */
 static void on_its_turn(struct list *node)
 {
     struct ws_conn *c = container_of(node, struct ws_conn, waiting);

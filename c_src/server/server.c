@@ -19,6 +19,7 @@
 #include "functions/services/executor.h"
 #include "functions/services/function_check.h"
 #include "functions/services/function_docs.h"
+#include "offload.h"
 #include "ops/admin/admin.h"
 #include "ops/admin/otlp.h"
 #include "ops/ctl/ctl.h"
@@ -39,7 +40,7 @@ static void on_packet(void *ctx, struct dist_link *l, struct slice packet)
 {
     struct server *s = ctx;
     if (!s->ending)
-        dist_dispatch_packet(s->dispatch, l, packet);
+        (dist_link_has_checked(l) ? dist_dispatch_checked : dist_dispatch_packet)(s->dispatch, l, packet);
 }
 
 static void on_packet_head(void *ctx, struct dist_link *l, struct slice head)
@@ -408,6 +409,7 @@ static int start_gateway(struct server *s, struct err *e)
         .processes = {.processes = s->processes, .timers = &s->timers, .grace_us = (uint64_t)r->stream_grace_ms * 1000},
     };
     o.stream = streams_ops(&s->streams);
+    o.large = offload_ops(s);
     o.json = json_limits(s);
     o.max_in_flight = r->max_in_flight;
     o.max_kept_bytes = r->max_kept_bytes;

@@ -110,6 +110,7 @@ struct server {
     struct executor *executor;
     struct executor_api executor_api;
     struct gateway *gateway;
+    uv_work_t conversion; /* of a large result; see offload.h */
     struct api *api; /* NULL: neither http_api nor mcp is configured */
     struct tracer *tracer;
     struct trace_api trace_api;

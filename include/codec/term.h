@@ -43,6 +43,18 @@ enum term_kind {
  * Returns 0 and the term's size in *used; BG_EINVAL, or BG_ELIMIT for what is well formed but not read (nested too deep, a
  * native record of OTP 29), with *e filled. */
 int term_check(const void *data, size_t len, unsigned max_depth, size_t *used, struct err *e) MUST_CHECK;
+
+/* How far a term that is still arriving has been checked. It is all zero at the start. */
+struct term_progress {
+    size_t at; /* So many bytes have passed. */
+    unsigned depth;
+    uint64_t pending[TERM_DEPTH_DEFAULT]; /* These terms are still to come in each open container. */
+};
+
+/* Goes on checking, for about `budget` bytes. so_far is the beginning of the term, and may have grown and moved since
+ * the last call. Returns true when term_check() with TERM_DEPTH_DEFAULT would pass its first progress->at bytes.
+ * False says nothing: the term may be incomplete or malformed, or have a function in it. */
+bool term_check_more(struct term_progress *progress, struct slice so_far, size_t budget) MUST_CHECK;
 /* What follows the term at p when it is a leaf of the usual kinds that term_check() passes. NULL says nothing: ask
  * term_check(). */
 const uint8_t *term_check_leaf(const uint8_t *p, const uint8_t *end) MUST_CHECK;

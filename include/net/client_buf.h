@@ -100,6 +100,9 @@ bool client_buf_frame_end(struct client_buf *cb, enum frame_type type);
 /* Frames of one message, or with FRAME_CONTINUATION of the rest of one. With one reference, which is the caller's. NULL if
  * out of memory. */
 struct shared_frames *shared_frames_new(struct client_bufs *all, enum frame_type type, struct slice payload) MUST_CHECK;
+/* The same in two steps, of which any thread may take the first. Until the second, free() releases the frames. */
+struct shared_frames *shared_frames_build(enum frame_type type, struct slice payload) MUST_CHECK;
+void shared_frames_count(struct client_bufs *all, struct shared_frames *f);
 /* Gives a reference back. NULL is allowed. */
 void shared_frames_unref(struct shared_frames *f);
 /* Appends shared frames, and takes a reference. An open frame ends, as the beginning of the text whose rest they are.

@@ -231,7 +231,8 @@ static void world_make(struct world *w, uint32_t functions, bool limits)
     o.limiter = w->limiter = limits ? limiter_new() : NULL;
     o.limits = &quota_limits;
     o.call = (struct call_ops){w, node_up, call_begin, call_begin, call_commit, call_abort, call_cancel, call_nodes, NULL};
-    o.client = (struct client_ops){w, client_session, push_begin, push_end, client_reply, NULL, NULL};
+    o.client = (struct client_ops){
+        .ctx = w, .session = client_session, .push_begin = push_begin, .push_end = push_end, .reply = client_reply};
     assert_always(w->db);
     add_function(w, "echo", put_echo_args, "false");
     add_function(w, "checked", put_checked_args, "any_authenticated");

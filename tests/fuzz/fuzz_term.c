@@ -66,11 +66,26 @@ static void show(struct slice term)
     buf_fini(&out);
 }
 
+/* A term that arrives in pieces passes exactly if the whole one does, unless it has a function. */
+static void check_in_pieces(struct slice whole, bool passes, size_t used)
+{
+    struct term_progress progress = {0};
+    size_t piece = 1 + whole.len % 7;
+    for (size_t n = 0; n < whole.len; n += piece)
+        if (term_check_more(&progress, slice_make(whole.ptr, n), whole.len % 13))
+            assert_always(passes && used <= n);
+    if (term_check_more(&progress, whole, SIZE_MAX))
+        assert_always(passes && progress.at == used);
+    else
+        assert_always(!passes || whole.ptr[progress.at] == 'p');
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     size_t used = 0;
     struct slice whole = slice_make(data, size), term;
     int rc = term_check(data, size, TERM_DEPTH_DEFAULT, &used, NULL);
+    check_in_pieces(whole, rc == 0, used);
     struct term_reader r = term_reader(whole);
     if (rc == 0) {
         assert_always(used <= size);

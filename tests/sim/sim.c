@@ -208,6 +208,8 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.max_stream_backlog_bytes = 1024 * 1024;
     s->o.client = sim_client_ops(s);
     s->o.stream = sim_stream_ops(s);
+    if (sim_chance(s, 40))
+        s->o.large = sim_large_ops(s);
     s->o.max_in_flight = in_flight[sim_random(s, ARRAY_SIZE(in_flight))];
     s->o.async_limit = running_max[sim_random(s, ARRAY_SIZE(running_max))];
     s->o.async_queue = queued[sim_random(s, ARRAY_SIZE(queued))];
@@ -397,6 +399,7 @@ static void end_quietly(struct sim *s)
 static void world_fini(struct sim *s)
 {
     gateway_free(s->gw);
+    sim_job_end(s);
     rate_limiter_free(s->limiter);
     sim_cluster_fini(s);
     sim_rule(s, timers_next(&s->timers) == UINT64_MAX, "a timer is armed after the end");

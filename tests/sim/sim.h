@@ -174,6 +174,8 @@ struct sim {
     struct config_db *db;
     struct gateway *gw;
     struct gateway_options o;
+    struct offloaded *job;  /* what another thread would work on */
+    struct timer job_timer; /* when it is done */
 
     struct cluster cluster;
     void (*sent)(struct dist_link *l, struct slice packet); /* where packets go; NULL: sim_cluster.c has them */
@@ -245,6 +247,10 @@ void sim_cluster_fini(struct sim *s);
 
 /* sim_client.c */
 struct client_ops sim_client_ops(struct sim *s);
+/* Lets small results count as large, and converts them after some time. */
+struct large_ops sim_large_ops(struct sim *s);
+/* Ends the conversion that is running, if one is. */
+void sim_job_end(struct sim *s);
 void sim_client_join(struct sim *s, uint32_t client);
 void sim_client_leave(struct sim *s, uint32_t client);
 struct sim_client *sim_client_pick(struct sim *s);

@@ -78,9 +78,65 @@ static bool op_is_behind(void *ctx, handle_t channel)
     return c && c->behind;
 }
 
+static void *pack(const struct push_form *form, struct slice text)
+{
+    return form->limit && text.len > form->limit ? NULL : slice_dup(text);
+}
+
+static bool op_push_form(void *ctx, handle_t channel, struct push_form *form)
+{
+    const struct sim_client *c = client_of(ctx, channel);
+    if (c)
+        *form = (struct push_form){.limit = c->room, .pack = pack};
+    return c != NULL;
+}
+
+static void op_push_packed(void *ctx, handle_t channel, void *frames)
+{
+    struct sim_client *c = client_of(ctx, channel);
+    if (c) {
+        oracle_push(ctx, c, slice_str(frames), false);
+        frame_taken(ctx, c);
+    }
+    free(frames);
+}
+
 struct client_ops sim_client_ops(struct sim *s)
 {
-    return (struct client_ops){s, op_session, op_push_begin, op_push_end, op_reply, NULL, op_is_behind};
+    return (struct client_ops){.ctx = s, .session = op_session, .push_begin = op_push_begin, .push_end = op_push_end,
+                               .reply = op_reply, .is_behind = op_is_behind, .push_form = op_push_form,
+                               .push_packed = op_push_packed};
+}
+
+void sim_job_end(struct sim *s)
+{
+    struct offloaded *job = s->job;
+    timer_disarm(&s->timers, &s->job_timer);
+    s->job = NULL;
+    if (!job)
+        return;
+    sim_trace(s, "a conversion ends");
+    job->run(job);
+    job->done(job);
+}
+
+static void on_job_done(struct timer *t)
+{
+    sim_job_end(container_of(t, struct sim, job_timer));
+}
+
+static void op_offload(void *ctx, struct offloaded *job)
+{
+    struct sim *s = ctx;
+    sim_rule(s, !s->job, "two conversions at a time");
+    s->job = job;
+    s->job_timer.fn = on_job_done;
+    sim_rule(s, timer_arm_in(&s->timers, &s->job_timer, sim_random(s, 2000)) == BG_OK, "no timer");
+}
+
+struct large_ops sim_large_ops(struct sim *s)
+{
+    return (struct large_ops){.ctx = s, .from_bytes = 1 + sim_random(s, 16), .offload = op_offload};
 }
 
 void sim_client_join(struct sim *s, uint32_t client)

@@ -14,7 +14,7 @@
  *   requests_total == requests_ok_total + requests_error_total + requests_dropped_total + requests in flight
  *   requests_in_flight == gateway_in_flight() == what the channels' lists hold
  * and each request in flight waits for exactly one thing: its call, its turn, its pause, a connection, the earlier requests
- * of its channel, or its stream's producer.
+ * of its channel, the conversion of its result, or its stream's producer.
  *
  * On a channel with in_order nothing is done for a request before all earlier ones have had their reply (E-012).
  * Those without a reply outlive the channel and keep their order, unless calls are made by SPAWN_REQUEST.
@@ -22,7 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "c_src/functions/request/request_record.h"
+#include "c_src/functions/request/request_large.h"
 #include "functions/rules/breaker.h"
 #include "sim.h"
 
@@ -464,15 +464,17 @@ static void check_record(struct sim *s, const struct request *r, bool gone)
     if (q->in_line && !q->lost && !has_to_wait(s, q))
         rule_frame(s, q, timer_armed(&r->timer) && r->timer.deadline_us <= s->timers.now_us + 1, "it waits for nobody");
     bool backlog = r->backlog && (r->timed_out || r->streaming);
-    sim_rule(s, !backlog || r->call != HANDLE_NONE || timer_armed(&s->gw->backlog_timer),
+    bool converts = large_is_converting(r);
+    sim_rule(s, !converts || s->job, "request %u: nobody will convert its result", q->number);
+    sim_rule(s, !backlog || r->call != HANDLE_NONE || converts || timer_armed(&s->gw->backlog_timer),
              "request %u: nobody will pass its backlog on", q->number);
-    bool held = r->streaming && r->call != HANDLE_NONE; /* a piece waits for its JSON, and others behind it */
+    bool held = r->streaming && (r->call != HANDLE_NONE || converts); /* a piece waits for its JSON, and others behind it */
     sim_rule(s, !held || r->held.len > 0, "request %u: its stream waits for nothing", q->number);
     bool link = list_linked(&r->waits);
-    int reasons = (r->call != HANDLE_NONE) + queued + pause + link + (r->streaming && !held);
+    int reasons = (r->call != HANDLE_NONE) + converts + queued + pause + link + (r->streaming && !held);
     sim_rule(s, reasons == 1, "request %u (%s) waits for %d things: call=%d queue=%d pause=%d link=%d stream=%d", q->number,
              type_name(q), reasons, r->call != HANDLE_NONE, queued, pause, link, r->streaming);
-    sim_rule(s, r->stream == HANDLE_NONE || !r->fc->timeout_ms || timer_armed(&r->timer) || (backlog && r->timed_out),
+    sim_rule(s, r->stream == HANDLE_NONE || !r->fc->timeout_ms || timer_armed(&r->timer) || ((backlog || held) && r->timed_out),
              "request %u: no end in sight (E-149)", q->number);
     sim_rule(s, !r->streaming || held || backlog || !q->producer_gone, "request %u: its stream goes on without a producer", q->number);
     sim_rule(s, !r->streaming || held || backlog || gone || q->fifo_count == 0,

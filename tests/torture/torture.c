@@ -409,7 +409,10 @@ static struct {
     uint64_t stream;
     bool closed; /* a frame found no memory, and the client was closed for it */
     unsigned finals, pushes, replies;
+    struct offloaded *job;
 } world;
+
+static bool all_large; /* every result is converted as a large one */
 
 static const struct session session = {
     .user_id = {"u1", 2}, .roles = (const struct slice[]){{"admin", 5}}, .roles_count = 1};
@@ -513,6 +516,47 @@ static void push_end(void *ctx, handle_t channel, bool keep)
     world.finals += is_final(text);
 }
 
+static void *pack(const struct push_form *form, struct slice text)
+{
+    (void)form;
+    char *copy = torture_malloc(text.len + 1);
+    if (copy)
+        slice_cstr(text, copy, text.len + 1);
+    return copy;
+}
+
+static bool push_form(void *ctx, handle_t channel, struct push_form *form)
+{
+    (void)ctx, (void)channel;
+    buf_puts(&form->head, " ");
+    form->pack = pack;
+    return !world.closed;
+}
+
+static void push_packed(void *ctx, handle_t channel, void *frames)
+{
+    struct buf *out = push_begin(ctx, channel);
+    if (out)
+        buf_puts(out, frames);
+    push_end(ctx, channel, out != NULL);
+    torture_free(frames);
+}
+
+static void offload(void *ctx, struct offloaded *job)
+{
+    (void)ctx;
+    world.job = job;
+}
+
+static void convert_all(void)
+{
+    for (struct offloaded *job; (job = world.job) != NULL;) {
+        world.job = NULL;
+        job->run(job);
+        job->done(job);
+    }
+}
+
 static void client_reply(void *ctx, handle_t channel, struct slice ref, const char *status, struct slice response)
 {
     (void)ctx, (void)channel;
@@ -565,7 +609,9 @@ static void world_up(void)
     o.metrics = &metrics;
     o.call = (struct call_ops){NULL, node_up, call_begin, call_begin, call_commit, call_abort, call_cancel, call_nodes, NULL};
     o.client = (struct client_ops){
-        .session = client_session, .push_begin = push_begin, .push_end = push_end, .reply = client_reply};
+        .session = client_session, .push_begin = push_begin, .push_end = push_end, .reply = client_reply,
+        .push_form = push_form, .push_packed = push_packed};
+    o.large = (struct large_ops){.from_bytes = 1, .offload = all_large ? offload : NULL};
     o.stream = (struct stream_ops){NULL, stream_open, stream_put_pid, stream_told, stream_told};
     world.gw = gateway_new(&o);
     assert_non_null(world.gw);
@@ -706,6 +752,7 @@ static void run_request(void)
          i++) {
         stream_says("{:result, %{n: 1}}");
         stream_says("{:last_result, \"last\"}");
+        convert_all();
         timers_run(&world.timers, world.timers.now_us + 10000000, 0);
     }
     heap_off();
@@ -726,6 +773,9 @@ static void every_request_has_one_answer_or_its_client_is_closed(void **state)
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         row = &rows[i];
         torture_both(row->name, run_request);
+        all_large = true;
+        torture_both(row->name, run_request);
+        all_large = false;
     }
 }
 

@@ -239,6 +239,11 @@ static void on_packet(void *ctx, struct dist_link *l, struct slice packet)
     c->o.events.packet(c->o.events.ctx, l, packet);
 }
 
+struct blob *cluster_large_packet(const struct cluster *c)
+{
+    return c->host.large;
+}
+
 static void on_packet_head(void *ctx, struct dist_link *l, struct slice head)
 {
     struct cluster *c = ctx;

@@ -6,6 +6,9 @@
  * incomplete packet is kept in the link's own buffer, which then is read into directly and grows as bytes come (not as
  * the peer announces), so an idle link holds no buffer and a boastful peer gets none.
  *
+ * A large packet is checked while it arrives, and its buffer becomes a blob that the receiver may keep. So no turn of
+ * the loop walks or copies all of it.
+ *
  * Over TLS (dist_tls.c) bytes pass through it both ways. Byte counts are then those of the distribution, not of TLS, so
  * that ticks mean the same.
  *
@@ -18,12 +21,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/blob.h"
+#include "cluster/dist/cluster.h"
+#include "cluster/dist/dist_message.h"
 #include "dist_tls.h"
 
 enum {
     LARGE_HEAD = 16 * 1024, /* looked at of a packet that is too large: its control message says whom it is for */
     READ_CHUNK = 64 * 1024, /* read at once */
     READ_A_TURN = 256 * 1024,
+    CHECK_AHEAD = 4,    /* bytes checked for each that is read: the check of a long list begins late, and must catch up */
     TICKS_TO_DEATH = 4, /* net_tickintensity's default: 4 ticks make a net_ticktime */
     ANSWER_GAP_US = 100 * 1000
 };
@@ -81,6 +88,11 @@ bool dist_link_is_otp_29(const struct dist_link *l)
     return l->otp_29;
 }
 
+bool dist_link_has_checked(const struct dist_link *l)
+{
+    return l->checked;
+}
+
 void dist_link_stats(const struct dist_link *l, struct dist_link_stats *s)
 {
     *s = l->stats;
@@ -101,6 +113,7 @@ static void on_closed(uv_handle_t *handle)
     buf_fini(&l->writing);
     dist_tls_free(l->tls);
     free(l->hs);
+    free(l->progress);
     free(l);
     owner->freed(owner->ctx);
 }
@@ -284,6 +297,50 @@ static void keep_rest(struct dist_link *l, struct slice in, size_t used)
     buf_fini(&old);
 }
 
+/* Returns the length of the packet with which l->in begins, if that is large and not too large, or else 0. */
+static size_t large_length(const struct dist_link *l)
+{
+    size_t len = l->state == LINK_UP && l->in.len >= PACKET_HEAD ? get_be32(l->in.data) : 0;
+    return len >= LARGE_PACKET_BYTES && len <= l->host->max_packet_bytes ? len : 0;
+}
+
+/* Without memory for the check, the receiver makes it. */
+static bool check_more(struct dist_link *l, size_t len, size_t budget)
+{
+    if (!l->progress)
+        l->progress = calloc(1, sizeof(*l->progress));
+    return l->progress && dist_message_check_more(l->progress, slice_make(l->in.data + PACKET_HEAD, len), budget);
+}
+
+static void take_and_keep_rest(struct dist_link *l, struct slice in)
+{
+    size_t used = take(l, in);
+    if (l->state == LINK_UP || l->state == LINK_HANDSHAKE)
+        keep_rest(l, in, used);
+    else
+        buf_reset(&l->in);
+}
+
+/* l->in begins with a whole large packet of that length. */
+static void take_large(struct dist_link *l, size_t len)
+{
+    bool checked = check_more(l, len, SIZE_MAX);
+    struct blob *blob = blob_take(&l->in);
+    free(l->progress);
+    l->progress = NULL;
+    if (!blob) {
+        take_and_keep_rest(l, buf_slice(&l->in));
+        return;
+    }
+    l->host->large = blob;
+    l->checked = checked;
+    on_packet(l, slice_make(blob->bytes.ptr + PACKET_HEAD, len), true);
+    l->host->large = NULL;
+    l->checked = false;
+    take_and_keep_rest(l, slice_make(blob->bytes.ptr + PACKET_HEAD + len, blob->bytes.len - PACKET_HEAD - len));
+    blob_unref(blob);
+}
+
 /* n bytes have come into the room that room_for() gave. */
 static void received(struct dist_link *l, uint8_t *room, size_t n)
 {
@@ -294,11 +351,13 @@ static void received(struct dist_link *l, uint8_t *room, size_t n)
         l->in.len += n;
         in = buf_slice(&l->in);
     }
-    size_t used = take(l, in);
-    if (l->state == LINK_UP || l->state == LINK_HANDSHAKE)
-        keep_rest(l, in, used);
+    size_t large = large_length(l);
+    if (!large)
+        take_and_keep_rest(l, in);
+    else if (in.len - PACKET_HEAD < large)
+        (void)check_more(l, in.len - PACKET_HEAD, CHECK_AHEAD * n);
     else
-        buf_reset(&l->in);
+        take_large(l, large);
 }
 
 /* From TLS: one record after the other, for as long as the link lives. */

@@ -58,6 +58,7 @@ struct link_host {
     struct list resting; /* links that have read enough for this turn */
     uint64_t turn;       /* counted by dist_links_flush() */
     uint32_t open;       /* links not yet freed */
+    struct blob *large; /* holds the packet that is being delivered, if that is a large one */
     uint8_t *scratch;   /* one read buffer for all: a link owns memory only while a packet is incomplete */
     uint8_t *cipher;    /* the same for what is still encrypted; only with tls */
     struct buf sealed;  /* what has been encrypted and is about to be written */
@@ -76,6 +77,8 @@ struct dist_link {
     const char *reason; /* why it was closed */
 
     struct buf in;      /* an incomplete packet */
+    struct message_progress *progress; /* of its check, if it is large */
+    bool checked;       /* see dist_link_has_checked() */
     size_t skip;        /* bytes yet to come of one that is too large */
     struct buf out;     /* complete packets of this turn */
     struct buf writing; /* what uv_write works on, piece by piece; never touched meanwhile. len: what is left of it */

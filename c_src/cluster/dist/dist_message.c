@@ -158,10 +158,13 @@ static int read_control(struct slice control, struct dist_message *m, const stru
     return read_fields(&r, *s, m, e);
 }
 
+enum extent { PACKET_HEAD_ONLY, PACKET_WHOLE, PACKET_CHECKED };
+
 /* Two terms at most: the control tuple, and the message where the shape has one. Both are checked whole before a field
  * of either is looked at. */
-static int parse(struct slice packet, bool whole, struct dist_message *m, struct err *e)
+static int parse(struct slice packet, enum extent extent, struct dist_message *m, struct err *e)
 {
+    bool whole = extent != PACKET_HEAD_ONLY;
     *m = (struct dist_message){0};
     if (packet.len < 3 || (uint8_t)packet.ptr[0] != DIST_PASS_THROUGH)
         return err_set(e, BG_EINVAL, 0, "not a pass-through packet");
@@ -180,6 +183,10 @@ static int parse(struct slice packet, bool whole, struct dist_message *m, struct
     }
     if (s->payload == SKIPPED)
         return rest.len == 0 ? BG_OK : err_set(e, BG_EINVAL, 0, "operation %u: bytes after the message", m->op);
+    if (extent == PACKET_CHECKED) {
+        *field_at(m, s->payload) = slice_make(rest.ptr + 1, rest.len - 1);
+        return BG_OK;
+    }
     rc = take_term(&rest, &message, e);
     if (rc == BG_ELIMIT)
         m->unread = slice_make(rest.ptr + 1, rest.len - 1);
@@ -191,12 +198,38 @@ static int parse(struct slice packet, bool whole, struct dist_message *m, struct
 
 int dist_message_parse(struct slice packet, struct dist_message *m, struct err *e)
 {
-    return parse(packet, true, m, e);
+    return parse(packet, PACKET_WHOLE, m, e);
+}
+
+int dist_message_parse_checked(struct slice packet, struct dist_message *m, struct err *e)
+{
+    return parse(packet, PACKET_CHECKED, m, e);
+}
+
+/* Returns where the message begins, or 0. A long control tuple is not looked for, since each call would walk it. */
+static size_t message_start(struct slice so_far)
+{
+    enum { CONTROL_MAX = 4096 };
+    struct slice control;
+    if (so_far.len == 0)
+        return 0;
+    struct slice rest = slice_make(so_far.ptr + 1, so_far.len > CONTROL_MAX ? CONTROL_MAX : so_far.len - 1);
+    if (take_term(&rest, &control, NULL) != BG_OK || rest.len == 0 || (uint8_t)rest.ptr[0] != TERM_VERSION)
+        return 0;
+    return (size_t)(rest.ptr + 1 - so_far.ptr);
+}
+
+bool dist_message_check_more(struct message_progress *progress, struct slice so_far, size_t budget)
+{
+    if (!progress->start)
+        progress->start = message_start(so_far);
+    struct slice message = slice_make(so_far.ptr + progress->start, so_far.len - progress->start);
+    return progress->start && term_check_more(&progress->term, message, budget) && progress->term.at == message.len;
 }
 
 int dist_message_head(struct slice head, struct dist_message *m, struct err *e)
 {
-    return parse(head, false, m, e);
+    return parse(head, PACKET_HEAD_ONLY, m, e);
 }
 
 /* The whole result, which is inside one tuple already: hence the depth. {ok, Value} is what services answer, and often

@@ -214,6 +214,14 @@ void dist_dispatch_packet(struct dist_dispatch *d, struct dist_link *l, struct s
     dispatch(d, l, &m, rc, &e);
 }
 
+void dist_dispatch_checked(struct dist_dispatch *d, struct dist_link *l, struct slice packet)
+{
+    struct dist_message m;
+    struct err e;
+    int rc = dist_message_parse_checked(packet, &m, &e);
+    dispatch(d, l, &m, rc, &e);
+}
+
 void dist_dispatch_link_up(struct dist_dispatch *d, struct dist_link *l)
 {
     remote_call_on_link_up(d->calls, l);

@@ -21,6 +21,7 @@
 #include "request_backlog.h"
 #include "request_call.h"
 #include "request_hook.h"
+#include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_limit.h"
 #include "request_link.h"
@@ -120,6 +121,7 @@ struct gateway *gateway_new(const struct gateway_options *o)
     list_init(&gw->for_link);
     gw->link_timer.fn = on_link_late;
     backlogs_init(gw);
+    list_init(&gw->conversions);
     gw->spare.gw = gw;
     return gw;
 }
@@ -130,6 +132,7 @@ void gateway_free(struct gateway *gw)
         return;
     (void)gateway_lines_end(gw);
     requests_free(gw);
+    large_fini(gw);
     after_hooks_forget(gw);
     lasting_fini(&gw->after_alone);
     timer_disarm(gw->o.timers, &gw->link_timer);

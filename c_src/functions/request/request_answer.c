@@ -4,11 +4,12 @@
  *
  * Before that the service may have a say, one question at a time: after_execute may return another Response (E-044),
  * and then structs are encoded (E-231). Meanwhile the answer is held in the request, and counts in the share of who
- * asks. An answer that needs nobody is never held: it goes straight into the client's output.
+ * asks. So is a large one while another thread converts it. Any other goes straight into the client's output.
  */
 #include "request_answer.h"
 
 #include "request_after.h"
+#include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_report.h"
 #include "request_share.h"
@@ -42,10 +43,25 @@ static int push(const struct request *r, const struct response *resp, struct err
     return rc;
 }
 
+int request_push_large(struct request *r, const struct response *resp, struct err *e)
+{
+    size_t bytes = 0;
+    structs_ready(r);
+    int rc = r->large ? large_push(r, resp, &bytes, e) : BG_EGONE;
+    if (rc != BG_EGONE)
+        r->gw->structs.known = false;
+    if (r->traced && rc == BG_OK)
+        trace_send(r, resp, bytes);
+    return rc;
+}
+
 int request_push(struct request *r, const struct response *resp, struct err *e)
 {
+    int rc = r->large && resp->result_term.len ? request_push_large(r, resp, e) : BG_EGONE;
+    if (rc != BG_EGONE)
+        return rc;
     structs_ready(r);
-    int rc = push(r, resp, e);
+    rc = push(r, resp, e);
     r->gw->structs.known = false; /* their texts were for this one */
     return rc;
 }
@@ -80,7 +96,25 @@ static void log_failed(struct request *r, const struct failure *f)
 void answer_forget(struct request *r)
 {
     buf_fini(&r->held);
+    large_forget(r);
     share_weigh(r);
+}
+
+struct slice answer_held(const struct request *r)
+{
+    return r->large ? large_value(r) : slice_make(r->held.data + 1, r->held.len - 1);
+}
+
+bool answer_hold_large(struct request *r, uint8_t kind, struct slice bytes)
+{
+    assert_always(r->held.len == 0);
+    if (!asker_fits(r->asker, &r->gw->kept, bytes.len))
+        return false;
+    buf_add(&r->held, &kind, 1);
+    if (!buf_ok(&r->held) || !large_keep(r, bytes))
+        buf_fini(&r->held);
+    share_weigh(r);
+    return r->large != NULL;
 }
 
 void answer_hold(struct request *r, uint8_t kind, struct slice bytes)
@@ -89,6 +123,8 @@ void answer_hold(struct request *r, uint8_t kind, struct slice bytes)
                                           .what = "result cannot be kept while the service is asked about it",
                                           .words = "no memory"};
     assert_always(r->held.len == 0);
+    if (large_is(r->gw, bytes) && answer_hold_large(r, kind, bytes))
+        return;
     if (!asker_fits(r->asker, &r->gw->kept, bytes.len))
         r->held.failed = true;
     buf_add(&r->held, &kind, 1);
@@ -113,13 +149,17 @@ static void hold_response(struct request *r, const struct response *resp)
 
 static go_on_fn send_held;
 
-/* Ends the request and returns true, unless the node has been asked about the structs of the result. */
+/* Ends the request and returns true, unless the result waits for its conversion or for the texts of its structs. */
 static bool send_last(struct request *r, const struct response *resp)
 {
     struct response failed;
     struct err e;
     e.text[0] = '\0'; /* the rest need not be cleared for each request */
     int rc = answer_is_heard(r) ? request_push(r, resp, &e) : BG_OK;
+    if (rc == PUSH_LATER) {
+        r->go_on = send_held;
+        return false;
+    }
     if (rc == BG_EMORE && structs_ask(r, send_held, &e))
         return false;
     if (rc != BG_OK && !resp->error.ptr) {
@@ -141,7 +181,7 @@ static bool send_last(struct request *r, const struct response *resp)
 
 static void send_held(struct request *r, const struct failure *f)
 {
-    struct slice bytes = slice_make(r->held.data + 1, r->held.len - 1);
+    struct slice bytes = answer_held(r);
     const struct response result = {.result_term = bytes};
     const struct response error = {.error = bytes,
                                    .can_retry = r->held.data[0] % HELD_KINDS == HELD_ERROR_RETRY,
@@ -191,6 +231,10 @@ void finish_response(struct request *r, const struct response *resp)
     if (asks && after_ask(r, resp, on_after_done)) {
         share_enter(r);
         share_weigh(r);
+    } else if (large_is(r->gw, resp->result_term) && !resp->error.ptr && !resp->can_retry &&
+               answer_hold_large(r, HELD_RESULT, resp->result_term)) {
+        send_held(r, NULL);
+        return;
     } else if (send_last(r, resp)) {
         return;
     }

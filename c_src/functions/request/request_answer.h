@@ -8,13 +8,21 @@
  * stream's producer (E-148), or result_encoder (O-153). */
 enum detail { DETAIL_CALL, DETAIL_RETURNED, DETAIL_STREAM, DETAIL_ENCODER };
 
-/* Pushes one Response. Unless it returns 0, nothing was sent. */
+/* Pushes one Response. Unless it returns 0, nothing was sent. PUSH_LATER: see large_push(). */
 int request_push(struct request *r, const struct response *resp, struct err *e);
+/* The same for the large value that is held only, which may also be a nested_term without its result_json. BG_EGONE:
+ * nothing was done, and gateway.structs is ready for a conversion on the loop. */
+int request_push_large(struct request *r, const struct response *resp, struct err *e);
 /* Sends the reply with status ok. */
 void request_reply_ok(const struct request *r);
 /* Keeps one value in request.held, behind a byte for its kind, while a node is asked. It ends the request if it cannot.
  */
 void answer_hold(struct request *r, uint8_t kind, struct slice bytes);
+/* The same for a value of which large_is() is true, so that request_push() converts it on another thread. Returns
+ * false, and nothing is held, if the asker's share or the memory has no room for it. */
+bool answer_hold_large(struct request *r, uint8_t kind, struct slice bytes) MUST_CHECK;
+/* Returns the value that is held. */
+struct slice answer_held(const struct request *r);
 /* Frees that value. */
 void answer_forget(struct request *r);
 /* Sends the Response, and the reply where it is still owed (E-005). One that cannot be sent becomes an error (E-010).

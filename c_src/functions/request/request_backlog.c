@@ -39,7 +39,8 @@ struct backlog {
     struct block *first;
     struct block *last;
     const struct backlog_ops *ops;
-    size_t bytes; /* of the messages */
+    size_t bytes;  /* of the messages */
+    size_t weight; /* bytes of memory that it takes */
     bool has_end;
     bool sending; /* send_slice() is at work */
 };
@@ -62,6 +63,17 @@ bool backlog_is_clear(const struct request *r)
     return !r->backlog && !waits_for_service(r) && !client_is_behind(r);
 }
 
+size_t backlog_weight(const struct request *r)
+{
+    return r->backlog->weight;
+}
+
+bool backlog_has_room(const struct request *r, size_t bytes)
+{
+    size_t twice = 2 * (bytes + (r->backlog ? r->backlog->bytes : 0));
+    return twice <= r->gw->o.max_stream_backlog_bytes && asker_fits(r->asker, &r->gw->kept, twice);
+}
+
 bool backlog_has_end(const struct request *r)
 {
     return r->backlog && r->backlog->has_end;
@@ -73,7 +85,7 @@ static void drop_first_block(struct backlog *b)
     b->first = block->next;
     if (!b->first)
         b->last = NULL;
-    b->request->backlog_weight -= sizeof(*block) + block->size;
+    b->weight -= sizeof(*block) + block->size;
     free(block);
 }
 
@@ -89,7 +101,6 @@ void backlog_forget(struct request *r)
         timer_disarm(r->gw->o.timers, &r->gw->backlog_timer);
     free(b);
     r->backlog = NULL;
-    r->backlog_weight = 0;
     share_weigh(r);
 }
 
@@ -207,7 +218,7 @@ static const char *make_room(struct backlog *b, size_t bytes)
     *block = (struct block){.size = size};
     *(b->last ? &b->last->next : &b->first) = block;
     b->last = block;
-    b->request->backlog_weight += sizeof(*block) + size;
+    b->weight += sizeof(*block) + size;
     return NULL;
 }
 
@@ -219,7 +230,7 @@ static struct backlog *backlog_of(struct request *r)
     if (r->backlog) {
         list_init(&r->backlog->turn);
         r->backlog->request = r;
-        r->backlog_weight = sizeof(*r->backlog);
+        r->backlog->weight = sizeof(*r->backlog);
     }
     return r->backlog;
 }

@@ -15,6 +15,10 @@ void backlogs_init(struct gateway *gw);
 bool backlog_is_clear(const struct request *r);
 /* Keeps a message until its turn comes; last: the stream ends with it. Returns NULL, or for the log why it cannot. */
 const char *backlog_add(struct request *r, struct slice msg, bool last, const struct backlog_ops *ops) MUST_CHECK;
+/* Returns the bytes of memory that it takes. There must be one. */
+size_t backlog_weight(const struct request *r);
+/* Whether so many bytes more would leave half of its limit free, and half of its asker's share. */
+bool backlog_has_room(const struct request *r, size_t bytes);
 /* Whether it holds the stream's last message. */
 bool backlog_has_end(const struct request *r);
 /* Passes on some of what waits, and the rest later. The request may have ended afterwards. */

@@ -5,6 +5,7 @@
 
 #include "request_after.h"
 #include "request_backlog.h"
+#include "request_large.h"
 #include "request_link.h"
 #include "request_order.h"
 #include "request_report.h"
@@ -23,6 +24,7 @@ static void request_fini(struct request *r)
     buf_fini(&r->args);
     backlog_forget(r);
     buf_fini(&r->held);
+    large_forget(r);
 }
 
 static struct request *pool_take(struct gateway *gw)
@@ -146,8 +148,10 @@ void request_finish(struct request *r)
         r->streaming = r->producer_gone = r->timed_out = false;
         backlog_forget(r);
     }
-    if (r->held.cap > 0)
+    if (r->held.cap > 0) {
         buf_fini(&r->held);
+        large_forget(r);
+    }
     if (r->place != PLACE_NONE || r->runs)
         share_release(r); /* the last to tell of it: what it bears is needed until here */
     fun_config_unref(r->fc);

@@ -7,6 +7,7 @@
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   order, line, share, backlog       places and queues
+ *   large                             results that are converted on another thread
  *   after, structs, hook, limit, native, nodes, link    questions and checks
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
  */
@@ -152,8 +153,8 @@ struct request {
     struct span stream_pid;  /* of args: the stream's pid; len 0: the function is not told */
     struct buf args;         /* the call's argument terms, kept for the next node */
     struct backlog *backlog; /* NULL: no message of its stream waits */
-    size_t backlog_weight;   /* bytes of memory that it takes */
     struct buf held;         /* see answer_hold() */
+    struct large *large;     /* a large value that is held, see request_large.c; NULL: none */
     uint32_t structs_asked;
     struct structs_state json;
     uint16_t args_count;
@@ -219,8 +220,11 @@ struct gateway {
     struct timer link_timer;
     struct list backlogs; /* that wait for their client or for the next turn, see request_backlog.c */
     struct timer backlog_timer;
+    struct list conversions;       /* that wait for their turn, see request_large.c */
+    struct conversion *converting; /* NULL: none runs */
     bool queue_held;             /* nothing is taken from the queue: it is being run already, or a channel is ending */
     struct term_structs structs; /* of the result that is being written */
+    struct slice structs_json;   /* what structs.text goes through */
     handle_t structs_failed;     /* The request whose structs its node has just failed to encode, */
     struct err structs_error;    /* and the reason. */
     struct node_overrides overrides[256];

@@ -15,6 +15,8 @@
 #include <stdlib.h>
 
 #include "base/shared_clients.h"
+#include "request_backlog.h"
+#include "request_large.h"
 #include "request_report.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
@@ -100,8 +102,10 @@ static void set_weight(struct request *r, size_t bytes)
 
 void share_weigh(struct request *r)
 {
-    if (list_linked(&r->in_channel))
-        set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.cap + r->backlog_weight);
+    if (!list_linked(&r->in_channel))
+        return;
+    size_t waiting = (r->backlog ? backlog_weight(r) : 0) + (r->large ? large_weight(r) : 0);
+    set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.cap + waiting);
 }
 
 void share_enter(struct request *r)

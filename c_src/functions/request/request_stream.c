@@ -12,6 +12,7 @@
 #include "functions/rules/starting_node.h"
 #include "request_answer.h"
 #include "request_backlog.h"
+#include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_report.h"
 #include "request_share.h"
@@ -22,16 +23,20 @@ enum piece { PIECE_CALLED, PIECE_MESSAGE };
 
 enum delivery {
     DELIVERED,
-    DELIVERY_WAITS, /* the node has been asked about its structs: pass_held() goes on */
+    DELIVERY_WAITS, /* for its conversion, or for the texts of its structs: pass_held() goes on */
     DELIVERY_ENDED  /* the request has ended, its record may be another's */
 };
 
 static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
 static go_on_fn pass_held;
 
-/* Writing a piece gave rc: its node is asked about its structs, or the stream ends. */
+/* Writing a piece gave rc: it is being converted, its node is asked about its structs, or the stream ends. */
 static enum delivery not_written(struct request *r, int rc, const char *what, struct err *e)
 {
+    if (rc == PUSH_LATER) {
+        r->go_on = pass_held;
+        return DELIVERY_WAITS;
+    }
     if (rc == BG_EMORE && structs_ask(r, pass_held, e))
         return DELIVERY_WAITS;
     finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = what, .words = e->text});
@@ -72,7 +77,7 @@ static enum stream_word read_message(struct slice msg, struct slice *value)
     for (size_t i = 0; i < ARRAY_SIZE(tags); i++) {
         struct term_reader t = term_reader(msg);
         uint32_t arity;
-        if (term_read_tagged(&t, tags[i], &arity) == BG_OK && arity == 2 && term_skip(&t, value) == BG_OK)
+        if (term_read_tagged(&t, tags[i], &arity) == BG_OK && arity == 2 && term_read_last(&t, value) == BG_OK)
             return (enum stream_word)i;
     }
     return STREAM_OTHER;
@@ -115,11 +120,13 @@ static enum delivery push_first(struct request *r, struct slice value)
     struct err e = {.text = ""};
     struct buf json;
     buf_init(&json, 0);
-    structs_ready(r);
-    int rc = response_put(&json, request_text(r, r->request_id), &nested, &r->gw->structs, &e);
+    struct response first = {.nested_term = value, .async = true, .has_more = true};
+    int rc = request_push_large(r, &first, &e);
+    if (rc != BG_EGONE)
+        return rc == BG_OK ? DELIVERED : not_written(r, rc, "result cannot be sent", &e);
+    rc = response_put(&json, request_text(r, r->request_id), &nested, &r->gw->structs, &e);
     r->gw->structs.known = false;
-    const struct response first = {
-        .result_json = buf_slice(&json), .nested_term = value, .async = true, .has_more = true};
+    first.result_json = buf_slice(&json);
     enum delivery how = rc == BG_OK ? push_chunk(r, &first) : not_written(r, rc, "result cannot be sent", &e);
     buf_fini(&json);
     return how;
@@ -135,9 +142,26 @@ static void on_backlog_done(struct request *r, const struct failure *f)
         finish_failure(r, r->producer_gone ? &gone : &timed_out);
 }
 
-/* Passes on the piece and then the backlog, or holds it while its node is asked. The request may end. */
+static bool is_last_word(struct slice msg)
+{
+    struct slice value;
+    enum stream_word word = read_message(msg, &value);
+    return word == STREAM_LAST_RESULT || word == STREAM_ERROR || term_is_atom(msg, "complete") || is_stop(msg);
+}
+
+/* While another thread converts a piece, later ones fill the backlog. Before that can overflow, pieces are converted on
+ * the loop, which reads nothing meanwhile and so slows the producer down. */
+static bool hold_large(struct request *r, enum piece kind, struct slice bytes)
+{
+    return (kind == PIECE_CALLED || is_last_word(bytes) || backlog_has_room(r, bytes.len)) &&
+           answer_hold_large(r, (uint8_t)kind, bytes);
+}
+
+/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may end. */
 static void pass_on(struct request *r, enum piece kind, struct slice bytes)
 {
+    if (r->held.len == 0 && large_is(r->gw, bytes) && hold_large(r, kind, bytes))
+        bytes = answer_held(r);
     enum delivery how = kind == PIECE_CALLED ? push_first(r, bytes) : push_message(r, bytes);
     if (how == DELIVERY_WAITS && r->held.len == 0)
         answer_hold(r, (uint8_t)kind, bytes);
@@ -155,7 +179,7 @@ static void pass_on(struct request *r, enum piece kind, struct slice bytes)
 static void pass_held(struct request *r, const struct failure *f)
 {
     (void)f;
-    pass_on(r, (enum piece)r->held.data[0], slice_make(r->held.data + 1, r->held.len - 1));
+    pass_on(r, (enum piece)r->held.data[0], answer_held(r));
 }
 
 static void pass_message(struct request *r, struct slice msg)
@@ -190,13 +214,6 @@ bool stream_calling(struct request *r)
     answer_forget(r);
     replace_pid(r);
     return true;
-}
-
-static bool is_last_word(struct slice msg)
-{
-    struct slice value;
-    enum stream_word word = read_message(msg, &value);
-    return word == STREAM_LAST_RESULT || word == STREAM_ERROR || term_is_atom(msg, "complete") || is_stop(msg);
 }
 
 /* E-154: what comes before the initial call has returned, while an earlier piece waits for its JSON, or faster than the
@@ -264,7 +281,7 @@ bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_v
 static void on_stream_timeout(struct timer *t)
 {
     struct request *r = container_of(t, struct request, timer);
-    if (r->streaming && r->backlog)
+    if (r->streaming && (r->backlog || large_is_converting(r)))
         r->timed_out = true;
     else
         finish_failure(r, &timed_out);

@@ -199,6 +199,7 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
         gw->structs_failed = r->self;
     if (rc == BG_OK) {
         r->json.with_source = false;
+        gw->structs_json = json;
         gw->structs.known = read_texts(json, r->structs_asked, &gw->structs.text);
         if (!gw->structs.known)
             fail(r, "the node's JSON library did not return one value for each struct");
@@ -221,9 +222,14 @@ static bool ask_json(struct request *r)
     return r->call != HANDLE_NONE;
 }
 
+bool structs_have_failed(const struct request *r)
+{
+    return r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
+}
+
 bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)
 {
-    bool failed = r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
+    bool failed = structs_have_failed(r);
     bool can_ask = !failed && call_node_now(r).len && buf_ok(&r->gw->structs.found);
     bool wants_overrides = r->json.overrides_wanted;
     r->json.overrides_wanted = false;

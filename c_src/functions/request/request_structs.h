@@ -11,5 +11,7 @@ void structs_ready(struct request *r);
 bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e) MUST_CHECK;
 /* The node may come back with other code. */
 void structs_node_down(struct gateway *gw, struct slice node);
+/* Whether its node has just failed to encode them, which structs_ask() will say. */
+bool structs_have_failed(const struct request *r);
 
 #endif

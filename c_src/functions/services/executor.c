@@ -168,12 +168,29 @@ static bool ops_is_behind(void *ctx, handle_t channel)
     return clients->is_behind && clients->is_behind(clients->ctx, channel);
 }
 
+static bool ops_push_form(void *ctx, handle_t channel, struct push_form *form)
+{
+    const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    const struct run *r = run_of(ctx, channel);
+    if (r)
+        return r->ops->takes_json;
+    return clients->push_form && clients->push_form(clients->ctx, channel, form);
+}
+
+static void ops_push_packed(void *ctx, handle_t channel, void *frames)
+{
+    const struct executor *ex = ctx;
+    ex->clients.push_packed(ex->clients.ctx, channel, frames);
+}
+
 struct client_ops executor_client_ops(struct executor *ex)
 {
     return (struct client_ops){.ctx = ex,
                                .session = ops_session,
                                .push_begin = ops_push_begin,
                                .push_end = ops_push_end,
+                               .push_form = ops_push_form,
+                               .push_packed = ops_push_packed,
                                .take = ops_take,
                                .is_behind = ops_is_behind,
                                .reply = ops_reply};

@@ -131,4 +131,8 @@ bool cluster_registered(const struct cluster *c);
 /* True when the name could not be registered because another node holds it: fatal, *e (may be NULL) says so (D-07). */
 bool cluster_failed(const struct cluster *c, struct err *e);
 
+enum { LARGE_PACKET_BYTES = 256 * 1024 };
+/* Returns the blob with the packet that is being delivered, borrowed, if that has at least so many bytes, or NULL. */
+struct blob *cluster_large_packet(const struct cluster *c);
+
 #endif

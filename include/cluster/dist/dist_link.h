@@ -40,6 +40,8 @@ uint32_t dist_link_creation(const struct dist_link *l);
 bool dist_link_is_hidden(const struct dist_link *l);
 /* The node runs OTP 29 or later, as the flags of its handshake show. */
 bool dist_link_is_otp_29(const struct dist_link *l);
+/* Whether the message of the packet that is being delivered has passed dist_message_check_more() while it arrived. */
+bool dist_link_has_checked(const struct dist_link *l);
 void dist_link_stats(const struct dist_link *l, struct dist_link_stats *s);
 
 /* Opens a packet in the link's output buffer: writes room for the length and the 'p' byte; the caller

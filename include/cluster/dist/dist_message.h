@@ -79,6 +79,17 @@ struct dist_message {
  * wrong. */
 int dist_message_parse(struct slice packet, struct dist_message *m, struct err *e) MUST_CHECK;
 
+/* How far the message of a packet that is still arriving has been checked. It is all zero at the start. */
+struct message_progress {
+    size_t start; /* The message begins here; 0 until the control tuple has come. */
+    struct term_progress term;
+};
+
+/* Goes on checking, as term_check_more() does. Returns true when so_far ends with a message that has passed. */
+bool dist_message_check_more(struct message_progress *progress, struct slice so_far, size_t budget) MUST_CHECK;
+/* dist_message_parse() for a packet of which that has returned true. It does not walk the message again. */
+int dist_message_parse_checked(struct slice packet, struct dist_message *m, struct err *e) MUST_CHECK;
+
 /* The same for the first bytes of a packet that is too large to be read: BG_ELIMIT when the control message is whole. */
 int dist_message_head(struct slice head, struct dist_message *m, struct err *e) MUST_CHECK;
 

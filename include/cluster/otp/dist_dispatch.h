@@ -23,6 +23,8 @@ struct dist_dispatch *dist_dispatch_new(const struct node_identity *self, struct
 void dist_dispatch_free(struct dist_dispatch *d);
 /* As cluster_events.packet, .link_up and .link_down expect. */
 void dist_dispatch_packet(struct dist_dispatch *d, struct dist_link *l, struct slice packet);
+/* The same for a packet of which dist_link_has_checked() is true. */
+void dist_dispatch_checked(struct dist_dispatch *d, struct dist_link *l, struct slice packet);
 void dist_dispatch_head(struct dist_dispatch *d, struct dist_link *l, struct slice head);
 void dist_dispatch_link_up(struct dist_dispatch *d, struct dist_link *l);
 /* Ends the calls on that link first, then breaks monitors and links. */

@@ -18,6 +18,7 @@
 #include "functions/request/request_span.h"
 #include "base/timers.h"
 
+struct blob;
 struct gateway;
 struct response;
 struct term_structs;
@@ -50,6 +51,16 @@ struct channel_rules {
     bool decoded;                  /* it comes as a Request struct: no field need be there */
 };
 
+/* How a large push is built on another thread. It refers to nothing that the loop may change. */
+struct push_form {
+    struct buf head; /* The text of the message has this before the Response, */
+    struct buf tail; /* and this behind it. */
+    size_t limit;    /* This is for pack. */
+    /* Makes the frames of that text, in one block of malloc(), or returns NULL. It is a pure function. Where it is NULL
+     * itself, the result goes to client_ops.take as result_json. */
+    void *(*pack)(const struct push_form *form, struct slice text);
+};
+
 /* Frames to a client's channel. A channel that has gone makes push_begin return NULL and reply do nothing. These never
  * end a channel before they return: a client that must go is closed from the loop. */
 struct client_ops {
@@ -69,6 +80,27 @@ struct client_ops {
                 struct term_structs *structs);
     /* Whether the client has so much to read that what can wait should wait. NULL: it never has. */
     bool (*is_behind)(void *ctx, handle_t channel);
+    /* Fills a form that is all zero. Returns false if the channel has gone or wants the term itself. NULL: all do. */
+    bool (*push_form)(void *ctx, handle_t channel, struct push_form *form);
+    /* Sends what pack has made, and owns it from then on. */
+    void (*push_packed)(void *ctx, handle_t channel, void *frames);
+};
+
+/* A job for another thread. */
+struct offloaded {
+    void (*run)(struct offloaded *job);
+    void (*done)(struct offloaded *job);
+};
+
+/* How large results are kept off the loop. */
+struct large_ops {
+    void *ctx;
+    size_t from_bytes; /* A term of this size is large. */
+    /* Has another thread call run, and then the loop call done, never before this returns and also after gateway_free().
+     * The next job does not come before that. NULL: all results are converted on the loop. */
+    void (*offload)(void *ctx, struct offloaded *job);
+    /* Returns the packet that is being delivered, borrowed, if it can be kept, or else NULL. It may be NULL itself. */
+    struct blob *(*packet)(void *ctx);
 };
 
 /* The process that stands for a stream: its pid goes to the producer, its messages come to gateway_stream_message(). */
@@ -115,6 +147,7 @@ struct gateway_options {
     struct call_ops stream_call; /* its begin() opens the calls of streams, which call goes on with; NULL: that of call */
     struct client_ops client;
     struct stream_ops stream;
+    struct large_ops large;
     const struct mfa_rules *rules; /* hold for what hooks return too; NULL: the deny list alone */
     /* Node i, from 0, of those that are known to serve a service: whom to ask when the one that delivered a function does
      * not answer. False: there are no more. NULL: none are known. */

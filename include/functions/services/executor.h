@@ -25,6 +25,8 @@ struct executor_ops {
     void (*done)(void *owner);
     /* As in client_ops. NULL: it never is. */
     bool (*is_behind)(void *owner);
+    /* It wants only the JSON of a result, so a large one may come as result_json in place of its term. */
+    bool takes_json;
 };
 
 /* Runs payload (raw JSON, checked; copied where it must be) as who, whose roles count as authenticated, with rules.
