@@ -1,6 +1,7 @@
 /*
  * hosted_collector.c: takes the batches of a node's collector. A frame crosses the link once and is then named by its
  * number (A-031), so the frames since the last `forget` are kept here. A large one exists once for all its clients.
+ * A frame that is named again is a broadcast, which is written in slices (W-072).
  */
 #include "hosted_internal.h"
 
@@ -99,7 +100,10 @@ static void deliver(struct known_frames *known, struct known_frame *f, struct ex
         return;
     }
     bool shared = f->len >= (repeated ? SHARED_FROM : CLIENT_BUF_CHUNK);
+    struct transports *all = g->transport->shared;
+    transports_fan_out(all, repeated);
     guest_frame(g, f->type, payload, shared ? share(known, f, payload, g->transport) : NULL, f->may_end);
+    transports_fan_out(all, false);
 }
 
 static bool take_item(struct app_node *n, const struct item *it)

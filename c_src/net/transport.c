@@ -11,6 +11,8 @@
 
 enum { FRAME_CEILING = 1 << 30 }; /* the largest limits.max_buffered_bytes that can be configured */
 
+enum { CROWD_FROM = 16 };         /* So many frames of fan-outs leave in the turn that has brought them. */
+
 static _Atomic uint32_t *shared_id;
 
 void transports_share_ids(_Atomic uint32_t *last_id)
@@ -18,18 +20,32 @@ void transports_share_ids(_Atomic uint32_t *last_id)
     shared_id = last_id;
 }
 
+static void flush_in_crowd(struct list *node)
+{
+    struct transport *t = container_of(node, struct transport, pending);
+    t->in_crowd = false;
+    t->ops->flush(t, true);
+}
+
 void transports_init(struct transports *all, const struct transport_options *o)
 {
     *all = (struct transports){.o = *o};
     list_init(&all->all);
     list_init(&all->pending);
+    deferred_init(&all->crowd, o->timers, flush_in_crowd);
     asker_init(&all->others, 0, false);
     client_bufs_init(&all->bufs, o->timers, o->metrics, o->max_held_bytes);
 }
 
 void transports_fini(struct transports *all)
 {
+    deferred_fini(&all->crowd);
     client_bufs_fini(&all->bufs);
+}
+
+void transports_fan_out(struct transports *all, bool on)
+{
+    all->fans_out = on;
 }
 
 void transports_flush(struct transports *all)
@@ -270,17 +286,34 @@ static bool too_slow(const struct transport *t, size_t frame)
                                      (t->out->unwritten > 0 || t->ops->tcp(t) < 0));
 }
 
+/* A client for which much is queued does not wait, or it would be taken for a slow reader. */
+static bool waits_in_crowd(struct transport *t, size_t frame)
+{
+    struct transports *all = t->shared;
+    if (all->crowd_turn_us != all->o.timers->now_us)
+        all->crowd_frames = 0;
+    all->crowd_turn_us = all->o.timers->now_us;
+    if (++all->crowd_frames <= CROWD_FROM || transport_unsent(t) > frame + all->o.max_buffered_bytes / 2)
+        return false;
+    if (!list_linked(&t->pending)) {
+        deferred_add(&all->crowd, &t->pending);
+        t->in_crowd = true;
+    }
+    return true;
+}
+
 /* Of what has just been queued, frame bytes. */
 static void queued(struct transport *t, size_t frame)
 {
     metric_inc(t->shared->o.metrics, METRIC_CLIENT_FRAMES_OUT);
     if (t->state != TRANSPORT_OPEN)
         return;
-    if (client_buf_left(t->out) >= CLIENT_BUF_CHUNK)
+    bool waits = t->shared->fans_out && waits_in_crowd(t, frame);
+    if (!waits && client_buf_left(t->out) >= CLIENT_BUF_CHUNK)
         t->ops->flush(t, false);
     if (!t->out)
         return;
-    if (t->out->unwritten == 0)
+    if (!waits && t->out->unwritten == 0)
         transport_want_flush(t);
     client_buf_count(&t->shared->bufs, t->out);
     if (too_slow(t, frame))

@@ -1,6 +1,7 @@
 /*
- * deferred.h: connections whose work waits for a slice of the loop's time, so that a crowd that leaves holds nobody up
- * (W-013). They are served in their order, for 2 ms between two turns, and at least one each time.
+ * deferred.h: connections whose work waits for a slice of the loop's time, so that a crowd holds nobody up when it
+ * leaves (W-013) or is written to (W-072). They are served in their order, for 2 ms between two turns, and at least one
+ * each time.
  */
 #ifndef BEAMGATE_DEFERRED_H
 #define BEAMGATE_DEFERRED_H

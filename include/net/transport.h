@@ -14,6 +14,7 @@
 
 #include "base/limit.h"
 #include "net/client_buf.h"
+#include "net/deferred.h"
 
 struct gather;
 struct phoenix_socket;
@@ -85,6 +86,10 @@ struct transports {
     struct asker others; /* stands for clients without an asker of their own */
     struct list all;     /* in the order of their ids */
     struct list pending; /* those to flush at the end of this loop turn */
+    struct deferred crowd;  /* those to flush in slices, see transports_fan_out() */
+    uint64_t crowd_turn_us; /* the turn of the loop in which such frames were counted */
+    uint32_t crowd_frames;
+    bool fans_out;
     uint32_t count;
     uint32_t last_id;
 };
@@ -106,7 +111,8 @@ struct transport {
     struct list pending;
     uint32_t id;   /* conn=N in the log; 0 until it is open */
     uint8_t state; /* enum transport_state */
-    bool told_ended;
+    bool told_ended : 1;
+    bool in_crowd : 1; /* pending is in transports.crowd */
     bool paused;
     uint8_t end; /* enum transport_end, from ended() on */
 };
@@ -123,6 +129,9 @@ void transports_flush(struct transports *all);
 uint32_t transports_drain_some(struct transports *all, uint32_t max, uint32_t patience_ms);
 /* Closes all open clients with this code. Returns how many. */
 uint32_t transports_close_all(struct transports *all, enum close_code code);
+/* While this is on, frames go to many clients. Beyond the first few of a turn they are queued as ever, but written in
+ * slices of the loop's time. Any other frame for one of these clients takes them along, so the order stays. */
+void transports_fan_out(struct transports *all, bool on);
 /* For diagnostics: calls fn for up to max clients with a greater id than after, in order. fn must change nothing. */
 typedef void transport_seen_fn(void *ctx, const struct transport *t);
 void transports_each_after(const struct transports *all, uint32_t after, uint32_t max, transport_seen_fn *fn,
@@ -174,6 +183,9 @@ void transport_gone(struct transport *t);
 /* Flushes t at the end of this loop turn. */
 static inline void transport_want_flush(struct transport *t)
 {
+    if (t->in_crowd)
+        list_remove(&t->pending);
+    t->in_crowd = false;
     if (!list_linked(&t->pending))
         list_append(&t->shared->pending, &t->pending);
 }

@@ -191,6 +191,26 @@ static void credit_waits_for_the_client_and_a_broadcast_is_kept_once(void **stat
     assert_int_equal(ann->heard.len, BYTES + 1);
 }
 
+/* W-072 */
+static void a_large_fan_out_is_written_in_slices_and_in_order(void **state)
+{
+    (void)state;
+    handle_t first = connect_client(0), second = connect_client(1);
+    tell_frame(first, SLICE_LIT("news"));
+    for (int i = 0; i < 100; i++)
+        tell(first, "0");
+    tell(second, "0");
+    expect_heard(bob, "");
+    tell_frame(second, SLICE_LIT("reply"));
+    expect_heard(bob, "news\nreply\n");
+    tell(second, "0");
+    expect_heard(bob, "");
+    rig_turn(1);
+    rig_turn(1); /* A slice serves at least one client. */
+    expect_heard(bob, "news\n");
+    assert_int_equal(ann->heard.len, 101 * strlen("news\n"));
+}
+
 /* A-057, H-091 */
 static void a_move_repeats_joins_and_drops_messages_for_lost_topics(void **state)
 {
@@ -341,6 +361,7 @@ int main(void)
         TEST(an_unknown_number_takes_the_node_from_its_clients),
         TEST(reading_stops_at_64_kb_until_credit_comes),
         TEST(credit_waits_for_the_client_and_a_broadcast_is_kept_once),
+        TEST(a_large_fan_out_is_written_in_slices_and_in_order),
         TEST(a_move_repeats_joins_and_drops_messages_for_lost_topics),
         TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
         TEST(a_client_that_joins_during_the_gateways_rejoin_is_still_followed),
