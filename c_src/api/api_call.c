@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "base/blob.h"
 #include "base/gather.h"
 #include "base/text.h"
 #include "codec/topic.h"
@@ -56,7 +57,7 @@ static void settle_key(struct api_call *c, const struct api_outcome *outcome)
 
 static void set_outcome(struct api_call *c, enum api_code code, bool can_retry)
 {
-    c->outcome = (struct api_outcome){code, can_retry, buf_slice(&c->result)};
+    c->outcome = (struct api_outcome){code, can_retry, c->large ? c->large->bytes : buf_slice(&c->result)};
     if (!buf_ok(&c->result))
         c->outcome = (struct api_outcome){API_INTERNAL, false, SLICE_LIT(internal)};
     c->ended = true;
@@ -146,7 +147,10 @@ static int on_response(void *owner, struct slice request_id, const struct respon
     }
     if (c->is_stream)
         return take_part(c, resp, structs);
-    int rc = put_value(&c->result, resp->result_term, resp->result_json, structs);
+    struct slice json = resp->result_json;
+    if (resp->large)
+        c->large = blob_keep(resp->large, &json);
+    int rc = c->large ? BG_OK : put_value(&c->result, resp->result_term, json, structs);
     if (rc == BG_OK)
         set_outcome(c, API_OK, false);
     return rc;
@@ -312,6 +316,7 @@ static void call_free(struct api_call *c)
     gate_user_leave(api->gate, c->seat);
     gate_release(api->gate, c->asker, api->o.timers->now_us);
     buf_fini(&c->result);
+    blob_unref(c->large);
     buf_fini(&c->out);
     free(c);
 }

@@ -122,7 +122,8 @@ struct api_call {
     uint64_t deadline_us;       /* It is 0 without a deadline. */
     struct api_outcome outcome; /* Its text is in result. */
     struct buf result;
-    struct buf out; /* These items have not been given to the HTTP server. */
+    struct blob *large; /* Unless it is NULL, it has the JSON of the result in place of that. */
+    struct buf out;     /* These items have not been given to the HTTP server. */
     size_t collected;
     uint32_t items;
     bool ended;     /* There is an outcome. */

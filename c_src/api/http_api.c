@@ -5,7 +5,9 @@
 
 static void put_answer(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
 {
-    api_put_outcome(c->endpoint, outcome, c->id, res);
+    static const struct api_outcome without_body = {.code = API_OK};
+    res->large = outcome->code == API_OK ? c->large : NULL;
+    api_put_outcome(c->endpoint, res->large ? &without_body : outcome, c->id, res);
 }
 
 static void put_event(const struct api_call *c, struct slice json, struct buf *out)

@@ -18,6 +18,7 @@
 
 #include <stdlib.h>
 
+#include "base/blob.h"
 #include "base/slots.h"
 #include "codec/base64.h"
 #include "edge/upgrade.h"
@@ -268,7 +269,10 @@ static void answer_fetch(struct poller *s, bool messages)
     set_fetch(s, HANDLE_NONE);
     arm_life(s);
     if (buf_ok(&res.body)) {
+        if (res.body.len > ANSWER_BYTES && !poll_is_far(client))
+            res.large = blob_take(&res.body);
         release(s, client, &res);
+        blob_unref(res.large);
     } else { /* they are lost: the client begins anew */
         answer_status(s, client, 500);
         transport_close(&s->t, CLOSE_SERVER_ERROR);

@@ -12,6 +12,7 @@
 
 #include <time.h>
 
+#include "base/blob.h"
 #include "codec/http_chunks.h"
 #include "net/http_server.h"
 
@@ -23,7 +24,8 @@ enum { HTTP_USUAL_HEAD = 16 * 1024 }; /* Input up to this size counts against no
 struct http_exchange {
     struct buf head;
     struct buf body;
-    struct buf answer; /* a body that is given back unless the client takes it all */
+    struct blob *answer; /* a body that is written in pieces, or is given back unless the client takes it all */
+    struct slice unsent; /* what the connection has not been given of it */
     struct http_chunks chunks;
     size_t scanned;   /* bytes of an unfinished head that have been looked at */
     size_t line;      /* where its last line begins */

@@ -40,11 +40,16 @@ static void count_as(struct http_client *c, size_t now)
     c->counted = now;
 }
 
+static struct slice answer_of(const struct http_client *c)
+{
+    return c->x.answer ? c->x.answer->bytes : SLICE_NONE;
+}
+
 void http_count(struct http_client *c)
 {
     size_t input = c->x.head.len + c->conn->in.len;
     input = input > HTTP_USUAL_HEAD ? input - HTTP_USUAL_HEAD : 0;
-    count_as(c, input + c->x.body.len + c->x.answer.len + conn_unsent(c->conn));
+    count_as(c, input + c->x.body.len + answer_of(c).len + conn_unsent(c->conn));
 }
 
 void http_uncount(struct http_client *c)
@@ -81,7 +86,7 @@ static void forget_exchange(struct http_client *c)
 {
     buf_fini(&c->x.head);
     buf_fini(&c->x.body);
-    buf_fini(&c->x.answer);
+    blob_unref(c->x.answer);
     c->x = (struct http_exchange){0};
 }
 
@@ -113,7 +118,7 @@ static void free_client(struct http_client *c)
 void http_end(struct http_client *c)
 {
     if (slots_remove(&c->server->held, c->held) && c->gone)
-        c->gone(c->gone_ctx, c->tag, buf_slice(&c->x.answer));
+        c->gone(c->gone_ctx, c->tag, answer_of(c));
     unlink_client(c);
     conn_close(c->conn);
     if (c->server->asking != c)

@@ -12,6 +12,7 @@
 enum {
     READ_AT_LEAST = 16 * 1024, /* of a response, in the time that the client has */
     COPY_MAX = 32 * 1024,      /* A longer body is not copied to leave with what is in front of it. */
+    PIECE = 256 * 1024,        /* So much of a large body is written in one turn of the loop. */
     KEEPS_UP = 64 * 1024       /* A stream with less waiting is not dropped for what others hold. */
 };
 
@@ -110,6 +111,11 @@ static void put_own_headers(struct buf *out, const struct http_response *res)
     buf_puts(out, "\r\n");
 }
 
+static struct slice body_of(const struct http_response *res)
+{
+    return res->large ? res->large->bytes : buf_slice(&res->body);
+}
+
 /* Puts the head into the scratch buffer, and decides whether the connection is kept. */
 static void put_head(struct http_client *c, const struct http_response *res)
 {
@@ -125,7 +131,7 @@ static void put_head(struct http_client *c, const struct http_response *res)
         buf_puts(out, "\r\ntransfer-encoding: chunked");
     } else if (!c->x.streamed && !has_no_body(res->status)) {
         buf_puts(out, "\r\ncontent-length: ");
-        put_number(out, res->body.len, 10);
+        put_number(out, body_of(res).len, 10);
     }
     buf_puts(out, "\r\n");
     if (res->verbatim)
@@ -160,7 +166,18 @@ static void put_bytes(struct http_client *c, struct slice bytes)
 
 static bool is_written(const struct http_client *c)
 {
-    return !conn_unsent(c->conn) && !c->conn->failure;
+    return !c->x.unsent.len && !conn_unsent(c->conn) && !c->conn->failure;
+}
+
+static void write_piece(struct http_client *c)
+{
+    if (!c->x.unsent.len || conn_unsent(c->conn))
+        return;
+    size_t n = c->x.unsent.len < PIECE ? c->x.unsent.len : PIECE;
+    conn_write(c->conn, slice_make(c->x.unsent.ptr, n));
+    c->x.unsent = slice_make(c->x.unsent.ptr + n, c->x.unsent.len - n);
+    if (c->x.unsent.len)
+        conn_wake(c->conn);
 }
 
 static void expect_reading(struct http_client *c)
@@ -186,15 +203,19 @@ static void begin_writing(struct http_client *c)
 
 void http_answer(struct http_client *c, const struct http_response *res)
 {
-    struct slice body = c->x.head_only || has_no_body(res->status) ? SLICE_NONE : buf_slice(&res->body);
+    struct slice body = c->x.head_only || has_no_body(res->status) ? SLICE_NONE : body_of(res);
+    bool in_pieces = body.len > PIECE;
     put_head(c, res);
-    put_bytes(c, body);
+    put_bytes(c, in_pieces ? SLICE_NONE : body);
     send_scratch(c);
-    if (c->held != HANDLE_NONE && !is_written(c)) {
-        buf_add_slice(&c->x.answer, body);
-        if (!buf_ok(&c->x.answer))
+    if (in_pieces || (c->held != HANDLE_NONE && body.len && !is_written(c))) {
+        c->x.answer = blob_keep(res->large, &body);
+        if (!c->x.answer)
             conn_abort(c->conn);
+        else if (in_pieces)
+            c->x.unsent = body;
     }
+    write_piece(c);
     begin_writing(c);
 }
 
@@ -207,6 +228,7 @@ void http_answer_raw(struct http_client *c, const char *response)
 void http_wrote(struct http_client *c)
 {
     bool waited = timer_armed(&c->unread);
+    write_piece(c);
     http_count(c);
     if (!is_written(c)) {
         if (!c->x.streamed && c->conn->sent - c->x.mark >= READ_AT_LEAST)

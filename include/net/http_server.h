@@ -15,6 +15,8 @@
 
 struct http_server;
 
+struct blob;
+
 struct http_response {
     unsigned status;
     const char *content_type; /* NULL: none */
@@ -24,6 +26,7 @@ struct http_response {
     bool verbatim;             /* the headers are an application's: only date, length and connection are added */
     struct buf headers;        /* further lines, each with its end; like body */
     struct buf body;          /* emptied and freed by the server */
+    struct blob *large;       /* borrowed; unless NULL it is the body of a whole response, and is kept without a copy */
 };
 
 struct http_handlers {

@@ -1,11 +1,13 @@
 // `make bench ONLY=large`: the longest turn of the loop for the largest messages that the default limits allow, plain,
-// compressed and with TLS. CASES=result runs some.
+// compressed and with TLS, and results also by HTTP and by long polling. CASES=result runs some.
 "use strict";
 const { once } = require("node:events");
 const WebSocket = require("ws");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Run, config, freePort, sleep } = require("../e2e/harness");
+const { post } = require("../e2e/http_client");
+const { PollConn } = require("../e2e/poller");
 const { watchTurns } = require("./turns");
 
 const ROW = '%{id: i, name: "User #{i * 7919}", email: "user#{i * 104729}@example.com"}';
@@ -28,6 +30,8 @@ pubsub: {names: [MyApp.PubSub], nodes: [svc@127.0.0.1]}
 sockets:
   - {path: /socket, user_id_param: user_id, compress: true, timeout_ms: 600000,
     channels: [{topic: "api:*", event: api}, {topic: "news:*", broadcasts: true}]}
+  - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}
+http_api: {path: /api, socket: /open}
 limits: {bytes_per_s: 1000000000, bytes_per_s_per_address: 1000000000}
 `;
 
@@ -39,16 +43,25 @@ async function open(url, options) {
   return conn.join("news:1", "2");
 }
 
+function byHttp(gateway) {
+  const call = async (type, n) => {
+    const { status } = await post(gateway, `/api/user_service/${type}`, { n }, { authorization: null });
+    if (status !== 200) throw new Error(`not the large result: ${status}`);
+  };
+  return { post: call, terminate() {} };
+}
+
 async function receive(conn, bytes) {
-  const text = await conn.recv(60000);
+  const text = await conn.inbox.take(60000);
   if (text.length < bytes * 0.8) throw new Error(`not the large message: ${text.slice(0, 300)}`);
 }
 
 async function result(conn, type, n, bytes) {
+  if (conn.post) return conn.post(type, n);
   const call = { service: "user_service", request_type: type, request_id: "r", args: { n } };
   conn.send(["1", "9", "api:lobby", "api", call]);
   await receive(conn, bytes);
-  await conn.recv();
+  await conn.inbox.take();
 }
 
 async function cases(svc) {
@@ -82,16 +95,21 @@ async function main(run) {
   const gateway = await run.gateway(settings(port, certs.leaf("bench", ca)));
   await gateway.waitLine(/is a member of PubSub/);
   const ways = {
-    plain: [`ws://127.0.0.1:${gateway.port}`, { perMessageDeflate: false }],
-    compressed: [`ws://127.0.0.1:${gateway.port}`, { perMessageDeflate: true }],
-    TLS: [`wss://127.0.0.1:${port}`, { perMessageDeflate: false, ca: ca.pem }],
+    plain: () => open(`ws://127.0.0.1:${gateway.port}`, { perMessageDeflate: false }),
+    compressed: () => open(`ws://127.0.0.1:${gateway.port}`, { perMessageDeflate: true }),
+    TLS: () => open(`wss://127.0.0.1:${port}`, { perMessageDeflate: false, ca: ca.pem }),
+  };
+  const waysOfResults = {
+    ...ways,
+    HTTP: () => byHttp(gateway),
+    "long polling": async () => (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0")).join(),
   };
   console.log("large: the longest turn of the loop in milliseconds (budget 20)");
   for (const [what, act] of Object.entries(await cases(svc))) {
     if (!what.includes(process.env.CASES || "")) continue;
     const figures = [];
-    for (const [way, [url, options]] of Object.entries(ways)) {
-      const conn = await open(url, options);
+    for (const [way, connect] of Object.entries(/result, (8|66) MB/.test(what) ? waysOfResults : ways)) {
+      const conn = await connect();
       await sleep(2000 - (Number(process.hrtime.bigint() / 1000000n) % 1000)); // The meter forgets whole seconds.
       const longest = watchTurns(svc);
       await act(conn);

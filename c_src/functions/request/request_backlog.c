@@ -4,6 +4,7 @@
  * producer down, so they wait here, as they do in the mailbox of the library's process.
  *
  * A backlog is a chain of blocks, each freed when it has been passed on. Its memory counts in the share of its asker.
+ * A large message has a block of its own, which only refers to the packet that brought it.
  * Backlogs are served in turn, a slice each, so that none holds the loop. One whose client is behind is looked at again
  * a moment later; a client that does not read at all is closed by its transport.
  *
@@ -13,6 +14,8 @@
 
 #include <stdlib.h>
 
+#include "base/blob.h"
+#include "request_large.h"
 #include "request_share.h"
 
 enum {
@@ -30,6 +33,8 @@ struct block {
     size_t size;
     size_t written;
     size_t read;
+    struct blob *blob;  /* Unless it is NULL, bytes is empty, size is that of the blob, */
+    struct slice large; /* and this is the one message. */
     uint8_t bytes[];
 };
 
@@ -46,6 +51,7 @@ struct backlog {
 };
 
 static const char no_memory[] = "no memory";
+static const char no_share[] = "its client has its share of requests.max_kept_bytes";
 
 static bool client_is_behind(const struct request *r)
 {
@@ -86,6 +92,7 @@ static void drop_first_block(struct backlog *b)
     if (!b->first)
         b->last = NULL;
     b->weight -= sizeof(*block) + block->size;
+    blob_unref(block->blob);
     free(block);
 }
 
@@ -121,10 +128,21 @@ static struct slice take_message(struct backlog *b)
 {
     struct block *block = b->first;
     const uint8_t *at = block->bytes + block->read;
-    struct slice msg = slice_make(at + LENGTH_BYTES, get_be32(at));
-    block->read += LENGTH_BYTES + msg.len;
+    struct slice msg = block->blob ? block->large : slice_make(at + LENGTH_BYTES, get_be32(at));
+    block->read += block->blob ? block->size : LENGTH_BYTES + msg.len;
     b->bytes -= msg.len;
     return msg;
+}
+
+/* The backlog may end meanwhile, so the blob needs a reference of its own. */
+static void pass_on(struct backlog *b, struct slice msg)
+{
+    struct gateway *gw = b->request->gw;
+    struct blob *blob = b->first->blob ? blob_keep(b->first->blob, &msg) : NULL;
+    gw->backlog_blob = blob;
+    b->ops->pass_on(b->request, msg);
+    gw->backlog_blob = NULL;
+    blob_unref(blob);
 }
 
 /* Sees to what comes after a slice. A stream that waits for its service comes back through backlog_send(). */
@@ -157,7 +175,7 @@ static size_t send_slice(struct request *r)
     while (b->first && cost < SLICE_BYTES && !waits_for_service(r) && !client_is_behind(r)) {
         struct slice msg = take_message(b);
         cost += FRAME_BYTES + msg.len;
-        b->ops->pass_on(r, msg);
+        pass_on(b, msg);
         if (!request_find(gw, self))
             return cost;
         if (b->first->read == b->first->written)
@@ -199,6 +217,13 @@ void backlogs_init(struct gateway *gw)
 
 /* -- keeping ------------------------------------------------------------------------------------------- */
 
+static void append_block(struct backlog *b, struct block *block)
+{
+    *(b->last ? &b->last->next : &b->first) = block;
+    b->last = block;
+    b->weight += sizeof(*block) + block->size;
+}
+
 /* Makes room for so many bytes in the last block. Returns NULL, or why there is none. */
 static const char *make_room(struct backlog *b, size_t bytes)
 {
@@ -211,14 +236,41 @@ static const char *make_room(struct backlog *b, size_t bytes)
     if (bytes > size / 8) /* a block is not left much unused because the next message does not fit */
         size = bytes;
     if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + size))
-        return "its client has its share of requests.max_kept_bytes";
+        return no_share;
     struct block *block = malloc(sizeof(*block) + size);
     if (!block)
         return no_memory;
     *block = (struct block){.size = size};
-    *(b->last ? &b->last->next : &b->first) = block;
-    b->last = block;
-    b->weight += sizeof(*block) + size;
+    append_block(b, block);
+    return NULL;
+}
+
+/* Both return NULL, or why the message cannot be kept. */
+static const char *add_copy(struct backlog *b, struct slice msg)
+{
+    const char *why = make_room(b, LENGTH_BYTES + msg.len);
+    if (why)
+        return why;
+    uint8_t *at = b->last->bytes + b->last->written;
+    put_be32(at, (uint32_t)msg.len);
+    memcpy(at + LENGTH_BYTES, msg.ptr, msg.len);
+    b->last->written += LENGTH_BYTES + msg.len;
+    return NULL;
+}
+
+static const char *add_large(struct backlog *b, struct slice msg)
+{
+    const struct request *r = b->request;
+    if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + msg.len))
+        return no_share;
+    struct blob *blob = large_blob(r->gw, &msg);
+    struct block *block = blob ? malloc(sizeof(*block)) : NULL;
+    if (!block) {
+        blob_unref(blob);
+        return no_memory;
+    }
+    *block = (struct block){.size = blob->bytes.len, .written = blob->bytes.len, .blob = blob, .large = msg};
+    append_block(b, block);
     return NULL;
 }
 
@@ -243,13 +295,9 @@ const char *backlog_add(struct request *r, struct slice msg, bool last, const st
     b->ops = ops;
     if (b->bytes + msg.len > r->gw->o.max_stream_backlog_bytes)
         return "more than requests.max_stream_backlog_bytes waits";
-    const char *why = make_room(b, LENGTH_BYTES + msg.len);
+    const char *why = large_is(r->gw, msg) ? add_large(b, msg) : add_copy(b, msg);
     if (why)
         return why;
-    uint8_t *at = b->last->bytes + b->last->written;
-    put_be32(at, (uint32_t)msg.len);
-    memcpy(at + LENGTH_BYTES, msg.ptr, msg.len);
-    b->last->written += LENGTH_BYTES + msg.len;
     b->bytes += msg.len;
     b->has_end = last;
     share_weigh(r);

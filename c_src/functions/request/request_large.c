@@ -170,15 +170,17 @@ void large_fini(struct gateway *gw)
 
 /* ---- the value ---- */
 
-static struct blob *keep_delivered(const struct gateway *gw, struct slice *part)
+struct blob *large_blob(const struct gateway *gw, struct slice *part)
 {
     const struct large_ops *ops = &gw->o.large;
+    if (gw->backlog_blob)
+        return blob_keep(gw->backlog_blob, part);
     return blob_keep(ops->packet ? ops->packet(ops->ctx) : NULL, part);
 }
 
 bool large_keep(struct request *r, struct slice bytes)
 {
-    struct blob *blob = keep_delivered(r->gw, &bytes);
+    struct blob *blob = large_blob(r->gw, &bytes);
     r->large = blob ? malloc(sizeof(*r->large)) : NULL;
     if (r->large)
         *r->large = (struct large){.blob = blob, .value = bytes};
@@ -234,7 +236,7 @@ static bool take_structs(struct conversion *c, struct request *r)
     if (!structs->known)
         return true;
     struct slice texts = r->gw->structs_json;
-    c->texts = keep_delivered(r->gw, &texts);
+    c->texts = large_blob(r->gw, &texts);
     json_iter_init(&w->structs.text, texts);
     return c->texts != NULL;
 }
@@ -284,10 +286,10 @@ static int deliver(struct request *r, struct work *w, struct err *e)
         w->frames = NULL;
         return BG_OK;
     }
-    const struct response resp = {
-        .result_json = buf_slice(&w->text), .async = w->resp.async, .has_more = w->resp.has_more,
-        .can_retry = w->resp.can_retry};
+    struct response resp = {.result_json = buf_slice(&w->text), .async = w->resp.async, .has_more = w->resp.has_more};
+    resp.large = blob_take(&w->text);
     int rc = client->take(client->ctx, r->channel, buf_slice(&w->request_id), &resp, NULL);
+    blob_unref(resp.large);
     return rc == BG_EGONE ? BG_OK : rc;
 }
 

@@ -13,8 +13,9 @@ static inline bool large_is(const struct gateway *gw, struct slice bytes)
     return bytes.len >= gw->o.large.from_bytes && gw->o.large.offload;
 }
 
-/* Keeps a large value in request.large, without a copy if it lies in the packet that is being delivered. Returns false
- * without memory. */
+/* As blob_keep(), for bytes that may lie in the packet or in the message of a backlog that is being delivered. */
+struct blob *large_blob(const struct gateway *gw, struct slice *part) MUST_CHECK;
+/* Keeps a large value in request.large, in such a blob. Returns false without memory. */
 bool large_keep(struct request *r, struct slice bytes) MUST_CHECK;
 /* Returns the value that is kept. */
 struct slice large_value(const struct request *r);

@@ -220,6 +220,7 @@ struct gateway {
     struct timer link_timer;
     struct list backlogs; /* that wait for their client or for the next turn, see request_backlog.c */
     struct timer backlog_timer;
+    struct blob *backlog_blob;     /* has the large message that a backlog is passing on; else NULL */
     struct list conversions;       /* that wait for their turn, see request_large.c */
     struct conversion *converting; /* NULL: none runs */
     bool queue_held;             /* nothing is taken from the queue: it is being run already, or a channel is ending */

@@ -7,6 +7,7 @@
 
 #include "base/buf.h"
 
+struct blob;
 struct term_structs;
 
 /* What a Response says beside its request_id. All zero: success with result null. */
@@ -16,6 +17,7 @@ struct response {
     struct slice result_term; /* an encoded term */
     struct slice nested_term; /* beside result_json, which is then a whole Response: the result in that one (E-146) */
     const char *reason;       /* NULL, or why a permission was denied; only `beamgate ctl call` shows it */
+    struct blob *large;       /* borrowed; unless NULL its bytes are result_json, which can so be kept without a copy */
     bool async;
     bool has_more;
     bool can_retry;
