@@ -48,7 +48,8 @@ TestService.Supporter.extra([
 ])
 TestService.Supporter.set_version("large")`;
 
-const MORE_SOCKETS = `  - {path: /toon, serializer: toon, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}
+const MORE_SOCKETS = `\
+  - {path: /toon, serializer: toon, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}
   - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}
 `;
 const SETTINGS = `${config()
@@ -159,7 +160,8 @@ it("answers by HTTP and MCP", async () => {
     FEED.map(rows),
   );
   assert.equal((await http("/api/user_service/tuple", { n: N })).status, 500);
-  const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: "user_service.rows", arguments: { n: N } } };
+  const params = { name: "user_service.rows", arguments: { n: N } };
+  const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params };
   const { json } = await http("/mcp", call, { accept: "application/json, text/event-stream" });
   assert.deepEqual(JSON.parse(json.result.content[0].text), rows(N));
 });
