@@ -9,7 +9,7 @@
  * be converted: to a time that is a little too early and never too late, since an answer is newer than its question. Nobody's
  * wall clock counts, nor what the message said: equal ones may follow each other. Broadcasts of several nodes come to two
  * gateways in different orders, so what came here shortly before may be new to the client. It gets the last SPREAD_US once
- * more.
+ * more, unless its position is that of its first join, which the hash BEGINNING marks.
  *
  * A virtual machine that was paused does not notice, but its clock is late. Positions from elsewhere then lie in the future and
  * are refused, until the clocks of others have told us, a second later.
@@ -27,6 +27,7 @@
 #define HEARD_US UINT64_C(3000000)
 #define STOOD_STILL_US INT64_C(500000)
 #define COMPARED_US UINT64_C(3000000)
+#define BEGINNING UINT64_C(1)
 
 enum { TOPIC_BYTES = 512 /* what a topic takes beside its messages, about */, FORGOTTEN = 65536 };
 
@@ -110,6 +111,11 @@ static bool is_own(const struct histories *all, const struct position *p)
 struct position histories_now(struct histories *all)
 {
     return (struct position){epoch_of(all), next_number(all), 0};
+}
+
+struct position histories_begin(struct histories *all)
+{
+    return (struct position){epoch_of(all), next_number(all), BEGINNING};
 }
 
 static struct other_clock *find_clock(struct histories *all, uint64_t epoch)
@@ -295,7 +301,7 @@ static uint64_t hash_of(const struct message *m)
     uint64_t event = hash_keyed(on_all_gateways, m->event.ptr, m->event.len);
     const uint64_t key[2] = {event, m->kind};
     uint64_t hash = hash_keyed(key, m->payload.ptr, m->payload.len);
-    return hash ? hash : 1;
+    return hash > BEGINNING ? hash : BEGINNING + 1;
 }
 
 /* Puts m in front of the node `before`. */
@@ -388,7 +394,8 @@ static bool find_elsewhere(struct history *h, const struct position *p, struct m
 {
     const struct histories *all = h->all;
     const struct other_clock *c = find_clock(h->all, p->epoch);
-    uint64_t now = number_at(all, all->timers->now_us), given = c ? p->number + c->lacks : 0, first = given - SPREAD_US;
+    uint64_t now = number_at(all, all->timers->now_us), given = c ? p->number + c->lacks : 0;
+    uint64_t first = p->hash == BEGINNING ? given : given - SPREAD_US;
     if (!c || given > now + STOOD_STILL_US || now - all->steady_until > COMPARED_US)
         return false;
     if (given < SPREAD_US || first <= gap_of(h) || first <= c->since)
@@ -421,6 +428,8 @@ bool history_find(struct history *h, struct slice position, struct missed *misse
     missed->position = histories_now(h->all);
     if (found && history_after(h, missed->after))
         missed->position = position_here(h, missed->after);
+    else if (found && p.hash == BEGINNING && missed->position.number - missed->after < SPREAD_US)
+        missed->position = (struct position){missed->position.epoch, missed->after, BEGINNING};
     return found;
 }
 

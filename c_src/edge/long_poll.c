@@ -31,6 +31,7 @@ enum {
     TURN_LINES = 64
 };
 #define CLOSING_US UINT64_C(3000000) /* for a client to fetch what is left */
+#define RECALLING (~(handle_t)0) /* Another gateway may yet give an answer back, so no other one goes out. */
 
 struct poller {
     struct transport t;
@@ -38,7 +39,7 @@ struct poller {
     const struct socket_config *config;
     handle_t self;
     handle_t fetch;          /* the request that waits for messages */
-    handle_t answered;       /* the one whose answer is under way */
+    handle_t answered;       /* the one whose answer is under way, or RECALLING */
     struct client_buf *back; /* an answer that did not arrive */
     struct timer timer;      /* the end of the window while a fetch waits, else that of the session */
     struct throttle throttle;
@@ -156,6 +157,8 @@ static void poller_free(struct poller *s)
     set_fetch(s, HANDLE_NONE);
     answer_status(s, client, 500);
     end_sends(s);
+    if (poll_is_far(s->answered))
+        poll_far_forget(s->all->forwards, s->answered);
     timer_disarm(timers_of(s), &s->timer);
     client_buf_put(&s->t.shared->bufs, &s->back);
     transport_gone(&s->t);
@@ -337,13 +340,22 @@ bool long_poll_lives(const struct long_polls *all, const struct socket_config *c
     return find(all, config, token) || poll_forwards_knows(all->forwards, slice_str(config->path), token);
 }
 
+/* A client that asks again has given up the last answer, unless it has taken it. */
+static void recall_answer(struct poller *s)
+{
+    if (!poll_is_far(s->answered))
+        http_server_drop(http_of(s), s->answered);
+    else if (s->answered != RECALLING)
+        s->answered = poll_far_recall(s->all->forwards, s->answered) ? RECALLING : HANDLE_NONE;
+}
+
 /* client asks for messages. One that does so without end is no client. */
 static void fetch(struct poller *s, handle_t client)
 {
     const struct token_rate *rate = &s->t.shared->o.limits->rate[LIMIT_MESSAGES];
     if (!token_bucket_try(&s->fetches, rate, timers_of(s)->now_us) && transport_refused(&s->t, LIMIT_FLOOD))
         transport_close(&s->t, CLOSE_POLICY);
-    http_server_drop(http_of(s), s->answered); /* who asks again has given that up */
+    recall_answer(s);
     if (s->fetch != HANDLE_NONE)
         answer_fetch(s, false);
     set_fetch(s, client);
@@ -563,6 +575,17 @@ static void on_far_gone(void *ctx, const struct poll_token *token, handle_t far,
         on_fetch_gone(all, s->self, unsent);
 }
 
+static void on_recalled(void *ctx, const struct poll_token *token, bool is_late)
+{
+    struct poller *s = find(ctx, NULL, token);
+    if (!s)
+        return;
+    s->answered = HANDLE_NONE;
+    if (is_late)
+        end_with_loss(s);
+    transport_want_flush(&s->t);
+}
+
 /* --- the transport ------------------------------------------------------------------------------------------------ */
 
 static void on_flush(struct transport *t, bool turn_ends)
@@ -574,6 +597,8 @@ static void on_flush(struct transport *t, bool turn_ends)
         transport_ended(t);
         end_sends(s);
     }
+    if (s->answered == RECALLING)
+        return;
     if (s->fetch != HANDLE_NONE && has_messages(s))
         answer_fetch(s, true);
     if (t->state != TRANSPORT_OPEN && (s->fetch != HANDLE_NONE || !has_messages(s)))
@@ -688,6 +713,7 @@ struct long_polls *long_polls_new(const struct long_poll_options *o)
         .ctx = all,
         .request = on_far_request,
         .gone = on_far_gone,
+        .recalled = on_recalled,
     };
     all->o = *o;
     slots_init(&all->sessions, SESSIONS_MAX);

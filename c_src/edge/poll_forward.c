@@ -5,6 +5,7 @@
  * held elsewhere. Between gateways all messages have one shape: {Kind, Ref, Path, Token, Body}, where Ref is the
  * sender's of the request. An answer that its client does not take comes back to the session's gateway, which finds the
  * session by the token. If the client goes while its answer is between the gateways, the session ends (L-043).
+ * So that no later answer overtakes it, the session's next fetch waits until it has been recalled (L-057).
  *
  * Invariant: a client that is held is answered when its answer comes, when the other gateway goes, or when it has taken
  * too long, whatever comes first.
@@ -38,6 +39,7 @@ struct sent_request {
     enum poll_kind kind;
     bool answered; /* but its client has not taken all of it yet */
     bool withdrawn; /* see withdraw() */
+    bool is_recall; /* It has no client: see poll_far_recall(). */
     struct poll_token token;
     struct timer timer;
     char path[PATH_LEN_MAX + 1];
@@ -48,6 +50,7 @@ struct far_request {
     uint64_t ref; /* that gateway's */
     struct poll_token token;
     struct buf body;
+    bool answered;
     size_t from_len;
     char from[];
 };
@@ -62,8 +65,9 @@ struct poll_forwards {
     bool leaving;
 };
 
-enum message_kind { FETCH, SEND_LINES, SEND_FRAME, GONE, ANSWER, MESSAGES, MESSAGE_KINDS };
-static const char *const kind_names[MESSAGE_KINDS] = {"fetch", "lines", "frame", "gone", "answer", "messages"};
+enum message_kind { FETCH, SEND_LINES, SEND_FRAME, GONE, ANSWER, MESSAGES, RECALL, MESSAGE_KINDS };
+static const char *const kind_names[MESSAGE_KINDS] = {"fetch",  "lines",    "frame", "gone",
+                                                      "answer", "messages", "recall"};
 
 struct message {
     enum message_kind kind;
@@ -168,6 +172,14 @@ static void look_again(struct sent_request *q)
         sent_free(q);
 }
 
+static void end_recall(struct sent_request *q, bool is_late)
+{
+    const struct poll_forwards *f = q->f;
+    struct poll_token token = q->token;
+    sent_free(q);
+    f->o.recalled(f->o.ctx, &token, is_late);
+}
+
 /* It does not answer: for the client the session is gone. */
 static void give_up(struct sent_request *q)
 {
@@ -184,12 +196,14 @@ static void give_up(struct sent_request *q)
 static void on_late(struct timer *t)
 {
     struct sent_request *q = container_of(t, struct sent_request, timer);
-    if (q->answered) {
+    if (q->is_recall) {
+        end_recall(q, true);
+    } else if (q->answered) {
         look_again(q);
-        return;
+    } else {
+        tell_gone(q, SLICE_NONE);
+        give_up(q);
     }
-    tell_gone(q, SLICE_NONE);
-    give_up(q);
 }
 
 static void send_away(struct sent_request *q);
@@ -201,6 +215,10 @@ static void on_answer(struct poll_forwards *f, const struct message *m, struct s
     static const char good[] = "{\"status\":2"; /* 200 and 204, as http_poll_answer() has it */
     if (!q || q->answered || !slice_eq(name_of(q->to), node))
         return;
+    if (q->is_recall) {
+        end_recall(q, false);
+        return;
+    }
     if (q->withdrawn && m->kind == ANSWER) {
         send_away(q);
         return;
@@ -216,6 +234,14 @@ static void on_answer(struct poll_forwards *f, const struct message *m, struct s
         look_again(q);
     buf_fini(&res.headers);
     buf_fini(&res.body);
+}
+
+/* Ending the connection gives back what it has not taken. */
+static void on_recall(struct poll_forwards *f, const struct message *m, struct slice node)
+{
+    const struct sent_request *q = slots_get(&f->sent, m->ref);
+    if (q && q->answered && slice_eq(name_of(q->to), node))
+        http_server_drop(*f->o.http, q->client);
 }
 
 uint64_t poll_forwards_self(const struct poll_forwards *f)
@@ -313,7 +339,7 @@ void poll_forwards_leave(struct poll_forwards *f)
     struct sent_request *q;
     f->leaving = true;
     while ((q = slots_next(&f->sent, &pos, NULL)) != NULL)
-        if (q->kind == POLL_FETCHES && !q->answered && !q->withdrawn)
+        if (q->kind == POLL_FETCHES && !q->answered && !q->withdrawn && !q->is_recall)
             withdraw(q);
 }
 
@@ -330,7 +356,7 @@ static struct far_request *far_get(const struct poll_forwards *f, handle_t far)
     return slots_get(&f->far, far & ~((handle_t)1 << 31));
 }
 
-static void far_free(struct poll_forwards *f, handle_t far)
+void poll_far_forget(struct poll_forwards *f, handle_t far)
 {
     struct far_request *q = slots_remove(&f->far, far & ~((handle_t)1 << 31));
     if (q)
@@ -361,13 +387,15 @@ static handle_t far_new(struct poll_forwards *f, const struct message *m, const 
 
 void poll_far_answer(struct poll_forwards *f, handle_t far, const struct http_response *res)
 {
-    const struct far_request *q = far_get(f, far);
+    struct far_request *q = far_get(f, far);
     if (!q)
         return;
     const struct message m = {.kind = res->give_back ? MESSAGES : ANSWER, .ref = q->ref, .body = buf_slice(&res->body)};
     struct poll_token token = q->token;
     bool told = tell(f, slice_make(q->from, q->from_len), &m);
-    far_free(f, far);
+    q->answered = true;
+    if (!told || !res->give_back)
+        poll_far_forget(f, far);
     if (!told && res->give_back)
         f->o.gone(f->o.ctx, &token, HANDLE_NONE, buf_slice(&res->body));
 }
@@ -378,14 +406,34 @@ struct slice poll_far_body(const struct poll_forwards *f, handle_t far)
     return q ? buf_slice(&q->body) : SLICE_NONE;
 }
 
-/* The request of that gateway with that reference. */
+/* A FETCH without a path is refused at once, behind whatever is given back. Gateways that do not know RECALL answer it
+ * too. */
+bool poll_far_recall(struct poll_forwards *f, handle_t far)
+{
+    const struct far_request *was = far_get(f, far);
+    struct gateway_known *g = was ? gateway_of(f, poll_gateway_id(f->o.key, slice_make(was->from, was->from_len))) : NULL;
+    struct sent_request *q = g ? sent_new(f, POLL_FETCHES, SLICE_LIT(""), &was->token) : NULL;
+    const struct message recall = {.kind = RECALL, .ref = was ? was->ref : 0};
+    poll_far_forget(f, far);
+    if (!q)
+        return false;
+    q->to = g;
+    q->is_recall = true;
+    if (tell(f, name_of(g), &recall) && tell_about(q, FETCH, SLICE_LIT(""), SLICE_NONE) &&
+        timer_arm_in(f->o.timers, &q->timer, (uint64_t)f->o.wait_ms * 1000) == BG_OK)
+        return true;
+    sent_free(q);
+    return false;
+}
+
+/* The unanswered request of that gateway with that reference. */
 static handle_t far_find(const struct poll_forwards *f, struct slice node, uint64_t ref)
 {
     uint32_t pos = 0;
     handle_t h;
     const struct far_request *q;
     while ((q = slots_next(&f->far, &pos, &h)) != NULL)
-        if (q->ref == ref && slice_eq(slice_make(q->from, q->from_len), node))
+        if (q->ref == ref && !q->answered && slice_eq(slice_make(q->from, q->from_len), node))
             return mark(h);
     return HANDLE_NONE;
 }
@@ -404,11 +452,15 @@ void poll_forwards_hear(struct poll_forwards *f, struct slice node, struct slice
         on_answer(f, &m, node);
         return;
     }
+    if (m.kind == RECALL) {
+        on_recall(f, &m, node);
+        return;
+    }
     if (poll_token_parse(m.token, &token) != BG_OK)
         return;
     if (m.kind == GONE) {
         handle_t far = m.body.len ? HANDLE_NONE : far_find(f, node, m.ref);
-        far_free(f, far);
+        poll_far_forget(f, far);
         if (far != HANDLE_NONE || m.path.len) /* an answer to a withdrawn fetch still reaches its client */
             f->o.gone(f->o.ctx, &token, far, m.body);
         return;
@@ -423,7 +475,9 @@ static void forget_gateway(struct poll_forwards *f, struct gateway_known *g)
     uint32_t pos = 0;
     struct sent_request *q;
     while ((q = slots_next(&f->sent, &pos, NULL)) != NULL)
-        if (q->to == g)
+        if (q->to == g && q->is_recall)
+            end_recall(q, false);
+        else if (q->to == g)
             give_up(q);
     list_remove(&g->node);
     f->known_count--;
@@ -477,7 +531,7 @@ void poll_forwards_free(struct poll_forwards *f)
     for (struct sent_request *q; (q = slots_next(&f->sent, &pos, NULL));)
         sent_free(q);
     for (pos = 0; slots_next(&f->far, &pos, &h);)
-        far_free(f, h);
+        poll_far_forget(f, h);
     slots_fini(&f->sent);
     slots_fini(&f->far);
     free(f);

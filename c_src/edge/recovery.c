@@ -184,7 +184,7 @@ struct recovery recovery_find(struct channel *ch, struct slice recover)
         r.stale = history_last(h);
     if (r.comes_back)
         metric_inc(px->metrics, r.recovered ? METRIC_RECOVERIES : METRIC_RECOVERIES_FAILED);
-    r.position = r.recovered ? r.missed.position : histories_now(&px->topics.histories);
+    r.position = r.recovered ? r.missed.position : histories_begin(&px->topics.histories);
     topics_follow(&px->topics, channel_member(ch), &px->replay);
     return r;
 }

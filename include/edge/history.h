@@ -46,6 +46,8 @@ void histories_init(struct histories *all, struct timers *ts, size_t max_bytes);
 void histories_fini(struct histories *all);
 /* The position of now, in any topic. */
 struct position histories_now(struct histories *all);
+/* The same for a client that begins to listen now, and so has no claim to earlier broadcasts that are still on their way. */
+struct position histories_begin(struct histories *all);
 /* Another gateway has said which position is its newest, the hash standing for the members that it hears, or a node which time
  * it is. asked_us: the time of our timers when we asked. */
 void histories_compare(struct histories *all, const struct position *theirs, uint64_t asked_us);

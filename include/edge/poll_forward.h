@@ -31,6 +31,8 @@ struct poll_forward_options {
     /* The client of a fetch has gone. unsent: the body of an answer with give_back that it has not got; else empty, and
      * far was its handle, or HANDLE_NONE if the fetch had been answered and that answer is lost. */
     void (*gone)(void *ctx, const struct poll_token *token, handle_t far, struct slice unsent);
+    /* The end of a poll_far_recall(). If the other gateway has not answered in time, is_late is true. */
+    void (*recalled)(void *ctx, const struct poll_token *token, bool is_late);
 };
 
 /* The options are copied, what they point to is borrowed. NULL without memory. */
@@ -60,8 +62,13 @@ static inline bool poll_is_far(handle_t h)
     return h & ((handle_t)1 << 31);
 }
 
-/* Like the functions of http_server.h, for such a handle. */
+/* Like the functions of http_server.h, for such a handle. After an answer with give_back the handle stays valid for
+ * poll_far_recall() or poll_far_forget(), one of which must follow. */
 void poll_far_answer(struct poll_forwards *f, handle_t far, const struct http_response *res);
 struct slice poll_far_body(const struct poll_forwards *f, handle_t far);
+/* Has the other gateway give the answer back through gone(), unless its client has taken it (L-057). If the result is
+ * true, recalled() follows after that; otherwise nothing can come back any more. */
+bool poll_far_recall(struct poll_forwards *f, handle_t far) MUST_CHECK;
+void poll_far_forget(struct poll_forwards *f, handle_t far);
 
 #endif

@@ -9,7 +9,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { chromium } = require("playwright-core");
 const { Poller } = require("./poller");
-const { ROOT, Run, WORKERS, atLast, config, eventually, freePort, patience, sleep, within } = require("./harness");
+const { ROOT, Run, atLast, config, eventually, freePort, patience, sleep, within } = require("./harness");
 
 const WINDOW = patience(1000);
 const KEY = "k".repeat(32);
@@ -32,6 +32,8 @@ const sockets = (keys) => `sockets:
     id: "users:{user_id}"
     long_poll_ms: ${WINDOW}
     max_frame_bytes: 1000000${CHANNELS}
+  - path: /patient
+    long_poll_ms: 10000${CHANNELS}
   - path: /named
     user_id_param: token
     long_poll_ms: ${WINDOW}${CHANNELS}
@@ -76,9 +78,9 @@ async function replies(client, n) {
 }
 
 // What comes back for bytes on a connection of their own: all of it until the gateway closes, or until it matches.
-function exchange(bytes, until) {
+function exchange(bytes, until, to = gateway) {
   const promise = new Promise((resolve, reject) => {
-    const socket = net.connect(gateway.port, "127.0.0.1", () => socket.write(bytes));
+    const socket = net.connect(to.port, "127.0.0.1", () => socket.write(bytes));
     let text = "";
     const done = () => resolve(text) ?? socket.destroy();
     socket.on("data", (d) => (text += d) && until?.test(text) && done());
@@ -86,6 +88,10 @@ function exchange(bytes, until) {
   });
   return within(atLast(15000), promise, "an answer");
 }
+
+// A session that outlasts the time that a busy machine needs for a large answer.
+const PATIENT = [undefined, "/patient/longpoll"];
+const fetchOf = ({ where, token }) => `GET ${where}?vsn=2.0.0&token=${token} HTTP/1.1\r\nHost: x\r\n\r\n`;
 const GONE = `bglp-${"0".repeat(96)}`;
 
 describe("a session", () => {
@@ -133,17 +139,18 @@ describe("a session", () => {
 
   it("loses nothing with an answer that was only half taken (L-043)", async () => {
     const n = 20000000; // more than the kernel's buffers hold
+    client.close();
+    client = await (await new Poller(gateway, ...PATIENT).open()).join();
     await client.send([request("h", "big", { n })]);
     const socket = net.connect(gateway.port, "127.0.0.1");
     socket.pause();
-    socket.write(`GET /socket/longpoll?vsn=2.0.0&token=${client.token} HTTP/1.1\r\nHost: x\r\n\r\n`);
-    await eventually(async () => (await gateway.metric("client_bytes_out_total")) > n, "it is being answered");
+    socket.write(fetchOf(client));
     await new Promise((resolve) => socket.once("readable", resolve)); // It may have come by way of another worker.
     socket.destroy();
-    const isBack = async () => (await gateway.metric("client_buffered_bytes")) > n;
-    if (WORKERS) await eventually(isBack, "the answer is back at the session's worker");
     const got = await replies(client, 1);
     assert.deepEqual([got[0][4].result.length, refs(got)], [n, ["h"]]);
+    client.close();
+    client = await (await new Poller(gateway).open()).join();
   });
 
   it("takes 150 lines, whatever their ends, and answers each (L-048, L-052, C-85, C-86)", async () => {
@@ -406,11 +413,16 @@ describe("a kept connection", () => {
   });
 
   it("ends a session that fetches without end, and the connection with it", async () => {
-    const endless = head("GET", "").repeat(3000); // each ends the other's
-    for (const text of await Promise.all([exchange(endless), exchange(endless)])) {
+    // The rate is one that a busy machine exceeds too, even if each fetch passes through another worker.
+    const strict = await run.gateway(`${config()}limits: {messages_per_s: 20}\n`, { name: "strict" });
+    const flooder = await new Poller(strict).open();
+    const endless = fetchOf(flooder).repeat(3000); // each ends the other's
+    for (const text of await Promise.all([exchange(endless, null, strict), exchange(endless, null, strict)])) {
       assert.match(text, /connection: close.*"status":500}$/s);
-      assert.ok(text.split('"status":204').length > 300);
+      assert.ok(text.split('"status":204').length > 15);
     }
+    flooder.close();
+    await strict.stop();
     client = await (await new Poller(gateway).open()).join();
   });
 
@@ -475,6 +487,25 @@ describe("several gateways behind one address (L-024)", () => {
       assert.deepEqual(refs(await replies(client, 1)), [`g${i}`]);
       client.turn++;
     }
+  });
+
+  it("lets no message overtake an answer that is stuck at the other one (L-057)", async () => {
+    const n = 20000000; // more than the kernel's buffers hold
+    for (const next of [gateway, other]) {
+      const own = await (await new Poller(gateway, ...PATIENT).open()).join();
+      const socket = net.connect(other.port, "127.0.0.1").on("error", () => {});
+      await own.send([request("h", "big", { n })]);
+      socket.write(fetchOf(own));
+      await new Promise((resolve) => socket.once("readable", resolve));
+      const again = Object.assign(new Poller(next, ...PATIENT), { token: own.token });
+      await again.send([echo("later")]);
+      const got = await replies(again, 2);
+      assert.deepEqual([got[0][4].result.length, refs(got)], [n, ["h", "later"]]);
+      for (const each of [own, again]) each.close();
+      socket.destroy();
+    }
+    client.close(); // Its session has run out meanwhile.
+    client = await (await new Wanderer([gateway, other], "user_id=w1&vsn=2.0.0").open()).join();
   });
 
   it("what the other one passes on, and has to wait, counts as kept", async () => {

@@ -219,7 +219,8 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
   assert.deepEqual(await visit(one), [undefined]);
   await say(1, 2, 3);
   assert.deepEqual(await visit(one), [true, 3]);
-  const again = await visit(one); // Another worker does not know the position, and sends the last message once more.
+  const again = await visit(one);
+  // Another worker cannot tell this message from an equal one that followed it, so it may repeat it (B-206).
   assert.deepEqual(again, WORKERS && again.length > 1 ? [true, 3] : [true]);
   await say(4, 5);
   assert.deepEqual(await visit(two), [true, 5]);
@@ -342,10 +343,12 @@ describe("whatever comes and goes", () => {
       return response;
     };
     const { position } = await join(two, "");
-    assert.equal((await join(two, position)).recovered, true);
-    await two.stop();
+    for (let i = 0; i < 6; i++) assert.equal((await join(two, position)).recovered, true);
+    await Promise.all(gateways().map((gateway) => gateway.stop())); // Nobody is left to copy from (B-211).
     two = await run.gateway(text, { name: "two" });
     assert.equal((await join(two, position)).recovered, false);
+    one = await run.gateway(text, { name: "one" });
+    for (const node of nodes()) await allMembers(node);
   });
 
   it("a node whose PubSub starts late, with a pool of its own size, is heard (B-300, B-305)", async () => {

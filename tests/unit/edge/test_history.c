@@ -275,6 +275,28 @@ static void a_gateway_that_hears_other_nodes_is_no_help(void **state)
     }
 }
 
+/* B-206: after a gap all clients join anew, and on a quiet topic they keep that position. */
+static void a_join_just_after_a_gap_holds_on_another_gateway(void **state)
+{
+    (void)state;
+    char quoted[POSITION_MAX], position[POSITION_MAX];
+    const struct position before = histories_begin(&w.one.topics.histories);
+    pass(SECOND);
+    histories_gap(&w.one.topics.histories);
+    histories_gap(&w.two.topics.histories);
+    both_hear("a");
+    pass(SECOND);
+    const struct position after = histories_begin(&w.one.topics.histories);
+    pass(SECOND);
+    both_hear("b");
+    struct slice raw = position_print(&after, quoted);
+    slice_cstr(slice_make(raw.ptr + 1, raw.len - 2), position, sizeof(position));
+    assert_string_equal(recover(&w.two, position), "again:b");
+    raw = position_print(&before, quoted);
+    slice_cstr(slice_make(raw.ptr + 1, raw.len - 2), position, sizeof(position));
+    assert_string_equal(recover(&w.two, position), "no");
+}
+
 static void a_gateway_that_nobody_has_met_is_not_understood(void **state)
 {
     (void)state;
@@ -556,6 +578,7 @@ int main(void)
         TEST(a_client_without_a_message_goes_on_from_its_join),
         TEST(slow_answers_cost_repeats_but_never_a_gap),
         TEST(a_gateway_that_hears_other_nodes_is_no_help),
+        TEST(a_join_just_after_a_gap_holds_on_another_gateway),
         TEST(a_gateway_that_nobody_has_met_is_not_understood),
         TEST(what_one_gateway_waits_for_counts),
         TEST(what_came_while_a_machine_stood_still_counts),
