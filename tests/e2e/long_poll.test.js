@@ -33,6 +33,7 @@ const sockets = (keys) => `sockets:
     long_poll_ms: ${WINDOW}
     max_frame_bytes: 1000000${CHANNELS}
   - path: /patient
+    user_id_param: user_id
     long_poll_ms: 10000${CHANNELS}
   - path: /named
     user_id_param: token
@@ -92,6 +93,7 @@ function exchange(bytes, until, to = gateway) {
 // A session that outlasts the time that a busy machine needs for a large answer.
 const PATIENT = [undefined, "/patient/longpoll"];
 const fetchOf = ({ where, token }) => `GET ${where}?vsn=2.0.0&token=${token} HTTP/1.1\r\nHost: x\r\n\r\n`;
+const end = (poller) => poller.send("{").finally(() => poller.close()); // A malformed frame ends a session (L-052).
 const GONE = `bglp-${"0".repeat(96)}`;
 
 describe("a session", () => {
@@ -139,7 +141,7 @@ describe("a session", () => {
 
   it("loses nothing with an answer that was only half taken (L-043)", async () => {
     const n = 20000000; // more than the kernel's buffers hold
-    client.close();
+    await end(client);
     client = await (await new Poller(gateway, ...PATIENT).open()).join();
     await client.send([request("h", "big", { n })]);
     const socket = net.connect(gateway.port, "127.0.0.1");
@@ -149,7 +151,7 @@ describe("a session", () => {
     socket.destroy();
     const got = await replies(client, 1);
     assert.deepEqual([got[0][4].result.length, refs(got)], [n, ["h"]]);
-    client.close();
+    await end(client);
     client = await (await new Poller(gateway).open()).join();
   });
 
@@ -501,7 +503,8 @@ describe("several gateways behind one address (L-024)", () => {
       await again.send([echo("later")]);
       const got = await replies(again, 2);
       assert.deepEqual([got[0][4].result.length, refs(got)], [n, ["h", "later"]]);
-      for (const each of [own, again]) each.close();
+      again.close();
+      await end(own);
       socket.destroy();
     }
     client.close(); // Its session has run out meanwhile.
@@ -545,6 +548,8 @@ describe("several gateways behind one address (L-024)", () => {
   });
 
   it("a gateway that stops sends its waiting requests on, and its sessions begin anew elsewhere", async () => {
+    client.close(); // Its session may have run out meanwhile.
+    client = await (await new Wanderer([gateway, other], "user_id=w1&vsn=2.0.0").open()).join();
     const away = Object.assign(new Poller(other), { token: client.token });
     const lost = await new Poller(other).open();
     const [guest, own] = [away.poll(), lost.poll()];

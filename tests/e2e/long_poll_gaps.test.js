@@ -44,7 +44,9 @@ async function answerOnItsWay(name, options) {
   const poller = await (await new Poller(owner).open()).join("news:1");
   poller.to = between;
   await eventually(async () => (await poller.send([[null, "h", "phoenix", "heartbeat", {}]])) === 200, "they have met");
+  poller.to = owner; // An answer through the other one would have to be confirmed over the link that is held (L-057).
   await poller.poll();
+  poller.to = between;
   link.held = [];
   const waiting = poller.poll(options);
   poller.to = owner;
