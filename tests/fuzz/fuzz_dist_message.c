@@ -176,6 +176,20 @@ static void finish(struct world *w)
     timers_fini(&w->timers);
 }
 
+/* A packet that has passed its check while it arrived is read as it would be without that. */
+static void check_while_arriving(struct slice packet)
+{
+    struct message_progress progress = {0};
+    struct dist_message whole, checked;
+    struct err e;
+    (void)!dist_message_check_more(&progress, slice_make(packet.ptr, packet.len / 2), 16);
+    if (!dist_message_check_more(&progress, packet, SIZE_MAX))
+        return;
+    int rc = dist_message_parse(packet, &whole, &e);
+    assert_always(dist_message_parse_checked(packet, &checked, &e) == rc);
+    assert_always(rc != BG_OK || (slice_eq(whole.payload, checked.payload) && slice_eq(whole.reason, checked.reason)));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct world w = {0};
@@ -184,6 +198,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t len = get_be16(data);
         if (len > size - 2)
             len = size - 2;
+        check_while_arriving(slice_make(data + 2, len));
         dist_dispatch_packet(w.d, &cluster.link, slice_make(data + 2, len));
         assert_always(!cluster.link.writing);
         data += 2 + len;
