@@ -419,6 +419,14 @@ static void serve(struct ws_conn *c, short events)
         transport_close(&c->t, CLOSE_ABNORMAL);
 }
 
+/* Makes lws let go at once, even of a partial write. After the hangup, 4.3 would still wait for input that it holds. */
+static void hang_up(struct ws_conn *c)
+{
+    serve(c, LWS_POLLHUP);
+    if (c->wsi)
+        lws_set_timeout(c->wsi, PENDING_TIMEOUT_CLOSE_SEND, LWS_TO_KILL_SYNC);
+}
+
 /* The close took too long, or the socket is broken. The reset frees what the kernel holds for a peer that does not
  * read. */
 static void conn_kill(struct ws_conn *c)
@@ -427,7 +435,7 @@ static void conn_kill(struct ws_conn *c)
     setsockopt(lws_get_socket_fd(c->wsi), SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
     if (is_blocked(c))
         bridge_abort(bridges_of(c), c->bridge);
-    serve(c, POLLHUP);
+    hang_up(c);
 }
 
 static void on_timer(struct timer *t)
@@ -581,7 +589,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
         c->leaving = true;
         put_off(c);
     } else if (status < 0) {
-        serve(c, POLLHUP);
+        hang_up(c);
     } else {
         if (events & UV_WRITABLE)
             when_writable(c, ws);
