@@ -18,7 +18,7 @@ esac
 if [ "$what" = test ]; then
     commands="$commands clang:clang ld.lld:lld valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy chromium:chromium openssl:openssl git:git"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
-    commands="$commands clang-format:clang-format shellcheck:shellcheck dialyzer:erlang-dialyzer ip:iproute2"
+    commands="$commands clang-format:clang-format shellcheck:shellcheck dialyzer:erlang-dialyzer ip:iproute2 curl:curl"
     packages="$packages libclang-rt-dev erlang-ssl erlang-observer nginx-light haproxy prometheus libfaketime"
 fi
 

@@ -28,7 +28,7 @@ describe("Executor", () => {
   it("runs a request through the pipeline and gives its Response with the service's own terms (F-112, E-135)", async () => {
     await is(`${response('request_id: "r1", success: true, result: "hi"')} ${execute("echo", '%{"msg" => "hi"}')})`, "true");
     await is(`${execute("dates")}.result.date`, "~D[2024-01-02]");
-    await is(`${execute("charlist")}.result`, '"abc"'.replaceAll('"', "'"));
+    await is(`${execute("charlist")}.result === ~c"abc"`, "true");
     await is(`match?(%{error: "unsupported function: nope version latest", success: false}, ${execute("nope")})`, "true");
     await is(`${execute("fail_error")}.error`, '"Internal Server Error"');
   });

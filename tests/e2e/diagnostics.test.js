@@ -125,7 +125,7 @@ describe("debug_report", () => {
     await keys(`hd(${rpc("debug_report", "[include_current_stacktrace: true]")}.processes)`, `${PROCESS} current_stacktrace`);
     await is(`d = ${rpc("debug_report", "[process_limit: 3]")}
       m = Enum.map(d.processes, & &1.memory)
-      {length(m), m == Enum.sort(m, :desc), Map.keys(d.ets_tables) |> Enum.sort(), Map.keys(d.trace)}`,
+      {length(m), m == Enum.sort(m, :desc), Enum.sort(Map.keys(d.ets_tables)), Enum.sort(Map.keys(d.trace))}`,
       '{3, true, [":phoenix_gen_api_relay_groups", ":rate_limiter_api", ":rate_limiter_global", "PhoenixGenApi.ConfigDb", ' +
       '"PhoenixGenApi.RelayRegistry"], [:node, :trace_control_word]}');
   });
@@ -164,7 +164,7 @@ describe("call_flow", () => {
       n = length(${rpc("list_call_flows")})
       all = ${rpc("list_call_flows", "[include_disabled: true]")}
       :rpc.call(${GW}, PhoenixGenApi.ConfigDb, :enable, ["user_service", "add"])
-      {length(all) > n, Enum.find(all, &(&1.disabled and &1.request_type == "add")) |> Map.keys()}`, "{true, [:disabled, :request_type, :service, :status, :version]}");
+      {length(all) > n, Enum.find(all, &(&1.disabled and &1.request_type == "add")) |> Map.keys() |> Enum.sort()}`, "{true, [:disabled, :request_type, :service, :status, :version]}");
   });
 });
 
@@ -231,7 +231,7 @@ describe("tracing (O-095..O-098)", () => {
     await is(`${COLLECT}
       t = collector.(:all_traces)
       {:ok, r} = ${rpc("trace_processes", ":all, [tracer: t]")}
-      {Map.keys(r), r.tracer == t, r.flags, r.targets, r.results}`,
+      {Enum.sort(Map.keys(r)), r.tracer == t, r.flags, r.targets, r.results}`,
       '{[:flags, :results, :targets, :tracer], true, [:call, :return_to, :procs], [:all], %{":all" => 1}}');
     await call("echo", { msg: "a secret of the client" });
     await eventually(async () => Number(await collected("all_traces", "&length/1")) >= 5, "five messages");
@@ -275,7 +275,7 @@ describe("tracing (O-095..O-098)", () => {
     await is(`${COLLECT}
       t = collector.(:functions)
       {:ok, r} = ${rpc("trace_functions", "{TestService, :add}, [tracer: t, flags: [:call, :timestamp]]")}
-      {Map.keys(r), r.mfas, r.match_spec, r.pattern_results["{TestService, :add, :_}"] > 0, Map.keys(r.process_trace)}`,
+      {Enum.sort(Map.keys(r)), r.mfas, r.match_spec, r.pattern_results["{TestService, :add, :_}"] > 0, Enum.sort(Map.keys(r.process_trace))}`,
       "{[:flags, :match_spec, :mfas, :pattern_results, :process_trace, :tracer], [{TestService, :add, :_}], true, true, " +
       "[:flags, :results, :targets, :tracer]}");
     await call("echo", { msg: "x" });

@@ -20,14 +20,14 @@ const example = (name) => fs.readFileSync(path.join(ROOT, "rel", name), "utf8");
 let platform;
 
 // The image is a tmpfs on /run. It has the program and epmd on the PATH, and in /run/app as a release has them. A user
-// namespace has no user but root, who then stays.
+// namespace has no user but root, who then stays. A change of user clears the signal of --kill-child unless it is kept.
 const IMAGE = `resolver=$(readlink -f /etc/resolv.conf); servers=$(cat "$resolver")
   mount -t tmpfs image /run
   [ -e "$resolver" ] || { mkdir -p "$(dirname "$resolver")"; echo "$servers" >"$resolver"; }
   mkdir -p /run/app/bin /run/app/erts-1/bin; mkdir -m 1777 /run/beamgate /run/tmp
   cp "$0" /run/app/bin/beamgate; cp "$(command -v epmd)" /run/app/erts-1/bin
   mount -o remount,bind,ro /; cd /
-  user="setpriv --reuid 10001 --regid 10001 --clear-groups"; $user true 2>/dev/null || user=
+  user="setpriv --reuid 10001 --regid 10001 --clear-groups --pdeathsig keep"; $user true 2>/dev/null || user=
   exec $user "$@"`;
 const OWN_IMAGE = { RUNTIME_DIRECTORY: /^ENV RUNTIME_DIRECTORY=(.*)$/m.exec(example("../Dockerfile"))[1] };
 
@@ -44,7 +44,7 @@ function container(host, command, variables) {
   // Runs a command in the container, as `docker exec` does.
   child.exec = (words) => {
     const user = /^Uid:\s+(\d+)/m.exec(fs.readFileSync(`/proc/${first()}/status`, "utf8"))[1];
-    const enter = ["--target", first(), "--mount", "--pid", "--net", "--setuid", user];
+    const enter = ["--target", first(), "--mount", "--root", "--wd", "--pid", "--net", "--setuid", user];
     return platform.run.add(new Child("exec", "nsenter", [...enter, ...words], options)).exited;
   };
   child.stop = async () => {

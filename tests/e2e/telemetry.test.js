@@ -47,7 +47,7 @@ async function event(name, f = "fn e -> e end") {
   return peer.run(`{_, m, md, _} = Tap.last("${name}"); (${f}).({m, md})`);
 }
 const names = () => peer.run("Tap.names()");
-const KEYS = "fn {m, md} -> {Map.keys(m), Map.keys(md)} end";
+const KEYS = "fn {m, md} -> {Enum.sort(Map.keys(m)), Enum.sort(Map.keys(md))} end";
 
 describe("attach_telemetry (O-033)", () => {
   it("calls a capture of the asking node with event, measurements, metadata and config (O-001, O-002)", async () => {
@@ -153,7 +153,7 @@ describe("the events", () => {
 
   it("of retries (O-004, O-005)", async () => {
     await client.call("retry_n", {}, { request_id: "again" });
-    assert.equal(await event("executor.retry.exhausted", "fn {m, md} -> {m, md.request_id, md.mode, md.last_error =~ \"boom\", Map.keys(md)} end"),
+    assert.equal(await event("executor.retry.exhausted", "fn {m, md} -> {m, md.request_id, md.mode, md.last_error =~ \"boom\", Enum.sort(Map.keys(md))} end"),
       '{%{}, "again", {:all_nodes, 0}, true, [:last_error, :mode, :request_id]}');
     assert.equal(await peer.run(`for {[_, _, :retry], m, md, _} <- Tap.all(), do: {m.attempt, is_integer(m.backoff_ms), md}`),
       await peer.run(`md = %{mode: :all_nodes, nodes: [:"svc@127.0.0.1"], type: :remote}; [{2, true, md}, {1, true, md}]`));
@@ -165,12 +165,12 @@ describe("the events", () => {
     assert.equal(await event("rate_limiter.exceeded", "fn {m, md} -> {m.retry_after_ms > 0, md} end"),
       await peer.run(`{true, %{key: "user_service:limited:u1", scope: {"user_service", "limited"}, max_requests: 1,
         current_requests: 1, request_id: "over", user_id: "u1"}}`));
-    assert.equal(await event("rate_limiter.check", "fn {m, md} -> {Map.keys(m), Map.keys(md), md.instance, elem(md.result, 1), Map.keys(elem(md.result, 2))} end"),
+    assert.equal(await event("rate_limiter.check", "fn {m, md} -> {Map.keys(m), Enum.sort(Map.keys(md)), md.instance, elem(md.result, 1), Enum.sort(Map.keys(elem(md.result, 2)))} end"),
       await peer.run(`{[:duration_us], Enum.sort(~w(instance request_id request_type result service user_id)a), :rate_limiter_instance_0,
         :rate_limited, Enum.sort(~w(current_requests key max_requests retry_after_ms scope window_ms)a)}`));
     await is(rpc("PhoenixGenApi", "reset_rate_limit", '"u1", {"user_service", "limited"}, :user_id'));
     assert.equal(await event("rate_limiter.reset"), '{%{}, %{key: "u1", rate_limit_key: :user_id, scope: {"user_service", "limited"}}}');
-    assert.equal(await event("rate_limiter.cleanup", "fn {m, md} -> {Map.keys(m), md} end"),
+    assert.equal(await event("rate_limiter.cleanup", "fn {m, md} -> {Enum.sort(Map.keys(m)), md} end"),
       "{[:cleaned_entries, :duration_us], %{api_limits_count: 1, global_limits_count: 0}}");
   });
 
@@ -191,7 +191,7 @@ describe("the events", () => {
 
   it("of configs: pulled, pushed and changed by hand (O-022..O-030)", async () => {
     await is(rpc("PhoenixGenApi.ConfigPuller", "force_pull"));
-    assert.equal(await event("config.pull.stop", "fn {m, md} -> {Map.keys(m), m.count > 50, md} end"),
+    assert.equal(await event("config.pull.stop", "fn {m, md} -> {Enum.sort(Map.keys(m)), m.count > 50, md} end"),
       '{[:count, :duration_us], true, %{service: "user_service", version: "1"}}');
     assert.equal(await event("config.pull.start", "fn {m, md} -> {Map.keys(m), md} end"), '{[:system_time], %{service: "user_service"}}');
     assert.match(await event("config.batch_add"), /^\{%\{count: \d+\}, %\{service: "user_service"\}\}$/);
@@ -211,7 +211,7 @@ describe("the events", () => {
   });
 
   it("of functions that cannot be fetched, and of a push that is refused (O-151)", async () => {
-    const told = "fn {m, md} -> {m, Map.keys(md), md.service, md.failure_class} end";
+    const told = "fn {m, md} -> {m, Enum.sort(Map.keys(md)), md.service, md.failure_class} end";
     const service = '%PhoenixGenApi.Structs.ServiceConfig{service: "broken", nodes: [:"svc@127.0.0.1"], module: Nowhere, function: :configs, args: []}';
     await is(rpc("PhoenixGenApi.ConfigPuller", "add", `[${service}]`));
     assert.equal(await event("config.pull.error", told), '{%{}, [:failure_class, :reason, :service], "broken", :unavailable}');

@@ -24,8 +24,11 @@ defmodule TestNode do
 
   defp answer(id, code) do
     {how, value} = run(code)
-    IO.puts("=> #{id} #{how} #{Base.encode64(inspect(value, limit: :infinity, printable_limit: :infinity))}")
+    IO.puts("=> #{id} #{how} #{Base.encode64(show(value))}")
   end
+
+  # The keys of maps are sorted, since their order differs from run to run on OTP 26 and later.
+  defp show(value), do: inspect(value, limit: :infinity, printable_limit: :infinity, custom_options: [sort_maps: true])
 
   defp run(code) do
     {value, _} = Code.eval_string(code)

@@ -56,7 +56,7 @@ defmodule TestService do
   end
 
   def tuple_inside, do: {:ok, %{tuple: {1, 2}}}
-  def charlist, do: {:ok, 'abc'}
+  def charlist, do: {:ok, ~c"abc"}
   def badutf8, do: {:ok, <<0xFF, 0xFE, ?x>>}
   def kw, do: {:ok, [a: 1, b: 2]}
   def int_keys, do: {:ok, %{1 => "x", 2.5 => "y"}}
