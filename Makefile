@@ -248,6 +248,7 @@ bench-scale: all erl_src ## hold CLIENTS=200000 idle clients on workers, and a t
 workers: all erl_src ## 20 upgrades and 12 lost workers under 1,000 clients, then other end-to-end tests with three workers
 	$(Q)WORKERS_FULL=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js workers workers_upgrade
 	$(Q)E2E_WORKERS=3 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js calls limits rate_limiter push pubsub long_poll
+	$(Q)E2E_WORKERS=2 SOAK_SECONDS=$(or $(SOAK_SECONDS),60) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js soak
 
 interop: all erl_src ## the gateway among nodes of OTP 26 to 29, whose links break ROUNDS=100 times (OTP=28 for one)
 	$(Q)ROUNDS=$(or $(ROUNDS),100) OTP="$(OTP)" BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js interop

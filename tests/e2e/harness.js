@@ -262,7 +262,8 @@ class Gateway extends Child {
 
   // The process, and the workers that it has started last.
   pids() {
-    const started = this.lines.map((line) => /msg="worker started" worker=(\d+) pid=(\d+)/.exec(line)).filter(Boolean);
+    const started = this.lines.map((line) => /msg="worker started" worker=(\d+) pid=(\d+)/.exec(line))
+      .filter((m) => m && !(WORKERS && m[1] > WORKERS)); // The spare of an upgrade has ended.
     return [this.process.pid, ...new Map(started.map((m) => [m[1], Number(m[2])])).values()];
   }
 

@@ -32,9 +32,14 @@ describe("rate limits", () => {
     }
     assert.equal((await other.call("echo", { msg: "x" })).push.success, true);
     assert.equal(await gateway.metric("requests_rate_limited_total"), 2);
-    if (WORKERS) return gateway.stop(); // The state in the log is each worker's own.
-    assert.equal(await gateway.metric("rate_limit_values"), 2);
-    await gateway.waitLine(/msg="limits" service="\*" request_type="\*" key="user_id" .* max_requests=2 .* values=2 refused=2/);
+    // Each worker logs what it has seen itself, so a user with sockets on two of them is a value on both.
+    const limits = /msg="limits" service="\*" request_type="\*" key="user_id" .* max_requests=2 .* values=(\d+) refused=(\d+)/;
+    const rows = () => gateway.lines.map((line) => limits.exec(line)).filter(Boolean);
+    await eventually(() => rows().length === (WORKERS || 1), "every process has logged its limits");
+    const [values, refused] = [1, 2].map((i) => rows().reduce((sum, row) => sum + Number(row[i]), 0));
+    assert.ok(values === 2 || (WORKERS && values === 3), `${values} values`);
+    assert.equal(refused, 2);
+    if (!WORKERS) assert.equal(await gateway.metric("rate_limit_values"), 2);
     await gateway.stop();
   });
 

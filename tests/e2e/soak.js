@@ -7,7 +7,7 @@
 const { Presence } = require("phoenix");
 const { Conn } = require("./client");
 const { PollConn } = require("./poller");
-const { sleep } = require("./harness");
+const { WORKERS, sleep } = require("./harness");
 
 const LONG = 1500;
 const CLUB = "club:soak";
@@ -100,6 +100,7 @@ class Client {
 
   frame(text) {
     const [, ref, topic, event, payload] = JSON.parse(text);
+    if (event === "phx_error" && payload.reason === "restart") return; // The close follows (P-085).
     if (topic === CLUB) return this.club(ref, event, payload, text);
     if (topic === ROOM) return this.room(ref, event, payload, text);
     if (event === "api") return this.push(payload, text);
@@ -124,6 +125,7 @@ class Client {
     else if (event === "phx_error") this.joinClub(); // it may have missed a broadcast (B-210)
     else if (event === "tick") {
       this.position = ref;
+      if (this.hearsCopy) this.heard.delete("ticks");
       this.hear("ticks", payload.i, text);
     } else if (event === "api" && payload.result?.from_user_id) this.hear(payload.result.message.from, payload.result.message.i, text);
     else if (event === "api" && payload.success) this.told++;
@@ -133,6 +135,8 @@ class Client {
     } else if (event === "phx_reply" && ref === "club") {
       this.position = payload.response.position;
       if (payload.response.repeated || !payload.response.recovered) this.heard.delete("ticks"); // some may come twice (B-206)
+      // A new worker's copy of a history may overlap with what it has heard itself (B-211).
+      this.hearsCopy = WORKERS && payload.response.repeated;
     }
     else if (event !== "phx_reply" && event !== "api" && event !== "phx_close") this.wrong("an event of the club that is none", text);
   }
@@ -266,6 +270,15 @@ class Ledger {
   compressing = 0; // connections
   violations = [];
   kinds = new Map();
+  upgrading = false;
+  kills = 0; // of workers
+  killing = false; // A worker has been killed, and its successor is not ready yet.
+
+  // Returns a function that tells whether a worker has been killed since now, or just before.
+  watchKills() {
+    const { kills, killing } = this;
+    return () => killing || this.kills !== kills;
+  }
 
   sum(name) {
     if (!this.kinds.has(name)) this.kinds.set(name, { ok: 0, error: 0, excused: 0, texts: new Set() });

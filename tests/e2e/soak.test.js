@@ -8,7 +8,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { ROOT, Run, config, eventually, patience, sleep, within } = require("./harness");
+const { ROOT, Run, WORKERS, config, eventually, patience, sleep, within } = require("./harness");
 const { random } = require("./attack");
 const { Conn } = require("./client");
 const { CLUB, Client, KINDS, Ledger, live } = require("./soak");
@@ -150,6 +150,29 @@ const EVENTS = {
   },
 };
 
+// With E2E_WORKERS, workers are killed and upgraded as well, one after the other so that an upgrade can finish.
+async function replaceWorkers(ledger, r, over) {
+  const done = { kills: 0, upgrades: 0 };
+  while (WORKERS && !(over() && done.upgrades)) {
+    const gw = r.pick(gateways);
+    await sleep(r.below(3000));
+    let from = gw.lines.length;
+    ledger.killing = true;
+    ledger.kills = ++done.kills;
+    process.kill(r.pick(gw.pids().slice(1)), "SIGKILL");
+    await gw.waitLine(/msg="ready"/, 30000, from);
+    ledger.killing = false;
+    await sleep(r.below(3000));
+    from = gw.lines.length;
+    ledger.upgrading = true;
+    gw.process.kill("SIGUSR2");
+    assert.match(await gw.waitLine(/upgrade (finished|failed|refused)/, 180000, from), /finished/);
+    ledger.upgrading = false;
+    done.upgrades++;
+  }
+  return done;
+}
+
 // Events by chance, several at a time but never two of a kind. One that fails is no fault of the gateway's, as long as most do not.
 async function shake(r, over, log) {
   const underWay = new Set();
@@ -197,7 +220,8 @@ it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: p
   const ledger = Object.assign(new Ledger(), { gateways });
   const log = [];
   const end = Date.now() + SECONDS * 1000;
-  const over = () => Date.now() > end;
+  let isReplacing = true;
+  const over = () => Date.now() > end && !isReplacing;
   const clients = [];
   for (let i = 0; i < 12; i++)
     clients.push(await new Client(ledger, random(SEED * 100 + i), `u${i >> 1}`).connect(gateways[i % gateways.length]));
@@ -206,7 +230,9 @@ it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: p
   const callers = [0, 1, 2, 3].map((i) => callByHttp(ledger, random(SEED * 100 + 70 + i), `u${i}`, over));
   const hosted = { frames: 0, moved: 0, closed: 0 };
   const visitors = [0, 1, 2].map((i) => visitApplication(ledger, hosted, i, random(SEED * 100 + 80 + i), over));
-  await Promise.all([...clients.map((c) => live(c, over)), ...callers, ...visitors, shake(random(SEED), over, log), gaps.live(randoms, over)]);
+  const replaced = replaceWorkers(ledger, random(SEED * 100 + 90), () => Date.now() > end).finally(() => (isReplacing = false));
+  await Promise.all([...clients.map((c) => live(c, over)), ...callers, ...visitors, shake(random(SEED), over, log), gaps.live(randoms, over), replaced]);
+  if (WORKERS) t.diagnostic(`workers: ${JSON.stringify(await replaced)}`);
   const counts = JSON.stringify(gaps.counts);
   assert.deepEqual(gaps.violations.slice(0, 10), [], counts);
   assert.ok(gaps.counts.told > 0 && gaps.counts.recovered + gaps.counts.moved > 0, counts);

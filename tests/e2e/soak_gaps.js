@@ -58,6 +58,8 @@ class Reader {
       if (event === "n") {
         this.position = ref;
         this.hear(payload, text);
+      } else if (event === "phx_error" && payload.reason === "restart") {
+        continue; // The close follows (P-085).
       } else if (event === "phx_error") {
         this.world.counts.told++;
         this.join(conn);

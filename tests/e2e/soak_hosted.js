@@ -11,7 +11,7 @@ const KINDS = [
   { topic: "lv:alone", query: "", stays: false },
   { topic: "lv:alone", query: "&quick_rejoin=true", stays: true, quick: true },
 ];
-const RESTART = 1012;
+const [ABNORMAL, RESTART] = [1006, 1012];
 
 // A visit throws this when the gateway has told it of a loss in the right way.
 class Lost extends Error {}
@@ -19,8 +19,8 @@ class Lost extends Error {}
 class Visit {
   count = 0;
 
-  constructor(conn, kind, counts) {
-    Object.assign(this, { conn, kind, counts });
+  constructor(conn, kind, counts, wasKilled) {
+    Object.assign(this, { conn, kind, counts, wasKilled });
   }
 
   send(event, payload) {
@@ -34,7 +34,8 @@ class Visit {
   async next() {
     const text = await this.conn.recv(patience(30000), "a frame of the application");
     if (text.startsWith("(WS close")) {
-      assert.equal((await this.conn.closed).code, RESTART);
+      const { code } = await this.conn.closed;
+      if (code !== ABNORMAL || !this.wasKilled()) assert.equal(code, RESTART);
       this.counts.closed++;
       throw new Lost();
     }
@@ -95,6 +96,7 @@ async function visitApplication(ledger, counts, which, r, over) {
   const kind = KINDS[which % KINDS.length];
   while (!over()) {
     const query = `user_id=alone${which}&vsn=2.0.0${kind.query}`;
+    const wasKilled = ledger.watchKills();
     let conn;
     try {
       conn = await Conn.open(r.pick(ledger.gateways), query, { perMessageDeflate: r.chance(0.5) });
@@ -102,7 +104,7 @@ async function visitApplication(ledger, counts, which, r, over) {
       await sleep(200);
       continue;
     }
-    const visit = new Visit(conn, kind, counts);
+    const visit = new Visit(conn, kind, counts, wasKilled);
     for (let again = true; again; ) {
       again = await visit.work(r, over).catch((e) => {
         if (!(e instanceof Lost)) ledger.violations.push(`${query}, ${kind.topic}: ${e.message.slice(0, 600)}`);

@@ -58,11 +58,14 @@ async function callByHttp(ledger, r, user, over) {
     const keyed = way === byApi && name !== "stream" && r.chance(0.3);
     for (let tries = keyed ? 2 : 1; tries > 0; tries--) {
       const signal = r.chance(0.15) ? AbortSignal.timeout(r.below(30)) : undefined;
+      const wasKilled = ledger.watchKills();
       try {
         const answer = await way(gateway, name, q, keyed ? { "idempotency-key": v } : {}, signal);
         ledger.sum(`${way.name} ${name}`)[judge(name, q, answer)]++;
       } catch (e) {
-        if (!signal?.aborted) ledger.violations.push(`${way.name} ${name} ${v}: ${e.message} ${e.cause ?? ""}`);
+        // HTTP has no way to keep a request from crossing the close of an idle connection.
+        const wasCut = e.cause && (wasKilled() || (ledger.upgrading && /closed|ECONNRESET/.test(e.cause.message)));
+        if (!signal?.aborted && !wasCut) ledger.violations.push(`${way.name} ${name} ${v}: ${e.message} ${e.cause ?? ""}`);
       }
     }
   }
