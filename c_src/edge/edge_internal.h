@@ -43,6 +43,7 @@ struct edge {
     uint32_t drain_batch;
     uint32_t drain_interval_ms;
     uint32_t drain_patience_ms;
+    uint64_t drain_begun_us;
     void (*drain_done)(void *ctx);
     void *drain_ctx;
 };

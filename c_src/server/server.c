@@ -228,6 +228,7 @@ static int start_configs(struct server *s, struct err *e)
         .rules = &s->access.rules,
         .pull_timeout_ms = c->pull.timeout_ms,
         .pull_interval_ms = c->pull.interval_ms,
+        .closing = &s->closing,
         .telemetry = &s->telemetry,
         .checks = s->checks,
     };

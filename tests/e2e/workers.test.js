@@ -55,6 +55,8 @@ describe("three workers", () => {
       assert.equal(push.success, true);
     const clients = await gateway.json("clients");
     assert.equal(new Set(clients.map((c) => c.id)).size, 300);
+    const table = spawnSync(BINARY, ["ctl", "-s", gateway.socket, "clients"], { encoding: "utf8" }).stdout;
+    assert.match(table, /^.* WORKER\n(.* [123]\n){300}$/);
     for (const worker of [1, 2, 3]) {
       const own = clients.filter((c) => c.worker === worker).length;
       assert.ok(own >= 90 && own <= 110, `worker ${worker} has ${own} of 300`);

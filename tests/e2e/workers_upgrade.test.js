@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const fs = require("node:fs");
+const http = require("node:http");
 const path = require("node:path");
 const { monitorEventLoopDelay } = require("node:perf_hooks");
 const { after, before, describe, it } = require("node:test");
@@ -101,6 +102,15 @@ describe("an upgrade", () => {
     else assert.ok(last.parentKb <= first.parentKb + 512 && last.kb <= first.kb * 1.25, "memory stays flat");
   });
 
+  it("logs no warning, and neither does a stop", async () => {
+    const quiet = await startWorkers(run, 2, { name: "quiet" });
+    await quiet.json("upgrade");
+    await quiet.stop();
+    const ofTheTestService = /believes whatever user|functions refused|functions do not exist/;
+    const warnings = quiet.lines.filter((line) => !line.includes("level=info") && !ofTheTestService.test(line));
+    assert.equal(warnings.join("\n"), "");
+  });
+
   async function assertFails(reason) {
     const conn = await (await Conn.open(gateway)).join();
     const pids = pidsOf(await gateway.whole());
@@ -191,6 +201,28 @@ describe("a client of a worker that is replaced (P-085)", () => {
     conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
     assert.equal((await conn.closed).code, 1012);
     await upgraded;
+  });
+
+  it("gets a last answer on a kept HTTP connection", async (t) => {
+    const one = await startWorkers(run, 1, { name: "kept", more: "http_api: {path: /api}\n" });
+    const agent = new http.Agent({ keepAlive: true });
+    const call = async () => {
+      const options = { method: "POST", agent, headers: { "content-type": "application/json" } };
+      const sent = http.request(`http://127.0.0.1:${one.port}/api/user_service/echo?user_id=u1`, options);
+      const [response] = await once(sent.end('{"msg":"x"}'), "response");
+      await once(response.resume(), "end");
+      assert.equal(response.statusCode, 200);
+      return { reused: sent.reusedSocket, connection: response.headers.connection };
+    };
+    await call();
+    const upgraded = one.json("upgrade");
+    const began = Date.parse((await one.waitLine(/closing clients/)).split(" ")[0]);
+    await sleep(100);
+    const last = await call().catch((error) => error);
+    if (Date.now() - began < 1000) assert.deepEqual(last, { reused: true, connection: "close" });
+    else t.diagnostic("the answer is not compared, because the machine was too busy to ask in time");
+    await upgraded;
+    agent.destroy();
   });
 
   it("is closed although it answers no ping", async () => {

@@ -153,8 +153,11 @@ static void handshake_failed(struct cluster *c, struct dist_link *l, const char 
     l->peer = NULL;
     leave_pending(c, l);
     metric_inc(c->o.metrics, METRIC_LINK_HANDSHAKES_REFUSED);
+    /* A node that we call while it calls us drops its own connection without a word. */
+    bool is_wordless = l->hs && l->hs->step == HS_WAIT_NAME && !dist_tls_to_blame(l->tls) && strcmp(why, "closed by peer") == 0;
     if (!l->outgoing)
-        log_limited(LOG_WARNING, "cluster", "handshake failed", "address=%s node=%s reason=\"%s\"%s", l->stats.address,
+        log_limited(is_wordless ? LOG_INFO : LOG_WARNING, "cluster", "handshake failed",
+                    "address=%s node=%s reason=\"%s\"%s", l->stats.address,
                     log_text(slice_str(l->hs ? l->hs->peer : "")), why, cluster_hint(hint).text);
     dist_link_close(l, "handshake failed");
     if (p)

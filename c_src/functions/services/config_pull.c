@@ -271,7 +271,8 @@ static void fail_round(struct pulled_service *s)
     metric_inc(s->o->metrics, METRIC_PULL_FAILURES);
     memcpy(s->last_error, s->error, sizeof(s->last_error));
     telemetry_tell_config_error(s->o->telemetry, TELEMETRY_PULL_ERROR, s->config.service, "unavailable", s->error);
-    enum log_level level = (s->failures & (s->failures - 1)) == 0 ? LOG_WARNING : LOG_DEBUG;
+    bool is_expected = s->o->closing && *s->o->closing;
+    enum log_level level = !is_expected && (s->failures & (s->failures - 1)) == 0 ? LOG_WARNING : LOG_DEBUG;
     log_write(level, "config", "functions not pulled",
                 "service=%s reason=%s failures=%u kept=%zu retry_in_ms=%llu hint=\"%s\"", log_text(s->config.service),
                 log_text(slice_str(s->logged_error)), s->failures, config_db_source_count(s->o->db, s->config.service),

@@ -162,9 +162,12 @@ static void put_cell(const json_t *v, enum fact_kind kind, struct buf *out)
 
 /* ---- tables -------------------------------------------------------------------------------------------- */
 
+/* The parent of workers adds it to rows that it does not merge. */
+static const struct fact_column worker_column = {"worker", FACT_NUMBER, "WORKER"};
+
 struct table {
-    const struct fact_column *column[FACT_COLUMNS_MAX]; /* those with a title */
-    size_t width[FACT_COLUMNS_MAX];
+    const struct fact_column *column[FACT_COLUMNS_MAX + 1]; /* those with a title, and the worker */
+    size_t width[FACT_COLUMNS_MAX + 1];
     unsigned count;
     const struct fact_column *below; /* the one with an empty title, or NULL */
     struct buf cell;
@@ -271,6 +274,8 @@ void ctl_print_table(const struct fact_table *from, json_t *rows, bool by_key, s
     json_t **list = list_of(from, rows, by_key);
     buf_init(&t.cell, 0);
     choose_columns(&t, from);
+    if (json_object_get(list[0], worker_column.name))
+        t.column[t.count++] = &worker_column;
     measure(&t, list);
     fit(&t, width);
     for (unsigned i = 0; i < t.count; i++)

@@ -54,6 +54,7 @@ struct config_puller_options {
     uint32_t pull_interval_ms;     /* 0: 30000 */
     struct telemetry *telemetry;   /* NULL: no events are made */
     struct function_checks *checks; /* NULL: nobody looks whether the functions exist */
+    const bool *closing; /* While it is true, a failed pull is no warning: the gateway ends its links. May be NULL. */
 };
 
 /* *o is copied, what it points to is borrowed and must outlive the puller. Without services it does nothing. NULL
