@@ -41,6 +41,7 @@ struct poller {
     handle_t fetch;          /* the request that waits for messages */
     handle_t answered;       /* the one whose answer is under way, or RECALLING */
     struct client_buf *back; /* an answer that did not arrive */
+    struct client_buf *begun; /* one that ends within a long message; its `open` is the type of that */
     struct timer timer;      /* the end of the window while a fetch waits, else that of the session */
     struct throttle throttle;
     struct token_bucket fetches;
@@ -161,6 +162,7 @@ static void poller_free(struct poller *s)
         poll_far_forget(s->all->forwards, s->answered);
     timer_disarm(timers_of(s), &s->timer);
     client_buf_put(&s->t.shared->bufs, &s->back);
+    client_buf_put(&s->t.shared->bufs, &s->begun);
     transport_gone(&s->t);
     free(s);
 }
@@ -228,13 +230,13 @@ static void put_frames(struct buf *out, struct slice frames, int *open)
     }
 }
 
-/* Moves messages from the queue to the answer. */
-static void put_messages(struct poller *s, struct buf *out)
+/* Moves messages from the queue to the answer, and of a long one only a piece. open and the result: as for put_frames(). */
+static int put_messages(struct poller *s, struct buf *out, int open)
 {
     struct client_buf *queue = s->t.out;
     size_t taken = 0;
-    int open = 0;
-    while (queue && client_buf_left(queue) && (open || taken < ANSWER_BYTES)) {
+    bool resumes = open != 0;
+    while (queue && client_buf_left(queue) && taken < ANSWER_BYTES && (open || !resumes)) {
         struct slice frames = client_buf_next(&s->t.shared->bufs, queue, CLIENT_BUF_CHUNK);
         put_frames(out, frames, &open);
         client_buf_sent(queue, frames.len);
@@ -245,6 +247,43 @@ static void put_messages(struct poller *s, struct buf *out)
         client_buf_put(&s->t.shared->bufs, &s->t.out);
     else if (queue)
         client_buf_compact(&s->t.shared->bufs, queue);
+    return open;
+}
+
+/* Without memory for that the body fails. */
+static void keep_begun(struct poller *s, struct buf *body, int open)
+{
+    s->begun = client_buf_get(&s->t.shared->bufs, 0);
+    body->failed = !s->begun;
+    if (!s->begun)
+        return;
+    const struct buf empty = s->begun->b;
+    s->begun->b = *body;
+    s->begun->open = (size_t)open;
+    *body = empty;
+    client_buf_count(&s->t.shared->bufs, s->begun);
+    transport_flush_later(&s->t);
+}
+
+/* Puts an answer with messages into the empty body. Returns false if it goes on in a later turn (W-071). What was begun
+ * is forgotten if the rest of its message has been dropped, as for a client that reads too slowly. */
+static bool put_answer(struct poller *s, struct buf *body)
+{
+    int open = s->begun && transport_unsent(&s->t) ? (int)s->begun->open : 0;
+    if (open) {
+        buf_fini(body);
+        *body = s->begun->b;
+        buf_init(&s->begun->b, 0);
+    } else {
+        put_answer_begin(body, s, 200);
+    }
+    client_buf_put(&s->t.shared->bufs, &s->begun);
+    open = put_messages(s, body, open);
+    if (open && buf_ok(body))
+        keep_begun(s, body, open);
+    else
+        buf_puts(body, "]}");
+    return !s->begun;
 }
 
 static bool has_messages(const struct poller *s)
@@ -262,11 +301,13 @@ static void answer_fetch(struct poller *s, bool messages)
     if (messages && s->back) {
         buf_add_slice(&res.body, buf_slice(&s->back->b));
         client_buf_put(&s->t.shared->bufs, &s->back);
-    } else {
-        put_answer_begin(&res.body, s, messages ? 200 : 204);
-        if (messages)
-            put_messages(s, &res.body);
+    } else if (!messages) {
+        put_answer_begin(&res.body, s, 204);
         buf_puts(&res.body, "]}");
+    } else if (!put_answer(s, &res.body)) {
+        buf_fini(&res.headers);
+        buf_fini(&res.body);
+        return;
     }
     s->answered = messages ? client : s->answered;
     set_fetch(s, HANDLE_NONE);
@@ -290,6 +331,7 @@ static void end_with_loss(struct poller *s)
     transport_close(&s->t, CLOSE_SERVER_ERROR);
     client_buf_put(&s->t.shared->bufs, &s->t.out);
     client_buf_put(&s->t.shared->bufs, &s->back);
+    client_buf_put(&s->t.shared->bufs, &s->begun);
     transport_want_flush(&s->t);
 }
 
@@ -601,6 +643,8 @@ static void on_flush(struct transport *t, bool turn_ends)
         return;
     if (s->fetch != HANDLE_NONE && has_messages(s))
         answer_fetch(s, true);
+    if (s->begun && s->fetch != HANDLE_NONE)
+        return;
     if (t->state != TRANSPORT_OPEN && (s->fetch != HANDLE_NONE || !has_messages(s)))
         poller_free(s);
 }

@@ -286,6 +286,14 @@ static bool too_slow(const struct transport *t, size_t frame)
                                      (t->out->unwritten > 0 || t->ops->tcp(t) < 0));
 }
 
+void transport_flush_later(struct transport *t)
+{
+    if (list_linked(&t->pending))
+        return;
+    deferred_add(&t->shared->crowd, &t->pending);
+    t->in_crowd = true;
+}
+
 /* A client for which much is queued does not wait, or it would be taken for a slow reader. */
 static bool waits_in_crowd(struct transport *t, size_t frame)
 {
@@ -295,10 +303,7 @@ static bool waits_in_crowd(struct transport *t, size_t frame)
     all->crowd_turn_us = all->o.timers->now_us;
     if (++all->crowd_frames <= CROWD_FROM || transport_unsent(t) > frame + all->o.max_buffered_bytes / 2)
         return false;
-    if (!list_linked(&t->pending)) {
-        deferred_add(&all->crowd, &t->pending);
-        t->in_crowd = true;
-    }
+    transport_flush_later(t);
     return true;
 }
 

@@ -190,6 +190,9 @@ static inline void transport_want_flush(struct transport *t)
         list_append(&t->shared->pending, &t->pending);
 }
 
+/* Flushes t in a slice of a later turn, unless it is to be flushed anyway. */
+void transport_flush_later(struct transport *t);
+
 /* The client has reached a limit: as limit_refuse(). */
 static inline bool transport_refused(const struct transport *t, enum limit which)
 {
