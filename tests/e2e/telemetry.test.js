@@ -9,16 +9,18 @@ const { Conn } = require("./client");
 const GW = ":'beamgate@127.0.0.1'";
 let run, gateway, peer, client;
 
-// Tap.handle/4 keeps what it is called with under the config's name; Tap.take/1 gives it, oldest first, and forgets it.
+// Tap.handle/4 keeps what it is called with. Tap.all/0 gives that, oldest first, without the rate limiter's cleanup,
+// which comes by the clock between any two events; Tap.last/1 finds that one too.
 const TAP = `defmodule Tap do
     def start, do: Agent.start(fn -> [] end, name: __MODULE__)
     def handle(event, measurements, metadata, config), do: put({event, measurements, metadata, config})
     def fail(_event, _measurements, _metadata, _config), do: raise("a handler that fails")
     def put(item), do: Agent.update(__MODULE__, &[item | &1])
-    def all, do: Agent.get(__MODULE__, &Enum.reverse/1)
+    def kept, do: Agent.get(__MODULE__, & &1)
+    def all, do: Enum.reverse(kept()) |> Enum.reject(&match?({[_, :rate_limiter, :cleanup], _, _, _}, &1))
     def clear, do: Agent.update(__MODULE__, fn _ -> [] end)
     def names, do: Enum.map(all(), fn {[:phoenix_gen_api | words], _, _, _} -> Enum.join(words, ".") end)
-    def last(name), do: Enum.reverse(all()) |> Enum.find(fn {[_ | w], _, _, _} -> Enum.join(w, ".") == name end)
+    def last(name), do: kept() |> Enum.find(fn {[_ | w], _, _, _} -> Enum.join(w, ".") == name end)
   end
   {:ok, _} = Tap.start()
   :ok`;
@@ -84,12 +86,13 @@ describe("attach_telemetry (O-033)", () => {
   it("calls a closure with what it has bound, and prints to the asking process's group leader", async () => {
     await is(`me = self()
       bound = %{big: Enum.to_list(1..100)}
-      {:ok, io} = StringIO.open("")
+      # A StringIO ends with the process that opened it.
+      Agent.start(fn -> elem(StringIO.open(""), 1) end, name: :screen)
+      io = Agent.get(:screen, & &1)
       gl = Process.group_leader()
       Process.group_leader(self(), io)
       :ok = ${attach('"closure", fn event, m, md, c -> IO.puts("seen"); Tap.put({event, m, Map.put(md, :bound, bound), c}) end')}
       Process.group_leader(self(), gl)
-      Agent.start(fn -> io end, name: :screen)
       Tap.clear()`);
     await client.call("echo", { msg: "x" });
     assert.equal(await event("executor.request.stop", "fn {_, md} -> length(md.bound.big) end"), "100");
@@ -222,7 +225,7 @@ describe("the events", () => {
   });
 
   it("bear names that list_events gives, and come to attach_many's handlers", async () => {
-    await is(`Enum.all?(Tap.all(), fn {e, _, _, _} -> e in ${rpc("PhoenixGenApi.Telemetry", "list_events")} end)`, "true");
+    await is(`Enum.all?(Tap.kept(), fn {e, _, _, _} -> e in ${rpc("PhoenixGenApi.Telemetry", "list_events")} end)`, "true");
     await is(`${rpc("PhoenixGenApi.Telemetry", "attach_many",
       '"many", [[:phoenix_gen_api, :executor, :request, :stop], [:not, :ours]], fn e, _, md, c -> Tap.put({e, :many, md, c}) end, :mine')}`);
     await is("Tap.clear()");

@@ -15,7 +15,8 @@ defmodule TestService do
   def list_users, do: {:ok, Enum.map(1..50, &user/1)}
   def slow(ms), do: with(:ok <- Process.sleep(ms), do: {:ok, %{slept: ms}})
   def notify(_msg), do: :ok
-  def big(n), do: {:ok, String.duplicate("x", n)}
+  # OTP 27 needs seconds to repeat a single byte many million times, and holds a scheduler meanwhile.
+  def big(n), do: {:ok, binary_part(String.duplicate(String.duplicate("x", 1000), div(n, 1000) + 1), 0, n)}
   # As running out of memory, a crashing NIF or a full atom table do it.
   def die, do: :erlang.halt(137, flush: false)
   def whoami(info), do: {:ok, info}
