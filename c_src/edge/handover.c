@@ -11,8 +11,8 @@
 #define LOOK_MIN_US UINT64_C(20000)
 #define LOOK_MAX_US UINT64_C(500000)
 #define PONG_US UINT64_C(3000000)
-#define SCRIPT_US UINT64_C(100000) /* A browser answers a ping before the page has seen the messages in front of it.   \
-                                    */
+/* A browser answers a ping before the page has seen the messages in front of it. */
+#define SCRIPT_US UINT64_C(100000)
 
 static const struct slice ping_payload = SLICE_LIT("beamgate:handover");
 

@@ -65,7 +65,8 @@ async function callByHttp(ledger, r, user, over) {
       } catch (e) {
         // HTTP has no way to keep a request from crossing the close of an idle connection.
         const wasCut = e.cause && (wasKilled() || (ledger.upgrading && /closed|ECONNRESET/.test(e.cause.message)));
-        if (!signal?.aborted && !wasCut) ledger.violations.push(`${way.name} ${name} ${v}: ${e.message} ${e.cause ?? ""}`);
+        if (!signal?.aborted && !wasCut)
+          ledger.violations.push(`${way.name} ${name} ${v}: ${e.message} ${e.cause ?? ""}`);
       }
     }
   }
