@@ -85,18 +85,18 @@ renew() {
     chmod 600 "$live/privkey.pem"
     RENEWED_LINEAGE=$live "$hook"
 }
-served() { openssl s_client -connect 127.0.0.1:443 </dev/null 2>/dev/null | openssl x509 -noout -subject; }
+served() { openssl s_client -connect 127.0.0.1:443 </dev/null 2>/dev/null | openssl x509 -noout -subject -nameopt RFC2253; }
 cp /tmp/good.yml "$config"
 renew first
 expect "certbot's hook gives the gateway its key" 0 '^root:beamgate 640$' stat -c '%U:%G %a' /etc/beamgate/privkey.pem
 sed -i 's|^  # \(tls_certificate: /etc/beamgate/fullchain\)|  \1|; s|^  # \(tls_key: /etc/beamgate/privkey\)|  \1|' "$config"
 option port 443
 expect "the gateway starts on port 443 with it" 0 '' systemctl restart beamgate
-expect "and shows the certificate" 0 'CN = first$' echo "$(served)"
+expect "and shows the certificate" 0 'CN=first$' echo "$(served)"
 main=$(unit MainPID)
 renew second
 rm "$hook"
-expect "a renewed one is shown at once" 0 "CN = second $main\$" echo "$(served) $(unit MainPID)"
+expect "a renewed one is shown at once" 0 "CN=second $main\$" echo "$(served) $(unit MainPID)"
 echo 'lisen: {port: 1}' >>"$config"
 
 # ---- stopping --------------------------------------------------------------------------------------------------
