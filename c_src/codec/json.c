@@ -157,7 +157,8 @@ bool utf8_put(struct buf *out, int64_t c)
     uint8_t bytes[4];
     if (c < 0 || c > 0x10ffff || (c >= 0xd800 && c < 0xe000))
         return false;
-    buf_add(out, bytes, put_utf8(bytes, (uint32_t)c));
+    size_t len = put_utf8(bytes, (uint32_t)c);
+    buf_add(out, bytes, len);
     return true;
 }
 
@@ -238,7 +239,10 @@ static bool unescaped_is(const char *p, const char *end, struct slice text)
         if (run && !eat(&text, p, run))
             return false;
         p += run;
-        if (slash && !eat(&text, c, take_escape(&p, end, c)))
+        if (!slash)
+            break;
+        size_t len = take_escape(&p, end, c);
+        if (!eat(&text, c, len))
             return false;
     }
     return text.len == 0;

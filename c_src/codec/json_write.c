@@ -63,7 +63,8 @@ static const char *put_piece(struct buf *out, const char *p, const char *end)
             p += n;
         }
     }
-    buf_add(out, piece, (size_t)(o - piece));
+    if (o != piece)
+        buf_add(out, piece, (size_t)(o - piece));
     return p;
 }
 

@@ -53,7 +53,7 @@ static bool one_in(const char *ratio, uint32_t *n)
     double part = is_set(ratio) ? strtod(ratio, &end) : 1;
     if (!(part >= 0 && part <= 1) || (end && *end))
         return false;
-    *n = part * ONE_IN_MAX < 1 ? 0 : (uint32_t)(1 / part + 0.5);
+    *n = part * (double)ONE_IN_MAX < 1 ? 0 : (uint32_t)(1 / part + 0.5);
     return true;
 }
 

@@ -378,7 +378,7 @@ static bool may_need_new_key(enum token_verdict v)
 
 static int take_token(struct inquiry *q, const struct auth_method *method)
 {
-    struct slice data;
+    struct slice data = SLICE_NONE;
     if (!find_token(q, method->param))
         return BG_EGONE;
     enum token_verdict v = verify(q, method, &data);

@@ -38,6 +38,8 @@ static bool begins_with(struct slice name, const char *prefix)
 /* Plug has header names in lower case, and Elixir has schemes so. room must hold the name. */
 static struct slice lower(struct slice name, char *room)
 {
+    if (name.len == 0)
+        return name;
     for (size_t i = 0; i < name.len; i++)
         room[i] = (char)(name.ptr[i] >= 'A' && name.ptr[i] <= 'Z' ? name.ptr[i] | 0x20 : name.ptr[i]);
     return slice_make(room, name.len);

@@ -8,15 +8,14 @@
 enum { PHOENIX_JS_MAX = 4 * 1024 * 1024 };
 
 /* console_assets.c links these in from console.html and console_client.js. */
-extern const char console_html_start[], console_html_end[];
-extern const char console_client_start[], console_client_end[];
+extern const char console_html[], console_client[];
 
 static void get_console(void *ctx, const struct http_request *req, struct http_response *res)
 {
     (void)req;
     (void)ctx;
     res->content_type = "text/html; charset=utf-8";
-    buf_add(&res->body, console_html_start, (size_t)(console_html_end - console_html_start));
+    buf_puts(&res->body, console_html);
 }
 
 static void get_phoenix_js(void *ctx, const struct http_request *req, struct http_response *res)
@@ -179,7 +178,7 @@ int console_start(struct console *c, struct http_routes *routes, struct err *e)
     http_routes_add(routes, (struct http_route){.path = "/phoenix.js", .get = get_phoenix_js}, c, c->admin_only);
     http_routes_add(routes, (struct http_route){.path = "/functions.json", .get = get_functions}, c, c->admin_only);
     if (!c->phoenix_js)
-        buf_add(&c->script, console_client_start, (size_t)(console_client_end - console_client_start));
+        buf_puts(&c->script, console_client);
     else if (file_read(c->phoenix_js, PHOENIX_JS_MAX, &c->script, NULL, &why) != BG_OK)
         return err_set(e, BG_ESYS, 0, "cannot read %s: %s", c->phoenix_js, why.text);
     return BG_OK;

@@ -107,7 +107,8 @@ static struct question *question_new(const struct socket_config *config, struct 
     buf_add_slice(&q->base.about, origin);
     if (buf_ok(&q->base.about))
         return q;
-    question_free(&q->base);
+    buf_fini(&q->base.about);
+    free(q);
     return NULL;
 }
 

@@ -6,10 +6,10 @@
 #include "hosted_internal.h"
 
 __asm__(".pushsection .rodata\n"
-        ".global hosted_source_start\n.global hosted_source_end\n"
-        "hosted_source_start:\n.incbin \"erl_src/beamgate_host.erl\"\nhosted_source_end:\n"
+        ".global hosted_source\n"
+        "hosted_source:\n.incbin \"erl_src/beamgate_host.erl\"\n.byte 0\n"
         ".popsection\n");
-extern const char hosted_source_start[], hosted_source_end[];
+extern const char hosted_source[];
 
 enum { BATCH_OVERHEAD = 8 * 1024 * 1024 };
 
@@ -57,7 +57,7 @@ static void put_bindings(const struct remote_script *s, struct buf *out)
               o->max_packet_bytes > 2 * BATCH_OVERHEAD ? o->max_packet_bytes - BATCH_OVERHEAD
                                                        : o->max_packet_bytes / 2);
     prop_key(out, "Source");
-    term_put_binary(out, slice_make(hosted_source_start, (size_t)(hosted_source_end - hosted_source_start)));
+    term_put_binary(out, slice_str(hosted_source));
     term_put_nil(out);
 }
 

@@ -144,7 +144,8 @@ static size_t put_frame_header(uint8_t *p, unsigned first, size_t len)
 void frame_put(struct buf *out, unsigned first, struct slice payload)
 {
     uint8_t header[HEADER_MAX];
-    buf_add(out, header, put_frame_header(header, first, payload.len));
+    size_t len = put_frame_header(header, first, payload.len);
+    buf_add(out, header, len);
     buf_add_slice(out, payload);
 }
 

@@ -126,7 +126,8 @@ static void world_new(void)
     node.calls = remote_calls_new(&node.self, &cluster, &node.timers, &node.metrics, 1000);
     assert_always(node.processes && node.calls);
     remote_calls_set_pid(node.calls, process_start(node.processes, &calls_ops, NULL));
-    const struct gateways_options go = {&node.self, &cluster, node.processes, &node.timers, node.calls, NULL, NULL};
+    const struct gateways_options go = {
+        .self = &node.self, .cluster = &cluster, .processes = node.processes, .timers = &node.timers, .calls = node.calls};
     const struct pubsub_options po = {&set, &node.self, &cluster, node.processes, &node.timers, node.calls};
     node.gateways = gateways_new(&go, NULL);
     node.pubsub = pubsub_new(&po, NULL);

@@ -17,7 +17,7 @@
 
 /* The byte in front of a held error also has its failure_kind, above these bits. */
 enum held_kind { HELD_RESULT, HELD_ERROR, HELD_ERROR_RETRY, HELD_KINDS = 4 };
-_Static_assert(FAILURE_KINDS * HELD_KINDS <= 256, "both fit into one byte");
+_Static_assert((int)FAILURE_KINDS * (int)HELD_KINDS <= 256, "both fit into one byte");
 
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {

@@ -135,11 +135,10 @@ static struct timed_node *add_node(struct function_times *t, struct slice servic
 void function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us)
 {
     enum { NODE_MAX = 512 };
-    char text[FUN_CONFIG_NAME_MAX + 1 + NODE_MAX], *at = text;
+    char text[FUN_CONFIG_NAME_MAX + 1 + NODE_MAX];
     struct timed_node *n = &t->other_nodes;
     if (fc->service.len <= FUN_CONFIG_NAME_MAX && node.len <= NODE_MAX) {
-        slice_keep(&at, fc->service);
-        *at++ = '\0';
+        char *at = slice_cstr(fc->service, text, sizeof(text)) + fc->service.len + 1;
         slice_keep(&at, node);
         struct slice key = slice_make(text, (size_t)(at - text));
         n = map_get(&t->by_name, key);

@@ -943,7 +943,9 @@ static bool copy_nodes(struct pulled_service *s, const struct service_config *fr
     *f = (struct function_nodes){.call = s->o->call, .timers = s->o->timers, .module = s->config.module,
                                  .function = s->config.function, .usable = on_node, .owner = s};
     char **entries = calloc(from->nodes_count + 1, sizeof(*entries));
-    bool good = entries && function_nodes_init(f, from->service) == BG_OK;
+    if (!entries)
+        return false;
+    bool good = function_nodes_init(f, from->service) == BG_OK;
     uint32_t count = 0;
     for (uint32_t i = 0; good && i < from->nodes_count; i++)
         if (from->start != PULL_PUSHED || !node_is_pattern(from->nodes[i]))

@@ -45,7 +45,9 @@ static bool take_nodes(struct pull_nodes *p, struct slice list)
     if (term_read_list(&r, &n) != BG_OK || n > FUN_CONFIG_LIST_MAX)
         return false;
     char **names = (char **)calloc(n + 1, sizeof(*names));
-    bool good = names != NULL;
+    if (!names)
+        return false;
+    bool good = true;
     for (; good && n > 0 && term_skip(&r, &item) == BG_OK; n--) {
         if (!term_text(item, &node) || node.len >= NAME_BYTES || node_is_pattern(node) || slice_eq(node, p->o->self))
             continue;

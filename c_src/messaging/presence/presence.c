@@ -606,17 +606,18 @@ static int tracker_start(struct tracker *t, struct presences *ps, const struct p
 struct presences *presences_new(const struct presences_options *o, struct err *e)
 {
     struct presences *ps = calloc(1, sizeof(*ps));
-    int rc = ps ? BG_OK : BG_ENOMEM;
-    if (ps) {
-        ps->o = *o;
-        ps->budget.max_bytes = o->max_bytes;
-        lasting_init(&ps->shares, 0);
-        map_init(&ps->channels);
-        rooms_init(ps);
-        ps->watch = (struct channel_watch){.ctx = ps, .joined = on_joined, .ended = on_ended};
-        ps->trackers = calloc(o->count, sizeof(*ps->trackers));
-        rc = ps->trackers ? BG_OK : BG_ENOMEM;
+    if (!ps) {
+        err_set(e, BG_ENOMEM, 0, "no memory for presences");
+        return NULL;
     }
+    ps->o = *o;
+    ps->budget.max_bytes = o->max_bytes;
+    lasting_init(&ps->shares, 0);
+    map_init(&ps->channels);
+    rooms_init(ps);
+    ps->watch = (struct channel_watch){.ctx = ps, .joined = on_joined, .ended = on_ended};
+    ps->trackers = calloc(o->count, sizeof(*ps->trackers));
+    int rc = ps->trackers ? BG_OK : BG_ENOMEM;
     for (uint32_t i = 0; rc == BG_OK && i < o->count; i++)
         rc = tracker_start(&ps->trackers[i], ps, &o->settings[i]);
     if (rc == BG_OK) {

@@ -244,7 +244,8 @@ int pubsub_subscribe(struct pubsub *p, struct slice name, struct slice prefix,
     if (!s)
         return BG_ENOMEM;
     *s = (struct subscriber){.name = name, .prefix = prefix, .fn = fn, .ctx = ctx};
-    list_append(&p->subscribers, &s->node);
+    struct list *link = &s->node; /* cppcheck sees only by a variable that the list keeps s. */
+    list_append(&p->subscribers, link);
     return BG_OK;
 }
 

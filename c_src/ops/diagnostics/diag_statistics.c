@@ -229,7 +229,7 @@ static void put_processes(const struct facts *f, uint32_t limit, bool stacktrace
          left > 0 && (p = process_next(f->processes, &pos)) != HANDLE_NONE; left--)
         keep(kept, &n, limit, (struct sized){p, usage_process(f, p).bytes});
     struct term_list_mark m = term_list_open(out);
-    for (; m.count < n; m.count++)
+    for (; kept && m.count < n; m.count++)
         diag_put_process(f, kept[m.count].process, stacktraces, out);
     term_list_close(out, &m);
     free(kept);
