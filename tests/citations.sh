@@ -8,6 +8,7 @@
 # Every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
 # in tests/citations.untested with the reason why no test can state it.
 cd "$(dirname "$0")/.." || exit 1
+sh tests/needs_clone.sh "make citations" || exit 1
 bad=0
 letter='(HC|[ABCDEFGHKLNOPRSTVW])'
 curves='^P-(256|384|521)$' # of NIST, not of the contract

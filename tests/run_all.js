@@ -70,6 +70,9 @@ function checks(text, ok) {
   return { passed: [...text.matchAll(/^ok {3}/gm)].length, failed: failures.length || (ok ? 0 : 1), skipped, failures };
 }
 
+// Linters: one test, and a line "skip NAME: why" for each that could not run.
+const linters = (text, ok) => ({ ...one(text, ok), skipped: checks(text, ok).skipped });
+
 // The simulator: one test, whatever the number of seeds; it must have said how many it ran.
 const simulator = (text, ok) => one(text, ok && /^sim: \d+ seeds, \d+ requests, 0 violations$/m.test(text));
 
@@ -122,7 +125,7 @@ const STEPS = [
   },
   { name: "build-clang", lane: "computes", what: "build with clang -Werror, as the fuzzers need it", run: `make ${J} fuzz-build WERROR=1`, read: one },
   { name: "lint", lane: "computes", minutes: 60, what: "cppcheck and clang-tidy", run: "nice make lint", read: one },
-  { name: "lint-new", lane: "computes", what: "linters on new files", run: "nice make lint-new", read: one },
+  { name: "lint-new", lane: "computes", what: "linters on new files", run: "nice make lint-new", read: linters },
   { name: "lint-test", lane: "computes", what: "linters refuse bad files", run: "sh tests/lint/test_lint.sh", read: checks },
   { name: "torture", lane: "computes", minutes: 60, what: "each allocation of the lower layers fails once", run: "nice make torture", read: cmocka },
   { name: "sim", lane: "computes", minutes: 60, what: "simulator: requests, relay groups, hosted applications", run: "nice make sim", read: simulator },

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Builds, packages and tests the last commit in the Debian 13 tree of debian13.sh, from its source archive as a user
-# would. It runs `make test`, or with T="auth tls" only those end-to-end files. CFLAGS and ONLY are passed on.
+# Builds and packages the last commit in the Debian 13 tree of debian13.sh, from its source archive as a user would.
+# Then it makes that folder a clone and runs `make test`, or with T="auth tls" only those end-to-end files. CFLAGS and
+# ONLY are passed on.
 # Usage: debian13_test.sh VERSION
 set -eu
 cd "$(dirname "$0")/../.."
@@ -18,9 +19,14 @@ git archive HEAD | tar -x -m -C "$root/src/new"
     if cmp -s "$root/src/new/$file" "$root$sources/$file"; then touch -r "$root$sources/$file" "$root/src/new/$file"; fi
 done
 mv "$root$sources/build" "$root/src/new/"
-cp -RL node_modules "$root/src/new/"
+cp -RH node_modules "$root/src/new/"
 rm -rf "${root:?}$sources"
 mv "$root/src/new" "$root$sources"
+
+# Some checks ask git for the files and their history. The repository waits here until the package is built.
+rm -rf "${root:?}/src/history"
+git clone --quiet --no-local --no-checkout . "$root/src/history"
+git -C "$root/src/history" read-tree HEAD
 
 # Packages that are installed in the tree must not start their services.
 printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d"
@@ -38,6 +44,7 @@ make release
 dpkg --install build/release/beamgate_*+debian13_*.deb
 beamgate --version
 dpkg --purge beamgate
+mv /src/history/.git .
 if [ -n "$T" ]; then make e2e T="$T"; else make test; fi
 SCRIPT
 

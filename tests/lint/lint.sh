@@ -13,6 +13,7 @@ failed=0
 if [ $# -gt 0 ]; then
     files=$(printf '%s\n' "$@")
 else
+    sh tests/needs_clone.sh "Without FILES, this" || exit 1
     files=$(git ls-files --cached --others --exclude-standard -- . ':!tests/data' | grep -vxFf "$skipped")
 fi
 
@@ -32,6 +33,18 @@ shell_scripts() {
 
 # Runs the command with the files on standard input as its last arguments, unless there are none.
 run() { xargs -r "$@"; }
+
+# Runs clang-format on the files on standard input. Its versions disagree with each other, so that of CI decides.
+format_c() {
+    local program
+    for program in clang-format-14 clang-format; do
+        if [[ $("$program" --version 2>/dev/null) == *"version 14."* ]]; then
+            run "$program" "$@"
+            return
+        fi
+    done
+    echo "skip the format of C: not possible without clang-format 14"
+}
 
 # Applies clang-tidy to C files and to headers, each header as a file of its own.
 tidy() {
@@ -59,17 +72,20 @@ called_modules() {
 # Checks the types of Erlang and Elixir source, against those of the modules that it calls. A table of all of OTP and
 # Elixir would take five minutes to build.
 dialyze() {
-    local sources elixir_lib paths out status
+    local sources elixir_lib paths options out status
     sources=$(cat)
     [ -n "$sources" ] || return 0
     elixir_lib=$(elixir -e 'IO.write(Path.dirname(:code.lib_dir(:elixir)))')
     paths=(-pa "$elixir_lib/elixir/ebin" -pa "$elixir_lib/mix/ebin")
+    options=(--quiet "${paths[@]}")
+    # The table lacks what the called modules call in turn. From OTP 26 on, Dialyzer counts that as a failure.
+    if [[ $(dialyzer --help) == *-Wno_unknown* ]]; then options+=(-Wno_unknown); fi
     out=$(mktemp -d)
     { grep '\.erl$' <<<"$sources" || true; } | run erlc -Werror +debug_info +warn_missing_spec -o "$out" &&
         { grep '\.ex$' <<<"$sources" || true; } | run elixirc --warnings-as-errors -pa build/erl -o "$out" &&
         called_modules "$out" "${paths[@]}" |
-        run dialyzer "${paths[@]}" --quiet --build_plt --output_plt "$out/called.plt" &&
-        dialyzer "${paths[@]}" --quiet --no_check_plt --plt "$out/called.plt" "$out"
+        run dialyzer "${options[@]}" --build_plt --output_plt "$out/called.plt" &&
+        dialyzer "${options[@]}" --no_check_plt --plt "$out/called.plt" "$out"
     status=$?
     rm -rf "$out"
     return $status
@@ -93,14 +109,14 @@ c=$(named '\.[ch]$')
 js=$(named '\.[cm]?[jt]s$')
 elixir=$(named '\.exs?$')
 if [ "$mode" = format ]; then
-    run clang-format -i <<<"$c" || failed=1
+    [ -z "$c" ] || format_c -i <<<"$c" || failed=1
     run node_modules/.bin/eslint --fix <<<"$js" || failed=1
     run mix format --dot-formatter .formatter.exs <<<"$elixir" || failed=1
     exit $failed
 fi
 
 check_list || failed=1
-run clang-format --dry-run --Werror <<<"$c" || failed=1
+[ -z "$c" ] || format_c --dry-run --Werror <<<"$c" || failed=1
 [ -z "$c" ] || tidy <<<"$c" || failed=1
 run node_modules/.bin/eslint --max-warnings 0 <<<"$js" || failed=1
 shell_scripts | run shellcheck --external-sources || failed=1

@@ -12,7 +12,11 @@ lint() {
 }
 
 lint "good C passes" 0 '' good.c 'int one(void)\n{\n    return 1;\n}\n'
-lint "unformatted C fails" 1 'clang-format' bad.c 'int one(void) { return 1; }\n'
+if { clang-format-14 --version || clang-format --version; } 2>/dev/null | grep -q 'version 14\.'; then
+    lint "unformatted C fails" 1 'clang-format' bad.c 'int one(void) { return 1; }\n'
+else
+    lint "unchecked formatting of C is told" 0 '^skip the format of C' bad.c 'int one(void) { return 1; }\n'
+fi
 lint "a likely bug in a C header fails" 1 'bugprone-macro-parentheses' bad.h '#define TWICE(x) x * 2\n'
 lint "good JavaScript passes" 0 '' good.js 'module.exports = 1;\n'
 lint "an unknown name in JavaScript fails" 1 'no-undef' bad.js 'module.exports = unknown;\n'
@@ -27,4 +31,9 @@ lint "a wrong type in Elixir fails" 1 'Invalid type spec' bad.ex \
     'defmodule Sample do\n  @spec one() :: atom()\n  def one, do: 1\nend\n'
 lint "a wrong call of a library fails" 1 'lists:seq' sample.erl \
     "$erlang-spec one() -> list().\none() -> lists:seq(a, 2).\n"
+
+# A source archive has no repository.
+for check in tests/tidy.sh tests/citations.sh "tests/lint/lint.sh check"; do
+    expect "$check fails without git's list of files" 1 'needs a git clone' env GIT_DIR=$dir sh -c "bash $check"
+done
 checks_done
