@@ -34,7 +34,7 @@ const sockets = (keys) => `sockets:
     max_frame_bytes: 1000000${CHANNELS}
   - path: /patient
     user_id_param: user_id
-    long_poll_ms: 10000${CHANNELS}
+    long_poll_ms: 15000${CHANNELS}
   - path: /named
     user_id_param: token
     long_poll_ms: ${WINDOW}${CHANNELS}
@@ -492,7 +492,8 @@ describe("several gateways behind one address (L-024)", () => {
   });
 
   it("lets no message overtake an answer that is stuck at the other one (L-057)", async () => {
-    const n = 20000000; // more than the kernel's buffers hold
+    const sendBuffer = Number(fs.readFileSync("/proc/sys/net/ipv4/tcp_wmem", "utf8").match(/\d+/g)[2]);
+    const n = sendBuffer + 2000000; // more than the kernel holds for a client that does not read
     for (const next of [gateway, other]) {
       const own = await (await new Poller(gateway, ...PATIENT).open()).join();
       const socket = net.connect(other.port, "127.0.0.1").on("error", () => {});
