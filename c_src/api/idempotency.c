@@ -67,7 +67,9 @@ static void charge(const struct idempotency *s, uint64_t owner, size_t bytes, ui
     struct shared_record *r = find_live(s, owner, now_us);
     uint64_t units = (bytes + UNIT_BYTES - 1) / UNIT_BYTES;
     uint64_t word = (now_us + s->ttl_us) / 1000 << UNIT_BITS | units;
-    if (!r && !(r = shared_table_add(s->table, owner)))
+    if (!r)
+        r = shared_table_add(s->table, owner);
+    if (!r)
         return;
     r->expires_us = now_us + s->ttl_us;
     r->state[HELD] += units * UNIT_BYTES;
@@ -101,11 +103,13 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, const stru
     struct shared_record *r = find_live(s, key->name, now_us);
     if (r) {
         state = recall(s, r, key->request, answer);
-    } else if (fits(s, key->owner, shared_table_cost(NULL, 1), now_us) &&
-               (r = shared_table_add(s->table, key->name)) != NULL) {
-        r->state[REQUEST] = key->request;
-        r->expires_us = now_us + s->ttl_us + RUNNING_US;
-        state = IDEMPOTENCY_NEW;
+    } else if (fits(s, key->owner, shared_table_cost(NULL, 1), now_us)) {
+        r = shared_table_add(s->table, key->name);
+        if (r) {
+            r->state[REQUEST] = key->request;
+            r->expires_us = now_us + s->ttl_us + RUNNING_US;
+            state = IDEMPOTENCY_NEW;
+        }
     }
     shared_table_unlock(s->table);
     return state;

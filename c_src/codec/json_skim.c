@@ -48,8 +48,9 @@ struct slice json_skim(struct slice text, struct slice name)
 {
     const char *end = slice_end(text);
     const char *p = json_skip_space(text.ptr, end);
-    if (p == end || *p++ != '{')
+    if (p == end || *p != '{')
         return SLICE_NONE;
+    p++;
     for (unsigned keys = 0; keys < JSON_SKIM_KEYS && p < end; keys++) {
         p = json_skip_space(p, end);
         struct slice key = short_value(p, end, ESCAPE_BYTES * name.len + 2);

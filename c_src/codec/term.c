@@ -116,6 +116,8 @@ static inline bool int_at(const uint8_t *p, int64_t *v)
         if (p[1] <= sizeof(*v))
             return magnitude_to_int(p + 3, p[1], p[2] != 0, v);
         break;
+    default:
+        break;
     }
     return big_to_int(p, v);
 }

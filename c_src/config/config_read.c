@@ -169,10 +169,18 @@ static const char *accepted_spelling(char *text, option_check_fn *check)
     return !check(text) ? text : !check(text + 1) ? text + 1 : NULL;
 }
 
+static void store_text(struct reader *r, const struct option *o, const struct config_node *n, char *text, char **member)
+{
+    const char *accepted = accepted_spelling(text, o->check);
+    if (accepted)
+        config_replace_text(member, accepted);
+    else
+        PROBLEM(r, n->line, "\"%s\" %s", shown(r, slice_str(text)), o->check(text));
+}
+
 static void read_text(struct reader *r, const struct option *o, size_t max, const struct config_node *n, char **member)
 {
     char *text = (char *)r->value.data;
-    const char *accepted = NULL;
     /* The line end of a block belongs to YAML's notation. Only the body of a response may mean it. */
     while (n->block && strcmp(o->key, "body") != 0 && r->value.len && text[r->value.len - 1] == '\n')
         text[--r->value.len] = '\0';
@@ -182,10 +190,8 @@ static void read_text(struct reader *r, const struct option *o, size_t max, cons
         PROBLEM(r, n->line, "holds a zero byte");
     else if (r->value.len > max)
         PROBLEM(r, n->line, "is %zu bytes long; allowed are %zu", r->value.len, max);
-    else if (!(accepted = accepted_spelling(text, o->check)))
-        PROBLEM(r, n->line, "\"%s\" %s", shown(r, slice_str(text)), o->check(text));
     else
-        config_replace_text(member, accepted);
+        store_text(r, o, n, text, member);
 }
 
 static void store_number(const struct option *o, void *member, uint64_t value)
@@ -338,7 +344,7 @@ static void set_defaults(const struct section *s, char *object)
         if (o->kind == OPT_SECTION)
             set_defaults(o->child, object + o->offset);
         else if (o->kind == OPT_TEXT)
-            config_replace_text((void *)(object + o->offset), o->text_fallback);
+            config_replace_text((char **)(object + o->offset), o->text_fallback);
         else if (o->kind == OPT_NUMBER || o->kind == OPT_SWITCH)
             store_number(o, object + o->offset, o->fallback);
     }
@@ -356,14 +362,14 @@ static void read_list(struct reader *r, const struct option *o, const struct con
     char *at = calloc(n->count, o->size);
     uint32_t *count = (void *)(object + o->count_offset);
     assert_always(at);
-    *(char **)(void *)(object + o->offset) = at;
+    *(char **)(object + o->offset) = at;
     for (const struct config_node *item = n->first; item; item = item->next, at += o->size) {
         snprintf(r->path + outer, sizeof(r->path) - outer, "[%u]", (*count)++);
         if (o->child) {
             set_defaults(o->child, at);
             read_section(r, o->child, item, at);
         } else if (expand(r, item, "a string")) {
-            read_text(r, o, ITEM_BYTES_MAX, item, (void *)at);
+            read_text(r, o, ITEM_BYTES_MAX, item, (char **)at);
         }
     }
     r->path[outer] = '\0';
@@ -404,7 +410,7 @@ static bool read_option(struct reader *r, const struct option *o, const struct c
             read_terms(r, o, n, member);
     } else if (expand(r, n, wanted)) {
         if (o->kind == OPT_TEXT)
-            read_text(r, o, o->max, n, member);
+            read_text(r, o, o->max, n, (char **)member);
         else
             read_scalar(r, o, n, member);
     }

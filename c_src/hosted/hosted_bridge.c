@@ -172,9 +172,12 @@ static void on_opened(struct guest *g, struct app_node *n, const struct item *it
         guest_unanswered(g, it->kind == ITEM_LEAVING ? 503 : 500);
     } else if (it->number != 200 || !poll_reply_read(it->bytes, &reply) || reply.status != 410 || !reply.token.len) {
         guest_refused(g, it);
-    } else if ((b->token = slice_dup(reply.token)) == NULL) {
-        guest_unanswered(g, 503);
     } else {
+        b->token = slice_dup(reply.token);
+        if (!b->token) {
+            guest_unanswered(g, 503);
+            return;
+        }
         struct buf id = b->id; /* The guest may end while this is read. */
         buf_init(&b->id, 0);
         guest_admitted(g, n, &(struct guest_admission){.id = buf_slice(&id)});

@@ -19,7 +19,8 @@ static struct app_node *node_named(const struct app *app, struct slice name)
 /* Returns NULL without memory. */
 static struct app_node *node_add(struct app *app, struct slice name)
 {
-    struct app_node **nodes = realloc((void *)app->nodes, (app->nodes_count + 1) * sizeof(struct app_node *));
+    struct app_node **nodes =
+        (struct app_node **)realloc((void *)app->nodes, (app->nodes_count + 1) * sizeof(struct app_node *));
     if (!nodes)
         return NULL;
     app->nodes = nodes;

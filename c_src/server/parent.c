@@ -294,7 +294,7 @@ int parent_run(const struct server_config *c, char **argv)
     struct parent p = {.config = c, .argv = argv, .started_wall_ms = (uint64_t)clock_wall_ms()};
     struct err e = {0};
     unsigned long path = getauxval(AT_EXECFN); /* Links are not resolved, so an upgrade may repoint one. */
-    memcpy(&p.program, &path, sizeof(p.program));
+    memcpy((void *)&p.program, &path, sizeof(p.program));
     start_loop(&p);
     if (start(&p, &e) == BG_OK) {
         log_info("workers", "starting the workers", "workers=%u", p.board->count);

@@ -35,15 +35,16 @@ static struct worker_board *map_board(int fd)
 int worker_attach(struct worker *w, struct err *e)
 {
     struct slice rest = slice_optional(getenv(WORKER_VARIABLE));
-    unsigned protocol, fd, slot;
+    unsigned protocol, fd, slot = 0;
     char field[32];
     if (!rest.ptr)
         return 0;
     if (!slice_decimal(slice_split(&rest, ':'), UINT16_MAX, &protocol) || protocol != WORKER_PROTOCOL)
         return err_set(e, BG_EINVAL, 0, "this release cannot work under the running parent; restart the gateway");
     *w = (struct worker){0};
-    if (!slice_decimal(slice_split(&rest, ':'), UINT16_MAX, &fd) || !slice_decimal(rest, WORKER_SLOTS - 1, &slot) ||
-        !(w->board = map_board((int)fd)))
+    if (slice_decimal(slice_split(&rest, ':'), UINT16_MAX, &fd) && slice_decimal(rest, WORKER_SLOTS - 1, &slot))
+        w->board = map_board((int)fd);
+    if (!w->board)
         return err_set(e, BG_EINVAL, 0, WORKER_VARIABLE " is set, but not by a parent; unset it");
     w->slot = slot;
     w->seat = &w->board->seats[slot];

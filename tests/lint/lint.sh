@@ -49,9 +49,11 @@ format_c() {
 # Applies clang-tidy to C files and to headers, each header as a file of its own.
 tidy() {
     local flags file status=0
+    local stricter=bugprone-assignment-in-if-condition,bugprone-multi-level-implicit-pointer-conversion
     read -ra flags <<<"${LINT_CFLAGS:-}"
     while read -r file; do
-        clang-tidy --quiet --warnings-as-errors='*' --header-filter='^$' "$file" -- -x c "${flags[@]}" 2>&1 |
+        clang-tidy --quiet --warnings-as-errors='*' --header-filter='^$' --checks="$stricter" "$file" \
+            -- -x c "${flags[@]}" 2>&1 |
             { grep -v 'warnings\? generated\.$' || true; } || status=1
     done
     return $status

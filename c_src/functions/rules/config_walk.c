@@ -21,7 +21,7 @@ static void sift_down(struct config_walk *w, size_t at)
 int config_walk_begin(struct config_walk *w, const struct config_db *db)
 {
     struct fun_config *fc;
-    *w = (struct config_walk){.heap = calloc(config_db_count(db) + 1, sizeof(struct fun_config *))};
+    *w = (struct config_walk){.heap = (struct fun_config **)calloc(config_db_count(db) + 1, sizeof(*w->heap))};
     if (!w->heap)
         return BG_ENOMEM;
     for (size_t pos = 0; (fc = config_db_next(db, &pos));)
@@ -66,6 +66,6 @@ void config_walk_end(struct config_walk *w)
 {
     while (w->count > 0)
         fun_config_unref(w->heap[--w->count]);
-    free(w->heap);
+    free((void *)w->heap);
     *w = (struct config_walk){0};
 }

@@ -35,7 +35,10 @@ void pushed_changed(const struct config_receiver *r)
 static bool next_name(struct term_reader *r, uint32_t *left, struct slice *name)
 {
     struct slice item;
-    return *left > 0 && (*left)-- > 0 && term_skip(r, &item) == BG_OK && term_text(item, name);
+    if (*left == 0)
+        return false;
+    (*left)--;
+    return term_skip(r, &item) == BG_OK && term_text(item, name);
 }
 
 /* AshPhoenixGenApi writes the gateways into nodes, where the service's own nodes belong (K-033). */

@@ -137,8 +137,11 @@ static struct family *family_for(struct metrics_sum *m, const struct head *h)
 {
     struct family *f = map_get(&m->family_by_name, h->name);
     size_t size = sizeof(*f) + h->name.len + h->both_lines.len;
-    if (f || m->bytes + size > BYTES_MAX || !(f = calloc(1, size)))
+    if (f || m->bytes + size > BYTES_MAX)
         return f;
+    f = calloc(1, size);
+    if (!f)
+        return NULL;
     char *at = (char *)(f + 1);
     f->name = slice_keep(&at, h->name);
     f->head = slice_keep(&at, h->both_lines);
@@ -161,8 +164,11 @@ static size_t series_size(const struct metrics_sum *m, struct slice name)
 static struct series *series_for(struct metrics_sum *m, struct family *f, struct slice name)
 {
     struct series *s = map_get(&m->series_by_name, name);
-    if (s || m->bytes + series_size(m, name) > BYTES_MAX || !(s = calloc(1, series_size(m, name))))
+    if (s || m->bytes + series_size(m, name) > BYTES_MAX)
         return s;
+    s = calloc(1, series_size(m, name));
+    if (!s)
+        return NULL;
     char *at = (char *)(s->last + m->sources);
     s->name = slice_keep(&at, name);
     memset(s->last, 0xff, m->sources * sizeof(uint64_t));

@@ -206,7 +206,7 @@ static enum rpc_outcome export_wanted(const struct config_api *a, struct slice w
     } else {
         outcome = term_is_atom(format, "json") ? put_json(out, all, count, options) : refuse(out, "format", format);
     }
-    free(all);
+    free((void *)all);
     return outcome;
 }
 
