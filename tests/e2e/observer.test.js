@@ -413,10 +413,15 @@ describe("tools", () => {
   it("etop with tracing off prints its processes (D-23)", async (t) => {
     if ((await peer.run(":code.which(:etop)")) === ":non_existing")
       return t.skip("not installed: etop, which Debian's erlang-observer has");
+    if ((await peer.run("System.otp_release()")) === '"27"')
+      return t.skip("not possible: the etop of OTP 27 traces every other node, also with tracing off");
     const out = await peer.run(`{:ok, io} = StringIO.open("")
       spawn(fn -> Process.group_leader(self(), io)
         :etop.start([{:node, ${GW}}, {:tracing, :off}, {:interval, 1}, {:output, :text}, {:lines, 50}]) end)
-      Process.sleep(${3500 * SLOW})
+      Enum.find(1..${400 * SLOW}, fn _ -> # The rule under the second table has been printed.
+        Process.sleep(50)
+        length(Regex.scan(~r/^=+$/m, elem(StringIO.contents(io), 1))) >= 4
+      end)
       :etop.stop()
       {_, text} = StringIO.contents(io)
       text`, 30000);

@@ -54,7 +54,7 @@ defmodule ObserverDriver do
   # The events of what was done before have been handled.
   def settle do
     {_, tab} = env()
-    :sys.get_state(tab)
+    :sys.get_state(tab, 15_000)
     :ok
   end
 
@@ -164,7 +164,7 @@ defmodule ObserverDriver do
   def sort_tables do
     for p <- workers(:observer_tv_table), c <- [0, 1, 0] do
       send(p, list_event(:command_list_col_click, 0, c))
-      :sys.get_state(p)
+      :sys.get_state(p, 15_000)
     end
     |> length()
   end
@@ -196,7 +196,7 @@ defmodule ObserverDriver do
 
   defp click_box(pattern, clicks, tries \\ 100) do
     {_, tab} = env()
-    tuples = nested(:sys.get_state(tab))
+    tuples = nested(:sys.get_state(tab, 15_000))
     view = Enum.find(tuples, &(elem(&1, 0) == :state and tuple_size(&1) > 8)) |> elem(4)
     case for {:box, x, y, w, h, {:str, _, _, text, _}} <- tuples, to_string(text) =~ pattern, do: {round(x + w / 2), round(y + h / 2)} do
       [{x, y} | _] ->
