@@ -299,8 +299,10 @@ describe("a phoenix.js client that lost its connection", () => {
 
   it("is told when the gateway may have missed something itself (B-205)", async () => {
     await cut(async () => {
-      await other.run(`Node.disconnect(:"one@127.0.0.1")`);
-      await one.waitLine(/link down.*other@/);
+      for (const [i, name] of withWorkers("one").entries()) {
+        await other.run(`Node.disconnect(:"${name}@127.0.0.1")`);
+        await one.waitLine(new RegExp(`link down.*other@${WORKERS ? `.* worker=${i + 1}$` : ""}`));
+      }
     });
     assert.deepEqual(joins, [undefined, false]);
   });

@@ -90,11 +90,14 @@ describe("an upgrade", () => {
       lag.disable();
     }
     const [first, last] = [used[0], used.at(-1)];
-    t.diagnostic(JSON.stringify({ first, last, answers: crowd.answers, unanswered: crowd.unanswered }));
+    const lagMs = Math.round(lag.max / 1e6);
+    t.diagnostic(JSON.stringify({ first, last, answers: crowd.answers, unanswered: crowd.unanswered, lagMs }));
     crowd.assertFaultless();
-    assert.deepEqual([new Set(crowd.closes), new Set(probes)], [new Set([1012]), new Set([200])]);
+    // The gateway resets a client that takes three seconds to answer its close frame.
+    const closes = crowd.closes.filter((code) => code !== 1006 || lagMs < 3000);
+    assert.deepEqual([new Set(closes), new Set(probes)], [new Set([1012]), new Set([200])]);
     assert.equal((await gateway.scrape()).get('beamgate_requests_total{result="ok"}'), crowd.answers);
-    if (lag.max > 1e9) t.diagnostic("lost requests are not counted, because the clients stood still for a second");
+    if (lagMs > 1000) t.diagnostic("lost requests are not counted, because the clients stood still for a second");
     else assert.equal(crowd.unanswered, 0, "no request crosses a close");
     assert.ok(last.parentFiles <= first.parentFiles + 2 && last.files <= first.files + 10, "descriptors stay flat");
     const hasQuarantine = fs.readFileSync(`/proc/${parent}/maps`, "utf8").includes("libasan");
