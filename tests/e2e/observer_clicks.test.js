@@ -152,7 +152,8 @@ class Clicker {
         await this.drive('menu("View", "Refresh")');
         await this.interval("Refresh interval", 1);
       },
-      "Load Charts": () => this.interval("Graph Settings", 100 + 100 * (this.rounds % 9)),
+      // Later rounds go down to 100 ms, at which Observer falls behind with drawing on a busy machine. Watch always asks so.
+      "Load Charts": () => this.interval("Graph Settings", 900 - 100 * (this.rounds % 9)),
       "Memory Allocators": async () => {
         await gui.shows([/^malloc \| [1-9]/]);
         await this.interval("Graph Settings", 1000);

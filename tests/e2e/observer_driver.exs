@@ -51,10 +51,17 @@ defmodule ObserverDriver do
     elem(env(), 1)
   end
 
+  # Tells where a window's process is stuck if it does not answer.
+  defp state_of(pid) do
+    :sys.get_state(pid, 15_000)
+  catch
+    :exit, {:timeout, _} -> exit({:stuck, Process.info(pid, [:current_stacktrace, :message_queue_len])})
+  end
+
   # The events of what was done before have been handled.
   def settle do
     {_, tab} = env()
-    :sys.get_state(tab, 15_000)
+    state_of(tab)
     :ok
   end
 
@@ -164,7 +171,7 @@ defmodule ObserverDriver do
   def sort_tables do
     for p <- workers(:observer_tv_table), c <- [0, 1, 0] do
       send(p, list_event(:command_list_col_click, 0, c))
-      :sys.get_state(p, 15_000)
+      state_of(p)
     end
     |> length()
   end
@@ -196,7 +203,7 @@ defmodule ObserverDriver do
 
   defp click_box(pattern, clicks, tries \\ 100) do
     {_, tab} = env()
-    tuples = nested(:sys.get_state(tab, 15_000))
+    tuples = nested(state_of(tab))
     view = Enum.find(tuples, &(elem(&1, 0) == :state and tuple_size(&1) > 8)) |> elem(4)
     case for {:box, x, y, w, h, {:str, _, _, text, _}} <- tuples, to_string(text) =~ pattern, do: {round(x + w / 2), round(y + h / 2)} do
       [{x, y} | _] ->

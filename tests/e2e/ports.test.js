@@ -18,7 +18,8 @@ test("tests get ports outside the kernel's range, each once, also in two process
 
 // In a network of its own the kernel has eight ports to choose from, and the file names three of them.
 const NARROW = 'ip link set lo up && echo 40000 40007 >/proc/sys/net/ipv4/ip_local_port_range && exec "$0" "$@"';
-const OWN_NETWORK = ["unshare", "--map-root-user", "--net", "sh", "-c", NARROW];
+const AS_ROOT = process.getuid() === 0 ? [] : ["--map-root-user"];
+const OWN_NETWORK = ["unshare", ...AS_ROOT, "--net", "sh", "-c", NARROW];
 const skip = spawnSync(OWN_NETWORK[0], [...OWN_NETWORK.slice(1), "true"]).status !== 0 && "no network namespaces here";
 
 test("the gateway gets the ports that its file names, though it also asks for free ones", { skip }, async (t) => {
