@@ -87,6 +87,8 @@ static void read_messages(struct child *c)
             reports_want_metrics(c);
         else if (message == WORKER_METRICS)
             reports_take_metrics(c, fd);
+        else if (message == WORKER_LAST_STATS)
+            reports_take_last_stats(c, fd);
         replace_fd(&fd, -1);
     }
     if (message == BG_EGONE)

@@ -102,6 +102,14 @@ void reports_child_gone(struct child *c)
 
 /* ---- the command line ---------------------------------------------------------------------------------- */
 
+void reports_take_last_stats(struct child *c, int fd)
+{
+    struct buf text = {0};
+    if (c->parent->ctl && worker_read_text(fd, &text))
+        ctl_workers_keep_metrics(&c->parent->ctl_workers, c->slot, child_seat(c)->generation, buf_slice(&text));
+    buf_fini(&text);
+}
+
 static bool show_worker(void *ctx, uint32_t slot, struct ctl_worker *w)
 {
     static const char *const states[] = {

@@ -128,6 +128,8 @@ int reports_start(struct parent *p, struct err *e) MUST_CHECK;
 void reports_end(struct parent *p);
 void reports_want_metrics(struct child *c);
 void reports_take_metrics(struct child *c, int fd);
+/* Keeps what a worker has counted when it ends, for `ctl stats`. */
+void reports_take_last_stats(struct child *c, int fd);
 void reports_child_gone(struct child *c);
 
 #endif

@@ -1,6 +1,7 @@
 /* worker.c: a worker's dealings with its parent. See worker.h. */
 #include "worker.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -328,6 +329,18 @@ void worker_reloaded(struct server *s)
     send_config(s->worker, WORKER_LIVE_CONFIG);
 }
 
+static void send_last_stats(const struct server *s)
+{
+    struct buf text = {0};
+    buf_putc(&text, '{');
+    for (unsigned i = 0; i < METRIC_COUNT; i++)
+        buf_printf(&text, "%s\"%s\":%" PRId64, i ? "," : "", metric_name[i], (int64_t)s->metrics.value[i]);
+    buf_putc(&text, '}');
+    if (buf_ok(&text))
+        worker_send_text(s->worker->seat->channel_fd, WORKER_LAST_STATS, buf_slice(&text));
+    buf_fini(&text);
+}
+
 void worker_end(struct server *s)
 {
     struct worker *w = s->worker;
@@ -337,6 +350,7 @@ void worker_end(struct server *s)
     w->seat->state = WORKER_CLOSING;
     if (s->admin)
         admin_make_metrics(s->admin, true);
+    send_last_stats(s);
     timer_disarm(&s->timers, &w->beat);
     uv_close((uv_handle_t *)&w->channel, NULL);
 }

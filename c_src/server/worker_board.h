@@ -96,7 +96,8 @@ enum worker_message {
     WORKER_START_CONFIG = 'S', /* with a file */
     WORKER_LIVE_CONFIG = 'L',  /* with a file */
     WORKER_WANT_METRICS = 'W', /* The answer is WORKER_ALL_METRICS. */
-    WORKER_METRICS = 'M'       /* with a file */
+    WORKER_METRICS = 'M',      /* with a file */
+    WORKER_LAST_STATS = 'F'    /* with a file that holds the metrics of `ctl stats` as a JSON object */
 };
 
 /* Sends a message without waiting. fd is -1 or a descriptor, which stays the caller's. Returns whether it was sent. */

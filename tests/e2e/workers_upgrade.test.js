@@ -97,6 +97,7 @@ describe("an upgrade", () => {
     const closes = crowd.closes.filter((code) => code !== 1006 || lagMs < 3000);
     assert.deepEqual([new Set(closes), new Set(probes)], [new Set([1012]), new Set([200])]);
     assert.equal((await gateway.scrape()).get('beamgate_requests_total{result="ok"}'), crowd.answers);
+    assert.equal((await gateway.json("stats")).beamgate.metrics.requests_ok_total, crowd.answers);
     if (lagMs > 1000) t.diagnostic("lost requests are not counted, because the clients stood still for a second");
     else assert.equal(crowd.unanswered, 0, "no request crosses a close");
     assert.ok(last.parentFiles <= first.parentFiles + 2 && last.files <= first.files + 10, "descriptors stay flat");

@@ -163,6 +163,15 @@ static void add_stats(struct ctl_workers *all, json_t *stats)
     json_decref(counters);
 }
 
+void ctl_workers_keep_metrics(struct ctl_workers *all, uint32_t slot, uint32_t generation, struct slice metrics)
+{
+    json_t *object = json_loadb(metrics.ptr, metrics.len, 0, NULL);
+    prepare_stats(all);
+    if (json_is_object(object))
+        remember_metrics(all, slot, generation, object);
+    json_decref(object);
+}
+
 void ctl_workers_fini(struct ctl_workers *all)
 {
     json_decref(all->gone);

@@ -49,6 +49,8 @@ struct ctl_workers {
     struct json_t *shown, *gone; /* private: the counters of `stats` */
 };
 
+/* Takes the last metrics of a worker that ends, as a JSON object, so that `stats` goes on counting them. */
+void ctl_workers_keep_metrics(struct ctl_workers *all, uint32_t slot, uint32_t generation, struct slice metrics);
 /* Frees the private members. */
 void ctl_workers_fini(struct ctl_workers *all);
 
