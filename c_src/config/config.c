@@ -35,7 +35,7 @@ void config_report_fini(struct config_report *r)
 static void PRINTF_LIKE(5, 0) add_line(struct config_report *r, const char *name, size_t line, const char *word,
                                        const char *fmt, va_list ap)
 {
-    if (line)
+    if (line && strncmp(name, "--", 2) != 0) /* Flags become a text that the user never sees. */
         buf_printf(&r->text, "%s:%zu: %s", name, line, word);
     else
         buf_printf(&r->text, "%s: %s", name, word);

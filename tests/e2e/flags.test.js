@@ -84,7 +84,7 @@ describe("flags in place of a file", () => {
     [["--application", "a@b", "--auth", "param:u"], 2, /--auth goes with --service/],
     [["--application", "a@b", "--address", "a\nb: c"], 2, /control character/],
     [["--application", "a@b", "--address", ""], 2, /is empty/],
-    [["--application", "a@b", "--address", "x', port: '1"], 78, /listen\.address/],
+    [["--application", "a@b", "--address", "x', port: '1"], 78, /--application: listen\.address/],
     [["--application", "a@b", "--admin-address", "::1"], 2, /needs --admin-port/],
     [["--admin-port", "1"], 2, /in a file it is admin\.port/],
     [Array(300).fill("--application=a@b"), 2, /too many flags/],
