@@ -291,6 +291,18 @@ describe("discovery", { skip }, () => {
     await names(`${stranger.node} has another cookie`);
     await startNode("kubernetes");
     await eventually(async () => !/matches|cause/.test((await httpGet(port, "/ready")).body), "a node matches");
+    await eventually(async () => /another cookie/.test(await ctl(gateway, "nodes")), "ctl nodes names the cookie");
+  });
+
+  it("does not warn of a node that refuses a probe because it is connecting itself", async () => {
+    let probes = 0;
+    const refuse = (s) => s.on("error", () => {}).once("data", () => s.end("\0\x04snok", () => probes++));
+    const server = net.createServer(refuse).listen(COMMON_PORT, "127.0.0.9").unref();
+    platform.dns.add(SERVICE, "127.0.0.9");
+    const gateway = await startGateway({ discovery: `${DNS}, port: ${COMMON_PORT}` });
+    await eventually(() => probes >= 3, "the node is probed again");
+    server.close();
+    assert.equal(count(gateway, /no node at an address.*127\.0\.0\.9/), 0, gateway.log());
   });
 
   it("is not held up by bad DNS, dead addresses, foreign programs or another cookie (N-028, N-050)", async () => {

@@ -125,7 +125,8 @@ static void on_probed(struct node_probe *probe, const struct probe_result *resul
 {
     struct target *t = container_of(probe, struct target, probe);
     if (!result->node) {
-        fail(t, result->why);
+        if (result->why)
+            fail(t, result->why);
         return;
     }
     slice_cstr(slice_str(result->node), t->node, sizeof(t->node));

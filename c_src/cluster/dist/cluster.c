@@ -199,7 +199,9 @@ static size_t on_handshake(void *ctx, struct dist_link *l, struct slice in)
         }
         if (r == HS_DONE)
             handshake_done(c, l);
-        else if (r == HS_FAILED && e.code == BG_EEXIST && !l->probe)
+        else if (r == HS_FAILED && e.code == BG_EEXIST && l->probe)
+            probe_failed(l->probe, NULL);
+        else if (r == HS_FAILED && e.code == BG_EEXIST)
             handshake_gave_way(c, l, e.text);
         else if (r == HS_FAILED)
             handshake_failed(c, l, e.text, "");

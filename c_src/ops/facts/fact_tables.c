@@ -232,7 +232,8 @@ static bool step_missing(struct fact_walk *w)
     if (w->pos.counter || !cluster_next_missing(w->f->cluster, &w->pos.at, &m))
         return step_unfit(w);
     GIVE(w, node_columns, TEXT(m.node), NUMBER(0), NUMBER(m.down_us ? age_ms(w->f, m.down_us) : FACT_UNKNOWN),
-         TEXT(SLICE_NONE), TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(0), WORD(m.reason),
+         TEXT(SLICE_NONE), TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(0),
+         WORD(m.doubts_cookie ? "closed by peer, which likely has another cookie" : m.reason),
          TEXT(found_by(w->f, m.node)));
     return true;
 }
