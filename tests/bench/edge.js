@@ -8,7 +8,7 @@ const loads = require("./edge_loads");
 const CROWD = Number(process.env.CLIENTS || 18000);
 const ROUNDS = Number(process.env.ROUNDS || 5);
 const settings = (socket = "", more = "") => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
-listen: {address: 127.0.0.1, port: @PORT@}
+listen: {address: 127.0.0.1, port: @PORT@, handshake_timeout_ms: 120000}
 sockets: [{path: /socket, user_id_param: user_id, timeout_ms: 3600000,
   ${socket}channels: [{topic: "news:*", broadcasts: true}]}]
 limits: {connects_per_s: 1000000, connects_per_s_per_address: 1000000, max_connections_per_address: 100000,
