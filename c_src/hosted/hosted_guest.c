@@ -136,6 +136,8 @@ bool guest_send(struct guest *g, enum frame_type type, struct slice payload)
         bridge_flush(g);
         return true;
     }
+    if (!node_is_linked(g->node)) /* The client is told of the loss at the end of this turn. */
+        return true;
     struct buf *out = node_begin(g->node, g->pid, LINK_DATA);
     if (out) {
         term_put_tagged(out, "beamgate", 3);

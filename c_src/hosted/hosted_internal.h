@@ -162,6 +162,8 @@ void node_link_down(struct app_node *n);
 void node_closes(struct app_node *n, const char *why);
 /* Ends the collector, so that all clients lose the node, and starts another soon. */
 void node_restart(struct app_node *n, const char *why);
+/* Returns false once the link has closed, which is before its clients lose the node. */
+bool node_is_linked(const struct app_node *n);
 bool node_takes_clients(const struct app_node *n);
 /* Opens a message to a process of the node, for node_commit(). Returns NULL if the link takes none. */
 struct buf *node_begin(const struct app_node *n, struct remote_pid to, enum link_urgency urgency);

@@ -30,6 +30,11 @@ static struct dist_link *node_link(const struct app_node *n)
     return cluster_link_by_handle(options_of(n)->cluster, n->link);
 }
 
+bool node_is_linked(const struct app_node *n)
+{
+    return node_link(n) != NULL;
+}
+
 bool node_takes_clients(const struct app_node *n)
 {
     return n->member && n->state == NODE_READY;

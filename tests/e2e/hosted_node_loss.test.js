@@ -1,8 +1,9 @@
 // What a client of an application sees when it loses its node, by applications[].on_node_loss (A-054, A-057).
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const { ROOT, Run, eventually } = require("./harness");
+const { ROOT, Run, eventually, sleep } = require("./harness");
 const { Conn } = require("./client");
 const { PollConn, Poller } = require("./poller");
 
@@ -115,4 +116,19 @@ it("without another node heartbeats are answered, no join is refused, and the cl
   assert.deepEqual(await conn.recvJson(), [null, "h", "phoenix", "phx_reply", { status: "ok", response: {} }]);
   assert.equal(await conn.recv(), CLOSED);
   await assert.rejects(Conn.open(gateways.auto, "vsn=2.0.0"), { status: 503 });
+});
+
+it("a message that comes in the turn in which the node dies changes nothing about the close", async () => {
+  const gateway = gateways.close;
+  const from = gateway.lines.length;
+  a = await node("a");
+  await gateway.waitLine(/ready for clients.*node=a@/, undefined, from);
+  const conn = await joined(Conn, gateway, "", ["room:1"]);
+  gateway.freeze();
+  await eventually(() => /\) T /.test(fs.readFileSync(`/proc/${gateway.process.pid}/stat`, "utf8")), "it has stopped");
+  await a.kill("SIGKILL");
+  conn.send(["0", "9", "room:1", "where", {}]);
+  await sleep(100);
+  gateway.thaw();
+  assert.equal(await conn.recv(), CLOSED);
 });
