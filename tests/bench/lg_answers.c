@@ -203,7 +203,7 @@ static int64_t reply_number(struct run *r, const char *text, size_t len)
 
 static int64_t push_number(struct run *r, const char *text, size_t len)
 {
-    if (r->opt.mode != MODE_REQUEST)
+    if (r->opt.mode != MODE_REQUEST && r->opt.mode != MODE_START)
         return -1;
     return r->push.known ? pattern_match(&r->push, text, len) : first_push(r, text, len);
 }

@@ -196,7 +196,7 @@ static void queue_post(struct run *r, struct conn *c, uint32_t number)
 
 void conn_send_request(struct run *r, struct conn *c, struct slot *s)
 {
-    s->state = r->opt.mode == MODE_REQUEST ? SLOT_WAIT_PUSH : SLOT_WAIT_REPLY;
+    s->state = r->opt.mode == MODE_REQUEST || r->opt.mode == MODE_START ? SLOT_WAIT_PUSH : SLOT_WAIT_REPLY;
     if (r->opt.mode == MODE_HTTP)
         queue_post(r, c, s->number);
     else
