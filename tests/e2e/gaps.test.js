@@ -121,6 +121,8 @@ describe("gaps", { concurrency: 3 }, () => {
     await startPubSub(third);
     await third.run(`Node.connect(:"${svc.node}")`);
     assert.deepEqual(await next(ann), PHX_ERROR);
+    await hears(third, one);
+    await gapEnds(one); // The end of the gap would end the next channel too.
     const again = await join(one, "club:c", ann.position, "ann");
     const request = { service: "relay", request_type: "relay_msg", request_id: "r" };
     again.conn.send(["1", "2", "club:c", "club", { ...request, args: { group_id: "c", message: "hi" } }]);
@@ -140,6 +142,7 @@ describe("gaps", { concurrency: 3 }, () => {
     const price = await join(one, "price:1");
     assert.deepEqual([price.recovered, price.numbers], [false, [7]]);
 
+    await gapEnds(one);
     const bob = await join(one, "news:1");
     await third.run(`for group <- :pg.which_groups(Phoenix.PubSub),
       do: :pg.leave(Phoenix.PubSub, group, :pg.get_local_members(Phoenix.PubSub, group))`); // as its application stops
