@@ -33,6 +33,11 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
     timer_arm_in(ed->o.timers, &ed->drain, 0);
 }
 
+void edge_end_handover(struct edge *ed)
+{
+    ed->drain_patience_ms = 0;
+}
+
 uint32_t edge_drain_rest(struct edge *ed)
 {
     return transports_close_all(&ed->transports, CLOSE_RESTART);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "ops/admin/otlp.h"
+#include "worker.h"
 
 static void on_left_cluster(void *ctx)
 {
@@ -71,11 +72,17 @@ static void on_drain_timeout(struct timer *t)
     wait_in_drain(s, LAST_WORD_MS, on_drain_over);
 }
 
+static bool others_go_on(const struct server *s)
+{
+    return s->worker && !s->worker->board->stopping;
+}
+
 static void close_clients(struct timer *t)
 {
     struct server *s = container_of(t, struct server, drain_timer);
     const struct drain_settings *d = &s->live->drain;
     s->closing = true;
+    s->retiring = others_go_on(s);
     server_notify("STOPPING=1"); /* For systemd there is no way back from here. */
     log_info("server", "closing clients with 1012, each when its requests are answered",
              "connections=%u in_flight=%u batch=%u "
@@ -122,17 +129,20 @@ bool server_stay(void *server)
 void server_retire(struct server *s)
 {
     s->facts.draining = true;
-    if (s->closing)
-        return;
-    s->retiring = true;
-    close_clients(&s->drain_timer);
+    if (!s->closing)
+        close_clients(&s->drain_timer);
 }
 
-/* A worker is asked twice when a signal goes to the whole group of processes. */
+/* A worker is asked twice when a signal goes to the whole group of processes. It may have begun a handover before the
+ * parent saw that signal. */
 void server_stop(struct server *s)
 {
     if (!s->facts.draining) {
         begin_drain(s);
+    } else if (s->retiring && !others_go_on(s)) {
+        s->retiring = false;
+        executor_close(s->executor);
+        edge_end_handover(s->edge);
     } else if (!s->done && !s->worker) {
         log_warning("server", "stopping at once: asked a second time", "connections=%u", edge_connections(s->edge));
         server_finish(s, EXIT_FORCED);

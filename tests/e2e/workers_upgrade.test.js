@@ -167,16 +167,16 @@ describe("a client of a worker that is replaced (P-085)", () => {
   const echo = async (conn) => (await conn.call("echo", { msg: "x" })).push;
 
   // Resolves when the worker drains and a stream keeps the client busy. The client answers no ping by itself.
-  async function busyClient(name, timeoutMs) {
+  async function busyClient(name, timeoutMs, replace = (one) => one.json("upgrade")) {
     const one = await startWorkers(run, 1, { name, more: `drain: {timeout_ms: ${timeoutMs}}\n` });
     const conn = await (await Conn.open(one, undefined, { autoPong: false })).join();
     const idle = await (await Conn.open(one)).join();
     conn.send(["1", "2", "api:lobby", "api", request("stream_ticks", { ms: 600000 })]);
     while ((await conn.recvJson())[3] !== "phx_reply");
-    const upgraded = one.json("upgrade");
+    const upgraded = replace(one);
     assert.deepEqual([await idle.recvJson(), (await idle.closed).code], [RESTART, 1012]);
     await conn.fence();
-    return { conn, upgraded };
+    return { one, conn, upgraded };
   }
 
   it("is served while it is busy, and so is a request that crosses the notice to leave", async () => {
@@ -205,6 +205,16 @@ describe("a client of a worker that is replaced (P-085)", () => {
     conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
     assert.equal((await conn.closed).code, 1012);
     await upgraded;
+  });
+
+  it("is served after SIGTERM to its worker alone, until the whole gateway stops", async () => {
+    const { one, conn } = await busyClient("signalled", 600000, (all) => process.kill(all.pids()[1], "SIGTERM"));
+    assert.equal((await echo(conn)).success, true);
+    const stopped = one.stop();
+    await eventually(async () => (await echo(conn)).error === "Service temporarily unavailable", "a refusal");
+    conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
+    assert.equal((await conn.closed).code, 1012);
+    await stopped;
   });
 
   it("gets a last answer on a kept HTTP connection", async (t) => {
