@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -32,6 +33,7 @@ static enum log_level level_now = LOG_INFO;
 static int log_fd = 2;
 static int own_fd = -1; /* log_fd, when it was opened here */
 static bool to_journal;
+static bool to_socket;
 static log_form_fn *form_now;
 static char origin[32]; /* with a blank before it */
 uint64_t log_requests_from_us = UINT64_MAX;
@@ -115,9 +117,10 @@ void log_open(int fd)
     if (own_fd >= 0)
         close(own_fd);
     own_fd = -1;
-    to_journal = false;
+    to_journal = to_socket = false;
     if (fstat(fd, &st) == 0) {
         to_journal = is_journal(&st);
+        to_socket = S_ISSOCK(st.st_mode);
         own_fd = open_again(fd, &st);
     }
     log_fd = own_fd >= 0 ? own_fd : fd;
@@ -148,6 +151,8 @@ static bool put_now(const char *line, size_t n)
         line = other;
         n = m + 1;
     }
+    if (to_socket) /* poll() would call a Unix socket full at a quarter of its buffer. */
+        return send(log_fd, line, n, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t)n;
     struct pollfd out = {.fd = log_fd, .events = POLLOUT};
     return poll(&out, 1, 0) == 1 && (out.revents & POLLOUT) && write(log_fd, line, n) == (ssize_t)n;
 }

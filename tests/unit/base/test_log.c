@@ -80,6 +80,25 @@ static void a_socket_that_nobody_reads_stops_nothing(void **state)
     logs_without_a_reader(end[1], end[0]);
 }
 
+/* poll() calls a Unix socket full at a quarter of its buffer. */
+static void a_socket_is_filled_before_a_line_is_lost(void **state)
+{
+    char said[4096];
+    int end[2];
+    (void)state;
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, end), 0);
+    log_open(end[1]);
+    for (int i = 0; i < LINES; i++)
+        log_info("test", "line", "n=%d", i);
+    assert_int_equal(send(end[1], "x", 1, MSG_DONTWAIT), -1);
+    while (recv(end[0], said, sizeof(said), MSG_DONTWAIT) > 0)
+        continue;
+    log_info("test", "after", ""); /* It reports the lost lines, so the next test starts without any. */
+    log_open(2);
+    close(end[0]);
+    close(end[1]);
+}
+
 static void a_terminal_that_nobody_reads_stops_nothing(void **state)
 {
     (void)state;
@@ -174,6 +193,7 @@ int main(void)
         cmocka_unit_test(as_json_a_line_keeps_its_fields),
         cmocka_unit_test(a_pipe_that_nobody_reads_stops_nothing),
         cmocka_unit_test(a_socket_that_nobody_reads_stops_nothing),
+        cmocka_unit_test(a_socket_is_filled_before_a_line_is_lost),
         cmocka_unit_test(a_terminal_that_nobody_reads_stops_nothing),
         cmocka_unit_test(the_descriptor_of_others_stays_as_it_is),
         cmocka_unit_test(the_journal_gets_priorities_and_no_time),
