@@ -232,8 +232,7 @@ class Gateway extends Child {
     for (const pid of WORKERS ? this.pids().slice(1) : [this.process.pid]) {
       const own = this.lines.length;
       process.kill(pid, "SIGUSR1");
-      await this.waitLine(/uptime_s=/, 5000, own);
-      await sleep(patience(30)); // the metrics follow in the same burst
+      await this.waitLine(/state"?[ ,]"?msg"?[=:]"end"/, 5000, own);
     }
     const byWorker = new Map();
     for (const line of this.lines.slice(from)) {

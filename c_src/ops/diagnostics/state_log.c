@@ -72,4 +72,5 @@ void diagnostics_log_state(const struct facts *f)
         if (f->metrics->value[i])
             log_info("state", "metric", "name=%s value=%llu", metric_name[i],
                      (unsigned long long)f->metrics->value[i]);
+    log_info("state", "end", "");
 }
