@@ -11,7 +11,9 @@
 
 enum {
     UNSENT_MAX = 1024 * 1024, /* The gateway does not poll while so much waits for the client. */
-    VERDICT_US = 600000       /* The node is asked twice in this time whether it is ready. */
+    STOPPING_US = 250000,     /* An endpoint that has ended its sessions may call itself ready for so long. */
+    VERDICT_MAX_US = 10000000,
+    LOOK_US = 50000
 };
 
 struct poll_bridge {
@@ -21,6 +23,7 @@ struct poll_bridge {
     struct buf id;
     size_t sent; /* So many bytes of guest->held have been sent. */
     bool ended;  /* The application has ended the session. */
+    uint64_t ended_us;
 };
 
 static struct slice token_of(const struct guest *g)
@@ -83,20 +86,27 @@ void bridge_flush(struct guest *g)
         timer_arm_in(guest_part(g)->o.timers, &send->timer, 0);
 }
 
-static void close_client(struct timer *t)
+static void close_if_node_stays(struct timer *t)
 {
-    transport_close(container_of(t, struct guest, x.timer)->transport, CLOSE_GOING_AWAY);
+    struct guest *g = container_of(t, struct guest, x.timer);
+    struct timers *timers = guest_part(g)->o.timers;
+    uint64_t ended_us = g->bridge->ended_us;
+    if (g->node->confirmed_us >= ended_us + STOPPING_US || timers->now_us >= ended_us + VERDICT_MAX_US)
+        transport_close(g->transport, CLOSE_GOING_AWAY);
+    else
+        timer_arm_in(timers, t, LOOK_US);
 }
 
-/* A session ends in the same way whether it is disconnected or its node stops. In the second case the node is soon
- * known not to be ready, and the client moves before this timer closes it. */
+/* A session ends in the same way whether it is disconnected or its node stops. So the client is closed only when
+ * the node has said since that it is ready. If it says otherwise, the client moves. */
 static void session_ended(struct guest *g)
 {
     exchange_end(&g->x);
     exchange_end(&g->bridge->send);
     g->bridge->ended = true;
-    g->x.timer.fn = close_client;
-    timer_arm_in(guest_part(g)->o.timers, &g->x.timer, VERDICT_US);
+    g->bridge->ended_us = guest_part(g)->o.timers->now_us;
+    g->x.timer.fn = close_if_node_stays;
+    timer_arm_in(guest_part(g)->o.timers, &g->x.timer, STOPPING_US);
 }
 
 /* Returns true if the item is a poll's answer with this status or the other. Else the client is closed or moved. */

@@ -144,6 +144,8 @@ struct app_node {
     struct lasting connects; /* This counts them by address. */
     struct timer probe;
     handle_t probing;
+    uint64_t asked_us;     /* The last question was sent then. */
+    uint64_t confirmed_us; /* The last question to which it has said that it is ready was sent then. */
     uint64_t up_us;
     bool member;             /* It is false once the application's list has dropped the node. */
     uint64_t quiet_until_us; /* Until then, the log does not say that it has closed. */

@@ -282,6 +282,7 @@ static void on_answer(void *owner, uint64_t question, enum call_outcome outcome,
     } else if (n->stopping || !term_is_atom(value, "true")) {
         not_ready(n, n->stopping ? "it is stopping" : "its endpoint does not run");
     } else {
+        n->confirmed_us = n->asked_us;
         enter(n, NODE_READY);
         look_in(n, n->pollers ? LOOK_MS : PROBE_MS);
     }
@@ -299,6 +300,7 @@ static void ask(struct app_node *n)
     if (out) {
         /* A second endpoint that starts later does not take the node from its clients. */
         term_put_atom_slice(out, n->learnt ? n->learnt->endpoint : slice_str(named ? named : "undefined"));
+        n->asked_us = o->timers->now_us;
         n->probing = remote_call_commit(o->calls, PROBE_TIMEOUT_US, on_answer, n, describe ? ASK_DESCRIBE : ASK_READY);
     }
     if (n->probing == HANDLE_NONE)
