@@ -10,18 +10,23 @@ const { Conn } = require("./client");
 
 let run, svc;
 
-const remote = (what, name) =>
-  `${what}module: GuardService, ${what}function: ${name}, ${what}nodes: ["svc@127.0.0.1"], ${what}timeout_ms: 300`;
-const socket = (path, connect, join, origin) => `
+// Only the question that is answered late has a short timeout, so that a busy machine turns no other yes into a no.
+const [LONG, SHORT] = [60000, 300];
+const remote = (what, name, ms = LONG) =>
+  `${what}module: GuardService, ${what}function: ${name}, ${what}nodes: ["svc@127.0.0.1"], ${what}timeout_ms: ${ms}`;
+const socket = (path, connect, join, origin, ms = {}) => `
   - path: /${path}
-    auth: [{type: remote, ${remote("", connect)}}]
-    channels: [{topic: "room:*", event: api, ${remote("join_", join)}}, {topic: "api:*", event: api}]
+    auth: [{type: remote, ${remote("", connect, ms.connect)}}]
+    channels: [{topic: "room:*", event: api, ${remote("join_", join, ms.join)}}, {topic: "api:*", event: api}]
     check_origin: remote
-    ${remote("origin_", origin).replaceAll(", ", "\n    ")}`;
+    ${remote("origin_", origin, ms.origin).replaceAll(", ", "\n    ")}`;
 const sockets = `sockets:${socket("guard", "connect", "join", "origin?")}
 ${socket("noconnect", "nowhere", "join", "origin?")}
 ${socket("nojoin", "connect", "nowhere", "origin?")}
-${socket("noorigin", "connect", "join", "nowhere")}`;
+${socket("noorigin", "connect", "join", "nowhere")}
+${["connect", "join", "origin"].map((q) => socket(`late${q}`, "connect", "join", "origin?", { [q]: SHORT })).join("")}`;
+const socketFor = (question, how) => ({ missing: `no${question}`, late: `late${question}` })[how] ?? "guard";
+const functionFor = (question, how) => ({ missing: `no_${question}`, late: `late_${question}` })[how] ?? question;
 
 const comesIn = async (gateway, path, how, options = {}) => {
   try {
@@ -41,15 +46,15 @@ const calls = async (gateway, request_type, msg) => {
 
 // Each tells whether the client got what it wanted. how: see GuardService; "missing": there is no such function.
 const questions = {
-  "a before hook": (gateway, how) => calls(gateway, how === "missing" ? "no_hook" : "hook", how),
-  "a permission callback": (gateway, how) => calls(gateway, how === "missing" ? "no_callback" : "callback", how),
+  "a before hook": (gateway, how) => calls(gateway, functionFor("hook", how), how),
+  "a permission callback": (gateway, how) => calls(gateway, functionFor("callback", how), how),
   "a connect function": async (gateway, how) => {
-    const conn = await comesIn(gateway, how === "missing" ? "noconnect" : "guard", how);
+    const conn = await comesIn(gateway, socketFor("connect", how), how);
     await conn?.close();
     return conn !== null;
   },
   "a join function": async (gateway, how) => {
-    const conn = await comesIn(gateway, how === "missing" ? "nojoin" : "guard", "yes");
+    const conn = await comesIn(gateway, socketFor("join", how), "yes");
     conn.send(["1", "1", "room:1", "phx_join", { how }]);
     const { status } = (await conn.recvJson())[4];
     await conn.close();
@@ -57,7 +62,7 @@ const questions = {
   },
   "an Origin function": async (gateway, how) => {
     const headers = { Origin: `https://${how}.example` };
-    const conn = await comesIn(gateway, how === "missing" ? "noorigin" : "guard", "yes", { headers });
+    const conn = await comesIn(gateway, socketFor("origin", how), "yes", { headers });
     await conn?.close();
     return conn !== null;
   },
@@ -69,9 +74,11 @@ before(async () => {
   svc = await run.beam("svc");
   await svc.run(`TestService.Supporter.extra(
     for {name, more} <- [
-      hook: [before_execute: {GuardService, :before}, hook_timeout: 300],
+      hook: [before_execute: {GuardService, :before}, hook_timeout: ${LONG}],
+      late_hook: [before_execute: {GuardService, :before}, hook_timeout: ${SHORT}],
       no_hook: [before_execute: {GuardService, :nowhere}],
-      callback: [permission_callback: {GuardService, :allowed?, []}, timeout: 300],
+      callback: [permission_callback: {GuardService, :allowed?, []}, timeout: ${LONG}],
+      late_callback: [permission_callback: {GuardService, :allowed?, []}, timeout: ${SHORT}],
       no_callback: [permission_callback: {GuardService, :nowhere, []}]
     ], do: TestService.Supporter.fun(to_string(name), :echo, [{"msg", :string}], more))`);
 });
@@ -147,7 +154,10 @@ for (const way of ["erpc", "rex", "spawn"])
     for (const [question, ask] of Object.entries(questions))
       it(`${question} says yes by returning it, and in no other way`, async () => {
         const got = {};
-        for (const how of ["yes", ...noes]) got[how] = await ask(gateway, how);
+        for (const how of ["yes", ...noes]) {
+          got[how] = await ask(gateway, how);
+          if (how === "late") await svc.run("GuardService.catch_up()");
+        }
         assert.deepEqual(got, { yes: true, ...Object.fromEntries(noes.map((how) => [how, false])) });
       });
   });

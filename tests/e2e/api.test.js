@@ -68,21 +68,21 @@ describe("Executor", () => {
 
   it("acknowledges async and sends the result to the caller (E-136)", async () => {
     await is(`%{success: true, async: true, result: nil} = ${execute("echo_async", '%{"msg" => "later"}')}
-      receive do {:async_call, r} -> {r.result, r.async} after 3000 -> :nothing end`, '{"later", false}');
+      receive do {:async_call, r} -> {r.result, r.async} after 30_000 -> :nothing end`, '{"later", false}');
     await is(`${execute("notify", '%{"msg" => "x"}')}`, "{:ok, :no_response}");
   });
 
   it("streams to the caller until it is stopped (E-145, E-146, E-152)", async () => {
     await is(`%{result: :init, has_more: true} = ${execute("stream", '%{"n" => 2}')}
       for _ <- 1..4 do
-        receive do {:stream_response, r} -> {r.has_more, r.result} after 3000 -> :nothing end
+        receive do {:stream_response, r} -> {r.has_more, r.result} after 30_000 -> :nothing end
       end |> Enum.map(fn {m, %PhoenixGenApi.Structs.Response{result: r}} -> {m, :nested, r}; x -> x end)`,
       "[{true, :nested, %{started: 2}}, {true, %{chunk: 1}}, {true, %{chunk: 2}}, {false, %{done: true, total: 2}}]");
     await is(`%{result: :init} = ${execute("stream_ticks", '%{"ms" => 20}')}
       receive do {:stream_response, %{result: %{tick: 2}}} -> :ok end
       stop = ${rpc("PhoenixGenApi.StreamCall", ":stop", '["r1"]')}
       other = ${rpc("PhoenixGenApi.StreamCall", ":stop", '["nobody"]')}
-      last = receive do {:stream_response, %{has_more: false} = r} -> {r.success, r.result} after 3000 -> :nothing end
+      last = receive do {:stream_response, %{has_more: false} = r} -> {r.success, r.result} after 30_000 -> :nothing end
       {stop, other, last}`, "{:ok, {:error, :not_found}, {true, nil}}");
   });
 
@@ -90,7 +90,7 @@ describe("Executor", () => {
     await is(`pid = spawn(fn -> ${execute("slow_long", '%{"ms" => 15000}')} end); Process.sleep(300); Process.exit(pid, :kill)`, "true");
     await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "dropped");
     assert.equal((await gateway.state()).get("processes") < 30, true);
-    await is(`${execute("slow_timeout", '%{"ms" => 1000}')}.error`, '"Internal Server Error"');
+    await is(`${execute("slow_timeout", '%{"ms" => 60000}')}.error`, '"Internal Server Error"');
   });
 });
 

@@ -18,9 +18,10 @@ const CHANNELS = `
       - {topic: "api:*", event: api}
       - {topic: "user:{user_id}", event: api}
       - {topic: staff, event: api, roles: [admin]}
-      - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"], join_timeout_ms: 1000}
+      - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"], join_timeout_ms: 60000}
 `;
-// Six sockets beside the usual one, each with its way to tell who a client is.
+// Each socket has its way to tell who a client is. Only functions that hang are asked through the hasty ones, so that a
+// busy machine cannot turn another answer into a timeout.
 const sockets = (jwksFile) => `sockets:
   - path: /tokens
     id: "users_socket:{user_id}"
@@ -30,18 +31,20 @@ const sockets = (jwksFile) => `sockets:
       - {type: jwt, jwks_file: "${jwksFile}", issuer: me, roles_path: roles}${CHANNELS}
   - path: /remote
     id: "users_socket:{user_id}"
-    auth: [{type: remote, module: AuthService, function: connect, nodes: ["svc@127.0.0.1"], timeout_ms: 1000}]${CHANNELS}
+    auth: [{type: remote, module: AuthService, function: connect, nodes: ["svc@127.0.0.1"], timeout_ms: 60000}]${CHANNELS}
+  - path: /hasty
+    auth: [{type: remote, module: AuthService, function: connect, nodes: ["svc@127.0.0.1"], timeout_ms: 500}]${CHANNELS}
   - path: /open
     auth: [{type: none}]${CHANNELS}
-${["/pages", "/pages/kept"].map((p) => `  - path: ${p}
+${["/pages", "/pages/hasty", "/pages/kept"].map((p) => `  - path: ${p}
     auth: [{type: remote, param: token, module: AuthService, function: connect, nodes: ["svc@127.0.0.1"]}, {type: none}]
     check_origin: remote
     origin_module: AuthService
     origin_function: origin_allowed?
     origin_args: [":shop", 7]
     origin_nodes: ["pages@127.0.0.1"]
-    origin_timeout_ms: 500
-    origin_cache_ms: ${p === "/pages" ? 0 : 60000}${CHANNELS}`).join("")}`;
+    origin_timeout_ms: ${p === "/pages/hasty" ? 500 : 60000}
+    origin_cache_ms: ${p === "/pages/kept" ? 60000 : 0}${CHANNELS}`).join("")}`;
 
 const b64 = (v) => Buffer.from(v).toString("base64url");
 function jwt(claims, header = {}, key = KEY) {
@@ -185,15 +188,21 @@ describe("a connect function of a service", () => {
   });
 
   it("refuses, raises, hangs or says something odd: 403", async () => {
-    for (const token of ["expired", "raise", "odd", "hang", "nobody"]) await refused(open("remote", `&token=${token}`));
+    for (const token of ["expired", "raise", "odd", "nobody"]) await refused(open("remote", `&token=${token}`));
+    await refused(open("hasty", "&token=hang"));
   });
 
-  it("that is slow holds nobody else up", async () => {
+  it("that is slow holds nobody else up", async (t) => {
     let done = false;
+    const calls = await gateway.metric("connect_calls_total");
+    t.after(() => svc.thaw());
+    await svc.freeze();
     const slow = open("remote", "&token=slow").then((c) => ((done = true), c));
+    await eventually(async () => (await gateway.metric("connect_calls_total")) === calls + 1, "it is asked");
     const conn = await (await open("open", "")).join("api:x");
     await conn.fence();
     assert.equal(done, false);
+    svc.thaw();
     await conn.close();
     await (await slow).close();
   });
@@ -234,7 +243,7 @@ describe("an Origin function of a service (P-009)", () => {
     const before = await gateway.metric("client_origin_refused_total");
     for (const [host, text] of Object.entries(why)) {
       const from = gateway.lines.length;
-      await refused(page(`https://${host}`));
+      await refused(page(`https://${host}`, "", host === "hang.example" ? "pages/hasty" : "pages"));
       await gateway.waitLine(new RegExp(`Origin is not allowed.*${host}.*reason="the function ${text}"`), 5000, from);
     }
     assert.equal((await gateway.metric("client_origin_refused_total")) - before, 4);
@@ -265,7 +274,7 @@ describe("an Origin function of a service (P-009)", () => {
 
   it("that hangs for three hundred pages holds nobody else up, and they are all refused", async () => {
     const [calls, requests] = [await gateway.metric("origin_calls_total"), await gateway.metric("http_requests_total")];
-    const hanging = Array.from({ length: 300 }, () => refused(page("https://hang.example")));
+    const hanging = Array.from({ length: 300 }, () => refused(page("https://hang.example", "", "pages/hasty")));
     await eventually(async () => (await gateway.metric("http_requests_total")) === requests + 300, "all are there");
     assert.ok((await gateway.metric("origin_calls_total")) < calls + 100, "pages of one Origin share a question");
     const conn = await (await open("open", "")).join("api:x");
@@ -277,8 +286,10 @@ describe("an Origin function of a service (P-009)", () => {
   });
 
   it("refuses when its node goes while it is asked, and when it is gone; what it allowed stays allowed", async () => {
+    const [calls, hung] = [await gateway.metric("origin_calls_total"), await asked("hang.example")];
     const waiting = refused(page("https://hang.example"));
-    await eventually(async () => (await gateway.metric("origin_calls_total")) > 0 && (await asked("hang.example")) >= 2, "asked");
+    await eventually(async () => (await gateway.metric("origin_calls_total")) === calls + 1, "the question is sent");
+    await eventually(async () => (await asked("hang.example")) > hung, "the function runs");
     const down = await gateway.metric("calls_nodedown_total");
     await pages.kill();
     await waiting;
@@ -311,11 +322,14 @@ describe("a join", () => {
     await conn.close();
   });
 
-  it("that waits holds its topic's messages, and nothing else", async () => {
+  it("that waits holds its topic's messages, and nothing else", async (t) => {
     const conn = await open("remote", "&token=user:9");
+    t.after(() => svc.thaw());
+    await svc.freeze();
     conn.send(["1", "1", "room:slow", "phx_join", {}]);
     conn.send(["1", "2", "room:slow", "phx_leave", {}]);
     assert.deepEqual(await conn.fence(), []);
+    svc.thaw();
     const frames = [await conn.recvJson(), await conn.recvJson(), await conn.recvJson()];
     assert.deepEqual(frames.map((f) => [f[1], f[3]]), [["1", "phx_reply"], ["2", "phx_reply"], ["1", "phx_close"]]);
     await conn.close();

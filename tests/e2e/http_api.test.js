@@ -258,10 +258,13 @@ describe("Idempotency-Key", () => {
     assert.equal((await call("web/count_async", args, { "idempotency-key": "one" })).json, 3);
   });
 
-  it("goes on after its client has given up, and keeps the answer", async () => {
-    const args = { id: "k2", ms: 1500 };
+  it("goes on after its client has given up, and keeps the answer", async (t) => {
+    const args = { id: "k2", ms: 0 };
+    t.after(() => svc.thaw());
+    await svc.freeze();
     assertError(await keyed("two", args, { "connect-timeout-ms": 1 }), 504, /Timeout/);
     assertError(await keyed("two", args), 409, /still running/);
+    svc.thaw();
     await eventually(async () => (await keyed("two", args)).json === 1, "the stored answer");
     assert.equal(await runs("k2"), 1);
   });
@@ -340,12 +343,17 @@ describe("other settings", () => {
     agent.destroy();
   });
 
-  it("serves anonymous callers, and finishes their calls when it stops", async () => {
+  it("serves anonymous callers, and finishes their calls when it stops", async (t) => {
     const leaving = await another("http_api: {path: /api, socket: /open}");
     const agent = new http.Agent({ keepAlive: true });
-    const answer = post(leaving, "/api/web/count", { id: "drain", ms: 1500 }, { authorization: null }, { agent });
-    await hasRun("drain");
-    await leaving.stop();
+    t.after(() => svc.thaw());
+    await svc.freeze();
+    const answer = post(leaving, "/api/web/count", { id: "drain", ms: 0 }, { authorization: null }, { agent });
+    await eventually(async () => (await leaving.metric("requests_in_flight")) === 1, "the call is under way");
+    const stopped = leaving.stop();
+    await leaving.waitLine(/closing clients/);
+    svc.thaw();
+    await stopped;
     assert.deepEqual([(await answer).json, (await answer).headers.connection], [1, "close"]);
   });
 
