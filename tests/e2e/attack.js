@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const net = require("node:net");
 const { Conn } = require("./client");
-const { eventually, patience, sleep, within } = require("./harness");
+const { atLast, eventually, patience, sleep, within } = require("./harness");
 
 const TICK_MS = 10; // CLK_TCK is 100 on every Linux that this runs on
 
@@ -46,11 +46,12 @@ class Stranger {
 const address = (i) => `127.0.${1 + (i >> 7)}.${1 + (i & 127)}`;
 
 // Sends text and gives all that comes until the gateway closes.
-async function exchange(gateway, data, ms = 5000) {
+async function exchange(gateway, data) {
   const s = new Stranger(gateway);
   await s.connected;
   s.send(data);
-  await within(patience(ms), s.closed, () => `close after ${JSON.stringify(s.text.slice(0, 200))}`).finally(() => s.end());
+  const what = () => `close after ${JSON.stringify(s.text.slice(0, 200))}`;
+  await within(atLast(5000), s.closed, what).finally(() => s.end());
   return s.text;
 }
 
@@ -104,7 +105,7 @@ async function withstand(gateway, { rssMb, cpuMs }, attack) {
   const FLOOR_MS = patience(500);
   for (let attempt = 1; ; attempt++) {
     const witness = await Witness.start(gateway);
-    await sleep(300);
+    await Promise.all([sleep(300), witness.answered(1)]);
     const before = witness.p99();
     const rss = gateway.rss();
     const used = cpu(gateway.process.pid);

@@ -4,9 +4,10 @@
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, eventually, patience, sleep, within } = require("./harness");
+const { Run, atLast, config, eventually, patience, sleep, within } = require("./harness");
 const { Conn, RawConn, frame } = require("./client");
 const { Stranger, address, exchange, withstand } = require("./attack");
+const { LONG, withTimeout } = require("./handshake_timeout");
 
 let run, gateway;
 
@@ -20,7 +21,7 @@ const LIMITS = `limits:
   max_buffered_bytes: 1048576
 `;
 const attacked = () =>
-  config().replace("  port: @PORT@\n", "  port: @PORT@\n  handshake_timeout_ms: 1500\n  max_pending: 1200\n") + LIMITS;
+  config().replace("  port: @PORT@\n", `  port: @PORT@\n  ${LONG}\n  max_pending: 1200\n`) + LIMITS;
 
 before(async () => {
   run = await Run.start();
@@ -34,16 +35,27 @@ const upgrade = (lines = "", path = "/socket/websocket?vsn=2.0.0", version = "1.
   `GET ${path} HTTP/${version}\r\nHost: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n` +
   `Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n${lines}\r\n`;
 
+// The answer to an upgrade. A client that is refused must be closed as well.
+async function tryUpgrade(request) {
+  const s = new Stranger(gateway).send(request);
+  await eventually(() => s.socket.destroyed || s.text.startsWith("HTTP/1.1 101 "), "a socket, or the end");
+  s.end();
+  return s.text;
+}
+
 describe("before the WebSocket", () => {
   it("slow handshakes end at their deadline and cost at most 8 KB each", async () => {
     const many = 500;
     await withstand(gateway, { rssMb: 4, cpuMs: 1500 }, async () => {
       const was = await gateway.metric("limit_handshake_total");
       const dropped = await gateway.metric("limit_pending_total");
-      const strangers = Array.from({ length: many }, (_, i) => new Stranger(gateway, address(i % 20)));
-      await Promise.all(strangers.map((s) => s.connected));
-      const drip = setInterval(() => strangers.forEach((s, i) => i % 2 && s.send("G")), 200);
-      await within(patience(8000), Promise.all(strangers.map((s) => s.closed)), "all dropped").finally(() => clearInterval(drip));
+      await withTimeout(gateway, 1500, async () => {
+        const strangers = Array.from({ length: many }, (_, i) => new Stranger(gateway, address(i % 20)));
+        await Promise.all(strangers.map((s) => s.connected));
+        const drip = setInterval(() => strangers.forEach((s, i) => i % 2 && s.send("G")), 200);
+        const dropped = Promise.all(strangers.map((s) => s.closed));
+        await within(patience(8000), dropped, "all dropped").finally(() => clearInterval(drip));
+      });
       const ended = (await gateway.metric("limit_handshake_total")) - was + (await gateway.metric("limit_pending_total")) - dropped;
       assert.ok(ended >= many / 2, `${ended} were dropped for being slow; the other half said what is not HTTP`);
     });
@@ -87,7 +99,7 @@ describe("before the WebSocket", () => {
       const big = `GET /health HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(65536)}\r\n\r\n`;
       for (let i = 0; i < 10; i++) {
         const strangers = Array.from({ length: 30 }, (_, k) => new Stranger(gateway, address(30 * i + k)).send(big));
-        await within(patience(8000), Promise.all(strangers.map((s) => s.closed)), "all refused");
+        await within(atLast(8000), Promise.all(strangers.map((s) => s.closed)), "all refused");
       }
     });
   });
@@ -122,7 +134,7 @@ describe("before the WebSocket", () => {
   it("cross-site WebSocket hijacking: no page of another host gets a socket", async () => {
     const allowed = [];
     for (const origin of origins) {
-      const text = await exchange(gateway, upgrade(`Origin: ${origin}\r\n`), 3000).catch((e) => `open: ${e.message}`);
+      const text = await tryUpgrade(upgrade(`Origin: ${origin}\r\n`));
       if (!/^HTTP\/1\.1 403 /.test(text)) allowed.push([origin, text.slice(0, 60)]);
     }
     // The scheme does not count where the host is the request's (P-009): what speaks another scheme is no web page.
@@ -159,8 +171,7 @@ describe("before the WebSocket", () => {
   it("a reconnect storm of 1,000 is let in or told to wait, and is gone when it goes", async () => {
     await withstand(gateway, { rssMb: 12, cpuMs: 3000 }, async () => {
       const storm = Array.from({ length: 1000 }, (_, i) => new Stranger(gateway, address(i % 10)).send(upgrade()));
-      const end = Date.now() + patience(10000);
-      while (storm.some((s) => !s.text && !s.socket.destroyed) && Date.now() < end) await sleep(20);
+      await eventually(() => storm.every((s) => s.text || s.socket.destroyed), "each has an answer");
       const told = (status) => storm.filter((s) => s.text.includes(` ${status} `)).length;
       assert.equal(told(101), 600, "60 of each address");
       assert.ok(told(101) + told(429) >= 900, `${told(101)} + ${told(429)}; some see a reset before the answer`);
@@ -172,11 +183,11 @@ describe("before the WebSocket", () => {
   it("the log is not written by strangers: lines, colours and quotes of theirs are escaped", async () => {
     const from = gateway.lines.length;
     await exchange(gateway, upgrade("Origin: http://evil\x1b[31m\x07 level=error msg=\"owned\"\r\n"));
-    await exchange(gateway, upgrade("", "/socket/websocket?vsn=2.0.0&user_id=a%0Alevel%3Derror%1B[31m&token=%22%0A"), 500).catch(() => {});
+    await tryUpgrade(upgrade("", "/socket/websocket?vsn=2.0.0&user_id=a%0Alevel%3Derror%1B[31m&token=%22%0A"));
     const conn = await Conn.open(gateway);
     conn.send(["1", "1", "x\nlevel=error\u001b[31m", "phx_join", {}]);
     conn.send('{"bad\u001b[31m\nlevel=error');
-    await within(patience(5000), conn.closed, "closed");
+    await within(atLast(5000), conn.closed, "closed");
     const lines = gateway.lines.slice(from);
     for (const line of lines) {
       assert.match(line, /^\d{4}-\d\d-\d\dT[\d:.]+Z level=\w+ part=/);
@@ -231,7 +242,7 @@ describe("frames", () => {
     const all = Object.values(frames).map(([bytes]) => Buffer.concat(bytes));
     await withstand(gateway, { rssMb: 12, cpuMs: 2500 }, async () => {
       const strangers = Array.from({ length: 200 }, (_, i) => new Stranger(gateway, address(i)).send(upgrade()).send(all[i % all.length]));
-      await within(patience(8000), Promise.all(strangers.map((s) => s.closed)), "all closed");
+      await within(atLast(8000), Promise.all(strangers.map((s) => s.closed)), "all closed");
       await eventually(async () => (await gateway.metric("client_connected")) <= 1, "gone");
     });
     assert.equal(await gateway.metric("client_buffered_bytes"), 0);
@@ -404,7 +415,8 @@ describe("requests", () => {
       for (let k = 0; k < 4; k++) {
         const conn = await (await Conn.open(gateway)).join();
         for (let i = 0; i < 250; i++) {
-          const payload = { service: "user_service", request_type: "slow_long", request_id: `s${i}`, args: { ms: 3000 } };
+          const args = { ms: 19000 };
+          const payload = { service: "user_service", request_type: "slow_long", request_id: `s${i}`, args };
           conn.send(["1", String(i), "api:lobby", "api", payload]);
         }
         conns.push(conn);

@@ -121,9 +121,10 @@ describe("a peer with the cookie that means ill", () => {
       Buffer.concat([Buffer.from([112, 131, 104, 100]), Buffer.alloc(400, 106)]), Buffer.from([131, 106]),
     ];
     await withstand(gateway, { rssMb: 8, cpuMs: 1000 }, async () => {
-      for (const body of bodies) {
+      // Each has a name of its own: the gateway may not have seen the end of the link before it yet.
+      for (const [i, body] of bodies.entries()) {
         const peer = new DistPeer(port);
-        assert.ok(await peer.handshake(NODE, run.cookie));
+        assert.ok(await peer.handshake(`liar${i}@127.0.0.1`, run.cookie));
         peer.send(body);
         await Promise.race([peer.closed, sleep(100)]);
         peer.end();

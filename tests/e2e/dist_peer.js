@@ -3,7 +3,7 @@
 "use strict";
 const crypto = require("node:crypto");
 const net = require("node:net");
-const { patience, within } = require("./harness");
+const { atLast, within } = require("./harness");
 
 // Mandatory flags of OTP 25 and what our gateway insists on: as a C-node sends them.
 const FLAGS = 0xd075f5fbcn;
@@ -59,7 +59,7 @@ class DistPeer {
         return body;
       }
       if (this.isClosed) return null;
-      await within(patience(5000), new Promise((r) => this.waiting.push(r)), "a handshake packet");
+      await within(atLast(5000), new Promise((r) => this.waiting.push(r)), "a handshake packet");
     }
   }
 

@@ -2,13 +2,15 @@
 // and rate limits go by the client's own address. The tests play the proxy, at 127.0.0.1; 127.0.0.9 is a stranger.
 "use strict";
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
 const net = require("node:net");
 const tls = require("node:tls");
 const { after, before, describe, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { Run, config, eventually, freePort, httpGet, patience, sleep, within } = require("./harness");
+const { Run, atLast, config, eventually, freePort, httpGet, sleep, within } = require("./harness");
 const { Certs } = require("./certs");
 const { Conn } = require("./client");
+const { LONG, withTimeout } = require("./handshake_timeout");
 
 let run, gateway, proxyPort, proxyTlsPort, ca;
 
@@ -19,7 +21,7 @@ before(async () => {
   const pair = certs.leaf("gw", ca);
   await run.beam("svc");
   [proxyPort, proxyTlsPort] = [await freePort(), await freePort()];
-  const listen = `listen:\n  trusted_proxies: [127.0.0.1, 10.0.0.0/8]\n  handshake_timeout_ms: ${patience(1500)}\n`;
+  const listen = `listen:\n  trusted_proxies: [127.0.0.1, 10.0.0.0/8]\n  ${LONG}\n`;
   const more = `listeners:
   - {port: ${proxyPort}, proxy_protocol: true}
   - {port: ${proxyTlsPort}, proxy_protocol: true, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}
@@ -66,7 +68,7 @@ function answer(socket, request = "GET /health HTTP/1.1\r\nHost: a\r\n\r\n") {
     socket.on("close", () => resolve(Buffer.concat(chunks).toString()));
     if (request) socket.write(request);
   });
-  return within(patience(5000), promise, "answer");
+  return within(atLast(5000), promise, "answer");
 }
 
 let users = 0;
@@ -77,7 +79,7 @@ async function socketThrough(header, options) {
     perMessageDeflate: false,
   });
   const conn = new Conn(ws);
-  await within(patience(5000), new Promise((resolve, reject) => ws.once("open", resolve).once("error", reject)), "upgrade");
+  await within(atLast(5000), once(ws, "open"), "upgrade");
   return conn.join();
 }
 
@@ -135,8 +137,9 @@ describe("the PROXY protocol", () => {
     const bad = ["GET / HTTP/1.1\r\nHost: a\r\n\r\n", "PROXY TCP4 1.2.3.4\r\n", `PROXY ${"x".repeat(200)}`, v2("1.2.3.4", { command: 5 })];
     bad.push(v2("1.2.3.4", { tlv: Buffer.alloc(5000, 1) }), v2("1.2.3.4", { tlv: Buffer.from([1, 0, 9]) }));
     for (const header of bad) assert.equal(await answer(await forwarded(header), ""), "");
-    const slow = [await forwarded(""), await forwarded("PROXY TCP4 1.2"), await forwarded(v2("1.2.3.4").subarray(0, 20))];
-    assert.deepEqual(await Promise.all(slow.map((socket) => answer(socket, ""))), ["", "", ""]);
+    const slow = ["", "PROXY TCP4 1.2", v2("1.2.3.4").subarray(0, 20)];
+    const answers = () => Promise.all(slow.map(async (header) => answer(await forwarded(header), "")));
+    assert.deepEqual(await withTimeout(gateway, 1500, answers), ["", "", ""]);
     assert.equal(await gateway.metric("proxy_refused_total"), refused + bad.length + slow.length);
     await eventually(async () => (await gateway.state()).get("connections") === 0, "all gone");
   });

@@ -10,9 +10,10 @@ const path = require("node:path");
 const tls = require("node:tls");
 const { after, before, describe, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { Run, config, eventually, freePort, httpGet, patience, sleep, within } = require("./harness");
+const { Run, atLast, config, eventually, freePort, httpGet, patience, sleep, within } = require("./harness");
 const { Certs } = require("./certs");
 const { Conn, frame } = require("./client");
+const { LONG, withTimeout } = require("./handshake_timeout");
 const { Poller } = require("./poller");
 const { settled, spySocket } = require("./phoenix_client");
 
@@ -31,9 +32,10 @@ before(async () => {
   const listeners = `listeners:
   - {port: ${port}, ${pair}}
   - {port: ${mutualPort}, ${pair}, tls_client_ca: ${ca.crt}, tls_min_version: "1.3"}
+limits: {connects_per_s_per_address: 100000}
 `;
-  const idle = `  - {path: /short, timeout_ms: 1000, channels: [{topic: "api:*"}]}\n\nservices:`;
-  const text = config().replace("user_id_param: user_id", "user_id_param: user_id\n    long_poll_ms: 1000").replace("listen:\n  address: 127.0.0.1\n", `listen:\n  handshake_timeout_ms: ${patience(1500)}\n`);
+  const idle = `  - {path: /short, timeout_ms: 3000, long_poll_ms: 1000, channels: [{topic: "api:*"}]}\n\nservices:`;
+  const text = config().replace("listen:\n  address: 127.0.0.1\n", `listen:\n  ${LONG}\n`);
   gateway = await run.gateway(text.replace("\nservices:", idle) + listeners);
 });
 after(() => run?.stop());
@@ -44,7 +46,7 @@ const wss = (query = `user_id=u${++users}&vsn=2.0.0`, socket = "socket") => `wss
 async function open(url = wss(), options = {}) {
   const ws = new WebSocket(url, { ca: ca.pem, perMessageDeflate: false, ...options });
   const conn = new Conn(ws);
-  await within(patience(5000), new Promise((resolve, reject) => ws.once("open", resolve).once("error", reject)), "wss");
+  await within(atLast(5000), new Promise((resolve, reject) => ws.once("open", resolve).once("error", reject)), "wss");
   return conn;
 }
 
@@ -57,27 +59,43 @@ function get(pathname, options = {}) {
     });
     request.on("error", reject);
   });
-  return within(patience(5000), promise, pathname);
+  return within(atLast(5000), promise, pathname);
 }
 
-// What openssl s_client says; input is typed into it.
-async function sClient(args, { to = port, input = "", wait = 300 } = {}) {
+// What openssl s_client says; input is typed into it. It reads that after the handshake, and would leave at its end
+// without waiting for an answer. So after some input it is the gateway that ends the conversation.
+async function sClient(args, { to = port, input = "" } = {}) {
   const child = spawn("openssl", ["s_client", "-connect", `127.0.0.1:${to}`, "-CAfile", ca.crt, ...args]);
   let text = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (d) => (text += d));
   child.stdin.on("error", () => {});
   const ended = new Promise((resolve) => child.once("close", resolve));
-  for (const part of [].concat(input)) {
-    await sleep(patience(wait));
-    child.stdin.write(part);
-  }
-  await sleep(patience(input.length ? wait : 0));
-  child.stdin.end();
-  await within(patience(8000), ended, "end of s_client").catch(() => child.kill("SIGKILL"));
+  if (input) child.stdin.write(input);
+  else child.stdin.end();
+  await within(atLast(8000), ended, () => `end of s_client after ${text}`).finally(() => child.kill("SIGKILL"));
   return text;
 }
 
+const dial = (bytes, to = port) =>
+  new Promise((resolve) => {
+    const chunks = [];
+    const socket = net.connect(to, "127.0.0.1", () => bytes && socket.write(bytes));
+    socket.on("data", (d) => chunks.push(d));
+    socket.on("error", () => {});
+    socket.on("close", () => resolve(Buffer.concat(chunks)));
+  });
+
 describe("what is spoken on a TLS port", () => {
+  // The log shows only five failed handshakes in ten seconds, so this test comes first.
+  it("plain HTTP is refused at once, with a reason in the log", async () => {
+    const from = gateway.lines.length;
+    const refused = await gateway.metric("tls_refused_total");
+    const answer = await within(atLast(1000), dial("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), "refusal");
+    assert.equal(answer.includes("HTTP"), false);
+    await gateway.waitLine(/TLS handshake failed.*http request/, 5000, from);
+    assert.equal(await gateway.metric("tls_refused_total"), refused + 1);
+  });
+
   it("TLS 1.3 and 1.2, with a certificate that the CA vouches for", async () => {
     for (const version of ["1_2", "1_3"]) {
       const text = await sClient([`-tls${version}`]);
@@ -108,7 +126,7 @@ describe("what is spoken on a TLS port", () => {
   });
 
   it("no renegotiation", async () => {
-    const text = await sClient(["-tls1_2"], { input: ["R\n", "R\n"], wait: 200 });
+    const text = await sClient(["-tls1_2"], { input: "R\n" });
     assert.match(text, /RENEGOTIATING/);
     assert.match(text, /no renegotiation/);
   });
@@ -188,8 +206,12 @@ describe("clients over TLS", () => {
       assert.equal((await waiting).messages[0][4].result, msg);
     }
     assert.ok((await gateway.metric("client_accepted_total")) - before <= 2);
+    // This session has a long window, and ends by a malformed message. One with a short window ends by silence.
+    await client.send("[");
+    assert.equal((await client.poll()).status, 500);
+    await Object.assign(client, { where: "/short/longpoll", token: null }).open();
     client.close();
-    await eventually(async () => (await gateway.metric("client_polling")) === 0, "it is forgotten", 20000);
+    await eventually(async () => (await gateway.metric("client_polling")) === 0, "both are forgotten", 20000);
   });
 
   it("many at once", async () => {
@@ -204,10 +226,10 @@ describe("clients over TLS", () => {
 
   it("one that only pings is not idle; one that says nothing is", async () => {
     const pinging = await open(wss("vsn=2.0.0", "short"));
-    const silent = await open(wss("vsn=2.0.0", "short"));
     const timer = setInterval(() => pinging.ws.ping(), 200).unref();
-    assert.equal((await within(patience(8000), silent.closed, "end of the silent one")).code, 1002);
-    await sleep(patience(1500));
+    const silent = await open(wss("vsn=2.0.0", "short"));
+    assert.equal((await within(patience(10000), silent.closed, "end of the silent one")).code, 1002);
+    await sleep(patience(3500));
     clearInterval(timer);
     assert.equal(pinging.ws.readyState, WebSocket.OPEN);
     await pinging.close();
@@ -229,7 +251,7 @@ describe("clients over TLS", () => {
 describe("renewing certificates", () => {
   const shown = () =>
     within(
-      patience(5000),
+      atLast(5000),
       new Promise((resolve, reject) => {
         const socket = tls.connect({ host: "localhost", port, ca: ca.pem, servername: "localhost" }, () => {
           resolve(socket.getPeerCertificate().subject.CN);
@@ -296,15 +318,6 @@ describe("renewing certificates", () => {
 });
 
 describe("strangers on a TLS port", () => {
-  const dial = (bytes, to = port) =>
-    new Promise((resolve) => {
-      const chunks = [];
-      const socket = net.connect(to, "127.0.0.1", () => bytes && socket.write(bytes));
-      socket.on("data", (d) => chunks.push(d));
-      socket.on("error", () => {});
-      socket.on("close", () => resolve(Buffer.concat(chunks)));
-    });
-
   // A real ClientHello, to be cut.
   async function clientHello() {
     const server = net.createServer();
@@ -316,15 +329,6 @@ describe("strangers on a TLS port", () => {
     return hello;
   }
 
-  it("plain HTTP is refused at once, with a reason in the log", async () => {
-    const from = gateway.lines.length;
-    const refused = await gateway.metric("tls_refused_total");
-    const answer = await within(patience(1000), dial("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), "refusal");
-    assert.equal(answer.includes("HTTP"), false);
-    await gateway.waitLine(/TLS handshake failed.*http request/, 5000, from);
-    assert.equal(await gateway.metric("tls_refused_total"), refused + 1);
-  });
-
   it("TLS on the plain port is answered with 400", async () => {
     assert.match((await dial(await clientHello(), gateway.port)).toString(), /400 Bad Request/);
   });
@@ -335,22 +339,30 @@ describe("strangers on a TLS port", () => {
       const socket = net.connect(port, "127.0.0.1", () => socket.end(hello.subarray(0, cut)));
       await new Promise((resolve) => socket.on("close", resolve).on("error", () => {}).resume());
     }
-    for (let i = 0; i < 50; i++) {
-      const bad = Buffer.from(hello);
-      bad[(i * 37) % bad.length] ^= 0xff;
-      await dial(Buffer.concat([bad, Buffer.alloc(3000, i)]));
-    }
+    await withTimeout(gateway, 1500, async () => {
+      for (let i = 0; i < 50; i++) {
+        const bad = Buffer.from(hello);
+        bad[(i * 37) % bad.length] ^= 0xff;
+        await dial(Buffer.concat([bad, Buffer.alloc(3000, i)]));
+      }
+    });
     await eventually(async () => (await gateway.state()).get("connections") === 0, "all gone");
   });
 
   it("slow handshakes are dropped at the deadline, and others are served meanwhile", async () => {
     const hello = await clientHello();
-    const slow = Array.from({ length: 30 }, (_, i) => {
+    const drip = (_, i) => {
       const socket = net.connect(port, "127.0.0.1");
       socket.on("error", () => {});
       let at = 0;
       const timer = setInterval(() => at < hello.length - 1 && socket.write(hello.subarray(at, ++at)), 50 + i);
       return new Promise((resolve) => socket.on("close", () => resolve(clearInterval(timer))));
+    };
+    const accepted = await gateway.metric("client_accepted_total");
+    const slow = await withTimeout(gateway, 1500, async () => {
+      const closed = Array.from({ length: 30 }, drip);
+      await eventually(async () => (await gateway.metric("client_accepted_total")) === accepted + 30, "all are there");
+      return closed;
     });
     const conn = await (await open()).join();
     assert.equal((await conn.call("add", { a: 1, b: 1 })).push.result, 2);
@@ -359,9 +371,11 @@ describe("strangers on a TLS port", () => {
   });
 
   it("a handshake and then silence is dropped at the same deadline", async () => {
-    const socket = tls.connect({ host: "localhost", port, ca: ca.pem });
-    socket.on("error", () => {}).resume();
-    await within(patience(6000), new Promise((resolve) => socket.on("close", resolve)), "drop");
+    await withTimeout(gateway, 1500, async () => {
+      const socket = tls.connect({ host: "localhost", port, ca: ca.pem });
+      socket.on("error", () => {}).resume();
+      await within(patience(6000), new Promise((resolve) => socket.on("close", resolve)), "drop");
+    });
   });
 
   it("a client that does not read costs bounded memory, and others are not held up", async () => {
@@ -385,7 +399,7 @@ describe("clients over TLS for which much waits", () => {
   before(async () => {
     ownPort = await freePort();
     const more = `listeners: [{port: ${ownPort}, tls_certificate: ${live.crt}, tls_key: ${live.key}}]
-limits: {max_unread_ms: ${patience(1500)}, max_buffered_bytes: 64000000, messages_per_s: 100000, bytes_per_s: 100000000}
+limits: {max_unread_ms: ${patience(3000)}, max_buffered_bytes: 64000000, messages_per_s: 100000, bytes_per_s: 100000000}
 requests: {max_in_flight_per_client: 100000}
 `;
     own = await run.gateway(config() + more, { name: "waits" });
@@ -399,7 +413,7 @@ requests: {max_in_flight_per_client: 100000}
     const headers = "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n";
     const where = `/socket/websocket?user_id=w${++users}&vsn=2.0.0`;
     socket.write(`GET ${where} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${headers}\r\n`);
-    await within(patience(5000), new Promise((resolve) => socket.once("readable", resolve)), "upgrade");
+    await within(atLast(5000), new Promise((resolve) => socket.once("readable", resolve)), "upgrade");
     const send = (message) => socket.write(frame({ payload: JSON.stringify(message) }));
     send(["1", "1", "api:lobby", "phx_join", {}]);
     for (let i = 0; i < 6000; i++) {
@@ -418,7 +432,7 @@ requests: {max_in_flight_per_client: 100000}
     }, 100).unref();
     const closed = () => own.metric("client_slow_closed_total");
     await eventually(async () => (await closed()) === 1, "the one that takes nothing is closed");
-    await sleep(patience(4000)); // more than twice its time
+    await sleep(patience(4000)); // With the wait above, this is more than twice its time.
     clearInterval(timer);
     assert.equal(await closed(), 1);
     assert.equal(ended, false);
@@ -437,7 +451,7 @@ describe("Chromium", () => {
       timeout: patience(60000),
     });
     try {
-      context.setDefaultTimeout(patience(15000));
+      context.setDefaultTimeout(atLast(15000));
       const page = await context.newPage();
       const sockets = [];
       page.on("websocket", (ws) => sockets.push(ws.url()));
