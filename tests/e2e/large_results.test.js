@@ -2,6 +2,8 @@
 // it gets for a small result.
 "use strict";
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { Conn } = require("./client");
 const { Run, config, eventually } = require("./harness");
@@ -69,9 +71,33 @@ const rows = (n) => Array.from({ length: n }, (_, i) => ({ id: i + 1, name: `é 
 const request = (type, n, id = "r") => ({ service: "user_service", request_type: type, request_id: id, args: { n } });
 const send = (conn, type, n, id = "r") => conn.send(["1", id, "api:lobby", "api", request(type, n, id)]);
 const http = (path, body, headers) => post(gateway, path, body, { authorization: null, ...headers });
-const kept = () => gateway.metric("requests_kept_bytes");
-const joined = async (user, options) => (await Conn.open(gateway, `user_id=${user}&vsn=2.0.0`, options)).join();
-let run, gateway, conn;
+const kept = (at = gateway) => at.metric("requests_kept_bytes");
+const joined = async (user, options, at = gateway) =>
+  (await Conn.open(at, `user_id=${user}&vsn=2.0.0`, options)).join();
+const held = {};
+let run, svc, gateway, conn;
+
+// Starts a gateway whose conversions wait until release(), since a busy machine would let a test miss them otherwise.
+// Its only other thread is stuck writing the snapshot of a push into a pipe that is full.
+async function startHeld(name) {
+  const file = `${run.dir}/${name}.snapshot`;
+  const pipe = `${file}.tmp`;
+  execFileSync("mkfifo", [pipe]);
+  const fd = fs.openSync(pipe, fs.constants.O_RDWR | fs.constants.O_NONBLOCK);
+  fs.writeSync(fd, Buffer.alloc(1 << 20));
+  const options = { name, env: { UV_THREADPOOL_SIZE: "1" } };
+  const at = (held[name] = await run.gateway(`${SETTINGS}push: {snapshot_file: ${file}}\n`, options));
+  at.release = () => {
+    at.release = () => {};
+    fs.unlinkSync(pipe);
+    fs.closeSync(fd);
+  };
+  const offer = 'TestPusher.config("other", "1", [TestPusher.fun("other", "f", :plain)])';
+  assert.equal(await svc.run(`TestPusher.push(:"${at.node}", ${offer})`), "{:ok, :accepted}");
+  const fds = `/proc/${at.process.pid}/fd`;
+  const isPipe = (n) => fs.readlinkSync(`${fds}/${n}`) === fs.realpathSync(pipe);
+  await eventually(() => fs.readdirSync(fds).some(isPipe), "the thread is stuck");
+}
 
 async function frames(from, count) {
   const got = [];
@@ -80,33 +106,39 @@ async function frames(from, count) {
 }
 
 // Returns a client whose result has come from its node and waits in the gateway.
-async function converting(user) {
-  const client = await joined(user);
+async function converting(at, user) {
+  const client = await joined(user, {}, at);
+  const before = await kept(at);
   send(client, "slow", SLOW);
-  await eventually(async () => (await kept()) > SLOW * 9, "the result in the gateway", WAIT);
+  await eventually(async () => (await kept(at)) > before + SLOW * 9, "the result in the gateway", WAIT);
   return client;
 }
 
 before(async () => {
   run = await Run.start();
-  await (await run.beam("svc")).run(CODE, WAIT);
-  gateway = await run.gateway(SETTINGS);
+  svc = await run.beam("svc");
+  await svc.run(CODE, WAIT);
+  [gateway] = await Promise.all([run.gateway(SETTINGS), ...["answers", "forgets", "stops"].map(startHeld)]);
   conn = await joined("u1");
   await eventually(async () => (await conn.call("rows", { n: 1 })).push.success);
 });
-after(() => run?.stop());
+after(() => {
+  for (const at of Object.values(held)) at.release();
+  return run?.stop();
+});
 
 it("answers another client between the arrival of a large result and its delivery", async () => {
-  const clients = await Promise.all(["a", "b", "c"].map((user) => joined(user)));
-  for (const client of clients) send(client, "slow", SLOW);
-  await eventually(async () => (await kept()) > SLOW * 9, "a result in the gateway", WAIT);
-  assert.deepEqual((await conn.call("rows", { n: 1 })).push.result, rows(1));
-  assert.ok((await kept()) > SLOW * 9);
+  const at = held.answers;
+  const clients = [await converting(at, "a"), await converting(at, "b"), await converting(at, "c")];
+  const other = await joined("u1", {}, at);
+  assert.deepEqual((await other.call("rows", { n: 1 })).push.result, rows(1));
+  assert.ok((await kept(at)) > 3 * SLOW * 9);
+  at.release();
   for (const client of clients) {
     const [push, reply] = await frames(client, 2);
     assert.deepEqual([push[4].result, reply[3]], [Array(SLOW).fill(1.2345678901234567e300), "phx_reply"]);
   }
-  assert.equal(await kept(), 0);
+  assert.equal(await kept(at), 0);
 });
 
 it("keeps the order of a channel's replies", async () => {
@@ -181,18 +213,23 @@ it("answers with an error what is no JSON or too large, and logs why", async () 
 });
 
 it("forgets the result of a client that leaves", async () => {
-  (await converting("leaves")).terminate();
-  await eventually(async () => (await kept()) === 0, "the memory");
-  assert.deepEqual((await conn.call("rows", { n: N }, {}, WAIT)).push.result, rows(N));
+  const at = held.forgets;
+  (await converting(at, "leaves")).terminate();
+  await eventually(async () => (await at.metric("client_connected")) === 0, "it has left");
+  at.release();
+  await eventually(async () => (await kept(at)) === 0, "the memory");
+  const other = await joined("u1", {}, at);
+  assert.deepEqual((await other.call("rows", { n: N }, {}, WAIT)).push.result, rows(N));
 });
 
 it("delivers a result across a reload and a drain, and stops beside a conversion that nobody waits for", async () => {
-  const stays = await converting("stays");
-  const leaves = await joined("leaves");
-  send(leaves, "slow", SLOW);
-  await leaves.fence();
-  process.kill(gateway.process.pid, "SIGHUP");
-  const stopped = gateway.stop(WAIT);
+  const at = held.stops;
+  const [stays, leaves] = [await converting(at, "stays"), await converting(at, "leaves")];
+  at.process.kill("SIGHUP");
+  await at.waitLine(/configuration reloaded/);
+  const stopped = at.stop(WAIT);
+  await at.waitLine(/closing clients/);
+  at.release();
   assert.equal((await frames(stays, 2))[0][4].result.length, SLOW);
   leaves.terminate();
   await stopped;
