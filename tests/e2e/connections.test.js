@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const fs = require("node:fs");
+const http = require("node:http");
 const net = require("node:net");
 const path = require("node:path");
 const tls = require("node:tls");
@@ -77,8 +78,10 @@ describe("a head as large as Bandit takes", () => {
 
 describe("HTTP", () => {
   it("long polling takes a POST in chunks (L-014)", async (t) => {
-    const client = await new Poller(gateway, "vsn=2.0.0", "/own/longpoll").open();
+    const client = new Poller(gateway, "vsn=2.0.0", "/own/longpoll");
+    client.agent = new http.Agent(); // This gateway may close a kept connection just when it is used again.
     t.after(() => client.close());
+    await client.open();
     client.headers = { "transfer-encoding": "chunked" };
     assert.equal(await client.send([["1", "1", "api:lobby", "phx_join", { text: "x".repeat(200000) }]]), 200);
     client.headers = {};

@@ -2,7 +2,6 @@
 // by the order of events, so the pace of the machine does not matter.
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const tls = require("node:tls");
 const { settings } = require("../bench/edge");
@@ -28,9 +27,7 @@ after(() => run?.stop());
 
 // The gateway finds everything that act() does ready at one time.
 async function whileFrozen(act) {
-  gateway.freeze();
-  const state = () => fs.readFileSync(`/proc/${gateway.process.pid}/stat`, "utf8");
-  await eventually(() => /\) T /.test(state()), "the gateway has stopped");
+  await gateway.freeze();
   await act();
   await sleep(100);
   gateway.thaw();

@@ -189,6 +189,7 @@ describe("changes", () => {
     const seen = changes;
     fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace(', "many.things/*"', ""));
     gateway.process.kill("SIGHUP");
+    await gateway.waitLine(/configuration reloaded/);
     await eventually(() => changes > seen, "the second notification");
     await assert.rejects(client.callTool({ name: pushed[0] }), { code: -32602 });
     await subscription.close();

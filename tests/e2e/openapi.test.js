@@ -41,7 +41,8 @@ before(async () => {
   gateway = await run.gateway(config() + more);
   await push("demo", "elem(DemoService.Supporter.get_config(nil), 1)");
   await push("docs", "DocumentedService.configs()");
-  await eventually(async () => (await operation("demo/add")).description, "the node has compiled its part");
+  for (const name of ["demo/add", "docs/find"])
+    await eventually(async () => (await operation(name)).description, "the node has compiled its part");
 });
 after(() => run?.stop());
 

@@ -7,7 +7,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Child, ROOT, Run, config, eventually, freePort, httpGet, sleep } = require("./harness");
 const { Conn } = require("./client");
-const { PollConn } = require("./poller");
+const { PollConn, Poller } = require("./poller");
 
 const page = fs.readFileSync(path.join(ROOT, "docs/proxies.md"), "utf8");
 const snippet = (language) => new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(page)[1];
@@ -49,7 +49,13 @@ for (const [name, proxy] of Object.entries(proxies)) {
     });
 
     it("takes long polling to any gateway, on connections that clients share", async () => {
-      await eventually(() => gateways.some((g) => g.lines.some((l) => l.includes("found another gateway"))), "they know each other");
+      // That one has found the other does not mean yet that each takes the sessions of the other.
+      for (const [home, away] of [gateways, [...gateways].reverse()]) {
+        const probe = Object.assign(await new Poller(home).open(), { to: away });
+        await eventually(async () => (await probe.send("")) === 200, "they know each other");
+        probe.close();
+      }
+      const from = gateways.map((g) => g.lines.length);
       const open = (n) => PollConn.open(through, "user_id=u1&vsn=2.0.0", { headers: { "X-Forwarded-For": `203.0.113.${n}` } }).then((c) => c.join());
       const conns = await Promise.all([11, 12, 13, 14].map(open));
       const echo = (i) => ["1", `${i}`, "api:lobby", "api", { service: "user_service", request_type: "echo", request_id: `p${i}`, args: { msg: `p${i}` } }];
@@ -57,7 +63,8 @@ for (const [name, proxy] of Object.entries(proxies)) {
         for (const conn of conns) conn.send(echo(i));
         for (const conn of conns) assert.deepEqual([(await conn.inbox.take()).includes(`"result":"p${i}"`), JSON.parse(await conn.inbox.take())[1]], [true, `${i}`]);
       }
-      const seen = gateways.flatMap((g) => g.lines).map((l) => /client polls.* peer=(\S+)/.exec(l)?.[1]).filter(Boolean);
+      const lines = gateways.flatMap((g, i) => g.lines.slice(from[i]));
+      const seen = lines.map((l) => /client polls.* peer=(\S+)/.exec(l)?.[1]).filter(Boolean);
       assert.deepEqual([...new Set(seen)].sort(), [11, 12, 13, 14].map((n) => `203.0.113.${n}`));
       for (const conn of conns) conn.terminate();
     });
