@@ -278,7 +278,7 @@ describe("calls as the library makes them", () => {
       const conn = await open();
       assert.equal((await conn.call("gated_briefly", { value: "late" })).push.success, false);
       ask(conn, "gated", { value: "left" });
-      await atGate("left");
+      await Promise.all(["late", "left"].map(atGate));
       await conn.close();
       await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "the request is dropped");
       await svc.run("send(:late, :go); send(:left, :go)");

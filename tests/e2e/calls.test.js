@@ -51,8 +51,9 @@ describe("a client that comes before the functions", () => {
 describe("a function that returns more than a message may have", () => {
   it("fails alone: links, other requests and the next node are left in peace", async () => {
     const conn = await open(), other = await open(), on = ["svc", "svc2", "svc3"];
-    const slow = await offer("slow", on, { args: '[{"ms", :num}]' });
-    const big = await offer("big", on, { args: '[{"n", :num}]' });
+    const more = ", timeout: 60_000"; // Their answers wait on the link behind the large one.
+    const slow = await offer("slow", on, { args: '[{"ms", :num}]', more });
+    const big = await offer("big", on, { args: '[{"n", :num}]', more });
     const lost = await gateway.metric("calls_nodedown_total");
     const running = Array.from({ length: 9 }, (_, i) => i);
     for (const i of running)
@@ -98,25 +99,36 @@ describe("a function that some nodes do not have", () => {
 describe("a stream whose call is made again", () => {
   it("has one producer, although the first one goes on (E-182)", async () => {
     const twice = await run.gateway(`${config()}\nrequests:\n  fallback_on_exit: true\n`, { name: "twice" });
-    for (const n of ["svc", "svc2"]) await nodes[n].run(":net_adm.ping(:'twice@127.0.0.1')");
-    const name = await offer("stream_early", ["svc", "svc2"], {
-      to: ":'twice@127.0.0.1'", more: ", response_type: :stream, request_info: true, timeout: 20000" });
+    // On svc the function cuts its link while its producer is at work, and before it returns.
+    const code = `defmodule Cut do
+        def f(info) when node() == :'svc@127.0.0.1' do
+          spawn(fn -> TestService.stream_early(info) end)
+          Process.sleep(200)
+          {:ok, Node.disconnect(:'twice@127.0.0.1')}
+        end
+
+        def f(info), do: TestService.stream_early(info)
+      end
+      :net_adm.ping(:'twice@127.0.0.1')`;
+    for (const n of ["svc", "svc2"]) await nodes[n].run(code);
+    const more = ", mfa: {Cut, :f, []}, response_type: :stream, request_info: true, timeout: 20000";
+    const name = await offer("stream_early", ["svc", "svc2"], { to: ":'twice@127.0.0.1'", more });
     const conn = await open(twice);
     for (let round = 0; round < 4; round++) {
       const id = `s${round}`, seen = [];
       conn.send(["1", id, "api:lobby", "api", { service: name, request_type: "f", request_id: id, args: {} }]);
       await conn.recvJson();
       await conn.recvJson();
-      await nodes.svc.run("Process.sleep(200); Node.disconnect(:'twice@127.0.0.1')");
       for (let more = true; more; ) {
         const push = (await conn.recvJson(10000))[4];
         assert.equal(push.success, true, JSON.stringify(push));
         if (typeof push.result === "string") seen.push(push.result);
         more = push.has_more;
       }
-      assert.deepEqual(seen, Array.from({ length: 40 }, (_, i) => `${seen[0].split(":")[0]}:${i}`));
+      assert.deepEqual(seen, Array.from({ length: 40 }, (_, i) => `svc2@127.0.0.1:${i}`));
       await eventually(async () => (await nodes.svc.run(":net_adm.ping(:'twice@127.0.0.1')")) === ":pong", "linked again");
     }
+    assert.ok((await twice.metric("calls_nodedown_total")) > 0, "a call was cut");
     await conn.close();
   });
 });

@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Run, config, eventually, patience, sleep, within } = require("./harness");
+const { BINARY, Run, atLast, config, eventually, patience, sleep, within } = require("./harness");
 const { Conn } = require("./client");
 
 let run, gateway, svc;
@@ -50,11 +50,28 @@ function assertOnce(answers, check) {
   }
 }
 
+// Gives svc the function "gated", which returns after openGate(). Gateways that start later know it.
+const offerGated = () =>
+  svc.run(`Code.ensure_loaded?(Gate) or defmodule Gate do
+      def pass, do: (Process.register(self(), :gate); receive do: (:go -> {:ok, "passed"}))
+    end
+    gated = TestService.Supporter.fun("gated", :plain, [], mfa: {Gate, :pass, []}, timeout: 60_000)
+    TestService.Supporter.extra([gated])`);
+const atGate = () => eventually(async () => (await svc.run("Process.whereis(:gate)")) !== "nil", "it runs");
+const openGate = () => svc.run("send(:gate, :go)");
+
+// No call is answered while fn runs.
+async function whileFrozen(fn) {
+  await svc.freeze();
+  await fn().finally(() => svc.thaw());
+}
+
 const failed = (push, id) => assert.deepEqual([push.success, push.error], [false, "Internal Server Error"], id);
 
 describe("a service node that goes", () => {
   it("killed with calls in flight: each gets one error at once, and a restarted node is used again", async () => {
     const conn = await (await Conn.open(gateway)).join();
+    assert.ok(await works(conn)); // Until the node is known to have the module, requests in flight are not yet calls.
     const ids = sendMany(conn, 50, "slow_long", { ms: 15000 }, "kill");
     await eventually(async () => (await gateway.metric("requests_in_flight")) === 50, "50 in flight");
     const began = Date.now();
@@ -108,22 +125,28 @@ describe("a service node that goes", () => {
 describe("a client that goes", () => {
   it("leaves nothing behind when it disappears with calls in flight", async () => {
     const conn = await (await Conn.open(gateway)).join();
-    sendMany(conn, 20, "slow", { ms: 500 }, "gone");
-    await eventually(async () => (await gateway.metric("requests_in_flight")) === 20, "20 in flight");
-    conn.terminate();
-    await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "forgotten", 2000);
-    await eventually(async () => (await gateway.metric("channel_joined")) === 0, "channel gone (C-76)");
+    const timeouts = await gateway.metric("calls_timeout_total");
+    await whileFrozen(async () => {
+      sendMany(conn, 20, "slow_long", { ms: 1 }, "gone");
+      await eventually(async () => (await gateway.metric("requests_in_flight")) === 20, "20 in flight");
+      conn.terminate();
+      await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "forgotten");
+      await eventually(async () => (await gateway.metric("channel_joined")) === 0, "channel gone (C-76)");
+    });
+    assert.equal(await gateway.metric("calls_timeout_total"), timeouts);
     await sleep(700); // the answers arrive now
     assert.equal((await gateway.get("/health")).status, 200);
   });
 
   it("gets no answer of a channel that it has left, and the next join is clean", async () => {
     const conn = await (await Conn.open(gateway)).join();
-    sendMany(conn, 3, "slow", { ms: 200 }, "left");
-    conn.send(["1", "9", "api:lobby", "phx_leave", {}]);
-    assert.deepEqual((await conn.recvJson())[4], { status: "ok", response: {} });
-    assert.equal((await conn.recvJson())[3], "phx_close");
-    await conn.join("api:lobby", "2");
+    await whileFrozen(async () => {
+      sendMany(conn, 3, "slow_long", { ms: 1 }, "left");
+      conn.send(["1", "9", "api:lobby", "phx_leave", {}]);
+      assert.deepEqual((await conn.recvJson())[4], { status: "ok", response: {} });
+      assert.equal((await conn.recvJson())[3], "phx_close");
+      await conn.join("api:lobby", "2");
+    });
     await sleep(400);
     assert.deepEqual(await conn.fence(), []);
     await conn.close();
@@ -202,20 +225,22 @@ describe("the gateway itself", () => {
     assert.ok(!run.epmdNames().includes("stopping"), "the name is free");
   });
 
-  const goneWith = async (conn) => (await within(patience(10000), conn.closed, "close")).code;
+  const goneWith = async (conn) => (await within(atLast(10000), conn.closed, "close")).code;
 
   it("told to stop: a client is closed when its request is answered, and new ones on it are to be tried again (P-083)", async () => {
+    await offerGated();
     const stopping = await run.gateway(config(), { name: "busy" });
     const busy = await (await Conn.open(stopping)).join();
     const idle = await (await Conn.open(stopping)).join();
-    sendMany(busy, 1, "slow_long", { ms: 2000 }, "runs");
-    await eventually(async () => (await stopping.metric("requests_in_flight")) === 1, "it runs");
+    sendMany(busy, 1, "gated", {}, "runs");
+    await atGate();
     const end = stopping.stop();
     assert.equal(await goneWith(idle), 1012);
     const late = sendMany(busy, 1, "echo", { msg: "x" }, "late");
     assertOnce(await answersTo(busy, late), (push) =>
       assert.deepEqual([push.error, push.can_retry], ["Service temporarily unavailable", true]),
     );
+    await openGate();
     assertOnce(await answersTo(busy, ["runs0"], patience(5000)), (push) => assert.equal(push.success, true));
     assert.equal(await goneWith(busy), 1012);
     await end;
@@ -226,6 +251,7 @@ describe("the gateway itself", () => {
     const conn = await (await Conn.open(stopping)).join();
     const idle = await (await Conn.open(stopping)).join();
     sendMany(conn, 1, "stream_ticks", { ms: 50 }, "s");
+    assert.equal((await conn.recvJson())[4].success, true); // The signal could overtake the request.
     const end = stopping.stop();
     assert.equal(await goneWith(idle), 1012);
     for (let i = 0; i < 10; i++) await conn.recvJson();
@@ -250,14 +276,16 @@ describe("the gateway itself", () => {
   });
 
   it("told to stop: requests that other nodes handed over are answered, new ones are to be tried again (P-083)", async () => {
+    await offerGated();
     const stopping = await run.gateway(config(), { name: "asked" });
     const execute = (type, args) => svc.run(`r = :rpc.call(:"asked@127.0.0.1", PhoenixGenApi.Executor, :execute!,
       [%PhoenixGenApi.Structs.Request{service: "user_service", request_type: "${type}", request_id: "r", args: ${args}}]); {r.success, r.can_retry}`);
-    const runs = execute("slow_long", '%{"ms" => 2000}');
-    await eventually(async () => (await stopping.metric("requests_in_flight")) === 1, "it runs");
+    const runs = execute("gated", "%{}");
+    await atGate();
     const end = stopping.stop();
     await stopping.waitLine(/closing clients/);
     assert.equal(await execute("echo", '%{"msg" => "x"}'), "{false, true}");
+    await openGate();
     assert.equal(await runs, "{true, false}");
     await end;
   });
@@ -273,8 +301,9 @@ describe("the gateway itself", () => {
   });
 
   it("told to stop behind a load balancer: /ready says no, and all else goes on for drain.delay_ms", async () => {
-    const stopping = await run.gateway(`${config()}\ndrain: {delay_ms: ${patience(2000)}}\n`, { name: "balanced" });
+    const stopping = await run.gateway(`${config()}\ndrain: {delay_ms: 6000}\n`, { name: "balanced" });
     const before = await (await Conn.open(stopping)).join();
+    assert.ok(await works(before));
     const end = stopping.stop();
     await eventually(async () => (await stopping.get("/ready")).status === 503, "the balancer is told");
     const later = await (await Conn.open(stopping)).join();

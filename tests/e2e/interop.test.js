@@ -195,6 +195,8 @@ pubsub: {names: [MyApp.PubSub]}\n`;
 
     it("has its calls answered when it is killed, and is found again", async () => {
       const conn = await (await Conn.open(gateway)).join();
+      // Until the node is known to have the module, a request in flight is not yet a call.
+      assert.equal((await conn.call("echo", { msg: "x" })).push.result, "x");
       const answer = conn.call("slow_long", { ms: 15000 });
       await eventually(async () => (await gateway.metric("requests_in_flight")) === 1, "in flight");
       const began = Date.now();

@@ -12,6 +12,7 @@ let run, gateway, guarded, svc;
 const GW = ":'beamgate@127.0.0.1'";
 const GUARDED = ":'guarded@127.0.0.1'";
 const TOKEN = "open sesame";
+const PATIENT = "timeout: 60_000"; // On a busy machine a large push takes longer than the library's 5 s.
 
 // A gateway that knows no service but those that push.
 const bare = (more = "") => config().replace(/^services:\n(?: .*\n|\n)*/m, "") + more;
@@ -53,7 +54,7 @@ async function result(type, service = "users", args = { msg: "hello" }, to = gat
 describe("a push of ten thousand functions", () => {
   it("is accepted while clients are served, and its caller hears it once", async () => {
     const many = `for(i <- 1..10_000, do: TestPusher.fun(:lots, "f#{i}", :echo, [{"msg", :string}], []))`;
-    const answer = svc.run(`TestPusher.push(${GW}, TestPusher.config(:lots, "1", ${many}, []), [])`, 60000);
+    const answer = svc.run(`TestPusher.push(${GW}, TestPusher.config(:lots, "1", ${many}, []), ${PATIENT})`, 60000);
     const conn = await (await Conn.open(gateway)).join();
     for (let i = 0; i < 20; i++) await conn.call("f1", { msg: "x" }, { service: "lots" });
     assert.equal(await answer, "{:ok, :accepted}");
@@ -71,7 +72,7 @@ describe("a push of ten thousand functions", () => {
     other.run(`config = TestPusher.config(:orphans, "1", ${many}, [])
       count = fn -> :rpc.call(${GW}, PhoenixGenApi.ConfigDb, :count, []) end
       before = count.()
-      spawn(fn -> TestPusher.push(${GW}, config, []) end)
+      spawn(fn -> TestPusher.push(${GW}, config, ${PATIENT}) end)
       Stream.repeatedly(count) |> Enum.find(&(&1 > before))
       :erlang.halt(0, flush: false)`, 30000).catch(() => {});
     await other.exited;
@@ -158,7 +159,7 @@ describe("a push", () => {
 
   it("of a thousand functions is taken at once", async () => {
     const many = `(for i <- 1..1000, do: ${fun("f#{i}", { service: '"many"' })})`;
-    const value = await svc.run(`TestPusher.push(${GW}, TestPusher.config("many", "1", ${many}))`);
+    const value = await svc.run(`TestPusher.push(${GW}, TestPusher.config("many", "1", ${many}), ${PATIENT})`);
     assert.equal(value, "{:ok, :accepted}");
     assert.equal((await result("f777", "many")).result, "hello");
     assert.equal(await receiver("delete_pushed_service", '"many"'), ":ok");
