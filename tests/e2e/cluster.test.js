@@ -2,6 +2,7 @@
 // the checks D-01..D-17 that can be seen from outside. Elixir runs on the node; inspect() shows what it got.
 "use strict";
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
 const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
 const { Run, config, eventually, sleep } = require("./harness");
@@ -17,14 +18,6 @@ before(async () => {
   peer = await run.beam("peer");
 });
 after(() => run?.stop());
-
-// Runs code on the peer; the milliseconds it took come with the result.
-async function timed(code) {
-  const [, ms, value] = /^\{(\d+), ([^]*)\}$/.exec(
-    await peer.run(`{us, v} = :timer.tc(fn -> ${code} end); {div(us, 1000), v}`),
-  );
-  return { ms: Number(ms), value };
-}
 
 describe("connecting", () => {
   it("is registered in epmd under its name (D-07)", () => {
@@ -51,13 +44,12 @@ describe("connecting", () => {
   it("answers a ping at once while 100 silent connections hold its port (D-02)", async () => {
     const port = Number(await peer.run("{:ok, l} = :erl_epmd.names('127.0.0.1'); :proplists.get_value('beamgate', l)"));
     const idle = Array.from({ length: 100 }, () => net.connect(port, "127.0.0.1"));
-    for (const s of idle) s.on("error", () => {});
-    await sleep(100);
-    await peer.run(`Node.disconnect(${GW})`);
-    const { ms, value } = await timed(`Node.ping(${GW})`);
+    await Promise.all(idle.map((s) => once(s.on("error", () => {}).resume(), "connect")));
+    const value = await peer.run(`Node.disconnect(${GW}); Node.ping(${GW})`);
+    const held = idle.filter((s) => s.readable).length;
     for (const s of idle) s.destroy();
     assert.equal(value, ":pong");
-    assert.ok(ms < 1000, `ping took ${ms} ms`);
+    assert.equal(held, 100, "the ping has not waited for the timeout of any of them");
   });
 
   it("survives bytes that are no handshake on its port (D-10)", async () => {
@@ -126,9 +118,8 @@ describe("calls into the gateway", () => {
   });
 
   it("a call of a fun is undef, not a hang (08 §3.1)", async () => {
-    const { ms, value } = await timed(`try do :erpc.call(${GW}, fn -> 1 end, 3000) catch k, _ -> k end`);
-    assert.equal(value, ":error");
-    assert.ok(ms < 2000, `${ms} ms`);
+    const value = await peer.run(`try do :erpc.call(${GW}, fn -> 1 end, 30000) catch k, e -> {k, e} end`);
+    assert.match(value, /^\{:error, \{:exception, :undef, /);
   });
 
   it("a thousand calls at once are all answered", async () => {
@@ -152,9 +143,12 @@ describe("calls into the gateway", () => {
 
 describe("processes", () => {
   it("GenServer.call of a name that does not exist ends at once with noproc (D-13)", async () => {
-    const { ms, value } = await timed(`try do GenServer.call({:nobody, ${GW}}, :hello, 5000) catch :exit, {r, _} -> r end`);
-    assert.equal(value, ":noproc");
-    assert.ok(ms < 1000, `${ms} ms`);
+    const call = `try do GenServer.call({:nobody, ${GW}}, :hello, 30000) catch :exit, {r, _} -> r end`;
+    assert.equal(await peer.run(call), ":noproc");
+    const beforeLaterPing = `request = :gen_server.send_request({:nobody, ${GW}}, :hello)
+      :pong = Node.ping(${GW})
+      with {:error, {reason, _}} <- :gen_server.wait_response(request, 0), do: reason`;
+    assert.equal(await peer.run(beforeLaterPing), ":noproc");
   });
 
   it("a message to a name or pid that does not exist is dropped", async () => {
@@ -184,8 +178,8 @@ describe("processes", () => {
 
   it("a link to a process that has ended breaks with noproc (D-12)", async () => {
     const code = `Process.flag(:trap_exit, true)
-      pid = Node.spawn(${GW}, :erlang, :node, [])
-      Process.sleep(100)
+      {pid, ref} = Node.spawn_monitor(${GW}, :erlang, :node, [])
+      receive do {:DOWN, ^ref, _, _, _} -> :ended end
       Process.link(pid)
       receive do {:EXIT, ^pid, reason} -> reason after 3000 -> :nothing end`;
     assert.equal(await peer.run(code), ":noproc");
@@ -259,8 +253,8 @@ describe("what the gateway knows of the services", () => {
     const all = () => svc.run("TestService.Supporter.pulls()");
     // A config refused for its module may be good the next time, so with one of those each round is a full one.
     await svc.run(`TestService.Supporter.hide(["local_svc"]); TestService.Supporter.set_version("only good ones")`);
-    const pulledBefore = Number(await all());
-    await eventually(async () => Number(await all()) > pulledBefore, "the new version is pulled");
+    const stored = `:rpc.call(${GW}, PhoenixGenApi.ConfigPuller, :get_service_version, ["user_service"])`;
+    await eventually(async () => (await svc.run(stored)) === '"only good ones"', "the new version is pulled");
     const pulls = await all();
     const first = await checks();
     await eventually(async () => (await checks()) >= first + 2, "two more rounds");
