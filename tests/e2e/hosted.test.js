@@ -6,7 +6,7 @@ const { execFile } = require("node:child_process");
 const path = require("node:path");
 const { promisify } = require("node:util");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, ROOT, Run, config, eventually, freePort, patience, within } = require("./harness");
+const { BINARY, Child, ROOT, Run, atLast, config, eventually, freePort, patience, within } = require("./harness");
 const { Conn } = require("./client");
 const { PollConn } = require("./poller");
 const { settled, spySocket } = require("./phoenix_client");
@@ -244,6 +244,7 @@ describe("a broadcast of disconnect", () => {
   it("closes the sockets of that id on all gateways; the ids are the application's (HC-14, H-030)", async () => {
     const other = await run.gateway(config("hosted.yml"), { name: "beamgate2" });
     const conns = await Promise.all([0, 1, 2, 3].map((i) => Conn.open(i < 3 ? gateway : other, `user=${i ? "bob" : "eve"}&vsn=2.0.0`)));
+    for (const conn of conns) await conn.fence(); // A socket subscribes to its id after the upgrade.
     await apps.app1.run('App.Endpoint.broadcast("user:bob", "disconnect", %{})');
     for (const conn of conns.slice(1)) assert.equal((await conn.closed).code, 1001);
     assert.deepEqual(await conns[0].fence(), []);
@@ -262,7 +263,9 @@ describe("beamgate --application NODE --port N", () => {
     conn.send(["1", "1", "room:bye", "phx_join", {}]);
     assert.deepEqual(await conn.recvJson(), joined("1", "room:bye"));
     const [watch, ended] = ["put(:bye, receive do {:DOWN, _, _, _, why} -> why end)", "get(:bye, nil)"].map((call) => `:persistent_term.${call}`);
-    await apps.app1.run(`spawn(fn -> Process.monitor(hd(:pg.get_members(:channels, "room:bye"))); ${watch} end)`);
+    await apps.app1.run(`me = self()
+      spawn(fn -> send(me, {:watched, Process.monitor(hd(:pg.get_members(:channels, "room:bye")))}); ${watch} end)
+      receive do {:watched, _} -> :ok end`);
     assert.equal((await other.kill("SIGTERM")).code, 0);
     assert.equal((await conn.closed).code, 1012);
     // Any other reason is an error in the application's log (HC-09, H-063).
@@ -332,17 +335,18 @@ it("a process that is linked to the transport ends with its client (HC-20, H-062
 
 describe("a slow connect", () => {
   it("leaves room for those of other addresses (H-093)", async () => {
+    await apps.app1.run("App.Gate.shut(:connect)");
     let done = 0;
     const slow = Array.from({ length: 200 }, async () => {
-      const conn = await Conn.open(gateway, "user=eve&vsn=2.0.0&wait=500").catch(() => null);
+      const conn = await Conn.open(gateway, "user=eve&vsn=2.0.0&gate=connect").catch(() => null);
       done++;
       await conn?.close();
     });
-    const waiting = "length(for p <- Process.list(), Process.info(p, :current_function) == {:current_function, {Process, :sleep, 1}}, do: p)";
+    const waiting = "App.Gate.waiting(:connect)";
     await eventually(async () => Number(await apps.app1.run(waiting)) >= 64, "many are being decided");
-    done = 0;
     const other = await Conn.open(gateway, "user=ann&vsn=2.0.0", { localAddress: "127.0.0.2" });
-    assert.ok(done <= 64, `${done} came first`); // in one queue with a node's 128 places it would be 73 at least
+    assert.equal(done, 0, "none came first"); // in one queue with a node's 128 places it would be 73 at least
+    await apps.app1.run("App.Gate.open(:connect)");
     await other.close();
     await Promise.all(slow);
   });
@@ -350,13 +354,15 @@ describe("a slow connect", () => {
 
 it("a slow join keeps the order of a client's messages, and holds up no other client (HC-05, A-015)", async () => {
   const [conn, other] = await Promise.all([0, 1].map(() => Conn.open(gateway, "user=ann&vsn=2.0.0")));
-  conn.send(["1", "1", "room:slow", "phx_join", { ms: 1500 }]);
+  await apps.app1.run("App.Gate.shut(:join)");
+  conn.send(["1", "1", "room:slow", "phx_join", { gate: "join" }]);
   conn.send(["1", "2", "room:slow", "echo", { n: 1 }]);
   conn.send(["3", "3", "api:x", "phx_join", {}]);
   other.send(["3", "3", "room:other", "phx_join", {}]);
   assert.deepEqual(await other.recvJson(), joined("3", "room:other"));
   assert.deepEqual(await conn.recvJson(), reply("3", "3", "api:x", {}));
-  assert.deepEqual(await conn.recvJson(), joined("1", "room:slow", { ms: 1500 }));
+  await apps.app1.run("App.Gate.open(:join)");
+  assert.deepEqual(await conn.recvJson(), joined("1", "room:slow", { gate: "join" }));
   assert.deepEqual(await conn.recvJson(), reply("1", "2", "room:slow", { n: 1 }));
   await Promise.all([conn.close(), other.close()]);
 });
@@ -372,7 +378,8 @@ describe("what operators see", () => {
     conn.send(["1", "3", "room:raw", "phx_leave", {}]);
     conn.send(["5", "5", 'room:"é', "phx_join", {}]);
     assert.equal((await conn.recvJson())[2], 'room:"é');
-    conn.send(["4", "4", "room:slow", "phx_join", { ms: 600000 }]);
+    await apps.app1.run("App.Gate.shut(:shown)");
+    conn.send(["4", "4", "room:slow", "phx_join", { gate: "shown" }]);
     await conn.join("api:fence", "6"); // The gateway has read what came before.
 
     const [{ id }] = await ctl("clients", "--user=ops");
@@ -386,6 +393,8 @@ describe("what operators see", () => {
     assert.equal(await apps.app1.run(`s = ${state}; {s.node, s.hosted_topics}`),
       '{"app1@127.0.0.1", [{"room:slow", :joining}, {"room:\\"é", :joined}, {"room:raw", :leaving}]}');
     await apps.app1.run('for pid <- :pg.get_members(:channels, "room:raw"), do: send(pid, :go)');
+    await apps.app1.run("App.Gate.open(:shown)");
+    while ((await conn.recvJson())[2] !== "room:slow"); // The join must not be counted in a later case.
     await conn.close();
   });
 
@@ -457,6 +466,7 @@ describe("nodes that come and go", () => {
     await start("app2");
     await apps.app1.run("App.Endpoint.stop()");
     await movedTo("app2", 2);
+    await eventually(() => gateway.metric("hosted_rejoins_total"), "the feed has moved, too");
     await feedIsOn("app2", "2");
     assert.equal((await own.closed).code, 1012); // The gateway cannot write what it reads.
     assert.equal(await gateway.metric("hosted_rejoins_total"), 1);
@@ -494,10 +504,12 @@ it("a deploy, node by node, costs none of 1,000 clients its connection, and no m
     clearInterval(sending);
     for (const { socket } of clients) socket.disconnect();
   });
-  const ask = (client) => client.channel.push("where", {}).receive("ok", ({ node }) => (client.node = node));
+  // The timer of a message that is lost with its node would keep this process alive for as long as a join may take.
+  const ask = (client) => client.channel.push("where", {}, 10000).receive("ok", ({ node }) => (client.node = node));
   const notOn = (name) => eventually(() => clients.every(({ node }) => node && !node.startsWith(name)), `none is on ${name}`);
   await start("app2");
-  for (const joining of clients.map((client) => settled(client.channel.join()))) assert.equal((await joining)[0], "ok");
+  const joinings = clients.map((client) => settled(client.channel.join(atLast(0))));
+  for (const joining of joinings) assert.equal((await joining)[0], "ok");
   sending = setInterval(() => clients.forEach(ask), 1000);
   await notOn("any yet");
   for (const name of ["app1", "app2"]) {

@@ -1,7 +1,6 @@
 // What a client of an application sees when it loses its node, by applications[].on_node_loss (A-054, A-057).
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { ROOT, Run, eventually, sleep } = require("./harness");
 const { Conn } = require("./client");
@@ -66,6 +65,7 @@ before(async () => {
   for (const gateway of Object.values(gateways)) await gateway.waitLine(/ready for clients.*node=b@/);
   waiting = poller.request("GET");
   await a.kill("SIGTERM");
+  for (const gateway of Object.values(gateways)) await gateway.waitLine(/link down.*node="a@/);
 });
 after(() => {
   poller?.close();
@@ -124,8 +124,7 @@ it("a message that comes in the turn in which the node dies changes nothing abou
   a = await node("a");
   await gateway.waitLine(/ready for clients.*node=a@/, undefined, from);
   const conn = await joined(Conn, gateway, "", ["room:1"]);
-  gateway.freeze();
-  await eventually(() => /\) T /.test(fs.readFileSync(`/proc/${gateway.process.pid}/stat`, "utf8")), "it has stopped");
+  await gateway.freeze();
   await a.kill("SIGKILL");
   conn.send(["0", "9", "room:1", "where", {}]);
   await sleep(100);

@@ -22,6 +22,20 @@ defmodule App.ReverseSerializer do
   defp reversed(bytes), do: bytes |> :binary.bin_to_list() |> Enum.reverse() |> :binary.list_to_bin()
 end
 
+# A connect or a join with the parameter "gate" waits for as long as a process of that name lives.
+defmodule App.Gate do
+  def shut(name), do: Process.register(spawn(Process, :sleep, [:infinity]), name)
+  def open(name), do: Process.exit(Process.whereis(name), :kill)
+  def waiting(name), do: length(elem(Process.info(Process.whereis(name), :monitored_by), 1))
+
+  def pass(%{"gate" => name}) do
+    monitor = Process.monitor(String.to_existing_atom(name))
+    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+  end
+
+  def pass(_), do: :ok
+end
+
 defmodule App.UserSocket do
   use Phoenix.Socket
 
@@ -33,7 +47,7 @@ defmodule App.UserSocket do
   def connect(%{"reject" => _}, _socket, _info), do: :error
 
   def connect(params, socket, info) do
-    if ms = params["wait"], do: Process.sleep(String.to_integer(ms))
+    App.Gate.pass(params)
     user = params["user"] || "anonymous"
     serializer = if params["reversed"], do: App.ReverseSerializer, else: socket.serializer
     socket = %{socket | serializer: :persistent_term.get(:serializer, serializer)}
@@ -54,6 +68,7 @@ defmodule App.RoomChannel do
   def join("room:crash", _, _), do: exit({:no_room, []})
 
   def join(topic, payload, socket) do
+    App.Gate.pass(payload)
     if ms = payload["ms"], do: Process.sleep(ms)
     if payload["greet"], do: send(self(), :greet)
     {:ok, Map.merge(%{user: socket.assigns.user, role: socket.assigns[:role], params: payload}, more(topic)), socket}

@@ -179,7 +179,8 @@ defmodule Table.Endpoint do
   use Phoenix.Endpoint, otp_app: :table
   alias Table.{OtherSocket, Raw, Socket}
 
-  socket("/socket", Socket, websocket: [error_handler: {Socket, :refuse, []}], longpoll: [window_ms: 1000])
+  socket("/socket", Socket, websocket: [error_handler: {Socket, :refuse, []}], longpoll: true)
+  socket("/window", Socket, longpoll: [window_ms: 2000])
   socket("/info", Socket, websocket: [connect_info: [:peer_data, :uri, :x_headers]], longpoll: true)
   socket("/token", Socket, auth_token: true, longpoll: true)
   socket("/guarded", Socket)

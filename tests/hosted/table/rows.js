@@ -288,8 +288,8 @@ for (const [what, body] of [["a POST", LINE], ["a chunked POST", [LINE.slice(0, 
   ];
 
 rows["a poll ends after window_ms"] = async (c) => {
-  await c.poll(`/socket/longpoll?${V2}`);
-  return c.session("/socket/longpoll");
+  await c.poll(`/window/longpoll?${V2}`);
+  return c.session("/window/longpoll");
 };
 
 rows["a session has the connect_info of longpoll, and takes a batch"] = async (c) => {
