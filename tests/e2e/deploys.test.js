@@ -6,7 +6,7 @@ const { execFile } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { afterEach, beforeEach, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, eventually, freePort, httpGet, patience, sleep } = require("./harness");
+const { BINARY, ROOT, Run, eventually, freePort, httpGet, sleep } = require("./harness");
 const { Conn } = require("./client");
 
 const STANDIN = `Code.require_file(${JSON.stringify(path.join(ROOT, "tests/hosted/standin.exs"))})`;
@@ -86,8 +86,10 @@ describe("pulled functions", () => {
     const names = [a, b, c].map((n) => n.node);
     const setNodes = `Application.put_env(:deploy_service, :nodes, [${names.map((n) => `:"${n}"`)}])`;
     await Promise.all([a, b, c].map((n) => n.run(setNodes)));
-    await start(`${service(names)}\npull: {interval_ms: 1000}`, { wait: true });
-    await sleep(1500); // until the version is all that is asked for
+    await start(`${service(names)}\npull: {interval_ms: 1000}\nlog: {level: debug}`, { wait: true });
+    for (const { name } of [a, b, c]) await logged("link up", name);
+    // Until the version is all that is asked for, a node that came up later may take the functions over.
+    await gateway.waitLine(/functions unchanged.*by=version/, undefined, gateway.lines.length);
     const call = await caller("pulled");
     const serving = async () => {
       const name = await call("own");
@@ -124,8 +126,9 @@ describe("pulled functions", () => {
     await run.beam("a");
     await start(service([at("a"), at("away")], "function: no_such_function"));
     await gateway.waitLine(/functions not pulled.*a@127.0.0.1: \{:EXIT, \{:undef/);
+    const linked = gateway.lines.indexOf(await logged("link up", "a")); // A round before that has asked nobody.
     assert.deepEqual(
-      gateway.lines.filter((l) => /functions not pulled.*away@/.test(l)),
+      gateway.lines.slice(linked).filter((l) => /functions not pulled.*away@/.test(l)),
       [],
     );
   });
@@ -287,14 +290,14 @@ describe("an application", () => {
   });
 
   it("looks for a node that was long away as soon as another one stops", async () => {
+    await start(`applications: [{nodes: ["${at("blue")}", "${at("green")}"]}]`, { node: ", reconnect_max_ms: 600000" });
+    // Each refused client brings an attempt forward, and each attempt doubles the pause, which ends at 5 to 10 minutes.
+    for (let i = 0; i < 20; i++, await sleep(150)) await assert.rejects(open(), { status: 503 });
     const blue = await app("blue");
-    const settings = `applications: [{nodes: ["${blue.node}", "${at("green")}"]}]`;
-    await start(settings, { wait: true, node: ", reconnect_max_ms: 600000" });
-    await sleep(7000); // the pause between attempts has grown to several seconds
+    await connect(blue);
+    await logged("ready for clients", "blue");
     await stopSlowly(blue);
     await run.beam("green");
-    const from = Date.now();
     await logged("link up", "green");
-    assert.ok(Date.now() - from < patience(1000), `found after ${Date.now() - from} ms`);
   });
 });

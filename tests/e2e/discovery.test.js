@@ -63,6 +63,16 @@ const linked = (gateway, name) =>
     throw new Error(`${e.message}\n${gateway.log()}`);
   });
 
+// For nodes that DNS has just begun to list. The gateway links them sooner than its default interval and its timeout
+// for an address allow, which are 5 s. A busy machine lengthens some pauses between rounds, but not all of them.
+async function foundSoon(gateway, listed) {
+  const listedAt = Date.now();
+  for (const { node } of listed) await gateway.waitLine(new RegExp(`link up.*${node}"`));
+  assert.ok(Date.now() - listedAt < patience(4000), `found after ${Date.now() - listedAt} ms`);
+  const isInTime = (at, i, all) => i > 0 && at - all[i - 1] < 2 * INTERVAL_MS;
+  await eventually(() => platform.dns.rounds.some(isInTime), "rounds follow discovery.interval_ms");
+}
+
 async function reload(gateway, options) {
   const text = settings(options, gateway.socket).replace("@PORT@", gateway.port);
   fs.writeFileSync(gateway.file, text.replace("@COOKIE_FILE@", platform.run.cookieFile));
@@ -83,7 +93,7 @@ async function listen(gateway) {
   }, `a broadcast of ${node.node} is heard`);
 }
 
-// Calls a function without pause. The log has the start of each call, and the node that answered or the error.
+// Calls a function without pause. The log has the times of each call, and the node that answered or the error.
 async function keepCalling(gateway) {
   const conn = await (await Conn.open(gateway)).join();
   const log = [];
@@ -92,7 +102,7 @@ async function keepCalling(gateway) {
     for (; going; await sleep(10)) {
       const at = Date.now();
       const { push } = await conn.call("where", { msg: "x" });
-      log.push({ at, node: push.success && push.result, error: push.error });
+      log.push({ at, end: Date.now(), node: push.success && push.result, error: push.error });
     }
   })();
   done.catch(() => {}); // stop() tells
@@ -123,9 +133,7 @@ async function replaceAllNodes(style) {
   const stops = [];
   for (let release = 1; release <= DEPLOYS; release++) {
     const fresh = await deploy(`r${release}`);
-    const listedAt = Date.now();
-    for (const node of fresh) await gateway.waitLine(new RegExp(`link up.*${node.node}"`));
-    assert.ok(Date.now() - listedAt < INTERVAL_MS + patience(1000), `found after ${Date.now() - listedAt} ms`);
+    await foundSoon(gateway, fresh);
     for (const node of fresh) await hears(node);
     for (const node of old) {
       const from = Date.now();
@@ -136,7 +144,7 @@ async function replaceAllNodes(style) {
     old = fresh;
   }
   await calls.stop();
-  const duringStop = (call) => stops.some(({ from, seen }) => call.at >= from - 50 && call.at <= seen);
+  const duringStop = (call) => stops.some(({ from, seen }) => call.end >= from && call.at <= seen);
   assert.deepEqual(calls.log.filter((call) => !call.node && !duringStop(call)), [], gateway.log());
   const names = async () => (await rows(gateway)).map((row) => `${row.node} ${row.found_by}`).sort().join();
   const wanted = old.map((node) => `${node.node} dns`).sort().join();
@@ -154,6 +162,7 @@ describe("discovery", { skip }, () => {
     platform.dns.mode = "answer";
     await Promise.all(oldGateways.map((gateway) => gateway.stop()));
     await Promise.all(oldNodes.map((node) => platform.remove(node, "SIGKILL")));
+    platform.dns.rounds = [];
   });
 
   for (const style of Object.keys(STYLES)) {
@@ -168,12 +177,16 @@ describe("discovery", { skip }, () => {
     const gateway = await startGateway({ list: '"*myapp*@fd77:*"' });
     await linked(gateway, node.node);
     await sleep(5 * INTERVAL_MS);
-    const seen = (await rows(gateway)).map((row) => [row.node, row.up, row.found_by, row.reason]).sort();
-    assert.deepEqual(seen, [
-      [node.node, true, "dns", ""],
-      [container.node, null, "dns", "fits no pattern"],
-      ["rem-0a1f-myapp-1", null, "dns", "fits no pattern"],
-    ]);
+    // A name without a link is missing until its host has answered, and again whenever three rounds are late (N-051).
+    await eventually(async () => {
+      const seen = (await rows(gateway)).map((row) => [row.node, row.up, row.found_by, row.reason]).sort();
+      assert.deepEqual(seen, [
+        [node.node, true, "dns", ""],
+        [container.node, null, "dns", "fits no pattern"],
+        ["rem-0a1f-myapp-1", null, "dns", "fits no pattern"],
+      ]);
+      return true;
+    }, "all three are shown");
     assert.deepEqual([count(gateway, /link up/), count(gateway, /link down/)], [1, 0], gateway.log());
     assert.equal(await container.run("Node.list(:connected)"), "[]");
     assert.deepEqual([node.lines.length, container.lines.length], [1, 1], node.log() + container.log());
@@ -283,7 +296,9 @@ describe("discovery", { skip }, () => {
     const names = async (cause) => {
       const reason = `${unmatched}; likely cause: ${cause}`;
       await eventually(async () => JSON.parse((await httpGet(port, "/ready")).body).reason?.endsWith(reason), cause);
-      assert.ok((await ctl(gateway, "health").catch((error) => error.stdout)).includes(reason));
+      // A node without a link is forgotten for a moment whenever three rounds are late (N-051).
+      const health = () => ctl(gateway, "health").catch((error) => error.stdout);
+      await eventually(async () => (await health()).includes(reason), `ctl health says: ${cause}`);
       assert.ok(JSON.parse((await gateway.get("/ready")).body).reason.endsWith(unmatched));
     };
     await names("a name of discovery.dns cannot be looked up");
@@ -324,10 +339,8 @@ describe("discovery", { skip }, () => {
     platform.dns.mode = "answer";
     await linked(gateway, first.node);
     await gateway.waitLine(new RegExp(`cannot connect.*${stranger.node}.*cookie`));
-    const listedAt = Date.now();
     platform.dns.add(SERVICE, late.address);
-    await gateway.waitLine(new RegExp(`link up.*${late.node}"`));
-    assert.ok(Date.now() - listedAt < INTERVAL_MS + patience(1000), `found after ${Date.now() - listedAt} ms`);
+    await foundSoon(gateway, [late]);
     for (const mode of ["fail", "hang"]) {
       platform.dns.mode = mode;
       await sleep(1500);
@@ -343,10 +356,10 @@ describe("discovery", { skip }, () => {
     const node = await platform.beam(await platform.host(), { name: [] });
     nodes.push(node);
     const gateway = await startGateway({ more: "admin: {port: 9090}" });
+    const open = () => fs.readdirSync(`/proc/${gateway.process.pid}/fd`).length;
     const usage = async () => {
       await eventually(async () => (await rows(gateway)).length === 1, "only the last node is left");
       const page = await (await fetch("http://127.0.0.1:9090/metrics")).text();
-      const open = () => fs.readdirSync(`/proc/${gateway.process.pid}/fd`).length;
       const counts = [];
       for (let i = 0; i < 20; i++, await sleep(13)) counts.push(open()); // a round opens some for a moment
       return { labels: page.match(/node="myapp/g).length, descriptors: Math.min(...counts), kib: gateway.rss() };
@@ -361,7 +374,9 @@ describe("discovery", { skip }, () => {
       if (i === 10) early = await usage();
     }
     const last = await usage();
-    assert.deepEqual({ ...last, kib: 0 }, { ...early, kib: 0 });
+    assert.equal(last.labels, early.labels);
+    // An epmd that stands still keeps the descriptor of a round open for longer than usage() looks.
+    await eventually(() => Math.min(last.descriptors, open()) <= early.descriptors, "it has no more descriptors");
     const hasOwnAllocator = /libasan|libclang_rt/.test(fs.readFileSync(`/proc/${gateway.process.pid}/maps`, "utf8"));
     assert.ok(hasOwnAllocator || last.kib - early.kib < 512, `${early.kib} KiB grew to ${last.kib}`);
   });

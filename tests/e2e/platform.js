@@ -44,6 +44,7 @@ class NameServer {
   constructor() {
     this.records = new Map();
     this.asked = new Set();
+    this.rounds = []; // the times at which a lookup of SERVICE began
     this.mode = "answer";
   }
 
@@ -64,6 +65,7 @@ class NameServer {
     const name = labels.join(".");
     const type = question.readUInt16BE(at + 1);
     this.asked.add(name);
+    if (name === SERVICE && type === 1 && limit === 512) this.rounds.push(Date.now());
     const known = this.mode === "answer" ? [...(this.records.get(name) ?? [])] : [];
     const records = known.filter((address) => type === (net.isIPv4(address) ? 1 : 28)).map(addressBytes)
       .map((bytes) => Buffer.concat([Buffer.from([0xc0, 12, 0, type, 0, 1, 0, 0, 0, 0, 0, bytes.length]), bytes]));
