@@ -11,7 +11,10 @@ const { chromium } = require("playwright-core");
 const { Poller } = require("./poller");
 const { ROOT, Run, atLast, config, eventually, freePort, patience, sleep, within } = require("./harness");
 
-const WINDOW = patience(1000);
+// A session ends when its client pauses for 1.5 windows, so only the tests of the window have a short one.
+const WINDOW = patience(1500);
+const LONGEST = 15000;
+const BRIEF = [undefined, "/brief/longpoll"];
 const KEY = "k".repeat(32);
 const b64 = (v) => Buffer.from(v).toString("base64url");
 function jwt(user) {
@@ -19,29 +22,29 @@ function jwt(user) {
   return `${text}.${crypto.createHmac("sha256", KEY).update(text).digest("base64url")}`;
 }
 
-let run, svc, gateway;
+let run, svc, gateway, settings;
 
 const CHANNELS = `
     channels:
       - {topic: "api:*", event: api}
       - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"]}
 `;
-const sockets = (keys) => `sockets:
+const sockets = (keys, window = LONGEST) => `sockets:
   - path: /socket
     user_id_param: user_id
     id: "users:{user_id}"
-    long_poll_ms: ${WINDOW}
+    long_poll_ms: ${window}
     max_frame_bytes: 1000000${CHANNELS}
-  - path: /patient
+  - path: /brief
     user_id_param: user_id
-    long_poll_ms: 15000${CHANNELS}
+    long_poll_ms: ${WINDOW}${CHANNELS}
   - path: /named
     user_id_param: token
-    long_poll_ms: ${WINDOW}${CHANNELS}
+    long_poll_ms: ${window}${CHANNELS}
   - path: /jwt
     auth: [{type: jwt, jwks_file: "${keys}"}]
     check_origin: "false"
-    long_poll_ms: ${WINDOW}${CHANNELS}
+    long_poll_ms: ${window}${CHANNELS}
   - path: /asked
     auth: [{type: remote, module: AuthService, function: connect, nodes: ["svc@127.0.0.1"]}]
     check_origin: remote
@@ -58,13 +61,14 @@ before(async () => {
   const keys = path.join(run.dir, "keys.json");
   fs.writeFileSync(keys, JSON.stringify({ keys: [{ kty: "oct", alg: "HS256", kid: "a", k: b64(KEY) }] }));
   svc = await run.beam("svc");
-  const text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, `${sockets(keys)}\n`);
-  gateway = await run.gateway(`${text}\nlimits: {message_timeout_ms: 1000}\n`);
+  settings = config().replace(/^sockets:\n(?: .*\n|\n)*/m, `${sockets(keys)}\n`);
+  gateway = await run.gateway(settings);
 });
 after(() => run?.stop());
 
 const request = (ref, type, args) => ["1", ref, "api:lobby", "api", { service: "user_service", request_type: type, request_id: `r${ref}`, args }];
 const echo = (ref, msg = "x") => request(ref, "echo", { msg });
+const heartbeat = (ref) => [null, ref, "phoenix", "heartbeat", {}];
 const refs = (messages) => messages.filter((m) => m[3] === "phx_reply").map((m) => m[1]);
 
 // Polls until n replies have come.
@@ -76,6 +80,14 @@ async function replies(client, n) {
     got.push(...messages);
   }
   return got;
+}
+
+// Resolves with { waiting }, a GET that has reached its session: of two, the later one ends the other (L-042).
+async function waitingPoll(client, options) {
+  const polls = [client.poll(options), client.poll(options)];
+  const ended = await Promise.race(polls.map((poll, i) => poll.then(() => i)));
+  assert.equal((await polls[ended]).status, 204);
+  return { waiting: polls[1 - ended] };
 }
 
 // What comes back for bytes on a connection of their own: all of it until the gateway closes, or until it matches.
@@ -90,8 +102,6 @@ function exchange(bytes, until, to = gateway) {
   return within(atLast(15000), promise, "an answer");
 }
 
-// A session that outlasts the time that a busy machine needs for a large answer.
-const PATIENT = [undefined, "/patient/longpoll"];
 const fetchOf = ({ where, token }) => `GET ${where}?vsn=2.0.0&token=${token} HTTP/1.1\r\nHost: x\r\n\r\n`;
 const end = (poller) => poller.send("{").finally(() => poller.close()); // A malformed frame ends a session (L-052).
 const GONE = `bglp-${"0".repeat(96)}`;
@@ -115,34 +125,34 @@ describe("a session", () => {
     const { status, ms } = await waiting;
     assert.equal(status, 200);
     assert.ok(ms > 190, `${ms} ms`);
-    const late = await client.poll();
+    const brief = await new Poller(gateway, ...BRIEF).open();
+    const late = await brief.poll();
+    await end(brief);
     assert.deepEqual([late.status, late.messages], [204, []]);
     assert.ok(late.ms >= WINDOW - 20, `${late.ms} ms`);
   });
 
   it("ends a fetch when a second one comes (L-042)", async () => {
-    const older = client.poll();
-    await sleep(50);
+    const { waiting: older } = await waitingPoll(client);
     const newer = client.poll();
-    assert.equal((await older).status, 204);
+    const { status, ms } = await older;
+    assert.equal(status, 204);
+    assert.ok(ms < LONGEST - 1000, "before the window is over");
     await client.send([echo("4")]);
     assert.deepEqual(refs((await newer).messages), ["4"]);
   });
 
   it("loses nothing with a fetch that was given up (L-043)", async () => {
     const giveUp = new AbortController();
-    const given = client.poll({ signal: giveUp.signal });
-    await sleep(50);
+    const { waiting } = await waitingPoll(client, { signal: giveUp.signal });
     giveUp.abort();
-    await assert.rejects(given);
+    await assert.rejects(waiting);
     await client.send([echo("5")]);
     assert.deepEqual(refs(await replies(client, 1)), ["5"]);
   });
 
   it("loses nothing with an answer that was only half taken (L-043)", async () => {
     const n = 20000000; // more than the kernel's buffers hold
-    await end(client);
-    client = await (await new Poller(gateway, ...PATIENT).open()).join();
     await client.send([request("h", "big", { n })]);
     const socket = net.connect(gateway.port, "127.0.0.1");
     socket.pause();
@@ -151,8 +161,6 @@ describe("a session", () => {
     socket.destroy();
     const got = await replies(client, 1);
     assert.deepEqual([got[0][4].result.length, refs(got)], [n, ["h"]]);
-    await end(client);
-    client = await (await new Poller(gateway).open()).join();
   });
 
   it("takes 150 lines, whatever their ends, and answers each (L-048, L-052, C-85, C-86)", async () => {
@@ -268,7 +276,8 @@ describe("who comes in", () => {
   it("vsn is judged when the session is opened, and not again (L-004)", async () => {
     for (const vsn of ["vsn=2.0", "vsn=2.1.0", "vsn=abc", "vsn[]=2"]) assert.equal(await status(new Poller(gateway, vsn)), 403, vsn);
     const client = await new Poller(gateway).open();
-    assert.equal(await status(client, "GET", { query: "vsn=9" }), 204);
+    await client.send([heartbeat("h")]); // so that the GET does not wait
+    assert.equal(await status(client, "GET", { query: "vsn=9" }), 200);
     client.close();
   });
 
@@ -288,7 +297,8 @@ describe("who comes in", () => {
     assert.equal(await status(Object.assign(new Poller(gateway), { token: guess }), "POST"), 410);
     assert.equal(await status(thief, "GET", { headers: { "x-phoenix-longpoll-token": client.token } }), 500);
     const byHeader = Object.assign(new Poller(gateway), { token: GONE });
-    assert.equal(await status(byHeader, "GET", { headers: { "x-phoenix-longpoll-token": client.token } }), 204); // L-020
+    await client.send([heartbeat("h")]); // so that the GET does not wait
+    assert.equal(await status(byHeader, "GET", { headers: { "x-phoenix-longpoll-token": client.token } }), 200); // L-020
     for (const c of [client, thief, byHeader]) c.close();
   });
 
@@ -306,8 +316,7 @@ describe("who comes in", () => {
 describe("the end of a session", () => {
   it("answers a waiting fetch at once when the user is disconnected (L-045, C-92)", async () => {
     const client = await (await new Poller(gateway, "user_id=u7&vsn=2.0.0").open()).join();
-    const waiting = client.poll();
-    await sleep(50);
+    const { waiting } = await waitingPoll(client);
     assert.equal(await svc.run(`:rpc.call(:"beamgate@127.0.0.1", Beamgate, :disconnect, ["users:u7"])`), "1");
     assert.equal((await waiting).status, 500); // not 204, when the window is over
     assert.equal(await client.send([echo("2")]), 410);
@@ -324,21 +333,23 @@ describe("the end of a session", () => {
   });
 
   it("comes when nobody fetches any more, whatever is sent (L-044)", async () => {
-    const client = await (await new Poller(gateway).open()).join();
-    const began = Date.now();
+    const alone = await run.gateway(settings, { name: "alone" });
+    const client = await new Poller(alone, ...BRIEF).open();
+    const began = Date.now(); // The join fetches for the last time.
+    await client.join();
     while ((await client.send([echo("2")])) === 200) await sleep(50);
     const lived = Date.now() - began;
     assert.ok(lived > WINDOW * 1.4 && lived < atLast(WINDOW * 3), `${lived} ms`);
-    await eventually(async () => (await gateway.metric("channel_joined")) === 0, "its channels have ended");
+    await eventually(async () => (await alone.metric("channel_joined")) === 0, "its channels have ended");
     client.close();
+    await alone.stop();
   });
 
   it("has bounds for one address, which gets its room back (L-044, L-081)", async () => {
-    const text = fs.readFileSync(gateway.file, "utf8").replace(`port: ${gateway.port}`, "port: @PORT@").replaceAll("beamgate@", "small@");
-    const small = await run.gateway(text.replace("limits: {", "limits: {max_connections_per_address: 5, "), { name: "small" });
+    const small = await run.gateway(`${settings}limits: {max_connections_per_address: 5}\n`, { name: "small" });
     const clients = [];
     const open = async () => {
-      const client = new Poller(small);
+      const client = new Poller(small, ...BRIEF);
       clients.push(client);
       return (await client.request("GET")).json?.status;
     };
@@ -377,11 +388,12 @@ describe("a kept connection", () => {
   after(() => client.close());
 
   it("answers requests that come at once one after another", async () => {
-    const [a, b] = ["a", "b"].map((ref) => post(JSON.stringify(echo(ref))));
+    // The gateway answers heartbeats itself, so in their order. Calls may overtake each other.
+    const [a, b] = ["a", "b"].map((ref) => post(JSON.stringify(heartbeat(ref))));
     const text = await exchange(a + b + head("GET", "Connection: close\r\n"));
     assert.equal(text.split("HTTP/1.1 200 OK").length, 4, text);
     assert.match(text, /"status":200}HTTP.*"status":200}HTTP.*\["\[/s);
-    assert.match(text, /\[\\"1\\",\\"a\\"/);
+    assert.match(text, /\[null,\\"a\\".*\[null,\\"b\\"/);
   });
 
   it("never takes a body for a request, nor a request for a body", async () => {
@@ -409,9 +421,14 @@ describe("a kept connection", () => {
   it("reads no body of strangers, and waits for a slow one only so long", async () => {
     const stranger = `POST /socket/longpoll?token=${GONE} HTTP/1.1\r\nHost: x\r\nContent-Length: 900000\r\n\r\n`;
     assert.match(await exchange(stranger), /connection: close.*"status":410}$/s);
+    const hasty = await run.gateway(`${settings}limits: {message_timeout_ms: 1000}\n`, { name: "hasty" });
+    const slow = await new Poller(hasty).open();
+    const half = `POST /socket/longpoll?token=${slow.token} HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\n12345`;
     const began = Date.now();
-    assert.equal(await exchange(head("POST", "Content-Length: 10\r\n") + "12345"), "");
+    assert.equal(await exchange(half, null, hasty), "");
     assert.ok(Date.now() - began < atLast(3000));
+    slow.close();
+    await hasty.stop();
   });
 
   it("ends a session that fetches without end, and the connection with it", async () => {
@@ -437,8 +454,8 @@ describe("a kept connection", () => {
 
 // A load balancer without a memory: each request goes to the other gateway than the one before.
 class Wanderer extends Poller {
-  constructor(gateways, query) {
-    super(gateways[0], query);
+  constructor(gateways, query, where) {
+    super(gateways[0], query, where);
     this.gateways = gateways;
     this.turn = 0;
   }
@@ -457,8 +474,7 @@ describe("several gateways behind one address (L-024)", () => {
   }, "the gateways know each other");
 
   before(async () => {
-    const name = "other";
-    other = await run.gateway(fs.readFileSync(gateway.file, "utf8").replaceAll("beamgate@", `${name}@`).replace(`port: ${gateway.port}`, "port: @PORT@"), { name });
+    other = await run.gateway(settings, { name: "other" });
     client = await new Wanderer([gateway, other], "user_id=w1&vsn=2.0.0").open();
     await there();
   });
@@ -472,22 +488,27 @@ describe("several gateways behind one address (L-024)", () => {
     }
     const waiting = [client.poll(), client.send([request("s", "slow", { ms: 200 })])];
     assert.deepEqual(refs((await waiting[0]).messages), ["s"]);
-    const [one, two] = [await client.poll(), await client.poll()];
+    await waiting[1];
+    const brief = await new Wanderer([gateway, other], ...BRIEF).open();
+    const [one, two] = [await brief.poll(), await brief.poll()];
+    await end(brief);
     assert.deepEqual([one.status, two.status], [204, 204]);
     assert.ok(Math.min(one.ms, two.ms) >= WINDOW - 20);
   });
 
   it("loses nothing with a request that is given up at the other one (L-043)", async () => {
-    for (let i = 0; i < 2; i++) {
+    for (const [i, to] of [other, gateway, other, gateway].entries()) {
       const giveUp = new AbortController();
-      const given = client.poll({ signal: giveUp.signal });
-      await sleep(50);
+      const quitter = Object.assign(new Poller(to), { token: client.token });
+      const { waiting } = await waitingPoll(quitter, { signal: giveUp.signal });
       giveUp.abort();
-      await assert.rejects(given);
-      await sleep(50);
+      await assert.rejects(waiting);
+      // This reaches the session behind the news of the lost request. An answer that crossed that news would end it.
+      assert.equal(await quitter.send(""), 200);
+      quitter.close();
+      client.turn = i >> 1; // Each of them is asked next.
       assert.equal(await client.send([echo(`g${i}`)]), 200);
       assert.deepEqual(refs(await replies(client, 1)), [`g${i}`]);
-      client.turn++;
     }
   });
 
@@ -495,12 +516,12 @@ describe("several gateways behind one address (L-024)", () => {
     const sendBuffer = Number(fs.readFileSync("/proc/sys/net/ipv4/tcp_wmem", "utf8").match(/\d+/g)[2]);
     const n = sendBuffer + 2000000; // more than the kernel holds for a client that does not read
     for (const next of [gateway, other]) {
-      const own = await (await new Poller(gateway, ...PATIENT).open()).join();
+      const own = await (await new Poller(gateway).open()).join();
       const socket = net.connect(other.port, "127.0.0.1").on("error", () => {});
       await own.send([request("h", "big", { n })]);
       socket.write(fetchOf(own));
       await new Promise((resolve) => socket.once("readable", resolve));
-      const again = Object.assign(new Poller(next, ...PATIENT), { token: own.token });
+      const again = Object.assign(new Poller(next), { token: own.token });
       await again.send([echo("later")]);
       const got = await replies(again, 2);
       assert.deepEqual([got[0][4].result.length, refs(got)], [n, ["h", "later"]]);
@@ -508,7 +529,7 @@ describe("several gateways behind one address (L-024)", () => {
       await end(own);
       socket.destroy();
     }
-    client.close(); // Its session has run out meanwhile.
+    client.close(); // Its session may have run out meanwhile.
     client = await (await new Wanderer([gateway, other], "user_id=w1&vsn=2.0.0").open()).join();
   });
 
@@ -533,19 +554,16 @@ describe("several gateways behind one address (L-024)", () => {
   });
 
   it("a gateway that dies keeps nobody waiting elsewhere", async () => {
-    const name = "dies";
-    const text = fs.readFileSync(gateway.file, "utf8").replaceAll("beamgate@", `${name}@`).replace(`port: ${gateway.port}`, "port: @PORT@");
-    const third = await run.gateway(text.replace(/long_poll_ms: \d+/g, "long_poll_ms: 15000"), { name });
+    const third = await run.gateway(settings, { name: "dies" });
     const lost = await new Poller(third).open();
     const away = Object.assign(new Poller(gateway), { token: lost.token });
     await eventually(async () => (await away.send("")) === 200, "the gateways know each other");
-    const waiting = away.poll();
-    await sleep(100);
+    const { waiting } = await waitingPoll(away);
     third.stopping = true;
     await third.kill();
     const { status, ms } = await waiting;
     assert.equal(status, 500);
-    assert.ok(ms < 14000, "before the window is over");
+    assert.ok(ms < LONGEST - 1000, "before the window is over");
   });
 
   it("a gateway that stops sends its waiting requests on, and its sessions begin anew elsewhere", async () => {
@@ -553,11 +571,12 @@ describe("several gateways behind one address (L-024)", () => {
     client = await (await new Wanderer([gateway, other], "user_id=w1&vsn=2.0.0").open()).join();
     const away = Object.assign(new Poller(other), { token: client.token });
     const lost = await new Poller(other).open();
-    const [guest, own] = [away.poll(), lost.poll()];
-    await sleep(50);
+    const [guest, own] = [await waitingPoll(away), await waitingPoll(lost)];
     const stopped = other.stop();
-    assert.equal((await guest).status, 204);
-    assert.equal((await own).status, 500);
+    const { status, ms } = await guest.waiting;
+    assert.equal(status, 204);
+    assert.ok(ms < LONGEST - 1000, "before the window is over");
+    assert.equal((await own.waiting).status, 500);
     await stopped;
     client.gateways = [gateway];
     assert.equal(await client.send([echo("z")]), 200);
@@ -571,7 +590,8 @@ const PAGES = {
   "phoenix.js 1.4": { file: "phoenix-1.4/priv/static/phoenix.js", polls: true },
   "phoenix.js 1.7": { file: "phoenix-1.7/priv/static/phoenix.js", polls: true },
   "phoenix.js 1.8": { file: "phoenix/priv/static/phoenix.js", polls: true },
-  "phoenix.js 1.8 with longPollFallbackMs": { file: "phoenix/priv/static/phoenix.js", options: { longPollFallbackMs: 300 } },
+  // It falls back when a WebSocket fails. One that is only slow is not given up, for a call would be lost with it.
+  "phoenix.js 1.8 with longPollFallbackMs": { file: "phoenix/priv/static/phoenix.js", options: { longPollFallbackMs: 60000 } },
   "phoenix.js 1.8 with authToken": { file: "phoenix/priv/static/phoenix.js", polls: true, socket: "jwt" },
 };
 
@@ -586,12 +606,12 @@ function connect([url, polls, options]) {
   window.channel.join().receive("ok", () => window.joins++);
 }
 
-function call(msg) {
+function call([msg, ms]) {
   const { channel } = window;
   const payload = { service: "user_service", request_type: "echo", request_id: msg, args: { msg } };
   return new Promise((resolve, reject) => {
     const ref = channel.on("api", (p) => p.request_id === msg && (channel.off("api", ref), resolve(p.result)));
-    channel.push("api", payload, 2000).receive("error", (r) => reject(new Error(JSON.stringify(r)))).receive("timeout", () => reject(new Error("timeout")));
+    channel.push("api", payload, ms).receive("error", (r) => reject(new Error(JSON.stringify(r)))).receive("timeout", () => reject(new Error("timeout")));
   });
 }
 
@@ -612,7 +632,7 @@ describe("pages in a browser", () => {
   before(async () => {
     port = await freePort();
     const keys = path.join(run.dir, "keys.json");
-    text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, `${sockets(keys)}\n`).replace("port: @PORT@", `port: ${port}`);
+    text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, `${sockets(keys, 4000)}\n`).replace("port: @PORT@", `port: ${port}`);
     restarted = await start("before");
     shop = http.createServer((request, response) => {
       const known = Object.values(PAGES).some(({ file }) => request.url === `/${file}`);
@@ -636,7 +656,7 @@ describe("pages in a browser", () => {
       await page.goto(`http://127.0.0.1:${shop.address().port}/${p.file}`);
       const options = p.socket ? { authToken: jwt("bob") } : { params: { user_id: "u1" } };
       await evaluate(page, connect, [`ws://127.0.0.1:${port}/${p.socket || "socket"}`, p.polls, { ...options, ...p.options }]);
-      assert.equal(await evaluate(page, call, "one"), "one");
+      assert.equal(await evaluate(page, call, ["one", 50000]), "one");
     });
   }
 
@@ -646,7 +666,7 @@ describe("pages in a browser", () => {
     await eventually(() => evaluate(fallback, () => window.socket.transport === window.Phoenix.LongPoll), "it has fallen back");
     restarted = await start("after");
     for (const [name, page] of Object.entries(pages)) {
-      await eventually(() => evaluate(page, call, `two${Math.random()}`), `${name} calls again`);
+      await eventually(() => evaluate(page, call, [`two${Math.random()}`, 2000]), `${name} calls again`);
       assert.ok((await evaluate(page, () => window.joins)) >= 2, name);
     }
     // One that was slow to answer may have been given up.

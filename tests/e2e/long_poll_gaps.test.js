@@ -91,13 +91,14 @@ it("a gateway that drains refuses a new session and keeps nothing of it", async 
   const gateway = await run.gateway(text, { name: "drains" });
   const busy = await (await Conn.open(gateway)).join();
   const poller = await new Poller(gateway).open();
-  const payload = { service: "user_service", request_type: "slow", request_id: "1", args: { ms: 1500 } };
+  const payload = { service: "user_service", request_type: "slow_long", request_id: "1", args: { ms: 0 } };
+  await svc.freeze(); // The drain lasts until this request is answered.
   busy.send(["1", "2", "api:lobby", "api", payload]);
   await busy.fence();
   const stopped = gateway.stop();
   await gateway.waitLine(/closing clients/);
   poller.token = null; // the next GET uses the kept connection
-  assert.equal((await poller.poll()).status, 500);
+  assert.equal((await poller.poll().finally(() => svc.thaw())).status, 500);
   poller.close();
   await stopped;
 });
