@@ -60,9 +60,19 @@ describe("rate limits", () => {
     const limit = "{service: user_service, request_type: echo, key: args.msg, max_requests: 1, window_ms: 1500}";
     const gateway = await start("args", `  cleanup_interval_ms: 200\n  api_limits: [${limit}]\n`);
     const conn = await open(gateway, "u1");
-    assert.equal((await conn.call("echo", { msg: "a" })).push.result, "a");
-    assert.match((await conn.call("echo", { msg: "a" })).push.error, limited);
-    assert.equal((await conn.call("echo", { msg: "b" })).push.result, "b");
+    conn.ws._socket.cork(); // They arrive together, and so within one window.
+    for (const [i, msg] of ["a", "a", "b"].entries()) {
+      const request = { service: "user_service", request_type: "echo", request_id: `${i}`, args: { msg } };
+      conn.send(["1", `r${i}`, "api:lobby", "api", request]);
+    }
+    conn.ws._socket.uncork();
+    const answers = [];
+    for (let frames = 0; frames < 6; frames++) {
+      const [, , , event, payload] = await conn.recvJson();
+      if (event === "api") answers[payload.request_id] = payload;
+    }
+    assert.deepEqual([answers[0].result, answers[2].result], ["a", "b"]);
+    assert.match(answers[1].error, limited);
     await eventually(async () => (await gateway.metric("rate_limit_values")) === 0, "counters are given back");
     assert.equal((await conn.call("echo", { msg: "a" })).push.result, "a");
     await gateway.stop();

@@ -5,15 +5,20 @@ const { after, before, it } = require("node:test");
 const { Run, config, eventually } = require("./harness");
 const { Conn } = require("./client");
 
+const FOR_GOOD = { ms: 600000 };
 let run, gateway, svc;
 
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
-  await svc.run(`TestService.Supporter.extra([TestService.Supporter.fun("large", :where, [{"v", {:string, 1000000}}])])`);
-  gateway = await run.gateway(`${config()}
+  await svc.run(`import TestService.Supporter
+    extra([fun("large", :where, [{"v", {:string, 1000000}}]),
+      fun("hold", :slow, [{"ms", :num}], timeout: :infinity),
+      fun("hold_async", :slow, [{"ms", :num}], timeout: :infinity, response_type: :async)])`);
+  // These clients send no heartbeats.
+  gateway = await run.gateway(`${config().replace("    channels:\n", "    timeout_ms: 600000\n$&")}
 limits: {bytes_per_s: 1000000000, bytes_per_s_per_address: 1000000000, max_buffered_bytes: 100000000}
-requests: {async_limit: 20, async_queue: 20, queue_timeout_ms: 1000, max_kept_bytes: 16777216}
+requests: {async_limit: 20, async_queue: 20, queue_timeout_ms: 3000, max_kept_bytes: 16777216}
 `);
 });
 after(() => run?.stop());
@@ -33,25 +38,25 @@ async function result(conn, id) {
   }
 }
 
-// Another user's requests of each kind, none of which may wait for the greedy one.
+// Another user's requests of each kind, none of which may wait for the greedy one. That one gives nothing back, so a
+// request that waited for it would not be served at all.
 async function servedAtOnce() {
   const other = await opened("other");
-  const began = Date.now();
   assert.equal((await other.call("echo", { msg: "x" })).push.result, "x");
   ask(other, "echo_async", "later", { msg: "y" });
   assert.equal((await result(other, "later")).result, "y");
   ask(other, "stream_complete", "s", { n: 1 });
   await eventually(async () => (await other.recvJson())[4].has_more === false, "the end of the stream");
-  assert.ok(Date.now() - began < 1000, `took ${Date.now() - began} ms`);
   await other.close();
 }
 
 it("one client takes all places, and another is served at once", async () => {
   const greedy = await opened("greedy");
-  for (let i = 0; i < 60; i++) ask(greedy, "slow_async", `a${i}`, { ms: 3000 });
-  for (let i = 0; i < 60; i++) ask(greedy, "stream_ticks", `s${i}`, { ms: 60000 });
+  for (let i = 0; i < 60; i++) ask(greedy, "hold_async", `a${i}`, FOR_GOOD);
+  for (let i = 0; i < 60; i++) ask(greedy, "stream_ticks", `s${i}`, FOR_GOOD);
   await greedy.fence();
   await servedAtOnce();
+  assert.equal(await gateway.metric("requests_queue_timeout_total"), 0, "it did not wait for the queue to empty");
   // Those who got no place are told in time.
   await eventually(async () => (await gateway.metric("requests_queue_timeout_total")) === 10, "told");
   greedy.terminate();
@@ -61,7 +66,7 @@ it("one client takes all places, and another is served at once", async () => {
 it("streams that wait for their producers keep no place", async () => {
   const reader = await opened("reader");
   for (let i = 0; i < 50; i++) {
-    ask(reader, "stream_ticks", `s${i}`, { ms: 60000 });
+    ask(reader, "stream_ticks", `s${i}`, FOR_GOOD);
     while (!(await reader.recvJson())[4].result?.tick);
   }
   await servedAtOnce();
@@ -70,7 +75,7 @@ it("streams that wait for their producers keep no place", async () => {
 
 it("one client keeps all the memory it may, and another is served", async () => {
   const greedy = await opened("greedy");
-  for (let i = 0; i < 100; i++) ask(greedy, "slow_long", `${i}`.padEnd(500000, "x"), { ms: 19000 });
+  for (let i = 0; i < 100; i++) ask(greedy, "hold", `${i}`.padEnd(500000, "x"), FOR_GOOD);
   greedy.inbox.items.length = 0;
   await eventually(async () => (await gateway.metric("limit_kept_bytes_total")) > 10, "refused", 20000);
   const kept = await gateway.metric("requests_kept_bytes");
