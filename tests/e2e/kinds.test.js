@@ -6,12 +6,13 @@
 const assert = require("node:assert/strict");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { ROOT, Run, config, eventually, patience, within } = require("./harness");
+const { ROOT, Run, atLast, config, eventually, within } = require("./harness");
 const { compareFrames } = require("./client");
 const { settled, spySocket } = require("./phoenix_client");
 const rows = require(path.join(ROOT, "tests/conformance/kinds.json"));
 
 const SECRET = "kinds".repeat(16);
+const SILENCE_MS = 3600000; // Clients send no heartbeats, whose replies would come between the frames of a row.
 const NODES = ["k1", "k2", "k3"];
 const GW = `:"beamgate@127.0.0.1"`;
 const PEOPLE = { u1: `%{user: "u1", roles: ["user"]}`, admin: `%{user: "admin", roles: ["admin"]}` };
@@ -28,7 +29,7 @@ const OPTIONS = {
 function configOf(name) {
   const auth = `auth: [{type: phoenix_token, secret: ${SECRET}, salt: kinds, user_id_path: user, roles_path: roles}, {type: none}]`;
   const text = config()
-    .replace("user_id_param: user_id", auth)
+    .replace("user_id_param: user_id", `${auth}\n    timeout_ms: ${SILENCE_MS}`)
     .replaceAll("user_service", "kinds")
     .replaceAll("TestService", "KindsService")
     .replace(/\n *version_\w+: .*/g, "")
@@ -63,10 +64,11 @@ after(async () => {
 async function clientOf(who = "u1", gateway = "usual") {
   const key = `${who} ${gateway}`;
   if (!clients.has(key)) {
-    const client = spySocket(gateways[gateway], who === "stranger" ? {} : { params: { token: tokens[who] } });
+    const params = who === "stranger" ? {} : { token: tokens[who] };
+    const client = spySocket(gateways[gateway], { params, heartbeatIntervalMs: SILENCE_MS });
     client.channel = client.socket.channel("api:kinds", {});
     clients.set(key, client);
-    assert.equal((await within(patience(5000), settled(client.channel.join()), "join"))[0], "ok");
+    assert.equal((await within(atLast(5000), settled(client.channel.join()), "join"))[0], "ok");
     await client.frames.received.take(5000, "join's reply");
   }
   return clients.get(key);
@@ -107,7 +109,7 @@ function checkPattern(row, text) {
   }
 }
 
-const fence = (client) => within(patience(5000), new Promise((resolve) => client.socket.ping(resolve)), "heartbeat");
+const fence = (client) => within(atLast(5000), new Promise((resolve) => client.socket.ping(resolve)), "heartbeat");
 
 async function call(row) {
   const client = await clientOf(row.as, row.gateway);
@@ -155,6 +157,7 @@ async function checkRuns(row, id) {
     return lists.map(Number);
   };
   const sum = (list) => list.reduce((a, b) => a + b, 0);
+  await eventually(async () => sum(await ran()) >= row.ran, "all runs have begun"); // A timeout does not wait for that.
   const counts = await ran();
   assert.equal(sum(counts), row.ran, `runs on ${NODES}: ${counts}`);
   if (row.on_nodes) assert.equal(counts.filter(Boolean).length, row.on_nodes, `runs on ${NODES}: ${counts}`);

@@ -77,7 +77,7 @@ defmodule KindsService do
   def before_reject(_, _), do: {:error, :not_today}
   def before_other(_, _), do: :whatever
   def before_raise(_, _), do: raise("no \"luck\"")
-  def before_slow(_, _), do: Process.sleep(3_000)
+  def before_slow(_, _), do: Process.sleep(30_000)
   def after_note(request, _config, result), do: note({:after, request.request_id}, result_of(result))
   def after_noting(request, _config, result, more), do: note({:after, request.request_id}, [result_of(result), more])
   def after_raise(_, _, _), do: raise("nobody sees this")
@@ -91,7 +91,7 @@ defmodule KindsService do
 
   defp fail("error"), do: {:error, :not_now}
   defp fail("raise"), do: raise("boom")
-  defp fail("slow"), do: Process.sleep(2_000)
+  defp fail("slow"), do: Process.sleep(30_000)
 
   # Streams. What is said before the call returns comes after its own frame (E-154).
   def stream(id, words, info) do
@@ -247,7 +247,7 @@ defmodule KindsService.Supporter do
       fun("none_raise", :result, ["v"], response_type: :none),
       fun("notes", :noted, [{"of", :string}, {"id", :string}]),
       fun("stream", :stream, words, stream),
-      fun("stream_short", :stream, words, [timeout: 400] ++ stream),
+      fun("stream_short", :stream, words, [timeout: 2500] ++ stream),
       fun("stream_typed", :stream, [{"id", :string}, {"words", :list_map}], stream),
       fun("stream_early", :stream_early, [], stream),
       fun("stream_error", :stream_error, [], stream),
@@ -338,11 +338,12 @@ defmodule KindsService.Supporter do
   defp retries do
     args = [{"id", :string}, {"how", :string}]
     two = KindsService.nodes(["k1", "k2"])
-    try = fn name, retry, more -> fun("retry_#{name}", :failing, args, [retry: retry, timeout: 300] ++ more) end
+    try = fn name, retry, more -> fun("retry_#{name}", :failing, args, [retry: retry] ++ more) end
 
     [
       try.("nil", nil, nodes: two, choose_node_mode: :round_robin),
       try.("number", 2, []),
+      try.("short", 2, timeout: 300),
       try.("same", {:same_node, 1}, nodes: two),
       try.("all", {:all_nodes, 1}, nodes: two, choose_node_mode: :round_robin),
       try.("half", 0.5, []),
