@@ -54,7 +54,8 @@ async function inFlight(conn, topics, n) {
   const was = (await gateway.metric("requests_in_flight")) || 0;
   for (const t of topics)
     for (let i = 0; i < n; i++) {
-      const payload = { service: "user_service", request_type: "slow_long", request_id: `${t}${i}`, args: { ms: 19000 } };
+      const args = { ms: 19000 };
+      const payload = { service: "user_service", request_type: "slow_long", request_id: `${t}${i}`, args };
       conn.send(["1", `${t}${i}`, t, "api", payload]);
     }
   await conn.fence();

@@ -298,7 +298,8 @@ describe("who comes in", () => {
     assert.equal(await status(thief, "GET", { headers: { "x-phoenix-longpoll-token": client.token } }), 500);
     const byHeader = Object.assign(new Poller(gateway), { token: GONE });
     await client.send([heartbeat("h")]); // so that the GET does not wait
-    assert.equal(await status(byHeader, "GET", { headers: { "x-phoenix-longpoll-token": client.token } }), 200); // L-020
+    const headers = { "x-phoenix-longpoll-token": client.token };
+    assert.equal(await status(byHeader, "GET", { headers }), 200); // L-020
     for (const c of [client, thief, byHeader]) c.close();
   });
 
@@ -591,7 +592,10 @@ const PAGES = {
   "phoenix.js 1.7": { file: "phoenix-1.7/priv/static/phoenix.js", polls: true },
   "phoenix.js 1.8": { file: "phoenix/priv/static/phoenix.js", polls: true },
   // It falls back when a WebSocket fails. One that is only slow is not given up, for a call would be lost with it.
-  "phoenix.js 1.8 with longPollFallbackMs": { file: "phoenix/priv/static/phoenix.js", options: { longPollFallbackMs: 60000 } },
+  "phoenix.js 1.8 with longPollFallbackMs": {
+    file: "phoenix/priv/static/phoenix.js",
+    options: { longPollFallbackMs: 60000 },
+  },
   "phoenix.js 1.8 with authToken": { file: "phoenix/priv/static/phoenix.js", polls: true, socket: "jwt" },
 };
 
@@ -611,7 +615,9 @@ function call([msg, ms]) {
   const payload = { service: "user_service", request_type: "echo", request_id: msg, args: { msg } };
   return new Promise((resolve, reject) => {
     const ref = channel.on("api", (p) => p.request_id === msg && (channel.off("api", ref), resolve(p.result)));
-    channel.push("api", payload, ms).receive("error", (r) => reject(new Error(JSON.stringify(r)))).receive("timeout", () => reject(new Error("timeout")));
+    channel.push("api", payload, ms)
+      .receive("error", (r) => reject(new Error(JSON.stringify(r))))
+      .receive("timeout", () => reject(new Error("timeout")));
   });
 }
 
@@ -632,7 +638,8 @@ describe("pages in a browser", () => {
   before(async () => {
     port = await freePort();
     const keys = path.join(run.dir, "keys.json");
-    text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, `${sockets(keys, 4000)}\n`).replace("port: @PORT@", `port: ${port}`);
+    text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, `${sockets(keys, 4000)}\n`)
+      .replace("port: @PORT@", `port: ${port}`);
     restarted = await start("before");
     shop = http.createServer((request, response) => {
       const known = Object.values(PAGES).some(({ file }) => request.url === `/${file}`);
