@@ -67,8 +67,10 @@ describe("a change by rpc on one of three workers", () => {
   it("disconnects a user on all of them, and counts the sockets", async () => {
     const open = async () => (await Conn.open(gateway, "user_id=ann&vsn=2.0.0")).join();
     const conns = await Promise.all(Array.from({ length: 12 }, open));
-    assert.equal(new Set((await gateway.json("clients")).map((c) => c.worker)).size, 3);
-    assert.equal(await svc.run(`:rpc.call(${NODES[1]}, Beamgate, :disconnect, ["users:ann"])`), "12");
+    // A worker that stands still is left no connection.
+    while (new Set((await gateway.json("clients")).map((c) => c.worker)).size < 3)
+      assert.ok(conns.push(await open()) < 100, "a worker gets no clients");
+    assert.equal(await svc.run(`:rpc.call(${NODES[1]}, Beamgate, :disconnect, ["users:ann"])`), `${conns.length}`);
     for (const conn of conns) assert.equal((await conn.closed).code, 1001);
   });
 

@@ -53,12 +53,17 @@ async function open(user, topic = "api:lobby") {
   return conn.join(topic);
 }
 
-// Makes six clients one after another, and checks that every worker has some.
+const eachWorkerHas = async (count) => (await gateway.json("workers")).every((w) => w.connections >= count);
+
+// Makes six clients, of which every worker has some. A worker that stands still is left none, so they are made anew.
 async function onEachWorker(make) {
-  const clients = [];
-  for (let i = 0; i < 6; i++) clients.push(await make(i));
-  for (const worker of await gateway.json("workers")) assert.ok(worker.connections > 0, `worker ${worker.worker}`);
-  return clients;
+  for (let round = 0; round < 10; round++) {
+    const clients = [];
+    for (let i = 0; i < 6; i++) clients.push(await make(i));
+    if (await eachWorkerHas(1)) return clients;
+    await closeAll();
+  }
+  assert.fail("a worker gets no clients");
 }
 
 async function joinWithPhoenix(user_id, topic, prepare) {
@@ -108,6 +113,10 @@ describe("on any worker", () => {
     };
     const members = await onEachWorker((i) => joinWithPhoenix(`m${i}`, "room:g", listen));
     await eventually(async () => (await gateway.json("groups"))[0].connections === 6, "the group is whole");
+    for (const name of ["beamgate", "beamgate-w2", "beamgate-w3"]) {
+      const info = `:rpc.call(:"${name}@127.0.0.1", PhoenixGenApi.Relay, :get_group_info, ["g"])`;
+      await eventually(async () => (await svc.run(`map_size(elem(${info}, 1).members)`)) === "6", `${name} knows all`);
+    }
     for (const [i, { channel }] of members.entries()) {
       const args = { group_id: "g", message: `${i}` };
       channel.push("chat", { service: "relay", request_type: "relay_msg", request_id: `r${i}`, args });
@@ -155,14 +164,14 @@ describe("on any worker", () => {
 it("a long polling client is served through every worker", async () => {
   const { token } = await (await new Poller(gateway).open()).join();
   const pollers = [];
-  for (let i = 0; i < 9; i++) {
+  for (let i = 0; i < 9 || !(await eachWorkerHas(2)); i++) {
+    assert.ok(i < 100, "a worker gets no connections");
     const poller = Object.assign(new Poller(gateway), { token });
-    const request = { service: "user_service", request_type: "echo", request_id: `r${i}`, args: { msg: "x" } };
+    const request = { service: "user_service", request_type: "where", request_id: `r${i}`, args: { msg: "x" } };
     pollers.push(poller);
     assert.equal(await poller.send([["1", `${i + 2}`, "api:lobby", "api", request]]), 200);
     const [answer] = (await poller.poll()).messages;
     assert.deepEqual([answer[4].request_id, answer[4].success], [`r${i}`, true]);
   }
-  for (const worker of await gateway.json("workers")) assert.ok(worker.connections > 1, `worker ${worker.worker}`);
   for (const poller of pollers) poller.close();
 });
