@@ -66,6 +66,7 @@ async function start(t, link) {
   await svc.run("TestPubSub.start()");
   const gateway = await run.gateway(text);
   await eventually(() => isMember(svc), "the gateway is in the PubSub");
+  await eventually(async () => (await guards(svc)) === 1, "the link has its timeout, and then a guard");
   return { svc, gateway };
 }
 
@@ -117,7 +118,6 @@ describe("links", { concurrency: true }, () => {
     it(`a process that goes on sending to a frozen gateway waits less than 10 s in all: ${link} (D-27)`, async (t) => {
       const { svc, gateway } = await start(t, link);
       await svc.run(KEEP_PID);
-      await sleep(1000);
       const from = svc.lines.length;
       await gateway.freeze();
       const total = await fanOut(svc).finally(() => gateway.thaw());
@@ -141,6 +141,7 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
       assert.equal((await conn.recvJson())[4].status, "ok");
     };
     await Promise.all(Array.from({ length: 50 }, join));
+    await eventually(async () => (await guards(app)) === 1, "the link has its timeout, and then a guard");
     await gateway.freeze();
     // Each client is also sent texts of its own, so that the link fills. It ends when the node has cut the link.
     const outcome = await app.run(`channels = :pg.get_members(:channels, "room:all")
@@ -160,7 +161,6 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
 
   it("the node keeps no process for a gateway that stays away (D-27)", async (t) => {
     const { svc, gateway } = await start(t, "plain");
-    await eventually(async () => (await guards(svc)) === 1, "the link has a guard");
     await gateway.stop();
     const reasons = await svc.run(`for pid <- ${GUARDS}, ref = Process.monitor(pid) do
       receive do: ({:DOWN, ^ref, _, _, reason} -> reason), after: (20_000 -> :alive) end`);
@@ -176,7 +176,8 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
       for (let i = 0; i < 5 && !done; i++) {
         await sleep(1400);
         gateway.thaw();
-        await sleep(10);
+        // A busy machine may not run it at once. Each answer takes turns of its loop, in which it reads the link, too.
+        for (let n = 0; n < 5; n++) await gateway.get("/health");
         await gateway.freeze();
       }
     } finally {
