@@ -30,6 +30,8 @@ before(async () => {
   svc = await run.beam("svc");
   await svc.run(startWith(1));
   [one, two] = await Promise.all(["one", "two"].map((name) => run.gateway(settings, { name })));
+  // Only members are asked to fetch.
+  for (const gateway of [one, two]) await gateway.waitLine(/is a member of PubSub.*svc@/);
   killing = kill();
   killing.catch(() => {}); // its case tells
 });

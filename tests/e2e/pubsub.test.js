@@ -21,7 +21,8 @@ before(async () => {
   [svc, other] = await Promise.all([run.beam("svc"), run.beam("other")]);
   await svc.run(`Node.connect(:"other@127.0.0.1")`);
   await Promise.all(nodes().map((node) => node.run("TestPubSub.start(3)")));
-  text = `${config().replace("    channels:\n", '    id: "users:{user_id}"\n    channels:\n      - {topic: "news:*", broadcasts: true}\n' +
+  text = `${config().replace("    channels:\n", '    timeout_ms: 600000\n' + // Listeners send no heartbeats.
+    '    id: "users:{user_id}"\n    channels:\n      - {topic: "news:*", broadcasts: true}\n' +
     '      - {topic: "feed:*", broadcasts: true, history: {size: 5}}\n' +
     '      - {topic: "brief:*", broadcasts: true, history: {size: 5, ttl_s: 1}}\n' +
     '      - {topic: "user:{user_id}", require_user: true, broadcasts: true}\n' +
@@ -34,8 +35,16 @@ after(() => run?.stop());
 const membersOf = async (node, group) => (await node.run(`TestPubSub.members(${group})`)).match(/[\w-]+(?=@)/g);
 const withWorkers = (name) => Array.from({ length: WORKERS || 1 }, (_, i) => (i ? `${name}-w${i + 1}` : name));
 const EVERYBODY = [...withWorkers("one"), "other", "svc", ...withWorkers("two")].sort().join();
-const allMembers = (node, group = GROUP) =>
+const allMembers = (node, group) =>
   eventually(async () => (await membersOf(node, group)).sort().join() === EVERYBODY, `all in ${group} on ${node.name}`);
+
+// A node sends through any group of its pool.
+async function inAllGroups(node) {
+  for (const group of [GROUP, `${GROUP}_2`, `${GROUP}_3`]) await allMembers(node, group);
+}
+
+// When this has run, the gateways have read what the node has broadcast before.
+const UNTIL_READ = "for node <- Node.list(:hidden), do: Node.ping(node)";
 
 async function listener(gateway, topic = "news:1", query) {
   const conn = await Conn.open(gateway, query);
@@ -50,7 +59,7 @@ describe("gateways", () => {
   });
 
   it("are members of each group, on nodes and in pools that nobody has told them (B-020, B-108)", async () => {
-    for (const node of nodes()) for (const group of [GROUP, `${GROUP}_2`, `${GROUP}_3`]) await allMembers(node, group);
+    for (const node of nodes()) await inAllGroups(node);
   });
 });
 
@@ -215,7 +224,7 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
   };
   const say = (...prices) => svc.run(`for n <- [${prices}], do: TestPubSub.send_all("price:1",
       %{__struct__: Phoenix.Socket.Broadcast, topic: "price:1", event: "price", payload: %{n: n}}, Phoenix.PubSub)
-    for node <- Node.list(:hidden), do: Node.ping(node)`);
+    ${UNTIL_READ}`);
   assert.deepEqual(await visit(one), [undefined]);
   await say(1, 2, 3);
   assert.deepEqual(await visit(one), [true, 3]);
@@ -232,7 +241,7 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
 
 describe("a phoenix.js client that lost its connection", () => {
   let socket, position, got, joins;
-  const say = (n, topic = "feed:1") => svc.run(`TestPubSub.broadcast("${topic}", "n", %{n: ${n}})`);
+  const say = (n, topic = "feed:1") => svc.run(`TestPubSub.broadcast("${topic}", "n", %{n: ${n}}); ${UNTIL_READ}`);
   // As docs/broadcasts.md shows it.
   const listen = async (gateway, topic = "feed:1") => {
     ({ socket } = spySocket(gateway));
@@ -286,14 +295,14 @@ describe("a phoenix.js client that lost its connection", () => {
     await listen(one, "brief:1");
     await cut(async () => {
       for (const n of [1, 2]) await say(n, "brief:1");
-      await svc.run(`Node.ping(:"one@127.0.0.1")`);
       await sleep(1100);
     });
     assert.deepEqual([got, joins], [[], [undefined, false]]);
   });
 
   it("is told of a broadcast that the gateway could not read (B-205)", async () => {
-    await cut(() => svc.run(`TestPubSub.broadcast("feed:1", "n", Enum.reduce(1..300, %{}, fn _, inner -> %{inner: inner} end))`));
+    const deep = "Enum.reduce(1..300, %{}, fn _, inner -> %{inner: inner} end)";
+    await cut(() => svc.run(`TestPubSub.broadcast("feed:1", "n", ${deep}); ${UNTIL_READ}`));
     assert.deepEqual(joins, [undefined, false]);
   });
 
@@ -318,7 +327,7 @@ describe("whatever comes and goes", () => {
 
   it("a node's pg that is started anew has the gateways again (K-026, B-305)", async () => {
     await svc.run("TestPubSub.restart_scope()");
-    await allMembers(svc);
+    await inAllGroups(svc);
     for (const gateway of gateways()) await reaches(gateway, svc);
   });
 
@@ -328,9 +337,9 @@ describe("whatever comes and goes", () => {
     for (const end of Array.from({ length: 10 }, (_, i) => (i % 2 ? "SIGKILL" : "SIGTERM"))) {
       two.stopping = true;
       await two.kill(end);
-      await eventually(async () => !(await membersOf(svc, GROUP)).includes("two"), "gone");
+      for (const node of nodes()) await eventually(async () => !(await membersOf(node, GROUP)).includes("two"), "gone");
       two = await run.gateway(text, { name: "two" });
-      for (const node of nodes()) await allMembers(node);
+      for (const node of nodes()) await inAllGroups(node);
     }
     assert.deepEqual(await processes(), before);
     await reaches(two, other);
@@ -350,7 +359,7 @@ describe("whatever comes and goes", () => {
     two = await run.gateway(text, { name: "two" });
     assert.equal((await join(two, position)).recovered, false);
     one = await run.gateway(text, { name: "one" });
-    for (const node of nodes()) await allMembers(node);
+    for (const node of nodes()) await inAllGroups(node);
   });
 
   it("a node whose PubSub starts late, with a pool of its own size, is heard (B-300, B-305)", async () => {

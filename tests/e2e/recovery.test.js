@@ -13,6 +13,7 @@ const { settled, spySocket } = require("./phoenix_client");
 const LISTENS = 9000; // until a gateway can help clients of others: five seconds after it has met everybody, which takes two or three
 const settings = config()
   .replace("services:", `pubsub: {names: [MyApp.PubSub]}\npresence:\n  - {module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["room:*"]}\n\nservices:`)
+  .replace("    channels:\n", "    timeout_ms: 600000\n$&") // Only phoenix.js sends heartbeats.
   .replace("channels:\n", 'channels:\n      - {topic: "room:*", event: api, broadcasts: true, history: {size: 2000}}\n');
 const gateways = {};
 const nodes = {};
@@ -60,6 +61,22 @@ async function enter(gateway, user_id) {
   return client;
 }
 
+// Waits for a position that holds on the gateway, and returns it. None does for some seconds after a node or a gateway
+// has been slow to answer (B-206).
+const holdsOn = (gateway, getPosition) =>
+  eventually(async () => {
+    const position = await getPosition();
+    const { conn, recovered } = await join(gateway, position);
+    conn.terminate();
+    return recovered && position;
+  }, `a position holds on ${gateway.name}`);
+
+async function newPosition(gateway) {
+  const { conn, position } = await join(gateway, "");
+  conn.terminate();
+  return position;
+}
+
 const move = (client, to) => (client.socket.endPoint = `${to.url}/websocket`);
 const hears = (client) => {
   const before = Object.values(client.heard).flat().length;
@@ -80,6 +97,7 @@ it("is nothing when all gateways are restarted, one after the other", async () =
   const [ann, bob] = [await enter(gateways.one, "ann"), await enter(gateways.two, "bob")];
   await hears(bob);
   for (const [name, other] of [["one", "two"], ["two", "one"]]) {
+    await holdsOn(gateways[other], () => ann.position);
     for (const client of [ann, bob]) move(client, gateways[other]);
     await gateways[name].stop();
     await Promise.all([ann, bob].map(hears));
@@ -99,6 +117,7 @@ it("is nothing when a load balancer sends clients back and forth", async () => {
   const ann = await enter(gateways.one, "ann");
   for (const to of [gateways.two, gateways.one, gateways.two]) {
     await hears(ann);
+    await holdsOn(to, () => ann.position);
     const { length } = ann.joins;
     move(ann, to);
     ann.socket.conn.terminate();
@@ -137,7 +156,7 @@ it("is nothing where no node has a PubSub and one gateway is left", async () => 
     const svc = await own.beam("svc");
     const [one, two] = [await own.gateway(plain, { name: "one" }), await own.gateway(plain, { name: "two" })];
     await sleep(LISTENS);
-    const { position } = await join(one, "");
+    const position = await holdsOn(two, () => newPosition(one));
     await one.stop();
     await svc.run(`:ok = :rpc.call(:"two@127.0.0.1", Beamgate, :broadcast, ["room:1", "n", %{}])`);
     const { conn, recovered } = await join(two, position);
@@ -182,6 +201,7 @@ it("comes as fast as each client reads, and others are served meanwhile", async 
     await svc.run("TestPubSub.start()");
     const one = await own.gateway(`${plain.replace("size: 2000", "size: 10000")}\nlimits: {max_buffered_bytes: 262144}\n`, { name: "one" });
     await one.waitLine(/member of PubSub/);
+    await holdsOn(one, () => newPosition(one)); // A new member is a gap until it sends to the gateway (B-205).
     const { conn, position } = await join(one, "");
     await svc.run(`for i <- 1..5000, do: TestPubSub.broadcast("room:1", "n", %{i: i})`);
     while ((await conn.recvJson())[4].i < 5000);
@@ -216,7 +236,7 @@ it("is told when a node's broadcast is on its way to one gateway, and has come t
     await eventually(async () => (await members()).length === 4, "a member");
     assert.deepEqual(await members(), ["two", "third", "one", "svc"]); // who joined last is served first
     await sleep(LISTENS);
-    const ann = await join(one, "");
+    const ann = { position: await holdsOn(two, () => newPosition(one)) };
     const bob = await join(two, ann.position);
     assert.equal(bob.recovered, true);
 

@@ -311,7 +311,8 @@ describe("by rpc", () => {
     assert.equal(await relay(1, "create_group", `"deep", :public, "admin", ${admin}`), ":ok");
     const deep = "Enum.reduce(1..200, 1, fn _, inner -> [inner] end)";
     assert.equal(await svc.run(`:rpc.call(:"gw1@127.0.0.1", Beamgate, :relay, ["deep", "bot", ${deep}])`), "{:ok, 1}");
-    assert.match(await svc.run("inspect(Member.got(:admin) |> List.last(), limit: :infinity)"), /message.*\[{200}1\]{200}/);
+    const last = () => svc.run("inspect(Member.got(:admin) |> List.last(), limit: :infinity)");
+    await eventually(async () => /message.*\[{200}1\]{200}/.test(await last()), "the copy follows the answer");
     assert.equal(await relay(1, "delete_group", '"deep"'), ":ok");
   });
 
@@ -346,8 +347,10 @@ describe("by rpc", () => {
 
   it("tells its state (R-019, R-020, R-022)", async () => {
     assert.equal(await relay(1, "table", ""), ":phoenix_gen_api_relay_groups");
+    const status = () => svc.run('GenServer.call({PhoenixGenApi.RelayServer, :"gw1@127.0.0.1"}, :status)');
+    await eventually(async () => (await status()).includes("group_count: 1,"), "the rooms have gone");
     assert.match(
-      await svc.run('GenServer.call({PhoenixGenApi.RelayServer, :"gw1@127.0.0.1"}, :status)'),
+      await status(),
       /group_count: 1, groups: \[%\{.*group_id: "room_1".*monitored_memberships: 1, status: :ok/,
     );
   });
@@ -384,6 +387,7 @@ describe("several gateways", () => {
       reply = (await conn.recvJson())[4];
       if (reply.status === "error") assert.deepEqual(reply.response, { reason: ":not_ready" });
     }
+    await eventually(async () => (await members(1, "mine")).includes("eve"), "gw1 has heard of the join");
     assert.match(await relay(1, "get_group_info", '"mine"'), /group_type: :strict_private.*"boss" =>.*"eve" =>.*status: :pending/);
     assert.equal(await relay(1, "delete_group", '"mine"'), ":ok");
     await fifth.stop();

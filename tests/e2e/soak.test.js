@@ -30,7 +30,9 @@ const gateways = [];
 const configOf = (way, dir) =>
   config()
     .replace("listen_address: 127.0.0.1", `listen_address: 127.0.0.1\n  call_way: ${way}`)
-    .replace("user_id_param: user_id", 'user_id_param: user_id\n    long_poll_ms: 1000\n    compress: true\n    id: "users:{user_id}"')
+    .replace("user_id_param: user_id", 'user_id_param: user_id\n    compress: true\n    id: "users:{user_id}"')
+    // Clients must last through the checks at the end, although they send no heartbeats and the test may stand still.
+    .replace("    channels:\n", "    long_poll_ms: 2000\n    timeout_ms: 600000\n$&")
     .replace("channels:\n", `channels:
       - ${CHANNEL}
       - {topic: "ordered:*", event: api, in_order: true}
