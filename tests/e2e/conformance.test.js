@@ -16,7 +16,6 @@ before(async () => {
   run = await Run.start();
   await run.beam("svc");
   gateways.usual = await run.gateway(config());
-  const small = config().replace("user_id_param: user_id", "user_id_param: user_id\n    max_channels: 2\n    timeout_ms: 1000");
   const origins = lines => config().replace("user_id_param: user_id", `user_id_param: user_id\n    ${lines}`);
   gateways.open = await run.gateway(origins("check_origin: false"), { name: "open" });
   gateways.listed = await run.gateway(origins('origins: ["//*.ex.com"]'), { name: "listed" });
@@ -30,7 +29,8 @@ before(async () => {
     .replace("channels:", `channels:
       - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"]}`);
   gateways.asked = await run.gateway(asked, { name: "asked" });
-  gateways.small = await run.gateway(small, { name: "small" });
+  gateways.small = await run.gateway(origins("max_channels: 2"), { name: "small" });
+  gateways.hasty = await run.gateway(origins("timeout_ms: 1000"), { name: "hasty" });
 });
 after(() => run?.stop());
 

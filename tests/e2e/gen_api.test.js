@@ -80,8 +80,10 @@ async function startLibrary() {
 async function converse(gateway, row, count, quietMs) {
   const conn = await (await Conn.open(gateway, `${row.query ?? "user_id=u1"}&vsn=2.0.0`)).join(TOPIC);
   const texts = conn.inbox.items;
+  conn.ws._socket.cork(); // They go out in one write, so that no answer comes between two of them.
   payloadsOf(row).forEach((payload, i) => conn.send(["1", `ref${i + 1}`, TOPIC, "api", payload]));
   if (row.leaves) conn.send(["1", "refleave", TOPIC, "phx_leave", {}]);
+  conn.ws._socket.uncork();
   // Missing frames show best in the comparison, so the end of this wait is no failure of its own.
   const deadline = Date.now() + patience(30000);
   while (texts.length < count && Date.now() < deadline) await sleep(10);

@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, eventually, patience } = require("./harness");
+const { Run, config, eventually } = require("./harness");
 const { Conn } = require("./client");
 
 let run, gateway, svc;
@@ -143,11 +143,15 @@ describe("hooks that fail (E-043, E-046)", () => {
   after(() => conn.close());
 
   it("a hook that is too slow is given up after hook_timeout", async () => {
-    const began = Date.now();
-    const { push, reply } = await conn.call("hook_slow", { msg: "x" });
+    // The gateway's own clock bounds the time: the request behind it has a timeout of 300 ms, and is answered later.
+    ask(conn, "hook_slow", { msg: "x" }, "hook");
+    ask(conn, "slow_timeout", { ms: 60000 }, "clock");
+    const frames = [];
+    while (frames.length < 4) frames.push(await conn.recvJson());
+    const [push, reply, later] = frames.map((frame) => frame[4]);
     assert.equal(push.error, 'hook rejected: "hook timed out after 200ms"');
     assert.equal(reply.status, "ok");
-    assert.ok(Date.now() - began < patience(1500));
+    assert.equal(later.request_id, "clock");
   });
 
   it("a hook that raises rejects with its message", async () => {

@@ -7,11 +7,11 @@ const { after, before, describe, it } = require("node:test");
 const { BINARY, Child, Run, config, eventually, patience, sleep, within } = require("./harness");
 const { Conn, RawConn } = require("./client");
 
-let run, gateway;
+let run, gateway, svc;
 
 before(async () => {
   run = await Run.start();
-  await run.beam("svc");
+  svc = await run.beam("svc");
   gateway = await run.gateway(config());
 });
 after(() => run?.stop());
@@ -85,11 +85,13 @@ describe("limits and their answers", () => {
   it("max_in_flight_per_client: one more is answered as unavailable, can_retry (E-138)", async () => {
     const small = await run.gateway(withLimits("requests:\n  max_in_flight_per_client: 2\n"), { name: "flight" });
     const conn = await (await Conn.open(small)).join();
+    await conn.call("echo", { msg: "x" }); // The first call of a module waits at most 2 s for the node to load it.
+    await svc.freeze(); // No request ends before the third has come.
     for (let i = 0; i < 3; i++) {
-      const payload = { service: "user_service", request_type: "slow", request_id: `q${i}`, args: { ms: 300 } };
+      const payload = { service: "user_service", request_type: "slow", request_id: `q${i}`, args: { ms: 0 } };
       conn.send(["1", `${i}`, "api:lobby", "api", payload]);
     }
-    const refused = await conn.recvJson();
+    const refused = await conn.recvJson().finally(() => svc.thaw());
     assert.deepEqual(
       [refused[4].request_id, refused[4].error, refused[4].can_retry],
       ["q2", "Service temporarily unavailable", true],

@@ -15,11 +15,23 @@ rate_limiter:
   api_limits: [{service: user_service, request_type: limited, key: user_id, max_requests: 3, window_ms: 60000}]
 `;
 
+// Two recordings race a timeout of 300 ms, which a busy machine can win or lose. Here the stream has more time for its
+// first chunk, and the function that is too slow never returns.
+const TIMEOUTS = `defmodule Never do
+    def answer(_ms), do: Process.sleep(:infinity)
+  end
+  import TestService.Supporter
+  hide(["stream_hang", "slow_timeout"])
+  extra([
+    fun("stream_hang", :stream_hang, [], timeout: 3000, response_type: :stream, request_info: true),
+    fun("slow_timeout", :slow, [{"ms", :num}], timeout: 300, mfa: {Never, :answer, []})
+  ])`;
+
 let run, gateway, detail, limited;
 
 before(async () => {
   run = await Run.start();
-  await run.beam("svc");
+  await (await run.beam("svc")).run(TIMEOUTS);
   gateway = await run.gateway(config().replace("user_id_param: user_id", "user_id_param: user_id\n    long_poll: false")
     .replace("channels:\n", 'channels:\n      - {topic: "chat:*", event: api, relay: {group: "{topic_rest}"}}\n'));
   detail = await run.gateway(`${config()}\nrequests:\n  detail_error: true\n`, { name: "detail" });

@@ -130,11 +130,11 @@ const errors = [
   { name: "no_timeout", does: "1", config: "timeout: :infinity" },
   {
     name: "runs_on_after_timeout",
-    does: "Process.sleep(1500); add(:late, 1)",
+    does: "soon(fn -> get(:timed_out) != [] end); add(:late, 1)",
     config: "timeout: 100",
     send: [{}, { request_type: "has_run_on" }],
   },
-  { name: "has_run_on", does: "soon(fn -> get(:late) != [] end)", send: [] },
+  { name: "has_run_on", does: "add(:timed_out, 1); soon(fn -> get(:late) != [] end)", send: [] },
   { name: "retries_a_crash", does: 'if count(:crash) < 3, do: raise("again"), else: :done', config: "retry: 2" },
   {
     name: "retries_an_error",
