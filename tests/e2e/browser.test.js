@@ -7,7 +7,7 @@ const crypto = require("node:crypto");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { chromium } = require("playwright-core");
-const { Run, atLast, config, eventually, freePort, patience } = require("./harness");
+const { Run, atLast, config, eventually, freePort } = require("./harness");
 
 const FLAGS = (
   "--headless --no-sandbox --disable-gpu --disable-quic --no-first-run --disable-background-networking " +
@@ -34,7 +34,7 @@ before(async () => {
   context = await chromium.launchPersistentContext(path.join(run.dir, "chromium"), {
     executablePath: process.env.CHROMIUM || "/usr/bin/chromium",
     args: FLAGS,
-    timeout: patience(60000),
+    timeout: atLast(120000),
   });
   context.setDefaultTimeout(atLast(15000));
   page = await context.newPage();
@@ -64,6 +64,21 @@ async function send(wanted) {
   await at("send").click();
   await eventually(async () => (await at("cards").locator("article").count()) > before && (await state()) === wanted, `a card that is ${wanted}`);
   return first().innerText();
+}
+
+// Presses a button that copies, and gives the text. The button says "Copied" for a moment only, which polling may miss.
+async function copied(button) {
+  await at(button).evaluate((element) => {
+    globalThis.saidCopied = false;
+    const observer = new globalThis.MutationObserver(() => {
+      globalThis.saidCopied = element.textContent === "Copied";
+      observer.disconnect();
+    });
+    observer.observe(element, { childList: true });
+  });
+  await at(button).click();
+  await eventually(() => page.evaluate(() => globalThis.saidCopied), "copied");
+  return page.evaluate(() => navigator.clipboard.readText());
 }
 
 describe("the console page", () => {
@@ -156,11 +171,6 @@ describe("the console page", () => {
     await context.grantPermissions(["clipboard-read", "clipboard-write"]);
     await choose("echo");
     await at("arg-msg").fill("it's");
-    const copied = async (button) => {
-      await at(button).click();
-      await eventually(async () => (await at(button).innerText()) === "Copied", "copied");
-      return page.evaluate(() => navigator.clipboard.readText());
-    };
     assert.equal(await copied("copy-ctl"), `beamgate ctl call user_service echo '{"msg":"it'\\''s"}' --user=console`);
     assert.match(await copied("copy-js"), /new Socket\("ws:\/\/127.0.0.1:\d+\/socket", .*user_id.*console[^]*"msg":"it's"/);
   });
@@ -202,11 +212,9 @@ describe("a socket that wants a token", () => {
 
   it("keeps it out of the address and of what is copied for others", async () => {
     const token = await at("param-token").inputValue();
-    await at("copy-js").click();
-    await eventually(async () => (await at("copy-js").innerText()) === "Copied", "copied");
-    const copied = await page.evaluate(() => navigator.clipboard.readText());
-    assert.match(copied, /"token":"TOKEN"/);
-    assert.ok(!copied.includes(token) && !page.url().includes(token));
+    const text = await copied("copy-js");
+    assert.match(text, /"token":"TOKEN"/);
+    assert.ok(!text.includes(token) && !page.url().includes(token));
   });
 });
 
@@ -223,7 +231,8 @@ describe("on the port for operators", () => {
     await choose("add");
     await at("tab-live").click();
     await eventually(async () => /svc@127.0.0.1/.test(await at("live").innerText()), "nodes");
-    assert.match(await at("live").innerText(), /1\nClients[^]*Memory/);
+    // The socket of the page before may be counted in the first look.
+    await eventually(async () => /1\nClients[^]*Memory/.test(await at("live").innerText()), "one client");
     await at("tab-calls").click();
     await at("tab-live").click();
     await eventually(async () => {

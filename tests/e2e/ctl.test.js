@@ -7,7 +7,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, config, eventually, patience } = require("./harness");
+const { BINARY, ROOT, Run, config, eventually, patience, sleep } = require("./harness");
 const { Conn } = require("./client");
 
 let run, gateway, socket, svc;
@@ -140,12 +140,14 @@ describe("what is shown", () => {
   });
 
   it("top: what functions do just now, by what matters", async () => {
-    const conn = await (await Conn.open(gateway)).join();
-    const top = ctl(["--json", "top", "--seconds=1", "--by=requests"]);
-    const busy = (async () => {
-      for (let i = 0; i < 40; i++) await conn.call(i % 4 ? "echo" : "fail_raise", i % 4 ? { msg: "x" } : {});
-    })();
-    await busy;
+    const conn = await (await Conn.open(gateway, query("busy"))).join();
+    let isOver = false;
+    const top = ctl(["--json", "top", "--seconds=3", "--by=requests"]).finally(() => (isOver = true));
+    // The calls go on whenever ctl begins to count, and they stay below the rate limit.
+    while (!isOver) {
+      for (let i = 0; i < 4; i++) await conn.call(i ? "echo" : "fail_raise", i ? { msg: "x" } : {});
+      await sleep(50);
+    }
     const rows = JSON.parse((await top).out);
     const [echo, failing] = ["echo", "fail_raise"].map((t) => rows.find((r) => r.request_type === t));
     assert.ok(echo.requests > failing.requests && failing.requests > 0 && echo.mean_us > 0, JSON.stringify(rows));
@@ -243,6 +245,8 @@ describe("trace", () => {
       return out.includes('"user_id": "traced"') || out.includes('"user_id":"traced"');
     }, "the request is traced");
     await ctl(["call", "user_service", "echo", '{"msg": "x"}', "--user=other"]);
+    await ctl(["call", "user_service", "add", '{"a":1,"b":2}', "--user=traced"]);
+    await eventually(() => /"add"/.test(out), "all before the last request is printed");
     child.kill("SIGINT");
     await new Promise((resolve) => child.once("close", resolve));
     const rows = out.trimEnd().split("\n").map((l) => JSON.parse(l));

@@ -12,7 +12,9 @@ let run, gateway, peer, svc, client;
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
-  gateway = await run.gateway(config() + "security:\n  admin_actions: [enable_tracing, disable_tracing]\n");
+  // The client sends no heartbeats.
+  const text = config().replace("user_id_param: user_id", "$&\n    timeout_ms: 3600000");
+  gateway = await run.gateway(text + "security:\n  admin_actions: [enable_tracing, disable_tracing]\n");
   peer = await run.beam("peer");
   client = await (await Conn.open(gateway)).join("api:lobby");
   await client.call("echo", { msg: "first" }, { service: "user_service" });
@@ -109,9 +111,15 @@ describe("statistics", () => {
   it("counts async requests and streams (E-210)", async () => {
     const before = await peer.run(`${rpc("statistics")}.phoenix_gen_api.worker_pool.async_pool.data.total_tasks_executed`);
     const other = await (await Conn.open(gateway)).join("api:lobby");
-    other.send(["1", "90", "api:lobby", "api", { service: "user_service", request_type: "slow_async", request_id: "p1", args: { ms: 400 } }]);
-    await eventually(async () => (await peer.run(
-      `${rpc("statistics")}.phoenix_gen_api.worker_pool.async_pool.data.busy_workers`)) === "1", "one async request runs");
+    const request = { service: "user_service", request_type: "echo_async", request_id: "p1", args: { msg: "x" } };
+    const busy = `${rpc("statistics")}.phoenix_gen_api.worker_pool.async_pool.data.busy_workers`;
+    await svc.freeze(); // The request runs until it has been seen.
+    try {
+      other.send(["1", "90", "api:lobby", "api", request]);
+      await eventually(async () => (await peer.run(busy)) === "1", "one async request runs");
+    } finally {
+      svc.thaw();
+    }
     await eventually(async () => Number(await peer.run(
       `${rpc("statistics")}.phoenix_gen_api.worker_pool.async_pool.data.total_tasks_executed`)) === Number(before) + 1, "it has ended");
     await other.close();
@@ -214,15 +222,16 @@ describe("wrong arguments", () => {
 
 // A process that keeps what it is sent.
 const COLLECT = `collector = fn name ->
-      pid = spawn(fn -> Process.register(self(), name)
+      pid = spawn(fn ->
         loop = fn loop, acc -> receive do
           {:get, from} -> send(from, {name, Enum.reverse(acc)}); loop.(loop, acc)
           m -> loop.(loop, [m | acc]) end end
         loop.(loop, []) end)
-      Process.sleep(50)
+      if Process.whereis(name), do: Process.unregister(name)
+      Process.register(pid, name)
       pid end`;
 const collected = (name, f = "& &1") => peer.run(`send(:${name}, {:get, self()})
-      receive do {:${name}, m} -> m after 3000 -> :late end |> then(${f})`);
+      receive do {:${name}, m} -> m after 30_000 -> :late end |> then(${f})`);
 
 describe("tracing (O-095..O-098)", () => {
   const call = (type, args) => client.call(type, args, { service: "user_service" });
@@ -254,8 +263,6 @@ describe("tracing (O-095..O-098)", () => {
     for (const narrow of ['service: "user_service", request_type: "add"', 'user_id: "u1", request_type: "add"',
       'topic: "api:lobby", request_type: "add"']) {
       await is(`${COLLECT}
-        if p = Process.whereis(:narrow), do: Process.exit(p, :kill)
-        Process.sleep(20)
         t = collector.(:narrow)
         match?({:ok, _}, ${rpc("trace_processes", `:all, [tracer: t, log: false, ${narrow}]`)})`);
       await call("echo", { msg: "x" });

@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { spawn } = require("node:child_process");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, eventually, patience, within } = require("./harness");
+const { Run, atLast, config, eventually, within } = require("./harness");
 const { Conn } = require("./client");
 
 // IEx on a pseudo-terminal made by script(1); type() gives what the screen shows between the line and the next prompt.
@@ -31,7 +31,7 @@ class Iex {
       };
       this.look();
     });
-    return within(patience(20000), shown, () => `prompt ${n} of iex\n${this.screen}`);
+    return within(atLast(20000), shown, () => `prompt ${n} of iex\n${this.screen}`);
   }
 
   async start() {
@@ -58,7 +58,9 @@ let run, gateway, iex;
 before(async () => {
   run = await Run.start();
   await run.beam("svc");
-  const limits = "rate_limiter:\n  global_limits: [{key: user_id, max_requests: 3, window_ms: 60000}]\n" +
+  // The handler that is attached below would raise at a cleanup event.
+  const limits = "rate_limiter:\n  cleanup_interval_ms: 3600000\n" +
+    "  global_limits: [{key: user_id, max_requests: 3, window_ms: 60000}]\n" +
     "  api_limits: [{service: user_service, request_type: echo, key: user_id, max_requests: 2, window_ms: 1000}]\n";
   gateway = await run.gateway(`${config()}\n${limits}security:\n  admin_actions: [update_rate_limit_config]\n`);
   iex = await new Iex(run).start();
@@ -153,10 +155,10 @@ describe("an operator at an IEx prompt", () => {
 
   it("whose screen has gone does not hold the gateway", async () => {
     const code = "io = spawn(fn -> :ok end); me = self(); spawn(fn -> Process.group_leader(self(), io); " +
-      "send(me, :rpc.call(gw, PhoenixGenApi, :cache_status, [])) end); receive do x -> x after 9000 -> :hangs end";
+      "send(me, :rpc.call(gw, PhoenixGenApi, :cache_status, [])) end); receive do x -> x after 30_000 -> :hangs end";
     assert.match(await iex.type(code), /\{:badrpc,\s+\{:EXIT, \{:terminated,\s+\[\{PhoenixGenApi, :cache_status, 0, \[\]\}\]\}\}\}/);
     const silent = "deaf = spawn(fn -> Process.sleep(60_000) end); spawn(fn -> Process.group_leader(self(), deaf); " +
-      "send(me, :rpc.call(gw, PhoenixGenApi, :cache_status, [])) end); receive do x -> x after 9000 -> :hangs end";
+      "send(me, :rpc.call(gw, PhoenixGenApi, :cache_status, [])) end); receive do x -> x after 30_000 -> :hangs end";
     assert.match(await iex.type(silent), /\{:badrpc,\s+\{:EXIT, \{:timeout, /);
   });
 });

@@ -27,6 +27,13 @@ function fromPage(start, values, page = "docs/monitoring.md") {
 
 const get = (pathname, headers = {}) => httpGet(admin, pathname, { headers });
 
+// Waits for a free reader: scrapes that Prometheus has given up on a busy machine can take all four for a moment.
+const scrape = (query = "", headers = {}) =>
+  eventually(async () => {
+    const answer = await get(`/metrics${query}`, { ...bearer, ...headers });
+    return answer.status !== 503 && answer;
+  }, "a free reader");
+
 // The gateway's configuration: a port for operators with a token, and a certificate whose end can be told.
 function settings() {
   const pair = new Certs(run).authority();
@@ -81,7 +88,7 @@ describe("the port for operators", () => {
     for (const page of ["/metrics", "/", "/functions.json", "/nothing"]) assert.equal((await get(page)).status, 401, page);
     assert.equal((await get("/metrics", { authorization: "Bearer open sesam" })).status, 401);
     assert.equal((await get("/metrics", { authorization: "Basic !" })).status, 401);
-    assert.match((await get("/metrics", bearer)).body, /\nbeamgate_admin_refused_total 6\n/);
+    assert.match((await scrape()).body, /\nbeamgate_admin_refused_total 6\n/);
   });
 
   it("has the console, which may use the sockets there; the port for clients has neither", async () => {
@@ -104,7 +111,7 @@ describe("/metrics", () => {
   });
 
   it("has nothing that promtool would change", async () => {
-    const { body, headers } = await get("/metrics", bearer);
+    const { body, headers } = await scrape();
     assert.equal(headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
     const check = spawnSync("promtool", ["check", "metrics"], { input: body, encoding: "utf8" });
     assert.deepEqual([check.status, check.stdout + check.stderr], [0, ""]);
@@ -112,16 +119,19 @@ describe("/metrics", () => {
   });
 
   it("shows the metrics that a reader chooses", async () => {
-    const { body } = await get("/metrics?metrics=beamgate_ready,beamgate_requests_received_total", bearer);
+    const { body } = await scrape("?metrics=beamgate_ready,beamgate_requests_received_total");
     assert.deepEqual(body.match(/^\w+/gm), ["beamgate_ready", "beamgate_requests_received_total"]);
-    assert.equal((await get("/metrics?metrics=%zz", bearer)).status, 400);
+    assert.equal((await scrape("?metrics=%zz")).status, 400);
   });
 
   it("speaks OpenMetrics to whom asks for it, as Prometheus does", async () => {
-    const { body, headers } = await get("/metrics", { ...bearer, accept: "application/openmetrics-text;version=1.0.0,text/plain;q=0.5" });
+    const accept = "application/openmetrics-text;version=1.0.0,text/plain;q=0.5";
+    const { body, headers } = await scrape("", { accept });
     assert.match(headers["content-type"], /^application\/openmetrics-text; version=1\.0\.0/);
     assert.match(body, /# TYPE beamgate_requests counter\n(.*\n)+# EOF\n$/);
-    const target = await eventually(async () => (await ask("targets")).activeTargets.find((t) => t.health !== "unknown"), "scraped");
+    // A scrape that takes longer than its 200 ms says nothing about the page.
+    const isRead = (t) => t.health !== "unknown" && !/deadline exceeded|timeout|status 503/.test(t.lastError);
+    const target = await eventually(async () => (await ask("targets")).activeTargets.find(isRead), "scraped");
     assert.deepEqual([target.health, target.lastError], ["up", ""]);
   });
 });
@@ -157,7 +167,7 @@ describe("nodes", () => {
   });
 
   it("that are missing are there with 0", async () => {
-    const { body } = await get("/metrics", bearer);
+    const { body } = await scrape();
     assert.match(body, /\nbeamgate_link_up\{node="svc@127.0.0.1"\} 1\n/);
     assert.match(body, /\nbeamgate_link_up\{node="away@127.0.0.1"\} 0\n/);
   });

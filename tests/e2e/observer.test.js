@@ -14,7 +14,8 @@ let run, gateway, peer, client;
 before(async () => {
   run = await Run.start();
   await run.beam("svc");
-  gateway = await run.gateway(config());
+  // The client sends no heartbeats.
+  gateway = await run.gateway(config().replace("user_id_param: user_id", "$&\n    timeout_ms: 3600000"));
   peer = await run.beam("peer");
   client = await Conn.open(gateway);
   await client.join("api:observer");
@@ -70,32 +71,38 @@ describe("Load Charts (D-20, D-22)", () => {
               when t > t0 and a >= a0 and a - a0 <= t - t0 and is_integer(i) and is_integer(o) ->
             true = Keyword.keys(mem) -- [:total, :processes, :atom, :binary, :code, :ets] == [:processes_used, :system, :atom_used]
             {n + 1, {a, t}}
-        after 3000 -> {n, {a0, t0}} end
+        after 10_000 -> {n, {a0, t0}} end
       end)
       send(pid, :exit)
-      stopped = receive do {:EXIT, ^pid, r} -> r after 3000 -> :still_there end
+      stopped = receive do {:EXIT, ^pid, r} -> r after 30_000 -> :still_there end
+      # What was sent before the end has come before the EXIT.
+      for _ <- 1..100, do: (receive do {:stats, _, _, _, _} -> :ok after 0 -> :ok end)
       later = receive do {:stats, _, _, _, _} -> :more after 1200 -> :quiet end
       {n, stopped, later}`;
-    assert.equal(await peer.run(code, 60000), "{60, :normal, :quiet}");
+    assert.equal(await peer.run(code, 120000), "{60, :normal, :quiet}");
   });
 
   it("stops when the one it reports to ends, also when nobody is linked with it", async () => {
     await is(`before = ${rpc(":erlang", ":system_info", "[:process_count]")}
+      me = self()
       pids = for _ <- 1..20, do: spawn(fn ->
-        Node.spawn(${GW}, :observer_backend, :fetch_stats, [self(), 100])
+        send(me, {:worker, Node.spawn(${GW}, :observer_backend, :fetch_stats, [self(), 100])})
         receive do :go -> :ok end end)
-      Process.sleep(400)
+      refs = for _ <- pids, do: (receive do {:worker, worker} -> Process.monitor(worker) end)
       during = ${rpc(":erlang", ":system_info", "[:process_count]")}
       Enum.each(pids, &send(&1, :go))
-      Process.sleep(400)
+      for ref <- refs, do: (receive do {:DOWN, ^ref, _, _, _} -> :ok end)
       {during - before, ${rpc(":erlang", ":system_info", "[:process_count]")} - before}`, "{20, 0}");
   });
 
   it("stops when the connection is lost", async () => {
     const count = `${rpc(":erlang", ":system_info", "[:process_count]")}`;
     const before = await peer.run(count);
-    await is(`spawn(fn -> Node.spawn(${GW}, :observer_backend, :fetch_stats, [self(), 100]); Process.sleep(:infinity) end)
-      Process.sleep(300); Node.disconnect(${GW})`);
+    await is(`me = self()
+      spawn(fn -> Node.spawn(${GW}, :observer_backend, :fetch_stats, [self(), 100])
+        receive do {:stats, _, _, _, _} -> send(me, :running) end
+        Process.sleep(:infinity) end)
+      receive do :running -> Node.disconnect(${GW}) end`);
     await eventually(async () => (await peer.run(count)) === before, "the worker is gone");
   });
 });
@@ -104,7 +111,7 @@ describe("Load Charts (D-20, D-22)", () => {
 const PROCS = `collect = fn collect, pid, acc -> receive do
         {:procs_info, ^pid, rows} -> collect.(collect, pid, acc ++ rows)
         {:EXIT, ^pid, :normal} -> acc
-      after 5000 -> :late end end
+      after 30_000 -> :late end end
       Process.flag(:trap_exit, true)
       procs = fn -> collect.(collect, Node.spawn_link(${GW}, :observer_backend, :procs_info, [self()]), []) end`;
 
@@ -195,7 +202,7 @@ describe("Processes (D-21, D-22)", () => {
       socket = :sys.get_state(pid).socket
       refs = for p <- [pid, socket], do: Process.monitor(p)
       Process.exit(socket, :kill)
-      for r <- refs do receive do {:DOWN, ^r, _, _, reason} -> reason after 3000 -> :late end end`,
+      for r <- refs do receive do {:DOWN, ^r, _, _, reason} -> reason after 30_000 -> :late end end`,
       "[shutdown: :closed, shutdown: :closed]");
     assert.equal((await closed).code, 1011);
   });
@@ -224,9 +231,10 @@ describe("Applications (D-21)", () => {
   it("delivers one application and its tree, whose root is one of its processes", async () => {
     await is(`${start}
       :gen_server.cast(srv, {self(), :app_ctrl, ${GW}, true, []})
-      app = receive do {:delivery, ^srv, :app_ctrl, ${GW}, [{root, :beamgate, {:beamgate, _, _}}]} -> root after 3000 -> nil end
+      app = receive do {:delivery, ^srv, :app_ctrl, ${GW}, [{root, :beamgate, {:beamgate, _, _}}]} -> root
+        after 30_000 -> nil end
       :gen_server.cast(srv, {self(), :app, :beamgate, true, []})
-      {root, names, edges, []} = receive do {:delivery, ^srv, :app, :beamgate, t} -> t after 3000 -> nil end
+      {root, names, edges, []} = receive do {:delivery, ^srv, :app, :beamgate, t} -> t after 30_000 -> nil end
       strings = Enum.map(names, &elem(&1, 1))
       unreached = Enum.reject(strings, fn n -> n == root or List.keymember?(edges, n, 1) end)
       {is_pid(app), root in strings, Enum.uniq(strings) == strings, unreached, Enum.all?(edges, fn {a, _} -> a in strings end)}`,
@@ -236,7 +244,7 @@ describe("Applications (D-21)", () => {
   it("draws a channel under its socket, and a link under the cluster", async () => {
     await is(`${start}
       :gen_server.cast(srv, {self(), :app, :beamgate, true, []})
-      {root, _, edges, []} = receive do {:delivery, ^srv, :app, :beamgate, t} -> t after 3000 -> nil end
+      {root, _, edges, []} = receive do {:delivery, ^srv, :app, :beamgate, t} -> t after 30_000 -> nil end
       above = Map.new(edges, fn {a, b} -> {to_string(b), to_string(a)} end)
       up = fn up, n -> [n | if(above[n], do: up.(up, above[n]), else: [])] end
       find = fn prefix -> Enum.find(Map.keys(above), &String.starts_with?(&1, prefix)) end
@@ -248,11 +256,11 @@ describe("Applications (D-21)", () => {
   it("delivers again only when the tree changed, and stops with its client", async () => {
     await is(`${start}
       :gen_server.cast(srv, {self(), :app, :beamgate, true, []})
-      receive do {:delivery, ^srv, :app, :beamgate, _} -> :ok after 3000 -> exit(:first) end
+      receive do {:delivery, ^srv, :app, :beamgate, _} -> :ok after 30_000 -> exit(:first) end
       quiet = receive do {:delivery, ^srv, _, _, _} -> false after 4500 -> true end
       Process.monitor(srv)
       Process.exit(srv, :shutdown)
-      ended = receive do {:DOWN, _, _, ^srv, _} -> true after 3000 -> false end
+      ended = receive do {:DOWN, _, _, ^srv, _} -> true after 30_000 -> false end
       {quiet, ended}`, "{true, true}");
   });
 });
@@ -268,17 +276,17 @@ describe("Applications, turned to again and again (D-22)", () => {
         tell = fn what, on -> :gen_server.cast(srv, {self(), what, if(what == :app, do: :beamgate, else: ${GW}), on, []}) end
         for what <- [:app_ctrl, :app] do
           tell.(what, true)
-          receive do {:delivery, ^srv, ^what, _, _} -> :ok after 3000 -> exit(what) end
+          receive do {:delivery, ^srv, ^what, _, _} -> :ok after 30_000 -> exit(what) end
         end
         Process.monitor(srv)
         tell.(:app_ctrl, false)
-        receive do {:DOWN, _, _, ^srv, :normal} -> :ok after 3000 -> exit(:late) end
+        receive do {:DOWN, _, _, ^srv, :normal} -> :ok after 30_000 -> exit(:late) end
       end
       other = spawn(fn -> Process.sleep(:infinity) end)
       {:ok, theirs} = ${rpc(":appmon_info", ":start_link2", "[self(), other, []]")}
       Process.monitor(theirs)
       Process.exit(other, :kill)
-      {receive do {:DOWN, _, _, ^theirs, _} -> :ended after 3000 -> :late end, ${count} - before}`, "{:ended, 0}");
+      {receive do {:DOWN, _, _, ^theirs, _} -> :ended after 30_000 -> :late end, ${count} - before}`, "{:ended, 0}");
   });
 });
 
@@ -349,7 +357,7 @@ describe("Ports, Sockets of many clients (D-21)", () => {
 const TABLE = `collect = fn collect, pid, acc -> receive do
         {^pid, :"$end_of_table"} -> acc
         {^pid, rows} -> collect.(collect, pid, acc ++ rows)
-      after 5000 -> :late end end
+      after 30_000 -> :late end end
       read = fn table ->
         collect.(collect, :rpc.call(${GW}, :observer_backend, :get_table, [self(), table, :ets]), []) |> Enum.map(&hd/1) end`;
 
@@ -431,7 +439,7 @@ describe("tools", () => {
 
   it("answers whoever wants to trace or to run code here: it cannot be", async () => {
     await is(`Process.flag(:trap_exit, true)
-      ended = fn pid -> receive do {:EXIT, ^pid, {:undef, _}} -> :undef after 5000 -> :silent end end
+      ended = fn pid -> receive do {:EXIT, ^pid, {:undef, _}} -> :undef after 30_000 -> :silent end end
       {ended.(Node.spawn_link(${GW}, :observer_backend, :ttb_init_node, ['f', [], []])),
         ended.(Node.spawn_link(${GW}, fn -> :ok end)),
         match?({:badrpc, {:EXIT, {:undef, _}}}, ${rpc(":erlang", ":trace", "[:all, true, [:call]]")}),

@@ -261,7 +261,9 @@ function clicks(otp, { elixir, skip }) {
       } while (Date.now() < end);
       const last = await usedKb(svc);
       await visitors.stop();
-      assert.equal(await svc.run(WORKERS), "%{appmon_info: 1, observer_stats: 2}");
+      // Observer's last change of node ends and starts them without waiting.
+      const workers = "%{appmon_info: 1, observer_stats: 2}";
+      await eventually(async () => assert.equal(await svc.run(WORKERS), workers) ?? true, workers);
       const seen = await svc.run("Watch.seen()");
       assert.match(seen, /^%\{allocators: [1-9]\d*, stats: [1-9]\d*, trees: [1-9]\d*\}$/, "no answer that Observer dies of");
       await svc.run("send(:watch, :stop)");

@@ -62,7 +62,8 @@ function looks(otp, { elixir, skip }) {
     });
 
     it("System", async () => {
-      const texts = await gui.shows([/^beamgate \d/, /^x86_64|^aarch64/, /^\d+ Secs$/, /^\d+ \/ \d+ \(0 % used\)$/]);
+      const texts = await gui.shows([/^beamgate \d/, /^x86_64|^aarch64/, /^\d+ (Secs|Mins)$/,
+        /^\d+ \/ \d+ \(0 % used\)$/]);
       const value = (label) => texts[texts.indexOf(label) + 1];
       assert.match(value("System Version:"), /^beamgate \d+\.\d+\.\d+$/);
       assert.match(value("Total:"), /^\d+ [KM]iB$/);
@@ -73,9 +74,10 @@ function looks(otp, { elixir, skip }) {
 
     it("Load Charts", async () => {
       await gui.tab("Load Charts");
-      await sleep(pictures ? 20000 : 2500);
-      const state = await gui.node.run("{_, tab} = ObserverDriver.env(); inspect(:sys.get_state(tab), limit: :infinity)");
-      assert.ok([...state.matchAll(/memory: \{[1-9]\d{5,}, /g)].length >= 2, "two samples of memory, input and output");
+      if (pictures) await sleep(20000);
+      const state = "{_, tab} = ObserverDriver.env(); inspect(:sys.get_state(tab), limit: :infinity)";
+      const samples = async () => [...(await gui.node.run(state)).matchAll(/memory: \{[1-9]\d{5,}, /g)].length;
+      await eventually(async () => (await samples()) >= 2, "two samples of memory, input and output");
       await gui.picture("load-charts");
     });
 

@@ -6,10 +6,10 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("./client");
-const { BINARY, ROOT, Run, config, patience, sleep } = require("./harness");
+const { BINARY, ROOT, Run, config, eventually } = require("./harness");
 
 const STANDIN = path.join(ROOT, "tests/hosted/standin.exs");
-let run, gateway, app;
+let run, gateway, app, svc;
 
 const ctl = (...args) =>
   new Promise((resolve) => {
@@ -21,7 +21,7 @@ const warnings = (child, from) => child.lines.slice(from).filter((line) => /leve
 before(async () => {
   run = await Run.start();
   const main = `Code.require_file(${JSON.stringify(STANDIN)}); TestNode.main()`;
-  [app] = await Promise.all([run.beam("app", { main }), run.beam("svc")]);
+  [app, svc] = await Promise.all([run.beam("app", { main }), run.beam("svc")]);
   const more = `applications: [{nodes: [${app.node}]}]\ncontrol: {socket: ${run.dir}/ctl.sock}\n`;
   gateway = await run.gateway(config().replace("path: /socket", "path: /functions") + more);
   await gateway.waitLine(/the application is ready for clients/);
@@ -55,7 +55,10 @@ it("the orderly stop of another gateway is no warning", async () => {
   const second = await run.gateway(config(), { name: "second" });
   await second.waitLine(/found another gateway.*first@/);
   await second.waitLine(/link up.*first@/);
-  await sleep(patience(500)); // Their groups meet without a line in the log.
+  // Their groups meet without a line in the log. They have met when a later question on the same link is answered.
+  const view = `:rpc.call(:"${second.node}", PhoenixGenApi.Diagnostics, :cluster_view, [])`;
+  const answered = `Map.has_key?(${view}.registered_processes, :"${first.node}")`;
+  await eventually(async () => (await svc.run(answered)) === "true", "the first answers the second");
   const from = [first.lines.length, second.lines.length];
   await first.stop();
   await second.waitLine(/cannot connect.*first@/, 10000, from[1]);
@@ -70,8 +73,19 @@ it("the orderly stop of a node is no warning, but its crash is", async () => {
   fs.writeFileSync(gateway.file, text.replace(`[${app.node}]`, `[${app.node}, ${second.node}]`));
   await ctl("reload");
   await gateway.waitLine(/ready for clients.*app2@/);
+  // The gateway asks twice a second whether a node stops (N-049). An application holds the stop until it has.
+  const gate = path.join(run.dir, "may_stop");
+  await app.run(`defmodule Holder do
+      def start(_type, _args), do: Supervisor.start_link([], strategy: :one_for_one)
+      def stop(state), do: File.exists?("${gate}") || (Process.sleep(10) && stop(state))
+    end
+    :ok = :application.load({:application, :holder, mod: {Holder, []}})
+    :ok = :application.start(:holder)`);
   const from = gateway.lines.length;
-  await app.kill("SIGTERM");
+  const stopped = app.kill("SIGTERM");
+  await gateway.waitLine(/node is stopping.*app@/, 10000, from);
+  fs.writeFileSync(gate, "");
+  await stopped;
   await gateway.waitLine(/cannot connect.*app@/, 10000, from);
   assert.deepEqual(warnings(gateway, from).filter((line) => !/first@|second@/.test(line)), []);
   await second.kill("SIGKILL");

@@ -208,8 +208,12 @@ describe("the events", () => {
     }
     await is(db("add", fun));
     assert.equal(await event("config.add"), '{%{}, %{request_type: "a", service: "told", version: nil}}');
+    await is("Tap.clear()");
     await is(db("batch_add", `[${fun}]`), "{:ok, 1}");
-    await eventually(async () => (await event("config.batch_add")) === '{%{count: 1}, %{service: "told"}}', "batch_add by hand");
+    // It need not be the last one, since each pull of user_service has such an event.
+    const byHand = 'for {[_, :config, :batch_add], m, %{service: "told"} = md, _} <- Tap.all(), do: {m, md}';
+    await eventually(async () => (await peer.run(byHand)) !== "[]", "batch_add by hand");
+    await is(byHand, '[{%{count: 1}, %{service: "told"}}]');
     await is(rpc("PhoenixGenApi.ConfigReceiver", "delete_pushed_service", '"told"'));
   });
 
@@ -263,7 +267,9 @@ describe("a handler", () => {
 
   it("goes with its node", async () => {
     const other = await run.beam("other");
-    assert.equal(await other.run(attach('"other", fn _, _, _, _ -> :ok end')), ":ok");
+    // It gets no cleanup events: with an event under way, the loss of its node is logged as the handler's failure.
+    const attached = rpc("PhoenixGenApi.Executor", "attach_telemetry", '"other", fn _, _, _, _ -> :ok end');
+    assert.equal(await other.run(attached), ":ok");
     await eventually(async () => (await gateway.metric("telemetry_handlers")) >= 1, "attached");
     await other.kill();
     await gateway.waitLine(/msg="handler detached" id="other" reason=nodedown/);

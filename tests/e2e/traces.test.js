@@ -126,14 +126,16 @@ describe("a request that belongs to a trace", () => {
     const request = await eventually(() => ofParent("00000000000000b1"), "sent again", 20000);
     assert.ok(bodies >= before + 2);
     assert.deepEqual([request.attributes["error.type"], request.status], ["internal", { code: 2 }]);
+    // They are counted when the gateway has read the collector's answer.
+    await eventually(async () => (await gateway.metric("spans_sent_total")) === spans.length, "all are counted");
     assert.equal(await gateway.metric("spans_dropped_total"), 0);
-    assert.equal(await gateway.metric("spans_sent_total"), spans.length);
   });
 
   it("is sent before the gateway ends", async () => {
     await ask("echo", { msg: "x" }, "00000000000000c1");
     await conn.close();
     await gateway.stop();
-    assert.ok(ofParent("00000000000000c1"));
+    // The gateway waits for the answer for a second only, so the collector may read the request after its end.
+    await eventually(() => ofParent("00000000000000c1"), "the collector has it");
   });
 });
