@@ -205,6 +205,8 @@ mkfifo "$tmp/late_cookie"
 exec 3<>"$tmp/late_cookie"
 "$bin" "$tmp/good.yml" --cookie-file "$tmp/late_cookie" 2>"$tmp/log" 3>&- &
 pid=$!
+# Until it has become the program, the job holds this shell's descriptor of the pipe.
+until_ok "the start of the program" test "/proc/$pid/exe" -ef "$bin"
 until_ok "opening the cookie file" sh -c "ls -l /proc/$pid/fd | grep -q late_cookie"
 kill -HUP "$pid"
 kill -USR1 "$pid"
@@ -215,12 +217,12 @@ kill -TERM "$pid"
 ended "signals that come before the loop turns are taken when it does" 0 'part=state msg="server"'
 
 for files in 8192:info 2048:warning; do
+    : >"$tmp/log" # The job empties it too late: the line of the gateway before could be found.
     (ulimit -n "${files%:*}" && exec "$bin" "$tmp/good.yml" 2>"$tmp/log") &
     pid=$!
     until_ok "the start" grep -q 'msg="ready"' "$tmp/log"
     kill -TERM "$pid"
     ended "with ${files%:*} open files, the default for clients has the level ${files#*:}" 0 "level=${files#*:} .*limit of open files"
-    : >"$tmp/log"
 done
 
 # Standard error is a full pipe that somebody holds open and nobody reads.
