@@ -177,7 +177,8 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
         await sleep(1400);
         gateway.thaw();
         // A busy machine may not run it at once. Each answer takes turns of its loop, in which it reads the link, too.
-        for (let n = 0; n < 5; n++) await gateway.get("/health");
+        // A turn reads 256 KiB, and Linux opens the window again only for some megabytes.
+        for (let n = 0; n < 16; n++) await gateway.get("/health");
         await gateway.freeze();
       }
     } finally {
