@@ -481,6 +481,12 @@ void channel_joined(struct channel *ch)
     }
 }
 
+static void note_answer(const struct channel *ch)
+{
+    if (ch->socket->extra)
+        handover_answered(ch->socket->extra->handover);
+}
+
 static struct buf *ops_push_begin(void *ctx, handle_t channel)
 {
     struct channel *ch = channel_by_handle(ctx, channel);
@@ -500,6 +506,7 @@ static void ops_push_end(void *ctx, handle_t channel, bool keep)
         transport_frame_cancel(ch->socket->transport);
         return;
     }
+    note_answer(ch);
     frame_put_push_tail(transport_frame_buf(ch->socket->transport), client_serializer(ch->socket), topic_of(ch));
     client_frame_end(ch->socket);
 }
@@ -541,6 +548,7 @@ static void ops_push_packed(void *ctx, handle_t channel, void *frames)
         return;
     }
     struct transport *t = ch->socket->transport;
+    note_answer(ch);
     shared_frames_count(&t->shared->bufs, frames);
     transport_share(t, frames);
     shared_frames_unref(frames);
@@ -549,8 +557,10 @@ static void ops_push_packed(void *ctx, handle_t channel, void *frames)
 static void ops_reply(void *ctx, handle_t channel, struct slice ref, const char *status, struct slice response)
 {
     struct channel *ch = channel_by_handle(ctx, channel);
-    if (ch)
-        reply(ch, ref, status, response);
+    if (!ch)
+        return;
+    note_answer(ch);
+    reply(ch, ref, status, response);
 }
 
 /* The mark lies well below what gets a client closed, and high enough to keep a fast one busy. */

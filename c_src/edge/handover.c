@@ -98,6 +98,13 @@ void handover_free(struct handover *h)
     free(h);
 }
 
+/* The timer runs before the client's next request is read, so a client that asks again at once is found idle too. */
+void handover_answered(struct handover *h)
+{
+    if (h && !h->announced)
+        look_in(h, 0);
+}
+
 bool handover_take_pong(struct handover *h, struct slice payload)
 {
     if (!h || !slice_eq(payload, ping_payload))

@@ -202,6 +202,8 @@ void handover_refuse_requests(struct phoenix_socket *s);
 struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms) MUST_CHECK;
 /* The following functions allow NULL. */
 void handover_free(struct handover *h);
+/* Notes that the client has been sent an answer, which may be the last that it waits for. */
+void handover_answered(struct handover *h);
 /* Returns true if the pong answers the handover's ping, and so concerns nobody else. */
 bool handover_take_pong(struct handover *h, struct slice payload);
 /* Tells whether the client has been told that its channels have failed. */

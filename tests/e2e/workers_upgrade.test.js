@@ -11,7 +11,7 @@ const { BINARY, Run, config, eventually, freePort, httpGet, sleep } = require(".
 const { Conn } = require("./client");
 const { Crowd, FULL, assertNotBackwards, startWorkers } = require("./workers_rig");
 
-let run, gateway, program;
+let run, svc, gateway, program;
 
 // Puts a file in the program's place as a package manager does, so the old one lives on only where it is open.
 function install(from) {
@@ -21,7 +21,7 @@ function install(from) {
 
 before(async () => {
   run = await Run.start();
-  await run.beam("svc");
+  svc = await run.beam("svc");
   program = path.join(run.dir, "beamgate");
   install(BINARY);
   gateway = await startWorkers(run, 3, { binary: program });
@@ -193,6 +193,19 @@ describe("a client of a worker that is replaced (P-085)", () => {
     assert.equal((await conn.recvJson())[4].success, true);
     assert.equal((await conn.recvJson())[1], "4");
     assert.match(await conn.recv(), /WS close code=1012/);
+    await upgraded;
+  });
+
+  it("is moved right behind its last answer, even if it asks again at once", async () => {
+    const { conn, upgraded } = await busyClient("eager", 600000);
+    await svc.freeze();
+    conn.send(["1", "3", "api:lobby", "api", { ...request("slow_long", { ms: 1 }), request_id: "last" }]);
+    conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
+    await conn.fence().finally(() => svc.thaw());
+    while ((await conn.recvJson())[1] !== "3");
+    conn.send(["1", "4", "api:lobby", "api", request("slow_long", { ms: 300 })]);
+    assert.deepEqual(await conn.recvJson(), RESTART);
+    assert.equal((await conn.recvJson())[4].success, true);
     await upgraded;
   });
 
