@@ -99,12 +99,12 @@ describe("a function that some nodes do not have", () => {
 describe("a stream whose call is made again", () => {
   it("has one producer, although the first one goes on (E-182)", async () => {
     const twice = await run.gateway(`${config()}\nrequests:\n  fallback_on_exit: true\n`, { name: "twice" });
-    // On svc the function cuts its link while its producer is at work, and before it returns.
+    // On svc the function cuts the links to all workers while its producer is at work, and before it returns.
     const code = `defmodule Cut do
         def f(info) when node() == :'svc@127.0.0.1' do
           spawn(fn -> TestService.stream_early(info) end)
           Process.sleep(200)
-          {:ok, Node.disconnect(:'twice@127.0.0.1')}
+          {:ok, for(n <- Node.list(:hidden), String.starts_with?("#{n}", "twice"), do: Node.disconnect(n))}
         end
 
         def f(info), do: TestService.stream_early(info)

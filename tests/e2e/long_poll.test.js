@@ -572,12 +572,13 @@ describe("several gateways behind one address (L-024)", () => {
     client = await (await new Wanderer([gateway, other], "user_id=w1&vsn=2.0.0").open()).join();
     const away = Object.assign(new Poller(other), { token: client.token });
     const lost = await new Poller(other).open();
-    const [guest, own] = [await waitingPoll(away), await waitingPoll(lost)];
+    const own = lost.poll(); // On the kept connection it reaches the worker that has the session, ahead of the next.
+    const guest = await waitingPoll(away);
     const stopped = other.stop();
     const { status, ms } = await guest.waiting;
     assert.equal(status, 204);
     assert.ok(ms < LONGEST - 1000, "before the window is over");
-    assert.equal((await own.waiting).status, 500);
+    assert.equal((await own).status, 500);
     await stopped;
     client.gateways = [gateway];
     assert.equal(await client.send([echo("z")]), 200);
