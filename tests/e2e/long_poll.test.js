@@ -144,11 +144,15 @@ describe("a session", () => {
 
   it("loses nothing with a fetch that was given up (L-043)", async () => {
     const giveUp = new AbortController();
-    const { waiting } = await waitingPoll(client, { signal: giveUp.signal });
+    // Its only connection leads to the worker that has the session, so no answer can cross the news of its end.
+    const quitter = await (await new Poller(gateway).open()).join();
+    const waiting = quitter.poll({ signal: giveUp.signal });
+    assert.equal(await quitter.send(""), 200); // This reaches the session behind the fetch.
     giveUp.abort();
     await assert.rejects(waiting);
-    await client.send([echo("5")]);
-    assert.deepEqual(refs(await replies(client, 1)), ["5"]);
+    await quitter.send([echo("5")]);
+    assert.deepEqual(refs(await replies(quitter, 1)), ["5"]);
+    await end(quitter);
   });
 
   it("loses nothing with an answer that was only half taken (L-043)", async () => {
