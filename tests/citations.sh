@@ -3,7 +3,7 @@
 # the number in bold, at the start of a table row, or inside a range such as C-42..C-44 that begins one.
 # Every metric must have a row in docs/metrics.md; the counters of limits have theirs in docs/limits.md.
 # Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
-# tests/unit/FILE.c or tests/e2e/FILE.test.js, or `fuzz_X`.
+# tests/unit/FILE.c or tests/e2e/*/FILE.test.js, or `fuzz_X`.
 # tests/pages.js checks links, and the pages for users.
 # Every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
 # in tests/citations.untested with the reason why no test can state it.
@@ -41,7 +41,7 @@ while IFS= read -r row; do
         case $file in
         fuzz_*) [ -f "tests/fuzz/$file.c" ] && continue ;;
         test_*) grep -qrF --include="$file.c" "void $name(" tests/unit && continue ;;
-        *) sed 's/[$]{[^}]*}/…/g' "tests/e2e/$file.test.js" | grep -qF -- "$(printf %s "$name" | sed 's/[$]{[^}]*}/…/g')" && continue ;;
+        *) sed 's/[$]{[^}]*}/…/g' tests/e2e/*/"$file.test.js" | grep -qF -- "$(printf %s "$name" | sed 's/[$]{[^}]*}/…/g')" && continue ;;
         esac
         echo "the test of a promise does not exist: $t"
         bad=1

@@ -5,7 +5,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { Run, freePort } = require("../e2e/harness");
-const { jwt, settings } = require("../e2e/http_client");
+const { jwt, settings } = require("../e2e/support/http_client");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const PHOENIX = path.join(process.env.MIX_BUILD_PATH ?? "/", "lib");

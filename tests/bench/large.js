@@ -6,8 +6,8 @@ const WebSocket = require("ws");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Run, config, freePort, sleep } = require("../e2e/harness");
-const { post } = require("../e2e/http_client");
-const { PollConn } = require("../e2e/poller");
+const { post } = require("../e2e/support/http_client");
+const { PollConn } = require("../e2e/support/poller");
 const { watchTurns } = require("./turns");
 
 const ROW = '%{id: i, name: "User #{i * 7919}", email: "user#{i * 104729}@example.com"}';

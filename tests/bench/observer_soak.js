@@ -7,7 +7,7 @@
 const fs = require("node:fs");
 const { Run, config, eventually, sleep } = require("../e2e/harness");
 const { Conn } = require("../e2e/client");
-const { usedKb } = require("../e2e/observer_gui");
+const { usedKb } = require("../e2e/support/observer_gui");
 
 const MINUTES = Number(process.env.MINUTES || 60);
 const WATCHERS = Number(process.env.WATCHERS || 20);

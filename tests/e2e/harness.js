@@ -413,6 +413,6 @@ class Run {
   }
 }
 
-const config = (name = "beamgate-test.yml") => fs.readFileSync(path.join(__dirname, name), "utf8");
+const config = (name = "beamgate-test.yml") => fs.readFileSync(path.join(__dirname, "support", name), "utf8");
 
 module.exports = { BINARY, BeamNode, Child, ROOT, Run, WORKERS, atLast, config, eventually, freePort, httpGet, linesOf, patience, sleep, within };

@@ -1,4 +1,4 @@
-# Tests of erl_src/beamgate_host.erl. The test's process takes the gateway's place. tests/e2e/host_module.test.js runs
+# Tests of erl_src/beamgate_host.erl. The test's process takes the gateway's place. tests/e2e/hosted/host_module.test.js runs
 # this on the stand-in, and `make phoenix` on Phoenix.
 real = Code.ensure_loaded?(Phoenix.Token)
 

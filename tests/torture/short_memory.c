@@ -1,6 +1,6 @@
 /*
  * short_memory.c: preloaded into a gateway, lets every fourth allocation fail, by chance, while the file SHORT_MEMORY exists: what a process
- * meets that has used up its address space. For tests/e2e/faults.test.js.
+ * meets that has used up its address space. For tests/e2e/cluster/faults.test.js.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

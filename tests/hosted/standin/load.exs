@@ -1,5 +1,5 @@
 # Loads a stand-in for Phoenix, Plug and WebSockAdapter, for tests that must run without packages. It offers a part of
-# their public interface, under their names. tests/e2e/endpoint_table.test.js holds it to the answers of the originals.
+# their public interface, under their names. tests/e2e/hosted/endpoint_table.test.js holds it to the answers of the originals.
 defmodule StandIn do
   @doc "Defines the modules of these files. Tests start many nodes, so the compiled code is kept in build/."
   def load(files) do

@@ -1,4 +1,4 @@
-# The declarations of tests/e2e/endpoint_table.test.js. They compile with Phoenix 1.5 to 1.8, and with the stand-in.
+# The declarations of tests/e2e/hosted/endpoint_table.test.js. They compile with Phoenix 1.5 to 1.8, and with the stand-in.
 
 defmodule Table.Gone do
   defexception message: "gone", plug_status: 410

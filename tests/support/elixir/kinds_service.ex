@@ -1,4 +1,4 @@
-# The service `kinds`: one function of every kind that a FunConfig can describe, for tests/e2e/kinds.test.js, which has one row or
+# The service `kinds`: one function of every kind that a FunConfig can describe, for tests/e2e/functions/kinds.test.js, which has one row or
 # more for each. KindsService holds what runs, KindsService.Supporter the FunConfigs, the wrong ones too. What a test cannot
 # see in an answer, a function notes with note/2, and notes/1 tells.
 #

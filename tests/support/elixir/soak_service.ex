@@ -1,4 +1,4 @@
-# The service `soak` of tests/e2e/soak.test.js. Every function is given a text that no other request has, and its answer
+# The service `soak` of tests/e2e/server/soak.test.js. Every function is given a text that no other request has, and its answer
 # is made of it, so that an answer that reaches the wrong request shows. Each function also notes the text: one that was
 # noted twice, on whatever nodes, has run twice for one request.
 

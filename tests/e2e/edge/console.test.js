@@ -1,0 +1,114 @@
+// The console in headless Chromium: its layout, the curl line, and what Live shows of idle functions and applications.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
+const { chromium } = require("playwright-core");
+const { Conn } = require("../client");
+const { BINARY, ROOT, Run, atLast, config, eventually, freePort } = require("../harness");
+
+const exec = promisify(execFile);
+const FLAGS = "--no-sandbox --disable-gpu --disable-background-networking --disable-component-update".split(" ");
+let run, browser, page;
+const errors = [];
+
+const at = (id) => page.getByTestId(id);
+const picture = (name) =>
+  process.env.CONSOLE_PICTURES && page.screenshot({ path: path.join(process.env.CONSOLE_PICTURES, `${name}.png`) });
+
+before(async () => {
+  run = await Run.start();
+  const executablePath = process.env.CHROMIUM || "/usr/bin/chromium";
+  browser = await chromium.launch({ executablePath, args: FLAGS, timeout: atLast(120000) });
+  page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
+  page.setDefaultTimeout(atLast(15000));
+  page.on("pageerror", (e) => errors.push(e.message));
+});
+after(async () => {
+  await browser?.close();
+  await run?.stop();
+  assert.deepEqual(errors, []);
+});
+
+describe("the console of a gateway with functions", () => {
+  let gateway;
+
+  async function choose(name) {
+    await at("search").fill(name);
+    await at("list").getByRole("button", { name, exact: true }).click();
+  }
+
+  before(async () => {
+    await run.beam("svc");
+    const admin = await freePort();
+    const api = 'http_api: {path: /api, functions: ["*/echo", "*/get_user"]}';
+    gateway = await run.gateway(`${config()}admin: {port: ${admin}}\n${api}\n`);
+    await page.goto(`http://127.0.0.1:${admin}/`);
+  });
+
+  it("shows a result under the form, inside a window of 1200 by 760", async () => {
+    await at("join").click();
+    await choose("echo");
+    await at("arg-msg").fill("it's $HOME");
+    await at("send").click();
+    const card = at("cards").locator("article[data-state=ok]");
+    await card.waitFor();
+    await picture("narrow");
+    const [result, send] = [await card.boundingBox(), await at("send").boundingBox()];
+    assert.equal(await page.evaluate("scrollY"), 0);
+    assert.ok(result.y > send.y && Math.abs(result.x - send.x) < 5 && result.y + result.height < 760);
+  });
+
+  it("shows a curl line that works, for the port of clients", async () => {
+    const line = await at("curl").innerText();
+    assert.ok(line.startsWith(`curl 'http://127.0.0.1:${gateway.port}/api/user_service/echo?user_id=console' `), line);
+    const curl = async (text) => JSON.parse((await exec("sh", ["-c", `${text} --noproxy '*'`])).stdout);
+    assert.equal(await curl(line), "it's $HOME");
+    await choose("get_user 1.0.0");
+    await at("arg-user_id").fill("1");
+    const user = await curl(await at("curl").innerText());
+    assert.deepEqual([user.id, user.v], ["1", undefined]);
+    await choose("add");
+    assert.equal(await at("curl").isVisible(), false, "the HTTP API does not offer it");
+  });
+
+  it("says in Live that idle functions are loaded, and nothing of the page's own socket", async () => {
+    await at("tab-live").click();
+    await eventually(async () => /Functions\s+\d\d+ loaded, none called/.test(await at("live").innerText()), "idle");
+    assert.equal(await at("status").isVisible(), false);
+    assert.equal(await at("table-applications").count(), 0);
+  });
+});
+
+describe("the console of a gateway with only applications", () => {
+  it("opens Live, with what ctl applications, sockets and channels show", async () => {
+    const standIn = JSON.stringify(path.join(ROOT, "tests", "hosted", "standin.exs"));
+    await run.beam("app1", { main: `Code.require_file(${standIn}); TestNode.main()` });
+    const [admin, control] = [await freePort(), `${run.dir}/hosting.sock`];
+    const text = config("hosted.yml").replace(/^sockets:\n(?: .*\n)*/m, "");
+    const more = `admin: {port: ${admin}}\ncontrol: {socket: ${control}}\n`;
+    const gateway = await run.gateway(text + more, { name: "hosting" });
+    const conn = await Conn.open(gateway, "user=ann&vsn=2.0.0");
+    conn.send(["1", "1", "room:<b>1</b>", "phx_join", {}]);
+    assert.equal((await conn.recvJson())[4].status, "ok");
+
+    await page.goto(`http://127.0.0.1:${admin}/`);
+    for (const [name, columns] of Object.entries({
+      applications: ["node", "state", "endpoint", "clients", "phoenix", "plug"],
+      sockets: ["node", "path", "module", "origins"],
+      channels: ["client", "topic", "state", "node"],
+    })) {
+      const rows = JSON.parse((await exec(BINARY, ["ctl", "-s", control, "--json", name])).stdout);
+      assert.ok(rows.length > 0 && columns.every((column) => column in rows[0]), JSON.stringify(rows));
+      await at(`table-${name}`).waitFor();
+      const cells = rows.flatMap((row) => columns.map((column) => String(row[column] ?? "–")));
+      assert.deepEqual(await at(`table-${name}`).locator("td").allInnerTexts(), cells);
+    }
+    await picture("applications");
+    await at("tab-calls").click();
+    assert.match(await at("none").innerText(), /no socket for functions\. Live shows its applications/);
+    await conn.close();
+  });
+});

@@ -1,0 +1,184 @@
+// Runs tests/gen_api/table.js. By default beamgate's frames are compared with the recorded frames of the
+// library's gateway, and the service uses stand-ins. With PHOENIX_GEN_API=compare (`make phoenix`) one service node
+// with the real library serves both gateways. PHOENIX_GEN_API=record (`make phoenix-record`) records the library first.
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { BeamNode, ROOT, Run, eventually, freePort, patience, sleep } = require("../harness");
+const { Conn } = require("../client");
+const { TOPIC, summarize } = require("../../gen_api/frames");
+const { byChannel, byHttp, fitsHttp } = require("../../gen_api/http");
+const table = require("../../gen_api/table");
+
+const PROJECT = path.join(ROOT, "tests", "gen_api");
+const RECORDING = path.join(PROJECT, "recorded.json");
+const MODE = process.env.PHOENIX_GEN_API;
+const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: true}]}]
+services: [{service: table, nodes: [svc@127.0.0.1], module: Table, function: configs}]
+rate_limiter:
+  api_limits: [{service: table, request_type: rate_limit, key: user_id, max_requests: 1, window_ms: 600000}]
+http_api: {path: /api}
+limits: {connects_per_s_per_address: 10000}
+`;
+
+const rows = Object.values(table).flat();
+const payloadsOf = (row) =>
+  row.payloads ??
+  (row.send ?? [{}]).map((more, i) => ({ service: "table", request_type: row.name, request_id: `r${i + 1}`, ...more }));
+const isCalled = (row) => payloadsOf(row).length > 0;
+
+let run, svc, beamgate, httpGateway, library, expected;
+const ourFrames = new Map();
+
+function serviceSource() {
+  const functions = rows
+    .filter((row) => row.does)
+    .map((row) => `def ${row.name}(${row.params ?? ""}) do ${row.does} end`);
+  const configs = rows.flatMap((row) =>
+    [row.config ?? ""].flat().map((fields) => `config("${row.name}", :${row.name}, [${fields}])`),
+  );
+  return `defmodule Table do
+    import Shop.Service
+    import PhoenixGenApi.Structs.StreamHelper
+    alias PhoenixGenApi.Structs.Response
+    ${functions.join("\n")}
+    def configs, do: {:ok, [${configs.join(",\n")}]}
+  end
+  Shop.Service.start()`;
+}
+
+async function realNode(name) {
+  const main = ["-r", path.join(ROOT, "tests/support/elixir/test_node.ex"), "-e", "TestNode.main()"];
+  const mix = ["-S", "mix", "run", "--no-start", "--no-deps-check", "--no-compile", ...main];
+  const args = ["--name", `${name}@127.0.0.1`, "--erl", "-start_epmd false", ...mix];
+  const node = run.add(new BeamNode(name, "elixir", args, { env: run.env, cwd: PROJECT }));
+  await node.waitLine(/=> ready/);
+  return Object.assign(node, { node: `${name}@127.0.0.1` });
+}
+
+async function startService() {
+  svc = MODE ? await realNode("svc") : await run.beam("svc");
+  const files = ["standins.exs", "lib/service.ex"].map((file) => `Code.require_file("${PROJECT}/${file}")`);
+  const clientMode = "Application.put_env(:phoenix_gen_api, :client_mode, true)";
+  const setup = MODE ? [clientMode, "{:ok, _} = Application.ensure_all_started(:phoenix_gen_api)"] : files;
+  await svc.run(`${setup.join("\n")}\n:ok`);
+  await svc.run(serviceSource());
+}
+
+async function startLibrary() {
+  library = Object.assign(await realNode("library"), { port: await freePort() });
+  await library.run(`Compatibility.Gateway.start(${library.port}, :"${svc.node}")`);
+  const last = `match?({:ok, _}, PhoenixGenApi.ConfigDb.get_fast("table", "${rows.at(-1).name}"))`;
+  await eventually(async () => (await library.run(last)) === "true", "the library has pulled the table");
+}
+
+// Sends the row's requests at once. Collects count frames, and then all that come until there is silence for quietMs.
+async function converse(gateway, row, count, quietMs) {
+  const conn = await (await Conn.open(gateway, `${row.query ?? "user_id=u1"}&vsn=2.0.0`)).join(TOPIC);
+  const texts = conn.inbox.items;
+  conn.ws._socket.cork(); // They go out in one write, so that no answer comes between two of them.
+  payloadsOf(row).forEach((payload, i) => conn.send(["1", `ref${i + 1}`, TOPIC, "api", payload]));
+  if (row.leaves) conn.send(["1", "refleave", TOPIC, "phx_leave", {}]);
+  conn.ws._socket.uncork();
+  // Missing frames show best in the comparison, so the end of this wait is no failure of its own.
+  const deadline = Date.now() + patience(30000);
+  while (texts.length < count && Date.now() < deadline) await sleep(10);
+  for (let seen = -1; seen !== texts.length; await sleep(quietMs)) seen = texts.length;
+  const frames = await conn.fence();
+  conn.terminate();
+  if (gateway === beamgate) ourFrames.set(row, frames);
+  return summarize(row.ignore ? frames.map((text) => text.replace(row.ignore, "(ignored)")) : frames);
+}
+
+// The rows of a group run at the same time, each on a connection of its own.
+async function converseAll(gateway, group, countOf, quietMs) {
+  await svc.run("Shop.Service.reset()");
+  const called = group.filter(isCalled);
+  const answers = await Promise.all(called.map((row) => converse(gateway, row, countOf(row), quietMs)));
+  return Object.fromEntries(called.map((row, i) => [row.name, answers[i]]));
+}
+
+async function record() {
+  const recorded = {};
+  for (const group of Object.values(table)) Object.assign(recorded, await converseAll(library, group, () => 1, 2000));
+  const lines = Object.entries(recorded).map(([name, answer]) => `"${name}": ${JSON.stringify(answer)}`);
+  fs.writeFileSync(RECORDING, `{\n${lines.join(",\n")}\n}\n`);
+}
+
+function wanted(row) {
+  const frames = row.beamgate?.(row.name);
+  return frames ? summarize(frames.map((frame) => JSON.stringify(frame))) : expected[row.name];
+}
+
+before(async () => {
+  assert.equal(new Set(rows.map((row) => row.name)).size, rows.length, "each row needs a name of its own");
+  run = await Run.start();
+  await startService();
+  if (MODE) await startLibrary();
+  if (MODE === "record") await record();
+  expected = JSON.parse(fs.readFileSync(RECORDING, "utf8"));
+  assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name), "run make phoenix-record");
+  beamgate = await run.gateway(SETTINGS);
+  httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // It has rate limit counters of its own.
+});
+after(() => run?.stop());
+
+for (const [title, group] of Object.entries(table))
+  describe(title, () => {
+    let ours, theirs;
+
+    before(async () => {
+      if (MODE === "compare") theirs = await converseAll(library, group, (row) => expected[row.name].count, 300);
+      ours = await converseAll(beamgate, group, (row) => wanted(row).count, 100);
+    });
+
+    for (const row of group.filter(isCalled))
+      it(row.differs ? `${row.name} differs: ${row.differs}` : row.name, () => {
+        if (theirs) assert.deepEqual(theirs[row.name], expected[row.name], "the library's frames have changed");
+        assert.deepEqual(ours[row.name], wanted(row));
+        assert.equal(Boolean(row.differs), Boolean(row.beamgate), "a difference needs its reason and its frames");
+        if (row.differs) assert.notDeepEqual(ours[row.name], expected[row.name], "the row no longer differs");
+      });
+
+    it("gives the same results by HTTP as by channel", async (t) => {
+      const fitting = group.filter((row) => isCalled(row) && fitsHttp(row));
+      await svc.run("Shop.Service.reset()");
+      const answers = await Promise.all(fitting.map((row) => byHttp(httpGateway, row, payloadsOf(row))));
+      const byName = (answerOf) => Object.fromEntries(fitting.map((row, i) => [row.name, answerOf(row, i)]));
+      const expected = byName((row) => byChannel(ourFrames.get(row), row, payloadsOf(row)));
+      assert.deepEqual(byName((_, i) => answers[i]), expected);
+      t.diagnostic(`${fitting.length} rows`);
+    });
+  });
+
+describe("a service with the real library", { skip: MODE ? false : "needs PhoenixGenApi: make phoenix" }, () => {
+  const pusher = (gateway, call) =>
+    svc.run(`PhoenixGenApi.ConfigPusher.${call.replace("GATEWAY", `:"${gateway.node}"`)}`);
+  const config = (version, does) => `PhoenixGenApi.ConfigPusher.from_service_config("pushed", [node()],
+    [Shop.Service.config("get", :${does}, service: "pushed")], config_version: "${version}")`;
+
+  async function pushAndCall(gateway) {
+    const conn = await (await Conn.open(gateway)).join(TOPIC);
+    const call = async () => (await conn.call("get", {}, { service: "pushed" })).push.result;
+    return [
+      await pusher(gateway, 'verify(GATEWAY, "pushed", "1")'),
+      await pusher(gateway, `push_on_startup(GATEWAY, ${config("1", "nestru_only")}, [])`),
+      await call(),
+      await pusher(gateway, `push(GATEWAY, ${config("1", "bare_ok")})`),
+      await pusher(gateway, 'verify(GATEWAY, "pushed", "1")'),
+      await pusher(gateway, 'verify(GATEWAY, "pushed", "2")'),
+      await pusher(gateway, `push(GATEWAY, ${config("2", "bare_ok")})`),
+      await call(),
+    ];
+  }
+
+  it("pushes its functions with ConfigPusher and is called, as behind the library (S-010)", async () => {
+    const ours = await pushAndCall(beamgate);
+    assert.deepEqual(ours, await pushAndCall(library));
+    assert.deepEqual([ours[1], ours[2], ours[7]], ["{:ok, :accepted}", { name: "pen" }, "ok"]);
+  });
+});

@@ -1,0 +1,87 @@
+// One table of endpoint declarations and requests, in tests/hosted/table: the gateway must answer as the application's
+// own endpoint does. `make phoenix` asks both. `make test` asks the gateway in front of the stand-in, and compares with
+// what the real endpoint of Phoenix 1.8 has answered. `make phoenix RECORD=1` records those answers anew.
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { ROOT, Run, eventually, freePort } = require("../harness");
+const { Certs } = require("../certs");
+const { Client } = require("../../hosted/table/client");
+const { rows } = require("../../hosted/table/rows");
+
+const TABLE = path.join(ROOT, "tests", "hosted", "table");
+const RECORDED = path.join(TABLE, "recorded.json");
+const REAL = Boolean(process.env.PHOENIX_APP);
+const NEWEST = REAL && (process.env.PHOENIX || "1.8") === "1.8";
+const RECORD = NEWEST && Boolean(process.env.RECORD);
+const recorded = RECORD ? {} : JSON.parse(fs.readFileSync(RECORDED, "utf8"));
+// libwebsockets answers a ping without showing it to the gateway. docs/compatibility.md names this difference.
+const DIFFERENT = { "handle_control/2 gets a ping": "the next frame" };
+// Phoenix 1.5 and 1.6 run on Cowboy, which answers these rows in its own way. The gateway answers as Bandit does.
+const COWBOY = REAL && process.env.PHOENIX < "1.7";
+const AS_BANDIT = new Set([
+  ...(process.env.PHOENIX === "1.6" ? ["an error handler leaves its response unsent"] : []), // 204; 1.5 has none.
+  "a GET without an upgrade", // 426
+  "connect_info has the address, port, URI and headers of the request", // It joins the values of a repeated header.
+  'a raw socket gets "close 4000"', // 1011: these versions know no close codes.
+  "a raw socket's last frames precede its close frame",
+  "a raw socket's init/1 crashes (A-076)", // 1011
+  "a raw socket times out", // 1000
+]);
+// These versions render no page for the exception, and Cowboy answers 500.
+if (COWBOY) DIFFERENT["connect/3 raises an exception with a status"] = { status: 410, headers: {}, body: "" };
+let run, tls, own, hosted;
+
+before(async () => {
+  run = await Run.start();
+  const certs = new Certs(run);
+  const ca = certs.authority();
+  const [server, device] = ["server", "device"].map((name) => certs.leaf(name, ca));
+  tls = { ca: ca.pem, cert: fs.readFileSync(device.crt), key: fs.readFileSync(device.key) };
+  fs.writeFileSync(path.join(certs.dir, "refusal.txt"), "from a file\n");
+
+  own = { main: await freePort(), ssl: await freePort(), device: await freePort() };
+  Object.assign(run.env, { TABLE_DIR: certs.dir, TABLE_PORTS: Object.values(own).join(" ") });
+  if (REAL) run.env.ERL_LIBS = path.join(process.env.MIX_BUILD_PATH, "lib");
+  await run.beam("app", { main: `Code.require_file("${TABLE}/start.exs"); TestNode.main()`, ms: 120000 });
+  if (RECORD) return;
+
+  const port = await freePort();
+  const gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+listen: {port: @PORT@}
+listeners: [{port: ${port}, tls_certificate: ${server.crt}, tls_key: ${server.key}, tls_client_ca: ${ca.crt}}]
+applications:
+  - {nodes: [app@127.0.0.1], endpoint: Table.Endpoint}
+  - {nodes: [app@127.0.0.1], endpoint: Table.SslEndpoint}
+  - {nodes: [app@127.0.0.1], endpoint: Table.DeviceEndpoint, port: ${port}}
+`, { wait: false });
+  const ready = () => gateway.lines.filter((line) => line.includes("ready for clients")).length === 3;
+  await eventually(ready, "all three endpoints take clients", 120000);
+  hosted = { main: gateway.port, device: port };
+});
+
+after(() => {
+  const lines = Object.entries(recorded).map(([name, seen]) => `${JSON.stringify(name)}: ${JSON.stringify(seen)}`);
+  if (RECORD) fs.writeFileSync(RECORDED, `{\n${lines.join(",\n")}\n}\n`);
+  return run?.stop();
+});
+
+async function play(row, ports) {
+  const client = new Client(ports, tls);
+  try {
+    return await row(client);
+  } finally {
+    client.close();
+  }
+}
+
+for (const [name, row] of Object.entries(rows))
+  it(name, async () => {
+    const wanted = REAL && !(COWBOY && AS_BANDIT.has(name)) ? await play(row, own) : recorded[name];
+    assert.notEqual(wanted, undefined, "the row has an answer");
+    if (RECORD) return void (recorded[name] = wanted);
+    if (NEWEST) assert.deepEqual(wanted, recorded[name], "the own endpoint answers as recorded");
+    assert.deepEqual(await play(row, hosted), DIFFERENT[name] ?? wanted);
+  });

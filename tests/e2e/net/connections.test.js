@@ -1,0 +1,158 @@
+// What the connection layer promises: large heads, chunked bodies, the idle time, and TLS output beside pongs.
+"use strict";
+const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const http = require("node:http");
+const net = require("node:net");
+const path = require("node:path");
+const tls = require("node:tls");
+const { after, before, describe, it } = require("node:test");
+const { WebSocket } = require("ws");
+const { ROOT, Run, atLast, eventually, freePort, within } = require("../harness");
+const { Certs } = require("../certs");
+const { Conn } = require("../client");
+const { Poller } = require("../support/poller");
+
+const NODE = 'node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}\n';
+const CONNECT = `defmodule Sizes, do: def(connect(_, info), do:
+  if(Enum.sum(for {"x-big" <> _, value} <- info.x_headers, do: byte_size(value)) == 40 * 9900,
+    do: {:ok, %{user_id: "ann"}}, else: :error))`.replaceAll("\n", "");
+let run, gateway, svc, ca, pair, port;
+
+const secure = (at) => `listeners: [{port: ${at}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
+const soon = (promise, what) => within(atLast(10000), promise, what);
+
+before(async () => {
+  run = await Run.start();
+  const certs = new Certs(run);
+  ca = certs.authority();
+  pair = certs.leaf("live", ca);
+  port = await freePort();
+  svc = await run.beam("svc");
+  await svc.run(`${CONNECT}; TestPubSub.start()`);
+  const settings = `${NODE}${secure(port)}listen: {port: @PORT@, keep_alive_ms: 1000}
+pubsub: {names: [MyApp.PubSub], nodes: [svc@127.0.0.1], max_broadcast_bytes: 262144}
+limits: {max_buffered_bytes: 64000000}
+sockets:
+  - {path: /own, channels: [{topic: "api:*"}, {topic: "news:*", broadcasts: true}]}
+  - path: /remote
+    auth: [{type: remote, module: Sizes, function: connect, nodes: [svc@127.0.0.1]}]
+    channels: [{topic: "api:*"}]
+`;
+  // The system's openssl.cnf may narrow the groups of the key exchange.
+  gateway = await run.gateway(settings, { env: { OPENSSL_CONF: "/dev/null" } });
+  await gateway.waitLine(/is a member of PubSub/);
+});
+after(() => run?.stop());
+
+async function openSecure(at = port) {
+  const ws = new WebSocket(`wss://localhost:${at}/own/websocket?vsn=2.0.0`, { ca: ca.pem, perMessageDeflate: false });
+  const conn = new Conn(ws);
+  await soon(once(ws, "open"), "wss");
+  return conn;
+}
+
+describe("a head as large as Bandit takes", () => {
+  const headers = { cookie: `a=${"c".repeat(9900)}`, "user-agent": "u".repeat(9900) };
+  for (let i = 0; i < 40; i++) headers[`x-big-${i}`] = "v".repeat(9900);
+
+  async function joins(server, socket, topic) {
+    const conn = await Conn.open(server, "user=ann&vsn=2.0.0", { path: `${socket}/websocket`, headers });
+    conn.send(["1", "1", topic, "phx_join", {}]);
+    assert.equal((await conn.recvJson())[4].status, "ok");
+    await conn.close();
+  }
+
+  it("reaches the gateway's own socket", () => joins(gateway, "/own", "api:lobby"));
+
+  it("reaches a connect function whole", () => joins(gateway, "/remote", "api:lobby"));
+
+  it("reaches a hosted application", async () => {
+    const standin = JSON.stringify(path.join(ROOT, "tests", "hosted", "standin.exs"));
+    await run.beam("app", { main: `Code.require_file(${standin}); TestNode.main()` });
+    const settings = `${NODE}listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`;
+    await joins(await run.gateway(settings, { name: "host" }), "/socket", "room:lobby");
+  });
+});
+
+describe("HTTP", () => {
+  it("long polling takes a POST in chunks (L-014)", async (t) => {
+    const client = new Poller(gateway, "vsn=2.0.0", "/own/longpoll");
+    client.agent = new http.Agent(); // This gateway may close a kept connection just when it is used again.
+    t.after(() => client.close());
+    await client.open();
+    client.headers = { "transfer-encoding": "chunked" };
+    assert.equal(await client.send([["1", "1", "api:lobby", "phx_join", { text: "x".repeat(200000) }]]), 200);
+    client.headers = {};
+    assert.equal((await client.poll()).messages[0][4].status, "ok");
+  });
+
+  it("an idle connection ends after listen.keep_alive_ms", async () => {
+    const socket = net.connect(gateway.port, "127.0.0.1");
+    const began = Date.now();
+    socket.write("OPTIONS /own/longpoll HTTP/1.1\r\nHost: x\r\n\r\n");
+    const [answer] = await soon(once(socket, "data"), "the answer");
+    assert.doesNotMatch(`${answer}`, /connection: close/);
+    await within(40000, once(socket, "close"), "the end");
+    assert.ok(Date.now() - began >= 900);
+  });
+});
+
+describe("TLS", () => {
+  it("pongs and shared frames come whole and in order to a client that lags", async () => {
+    const [COUNT, BYTES] = [60, 200000];
+    const conn = await (await openSecure()).join("news:1");
+    let [pings, lastPong] = [0, null];
+    conn.ws.on("pong", (data) => (lastPong = `${data}`));
+    const ping = () => conn.ws.ping(`${++pings}`.padEnd(125));
+    const timer = setInterval(ping, 10).unref();
+    conn.ws.pause();
+    const payload = `%{n: n, text: String.duplicate("x", ${BYTES})}`;
+    await svc.run(`for n <- 1..${COUNT}, do: (TestPubSub.broadcast("news:1", "e", ${payload}); Process.sleep(5)); :ok`);
+    await eventually(async () => (await gateway.metric("client_buffered_bytes")) > BYTES, "frames wait");
+    conn.ws.resume();
+    for (let n = 1; n <= COUNT; n++) {
+      const got = (await conn.recvJson())[4];
+      assert.deepEqual([got.n, got.text.length], [n, BYTES]);
+      ping();
+    }
+    // Of several pings in one read only the first is answered, so they go on until a later one is.
+    const sent = pings;
+    assert.ok(lastPong !== null);
+    await eventually(() => Number(lastPong) > sent, "a later ping is answered");
+    clearInterval(timer);
+    conn.ws.close(1000);
+    assert.equal((await soon(once(conn.ws, "close"), "the close"))[0], 1000);
+  });
+
+  it("every group of OpenSSL's default list is taken", async () => {
+    for (const ecdhCurve of ["X25519", "P-256", "X448", "P-521", "P-384"]) {
+      const socket = tls.connect({ host: "localhost", port, ca: ca.pem, ecdhCurve, minVersion: "TLSv1.3" });
+      await soon(once(socket, "secureConnect"), ecdhCurve);
+      assert.equal(socket.getProtocol(), "TLSv1.3");
+      socket.destroy();
+    }
+  });
+
+  it("a listener leaves plain clients all descriptors, and its own clients get 503 when those run out", async () => {
+    const at = await freePort();
+    const settings = `${NODE}${secure(at)}listen: {port: @PORT@}
+limits: {connects_per_s_per_address: 100000}
+sockets: [{path: /own, channels: [{topic: "api:*"}]}]\n`;
+    const few = await run.gateway(settings, { name: "few", via: ["prlimit", "--nofile=400:400"] });
+    const plain = [];
+    while (plain.length < 190) plain.push(await Conn.open(few, "vsn=2.0.0", { path: "/own/websocket" }));
+    // One stays, so that a descriptor is left for the handshake of the client that is refused.
+    const held = [plain.pop()];
+    for (const conn of plain) conn.terminate();
+    await eventually(async () => (await few.metric("client_connected")) === 1, "the others are gone");
+    await assert.rejects(async () => {
+      while (held.length < 190) held.push(await openSecure(at));
+    }, /503/);
+    assert.ok(held.length >= 66, `${held.length}`);
+    assert.ok(fs.readdirSync(`/proc/${few.process.pid}/fd`).length < 350);
+    for (const conn of held) conn.terminate();
+    await eventually(async () => (await few.metric("client_connected")) === 0, "all are gone");
+  });
+});

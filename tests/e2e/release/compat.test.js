@@ -1,0 +1,99 @@
+// What a release offered keeps working: today's program must give every result that tests/compat/releases has recorded.
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const exceptions = require("../../compat/exceptions");
+const { Subject, parseRecord } = require("../../compat/probes");
+const { BINARY } = require("../harness");
+
+const RELEASES = path.join(__dirname, "../../compat/releases");
+const KINDS = {
+  example: "its example file is good, and starts",
+  run: "its flags and environment variables work",
+  pushed: "the snapshot that it wrote is served",
+  ctl: "its ctl commands give their JSON fields",
+  metric: "its metrics exist",
+  route: "its routes give their fields and series",
+  rpc: "its functions answer by rpc",
+  options: "its options take their values",
+};
+
+// Something of each kind that no release has offered.
+const INVENTED = parseRecord(`example
+  node=invented@127.0.0.1
+run --invented --check @FILE@ --cookie-file @DIR@/cookie
+  exit 0
+pushed invented
+  {"success":true,"result":"m","error":null}
+ctl --json invented
+  exit 0
+ctl --json stats
+  .beamgate.metrics.invented_total: number
+ctl --json clients
+  [].user_id: array
+metric invented_total
+  in the program
+route clients /invented
+  status 200
+rpc erlang
+  invented/0
+options {"limits":{"invented":1}}
+  exit 0
+`);
+
+// [{probe, result}] of the record that the program does not give.
+async function breaks(subject, record) {
+  const found = [];
+  const check = async (probes) => {
+    for (const [probe, results] of probes) {
+      const given = await subject.observe(probe);
+      found.push(...results.filter((result) => !given.includes(result)).map((result) => ({ probe, result })));
+    }
+  };
+  // Options are checked without the gateway, two at a time. The other probes keep their order.
+  const isOptions = ([probe]) => probe.startsWith("options ");
+  const options = [...record].filter(isOptions).values();
+  await Promise.all([check([...record].filter((one) => !isOptions(one))), check(options), check(options)]);
+  return found;
+}
+
+const kindOf = ({ probe }) => probe.split(" ")[0];
+const releases = fs.readdirSync(RELEASES);
+const observedOptions = new Set(); // releases share most of them
+
+for (const release of releases) {
+  describe(`release ${release}`, () => {
+    const dir = path.join(RELEASES, release);
+    const record = parseRecord(fs.readFileSync(path.join(dir, "offers.txt"), "utf8"));
+    const allowed = exceptions.filter((exception) => exception.release === release);
+    const covers = (exception, { probe, result }) => exception.probe.test(probe) && exception.result.test(result);
+    let subject, found, invented;
+
+    before(async () => {
+      subject = await Subject.start(BINARY);
+      await subject.boot(dir);
+      await subject.makeBusy();
+      invented = await breaks(subject, INVENTED);
+      found = await breaks(subject, [...record].filter(([probe]) => !observedOptions.has(probe)));
+      for (const probe of record.keys()) if (kindOf({ probe }) === "options") observedOptions.add(probe);
+    });
+    after(() => subject?.run.stop());
+
+    for (const [kind, name] of Object.entries(KINDS))
+      it(name, () => {
+        assert.ok([...record.keys()].some((probe) => kindOf({ probe }) === kind), "the record has none");
+        const broken = found.filter((one) => kindOf(one) === kind && !allowed.some((e) => covers(e, one)));
+        assert.equal(broken.length, 0, broken.map(({ probe, result }) => `${probe}: lacks ${result}`).join("\n"));
+      });
+
+    it("needs each of its exceptions", () => {
+      assert.deepEqual(allowed.filter((exception) => !found.some((one) => covers(exception, one))), []);
+    });
+
+    it("would fail for a missing thing of each kind", () => {
+      assert.deepEqual(invented.map(({ probe }) => probe).sort(), [...INVENTED.keys()].sort());
+    });
+  });
+}

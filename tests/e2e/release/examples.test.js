@@ -1,0 +1,165 @@
+// Runs the command and the environment of each example in rel/ as a container would: as process 1 of user 10001 on a
+// read-only root, in a network of its own. Kubernetes, Fly.io and Docker themselves are not run.
+"use strict";
+const { Platform, SERVICE, enterNamespaces } = require("../support/platform");
+
+const skip = enterNamespaces();
+const assert = require("node:assert/strict");
+const crypto = require("node:crypto");
+const fs = require("node:fs");
+const net = require("node:net");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const yaml = require("js-yaml");
+const { Conn } = require("../client");
+const { BINARY, Child, ROOT, eventually, freePort, httpGet } = require("../harness");
+const { block } = require("../support/manual");
+
+const STANDIN = `Code.require_file(${JSON.stringify(path.join(ROOT, "tests/hosted/standin.exs"))}); TestNode.main()`;
+const example = (name) => fs.readFileSync(path.join(ROOT, "rel", name), "utf8");
+let platform;
+
+// The image is a tmpfs on /run. It has the program and epmd on the PATH, and in /run/app as a release has them. A user
+// namespace has no user but root, who then stays. A change of user clears the signal of --kill-child unless it is kept.
+const IMAGE = `resolver=$(readlink -f /etc/resolv.conf); servers=$(cat "$resolver")
+  mount -t tmpfs image /run
+  [ -e "$resolver" ] || { mkdir -p "$(dirname "$resolver")"; echo "$servers" >"$resolver"; }
+  mkdir -p /run/app/bin /run/app/erts-1/bin; mkdir -m 1777 /run/beamgate /run/tmp
+  cp "$0" /run/app/bin/beamgate; cp "$(command -v epmd)" /run/app/erts-1/bin
+  mount -o remount,bind,ro /; cd /
+  user="setpriv --reuid 10001 --regid 10001 --clear-groups --pdeathsig keep"; $user true 2>/dev/null || user=
+  exec $user "$@"`;
+const OWN_IMAGE = { RUNTIME_DIRECTORY: /^ENV RUNTIME_DIRECTORY=(.*)$/m.exec(example("../Dockerfile"))[1] };
+
+function container(host, command, variables) {
+  const { ERL_EPMD_PORT } = platform.run.env;
+  const PATH = `/run/app/bin:${process.env.PATH}`;
+  const env = { PATH, ERL_EPMD_PORT, HOME: "/nonexistent", TMPDIR: "/run/tmp", ASAN_OPTIONS: "detect_leaks=0" };
+  const isolate = ["unshare", "--pid", "--mount", "--fork", "--kill-child", "sh", "-ec", IMAGE, BINARY];
+  const options = { env: { ...env, ...variables } };
+  const [program, ...args] = [...host.via, ...isolate, ...command];
+  const child = platform.run.add(new Child("gateway", program, args, options));
+  const pid = child.process.pid;
+  const first = () => fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").trim();
+  // Runs a command in the container, as `docker exec` does.
+  child.exec = (words) => {
+    const user = /^Uid:\s+(\d+)/m.exec(fs.readFileSync(`/proc/${first()}/status`, "utf8"))[1];
+    const enter = ["--target", first(), "--mount", "--root", "--wd", "--pid", "--net", "--setuid", user];
+    return platform.run.add(new Child("exec", "nsenter", [...enter, ...words], options)).exited;
+  };
+  child.stop = async () => {
+    process.kill(Number(first()), "SIGTERM");
+    assert.equal((await child.exited).code, 0, child.log());
+  };
+  return child;
+}
+
+// Returns a port of the loopback that leads to this address, as a platform's proxy does.
+async function publish(address, port) {
+  const near = await freePort();
+  const forward = (client) => {
+    const far = net.connect(port, address);
+    client.unref().on("error", () => far.destroy()).pipe(far);
+    far.unref().on("error", () => client.destroy()).pipe(client);
+  };
+  await new Promise((resolve) => net.createServer(forward).unref().listen(near, "127.0.0.1", resolve));
+  return near;
+}
+
+const passes = (gateway, port, route) =>
+  eventually(async () => gateway.exit || (await httpGet(port, route)).status === 200, route).then(
+    () => assert.ok(!gateway.exit, gateway.log()),
+    (error) => assert.fail(`${error.message}\n${gateway.log()}`),
+  );
+
+async function joinsRoom(port) {
+  const conn = await Conn.open({ port }, "user=ann&vsn=2.0.0");
+  conn.send(["1", "1", "room:1", "phx_join", {}]);
+  assert.equal((await conn.recvJson())[4].status, "ok");
+  await conn.close();
+}
+
+async function phoenixToken(node, secret, salt) {
+  const data = ':erlang.term_to_binary({"ann", System.os_time(:millisecond), 86400})';
+  const text = `SFMyNTY.${JSON.parse(await node.run(`Base.url_encode64(${data}, padding: false)`))}`;
+  const key = crypto.pbkdf2Sync(secret, salt, 1000, 32, "sha256");
+  return `${text}.${crypto.createHmac("sha256", key).update(text).digest("base64url")}`;
+}
+
+describe("the examples for containers", { skip }, () => {
+  before(async () => {
+    platform = await Platform.start();
+  });
+  after(() => platform?.stop());
+
+  it("rel/kubernetes.yml: both replicas serve a Deployment, find each other, and stop on SIGTERM", async () => {
+    const objects = yaml.loadAll(example("kubernetes.yml"));
+    const headless = objects.find((o) => o.spec.clusterIP === "None").metadata.name;
+    const { replicas, template } = objects.find((o) => o.kind === "Deployment").spec;
+    const [pod] = template.spec.containers;
+    const portOf = (name) => pod.ports.find((p) => p.name === name).containerPort;
+    const node = await platform.node("kubernetes", { main: STANDIN, listed: false });
+    platform.dns.add(headless, node.address);
+    const gateways = [];
+    for (let i = 0; i < replicas; i++) {
+      const host = await platform.host({ epmd: false });
+      const valueOf = ({ value, valueFrom }) => value ?? (valueFrom.fieldRef ? host.ipv4 : platform.run.cookie);
+      const env = Object.fromEntries(pod.env.map((variable) => [variable.name, valueOf(variable)]));
+      const command = [...pod.command, ...pod.args].map((word) => word.replace(/\$\((\w+)\)/g, (_, name) => env[name]));
+      const gateway = container(host, command, { ...OWN_IMAGE, ...env });
+      for (const { httpGet: probe } of [pod.livenessProbe, pod.readinessProbe])
+        await passes(gateway, await publish(host.ipv4, portOf(probe.port)), probe.path);
+      await joinsRoom(await publish(host.ipv4, portOf("clients")));
+      gateways.push(gateway);
+    }
+    await gateways[1].waitLine(/link up.*node="beamgate@/);
+    assert.equal((await gateways[0].exec(["beamgate", "ctl", "applications"])).code, 0);
+    for (const gateway of gateways) await gateway.stop();
+    await platform.remove(node, "SIGKILL");
+  });
+
+  it("rel/fly.toml: the release's gateway serves nodes that have IPv6 and the image in their names", async () => {
+    const text = example("fly.toml");
+    const command = /^gateway = """([^]*?)"""/m.exec(text)[1].replace(/\\\n\s*/g, "").replaceAll("/app/", "/run/app/");
+    const [, port, route] = /^\[\[services\]\][^]*internal_port = (\d+)[^]*^path = "(.*)"/m.exec(text);
+    const DNS_CLUSTER_QUERY = /^DNS_CLUSTER_QUERY = "(.*)"/m.exec(text)[1];
+    assert.equal(DNS_CLUSTER_QUERY, SERVICE);
+    const node = await platform.node("fly", { main: STANDIN, release: "01JABC" });
+    const host = await platform.host({ epmd: false });
+    platform.dns.add(SERVICE, host.ipv6); // Fly lists the machines of all process groups
+    const env = { DNS_CLUSTER_QUERY, FLY_PRIVATE_IP: host.ipv6, RELEASE_COOKIE: platform.run.cookie };
+    const gateway = container(host, ["sh", "-c", `exec ${command}`], env);
+    const near = await publish(host.ipv4, Number(port));
+    await passes(gateway, near, route);
+    await joinsRoom(near);
+    assert.equal((await gateway.exec(["beamgate", "ctl", "applications"])).code, 0);
+    await gateway.stop();
+    await platform.remove(node, "SIGKILL");
+  });
+
+  it("rel/compose.yml: a client with a token calls a node that has a short name", async () => {
+    const { services } = yaml.load(example("compose.yml"));
+    const { command, environment, ports, healthcheck } = services.beamgate;
+    const secrets = { RELEASE_COOKIE: platform.run.cookie, SECRET_KEY_BASE: crypto.randomBytes(48).toString("base64") };
+    const interpolate = ([name, value]) => [name, value.replace(/\$\{(\w+):\?\}/, (_, secret) => secrets[secret])];
+    const node = await platform.node("container", { listed: false });
+    await node.run(`Code.compile_string(~S'''\n${block("services.md", "elixir", "MyApp.Supporter")}''')`);
+    platform.dns.add(Object.keys(services)[0], node.address);
+    const host = await platform.host({ epmd: false });
+    const env = Object.fromEntries(Object.entries(environment).map(interpolate));
+    const gateway = container(host, ["beamgate", ...command], { ...OWN_IMAGE, ...env });
+    const port = await publish(host.ipv4, Number(ports[0].split(":")[1]));
+    await passes(gateway, port, "/ready");
+    await gateway.waitLine(new RegExp(`msg="started".* node=beamgate@${host.ipv4} `));
+
+    await assert.rejects(Conn.open({ port }), { status: 403 });
+    const token = await phoenixToken(node, secrets.SECRET_KEY_BASE, "user socket");
+    const conn = await (await Conn.open({ port }, `token=${token}&vsn=2.0.0`)).join();
+    const request = { service: "users", request_type: "get_user", request_id: "1", args: { id: "1" } };
+    conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
+    assert.deepEqual((await conn.recvJson())[4].result, { id: "1", name: "Ada" });
+    await conn.close();
+    assert.equal((await gateway.exec(healthcheck.test.slice(1))).code, 0);
+    await gateway.stop();
+  });
+});

@@ -1,0 +1,306 @@
+// Follows the manual as a new user does. Files, code and commands are taken from the pages; only addresses, ports and
+// paths are replaced. `make phoenix` runs this with the real PhoenixGenApi and Phoenix, `make test` with stand-ins.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const fs = require("node:fs");
+const http = require("node:http");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
+const { Presence, Socket } = require("phoenix");
+const { WebSocket } = require("ws");
+const { Certs } = require("../certs");
+const { Conn } = require("../client");
+const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, httpGet, linesOf, within } = require("../harness");
+const { block, blocks, fill, read } = require("../support/manual");
+const { PollConn } = require("../support/poller");
+
+const REAL = Boolean(process.env.PHOENIX_APP);
+
+function write(dir, name, text) {
+  const file = path.join(dir, name);
+  fs.mkdirSync(path.dirname(file), { recursive: true });
+  fs.writeFileSync(file, text, { mode: 0o600 });
+  return file;
+}
+
+// Starts a command line as a shell does, with the program under test on the PATH.
+function start(run, line, { cwd = run.dir, env = {} } = {}) {
+  const options = { cwd, env: { ...run.env, PATH: `${path.dirname(BINARY)}:${run.env.PATH}`, ...env } };
+  return run.add(new Child(line.split(" ")[0], "sh", ["-c", `exec ${line}`], options));
+}
+
+// Returns the output of a child that must end with code 0.
+async function output(child, ms = 60000) {
+  const exit = await within(atLast(ms), child.exited, () => `the end of ${child.name}\n${child.log()}`);
+  assert.equal(exit.code, 0, child.log());
+  return child.lines.join("\n");
+}
+
+// Runs a JavaScript block of a page with these variables in scope.
+const evaluate = (code, scope) => new Function(...Object.keys(scope), code)(...Object.values(scope));
+
+describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, () => {
+  const page = "services.md";
+  const command = (begin) => linesOf(`docs/${page}`, begin);
+  let run, gateway, dir, env;
+
+  // The page's dependency comes from hex or from DEPS_DIR. The stand-in is compiled as a part of the project.
+  function dependencies() {
+    const written = /`(\{:phoenix_gen_api, [^`]*\})`/.exec(read(page))[1];
+    const local = (name) => `{:${name}, path: "${path.join(process.env.DEPS_DIR, name)}", override: true}`;
+    if (!REAL) return "";
+    return process.env.DEPS_DIR ? ["phoenix_gen_api", "nestru", "telemetry", "uniq"].map(local).join(", ") : written;
+  }
+
+  before(async () => {
+    run = await Run.start();
+    dir = path.join(run.dir, "my_app");
+    env = { MIX_BUILD_PATH: path.join(dir, "_build"), MIX_DEPS_PATH: path.join(dir, "deps") };
+    env.MIX_HOME = process.env.MIX_HOME || path.join(process.env.HOME, ".mix");
+    const project = `[app: :my_app, version: "0.1.0", deps: [${dependencies()}]]`;
+    write(dir, "mix.exs", `defmodule MyApp.MixProject do\n use Mix.Project\n def project, do: ${project}\nend\n`);
+    write(dir, "config/config.exs", block(page, "elixir", "client_mode"));
+    const both = { "[\n       %FunConfig": "[\n       MyApp.Counter.config(),\n       %FunConfig" };
+    write(dir, "lib/users.ex", fill(block(page, "elixir", "MyApp.Supporter"), both));
+    write(dir, "lib/counter.ex", block(page, "elixir", "MyApp.Counter"));
+    const standIn = path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex");
+    if (!REAL) fs.copyFileSync(standIn, path.join(dir, "lib/stand_in.ex"));
+    if (REAL && !process.env.DEPS_DIR) await output(start(run, "mix deps.get", { cwd: dir, env }), 300000);
+    await output(start(run, "mix compile", { cwd: dir, env }), 600000);
+    start(run, command("elixir --name"), { cwd: dir, env });
+    const port = await freePort();
+    write(dir, "beamgate.yml", fill(block(page, "yaml"), { 4000: port }));
+    gateway = Object.assign(start(run, command("beamgate --cookie-file"), { cwd: dir }), { port });
+    await gateway.waitLine(/functions pulled.* count=2/);
+  });
+  after(() => run?.stop());
+
+  it("answers beamgate ctl call", async () => {
+    const printed = await output(start(run, command("beamgate ctl")));
+    assert.deepEqual(JSON.parse(printed), { id: "1", name: "Ada" });
+  });
+
+  it("streams to a client", async () => {
+    const conn = await (await Conn.open(gateway)).join();
+    const request = { service: "users", request_type: "countdown", request_id: "s", args: { n: 2 } };
+    conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
+    const responses = [];
+    while (responses.at(-1)?.has_more !== false) {
+      const [, , , event, payload] = await conn.recvJson();
+      if (event === "phoenix_gen_api") responses.push(payload);
+    }
+    assert.deepEqual(responses.map((r) => r.result?.result ?? r.result), ["init", "started", 2, 1, null]);
+    assert.ok(responses.every((r) => r.success));
+    await conn.close();
+  });
+
+  it("pushes its functions with ConfigPusher", async () => {
+    await gateway.kill("SIGTERM");
+    write(dir, "beamgate.yml", fill(block(page, "yaml"), { 4000: gateway.port }).replace(/^services:[^]*/m, ""));
+    await start(run, command("beamgate --cookie-file"), { cwd: dir }).waitLine(/msg="ready"/);
+    const code = JSON.stringify(block(page, "elixir", "ConfigPusher"));
+    const push = `{answer, _} = :rpc.call(:"app@127.0.0.1", Code, :eval_string, [${code}])\nIO.inspect(answer)`;
+    const script = write(run.dir, "push.exs", push);
+    assert.match(await output(start(run, `elixir --name shell@127.0.0.1 ${script}`)), /^\{:ok, :accepted\}$/m);
+    assert.deepEqual(JSON.parse(await output(start(run, command("beamgate ctl")))), { id: "1", name: "Ada" });
+  });
+});
+
+describe("clients of make demo", () => {
+  let run, demo, socket;
+
+  before(async () => {
+    run = await Run.start();
+    demo = start(run, `${process.execPath} rel/demo/demo.js`, { cwd: ROOT, env: { BEAMGATE: BINARY, ONCE: "" } });
+    demo.port = /127\.0\.0\.1:(\d+)/.exec(await demo.waitLine(/^gateway .*http:/))[1];
+    await demo.waitLine(/What to try next/);
+    socket = new Socket(`ws://127.0.0.1:${demo.port}/socket`, { transport: WebSocket, params: { user_id: "42" } });
+    socket.connect();
+  });
+  after(async () => {
+    socket?.disconnect();
+    await demo?.kill("SIGTERM");
+    await run?.stop();
+  });
+
+  it("the first client prints what the page says", async () => {
+    const file = write(run.dir, "client.js", fill(block("clients.md", "js"), { 4000: demo.port }));
+    const client = start(run, `${process.execPath} ${file}`, { env: { NODE_PATH: path.join(ROOT, "node_modules") } });
+    assert.equal(await output(client), block("clients.md", "text").trim());
+  });
+
+  it("curl calls a function and reads a stream", async () => {
+    const curl = async (text) => {
+      const line = fill(block("http.md", "sh", text), { 4000: demo.port });
+      return (await promisify(execFile)("sh", ["-c", line], { env: { ...run.env, no_proxy: "127.0.0.1" } })).stdout;
+    };
+    assert.deepEqual(JSON.parse(await curl("get_user?")), JSON.parse(block("http.md", "json", "email")));
+    assert.equal(await curl("countdown"), `${block("http.md", "text")}\n`);
+  });
+
+  it("the admin port has the metrics of the reference, and no others", async () => {
+    const admin = /127\.0\.0\.1:(\d+)/.exec(await demo.waitLine(/the admin port/))[1];
+    const { body } = await httpGet(admin, "/metrics");
+    const served = [...body.matchAll(/^# TYPE beamgate_(\w+)/gm)].map((m) => m[1]);
+    const isServed = (row) => !/not in Prometheus|only with workers/.test(row);
+    const rows = read("metrics.md").match(/^\| `.*/gm).filter(isServed);
+    const cells = rows.map((row) => row.split("|")[1].replace(/\(.*\)/, ""));
+    const listed = cells.flatMap((cell) => [...cell.matchAll(/`(\w+)[`{]/g)].map((m) => m[1]));
+    assert.deepEqual(served.filter((name) => !listed.includes(name)), []);
+    assert.deepEqual(listed.filter((name) => !served.includes(name)), []);
+  });
+
+  it("the stream ends with done", async () => {
+    const printed = [];
+    const channel = socket.channel("api:lobby");
+    channel.join();
+    evaluate(block("clients.md", "js", "countdown"), { channel, console: { log: (x) => printed.push(x) } });
+    await eventually(() => printed.includes("done"), "the end of the stream");
+    assert.deepEqual([printed[0], printed[1].result], ["init", { from: 3 }]);
+    assert.deepEqual(printed.slice(2), [{ left: 3 }, { left: 2 }, { left: 1 }, { left: 0 }, "done"]);
+  });
+
+  it("raw frames get the answers that the page shows", async () => {
+    const conn = await Conn.open(demo, /websocket\?([^`]*)`/.exec(read("clients.md"))[1]);
+    for (const line of block("clients.md", "text", "phx_join").trim().split("\n")) {
+      if (line[0] === ">") conn.send(line.slice(2));
+      else assert.deepEqual(await conn.recvJson(), JSON.parse(line.slice(2)));
+    }
+    await conn.close();
+  });
+
+  it("the relay example gets its own message", async () => {
+    const printed = [];
+    evaluate(block("relay.md", "js"), { socket, console: { log: (...words) => printed.push(words.join(" ")) } });
+    await eventually(() => printed.length, "a message");
+    assert.deepEqual(printed, ["42: Hello"]);
+  });
+
+  it("the presence example lists its user", async () => {
+    const users = await new Promise((resolve) => {
+      evaluate(block("presence.md", "js"), { socket, Presence, showUsers: (list) => list.length && resolve(list) });
+    });
+    assert.deepEqual(users, [{ userId: "42", devices: 1 }]);
+  });
+
+  it("the recovery example loads everything at its first join", { timeout: atLast(0) }, async () => {
+    await new Promise((loadEverything) => evaluate(block("broadcasts.md", "js"), { socket, loadEverything }));
+  });
+});
+
+describe(`the first Phoenix application, with ${REAL ? "Phoenix" : "the stand-in"}`, () => {
+  let run, appPort;
+
+  async function echoes(conn) {
+    conn.send(["1", "1", "room:1", "phx_join", {}]);
+    assert.equal(JSON.parse(await conn.inbox.take())[4].status, "ok");
+    conn.send(["1", "2", "room:1", "echo", { text: "hello" }]);
+    assert.deepEqual(JSON.parse(await conn.inbox.take())[4], { status: "ok", response: { text: "hello" } });
+    conn.terminate();
+  }
+
+  before(async () => {
+    run = await Run.start();
+    appPort = await freePort();
+    const line = linesOf("docs/phoenix.md", "elixir --name");
+    const real = `${line} --no-deps-check --no-compile`;
+    const standIn = fill(line, { "-S mix phx.server": `-r ${ROOT}/tests/hosted/standin.exs --no-halt` });
+    const env = { PORT: `${appPort}`, LOG_LEVEL: "warning" };
+    start(run, REAL ? real : standIn, { cwd: path.join(ROOT, "tests/hosted/phoenix_app"), env });
+  });
+  after(() => run?.stop());
+
+  it("is served by one command", async () => {
+    const port = await freePort();
+    const gateway = start(run, fill(linesOf("docs/phoenix.md", "beamgate --application"), { 4001: port }));
+    await gateway.waitLine(/the application is ready for clients/);
+    await echoes(await Conn.open({ port }, "user=ann&vsn=2.0.0"));
+    assert.equal((await gateway.kill("SIGTERM")).code, 0);
+  });
+
+  it("is served by the file for production, behind the nginx file", async (t) => {
+    const settings = fill(block("phoenix.md", "yaml"), {
+      "/etc/beamgate/cookie": "@COOKIE_FILE@",
+      ", myapp@10.0.0.6": "",
+      4001: "@PORT@",
+    });
+    const gateway = await run.gateway(settings.replace(/10\.0\.0\.\d/g, "127.0.0.1"));
+    const pages = http.createServer((request, response) => response.end(`page ${request.url}`));
+    await new Promise((resolve) => pages.listen(0, "127.0.0.1", resolve));
+    t.after(() => pages.close());
+    const nginx = { port: await freePort() };
+    const text = fill(block("proxies.md", "nginx", "upstream phoenix"), {
+      "10.0.0.5:4000": `127.0.0.1:${pages.address().port}`,
+      "10.0.0.4:4001": `127.0.0.1:${gateway.port}`,
+      "listen 80": `access_log off; listen 127.0.0.1:${nginx.port}`,
+    });
+    const file = write(run.dir, "nginx.conf", text);
+    start(run, `nginx -p ${run.dir} -e stderr -c ${file} -g 'daemon off; master_process off; pid ${file}.pid;'`);
+    const page = await eventually(() => httpGet(nginx.port, "/live/users"), "nginx answers");
+    assert.equal(page.body, "page /live/users");
+    await echoes(await Conn.open(nginx, "user=ann&vsn=2.0.0"));
+    await echoes(await PollConn.open(nginx, "user=ann&vsn=2.0.0"));
+  });
+});
+
+describe("the topic pages", () => {
+  let run;
+
+  before(async () => {
+    run = await Run.start();
+  });
+  after(() => run?.stop());
+
+  // Adds to an excerpt what every file needs.
+  function complete(text) {
+    const socket = '  - path: /socket\n    channels: [{topic: "api:*"}]\n';
+    if (/^auth:/.test(text)) text = `sockets:\n${socket}${text.replace(/^(?=.)/gm, "    ")}`;
+    if (!/^node:/m.test(text)) text += "node: {name: beamgate@127.0.0.1}\n";
+    if (!/^listen:/m.test(text)) text += "listen: {port: 4000}\n";
+    if (!/^(sockets|applications):/m.test(text)) text += `sockets:\n${socket}`;
+    return text;
+  }
+
+  it("have YAML that passes --check", async () => {
+    const pair = new Certs(run).authority();
+    write(run.dir, "etc/fullchain.pem", fs.readFileSync(pair.crt));
+    write(run.dir, "etc/privkey.pem", fs.readFileSync(pair.key));
+    for (const name of ["cookie", "secret_key_base"]) write(run.dir, `etc/${name}`, "s".repeat(64));
+    const pages = fs.readdirSync(path.join(ROOT, "docs")).filter((p) => p.endsWith(".md") && p !== "configuration.md");
+    const examples = pages.flatMap((page) => blocks(page, "yaml"));
+    assert.ok(examples.length >= 10);
+    for (const text of examples) {
+      const file = write(run.dir, "check.yml", complete(text).replaceAll("/etc/beamgate", `${run.dir}/etc`));
+      await output(start(run, `beamgate --check ${file}`));
+    }
+  });
+
+  it("speak TOON with phoenix.js", async (t) => {
+    const gateway = await run.gateway(complete(block("clients.md", "yaml")).replace("4000", "@PORT@"), {
+      args: ["--cookie-file", run.cookieFile],
+    });
+    const here = { 4000: gateway.port, "params:": "transport, params:" };
+    const code = fill(block("clients.md", "js", "toon.encode"), here);
+    const toon = await import("@toon-format/toon");
+    const socket = evaluate(`${code}return socket;`, { Socket, toon, transport: WebSocket });
+    t.after(() => socket.disconnect());
+    socket.connect();
+    const joined = new Promise((resolve) => socket.channel("api:lobby").join().receive("ok", resolve));
+    await within(atLast(5000), joined, "the join");
+    socket.disconnect();
+    await gateway.stop();
+  });
+
+  it("manage a relay group by rpc", async () => {
+    const node = await run.beam("app");
+    const gateway = await run.gateway(complete(block("relay.md", "yaml")).replace("4000", "@PORT@"), {
+      args: ["--cookie-file", run.cookieFile],
+    });
+    const statuses = "Map.new(info.members, fn {user, member} -> {user, member.status} end)";
+    const members = await node.run(block("relay.md", "elixir") + statuses);
+    assert.equal(members, '%{"ann" => :active, "bob" => :active}');
+    await gateway.stop();
+  });
+});

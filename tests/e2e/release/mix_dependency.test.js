@@ -1,0 +1,131 @@
+// Installs the gateway as docs/install.md says: as a git dependency of a Mix project outside the checkout.
+// The project gets the checkout's object files, except for a few, since a full build takes minutes. MIX_FULL_BUILD=1
+// compiles them all.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { Conn } = require("../client");
+const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, within } = require("../harness");
+const { block, fill } = require("../support/manual");
+
+const SOURCES = [".gitignore", "Makefile", "c_src", "erl_src", "include", "mix.exs", "rel", "tests/unit"];
+const ALWAYS_COMPILED = /(main|node_identity|epmd|hosted_load)\.o$/;
+let run, project, env;
+
+function write(file, text) {
+  fs.mkdirSync(path.dirname(file), { recursive: true });
+  fs.writeFileSync(file, text);
+}
+
+const start = (command, args, more = {}) =>
+  run.add(new Child(path.basename(command), command, args, { cwd: project, env: { ...env, ...more } }));
+
+async function finish(child, code = 0) {
+  const exit = await within(atLast(1200000), child.exited, () => `the end of ${child.name}\n${child.log()}`);
+  assert.equal(exit.code, code, child.log());
+  return child.lines.join("\n");
+}
+
+// Returns the URL of a repository with the sources of the working tree.
+function publish() {
+  const repository = path.join(run.dir, "repository");
+  for (const name of SOURCES) fs.cpSync(path.join(ROOT, name), path.join(repository, name), { recursive: true });
+  const author = ["-c", "user.name=test", "-c", "user.email=test@localhost"];
+  for (const args of [["init", "-q"], ["add", "."], [...author, "commit", "-qm", "sources"]])
+    execFileSync("git", args, { cwd: repository, env, stdio: "pipe" });
+  return `file://${repository}`;
+}
+
+function lendObjects() {
+  const built = path.join(ROOT, "build/gcc");
+  const otp = execFileSync("elixir", ["-e", "IO.write(System.otp_release())"], { env, encoding: "utf8" });
+  const sources = execFileSync("find", [".", "-name", "*.c"], { cwd: path.join(ROOT, "c_src"), encoding: "utf8" });
+  for (const object of sources.trim().split("\n").map((source) => source.replace(/c$/, "o"))) {
+    const from = path.join(built, object);
+    if (ALWAYS_COMPILED.test(object) || !fs.existsSync(from)) continue;
+    write(path.join(project, `deps/beamgate/build/mix-otp${otp}`, object), fs.readFileSync(from));
+  }
+}
+
+async function serviceFlags() {
+  const port = await freePort();
+  const service = ["--service", "users=MyApp.Supporter.get_config", "--service-node", "myapp@127.0.0.1"];
+  return { port, args: [...service, "--auth", "param:user_id", "--port", `${port}`] };
+}
+
+async function getsAda(port) {
+  const conn = await (await Conn.open({ port })).join();
+  const request = { service: "users", request_type: "get_user", request_id: "1", args: { id: "1" } };
+  conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
+  assert.deepEqual((await conn.recvJson())[4].result, { id: "1", name: "Ada" });
+  await conn.close();
+}
+
+describe("beamgate as a Mix dependency", () => {
+  before(async () => {
+    run = await Run.start();
+    project = path.join(run.dir, "my app");
+    env = { ...run.env, MIX_ENV: "prod", CFLAGS: "-O0", RELEASE_COOKIE: run.cookie };
+    env.ERL_FLAGS = "+sbwt none +sbwtdcpu none +sbwtdio none"; // idle schedulers leave the CPU to the compiler
+    for (const name of Object.keys(env)) if (/^(MAKE|MFLAGS|SANITIZE|MIX_(BUILD|DEPS))/.test(name)) delete env[name];
+    const settings = fill(block("install.md", "elixir", "Beamgate.Release"), {
+      "git: URL": `git: "${publish()}"`,
+      "copy/1": "copy/1, :tar",
+      "steps:": "include_erts: false, steps:", // packing the runtime would take most of the time
+    });
+    write(path.join(project, "mix.exs"), `defmodule MyApp.MixProject do\nuse Mix.Project\n${settings}\nend\n`);
+    write(path.join(project, "lib/users.ex"), block("services.md", "elixir", "MyApp.Supporter"));
+    fs.copyFileSync(path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex"), path.join(project, "lib/stand_in.ex"));
+    await finish(start("mix", ["deps.get"]));
+  });
+  after(() => run?.stop());
+
+  it("names the packages to install when a C library is missing", async () => {
+    const folder = path.join(run.dir, "pkgconfig");
+    const where = (name) => execFileSync("pkg-config", ["--variable=pcfiledir", name], { encoding: "utf8" }).trim();
+    for (const name of ["libwebsockets", "libuv", "libssl", "libcrypto"])
+      fs.cpSync(where(name), folder, { recursive: true, dereference: true, filter: (f) => !/jansson|yaml/.test(f) });
+    const said = await finish(start("mix", ["compile"], { PKG_CONFIG_LIBDIR: folder, PKG_CONFIG_PATH: "" }), 1);
+    assert.match(said, /^ +apt-get install libjansson-dev libyaml-dev$/m);
+    assert.match(said, /^ +apk add jansson-dev yaml-dev$/m);
+    assert.doesNotMatch(said, /No such file/);
+  });
+
+  it("is built by mix compile, which adds nothing to the project but the tasks", async () => {
+    if (!process.env.MIX_FULL_BUILD) lendObjects();
+    assert.doesNotMatch(await finish(start("mix", ["compile"])), /warning.*\n.*erl_src/);
+    assert.deepEqual(fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin")).sort(), [
+      "Elixir.Beamgate.Release.beam",
+      "Elixir.Mix.Tasks.Beamgate.beam",
+      "Elixir.Mix.Tasks.Compile.Beamgate.beam",
+      "beamgate.app",
+    ]);
+  });
+
+  it("is in the release and its archive, and serves that release's functions", async () => {
+    await finish(start("mix", ["release"]));
+    const unpacked = path.join(run.dir, "unpacked");
+    fs.mkdirSync(unpacked);
+    execFileSync("tar", ["-xzf", path.join(project, "_build/prod/myapp-0.1.0.tar.gz"), "-C", unpacked]);
+    const named = { RELEASE_DISTRIBUTION: "name", RELEASE_NODE: "myapp@127.0.0.1" };
+    start(path.join(unpacked, "bin/myapp"), ["start"], named);
+    const { port, args } = await serviceFlags();
+    const gateway = start(path.join(unpacked, "bin/beamgate"), args);
+    await gateway.waitLine(/functions pulled/);
+    await getsAda(port);
+    assert.equal((await gateway.kill("SIGTERM")).code, 0);
+  });
+
+  it("is run by mix beamgate, which passes on its exit code and takes it along when it ends", async () => {
+    const { port, args } = await serviceFlags();
+    const mix = start("mix", ["beamgate", ...args]);
+    await mix.waitLine(/functions pulled/);
+    await getsAda(port);
+    assert.match(await finish(start("mix", ["beamgate", "--no such flag"]), 2), /--no such flag/);
+    await mix.kill("SIGKILL");
+    await eventually(() => httpGet(port, "/health").then(() => false, () => true), "the gateway has stopped");
+  });
+});
