@@ -3,7 +3,11 @@
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 
-VERSION := 0.2.0
+VERSION := 0.3.0
+# All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
+ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
+MAKEFLAGS += -j$(shell nproc 2>/dev/null || echo 1)
+endif
 ifeq ($(origin CC),default)
 CC := gcc
 endif
@@ -51,16 +55,25 @@ TEST_CFLAGS := -I. -Itests/support
         observer-clicks observer-load observer-soak torture torture-run lint lint-new format
 all: $(BUILD)/beamgate ## build the gateway
 
-$(BUILD)/beamgate: $(LIB_OBJ) $(BUILD)/server/main.o
+$(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o)
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
-$(BUILD)/.requirements:
-	$(Q)sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" && mkdir -p $(@D) && touch $@
+# This file describes the compiler, the flags and the libraries. It changes when they do, and all is then built again.
+# `sudo make install` has another environment, and installs what was built.
+$(BUILD)/toolchain: $(if $(filter install,$(MAKECMDGOALS)),,FORCE)
+	$(Q)sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" && mkdir -p $(@D)
+	$(Q){ $(CC) --version && $(CC) -dumpmachine && pkg-config --modversion $(PKGS) && cksum <$(ERL_INTERFACE)/lib/libei.a \
+		&& getconf GNU_LIBC_VERSION 2>&1; echo '$(subst ','\'',$(CC) $(PKG_CFLAGS) $(SAN) $(CFLAGS) $(LDFLAGS))'; } >$@.$$$$; \
+		if cmp -s $@.$$$$ $@; then rm $@.$$$$; else mv $@.$$$$ $@; fi
+.PHONY: FORCE
 
-$(BUILD)/%.o: c_src/%.c | $(BUILD)/.requirements
+# Sources are compiled in the order of SRC, so a source's place in it shows the progress.
+$(foreach source,$(SRC),$(eval NUMBERED += $(source))$(eval PLACE_$(source) := $(words $(NUMBERED))))
+
+$(BUILD)/%.o: c_src/%.c $(BUILD)/toolchain
 	@mkdir -p $(@D)
-	@echo "  CC    $<"
+	@echo "  CC    [$(PLACE_$<)/$(words $(SRC))] $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(BUILD)/hosted/hosted_load.o: erl_src/beamgate_host.erl
@@ -72,10 +85,11 @@ $(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_clien
 $(BUILD)/libbeamgate.a: $(LIB_OBJ)
 	$(Q)rm -f $@ && ar rcs $@ $^
 
-$(BUILD)/unit/%.o: tests/unit/%.c
+# The tests' own code is not optimised, which halves the time to compile it.
+$(BUILD)/unit/%.o: tests/unit/%.c $(BUILD)/toolchain
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) -O0 -U_FORTIFY_SOURCE -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
 
 # A hundred programs are linked here, by LLVM's linker in a fifth of the time.
 UNIT_LD := $(if $(shell command -v ld.lld),-fuse-ld=lld)
@@ -127,7 +141,7 @@ fuzz-run: $(addprefix $(BUILD)/fuzz/,$(or $(T),$(FUZZ)))
 SIM_OBJ := $(patsubst tests/sim/%.c,$(BUILD)/sim/%.o,$(wildcard tests/sim/*.c))
 SEEDS ?= 5000
 
-$(BUILD)/sim/%.o: tests/sim/%.c
+$(BUILD)/sim/%.o: tests/sim/%.c $(BUILD)/toolchain
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -D_GNU_SOURCE $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
@@ -165,7 +179,7 @@ $(BUILD)/short_memory.so: tests/torture/short_memory.c
 
 BENCH_OBJ := $(patsubst tests/bench/%.c,$(BUILD)/bench/%.o,$(wildcard tests/bench/lg_*.c) tests/bench/loadgen.c)
 
-$(BUILD)/bench/%.o: tests/bench/%.c
+$(BUILD)/bench/%.o: tests/bench/%.c $(BUILD)/toolchain
 	@mkdir -p $(@D)
 	@echo "  CC    $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
@@ -203,7 +217,7 @@ test: ## install what is missing, then every test (ONLY="unit e2e" for some)
 	$(Q)sh tests/setup.sh test
 	$(Q)node tests/run_all.js
 
-e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=cluster for one file)
+e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=calls for a file, T=functions for a folder; CASE=text for some cases)
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js $(T)
 
 # Phoenix 1.8 needs Elixir 1.15 or later. DEPS_DIR: a folder with each package in a folder of its name, in place of hex.
@@ -229,6 +243,9 @@ phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_a
 phoenix-gen-api phoenix-record: all
 	$(Q)cd tests/gen_api && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api
+
+# One case of these runs may take longer than the five minutes that a test otherwise has.
+fuzz-e2e soak deploys workers interop observer observer-clicks: export E2E_TIMEOUT := 14400
 
 fuzz-e2e: ## hostile clients by seed against a sanitized gateway (SEED=1 ROUNDS=100)
 	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined all erl_src
@@ -298,7 +315,7 @@ uninstall: ## remove what install has put there
 		$(DESTDIR)$(UNITDIR)/beamgate.socket \
 		$(addprefix $(DESTDIR)$(PREFIX)/share/doc/beamgate/,beamgate.yml kubernetes.yml fly.toml compose.yml alerts.yml grafana.json)
 
-# A package fits the release that built it, so its version names that: 0.2.0+debian12.
+# A package fits the release that built it, so its version names that: 0.3.0+debian12.
 DEB_VERSION = $(VERSION)+$(shell . /etc/os-release && echo "$$ID$${VERSION_ID:-}" | tr -cd a-z0-9.)
 DEB = build/beamgate_$(DEB_VERSION)_$(shell dpkg --print-architecture).deb
 deb: $(BUILD)/beamgate ## a Debian package for this machine's release and architecture, in build/
