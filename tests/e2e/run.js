@@ -1,19 +1,161 @@
-// Runs end-to-end test files with node:test, E2E_JOBS (1) at a time: `node run.js [--tap] [NAME...]`, NAME as in NAME.test.js,
-// all without. (The flag that does this on the command line is newer than Debian 12's Node.)
+// Runs end-to-end test files, each in a process of its own: `node run.js [NAME...]`. NAME is a file (calls), a folder
+// (functions, or cluster/ where a file has the same name) or a path. Without a name, all files run.
+//   E2E_JOBS     how many files run at a time (1); with more than one, only files are listed, not their cases
+//   E2E_TIMEOUT  the seconds that a file may take to give its next result (300)
+//   E2E_RESULT   a file that gets the result as JSON, in place of the summary
+//   CASE         a text; only cases whose names contain it run
 "use strict";
+const { spawn } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
-const { run } = require("node:test");
-const { spec, tap } = require("node:test/reporters");
+const readline = require("node:readline");
+const { killTree } = require("../process_tree");
+const { addResult, counts, emptyResult, printSummary } = require("../summary");
 
-const args = process.argv.slice(2);
-const names = args.filter((a) => a !== "--tap");
-const all = fs.readdirSync(__dirname).filter((f) => f.endsWith(".test.js")).sort();
-const files = (names.length ? names.map((n) => `${n}.test.js`) : all).map((f) => path.join(__dirname, f));
+const JOBS = Number(process.env.E2E_JOBS || 1);
+const TIMEOUT_MS = Number(process.env.E2E_TIMEOUT || 300) * 1000;
+const CASE = process.env.CASE;
+// Node.js 18 leaves out a suite's `after` hook when its `before` hook fails, and the file's children then keep it alive.
+const END_AFTER_FAILURE_MS = 5000;
+// These variables change what a file does, so the command that repeats it has them too.
+const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS"];
 
-const stream = run({ files, concurrency: Number(process.env.E2E_JOBS || 1) });
-stream.on("test:fail", () => {
-  process.exitCode = 1;
-});
-// The spec reporter is a class in older releases and an instance-maker in newer ones.
-stream.compose(args.includes("--tap") ? tap : new spec()).pipe(process.stdout);
+const nameOf = (file) => path.basename(file, ".test.js");
+const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+
+function allFiles() {
+  const folders = fs.readdirSync(__dirname, { withFileTypes: true }).filter((entry) => entry.isDirectory());
+  const filesIn = ({ name }) => fs.readdirSync(path.join(__dirname, name)).map((f) => path.join(__dirname, name, f));
+  return folders.flatMap(filesIn).filter((file) => file.endsWith(".test.js"));
+}
+
+function filesNamed(name) {
+  if (name.endsWith(".test.js")) return [path.resolve(name)];
+  const named = allFiles().filter((file) => nameOf(file) === name);
+  const inFolder = allFiles().filter((file) => path.basename(path.dirname(file)) === name.replace(/\/$/, ""));
+  if (!named.length && !inFolder.length) throw new Error(`tests/e2e has no file ${name}.test.js and no such folder`);
+  return named.length ? named : inFolder;
+}
+
+function repeatCommand(file, testCase) {
+  const settings = SETTINGS.filter((name) => process.env[name]).map((name) => `${name}=${process.env[name]} `);
+  const build = /-san\//.test(process.env.BEAMGATE ?? "") ? " SANITIZE=address,undefined" : "";
+  return `${testCase ? `CASE=${quoted(testCase)} ` : ""}${settings.join("")}make e2e T=${nameOf(file)}${build}`;
+}
+
+// Collects the result of one file from its events.
+class FileResult {
+  constructor(file) {
+    Object.assign(this, emptyResult(), { file, unfinished: 0, last: "its start" });
+  }
+
+  // Cases that fail with one message are listed once.
+  fail(name, message, testCase) {
+    const lines = message.trimEnd().split("\n");
+    const same = this.failures.find((failure) => failure.lines.join() === lines.join());
+    this.failed++;
+    if (same) same.name = `${same.name.replace(/, and more$/, "")}, and more`;
+    else this.failures.push({ name: `${nameOf(this.file)}: ${name}`, lines, repeat: repeatCommand(this.file, testCase) });
+  }
+
+  take(event) {
+    const { type, name, nesting, skip, isSuite, failureType } = event;
+    if (type === "test:enqueue" && nesting === 0) this.unfinished++;
+    if (type === "test:diagnostic" && nesting > 0) this.say(`     ${name}`);
+    if (type !== "test:pass" && type !== "test:fail") return;
+    if (nesting === 0) this.unfinished--;
+    this.last = name;
+    if (/^test name does not match/.test(skip) || failureType === "subtestsFailed") return;
+    if (failureType === "cancelledByParent") {
+      this.failed++; // The failure of its suite tells why.
+    } else if (type === "test:fail") {
+      this.fail(name, event.message, failureType === "testCodeFailure" && !isSuite && name);
+      this.say(`FAIL ${name}`);
+    } else if (skip) {
+      this.skipped.push({ name: `${nameOf(this.file)}: ${name}`, reason: skip === true ? "no reason given" : skip });
+    } else if (!isSuite) {
+      this.passed++;
+      this.say(`ok   ${name} (${Math.round(event.ms)} ms)`);
+    }
+  }
+
+  say(line) {
+    if (JOBS === 1) console.log(`  ${line}`);
+  }
+}
+
+const running = new Set();
+
+function runFile(file) {
+  const args = [`--test-reporter=${path.join(__dirname, "support/reporter.js")}`, file];
+  if (CASE) args.unshift(`--test-name-pattern=${CASE.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&")}`);
+  const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe", "pipe"], detached: true });
+  const result = new FileResult(file);
+  const output = [];
+  let timer;
+  const giveUp = () => {
+    if (result.unfinished || !result.failed)
+      result.fail("the file hangs", `nothing has happened for ${TIMEOUT_MS / 1000} s after: ${result.last}`);
+    killTree(child.pid);
+  };
+  const expectMore = () => {
+    clearTimeout(timer);
+    timer = setTimeout(giveUp, !result.unfinished && result.failed ? END_AFTER_FAILURE_MS : TIMEOUT_MS);
+  };
+  running.add(child.pid);
+  expectMore();
+  readline.createInterface(child.stdio[3]).on("line", (line) => {
+    result.take(JSON.parse(line));
+    expectMore();
+  });
+  for (const stream of [child.stdout, child.stderr])
+    readline.createInterface(stream).on("line", (line) => (JOBS === 1 ? console.log(line) : output.push(line)));
+  // A process that the file has left behind may hold its pipes open.
+  child.on("exit", () => {
+    killTree(child.pid);
+    setTimeout(() => child.stdio.forEach((stream) => stream?.destroy()), 2000).unref();
+  });
+  return new Promise((resolve) =>
+    child.on("close", (code, signal) => {
+      clearTimeout(timer);
+      running.delete(child.pid);
+      if (!result.failures.length && (code !== 0 || result.failed))
+        result.fail("the file", [`it ended with ${signal ?? code} after: ${result.last}`, ...output].join("\n"));
+      resolve(result);
+    }));
+}
+
+async function main(names) {
+  const files = names.length ? [...new Set(names.flatMap(filesNamed))] : allFiles();
+  const queue = files.values();
+  const sum = emptyResult();
+  let finished = 0;
+  const work = async () => {
+    for (const file of queue) {
+      const began = Date.now();
+      const result = await runFile(file);
+      const seconds = Math.round((Date.now() - began) / 1000);
+      const progress = `[${++finished}/${files.length}]`;
+      console.log(`${result.failed ? "FAIL" : "ok  "} ${progress} ${nameOf(file)}: ${counts(result)} (${seconds} s)`);
+      addResult(sum, result);
+    }
+  };
+  await Promise.all(Array.from({ length: JOBS }, work));
+  if (process.env.E2E_RESULT) fs.writeFileSync(process.env.E2E_RESULT, JSON.stringify(sum));
+  else printSummary(sum);
+  process.exitCode = sum.failed || !(sum.passed + sum.skipped.length) ? 1 : 0;
+}
+
+if (require.main === module) {
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
+    process.on(signal, () => {
+      running.forEach(killTree);
+      process.exit(1);
+    });
+  main(process.argv.slice(2)).catch((error) => {
+    console.error(error.message);
+    process.exitCode = 1;
+  });
+}
+
+module.exports = { allFiles, nameOf };

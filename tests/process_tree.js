@@ -1,0 +1,27 @@
+// Ends a process that a test runner has started, with everything that descends from it.
+"use strict";
+const fs = require("node:fs");
+
+function childrenOf(pid) {
+  try {
+    const lists = fs.readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/children`);
+    return lists.flatMap((list) => fs.readFileSync(list, "utf8").match(/\d+/g) ?? []).map(Number);
+  } catch {
+    return []; // The process has ended.
+  }
+}
+
+// Kills the descendants of pid, which may lead groups of their own, and the process group that pid leads.
+function killTree(pid) {
+  const tree = [pid];
+  for (const one of tree) tree.push(...childrenOf(one));
+  for (const target of [...tree, -pid]) {
+    try {
+      process.kill(target, "SIGKILL");
+    } catch (error) {
+      if (!["ESRCH", "EPERM"].includes(error.code)) throw error;
+    }
+  }
+}
+
+module.exports = { killTree };
