@@ -27,6 +27,7 @@ struct key_fetch {
     uint32_t failures; /* So many fetches in a row have failed. */
     struct buf text;   /* The keys in use come from this answer. */
     struct log_repeat failing;
+    uint64_t fetched_us; /* It is 0 until this process has fetched a usable answer. */
 };
 
 static void schedule(struct key_fetch *f, uint64_t delay_us)
@@ -74,6 +75,7 @@ static void on_answer(void *ctx, const struct http_client_answer *a)
     f->fetching = f->source.awaited = false;
     if (take_keys(f, a, &why) == BG_OK) {
         f->failures = 0;
+        f->fetched_us = f->timers->now_us;
         f->failing = (struct log_repeat){0};
         schedule(f, interval_us);
         return;
@@ -130,6 +132,22 @@ int key_fetch_start(uv_loop_t *loop, struct timers *timers, struct metrics *m, c
                     "url=%s", log_text(slice_str(from->jwks_url)));
     refresh(&f->source);
     return BG_OK;
+}
+
+struct slice key_fetch_text(const struct auth_method *method, uint64_t *fetched_us)
+{
+    const struct key_fetch *f = container_of(method->key_source, struct key_fetch, source);
+    *fetched_us = f->fetched_us;
+    return buf_slice(&f->text);
+}
+
+void key_fetch_restore(struct auth_method *method, struct slice text)
+{
+    struct key_fetch *f = container_of(method->key_source, struct key_fetch, source);
+    struct err why = {0};
+    f->to->jwt_keys = f->to->jwt_keys ? f->to->jwt_keys : jwt_keys_parse_published(text, f->from->algorithm, &why);
+    if (f->to->jwt_keys && f->text.len == 0)
+        buf_add_slice(&f->text, text);
 }
 
 void key_fetch_stop(struct auth_method *method)

@@ -12,6 +12,12 @@
  * BG_ENOMEM. */
 int key_fetch_start(uv_loop_t *loop, struct timers *timers, struct metrics *m, const struct auth_settings *from,
                     struct auth_method *to, struct err *e) MUST_CHECK;
+/* Returns the answer from which the keys in use come, which is empty if there is none. It is valid until the loop
+ * turns. *fetched_us says when this process last fetched it, and is 0 for a restored one. The method must have a
+ * key_source. */
+struct slice key_fetch_text(const struct auth_method *method, uint64_t *fetched_us);
+/* Uses another worker's key_fetch_text() until a fetch succeeds. A method that has keys keeps them. */
+void key_fetch_restore(struct auth_method *method, struct slice text);
 /* Drops a fetch that is under way, and leaves the keys to the method. It is harmless if nothing was started. */
 void key_fetch_stop(struct auth_method *method);
 
