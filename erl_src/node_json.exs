@@ -4,11 +4,11 @@ defmodule Beamgate.NodeJson do
   @moduledoc false
 
   # Looking for a module that does not exist searches the code path, so that is done only once.
-  @installed Enum.filter([Nestru.Encoder, Phoenix, Jason, JSON], &Code.ensure_loaded?/1)
-  @compile {:no_warn_undefined, [Nestru.Encoder, JSON]}
+  @installed Enum.filter([Nestru.Encoder, Phoenix, Jason, JSON, Plug.Exception], &Code.ensure_loaded?/1)
+  @compile {:no_warn_undefined, [Nestru.Encoder, JSON, Plug.Exception, Ecto.Changeset]}
   @scalars [Date, Time, NaiveDateTime, DateTime, Decimal]
 
-  @doc "Encodes a payload as Phoenix does, or the list of structs and `{:key, key}` that a result contains."
+  @doc "Encodes a payload as Phoenix does, or a list of structs, `{:key, key}` and `{:error, struct}`."
   @spec encode(:payload | :result, term) :: binary | {:error, binary}
   def encode(kind, value) do
     IO.iodata_to_binary(encode(kind, value, libraries()))
@@ -25,9 +25,41 @@ defmodule Beamgate.NodeJson do
 
   defp item({:key, key}, libraries), do: json(to_string(key), libraries)
 
+  defp item({:error, %{__struct__: Ecto.Changeset} = changeset}, _libraries),
+    do: changeset |> Ecto.Changeset.traverse_errors(&message/1) |> plain()
+
+  defp item({:error, exception}, _libraries) do
+    plain(if available?(Plug.Exception), do: Plug.Exception.status(exception), else: Map.get(exception, :plug_status))
+  end
+
   defp item(struct, libraries) do
     if available?(Nestru.Encoder), do: through_nestru(struct, libraries), else: json(struct, libraries)
   end
+
+  defp message({text, options}) do
+    values = Map.new(options, fn {key, value} -> {to_string(key), value} end)
+    Regex.replace(Regex.compile!("%{(\\w+)}"), text, fn whole, key -> shown(Map.get(values, key, whole)) end)
+  end
+
+  defp shown(list) when is_list(list), do: Enum.map_join(list, ", ", &shown/1)
+  defp shown(value), do: if(String.Chars.impl_for(value), do: to_string(value), else: inspect(value))
+
+  @doc "Encodes maps, lists and scalars without a JSON library. Keys are sorted, so that all nodes give the same text."
+  @spec plain(term) :: iodata
+  def plain(%{} = map) do
+    pairs = Enum.sort(for {key, value} <- map, do: {to_string(key), value})
+    [?{, Enum.map_intersperse(pairs, ?,, fn {key, value} -> [plain(key), ?:, plain(value)] end), ?}]
+  end
+
+  def plain(list) when is_list(list), do: [?[, Enum.map_intersperse(list, ?,, &plain/1), ?]]
+  def plain(nil), do: "null"
+  def plain(value) when is_boolean(value) or is_integer(value), do: to_string(value)
+  def plain(text), do: [?", for(<<byte <- text>>, do: escape(byte)), ?"]
+
+  defp escape(?\n), do: "\\n"
+  defp escape(byte) when byte in [?", ?\\], do: [?\\, byte]
+  defp escape(byte) when byte < 32, do: ["\\u00", Base.encode16(<<byte>>)]
+  defp escape(byte), do: byte
 
   # A struct's own JSON encoder may compute with the dates in its fields, and then needs them as they are.
   defp through_nestru(struct, libraries) do

@@ -36,6 +36,10 @@ services:
     function: get_config
     args: [demo]
 
+requests:
+  # {:error, :not_found} reaches the client as the code not_found, and by HTTP as 404.
+  typed_errors: true
+
 push:
   # Keeps the functions that services have pushed across restarts.
   # snapshot_file: /var/lib/beamgate/pushed

@@ -10,7 +10,7 @@ static const char methods[] = "allow: POST, OPTIONS\r\n";
 void api_put_outcome(const struct api_endpoint *endpoint, const struct api_outcome *outcome, struct slice id,
                      struct http_response *res)
 {
-    res->status = api_status(outcome->code);
+    res->status = api_outcome_status(outcome);
     if (outcome->code == API_ACCEPTED)
         return;
     res->content_type = "application/json";
@@ -21,7 +21,7 @@ void api_put_outcome(const struct api_endpoint *endpoint, const struct api_outco
     api_put_error(&res->body, outcome, id);
     if (outcome->can_retry)
         buf_printf(&res->headers, "retry-after: %u\r\n", api_retry_after(outcome));
-    if (outcome->code == API_UNAUTHENTICATED)
+    if (res->status == api_status(API_UNAUTHENTICATED))
         buf_add_slice(&res->headers, buf_slice(&endpoint->challenge));
 }
 

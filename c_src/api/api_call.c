@@ -136,9 +136,8 @@ static int on_response(void *owner, struct slice request_id, const struct respon
         return BG_OK;
     if (resp->error.ptr) {
         buf_reset(&c->result);
-        json_put_text(&c->result, resp->error);
-        c->bad_arguments = resp->failure == FAILURE_ARGUMENTS;
-        set_outcome(c, api_code_of(resp->failure), resp->can_retry);
+        c->bad_arguments = resp->failure == FAILURE_ARGUMENTS && resp->code == API_OK;
+        set_outcome(c, api_take_error(resp, &c->result), resp->can_retry);
         return BG_OK;
     }
     if (resp->async && !c->replied) { /* This is the acknowledgement (E-136, E-145). */

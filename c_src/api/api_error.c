@@ -1,37 +1,48 @@
 /* api_error.c: see api_error.h. */
 #include "api_error.h"
 
+#include "api_internal.h"
 #include "codec/json.h"
 
-static const struct {
-    unsigned status;
-    const char *name;
-} codes[] = {
-#define X(id, status, code) {status, code},
-    API_CODES(X)
-#undef X
-};
-
-unsigned api_status(enum api_code code)
+static struct slice member(const struct api_outcome *error, const char *name)
 {
-    return codes[code].status;
+    return json_kind(error->json) == JSON_OBJECT ? json_member(error->json, slice_str(name)) : SLICE_NONE;
 }
 
-enum api_code api_code_of(enum failure_kind kind)
+enum api_code api_take_error(const struct response *resp, struct buf *json)
 {
-    static const enum api_code by_class[REQUEST_RESULT_COUNT] = {
-        [RESULT_INVALID] = API_INVALID,         [RESULT_DENIED] = API_DENIED,    [RESULT_RATE_LIMITED] = API_EXHAUSTED,
-        [RESULT_UNAVAILABLE] = API_UNAVAILABLE, [RESULT_TIMEOUT] = API_DEADLINE, [RESULT_INTERNAL] = API_INTERNAL,
-    };
-    if (kind == FAILURE_UNSUPPORTED || kind == FAILURE_DISABLED)
-        return API_NOT_FOUND;
-    return kind == FAILURE_NO_USER ? API_UNAUTHENTICATED : by_class[failure_rows[kind].class];
+    if (resp->code == API_OK) {
+        json_put_text(json, resp->error);
+        return api_code_of(resp->failure);
+    }
+    buf_printf(json, "{\"status\":%u,\"message\":", resp->status ? resp->status : api_status(resp->code));
+    json_put_text(json, resp->error);
+    response_put_type(json, resp);
+    buf_putc(json, '}');
+    return resp->status ? API_INTERNAL : resp->code;
+}
+
+unsigned api_outcome_status(const struct api_outcome *outcome)
+{
+    struct slice status = api_is_error(outcome->code) ? member(outcome, "status") : SLICE_NONE;
+    return status.len ? (unsigned)json_number_double(status) : api_status(outcome->code);
 }
 
 void api_put_error(struct buf *out, const struct api_outcome *error, struct slice request_id)
 {
-    buf_printf(out, "{\"code\":\"%s\",\"message\":", codes[error->code].name);
-    buf_add_slice(out, error->json);
+    struct slice code = member(error, "code");
+    struct slice details = member(error, "details");
+    buf_puts(out, "{\"code\":");
+    if (code.len)
+        buf_add_slice(out, code);
+    else
+        json_put_text(out, slice_str(api_code_name(error->code)));
+    buf_puts(out, ",\"message\":");
+    buf_add_slice(out, code.len ? member(error, "message") : error->json);
+    if (details.len) {
+        buf_puts(out, ",\"details\":");
+        api_put_on_one_line(out, details);
+    }
     if (request_id.len) {
         buf_puts(out, ",\"request_id\":");
         json_put_text(out, request_id);
@@ -42,8 +53,9 @@ void api_put_error(struct buf *out, const struct api_outcome *error, struct slic
 unsigned api_retry_after(const struct api_outcome *error)
 {
     enum { SECONDS_MAX = 100000000 };
-    const char *p = error->json.ptr;
-    const char *end = slice_end(error->json);
+    struct slice typed = member(error, "message");
+    const char *p = typed.len ? typed.ptr : error->json.ptr;
+    const char *end = slice_end(typed.len ? typed : error->json);
     unsigned seconds = 0;
     while (p < end && (*p < '0' || *p > '9'))
         p++;

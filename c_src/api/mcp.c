@@ -97,6 +97,17 @@ static void put_text(const struct api_call *c, struct slice json, struct buf *ou
     buf_fini(&toon);
 }
 
+static void put_typed_error(const struct api_call *c, const struct api_outcome *error, struct buf *out)
+{
+    struct buf json = {0};
+    api_put_error(&json, error, SLICE_NONE);
+    if (buf_ok(&json))
+        put_text(c, buf_slice(&json), out);
+    else
+        out->failed = true;
+    buf_fini(&json);
+}
+
 /* An error is a result too, so that the model can mend its call. */
 static void put_result(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
 {
@@ -104,6 +115,8 @@ static void put_result(const struct api_call *c, const struct api_outcome *outco
     buf_puts(out, "\"content\":[{\"type\":\"text\",\"text\":");
     if (outcome->code == API_OK)
         put_text(c, outcome->json, out);
+    else if (api_is_error(outcome->code) && is_on(c->endpoint->api->o.config->requests.typed_errors))
+        put_typed_error(c, outcome, out);
     else
         buf_add_slice(out, outcome->code == API_ACCEPTED ? SLICE_LIT("\"accepted\"") : outcome->json);
     buf_puts(out, api_is_error(outcome->code) ? "}],\"isError\":true" : "}],\"isError\":false");

@@ -617,6 +617,7 @@ TABLES(security, SECURITY);
     R##_SWITCH(requests_settings, retry_on_error, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, detail_error, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, pass_error_reason, TOGGLE_OFF) \
+    R##_SWITCH(requests_settings, typed_errors, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, fallback_on_exit, TOGGLE_OFF) \
     R##_NUMBER(requests_settings, string_max_bytes, false, 1, 1024 * MiB, 3000) \
     R##_NUMBER(requests_settings, list_max_items, false, 1, 10000000, 1000) \

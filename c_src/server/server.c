@@ -431,6 +431,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.retry_on_error = is_on(r->retry_on_error);
     o.detail_error = is_on(r->detail_error);
     o.pass_error_reason = is_on(r->pass_error_reason);
+    o.typed_errors = is_on(r->typed_errors);
     o.fallback_on_exit = is_on(r->fallback_on_exit);
     o.string_max_bytes = r->string_max_bytes;
     o.list_max_items = r->list_max_items;

@@ -281,6 +281,12 @@ struct requests_settings {
     enum toggle retry_on_error;
     enum toggle detail_error;
     enum toggle pass_error_reason;
+    enum toggle typed_errors;
+    enum toggle named_types;
+    char **request_info;
+    uint32_t request_info_count;
+    char **claims;
+    uint32_t claims_count;
     enum toggle fallback_on_exit;
     uint32_t string_max_bytes;
     uint32_t list_max_items;

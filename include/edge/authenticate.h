@@ -21,6 +21,7 @@ struct identity {
     const char *audience;    /* The caller may set this: a JWT must then name it, in place of its method's audiences. */
     struct buf token;        /* for that function: what came in Authorization or the subprotocol */
     char traceparent[TRACEPARENT_LEN + 1]; /* of its requests that bring none; empty: none */
+    bool has_claims;         /* The assigns are the content of a token. */
     bool phoenix_subprotocol; /* to be answered with sec-websocket-protocol: phoenix (P-015) */
 };
 

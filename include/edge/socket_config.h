@@ -93,6 +93,8 @@ struct socket_config {
     uint32_t max_topic_bytes; /* A topic may be so long (P-151). */
     const char *id;           /* The id of a user's sockets is made from this template, if it is set (P-010). */
     bool compress;            /* A client that offers permessage-deflate gets it (W-018). */
+    bool keeps_claims;        /* Functions are told the claims of a client's token, */
+    bool keeps_assigns;       /* and the assigns of its connect and join functions (E-1321). */
     enum origin_check origin_check;
     const char *host;     /* Clients know the gateway by this name; NULL trusts their Host header. */
     char *const *origins; /* They are patterns for origin_parse_pattern(). */

@@ -343,6 +343,16 @@ static void put_request_info(struct request *r, const struct asked *a)
     r->stream_pid = (struct span){(uint32_t)at, (uint32_t)(out->len - at)};
 }
 
+/* E-208 */
+static void keep_wrong_args(struct request *r, const struct asked *a, const struct args_limits *lim)
+{
+    struct buf details = {0};
+    args_put_errors(r->fc, a->f.args, lim, ERROR_DETAILS_MAX, &details);
+    if (buf_ok(&details))
+        request_keep_details(r, buf_slice(&details), &r->error);
+    buf_fini(&details);
+}
+
 /* E-131: the MFA's own arguments, the client's, request_info. On BG_EINVAL the text for the client is in gw->message. */
 static int build_args(struct request *r, const struct asked *a)
 {
@@ -353,6 +363,8 @@ static int build_args(struct request *r, const struct asked *a)
     buf_add_slice(&r->args, fc->mfa.args);
     buf_reset(&gw->message);
     int rc = args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
+    if (rc == BG_EINVAL && gw->o.typed_errors)
+        keep_wrong_args(r, a, &lim);
     if (rc != BG_OK)
         return rc;
     if (fc->request_info)

@@ -19,8 +19,20 @@
 enum held_kind { HELD_RESULT, HELD_ERROR, HELD_ERROR_RETRY, HELD_KINDS = 4 };
 _Static_assert((int)FAILURE_KINDS * (int)HELD_KINDS <= 256, "both fit into one byte");
 
+static const struct response *with_type(const struct request *r, const struct response *resp, struct response *typed)
+{
+    *typed = *resp;
+    typed->code = r->error.code != API_OK ? r->error.code : (uint8_t)api_code_of(resp->failure);
+    typed->status = r->error.status;
+    typed->details = request_text(r, (struct span){r->error.details_at, r->error.details_len});
+    return typed;
+}
+
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {
+    struct response typed;
+    if (resp->error.ptr && r->gw->o.typed_errors)
+        resp = with_type(r, resp, &typed);
     const struct client_ops *client = &r->gw->o.client;
     struct term_structs *structs = &r->gw->structs;
     struct slice request_id = request_text(r, r->request_id);
@@ -32,7 +44,7 @@ static int push(const struct request *r, const struct response *resp, struct err
         return BG_OK;
     size_t before = out->len;
     int rc = response_put(out, request_id, resp, structs, e);
-    if (!buf_ok(out) || (rc == BG_OK && out->len - before > r->gw->o.max_result_bytes))
+    if (!buf_ok(out) || (rc == BG_OK && resp->code == API_OK && out->len - before > r->gw->o.max_result_bytes))
         rc = err_set(e, BG_ELIMIT, 0, "it is larger than requests.max_result_bytes, or more than the client has room for");
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
@@ -269,7 +281,8 @@ void finish_not_run(struct request *r, enum failure_kind why, struct slice reaso
         put_text(&text, why, reason);
         tell_undecoded(r, reason);
     }
-    const struct response resp = response_of(&f, buf_slice(&text));
+    bool says_why = why == FAILURE_ARGUMENTS && r->gw->o.typed_errors;
+    const struct response resp = response_of(&f, says_why ? reason : buf_slice(&text));
     log_failed(r, &f);
     if (r->told)
         tell_exception(r, reason);
@@ -338,7 +351,7 @@ void finish_detailed(struct request *r, const struct failure *f, struct slice re
         return;
     }
     buf_init(&text, 0);
-    buf_puts(&text, failure_rows[said].text);
+    buf_puts(&text, said == FAILURE_TIMEOUT && r->gw->o.typed_errors ? "Call timed out" : failure_rows[said].text);
     if (r->gw->o.detail_error || is_operator) {
         buf_puts(&text, as_tuple ? ": {:error, " : ": ");
         if (reason.len)

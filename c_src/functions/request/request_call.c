@@ -11,6 +11,7 @@
 #include "functions/rules/breaker.h"
 #include "functions/rules/starting_node.h"
 #include "request_answer.h"
+#include "request_error.h"
 #include "request_link.h"
 #include "request_report.h"
 #include "request_result.h"
@@ -212,6 +213,57 @@ static bool may_have_run(const struct request *r, enum call_outcome outcome, str
     return outcome != CALL_BUSY && (outcome != CALL_EXIT || !is_unknown_there(r, reason));
 }
 
+static void call_failed(struct request *r, enum call_outcome outcome, struct slice value)
+{
+    struct failure f = outcomes[outcome];
+    f.reason = value;
+    f.node = call_node_now(r);
+    if (outcome == CALL_UNREAD)
+        finish_detailed(r, &f, value, DETAIL_CALL); /* another node would answer the same */
+    else if (!may_have_run(r, outcome, value) || r->gw->o.fallback_on_exit)
+        call_next(r, &f);
+    else
+        round_failed(r, &f);
+}
+
+static go_on_fn on_error_known;
+
+/* A refusal is the function's answer, so it is neither retried nor tried on another node (E-206). */
+static void call_ended(struct request *r, enum error_origin origin, struct slice value)
+{
+    const struct failure retried = {.what = "function returned an error", .reason = value};
+    struct typed_error error;
+    enum error_form form = error_read(r, origin, value, on_error_known, &error);
+    if (form == ERROR_WAITS)
+        answer_hold(r, (uint8_t)origin, value);
+    else if (form == ERROR_UNTYPED && origin == ERROR_RETURNED)
+        returned(r, value);
+    else if (form == ERROR_UNTYPED)
+        call_failed(r, CALL_EXIT, value);
+    else if (!error_is_refusal(&error.type) && r->gw->o.retry_on_error && retry_later(r))
+        request_log(r, &retried, NULL);
+    else
+        error_finish(r, &error, value);
+}
+
+/* The value is copied, because the answer may have to be held in its place. */
+static void on_error_known(struct request *r, const struct failure *f)
+{
+    static const struct failure unkept = {.what = "function returned an error", .words = "no memory"};
+    enum error_origin origin = (enum error_origin)r->held.data[0];
+    struct buf value = {0};
+    (void)f;
+    buf_add_slice(&value, answer_held(r));
+    answer_forget(r);
+    if (buf_ok(&value)) {
+        call_ended(r, origin, buf_slice(&value));
+    } else {
+        r->gw->structs.known = false;
+        finish_failure(r, &unkept);
+    }
+    buf_fini(&value);
+}
+
 /* The owner and tag of a call are the gateway and the request's handle. */
 static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
@@ -231,19 +283,12 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
         r->fc->lacked_since_us = 0;
     else if (outcome == CALL_EXIT)
         r->lacking++;
-    if (outcome == CALL_RETURN) {
+    if (r->gw->o.typed_errors && (outcome == CALL_RETURN || outcome == CALL_EXIT))
+        call_ended(r, outcome == CALL_RETURN ? ERROR_RETURNED : ERROR_RAISED, value);
+    else if (outcome == CALL_RETURN)
         returned(r, value);
-        return;
-    }
-    struct failure f = outcomes[outcome];
-    f.reason = value;
-    f.node = call_node_now(r);
-    if (outcome == CALL_UNREAD)
-        finish_detailed(r, &f, value, DETAIL_CALL); /* another node would answer the same */
-    else if (!ran || r->gw->o.fallback_on_exit)
-        call_next(r, &f);
     else
-        round_failed(r, &f);
+        call_failed(r, outcome, value);
 }
 
 /* -- nodes and rounds ---------------------------------------------------------------------------- */

@@ -79,6 +79,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->stream_pid = (struct span){0, 0};
     r->after = NULL;
     r->after_asked = false;
+    r->error = (struct error_type){0};
     r->json = (struct structs_state){0};
     r->since_us = gw->o.timers->now_us;
     r->result = RESULT_DROPPED;

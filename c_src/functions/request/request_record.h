@@ -4,6 +4,7 @@
  * Calls go one way, and never from one of these rows to a row above it:
  *   request.c                         the state machine, which runs the stages in their order
  *   call, then result or stream       the call, and what becomes of its result
+ *   error                             typed errors
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   order, line, share, backlog       places and queues
@@ -21,6 +22,7 @@
 #include "functions/request/request.h"
 #include "functions/request/request_decode.h"
 #include "functions/request/response.h"
+#include "functions/rules/api_code.h"
 #include "functions/rules/failure.h"
 #include "functions/rules/function_times.h"
 #include "functions/rules/node_selector.h"
@@ -40,6 +42,20 @@ struct span {
     uint32_t at;
     uint32_t len;
 };
+
+/* What a client reads of an error beside its text, with typed_errors. */
+struct error_type {
+    uint32_t details_at; /* The details are raw JSON in the request's text. */
+    unsigned details_len : 17;
+    unsigned status : 10; /* This and the code are 0 unless the function has chosen them. */
+    unsigned code : 5;
+};
+
+/* Tells whether the error is an expected answer, and no failure of the service. */
+static inline bool error_is_refusal(const struct error_type *type)
+{
+    return type->status < 500;
+}
 
 /* How the client is told of a failure. */
 enum ending {
@@ -170,7 +186,10 @@ struct request {
     uint64_t came_us;                   /* this and what follows while told only */
     uint64_t step_us;                   /* when the hook was asked, or the task has begun */
     struct span facts;                  /* pairs of a map: whose request it is, and for what */
-    struct span failure;                /* the text of the error, once failed */
+    union {
+        struct error_type error; /* until the last answer is pushed */
+        struct span failure;     /* then the text of the error, once failed */
+    };
 };
 
 _Static_assert(sizeof(struct request) <= 512, "100,000 in flight take 50 MB, texts and terms not counted");
@@ -269,6 +288,13 @@ static inline struct span request_keep(struct request *r, struct slice raw)
     struct span s = {(uint32_t)r->text.len, (uint32_t)raw.len};
     buf_add_slice(&r->text, raw);
     return s;
+}
+
+/* Keeps the details of an error, which have at most ERROR_DETAILS_MAX bytes. */
+static inline void request_keep_details(struct request *r, struct slice json, struct error_type *type)
+{
+    type->details_at = request_keep(r, json).at;
+    type->details_len = (buf_ok(&r->text) ? json.len : 0) & 0x1ffff;
 }
 
 /* Returns the request behind a call's or a stream's tag, or NULL when it has ended. */

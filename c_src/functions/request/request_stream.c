@@ -12,6 +12,7 @@
 #include "functions/rules/starting_node.h"
 #include "request_answer.h"
 #include "request_backlog.h"
+#include "request_error.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_report.h"
@@ -105,7 +106,14 @@ static enum delivery push_message(struct request *r, struct slice msg)
         return finish_stream(r, value);
     case STREAM_ERROR: {
         const struct failure f = {.kind = FAILURE_INTERNAL, .what = "stream ended with an error", .reason = value};
-        finish_detailed(r, &f, value, DETAIL_STREAM);
+        struct typed_error error;
+        enum error_form form = error_read(r, ERROR_RETURNED, msg, pass_held, &error);
+        if (form == ERROR_WAITS)
+            return DELIVERY_WAITS;
+        if (form == ERROR_TYPED)
+            error_finish(r, &error, value);
+        else
+            finish_detailed(r, &f, value, DETAIL_STREAM);
         return DELIVERY_ENDED;
     }
     default:

@@ -7,6 +7,7 @@
 #include "codec/json.h"
 #include "codec/term_pairs.h"
 #include "codec/transcode.h"
+#include "functions/rules/api_code.h"
 
 static int put_result(struct buf *out, const struct response *resp, struct term_structs *structs, struct err *e)
 {
@@ -15,6 +16,13 @@ static int put_result(struct buf *out, const struct response *resp, struct term_
         return term_to_json(resp->result_term, out, &opt, e);
     buf_add_slice(out, resp->result_json.len ? resp->result_json : SLICE_LIT("null"));
     return BG_OK;
+}
+
+void response_put_type(struct buf *out, const struct response *resp)
+{
+    buf_printf(out, ",\"code\":\"%s\"", api_code_name(resp->code));
+    buf_puts(out, resp->details.len ? ",\"details\":" : "");
+    buf_add_slice(out, resp->details);
 }
 
 /* Everything before the result. */
@@ -29,6 +37,8 @@ static void put_head(struct buf *out, const struct response *resp)
         json_put_text(out, resp->error);
     else
         buf_puts(out, "null");
+    if (resp->code != API_OK)
+        response_put_type(out, resp);
     buf_puts(out, resp->async ? ",\"async\":true" : ",\"async\":false");
     buf_puts(out, resp->error.ptr ? ",\"success\":false" : ",\"success\":true");
     buf_puts(out, ",\"result\":");

@@ -605,6 +605,68 @@ int args_build(const struct fun_config *fc, struct slice args, const struct args
     return rc;
 }
 
+/* -- all that is wrong ------------------------------------------------------------------------- */
+
+struct report {
+    struct buf *out;
+    size_t start, max_bytes;
+};
+
+static void report_error(const struct report *r, struct slice name, struct slice message)
+{
+    size_t before = r->out->len;
+    if (name.len > r->max_bytes)
+        return;
+    buf_puts(r->out, before > r->start + 1 ? "," : "");
+    json_put_text(r->out, name);
+    buf_puts(r->out, ":[");
+    json_put_text(r->out, message);
+    buf_putc(r->out, ']');
+    if (buf_ok(r->out) && r->out->len - r->start >= r->max_bytes)
+        buf_truncate(r->out, before);
+}
+
+void args_put_errors(const struct fun_config *fc, struct slice args, const struct args_limits *lim, size_t max_bytes,
+                     struct buf *out)
+{
+    struct buf term = {0}, message = {0}, room = {0};
+    const struct build b = {fc, lim, &term, &message};
+    const struct report report = {out, out->len, max_bytes};
+    struct given g = {0};
+    struct names extra;
+    struct json_iter it;
+    struct slice key, value;
+    uint32_t index;
+    if (args.len == 0 || json_kind(args) == JSON_NULL)
+        args = SLICE_LIT("{}");
+    if (json_kind(args) != JSON_OBJECT)
+        return;
+    extra.count = 0;
+    out->failed |= !buf_reserve(&room, args.len);
+    json_iter_init(&it, args);
+    while (buf_ok(out) && json_iter_next(&it, &key, &value)) {
+        if (!fun_config_arg_of_key(fc, key, &index))
+            add_name(&extra, key, &room);
+        else if (!g.value[index].ptr)
+            g.value[index] = value;
+    }
+    buf_putc(out, '{');
+    for (uint32_t i = 0; i < fc->args_count; i++) {
+        buf_reset(&term);
+        buf_reset(&message);
+        if (put_arg(&b, &fc->args[i], g.value[i]) == BG_EINVAL)
+            report_error(&report, fc->args[i].name, buf_slice(&message));
+    }
+    qsort(extra.name, extra.count, sizeof(extra.name[0]), compare_names);
+    for (size_t i = 0; i < extra.count; i++)
+        if (i == 0 || !slice_eq(extra.name[i], extra.name[i - 1]))
+            report_error(&report, extra.name[i], SLICE_LIT("unknown argument"));
+    buf_putc(out, '}');
+    buf_fini(&term);
+    buf_fini(&message);
+    buf_fini(&room);
+}
+
 uint32_t args_arity(const struct fun_config *fc)
 {
     uint32_t given = fc->order_map || fc->args_count == 1 ? 1 : fc->order_count;

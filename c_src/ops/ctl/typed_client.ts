@@ -11,19 +11,28 @@ interface GatewayResponse {
   success: boolean;
   result: unknown;
   error: string | null;
+  code?: string;
+  details?: unknown;
   async: boolean;
   has_more: boolean;
   can_retry: boolean;
 }
 
-/** A call or a stream has failed. With `canRetry` nothing has run, and the same request may succeed later. */
+/**
+ * A call or a stream has failed. With `canRetry` nothing has run, and the same request may succeed later. It has a
+ * `code`, and perhaps `details`, if the gateway has `requests.typed_errors` and has answered.
+ */
 export class CallError extends Error {
   readonly canRetry: boolean;
+  readonly code: string | undefined;
+  readonly details: unknown;
 
-  constructor(message: string, canRetry = false) {
+  constructor(message: string, canRetry = false, { code, details }: { code?: string; details?: unknown } = {}) {
     super(message);
     this.name = "CallError";
     this.canRetry = canRetry;
+    this.code = code;
+    this.details = details;
   }
 }
 
@@ -66,13 +75,15 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
           state.ended = queue.length === 0; // A function of the kind `none` has no response.
           wake();
         })
-        .receive("error", (reason) => take(new CallError(typeof reason === "string" ? reason : JSON.stringify(reason))))
+        .receive("error", (reason) => {
+          take(new CallError(typeof reason === "string" ? reason : JSON.stringify(reason), false, queue[0]));
+        })
         .receive("timeout", () => take(new CallError("the gateway has not replied in time")));
       while (!state.ended) {
         const response = state.replied ? queue.shift() : undefined;
         if (response) {
           state.ended = !response.success || !(isStream ? response.has_more : response.async);
-          if (!response.success) throw new CallError(response.error ?? "the request failed", response.can_retry);
+          if (!response.success) throw new CallError(response.error ?? "the request failed", response.can_retry, response);
           yield response;
         } else if (state.failure) {
           throw state.failure;

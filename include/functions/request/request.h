@@ -40,8 +40,15 @@ struct session {
     uint64_t client;    /* whose share it has of what outlasts a request: the id of its asker; 0: nobody's */
     uint32_t conn;      /* its number in the log; 0: it is no client */
     struct slice traceparent; /* of its requests that bring none; empty: none */
+    struct slice claims;  /* the term in its token; empty: none, or request_info has no use for it */
+    struct slice assigns; /* the map that its connect and join functions gave; empty: likewise */
     bool is_operator;   /* at the command line: is told why a request failed, whatever clients are told (E-201) */
 };
+
+/* The keys that request_info has only on request (E-1321). */
+enum info_key { INFO_ROLES = 1, INFO_ASSIGNS = 2, INFO_IP_ADDRESS = 4 };
+/* Returns the bits of the keys with these names. An unknown name has none. */
+unsigned info_keys(char *const *names, uint32_t count);
 
 /* The channel's part of the configuration. */
 struct channel_rules {
@@ -169,6 +176,10 @@ struct gateway_options {
     size_t max_stream_backlog_bytes;    /* E-154: messages of one stream that wait; 0: max_result_bytes */
     bool detail_error;                  /* E-201 */
     bool pass_error_reason;             /* E-204: a binary or atom reason of {error, R} reaches the client */
+    bool typed_errors;                  /* E-205: errors have a code and details, which a function may choose */
+    unsigned request_info;              /* E-1321: request_info has these keys too, as bits of enum info_key, */
+    char *const *claims;                /* and the claims at these paths */
+    uint32_t claims_count;
     uint32_t breaker_threshold;         /* calls in a row without an answer after which a node is asked; 0: never */
     uint32_t breaker_cooldown_ms;       /* how often one that does not answer is asked again */
     uint32_t nodes_cache_ms;            /* E-160: how long the answer of a nodes {M, F, A} holds */

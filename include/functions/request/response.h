@@ -22,6 +22,9 @@ struct response {
     bool has_more;
     bool can_retry;
     uint8_t failure; /* of an error: its enum failure_kind, which is not sent */
+    uint8_t code;         /* With typed_errors, an error has an enum api_code (E-205). */
+    uint16_t status;      /* It is 0 unless the function itself has chosen the code. */
+    struct slice details; /* This is raw JSON, or empty. */
 };
 
 /* Appends the object. request_id: raw JSON. structs: as for term_to_json(), or NULL. Returns 0; BG_EMORE when they found some;
@@ -29,7 +32,9 @@ struct response {
  * which. On failure the caller truncates out. */
 int response_put(struct buf *out, struct slice request_id, const struct response *resp, struct term_structs *structs,
                  struct err *e) MUST_CHECK;
-/* The same as the struct that Elixir nodes know, with the result as its service's term. */
+/* Appends the members code and details of a typed error, each behind a comma. */
+void response_put_type(struct buf *out, const struct response *resp);
+/* Appends a Response as the struct that Elixir nodes know, with the result as its service's term. */
 void response_put_term(struct buf *out, struct slice request_id, const struct response *resp);
 
 #endif

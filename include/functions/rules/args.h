@@ -21,6 +21,10 @@ struct args_limits {
  * holds a part: truncate it); BG_ELIMIT or BG_ENOMEM when out failed. */
 int args_build(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                uint32_t *count, struct buf *message) MUST_CHECK;
+/* Appends a JSON object with a list of one message for each argument that is wrong, missing or unknown (E-208), as many
+ * as fit into max_bytes. Nothing is appended unless args is an object, null or empty. */
+void args_put_errors(const struct fun_config *fc, struct slice args, const struct args_limits *lim, size_t max_bytes,
+                     struct buf *out);
 /* With how many arguments the function is called: its own, the client's and request_info. */
 uint32_t args_arity(const struct fun_config *fc);
 

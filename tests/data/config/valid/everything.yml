@@ -120,6 +120,7 @@ requests:
   retry_on_error: true
   detail_error: true
   pass_error_reason: true
+  typed_errors: true
   fallback_on_exit: true
   string_max_bytes: 100
   list_max_items: 10

@@ -264,9 +264,30 @@ static void any_number_of_names_is_found(void **state)
     }
 }
 
+static void check_errors(const char *args, size_t max_bytes, const char *want)
+{
+    struct fun_config *fc = config("%{\"a\" => :uuid, \"b\" => :list}", "[\"a\", \"b\"]");
+    struct buf out = {0};
+    args_put_errors(fc, slice_str(args), &limits, max_bytes, &out);
+    assert_slice_is(buf_slice(&out), want);
+    buf_fini(&out);
+    fun_config_unref(fc);
+}
+
+/* E-208 */
+static void test_all_errors(void **state)
+{
+    (void)state;
+    check_errors("{\"b\":[[]],\"b\":[],\"x\":1,\"\\u0078\":2,\"\\\"\":3,\"a\":\"0123456789abcdef\"}", 1000,
+                 "{\"b\":[\"nested list is not supported yet\"],\"\\\"\":[\"unknown argument\"],\"x\":[\"unknown argument\"]}");
+    check_errors("{\"x\":1,\"y\":1}", 40, "{\"x\":[\"unknown argument\"]}");
+    check_errors("[1]", 1000, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_all_errors),
         cmocka_unit_test(names_and_order), cmocka_unit_test(scalar_types), cmocka_unit_test(dates),
         cmocka_unit_test(lists),           cmocka_unit_test(maps),
         cmocka_unit_test(each_character_of_a_uuid_is_judged),

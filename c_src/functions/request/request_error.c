@@ -1,0 +1,236 @@
+/*
+ * request_error.c: see request_error.h. The gateway reads codes, messages and details by itself. Only the node knows
+ * the status of an exception and the messages of a changeset, so it is asked as about the structs of a result.
+ */
+#include "request_error.h"
+
+#include "request_answer.h"
+#include "request_report.h"
+#include "request_structs.h"
+
+enum { PARTS_MAX = 3, STATUS_DIGITS = 3, FIELDS_DEPTH_MAX = 16 };
+
+/* These are the parts of a reason. */
+struct reason {
+    enum api_code code;
+    struct slice message;
+    struct slice details; /* This is a term, or empty. */
+    bool is_exception;    /* The details are an exception, of which only the status counts. */
+};
+
+static const char invalid_fields[] = "Validation failed";
+
+static bool has_field(struct slice term, const char *key, const char *atom)
+{
+    struct slice value;
+    return term_map_get(term, key, &value) && term_is_atom(value, atom);
+}
+
+static bool is_changeset(struct slice term)
+{
+    return has_field(term, "__struct__", "Elixir.Ecto.Changeset");
+}
+
+/* Returns how many elements a tuple has left, or 0 if they are too many. */
+static uint32_t read_parts(struct term_reader *t, uint32_t count, struct slice parts[PARTS_MAX])
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (i == PARTS_MAX || term_skip(t, &parts[i]) != BG_OK)
+            return 0;
+    return count;
+}
+
+/* Tells whether a map has only lists of strings, or such maps, as Ecto.Changeset.traverse_errors/2 returns them. */
+static bool is_field_errors(struct slice term)
+{
+    struct term_reader t = term_reader(term);
+    struct {
+        uint32_t left;
+        bool is_map;
+    } open[FIELDS_DEPTH_MAX] = {{0, true}};
+    struct slice text;
+    bool has_message = false;
+    if (term_read_map(&t, &open[0].left) != BG_OK)
+        return false;
+    for (int depth = 0; depth >= 0;) {
+        bool in_map = open[depth].is_map;
+        uint32_t count;
+        if (open[depth].left == 0) {
+            if (!in_map && term_read_tail(&t) != BG_OK)
+                return false;
+            depth--;
+            continue;
+        }
+        open[depth].left--;
+        if (in_map && term_skip(&t, &text) != BG_OK)
+            return false;
+        if (!in_map && term_read_binary(&t, &text) == BG_OK) {
+            has_message = true;
+            continue;
+        }
+        bool is_map = term_read_map(&t, &count) == BG_OK;
+        if ((!is_map && term_read_list(&t, &count) != BG_OK) || depth + 1 == FIELDS_DEPTH_MAX)
+            return false;
+        if (count > 0) {
+            open[++depth].left = count;
+            open[depth].is_map = is_map;
+        }
+    }
+    return has_message;
+}
+
+/* The parts are a code, and then a message, details, or both. */
+static struct reason reason_of_parts(const struct slice *parts, uint32_t count)
+{
+    struct reason reason = {0};
+    struct slice text;
+    if (count == 0 || !term_text(parts[0], &reason.message))
+        return reason;
+    reason.code = api_code_of_reason(reason.message);
+    for (uint32_t i = 1; i < count; i++) {
+        if (!parts[i].len || term_is_nil(parts[i]))
+            continue;
+        if (i == 1 && term_text(parts[i], &text))
+            reason.message = text.len ? text : reason.message;
+        else
+            reason.details = parts[i];
+    }
+    return reason;
+}
+
+static struct reason reason_of_term(struct slice term)
+{
+    struct term_reader t = term_reader(term);
+    struct slice parts[PARTS_MAX] = {term};
+    struct slice module;
+    uint32_t count = 1;
+    if (has_field(term, "__exception__", "true"))
+        return (struct reason){.details = term, .is_exception = true};
+    if (is_changeset(term) || is_field_errors(term))
+        return (struct reason){API_UNPROCESSABLE, SLICE_LIT(invalid_fields), term, false};
+    if (term_read_tuple(&t, &count) == BG_OK) {
+        count = read_parts(&t, count, parts);
+    } else if (!term_map_get(term, "__struct__", &module) && term_map_get(term, "code", &parts[0])) {
+        count = PARTS_MAX;
+        if (!term_map_get(term, "message", &parts[1]))
+            parts[1] = SLICE_NONE;
+        if (!term_map_get(term, "details", &parts[2]))
+            parts[2] = SLICE_NONE;
+    }
+    return reason_of_parts(parts, count);
+}
+
+static struct reason reason_of(enum error_origin origin, struct slice value)
+{
+    struct term_reader t = term_reader(value);
+    struct slice parts[PARTS_MAX];
+    uint32_t count;
+    if (origin == ERROR_RAISED) {
+        bool raised = term_read_tuple_of(&t, 2) && term_skip(&t, &parts[0]) == BG_OK &&
+                      has_field(parts[0], "__exception__", "true");
+        return raised ? reason_of_term(parts[0]) : (struct reason){0};
+    }
+    count = term_read_tagged(&t, "error", &count) == BG_OK ? read_parts(&t, count - 1, parts) : 0;
+    if (count == 1)
+        return reason_of_term(parts[0]);
+    /* A failed Ecto.Multi gives {:error, step, reason, changes}, and its changes are nobody's business. */
+    if (count == PARTS_MAX)
+        return reason_of_term(parts[1]);
+    return reason_of_parts(parts, count);
+}
+
+/* Appends what node_json.exs says about an exception or a changeset. It returns as term_to_json() does. */
+static int put_node_text(struct term_structs *structs, struct slice term, struct buf *out)
+{
+    struct slice key, text;
+    if (!structs->known) {
+        term_put_tagged(&structs->found, "error", 2);
+        term_put_raw(&structs->found, term);
+        structs->count++;
+        return BG_EMORE;
+    }
+    if (json_iter_next(&structs->text, &key, &text))
+        buf_add_slice(out, text);
+    return buf_ok(out) ? BG_OK : BG_ELIMIT;
+}
+
+static int put_details(struct request *r, const struct reason *reason, struct buf *out, struct err *e)
+{
+    struct term_structs *structs = &r->gw->structs;
+    const struct term_to_json_options options = {.structs = structs};
+    structs_ready(r);
+    int rc = reason->is_exception || is_changeset(reason->details) ? put_node_text(structs, reason->details, out)
+                                                                   : term_to_json(reason->details, out, &options, e);
+    structs->known = false;
+    return buf_ok(out) ? rc : err_set(e, BG_ELIMIT, 0, "they are larger than 64 KiB as JSON");
+}
+
+static struct error_type type_of(enum api_code code, unsigned status)
+{
+    return (struct error_type){.status = status & 0x3ff, .code = code & 0x1f};
+}
+
+/* The message of an exception may hold a query or a value, so a client reads only the code, as in Phoenix. */
+static struct typed_error error_of_status(struct slice json)
+{
+    bool is_status = json.len == STATUS_DIGITS && json_kind(json) == JSON_NUMBER && json.ptr[0] == '4';
+    unsigned status = is_status ? (unsigned)json_number_double(json) : 0;
+    if (status < 400 || status > 499)
+        return (struct typed_error){0};
+    enum api_code code = api_code_of_status(status);
+    return (struct typed_error){type_of(code, status), slice_str(api_code_name(code))};
+}
+
+static struct slice shortened(struct slice text)
+{
+    return text.len > ERROR_MESSAGE_MAX ? slice_make(text.ptr, utf8_valid_prefix(text.ptr, ERROR_MESSAGE_MAX)) : text;
+}
+
+enum error_form error_read(struct request *r, enum error_origin origin, struct slice value, go_on_fn *go_on,
+                           struct typed_error *error)
+{
+    if (!r->gw->o.typed_errors)
+        return ERROR_UNTYPED;
+    const struct reason reason = reason_of(origin, value);
+    struct buf json = {.limit = ERROR_DETAILS_MAX};
+    struct err e = {.text = ""};
+    if (reason.code == API_OK && !reason.is_exception)
+        return ERROR_UNTYPED;
+    int rc = reason.details.len ? put_details(r, &reason, &json, &e) : BG_OK;
+    if (rc == BG_EMORE && structs_ask(r, go_on, &e)) {
+        buf_fini(&json);
+        return ERROR_WAITS;
+    }
+    *error = (struct typed_error){type_of(reason.code, api_status(reason.code)),
+                                  shortened(reason.message)};
+    if (reason.is_exception)
+        *error = error_of_status(rc == BG_OK ? buf_slice(&json) : SLICE_NONE);
+    else if (rc == BG_OK)
+        request_keep_details(r, buf_slice(&json), &error->type);
+    else
+        request_log(r, &(struct failure){.what = "the details of an error are left out", .words = e.text}, NULL);
+    buf_fini(&json);
+    return error->type.code == API_OK ? ERROR_UNTYPED : ERROR_TYPED;
+}
+
+/* The function has run, so none of these kinds tells the client that it can retry. */
+static enum failure_kind kind_of(const struct error_type *type)
+{
+    if (type->code == API_UNAUTHENTICATED || type->code == API_DENIED)
+        return FAILURE_DENIED;
+    if (type->code == API_UNAVAILABLE)
+        return FAILURE_NODE_LOST;
+    if (type->code == API_DEADLINE)
+        return FAILURE_TIMEOUT;
+    return type->code == API_INTERNAL ? FAILURE_INTERNAL : FAILURE_ARGUMENTS;
+}
+
+void error_finish(struct request *r, const struct typed_error *error, struct slice value)
+{
+    const struct failure f = {.kind = kind_of(&error->type),
+                              .text = error->message,
+                              .what = error_is_refusal(&error->type) ? NULL : "function returned an error",
+                              .reason = value};
+    r->error = error->type;
+    finish_failure(r, &f);
+}

@@ -1,0 +1,27 @@
+/* request_error.h: typed errors, by which a function says what went wrong (E-205..E-207). */
+#ifndef BEAMGATE_REQUEST_ERROR_H
+#define BEAMGATE_REQUEST_ERROR_H
+
+#include "request_record.h"
+
+/* An error is the value that a function has returned or a stream has sent, or the reason with which a call has ended. */
+enum error_origin { ERROR_RETURNED, ERROR_RAISED };
+
+enum error_form {
+    ERROR_UNTYPED,
+    ERROR_TYPED,
+    ERROR_WAITS /* The node is asked. The caller holds the value, and reads it again when go_on is called. */
+};
+
+struct typed_error {
+    struct error_type type;
+    struct slice message; /* It points into the value, or is a constant. */
+};
+
+/* Reads an error. Without typed_errors every error is untyped. *error is filled for ERROR_TYPED. */
+enum error_form error_read(struct request *r, enum error_origin origin, struct slice value, go_on_fn *go_on,
+                           struct typed_error *error) MUST_CHECK;
+/* Ends the request with an error that was read from this value. */
+void error_finish(struct request *r, const struct typed_error *error, struct slice value);
+
+#endif

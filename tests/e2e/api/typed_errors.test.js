@@ -1,0 +1,123 @@
+// With requests.typed_errors, a channel, HTTP and MCP show the same code and details (E-205..E-208).
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { Run } = require("../harness");
+const { jwt, post, settings } = require("../support/http_client");
+const manual = require("../support/manual");
+
+const MORE = `  - {service: typed, nodes: ["svc@127.0.0.1"], module: TypedService, function: get_config}
+http_api: {path: /api}
+mcp: {path: /mcp, functions: ["typed/*"]}
+limits: {connects_per_s_per_address: 10000}
+`;
+// This stands in for Ecto, of which the gateway calls one function.
+const ECTO = `defmodule Ecto.Changeset do
+  defstruct [:data, :params, errors: []]
+  def traverse_errors(changeset, fun), do: Enum.group_by(changeset.errors, &elem(&1, 0), &fun.(elem(&1, 1)))
+end`;
+const CHANGESET = `%Ecto.Changeset{data: %{hash: "secret"}, params: %{"password" => "secret"}, errors: [
+  email: {"has already been taken", [constraint: :unique]},
+  password: {"should be at least %{count} character(s)", [count: 12, type: {:array, :string}]}]}`;
+const FIELDS = { email: ["has already been taken"], password: ["should be at least 12 character(s)"] };
+const INVALID = { code: "invalid_argument", message: "Validation failed", details: FIELDS };
+const INTERNAL = { code: "internal", message: "Internal Server Error" };
+
+let run, svc, gateway, conn;
+
+const typed = ({ code, message, error, details }) => ({ code, message: message ?? error, ...(details && { details }) });
+const byHttp = (name, args, headers) => post(gateway, `/api/typed/${name}`, args, headers);
+
+async function byMcp(name, args) {
+  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `typed.${name}`, arguments: args } };
+  const { result } = (await post(gateway, "/mcp", body)).json;
+  assert.equal(result.isError, true);
+  return JSON.parse(result.content[0].text);
+}
+
+async function byChannel(name, args) {
+  conn.send(["1", "2", "api:lobby", "api", { service: "typed", request_type: name, request_id: "r", args }]);
+  for (;;) {
+    const [, , , event, response] = await conn.recvJson();
+    if (event === "api" && !response.success) return response;
+  }
+}
+
+async function assertEverywhere(name, args, status, expected) {
+  const http = await byHttp(name, args);
+  const answers = [http.json, await byChannel(name, args), await byMcp(name, args)];
+  assert.deepEqual([http.status, ...answers.map(typed)], [status, expected, expected, expected]);
+  assert.ok(answers.every((answer) => answer.can_retry === false));
+  assert.doesNotMatch(JSON.stringify(answers), /secret/);
+}
+
+before(async () => {
+  run = await Run.start();
+  svc = await run.beam("svc");
+  await svc.run(ECTO);
+  gateway = await run.gateway(settings(MORE + manual.block("http.md", "yaml", "typed_errors")));
+  conn = await (await Conn.open(gateway, `vsn=2.0.0&token=${jwt("u1")}`)).join();
+});
+after(() => run?.stop());
+
+const ODD = '"</script>\n é';
+for (const [code, status, expected] of [
+  ["{:error, :not_found}", 404, { code: "not_found", message: "not_found" }],
+  ["{:error, :unauthorized}", 401, { code: "unauthenticated", message: "unauthorized" }],
+  [
+    `{:error, {:already_exists, ${JSON.stringify(ODD)}, %{since: ~D[2026-01-02]}}}`,
+    409,
+    { code: "already_exists", message: ODD, details: { since: "2026-01-02" } },
+  ],
+  [`{:error, ${CHANGESET}}`, 422, INVALID],
+  [`{:error, :user, ${CHANGESET}, %{earlier: "secret"}}`, 422, INVALID],
+  [`{:error, %{email: ["has already been taken"]}}`, 422, { ...INVALID, details: { email: FIELDS.email } }],
+  ["raise TypedService.Gone", 410, { code: "failed_precondition", message: "failed_precondition" }],
+  ["{:error, %TypedService.Gone{plug_status: 404}}", 404, { code: "not_found", message: "not_found" }],
+  ["raise TypedService.Gone, plug_status: 503", 500, INTERNAL],
+  ['raise "secret"', 500, INTERNAL],
+  ['{:error, %{token: "secret"}}', 500, INTERNAL],
+])
+  it(`answers ${code.slice(0, 50)} with ${status}`, () => assertEverywhere("run", { code }, status, expected));
+
+it("answers as the manual shows", async () => {
+  const answer = await byHttp("run", { code: manual.block("http.md", "elixir") }, { "x-request-id": "r2" });
+  assert.deepEqual(answer.json, JSON.parse(manual.block("http.md", "json", "details")));
+});
+
+it("names all wrong arguments at once", () => {
+  const message = 'extra arguments for "pair", extra: ["nick"]';
+  const details = {
+    age: ['invalid argument type for "age", expected :num, got "x"'],
+    name: ['missing or nil argument "name" in "pair"'],
+    nick: ["unknown argument"],
+  };
+  return assertEverywhere("pair", { age: "x", nick: 1 }, 400, { code: "invalid_argument", message, details });
+});
+
+it("types the errors of async functions and streams, and keeps the type through an after hook", async () => {
+  const args = { code: `{:error, ${CHANGESET}}` };
+  await assertEverywhere("later", args, 422, INVALID);
+  await assertEverywhere("hooked", args, 422, { ...INVALID, message: "VALIDATION FAILED" });
+  const lines = (await byHttp("feed", args)).text.trim().split("\n").map(JSON.parse);
+  assert.deepEqual([lines[1], typed(lines[2].error)], [{ result: 1 }, INVALID]);
+  assert.deepEqual(typed(await byChannel("feed", args)), INVALID);
+  assert.deepEqual(typed(await byMcp("feed", args)), INVALID);
+});
+
+it("replays a typed error for its Idempotency-Key, since the function has run", async () => {
+  const once = () => byHttp("run", { code: `{:error, ${CHANGESET}}` }, { "idempotency-key": "k" });
+  await once();
+  const again = await once();
+  assert.deepEqual([again.status, again.headers["idempotent-replayed"], typed(again.json)], [422, "true", INVALID]);
+});
+
+it("changes nothing without the option", async () => {
+  const plain = await run.gateway(settings(MORE), { name: "plain" });
+  for (const code of ["{:error, :not_found}", `{:error, ${CHANGESET}}`, "raise TypedService.Gone"]) {
+    const answer = await post(plain, "/api/typed/run", { code });
+    assert.deepEqual([answer.status, typed(answer.json)], [500, INTERNAL]);
+  }
+  assert.equal((await post(plain, "/api/typed/pair", {})).json.details, undefined);
+});
