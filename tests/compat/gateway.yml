@@ -17,5 +17,7 @@ push: {snapshot_file: "@DIR@/pushed"}
 rate_limiter:
   global_limits: [{key: user_id, max_requests: 100000, window_ms: 3600000}]
   api_limits: [{service: user_service, request_type: limited, key: user_id, max_requests: 100, window_ms: 3600000}]
+http_api: {path: /http} # needs http_api.path
+mcp: {path: /mcp, functions: [user_service/echo, user_service/add, user_service/stream, user_service/fail_*]} # needs mcp.path
 console: {enabled: true}
 control: {socket: "@DIR@/ctl.sock"}

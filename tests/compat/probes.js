@@ -6,6 +6,7 @@ const { execFile } = require("node:child_process");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
+const { Client, StreamableHTTPClientTransport } = require("@modelcontextprotocol/client");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, atLast, eventually, freePort, httpGet } = require("../e2e/harness");
@@ -30,6 +31,12 @@ function fields(value, at = "") {
   if (typeof value !== "object") return own;
   const step = (key) => (Array.isArray(value) ? "[]" : `.${key}`);
   return [...own, ...Object.entries(value).flatMap(([key, inner]) => fields(inner, at + step(key)))];
+}
+
+// "PATH = VALUE" of every leaf of a JSON value.
+function leaves(value, at = "") {
+  if (value === null || typeof value !== "object") return [`${at} = ${JSON.stringify(value)}`];
+  return Object.entries(value).flatMap(([key, inner]) => leaves(inner, `${at}.${key}`));
 }
 
 // The series of a page for Prometheus, without their values and without those of labels that change by themselves.
@@ -89,11 +96,12 @@ class Subject {
   }
 
   // Starts the gateway of a record's folder, with the snapshot there unless it has none yet.
-  async boot(dir) {
+  async boot(dir, { withWorkers = false } = {}) {
     const snapshot = path.join(dir, "pushed.snapshot");
     if (fs.existsSync(snapshot)) this.write("pushed", fs.readFileSync(snapshot));
-    this.dir = dir;
+    Object.assign(this, { dir, withWorkers });
     this.config = this.fill(fs.readFileSync(path.join(dir, "gateway.yml"), "utf8"));
+    if (withWorkers) this.config += "workers: 2\n";
     const admin = await freePort();
     this.gateway = await this.run.gateway(this.config.replace("@ADMIN@", admin), { binary: this.binary });
     this.ports = { clients: this.gateway.port, admin };
@@ -205,6 +213,41 @@ const OBSERVERS = {
     const type = got.headers["content-type"]?.split(";")[0];
     const inside = type === "application/json" ? fields(JSON.parse(got.body)) : [];
     return [`status ${got.status}`, type, ...inside, ...(got.body.includes("# TYPE ") ? series(got.body) : [])];
+  },
+
+  // A request to the HTTP API: the method, a function of user_service, the body, and headers as NAME:VALUE.
+  async http(s, line) {
+    const [method, type, body, ...more] = line.split(" ");
+    const own = Object.fromEntries(more.map((header) => header.split(":")));
+    const headers = { "Content-Type": "application/json", "X-Request-Id": "r1", ...own };
+    const got = await httpGet(s.ports.clients, `/http/user_service/${type}?user_id=ann`, { method, headers, body });
+    const names = ["content-encoding", "x-request-id", "retry-after", "idempotent-replayed", "allow"];
+    const mediaType = got.headers["content-type"]?.split(";")[0];
+    const isJson = mediaType === "application/json" && got.body;
+    const inside = isJson ? leaves(JSON.parse(got.body)) : [JSON.stringify(got.body)];
+    return [`status ${got.status}`, mediaType, ...names.map((name) => `${name}: ${got.headers[name]}`), ...inside];
+  },
+
+  // A call of the official MCP client: the revision, the client's method, and its argument.
+  async mcp(s, line) {
+    const [revision, method, argument] = line.split(" ");
+    const options = revision > "2026" ? { versionNegotiation: { mode: { pin: revision } } } : {};
+    const client = new Client({ name: "probe", version: "1" }, options);
+    const url = new URL(`http://127.0.0.1:${s.ports.clients}/mcp?user_id=ann`);
+    await client.connect(new StreamableHTTPClientTransport(url));
+    const result = await client[method](JSON.parse(argument)).catch(({ code }) => ({ code }));
+    await client.close();
+    return leaves(result).filter((leaf) => !/\.(version|request_id) = /.test(leaf));
+  },
+
+  // Another probe, on a gateway with workers. The first of them replaces the gateway.
+  async workers(s, probe) {
+    if (!s.withWorkers) {
+      await s.gateway.stop();
+      await s.boot(s.dir, { withWorkers: true });
+      await s.makeBusy();
+    }
+    return s.observe(probe);
   },
 
   async ctl(s, line) {

@@ -16,6 +16,7 @@ const unique = (items) => [...new Set(items)];
 // Each flag of --help must stand in one of these. Those that the release does not know are left out.
 const COMMAND_LINES = [
   "--help",
+  "-h",
   "--version",
   "--check @FILE@ --cookie-file @DIR@/cookie",
   "--check=@FILE@ --cookie-file=@DIR@/cookie",
@@ -23,6 +24,9 @@ const COMMAND_LINES = [
   "-c @FILE@ --cookie-file @DIR@/cookie",
   "--config @FILE@ --cookie-file @DIR@/cookie --name flag@127.0.0.1 --log-level debug",
   "--application app@127.0.0.1 --port @PORT@ --name trial@127.0.0.1",
+  "--application app@127.0.0.1 --endpoint DemoWeb.Endpoint --port @PORT@ --address 127.0.0.1 --trusted-proxy 127.0.0.1",
+  "--application app@127.0.0.1 --port @PORT@ --admin-port 0 --admin-address 127.0.0.1 --workers 2",
+  "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
   "ctl -s @DIR@/ctl.sock stats",
   "ctl --help",
   "BEAMGATE_SOCKET=@DIR@/ctl.sock ctl stats",
@@ -35,6 +39,25 @@ const CTL_VALUES = {
   "--user": "ann", "--client": "1", "--conn": "999", "--topic": "api:lobby", "--node": "app@127.0.0.1",
   "--roles": "a,b", "--timeout": "5000", "--service": "user_service", "--type": "echo", "--request-id": "r1",
 };
+
+// The OpenAPI document describes every function alike, so two of them stand for all.
+const REPEATED = /^\.paths\.(?!\/http\/user_service\/(echo|stream)[.:])/;
+
+const HTTP_PROBES = [
+  'POST echo {"msg":"m"}', 'POST echo {"msg":"m"} Accept-Encoding:gzip', 'POST echo {"msg":1}', "POST echo {}",
+  "POST echo {", 'POST echo {"msg":"m"} Content-Type:text/plain', "GET echo ", "POST nothing {}", "POST fail_error {}",
+  "POST fail_raise {}", 'POST slow_timeout {"ms":5000}', 'POST dead_node {"msg":"m"}', 'POST notify {"msg":"m"}',
+  'POST echo_async {"msg":"m"}', 'POST echo_async {"msg":"m"} Prefer:respond-async', "POST whoami {}",
+  'POST get_user {"user_id":"1"} Api-Version:1.0.0', 'POST stream {"n":2}',
+  'POST stream {"n":2} Accept:text/event-stream',
+  'POST echo {"msg":"m"} Idempotency-Key:k', 'POST echo {"msg":"m"} Idempotency-Key:k X-Again:1',
+  'POST echo {"msg":"n"} Idempotency-Key:k',
+].map((line) => `http ${line}`.trim());
+
+const tool = (name, args) => `callTool ${JSON.stringify({ name: `user_service.${name}`, arguments: args })}`;
+const MCP_PROBES = ["2025-11-25", "2026-07-28"].flatMap((revision) =>
+  ["listTools {}", tool("echo", { msg: "m" }), tool("add", { a: 1, b: 2 }), tool("echo", {}), tool("stream", { n: 2 }),
+    tool("fail_error", {}), tool("nothing", {})].map((call) => `mcp ${revision} ${call}`));
 
 // The gateway that the probes are observed on. A line that ends with "# needs OPTION" is for releases that have it.
 const gatewayConfig = (options) =>
@@ -57,7 +80,7 @@ async function writeSnapshot(subject) {
 }
 
 async function runProbes(subject) {
-  const flags = (text) => text.match(/(?<![\w-])--?[a-z][a-z-]*/g) ?? [];
+  const flags = (text) => text.match(/(?<![\w:-])--?[a-z][a-z-]*/g) ?? [];
   const help = (await subject.exec(["--help"])).out + (await subject.exec(["ctl", "--help"])).out.split("\n\n")[1];
   const lines = COMMAND_LINES.filter((line) => flags(line).every((flag) => flags(help).includes(flag)));
   const missing = flags(help).filter((flag) => !flags(`${lines} --json --socket`).includes(flag));
@@ -71,6 +94,7 @@ async function routeProbes(subject) {
   const sources = folders.filter((folder) => fs.existsSync(path.join(tree, folder))).flatMap((folder) =>
     fs.readdirSync(path.join(tree, folder)).filter((file) => file.endsWith(".c")).map((file) => read(folder, file)));
   const paths = unique(sources.join().match(/(?<=")\/[a-z.]*(?=")/g));
+  paths.push("/http/openapi.json");
   const sockets = ["/api/longpoll?user_id=a&vsn=2.0.0", "/api/websocket?user_id=a&vsn=2.0.0 upgrade"];
   const ports = subject.config.includes("@ADMIN@") ? ["clients", "admin"] : ["clients"];
   const probes = [];
@@ -89,7 +113,8 @@ async function ctlProbes(subject) {
     const words = /^Usage: beamgate ctl \S+(.*)$/m.exec(own)[1].replace("[OPTIONS]", "").match(/\S+/g) ?? [];
     const all = words.map((word) => valueOf(word.replace(/[[\]]/g, "")));
     const required = all.filter((_, i) => !words[i].startsWith("["));
-    const flags = (own.match(/(?<=^ +)--[a-z-]+/gm) ?? []).map((flag) => flag + (valueOf(flag) && `=${valueOf(flag)}`));
+    const withValue = (flag) => (own.includes(`${flag}=`) ? `${flag}=${valueOf(flag)}` : flag);
+    const flags = (own.match(/(?<=^ +)--[a-z-]+/gm) ?? []).map(withValue);
     const before = command === "disconnect" ? [] : all; // it takes an id or a flag
     const lines = [required, all, ...flags.map((flag) => [...before, flag])];
     probes.push(...lines.map((line) => ["ctl", "--json", command, ...line].join(" ")));
@@ -114,11 +139,16 @@ async function rpcProbes(subject) {
 async function allProbes(subject) {
   const ctl = (await ctlProbes(subject)).filter((probe) => probe !== "ctl --json drain");
   const ending = ctl.filter((probe) => / (disconnect|drain)\b/.test(probe));
+  const others = ctl.filter((probe) => !ending.includes(probe));
+  const routes = await routeProbes(subject);
+  const ifConfigured = (section, probes) => (subject.config.includes(`\n${section}:`) ? probes : []);
+  const withWorkers = [...others.filter((probe) => !/ --\w+=| upgrade/.test(probe)), ...routes, "ctl --json upgrade"];
   return unique([
     "example", ...(await runProbes(subject)), "pushed open", "pushed guarded",
-    ...ctl.filter((probe) => !ending.includes(probe)), ...(await routeProbes(subject)),
+    ...others, ...routes, ...ifConfigured("http_api", HTTP_PROBES), ...ifConfigured("mcp", MCP_PROBES),
     ...header("metrics.h").match(/(?<=^ +X\(\w+, ")\w+/gm).map((metric) => `metric ${metric}`),
     ...(await rpcProbes(subject)), ...ending,
+    ...(ctl.includes("ctl --json workers") ? withWorkers.map((probe) => `workers ${probe}`) : []),
   ]);
 }
 
@@ -140,7 +170,8 @@ async function main() {
     for (const probe of await allProbes(subject)) {
       const results = await subject.observe(probe);
       // A field's type tells that it is there; wrong usage is nothing that a release offers.
-      const kept = results.filter((result) => !results.some((other) => other.startsWith(`${result}: `)));
+      const kept = results.filter((result) => !REPEATED.test(result))
+        .filter((result) => !results.some((other) => other.startsWith(`${result}: `)));
       if (kept.length && !kept.includes("exit 2")) record.set(probe, kept);
     }
     for (const probe of await options) record.set(probe, ["exit 0"]);

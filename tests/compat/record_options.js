@@ -42,6 +42,12 @@ const SURROUNDINGS = [
   { pubsub: { names: ["A"] }, presence: [{ module: "A", pubsub: "A", topics: ["a"] }] },
   { rate_limiter: { global_limits: [limit] } },
   { rate_limiter: { api_limits: [{ ...limit, service: "a", request_type: "a" }] } },
+  { http_api: { path: "/h" } },
+  { mcp: { path: "/m", functions: ["a/*"] } },
+  { mcp: { path: "/m", functions: ["a/*"], resource: "https://a.example/m",
+    authorization_servers: ["https://a.example"] }, ...auth({ type: "jwt", jwks_file: "@DIR@/jwks" }) },
+  auth({ type: "jwt", jwks_url: "https://127.0.0.1:1/keys" }),
+  { opentelemetry: { endpoint: "https://127.0.0.1:4318" } },
   { admin: { port: 9568 } },
   { opentelemetry: { endpoint: "http://127.0.0.1:4318" } },
 ];
@@ -50,8 +56,10 @@ const SURROUNDINGS = [
 const FILES = {
   tls_certificate: "crt", tls_ca: "crt", tls_client_ca: "crt", tls_key: "key", key_file: "public", jwks_file: "jwks",
   secret_file: "secret", token_file: "secret", cookie_file: "cookie", phoenix_js: "secret", snapshot_file: "new",
+  jwks_ca_file: "crt", ca_file: "crt",
 };
-const TEXTS = ["A", "f", SERVICE, "127.0.0.1", "//a", "s".repeat(64), "http://127.0.0.1:4318", "a=b", "root"];
+const TEXTS = ["A", "f", SERVICE, "127.0.0.1", "//a", "s".repeat(64), "http://127.0.0.1:4318", "a=b", "root",
+  "/h", "/s", "a", "a/*", "https://127.0.0.1:1/m", "2"];
 
 // {a: {b: [{c: value}]}} for the path a.b[].c
 const placed = (option, value) =>
@@ -100,7 +108,7 @@ async function probesOf(subject, row, limitNames) {
 
 // The rows of the manual's tables of options.
 function optionRows(manual) {
-  const rows = manual.matchAll(/^\| `(\w+(?:\[\])?\.[\w.[\]]+)` \| ([^|]*) \| ([^|]*) \|(.*)$/gm);
+  const rows = manual.matchAll(/^\| `(\w+(?:\[\])?\.[\w.[\]]+|workers)` \| ([^|]*) \| ([^|]*) \|(.*)$/gm);
   return [...rows].map(([, option, kind, fallback, meaning]) => ({ option, kind, fallback, meaning }))
     .filter(({ kind }) => /^(text|string|number|true|one of|list|names)/.test(kind));
 }

@@ -18,7 +18,11 @@ const KINDS = {
   route: "its routes give their fields and series",
   rpc: "its functions answer by rpc",
   options: "its options take their values",
+  http: "its HTTP API gives the same answers",
+  mcp: "its MCP endpoint gives the same answers",
+  workers: "its ctl commands and routes work with workers",
 };
+const SINCE_0_2 = ["http", "mcp", "workers"];
 
 // Something of each kind that no release has offered.
 const INVENTED = parseRecord(`example
@@ -41,6 +45,12 @@ rpc erlang
   invented/0
 options {"limits":{"invented":1}}
   exit 0
+http POST echo {"msg":"m"}
+  status 201
+mcp 2025-11-25 listTools {}
+  .tools.0.name = "invented"
+workers ctl --json workers
+  [].invented
 `);
 
 // [{probe, result}] of the record that the program does not give.
@@ -69,19 +79,23 @@ for (const release of releases) {
     const record = parseRecord(fs.readFileSync(path.join(dir, "offers.txt"), "utf8"));
     const allowed = exceptions.filter((exception) => exception.release === release);
     const covers = (exception, { probe, result }) => exception.probe.test(probe) && exception.result.test(result);
+    const has = (kind) => !release.startsWith("0.1.") || !SINCE_0_2.includes(kind);
+    const toInvent = [...INVENTED].filter(([probe]) => has(kindOf({ probe })));
+    const needsWorkers = ([probe]) => kindOf({ probe }) === "workers";
     let subject, found, invented;
 
     before(async () => {
       subject = await Subject.start(BINARY);
       await subject.boot(dir);
       await subject.makeBusy();
-      invented = await breaks(subject, INVENTED);
+      invented = await breaks(subject, toInvent.filter((probe) => !needsWorkers(probe)));
       found = await breaks(subject, [...record].filter(([probe]) => !observedOptions.has(probe)));
+      invented.push(...(await breaks(subject, toInvent.filter(needsWorkers))));
       for (const probe of record.keys()) if (kindOf({ probe }) === "options") observedOptions.add(probe);
     });
     after(() => subject?.run.stop());
 
-    for (const [kind, name] of Object.entries(KINDS))
+    for (const [kind, name] of Object.entries(KINDS).filter(([kind]) => has(kind)))
       it(name, () => {
         assert.ok([...record.keys()].some((probe) => kindOf({ probe }) === kind), "the record has none");
         const broken = found.filter((one) => kindOf(one) === kind && !allowed.some((e) => covers(e, one)));
@@ -93,7 +107,7 @@ for (const release of releases) {
     });
 
     it("would fail for a missing thing of each kind", () => {
-      assert.deepEqual(invented.map(({ probe }) => probe).sort(), [...INVENTED.keys()].sort());
+      assert.deepEqual(invented.map(({ probe }) => probe).sort(), toInvent.map(([probe]) => probe).sort());
     });
   });
 }

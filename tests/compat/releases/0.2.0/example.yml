@@ -1,0 +1,57 @@
+# A configuration to start from. The manual's configuration.md lists every option with its default.
+# Check your changes with: beamgate --check FILE
+# A value can come from the environment: write ${NAME} or ${NAME:-default}.
+
+node:
+  # The gateway's name in the cluster. Other nodes must be able to reach the host.
+  name: beamgate@127.0.0.1
+  # The file with the cluster's cookie. Only the gateway's user or group should be able to read it.
+  cookie_file: /etc/beamgate/cookie
+
+listen:
+  # Use 0.0.0.0 to accept clients from other machines. Set up auth below before you do.
+  address: 127.0.0.1
+  port: 4000
+  # tls_certificate: /etc/beamgate/fullchain.pem
+  # tls_key: /etc/beamgate/privkey.pem
+
+sockets:
+  - path: /socket
+    # This trusts whatever user a client claims to be. In production, replace it with auth.
+    user_id_param: user_id
+    # auth:
+    #   - type: phoenix_token
+    #     secret: ${SECRET_KEY_BASE}
+    #     salt: user socket
+    channels:
+      - topic: "api:*"
+        # The sync calls of a channel run in the order in which they were sent, as with PhoenixGenApi.
+        in_order: true
+
+# The gateway pulls FunConfigs from these services. Replace this example with your own.
+services:
+  - service: demo
+    nodes: [demo_service@127.0.0.1]
+    module: DemoService.Supporter
+    function: get_config
+    args: [demo]
+
+push:
+  # Keeps the functions that services have pushed across restarts.
+  # snapshot_file: /var/lib/beamgate/pushed
+
+# Offers the same functions as POST /api/SERVICE/FUNCTION.
+# http_api:
+#   path: /api
+
+# The gateway can also hold the sockets of a Phoenix application.
+# applications:
+#   - nodes: [my_app@127.0.0.1]
+
+# The admin port serves /metrics and a console for calling functions. Set token_file before you use another address.
+admin:
+  address: 127.0.0.1
+  port: 9568
+
+log:
+  level: info
