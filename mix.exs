@@ -2,7 +2,7 @@ defmodule Beamgate.MixProject do
   use Mix.Project
 
   @makefile File.read!(Path.join(__DIR__, "Makefile"))
-  @version hd(Regex.run(~r/^VERSION := (\S+)$/m, @makefile, capture: :all_but_first))
+  @version hd(Regex.run(~r/^VERSION := (\S+)/m, @makefile, capture: :all_but_first))
 
   def project do
     [

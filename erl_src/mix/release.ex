@@ -13,7 +13,6 @@ defmodule Beamgate.Release do
     File.rm_rf!(target)
     File.cp!(Mix.Tasks.Compile.Beamgate.program(), target)
     Mix.shell().info([:green, "* copying ", :reset, Path.relative_to_cwd(target)])
-    # The step :tar packs the overlays.
-    %{release | overlays: ["bin/beamgate" | release.overlays]}
+    release
   end
 end

@@ -1,6 +1,4 @@
 // Installs the gateway as docs/install.md says: as a git dependency of a Mix project outside the checkout.
-// The project gets the checkout's object files, except for a few, since a full build takes minutes. MIX_FULL_BUILD=1
-// compiles them all.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
@@ -12,7 +10,6 @@ const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, within } = requ
 const { block, fill } = require("../support/manual");
 
 const SOURCES = [".gitignore", "Makefile", "c_src", "erl_src", "include", "mix.exs", "rel", "tests/unit"];
-const ALWAYS_COMPILED = /(main|node_identity|epmd|hosted_load)\.o$/;
 let run, project, env;
 
 function write(file, text) {
@@ -37,17 +34,6 @@ function publish() {
   for (const args of [["init", "-q"], ["add", "."], [...author, "commit", "-qm", "sources"]])
     execFileSync("git", args, { cwd: repository, env, stdio: "pipe" });
   return `file://${repository}`;
-}
-
-function lendObjects() {
-  const built = path.join(ROOT, "build/gcc");
-  const otp = execFileSync("elixir", ["-e", "IO.write(System.otp_release())"], { env, encoding: "utf8" });
-  const sources = execFileSync("find", [".", "-name", "*.c"], { cwd: path.join(ROOT, "c_src"), encoding: "utf8" });
-  for (const object of sources.trim().split("\n").map((source) => source.replace(/c$/, "o"))) {
-    const from = path.join(built, object);
-    if (ALWAYS_COMPILED.test(object) || !fs.existsSync(from)) continue;
-    write(path.join(project, `deps/beamgate/build/mix-otp${otp}`, object), fs.readFileSync(from));
-  }
 }
 
 async function serviceFlags() {
@@ -83,20 +69,25 @@ describe("beamgate as a Mix dependency", () => {
   });
   after(() => run?.stop());
 
-  it("names the packages to install when a C library is missing", async () => {
+  it("lets the application compile where a C library is missing, and names the packages", async () => {
     const folder = path.join(run.dir, "pkgconfig");
     const where = (name) => execFileSync("pkg-config", ["--variable=pcfiledir", name], { encoding: "utf8" }).trim();
     for (const name of ["libwebsockets", "libuv", "libssl", "libcrypto"])
       fs.cpSync(where(name), folder, { recursive: true, dereference: true, filter: (f) => !/jansson|yaml/.test(f) });
-    const said = await finish(start("mix", ["compile"], { PKG_CONFIG_LIBDIR: folder, PKG_CONFIG_PATH: "" }), 1);
+    const poor = { PKG_CONFIG_LIBDIR: folder, PKG_CONFIG_PATH: "" };
+    const said = await finish(start("mix", ["compile"], poor));
+    assert.match(said, /Generated myapp app/);
+    assert.match(await finish(start("mix", ["beamgate", "--version"], poor), 1), /cannot be built without: jansson/);
     assert.match(said, /^ +apt-get install libjansson-dev libyaml-dev$/m);
     assert.match(said, /^ +apk add jansson-dev yaml-dev$/m);
     assert.doesNotMatch(said, /No such file/);
   });
 
   it("is built by mix compile, which adds nothing to the project but the tasks", async () => {
-    if (!process.env.MIX_FULL_BUILD) lendObjects();
-    assert.doesNotMatch(await finish(start("mix", ["compile"])), /warning.*\n.*erl_src/);
+    const said = await finish(start("mix", ["do", "deps.compile", "beamgate", "--force,", "compile"]));
+    assert.doesNotMatch(said, /warning.*\n.*erl_src/);
+    assert.match(said, /\[120\/\d+\]/);
+    assert.equal(fs.existsSync(path.join(project, "deps/beamgate/build")), false, "the sources stay as they are");
     assert.deepEqual(fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin")).sort(), [
       "Elixir.Beamgate.Release.beam",
       "Elixir.Mix.Tasks.Beamgate.beam",
@@ -110,6 +101,8 @@ describe("beamgate as a Mix dependency", () => {
     const unpacked = path.join(run.dir, "unpacked");
     fs.mkdirSync(unpacked);
     execFileSync("tar", ["-xzf", path.join(project, "_build/prod/myapp-0.1.0.tar.gz"), "-C", unpacked]);
+    const packed = execFileSync("tar", ["-tzf", "_build/prod/myapp-0.1.0.tar.gz"], { cwd: project, encoding: "utf8" });
+    assert.equal(packed.match(/^bin\/beamgate$/gm).length, 1);
     const named = { RELEASE_DISTRIBUTION: "name", RELEASE_NODE: "myapp@127.0.0.1" };
     start(path.join(unpacked, "bin/myapp"), ["start"], named);
     const { port, args } = await serviceFlags();
@@ -127,5 +120,12 @@ describe("beamgate as a Mix dependency", () => {
     assert.match(await finish(start("mix", ["beamgate", "--no such flag"]), 2), /--no such flag/);
     await mix.kill("SIGKILL");
     await eventually(() => httpGet(port, "/health").then(() => false, () => true), "the gateway has stopped");
+  });
+
+  it("never ships the program of another target or compiler", async () => {
+    const target = { MIX_TARGET: "rpi4", CC: "no-such-gcc" };
+    assert.match(await finish(start("mix", ["release"], target), 1), /cannot be built without: compiler/);
+    assert.match(await finish(start("mix", ["release", "--overwrite"], { CC: "false" }), 1), /could not be built/);
+    assert.equal(fs.existsSync(path.join(project, "_build/prod/lib/beamgate/bin/beamgate")), false);
   });
 });
