@@ -51,6 +51,16 @@ async function eventually(fn, what, ms = 10000) {
   }
 }
 
+// As eventually(), for a promise of promptness: it fails after 480 attempts, which take 12 s or a little more. A machine
+// that stands still makes no attempts, so only a gateway that is slow by itself fails.
+async function promptly(fn, what) {
+  for (let attempt = 0; attempt < patience(480); attempt++, await sleep(25)) {
+    const value = await fn();
+    if (value) return value;
+  }
+  throw new Error(`not promptly: ${what}`);
+}
+
 // The ports that tests choose lie outside the range from which the kernel serves connections and listeners on port 0, so
 // nobody gets one by chance before the test uses it. Browsers refuse 10080, and the benchmarks begin at 12000.
 const PORTS = 1900;
@@ -415,4 +425,4 @@ class Run {
 
 const config = (name = "beamgate-test.yml") => fs.readFileSync(path.join(__dirname, "support", name), "utf8");
 
-module.exports = { BINARY, BeamNode, Child, ROOT, Run, WORKERS, atLast, config, eventually, freePort, httpGet, linesOf, patience, sleep, within };
+module.exports = { BINARY, BeamNode, Child, ROOT, Run, WORKERS, atLast, config, eventually, freePort, httpGet, linesOf, patience, promptly, sleep, within };

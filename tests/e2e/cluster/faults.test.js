@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Run, atLast, config, eventually, patience, sleep, within } = require("../harness");
+const { BINARY, Run, atLast, config, eventually, patience, sleep, within, promptly } = require("../harness");
 const { Conn } = require("../client");
 
 let run, gateway, svc;
@@ -81,7 +81,7 @@ describe("a service node that goes", () => {
     const { push } = await conn.call("echo", { msg: "x" });
     assert.deepEqual([push.error, push.can_retry], ["Service temporarily unavailable", true], "while the node is away");
     svc = await run.beam("svc");
-    await eventually(() => works(conn), "calls work again");
+    await promptly(() => works(conn), "calls work again");
     assert.deepEqual(await conn.fence(), []);
     await conn.close();
   });
@@ -161,7 +161,7 @@ describe("epmd", () => {
     assert.ok(await works(conn), "without epmd");
     assert.equal(await linksUp(), links);
     await run.startEpmd();
-    await eventually(() => run.epmdNames().includes("beamgate"), "registered again", 8000);
+    await promptly(() => run.epmdNames().includes("beamgate"), "registered again");
     const late = await run.beam("late");
     assert.equal(await late.run(":net_adm.ping(:'beamgate@127.0.0.1')"), ":pong");
     await late.kill();
@@ -180,7 +180,8 @@ describe("epmd", () => {
 
 describe("a gateway that has run short of memory", () => {
   const library = path.join(path.dirname(BINARY), "short_memory.so");
-  const skip = !fs.existsSync(library) && "not possible with a sanitizer, which has an allocator of its own";
+  if (/-san\//.test(BINARY)) return; // A sanitizer has an allocator of its own; the plain build runs this case.
+  const skip = !fs.existsSync(library) && "needs short_memory.so: make e2e T=faults";
 
   it("answers with errors, closes clients, and still ends in good order", { skip }, async () => {
     for (let round = 0; round < 4; round++) {

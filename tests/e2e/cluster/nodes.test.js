@@ -6,7 +6,7 @@ const dgram = require("node:dgram");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BeamNode, ROOT, Run, config, eventually } = require("../harness");
+const { BeamNode, ROOT, Run, config, eventually, promptly } = require("../harness");
 const { Conn } = require("../client");
 
 let run, gateway, svc, svc2, conn;
@@ -50,7 +50,7 @@ describe("a node that only a FunConfig names", () => {
     await svc2.kill();
     assert.equal((await conn.call("second", { v: "x" })).push.success, false);
     svc2 = await run.beam("svc2");
-    await eventually(async () => (await conn.call("second", { v: "x" })).push.success, "svc2 answers again");
+    await promptly(async () => (await conn.call("second", { v: "x" })).push.success, "svc2 answers again");
   });
 
   for (const [form, nodes] of Object.entries(FORMS))
@@ -128,7 +128,7 @@ describe("a name server that never answers", () => {
   before(async () => {
     server = dgram.createSocket("udp4", (question) => asked.add(question.toString("latin1").match(/host\d+/)?.[0]));
     const port = await new Promise((resolve) => server.once("error", resolve).bind(53, ADDRESS, () => resolve(null)));
-    if (process.getuid() !== 0) skip = "not possible: needs root, to have a resolv.conf of its own";
+    if (process.getuid() !== 0) skip = "needs root: make test-more";
     else if (port) skip = `not possible: ${port.message}`;
   });
   after(() => server.close());

@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, eventually } = require("../harness");
+const { Run, config, eventually, promptly } = require("../harness");
 const { Conn } = require("../client");
 
 let run, gateway, guarded, svc;
@@ -297,7 +297,7 @@ describe("a snapshot of what was pushed", () => {
     await first.kill("SIGKILL");
     const second = await start();
     await second.waitLine(/pushed functions read.*services=1 refused=0/);
-    await eventually(async () => (await result("say_it", "kept", { msg: "again" }, second)).result === "again", "served");
+    await promptly(async () => (await result("say_it", "kept", { msg: "again" }, second)).result === "again", "served");
     assert.equal(await receiver("verify", ':kept, "1.0.0"', KEEPER), "{:ok, :matched}");
     assert.equal(await pushed(":kept", "1.0.0", [fun("say_it", { service: ":kept" })], { to: KEEPER }),
       "{:ok, :skipped, :version_matches}");

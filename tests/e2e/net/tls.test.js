@@ -10,7 +10,7 @@ const path = require("node:path");
 const tls = require("node:tls");
 const { after, before, describe, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { Run, atLast, config, eventually, freePort, httpGet, patience, sleep, within } = require("../harness");
+const { Run, atLast, config, eventually, freePort, httpGet, patience, sleep, within, promptly } = require("../harness");
 const { Certs } = require("../certs");
 const { Conn, frame } = require("../client");
 const { LONG, withTimeout } = require("../support/handshake_timeout");
@@ -431,7 +431,7 @@ requests: {max_in_flight_per_client: 100000}
       for (let i = 0; i < 8; i++) slow.read(16384) ?? slow.read();
     }, 100).unref();
     const closed = () => own.metric("client_slow_closed_total");
-    await eventually(async () => (await closed()) === 1, "the one that takes nothing is closed");
+    await promptly(async () => (await closed()) === 1, "the one that takes nothing is closed");
     await sleep(patience(4000)); // With the wait above, this is more than twice its time.
     clearInterval(timer);
     assert.equal(await closed(), 1);

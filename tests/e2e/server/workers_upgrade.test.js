@@ -98,7 +98,7 @@ describe("an upgrade", () => {
     assert.deepEqual([new Set(closes), new Set(probes)], [new Set([1012]), new Set([200])]);
     assert.equal((await gateway.scrape()).get('beamgate_requests_total{result="ok"}'), crowd.answers);
     assert.equal((await gateway.json("stats")).beamgate.metrics.requests_ok_total, crowd.answers);
-    if (lagMs > 1000) t.diagnostic("lost requests are not counted, because the clients stood still for a second");
+    if (lagMs > 1000) t.skip("the machine stood still, so one check was dropped: run the file again");
     else assert.equal(crowd.unanswered, 0, "no request crosses a close");
     assert.ok(last.parentFiles <= first.parentFiles + 2 && last.files <= first.files + 10, "descriptors stay flat");
     const hasQuarantine = fs.readFileSync(`/proc/${parent}/maps`, "utf8").includes("libasan");
@@ -247,7 +247,7 @@ describe("a client of a worker that is replaced (P-085)", () => {
     await sleep(100);
     const last = await call().catch((error) => error);
     if (Date.now() - began < 1000) assert.deepEqual(last, { reused: true, connection: "close" });
-    else t.diagnostic("the answer is not compared, because the machine was too busy to ask in time");
+    else t.skip("the machine stood still, so one check was dropped: run the file again");
     await upgraded;
     agent.destroy();
   });
