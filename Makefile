@@ -107,10 +107,11 @@ UNIT_CHOSEN := $(if $(T),$(foreach t,$(T),$(filter %/$(t) $(t)/%,$(UNIT))),$(UNI
 
 unit: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN)) ## unit tests (T=test_json for one, T=codec for a folder)
 	$(if $(UNIT_CHOSEN),,$(error tests/unit has no test or folder $(T)))
-	$(Q)bad=0; for t in $(UNIT_CHOSEN); do echo "== $$t"; $(TEST_WRAP) $(BUILD)/unit/$$t || bad=1; done; exit $$bad
+	$(Q)bad=0; for t in $(UNIT_CHOSEN); do echo "== $$t"; \
+		timeout --foreground -k 10 $(if $(TEST_WRAP),1800,600) $(TEST_WRAP) $(BUILD)/unit/$$t || { echo "== failed"; bad=1; }; done; exit $$bad
 
 .PHONY: valgrind
-valgrind: ## the unit tests under valgrind, in about ten minutes (T as for unit)
+valgrind: ## the unit tests under valgrind (T as for unit)
 	+$(Q)UNDER_VALGRIND=1 $(MAKE) --no-print-directory unit TEST_WRAP="valgrind -q --error-exitcode=99 --leak-check=full"
 
 # Fuzzers link the library built with the same sanitizers; seeds are copied, so the tree stays as it is.
@@ -127,7 +128,7 @@ FUZZ_MAKE := $(MAKE) --no-print-directory CC=clang BUILD=build/fuzz SANITIZE=fuz
 fuzz: ## run each fuzzer for FUZZ_SECONDS=10 (T=fuzz_json for one)
 	+$(Q)$(FUZZ_MAKE) fuzz-run
 
-# Also the program: this is what `make test` builds with clang.
+# Also the program: this is what `make test-more` builds with clang.
 fuzz-build:
 	+$(Q)$(FUZZ_MAKE) all $(FUZZ:%=build/fuzz/fuzz/%)
 
@@ -213,9 +214,22 @@ demo: ## install what is missing, build, start a demo cluster and make some call
 	$(Q)$(MAKE) -s all erl_src
 	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node rel/demo/demo.js
 
-test: ## install what is missing, then every test (ONLY="unit e2e" for some)
+test: ## install what is missing, then the unit and end-to-end tests (ONLY="unit e2e" for some steps)
 	$(Q)sh tests/setup.sh test
 	$(Q)node tests/run_all.js
+
+.PHONY: test-more released
+test-more: ## the rest of CI: linters, sanitizers, fuzzers, simulator, soak, other releases, proxies, systemd
+	$(Q)sh tests/setup.sh test
+	$(Q)node tests/run_all.js more
+
+# The last release, from the history of this clone, for the test of upgrades.
+RELEASED := db14daa
+export BEAMGATE_RELEASE ?= $(wildcard $(CURDIR)/build/released/beamgate)
+released: build/released/beamgate
+build/released/beamgate:
+	$(Q)mkdir -p $(@D) && git archive $(RELEASED) | tar -x -C $(@D)
+	$(Q)$(MAKE) -s -C $(@D) BUILD=out CFLAGS="-O0 -U_FORTIFY_SOURCE" SANITIZE= WERROR= >/dev/null && cp $(@D)/out/beamgate $@
 
 e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=calls for a file, T=functions for a folder; CASE=text for some cases)
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js $(T)
@@ -284,8 +298,8 @@ observer-soak: all erl_src ## WATCHERS=20 Observers for MINUTES=60 must leave no
 observer-load: $(BUILD)/beamgate $(BUILD)/bench/loadgen erl_src ## what Observer costs a gateway with CLIENTS=10000
 	$(Q)BEAMGATE=$(BUILD)/beamgate CLIENTS=$(CLIENTS) node tests/bench/observer_load.js
 
-deps: ## install from Debian and npm what building and testing need
-	$(Q)sh tests/setup.sh test
+deps: ## install from Debian and npm what building and all tests need
+	$(Q)sh tests/setup.sh more
 
 erl_src: build/erl/.made ## compile the Elixir nodes of the demo and the tests
 build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex)
@@ -354,13 +368,29 @@ lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= $(TEST_
 lint-new: ## the linter of each language on the files that tests/lint/skipped.txt does not name (FILES="a.c b.js")
 	$(Q)bash tests/lint/lint.sh check $(FILES)
 
-format: ## format those files
+format: ## format the files that lint-new checks
 	$(Q)bash tests/lint/lint.sh format $(FILES)
 
 clean: ## remove what was built
 	rm -rf build
 
+# `make help` lists the targets in these groups, and those that no group names at the end.
+define HELP_GROUPS
+Every day: all demo test unit e2e format clean help
+Before a commit: test-more lint-new layers tidy citations
+Single checks: cli valgrind sim torture fuzz fuzz-e2e soak lint cppcheck
+Real peers and long runs: phoenix phoenix-gen-api phoenix-record workers deploys interop observer observer-clicks systemd debian13
+Measuring: bench bench-codec bench-scale observer-load observer-soak
+Installing and releasing: install uninstall deb release record-release
+endef
+
+help: export HELP := $(HELP_GROUPS)
 help: ## this list
-	@awk -F':.*## ' '/^[a-z0-9_-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' 'function show(t) { printf "  %-16s %s\n", t, text[t]; delete text[t] } \
+		/^[a-z0-9_-]+:.*## / { text[$$1] = $$2 } \
+		END { n = split(ENVIRON["HELP"], group, "\n"); \
+			for (g = 1; g <= n; g++) { split(group[g], part, ": "); print part[1]; m = split(part[2], name, " "); \
+				for (i = 1; i <= m; i++) show(name[i]); print "" } \
+			print "Others"; for (t in text) show(t) }' Makefile
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

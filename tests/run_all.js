@@ -1,243 +1,196 @@
-// `make test`: every check, each with its log in build/test-logs, and at the end what was skipped and why, what
-// failed, and one line "N passed, N failed, N skipped" that adds up the tests of all runners. A check that is no
-// test runner (a build, the layers) counts as one test. Each failed test stands there with its own message. A step that
-// does not end in its time is ended, and fails. Exits 1 when anything failed or nothing ran.
-// ONLY="unit e2e" runs some of them; FUZZ_SECONDS is the time of each fuzzer.
+// Runs the steps of `make test`, or with the argument "more" those of `make test-more`. Each step has its log in
+// build/test-logs. The last line adds up the tests of all steps. The exit code is 1 if anything has failed.
+// ONLY="unit e2e" chooses steps of either list; FUZZ_SECONDS is the time of each fuzzer.
 "use strict";
-const { spawn } = require("node:child_process");
+const { spawn, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
-const { tapFailures } = require("./tap_failures");
+const { allFiles, nameOf } = require("./e2e/run");
+const { demoEnv } = require("./e2e/support/demo");
+const { killTree } = require("./process_tree");
+const { checks, cmocka, fuzzers, linters, one, simulator } = require("./step_results");
+const { addResult, counts, emptyResult, printSummary } = require("./summary");
 
 const ROOT = path.resolve(__dirname, "..");
 const LOGS = path.join(ROOT, "build", "test-logs");
-const J = `-j${Math.max(2, os.cpus().length)}`;
 const SAN = "SANITIZE=address,undefined";
-const E2E = "node tests/e2e/run.js --tap";
+const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 
-const one = (text, ok) => ({ passed: ok ? 1 : 0, failed: ok ? 0 : 1, skipped: [], failures: [] });
+// These end-to-end files need servers or namespaces, build the gateway again, or run other releases.
+const E2E_MORE = ["interop", "mix_dependency", "discovery", "compat", "upgrade_from_release", "workers_seeded", "soak",
+  "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "fuzz"];
+// These have cases that need root or nginx, which `make test` skips without them.
+const E2E_AGAIN = ["nodes", "manual", "ctl", "ports"];
+// These take the longest, so they begin first.
+const E2E_LONG = ["recovery", "deploys", "hosted", "nodes", "presence", "link_timeout", "observer", "long_poll",
+  "pubsub", "transcripts", "hosted_traffic", "tls", "gaps", "large_results", "openapi", "browser", "crowd_leaves"];
+const E2E_USUAL = [...E2E_LONG, ...allFiles().map(nameOf)].filter((name) => !E2E_MORE.includes(name));
 
-// The last lines of a text, indented to stand under a test's name.
-const under = (name, text, lines = 12) => [name, ...text.trimEnd().split("\n").slice(-lines).map((l) => `      ${l}`)].join("\n");
+const e2e = (names) => ({ run: `node tests/e2e/run.js ${names.join(" ")}`, isE2e: true });
+// The files mostly wait, for nodes and for timeouts, so more of them run than there are cores.
+const jobs = (count) => ({ E2E_JOBS: process.env.E2E_JOBS || `${count}` });
 
-// Names of cmocka's tests that failed, each with what was printed while it ran. One that has neither passed nor failed
-// is the one in which its program ended.
-function cmockaFailures(text) {
-  const runs = text.split(/^\[ RUN {6}\] /m).slice(1).map((run) => {
-    const [, name, rest] = /^(\S+)\n([^]*)$/.exec(run) || [null, run, ""];
-    const end = /^\[ +(OK|FAILED|SKIPPED) +\] \S+$/m.exec(rest);
-    return { name, printed: end ? rest.slice(0, end.index) : rest.split(/^== /m)[0], how: end ? end[1] : "ended" };
-  });
-  return runs.filter((r) => r.how === "FAILED" || r.how === "ended")
-    .map((r) => under(r.name + (r.how === "ended" ? ": its program ended here" : ""), r.printed));
-}
+const BUILD = {
+  name: "build-gcc", what: "build with gcc -Werror", isVital: true,
+  run: "make CC=gcc WERROR=1 all erl_src build/gcc/short_memory.so",
+};
+const BUILD_TESTS = { name: "build-tests", what: "build the unit tests", run: "nice make unit-build" };
 
-// cmocka: "[  PASSED  ] 12 test(s)." per binary; a binary that crashed has no such line, and the step fails.
-function cmocka(text, ok) {
-  const count = (re) => [...text.matchAll(re)].reduce((sum, m) => sum + Number(m[1]), 0);
-  const failures = cmockaFailures(text);
-  const skipped = [...text.matchAll(/^\[ {2}SKIPPED \] (?!\d+ test)(\S+)$/gm)].map((m) => `${m[1]}: not possible under valgrind or a sanitizer, which have an allocator and descriptors of their own`);
-  return {
-    passed: count(/^\[ {2}PASSED {2}\] (\d+) test/gm),
-    failed: failures.length || (ok ? 0 : 1),
-    skipped: [...new Set(skipped)],
-    failures,
-  };
-}
-
-// node:test in TAP: the totals count tests without suites. Tests that failed by one cause are listed once.
-function tap(text, ok) {
-  const total = (what) => Number(new RegExp(`^# ${what} (\\d+)$`, "m").exec(text)?.[1] || 0);
-  const skipped = [...text.matchAll(/^ *ok \d+ - (.* # SKIP.*)$/gm)].map((m) => m[1].replace(/ # SKIP ?/, ": "));
-  const failures = tapFailures(text).map(({ names, lines }) =>
-    under(names[0] + (names.length > 1 ? `, and ${names.length - 1} more` : ""), lines.join("\n"), lines.length));
-  const failed = Math.max(total("fail") + total("cancelled"), failures.length);
-  return { passed: total("pass"), failed: failed || (ok ? 0 : 1), skipped, failures };
-}
-
-// Fuzzers: one test each; the Makefile prints "== fuzz_x".
-function fuzzers(text, ok) {
-  const names = [...text.matchAll(/^== (fuzz_\w+)/gm)].map((m) => m[1]);
-  if (!names.length) return one(text, ok);
-  return { passed: names.length - (ok ? 0 : 1), failed: ok ? 0 : 1, skipped: [], failures: ok ? [] : [names.at(-1)] };
-}
-
-// tests/expect.sh: "ok   NAME" or "FAIL NAME: why" a check, and below it what came instead; "skip NAME: why".
-function checks(text, ok) {
-  const skipped = [...text.matchAll(/^skip (.*)$/gm)].map((m) => m[1]);
-  const failures = [...text.matchAll(/^FAIL (.*)\n((?: {5}.*\n)*)/gm)].map((m) => under(m[1], m[2].replace(/^ {5}/gm, "")));
-  return { passed: [...text.matchAll(/^ok {3}/gm)].length, failed: failures.length || (ok ? 0 : 1), skipped, failures };
-}
-
-// Linters: one test, and a line "skip NAME: why" for each that could not run.
-const linters = (text, ok) => ({ ...one(text, ok), skipped: checks(text, ok).skipped });
-
-// The simulator: one test, whatever the number of seeds; it must have said how many it ran.
-const simulator = (text, ok) => one(text, ok && /^sim: \d+ seeds, \d+ requests, 0 violations$/m.test(text));
-
-// In this order. Steps with a lane run beside those of the other lanes, each lane in turn: "nodes" and "units" mostly wait, for
-// nodes, browsers and deadlines, and "computes" takes what they leave of two cores. All others run alone. The lanes find
-// everything built that they share: two makes in one build directory would be in each other's way.
-const STEPS = [
-  { name: "build-gcc", what: "build with gcc -Werror", run: `make ${J} CC=gcc WERROR=1`, read: one, vital: true },
+// Steps without a lane run alone, in this order. The lanes then run beside each other, each one step at a time. They
+// find built what they share, since two makes in one build directory would be in each other's way.
+const TEST = [
+  BUILD,
   {
-    name: "build-san",
-    what: "build with ASan and UBSan",
-    run: `make ${J} all unit-build build/gcc-san/sim/sim build/gcc-san/torture/torture ${SAN}`,
-    read: one,
+    name: "e2e", lane: "nodes", what: "end-to-end tests", ...e2e(E2E_USUAL), minutes: 40,
+    env: jobs(Math.min(8, 2 * os.availableParallelism() + 1)),
   },
-  {
-    name: "build-tests",
-    what: "build the unit tests and the Elixir nodes",
-    run: `make ${J} unit-build erl_src build/gcc/short_memory.so`,
-    read: one,
-  },
-  { name: "layers", lane: "units", what: "layers of the sources", run: "make layers", read: one },
-  { name: "tidy", lane: "units", what: "nothing that nobody needs", run: "make tidy", read: one },
-  { name: "citations", lane: "units", what: "cited numbers and metrics are documented", run: "make citations", read: one },
+  { ...BUILD_TESTS, lane: "units" },
+  { name: "unit", lane: "units", what: "unit tests", run: "make unit", read: cmocka("make unit") },
   { name: "cli", lane: "units", what: "command line, exit codes, start and stop", run: "make cli", read: checks },
+  { name: "demo", lane: "units", what: "the demo, once", run: "make demo ONCE=1", isDemo: true },
+];
+
+const MORE = [
+  BUILD,
+  BUILD_TESTS,
+  {
+    name: "build-san", what: "build with ASan and UBSan",
+    run: `make all unit-build build/gcc-san/sim/sim build/gcc-san/torture/torture ${SAN}`,
+  },
+  {
+    name: "e2e-more", lane: "nodes", what: "other releases, proxies, namespaces, Observer's window, Mix", minutes: 60,
+    ...e2e([...E2E_MORE, ...E2E_AGAIN]), prepare: "make released",
+    env: { ...jobs(2), BEAMGATE_RELEASE: path.join(ROOT, "build/released/beamgate"), E2E_TIMEOUT: "900" },
+  },
+  {
+    name: "e2e-san", lane: "nodes", what: "end-to-end tests of a build with ASan and UBSan", prepare: `make ${SAN}`,
+    ...e2e(["js_client", "transcripts", "conformance", "cluster", "faults"]), env: { ...SANITIZED, ...jobs(2) },
+  },
+  {
+    name: "soak", lane: "nodes", what: "everything at once against a build with ASan and UBSan", prepare: `make ${SAN}`,
+    ...e2e(["soak"]), env: { ...SANITIZED, SOAK_SECONDS: process.env.SOAK_SECONDS || "150", E2E_TIMEOUT: "1500" },
+  },
+  { name: "layers", lane: "units", what: "layers of the sources", run: "make layers" },
+  { name: "tidy", lane: "units", what: "nothing that nobody needs", run: "make tidy" },
+  { name: "citations", lane: "units", what: "cited numbers and metrics are documented", run: "make citations" },
   { name: "systemd", lane: "units", what: "the Debian package in a booted systemd", run: "make systemd", read: checks },
   {
-    name: "e2e", lane: "nodes", minutes: 90,
-    what: "end-to-end tests",
-    prepare: "make erl_src build/gcc/short_memory.so",
-    run: E2E,
-    env: { E2E_JOBS: process.env.E2E_JOBS || "2" },
-    read: tap,
-  },
-  { name: "demo", lane: "nodes", what: "the demo, once", run: "make demo ONCE=1", read: one, env: { ERL_EPMD_PORT: "24369" } },
-  { name: "unit", lane: "units", what: "unit tests", run: "make unit", read: cmocka },
-  { name: "unit-san", lane: "units", what: "unit tests under ASan and UBSan", run: `make unit ${SAN}`, read: cmocka },
-  {
-    name: "unit-valgrind", lane: "units", minutes: 90,
-    what: "unit tests of the parsers under valgrind",
-    run: 'make valgrind T="base codec auth config"',
-    read: cmocka,
+    name: "unit-san", lane: "units", what: "unit tests under ASan and UBSan",
+    run: `make unit ${SAN}`, read: cmocka(`make unit ${SAN}`),
   },
   {
-    name: "e2e-san", lane: "units", minutes: 60,
-    what: "end-to-end tests of a build with ASan and UBSan",
-    prepare: `make ${SAN}`,
-    run: `${E2E} js_client transcripts conformance cluster faults`,
-    env: { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" },
-    read: tap,
+    name: "unit-valgrind", lane: "units", what: "unit tests under valgrind", minutes: 60,
+    run: "make valgrind", read: cmocka("make valgrind"),
   },
-  { name: "build-clang", lane: "computes", what: "build with clang -Werror, as the fuzzers need it", run: `make ${J} fuzz-build WERROR=1`, read: one },
-  { name: "lint", lane: "computes", minutes: 60, what: "cppcheck and clang-tidy", run: "nice make lint", read: one },
+  { name: "build-clang", lane: "computes", what: "build with clang -Werror", run: "nice make fuzz-build WERROR=1" },
+  { name: "lint", lane: "computes", what: "cppcheck and clang-tidy", run: "nice make lint", minutes: 60 },
   { name: "lint-new", lane: "computes", what: "linters on new files", run: "nice make lint-new", read: linters },
-  { name: "lint-test", lane: "computes", what: "linters refuse bad files", run: "sh tests/lint/test_lint.sh", read: checks },
-  { name: "torture", lane: "computes", minutes: 60, what: "each allocation of the lower layers fails once", run: "nice make torture", read: cmocka },
-  { name: "sim", lane: "computes", minutes: 60, what: "simulator: requests, relay groups, hosted applications", run: "nice make sim", read: simulator },
+  { name: "lint-test", lane: "computes", what: "the linters' tests", run: "sh tests/lint/test_lint.sh", read: checks },
   {
-    name: "fuzz", lane: "computes", minutes: 60,
-    what: "fuzzers, briefly",
-    run: `nice make fuzz FUZZ_SECONDS=${process.env.FUZZ_SECONDS || 3}`,
-    read: fuzzers,
+    name: "torture", lane: "computes", what: "each allocation of the lower layers fails once",
+    run: "nice make torture", read: cmocka("make torture"),
   },
+  { name: "sim", lane: "computes", what: "the simulator", run: "nice make sim", read: simulator },
   {
-    name: "soak", lane: "units",
-    what: "everything at once against a build with ASan and UBSan",
-    run: `${E2E} soak`,
-    env: { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3", SOAK_SECONDS: process.env.SOAK_SECONDS || "150" },
-    read: tap,
+    name: "fuzz", lane: "computes", what: "fuzzers, briefly",
+    run: `nice make fuzz FUZZ_SECONDS=${process.env.FUZZ_SECONDS || 3}`, read: fuzzers,
   },
 ];
 
-// A step has a process group of its own, so that nothing of it is left when it or all is given up.
 const running = new Set();
-for (const signal of ["SIGINT", "SIGTERM"])
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
   process.on(signal, () => {
-    for (const pid of running) process.kill(-pid, "SIGKILL");
+    running.forEach(killTree);
     process.exit(1);
   });
 
-// True when the command ended with 0, "late" when it had to be ended with all that it had started.
-function shell(command, log, env, minutes) {
-  return new Promise((resolve) => {
-    const out = fs.openSync(log, "a");
-    const child = spawn("sh", ["-c", command], { cwd: ROOT, env: { ...process.env, ...env }, stdio: ["ignore", out, out], detached: true });
-    let late = false;
-    running.add(child.pid);
-    const timer = setTimeout(() => {
-      late = true;
-      process.kill(-child.pid, "SIGKILL");
-    }, minutes * 60000);
+// Runs the command with its output in the log, and shows the progress of test files and builds. Resolves with whether
+// it has succeeded. A command that takes too long is ended with all that it has started.
+function shell(command, log, env, minutes = 30) {
+  const own = { ...process.env, MAKEFLAGS: undefined, MAKELEVEL: undefined, ...env };
+  const options = { cwd: ROOT, env: own, stdio: ["ignore", "pipe", "ignore"], detached: true };
+  const child = spawn("sh", ["-c", `exec 2>&1; ${command}`], options);
+  const timer = setTimeout(() => {
+    fs.appendFileSync(log, `\nThe step has not ended within ${minutes} minutes.\n`);
+    killTree(child.pid);
+  }, minutes * 60000);
+  running.add(child.pid);
+  child.stdout.on("data", (data) => {
+    fs.appendFileSync(log, data);
+    for (const line of `${data}`.match(/^(ok {2}|FAIL) \[\d+\/.*$|^ {2}CC +\[\d*[05]0\/.*$/gm) ?? [])
+      console.log(`     ${line.trim()}`);
+  });
+  // A process that the command has left behind may hold the pipe open.
+  child.on("exit", () => setTimeout(() => child.stdout.destroy(), 5000).unref());
+  return new Promise((resolve) =>
     child.on("close", (code) => {
       clearTimeout(timer);
       running.delete(child.pid);
-      fs.closeSync(out);
-      resolve(late ? "late" : code === 0);
-    });
-  });
+      resolve(code === 0);
+    }));
 }
 
 async function runStep(step) {
   const log = path.join(LOGS, `${step.name}.log`);
+  const resultFile = path.join(LOGS, `${step.name}.json`);
+  const dir = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-step-"));
+  const env = { ...step.env, ...(step.isDemo && (await demoEnv(dir))), E2E_RESULT: resultFile };
+  const prepare = step.isE2e ? `${BUILD.run} && ${step.prepare ?? ":"} && ` : "";
   fs.writeFileSync(log, "");
-  const minutes = step.minutes || 30;
-  const prepared = !step.prepare || (await shell(step.prepare, log, step.env, minutes));
-  const ended = prepared === true ? await shell(step.run, log, step.env, minutes) : prepared;
+  fs.rmSync(resultFile, { force: true });
+  const ok = await shell(prepare + step.run, log, env, step.minutes);
+  fs.rmSync(dir, { recursive: true, force: true });
   const text = fs.readFileSync(log, "utf8");
-  const result = prepared === true ? step.read(text, ended === true) : one(text, false);
-  if (ended === "late") result.failures.push(under(`not done after ${minutes} minutes; its log ends so:`, text));
-  else if (result.failed && !result.failures.length) result.failures.push(under("its log ends so:", text, 40));
+  const result = fs.existsSync(resultFile) ? JSON.parse(fs.readFileSync(resultFile)) : (step.read ?? one)(text, ok);
+  if (!result.failures.length && !(ok && result.passed + result.skipped.length))
+    result.failures.push({ name: step.what, lines: text.trimEnd().split("\n").slice(-28) });
+  for (const failure of result.failures) failure.repeat ??= `make test ONLY=${step.name}`;
   return { ...result, failed: Math.max(result.failed, result.failures.length) };
 }
 
-function printSkipped(skipped) {
-  if (!skipped.length) return;
-  console.log("\nSkipped:");
-  const byReason = new Map();
-  for (const s of skipped) {
-    const at = s.indexOf(": ", s.search(/: (not |no |OTP|skipped)/));
-    const [name, reason] = at < 0 ? [s, ""] : [s.slice(0, at), s.slice(at + 2)];
-    byReason.set(reason, [...(byReason.get(reason) || []), name]);
-  }
-  for (const [reason, names] of byReason) {
-    console.log(`  ${reason || "no reason given"} (${names.length})`);
-    for (const n of names) console.log(`      ${n}`);
-  }
-}
+const sum = emptyResult();
 
-const sum = { passed: 0, failed: 0, skipped: [], failures: [] };
-
-// Runs the step, says how it went, and adds it to the sum. False when it has failed.
+// Runs the step, says how it went, and adds it to the sum. Resolves with whether it has passed.
 async function report(step) {
   const began = Date.now();
-  const r = await runStep(step);
-  const seconds = ((Date.now() - began) / 1000).toFixed(0);
-  const counts = `${r.passed} passed, ${r.failed} failed, ${r.skipped.length} skipped`;
-  console.log(`${r.failed ? "FAIL" : "ok  "} ${step.what}: ${counts} (${seconds} s)`);
-  sum.passed += r.passed;
-  sum.failed += r.failed;
-  sum.skipped.push(...r.skipped.filter((s) => !sum.skipped.includes(s))); // a second build skips the same
-  sum.failures.push(...r.failures.map((f) => `${step.what}: ${f}`));
-  return !r.failed;
+  console.log(`...  ${step.name}: ${step.what}`);
+  const result = await runStep(step);
+  const seconds = Math.round((Date.now() - began) / 1000);
+  console.log(`${result.failed ? "FAIL" : "ok  "} ${step.name}: ${counts(result)} (${seconds} s)`);
+  addResult(sum, result);
+  return !result.failed;
 }
 
 async function runAll(steps) {
-  const lanes = {};
-  for (const step of steps) {
-    if (step.lane) {
-      lanes[step.lane] = Promise.resolve(lanes[step.lane]).then(() => report(step));
-      continue;
-    }
-    await Promise.all(Object.values(lanes));
-    if (!(await report(step)) && step.vital) return; // nothing that follows could mean anything
-  }
-  await Promise.all(Object.values(lanes));
+  for (const step of steps.filter(({ lane }) => !lane)) if (!(await report(step)) && step.isVital) return;
+  const lanes = new Set(steps.map(({ lane }) => lane).filter(Boolean));
+  await Promise.all([...lanes].map(async (name) => {
+    for (const step of steps.filter(({ lane }) => lane === name)) await report(step);
+  }));
 }
 
-async function main() {
+function chooseSteps(list) {
+  const only = (process.env.ONLY ?? "").split(/\s+/).filter(Boolean);
+  const all = [...MORE, ...TEST.filter((step) => !MORE.some(({ name }) => name === step.name))];
+  const unknown = only.filter((name) => !all.some((step) => step.name === name));
+  if (unknown.length) throw new Error(`no step ${unknown} among: ${all.map(({ name }) => name).join(" ")}`);
+  return only.length ? all.filter(({ name }) => only.includes(name)) : list;
+}
+
+async function main(isMore) {
+  const steps = chooseSteps(isMore ? MORE : TEST);
+  const needsMore = steps.some((step) => !TEST.some(({ name }) => name === step.name));
+  if (needsMore && spawnSync("sh", ["tests/setup.sh", "more"], { cwd: ROOT, stdio: "inherit" }).status !== 0)
+    throw new Error("the tools of these steps are missing");
   fs.mkdirSync(LOGS, { recursive: true });
-  const only = (process.env.ONLY || "").split(/\s+/).filter(Boolean);
-  await runAll(STEPS.filter((s) => !only.length || only.includes(s.name)));
-  printSkipped(sum.skipped);
-  if (sum.failures.length) console.log(`\nFailed:\n${sum.failures.map((f) => `  ${f}`).join("\n")}`);
-  console.log(`\nLogs: build/test-logs\n`);
-  console.log(`${sum.passed} passed, ${sum.failed} failed, ${sum.skipped.length} skipped`);
+  await runAll(steps);
+  console.log(`\nThe logs are in build/test-logs.${steps === TEST ? " `make test-more` runs the other checks." : ""}`);
+  printSummary(sum);
   process.exitCode = sum.failed || !sum.passed ? 1 : 0;
 }
 
-main();
+main(process.argv[2] === "more").catch((error) => {
+  console.error(error.message);
+  process.exitCode = 1;
+});

@@ -1,26 +1,39 @@
 #!/bin/sh
-# Installs from Debian and npm what is missing, and nothing else; quick when nothing is. Usage: tests/setup.sh run|test
+# Installs from Debian and npm what is missing, after printing it; quick when nothing is. It starts and enables no service.
+# Usage: tests/setup.sh run|test|more
 #   run   what building and the demo need
-#   test  the same, and clang, valgrind, the linters, the browser, two proxies and Prometheus for the tests
+#   test  the same, and what `make test` needs
+#   more  the same, and the tools of `make test-more`; its servers are only unpacked, into build/servers
 # Needs root or sudo only to install; without, prints the exact line to run and exits 1.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 what=${1:-test}
+PATH=$PATH:/usr/sbin:/sbin:$PWD/build/servers/usr/sbin:$PWD/build/servers/usr/bin
 
 # Commands that may come from elsewhere than Debian (command:package), then packages.
 commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs npm:npm"
-packages="libwebsockets-dev libuv1-dev libjansson-dev libssl-dev
-    libyaml-dev zlib1g-dev libcurl4-openssl-dev libcmocka-dev"
-# An Erlang from asdf, mise or conda brings its own headers.
-case $(command -v erl) in
-"" | /usr/bin/erl | /bin/erl) packages="$packages erlang-base erlang-dev" ;;
-esac
-if [ "$what" = test ]; then
-    commands="$commands clang:clang ld.lld:lld valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy chromium:chromium openssl:openssl git:git"
-    commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
-    commands="$commands clang-format:clang-format shellcheck:shellcheck dialyzer:erlang-dialyzer ip:iproute2 curl:curl"
-    packages="$packages libclang-rt-dev erlang-ssl erlang-observer nginx-light haproxy prometheus libfaketime"
+packages="libc6-dev libwebsockets-dev libuv1-dev libjansson-dev libssl-dev
+    libyaml-dev zlib1g-dev libcurl4-openssl-dev ca-certificates"
+erlang="erlang-base erlang-dev"
+servers=""
+if [ "$what" != run ]; then
+    commands="$commands ld.lld:lld chromium:chromium openssl:openssl git:git ip:iproute2 curl:curl script:bsdutils ps:procps"
+    packages="$packages libcmocka-dev libfaketime"
+    erlang="$erlang erlang-ssl erlang-runtime-tools erlang-observer"
 fi
+if [ "$what" = more ]; then
+    commands="$commands clang:clang valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy"
+    commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
+    commands="$commands clang-format:clang-format shellcheck:shellcheck dialyzer:erlang-dialyzer"
+    packages="$packages libclang-rt-dev"
+    for pair in nginx:nginx haproxy:haproxy prometheus:prometheus promtool:promtool; do
+        command -v "${pair%%:*}" >/dev/null 2>&1 || servers="$servers ${pair#*:}"
+    done
+fi
+# An Erlang from asdf, mise or conda brings its own headers and applications.
+case $(command -v erl) in
+"" | /usr/bin/erl | /bin/erl) packages="$packages $erlang" ;;
+esac
 
 missing=""
 for pair in $commands; do
@@ -28,7 +41,7 @@ for pair in $commands; do
 done
 if ! command -v dpkg-query >/dev/null 2>&1; then
     # The build names the libraries that it lacks.
-    [ -z "$missing" ] || { echo "setup: install these, by their names in Debian:$missing" >&2 && exit 1; }
+    [ -z "$missing$servers" ] || { echo "setup: install these, by their names in Debian:$missing$servers" >&2 && exit 1; }
     packages=""
 fi
 for p in $packages; do
@@ -37,7 +50,7 @@ for p in $packages; do
 done
 missing=$(printf '%s\n' $missing | sort -u | xargs)
 
-# Runs "$@" as root; prints the line instead when that cannot be.
+# Runs "$@" as root; returns 77 when that cannot be.
 as_root() {
     if [ "$(id -u)" = 0 ]; then
         "$@"
@@ -48,29 +61,55 @@ as_root() {
     fi
 }
 
-if [ -n "$missing" ]; then
+# Prints the links by which systemd or init start services at boot.
+enabled_services() {
+    find /etc/systemd/system /etc/rc?.d -type l 2>/dev/null | grep -E '\.wants/.*\.(service|socket|timer)$|/S[0-9]' | sort
+}
+
+# Debian starts and enables the services of a new package, such as epmd. The packages' scripts therefore find commands
+# that start nothing, and the links that they have made are removed.
+install_without_services() {
+    mkdir "$work/bin"
+    for command in invoke-rc.d deb-systemd-invoke; do ln -s /bin/true "$work/bin/$command"; done
+    enabled_services >"$work/before"
+    as_root env DEBIAN_FRONTEND=noninteractive "$@" -o "DPkg::Path=$work/bin:/usr/sbin:/usr/bin:/sbin:/bin" >"$work/log" 2>&1
+    status=$?
+    for link in $(enabled_services | grep -vxFf "$work/before"); do as_root rm "$link"; done
+    return $status
+}
+
+work=$(mktemp -d) || exit 1
+trap 'rm -rf "$work"' EXIT
+[ -z "$missing" ] || echo "setup: installing from Debian, with what they depend on: $missing"
+[ -z "$servers" ] || echo "setup: unpacking from Debian into build/servers:$servers"
+if [ -n "$missing$servers" ]; then
     line="apt-get install -y --no-install-recommends $missing"
-    echo "installing: $missing"
     as_root apt-get update -q >/dev/null
-    if [ $? = 77 ]; then
-        echo "setup: these packages are missing, and this user may not install them. Run this, then try again:" >&2
+    if [ $? = 77 ] && [ -n "$missing" ]; then
+        echo "setup: this user may not install them. Run this, then try again:" >&2
         echo "    sudo apt-get update && sudo $line" >&2
         exit 1
     fi
-    # RUNLEVEL keeps Debian from starting the services of the proxies and of Prometheus.
     # shellcheck disable=SC2086 # a list of words
-    if ! as_root env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 $line >build-apt.log 2>&1; then
-        tail -n 20 build-apt.log >&2
-        rm -f build-apt.log
+    if [ -n "$missing" ] && ! install_without_services $line; then
+        tail -n 20 "$work/log" >&2
         echo "setup: installing failed. The line was:" >&2
         echo "    sudo apt-get update && sudo $line" >&2
         exit 1
     fi
-    rm -f build-apt.log
+fi
+
+# apt-get tells which packages the servers need on this machine. Debian 12 has promtool inside prometheus.
+if [ -n "$servers" ]; then
+    known=$(for p in $servers; do [ -z "$(apt-cache madison "$p")" ] || echo "$p"; done)
+    needed=$(apt-get install -s --no-install-recommends $known | awk '$1 == "Inst" { print $2 }')
+    mkdir -p build/servers
+    (cd "$work" && apt-get download -qq $needed 2>log) || { cat "$work/log" >&2 && exit 1; }
+    for package in "$work"/*.deb; do dpkg-deb -x "$package" build/servers || exit 1; done
 fi
 
 if [ ! -f node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
-    echo "npm ci"
+    echo "setup: installing from npm into node_modules what package-lock.json names"
     npm ci --no-audit --no-fund --ignore-scripts --loglevel=error >/dev/null || {
         echo "setup: npm ci failed; run it by hand to see why" >&2
         exit 1

@@ -13,7 +13,10 @@ const { WebSocket } = require("ws");
 const { deploy } = require("./demo_deploy");
 const { BINARY, BeamNode, Child, ROOT, eventually, freePort, httpGet, within } = require("../../tests/e2e/harness");
 
-const DIR = path.join(ROOT, "build", "demo");
+// Tests give their demo another folder and other ports, so that they can run beside this one.
+const DIR = process.env.DEMO_DIR || path.join(ROOT, "build", "demo");
+const PORT = Number(process.env.DEMO_PORT || 4000);
+const ADMIN_PORT = Number(process.env.DEMO_ADMIN_PORT || 9568);
 const COOKIE_FILE = path.join(DIR, ".erlang.cookie");
 const PHOENIX_JS = path.join(ROOT, "node_modules/phoenix/priv/static/phoenix.min.js");
 // The path of a Unix socket must be short.
@@ -61,9 +64,9 @@ const isFree = (port) =>
 async function configFile() {
   const text = fs.readFileSync(path.join(__dirname, "demo.yml"), "utf8");
   const file = path.join(DIR, "beamgate.yml");
-  const port = (await isFree(4000)) ? 4000 : await freePort();
-  if (port !== 4000) say(`gateway     port 4000 is taken, so it gets ${port}`);
-  const admin = (await isFree(9568)) ? 9568 : await freePort();
+  const port = (await isFree(PORT)) ? PORT : await freePort();
+  if (port !== PORT) say(`gateway     port ${PORT} is taken, so it gets ${port}`);
+  const admin = (await isFree(ADMIN_PORT)) ? ADMIN_PORT : await freePort();
   fs.writeFileSync(file, text.replace("@PORT@", port).replace("@ADMIN_PORT@", admin).replace("@PHOENIX_JS@", PHOENIX_JS));
   return { file, port, admin };
 }

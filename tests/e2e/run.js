@@ -15,7 +15,7 @@ const { addResult, counts, emptyResult, printSummary } = require("../summary");
 const JOBS = Number(process.env.E2E_JOBS || 1);
 const TIMEOUT_MS = Number(process.env.E2E_TIMEOUT || 300) * 1000;
 const CASE = process.env.CASE;
-// Node.js 18 leaves out a suite's `after` hook when its `before` hook fails, and the file's children then keep it alive.
+// Node.js 18 leaves out a suite's `after` hook when its `before` hook fails, and the children then keep the file alive.
 const END_AFTER_FAILURE_MS = 5000;
 // These variables change what a file does, so the command that repeats it has them too.
 const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS"];
@@ -54,8 +54,9 @@ class FileResult {
     const lines = message.trimEnd().split("\n");
     const same = this.failures.find((failure) => failure.lines.join() === lines.join());
     this.failed++;
+    const repeat = repeatCommand(this.file, testCase);
     if (same) same.name = `${same.name.replace(/, and more$/, "")}, and more`;
-    else this.failures.push({ name: `${nameOf(this.file)}: ${name}`, lines, repeat: repeatCommand(this.file, testCase) });
+    else this.failures.push({ name: `${nameOf(this.file)}: ${name}`, lines, repeat });
   }
 
   take(event) {

@@ -10,7 +10,7 @@ const { BINARY, Child, Run, freePort, httpGet } = require("../harness");
 
 const SERVICE = ["--service", "demo=DemoService.Supporter.get_config", "--service-arg", "demo"];
 const DEMO = [...SERVICE, "--service-node", "svc@127.0.0.1"];
-const skip = fs.existsSync("/run/beamgate") && "not possible beside an installed gateway, which ctl would prefer";
+const skip = fs.existsSync("/run/beamgate") && "ctl would prefer the installed gateway: run it on another machine";
 let run;
 let count = 0;
 

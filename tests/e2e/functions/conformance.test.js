@@ -111,7 +111,7 @@ async function checkSession(gateway, row) {
 }
 
 describe("conformance", () => {
-  for (const row of rows) {
+  for (const row of rows.filter((one) => !one.omitted)) {
     it(`${row.id} ${row.title}`, { skip: row.skip }, async () => {
       const gateway = gateways[row.gateway || "usual"];
       if (row.upgrade) await checkUpgrade(gateway, row);

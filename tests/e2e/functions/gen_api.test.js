@@ -155,7 +155,9 @@ for (const [title, group] of Object.entries(table))
     });
   });
 
-describe("a service with the real library", { skip: MODE ? false : "needs PhoenixGenApi: make phoenix" }, () => {
+const skip = !MODE && "needs the real Phoenix and PhoenixGenApi: make phoenix";
+
+describe("a service with the real library", { skip }, () => {
   const pusher = (gateway, call) =>
     svc.run(`PhoenixGenApi.ConfigPusher.${call.replace("GATEWAY", `:"${gateway.node}"`)}`);
   const config = (version, does) => `PhoenixGenApi.ConfigPusher.from_service_config("pushed", [node()],

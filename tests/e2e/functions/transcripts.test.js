@@ -100,14 +100,16 @@ function matchAnyOrder(got, wanted, id) {
   });
 }
 
+// A case that another test covers, or that does not apply to a gateway, says so in `omitted`.
+const replayed = (file) => file.cases.filter((c) => !c.omitted && !file.omitted);
+
 function replayFile(name, target) {
   const file = load(name);
   describe(file.section, () => {
     let conn;
     after(() => conn?.terminate());
-    for (const c of file.cases) {
-      const skip = c.skip || file.skip;
-      it(caseName(c), { skip }, async () => {
+    for (const c of replayed(file)) {
+      it(caseName(c), { skip: c.skip }, async () => {
         const own = c.query && c.query !== file.query;
         if (conn && conn.ws.readyState !== 1) conn = undefined;
         if (!own) conn ??= await open(target(), file.query, file.join);
@@ -158,7 +160,7 @@ async function replayRaw(raw, c) {
 
 const malformed = load("malformed");
 describe(malformed.section, () => {
-  for (const c of malformed.cases) {
+  for (const c of replayed(malformed)) {
     it(caseName(c), { skip: c.skip }, async () => {
       const raw = await RawConn.open(gateway);
       try {
@@ -200,7 +202,7 @@ function parseHead(text) {
 
 const upgrade = load("upgrade");
 describe(upgrade.section, () => {
-  for (const c of upgrade.cases) {
+  for (const c of replayed(upgrade)) {
     it(`${c.id} ${c.title}${c.why ? ` [${c.why}]` : ""}`, { skip: c.skip }, async () => {
       const { text, closed } = await exchange(c.request);
       const answer = parseHead(text);

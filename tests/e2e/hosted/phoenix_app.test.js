@@ -15,7 +15,7 @@ const { settled, spySocket } = require("../support/phoenix_client");
 const { slowLink } = require("../../hosted/slow_link");
 
 const APP = path.join(ROOT, "tests", "hosted", "phoenix_app");
-const skip = process.env.PHOENIX_APP ? false : "needs the packages of Phoenix: make phoenix";
+const skip = process.env.PHOENIX_APP ? false : "needs the real Phoenix and PhoenixGenApi: make phoenix";
 const PHOENIX = process.env.PHOENIX || "1.8";
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
 listen: {port: @PORT@}

@@ -12,7 +12,7 @@ const settings = (...names) =>
     .replace("services:", `${PRESENCE}\nservices:`)
     .replace("channels:\n", 'channels:\n      - {topic: "room:*", event: api}\n')
     .replace('["svc@127.0.0.1"]', JSON.stringify(names.map((name) => `${name}@127.0.0.1`)));
-const skip = !process.env.PHOENIX_APP && "needs the real Phoenix.Tracker: make phoenix";
+const skip = !process.env.PHOENIX_APP && "needs the real Phoenix and PhoenixGenApi: make phoenix";
 const sockets = [];
 let run;
 

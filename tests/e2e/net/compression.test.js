@@ -252,7 +252,8 @@ describe("a browser sends and receives compressed messages", () => {
     return inBrowser(process.env.CHROMIUM || "/usr/bin/chromium", [...flags.split(" "), ...more]);
   });
 
-  it("Firefox", { skip: !process.env.FIREFOX && "set FIREFOX to the program" }, async () => {
+  const skip = !process.env.FIREFOX && "needs Firefox: FIREFOX=firefox-esr make e2e T=compression";
+  it("Firefox", { skip }, async () => {
     const profile = fs.mkdtempSync(path.join(run.dir, "firefox"));
     // Everything but loopback goes to a proxy that does not exist, so the browser calls nobody.
     const [host, port] = ["127.0.0.1", await freePort()];

@@ -5,20 +5,21 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { Child, ROOT, Run, config, eventually, freePort, httpGet, sleep } = require("../harness");
+const { ROOT, Run, config, eventually, freePort, httpGet, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { PollConn, Poller } = require("../support/poller");
+const { lacking, startHaproxy, startNginx } = require("../support/servers");
 
 const page = fs.readFileSync(path.join(ROOT, "docs/proxies.md"), "utf8");
 const snippet = (language) => new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(page)[1];
 
 const proxies = {
-  nginx: { command: (file, dir) => ["nginx", ["-p", dir, "-e", "stderr", "-c", file, "-g", `daemon off; master_process off; pid ${dir}/nginx.pid;`]], silent: 0 },
-  haproxy: { command: (file) => ["haproxy", ["-db", "-f", file]], silent: 7000 },
+  nginx: { start: startNginx, silent: 0 },
+  haproxy: { start: startHaproxy, silent: 7000 },
 };
 
 for (const [name, proxy] of Object.entries(proxies)) {
-  describe(name, () => {
+  describe(name, { skip: lacking(name) }, () => {
     let run, gateways, through;
     before(async () => {
       run = await Run.start();
@@ -26,12 +27,10 @@ for (const [name, proxy] of Object.entries(proxies)) {
       const text = config().replace("listen:\n", "listen:\n  trusted_proxies: [127.0.0.1]\n").replace("level: info", "level: debug") + `\ndrain: {delay_ms: ${proxy.silent}}\n`;
       gateways = [await run.gateway(text, { name: "gw1" }), await run.gateway(text, { name: "gw2" })];
       through = { port: await freePort() };
-      const file = path.join(run.dir, `${name}.cfg`);
-      fs.writeFileSync(file, snippet(name)
+      proxy.start(run, snippet(name)
         .replace("10.0.0.5:4000", `127.0.0.1:${gateways[0].port}`)
         .replace("10.0.0.6:4000", `127.0.0.1:${gateways[1].port}`)
         .replace(/(listen|bind :)( ?)80/, `$1$2${through.port}`));
-      run.add(new Child(name, ...proxy.command(file, run.dir), { cwd: run.dir }));
       await eventually(async () => (await httpGet(through.port, "/ready")).status === 200, `${name} serves`);
     });
     after(() => run?.stop());

@@ -9,7 +9,8 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
-const { Child, ROOT, Run, config, eventually, freePort, httpGet, linesOf } = require("../harness");
+const { ROOT, Run, config, eventually, freePort, httpGet, linesOf } = require("../harness");
+const { server, startServer } = require("../support/servers");
 
 const TOKEN = "open sesame";
 const bearer = { authorization: `Bearer ${TOKEN}` };
@@ -63,7 +64,7 @@ async function startPrometheus() {
   const here = { "/etc/prometheus/beamgate-alerts.yml": `${ROOT}/rel/alerts.yml`, "/etc/prometheus/beamgate_token": `${run.dir}/token`, "10.0.0.5:9568": `127.0.0.1:${admin}` };
   fs.writeFileSync(file, `global: {evaluation_interval: 1s, scrape_interval: 200ms, scrape_timeout: 200ms}\n${fromPage("rule_files:", here)}\n`);
   const args = [`--config.file=${file}`, `--storage.tsdb.path=${run.dir}/tsdb`, `--web.listen-address=127.0.0.1:${prometheusPort}`];
-  prometheus = run.add(new Child("prometheus", "prometheus", args, { env: run.env, cwd: run.dir }));
+  prometheus = startServer(run, "prometheus", args);
 }
 
 const ask = async (what) => JSON.parse((await httpGet(prometheusPort, `/api/v1/${what}`)).body).data;
@@ -113,7 +114,7 @@ describe("/metrics", () => {
   it("has nothing that promtool would change", async () => {
     const { body, headers } = await scrape();
     assert.equal(headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
-    const check = spawnSync("promtool", ["check", "metrics"], { input: body, encoding: "utf8" });
+    const check = spawnSync(server("promtool"), ["check", "metrics"], { input: body, encoding: "utf8" });
     assert.deepEqual([check.status, check.stdout + check.stderr], [0, ""]);
     assert.ok(!body.includes(TOKEN) && !body.includes(run.cookie));
   });
@@ -193,6 +194,6 @@ describe("what is made of it", () => {
   });
 
   it("the alerts fire when they should", () => {
-    execFileSync("promtool", ["test", "rules", path.join(ROOT, "tests", "data", "prometheus", "alerts.test.yml")], { stdio: "pipe" });
+    execFileSync(server("promtool"), ["test", "rules", path.join(ROOT, "tests", "data", "prometheus", "alerts.test.yml")], { stdio: "pipe" });
   });
 });

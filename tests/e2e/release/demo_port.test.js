@@ -1,18 +1,19 @@
-// `make demo` where somebody has port 4000 already, as Phoenix often does: it says so and takes another one.
+// `make demo` where somebody has its port already, as Phoenix often does: it says so and takes another one.
 "use strict";
 const assert = require("node:assert/strict");
 const net = require("node:net");
 const path = require("node:path");
-const { after, before, it } = require("node:test");
-const { BINARY, Child, freePort } = require("../harness");
+const { it } = require("node:test");
+const { BINARY, Child, ROOT, Run } = require("../harness");
+const { demoEnv } = require("../support/demo");
 
-const other = net.createServer();
-before(() => new Promise((resolve) => other.once("error", resolve).listen(4000, "127.0.0.1", resolve))); // taken is taken
-after(() => other.close());
-
-it("the demo takes another port when 4000 is taken", async () => {
-  const env = { ...process.env, ONCE: "1", BEAMGATE: BINARY, ERL_EPMD_PORT: String(await freePort()) };
-  const demo = new Child("demo", process.execPath, [path.join(__dirname, "../../../rel/demo/demo.js")], { env });
-  await demo.waitLine(/port 4000 is taken, so it gets \d+/);
+it("the demo takes another port when its own is taken", async (t) => {
+  const run = await Run.start();
+  t.after(() => run.stop());
+  const env = { ...process.env, ...(await demoEnv(run.dir)), ONCE: "1", BEAMGATE: BINARY };
+  const other = net.createServer().unref();
+  await new Promise((resolve) => other.listen(Number(env.DEMO_PORT), "127.0.0.1", resolve));
+  const demo = new Child("demo", process.execPath, [path.join(ROOT, "rel/demo/demo.js")], { env });
+  await demo.waitLine(new RegExp(`port ${env.DEMO_PORT} is taken, so it gets \\d+`));
   assert.equal((await demo.exited).code, 0, demo.log());
 });

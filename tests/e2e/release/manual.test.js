@@ -15,6 +15,8 @@ const { Conn } = require("../client");
 const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, httpGet, linesOf, within } = require("../harness");
 const { block, blocks, fill, read } = require("../support/manual");
 const { PollConn } = require("../support/poller");
+const { demoEnv } = require("../support/demo");
+const { lacking, startNginx } = require("../support/servers");
 
 const REAL = Boolean(process.env.PHOENIX_APP);
 
@@ -113,7 +115,8 @@ describe("clients of make demo", () => {
 
   before(async () => {
     run = await Run.start();
-    demo = start(run, `${process.execPath} rel/demo/demo.js`, { cwd: ROOT, env: { BEAMGATE: BINARY, ONCE: "" } });
+    const env = { ...(await demoEnv(`${run.dir}/demo`)), XDG_RUNTIME_DIR: run.dir, BEAMGATE: BINARY, ONCE: "" };
+    demo = start(run, `${process.execPath} rel/demo/demo.js`, { cwd: ROOT, env });
     demo.port = /127\.0\.0\.1:(\d+)/.exec(await demo.waitLine(/^gateway .*http:/))[1];
     await demo.waitLine(/What to try next/);
     socket = new Socket(`ws://127.0.0.1:${demo.port}/socket`, { transport: WebSocket, params: { user_id: "42" } });
@@ -220,7 +223,7 @@ describe(`the first Phoenix application, with ${REAL ? "Phoenix" : "the stand-in
     assert.equal((await gateway.kill("SIGTERM")).code, 0);
   });
 
-  it("is served by the file for production, behind the nginx file", async (t) => {
+  it("is served by the file for production, behind the nginx file", { skip: lacking("nginx") }, async (t) => {
     const settings = fill(block("phoenix.md", "yaml"), {
       "/etc/beamgate/cookie": "@COOKIE_FILE@",
       ", myapp@10.0.0.6": "",
@@ -234,10 +237,9 @@ describe(`the first Phoenix application, with ${REAL ? "Phoenix" : "the stand-in
     const text = fill(block("proxies.md", "nginx", "upstream phoenix"), {
       "10.0.0.5:4000": `127.0.0.1:${pages.address().port}`,
       "10.0.0.4:4001": `127.0.0.1:${gateway.port}`,
-      "listen 80": `access_log off; listen 127.0.0.1:${nginx.port}`,
+      "listen 80": `listen 127.0.0.1:${nginx.port}`,
     });
-    const file = write(run.dir, "nginx.conf", text);
-    start(run, `nginx -p ${run.dir} -e stderr -c ${file} -g 'daemon off; master_process off; pid ${file}.pid;'`);
+    startNginx(run, text);
     const page = await eventually(() => httpGet(nginx.port, "/live/users"), "nginx answers");
     assert.equal(page.body, "page /live/users");
     await echoes(await Conn.open(nginx, "user=ann&vsn=2.0.0"));

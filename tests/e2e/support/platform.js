@@ -28,9 +28,10 @@ function enterNamespaces() {
   const trial = "ip link add b0 type bridge; ip link add type veth; ip address add fd77::1/64 dev b0; " +
     "mount --bind /dev/null /etc/resolv.conf; unshare --uts nsenter --version";
   const tried = spawnSync("unshare", [...flags, "sh", "-ec", trial], { env: ENV, encoding: "utf8" });
-  if (tried.status !== 0) return `network namespaces cannot be made: ${tried.error?.message ?? tried.stderr.trim()}`;
+  if (tried.status !== 0) return `needs namespaces (${tried.error?.message ?? tried.stderr.trim()}): run it as root`;
   const args = [...flags, process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  process.exit(spawnSync("unshare", args, { env: { ...ENV, TEST_PLATFORM: "1" }, stdio: "inherit" }).status ?? 1);
+  const stdio = process.execArgv.some((flag) => flag.endsWith("reporter.js")) ? [0, 1, 2, 3] : "inherit";
+  process.exit(spawnSync("unshare", args, { env: { ...ENV, TEST_PLATFORM: "1" }, stdio }).status ?? 1);
 }
 
 function addressBytes(address) {

@@ -7,9 +7,10 @@ const { test } = require("node:test");
 const { Run, freePort } = require("../harness");
 
 test("tests get ports outside the kernel's range, each once, also in two processes at a time", async () => {
-  const take = "Promise.all(Array.from({ length: 150 }, require('./harness').freePort)).then((p) => console.log(...p))";
+  const take =
+    "Promise.all(Array.from({ length: 150 }, require('../harness').freePort)).then((p) => console.log(...p))";
   const ours = await Promise.all(Array.from({ length: 150 }, freePort));
-  const theirs = execFileSync(process.execPath, ["-e", take], { cwd: `${__dirname}/..`, encoding: "utf8" }).match(/\d+/g);
+  const theirs = execFileSync(process.execPath, ["-e", take], { cwd: __dirname, encoding: "utf8" }).match(/\d+/g);
   const ports = [...ours, ...theirs.map(Number)];
   const [first, last] = fs.readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8").match(/\d+/g);
   assert.equal(new Set(ports).size, 300);
@@ -20,7 +21,7 @@ test("tests get ports outside the kernel's range, each once, also in two process
 const NARROW = 'ip link set lo up && echo 40000 40007 >/proc/sys/net/ipv4/ip_local_port_range && exec "$0" "$@"';
 const AS_ROOT = process.getuid() === 0 ? [] : ["--map-root-user"];
 const OWN_NETWORK = ["unshare", ...AS_ROOT, "--net", "sh", "-c", NARROW];
-const skip = spawnSync(OWN_NETWORK[0], [...OWN_NETWORK.slice(1), "true"]).status !== 0 && "no network namespaces here";
+const skip = spawnSync(OWN_NETWORK[0], [...OWN_NETWORK.slice(1), "true"]).status !== 0 && "needs root: make test-more";
 
 test("the gateway gets the ports that its file names, though it also asks for free ones", { skip }, async (t) => {
   const config = `
