@@ -39,6 +39,9 @@ services:
 requests:
   # {:error, :not_found} reaches the client as the code not_found, and by HTTP as 404.
   typed_errors: true
+  # Functions with request_info are told these facts about their caller, and these claims of the token.
+  request_info: [roles, assigns, ip_address]
+  # claims: [tenant]
 
 push:
   # Keeps the functions that services have pushed across restarts.

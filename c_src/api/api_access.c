@@ -154,6 +154,7 @@ static bool admit_user(struct api_visit *v)
                               .ip_address = slice_str(v->req->from->text),
                               .device_id = buf_slice(&who->device_id),
                               .traceparent = slice_str(who->traceparent)};
+    identity_tell(v->endpoint->socket, buf_slice(&who->assigns), who->has_claims, &v->who);
     v->role_texts = buf_slice(&who->roles);
     return admit_to_channel(v);
 }

@@ -350,6 +350,7 @@ static struct api_call *call_new(const struct api_visit *v, const struct api_ord
         roles += v->role_texts.ptr[i] == '\0';
     size_t texts = who->user_id.len + who->ip_address.len + who->device_id.len + who->traceparent.len +
                    v->role_texts.len + v->id.len + v->res->headers.len + order->notes[0].len + order->notes[1].len;
+    texts += who->claims.len + who->assigns.len;
     struct api_call *c = malloc(sizeof(*c) + roles * sizeof(struct slice) + texts);
     if (!c)
         return NULL;
@@ -360,6 +361,8 @@ static struct api_call *call_new(const struct api_visit *v, const struct api_ord
     c->who.ip_address = slice_keep(&at, who->ip_address);
     c->who.device_id = slice_keep(&at, who->device_id);
     c->who.traceparent = slice_keep(&at, who->traceparent);
+    c->who.claims = slice_keep(&at, who->claims);
+    c->who.assigns = slice_keep(&at, who->assigns);
     c->who.roles = c->roles;
     for (struct slice rest = slice_keep(&at, v->role_texts); c->who.roles_count < roles;)
         c->roles[c->who.roles_count++] = slice_split(&rest, '\0');

@@ -58,6 +58,22 @@ static void replay(const struct api_visit *v, const struct buf *kept)
     api_put_outcome(v->endpoint, &outcome, v->id, v->res);
 }
 
+/* An answer may depend on the claims and assigns that the function is told, so it is replayed only for the same. */
+static bool add_caller(const struct api_visit *v, struct idempotency_key *key)
+{
+    const struct api *api = v->endpoint->api;
+    const struct requests_settings *r = &api->o.config->requests;
+    struct buf told = {0};
+    if (v->who.claims.len)
+        session_put_claims(&told, &v->who, r->claims, r->claims_count);
+    buf_add_slice(&told, v->who.assigns);
+    if (told.len)
+        key->request = shared_table_hash(api->keys.table, key->request, buf_slice(&told));
+    bool added = buf_ok(&told);
+    buf_fini(&told);
+    return added;
+}
+
 /* Returns true if the key is new, and is entered as running. Otherwise the request has its answer. */
 static bool enter_key(const struct api_visit *v, const struct api_order *order, struct slice text,
                       struct idempotency_key *key)
@@ -83,6 +99,8 @@ static bool enter_key(const struct api_visit *v, const struct api_order *order, 
                                             .version = order->version,
                                             .args = order->args.len ? order->args : SLICE_LIT("{}")};
     *key = idempotency_key_make(&api->keys, &texts);
+    if (!add_caller(v, key))
+        return api_refuse(v, API_UNAVAILABLE, failure_rows[FAILURE_UNAVAILABLE].text);
     enum idempotency_state state = idempotency_begin(&api->keys, key, api->o.timers->now_us, &kept);
     if (state == IDEMPOTENCY_ANSWERED && buf_ok(&kept)) {
         replay(v, &kept);

@@ -593,6 +593,17 @@ TABLES(presence, PRESENCE);
     R##_TEXTS(security_settings, admin_actions, false, check_admin_action)
 TABLES(security, SECURITY);
 
+static const char *check_info_key(const char *text)
+{
+    char *const name = (char *)text;
+    return info_keys(&name, 1) ? NULL : "is neither roles, assigns nor ip_address; claims go into requests.claims";
+}
+
+static const char *check_claim(const char *text)
+{
+    return text[0] ? NULL : "is empty; name a claim, as tenant or org.id";
+}
+
 #define REQUESTS(R) \
     R##_NUMBER(requests_settings, max_in_flight, false, 1, GATEWAY_IN_FLIGHT_MAX, 100000) \
     R##_LIVE_NUMBER(requests_settings, max_in_flight_per_client, false, 1, 1000000, 1000) \
@@ -618,6 +629,8 @@ TABLES(security, SECURITY);
     R##_SWITCH(requests_settings, detail_error, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, pass_error_reason, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, typed_errors, TOGGLE_OFF) \
+    R##_TEXTS(requests_settings, request_info, false, check_info_key) \
+    R##_TEXTS(requests_settings, claims, false, check_claim) \
     R##_SWITCH(requests_settings, fallback_on_exit, TOGGLE_OFF) \
     R##_NUMBER(requests_settings, string_max_bytes, false, 1, 1024 * MiB, 3000) \
     R##_NUMBER(requests_settings, list_max_items, false, 1, 10000000, 1000) \

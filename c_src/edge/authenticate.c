@@ -313,6 +313,7 @@ static void forget(struct identity *who)
     buf_reset(&who->roles);
     buf_reset(&who->device_id);
     buf_reset(&who->assigns);
+    who->has_claims = false;
 }
 
 static const char *take_rest(const struct auth_method *method, struct slice data, struct identity *who)
@@ -331,6 +332,7 @@ static const char *take_identity(const struct auth_method *method, struct slice 
     struct slice at;
     bool found = token_find(data, method->user_id_path, &at) && token_put_id(at, &who->user_id) == BG_OK &&
                  who->user_id.len <= USER_ID_MAX;
+    who->has_claims = found;
     return found ? take_rest(method, data, who) : "token names no user (see user_id_path)";
 }
 

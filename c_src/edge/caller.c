@@ -59,12 +59,13 @@ static void put_credentials(struct buf *out, const struct socket_config *config,
     }
 }
 
-static void remember(struct edge *ed, struct buf *credentials, const struct identity *who)
+static void remember(struct edge *ed, struct buf *credentials, const struct identity *who, bool with_claims)
 {
     struct buf known = {0};
     put_counted(&known, buf_slice(&who->user_id));
     put_counted(&known, buf_slice(&who->roles));
     put_counted(&known, buf_slice(&who->device_id));
+    put_counted(&known, with_claims ? buf_slice(&who->assigns) : SLICE_NONE);
     if (buf_ok(&known))
         yes_cache_keep(&ed->verified, credentials, buf_slice(&known), SLICE_NONE, ed->o.timers->now_us + VERIFIED_US);
     buf_fini(&known);
@@ -85,12 +86,14 @@ static int authenticate(struct edge *ed, const struct socket_config *config, con
         take_counted(&known, &who->user_id);
         take_counted(&known, &who->roles);
         take_counted(&known, &who->device_id);
+        take_counted(&known, &who->assigns);
+        who->has_claims = true;
         identity_take_trace(h, who);
-        rc = buf_ok(&who->user_id) && buf_ok(&who->roles) && buf_ok(&who->device_id) ? BG_OK : BG_ENOMEM;
+        rc = buf_ok(&who->user_id) && buf_ok(&who->roles) && buf_ok(&who->device_id) && buf_ok(&who->assigns) ? BG_OK : BG_ENOMEM;
     } else {
         rc = edge_authenticate(config, h, (uint64_t)clock_wall_ms(), ed->o.metrics, who);
         if (rc == BG_OK && has_key && who->assigns.len)
-            remember(ed, &credentials, who);
+            remember(ed, &credentials, who, config->keeps_claims);
     }
     buf_fini(&credentials);
     return rc;

@@ -7,6 +7,7 @@
  */
 #include "phoenix_internal.h"
 
+#include "codec/term_pairs.h"
 #include "codec/toon.h"
 
 char *client_put_text(char *at, struct slice part)
@@ -45,6 +46,10 @@ const struct session *client_session(const struct phoenix_socket *s, const struc
         .device_id = slice_make(end, p.device_len),
         .traceparent = client_traceparent(s),
     };
+    if (s->person.assigns_len)
+        identity_tell(s->config, client_assigns(s), s->has_claims, &s->px->session);
+    if (ch && ch->has_person && p.assigns_len)
+        s->px->session.assigns = slice_make(end + p.device_len, p.assigns_len);
     return &s->px->session;
 }
 
@@ -64,19 +69,59 @@ struct slice client_assigns(const struct phoenix_socket *s)
     return slice_make(s->text + s->ip_len + p->user_len + p->roles_len + p->device_len, p->assigns_len);
 }
 
+static bool has_key(struct slice map, struct slice wanted)
+{
+    struct term_reader r = term_reader(map);
+    struct slice key, value;
+    uint32_t n = 0;
+    if (term_read_map(&r, &n) != BG_OK)
+        return false;
+    for (; n > 0 && term_skip(&r, &key) == BG_OK && term_skip(&r, &value) == BG_OK; n--)
+        if (term_equal(key, wanted))
+            return true;
+    return false;
+}
+
+/* Appends the pairs of a map whose keys the other one lacks. */
+static void put_pairs(struct buf *out, struct slice map, struct slice other, struct term_list_mark *mark)
+{
+    struct term_reader r = term_reader(map);
+    struct slice key, value;
+    uint32_t n = 0;
+    if (!map.len || term_read_map(&r, &n) != BG_OK)
+        return;
+    for (; n > 0 && term_skip(&r, &key) == BG_OK && term_skip(&r, &value) == BG_OK; n--) {
+        if (other.len && has_key(other, key))
+            continue;
+        term_put_raw(out, key);
+        term_put_raw(out, value);
+        mark->count++;
+    }
+}
+
+/* The assigns of a join function are added to those of the connect function, and win over them (E-1321). */
+static void merge_assigns(struct buf *out, const struct phoenix_socket *s, struct slice joined)
+{
+    struct term_list_mark mark = term_map_open(out);
+    put_pairs(out, client_session(s, NULL)->assigns, joined, &mark);
+    put_pairs(out, joined, SLICE_NONE, &mark);
+    term_map_close(out, &mark);
+}
+
 /* What who does not name stays as the socket has it. */
-static void put_person(struct buf *out, const struct phoenix_socket *s, const struct identity *who)
+static void put_person(struct buf *out, const struct phoenix_socket *s, const struct identity *who, struct slice assigns)
 {
     const struct session *was = client_session(s, NULL);
     const char *roles_text = s->text + s->ip_len + s->person.user_len;
     struct slice user = who->user_id.len ? buf_slice(&who->user_id) : was->user_id;
     struct slice roles = who->roles.len ? buf_slice(&who->roles) : slice_make(roles_text, s->person.roles_len);
     struct slice device = who->device_id.len ? buf_slice(&who->device_id) : was->device_id;
-    const struct person p = {(uint16_t)user.len, (uint16_t)roles.len, (uint16_t)device.len, 0};
+    const struct person p = {(uint16_t)user.len, (uint16_t)roles.len, (uint16_t)device.len, (uint16_t)assigns.len};
     buf_add(out, &p, sizeof(p));
     buf_add_slice(out, user);
     buf_add_slice(out, roles);
     buf_add_slice(out, device);
+    buf_add_slice(out, assigns);
 }
 
 bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, struct buf *out)
@@ -86,9 +131,15 @@ bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, s
     struct identity who;
     identity_init(&who);
     const char *why = assigns.len ? identity_take_assigns(&paths, assigns, &who) : NULL;
-    bool same = !who.user_id.len && !who.roles.len && !who.device_id.len;
+    struct buf merged = {.limit = ASSIGNS_MAX};
+    if (!why && assigns.len && s->config->keeps_assigns)
+        merge_assigns(&merged, s, assigns);
+    if (!buf_ok(&merged))
+        why = "with those of the connect function they are larger than 16 KiB";
+    bool same = !who.user_id.len && !who.roles.len && !who.device_id.len && !merged.len;
     if (!why && !same)
-        put_person(out, s, &who);
+        put_person(out, s, &who, buf_slice(&merged));
+    buf_fini(&merged);
     if (!buf_ok(out))
         why = "there is no memory";
     if (why)

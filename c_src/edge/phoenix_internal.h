@@ -47,6 +47,7 @@ struct phoenix_socket {
     bool ended : 1;
     bool closing : 1; /* as soon as its requests are answered */
     bool traced : 1;  /* a traceparent is the last of the texts */
+    bool has_claims : 1; /* the assigns are the content of a token */
     struct person person;
     char text[]; /* ip address; of the person: user id, roles, device id, assigns; traceparent */
 };

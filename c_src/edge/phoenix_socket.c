@@ -334,7 +334,7 @@ static void extra_end(struct phoenix_socket *s)
 /* What connecting has left, where somebody will ask for it. */
 static struct slice kept_assigns(const struct socket_config *config, const struct identity *who)
 {
-    return asks_about_joins(config) ? buf_slice(&who->assigns) : SLICE_NONE;
+    return asks_about_joins(config) || identity_is_told(config, who->has_claims) ? buf_slice(&who->assigns) : SLICE_NONE;
 }
 
 size_t phoenix_socket_size(const struct socket_config *config, const struct identity *who, struct slice ip)
@@ -358,6 +358,7 @@ int phoenix_socket_init(struct phoenix *px, struct transport *t, const struct so
     s->serializer = (uint8_t)v;
     s->ip_len = (uint8_t)ip.len;
     s->traced = traceparent.len > 0;
+    s->has_claims = who->has_claims;
     s->person =
         (struct person){(uint16_t)user_id.len, (uint16_t)roles.len, (uint16_t)device.len, (uint16_t)assigns.len};
     const struct slice texts[] = {ip, user_id, roles, device, assigns, traceparent};

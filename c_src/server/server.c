@@ -432,6 +432,9 @@ static int start_gateway(struct server *s, struct err *e)
     o.detail_error = is_on(r->detail_error);
     o.pass_error_reason = is_on(r->pass_error_reason);
     o.typed_errors = is_on(r->typed_errors);
+    o.request_info = info_keys(r->request_info, r->request_info_count);
+    o.claims = r->claims;
+    o.claims_count = r->claims_count;
     o.fallback_on_exit = is_on(r->fallback_on_exit);
     o.string_max_bytes = r->string_max_bytes;
     o.list_max_items = r->list_max_items;

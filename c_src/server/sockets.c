@@ -189,6 +189,8 @@ static struct socket_config edge_socket(const struct server_config *c, const str
         .poll_ms = is_on(from->long_poll) && !is_toon(from) ? from->long_poll_ms : 0,
         .toon = is_toon(from),
         .compress = is_on(from->compress),
+        .keeps_claims = c->requests.claims_count > 0,
+        .keeps_assigns = (info_keys(c->requests.request_info, c->requests.request_info_count) & INFO_ASSIGNS) != 0,
         .max_channels = from->max_channels,
         .max_frame_bytes = from->max_frame_bytes,
         .max_topic_bytes = from->max_topic_bytes,

@@ -33,6 +33,17 @@ int edge_origin_check(const struct socket_config *config, const struct http_head
                       struct slice *origin) MUST_CHECK;
 /* Counts and logs an Origin that is refused. */
 void edge_origin_refused(const struct socket_config *config, struct metrics *m, struct slice origin, const char *reason);
+/* Tells whether functions are told the assigns or claims of this client (E-1321). */
+static inline bool identity_is_told(const struct socket_config *config, bool has_claims)
+{
+    return has_claims ? config->keeps_claims : config->keeps_assigns;
+}
+/* Gives the session the assigns of an identity, as its claims or as its assigns, if functions are told them. */
+static inline void identity_tell(const struct socket_config *config, struct slice assigns, bool has_claims, struct session *to)
+{
+    if (identity_is_told(config, has_claims))
+        *(has_claims ? &to->claims : &to->assigns) = assigns;
+}
 void identity_init(struct identity *who);
 void identity_fini(struct identity *who);
 /* Fills *who (the caller's, initialised). now_ms: Unix time, by which tokens expire. 0; BG_EMORE: who->ask has to be

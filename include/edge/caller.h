@@ -12,7 +12,8 @@ enum caller_verdict { CALLER_ACCEPTED, CALLER_WAITS, CALLER_REFUSED, CALLER_UNDE
 /* Checks the Origin of a request, from within its route. A request without one is accepted. */
 enum caller_verdict caller_check_origin(struct edge *ed, const struct socket_config *config,
                                         const struct http_request *req);
-/* Authenticates it, after its Origin was accepted. The route initialises *who and ends it; its assigns may stay empty.
+/* Authenticates it, after its Origin was accepted. The route initialises *who and ends it; its assigns may stay empty
+ * unless functions are told them.
  * After CALLER_REFUSED, *refusal is the answer that is configured for it, or NULL. */
 enum caller_verdict caller_authenticate(struct edge *ed, const struct socket_config *config,
                                         const struct http_request *req, struct identity *who,

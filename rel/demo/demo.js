@@ -96,11 +96,11 @@ const CALLS = [
   ["echo", { msg: "hello, beamgate" }, { result: "hello, beamgate" }],
   ["add", { a: 19, b: 23 }, { result: 42 }],
   ["get_user", { user_id: "7" }, { result: user("7", { v: 2 }) }],
-  ["get_user", { user_id: "nobody" }, { error: "Internal Server Error" }],
+  ["get_user", { user_id: "nobody" }, { error: "not_found" }],
   ["whoami", {}, { result: { user_id: "demo_user" }, some: true }],
   ["echo_async", { msg: "later" }, { result: "later", async: true }],
   ["notify", { msg: "fire and forget" }, null],
-  ["echo", {}, { error: "Request processing failed", reply: 'missing or nil argument "msg" in "echo"' }],
+  ["echo", {}, { error: 'missing or nil argument "msg" in "echo"', reply: 'missing or nil argument "msg" in "echo"' }],
   ["no_such_function", {}, { error: "unsupported function: no_such_function version latest" }],
 ];
 

@@ -11,7 +11,7 @@ sockets:
       - {topic: "news:*", broadcasts: true, history: {size: 100, ttl_s: 300}}
       - {topic: "room:*"}
       - {topic: "chat:*", event: chat, require_user: true, relay: {group: "{topic_rest}", create: public}}
-requests: {typed_errors: true}
+requests: {typed_errors: true, request_info: [roles, assigns, ip_address]}
 http_api: {path: /api}
 mcp: {path: /mcp, functions: ["demo/get_*", demo/list_users, demo/add, demo/countdown]}
 presence:

@@ -20,6 +20,7 @@
 #include "request_answer.h"
 #include "request_backlog.h"
 #include "request_call.h"
+#include "request_caller.h"
 #include "request_hook.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
@@ -327,7 +328,10 @@ static void put_request_info(struct request *r, const struct asked *a)
 {
     const struct gateway *gw = r->gw;
     struct buf *out = &r->args;
-    term_put_map(out, 3 + (r->stream != HANDLE_NONE) + (r->span != 0));
+    uint32_t about_caller = caller_key_count(&gw->o);
+    term_put_map(out, 3 + about_caller + (r->stream != HANDLE_NONE) + (r->span != 0));
+    if (about_caller)
+        caller_put_pairs(out, &gw->o, a->who);
     put_field(out, "request_id", a->f.request_id, &gw->o.json);
     put_user(out, a, &gw->o.json);
     put_field(out, "device_id", a->f.device_id, &gw->o.json);

@@ -21,7 +21,8 @@ static struct slice copy_text(char **at, struct slice text)
 
 static struct line *line_new(const struct session *who)
 {
-    size_t bytes = sizeof(struct line) + who->user_id.len + who->ip_address.len + who->device_id.len;
+    size_t bytes = sizeof(struct line) + who->user_id.len + who->ip_address.len + who->device_id.len +
+                   who->claims.len + who->assigns.len;
     for (uint32_t i = 0; i < who->roles_count; i++) {
         bytes += sizeof(struct slice) + who->roles[i].len;
     }
@@ -39,6 +40,8 @@ static struct line *line_new(const struct session *who)
     line->who.user_id = copy_text(&at, who->user_id);
     line->who.ip_address = copy_text(&at, who->ip_address);
     line->who.device_id = copy_text(&at, who->device_id);
+    line->who.claims = copy_text(&at, who->claims);
+    line->who.assigns = copy_text(&at, who->assigns);
     line->bytes = bytes;
     request_list_init(&line->waiting);
     line->waiting.left = true;

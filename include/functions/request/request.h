@@ -49,6 +49,8 @@ struct session {
 enum info_key { INFO_ROLES = 1, INFO_ASSIGNS = 2, INFO_IP_ADDRESS = 4 };
 /* Returns the bits of the keys with these names. An unknown name has none. */
 unsigned info_keys(char *const *names, uint32_t count);
+/* Appends a map from each of the paths to the claim that the session's token has there, if it has one. */
+void session_put_claims(struct buf *out, const struct session *who, char *const *paths, uint32_t count);
 
 /* The channel's part of the configuration. */
 struct channel_rules {

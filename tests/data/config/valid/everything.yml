@@ -121,6 +121,8 @@ requests:
   detail_error: true
   pass_error_reason: true
   typed_errors: true
+  request_info: [roles, assigns, ip_address]
+  claims: [tenant, org.id]
   fallback_on_exit: true
   string_max_bytes: 100
   list_max_items: 10

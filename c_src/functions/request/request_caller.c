@@ -1,0 +1,61 @@
+/* request_caller.c: see request_caller.h. All of it comes from the session, and nothing from the payload. */
+#include "request_caller.h"
+
+#include "auth/token.h"
+#include "codec/term_pairs.h"
+
+unsigned info_keys(char *const *names, uint32_t count)
+{
+    static const struct {
+        const char *name;
+        enum info_key bit;
+    } keys[] = {{"roles", INFO_ROLES}, {"assigns", INFO_ASSIGNS}, {"ip_address", INFO_IP_ADDRESS}};
+    unsigned bits = 0;
+    for (uint32_t i = 0; i < count; i++)
+        for (size_t k = 0; k < ARRAY_SIZE(keys); k++)
+            bits |= strcmp(names[i], keys[k].name) == 0 ? (unsigned)keys[k].bit : 0;
+    return bits;
+}
+
+/* A node refuses a map with a repeated key, so a path that the file repeats counts once. */
+void session_put_claims(struct buf *out, const struct session *who, char *const *paths, uint32_t count)
+{
+    struct term_list_mark map = term_map_open(out);
+    struct slice value;
+    for (uint32_t i = 0; i < count && who->claims.len; i++) {
+        uint32_t first = 0;
+        while (strcmp(paths[first], paths[i]) != 0)
+            first++;
+        if (first < i || !token_find(who->claims, paths[i], &value))
+            continue;
+        term_put_text(out, paths[i]);
+        term_put_raw(out, value);
+        map.count++;
+    }
+    term_map_close(out, &map);
+}
+
+void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who)
+{
+    if (o->request_info & INFO_ROLES) {
+        pair_key(out, "roles");
+        term_put_list(out, who->roles_count);
+        for (uint32_t i = 0; i < who->roles_count; i++)
+            term_put_binary(out, who->roles[i]);
+        if (who->roles_count)
+            term_put_nil(out);
+    }
+    if (o->request_info & INFO_ASSIGNS) {
+        pair_key(out, "assigns");
+        if (who->assigns.len)
+            term_put_raw(out, who->assigns);
+        else
+            term_put_map(out, 0);
+    }
+    if (o->request_info & INFO_IP_ADDRESS)
+        pair_binary(out, "ip_address", who->ip_address.len ? who->ip_address : SLICE_NONE);
+    if (o->claims_count) {
+        pair_key(out, "claims");
+        session_put_claims(out, who, o->claims, o->claims_count);
+    }
+}

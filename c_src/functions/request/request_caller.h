@@ -1,0 +1,17 @@
+/* request_caller.h: the keys of request_info that tell a function who calls it (E-1321). */
+#ifndef BEAMGATE_REQUEST_CALLER_H
+#define BEAMGATE_REQUEST_CALLER_H
+
+#include "request_record.h"
+
+/* Returns how many keys the options ask for. */
+static inline uint32_t caller_key_count(const struct gateway_options *o)
+{
+    return !!(o->request_info & INFO_ROLES) + !!(o->request_info & INFO_ASSIGNS) +
+           !!(o->request_info & INFO_IP_ADDRESS) + (o->claims_count > 0 ? 1U : 0U);
+}
+
+/* Appends so many pairs of a map. */
+void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who);
+
+#endif
