@@ -60,6 +60,7 @@
 -define(STALL_MS, 5000).
 -define(IDLE_MS, 5000).
 -define(SHUTDOWN_MS, 15000).
+-define(CLOSE_REASON_BYTES, 123).
 -define(TEST, 'Elixir.Plug.Test').
 
 -record(link, {gateway, max_bytes, clients = #{}, servers = #{}, items = [], count = 0, bytes = 0,
@@ -336,8 +337,8 @@ call(Endpoint, Conn) ->
             end
     end.
 
-outcome({upgrade, _, _} = Upgrade, _) -> Upgrade;
-outcome(#{state := upgraded, resp_headers := Headers} = Conn, _) -> {upgrade, Headers, upgrade_of(Conn)};
+outcome({upgrade, Headers, {Handler, _, _} = Upgrade}, _) when is_atom(Handler) -> {upgrade, headers(Headers), Upgrade};
+outcome(#{state := upgraded, resp_headers := Headers} = Conn, C) -> outcome({upgrade, Headers, upgrade_of(Conn)}, C);
 outcome(#{state := unset}, _) -> error('Elixir.Plug.Conn.NotSentError':exception([]));
 outcome(#{state := set} = Conn, C) -> outcome('Elixir.Plug.Conn':send_resp(Conn), C);
 outcome(#{adapter := {_, #{chunked := Body}}, status := Status, resp_headers := Headers}, C) ->
@@ -361,8 +362,10 @@ log(Kind, Reason, Stack, Metadata) ->
     Cause = {'Elixir.Exception':normalize(Kind, Reason, Stack), Stack},
     logger:error("~ts", ['Elixir.Exception':format(Kind, Reason, Stack)], Metadata#{crash_reason => Cause}).
 
-respond(Status, Headers, Body, #client{max_bytes = Max} = C) ->
-    Response = {response, Status, Headers, iolist_to_binary(Body)},
+headers(Headers) -> lists:map(fun({Name, Value}) -> {iolist_to_binary(Name), iolist_to_binary(Value)} end, Headers).
+
+respond(Status, Headers, Body, #client{max_bytes = Max} = C) when is_integer(Status), Status >= 100, Status =< 999 ->
+    Response = {response, Status, headers(Headers), iolist_to_binary(Body)},
     case erlang:external_size(Response) of
         Size when Size > Max ->
             logger:error("a response of ~b bytes is too large for beamgate, which takes ~b", [Size, Max]),
@@ -373,17 +376,25 @@ respond(Status, Headers, Body, #client{max_bytes = Max} = C) ->
     end.
 
 %% The token of a new long-polling session names its process. Where it does not, the session has no id for the gateway.
-report_session(Body, #client{collector = Collector, id = Id}) when byte_size(Body) < 1024 ->
+report_session(Body, C) when byte_size(Body) < 1024 ->
     try
         {_, _} = binary:match(Body, <<"\"status\":410">>),
         [_, Signed | _] = binary:split(Body, <<".">>, [global]),
         {{v1, _, Pid, _}, _, _} = binary_to_term('Elixir.Base':'url_decode64!'(Signed, [{padding, false}]), [safe]),
-        #{handler := {_, State}} = sys:get_state(Pid, 1000),
-        Collector ! {tell, Id, {session, Pid, maps:get(id, identity(State), nil)}}
+        true = is_pid(Pid),
+        #{handler := {_, State}} = sys:get_state(Pid, 5000),
+        tell({session, Pid, maps:get(id, identity(State), nil)}, C)
     catch _:_ -> ok
     end;
 report_session(_, _) ->
     ok.
+
+%% An item that is too large would have its whole batch dropped.
+tell(What, #client{collector = Collector, id = Id, max_bytes = Max}) ->
+    case erlang:external_size(What) of
+        Size when Size > Max -> error({too_large_for_beamgate, element(1, What), Size, Max});
+        _ -> Collector ! {tell, Id, What}
+    end.
 
 last(What, #client{collector = Collector, pid = Pid}) ->
     Collector ! {last, Pid, What},
@@ -512,13 +523,15 @@ get_http_protocol(_) -> 'HTTP/1.1'.
 
 %%% A WebSocket. Close codes and exit reasons are those of the endpoint's own web server (A-074).
 
-websocket(Endpoint, Headers, {Handler, State, Options}, #client{collector = Collector, id = Id} = Client) ->
+websocket(Endpoint, Headers, {Handler, State, Options}, Client) ->
     C = Client#client{endpoint = Endpoint, server = web_server(Endpoint), handler = Handler, state = State},
     link(C#client.warden),
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
-    Told = maps:merge(options(Endpoint, Options), identity(State)),
-    Collector ! {tell, Id, {upgraded, self(), Headers, Told#{handler => Handler}}},
-    try result(Handler:init(State), C) of
+    try
+        Told = maps:filter(fun(_, Value) -> is_atom(Value) orelse is_integer(Value) end, options(Endpoint, Options)),
+        tell({upgraded, self(), Headers, maps:merge(Told#{handler => Handler}, identity(State))}, C),
+        result(Handler:init(State), C)
+    of
         {noreply, Next} -> gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], Next);
         {stop, Reason, _} -> exit(Reason)
     catch Kind:Reason:Stack ->
@@ -547,7 +560,8 @@ options(Endpoint, Options) ->
     end.
 
 identity({_, #{'__struct__' := 'Elixir.Phoenix.Socket'} = Socket}) ->
-    maps:filter(fun(_, Value) -> Value =/= nil end, maps:with([id, serializer], Socket));
+    maps:from_list([{id, Id} || #{id := Id} <- [Socket], is_binary(Id)] ++
+                   [{serializer, Name} || #{serializer := Name} <- [Socket], is_atom(Name), Name =/= nil]);
 identity(_) ->
     #{}.
 
@@ -591,9 +605,16 @@ result({stop, normal, Code, S}, C) -> finish(normal, close(Code), C#client{state
 result({stop, Reason, Code, S}, C) -> setelement(2, finish({error, Reason}, close(Code), C#client{state = S}), Reason);
 result({stop, Reason, Code, Frames, S}, C) -> result({stop, Reason, Code, S}, send_frames(Frames, C)).
 
-close({Code, nil}) -> close(Code);
-close({Code, Text}) -> {close, Code, iolist_to_binary(Text)};
-close(Code) -> {close, Code, <<>>}.
+%% A wrong detail raises here, since an item that the gateway cannot read would cost all clients their node (A-085).
+close({Code, nil}) ->
+    close(Code);
+close({Code, Text}) when is_integer(Code), Code >= 1000, Code =< 4999 ->
+    Reason = iolist_to_binary(Text),
+    {close, Code, binary:part(Reason, 0, min(byte_size(Reason), ?CLOSE_REASON_BYTES))};
+close(Code) when is_integer(Code) ->
+    close({Code, <<>>});
+close(Detail) ->
+    error({bad_close_detail, Detail}).
 
 %% Without credit the process waits, as it would for a full TCP buffer (A-083). Bad frames raise, and end it alone.
 send_frames(Frames, C) when is_list(Frames) ->

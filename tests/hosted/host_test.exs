@@ -51,6 +51,7 @@ defmodule Host.Raw do
   def init(%{"crash" => _}), do: raise("no start")
   def init(params), do: {:ok, params}
   def handle_in(_frame, state), do: {:ok, state}
+  def handle_info({:close, detail}, state), do: {:stop, :normal, detail, state}
   def handle_info(function, state) when is_function(function), do: {:push, function.(), state}
   def handle_info(other, state), do: {:push, {:text, "unexpected #{inspect(other)}"}, state}
 
@@ -77,6 +78,7 @@ defmodule Host.Endpoint do
   end
 
   def call(%{path_info: ["large"]} = conn, _), do: send_resp(conn, 200, :binary.copy("x", 3_000_000))
+  def call(%{path_info: ["with"]} = conn, _), do: :persistent_term.get(:plug).(conn)
   def call(%{path_info: ["silent"]} = conn, _), do: conn
   def call(%{path_info: ["killed"]}, _), do: Process.exit(self(), :kill)
   def call(conn, options), do: conn |> inform(103, [{"link", "</a>"}]) |> super(options)
@@ -282,6 +284,50 @@ defmodule HostTest do
                open(collector, 1, "/raw/websocket?crash=1")
                assert_receive {1, {:close, 1006, ""}}
              end) =~ "no start"
+    end
+  end
+
+  describe "a wrong value of the application does not reach the gateway (A-085)" do
+    defp call_with(collector, id, plug) do
+      :persistent_term.put(:plug, plug)
+      request(collector, id, "/with")
+      assert_receive {^id, item}
+      item
+    end
+
+    defp upgrade(conn, state, options), do: WebSockAdapter.upgrade(conn, Host.Raw, state, options)
+    defp deep, do: Enum.reduce(1..10_000, "x", fn _, inner -> [inner] end)
+
+    test "as a close detail", %{collector: collector} do
+      for detail <- [-1, 2 ** 64, 1000.0, {nil, "x"}, "bye"] do
+        assert capture_log(fn ->
+                 pid = open(collector, 1)
+                 monitor = Process.monitor(pid)
+                 send(pid, {:close, detail})
+                 assert_receive {1, item}
+                 assert item == {:close, 1011, ""}
+                 assert_receive {:DOWN, ^monitor, _, _, _}
+               end) =~ "bad_close_detail"
+      end
+
+      send(open(collector, 2), {:close, {4000, :binary.copy("x", 2 * @max_bytes)}})
+      assert_receive {2, {:close, 4000, reason}}
+      assert byte_size(reason) == 123
+    end
+
+    test "in a response", %{collector: collector} do
+      respond = fn id, changes -> call_with(collector, id, &Map.merge(Plug.Conn.resp(&1, 200, ""), changes)) end
+      assert {:response, 200, [{"a", "x"}], ""} == respond.(1, %{resp_headers: [{"a", deep()}]})
+      assert {:response, 500, _, _} = respond.(2, %{resp_headers: [:odd]})
+      assert {:response, 500, _, _} = respond.(3, %{status: -1})
+    end
+
+    test "in an upgrade", %{collector: collector} do
+      large = [{"a", :binary.copy("x", @max_bytes)}]
+      assert {:close, 1006, ""} = call_with(collector, 1, &upgrade(%{&1 | resp_headers: large}, %{}, []))
+      state = {%{}, %Phoenix.Socket{id: deep(), serializer: deep()}}
+      assert {:upgraded, _, _, options} = call_with(collector, 2, &upgrade(&1, state, timeout: deep()))
+      assert Map.take(options, [:id, :serializer, :timeout]) == %{}
     end
   end
 

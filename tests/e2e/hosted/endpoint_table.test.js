@@ -27,6 +27,7 @@ const AS_BANDIT = new Set([
   "connect_info has the address, port, URI and headers of the request", // It joins the values of a repeated header.
   'a raw socket gets "close 4000"', // 1011: these versions know no close codes.
   "a raw socket's last frames precede its close frame",
+  ...Object.keys(rows).filter((name) => name.includes("(A-085)")),
   "a raw socket's init/1 crashes (A-076)", // 1011
   "a raw socket times out", // 1000
 ]);

@@ -150,6 +150,7 @@ defmodule Table.Raw do
   def init(params), do: {:ok, params}
 
   def handle_in({"close " <> code, _}, s), do: {:stop, :normal, {String.to_integer(code), "bye"}, s}
+  def handle_in({"detail " <> code, _}, s), do: {:stop, :normal, elem(Code.eval_string(code), 0), s}
   def handle_in({"last words", _}, s), do: {:stop, :normal, 4001, [{:text, "one"}, {:binary, "two"}], s}
   def handle_in({"stop", _}, s), do: {:stop, :normal, s}
   def handle_in({"fail", _}, s), do: {:stop, {:shutdown, :failed}, s}

@@ -215,6 +215,12 @@ for (const how of ["close", "terminate"])
 for (const text of ["hello", "", "close 4000", "stop", "fail", "crash"])
   rows[`a raw socket gets "${text}"`] = async (c) => (await c.open("/raw/websocket")).exchange(text);
 
+for (const detail of ['{:text, "bye"}', "nil", '[{:text, "bye"}]', '{:close, 1000, "x"}', "{4000, :bye}"])
+  rows[`the close detail ${detail} ends its client alone (A-085)`] = async (c) => {
+    const [wrong, bystander] = [await c.open("/raw/websocket"), await c.open("/raw/websocket")];
+    return [await wrong.exchange(`detail ${detail}`), await bystander.exchange("alive")];
+  };
+
 rows["a raw socket echoes bytes"] = async (c) => (await c.open("/raw/websocket")).exchange(Buffer.from([0, 255]));
 rows["a raw socket's init/1 crashes (A-076)"] = async (c) => (await c.open("/raw/websocket?crash=1")).next();
 rows["a raw socket times out"] = async (c) => (await c.open("/idle/websocket")).next();
