@@ -105,13 +105,17 @@ description(Endpoint) ->
     Listeners = listeners(Endpoint),
     Enabled = [option([websocket_options, enabled], Listener, true) || Listener <- Listeners],
     #{endpoint => Endpoint, phoenix => version(phoenix), plug => version(plug),
-      server => 'Elixir.Phoenix.Endpoint':'server?'(Endpoint:config(otp_app), Endpoint) =:= true,
+      server => serves(Endpoint:config(server)),
       flame => os:getenv("FLAME_PARENT") =/= false,
       websockets => Enabled =:= [] orelse lists:member(true, Enabled),
       client_cert => lists:any(fun demands_certificate/1, Listeners),
       pubsub => Endpoint:config(pubsub_server), host => Endpoint:host(),
       warnings => lists:flatmap(fun version_warning/1, ?NEWEST_TESTED) ++ adapter_warning(adapter()),
       sockets => [socket(Socket, Endpoint) || Socket <- lists:reverse(Endpoint:'__sockets__'())]}.
+
+%% Phoenix.Endpoint.server?/2 does not see the options that the endpoint gets from its supervisor.
+serves(nil) -> not lists:member(application:get_env(phoenix, serve_endpoints, false), [false, nil]);
+serves(Server) -> Server =/= false.
 
 socket({Path, Module, Options}, Endpoint) ->
     Transports = [{Name, Config} || {Name, Default} <- [{websocket, true}, {longpoll, false}],

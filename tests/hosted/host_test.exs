@@ -88,7 +88,8 @@ defmodule Host do
   use Application
 
   @impl true
-  def start(_type, _arguments), do: Supervisor.start_link([Host.Endpoint], strategy: :one_for_one)
+  def start(_type, _arguments),
+    do: Supervisor.start_link([{Host.Endpoint, Application.get_env(:host, :child, [])}], strategy: :one_for_one)
 
   @doc "Loads the module under this name, as the gateway does."
   def load(name) do
@@ -217,6 +218,21 @@ defmodule HostTest do
       reconfigure(server: false, http: false, https: [websocket_options: [enabled: false]] ++ tls)
       assert {:ok, %{server: false, websockets: false, client_cert: true}} = :host_one.describe(Host.Endpoint)
       assert :host_one.ready(Host.Endpoint)
+    end
+
+    test "takes `server` from the endpoint's options as a child, and else from Phoenix (N-046)" do
+      original = Application.get_env(:host, Host.Endpoint)
+      on_exit(fn -> Application.put_all_env(host: [{Host.Endpoint, original}, child: []]) end)
+      on_exit(fn -> Application.delete_env(:phoenix, :serve_endpoints) end)
+      Application.put_env(:host, Host.Endpoint, Keyword.delete(original, :server))
+
+      for child <- [[server: true], [server: false], []], all <- [true, false] do
+        Application.put_all_env(host: [child: child], phoenix: [serve_endpoints: all])
+        Application.stop(:host)
+        :ok = Application.start(:host)
+        assert {:ok, %{server: server}} = :host_one.describe(Host.Endpoint)
+        assert server == Keyword.get(child, :server, all)
+      end
     end
 
     test "warns above the newest tested versions" do

@@ -256,9 +256,14 @@ defmodule Phoenix.Endpoint do
       Module.register_attribute(__MODULE__, :plugs, accumulate: true)
       @before_compile Phoenix.Endpoint
 
-      def child_spec(_), do: %{id: __MODULE__, start: {Phoenix.Endpoint, :start_link, [__MODULE__]}, type: :supervisor}
+      def child_spec(options),
+        do: %{id: __MODULE__, start: {Phoenix.Endpoint, :start_link, [__MODULE__, options]}, type: :supervisor}
+
       def config(:otp_app), do: unquote(otp_app)
-      def config(key), do: Application.get_env(unquote(otp_app), __MODULE__)[key]
+
+      def config(key),
+        do: (Application.get_env(unquote(otp_app), __MODULE__) ++ :persistent_term.get(__MODULE__, []))[key]
+
       def host, do: config(:url)[:host]
       def subscribe(topic), do: StandIn.PubSub.subscribe(topic)
 
@@ -303,7 +308,8 @@ defmodule Phoenix.Endpoint do
 
   def server?(otp_app, endpoint), do: Application.get_env(otp_app, endpoint)[:server] == true
 
-  def start_link(endpoint) do
+  def start_link(endpoint, options) do
+    :persistent_term.put(endpoint, options)
     start = {Supervisor, :start_link, [[], [strategy: :one_for_one]]}
     server = for true <- [endpoint.config(:server)], do: %{id: {endpoint, :http}, start: start, type: :supervisor}
     Supervisor.start_link(server ++ [StandIn.Drainer], strategy: :one_for_one, name: endpoint)
