@@ -10,7 +10,7 @@
 -module(beamgate_host).
 
 %% The gateway calls these.
--export([start/2, describe/1, ready/1]).
+-export([start/2, describe/1]).
 %% OTP calls these.
 -export([collect/2, serve/3, start_warden/1, handle_info/2, terminate/2]).
 %% Plug calls these: they are a Plug.Conn.Adapter.
@@ -19,7 +19,8 @@
 -export_type([to_collector/0, to_client/0, to_gateway/0]).
 
 %% The gateway chooses a new Id for each request. Header names are in lower case (A-072).
--type to_collector() :: {request, id(), Endpoint :: module(), request()}.
+-type to_collector() :: {request, id(), Endpoint :: module(), request()}
+                      | {probe, Endpoint :: module()}.          % One `ready` or `not_ready` follows (H-014).
 -type request() :: #{method := binary(), scheme := http | https, host := binary(), port := inet:port_number(),
                      request_path := binary(), query_string := binary(), req_headers := headers(), body => binary(),
                      peer := #{address := inet:ip_address(), port := inet:port_number(), ssl_cert := binary() | nil},
@@ -36,6 +37,7 @@
               | {id(), opcode(), binary()}                      % A frame. All frames are numbered, from 0.
               | {id(), non_neg_integer()}                       % The frame with this number, once more.
               | forget                                          % The numbers begin at 0 again.
+              | ready | not_ready                               % The answer to a probe.
               | {id(), {credit, pos_integer()}}                 % Credit for frames from the client (A-081).
               | {id(), last()}.                                 % Nothing follows for this Id.
 -type last() :: {response, 100..999, headers(), binary()}
@@ -65,8 +67,8 @@
 
 -record(link, {gateway, max_bytes, clients = #{}, servers = #{}, items = [], count = 0, bytes = 0,
                known = #{}, known_bytes = 0, newest}).
--record(client, {collector, id, pid, max_bytes, endpoint, server, warden, handler, state, taken = 0,
-                 unwritten = 0}).
+-record(server, {warden, sentinel, adapter}).
+-record(client, {collector, id, pid, max_bytes, server, warden, sentinel, handler, state, taken = 0, unwritten = 0}).
 
 %%% What the gateway asks
 
@@ -74,15 +76,6 @@
 -spec start(pid(), #{max_frame_bytes := pos_integer()}) -> pid().
 start(Gateway, #{max_frame_bytes := MaxBytes}) ->
     proc_lib:spawn_opt(?MODULE, collect, [Gateway, MaxBytes], [{message_queue_data, off_heap}]).
-
-%% A supervisor answers neither while it starts its children nor while it stops them.
--spec ready(module()) -> boolean().
-ready(Endpoint) -> ready(Endpoint, 2000).
-
-ready(Endpoint, Timeout) ->
-    try not stopping() andalso is_list(gen_server:call(Endpoint, count_children, Timeout))
-    catch exit:_ -> false
-    end.
 
 stopping() -> element(1, init:get_status()) =:= stopping.
 
@@ -95,7 +88,7 @@ describe(undefined) ->
         Several -> {several, words([inspect(Name) || Name <- lists:sort(Several)])}
     end;
 describe(Endpoint) ->
-    try ready(Endpoint) andalso description(Endpoint) of
+    try is_pid(whereis(Endpoint)) andalso not stopping() andalso description(Endpoint) of
         false -> {error, <<"its endpoint does not run">>};
         Description -> {ok, Description}
     catch Kind:Reason -> {error, text("its endpoint cannot be described: ~0tP", [{Kind, Reason}, 12])}
@@ -174,7 +167,7 @@ collect(Gateway, MaxBytes) ->
 loop(#link{count = 0, known = Known} = L) ->
     process_flag(priority, normal),
     receive Message ->
-        erlang:yield(), % Those who are about to send get into this batch.
+        _ = is_probe(Message) orelse erlang:yield(), % Those who are about to send get into this batch.
         process_flag(priority, high),
         loop(take(Message, L))
     after case map_size(Known) of 0 -> infinity; _ -> ?IDLE_MS end ->
@@ -188,6 +181,9 @@ loop(L) ->
     receive Message -> loop(take(Message, L))
     after 0 -> loop(flush(L))
     end.
+
+is_probe({probe, _}) -> true;
+is_probe(_) -> false.
 
 %% A broadcast crosses the link once, and is then named by its number (A-031).
 take({frame, Id, Frame}, #link{newest = Frame, known = Known} = L) -> % Comparing is cheaper than hashing.
@@ -207,6 +203,20 @@ take({request, Id, Endpoint, Request}, #link{clients = Clients, servers = Server
     Client = #client{collector = self(), id = Id, max_bytes = L#link.max_bytes},
     Pid = proc_lib:spawn_link(?MODULE, serve, [Client, {Endpoint, maps:get(Endpoint, Servers, none)}, Request]),
     L#link{clients = Clients#{Pid => Id}};
+take({probe, Endpoint}, #link{servers = Servers} = L) -> % The collector waits for no other process (A-086).
+    case Servers of
+        #{Endpoint := #server{sentinel = Sentinel}} ->
+            case is_process_alive(Sentinel) of
+                true -> add(ready, 0, L);
+                false -> add(not_ready, 0, L#link{servers = Servers#{Endpoint := none}})
+            end;
+        _ ->
+            Collector = self(),
+            spawn_link(fun() -> Collector ! {probed, first_probe(Endpoint, Collector)} end),
+            L
+    end;
+take({probed, Answer}, L) ->
+    add(Answer, 0, L);
 take({server, Endpoint, Server}, #link{servers = Servers} = L) ->
     L#link{servers = Servers#{Endpoint => Server}};
 take({tell, Id, What}, L) ->
@@ -268,26 +278,43 @@ await(Clients, Timer) ->
     end.
 
 %%% The warden is a temporary child beside the web server's connections, so the endpoint outlives its sockets (A-075).
+%%% The sentinel is a warden without clients. As the endpoint's youngest child, it is the first to be stopped (A-086).
 
-%% Returns the endpoint's warden and the adapter for its requests. The collector remembers both.
-server(Endpoint, {Warden, _} = Known, Collector) ->
-    case is_process_alive(Warden) of
-        true -> Known;
-        false -> server(Endpoint, none, Collector)
+%% A supervisor answers neither while it starts its children nor while it stops them.
+first_probe(Endpoint, Collector) ->
+    try
+        false = stopping(),
+        _ = gen_server:call(Endpoint, count_children, 2000),
+        server(Endpoint, none, Collector)
+    of _ -> ready
+    catch _:_ -> not_ready
+    end.
+
+%% Returns the endpoint's two children and the adapter for its requests, which the collector remembers.
+server(Endpoint, #server{warden = Warden, sentinel = Sentinel} = Known, Collector) ->
+    case {is_process_alive(Warden), is_process_alive(Sentinel)} of
+        {true, true} -> Known;
+        {true, false} -> error(stopping);
+        {false, _} -> server(Endpoint, none, Collector)
     end;
 server(Endpoint, none, Collector) ->
     Servers = [Pid || {{Tag, _}, Pid, supervisor, _} <- supervisor:which_children(Endpoint), is_pid(Pid),
                       lists:member(Tag, [Endpoint, ranch_listener_sup, ranch_embedded_sup])],
-    Child = #{id => {?MODULE, Collector}, start => {?MODULE, start_warden, [Collector]}, restart => temporary,
-              shutdown => ?SHUTDOWN_MS + 1000},
-    Warden = case supervisor:start_child(hd(Servers ++ [Endpoint]), Child) of
-                 {ok, Pid} -> Pid;
-                 {error, {already_started, Pid}} -> Pid
-             end,
+    Warden = add_warden(hd(Servers ++ [Endpoint]), warden, Collector),
+    Sentinel = add_warden(Endpoint, sentinel, Collector),
     Adapter = adapter(),
     _ = Adapter =:= test andalso application:set_env(plug, validate_header_keys_during_test, false),
-    Collector ! {server, Endpoint, {Warden, Adapter}},
-    {Warden, Adapter}.
+    Server = #server{warden = Warden, sentinel = Sentinel, adapter = Adapter},
+    Collector ! {server, Endpoint, Server},
+    Server.
+
+add_warden(Supervisor, Role, Collector) ->
+    Child = #{id => {?MODULE, {Role, Collector}}, start => {?MODULE, start_warden, [Collector]}, restart => temporary,
+              shutdown => ?SHUTDOWN_MS + 1000},
+    case supervisor:start_child(Supervisor, Child) of
+        {ok, Pid} -> Pid;
+        {error, {already_started, Pid}} -> Pid
+    end.
 
 -spec start_warden(pid()) -> {ok, pid()}.
 start_warden(Collector) ->
@@ -303,22 +330,26 @@ watch(Parent, Monitor) ->
 
 %%% A request
 
--spec serve(#client{}, {module(), {pid(), atom()} | none}, request()) -> term().
+-spec serve(#client{}, {module(), #server{} | none}, request()) -> term().
 serve(Client, {Endpoint, Known}, Request) ->
     process_flag(trap_exit, true),
     C = Client#client{pid = self()},
     try
         false = stopping(),
-        {Pid, _} = Server = server(Endpoint, Known, C#client.collector),
-        {group_leader, Leader} = process_info(Pid, group_leader),
+        Server = server(Endpoint, Known, C#client.collector),
+        {group_leader, Leader} = process_info(Server#server.warden, group_leader),
         group_leader(Leader, self()), % What the request spawns belongs to the endpoint's application.
         Server
-    of {Warden, Adapter} ->
+    of #server{warden = Warden, sentinel = Sentinel, adapter = Adapter} ->
         case answer(Endpoint, conn(Adapter, Request, C), C) of
-            {upgrade, Headers, Upgrade} -> websocket(Endpoint, Headers, Upgrade, C#client{warden = Warden});
-            _ -> ok
+            {upgrade, Headers, Upgrade} ->
+                websocket(Endpoint, Headers, Upgrade, C#client{warden = Warden, sentinel = Sentinel});
+            _ ->
+                ok
         end
-    catch _:_ -> last(unavailable, C)
+    catch _:_ ->
+        C#client.collector ! {server, Endpoint, none},
+        last(unavailable, C)
     end.
 
 answer(Endpoint, Conn, C) ->
@@ -528,7 +559,7 @@ get_http_protocol(_) -> 'HTTP/1.1'.
 %%% A WebSocket. Close codes and exit reasons are those of the endpoint's own web server (A-074).
 
 websocket(Endpoint, Headers, {Handler, State, Options}, Client) ->
-    C = Client#client{endpoint = Endpoint, server = web_server(Endpoint), handler = Handler, state = State},
+    C = Client#client{server = web_server(Endpoint), handler = Handler, state = State},
     link(C#client.warden),
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
     try
@@ -600,8 +631,9 @@ result({ok, S}, C) -> {noreply, C#client{state = S}};
 result({push, Frames, S}, C) -> {noreply, send_frames(Frames, C#client{state = S})};
 result({reply, _, Frames, S}, C) -> result({push, Frames, S}, C);
 result({stop, _, S}, #client{server = phoenix_cowboy} = C) -> result({stop, normal, 1000, S}, C);
-result({stop, {shutdown, restart}, S}, #client{endpoint = Endpoint} = C) -> % One client is drained, or all are.
-    finish(normal, case ready(Endpoint, 250) of true -> close(1012); false -> leaving end, C#client{state = S});
+result({stop, {shutdown, restart}, S}, #client{sentinel = Sentinel} = C) -> % One client is drained, or all are.
+    Alone = is_process_alive(Sentinel) andalso not stopping(),
+    finish(normal, case Alone of true -> close(1012); false -> leaving end, C#client{state = S});
 result({stop, {shutdown, disconnected}, S}, C) -> result({stop, normal, S}, C);
 result({stop, normal, S}, C) -> result({stop, normal, 1000, S}, C);
 result({stop, Reason, S}, C) -> result({stop, Reason, 1011, S}, C);

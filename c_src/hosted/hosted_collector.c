@@ -113,6 +113,10 @@ static bool take_item(struct app_node *n, const struct item *it)
         forget(known);
         return true;
     }
+    if (it->kind == ITEM_PROBED) {
+        node_probed(n, it->number != 0);
+        return true;
+    }
     struct exchange *x = slots_get(&n->app->h->exchanges, it->id);
     if (x && x->node != n)
         x = NULL;

@@ -88,10 +88,10 @@ static uint64_t load_of(void *exchange, uint32_t index)
     const struct app *app = x->host->app;
     const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL;
     bool usable = n && node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
-    return usable ? n->guests_count + n->busy : NODE_UNUSABLE;
+    return usable ? ((uint64_t)n->slow << 32) + n->guests_count + n->busy : NODE_UNUSABLE;
 }
 
-/* Returns the node with the fewest clients (H-090), or NULL if none is ready and has room. */
+/* Returns the node with the fewest clients, slow ones last (H-090), or NULL if none is ready and has room. */
 static struct app_node *choose(struct exchange *x)
 {
     const struct app *app = x->host->app;

@@ -143,9 +143,12 @@ struct app_node {
     uint32_t busy;           /* So many admissions run there. */
     struct lasting connects; /* This counts them by address. */
     struct timer probe;
-    handle_t probing;
-    uint64_t asked_us;     /* The last question was sent then. */
-    uint64_t confirmed_us; /* The last question to which it has said that it is ready was sent then. */
+    handle_t describing;   /* This call asks for the description. */
+    bool probing;          /* The collector owes the answer to a probe. */
+    bool slow;             /* It takes long to answer probes, so other nodes get the new clients (H-090). */
+    uint64_t asked_us;     /* The last probe was sent then. */
+    uint64_t heard_us;     /* The last batch came then. */
+    uint64_t confirmed_us; /* The last probe to which it has said that it is ready was sent then. */
     uint64_t up_us;
     bool member;             /* It is false once the application's list has dropped the node. */
     uint64_t quiet_until_us; /* Until then, the log does not say that it has closed. */
@@ -160,6 +163,8 @@ void node_init(struct app_node *n, struct app *app);
 void node_fini(struct app_node *n);
 void node_link_up(struct app_node *n, struct dist_link *l);
 void node_link_down(struct app_node *n);
+/* Takes the collector's answer to a probe. */
+void node_probed(struct app_node *n, bool ready);
 /* Gives it no new clients until it says again that it is ready. */
 void node_closes(struct app_node *n, const char *why);
 /* Ends the collector, so that all clients lose the node, and starts another soon. */

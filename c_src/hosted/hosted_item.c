@@ -66,8 +66,9 @@ bool item_read(struct term_reader *r, struct item *to)
     to->bytes = SLICE_NONE;
     to->pid = (struct term_pid){0};
     if (term_read_tuple(r, &arity) != BG_OK) {
-        to->kind = ITEM_FORGET;
-        return term_read_is_atom(r, "forget");
+        to->kind = term_read_is_atom(r, "forget") ? ITEM_FORGET : ITEM_PROBED;
+        to->number = to->kind == ITEM_PROBED && term_read_is_atom(r, "ready");
+        return to->kind == ITEM_FORGET || to->number || term_read_is_atom(r, "not_ready");
     }
     if ((arity != 2 && arity != 3) || term_read_int(r, &id) != BG_OK)
         return false;

@@ -7,6 +7,7 @@
 
 enum item_kind {
     ITEM_FORGET,      /* The numbers of frames begin at 0 again. */
+    ITEM_PROBED,      /* It answers a probe. number is 1 if the endpoint is ready, and else 0. */
     ITEM_FRAME,       /* It has type and bytes, and gets the next number. */
     ITEM_REPEAT,      /* It has the number of an earlier frame. */
     ITEM_CREDIT,      /* The client's process has taken so many bytes. */

@@ -3,6 +3,7 @@
  *
  * A node is reachable before its endpoint runs and after that has stopped, so the gateway asks it (H-014): often while
  * it is not ready or has polling clients (A-022), and else once a second, since a node that hangs breaks no connection.
+ * The collector answers these probes. Only the description comes through rex, which anybody on the node can hold up.
  */
 #include "hosted_internal.h"
 
@@ -13,7 +14,8 @@
 enum {
     LOOK_MS = 250,
     PROBE_MS = 1000,
-    PROBE_TIMEOUT_US = 6000000,
+    SLOW_US = 1000000,
+    SILENT_US = 6000000,
     DESCRIBE_US = 5000000,
     LOADING_US = 30000000,
     STARTING_US = 60000000, /* After that a bystander is asked once a round (N-046). */
@@ -135,6 +137,7 @@ static void stop_collector(struct app_node *n, enum node_state state)
     n->pid = HANDLE_NONE;
     n->collector = (struct remote_pid){0};
     n->loading_until_us = 0;
+    n->probing = n->slow = false;
     n->state = state;
     lose_guests(n, false);
     collector_forget(n);
@@ -208,8 +211,10 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
     if (dist_link_handle(from) != n->link)
         return;
     if (term_read_tagged_of(&batch, "beamgate", 3) && term_read_pid(&batch, &sender) == BG_OK) {
-        if (sender.id == n->collector.id && sender.serial == n->collector.serial)
-            collector_take(n, batch);
+        if (sender.id != n->collector.id || sender.serial != n->collector.serial)
+            return;
+        n->heard_us = options_of(n)->timers->now_us;
+        collector_take(n, batch);
     } else if (term_read_tagged_of(&started, "beamgate_started", 3)) {
         on_started(n, started);
     } else if (term_as_pair(msg, "beamgate_failed", &why) && !n->collector.creation) {
@@ -242,7 +247,6 @@ static const struct process_ops node_ops = {
 static void start_collector(struct app_node *n, const struct dist_link *l)
 {
     const struct hosted_options *o = options_of(n);
-    look_in(n, LOOK_MS);
     if (o->timers->now_us < n->loading_until_us)
         return;
     if (n->pid == HANDLE_NONE)
@@ -256,67 +260,119 @@ static void start_collector(struct app_node *n, const struct dist_link *l)
 
 /* ---- questions ---- */
 
-enum question { ASK_DESCRIBE, ASK_READY };
+static void fall_silent(struct app_node *n)
+{
+    tell_trouble(n, "it does not answer");
+    stop_collector(n, NODE_SILENT);
+}
 
-static void on_answer(void *owner, uint64_t question, enum call_outcome outcome, struct slice value)
+static void on_description(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct app_node *n = owner;
-    n->probing = HANDLE_NONE;
+    (void)tag;
+    n->describing = HANDLE_NONE;
     look_in(n, LOOK_MS);
     if (outcome == CALL_NODEDOWN || outcome == CALL_BUSY)
         return;
     if (outcome == CALL_TIMEOUT) {
-        tell_trouble(n, "it does not answer");
-        stop_collector(n, NODE_SILENT);
+        if (!n->learnt) /* Else the probes tell whether it hangs. */
+            fall_silent(n);
     } else if (!n->collector.creation) {
         n->state = NODE_CLOSED;
         look_in(n, 0);
     } else if (outcome != CALL_RETURN) {
         not_ready_because(n, "the gateway's module has failed there", value);
-    } else if (question == ASK_DESCRIBE) {
+    } else {
         const char *why = learn_take(n, value);
         n->learnt_us = options_of(n)->timers->now_us;
         look_in(n, 0);
         if (why)
             not_ready(n, why);
-    } else if (n->stopping || !term_is_atom(value, "true")) {
-        not_ready(n, n->stopping ? "it is stopping" : "its endpoint does not run");
-    } else {
-        n->confirmed_us = n->asked_us;
-        enter(n, NODE_READY);
-        look_in(n, n->pollers ? LOOK_MS : PROBE_MS);
     }
 }
 
 /* The description is asked for again and again, because a code reload changes it. */
-static void ask(struct app_node *n)
+static void describe(struct app_node *n)
 {
     const struct hosted_options *o = options_of(n);
     const char *named = n->app->set->endpoint;
-    bool describe = !n->learnt_us || o->timers->now_us - n->learnt_us >= DESCRIBE_US;
     enum call_outcome why;
+    if (n->describing != HANDLE_NONE)
+        return;
     struct buf *out = remote_call_begin(o->calls, slice_str(n->at.name), CALL_REX, slice_str(n->module),
-                                        slice_str(describe ? "describe" : "ready"), 1, &why);
-    if (out) {
-        /* A second endpoint that starts later does not take the node from its clients. */
-        term_put_atom_slice(out, n->learnt ? n->learnt->endpoint : slice_str(named ? named : "undefined"));
-        n->asked_us = o->timers->now_us;
-        n->probing = remote_call_commit(o->calls, PROBE_TIMEOUT_US, on_answer, n, describe ? ASK_DESCRIBE : ASK_READY);
+                                        SLICE_LIT("describe"), 1, &why);
+    if (!out)
+        return;
+    /* A second endpoint that starts later does not take the node from its clients. */
+    term_put_atom_slice(out, n->learnt ? n->learnt->endpoint : slice_str(named ? named : "undefined"));
+    n->describing = remote_call_commit(o->calls, LOADING_US, on_description, n, 0);
+}
+
+static void set_slow(struct app_node *n, bool slow)
+{
+    if (slow && !n->slow && n->state == NODE_READY)
+        log_limited(LOG_INFO, "hosted", "a node of an application is slow, so new clients prefer the others", "node=%s",
+                    n->at.name);
+    n->slow = slow;
+}
+
+void node_probed(struct app_node *n, bool ready)
+{
+    if (!n->probing)
+        return;
+    n->probing = false;
+    set_slow(n, options_of(n)->timers->now_us - n->asked_us >= SLOW_US);
+    if (!n->learnt_us) /* Its description is due, or does not let it serve. */
+        return;
+    if (n->stopping || !ready) {
+        not_ready(n, n->stopping ? "it is stopping" : "its endpoint does not run");
+        return;
     }
-    if (n->probing == HANDLE_NONE)
-        look_in(n, LOOK_MS);
+    n->confirmed_us = n->asked_us;
+    enter(n, NODE_READY);
+    look_in(n, n->pollers ? LOOK_MS : PROBE_MS);
+}
+
+static void probe(struct app_node *n)
+{
+    struct buf *out = node_begin(n, n->collector, LINK_PROTOCOL);
+    if (!out)
+        return;
+    term_put_tagged(out, "probe", 2);
+    term_put_atom_slice(out, n->learnt->endpoint);
+    n->asked_us = options_of(n)->timers->now_us;
+    n->probing = node_commit(n);
+}
+
+/* Any batch shows that the node lives, and the answer may be queued behind many. */
+static void await_answer(struct app_node *n, uint64_t now_us)
+{
+    if (now_us - n->asked_us >= SILENT_US && now_us - n->heard_us >= SILENT_US)
+        fall_silent(n);
+    else if (now_us - n->asked_us >= SLOW_US)
+        set_slow(n, true);
 }
 
 static void on_look(struct timer *t)
 {
     struct app_node *n = container_of(t, struct app_node, probe);
     const struct dist_link *l = node_link(n);
-    if (!l || n->probing != HANDLE_NONE)
+    uint64_t now_us = options_of(n)->timers->now_us;
+    if (!l)
         return;
-    if (n->collector.creation || n->state == NODE_SILENT)
-        ask(n);
-    else
+    look_in(n, LOOK_MS);
+    if (n->state == NODE_SILENT) {
+        describe(n);
+    } else if (!n->collector.creation) {
         start_collector(n, l);
+    } else if (n->probing) {
+        await_answer(n, now_us);
+    } else {
+        if (!n->learnt_us || now_us - n->learnt_us >= DESCRIBE_US)
+            describe(n);
+        if (n->learnt)
+            probe(n);
+    }
 }
 
 /* ---- the link ---- */
@@ -332,8 +388,8 @@ void node_link_up(struct app_node *n, struct dist_link *l)
 static void forget_link(struct app_node *n)
 {
     n->link = HANDLE_NONE;
-    remote_call_cancel(options_of(n)->calls, n->probing);
-    n->probing = HANDLE_NONE;
+    remote_call_cancel(options_of(n)->calls, n->describing);
+    n->describing = HANDLE_NONE;
     timer_disarm(options_of(n)->timers, &n->probe);
     stop_collector(n, NODE_AWAY);
     free(n->learnt);

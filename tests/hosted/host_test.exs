@@ -165,6 +165,12 @@ defmodule HostTest do
     pid
   end
 
+  defp probe(collector) do
+    send(collector, {:probe, Host.Endpoint})
+    assert_receive answer when answer in [:ready, :not_ready]
+    answer
+  end
+
   defp push(pid, frames), do: send(pid, fn -> frames end)
 
   # Returns once all that the client has sent so far is in the mailbox.
@@ -213,11 +219,11 @@ defmodule HostTest do
       assert %{routes: ["/raw/websocket"], timeout: 5000, max_frame_size: 99} = raw
     end
 
-    test "tells what the listeners demand, and that the endpoint does not serve (A-073)" do
+    test "tells what the listeners demand, and that the endpoint does not serve (A-073)", %{collector: collector} do
       tls = [thousand_island_options: [transport_options: [fail_if_no_peer_cert: true]]]
       reconfigure(server: false, http: false, https: [websocket_options: [enabled: false]] ++ tls)
       assert {:ok, %{server: false, websockets: false, client_cert: true}} = :host_one.describe(Host.Endpoint)
-      assert :host_one.ready(Host.Endpoint)
+      assert probe(collector) == :ready
     end
 
     test "takes `server` from the endpoint's options as a child, and else from Phoenix (N-046)" do
@@ -245,11 +251,48 @@ defmodule HostTest do
       Application.stop(:host)
       assert {:error, "no endpoint runs there"} = :host_one.describe(:undefined)
       assert {:error, "its endpoint does not run"} = :host_one.describe(Host.Endpoint)
-      refute :host_one.ready(Host.Endpoint)
+      assert probe(collector) == :not_ready
       request(collector, 1, "/raw/websocket")
       assert_receive {1, :unavailable}
       :ok = Application.start(:host)
       open(collector, 2)
+    end
+  end
+
+  describe "a probe (A-086)" do
+    test "and the drain of one socket do not wait for the endpoint's supervisor", %{collector: collector} do
+      assert probe(collector) == :ready
+      :sys.suspend(Host.Endpoint)
+      assert probe(collector) == :ready
+      assert {:ok, _} = :host_one.describe(Host.Endpoint)
+      send(open(collector, 1, "/socket/websocket?vsn=2.0.0"), :socket_drain)
+      assert_receive {1, item}
+      :sys.resume(Host.Endpoint)
+      assert item == {:close, 1012, ""}
+    end
+
+    test "sees a stop before the endpoint's own children do, and then the next start", %{collector: collector} do
+      test = self()
+
+      linger = fn ->
+        Process.flag(:trap_exit, true)
+        receive do: ({:EXIT, _, :shutdown} -> send(test, {:stopping, self()}))
+        receive do: (:go -> exit(:shutdown))
+      end
+
+      child = %{id: :lingers, start: {Task, :start_link, [linger]}, shutdown: :infinity}
+      {:ok, pid} = Supervisor.start_child(Host.Endpoint, child)
+      eventually(fn -> Process.info(pid, :trap_exit) == {:trap_exit, true} end)
+      assert probe(collector) == :ready
+      stop = Task.async(fn -> Application.stop(:host) end)
+      assert_receive {:stopping, ^pid}
+      request(collector, 1, "/raw/websocket")
+      assert_receive {1, :unavailable}
+      assert probe(collector) == :not_ready
+      send(pid, :go)
+      Task.await(stop, :infinity)
+      :ok = Application.start(:host)
+      assert probe(collector) == :ready
     end
   end
 

@@ -136,8 +136,6 @@ static void run(struct beam *b, struct call *c)
         beam_put_pid(b, &c->result, FIRST_WORKER);
     } else if (slice_is(c->function, "describe")) {
         term_of(&c->result, description(b));
-    } else if (slice_is(c->function, "ready")) {
-        term_put_atom(&c->result, b->open ? "true" : "false");
     } else if (slice_is(c->function, "ensure_loaded")) {
         term_of(&c->result, "{:module, M}");
     } else if (slice_is(c->function, "run")) {

@@ -173,6 +173,11 @@ static void take_request(struct proc *collector, struct slice message)
     struct term_reader r = term_reader(message);
     struct slice request, value, query;
     int64_t id;
+    if (term_as_pair(message, "probe", &value)) {
+        collector->items_count++;
+        term_put_atom(&collector->items, collector->beam->open ? "ready" : "not_ready");
+        return;
+    }
     bool valid = term_read_tagged_of(&r, "request", 4) && term_read_int(&r, &id) == BG_OK &&
                  term_read_is_atom(&r, "Elixir.App.Endpoint") && term_skip(&r, &request) == BG_OK &&
                  term_map_get(request, "query_string", &value) && term_as_binary(value, &query);

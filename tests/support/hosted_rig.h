@@ -256,6 +256,13 @@ static inline void rig_send(struct dist_link *l, const char *tag, struct slice b
     buf_fini(&msg);
 }
 
+/* The collector says that the endpoint is ready, if it has been asked. */
+static inline void rig_answer_probe(struct dist_link *l)
+{
+    if (rig_node()->probing)
+        rig_send(l, "beamgate", SLICE_NONE, SLICE_LIT("l\0\0\0\1w\5readyj"));
+}
+
 static inline void rig_put_description(struct buf *out)
 {
     term_put_tagged(out, "ok", 2);
@@ -280,8 +287,9 @@ static inline void rig_make_ready(struct dist_link *l)
     rig_put_description(&description);
     for (int i = 0; i < 8 && rig_node()->state != NODE_READY; i++) {
         rig_turn(rig.done || rig_node()->collector.creation ? 1 : 250000);
+        rig_answer_probe(l);
         if (rig.done)
-            rig_answer(CALL_RETURN, rig.tag == 0 ? buf_slice(&description) : SLICE_LIT("w\4true"));
+            rig_answer(CALL_RETURN, buf_slice(&description));
         else if (!rig_node()->collector.creation)
             rig_send(l, "beamgate_started", SLICE_LIT("w\1m"), SLICE_NONE);
     }

@@ -29,7 +29,7 @@ it("the client moves even if its node is slow to say that it stops", async () =>
   await b.run("App.Endpoint.start()");
   await gateway.waitLine(/ready for clients.*node=b@/);
 
-  await a.run(":sys.suspend(:rex); App.Endpoint.stop()"); // The gateway's questions go to rex.
+  await a.run(":sys.suspend(:rex); App.Endpoint.stop()"); // The gateway asks rex for the description.
   await sleep(1000);
   await a.run(":sys.resume(:rex)");
   assert.equal(await conn.inbox.take(), '["0","0","room:1","phx_error",{"reason":"channel_crash"}]');

@@ -86,6 +86,16 @@ static handle_t leave_and_return(handle_t id)
     return newest_id();
 }
 
+/* Time passes, and the collector answers each probe after so many quarters of a second. rex answers nothing. */
+static void pass_seconds(unsigned seconds, unsigned quarters)
+{
+    for (unsigned i = 0; i < 4 * seconds; i++) {
+        rig_turn(250000);
+        if (rig.timers.now_us - rig_node()->asked_us >= quarters * UINT64_C(250000))
+            rig_answer_probe(wire);
+    }
+}
+
 static int setup(void **state)
 {
     (void)state;
@@ -310,10 +320,9 @@ static void an_admission_without_an_answer_gets_503(void **state)
 {
     (void)state;
     rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
-    for (int i = 0; i < 6; i++) {
-        assert_int_equal(ann->status, 0);
-        rig_turn(1500000);
-    }
+    pass_seconds(8, 0);
+    assert_int_equal(ann->status, 0);
+    pass_seconds(2, 0);
     assert_int_equal(ann->status, 503);
 }
 
@@ -336,7 +345,7 @@ static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **st
     term_put_nil(&batch);
     rig_send(wire, "beamgate", SLICE_NONE, buf_slice(&batch));
     buf_fini(&batch);
-    rig_turn(60000000);
+    pass_seconds(60, 0);
     assert_non_null(rig.session.guest);
     rig_request(0, GUEST_FORWARD, poll, SLICE_NONE);
     assert_int_equal(ann->status, 0);
@@ -348,6 +357,47 @@ static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **st
     rig_request(0, GUEST_FORWARD, poll, SLICE_NONE);
     assert_int_equal(rig_node()->state, NODE_READY);
     assert_int_equal(ann->status, 503);
+}
+
+/* H-014 */
+static void a_node_keeps_its_clients_while_rex_is_held_up(void **state)
+{
+    (void)state;
+    (void)connect_client(0);
+    pass_seconds(30, 0);
+    assert_non_null(rig.done);
+    rig_answer(CALL_TIMEOUT, SLICE_NONE);
+    pass_seconds(10, 0);
+    assert_int_equal(ann->guest->state, GUEST_SETTLED);
+    (void)connect_client(1);
+}
+
+/* H-090 */
+static void a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_one(void **state)
+{
+    (void)state;
+    (void)connect_client(0);
+    pass_seconds(30, 20);
+    assert_true(rig_node()->slow);
+    assert_int_equal(ann->guest->state, GUEST_SETTLED);
+    (void)connect_client(1);
+    pass_seconds(3, 0);
+    assert_false(rig_node()->slow);
+}
+
+/* */
+static void a_node_is_silent_only_when_no_batch_comes_either(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    for (int i = 0; i < 10; i++) {
+        pass_seconds(5, 1000);
+        tell_frame(id, SLICE_LIT("news"));
+    }
+    assert_int_equal(rig_node()->state, NODE_READY);
+    pass_seconds(6, 1000);
+    assert_int_equal(rig_node()->state, NODE_SILENT);
+    assert_int_not_equal(ann->guest->state, GUEST_SETTLED);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -370,6 +420,9 @@ int main(void)
         TEST(an_upgrade_without_a_handshake_is_refused),
         TEST(an_admission_without_an_answer_gets_503),
         TEST(a_session_that_polls_elsewhere_is_kept_until_its_node_goes),
+        TEST(a_node_keeps_its_clients_while_rex_is_held_up),
+        TEST(a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_one),
+        TEST(a_node_is_silent_only_when_no_batch_comes_either),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
