@@ -389,7 +389,15 @@ static bool send_in_session(struct forward *f, struct poll_session *s)
     return true;
 }
 
-/* Any node can reach a session that another gateway has seen begin. */
+/* Another worker or gateway has seen the session begin. Only its own node is sure to reach it, since the application's
+ * nodes may not be connected (A-022). Returns NULL if that node is not ready. */
+static struct app_node *node_of_token(const struct guest_host *host, struct slice token)
+{
+    struct slice name = session_token_node(token, &host->app->h->names);
+    struct app_node *n = name.len ? node_named(host->app, name) : NULL;
+    return n && n->state == NODE_READY && host_is_on(host, n) ? n : NULL;
+}
+
 handle_t forward_request(struct hosted *h, const struct guest_request *req, bool *waits)
 {
     struct forward *f = forward_new(h, req);
@@ -400,7 +408,7 @@ handle_t forward_request(struct hosted *h, const struct guest_request *req, bool
     *waits = token.len > 0;
     if (!token.len) {
         exchange_admit(&f->x);
-    } else if (!(s ? send_in_session(f, s) : exchange_send(&f->x, NULL))) {
+    } else if (!(s ? send_in_session(f, s) : exchange_send(&f->x, node_of_token(req->host, token)))) {
         forward_free(f);
         return HANDLE_NONE;
     }

@@ -77,6 +77,8 @@ struct app {
 /* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */
 int app_members_init(struct app *app, struct err *e);
 void app_members_fini(struct app *app);
+/* Returns its node of that name, which may be a former member, or NULL. */
+struct app_node *node_named(const struct app *app, struct slice name);
 /* Tells whether one of its nodes takes clients. */
 bool app_is_available(const struct app *app);
 /* Looks for its nodes that are away without the usual pauses, while clients wait or a node drains. */

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <strings.h>
 
+#include "codec/base64.h"
 #include "codec/json.h"
 
 enum { POLL_TOKEN_MAX = 2048 };
@@ -175,4 +176,23 @@ bool poll_reply_read(struct slice body, struct poll_reply *to)
     if (json_kind(to->messages) != JSON_ARRAY)
         to->messages = SLICE_NONE;
     return to->status != 0;
+}
+
+/* A Phoenix.Token is Algorithm.Payload.Signature. This one's payload is {{v1, Endpoint, Pid, Topic}, Time, MaxAge}. */
+struct slice session_token_node(struct slice token, struct buf *scratch)
+{
+    const char *dot = token.len && token.len <= POLL_TOKEN_MAX ? memchr(token.ptr, '.', token.len) : NULL;
+    const char *end = dot ? memchr(dot + 1, '.', (size_t)(slice_end(token) - dot - 1)) : NULL;
+    size_t used;
+    buf_reset(scratch);
+    if (!end || base64_decode(slice_make(dot + 1, (size_t)(end - dot - 1)), scratch) != BG_OK || scratch->len < 2 ||
+        scratch->data[0] != TERM_VERSION ||
+        term_check(scratch->data + 1, scratch->len - 1, TERM_DEPTH_DEFAULT, &used, NULL) != BG_OK)
+        return SLICE_NONE;
+    struct term_reader r = term_reader(slice_make(scratch->data + 1, used));
+    struct slice endpoint;
+    struct term_pid pid;
+    bool named = term_read_tuple_of(&r, 3) && term_read_tagged_of(&r, "v1", 4) && term_skip(&r, &endpoint) == BG_OK &&
+                 term_read_pid(&r, &pid) == BG_OK;
+    return named ? pid.node : SLICE_NONE;
 }

@@ -49,5 +49,8 @@ struct poll_reply {
 
 /* Returns false if the body is no such answer. */
 bool poll_reply_read(struct slice body, struct poll_reply *to) MUST_CHECK;
+/* Returns the name of the node that a long-polling token of Phoenix names, or SLICE_NONE. The name points into scratch.
+ * The signature is not checked: that node does it. */
+struct slice session_token_node(struct slice token, struct buf *scratch);
 
 #endif

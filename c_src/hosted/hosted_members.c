@@ -8,7 +8,7 @@
 
 enum { SWEEP_US = 1000 * 1000, HASTEN_US = 50 * 1000 };
 
-static struct app_node *node_named(const struct app *app, struct slice name)
+struct app_node *node_named(const struct app *app, struct slice name)
 {
     for (uint32_t i = 0; i < app->nodes_count; i++)
         if (slice_is(name, app->nodes[i]->at.name))

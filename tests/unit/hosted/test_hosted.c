@@ -400,6 +400,22 @@ static void a_node_is_silent_only_when_no_batch_comes_either(void **state)
     assert_int_not_equal(ann->guest->state, GUEST_SETTLED);
 }
 
+/* The payload is that of {{v1, <<"id">>, Pid, <<"topic">>}, 0, 0}, with a pid of svc@h. */
+static void a_token_names_its_node_unless_it_is_damaged(void **state)
+{
+    static const char token[] = "SFMyNTY.g2gDaAR3AnYxbQAAAAJpZFh3BXN2Y0BoAAAABwAAAAAAAABjbQAAAAV0b3BpY2EAYQA.signed";
+    const size_t payload_end = (size_t)(strrchr(token, '.') - token);
+    char cut[sizeof(token) + 1];
+    (void)state;
+    assert_slice_is(session_token_node(slice_str(token), &rig.h->names), "svc@h");
+    for (size_t len = 0; len < payload_end; len++) {
+        (void)snprintf(cut, sizeof(cut), "%.*s.", (int)len, token);
+        assert_int_equal(session_token_node(slice_str(cut), &rig.h->names).len, 0);
+        assert_int_equal(session_token_node(slice_make(token, len), &rig.h->names).len, 0);
+    }
+    assert_int_equal(session_token_node(SLICE_LIT("SFMyNTY.g2gDYQFhAmED.signed"), &rig.h->names).len, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -423,6 +439,7 @@ int main(void)
         TEST(a_node_keeps_its_clients_while_rex_is_held_up),
         TEST(a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_one),
         TEST(a_node_is_silent_only_when_no_batch_comes_either),
+        TEST(a_token_names_its_node_unless_it_is_damaged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
