@@ -51,14 +51,13 @@ async function eventually(fn, what, ms = 10000) {
   }
 }
 
-// As eventually(), for a promise of promptness: it fails after 480 attempts, which take 12 s or a little more. A machine
-// that stands still makes no attempts, so only a gateway that is slow by itself fails.
+// As eventually(), for a promise of promptness: it fails after 15 s. It counts the ticks of a timer, not the time of
+// day, so the time in which the machine stands still does not count.
 async function promptly(fn, what) {
-  for (let attempt = 0; attempt < patience(480); attempt++, await sleep(25)) {
-    const value = await fn();
-    if (value) return value;
-  }
-  throw new Error(`not promptly: ${what}`);
+  let ticks = 0;
+  const timer = setInterval(() => ticks++, 25);
+  await eventually(fn, what).finally(() => clearInterval(timer));
+  if (ticks > patience(600)) throw new Error(`only after ${Math.round(ticks / 40)} s: ${what}`);
 }
 
 // The ports that tests choose lie outside the range from which the kernel serves connections and listeners on port 0, so
