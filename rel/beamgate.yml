@@ -12,6 +12,9 @@ listen:
   # Use 0.0.0.0 to accept clients from other machines. Set up auth below before you do.
   address: 127.0.0.1
   port: 4000
+  strict_http: true
+  # Turn this off if a response can hold both a secret and text that an attacker chooses.
+  gzip: true
   # tls_certificate: /etc/beamgate/fullchain.pem
   # tls_key: /etc/beamgate/privkey.pem
 
@@ -50,6 +53,12 @@ push:
 # Offers the same functions as POST /api/SERVICE/FUNCTION.
 # http_api:
 #   path: /api
+#   idempotency_by_value: true
+#   openapi: {public: true, title: My API}
+
+# Read-only functions answer GET too.
+# functions:
+#   - {match: "my_service/get_*", read_only: true}
 
 # The gateway can also hold the sockets of a Phoenix application.
 # applications:

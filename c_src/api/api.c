@@ -28,6 +28,7 @@ struct api *api_new(const struct api_options *o, struct err *e)
     }
     api->o = *o;
     api->keys.ttl_us = (uint64_t)c->http_api.idempotency_ttl_ms * 1000;
+    api->keys.by_value = is_on(c->http_api.idempotency_by_value);
     if (c->http_api.path)
         api->keys.table = shared_table_open(o->memory, SHARED_IDEMPOTENCY, c->http_api.idempotency_max_bytes, e);
     if (c->http_api.path && !api->keys.table) {
@@ -71,6 +72,7 @@ void api_free(struct api *api)
                                 &api->response.headers, &api->mcp.challenge, &api->http.challenge};
     timer_disarm(api->o.timers, &api->tools_timer);
     api_calls_fini(api);
+    buf_fini(&api->body);
     identity_fini(&api->who);
     for (size_t i = 0; i < ARRAY_SIZE(bufs); i++)
         buf_fini(bufs[i]);

@@ -1,11 +1,14 @@
 /* api_access.c: decides who may call, by the rules of the endpoint's socket and channel, and answers for CORS. */
 #include "api_internal.h"
 
+#include <stdio.h>
+
 #include "api_request.h"
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
+#include "codec/gzip.h"
 
-static const char methods[] = "allow: POST, OPTIONS\r\n";
+enum { KEEP_BYTES = 16 * 1024, DRY_RUN_TIMES = 4 };
 
 void api_put_outcome(const struct api_endpoint *endpoint, const struct api_outcome *outcome, struct slice id,
                      struct http_response *res)
@@ -82,8 +85,8 @@ static bool admit_origin(const struct api_visit *v)
         return verdict == CALLER_UNDECIDED && refuse_undecided(v);
     buf_printf(&v->res->headers,
                "access-control-allow-origin: %.*s\r\nvary: origin\r\n"
-               "access-control-expose-headers: x-request-id, retry-after, www-authenticate, idempotent-replayed\r\n",
-               (int)origin.len, origin.ptr);
+               "access-control-expose-headers: x-request-id, retry-after, www-authenticate, idempotent-replayed%s\r\n",
+               (int)origin.len, origin.ptr, v->is_get ? ", etag" : "");
     return true;
 }
 
@@ -91,14 +94,16 @@ static bool admit_origin(const struct api_visit *v)
 static bool admit_method(const struct api_visit *v)
 {
     const struct http_head *h = v->req->head;
-    if (slice_is(h->method, "POST"))
+    if (v->is_get || slice_is(h->method, "POST"))
         return true;
-    buf_puts(&v->res->headers, methods);
+    bool takes_get = v->endpoint->takes_get && v->endpoint->takes_get(v->endpoint, h);
+    const char *methods = takes_get ? "GET, HEAD, POST" : "POST";
+    buf_printf(&v->res->headers, "allow: %s, OPTIONS\r\n", methods);
     if (!slice_is(h->method, "OPTIONS"))
-        return api_refuse(v, API_METHOD, "use POST");
+        return api_refuse(v, API_METHOD, takes_get ? "use GET or POST" : "use POST");
     struct slice wanted = api_header(h, "access-control-request-headers");
     v->res->status = 204;
-    buf_puts(&v->res->headers, "access-control-allow-methods: POST\r\naccess-control-max-age: 7200\r\n");
+    buf_printf(&v->res->headers, "access-control-allow-methods: %s\r\naccess-control-max-age: 7200\r\n", methods);
     if (wanted.len)
         buf_printf(&v->res->headers, "access-control-allow-headers: %.*s\r\n", (int)wanted.len, wanted.ptr);
     return false;
@@ -159,40 +164,108 @@ static bool admit_user(struct api_visit *v)
     return admit_to_channel(v);
 }
 
+static bool refuse_too_long(const struct api_visit *v, const char *body)
+{
+    char message[80];
+    (void)snprintf(message, sizeof(message), "%s is longer than %zu bytes", body, api_max_body(v->endpoint));
+    api_refuse(v, API_INVALID, message);
+    v->res->status = 413;
+    return false;
+}
+
+static bool admit_bytes(const struct api_visit *v, size_t bytes)
+{
+    const struct api *api = v->endpoint->api;
+    return gate_may_request(api->gate, v->req->from, bytes, api->o.timers->now_us) ||
+           api_refuse(v, API_EXHAUSTED, "this address sends too much, or was refused too often");
+}
+
+/* The inflated bytes count for the address even if they are refused. A dry run has a bound too, since they cost the
+ * sender nothing. */
+static bool inflate_body(struct api_visit *v)
+{
+    struct api *api = v->endpoint->api;
+    size_t max = api_max_body(v->endpoint);
+    bool dry_run = api->o.limits->dry_run[LIMIT_MESSAGE_BYTES];
+    int rc = gzip_inflate(v->body, &api->body, dry_run ? DRY_RUN_TIMES * max : max);
+    if (!admit_bytes(v, api->body.len > v->body.len ? api->body.len - v->body.len : 0))
+        return false;
+    v->body = buf_slice(&api->body);
+    bool too_long = rc == BG_ELIMIT || v->body.len > max;
+    if (too_long && (limit_refuse(api->o.limits, LIMIT_MESSAGE_BYTES, 0, v->who.ip_address) || rc == BG_ELIMIT))
+        return refuse_too_long(v, "the inflated body");
+    if (rc == BG_ENOMEM)
+        return refuse_undecided(v);
+    return rc == BG_OK || api_refuse(v, API_INVALID, "the body is not valid gzip");
+}
+
+/* It comes last, so that nothing is inflated for a client without credentials. */
+static bool admit_body(struct api_visit *v)
+{
+    struct api *api = v->endpoint->api;
+    const struct listen_settings *listen = &api->o.config->listen;
+    bool gzip = is_on(listen->gzip);
+    bool strict = is_on(listen->strict_http);
+    enum content_coding coding = v->body.len && (gzip || strict) ? gzip_coding_of(v->req->head) : CODING_NONE;
+    buf_shrink(&api->body, KEEP_BYTES);
+    if (coding == CODING_OTHER || (coding == CODING_GZIP && !gzip)) {
+        buf_printf(&v->res->headers, "accept-encoding: %s\r\n", gzip ? "gzip" : "identity");
+        return api_refuse(v, API_MEDIA_TYPE,
+                          gzip ? "Content-Encoding must be gzip, or absent" : "Content-Encoding must be absent");
+    }
+    if (coding == CODING_GZIP && !inflate_body(v))
+        return false;
+    if (strict)
+        (void)slice_take(&v->body, SLICE_LIT("\xef\xbb\xbf"));
+    return true;
+}
+
 bool api_admit(struct api_visit *v, struct api_endpoint *endpoint, const struct http_request *req,
                struct http_response *res)
 {
     struct api *api = endpoint->api;
-    *v = (struct api_visit){.endpoint = endpoint, .req = req, .res = res};
+    *v = (struct api_visit){.endpoint = endpoint, .req = req, .res = res, .body = http_server_body(req->server)};
+    v->is_get = (slice_is(req->head->method, "GET") || slice_is(req->head->method, "HEAD")) && endpoint->takes_get &&
+                endpoint->takes_get(endpoint, req->head);
+    http_server_expect_half_close(req->server);
     api->server = req->server;
     res->keep = !api->draining;
     choose_id(v);
-    if (!req->again &&
-        !gate_may_request(api->gate, req->from, http_server_body(req->server).len, api->o.timers->now_us))
-        return api_refuse(v, API_EXHAUSTED, "this address sends too much, or was refused too often");
-    return admit_origin(v) && admit_method(v) && admit_user(v);
+    if ((!req->again && !admit_bytes(v, v->body.len + (v->is_get ? req->head->query.len : 0))) || !admit_origin(v))
+        return false;
+    if (http_server_body_is_too_long(req->server))
+        return refuse_too_long(v, "the body");
+    return admit_method(v) && admit_user(v) && admit_body(v);
 }
 
-/* In a dry run of a bound on nesting or keys, the body is read again with the largest bounds. */
 enum api_code api_read_body(const struct api_visit *v, struct slice *json, struct err *e)
 {
-    struct api *api = v->endpoint->api;
-    struct slice body = http_server_body(v->req->server);
-    struct json_limits limits = api->o.json;
     *json = SLICE_NONE;
-    if (body.len == 0)
+    if (v->body.len == 0)
         return API_OK;
     if (!api_is_json(v->req->head)) {
         err_set(e, BG_EINVAL, 0, "Content-Type must be application/json");
         return API_MEDIA_TYPE;
     }
-    int rc = api_check_json(body, &limits, json, e);
+    enum api_code code = api_read_json(v, v->body, json, e);
+    struct json_reader start = json_reader(v->body);
+    if (code != API_OK && is_on(v->endpoint->api->o.config->listen.strict_http) && json_peek(&start) == JSON_BAD)
+        err_set(e, BG_EINVAL, 0, "the body is not acceptable JSON: it begins with something else, such as a comment");
+    return code;
+}
+
+/* In a dry run of a bound on nesting or keys, the text is read again with the largest bounds. */
+enum api_code api_read_json(const struct api_visit *v, struct slice text, struct slice *json, struct err *e)
+{
+    struct api *api = v->endpoint->api;
+    struct json_limits limits = api->o.json;
+    int rc = api_check_json(text, &limits, json, e);
     bool deep = rc == BG_ELIMIT && strstr(e->text, json_too_deep);
     if ((deep || (rc == BG_ELIMIT && strstr(e->text, json_too_many_keys))) &&
         !limit_refuse(api->o.limits, deep ? LIMIT_DEPTH : LIMIT_KEYS, 0, v->who.ip_address)) {
         limits.max_depth = deep ? JSON_DEPTH_MAX : limits.max_depth;
         limits.max_keys = deep ? limits.max_keys : 0;
-        rc = api_check_json(body, &limits, json, e);
+        rc = api_check_json(text, &limits, json, e);
     }
     return rc == BG_OK ? API_OK : API_INVALID;
 }
@@ -213,4 +286,34 @@ bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, 
             return true;
     }
     return false;
+}
+
+/* An entry that says false wins, so that the order of the entries cannot expose a function by mistake. */
+struct api_marks api_marks_of(const struct server_config *c, struct slice service, struct slice function)
+{
+    struct api_marks marks = {0};
+    bool excepted = false;
+    for (uint32_t i = 0; i < c->functions_count; i++) {
+        const struct function_settings *f = &c->functions[i];
+        if (!api_is_listed(&f->match, 1, service, function))
+            continue;
+        excepted = excepted || f->read_only == TOGGLE_OFF;
+        marks.read_only = !excepted && (marks.read_only || f->read_only == TOGGLE_ON);
+        marks.description = marks.description ? marks.description : f->description;
+    }
+    return marks;
+}
+
+uint64_t api_hash_text(uint64_t hash, const char *text)
+{
+    return hash_keyed((const uint64_t[]){hash, 0}, text ? text : "", text ? strlen(text) : 0);
+}
+
+uint64_t api_marks_hash(const struct server_config *c)
+{
+    uint64_t hash = 0;
+    for (uint32_t i = 0; i < c->functions_count; i++)
+        hash = api_hash_text(api_hash_text(hash + c->functions[i].read_only, c->functions[i].match),
+                             c->functions[i].description);
+    return hash;
 }

@@ -18,6 +18,7 @@
 #include "functions/services/executor.h"
 
 enum { BEHIND_BYTES = 256 * 1024, KEEP_BYTES = 16 * 1024, SIGN_OF_LIFE_US = 15000000 };
+enum { HASH_PIECE = 1024 * 1024, LINK_LOOK_US = 10000 };
 
 static const char unavailable[] = "\"Service temporarily unavailable\"";
 static const char internal[] = "\"Internal Server Error\"";
@@ -229,8 +230,12 @@ static void drop_client(struct api_call *c)
 static void open_stream(struct api_call *c)
 {
     struct http_response *res = begin_response(c);
+    bool strict = is_on(api_of(c)->o.config->listen.strict_http);
     res->content_type = c->format->events ? "text/event-stream" : "application/x-ndjson";
-    res->cache_control = "no-cache, no-transform";
+    if (strict)
+        res->content_type =
+            c->format->events ? "text/event-stream; charset=utf-8" : "application/x-ndjson; charset=utf-8";
+    res->cache_control = c->format->tagged ? "private, no-store, no-transform" : "no-cache, no-transform";
     buf_puts(&res->headers, "x-accel-buffering: no\r\n");
     c->out.failed |= !buf_ok(&res->headers);
     if (buf_ok(&c->out))
@@ -320,9 +325,38 @@ static void call_free(struct api_call *c)
     free(c);
 }
 
+/* Hashes the next piece of a result that gets an ETag, under a key that is the same on all gateways. Returns true if
+ * there is more. */
+static bool hash_piece(struct api_call *c)
+{
+    if (!c->format->tagged || !c->ended || c->outcome.code != API_OK || c->is_stream)
+        return false;
+    struct slice rest = slice_drop(c->outcome.json, c->hashed);
+    size_t len = rest.len < HASH_PIECE ? rest.len : HASH_PIECE;
+    if (len)
+        c->hash = hash_keyed((const uint64_t[]){c->hash, 0}, rest.ptr, len);
+    c->hashed += len;
+    return len < rest.len;
+}
+
+/* Tells whether the answer has to wait, and then has the call looked at again. A request is not accepted while its node
+ * is being connected to, since that may fail. */
+static bool postpone(struct api_call *c)
+{
+    struct api *api = api_of(c);
+    bool connecting = c->detached && c->replied && !c->ended && executor_awaits_link(api->o.executor, c->run);
+    if (c->client == HANDLE_NONE || !(connecting || hash_piece(c)))
+        return false;
+    if (timer_arm_in(api->o.timers, &c->timer, connecting ? LINK_LOOK_US : 0) != BG_OK)
+        drop_client(c);
+    return c->client != HANDLE_NONE;
+}
+
 static void flush_call(struct api_call *c)
 {
     static const struct api_outcome accepted = {.code = API_ACCEPTED};
+    if (postpone(c))
+        return;
     bool goes_on = c->detached && c->replied && !c->ended;
     const struct api_outcome *outcome = goes_on ? &accepted : c->ended ? &c->outcome : NULL;
     if (outcome && c->keyed)

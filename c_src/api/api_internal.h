@@ -24,6 +24,8 @@ struct api_endpoint {
     const char *audience; /* JWTs must be for it, unless it is NULL. */
     struct buf challenge; /* This is the header line of a 401. */
     enum metric calls;
+    /* Tells whether the request's path takes GET too. It may be NULL. */
+    bool (*takes_get)(const struct api_endpoint *endpoint, const struct http_head *h);
 };
 
 struct api {
@@ -43,7 +45,8 @@ struct api {
     uint64_t id_base, id_count;
     struct buf service, function, version, payload, scratch; /* They belong to the request that is being read. */
     struct identity who;                                     /* So does this. */
-    struct http_response response;                           /* It keeps its memory from one answer to the next. */
+    struct buf body;               /* So does this: its inflated body, or its query as JSON. */
+    struct http_response response; /* It keeps its memory from one answer to the next. */
     bool draining;
 };
 
@@ -57,6 +60,8 @@ struct api_visit {
     struct slice id;           /* This is the request_id, in characters that need no escape in JSON or a header. */
     struct session who;        /* The roles are not filled in: see role_texts. */
     struct slice role_texts;   /* Each role is followed by a zero byte. */
+    struct slice body;         /* It is inflated. */
+    bool is_get;               /* The method is GET or HEAD. */
     char id_room[32];
 };
 
@@ -72,12 +77,26 @@ void api_put_outcome(const struct api_endpoint *endpoint, const struct api_outco
 /* Checks the media type and the JSON of the body, and returns it in *json; an empty body gives an empty slice. A code
  * other than API_OK comes with its message in e. */
 enum api_code api_read_body(const struct api_visit *v, struct slice *json, struct err *e);
+/* Checks a text that must be JSON within the limits, like api_read_body(). */
+enum api_code api_read_json(const struct api_visit *v, struct slice text, struct slice *json, struct err *e);
 /* Appends JSON without line ends, which can only be blanks that an application's own encoder has written. */
 void api_put_on_one_line(struct buf *out, struct slice json);
 /* Returns how many bytes a body may have. */
 size_t api_max_body(const struct api_endpoint *endpoint);
 /* Tells whether SERVICE/FUNCTION fits one of the patterns. */
 bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, struct slice function);
+
+/* What the section `functions` of the file says about one function. */
+struct api_marks {
+    bool read_only;
+    const char *description; /* It is NULL if there is none. */
+};
+/* Returns that for SERVICE/FUNCTION. The description lasts as long as the configuration. */
+struct api_marks api_marks_of(const struct server_config *c, struct slice service, struct slice function);
+/* Returns a hash of that section, for whatever is made of it and outlives a reload. */
+uint64_t api_marks_hash(const struct server_config *c);
+/* Returns the hash of a text, which may be NULL, chained to an earlier one. It is the same on all gateways. */
+uint64_t api_hash_text(uint64_t hash, const char *text);
 
 /* ---- api_call.c ---- */
 
@@ -91,6 +110,7 @@ struct api_format {
     void (*item)(const struct api_call *c, struct slice json, struct buf *out);
     /* Appends what follows the last item. */
     void (*end)(const struct api_call *c, const struct api_outcome *outcome, struct buf *out);
+    bool tagged;   /* A result has an ETag: answer() finds the hash of its JSON in the call. */
     bool events;   /* Items are server-sent events, or else lines of JSON. */
     bool collects; /* The result of a stream is the array of its items. */
 };
@@ -125,6 +145,8 @@ struct api_call {
     struct blob *large; /* Unless it is NULL, it has the JSON of the result in place of that. */
     struct buf out;     /* These items have not been given to the HTTP server. */
     size_t collected;
+    size_t hashed; /* So many bytes of the result are in hash. */
+    uint64_t hash;
     uint32_t items;
     bool ended;     /* There is an outcome. */
     bool responded; /* The pipeline has given a Response, */

@@ -55,6 +55,18 @@ int api_check_json(struct slice body, const struct json_limits *limits, struct s
                        : err_set(e, rc, why.pos, "the body is not acceptable JSON: %s at byte %zu", why.text, why.pos);
 }
 
+/* The comparison is the weak one (RFC 9110 section 13.1.2). */
+bool api_has_etag(struct slice condition, struct slice etag)
+{
+    while (condition.len) {
+        struct slice one = http_trim(slice_split(&condition, ','));
+        (void)slice_take(&one, SLICE_LIT("W/"));
+        if (slice_eq(one, etag) || slice_is(one, "*"))
+            return true;
+    }
+    return false;
+}
+
 /* A plus is a blank only in a query. */
 static bool decode_segment(struct slice segment, struct buf *out)
 {

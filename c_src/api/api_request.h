@@ -24,6 +24,9 @@ bool api_is_json(const struct http_head *h);
  * caller unless the result is BG_OK. */
 int api_check_json(struct slice body, const struct json_limits *limits, struct slice *json, struct err *e) MUST_CHECK;
 
+/* Tells whether the value of an If-None-Match has this entity tag, which is given with its quotes, or is a star. */
+bool api_has_etag(struct slice condition, struct slice etag);
+
 /* Decodes the two segments of path into service and function. Returns false if it has not exactly two that are UTF-8.
  */
 bool api_request_names(struct slice path, struct buf *service, struct buf *function) MUST_CHECK;

@@ -1,13 +1,33 @@
-/* http_api.c: the route POST PATH/SERVICE/FUNCTION, and its formats: JSON, server-sent events and NDJSON. */
+/* http_api.c: the route PATH/SERVICE/FUNCTION, and its formats: JSON, server-sent events and NDJSON. */
 #include "api_internal.h"
 
+#include "api_query.h"
 #include "api_request.h"
+
+/* This is the id of the last event of a stream by GET. */
+#define LAST_ID "end"
 
 static void put_answer(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
 {
     static const struct api_outcome without_body = {.code = API_OK};
     res->large = outcome->code == API_OK ? c->large : NULL;
     api_put_outcome(c->endpoint, res->large ? &without_body : outcome, c->id, res);
+}
+
+/* The first note is the request's If-None-Match. The tag is weak, since the body may be compressed. */
+static void put_tagged_answer(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
+{
+    char etag[] = "\"0123456789abcdef\"";
+    put_answer(c, outcome, res);
+    if (outcome->code != API_OK)
+        return;
+    for (unsigned i = 0; i < 16; i++)
+        etag[i + 1] = "0123456789abcdef"[c->hash >> (60 - 4 * i) & 15];
+    buf_puts(&res->headers, "etag: W/");
+    buf_puts(&res->headers, etag);
+    buf_puts(&res->headers, "\r\n");
+    if (api_has_etag(c->notes[0], slice_str(etag)))
+        res->status = 304;
 }
 
 static void put_event(const struct api_call *c, struct slice json, struct buf *out)
@@ -25,6 +45,13 @@ static void put_last_event(const struct api_call *c, const struct api_outcome *o
     if (api_is_error(outcome->code))
         api_put_error(out, outcome, c->id);
     buf_puts(out, "\n\n");
+}
+
+/* EventSource connects again whenever a response ends, and then names the last id that it has seen. */
+static void put_last_event_with_id(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
+{
+    buf_puts(out, "id: " LAST_ID "\n");
+    put_last_event(c, outcome, out);
 }
 
 static void put_line(const struct api_call *c, struct slice json, struct buf *out)
@@ -47,6 +74,10 @@ static void put_last_line(const struct api_call *c, const struct api_outcome *ou
 static const struct api_format as_events = {
     .answer = put_answer, .item = put_event, .end = put_last_event, .events = true};
 static const struct api_format as_lines = {.answer = put_answer, .item = put_line, .end = put_last_line};
+static const struct api_format get_events = {
+    .answer = put_tagged_answer, .item = put_event, .end = put_last_event_with_id, .tagged = true, .events = true};
+static const struct api_format get_lines = {
+    .answer = put_tagged_answer, .item = put_line, .end = put_last_line, .tagged = true};
 
 /* ---- Idempotency-Key ---- */
 
@@ -68,7 +99,7 @@ static bool add_caller(const struct api_visit *v, struct idempotency_key *key)
         session_put_claims(&told, &v->who, r->claims, r->claims_count);
     buf_add_slice(&told, v->who.assigns);
     if (told.len)
-        key->request = shared_table_hash(api->keys.table, key->request, buf_slice(&told));
+        idempotency_key_add(&api->keys, key, buf_slice(&told));
     bool added = buf_ok(&told);
     buf_fini(&told);
     return added;
@@ -142,6 +173,49 @@ static bool read_args(const struct api_visit *v, struct slice *args)
            api_refuse(v, API_INVALID, "the body must be a JSON object");
 }
 
+/* The store does not have the function that the request names, perhaps because an argument was taken for the version.
+ */
+static const struct fun_config *latest_version(const struct api *api, const struct api_order *order)
+{
+    struct fun_config *fc = NULL;
+    return config_db_find(api->o.db, order->service, order->function, SLICE_NONE, &fc) == CONFIG_FOUND ? fc : NULL;
+}
+
+static bool read_query(const struct api_visit *v, struct api_order *order)
+{
+    static const struct fun_config without_arguments = {0};
+    struct api *api = v->endpoint->api;
+    const struct http_head *h = v->req->head;
+    const struct fun_config *fc = order->fc ? order->fc : latest_version(api, order);
+    struct err e;
+    if (v->body.len)
+        return api_refuse(v, API_INVALID, "a GET has its arguments in the query, and no body");
+    int rc = api_query_read(h->query, fc ? fc : &without_arguments, v->endpoint->socket, &api->body, &e);
+    if (rc != BG_OK)
+        return api_refuse(v, rc == BG_ENOMEM ? API_UNAVAILABLE : API_INVALID, e.text);
+    if (api_read_json(v, buf_slice(&api->body), &order->args, &e) != API_OK)
+        return api_refuse(v, API_INVALID, "the arguments in the query are nested too deeply, or have too many keys");
+    return true;
+}
+
+/* An Idempotency-Key has no use here. Only a 204 makes EventSource stop. */
+static void get(const struct api_visit *v, struct api_order *order)
+{
+    const struct http_head *h = v->req->head;
+    bool is_stream = order->fc && order->fc->response_type == RESPONSE_STREAM;
+    order->format = order->format->events ? &get_events : &get_lines;
+    order->notes[0] = api_header(h, "if-none-match");
+    order->key = NULL;
+    if (is_stream && slice_is(h->method, "HEAD")) {
+        buf_puts(&v->res->headers, "allow: GET, POST, OPTIONS\r\n");
+        api_refuse(v, API_METHOD, "use GET or POST");
+    } else if (is_stream && slice_is(api_header(h, "last-event-id"), LAST_ID)) {
+        v->res->status = 204;
+    } else if (read_query(v, order)) {
+        api_call_start(v, order);
+    }
+}
+
 static void call(const struct api_visit *v, struct slice path)
 {
     struct api *api = v->endpoint->api;
@@ -157,9 +231,21 @@ static void call(const struct api_visit *v, struct slice path)
                               .timeout_ms = r.timeout_ms,
                               .detached = r.detached,
                               .key = r.key.ptr ? &key : NULL};
-    if (find_function(v, path, &order) && read_args(v, &order.args) &&
-        (!order.key || enter_key(v, &order, r.key, &key)))
+    if (!find_function(v, path, &order))
+        return;
+    if (v->is_get)
+        get(v, &order);
+    else if (read_args(v, &order.args) && (!order.key || enter_key(v, &order, r.key, &key)))
         api_call_start(v, &order);
+}
+
+/* Only the file decides this, so the answer tells nobody which functions exist. */
+static bool takes_get(const struct api_endpoint *endpoint, const struct http_head *h)
+{
+    struct api *api = endpoint->api;
+    struct slice path = h->path;
+    return http_path_take(&path, endpoint->path) && api_request_names(path, &api->service, &api->function) &&
+           api_marks_of(*api->o.live, buf_slice(&api->service), buf_slice(&api->function)).read_only;
 }
 
 static bool is_call(void *ctx, const struct http_head *h)
@@ -188,5 +274,6 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
 void http_api_start(struct api *api)
 {
     const struct http_route route = {.handle = on_request, .max_body = max_body, .is_call = is_call};
+    api->http.takes_get = takes_get;
     http_routes_add(edge_routes(api->o.edge), route, &api->http, false);
 }

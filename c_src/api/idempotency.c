@@ -5,6 +5,8 @@
  */
 #include "idempotency.h"
 
+#include "json_hash.h"
+
 enum { REQUEST, ANSWERED, LENGTH }; /* the state of a key */
 enum { HELD };                      /* the state of an owner: the sum of its charges, in bytes */
 
@@ -22,12 +24,27 @@ static uint64_t hash_name(const struct idempotency *s, uint64_t seed, const stru
     return seed;
 }
 
+/* An answered key has this in ANSWERED, where workers that compare only bytes write 1 and look for anything but 0. */
+static uint64_t hash_value(const struct idempotency *s, uint64_t seed, struct slice args)
+{
+    uint64_t hash;
+    return s->by_value && json_hash(args, seed, &hash) ? hash | 2 : 0;
+}
+
 struct idempotency_key idempotency_key_make(const struct idempotency *s, const struct idempotency_texts *texts)
 {
     uint64_t request = shared_table_hash(s->table, hash_name(s, 4 + texts->is_user, texts), texts->version);
     return (struct idempotency_key){.owner = shared_table_hash(s->table, texts->is_user, texts->owner),
                                     .name = hash_name(s, 2 + texts->is_user, texts),
-                                    .request = shared_table_hash(s->table, request, texts->args)};
+                                    .request = shared_table_hash(s->table, request, texts->args),
+                                    .value = hash_value(s, request, texts->args)};
+}
+
+void idempotency_key_add(const struct idempotency *s, struct idempotency_key *key, struct slice bytes)
+{
+    key->request = shared_table_hash(s->table, key->request, bytes);
+    if (key->value)
+        key->value = shared_table_hash(s->table, key->value, bytes) | 2;
 }
 
 static struct shared_record *find_live(const struct idempotency *s, uint64_t key, uint64_t now_us)
@@ -77,10 +94,11 @@ static void charge(const struct idempotency *s, uint64_t owner, size_t bytes, ui
         r->state[HELD] -= units * UNIT_BYTES;
 }
 
-static enum idempotency_state recall(const struct idempotency *s, const struct shared_record *r, uint64_t request,
-                                     struct buf *answer)
+static enum idempotency_state recall(const struct idempotency *s, const struct shared_record *r,
+                                     const struct idempotency_key *key, struct buf *answer)
 {
-    if (r->state[REQUEST] != request)
+    bool may_be_same = key->value && (!r->state[ANSWERED] || r->state[ANSWERED] == key->value);
+    if (r->state[REQUEST] != key->request && !may_be_same)
         return IDEMPOTENCY_MISMATCH;
     if (!r->state[ANSWERED])
         return IDEMPOTENCY_RUNNING;
@@ -102,7 +120,7 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, const stru
         return state;
     struct shared_record *r = find_live(s, key->name, now_us);
     if (r) {
-        state = recall(s, r, key->request, answer);
+        state = recall(s, r, key, answer);
     } else if (fits(s, key->owner, shared_table_cost(NULL, 1), now_us)) {
         r = shared_table_add(s->table, key->name);
         if (r) {
@@ -132,7 +150,7 @@ void idempotency_finish(const struct idempotency *s, const struct idempotency_ke
     if (r) {
         size_t kept = has_room && shared_table_append(s->table, r, answer) ? answer.len : 0;
         r->state[LENGTH] = kept;
-        r->state[ANSWERED] = true;
+        r->state[ANSWERED] = key->value ? key->value : 1;
         r->expires_us = now_us + s->ttl_us;
         charge(s, key->owner, shared_table_cost(NULL, kept), now_us);
     }

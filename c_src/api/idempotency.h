@@ -13,6 +13,7 @@
 struct idempotency {
     struct shared_table *table;
     uint64_t ttl_us;
+    bool by_value; /* Bodies are compared as JSON values too, and not only byte by byte. */
 };
 
 /* These are hashes under the table's secret. */
@@ -20,6 +21,7 @@ struct idempotency_key {
     uint64_t owner;
     uint64_t name;    /* This covers the owner too, */
     uint64_t request; /* and this covers both, independently: an answer is found by 128 bits. */
+    uint64_t value;   /* This is like request, but the same for each spelling of the body; 0 without by_value. */
 };
 
 enum idempotency_state {
@@ -36,11 +38,13 @@ struct idempotency_texts {
     bool is_user; /* Otherwise the owner is an address. */
     struct slice owner;
     struct slice service, function, key;
-    struct slice version, args;
+    struct slice version, args; /* The latter is checked JSON. */
 };
 
 /* Returns the key for these texts, which is the same in every worker. */
 struct idempotency_key idempotency_key_make(const struct idempotency *s, const struct idempotency_texts *texts);
+/* Makes these bytes a part of the request that the key stands for. */
+void idempotency_key_add(const struct idempotency *s, struct idempotency_key *key, struct slice bytes);
 /* Looks the key up, and enters it as running if it is new. */
 enum idempotency_state idempotency_begin(const struct idempotency *s, const struct idempotency_key *key,
                                          uint64_t now_us, struct buf *answer);

@@ -114,12 +114,18 @@ static void put_tool(const struct api_call *c, const struct tool *t, struct buf 
     const struct requests_settings *r = &o->config->requests;
     const struct args_limits limits = {r->string_max_bytes, r->list_max_items, r->map_max_items, o->json};
     struct function_doc doc = function_docs_find(o->docs, t->fc);
+    struct api_marks marks = api_marks_of(*o->live, t->fc->service, t->fc->request_type);
     buf_puts(out, "{\"name\":");
     json_put_text(out, name_of(t));
     if (doc.description.len) {
         buf_puts(out, ",\"description\":");
         buf_add_slice(out, doc.description);
+    } else if (marks.description) {
+        buf_puts(out, ",\"description\":");
+        json_put_text(out, slice_str(marks.description));
     }
+    if (marks.read_only)
+        buf_puts(out, ",\"annotations\":{\"readOnlyHint\":true}");
     buf_puts(out, ",\"inputSchema\":");
     json_schema_put_args(out, t->fc, &limits, true);
     if (has_output_schema(c, t->fc, doc.result)) {
@@ -152,7 +158,8 @@ static bool tools_have_changed(struct api *api)
     const struct mcp_settings *live = &(*api->o.live)->mcp;
     const struct fun_config *fc;
     uint64_t inputs = config_db_generation(api->o.db);
-    uint64_t hash = 0;
+    uint64_t hash = api_marks_hash(*api->o.live);
+    inputs += hash;
     for (uint32_t i = 0; i < live->functions_count; i++)
         inputs += hash_bytes(live->functions[i], strlen(live->functions[i]));
     if (inputs == api->tools_inputs)

@@ -86,17 +86,34 @@ static void drop_readers(struct list *readers, bool only_streaming)
     }
 }
 
+static void put_cors(const struct openapi_options *o, struct http_response *res)
+{
+    if (o->is_public)
+        buf_puts(&res->headers, "access-control-allow-origin: *\r\naccess-control-expose-headers: *\r\n");
+}
+
+/* A generator would make an empty or untyped client of an incomplete document, and see no error. */
+static void refuse_for_now(struct http_response *res, const char *why)
+{
+    res->status = 503;
+    res->content_type = "application/json";
+    buf_puts(&res->headers, "retry-after: 1\r\n");
+    buf_printf(&res->body, "{\"code\":\"unavailable\",\"message\":\"%s\",\"can_retry\":true}", why);
+}
+
 /* Answers at once, and returns false, unless the document is to follow in pieces. */
 static bool begin_answer(struct reader *r, const struct document *d)
 {
+    const struct openapi_options *o = &r->api->o;
     struct http_response res = {
         .status = 200, .content_type = "application/json", .cache_control = "no-cache", .keep = true};
+    put_cors(o, &res);
     if (!buf_ok(&d->text)) {
         res.status = 500;
         buf_puts(&res.body,
                  "{\"code\":\"internal\",\"message\":\"the document is too large; narrow http_api.functions\"}");
     } else {
-        buf_printf(&res.headers, "etag: \"%s\"\r\n", d->version);
+        buf_printf(&res.headers, "etag: %s\"%s\"\r\n", o->compressed ? "W/" : "", d->version);
         if (strstr(r->if_none_match, d->version) || strcmp(r->if_none_match, "*") == 0)
             res.status = 304;
         else if (d->text.len <= PIECE_BYTES)
@@ -137,11 +154,16 @@ bool openapi_offers(const void *openapi, const struct fun_config *fc)
     return s->functions_count == 0 || api_is_listed(s->functions, s->functions_count, fc->service, fc->request_type);
 }
 
-/* A document depends on the functions, their documentation, and the patterns that a reload may change. */
+static uint64_t hash_info(uint64_t hash, const struct openapi_settings *s)
+{
+    return api_hash_text(api_hash_text(api_hash_text(hash, s->title), s->version), s->server);
+}
+
+/* A document depends on the functions, their documentation, and the options that a reload may change. */
 static uint64_t current_key(const struct openapi *api)
 {
     const struct http_api_settings *s = &(*api->o.live)->http_api;
-    uint64_t key = function_docs_generation(api->o.docs);
+    uint64_t key = hash_info(function_docs_generation(api->o.docs) + api_marks_hash(*api->o.live), &s->openapi);
     for (uint32_t i = 0; i < s->functions_count; i++)
         key = hash_keyed((const uint64_t[]){key, 0}, s->functions[i], strlen(s->functions[i]));
     return key;
@@ -165,7 +187,7 @@ static void begin_document(struct openapi *api)
     *d = (struct document){.key = current_key(api)};
     d->hash = hash_keyed((const uint64_t[]){0, 0}, BEAMGATE_VERSION, strlen(BEAMGATE_VERSION));
     buf_init(&d->text, DOCUMENT_BYTES_MAX);
-    openapi_put_head(&d->text);
+    openapi_put_head(&d->text, &api->o);
     d->text.failed |= config_walk_begin(&api->walk, api->o.db) != BG_OK;
 }
 
@@ -173,9 +195,12 @@ static void begin_document(struct openapi *api)
 static void end_document(struct openapi *api)
 {
     struct document *d = &api->next;
+    const struct openapi_settings *info = &(*api->o.live)->http_api.openapi;
     config_walk_end(&api->walk);
+    d->hash = hash_info(d->hash, info);
     (void)snprintf(d->version, sizeof(d->version), "%016" PRIx64, d->hash);
-    openapi_put_tail(&d->text, d->version);
+    openapi_put_info(&d->text, info, d->version);
+    openapi_put_tail(&d->text);
     if (d->hash != api->current.hash || !buf_ok(&d->text)) {
         drop_readers(&api->ready, true);
         drop_readers(&api->blocked, true);
@@ -244,11 +269,22 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     const struct http_head *h = req->head;
     if (!http_path_is(h->path, api->o.path, "openapi.json"))
         return ROUTE_NEXT;
+    put_cors(&api->o, res);
+    if (api->o.is_public && slice_is(h->method, "OPTIONS")) {
+        res->status = 204;
+        buf_puts(&res->headers, "access-control-allow-headers: authorization, *\r\n");
+        return ROUTE_ANSWERED;
+    }
     if (!slice_is(h->method, "GET") && !slice_is(h->method, "HEAD")) {
         res->status = 405;
         buf_puts(&res->headers, "allow: GET, HEAD\r\n");
         return ROUTE_ANSWERED;
     }
+    if (api->o.is_loading(api->o.ctx)) {
+        refuse_for_now(res, "the functions have not been pulled yet");
+        return ROUTE_ANSWERED;
+    }
+    http_server_expect_half_close(req->server);
     struct reader *r = calloc(1, sizeof(*r));
     handle_t held = r ? http_server_hold(req->server, on_gone, r, 0) : HANDLE_NONE;
     if (held == HANDLE_NONE) {

@@ -3,6 +3,9 @@
 
 #include <ctype.h>
 
+#include "api_internal.h"
+#include "api_query.h"
+#include "base/text.h"
 #include "codec/url_encode.h"
 #include "functions/rules/json_schema.h"
 
@@ -28,9 +31,35 @@ static const char *const parameters[] = {
     [RESPONSE_NONE] = "," PARAMETER("Idempotency-Key"),
 };
 
-void openapi_put_head(struct buf *out)
+/* With any of these options the document has what linters ask for: a server, and summaries. */
+static bool is_published(const struct openapi_options *o)
 {
-    buf_puts(out, "{\"openapi\":\"3.1.0\",\"security\":[{\"bearer\":[]},{}],\"paths\":{");
+    const struct openapi_settings *s = &(*o->live)->http_api.openapi;
+    return o->is_public || s->title || s->version || s->server;
+}
+
+/* Each path begins with a slash, so the server's URL must not end in one. */
+void openapi_put_head(struct buf *out, const struct openapi_options *o)
+{
+    struct slice server = slice_optional((*o->live)->http_api.openapi.server);
+    while (server.len && server.ptr[server.len - 1] == '/')
+        server.len--;
+    buf_puts(out, "{\"openapi\":\"3.1.0\",");
+    if (is_published(o)) {
+        buf_puts(out, "\"servers\":[{\"url\":");
+        json_put_text(out, server.len ? server : SLICE_LIT("/"));
+        buf_puts(out, "}],");
+    }
+    buf_puts(out, "\"security\":[{\"bearer\":[]},{}],\"paths\":{");
+}
+
+void openapi_put_info(struct buf *out, const struct openapi_settings *s, const char *version)
+{
+    buf_puts(out, "},\"info\":{\"title\":");
+    json_put_text(out, slice_str(s->title ? s->title : "beamgate"));
+    buf_puts(out, ",\"version\":");
+    json_put_text(out, slice_str(s->version ? s->version : version));
+    buf_putc(out, '}');
 }
 
 static bool needs_body(const struct fun_config *fc)
@@ -68,16 +97,98 @@ static bool is_word(struct slice name)
 }
 
 /* Generators make identifiers of it, and stumble over other characters. They use the path if there is none. */
-static void put_operation_id(struct buf *out, const struct fun_config *fc)
+static void put_operation_id(struct buf *out, const struct fun_config *fc, bool get)
 {
     if (is_word(fc->service) && is_word(fc->request_type))
-        buf_printf(out, "\"operationId\":\"%.*s.%.*s\",", (int)fc->service.len, fc->service.ptr,
-                   (int)fc->request_type.len, fc->request_type.ptr);
+        buf_printf(out, "\"operationId\":\"%.*s.%.*s%s\",", (int)fc->service.len, fc->service.ptr,
+                   (int)fc->request_type.len, fc->request_type.ptr, get ? ".get" : "");
+}
+
+/* The summary is the first line of the description, or else the name. */
+static void put_texts(struct buf *out, const struct openapi_options *o, const struct fun_config *fc,
+                      struct slice from_node, const char *from_file)
+{
+    struct buf room = {0};
+    struct slice text = from_node.len ? json_string_in(from_node, &room) : slice_optional(from_file);
+    if (text.ptr) {
+        buf_puts(out, ",\"description\":");
+        json_put_text(out, text);
+    }
+    if (is_published(o)) {
+        struct slice line = http_trim(slice_split(&text, '\n'));
+        buf_puts(out, ",\"summary\":");
+        json_put_text(out, line.len ? line : fc->request_type);
+    }
+    out->failed |= !buf_ok(&room);
+    buf_fini(&room);
+}
+
+/* A list of texts is named NAME[], so that no item can be taken for the whole list. */
+static void put_query_parameter(struct buf *out, const struct openapi_options *o, const struct arg_spec *arg,
+                                struct slice schema)
+{
+    enum query_form form = api_query_form(arg->type);
+    struct buf name = {0};
+    buf_puts(&name, api_query_reserves(o->socket, arg->name) ? API_QUERY_PREFIX : "");
+    buf_add_slice(&name, arg->name);
+    buf_puts(&name, form == QUERY_TEXTS ? "[]" : "");
+    buf_puts(out, ",{\"name\":");
+    json_put_text(out, buf_slice(&name));
+    buf_printf(out, ",\"in\":\"query\",\"required\":%s,%s\"schema\":", json_schema_is_required(arg) ? "true" : "false",
+               form == QUERY_JSON ? "\"content\":{\"application/json\":{" : "");
+    buf_add_slice(out, schema);
+    buf_puts(out, form == QUERY_JSON ? "}}}" : "}");
+    out->failed |= !buf_ok(&name);
+    buf_fini(&name);
+}
+
+static void put_query(struct buf *out, const struct openapi_options *o, const struct fun_config *fc)
+{
+    struct buf args = {0};
+    struct json_iter it;
+    struct slice key;
+    struct slice schema;
+    json_schema_put_args(&args, fc, &o->limits, true);
+    out->failed |= !buf_ok(&args);
+    json_iter_init(&it, buf_ok(&args) ? json_member(buf_slice(&args), SLICE_LIT("properties")) : SLICE_LIT("{}"));
+    while (json_iter_next(&it, &key, &schema)) {
+        const struct arg_spec *arg = fun_config_arg_of_key(fc, key, NULL);
+        if (arg)
+            put_query_parameter(out, o, arg, schema);
+    }
+    buf_fini(&args);
+}
+
+static void put_operation(struct buf *out, const struct openapi_options *o, const struct fun_config *fc,
+                          const struct api_marks *marks, bool get)
+{
+    struct function_doc doc = function_docs_find(o->docs, fc);
+    buf_puts(out, get ? "\"get\":{" : "\"post\":{");
+    put_operation_id(out, fc, get);
+    buf_puts(out, "\"tags\":[");
+    json_put_text(out, fc->service);
+    buf_puts(out, marks->read_only ? "],\"x-readOnlyHint\":true" : "]");
+    put_texts(out, o, fc, doc.description, marks->description);
+    buf_puts(out, ",\"parameters\":[" PARAMETER("Api-Version") "," PARAMETER("Connect-Timeout-Ms"));
+    if (get) {
+        put_query(out, o, fc);
+        buf_putc(out, ']');
+    } else {
+        buf_printf(out, "%s],\"requestBody\":{\"required\":%s,\"content\":{\"application/json\":{\"schema\":",
+                   parameters[fc->response_type], needs_body(fc) ? "true" : "false");
+        json_schema_put_args(out, fc, &o->limits, true);
+        buf_puts(out, "}}}");
+    }
+    buf_puts(out, ",\"responses\":{");
+    put_success(out, fc, doc.result);
+    if (is_published(o))
+        buf_puts(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Error\"}");
+    buf_puts(out, ",\"default\":{\"$ref\":\"#/components/responses/Error\"}}}");
 }
 
 void openapi_put_path(struct buf *out, const struct openapi_options *o, const struct fun_config *fc)
 {
-    struct function_doc doc = function_docs_find(o->docs, fc);
+    const struct api_marks marks = api_marks_of(*o->live, fc->service, fc->request_type);
     struct slice base = slice_str(o->path);
     buf_puts(out, "\"/");
     for (struct slice part; (part = http_path_part(&base)).len; buf_putc(out, '/'))
@@ -85,25 +196,18 @@ void openapi_put_path(struct buf *out, const struct openapi_options *o, const st
     url_encode(fc->service, out);
     buf_putc(out, '/');
     url_encode(fc->request_type, out);
-    buf_puts(out, "\":{\"post\":{");
-    put_operation_id(out, fc);
-    buf_puts(out, "\"tags\":[");
-    json_put_text(out, fc->service);
-    buf_puts(out, doc.description.len ? "],\"description\":" : "]");
-    buf_add_slice(out, doc.description);
-    buf_printf(out, ",\"parameters\":[" PARAMETER("Api-Version") "," PARAMETER("Connect-Timeout-Ms") "%s]",
-               parameters[fc->response_type]);
-    buf_printf(out, ",\"requestBody\":{\"required\":%s,\"content\":{\"application/json\":{\"schema\":",
-               needs_body(fc) ? "true" : "false");
-    json_schema_put_args(out, fc, &o->limits, true);
-    buf_puts(out, "}}},\"responses\":{");
-    put_success(out, fc, doc.result);
-    buf_puts(out, ",\"default\":{\"$ref\":\"#/components/responses/Error\"}}}}");
+    buf_puts(out, "\":{");
+    put_operation(out, o, fc, &marks, false);
+    if (marks.read_only) {
+        buf_putc(out, ',');
+        put_operation(out, o, fc, &marks, true);
+    }
+    buf_putc(out, '}');
 }
 
-void openapi_put_tail(struct buf *out, const char *version)
+void openapi_put_tail(struct buf *out)
 {
-    buf_printf(out, "},\"info\":{\"title\":\"beamgate\",\"version\":\"%s\"},\"components\":{\"parameters\":{", version);
+    buf_puts(out, ",\"components\":{\"parameters\":{");
     for (size_t i = 0; i < ARRAY_SIZE(headers); i++)
         buf_printf(out, "%s\"%s\":{\"name\":\"%s\",\"in\":\"header\",\"schema\":%s,\"description\":\"%s\"}",
                    i ? "," : "", headers[i].name, headers[i].name, headers[i].schema, headers[i].description);

@@ -5,10 +5,12 @@
 #include "api/openapi.h"
 
 /* Appends everything before the first path. */
-void openapi_put_head(struct buf *out);
+void openapi_put_head(struct buf *out, const struct openapi_options *o);
 /* Appends the member of `paths` for one function, without a comma. */
 void openapi_put_path(struct buf *out, const struct openapi_options *o, const struct fun_config *fc);
-/* Appends everything after the last path. version is the document's own, and needs no escapes. */
-void openapi_put_tail(struct buf *out, const char *version);
+/* Ends `paths`, and appends `info`. version is the document's own, for settings that name none. */
+void openapi_put_info(struct buf *out, const struct openapi_settings *s, const char *version);
+/* Appends everything after that. */
+void openapi_put_tail(struct buf *out);
 
 #endif

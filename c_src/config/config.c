@@ -796,7 +796,8 @@ static void describe(const struct option *o, struct config_option *out)
     if (o->kind == OPT_NUMBER && !o->required)
         snprintf(out->fallback, sizeof(out->fallback), "%llu", (unsigned long long)o->fallback);
     else if (o->kind == OPT_SWITCH)
-        snprintf(out->fallback, sizeof(out->fallback), "%s", o->fallback == TOGGLE_ON ? "true" : "false");
+        snprintf(out->fallback, sizeof(out->fallback), "%s",
+                 o->fallback == TOGGLE_ON ? "true" : o->fallback == TOGGLE_OFF ? "false" : "");
     else if (o->kind == OPT_WORD)
         snprintf(out->fallback, sizeof(out->fallback), "%s", config_call_way[0]);
     else

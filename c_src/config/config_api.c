@@ -27,6 +27,11 @@ const char *config_check_public_url(const char *text)
                                                 : "is not a URL without query; write it as https://example.com/mcp";
 }
 
+const char *config_check_server_url(const char *text)
+{
+    return config_check_public_url(text) ? "is not a URL without query; write it as https://api.example.com" : NULL;
+}
+
 static size_t line_of(const struct config_source *source, const char *section, const char *key)
 {
     char path[96];

@@ -430,6 +430,8 @@ TABLES(discovery, DISCOVERY);
     R##_LIVE_NUMBER(listen_settings, max_head_bytes, false, 256, HTTP_HEAD_MAX, HTTP_HEAD_MAX) \
     R##_LIVE_NUMBER(listen_settings, max_headers, false, 5, HTTP_HEADERS_MAX, HTTP_HEADERS_MAX) \
     R##_NUMBER(listen_settings, keep_alive_ms, false, 1000, 3600000, 75000) \
+    R##_SWITCH(listen_settings, gzip, TOGGLE_OFF) \
+    R##_SWITCH(listen_settings, strict_http, TOGGLE_OFF) \
     PORT(R, listen_settings) \
     R##_TEXT(listen_settings, client_address_header, false, 64, "X-Forwarded-For", check_header_name) \
     R##_TEXTS(listen_settings, trusted_proxies, false, check_range)
@@ -697,13 +699,28 @@ TABLES(limits, LIMITS);
     R##_SWITCH(application_settings, ignore_callbacks, TOGGLE_OFF)
 TABLES(applications, APPLICATIONS);
 
+#define FUNCTIONS(R) \
+    R##_TEXT(function_settings, match, true, TEXT_MAX, NULL, config_check_function_pattern) \
+    R##_SWITCH(function_settings, read_only, TOGGLE_UNSET) \
+    R##_TEXT(function_settings, description, false, TEXT_MAX, NULL, NULL)
+TABLES(functions, FUNCTIONS);
+
+#define OPENAPI(R) \
+    R##_SWITCH(openapi_settings, public, TOGGLE_OFF) \
+    R##_LIVE_TEXT(openapi_settings, title, false, 255, NULL, NULL) \
+    R##_LIVE_TEXT(openapi_settings, version, false, 255, NULL, NULL) \
+    R##_LIVE_TEXT(openapi_settings, server, false, 255, NULL, config_check_server_url)
+TABLES(openapi, OPENAPI);
+
 #define HTTP_API(R) \
     R##_TEXT(http_api_settings, path, false, 255, NULL, check_path) \
     R##_TEXT(http_api_settings, socket, false, 255, NULL, check_path) \
     R##_TEXT(http_api_settings, channel, false, 255, NULL, check_topic) \
     R##_LIVE_TEXTS(http_api_settings, functions, false, config_check_function_pattern) \
     R##_NUMBER(http_api_settings, idempotency_ttl_ms, false, 100, 86400000, 600000) \
-    R##_NUMBER(http_api_settings, idempotency_max_bytes, false, 65536, 1024 * MiB, 64 * MiB)
+    R##_NUMBER(http_api_settings, idempotency_max_bytes, false, 65536, 1024 * MiB, 64 * MiB) \
+    R##_SWITCH(http_api_settings, idempotency_by_value, TOGGLE_OFF) \
+    R##_SECTION(http_api_settings, openapi, false)
 TABLES(http_api, HTTP_API);
 
 #define MCP(R) \
@@ -777,6 +794,7 @@ TABLES(control, CONTROL);
     R##_SECTION(server_config, requests, false) \
     R##_SECTION(server_config, rate_limiter, false) \
     R##_SECTION(server_config, limits, false) \
+    R##_LIVE_SECTIONS(server_config, functions, false) \
     R##_SECTION(server_config, http_api, false) \
     R##_SECTION(server_config, mcp, false) \
     R##_SECTION(server_config, console, false) \

@@ -10,7 +10,7 @@
 enum option_kind {
     OPT_TEXT,     /* char *; min..max bytes */
     OPT_NUMBER,   /* uint16_t or uint32_t; min..max */
-    OPT_SWITCH,   /* enum toggle; fallback is TOGGLE_OFF or TOGGLE_ON */
+    OPT_SWITCH,   /* enum toggle; fallback is its default, or TOGGLE_UNSET */
     OPT_WORD,     /* an enum, by one of words; the first word is the default */
     OPT_SECTION,  /* a mapping inside the struct */
     OPT_SECTIONS, /* a list of mappings; min..max of them */
@@ -97,6 +97,7 @@ bool config_is_deprecated_limit(const char *text);
 const char *config_check_function_pattern(const char *text);
 const char *config_check_mcp_text(const char *text);
 const char *config_check_public_url(const char *text);
+const char *config_check_server_url(const char *text);
 void config_check_api(const struct server_config *c, const struct config_source *source);
 
 /* config_otel.c */

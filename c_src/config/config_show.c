@@ -59,7 +59,9 @@ static bool put_value(const struct option *o, const char *object, struct buf *ou
     switch (o->kind) {
     case OPT_TEXT: return put_text(o, *(char *const *)at, out);
     case OPT_TEXTS: return put_texts(o, object, out);
-    case OPT_SWITCH: buf_puts(out, is_on(*(const enum toggle *)at) ? "true" : "false");
+    case OPT_SWITCH:
+        if (*(const enum toggle *)at != TOGGLE_UNSET)
+            buf_puts(out, is_on(*(const enum toggle *)at) ? "true" : "false");
         return *(const enum toggle *)at == (enum toggle)o->fallback;
     case OPT_WORD: buf_puts(out, config_call_way[*(const enum call_way_setting *)at]);
         return *(const enum call_way_setting *)at == 0;

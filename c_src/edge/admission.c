@@ -380,6 +380,12 @@ static size_t route_body(void *ctx, const struct http_head *h)
     return http_routes_max_body(&ed->routes, h);
 }
 
+static bool route_explains(void *ctx, const struct http_head *h)
+{
+    const struct edge *ed = ctx;
+    return http_routes_is_call(&ed->routes, h);
+}
+
 bool admission_start(struct edge *ed)
 {
     const struct edge_options *o = &ed->o;
@@ -393,8 +399,14 @@ bool admission_start(struct edge *ed)
         .max_unsent_bytes = o->max_buffered_bytes,
         .max_unread_us = (uint64_t)o->max_unread_ms * 1000,
         .keep_alive_us = (uint64_t)o->keep_alive_ms * 1000,
-        .handlers =
-            {.ctx = ed, .identify = on_identify, .body = route_body, .request = route_request, .upgrade = on_upgrade},
+        .gzip = o->gzip,
+        .strict = o->strict_http,
+        .handlers = {.ctx = ed,
+                     .identify = on_identify,
+                     .body = route_body,
+                     .explains = route_explains,
+                     .request = route_request,
+                     .upgrade = on_upgrade},
     };
     const struct connect_options connects = {
         .call = o->call, .timers = o->timers, .metrics = o->metrics, .done = on_connect, .ctx = ed};

@@ -40,6 +40,26 @@ static void take_counted(struct slice *from, struct buf *out)
     *from = slice_drop(*from, sizeof(len) + len);
 }
 
+/* The arguments of a GET are left out, so that they do not make each call a miss. A name with an escape or a bracket
+ * may stand for any other. */
+static void put_parameters(struct buf *out, const struct socket_config *config, struct slice query)
+{
+    while (query.len) {
+        struct slice pair = slice_split(&query, '&');
+        struct slice value = pair;
+        struct slice name = slice_split(&value, '=');
+        bool counts = config->user_id_param && slice_is(name, config->user_id_param);
+        for (size_t i = 0; i < name.len; i++)
+            counts = counts || name.ptr[i] == '%' || name.ptr[i] == '+' || name.ptr[i] == '[' || name.ptr[i] & 0x80;
+        for (uint32_t i = 0; i < config->auth_count; i++)
+            counts = counts || (config->auth[i].param && slice_is(name, config->auth[i].param));
+        if (counts) {
+            buf_putc(out, '&');
+            put_counted(out, pair);
+        }
+    }
+}
+
 /* Appends all that edge_authenticate() looks at to tell who calls. */
 static void put_credentials(struct buf *out, const struct socket_config *config, const struct http_head *h,
                             const char *audience)
@@ -48,7 +68,7 @@ static void put_credentials(struct buf *out, const struct socket_config *config,
                                   SLICE_LIT("sec-websocket-protocol")};
     const void *const rules[] = {config, audience};
     buf_add(out, (const void *)rules, sizeof(rules));
-    put_counted(out, h->query);
+    put_parameters(out, config, h->query);
     for (uint32_t i = 0; i < h->headers_count; i++) {
         for (size_t k = 0; k < ARRAY_SIZE(names); k++) {
             if (!slice_eq_nocase(h->headers[i].name, names[k]))
@@ -89,7 +109,9 @@ static int authenticate(struct edge *ed, const struct socket_config *config, con
         take_counted(&known, &who->assigns);
         who->has_claims = true;
         identity_take_trace(h, who);
-        rc = buf_ok(&who->user_id) && buf_ok(&who->roles) && buf_ok(&who->device_id) && buf_ok(&who->assigns) ? BG_OK : BG_ENOMEM;
+        rc = buf_ok(&who->user_id) && buf_ok(&who->roles) && buf_ok(&who->device_id) && buf_ok(&who->assigns)
+                 ? BG_OK
+                 : BG_ENOMEM;
     } else {
         rc = edge_authenticate(config, h, (uint64_t)clock_wall_ms(), ed->o.metrics, who);
         if (rc == BG_OK && has_key && who->assigns.len)

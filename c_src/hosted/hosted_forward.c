@@ -54,7 +54,7 @@ void forward_status(struct hosted *h, uint64_t ticket, unsigned status)
 void forward_response(struct hosted *h, uint64_t ticket, const struct item *response, bool off_route)
 {
     struct http_response res = {
-        .status = (unsigned)response->number, .keep = response->number == 200, .verbatim = true};
+        .status = (unsigned)response->number, .keep = response->number == 200, .verbatim = true, .compressible = true};
     if (off_route && response->number < 300) {
         forward_status(h, ticket, 404);
         return;

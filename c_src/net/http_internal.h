@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "base/blob.h"
+#include "codec/gzip.h"
 #include "codec/http_chunks.h"
 #include "net/http_server.h"
 
@@ -24,8 +25,10 @@ enum { HTTP_USUAL_HEAD = 16 * 1024 }; /* Input up to this size counts against no
 struct http_exchange {
     struct buf head;
     struct buf body;
-    struct blob *answer; /* a body that is written in pieces, or is given back unless the client takes it all */
-    struct slice unsent; /* what the connection has not been given of it */
+    struct blob *answer;  /* a body that is written in pieces, or is given back unless the client takes it all */
+    struct slice unsent;  /* what the connection has not been given of it */
+    struct buf late_head; /* of a compressed body, without its length: it leaves with the first piece */
+    struct gzip_writer gzip;
     struct http_chunks chunks;
     size_t scanned;   /* bytes of an unfinished head that have been looked at */
     size_t line;      /* where its last line begins */
@@ -42,6 +45,12 @@ struct http_exchange {
     bool long_hold;
     bool keeps_seat; /* during that, in place of its body */
     bool streamed;
+    bool chunks_out;   /* the response's body is in chunks */
+    bool too_long;     /* the request's body has not been read, and the route says so */
+    bool accepts_gzip; /* and the server has it */
+    bool compressed;   /* the response */
+    bool patient;      /* see http_server_expect_half_close() */
+    bool probed;       /* the first bytes of the status line have been sent */
 };
 
 struct http_client {
@@ -61,6 +70,8 @@ struct http_client {
     void *gone_ctx;
     uint64_t tag;
     struct timer unread; /* armed while a stream waits for the client */
+    struct timer probe;  /* armed while a patient client is held whose input has ended */
+    struct list turn;    /* while it waits for the compression of its next piece */
 };
 
 struct http_server {
@@ -72,6 +83,11 @@ struct http_server {
     struct slots held;
     struct http_client *asking; /* whose request() is running */
     struct buf scratch;         /* what is about to be written */
+    struct deflater *deflater;  /* NULL without gzip */
+    struct buf packed;          /* the piece that has just been compressed */
+    struct deferred compressing;
+    uint64_t packed_turn_us; /* the turn of the loop in which */
+    size_t packed_bytes;     /* so much has been compressed without waiting */
     time_t date_s;
     char date[40];
     bool keep_none;
@@ -115,6 +131,10 @@ void http_handle_stored(struct http_client *c, bool again);
 void http_answer(struct http_client *c, const struct http_response *res);
 /* Answers with these bytes, and closes in order. */
 void http_answer_raw(struct http_client *c, const char *response);
+/* Sends the bytes with which every response begins, once. A client that has closed its socket answers with a reset. */
+void http_probe(struct http_client *c);
+/* Compresses and sends the next piece for the client whose `turn` this is. */
+void http_compress_next(struct list *turn);
 /* Goes on after the connection has sent something, while WRITING or STREAMING. */
 void http_wrote(struct http_client *c);
 

@@ -54,7 +54,24 @@ static int take_counted(struct http_client *c, struct slice *in)
     return n == rest ? BG_OK : BG_EMORE;
 }
 
-/* Moves input into the body. BG_OK: it is complete. BG_EMORE: more is needed. Otherwise the client has been refused. */
+/* Tells whether the route itself refuses a body that is too long, with the headers that a page needs to see the status.
+ */
+static bool route_explains(struct http_client *c)
+{
+    const struct http_options *o = &c->server->o;
+    struct http_head h;
+    struct err e;
+    size_t used;
+    c->x.may_keep = false;
+    c->x.too_long = o->strict && o->handlers.explains &&
+                    http_head_parse(buf_slice(&c->x.head), &h, &used, &e) == BG_OK &&
+                    o->handlers.explains(o->handlers.ctx, &h);
+    buf_fini(&c->x.body);
+    return c->x.too_long;
+}
+
+/* Moves input into the body. BG_OK: the route can be asked. BG_EMORE: more is needed. Otherwise the client has been
+ * refused. */
 static int take_body(struct http_client *c)
 {
     struct slice in = buf_slice(&c->conn->in);
@@ -65,6 +82,8 @@ static int take_body(struct http_client *c)
         rc = BG_ENOMEM;
     if (rc == BG_OK || rc == BG_EMORE)
         return rc;
+    if (rc == BG_ELIMIT && route_explains(c))
+        return BG_OK;
     c->x.may_keep = false;
     refuse(c, rc == BG_ENOMEM ? 503 : rc == BG_ELIMIT ? 413 : 400);
     return rc;
@@ -115,16 +134,19 @@ static void begin_request(struct http_client *c, const struct http_head *h)
     x->chunked = rc == BG_EMORE;
     x->old = !h->minor;
     x->head_only = slice_is(h->method, "HEAD");
+    x->accepts_gzip = c->server->deflater && gzip_is_accepted(h);
+    if (!refused && rc == BG_EINVAL && c->server->o.strict)
+        refused = 400;
     x->body_max = refused ? 0 : on->body(on->ctx, h);
     bool reads = x->body_max > 0, has_body = x->chunked || x->body_len;
     if (reads)
         refused = rc == BG_EINVAL ? 400 : body_is_too_long(c, x->body_len) ? 413 : 0;
     x->may_keep = rc != BG_EINVAL && (reads || !has_body) && !x->old && !http_header_has(h, "connection", "close");
-    if (refused) {
+    if (refused && !(refused == 413 && route_explains(c))) {
         refuse(c, refused);
         return;
     }
-    rc = reads && has_body ? take_body(c) : BG_OK;
+    rc = reads && has_body && !x->too_long ? take_body(c) : BG_OK;
     if (rc == BG_OK)
         http_handle(c, h, false);
     else if (rc == BG_EMORE)

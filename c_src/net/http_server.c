@@ -8,10 +8,12 @@
 #include "http_internal.h"
 
 #include <stdlib.h>
+#include <sys/socket.h>
 
 enum {
     LINGER_BYTES = 256 * 1024, /* of an unread body, swallowed so that the answer is not lost to a reset */
-    HELD_MAX = 1 << 20
+    HELD_MAX = 1 << 20,
+    PROBE_US = 500000
 };
 #define KEEP_ALIVE_US UINT64_C(75000000)
 
@@ -86,6 +88,7 @@ static void forget_exchange(struct http_client *c)
 {
     buf_fini(&c->x.head);
     buf_fini(&c->x.body);
+    buf_fini(&c->x.late_head);
     blob_unref(c->x.answer);
     c->x = (struct http_exchange){0};
 }
@@ -106,6 +109,8 @@ static void unlink_client(struct http_client *c)
     http_uncount(c);
     http_enter(c, GONE);
     timer_disarm(c->server->o.timers, &c->unread);
+    timer_disarm(c->server->o.timers, &c->probe);
+    list_remove(&c->turn);
     c->server->count--;
 }
 
@@ -176,10 +181,33 @@ static void linger(struct http_client *c)
         http_end(c);
 }
 
+/* The end of the input looks the same whether the client has closed its socket or only its sending side. They differ in
+ * what happens to bytes that are sent. Most calls are answered before that is tried. */
+static void on_probe(struct timer *t)
+{
+    struct http_client *c = container_of(t, struct http_client, probe);
+    int error = 0;
+    socklen_t size = sizeof(error);
+    if (c->state != HELD || !c->x.patient)
+        return;
+    http_probe(c);
+    if (getsockopt(c->conn->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 || error ||
+        timer_arm_in(c->server->o.timers, t, PROBE_US) != BG_OK)
+        http_end(c);
+}
+
+/* Tells whether a client whose input has ended may go on waiting for its answer. */
+static bool may_wait(struct http_client *c)
+{
+    c->probe.fn = on_probe;
+    return c->state == HELD && c->x.patient &&
+           (timer_armed(&c->probe) || timer_arm_in(c->server->o.timers, &c->probe, PROBE_US) == BG_OK);
+}
+
 static void on_conn(struct conn *conn)
 {
     struct http_client *c = conn->owner;
-    if (conn->failure || (conn->hung_up && (c->state == HELD || c->state == STREAMING)))
+    if (conn->failure || (conn->hung_up && (c->state == HELD || c->state == STREAMING) && !may_wait(c)))
         http_end(c);
     else if (c->state == READING || (c->state == KEPT && (conn->in.len || conn->eof)))
         http_read_head(c);
@@ -309,6 +337,16 @@ void http_server_hold_seated(struct http_server *s, handle_t held)
     http_server_hold_long(s, held);
 }
 
+void http_server_expect_half_close(struct http_server *s)
+{
+    s->asking->x.patient = true;
+}
+
+bool http_server_body_is_too_long(const struct http_server *s)
+{
+    return s->asking->x.too_long;
+}
+
 struct slice http_server_body(const struct http_server *s)
 {
     return buf_slice(&s->asking->x.body);
@@ -384,6 +422,7 @@ void http_server_adopt(struct http_server *s, struct conn *conn)
     c->port = conn->from.port;
     c->tls = conn->from.tls;
     c->seated = conn->from.at != NULL;
+    list_init(&c->turn);
     list_append(&s->busy, &c->node);
     s->count++;
     conn->changed = on_conn;
@@ -395,9 +434,12 @@ void http_server_adopt(struct http_server *s, struct conn *conn)
 struct http_server *http_server_new(const struct http_options *o)
 {
     struct http_server *s = calloc(1, sizeof(*s));
-    if (!s)
+    if (!s || (o->gzip && !(s->deflater = deflater_new()))) {
+        free(s);
         return NULL;
+    }
     s->o = *o;
+    deferred_init(&s->compressing, o->timers, http_compress_next);
     conn_queue_init(&s->reading);
     list_init(&s->busy);
     list_init(&s->kept);
@@ -414,6 +456,9 @@ void http_server_free(struct http_server *s)
         http_end(container_of(list_pop(&s->busy), struct http_client, node));
     http_server_keep_none(s);
     slots_fini(&s->held);
+    deferred_fini(&s->compressing);
+    deflater_free(s->deflater);
+    buf_fini(&s->packed);
     buf_fini(&s->scratch);
     free(s);
 }

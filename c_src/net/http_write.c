@@ -1,20 +1,26 @@
 /* http_write.c: writes responses, whole or as streams, and watches that the client takes them. */
+#define _GNU_SOURCE
 #include "http_internal.h"
 
 #include <stdio.h>
-#include <strings.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/text.h"
 #include "net/tcp_bytes.h"
 
 enum {
     READ_AT_LEAST = 16 * 1024, /* of a response, in the time that the client has */
     COPY_MAX = 32 * 1024,      /* A longer body is not copied to leave with what is in front of it. */
     PIECE = 256 * 1024,        /* So much of a large body is written in one turn of the loop. */
-    KEEPS_UP = 64 * 1024       /* A stream with less waiting is not dropped for what others hold. */
+    KEEPS_UP = 64 * 1024,      /* A stream with less waiting is not dropped for what others hold. */
+    GZIP_FROM = 1024,          /* A shorter body fits into one packet anyway. */
+    GZIP_PIECE = 64 * 1024,    /* So much is compressed at a time, in about a millisecond. */
+    GZIP_AT_ONCE = 128 * 1024  /* After so much in one turn of the loop, further pieces queue for a slice of time. */
 };
+
+static const char version[] = "HTTP/1.1 ";
 
 static const char *reason_phrase(unsigned status)
 {
@@ -81,14 +87,32 @@ static void put_number(struct buf *out, size_t n, unsigned base)
     buf_add(out, digits + at, sizeof(digits) - at);
 }
 
-static bool has_allow(const struct buf *headers)
+/* Returns the value of the first of the lines with that name, or SLICE_NONE. */
+static struct slice header_of(const struct buf *headers, const char *name)
 {
-    static const char name[] = "allow:";
-    for (size_t at = 0; at + sizeof(name) <= headers->len; at++)
-        if ((at == 0 || headers->data[at - 1] == '\n') &&
-            strncasecmp((const char *)headers->data + at, name, sizeof(name) - 1) == 0)
-            return true;
-    return false;
+    for (struct slice rest = buf_slice(headers); rest.len;) {
+        struct slice line = slice_split(&rest, '\n');
+        if (slice_eq_nocase(slice_split(&line, ':'), slice_str(name)))
+            return http_trim(slice_split(&line, '\r'));
+    }
+    return SLICE_NONE;
+}
+
+/* Tells whether the response has another form for clients that accept gzip. Events and lines of JSON never have. */
+static bool is_compressible(const struct http_server *s, const struct http_response *res)
+{
+    if (!s->deflater || (res->verbatim && !res->compressible))
+        return false;
+    struct slice type = slice_optional(res->content_type);
+    if (res->verbatim) {
+        struct slice control = header_of(&res->headers, "cache-control");
+        if (header_of(&res->headers, "content-encoding").ptr ||
+            slice_begins(header_of(&res->headers, "etag"), SLICE_LIT("\"")) ||
+            (control.len && memmem(control.ptr, control.len, "no-transform", strlen("no-transform"))))
+            return false;
+        type = header_of(&res->headers, "content-type");
+    }
+    return slice_eq_nocase(http_trim(slice_split(&type, ';')), SLICE_LIT("application/json"));
 }
 
 static bool has_no_body(unsigned status)
@@ -103,7 +127,7 @@ static void put_own_headers(struct buf *out, const struct http_response *res)
         buf_puts(out, res->content_type);
         buf_puts(out, "\r\nx-content-type-options: nosniff\r\n");
     }
-    if (res->status == 405 && !has_allow(&res->headers))
+    if (res->status == 405 && !header_of(&res->headers, "allow").ptr)
         buf_puts(out, "allow: GET, HEAD\r\n");
     buf_add_slice(out, buf_slice(&res->headers));
     buf_puts(out, "cache-control: ");
@@ -116,20 +140,26 @@ static struct slice body_of(const struct http_response *res)
     return res->large ? res->large->bytes : buf_slice(&res->body);
 }
 
-/* Puts the head into the scratch buffer, and decides whether the connection is kept. */
+/* Puts the head into the scratch buffer, and decides whether the connection is kept and the body compressed. The head
+ * of a compressed whole body lacks its length and its empty line. */
 static void put_head(struct http_client *c, const struct http_response *res)
 {
     struct buf *out = &c->server->scratch;
     c->x.keep = res->keep && c->x.may_keep && !c->server->keep_none;
-    buf_puts(out, "HTTP/1.1 ");
+    bool varies = is_compressible(c->server, res);
+    c->x.compressed = varies && c->x.accepts_gzip && !c->x.head_only && !has_no_body(res->status) &&
+                      (c->x.streamed || body_of(res).len >= GZIP_FROM);
+    c->x.chunks_out = c->x.streamed && !c->x.old;
+    if (!c->x.probed)
+        buf_puts(out, version);
     put_number(out, res->status, 10);
     buf_putc(out, ' ');
     buf_puts(out, reason_phrase(res->status));
     buf_puts(out, "\r\ndate: ");
     buf_puts(out, date_now(c->server));
-    if (c->x.streamed && !c->x.old) {
+    if (c->x.chunks_out) {
         buf_puts(out, "\r\ntransfer-encoding: chunked");
-    } else if (!c->x.streamed && !has_no_body(res->status)) {
+    } else if (!c->x.streamed && !c->x.compressed && !has_no_body(res->status)) {
         buf_puts(out, "\r\ncontent-length: ");
         put_number(out, body_of(res).len, 10);
     }
@@ -138,7 +168,13 @@ static void put_head(struct http_client *c, const struct http_response *res)
         buf_add_slice(out, buf_slice(&res->headers));
     else
         put_own_headers(out, res);
-    buf_puts(out, c->x.keep ? "\r\n" : "connection: close\r\n\r\n");
+    if (varies)
+        buf_puts(out,
+                 c->x.compressed ? "vary: accept-encoding\r\ncontent-encoding: gzip\r\n" : "vary: accept-encoding\r\n");
+    if (!c->x.keep)
+        buf_puts(out, "connection: close\r\n");
+    if (c->x.streamed || !c->x.compressed)
+        buf_puts(out, "\r\n");
 }
 
 static void send_scratch(struct http_client *c)
@@ -162,6 +198,41 @@ static void put_bytes(struct http_client *c, struct slice bytes)
     conn_write(c->conn, bytes);
 }
 
+/* Appends a piece of the body, as a chunk if the response has chunks. */
+static void put_piece(struct http_client *c, struct slice piece)
+{
+    struct buf *out = &c->server->scratch;
+    if (!piece.len || c->x.head_only)
+        return;
+    if (c->x.chunks_out) {
+        put_number(out, piece.len, 16);
+        buf_puts(out, "\r\n");
+    }
+    put_bytes(c, piece);
+    if (c->x.chunks_out)
+        buf_puts(out, "\r\n");
+}
+
+/* Returns the next piece of the body as it is sent. It is valid until the next call. */
+static struct slice encoded(struct http_client *c, struct slice piece, bool last)
+{
+    struct http_server *s = c->server;
+    if (!c->x.compressed)
+        return piece;
+    buf_reset(&s->packed);
+    gzip_put(&c->x.gzip, s->deflater, &s->packed, piece, last);
+    if (!buf_ok(&s->packed))
+        conn_abort(c->conn);
+    return buf_slice(&s->packed);
+}
+
+void http_probe(struct http_client *c)
+{
+    if (!c->x.probed)
+        conn_write(c->conn, slice_str(version));
+    c->x.probed = true;
+}
+
 /* --- whole responses ---------------------------------------------------------------------------------------------- */
 
 static bool is_written(const struct http_client *c)
@@ -169,10 +240,52 @@ static bool is_written(const struct http_client *c)
     return !c->x.unsent.len && !conn_unsent(c->conn) && !c->conn->failure;
 }
 
+/* A body of one piece has a length. A longer one comes in chunks, or for HTTP/1.0 ends with the connection. */
+static void end_late_head(struct http_client *c, size_t first_len)
+{
+    struct buf *out = &c->server->scratch;
+    buf_add_slice(out, buf_slice(&c->x.late_head));
+    buf_fini(&c->x.late_head);
+    c->x.chunks_out = c->x.unsent.len && !c->x.old;
+    if (!c->x.unsent.len) {
+        buf_puts(out, "content-length: ");
+        put_number(out, first_len, 10);
+        buf_puts(out, "\r\n");
+    }
+    buf_puts(out, c->x.chunks_out ? "transfer-encoding: chunked\r\n\r\n" : "\r\n");
+}
+
+static void write_compressed(struct http_client *c)
+{
+    struct slice part = slice_make(c->x.unsent.ptr, c->x.unsent.len < GZIP_PIECE ? c->x.unsent.len : GZIP_PIECE);
+    c->x.unsent = slice_drop(c->x.unsent, part.len);
+    c->server->packed_bytes += part.len;
+    struct slice piece = encoded(c, part, !c->x.unsent.len);
+    if (c->x.late_head.len)
+        end_late_head(c, piece.len);
+    put_piece(c, piece);
+    if (c->x.chunks_out && !c->x.unsent.len)
+        buf_puts(&c->server->scratch, "0\r\n\r\n");
+    send_scratch(c);
+}
+
+static bool may_compress_at_once(struct http_server *s)
+{
+    if (s->packed_turn_us != s->o.timers->now_us)
+        s->packed_bytes = 0;
+    s->packed_turn_us = s->o.timers->now_us;
+    return s->packed_bytes < GZIP_AT_ONCE;
+}
+
 static void write_piece(struct http_client *c)
 {
     if (!c->x.unsent.len || conn_unsent(c->conn))
         return;
+    if (c->x.compressed) {
+        if (!c->conn->failure)
+            deferred_add(&c->server->compressing, &c->turn);
+        return;
+    }
     size_t n = c->x.unsent.len < PIECE ? c->x.unsent.len : PIECE;
     conn_write(c->conn, slice_make(c->x.unsent.ptr, n));
     c->x.unsent = slice_make(c->x.unsent.ptr + n, c->x.unsent.len - n);
@@ -201,11 +314,42 @@ static void begin_writing(struct http_client *c)
     }
 }
 
+static void answer_compressed(struct http_client *c, const struct http_response *res)
+{
+    struct buf *head = &c->server->scratch;
+    struct slice body = body_of(res);
+    buf_add_slice(&c->x.late_head, buf_slice(head));
+    c->x.answer = buf_ok(head) && buf_ok(&c->x.late_head) ? blob_keep(res->large, &body) : NULL;
+    buf_reset(head);
+    if (!c->x.answer) {
+        conn_abort(c->conn);
+        return;
+    }
+    c->x.unsent = body;
+    if (may_compress_at_once(c->server))
+        write_compressed(c);
+}
+
+/* The time that a client has waited for its turn does not count against it. */
+void http_compress_next(struct list *turn)
+{
+    struct http_client *c = container_of(turn, struct http_client, turn);
+    write_compressed(c);
+    expect_reading(c);
+    http_wrote(c);
+}
+
 void http_answer(struct http_client *c, const struct http_response *res)
 {
     struct slice body = c->x.head_only || has_no_body(res->status) ? SLICE_NONE : body_of(res);
     bool in_pieces = body.len > PIECE;
     put_head(c, res);
+    if (c->x.compressed) {
+        answer_compressed(c, res);
+        write_piece(c);
+        begin_writing(c);
+        return;
+    }
     put_bytes(c, in_pieces ? SLICE_NONE : body);
     send_scratch(c);
     if (in_pieces || (c->held != HANDLE_NONE && body.len && !is_written(c))) {
@@ -302,15 +446,7 @@ static bool has_too_much_waiting(const struct http_client *c, size_t added)
 /* Sends the scratch buffer, and then a piece of the body. */
 static void send_piece(struct http_client *c, struct slice piece)
 {
-    struct buf *out = &c->server->scratch;
-    if (piece.len && !c->x.head_only && c->x.old) {
-        put_bytes(c, piece);
-    } else if (piece.len && !c->x.head_only) {
-        put_number(out, piece.len, 16);
-        buf_puts(out, "\r\n");
-        put_bytes(c, piece);
-        buf_puts(out, "\r\n");
-    }
+    put_piece(c, piece);
     send_scratch(c);
     if (!conn_unsent(c->conn) || c->conn->failure)
         return;
@@ -334,14 +470,16 @@ void http_server_stream(struct http_server *s, handle_t held, const struct http_
     c->drained = drained;
     c->x.streamed = true;
     put_head(c, res);
-    send_piece(c, buf_slice(&res->body));
+    send_piece(c, encoded(c, buf_slice(&res->body), false));
+    if (c->conn->hung_up && c->x.patient)
+        conn_wake(c->conn);
 }
 
 void http_server_stream_write(struct http_server *s, handle_t held, struct slice piece)
 {
     struct http_client *c = http_find(s, held, STREAMING);
     if (c)
-        send_piece(c, piece);
+        send_piece(c, encoded(c, piece, false));
 }
 
 size_t http_server_stream_unsent(const struct http_server *s, handle_t held)
@@ -357,7 +495,8 @@ void http_server_stream_end(struct http_server *s, handle_t held)
         return;
     slots_remove(&s->held, held);
     c->held = HANDLE_NONE;
-    if (!c->x.old && !c->x.head_only)
+    put_piece(c, encoded(c, SLICE_NONE, true));
+    if (c->x.chunks_out && !c->x.head_only)
         buf_puts(&s->scratch, "0\r\n\r\n");
     send_piece(c, SLICE_NONE);
     begin_writing(c);

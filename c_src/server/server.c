@@ -288,12 +288,26 @@ static bool tell_gateway(void *ctx, struct slice node, struct slice msg)
     return s->gateways && gateways_send_to(s->gateways, node, edge_part, msg);
 }
 
-/* The document is shown to whom the console shows the functions. */
+/* A service that is not required and has been tried does not count, as for /ready. */
+static bool functions_are_loading(void *server)
+{
+    const struct server *s = server;
+    const struct pull_progress p = s->puller ? config_puller_progress(s->puller) : (struct pull_progress){0};
+    return p.loaded < p.total && (p.loaded == 0 || p.required > 0 || p.untried > 0);
+}
+
+/* Unless it is public, the document is shown to whom the console shows the functions. */
 static int start_openapi(struct server *s, struct http_routes *routes, struct err *e)
 {
     const struct server_config *c = s->config;
     const struct requests_settings *r = &c->requests;
-    const struct openapi_options o = {.path = c->http_api.path, .admin_only = s->console.admin_only, .db = s->db,
+    const struct socket_config *socket = s->sockets;
+    while (c->http_api.socket && strcmp(socket->path, c->http_api.socket) != 0)
+        socket++;
+    const struct openapi_options o = {.path = c->http_api.path, .db = s->db, .socket = socket,
+                                      .admin_only = s->console.admin_only && !is_on(c->http_api.openapi.public),
+                                      .is_public = is_on(c->http_api.openapi.public), .compressed = is_on(c->listen.gzip),
+                                      .is_loading = functions_are_loading, .ctx = s,
                                       .docs = s->docs, .timers = &s->timers, .live = &s->live,
                                       .limits = {r->string_max_bytes, r->list_max_items, r->map_max_items, json_limits(s)}};
     s->openapi = openapi_new(&o, routes);
@@ -356,6 +370,8 @@ static int start_edge(struct server *s, struct err *e)
     o.tell_ctx = s;
     o.max_unread_ms = c->limits.max_unread_ms;
     o.keep_alive_ms = c->listen.keep_alive_ms;
+    o.gzip = is_on(c->listen.gzip);
+    o.strict_http = is_on(c->listen.strict_http);
     o.max_files = s->client_files;
     o.max_history_bytes = c->limits.max_history_bytes;
     o.json = json_limits(s);

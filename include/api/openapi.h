@@ -12,11 +12,18 @@
 #include "functions/services/function_docs.h"
 
 struct openapi;
+struct socket_config;
 
 /* What the members point to is borrowed. */
 struct openapi_options {
-    const char *path; /* This is http_api.path. */
-    bool admin_only;  /* The document is served only on ports for operators. */
+    const char *path;                   /* This is http_api.path. */
+    bool admin_only;                    /* The document is served only on ports for operators. */
+    bool is_public;                     /* Pages of any origin may read it. */
+    bool compressed;                    /* The server may compress it, so its ETag is weak. */
+    const struct socket_config *socket; /* Its credentials are no arguments of a GET. */
+    /* Tells whether the first functions have yet to come. */
+    bool (*is_loading)(void *ctx);
+    void *ctx;
     const struct config_db *db;
     struct function_docs *docs;
     struct timers *timers;

@@ -11,7 +11,7 @@
 #include "base/buf.h"
 #include "base/log.h"
 
-/* After config_load() a switch is OFF or ON. */
+/* After config_load() a switch is OFF or ON, unless it has no default. */
 enum toggle { TOGGLE_UNSET, TOGGLE_OFF, TOGGLE_ON };
 
 enum call_way_setting { CALL_WAY_ERPC, CALL_WAY_REX, CALL_WAY_SPAWN };
@@ -60,6 +60,8 @@ struct listen_settings {
     uint32_t max_head_bytes;
     uint32_t max_headers;
     uint32_t keep_alive_ms;
+    enum toggle gzip;
+    enum toggle strict_http;
     char *tls_certificate; /* files; NULL, and then the others too: no TLS */
     char *tls_key;
     char *tls_client_ca;   /* NULL: clients show no certificate */
@@ -343,6 +345,21 @@ struct limits_settings {
     uint32_t max_processes;
 };
 
+/* What the file says about the functions that fit a pattern. */
+struct function_settings {
+    char *match; /* SERVICE/FUNCTION, with * for any characters */
+    enum toggle read_only; /* It has no default. */
+    char *description; /* It may be NULL. */
+};
+
+/* How the OpenAPI document is published. Each text may be NULL. */
+struct openapi_settings {
+    enum toggle public;
+    char *title;
+    char *version;
+    char *server;
+};
+
 /* Functions by plain HTTP. */
 struct http_api_settings {
     char *path;       /* NULL: it is off */
@@ -352,6 +369,8 @@ struct http_api_settings {
     uint32_t functions_count;
     uint32_t idempotency_ttl_ms;
     uint32_t idempotency_max_bytes;
+    enum toggle idempotency_by_value;
+    struct openapi_settings openapi;
 };
 
 /* Functions as tools of the Model Context Protocol. The first members mean what they mean in http_api_settings. */
@@ -462,6 +481,8 @@ struct server_config {
     struct requests_settings requests;
     struct rate_limiter_settings rate_limiter;
     struct limits_settings limits;
+    struct function_settings *functions;
+    uint32_t functions_count;
     struct http_api_settings http_api;
     struct mcp_settings mcp;
     struct console_settings console;

@@ -56,6 +56,7 @@ struct edge_options {
     void *tell_ctx;
     uint32_t max_unread_ms;         /* time for it to take 64 KiB of them: 30000 */
     uint32_t keep_alive_ms;         /* between two HTTP requests of a connection; 0: 75000 */
+    bool gzip, strict_http;         /* as in http_options */
     uint32_t max_files;             /* descriptors for all clients; 0: no bound */
     struct json_limits json;        /* of a client's message; beyond them the socket closes with 1011 */
     size_t max_held_bytes;          /* the same of all clients, and of messages that are still coming in */

@@ -24,6 +24,7 @@ struct http_response {
     bool keep;                 /* the connection is for further requests, if this one allows that */
     bool give_back;            /* gone() gets the body if the client has not taken all of it */
     bool verbatim;             /* the headers are an application's: only date, length and connection are added */
+    bool compressible;         /* Although it is verbatim, it may be compressed if its headers say that it is JSON. */
     struct buf headers;        /* further lines, each with its end; like body */
     struct buf body;          /* emptied and freed by the server */
     struct blob *large;       /* borrowed; unless NULL it is the body of a whole response, and is kept without a copy */
@@ -36,6 +37,8 @@ struct http_handlers {
     unsigned (*identify)(void *ctx, const struct http_head *h, struct client_source *from);
     /* The longest body that is read of this request before request() is called; 0: none is. */
     size_t (*body)(void *ctx, const struct http_head *h);
+    /* Whether request() itself refuses this request when its body is too long. It may be NULL. */
+    bool (*explains)(void *ctx, const struct http_head *h);
     /* Fills res; or returns true when the client is to become a WebSocket: then upgrade() follows at once. Or it takes
      * http_server_hold(), and what it returns does not matter. again: the request was held, and http_server_resume()
      * has let it go on. */
@@ -62,6 +65,8 @@ struct http_options {
     size_t max_unsent_bytes; /* of a stream (LIMIT_BUFFERED); 0: no bound */
     uint64_t max_unread_us;  /* of a stream (LIMIT_UNREAD); 0: the time of LIMIT_HANDSHAKE */
     uint64_t keep_alive_us;  /* between two requests; 0: 75 s */
+    bool gzip;               /* Responses of the type application/json are compressed for clients that accept it. */
+    bool strict;             /* An invalid length is refused on every route, and a route may answer a body that is too long. */
     struct http_handlers handlers;
 };
 
@@ -80,9 +85,15 @@ handle_t http_server_hold(struct http_server *s, http_gone_fn *gone, void *ctx, 
 void http_server_hold_long(struct http_server *s, handle_t held);
 /* The same, but the body is forgotten too, and the client keeps its place at the gate. */
 void http_server_hold_seated(struct http_server *s, handle_t held);
+/* From within request(): the end of this client's input does not mean that it has left, as long as it is held for a whole
+ * response. If it has closed its socket, gone() is called half a second and a round trip later. */
+void http_server_expect_half_close(struct http_server *s);
 /* The body of the request that request() is called for, or of a held client's; empty on a stale handle. */
 struct slice http_server_body(const struct http_server *s);
 struct slice http_server_held_body(const struct http_server *s, handle_t held);
+/* Whether the body of the request that request() is called for is too long, and has not been read. This happens only with
+ * `strict`, and only to requests for which explains() is true. */
+bool http_server_body_is_too_long(const struct http_server *s);
 /* Whether the handle is still that of a client. */
 bool http_server_holds(const struct http_server *s, handle_t held);
 /* Where a held client comes from, until it is released; NULL on a stale handle. */

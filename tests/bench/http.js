@@ -10,7 +10,8 @@ const { jwt, settings } = require("../e2e/support/http_client");
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const PHOENIX = path.join(process.env.MIX_BUILD_PATH ?? "/", "lib");
 const ROUNDS = Number(process.env.ROUNDS || 5);
-const MORE = `limits: {connects_per_s_per_address: 1000000, max_connections_per_user: 1000000, messages_per_s: 10000000,
+const MORE = `functions: [{match: demo/echo, read_only: true}]
+limits: {connects_per_s_per_address: 1000000, max_connections_per_user: 1000000, messages_per_s: 10000000,
   bytes_per_s: 1000000000, bytes_per_s_per_address: 1000000000}
 log: {level: info}`;
 const BY_PARAM = /auth: \[\{type: jwt.*/;
@@ -67,6 +68,8 @@ async function main(run) {
   const rounds = Array.from({ length: ROUNDS }, () => ({
     channel: cost(named),
     http: cost(named, ...http("user_id=u%d")),
+    get: cost(named, "--get", ...http("user_id=u%d")),
+    tokenGet: cost(verified, "--get", ...http(`token=${jwt("u1")}`)),
     token: cost(verified, ...http(`token=${jwt("u1")}`)),
     phoenix: phoenix && cost(phoenix, ...http("user_id=u%d")),
   }));
@@ -76,6 +79,8 @@ async function main(run) {
   };
   console.log(`http: CPU of the server for an echo, 64 kept connections (medians of ${ROUNDS})`);
   line("by HTTP", "http", "channel", "calls by channel (budget 1.3)");
+  line("by GET", "get", "channel", "calls by channel (budget 1.3)");
+  line("by GET with a JWT in each request", "tokenGet", "channel", "calls by channel");
   line("by HTTP with a JWT in each request", "token", "channel", "calls by channel");
   if (phoenix) line("by HTTP", "http", "phoenix", "of a Phoenix controller (the aim is 0.2)");
   else console.log("  a Phoenix controller: not measured, since `make phoenix` has not built Phoenix with Bandit");

@@ -189,6 +189,8 @@ static void queue_post(struct run *r, struct conn *c, uint32_t number)
     if (r->sbuf_len + POST_MAX > SBUF_SIZE)
         flush(r, c);
     r->sbuf_len += (size_t)snprintf((char *)r->sbuf + r->sbuf_len, POST_MAX,
+                                    r->opt.get ?
+                                    "GET %s&msg=m%08u HTTP/1.1\r\nHost: localhost\r\nUser-Agent: loadgen\r\nAccept: */*\r\n\r\n" :
                                     "POST %s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: loadgen\r\nAccept: */*\r\n"
                                     "Content-Type: application/json\r\nContent-Length: 19\r\n\r\n{\"msg\":\"m%08u\"}",
                                     path, number);

@@ -38,6 +38,7 @@ static const struct option OPTIONS[] = {
     {"--sources", OPT_UINT, AT(sources), 0, 250, "spread over so many source addresses from 127.0.0.1 on (0: off)"},
     {"--label", OPT_TEXT, AT(label), 0, 0, "name of this run in the report"},
     {"--tls", OPT_FLAG, AT(tls), 0, 0, "speak TLS; any certificate is taken"},
+    {"--get", OPT_FLAG, AT(get), 0, 0, "with --mode http: GET, with msg behind the query of --path"},
     {"--json", OPT_FLAG, AT(json), 0, 0, "report as one JSON object"},
     {"--help", OPT_HELP, 0, 0, 0, "this list"},
 };

@@ -48,6 +48,7 @@ struct options {
     enum mode mode;
     bool json;
     bool tls;
+    bool get; /* MODE_HTTP appends msg to the path's query instead */
     const char *expect[MAX_EXPECT]; /* texts that the first answer must hold, $ID allowed */
     unsigned expect_count;
     struct proc_target procs[MAX_PROCS];

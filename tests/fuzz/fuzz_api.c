@@ -3,7 +3,9 @@
  * within the stated bounds, and what goes back to the caller is JSON.
  */
 #include "c_src/api/api_error.h"
+#include "c_src/api/api_query.h"
 #include "c_src/api/api_request.h"
+#include "c_src/api/json_hash.h"
 #include "c_src/api/mcp_request.h"
 #include "fuzz.h"
 
@@ -11,6 +13,32 @@ static void check_json(struct slice text)
 {
     struct slice json;
     assert_always(api_check_json(text, &json_limits_checked, &json, NULL) == BG_OK);
+}
+
+/* The function has an argument of each form, and one that is named like the socket's credential. */
+static void read_query(struct slice query)
+{
+    static struct arg_spec args[] = {
+        {.name = SLICE_LIT("any"), .type = ARG_ANY},     {.name = SLICE_LIT("ids"), .type = ARG_LIST_NUM},
+        {.name = SLICE_LIT("n"), .type = ARG_NUM},       {.name = SLICE_LIT("tags"), .type = ARG_LIST_STRING},
+        {.name = SLICE_LIT("text"), .type = ARG_STRING}, {.name = SLICE_LIT("user"), .type = ARG_STRING}};
+    const struct fun_config fc = {.args = args, .args_count = ARRAY_SIZE(args)};
+    const struct socket_config socket = {.user_id_param = "user"};
+    struct buf out = {0};
+    struct slice json;
+    struct err e = {0};
+    int rc = api_query_read(query, &fc, &socket, &out, &e);
+    assert_always(rc == BG_OK || (rc == BG_EINVAL && e.text[0]));
+    if (rc == BG_OK)
+        assert_always(api_check_json(buf_slice(&out), &json_limits_checked, &json, &e) != BG_EINVAL);
+    buf_fini(&out);
+}
+
+static void hash_body(struct slice body, struct slice json)
+{
+    uint64_t with_blanks;
+    uint64_t without;
+    assert_always(json_hash(body, 1, &with_blanks) && json_hash(json, 1, &without) && with_blanks == without);
 }
 
 static void read_call(const struct http_head *h)
@@ -26,6 +54,8 @@ static void read_call(const struct http_head *h)
         assert_always(!r.key.ptr || (r.key.len > 0 && r.key.len <= 255));
     }
     (void)api_is_json(h);
+    (void)api_has_etag(api_header(h, "if-none-match"), SLICE_LIT("\"0\""));
+    read_query(h->query);
     buf_fini(&service);
     buf_fini(&function);
     buf_fini(&version);
@@ -71,8 +101,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     struct slice body = slice_make(data + used, size - used);
     read_call(&h);
-    if (api_check_json(body, &json_limits_default, &json, &e) == BG_OK)
+    if (api_check_json(body, &json_limits_default, &json, &e) == BG_OK) {
         read_message(&h, json);
+        hash_body(body, json);
+    }
+    read_query(body);
     write_error(body, api_header(&h, "x-request-id"));
     return 0;
 }

@@ -22,7 +22,7 @@ static void check_section(const struct section *s, const char *object)
         } else if (o->kind == OPT_NUMBER) {
             uint32_t v = o->size == sizeof(uint16_t) ? *(const uint16_t *)member : *(const uint32_t *)member;
             assert_always(v >= o->min && v <= o->max);
-        } else if (o->kind == OPT_SWITCH) {
+        } else if (o->kind == OPT_SWITCH && o->fallback != TOGGLE_UNSET) {
             assert_always(*(const enum toggle *)member == TOGGLE_ON || *(const enum toggle *)member == TOGGLE_OFF);
         } else if (o->kind == OPT_TEXT && (*(char *const *)member || o->required || o->text_fallback)) {
             assert_always(*(char *const *)member && **(char *const *)member);

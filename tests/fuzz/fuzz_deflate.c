@@ -1,7 +1,8 @@
-/* fuzz_deflate.c: offers of permessage-deflate, compressed messages whole and in pieces, and the way there and back. */
+/* fuzz_deflate.c: offers of permessage-deflate, compressed messages whole and in pieces, gzip, and the way there and
+ * back. */
 #include "fuzz.h"
 
-#include "codec/deflate.h"
+#include "codec/gzip.h"
 #include "codec/http_head.h"
 
 enum { MAX_LEN = 20000 };
@@ -49,6 +50,26 @@ static void check_round_trip(struct deflater *d, struct inflater *z, struct slic
     buf_fini(&back);
 }
 
+static void check_gzip(struct deflater *d, struct slice in)
+{
+    struct http_head h = {.headers_count = 2};
+    struct gzip_writer w = {0};
+    struct buf packed = {0};
+    struct buf back = {0};
+    h.headers[0] = (struct http_header){SLICE_LIT("Accept-Encoding"), in};
+    h.headers[1] = (struct http_header){SLICE_LIT("Content-Encoding"), in};
+    assert_always(in.len || (!gzip_is_accepted(&h) && gzip_coding_of(&h) == CODING_NONE));
+    assert_always(!gzip_is_accepted(&h) || memchr(in.ptr, '*', in.len) || in.len >= strlen("gzip"));
+    assert_always(gzip_coding_of(&h) != CODING_GZIP || in.len >= strlen("gzip"));
+    assert_always(gzip_inflate(in, &back, MAX_LEN) != BG_ENOMEM && back.len <= MAX_LEN);
+    buf_reset(&back);
+    gzip_put(&w, d, &packed, slice_make(in.ptr, in.len / 2), false);
+    gzip_put(&w, d, &packed, slice_make(in.ptr + in.len / 2, in.len - in.len / 2), true);
+    assert_always(gzip_inflate(buf_slice(&packed), &back, in.len) == BG_OK && slice_eq(buf_slice(&back), in));
+    buf_fini(&packed);
+    buf_fini(&back);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct deflater *d = deflater_new();
@@ -56,6 +77,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     assert_always(d && z);
     check_offer(slice_make(data, size));
     check_inflating(z, slice_make(data, size));
+    check_gzip(d, slice_make(data, size));
     if (size)
         check_round_trip(d, z, slice_make(data, size));
     deflater_free(d);

@@ -167,7 +167,8 @@ static bool send_last(struct request *r, const struct response *resp)
     struct response failed;
     struct err e;
     e.text[0] = '\0'; /* the rest need not be cleared for each request */
-    int rc = answer_is_heard(r) ? request_push(r, resp, &e) : BG_OK;
+    bool heard = answer_is_heard(r) || (resp->error.ptr && !r->sent && r->waiting->hears_refusals);
+    int rc = heard ? request_push(r, resp, &e) : BG_OK;
     if (rc == PUSH_LATER) {
         r->go_on = send_held;
         return false;

@@ -53,6 +53,12 @@ void gateway_links_changed(struct gateway *gw)
     arm(gw);
 }
 
+bool gateway_awaits_link(const struct request_list *waiting)
+{
+    return !list_empty(&waiting->head) &&
+           list_linked(&container_of(waiting->head.next, struct request, in_channel)->waits);
+}
+
 void gateway_node_up(struct gateway *gw, struct slice node)
 {
     starting_node_up(gw->starting, node);

@@ -247,6 +247,7 @@ handle_t executor_run_for(struct executor *ex, struct asker *asker, struct slice
     *r = (struct run){.ops = ops, .owner = owner, .who = who};
     request_list_init(&r->waiting);
     r->waiting.asker = asker;
+    r->waiting.hears_refusals = true;
     return run_start(ex, r, payload, rules);
 }
 
@@ -261,6 +262,12 @@ void executor_cancel(struct executor *ex, handle_t run)
     struct run *r = run_of(ex, run);
     if (r)
         run_drop(r);
+}
+
+bool executor_awaits_link(const struct executor *ex, handle_t run)
+{
+    const struct run *r = run_of(ex, run);
+    return r && gateway_awaits_link(&r->waiting);
 }
 
 bool executor_stop_stream(struct executor *ex, handle_t run, struct slice request_id)

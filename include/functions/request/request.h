@@ -211,6 +211,7 @@ struct request_list {
     uint32_t count;
     bool closing;        /* the client is about to be closed: more requests are refused, as if there were no room */
     bool left;           /* its channel has ended, and the gateway owns the list */
+    bool hears_refusals; /* it is told if a function of type none does not run, which a channel is not (E-137) */
     struct asker *asker; /* who asks; NULL: no client. He outlives the list */
     uint32_t *of_socket; /* the same count for all channels of the socket, or NULL */
 };
@@ -231,6 +232,8 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
 /* The channel ends: its waiting requests are dropped, their results ignored. Must be called before the
  * list's memory goes. */
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting);
+/* Whether the first request of the list waits for its nodes to be known or connected. */
+bool gateway_awaits_link(const struct request_list *waiting);
 
 /* Whom to tell when the requests that have outlived their channel are over. */
 struct line_owner {

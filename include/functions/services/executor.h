@@ -43,6 +43,8 @@ handle_t executor_run_for(struct executor *ex, struct asker *asker, struct slice
 bool executor_watch(struct executor *ex, handle_t run, struct dist_link *l, struct slice pid) MUST_CHECK;
 /* Nobody wants it any more: its calls are cancelled, nothing is called from now on. Harmless on a stale handle. */
 void executor_cancel(struct executor *ex, handle_t run);
+/* Whether its request waits for a connection to a node, which takes two seconds at most. False on a stale handle. */
+bool executor_awaits_link(const struct executor *ex, handle_t run);
 /* Ends its stream (E-152): false when it has none. request_id: raw JSON. */
 bool executor_stop_stream(struct executor *ex, handle_t run, struct slice request_id);
 

@@ -24,7 +24,7 @@ for (const [name, proxy] of Object.entries(proxies)) {
     before(async () => {
       run = await Run.start();
       await run.beam("svc");
-      const text = config().replace("listen:\n", "listen:\n  trusted_proxies: [127.0.0.1]\n").replace("level: info", "level: debug") + `\ndrain: {delay_ms: ${proxy.silent}}\n`;
+      const text = config().replace("listen:\n", "listen:\n  trusted_proxies: [127.0.0.1]\n").replace("level: info", "level: debug") + `\nhttp_api: {path: /api}\ndrain: {delay_ms: ${proxy.silent}}\n`;
       gateways = [await run.gateway(text, { name: "gw1" }), await run.gateway(text, { name: "gw2" })];
       through = { port: await freePort() };
       proxy.start(run, snippet(name)
@@ -66,6 +66,16 @@ for (const [name, proxy] of Object.entries(proxies)) {
       const seen = lines.map((l) => /client polls.* peer=(\S+)/.exec(l)?.[1]).filter(Boolean);
       assert.deepEqual([...new Set(seen)].sort(), [11, 12, 13, 14].map((n) => `203.0.113.${n}`));
       for (const conn of conns) conn.terminate();
+    });
+
+    it("sends a retry to the gateway that has its Idempotency-Key", async () => {
+      const call = (headers) => httpGet(through.port, "/api/user_service/echo?user_id=u1",
+        { method: "POST", headers: { "content-type": "application/json", ...headers }, body: '{"msg":"m"}' });
+      for (let n = 0; n < 8; n++) {
+        const key = { "idempotency-key": `key-${n}` };
+        const [first, second] = [await call(key), await call(key)];
+        assert.deepEqual([first.status, second.headers["idempotent-replayed"]], [200, "true"]);
+      }
     });
 
     it("sends everybody to the other gateway while one stops", async () => {

@@ -2,6 +2,7 @@
 "use strict";
 const crypto = require("node:crypto");
 const http = require("node:http");
+const zlib = require("node:zlib");
 const { atLast, within } = require("../harness");
 
 const SECRET = "s".repeat(32);
@@ -49,7 +50,7 @@ function open(gateway, path, body = {}, headers = {}, options = {}) {
   const where = { host: "127.0.0.1", port: gateway.port, path, method: "POST", agent: false };
   const opened = new Promise((resolve, reject) => {
     const request = http.request({ ...where, headers: all, ...options }, resolve).on("error", reject);
-    request.end(typeof body === "string" ? body : JSON.stringify(body));
+    request.end(typeof body === "string" || Buffer.isBuffer(body) ? body : JSON.stringify(body));
   });
   return within(atLast(0), opened, path);
 }
@@ -57,9 +58,10 @@ function open(gateway, path, body = {}, headers = {}, options = {}) {
 // Reads a response to its end. json is there for application/json.
 async function read(response) {
   const chunks = await within(atLast(0), response.toArray(), "the end of the response");
-  const text = Buffer.concat(chunks).toString();
-  const json = response.headers["content-type"] === "application/json" ? JSON.parse(text) : undefined;
-  return { status: response.statusCode, headers: response.headers, text, json };
+  const bytes = Buffer.concat(chunks);
+  const text = (response.headers["content-encoding"] === "gzip" ? zlib.gunzipSync(bytes) : bytes).toString();
+  const json = text && response.headers["content-type"] === "application/json" ? JSON.parse(text) : undefined;
+  return { status: response.statusCode, headers: response.headers, text, json, size: bytes.length };
 }
 
 const post = async (...args) => read(await open(...args));

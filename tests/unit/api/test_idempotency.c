@@ -22,7 +22,8 @@ static int begin(void **state)
     fd = memfd_create("test", 0);
     for (size_t i = 0; i < ARRAY_SIZE(store); i++) {
         assert_int_equal(shared_memory_open(&memory[i], dup(fd), &metrics, NULL), BG_OK);
-        store[i] = (struct idempotency){shared_table_open(&memory[i], SHARED_IDEMPOTENCY, BYTES, NULL), TTL_US};
+        store[i] = (struct idempotency){.table = shared_table_open(&memory[i], SHARED_IDEMPOTENCY, BYTES, NULL),
+                                        .ttl_us = TTL_US};
         assert_non_null(store[i].table);
     }
     return 0;
@@ -65,6 +66,36 @@ static void a_key_holds_in_another_worker_until_its_time_is_over(void **state)
     assert_true(slice_is(buf_slice(&answer), "the answer"));
     assert_int_equal(ask(1, "ann", "k", "[]", done_us), IDEMPOTENCY_MISMATCH);
     assert_int_equal(ask(1, "ann", "k", "[]", done_us + TTL_US), IDEMPOTENCY_NEW);
+}
+
+static void bodies_can_be_compared_by_value(void **state)
+{
+    static const char first[] = "{\"a\":1,\"b\":[1.5,{\"c\":\"x\",\"d\":{}}]}";
+    static const char same[] = "{ \"b\" : [15e-1, {\"d\":{ },\"\\u0063\":\"\\u0078\"}],\n\"a\":1}";
+    static const char *const others[] = {
+        "{\"a\":1.0,\"b\":[1.5,{\"c\":\"x\",\"d\":{}}]}", "{\"a\":\"1\",\"b\":[1.5,{\"c\":\"x\",\"d\":{}}]}",
+        "{\"a\":1,\"b\":[{\"c\":\"x\",\"d\":{}},1.5]}",   "{\"a\":1,\"b\":[1.5,{\"d\":\"x\",\"c\":{}}]}",
+        "{\"a\":1,\"b\":[1.5,{\"c\":\"x\",\"d\":[]}]}",   "{\"a\":1,\"b\":[1.5,{\"c\":\"x\"}],\"d\":{}}"};
+    (void)state;
+    store[0].by_value = true;
+    const struct idempotency_key key = key_of(0, "ann", "k", first);
+    assert_int_equal(ask(0, "ann", "k", first, START_US), IDEMPOTENCY_NEW);
+    assert_int_equal(ask(0, "ann", "k", same, START_US), IDEMPOTENCY_RUNNING);
+    idempotency_finish(&store[0], &key, START_US, SLICE_LIT("the answer"));
+    assert_int_equal(ask(0, "ann", "k", same, START_US), IDEMPOTENCY_ANSWERED);
+    for (size_t i = 0; i < ARRAY_SIZE(others); i++)
+        assert_int_equal(ask(0, "ann", "k", others[i], START_US), IDEMPOTENCY_MISMATCH);
+    struct idempotency_key other_claims = key;
+    idempotency_key_add(&store[0], &other_claims, SLICE_LIT("another tenant"));
+    assert_int_equal(idempotency_begin(&store[0], &other_claims, START_US, &answer), IDEMPOTENCY_MISMATCH);
+
+    /* In an upgrade, a worker that compares bytes shares the table. */
+    const struct idempotency_key older = key_of(1, "ann", "older", first);
+    assert_int_equal(ask(1, "ann", "k", first, START_US), IDEMPOTENCY_ANSWERED);
+    assert_int_equal(ask(1, "ann", "k", same, START_US), IDEMPOTENCY_MISMATCH);
+    assert_int_equal(ask(1, "ann", "older", first, START_US), IDEMPOTENCY_NEW);
+    idempotency_finish(&store[1], &older, START_US, SLICE_LIT("the answer"));
+    assert_int_equal(ask(0, "ann", "older", first, START_US), IDEMPOTENCY_ANSWERED);
 }
 
 static void texts_do_not_run_into_each_other(void **state)
@@ -114,6 +145,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_key_holds_in_another_worker_until_its_time_is_over),
+        TEST(bodies_can_be_compared_by_value),
         TEST(texts_do_not_run_into_each_other),
         TEST(one_owner_gets_half_and_gets_it_back),
     };
