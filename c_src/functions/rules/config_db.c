@@ -139,7 +139,7 @@ static struct group *group_new(struct config_db *db, struct slice key)
 }
 
 /* E-031, E-032 want: whatever has a version goes before what has none; equal precedence (they differ in build
- * metadata, or are no versions at all) is decided by the text, so that the choice is stable. */
+ * metadata, or in leading zeros) is decided by the text, so that the choice is stable. */
 bool config_db_is_later(const struct fun_config *a, const struct fun_config *b)
 {
     if (!a->version.ptr || !b->version.ptr)

@@ -109,10 +109,37 @@ static int compare_pre(struct slice a, struct slice b)
     }
 }
 
+/* Takes a number without its leading zeros, or else one byte. */
+static struct slice take_part(struct slice *rest)
+{
+    struct slice part = take_run(rest, is_digit);
+    while (leading_zero(part))
+        part = slice_make(part.ptr + 1, part.len - 1);
+    if (part.len > 0)
+        return part;
+    part = slice_make(rest->ptr, 1);
+    *rest = slice_make(rest->ptr + 1, rest->len - 1);
+    return part;
+}
+
+/* Byte order, except that runs of digits are compared as numbers. */
+static int compare_naturally(struct slice a, struct slice b)
+{
+    while (a.len > 0 && b.len > 0) {
+        struct slice x = take_part(&a), y = take_part(&b);
+        int c = is_number(x) && is_number(y) ? compare_numbers(x, y) : slice_compare(x, y);
+        if (c)
+            return c;
+    }
+    return (a.len > 0) - (b.len > 0);
+}
+
 int version_compare(struct slice a, struct slice b)
 {
     struct version va, vb;
     bool ok_a = version_parse(a, &va), ok_b = version_parse(b, &vb);
+    if (!ok_a && !ok_b)
+        return compare_naturally(a, b);
     if (!ok_a || !ok_b)
         return ok_a - ok_b;
     for (int i = 0; i < 3; i++) {

@@ -7,7 +7,8 @@
 #include "base/base.h"
 
 /* <0, 0 or >0 as a goes below, level with or above b (E-032 want). Build metadata does not count; a pre-release is
- * below its release; text that is no version is below any that is, and level with other such text. */
+ * below its release; text that is no version is below any that is. Two such texts are in byte order, with runs of
+ * digits compared as numbers. */
 int version_compare(struct slice a, struct slice b);
 
 #endif

@@ -56,8 +56,18 @@ static void what_is_no_version_is_below_all_that_are(void **state)
     for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
         if (version_compare(slice_str(bad[i]), SLICE_LIT("0.0.0-0")) >= 0)
             fail_msg("\"%s\" passes as a version", bad[i]);
-        assert_int_equal(version_compare(slice_str(bad[i]), SLICE_LIT("abc")), 0);
     }
+}
+
+static void other_texts_compare_their_digits_as_numbers(void **state)
+{
+    (void)state;
+    static const char *const rising[] = {"", "1", "1.2", "1.2.0.9", "1.2.0.10", "1.9", "1.10", "2", "009", "10",
+                                         "2026-9-30", "2026-10-01", "99999999999999999999999", "v", "v9", "v9b", "v10"};
+    for (size_t i = 0; i < ARRAY_SIZE(rising); i++)
+        for (size_t j = 0; j < ARRAY_SIZE(rising); j++)
+            if (sign(version_compare(slice_str(rising[i]), slice_str(rising[j]))) != sign((int)i - (int)j))
+                fail_msg("\"%s\" and \"%s\" are in the wrong order", rising[i], rising[j]);
 }
 
 int main(void)
@@ -66,6 +76,7 @@ int main(void)
         cmocka_unit_test(versions_rise_in_semver_order),
         cmocka_unit_test(build_metadata_does_not_count),
         cmocka_unit_test(what_is_no_version_is_below_all_that_are),
+        cmocka_unit_test(other_texts_compare_their_digits_as_numbers),
     };
     return cmocka_run_group_tests_name("version", tests, NULL, NULL);
 }
