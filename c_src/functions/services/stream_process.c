@@ -3,10 +3,10 @@
  *
  * The library's StreamHelper is a pid and a request id: the service says nowhere who will use it. So whoever sends to
  * the stream's pid becomes a producer and is monitored. While the call runs nothing is decided, for its outcome says
- * more than any monitor. Once it has returned, and no producer that we know of lives:
- *   - one of them crashed, was killed or lost its node: the stream is orphaned at once;
- *   - all ended with reason normal, or before our monitor came (noproc): a service may feed a stream from a chain of short
- *     tasks, so it has grace_us to go on.
+ * more than any monitor. Nor can a producer be told from its helper, since the one that will answer may not have sent
+ * yet. So once the call has returned, and no producer that we know of lives:
+ *   - one of them has crashed or lost its node, and nobody has sent since: another has grace_us to go on;
+ *   - all have ended or were shut down: the stream waits, and its timeout is the request's affair.
  * The process that ran the function is no producer, although it may have sent: its end means that it returned.
  *
  * Invariant: once the call has returned, a producer in the table has a monitor that has not fired. What the messages
@@ -34,8 +34,7 @@ struct stream {
     uint8_t producers;
     bool called;   /* the initial call has returned */
     bool unknown;  /* somebody feeds it whom we cannot watch */
-    bool lost;     /* a producer crashed */
-    bool finished; /* a producer ended in good order */
+    bool lost;     /* a producer has crashed since the last message */
     bool told;     /* orphaned was called */
 };
 
@@ -72,17 +71,15 @@ static void tell_orphaned(struct stream *st, const char *why)
 
 static void on_grace_over(struct timer *t)
 {
-    tell_orphaned(container_of(t, struct stream, grace), "the stream's producer ended without a last word");
+    tell_orphaned(container_of(t, struct stream, grace), "the stream's producer died");
 }
 
-/* Ends it when its last producer has gone; the caller must not touch it afterwards. */
+/* Begins the grace when its last producer has crashed; the caller must not touch it afterwards. */
 static void look_for_producers(struct stream *st)
 {
     if (!st->called || st->unknown || st->producers > 0)
         return;
-    if (st->lost)
-        tell_orphaned(st, "the stream's producer died");
-    else if (st->finished && timer_arm_in(st->sp->timers, &st->grace, st->sp->grace_us) != BG_OK)
+    if (st->lost && timer_arm_in(st->sp->timers, &st->grace, st->sp->grace_us) != BG_OK)
         tell_orphaned(st, "no memory to wait for another producer");
 }
 
@@ -107,6 +104,7 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
     struct term_reader r = term_reader(sender);
     (void)self;
     timer_disarm(st->sp->timers, &st->grace);
+    st->lost = false;
     if (!sender.len || term_peek(&r) != TERM_PID)
         st->unknown = true; /* a port, or a node that names no senders */
     else if (!find_producer(st, sender))
@@ -123,10 +121,12 @@ static void on_unread(void *owner, handle_t self)
     st->sp->sink.message(st->sp->sink.ctx, st->tag, slice_make(error, sizeof(error) - 1));
 }
 
-/* Whether a process that ends so has done what it wanted to do, as far as we can know. */
+/* Whether a process that ends so has done its work, or was stopped by its owner, as Task.shutdown/2 does. */
 static bool in_good_order(struct slice reason)
 {
-    return term_is_atom(reason, "normal") || term_is_atom(reason, "noproc");
+    struct slice why;
+    return term_is_atom(reason, "normal") || term_is_atom(reason, "noproc") || term_is_atom(reason, "shutdown") ||
+           term_is_atom(reason, "killed") || term_as_pair(reason, "shutdown", &why);
 }
 
 static void on_down(void *owner, handle_t self, handle_t monitor, struct slice reason)
@@ -142,7 +142,7 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
     p->crashed = !in_good_order(reason);
     if (!st->called)
         return; /* it may be the one that runs the function */
-    *(p->crashed ? &st->lost : &st->finished) = true;
+    st->lost |= p->crashed;
     remove_producer(st, p);
     look_for_producers(st);
 }
@@ -216,7 +216,6 @@ void stream_process_called(struct stream_processes *sp, handle_t stream, struct 
         if (!returned && p->monitor != HANDLE_NONE)
             continue;
         st->lost |= !returned && p->crashed;
-        st->finished |= !returned && !p->crashed;
         remove_producer(st, p);
     }
     look_for_producers(st);

@@ -1,6 +1,6 @@
 /*
  * stream_process.h: the process that stands for a stream: its pid goes to the service, whatever is sent to it is the
- * stream's. It watches who sends: a producer that dies on a node that lives is noticed at once (E-150 want). One is for one
+ * stream's. It watches who sends: a producer that dies on a node that lives is noticed (E-150 want). One is for one
  * call of the function: when the call is made again, its producers get another pid.
  */
 #ifndef BEAMGATE_STREAM_PROCESS_H
@@ -24,7 +24,7 @@ struct stream_processes {
     struct process_table *processes;
     struct timers *timers;
     struct stream_sink sink;
-    uint64_t grace_us; /* how long a stream waits for another producer when its last one has ended in good order */
+    uint64_t grace_us; /* how long a stream waits for another producer when its last one has crashed */
 };
 
 /* Producers that one stream watches at a time. When more feed it, none of their ends ends it. */

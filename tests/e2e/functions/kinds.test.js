@@ -19,7 +19,7 @@ const PEOPLE = { u1: `%{user: "u1", roles: ["user"]}`, admin: `%{user: "admin", 
 
 // The gateways that rows name: the usual one, and with an option each.
 const OPTIONS = {
-  usual: "",
+  usual: "requests: {stream_grace_ms: 200}",
   detail: "requests: {detail_error: true}",
   reason: "requests: {pass_error_reason: true}",
   library: "requests: {retry_on_error: true, fallback_on_exit: true}",

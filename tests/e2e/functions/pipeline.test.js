@@ -91,7 +91,7 @@ describe("streams", () => {
     it(`end with an error when their producer dies on a node that lives, over ${way} (E-150 want)`, async () => {
       const gw = await run.gateway(config().replace("node:\n", `node:\n  call_way: ${way}\n`) + "requests:\n  stream_grace_ms: 400\n", { name: `gone${way}` });
       const conn = await (await Conn.open(gw)).join();
-      for (const how of ["raise", "kill", "return"]) {
+      for (const how of ["raise", "exit"]) {
         await startStream(conn, "stream_dies", { how }, how);
         const last = await lastFrame(conn);
         assert.deepEqual([last[4].success, last[4].error, last[4].request_id], [false, "Stream producer is gone", how]);

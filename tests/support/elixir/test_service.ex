@@ -169,8 +169,7 @@ defmodule TestService do
 
       case how do
         "raise" -> raise "the producer broke"
-        "kill" -> Process.exit(self(), :kill)
-        "return" -> :ok
+        "exit" -> exit(:failed)
       end
     end)
 

@@ -101,7 +101,15 @@ static void pass_ms(uint64_t ms)
     timers_run(&world.timers, world.timers.now_us + ms * 1000, 0);
 }
 
-static void E_150_a_producer_that_crashes_ends_the_stream_at_once(void **state)
+static void expect_orphaned_after_grace(void)
+{
+    pass_ms(GRACE_MS - 1);
+    assert_int_equal(heard.orphaned, 0);
+    pass_ms(1);
+    assert_int_equal(heard.orphaned, 1);
+}
+
+static void E_150_a_producer_that_crashes_ends_the_stream_after_the_grace(void **state)
 {
     (void)state;
     called_by(CALLER);
@@ -110,40 +118,36 @@ static void E_150_a_producer_that_crashes_ends_the_stream_at_once(void **state)
     expect_nothing(world.l);
     assert_int_equal(heard.messages, 2);
     goes_down(A, ref, "{badmatch,1}");
-    assert_int_equal(heard.orphaned, 1);
+    expect_orphaned_after_grace();
     assert_string_equal(heard.why, "the stream's producer died");
 }
 
-static void E_150_a_producer_that_is_killed_or_shut_down_ends_the_stream_at_once(void **state)
+static void E_150_a_helper_that_ends_or_is_stopped_does_not_end_the_stream(void **state)
 {
-    static const char *const reasons[] = {"killed", "shutdown", "{shutdown,x}", "noconnection"};
+    static const char *const reasons[] = {"normal", "noproc", "killed", "shutdown", "{shutdown,x}"};
     (void)state;
-    for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(reasons); i++) {
         open_another();
         const char *ref = first_from(A);
-        called_by(NULL);
-        goes_down(A, ref, reasons[i]);
-        assert_int_equal(heard.orphaned, i + 1);
+        if (i % 2)
+            called_by(CALLER);
+        goes_down(A, ref, reasons[i / 2]);
+        if (i % 2 == 0)
+            called_by(CALLER);
+        pass_ms(GRACE_MS * 1000);
+        assert_int_equal(heard.orphaned, 0);
     }
 }
 
-static void E_150_a_producer_that_ends_in_good_order_leaves_time_for_another(void **state)
+static void E_150_a_crash_is_forgotten_when_another_producer_goes_on(void **state)
 {
-    static const char *const reasons[] = {"normal", "noproc"};
     (void)state;
-    for (size_t i = 0; i < ARRAY_SIZE(reasons); i++) {
-        open_another();
-        called_by(CALLER);
-        goes_down(A, first_from(A), reasons[i]);
-        pass_ms(GRACE_MS - 1);
-        const char *ref = first_from(B); /* the next of a chain of tasks */
-        pass_ms(GRACE_MS * 2);
-        assert_int_equal(heard.orphaned, i);
-        goes_down(B, ref, reasons[i]);
-        pass_ms(GRACE_MS);
-        assert_int_equal(heard.orphaned, i + 1);
-        assert_string_equal(heard.why, "the stream's producer ended without a last word");
-    }
+    called_by(CALLER);
+    goes_down(A, first_from(A), "boom");
+    pass_ms(GRACE_MS - 1);
+    goes_down(B, first_from(B), "normal");
+    pass_ms(GRACE_MS * 1000);
+    assert_int_equal(heard.orphaned, 0);
 }
 
 static void a_stream_goes_on_while_one_of_its_producers_lives(void **state)
@@ -155,7 +159,7 @@ static void a_stream_goes_on_while_one_of_its_producers_lives(void **state)
     pass_ms(GRACE_MS * 2);
     assert_int_equal(heard.orphaned, 0);
     goes_down(B, b, "normal");
-    assert_int_equal(heard.orphaned, 1); /* one crashed: nothing is to be hoped for */
+    expect_orphaned_after_grace(); /* one crashed: nothing is to be hoped for */
 }
 
 static void the_process_that_runs_the_function_is_no_producer(void **state)
@@ -169,7 +173,7 @@ static void the_process_that_runs_the_function_is_no_producer(void **state)
     assert_int_equal(heard.orphaned, 0);
     const char *a = first_from(A);
     goes_down(A, a, "boom");
-    assert_int_equal(heard.orphaned, 1);
+    expect_orphaned_after_grace();
 }
 
 /* Over SPAWN_REQUEST both monitors on it fire, in any order, and the reason is its report. */
@@ -189,7 +193,7 @@ static void what_ends_while_the_call_runs_counts_when_it_returns(void **state)
     goes_down(A, first_from(A), "boom");
     assert_int_equal(heard.orphaned, 0);
     called_by(CALLER);
-    assert_int_equal(heard.orphaned, 1);
+    expect_orphaned_after_grace();
 }
 
 /* Whoever feeds the first call's stream reaches nobody any more, and its end says nothing of the second one's. */
@@ -205,6 +209,7 @@ static void nothing_of_an_earlier_try_reaches_the_next(void **state)
     assert_int_equal(heard.messages, heard_before);
     called_by(CALLER);
     goes_down(A, ref, "boom");
+    pass_ms(GRACE_MS * 2);
     assert_int_equal(heard.orphaned, 0);
 }
 
@@ -223,14 +228,14 @@ static void a_node_that_is_lost_takes_its_producers_along(void **state)
     called_by(CALLER);
     (void)first_from(A);
     link_down(world.l);
-    assert_int_equal(heard.orphaned, 1);
+    expect_orphaned_after_grace();
 }
 
 static void a_sender_that_cannot_be_watched_keeps_the_stream_alive(void **state)
 {
     (void)state;
     called_by(CALLER);
-    goes_down(A, first_from(A), "normal");
+    goes_down(A, first_from(A), "boom");
     feed(textf("{2,'',%s}", pid_text(stream)), "{result,1}"); /* a node that names no senders */
     pass_ms(GRACE_MS * 2);
     assert_int_equal(heard.orphaned, 0);
@@ -247,6 +252,7 @@ static void more_producers_than_can_be_watched_keep_the_stream_alive(void **stat
     expect_nothing(world.l);
     for (int i = 0; i < STREAM_PRODUCERS_MAX; i++)
         goes_down(textf("<svc@h:%d.1>", 20 + i), ref[i], "boom");
+    pass_ms(GRACE_MS * 2);
     assert_int_equal(heard.orphaned, 0);
 }
 
@@ -281,9 +287,9 @@ static void a_closed_stream_takes_nothing_and_watches_nobody(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_WORLD(E_150_a_producer_that_crashes_ends_the_stream_at_once),
-        WITH_WORLD(E_150_a_producer_that_is_killed_or_shut_down_ends_the_stream_at_once),
-        WITH_WORLD(E_150_a_producer_that_ends_in_good_order_leaves_time_for_another),
+        WITH_WORLD(E_150_a_producer_that_crashes_ends_the_stream_after_the_grace),
+        WITH_WORLD(E_150_a_helper_that_ends_or_is_stopped_does_not_end_the_stream),
+        WITH_WORLD(E_150_a_crash_is_forgotten_when_another_producer_goes_on),
         WITH_WORLD(a_stream_goes_on_while_one_of_its_producers_lives),
         WITH_WORLD(the_process_that_runs_the_function_is_no_producer),
         WITH_WORLD(the_report_of_the_process_that_ran_the_function_is_no_crash),
