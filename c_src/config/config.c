@@ -520,6 +520,18 @@ static void warn_of_application_options(const struct whole *w)
     }
 }
 
+/* The library's guide says that this list guards pushes, so whoever wrote one without push_config may rely on it. */
+static void warn_of_open_pushes(const struct whole *w)
+{
+    const struct push_settings *push = &w->c->push;
+    bool guarded = push->enabled == TOGGLE_OFF || push->token || push->token_file || push->allow_count > 0;
+    size_t line = config_line_of(w->source, "security.admin_actions");
+    if (line && !guarded && !config_allows(w->c, "push_config"))
+        config_warning(w->report, w->name, line,
+                       "security.admin_actions lacks push_config, but does not restrict pushes. Set push.enabled to "
+                       "false to refuse them, or push.token to guard them");
+}
+
 /* ---- parse, read, free --------------------------------------------------------------------------------- */
 
 struct server_config *config_parse(const char *name, struct slice text, struct config_report *report)
@@ -535,6 +547,7 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
         resolve_names(c);
         apply_deprecated_limits(c, &whole);
         warn_of_application_options(&whole);
+        warn_of_open_pushes(&whole);
         check_whole(&whole);
     }
     if (report->errors > PROBLEMS_MAX)

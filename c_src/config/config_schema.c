@@ -555,6 +555,7 @@ TABLES(pull, PULL);
 TABLES(allow, ALLOW);
 
 #define PUSH(R) \
+    R##_SWITCH(push_settings, enabled, TOGGLE_ON) \
     R##_LIVE_TEXT(push_settings, token, false, CONFIG_TOKEN_MAX, NULL, NULL) \
     R##_LIVE_TEXT(push_settings, token_file, false, TEXT_MAX, NULL, NULL) \
     R##_LIVE_NUMBER(push_settings, max_services, false, 1, 100000, 1000) \

@@ -191,6 +191,7 @@ static int start_receiver(struct server *s, struct err *e)
         .call = remote_calls_ops(s->calls, call_way(s)),
         .metrics = &s->metrics,
         .rules = &s->access.rules,
+        .disabled = p->enabled == TOGGLE_OFF,
         .token = slice_optional(p->token),
         .allow = s->access.push_rules,
         .allow_count = s->access.push_rules_count,

@@ -440,6 +440,7 @@ struct allow_settings {
 };
 
 struct push_settings {
+    enum toggle enabled;
     char *token; /* from wherever it is kept, after config_push_token(); NULL: none asked for */
     char *token_file;
     uint32_t max_services;

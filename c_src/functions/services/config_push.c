@@ -347,6 +347,8 @@ static bool may_ask_nodes(const struct push *p)
  * what is here. */
 static const char *sender_refusal(struct push *p)
 {
+    if (p->r->o.disabled)
+        return "push_disabled";
     if (!p->token_good)
         return "invalid_push_token";
     if (!may_ask_nodes(p))

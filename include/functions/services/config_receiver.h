@@ -26,6 +26,7 @@ struct config_receiver_options {
     struct config_puller *puller; /* for services that name the function to pull by (S-026) */
     struct metrics *metrics;
     const struct mfa_rules *rules; /* NULL: the deny list alone */
+    bool disabled;                 /* every push is refused */
     struct slice token;            /* what a push must bring (S-022); ptr NULL: nothing */
     const struct push_rule *allow; /* NULL: any node may push any service */
     uint32_t allow_count;

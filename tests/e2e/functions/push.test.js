@@ -326,3 +326,24 @@ describe("a snapshot of what was pushed", () => {
     assert.notDeepEqual(fs.readFileSync(file()), bytes);
   });
 });
+
+describe("push.enabled (S-022, S-080)", () => {
+  const ACTIONS = "security: {admin_actions: [enable_tracing]}\n";
+  const push = (gw) => pushed(":users", "1", [fun("say_it")], { to: `:'${gw.node}'` });
+  const WARNING = /admin_actions lacks push_config.*push\.enabled.*push\.token/;
+
+  it("is named in a warning when admin_actions lacks push_config, and pushes are accepted", async () => {
+    const gw = await run.gateway(bare(ACTIONS), { name: "unguarded" });
+    assert.match(gw.log(1000), WARNING);
+    assert.equal(await push(gw), "{:ok, :accepted}");
+    await gw.stop();
+  });
+
+  it("refuses pushes when it is false", async () => {
+    const gw = await run.gateway(bare(`${ACTIONS}push: {enabled: false}\n`), { name: "closed" });
+    assert.doesNotMatch(gw.log(1000), WARNING);
+    assert.equal(await push(gw), "{:error, :push_disabled}");
+    assert.equal(await gw.metric("functions"), 0);
+    await gw.stop();
+  });
+});

@@ -76,6 +76,7 @@ services:
   - {service: mail, nodes: [mail@127.0.0.1], module: mail_api, function: config}
 pull: {timeout_ms: 1000, interval_ms: 2000}
 push:
+  enabled: true
   token_file: /etc/beamgate/push_token
   max_services: 7
   snapshot_file: /var/lib/beamgate/pushed
