@@ -668,3 +668,15 @@ void term_put_ref(struct buf *b, const struct term_ref *ref)
         put_be32(p + 4 + 4 * (size_t)i, ref->id[i]);
     b->len += 4 + 4 * (size_t)ref->words;
 }
+
+bool term_read_arity(struct term_reader *r, uint32_t *arity)
+{
+    struct slice bytes;
+    int64_t number;
+    if (term_read_string(r, &bytes) == BG_OK)
+        number = (int64_t)bytes.len;
+    else if (term_read_int(r, &number) != BG_OK)
+        return term_read_list(r, arity) == BG_OK;
+    *arity = (uint32_t)number;
+    return number >= 0 && number <= UINT32_MAX;
+}

@@ -11,13 +11,13 @@ struct attempt {
     const struct remote_function *fn;
     struct remote_ask *ask;
     enum call_outcome *why;
-    bool last_choice; /* also nodes that are stopping (N-049) */
+    bool last_choice; /* also nodes that are starting or stopping (N-049) */
 };
 
 static uint64_t try_node(void *ctx, uint32_t index)
 {
     const struct attempt *a = ctx;
-    if (!a->last_choice && !a->call->node_up(a->call->ctx, a->fn->nodes->nodes[index]))
+    if (!a->last_choice && !call_node_ready(a->call, a->fn->nodes->nodes[index]))
         return NODE_UNUSABLE;
     a->ask->out = a->call->ask(a->call->ctx, a->fn->nodes->nodes[index], slice_str(a->fn->module),
                                slice_str(a->fn->function), a->ask->nargs, a->why);

@@ -52,6 +52,14 @@ struct call_ops {
     /* The next call that begins bears this text as the label of a seq_trace token, where its node and way allow it. NULL:
      * calls have none. */
     void (*label)(void *ctx, struct slice text);
+    /* Whether it is up and known to have finished starting (N-0491). NULL: every node that is up has. */
+    bool (*node_ready)(void *ctx, struct slice node);
 };
+
+/* Whether the node is a first choice for work: connected, started and not stopping. */
+static inline bool call_node_ready(const struct call_ops *call, struct slice node)
+{
+    return call->node_ready ? call->node_ready(call->ctx, node) : call->node_up(call->ctx, node);
+}
 
 #endif

@@ -102,7 +102,7 @@
     X(REQUESTS_IN_FLIGHT, "requests_in_flight", "requests waiting for their answer now")                \
     X(REQUESTS_KEPT_BYTES, "requests_kept_bytes", "memory of requests that wait for something now") \
     X(REQUESTS_QUEUE_TIMEOUT, "requests_queue_timeout_total", "async requests that had no place in time") \
-    X(AFTER_HOOKS_DROPPED, "after_hooks_dropped_total", "after hooks that were not told: too many are running") \
+    X(AFTER_HOOKS_DROPPED, "after_hooks_dropped_total", "answers whose after hook was skipped, is missing or failed") \
     X(REQUESTS_OK, "requests_ok_total", "requests answered with success true", "requests_total{result=\"ok\"}") \
     X(REQUESTS_ERROR, "requests_error_total", "requests answered with success false", "-") \
     X(REQUESTS_INVALID, "requests_invalid_total", "requests refused because of what they ask for", \

@@ -142,6 +142,9 @@ static inline bool term_read_is_atom(struct term_reader *r, const char *name)
 bool term_read_tuple_of(struct term_reader *r, uint32_t arity) MUST_CHECK;
 bool term_read_tagged_of(struct term_reader *r, const char *tag, uint32_t arity) MUST_CHECK;
 
+/* Reads the arity from a frame of a stack trace, which has the number or the list of arguments. A list is left open. */
+bool term_read_arity(struct term_reader *r, uint32_t *arity) MUST_CHECK;
+
 /* These read a whole term. They return false if it is of another kind. */
 bool term_as_atom(struct slice term, struct slice *text) MUST_CHECK;
 bool term_as_binary(struct slice term, struct slice *bytes) MUST_CHECK;

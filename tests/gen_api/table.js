@@ -269,6 +269,69 @@ const permissions = [
 
 const before = (name, hook, more) => ({ name, does: "1", config: `before_execute: {Shop.Hooks, ${hook}}`, ...more });
 const after = (name, hook, more) => ({ name, does: "1", config: `after_execute: {Shop.Hooks, ${hook}}`, ...more });
+// The hook puts the term in the place of the client's argument, and the function says whether it got just that.
+const handsOn = (name, type, term, more) => ({
+  name,
+  params: "v",
+  does: `v === ${term}`,
+  config: `arg_types: %{"v" => ${type}}, arg_orders: ["v"], before_execute: {Shop.Hooks, :set_arg, [${term}]}`,
+  ...more,
+});
+const handedOn = [
+  handsOn("hook_gives_atoms", ":map", "%{role: :admin}"),
+  handsOn("hook_gives_dates", ":map", '%{"at" => ~U[2026-03-01 10:00:00Z], "on" => ~D[2026-03-01]}'),
+  handsOn("hook_gives_struct", ":map", "%Shop.Plain{id: 1}"),
+  handsOn("hook_gives_structs", ":list_map", "[%Shop.Product{}, %{a: MapSet.new([1])}]"),
+  handsOn("hook_gives_odd_keys", ":map", "%{1 => 2, {3} => 4, <<255>> => 5}"),
+  handsOn("hook_gives_tuples", ":map", '%{"a" => {1, 2}, "b" => [c: 1], "d" => [1 | 2]}'),
+  handsOn("hook_gives_function", ":map", '%{"f" => &Enum.count/1, "bits" => <<1::3>>}'),
+  handsOn("hook_gives_deep_map", ":map", "Enum.reduce(1..100, 1, fn _, inner -> %{a: inner} end)"),
+  handsOn("hook_gives_bytes", ":string", "<<255, 0>>"),
+  handsOn("hook_gives_raw_uuid", ":uuid", "<<255::48, 4::4, 0::12, 2::2, 1::62>>"),
+  handsOn("hook_gives_byte_strings", ":list_string", '[<<255>>, ""]'),
+  handsOn("hook_gives_numbers", ":list_num", "[1.0, 1, 10 ** 30]"),
+  handsOn("hook_gives_small_numbers", ":list_num", "[1, 2, 3]"),
+  handsOn("hook_gives_atom_keys", '[type: :map, required: [:a], accept: [:a, "b"]]', '%{:a => 1, "b" => [2]}'),
+  handsOn("hook_gives_nil", "[type: :num, allow_nil?: true]", "nil"),
+  handsOn("hook_gives_too_long", "{:string, 1}", "<<255, 0>>"),
+  handsOn("hook_gives_atom_for_number", ":num", ":one"),
+  handsOn("hook_gives_numbers_for_strings", ":list_string", "[7, 8]"),
+  handsOn("hook_gives_atom_in_checked_map", "[type: :map, max_items: 5]", "%{role: :admin}"),
+  handsOn("hook_gives_tuple_in_checked_map", "[type: :map, max_items: 5]", "%{a: [{1}]}"),
+  handsOn("hook_gives_rejected_key", '[type: :map, accept: ["a"]]', "%{1 => 1}"),
+  handsOn("hook_gives_datetime", ":datetime", "~U[2026-03-01 10:00:00Z]", refusedType(true)),
+  argument("hook_adds_atom_key", ":num", [1], {
+    config: 'arg_types: %{"v" => :num}, arg_orders: ["v"], before_execute: {Shop.Hooks, :put_arg, [:v, 2]}',
+  }),
+  {
+    name: "hook_keeps_permission",
+    params: "all",
+    does: "inspect(all)",
+    config:
+      'arg_types: %{"id" => :string, "v" => :map}, arg_orders: :map, check_permission: {:arg, "id"}, ' +
+      'before_execute: {Shop.Hooks, :put_arg, ["v", %{a: {1}}]}',
+    send: [{ args: { id: "u1" } }, { args: { id: "u2" } }],
+  },
+  {
+    name: "hook_sets_info",
+    params: "info",
+    does: "inspect([info.user_id, info.device_id])",
+    config: "request_info: true, before_execute: {Shop.Hooks, :merge, [%{user_id: :ann, device_id: {:phone, 1}}]}",
+  },
+  guarded(
+    "hook_adds_key_for_callback",
+    "before_execute: {Shop.Hooks, :merge, [%{tenant: {:t, 1}}]}, permission_callback: {Shop.Hooks, :has_tenant, []}",
+  ),
+  {
+    name: "hook_adds_key_for_after_hook",
+    does: "1",
+    config:
+      "before_execute: {Shop.Hooks, :merge, [%{tenant: {:t, 1}, args: %{a: :b}}]}, " +
+      "after_execute: {Shop.Hooks, :note, [node()]}",
+    send: [{}, { request_type: "after_hook_has_seen" }],
+  },
+  { name: "after_hook_has_seen", does: "soon(fn -> get(:noted) != [] end); inspect(get(:noted))", send: [] },
+];
 const hooks = [
   argument("hook_sets_argument", ":num", [1], {
     config: 'arg_types: %{"v" => :num}, arg_orders: ["v"], before_execute: {Shop.Hooks, :set_arg, [2]}',
@@ -302,6 +365,12 @@ const versions = [
     name: "versions",
     config: [version("1.0.0"), version("1.10.0"), version("1.9.0"), version("2.0.0", ", disabled: true")],
     send: [{}, ...["1.0.0", "1.9.0", "2.0.0", "3.0.0", "0.0.0", null].map((v) => ({ version: v }))],
+  },
+  {
+    name: "two_part_versions",
+    config: [version("1.9"), version("1.10")],
+    differs: "The digits of other versions are compared as numbers; the library has no order for them (E-032).",
+    beamgate: succeeds("1.10"),
   },
   { name: "no_version", does: "1", send: [{ version: "1.0.0" }, { version: "0.0.0" }] },
   {
@@ -346,7 +415,34 @@ const stream = (name, body, more) => ({
   ...more,
 });
 const manyChunks = (n, value) => `for i <- 1..${n}, do: send_result(s, ${value}); send_complete(s)`;
+// A helper sends the first chunk. The producer ends it in the given way, pauses, and answers. LONG_PAUSE is longer
+// than the stream_grace_ms of gen_api.test.js.
+const LONG_PAUSE = 1800;
+const helped = (name, helperEnds, producerDoes, pause = LONG_PAUSE) =>
+  stream(
+    name,
+    `spawn(fn -> Process.flag(:trap_exit, true); producer = self()
+      task = Task.async(fn -> send_result(s, "typing"); send(producer, :sent); ${helperEnds} end)
+      receive do: (:sent -> Process.sleep(200))
+      ${producerDoes}; Process.sleep(${pause}); send_last_result(s, "answer") end)`,
+  );
+const FOREVER = "Process.sleep(:infinity)";
 const streamRows = [
+  helped("stream_helper_returns", ":ok", "Task.await(task)"),
+  helped("stream_helper_is_shut_down", FOREVER, "Task.shutdown(task)"),
+  helped("stream_helper_is_killed", FOREVER, "Task.shutdown(task, :brutal_kill)"),
+  helped("stream_helper_gives_up", FOREVER, "Process.exit(task.pid, {:shutdown, :enough})"),
+  helped("stream_helper_crashes", FOREVER, "Process.exit(task.pid, :failed)", 50),
+  stream(
+    "stream_of_timers",
+    `send = &:timer.apply_after(&1, PhoenixGenApi.Structs.StreamHelper, &2, [s, &1])
+    send.(100, :send_result); send.(${LONG_PAUSE}, :send_last_result)`,
+  ),
+  stream("stream_helper_ends_and_nobody_answers", "spawn(fn -> send_result(s, 1) end)", {
+    config: `${STREAM}, timeout: 2500`,
+    differs: "A stream that is left without a last message times out; the library sends nothing (E-149).",
+    beamgate: streams(started, chunk(1), failure("Stream timed out")),
+  }),
   stream("stream_complete", "send_result(s, 1); send_result(s, nil); send_complete(s)"),
   stream("stream_last_result", "spawn(fn -> send_result(s, 1); send_last_result(s, 2); send_result(s, 3) end)"),
   stream("stream_error", "send_result(s, 1); send_error(s, :failed)"),
@@ -472,6 +568,7 @@ module.exports = {
   arguments: args,
   permissions,
   hooks,
+  "what a before hook hands on": handedOn,
   versions,
   "async and none": later,
   streams: streamRows,

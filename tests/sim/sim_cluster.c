@@ -368,7 +368,7 @@ static void op_cancel(void *ctx, handle_t h)
 
 struct call_ops sim_call_ops(struct sim *s)
 {
-    return (struct call_ops){s, op_node_up, op_begin, op_begin, op_commit, op_abort, op_cancel, op_nodes, NULL};
+    return (struct call_ops){s, op_node_up, op_begin, op_begin, op_commit, op_abort, op_cancel, op_nodes, NULL, NULL};
 }
 
 struct call_ops sim_stream_call_ops(struct sim *s)

@@ -39,6 +39,7 @@ struct fake_world {
     uint32_t cancelled;
     char label[64];
     const char *up[FAKE_NODES];
+    const char *starting; /* a node that is up, but has not finished starting */
     const char *busy; /* a node that refuses data */
     const char *lacking; /* a module that young nodes lack, and are not asked for */
     const char *serving[FAKE_NODES]; /* the nodes that are known for every service */
@@ -63,6 +64,12 @@ static inline bool fake_node_up(void *ctx, struct slice node)
         if (slice_is(node, w->up[i]))
             return true;
     return false;
+}
+
+static inline bool fake_node_ready(void *ctx, struct slice node)
+{
+    const struct fake_world *w = ctx;
+    return fake_node_up(ctx, node) && !(w->starting && slice_is(node, w->starting));
 }
 
 static inline uint32_t fake_nodes(void *ctx, struct buf *out)
@@ -226,7 +233,8 @@ static inline void fake_world_init(struct fake_world *w, void (*adjust)(struct g
     o.db = w->db;
     o.timers = &w->timers;
     o.metrics = &w->metrics;
-    o.call = (struct call_ops){w, fake_node_up, fake_begin, fake_begin, fake_commit, fake_abort, fake_cancel, fake_nodes, fake_label};
+    o.call = (struct call_ops){w, fake_node_up, fake_begin, fake_begin, fake_commit, fake_abort, fake_cancel, fake_nodes,
+                               fake_label, fake_node_ready};
     o.client = (struct client_ops){
         .ctx = w, .session = fake_session, .push_begin = fake_push_begin, .push_end = fake_push_end, .reply = fake_reply};
     o.stream = (struct stream_ops){w, fake_stream_open, fake_stream_put_pid, fake_stream_told, fake_stream_close};

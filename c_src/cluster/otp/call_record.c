@@ -120,9 +120,9 @@ static inline uint64_t mix_in(uint64_t hash, struct slice name)
 
 /* A quick one, since it is made for each call of a node's first minute. Nobody gains by names that collide: what a node
  * is said to lack is its own. */
-static uint64_t function_hash(struct slice module, struct slice function)
+static uint64_t function_hash(struct slice module, struct slice function, uint32_t arity)
 {
-    return mix_in(mix_in(0, module), function) | 1;
+    return mix_in(mix_in((uint64_t)arity << 32, module), function) | 1;
 }
 
 /* {undef, [{M, F, _, _} | _]} of the very function that was called: nothing of it has run. A question may as well fail
@@ -131,7 +131,7 @@ static bool says_absent(const struct call *call, enum call_outcome outcome, stru
 {
     struct term_reader r = term_reader(reason);
     struct slice word, module, function;
-    uint32_t n;
+    uint32_t n, arity;
     if (outcome != CALL_EXIT || term_read_tuple(&r, &n) != BG_OK || n != 2 || term_read_atom(&r, &word) != BG_OK)
         return false;
     bool undef = slice_is(word, "undef");
@@ -139,7 +139,7 @@ static bool says_absent(const struct call *call, enum call_outcome outcome, stru
         return undef || slice_is(word, "noproc");
     return undef && term_read_list(&r, &n) == BG_OK && n > 0 && term_read_tuple(&r, &n) == BG_OK && n >= 2 &&
            term_read_atom(&r, &module) == BG_OK && term_read_atom(&r, &function) == BG_OK &&
-           function_hash(module, function) == call->function;
+           term_read_arity(&r, &arity) && function_hash(module, function, arity) == call->function;
 }
 
 static void note_absent(struct remote_calls *rc, struct callee *callee, uint64_t function)
@@ -155,11 +155,11 @@ bool callee_lacks(const struct remote_calls *rc, const struct callee *callee, ui
 }
 
 uint64_t callee_function_key(const struct remote_calls *rc, const struct callee *callee, struct slice module,
-                             struct slice function)
+                             struct slice function, uint32_t arity)
 {
     if (rc->timers->now_us - callee->since_us >= STARTING_US)
         return 0;
-    return function_hash(module, function);
+    return function_hash(module, function, arity);
 }
 
 void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome outcome, struct slice value)

@@ -1,7 +1,7 @@
 /*
- * call_status.c: finds out that a node has begun to stop. Such a node keeps its link and answers calls for many seconds
- * while its applications end (N-031), so each node that the gateway calls is asked for init:get_status() twice a second
- * (N-049).
+ * call_status.c: finds out that a node has started, or has begun to stop. A node has its link and answers calls for
+ * many seconds while its applications start or end (N-031), so each node that the gateway calls is asked for
+ * init:get_status() twice a second (N-049).
  *
  * A watched node has either its timer armed or one question in flight, until it says that it stops.
  */
@@ -16,6 +16,15 @@ static void ask_in(struct callee *callee, uint64_t us)
     timer_arm_in(callee->calls_of->timers, &callee->status_timer, us);
 }
 
+/* {starting, started} means that the boot script has ended and the command line is being run. That is where Mix starts
+ * applications, but a script may also stay there for good, so it counts as a start only in the link's first minute. */
+static bool says_starting(const struct callee *callee, struct slice status)
+{
+    struct slice progress;
+    bool young = callee->calls_of->timers->now_us - callee->since_us < STARTING_US;
+    return term_as_pair(status, "starting", &progress) && (young || !term_is_atom(progress, "started"));
+}
+
 /* A peer that does not have the function is no BEAM, and is not asked again. */
 static void on_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
@@ -25,6 +34,7 @@ static void on_status(void *owner, uint64_t tag, enum call_outcome outcome, stru
     struct term_reader r = term_reader(value);
     uint32_t arity;
     (void)tag;
+    callee->started = !says_starting(callee, value);
     if (!link || callee->down || outcome == CALL_EXIT)
         return;
     if (outcome != CALL_RETURN || term_read_tagged(&r, "stopping", &arity) != BG_OK) {
@@ -56,6 +66,16 @@ void call_status_watch(struct remote_calls *rc, struct callee *callee)
     callee->calls_of = rc;
     callee->status_timer.fn = ask;
     ask_in(callee, 0);
+}
+
+bool call_status_ready(struct remote_calls *rc, struct callee *callee)
+{
+    if (!callee->calls_of && !callee->down) {
+        call_status_watch(rc, callee);
+        timer_disarm(rc->timers, &callee->status_timer);
+        ask(&callee->status_timer); /* The question goes before any call that the caller is about to make. */
+    }
+    return callee->started && !callee->stopping && !callee->down;
 }
 
 void remote_calls_watch_stops(struct remote_calls *rc, node_stops_fn *stops, void *ctx)

@@ -223,7 +223,7 @@ static void look_for(struct remote_calls *rc, struct slice node, enum call_outco
  * function cannot be called there now. urgent: the caller has a pace of its own, and is not told to spare a starting
  * node. */
 static struct callee *callee_at(struct remote_calls *rc, struct slice node, struct slice module, struct slice function,
-                                bool urgent, struct dist_link **l, uint64_t *key, enum call_outcome *why)
+                                uint32_t nargs, bool urgent, struct dist_link **l, uint64_t *key, enum call_outcome *why)
 {
     *l = cluster_link(rc->cluster, node);
     struct callee *callee = callee_for_call(rc, *l, why);
@@ -233,7 +233,7 @@ static struct callee *callee_at(struct remote_calls *rc, struct slice node, stru
         return NULL;
     if (!callee->calls_of && rc->stops && !urgent)
         call_status_watch(rc, callee);
-    *key = urgent ? 0 : callee_function_key(rc, callee, module, function);
+    *key = urgent ? 0 : callee_function_key(rc, callee, module, function, nargs);
     if (!callee_lacks(rc, callee, *key))
         return callee;
     *why = CALL_ABSENT;
@@ -245,7 +245,7 @@ static struct buf *begin(struct remote_calls *rc, struct slice node, enum call_w
 {
     struct dist_link *l;
     uint64_t key;
-    struct callee *callee = callee_at(rc, node, module, function, urgent, &l, &key, why);
+    struct callee *callee = callee_at(rc, node, module, function, nargs, urgent, &l, &key, why);
     if (!callee)
         return NULL;
     struct buf *b = open_call(rc, l, callee, way_to(rc, l, callee, way), module, function, nargs);
@@ -275,7 +275,7 @@ struct buf *remote_call_ask(struct remote_calls *rc, struct slice node, enum cal
     struct dist_link *l;
     struct buf *b;
     uint64_t key;
-    struct callee *callee = callee_at(rc, node, module, function, false, &l, &key, why);
+    struct callee *callee = callee_at(rc, node, module, function, nargs, false, &l, &key, why);
     if (!callee)
         return NULL;
     assert_always(way != CALL_ERPC_STREAM);
@@ -465,6 +465,14 @@ static bool op_node_up(void *ctx, struct slice node)
     return !callee || !callee->stopping;
 }
 
+static bool op_node_ready(void *ctx, struct slice node)
+{
+    struct remote_calls *rc = ((struct way_ctx *)ctx)->calls;
+    const struct dist_link *l = rc->stops ? cluster_link(rc->cluster, node) : NULL;
+    struct callee *callee = l ? callee_get(rc, dist_link_handle(l)) : NULL;
+    return callee ? call_status_ready(rc, callee) : op_node_up(ctx, node);
+}
+
 static struct buf *op_begin(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
                             enum call_outcome *why)
 {
@@ -506,5 +514,5 @@ static void op_cancel(void *ctx, handle_t call)
 struct call_ops remote_calls_ops(struct remote_calls *rc, enum call_way way)
 {
     return (struct call_ops){&rc->ways[way], op_node_up, op_begin, op_ask, op_commit, op_abort, op_cancel, op_nodes,
-                             op_label};
+                             op_label, op_node_ready};
 }

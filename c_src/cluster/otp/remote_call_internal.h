@@ -2,7 +2,7 @@
  * remote_call_internal.h: calls of functions on other nodes, as the files that make them see them. Each calls only
  * those below it:
  *   remote_call.c  sending them
- *   call_status.c  whether a node is stopping
+ *   call_status.c  whether a node is starting or stopping
  *   call_program.c what erl_eval runs around some of them
  *   call_answer.c  what comes back
  *   call_record.c  a call in flight, and the node that it goes to
@@ -65,7 +65,7 @@ enum user_state { USER_UNKNOWN, USER_ASKED, USER_KNOWN, USER_NONE };
 enum { STARTING_US = 60 * 1000 * 1000, ABSENT_US = 1000 * 1000, ABSENT_MAX = 64 };
 
 struct absent {
-    uint64_t function; /* hash of module and name; 0: free */
+    uint64_t function; /* hash of module, name and arity; 0: free */
     uint64_t until_us;
 };
 
@@ -80,6 +80,7 @@ struct callee {
     char *user; /* pid term of the node's user process, the group leader of what we run there */
     size_t user_len;
     bool down;
+    bool started;                  /* it has said so, or has had its time (N-0491) */
     bool stopping;                 /* it has said so (N-049) */
     struct remote_calls *calls_of; /* NULL: nobody watches its status */
     struct timer status_timer;
@@ -126,6 +127,9 @@ struct remote_calls {
 
 /* Asks the node for its status from now on. */
 void call_status_watch(struct remote_calls *rc, struct callee *callee);
+/* Whether the node has started and is not stopping. One that is not watched yet is asked now, and is not ready before it
+ * has answered. No call may be open. */
+bool call_status_ready(struct remote_calls *rc, struct callee *callee);
 
 /* ---- call_program.c ---- */
 
@@ -141,7 +145,7 @@ void call_program_end(struct buf *b);
 struct callee *callee_get(struct remote_calls *rc, handle_t link);
 /* The function as callee_lacks() and struct call know it; 0 for a node that has had its time to start. */
 uint64_t callee_function_key(const struct remote_calls *rc, const struct callee *callee, struct slice module,
-                             struct slice function);
+                             struct slice function, uint32_t arity);
 /* The node has said a moment ago that it does not have the function. */
 bool callee_lacks(const struct remote_calls *rc, const struct callee *callee, uint64_t function);
 

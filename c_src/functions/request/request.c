@@ -250,6 +250,21 @@ static bool node_up(void *ctx, struct slice node)
     return gw->o.call.node_up(gw->o.call.ctx, node);
 }
 
+static bool node_ready(void *ctx, struct slice node)
+{
+    const struct gateway *gw = ctx;
+    return call_node_ready(&gw->o.call, node);
+}
+
+/* N-0491: while none has started, nodes that are starting are chosen as if they had. */
+static bool any_ready(struct gateway *gw, const struct slice *nodes, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (node_ready(gw, nodes[i]))
+            return true;
+    return false;
+}
+
 static uint8_t choose_nodes(struct request *r, const struct asked *a)
 {
     struct gateway *gw = r->gw;
@@ -272,7 +287,7 @@ static uint8_t choose_nodes(struct request *r, const struct asked *a)
         .nodes_count = r->nodes ? count : 0,
         .now_us = gw->o.timers->now_us,
         .asker = r->asker->id,
-        .node_up = node_up,
+        .node_up = any_ready(gw, nodes, count) ? node_ready : node_up,
         .ctx = gw,
     };
     return (uint8_t)node_selector_choose(gw->selector, r->fc, &choice, r->candidate, CANDIDATES_MAX);
@@ -332,9 +347,9 @@ static void put_request_info(struct request *r, const struct asked *a)
     term_put_map(out, 3 + about_caller + (r->stream != HANDLE_NONE) + (r->span != 0));
     if (about_caller)
         caller_put_pairs(out, &gw->o, a->who);
-    put_field(out, "request_id", a->f.request_id, &gw->o.json);
+    put_asked(out, a, "request_id", a->f.request_id, &gw->o.json);
     put_user(out, a, &gw->o.json);
-    put_field(out, "device_id", a->f.device_id, &gw->o.json);
+    put_asked(out, a, "device_id", a->f.device_id, &gw->o.json);
     if (r->span) {
         term_put_atom(out, "traceparent");
         span_put_parent(r, out);
@@ -351,7 +366,8 @@ static void put_request_info(struct request *r, const struct asked *a)
 static void keep_wrong_args(struct request *r, const struct asked *a, const struct args_limits *lim)
 {
     struct buf details = {0};
-    args_put_errors(r->fc, a->f.args, lim, ERROR_DETAILS_MAX, &details);
+    bool is_term = a->hooked.len > 0;
+    args_put_errors(r->fc, is_term ? hooked_field(a, "args") : a->f.args, is_term, lim, ERROR_DETAILS_MAX, &details);
     if (buf_ok(&details))
         request_keep_details(r, buf_slice(&details), &r->error);
     buf_fini(&details);
@@ -366,7 +382,8 @@ static int build_args(struct request *r, const struct asked *a)
     uint32_t count = 0;
     buf_add_slice(&r->args, fc->mfa.args);
     buf_reset(&gw->message);
-    int rc = args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
+    int rc = a->hooked.len ? args_build_from_term(fc, hooked_field(a, "args"), &lim, &r->args, &count, &gw->message)
+                           : args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
     if (rc == BG_EINVAL && gw->o.typed_errors)
         keep_wrong_args(r, a, &lim);
     if (rc != BG_OK)
@@ -394,8 +411,8 @@ static enum step stage_arguments(struct request *r, struct asked *a, struct fail
  * it. */
 static void forget_payload(struct request *r)
 {
-    struct span *const others[] = {&r->ref, &r->request_id, &r->request_type, &r->roles, &r->facts};
-    struct span gone = r->payload;
+    struct span *const others[] = {&r->ref, &r->request_id, &r->request_type, &r->facts};
+    struct span gone = {r->payload.at, r->payload.len + r->hooked_len};
     struct buf rest;
     if (r->fc->after_execute.present || !buf_ok(&r->text))
         return;
@@ -411,7 +428,7 @@ static void forget_payload(struct request *r)
             others[i]->at -= gone.len;
     buf_fini(&r->text);
     r->text = rest;
-    r->payload.len = 0;
+    r->payload.len = r->hooked_len = 0;
 }
 
 static void on_place(struct request *r, const struct failure *f)
@@ -434,7 +451,7 @@ static enum step stage_call(struct request *r, struct asked *a, struct failure *
         buf_fini(&result);
         return STEP_LEFT;
     }
-    if (r->payload.len > REQUEST_KEEP_BYTES)
+    if (r->payload.len + r->hooked_len > REQUEST_KEEP_BYTES)
         forget_payload(r);
     share_weigh(r);
     if (r->fc->response_type == RESPONSE_SYNC)
@@ -556,6 +573,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     metric_inc(gw->o.metrics, METRIC_REQUESTS);
     a.who = who;
     a.payload = payload;
+    a.hooked = SLICE_NONE;
     if (members && members->whole)
         request_fields_take(members, &a.f);
     else if (payload.ptr && json_kind(payload) == JSON_OBJECT)

@@ -13,6 +13,7 @@
 #include "request_answer.h"
 #include "request_error.h"
 #include "request_link.h"
+#include "request_nodes.h"
 #include "request_report.h"
 #include "request_result.h"
 #include "request_share.h"
@@ -179,31 +180,17 @@ void call_breaker_changed(void *ctx, struct slice node, bool open)
                 gw->o.breaker_threshold, gw->o.breaker_cooldown_ms);
 }
 
-/* The arguments of a frame in a stack trace, or only how many they are. */
-static bool has_arity(struct slice args, uint32_t arity)
-{
-    struct term_reader t = term_reader(args);
-    struct slice bytes;
-    uint32_t n;
-    int64_t number;
-    if (term_peek(&t) == TERM_INT)
-        return term_read_int(&t, &number) == BG_OK && number == arity;
-    if (term_peek(&t) == TERM_STRING)
-        return term_read_string(&t, &bytes) == BG_OK && bytes.len == arity;
-    return term_read_list(&t, &n) == BG_OK && n == arity;
-}
-
 /* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not yet.
  * An undef from deeper inside has another one there. */
 static bool is_unknown_there(const struct request *r, struct slice reason)
 {
     struct term_reader t = term_reader(reason);
-    struct slice module, function, args;
-    uint32_t n;
+    struct slice module, function;
+    uint32_t n, arity;
     return term_read_tagged(&t, "undef", &n) == BG_OK && n == 2 && term_read_list(&t, &n) == BG_OK && n > 0 &&
            term_read_tuple(&t, &n) == BG_OK && n >= 3 && term_read_atom(&t, &module) == BG_OK &&
-           term_read_atom(&t, &function) == BG_OK && term_skip(&t, &args) == BG_OK &&
-           slice_eq(module, r->fc->mfa.module) && slice_eq(function, r->fc->mfa.function) && has_arity(args, r->args_count);
+           term_read_atom(&t, &function) == BG_OK && term_read_arity(&t, &arity) &&
+           slice_eq(module, r->fc->mfa.module) && slice_eq(function, r->fc->mfa.function) && arity == r->args_count;
 }
 
 /* Whether the function may have run in a call that ended so. No, if the call never began there, or if the node says
@@ -379,6 +366,7 @@ static void on_pause_over(struct timer *t)
         memmove(r->candidate, r->candidate + 1, (r->candidate_count - 1) * sizeof(r->candidate[0]));
         r->candidate[r->candidate_count - 1] = first;
     }
+    nodes_prefer_ready(r);
     call_again(r, NULL);
 }
 

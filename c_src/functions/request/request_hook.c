@@ -11,6 +11,7 @@
 #include "functions/rules/mfa_rules.h"
 #include "functions/rules/permission.h"
 #include "functions/rules/starting_node.h"
+#include "hook_view.h"
 #include "request_link.h"
 #include "request_report.h"
 #include "request_terms.h"
@@ -168,17 +169,6 @@ static struct failure hook_failure(const struct request *r, enum call_outcome ou
                             .text = buf_slice(text), .what = "before_execute failed", .reason = value};
 }
 
-/* Appends ,"key":value of a field of the hook's Request as JSON; nil is left out. False when it cannot be JSON. */
-static bool put_json_field(struct buf *out, struct slice request, const char *key)
-{
-    struct slice value;
-    if (!term_map_get(request, key, &value) || term_is_nil(value))
-        return true;
-    buf_printf(out, "%s\"%s\":", out->len > 1 ? "," : "", key);
-    const struct term_to_json_options open = {.open = true}; /* it goes back to the service */
-    return term_to_json(value, out, &open, NULL) == BG_OK;
-}
-
 /* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant to
  * allow less than they do. */
 static const char no_answer[] = "before_execute returned neither {:ok, request, fun_config} nor {:error, reason}";
@@ -186,32 +176,22 @@ static const char request_not_valid[] = "before_execute returned a Request that 
 static const char config_not_valid[] = "before_execute returned a FunConfig that is not valid";
 static const char config_not_allowed[] = "before_execute returned a FunConfig that is not allowed";
 
-/* The hook's Request takes the payload's place, as the payload that would have made it; its user and its roles are the
- * hook's word, which may be believed: it runs on the service's side and was shown the session's. Without a key
- * user_roles (no %Request{}) the session's stay. NULL, or why not. */
+/* The hook's Request takes the payload's place; its user and its roles are the hook's word, which may be believed: it runs
+ * on the service's side and was shown the session's. Without a key user_roles (no %Request{}) the session's stay. NULL,
+ * or why not. */
 static const char *take_request(struct request *r, struct slice request)
 {
-    static const char *const keys[] = {"request_type", "request_id", "service", "version", "user_id", "device_id", "args"};
-    struct term_reader t = term_reader(request);
-    struct slice roles;
-    if (term_peek(&t) != TERM_MAP)
+    struct buf view;
+    if (term_kind(request) != TERM_MAP)
         return request_not_valid;
-    struct buf payload;
-    bool good = true;
-    buf_init(&payload, 0);
-    buf_putc(&payload, '{');
-    for (size_t i = 0; good && i < ARRAY_SIZE(keys); i++)
-        good = put_json_field(&payload, request, keys[i]);
-    buf_putc(&payload, '}');
-    good = good && buf_ok(&payload);
+    buf_init(&view, 0);
+    /* A function of the gateway's own takes its arguments from the view. */
+    bool good = (hook_view_put(request, &view) || !r->fc->is_native) && buf_ok(&view);
     if (good) {
-        r->payload = request_keep(r, buf_slice(&payload));
-        r->hooked = true;
-        r->roles_given = term_map_get(request, "user_roles", &roles);
-        if (r->roles_given)
-            r->roles = request_keep(r, roles);
+        r->payload = request_keep(r, buf_slice(&view));
+        r->hooked_len = request_keep(r, request).len;
     }
-    buf_fini(&payload);
+    buf_fini(&view);
     return good ? NULL : request_not_valid;
 }
 

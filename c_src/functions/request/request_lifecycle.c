@@ -74,7 +74,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->stage = 0;
     r->traced = 0;
     r->told = false;
-    r->dispatched = r->hooked = r->roles_given = r->failed = false;
+    r->dispatched = r->failed = false;
     r->sent = r->ran = r->stopped = false;
     r->stream_pid = (struct span){0, 0};
     r->after = NULL;
@@ -88,6 +88,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->args_count = 0;
     r->link_until_us = 0;
     r->payload = (struct span){0, 0};
+    r->hooked_len = 0;
     r->candidate_count = r->candidate_next = 0;
     r->lacking = 0;
     buf_reset(&r->text);

@@ -6,6 +6,7 @@
  */
 #include "functions/rules/starting_node.h"
 #include "request_link.h"
+#include "request_nodes.h"
 
 enum { LINK_WAIT_US = 2 * 1000 * 1000 };
 
@@ -48,6 +49,7 @@ void gateway_links_changed(struct gateway *gw)
     list_append_all(&go, &gw->for_link);
     while ((it = list_pop(&go))) {
         struct request *r = container_of(it, struct request, waits);
+        nodes_prefer_ready(r);
         r->go_on(r, NULL);
     }
     arm(gw);

@@ -407,3 +407,15 @@ struct slice call_node_now(const struct request *r)
     uint32_t at = r->candidate_next > 0 ? r->candidate_next - 1u : 0;
     return at < r->candidate_count ? call_node_name(r, at) : SLICE_NONE;
 }
+
+void nodes_prefer_ready(struct request *r)
+{
+    uint8_t ready = 0;
+    for (uint8_t i = 0; r->candidate_count > 1 && i < r->candidate_count; i++) {
+        uint16_t node = r->candidate[i];
+        if (!call_node_ready(&r->gw->o.call, call_node_name(r, i)))
+            continue;
+        memmove(r->candidate + ready + 1, r->candidate + ready, (size_t)(i - ready) * sizeof(node));
+        r->candidate[ready++] = node;
+    }
+}

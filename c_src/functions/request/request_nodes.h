@@ -18,5 +18,7 @@ void node_list_unref(struct node_list *l);
 void node_lists_forget(struct gateway *gw);
 /* Nobody waits for them any more. */
 void node_questions_forget(struct gateway *gw);
+/* Moves the candidates that are ready to the front. A request that has waited does so before it tries them again. */
+void nodes_prefer_ready(struct request *r);
 
 #endif

@@ -142,8 +142,6 @@ struct request {
     bool dispatched;          /* async, stream and none have had their reply */
     bool runs;                /* beside its channel, and has begun */
     bool override;            /* E-002, the channel's rule */
-    bool hooked;              /* a hook took the place of the payload, and of the session's user */
-    bool roles_given;         /* and of its roles */
     bool streaming;           /* the initial call has returned */
     bool producer_gone : 1;   /* before it has, or while its backlog waits */
     bool timed_out : 1;       /* while its backlog waits */
@@ -165,7 +163,7 @@ struct request {
     struct span request_id;
     struct span request_type;
     struct span payload;     /* len 0: not kept */
-    struct span roles;       /* roles_given: the term that the hook gave */
+    uint32_t hooked_len;     /* of the Request that a hook gave, which follows payload; 0: none did */
     struct span stream_pid;  /* of args: the stream's pid; len 0: the function is not told */
     struct buf args;         /* the call's argument terms, kept for the next node */
     struct backlog *backlog; /* NULL: no message of its stream waits */
@@ -265,6 +263,7 @@ struct gateway {
 struct asked {
     struct request_fields f;
     struct slice payload;
+    struct slice hooked; /* Unless it is empty, this term is the request, and payload only shows it to the rules. */
     const struct session *who;
     bool overridden; /* E-002: the session's user id takes the place of the payload's */
 };

@@ -9,7 +9,7 @@
 
 #include "codec/term_pairs.h"
 
-/* A value that a hook gave may nest deeper than a client's. The part of it that is written then must go: half a term in
+/* When a value cannot be converted, the part of it that is written must go: half a term in
  * a packet makes a node give up the whole link. Where out itself is full it stays failed, and nothing is sent. */
 void put_raw_or_nil(struct buf *out, struct slice raw, const struct json_limits *lim)
 {
@@ -27,13 +27,27 @@ void put_field(struct buf *out, const char *key, struct slice raw, const struct 
     put_raw_or_nil(out, raw, lim);
 }
 
+struct slice hooked_field(const struct asked *a, const char *key)
+{
+    struct slice value;
+    return term_map_get(a->hooked, key, &value) ? value : SLICE_LIT("w\3nil");
+}
+
+void put_asked(struct buf *out, const struct asked *a, const char *key, struct slice raw, const struct json_limits *lim)
+{
+    pair_key(out, key);
+    if (a->hooked.len)
+        term_put_raw(out, hooked_field(a, key));
+    else
+        put_raw_or_nil(out, raw, lim);
+}
+
 void put_user(struct buf *out, const struct asked *a, const struct json_limits *lim)
 {
-    pair_key(out, "user_id");
     if (a->overridden)
-        term_put_binary(out, a->who->user_id);
+        pair_binary(out, "user_id", a->who->user_id);
     else
-        put_raw_or_nil(out, a->f.user_id, lim);
+        put_asked(out, a, "user_id", a->f.user_id, lim);
 }
 
 static void put_roles(struct buf *out, const struct session *who)
@@ -51,22 +65,28 @@ static void put_roles(struct buf *out, const struct session *who)
 
 void put_args(struct buf *out, const struct asked *a, const struct json_limits *lim)
 {
-    if (a->f.args.ptr)
-        put_raw_or_nil(out, a->f.args, lim);
-    else
+    if (!a->f.args.ptr)
         term_put_map(out, 0);
+    else if (a->hooked.len)
+        term_put_raw(out, hooked_field(a, "args"));
+    else
+        put_raw_or_nil(out, a->f.args, lim);
 }
 
 void put_request(struct buf *out, const struct asked *a, const struct json_limits *lim)
 {
+    if (a->hooked.len && !term_is_nil(hooked_field(a, "__struct__"))) {
+        term_put_raw(out, a->hooked);
+        return;
+    }
     term_put_map(out, 9);
     pair_atom(out, "__struct__", "Elixir.PhoenixGenApi.Structs.Request");
     put_user(out, a, lim);
-    put_field(out, "device_id", a->f.device_id, lim);
-    put_field(out, "request_type", a->f.request_type, lim);
-    put_field(out, "request_id", a->f.request_id, lim);
-    put_field(out, "service", a->f.service, lim);
-    put_field(out, "version", a->f.version, lim);
+    put_asked(out, a, "device_id", a->f.device_id, lim);
+    put_asked(out, a, "request_type", a->f.request_type, lim);
+    put_asked(out, a, "request_id", a->f.request_id, lim);
+    put_asked(out, a, "service", a->f.service, lim);
+    put_asked(out, a, "version", a->f.version, lim);
     pair_key(out, "args");
     put_args(out, a, lim);
     put_roles(out, a->who);

@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "arg_value.h"
 #include "codec/iso8601.h"
 #include "codec/transcode.h"
 
@@ -28,6 +29,7 @@ struct build {
     const struct args_limits *lim;
     struct buf *out;
     struct buf *message;
+    bool terms; /* the values are a hook's terms, which are passed on as they are */
 };
 
 /* -- texts ------------------------------------------------------------------------------------- */
@@ -46,7 +48,9 @@ static void put_inspected_value(const struct build *b, struct slice raw)
 {
     struct buf term;
     buf_init(&term, 0);
-    if (json_to_term(raw, &term, &b->lim->json, NULL) == BG_OK && buf_ok(&term))
+    if (b->terms)
+        term_inspect_as(TERM_SHOWN_CLOSED, raw, b->message, INSPECT_MAX);
+    else if (json_to_term(raw, &term, &b->lim->json, NULL) == BG_OK && buf_ok(&term))
         term_inspect(buf_slice(&term), b->message, INSPECT_MAX);
     buf_fini(&term);
 }
@@ -99,13 +103,16 @@ static int fail_items(const struct build *b, const struct arg_spec *spec, uint64
 
 /* A growing list of names for one error: sorted, without repeats, in the shape of Elixir's inspect. */
 struct names {
-    struct slice name[NAMES_MAX];
+    struct name {
+        struct slice text;
+        struct slice term; /* of a hook's key; else empty */
+    } name[NAMES_MAX];
     size_t count;
 };
 
 static int compare_names(const void *a, const void *b)
 {
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+    return slice_compare(((const struct name *)a)->text, ((const struct name *)b)->text);
 }
 
 static void put_names(struct buf *out, struct names *n)
@@ -114,41 +121,40 @@ static void put_names(struct buf *out, struct names *n)
     buf_putc(out, '[');
     size_t shown = 0;
     for (size_t i = 0; i < n->count; i++) {
-        if (i > 0 && slice_eq(n->name[i], n->name[i - 1]))
+        if (i > 0 && !n->name[i].term.len && slice_eq(n->name[i].text, n->name[i - 1].text))
             continue;
         buf_puts(out, shown ? ", " : "");
         if (shown++ == NAMES_LISTED) {
             buf_puts(out, "...");
             break;
         }
-        put_inspected_text(out, n->name[i]);
+        if (n->name[i].term.len)
+            term_inspect_as(TERM_SHOWN_CLOSED, n->name[i].term, out, INSPECT_MAX);
+        else
+            put_inspected_text(out, n->name[i].text);
     }
     buf_putc(out, ']');
 }
 
 /* -- strings ----------------------------------------------------------------------------------- */
 
-/* A raw string's text; room holds it when it had escapes. The caller finishes room. */
-static struct slice string_text(struct slice raw, struct buf *room)
-{
-    buf_init(room, 0);
-    return json_string_in(raw, room);
-}
-
 /* Whether a raw string has more than max bytes once unescaped, which never makes it longer. */
-static bool string_over(struct slice raw, uint64_t max)
+static bool string_over(const struct build *b, struct slice raw, uint64_t max)
 {
     struct buf room;
     if (raw.len - 2 <= max)
         return false;
-    bool over = string_text(raw, &room).len > max;
+    bool over = arg_text(b->terms, raw, &room).len > max;
     buf_fini(&room);
     return over;
 }
 
 static int put_value(const struct build *b, struct slice raw)
 {
-    return json_to_term(raw, b->out, &b->lim->json, NULL);
+    if (!b->terms)
+        return json_to_term(raw, b->out, &b->lim->json, NULL);
+    term_put_raw(b->out, raw);
+    return BG_OK;
 }
 
 static uint64_t limit_of(uint64_t own, uint32_t otherwise)
@@ -159,10 +165,10 @@ static uint64_t limit_of(uint64_t own, uint32_t otherwise)
 /* E-110 */
 static int check_string(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
-    if (json_kind(raw) != JSON_STRING)
+    if (arg_kind(b->terms, raw) != JSON_STRING)
         return fail_type(b, spec, raw, "");
     uint64_t max = limit_of(spec->max_bytes, b->lim->string_max_bytes);
-    if (string_over(raw, max)) {
+    if (string_over(b, raw, max)) {
         fail_named(b, "invalid argument size for ", spec->name, ", max ");
         buf_printf(b->message, "%llu bytes", (unsigned long long)max);
         return BG_EINVAL;
@@ -173,13 +179,13 @@ static int check_string(const struct build *b, const struct arg_spec *spec, stru
 /* E-111 */
 static int check_num(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
-    return json_kind(raw) == JSON_NUMBER ? put_value(b, raw) : fail_type(b, spec, raw, "");
+    return arg_kind(b->terms, raw) == JSON_NUMBER ? put_value(b, raw) : fail_type(b, spec, raw, "");
 }
 
 /* E-112 */
 static int check_boolean(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
-    enum json_kind kind = json_kind(raw);
+    enum json_kind kind = arg_kind(b->terms, raw);
     return kind == JSON_TRUE || kind == JSON_FALSE ? put_value(b, raw) : fail_type(b, spec, raw, "");
 }
 
@@ -221,21 +227,28 @@ static bool is_uuid(struct slice s)
            (s.len == 22 && all_are(s.ptr, 22, BASE64URL)) || s.len == 16;
 }
 
-static bool raw_is_uuid(struct slice raw)
+static bool raw_is_uuid(const struct build *b, struct slice raw)
 {
     struct buf room;
-    if (json_kind(raw) != JSON_STRING)
+    if (arg_kind(b->terms, raw) != JSON_STRING)
         return false;
-    bool yes = is_uuid(string_text(raw, &room));
+    bool yes = is_uuid(arg_text(b->terms, raw, &room));
     buf_fini(&room);
     return yes;
 }
 
 static int check_uuid(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
-    if (!raw_is_uuid(raw))
+    if (!raw_is_uuid(b, raw))
         return fail_named(b, "invalid argument value for ", spec->name, ", require a UUID format string");
     return put_value(b, raw);
+}
+
+static bool is_datetime_struct(const struct arg_spec *spec, struct slice term)
+{
+    struct slice module;
+    return term_map_get(term, "__struct__", &module) &&
+           term_is_atom(module, spec->type == ARG_DATETIME ? "Elixir.DateTime" : "Elixir.NaiveDateTime");
 }
 
 /* A datetime needs an offset, and any is accepted (E-114). A naive one needs none (E-115). */
@@ -243,9 +256,11 @@ static int check_datetime(const struct build *b, const struct arg_spec *spec, st
 {
     struct date_time dt;
     struct buf room;
-    if (json_kind(raw) != JSON_STRING)
+    if (b->terms && is_datetime_struct(spec, raw))
+        return put_value(b, raw);
+    if (arg_kind(b->terms, raw) != JSON_STRING)
         return fail_type(b, spec, raw, " (ISO 8601 string)");
-    const char *why = iso8601_parse(string_text(raw, &room), &dt);
+    const char *why = iso8601_parse(arg_text(b->terms, raw, &room), &dt);
     buf_fini(&room);
     bool naive = spec->type == ARG_NAIVE_DATETIME;
     if (!why && !naive && !dt.has_offset)
@@ -265,32 +280,41 @@ static int check_datetime(const struct build *b, const struct arg_spec *spec, st
 
 /* -- lists and maps ------------------------------------------------------------------------------ */
 
-static uint64_t count_items(struct slice raw)
+static uint64_t count_items(const struct build *b, struct slice raw)
 {
-    struct json_iter it;
+    struct arg_items it;
     struct slice key, value;
     uint64_t n = 0;
-    json_iter_init(&it, raw);
-    while (json_iter_next(&it, &key, &value))
+    arg_items_init(&it, b->terms, raw);
+    while (arg_items_next(&it, &key, &value))
         n++;
     return n;
 }
 
+static const char unsupported_type[] = "unsupported type ";
+
 /* E-116: why an untyped list may not hold the item, or NULL. */
-static const char *item_refusal(struct slice item)
+static const char *item_refusal(const struct build *b, struct slice item)
 {
-    switch (json_kind(item)) {
+    switch (arg_kind(b->terms, item)) {
     case JSON_ARRAY:
         return "nested list is not supported yet";
     case JSON_OBJECT:
         return "nested map is not supported yet";
     case JSON_NULL:
-        return "unsupported type nil";
+    case JSON_BAD:
+        return unsupported_type;
     case JSON_STRING:
-        return string_over(item, INNER_STRING_MAX) ? "string item in list exceeds max byte size" : NULL;
+        return string_over(b, item, INNER_STRING_MAX) ? "string item in list exceeds max byte size" : NULL;
     default:
         return NULL;
     }
+}
+
+static int fail_item(const struct build *b, struct slice item)
+{
+    const char *why = item_refusal(b, item);
+    return why == unsupported_type ? fail_value(b, why, item, "") : fail(b, why);
 }
 
 /* E-117: what a typed list may hold. */
@@ -298,42 +322,42 @@ static bool typed_item_fits(const struct build *b, const struct arg_spec *spec, 
 {
     switch (spec->type) {
     case ARG_LIST_STRING:
-        return json_kind(item) == JSON_STRING &&
-               !string_over(item, limit_of(spec->max_item_bytes, b->lim->string_max_bytes));
+        return arg_kind(b->terms, item) == JSON_STRING &&
+               !string_over(b, item, limit_of(spec->max_item_bytes, b->lim->string_max_bytes));
     case ARG_LIST_NUM:
-        return json_kind(item) == JSON_NUMBER;
+        return arg_kind(b->terms, item) == JSON_NUMBER;
     case ARG_LIST_UUID:
-        return raw_is_uuid(item);
+        return raw_is_uuid(b, item);
     default:
-        return json_kind(item) == JSON_OBJECT;
+        return arg_kind(b->terms, item) == JSON_OBJECT;
     }
 }
 
 /* A list that is too long is refused for that, whatever it holds: so the first bad item waits for the last one. */
 static int check_list(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
-    struct json_iter it;
+    struct arg_items it;
     struct slice key, item, bad = SLICE_NONE;
     uint64_t max = limit_of(spec->max_items, b->lim->list_max_items), n = 0;
     bool untyped = spec->type == ARG_LIST;
-    if (json_kind(raw) != JSON_ARRAY)
+    if (arg_kind(b->terms, raw) != JSON_ARRAY)
         return fail_type(b, spec, raw, "");
-    json_iter_init(&it, raw);
-    while (json_iter_next(&it, &key, &item)) {
+    arg_items_init(&it, b->terms, raw);
+    while (arg_items_next(&it, &key, &item)) {
         if (n++ == max)
             return fail_items(b, spec, max);
-        if (!bad.ptr && (untyped ? item_refusal(item) != NULL : !typed_item_fits(b, spec, item)))
+        if (!bad.ptr && (untyped ? item_refusal(b, item) != NULL : !typed_item_fits(b, spec, item)))
             bad = item;
     }
     if (!bad.ptr)
         return put_value(b, raw);
-    return untyped ? fail(b, item_refusal(bad)) : fail_value(b, "unsupported type of ", bad, " in list");
+    return untyped ? fail_item(b, bad) : fail_value(b, "unsupported type of ", bad, " in list");
 }
 
-static bool listed(struct slice key_raw, const struct slice *names, uint32_t count)
+static bool listed(const struct build *b, struct slice key_raw, const struct slice *names, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
-        if (json_string_is(key_raw, names[i]))
+        if (arg_key_is(b->terms, key_raw, names[i]))
             return true;
     return false;
 }
@@ -347,33 +371,42 @@ static int fail_map_keys(const struct build *b, const struct arg_spec *spec, con
     return BG_EINVAL;
 }
 
+static bool has_key(const struct build *b, struct slice map, struct slice name)
+{
+    struct slice value;
+    return b->terms ? term_map_find(map, name, &value) : json_member(map, name).ptr != NULL;
+}
+
 static int check_required_keys(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
     struct names missing;
     missing.count = 0;
     for (uint32_t i = 0; i < spec->required_count && missing.count < NAMES_MAX; i++)
-        if (!json_member(raw, spec->required[i]).ptr)
-            missing.name[missing.count++] = spec->required[i];
+        if (!has_key(b, raw, spec->required[i]))
+            missing.name[missing.count++] = (struct name){.text = spec->required[i]};
     return missing.count ? fail_map_keys(b, spec, " missing required keys: ", &missing) : BG_OK;
 }
 
 /* Adds a key to the names; those with escapes are kept in room, which the caller sized so that it does not move. */
-static void add_name(struct names *n, struct slice raw_key, struct buf *room)
+static void add_name(const struct build *b, struct names *n, struct slice raw_key, struct buf *room)
 {
     struct slice text;
     if (n->count == NAMES_MAX)
         return;
-    if (!json_string_plain(raw_key, &text)) {
+    if (b->terms) {
+        if (!term_text(raw_key, &text))
+            text = raw_key;
+    } else if (!json_string_plain(raw_key, &text)) {
         size_t at = room->len;
         json_string_text(raw_key, room);
         text = slice_make(room->data + at, room->len - at);
     }
-    n->name[n->count++] = text;
+    n->name[n->count++] = (struct name){text, b->terms ? raw_key : SLICE_NONE};
 }
 
 static int check_accepted_keys(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
-    struct json_iter it;
+    struct arg_items it;
     struct slice key, value;
     struct names rejected;
     struct buf room;
@@ -383,20 +416,12 @@ static int check_accepted_keys(const struct build *b, const struct arg_spec *spe
     rejected.count = 0;
     buf_init(&room, 0);
     (void)buf_reserve(&room, raw.len);
-    json_iter_init(&it, raw);
-    while (json_iter_next(&it, &key, &value))
-        if (!listed(key, spec->accept, spec->accept_count))
-            add_name(&rejected, key, &room);
+    arg_items_init(&it, b->terms, raw);
+    while (arg_items_next(&it, &key, &value))
+        if (!listed(b, key, spec->accept, spec->accept_count))
+            add_name(b, &rejected, key, &room);
     if (rejected.count)
         rc = fail_map_keys(b, spec, " contains rejected keys: ", &rejected);
-    buf_fini(&room);
-    return rc;
-}
-
-static int fail_key(const struct build *b, const char *head, struct slice raw_key)
-{
-    struct buf room;
-    int rc = fail_named(b, head, string_text(raw_key, &room), "");
     buf_fini(&room);
     return rc;
 }
@@ -404,24 +429,26 @@ static int fail_key(const struct build *b, const char *head, struct slice raw_ke
 /* E-127: what a checked map may hold. */
 static int check_map_value(const struct build *b, struct slice key, struct slice value)
 {
-    struct json_iter it;
+    struct arg_items it;
     struct slice none, item;
-    switch (json_kind(value)) {
+    switch (arg_kind(b->terms, value)) {
     case JSON_OBJECT:
         return fail(b, "nested map is not supported yet");
     case JSON_NULL:
-        return fail_key(b, "unsupported type nil in map for key ", key);
+    case JSON_BAD:
+        fail_value(b, unsupported_type, value, "");
+        return fail_value(b, " in map for key ", key, "");
     case JSON_STRING:
-        if (string_over(value, INNER_STRING_MAX))
-            return fail_key(b, "nested map string value exceeds max byte size for key ", key);
+        if (string_over(b, value, INNER_STRING_MAX))
+            return fail_value(b, "nested map string value exceeds max byte size for key ", key, "");
         return BG_OK;
     case JSON_ARRAY:
-        if (count_items(value) > INNER_LIST_MAX)
-            return fail_key(b, "nested map list value exceeds max items for key ", key);
-        json_iter_init(&it, value);
-        while (json_iter_next(&it, &none, &item)) {
-            if (item_refusal(item))
-                return fail(b, item_refusal(item));
+        if (count_items(b, value) > INNER_LIST_MAX)
+            return fail_value(b, "nested map list value exceeds max items for key ", key, "");
+        arg_items_init(&it, b->terms, value);
+        while (arg_items_next(&it, &none, &item)) {
+            if (item_refusal(b, item))
+                return fail_item(b, item);
         }
         return BG_OK;
     default:
@@ -431,11 +458,11 @@ static int check_map_value(const struct build *b, struct slice key, struct slice
 
 static int check_map_values(const struct build *b, struct slice raw)
 {
-    struct json_iter it;
+    struct arg_items it;
     struct slice key, value;
     int rc = BG_OK;
-    json_iter_init(&it, raw);
-    while (rc == BG_OK && json_iter_next(&it, &key, &value))
+    arg_items_init(&it, b->terms, raw);
+    while (rc == BG_OK && arg_items_next(&it, &key, &value))
         rc = check_map_value(b, key, value);
     return rc;
 }
@@ -443,10 +470,10 @@ static int check_map_values(const struct build *b, struct slice raw)
 /* E-118, E-127 */
 static int check_map(const struct build *b, const struct arg_spec *spec, struct slice raw)
 {
-    if (json_kind(raw) != JSON_OBJECT)
+    if (arg_kind(b->terms, raw) != JSON_OBJECT)
         return fail_value(b, "expected a map, got: ", raw, "");
     uint64_t max = limit_of(spec->max_items, b->lim->map_max_items);
-    if (count_items(raw) > max)
+    if (count_items(b, raw) > max)
         return fail_items(b, spec, max);
     if (spec->checked_map) {
         int rc = check_required_keys(b, spec, raw);
@@ -480,9 +507,25 @@ struct given {
     struct slice value[ARGS_MAX];
 };
 
+/* Finds the argument that a key names. A hook's atom counts like a string, unless args has the name twice. */
+static bool arg_of_key(const struct build *b, struct slice args, struct slice key, uint32_t *index)
+{
+    struct arg_items it;
+    struct slice name, other, text, value;
+    if (!b->terms)
+        return fun_config_arg_of_key(b->fc, key, index) != NULL;
+    if (!term_text(key, &name) || !fun_config_arg(b->fc, name, index))
+        return false;
+    arg_items_init(&it, true, args);
+    while (term_kind(key) == TERM_ATOM && arg_items_next(&it, &other, &value))
+        if (term_as_binary(other, &text) && slice_eq(text, name))
+            return false;
+    return true;
+}
+
 static int fail_extra(const struct build *b, struct slice args)
 {
-    struct json_iter it;
+    struct arg_items it;
     struct slice key, value;
     struct names extra;
     struct buf room;
@@ -490,10 +533,10 @@ static int fail_extra(const struct build *b, struct slice args)
     extra.count = 0;
     buf_init(&room, 0);
     (void)buf_reserve(&room, args.len);
-    json_iter_init(&it, args);
-    while (json_iter_next(&it, &key, &value)) {
-        if (!fun_config_arg_of_key(b->fc, key, &index))
-            add_name(&extra, key, &room);
+    arg_items_init(&it, b->terms, args);
+    while (arg_items_next(&it, &key, &value)) {
+        if (!arg_of_key(b, args, key, &index))
+            add_name(b, &extra, key, &room);
     }
     fail_named(b, "extra arguments for ", b->fc->request_type, ", extra: ");
     put_names(b->message, &extra);
@@ -504,13 +547,13 @@ static int fail_extra(const struct build *b, struct slice args)
 /* E-101: finds each declared argument's value; the first of duplicate keys counts (E-234). */
 static int collect(const struct build *b, struct slice args, struct given *g)
 {
-    struct json_iter it;
+    struct arg_items it;
     struct slice key, value;
     uint32_t index;
     memset(g, 0, sizeof(g->value[0]) * b->fc->args_count);
-    json_iter_init(&it, args);
-    while (json_iter_next(&it, &key, &value)) {
-        if (!fun_config_arg_of_key(b->fc, key, &index))
+    arg_items_init(&it, b->terms, args);
+    while (arg_items_next(&it, &key, &value)) {
+        if (!arg_of_key(b, args, key, &index))
             return fail_extra(b, args);
         if (!g->value[index].ptr)
             g->value[index] = value;
@@ -525,7 +568,7 @@ static int put_arg(const struct build *b, const struct arg_spec *spec, struct sl
         term_put_raw(b->out, spec->default_term);
         return BG_OK;
     }
-    if (raw.ptr && json_kind(raw) != JSON_NULL)
+    if (raw.ptr && arg_kind(b->terms, raw) != JSON_NULL)
         return check_type[spec->type](b, spec, raw);
     if (!spec->allow_nil)
         return fail_in_request(b, "missing or nil argument ", spec->name, " in ");
@@ -584,25 +627,41 @@ static int put_map_argument(const struct build *b, const struct given *g, uint32
     return BG_OK;
 }
 
+/* Returns an empty map. */
+static struct slice no_args(bool is_term)
+{
+    return is_term ? SLICE_LIT("t\0\0\0\0") : SLICE_LIT("{}");
+}
+
+static int build(const struct build *b, struct slice args, uint32_t *count)
+{
+    struct given g;
+    *count = 0;
+    if (b->fc->args_count == 0)
+        return BG_OK;
+    assert_always(b->fc->args_count <= ARGS_MAX);
+    if (args.len == 0 || arg_kind(b->terms, args) == JSON_NULL)
+        args = no_args(b->terms);
+    if (arg_kind(b->terms, args) != JSON_OBJECT)
+        return fail_value(b, "expected a map, got: ", args, "");
+    int rc = collect(b, args, &g);
+    if (rc == BG_OK)
+        rc = b->fc->order_map ? put_map_argument(b, &g, count) : put_list(b, &g, count);
+    if (rc == BG_OK && !buf_ok(b->out))
+        rc = BG_ENOMEM;
+    return rc;
+}
+
 int args_build(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                uint32_t *count, struct buf *message)
 {
-    struct build b = {fc, lim, out, message};
-    struct given g;
-    *count = 0;
-    if (fc->args_count == 0)
-        return BG_OK;
-    assert_always(fc->args_count <= ARGS_MAX);
-    if (args.len == 0 || json_kind(args) == JSON_NULL)
-        args = SLICE_LIT("{}");
-    if (json_kind(args) != JSON_OBJECT)
-        return fail_value(&b, "expected a map, got: ", args, "");
-    int rc = collect(&b, args, &g);
-    if (rc == BG_OK)
-        rc = fc->order_map ? put_map_argument(&b, &g, count) : put_list(&b, &g, count);
-    if (rc == BG_OK && !buf_ok(out))
-        rc = BG_ENOMEM;
-    return rc;
+    return build(&(struct build){.fc = fc, .lim = lim, .out = out, .message = message}, args, count);
+}
+
+int args_build_from_term(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
+                         uint32_t *count, struct buf *message)
+{
+    return build(&(struct build){.fc = fc, .lim = lim, .out = out, .message = message, .terms = true}, args, count);
 }
 
 /* -- all that is wrong ------------------------------------------------------------------------- */
@@ -626,27 +685,27 @@ static void report_error(const struct report *r, struct slice name, struct slice
         buf_truncate(r->out, before);
 }
 
-void args_put_errors(const struct fun_config *fc, struct slice args, const struct args_limits *lim, size_t max_bytes,
-                     struct buf *out)
+void args_put_errors(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
+                     size_t max_bytes, struct buf *out)
 {
     struct buf term = {0}, message = {0}, room = {0};
-    const struct build b = {fc, lim, &term, &message};
+    const struct build b = {fc, lim, &term, &message, is_term};
     const struct report report = {out, out->len, max_bytes};
     struct given g = {0};
     struct names extra;
-    struct json_iter it;
+    struct arg_items it;
     struct slice key, value;
     uint32_t index;
-    if (args.len == 0 || json_kind(args) == JSON_NULL)
-        args = SLICE_LIT("{}");
-    if (json_kind(args) != JSON_OBJECT)
+    if (args.len == 0 || arg_kind(is_term, args) == JSON_NULL)
+        args = no_args(is_term);
+    if (arg_kind(is_term, args) != JSON_OBJECT)
         return;
     extra.count = 0;
     out->failed |= !buf_reserve(&room, args.len);
-    json_iter_init(&it, args);
-    while (buf_ok(out) && json_iter_next(&it, &key, &value)) {
-        if (!fun_config_arg_of_key(fc, key, &index))
-            add_name(&extra, key, &room);
+    arg_items_init(&it, is_term, args);
+    while (buf_ok(out) && arg_items_next(&it, &key, &value)) {
+        if (!arg_of_key(&b, args, key, &index))
+            add_name(&b, &extra, key, &room);
         else if (!g.value[index].ptr)
             g.value[index] = value;
     }
@@ -659,8 +718,8 @@ void args_put_errors(const struct fun_config *fc, struct slice args, const struc
     }
     qsort(extra.name, extra.count, sizeof(extra.name[0]), compare_names);
     for (size_t i = 0; i < extra.count; i++)
-        if (i == 0 || !slice_eq(extra.name[i], extra.name[i - 1]))
-            report_error(&report, extra.name[i], SLICE_LIT("unknown argument"));
+        if (i == 0 || !slice_eq(extra.name[i].text, extra.name[i - 1].text))
+            report_error(&report, extra.name[i].text, SLICE_LIT("unknown argument"));
     buf_putc(out, '}');
     buf_fini(&term);
     buf_fini(&message);

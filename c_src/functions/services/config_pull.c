@@ -796,16 +796,20 @@ static void check_modules(struct pulled_service *s)
 
 /* ---- life ---- */
 
-/* Who has answered before does so again, unless somebody may bring something new. Nodes that are stopping or away come last
- * (N-049). NULL without memory. */
+enum { STARTING_POLL_US = 100 * 1000 };
+
+/* Who has answered before does so again, unless somebody may bring something new. Nodes that are starting come later, and
+ * those that are stopping or away last (N-049). NULL without memory. */
 static struct node_set *nodes_in_order(const struct pulled_service *s)
 {
     const struct node_set *all = s->nodes;
     uint32_t first = node_set_find(all, slice_str(s->newcomer[0] ? s->newcomer : s->delivered_by));
     struct node_set *order = node_set_new(s->config.service);
-    for (uint32_t i = 0; order && i < 2 * all->count; i++) {
+    for (uint32_t i = 0; order && i < 3 * all->count; i++) {
         struct slice node = all->nodes[(first + i) % all->count];
-        if ((i >= all->count || s->o->call.node_up(s->o->call.ctx, node)) && node_set_add(order, node) != BG_OK) {
+        bool its_turn = i < all->count ? call_node_ready(&s->o->call, node)
+                                       : i >= 2 * all->count || s->o->call.node_up(s->o->call.ctx, node);
+        if (its_turn && node_set_add(order, node) != BG_OK) {
             node_set_free(order);
             return NULL;
         }
@@ -872,18 +876,40 @@ void pulled_service_pull(struct pulled_service *s, bool force)
     start_round(s);
 }
 
+/* N-0491: FunConfigs may name only the node that delivers them, so one that is still starting must not take the place of
+ * one that has started. Returns whether the pull from it is put off. */
+static bool waits_for_start(struct pulled_service *s, struct slice node)
+{
+    struct slice source = slice_str(s->source);
+    if (call_node_ready(&s->o->call, node) || !serves(s, source) || !call_node_ready(&s->o->call, source))
+        return false;
+    slice_cstr(node, s->starting, sizeof(s->starting));
+    return timer_arm_in(s->o->timers, &s->starting_timer, STARTING_POLL_US) == BG_OK;
+}
+
 /* A node that comes up is asked before the others. A running round is left alone: it may be asking that node. */
 static void on_node(void *owner, struct slice node)
 {
     struct pulled_service *s = owner;
     if (s->state == PULL_IDLE && !timer_armed(&s->timer))
         return; /* it is being added, and has nodes that are up already */
+    if (waits_for_start(s, node))
+        return;
     slice_cstr(node, s->newcomer, sizeof(s->newcomer));
     s->young = 0;
     if (s->state == PULL_IDLE)
         pulled_service_pull(s, false);
     else
         s->came_up = true;
+}
+
+static void on_starting_timer(struct timer *t)
+{
+    struct pulled_service *s = container_of(t, struct pulled_service, starting_timer);
+    char node[PULL_NAME_MAX];
+    memcpy(node, s->starting, sizeof(node));
+    if (serves(s, slice_str(node)))
+        on_node(s, slice_str(node));
 }
 
 bool pulled_service_has_node(const struct pulled_service *s)
@@ -967,6 +993,7 @@ struct pulled_service *pulled_service_new(const struct config_puller_options *o,
         return NULL;
     s->o = o;
     s->timer.fn = on_timer;
+    s->starting_timer.fn = on_starting_timer;
     arena_init(&s->memory);
     map_init(&s->module_by_name);
     buf_init(&s->new_version, VERSION_MAX);
@@ -983,6 +1010,7 @@ void pulled_service_free(struct pulled_service *s)
     if (!s)
         return;
     timer_disarm(s->o->timers, &s->timer);
+    timer_disarm(s->o->timers, &s->starting_timer);
     cancel_calls(s);
     release_round(s);
     buf_fini(&s->new_version);

@@ -83,6 +83,8 @@ struct pulled_service {
     uint32_t refused;
     uint32_t failures;     /* rounds in a row */
     char newcomer[PULL_NAME_MAX];     /* the node that came up last and has not delivered yet; empty: none */
+    char starting[PULL_NAME_MAX];     /* while starting_timer is armed: the newcomer-to-be, which is still starting */
+    struct timer starting_timer;
     char delivered_by[PULL_NAME_MAX]; /* the node that answered well last; empty: none yet */
     char source[PULL_NAME_MAX];       /* the node whose FunConfigs are in the store; empty: none yet */
     bool replacing;                   /* that node has left, and the others are being asked (N-048) */

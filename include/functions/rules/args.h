@@ -21,10 +21,14 @@ struct args_limits {
  * holds a part: truncate it); BG_ELIMIT or BG_ENOMEM when out failed. */
 int args_build(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                uint32_t *count, struct buf *message) MUST_CHECK;
+/* The same for args that are a checked term, as a before hook returns them (E-042). Values are checked by the same
+ * rules, and are appended unchanged. */
+int args_build_from_term(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
+                         uint32_t *count, struct buf *message) MUST_CHECK;
 /* Appends a JSON object with a list of one message for each argument that is wrong, missing or unknown (E-208), as many
- * as fit into max_bytes. Nothing is appended unless args is an object, null or empty. */
-void args_put_errors(const struct fun_config *fc, struct slice args, const struct args_limits *lim, size_t max_bytes,
-                     struct buf *out);
+ * as fit into max_bytes. Nothing is appended unless args is an object, null or empty. is_term: args is a hook's. */
+void args_put_errors(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
+                     size_t max_bytes, struct buf *out);
 /* With how many arguments the function is called: its own, the client's and request_info. */
 uint32_t args_arity(const struct fun_config *fc);
 

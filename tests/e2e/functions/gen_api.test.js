@@ -21,6 +21,7 @@ sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", ev
 services: [{service: table, nodes: [svc@127.0.0.1], module: Table, function: configs}]
 rate_limiter:
   api_limits: [{service: table, request_type: rate_limit, key: user_id, max_requests: 1, window_ms: 600000}]
+requests: {stream_grace_ms: 1500}
 http_api: {path: /api}
 limits: {connects_per_s_per_address: 10000}
 `;

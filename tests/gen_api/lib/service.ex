@@ -44,16 +44,23 @@ defmodule Shop.Hooks do
   @moduledoc false
 
   def set_arg(request, config, value), do: {:ok, %{request | args: %{"v" => value}}, config}
+  def put_arg(request, config, key, value), do: {:ok, %{request | args: Map.put(request.args, key, value)}, config}
+  def merge(request, config, fields), do: {:ok, Map.merge(request, fields), config}
   def set_user(request, config), do: {:ok, %{request | user_id: "other"}, config}
   def shorten(request, config), do: {:ok, request, %{config | timeout: 100}}
   def give(_request, _config, value), do: value
   def crash(_request, _config), do: raise("hook failed")
   def leave(_request, _config), do: exit(:gone)
   def replace(_request, _config, response), do: %{response | result: "replaced"}
+
+  def note(request, _config, _response, node),
+    do: :erpc.call(node, Shop.Service, :add, [:noted, {Map.get(request, :tenant), request.args}])
+
   def observe(_request, _config, _response), do: :ok
   def crash(_request, _config, _response), do: raise("hook failed")
 
   def is_user(request, user), do: request.user_id == user
+  def has_tenant(request), do: Map.get(request, :tenant) == {:t, 1}
   def verdict(_request, value), do: value
   def crash(_request), do: raise("callback failed")
 end

@@ -610,7 +610,6 @@ static void what_a_hook_returns_must_be_valid_and_allowed(void **state)
         {HOOK_REPLY(HOOK_REQUEST(""), HOOK_CONFIG(", timeout: 1")), "FunConfig that is not valid"},
         {HOOK_REPLY(HOOK_REQUEST(""), ":garbage"), "FunConfig that is not valid"},
         {HOOK_REPLY("1", HOOK_CONFIG("")), "Request that is not valid"},
-        {HOOK_REPLY("%{args: %{\"a\" => {1, 2}}}", HOOK_CONFIG("")), "Request that is not valid"},
     };
     fake_function(w, "hooked", ", before_execute: {H, :before}");
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {

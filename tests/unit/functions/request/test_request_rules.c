@@ -596,8 +596,8 @@ static void expect_sound_arguments(const struct fake_world *w, uint32_t n)
     assert_int_equal(used, terms->len);
 }
 
-/* What cannot be shown is nil (F-100): half a term in a packet would cost the whole link. */
-static void what_a_hook_nests_too_deep_is_shown_as_nil(void **state)
+/* E-042 */
+static void a_hook_may_nest_deeper_than_a_client(void **state)
 {
     struct fake_world *w = *state;
     char text[1024], deep[256];
@@ -613,9 +613,15 @@ static void what_a_hook_nests_too_deep_is_shown_as_nil(void **state)
     fake_answer(w, 0, CALL_RETURN, text);
     assert_int_equal(w->calls, 2);
     expect_sound_arguments(w, 1);
-    assert_call_args(w, 1,
-                     "[%PhoenixGenApi.Structs.Request{user_id: \"u1\", device_id: nil, request_type: \"f\", request_id: "
-                     "\"r\", service: \"svc\", version: nil, args: nil, user_roles: nil}]");
+    struct term_reader t = term_reader(buf_slice(&w->call[1].terms));
+    struct slice request, args;
+    struct buf want;
+    uint32_t n;
+    assert_true(term_read_list(&t, &n) == BG_OK && term_skip(&t, &request) == BG_OK && term_map_get(request, "args", &args));
+    snprintf(text, sizeof(text), "%%{\"a\" => %s}", deep);
+    buf_init(&want, 0);
+    assert_true(term_equal(args, term_of(&want, text)));
+    buf_fini(&want);
 }
 
 #define HOOK_REPLY(user, device)                                                                                       \
@@ -776,7 +782,7 @@ int main(void)
         T(a_node_that_answers_nothing_is_passed_over_and_a_slow_function_is_not),
         T(an_open_breaker_is_passed_over_for_the_next_node),
         T(a_busy_node_counts_though_the_next_one_is_down),
-        T(what_a_hook_nests_too_deep_is_shown_as_nil),
+        T(a_hook_may_nest_deeper_than_a_client),
         T(the_after_hook_is_shown_what_the_before_hook_was),
         T(a_key_of_a_result_does_not_break_out_of_its_log_line),
         T(a_trace_of_a_function_goes_by_the_arity_of_this_request),

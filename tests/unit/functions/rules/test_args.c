@@ -268,7 +268,7 @@ static void check_errors(const char *args, size_t max_bytes, const char *want)
 {
     struct fun_config *fc = config("%{\"a\" => :uuid, \"b\" => :list}", "[\"a\", \"b\"]");
     struct buf out = {0};
-    args_put_errors(fc, slice_str(args), &limits, max_bytes, &out);
+    args_put_errors(fc, slice_str(args), false, &limits, max_bytes, &out);
     assert_slice_is(buf_slice(&out), want);
     buf_fini(&out);
     fun_config_unref(fc);
