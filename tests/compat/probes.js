@@ -243,7 +243,7 @@ const OBSERVERS = {
   // Another probe, on a gateway with workers. The first of them replaces the gateway.
   async workers(s, probe) {
     if (!s.withWorkers) {
-      await s.gateway.stop();
+      await (s.gateway.stopping ? s.gateway.exited : s.gateway.stop());
       await s.boot(s.dir, { withWorkers: true });
       await s.makeBusy();
     }
