@@ -29,6 +29,7 @@
 %% These go to the pid of `upgraded`.
 -type to_client() :: {beamgate, opcode(), binary()}             % A frame from the client.
                    | {beamgate, written, pos_integer()}         % Credit for frames to the client (A-083).
+                   | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
                    | {beamgate, gone, remote | timeout | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
@@ -39,13 +40,16 @@
               | forget                                          % The numbers begin at 0 again.
               | ready | not_ready                               % The answer to a probe.
               | {id(), {credit, pos_integer()}}                 % Credit for frames from the client (A-081).
+              | {id(), idle}                                    % The process has handled no frame for that time either.
               | {id(), last()}.                                 % Nothing follows for this Id.
 -type last() :: {response, 100..999, headers(), binary()}
               | unavailable                                     % Nothing has run, so another node may be asked.
               | {close, 1000..4999, binary()}                   % 1006: no close frame, or status 500 before `upgraded`.
               | leaving.                                        % The endpoint stops.
--type options() :: #{handler := module(), timeout := timeout(), timeout_code := 1000 | 1002, compress := boolean(),
-                     max_frame_size => pos_integer() | infinity, id => binary(), serializer => module()}.
+-type options() :: #{handler := module(), timeout => timeout(), timeout_code := 1000 | 1002, compress := boolean(),
+                     validate_text := boolean(), max_frame_size => limit(), max_fragmented_message_size => limit(),
+                     max_inflate_ratio => pos_integer(), id => binary(), serializer => module()}.
+-type limit() :: pos_integer() | infinity.
 -type id() :: term().
 -type opcode() :: text | binary | ping | pong.
 -type headers() :: [{binary(), binary()}].
@@ -63,12 +67,14 @@
 -define(IDLE_MS, 5000).
 -define(SHUTDOWN_MS, 15000).
 -define(CLOSE_REASON_BYTES, 123).
+-define(EMPTY_PING, <<"beamgate:empty">>).
 -define(TEST, 'Elixir.Plug.Test').
 
 -record(link, {gateway, max_bytes, clients = #{}, servers = #{}, items = [], count = 0, bytes = 0,
                known = #{}, known_bytes = 0, newest}).
 -record(server, {warden, sentinel, adapter}).
--record(client, {collector, id, pid, max_bytes, server, warden, sentinel, handler, state, taken = 0, unwritten = 0}).
+-record(client, {collector, id, pid, max_bytes, server, warden, sentinel, handler, state, handled_at, taken = 0,
+                 unwritten = 0}).
 
 %%% What the gateway asks
 
@@ -107,8 +113,8 @@ description(Endpoint) ->
       sockets => [socket(Socket, Endpoint) || Socket <- lists:reverse(Endpoint:'__sockets__'())]}.
 
 %% Phoenix.Endpoint.server?/2 does not see the options that the endpoint gets from its supervisor.
-serves(nil) -> not lists:member(application:get_env(phoenix, serve_endpoints, false), [false, nil]);
-serves(Server) -> Server =/= false.
+serves(nil) -> is_on(application:get_env(phoenix, serve_endpoints, false));
+serves(Server) -> is_on(Server).
 
 socket({Path, Module, Options}, Endpoint) ->
     Transports = [{Name, Config} || {Name, Default} <- [{websocket, true}, {longpoll, false}],
@@ -144,10 +150,12 @@ version(Application) ->
     end.
 
 version_warning({Application, [Major, Minor] = Tested}) ->
-    Version = version(Application),
-    Numbers = [element(1, string:to_integer(Part)) || Part <- binary:split(Version, <<".">>, [global, trim_all])],
-    [text("~s ~s is newer than ~b.~b, the newest that beamgate was tested with", [Application, Version, Major, Minor])
-     || lists:sublist(Numbers, 2) > Tested].
+    [text("~s ~s is newer than ~b.~b, the newest that beamgate was tested with",
+          [Application, version(Application), Major, Minor]) || minor_version(Application) > Tested].
+
+minor_version(Application) ->
+    Parts = binary:split(version(Application), <<".">>, [global, trim_all]),
+    [element(1, string:to_integer(Part)) || Part <- lists:sublist(Parts, 2)].
 
 adapter_warning(test) ->
     [<<"Plug's test adapter serves its requests, so validate_header_keys_during_test of :plug is set to false">>];
@@ -343,7 +351,7 @@ serve(Client, {Endpoint, Known}, Request) ->
     of #server{warden = Warden, sentinel = Sentinel, adapter = Adapter} ->
         case answer(Endpoint, conn(Adapter, Request, C), C) of
             {upgrade, Headers, Upgrade} ->
-                websocket(Endpoint, Headers, Upgrade, C#client{warden = Warden, sentinel = Sentinel});
+                websocket(Endpoint, Request, Headers, Upgrade, C#client{warden = Warden, sentinel = Sentinel});
             _ ->
                 ok
         end
@@ -427,7 +435,7 @@ report_session(_, _) ->
 %% An item that is too large would have its whole batch dropped.
 tell(What, #client{collector = Collector, id = Id, max_bytes = Max}) ->
     case erlang:external_size(What) of
-        Size when Size > Max -> error({too_large_for_beamgate, element(1, What), Size, Max});
+        Size when Size > Max -> error({too_large_for_beamgate, Size, Max});
         _ -> Collector ! {tell, Id, What}
     end.
 
@@ -558,16 +566,16 @@ get_http_protocol(_) -> 'HTTP/1.1'.
 
 %%% A WebSocket. Close codes and exit reasons are those of the endpoint's own web server (A-074).
 
-websocket(Endpoint, Headers, {Handler, State, Options}, Client) ->
+websocket(Endpoint, #{scheme := Scheme}, Headers, {Handler, State, Options}, Client) ->
     C = Client#client{server = web_server(Endpoint), handler = Handler, state = State},
     link(C#client.warden),
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
     try
-        Told = maps:filter(fun(_, Value) -> is_atom(Value) orelse is_integer(Value) end, options(Endpoint, Options)),
+        Told = options(C#client.server, Options, listener_options(Endpoint, Scheme)),
         tell({upgraded, self(), Headers, maps:merge(Told#{handler => Handler}, identity(State))}, C),
         result(Handler:init(State), C)
     of
-        {noreply, Next} -> gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], Next);
+        {noreply, Next} -> gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], handled(Next));
         {stop, Reason, _} -> exit(Reason)
     catch Kind:Reason:Stack ->
         log(Kind, Reason, Stack, #{}),
@@ -582,17 +590,26 @@ web_server(Endpoint) ->
         {_, true} -> phoenix_cowboy
     end.
 
-%% The socket's options come before those of the endpoint's listener.
-options(Endpoint, Options) ->
-    Listener = option([websocket_options], hd(listeners(Endpoint) ++ [[]]), []),
-    Told = #{timeout => option([timeout], Options, 60000),
-             timeout_code => case web_server(Endpoint) of bandit -> 1002; _ -> 1000 end,
-             compress => option([compress], Options, false) =:= true andalso option([compress], Listener, true)},
-    case option([max_frame_size], Options ++ Listener, nil) of
-        nil -> Told;
-        0 -> Told#{max_frame_size => infinity};
-        Size -> Told#{max_frame_size => Size}
-    end.
+%% The listener of the request's scheme would have served it. Behind a proxy, the endpoint may have only the other one.
+listener_options(Endpoint, Scheme) ->
+    Listeners = [Endpoint:config(Scheme) | listeners(Endpoint)],
+    option([websocket_options], hd([Options || Options <- Listeners, is_list(Options)] ++ [[]]), []).
+
+%% The socket's options come before those of the endpoint's listener (A-087).
+options(Server, Options, Listener) ->
+    Get = fun(Key, Default) -> option([Key], Options, option([Key], Listener, Default)) end,
+    Limits = case Server =:= bandit andalso (minor_version(bandit) =:= [] orelse minor_version(bandit) >= [1, 11]) of
+                 true -> [{max_fragmented_message_size, Get(max_fragmented_message_size, 8000000)},
+                          {max_inflate_ratio, option([max_inflate_ratio], Listener, 25)}];
+                 false -> []
+             end,
+    Numbers = [{timeout, option([timeout], Options, 60000)}, {max_frame_size, Get(max_frame_size, nil)} | Limits],
+    Validate = Get(case Server of bandit -> validate_text_frames; _ -> validate_utf8 end, true),
+    maps:from_list([{timeout_code, case Server of bandit -> 1002; _ -> 1000 end}, {validate_text, is_on(Validate)},
+                    {compress, option([compress], Options, false) =:= true
+                               andalso is_on(option([compress], Listener, true))}
+                    | [{Key, case N of 0 -> infinity; _ -> N end}
+                       || {Key, N} <- Numbers, is_integer(N) orelse N =:= infinity]]).
 
 identity({_, #{'__struct__' := 'Elixir.Phoenix.Socket'} = Socket}) ->
     maps:from_list([{id, Id} || #{id := Id} <- [Socket], is_binary(Id)] ++
@@ -607,12 +624,23 @@ handle_info({beamgate, written, Bytes}, #client{unwritten = Unwritten} = C) ->
     {noreply, C#client{unwritten = Unwritten - Bytes}};
 handle_info({beamgate, gone, Why}, C) ->
     finish(Why, nothing, C);
+handle_info({beamgate, idle, Ms}, #client{handled_at = At} = C) ->
+    erlang:send_after(max(0, At + Ms - erlang:monotonic_time(millisecond)), self(), {beamgate, idle_since, At}),
+    {noreply, C};
+handle_info({beamgate, idle_since, At}, C) ->
+    _ = At =:= C#client.handled_at andalso tell(idle, C),
+    {noreply, C};
 handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when Opcode =:= text; Opcode =:= binary ->
-    result(H:handle_in({Data, [{opcode, Opcode}]}, S), taken(Data, C));
+    Credited = taken(Data, C),
+    Result = H:handle_in({Data, [{opcode, Opcode}]}, S),
+    result(Result, handled(Credited));
 handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when Opcode =:= ping; Opcode =:= pong ->
     case erlang:function_exported(H, handle_control, 2) of
-        true -> result(H:handle_control({Data, [{opcode, Opcode}]}, S), taken(Data, C));
-        false -> {noreply, taken(Data, C)}
+        true ->
+            Result = H:handle_control({case Data of ?EMPTY_PING -> <<>>; _ -> Data end, [{opcode, Opcode}]}, S),
+            result(Result, handled(taken(Data, C)));
+        false ->
+            {noreply, taken(Data, C)}
     end;
 handle_info({'EXIT', Warden, _}, #client{warden = Warden} = C) ->
     finish(shutdown, leaving, C);
@@ -670,8 +698,15 @@ send_frames({Opcode, Data}, #client{collector = Collector, id = Id, max_bytes = 
                Size =< Max -> erlang:iolist_to_iovec(Data); % Large parts stay shared among the clients.
                true -> error({frame_too_large_for_beamgate, Size, Max})
             end,
-    Collector ! {frame, Id, {Opcode, Parts}},
-    C#client{unwritten = U + Size + ?OUT_FRAME_COST}.
+    case Opcode =:= ping andalso Size =:= 0 andalso erlang:function_exported(C#client.handler, handle_control, 2) of
+        true -> % The gateway cannot see an empty pong, and the handler may wait for it (A-089).
+            send_frames({ping, ?EMPTY_PING}, C);
+        false ->
+            Collector ! {frame, Id, {Opcode, Parts}},
+            C#client{unwritten = U + Size + ?OUT_FRAME_COST}
+    end.
+
+handled(C) -> C#client{handled_at = erlang:monotonic_time(millisecond)}.
 
 taken(Data, #client{collector = Collector, id = Id, taken = Before} = C) ->
     case Before + byte_size(Data) + ?IN_FRAME_COST of
@@ -705,6 +740,7 @@ option([Key | Keys], Options, Default) ->
         _ -> Default
     end.
 
+is_on(Value) -> Value =/= false andalso Value =/= nil.
 segments(Path) -> binary:split(Path, <<"/">>, [global, trim_all]).
 words(Words) -> iolist_to_binary(lists:join($\s, Words)).
 inspect(Term) -> 'Elixir.Kernel':inspect(Term).

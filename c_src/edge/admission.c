@@ -339,8 +339,9 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
     struct slice ip = slice_str(from->text);
     const struct ws_client client = {
         .socket_bytes = phoenix_socket_size(up->config, &up->who, ip),
-        .max_message_bytes = up->forwards ? up->admission->max_frame_bytes : up->config->max_frame_bytes,
+        .max_message_bytes = up->forwards ? up->admission->max_message_bytes : up->config->max_frame_bytes,
         .idle_timeout_ms = up->forwards ? up->admission->timeout_ms : up->config->timeout_ms,
+        .wire = up->forwards ? up->admission->wire : (struct ws_wire_limits){0},
         .bridge = from->bridge,
         .deflate = up->config->compress || (up->admission && up->admission->compress) ? up->deflate : DEFLATE_NONE,
     };

@@ -82,6 +82,8 @@ void guests_ask(struct edge *ed, const struct http_head *h, const struct client_
         on_gone(gs, ticket, SLICE_NONE);
     else if (waits)
         http_server_hold_long(ed->http, w->client);
+    else /* connect/3 may take longer than a handshake, and the guests bound that time (H-093). */
+        http_server_hold_seated(ed->http, w->client);
 }
 
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)

@@ -139,11 +139,6 @@ static bool is_for_gateway(struct phoenix_socket *s, bool binary, struct slice m
 static void forward(struct phoenix_socket *s, bool binary, struct slice message)
 {
     static const struct slice beat = SLICE_LIT("\"phoenix\",\"heartbeat\",{}]");
-    if (!binary && utf8_valid_prefix(message.ptr, message.len) != message.len) {
-        metric_inc(s->px->metrics, METRIC_CLIENT_BAD_FRAMES);
-        transport_close(s->transport, CLOSE_BAD_UTF8);
-        return;
-    }
     if (message.len > beat.len && slice_eq(slice_make(slice_end(message) - beat.len, beat.len), beat))
         measure_rtt(s);
     s->px->guests->message(client_guest(s), binary ? FRAME_BINARY : FRAME_TEXT, message);
@@ -171,6 +166,11 @@ static void on_pong(struct phoenix_socket *s, struct slice payload)
 {
     if (s->extra && !handover_take_pong(s->extra->handover, payload) && client_guest(s))
         s->px->guests->message(client_guest(s), FRAME_PONG, payload);
+}
+
+static bool on_idle(struct phoenix_socket *s, uint32_t timeout_ms)
+{
+    return client_guest(s) && s->px->guests->idle(client_guest(s), timeout_ms);
 }
 
 /* A table repeats its keys in each row of the JSON, so the bound on a payload holds for both forms. */
@@ -469,7 +469,7 @@ struct transport_handlers phoenix_handlers(void)
 {
     return (struct transport_handlers){
         .message = on_client_message, .ended = on_ended, .leave = on_leave_asked, .release = phoenix_socket_fini,
-        .pong = on_pong};
+        .pong = on_pong, .idle = on_idle};
 }
 
 /* --- what all sockets share --------------------------------------------------------------------------------------- */

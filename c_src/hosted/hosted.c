@@ -116,6 +116,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .forget = on_forget,
                                 .begin = guest_begin,
                                 .message = guest_message,
+                                .idle = guest_idle,
                                 .show = guest_show,
                                 .state = guest_put_state,
                                 .end = guest_end,

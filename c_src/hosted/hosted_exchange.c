@@ -7,7 +7,8 @@
 enum {
     TRIES_MAX = 4,
     WAIT_US = 1500000, /* An admission waits for so long while no node is ready, */
-    WAITS_MAX = 6      /* and so many times as long in all. */
+    PLACE_WAITS = 6,   /* so many times as long for a place or in it, */
+    ANSWER_WAITS = 40  /* and so many times as long in all. */
 };
 
 static struct hosted *part_of(const struct exchange *x)
@@ -30,9 +31,9 @@ void app_give_soon(struct app *app)
 static void give_place_back(struct exchange *x)
 {
     struct app_node *n = x->node;
-    list_remove(&x->link);
-    if (!n || !x->admits || x->upgraded)
+    if (!x->placed)
         return;
+    x->placed = false;
     n->busy--;
     lasting_give(&n->connects, x->client, 1);
     app_give_soon(n->app);
@@ -40,6 +41,7 @@ static void give_place_back(struct exchange *x)
 
 static void leave_node(struct exchange *x)
 {
+    list_remove(&x->link);
     give_place_back(x);
     slots_remove(&part_of(x)->exchanges, x->id);
     x->id = HANDLE_NONE;
@@ -108,6 +110,7 @@ static bool try_admit(struct exchange *x)
         lasting_give(&n->connects, x->client, 1);
         return false;
     }
+    x->placed = true;
     n->busy++;
     metric_inc(part_of(x)->o.metrics, METRIC_HOSTED_CONNECTS);
     return true;
@@ -136,11 +139,14 @@ void app_give_places(struct timer *t)
 static void on_waited(struct timer *t)
 {
     struct exchange *x = container_of(t, struct exchange, timer);
-    if (++x->waited >= WAITS_MAX || (!x->node && !app_is_available(x->host->app))) {
+    bool late = ++x->waited >= PLACE_WAITS;
+    if (x->waited >= ANSWER_WAITS || (!x->node && (late || !app_is_available(x->host->app)))) {
         log_limited(LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s", x->host->path);
         fail(x);
         return;
     }
+    if (late)
+        give_place_back(x);
     timer_arm_in(part_of(x)->o.timers, t, WAIT_US);
     app_give_soon(x->host->app);
 }
@@ -238,9 +244,14 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
     case ITEM_UPGRADED:
         if (x->upgraded)
             return;
+        list_remove(&x->link);
         give_place_back(x);
         timer_disarm(part_of(x)->o.timers, &x->timer);
         x->upgraded = true;
+        break;
+    case ITEM_IDLE:
+        if (!x->upgraded)
+            return;
         break;
     case ITEM_RESPONSE:
     case ITEM_CLOSE:

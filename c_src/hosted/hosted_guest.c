@@ -38,13 +38,29 @@ void guest_settle(struct guest *g, struct app_node *n)
     list_append(&n->guests, &g->of_node);
 }
 
-/* These are the reasons that Bandit gives to terminate/2. */
+/* Returns the reason that Bandit gives to terminate/2. It is valid until hosted.text is used again. */
 static struct slice gone_reason(const struct guest *g)
 {
-    const struct transport *t = g->transport;
-    if (t && t->end == TRANSPORT_TIMED_OUT)
+    static const char *const texts[] = {
+        [TRANSPORT_REFUSED] = "beamgate has refused what the client sent",
+        [TRANSPORT_BAD_TEXT] = "Received non UTF-8 text frame (RFC6455§8.1)",
+        [TRANSPORT_FRAGMENTS_TOO_BIG] = "Received oversize fragmented message",
+        [TRANSPORT_INFLATES_TOO_MUCH] = "Received compressed frame inflating too much",
+    };
+    enum transport_end end = g->transport ? (enum transport_end)g->transport->end : TRANSPORT_LOST;
+    if (end == TRANSPORT_TIMED_OUT)
         return SLICE_LIT("w\7timeout");
-    return t && t->end != TRANSPORT_LOST ? SLICE_LIT("w\6remote") : SLICE_LIT("h\2w\5errorw\6closed");
+    if (end == TRANSPORT_CLOSED_BY_US || end == TRANSPORT_CLOSED_BY_PEER)
+        return SLICE_LIT("w\6remote");
+    if (end == TRANSPORT_FRAME_TOO_BIG)
+        return SLICE_LIT("h\2w\5errorw\27max_frame_size_exceeded");
+    struct buf *term = &guest_part(g)->text;
+    if (texts[end]) {
+        buf_reset(term);
+        term_put_tagged(term, "error", 2);
+        term_put_text(term, texts[end]);
+    }
+    return texts[end] && buf_ok(term) ? buf_slice(term) : SLICE_LIT("h\2w\5errorw\6closed");
 }
 
 void guest_leave_node(struct guest *g)
@@ -170,6 +186,13 @@ void guest_message(struct guest *g, enum frame_type type, struct slice payload)
 {
     bool data = type == FRAME_TEXT || type == FRAME_BINARY;
     struct channel_frame f;
+    if (type == FRAME_TEXT && !g->any_text && !g->session &&
+        utf8_valid_prefix(payload.ptr, payload.len) != payload.len) {
+        metric_inc(guest_part(g)->o.metrics, METRIC_CLIENT_BAD_FRAMES);
+        g->transport->end = TRANSPORT_BAD_TEXT;
+        transport_close(g->transport, CLOSE_BAD_UTF8);
+        return;
+    }
     if (g->state != GUEST_SETTLED) {
         if (data && g->state != GUEST_CLOSING)
             take_between_nodes(g, type, payload);
@@ -179,6 +202,18 @@ void guest_message(struct guest *g, enum frame_type type, struct slice payload)
         topics_note(g, &f, payload);
     if (!g->session) /* Its messages travel in its own requests. */
         (void)guest_send(g, type, payload);
+}
+
+/* The timeout runs from the end of the last handle_in/2, which only the client's process knows. */
+bool guest_idle(struct guest *g, uint32_t timeout_ms)
+{
+    struct buf *out = g->state == GUEST_SETTLED && g->x.upgraded ? node_begin(g->node, g->pid, LINK_PROTOCOL) : NULL;
+    if (!out)
+        return false;
+    term_put_tagged(out, "beamgate", 3);
+    term_put_atom(out, "idle");
+    term_put_uint(out, timeout_ms);
+    return node_commit(g->node);
 }
 
 /* ---- to the client ---- */
@@ -287,15 +322,28 @@ static uint32_t bounded(uint32_t value, uint32_t most)
     return value < most ? value : most;
 }
 
-/* Bandit, which is known by its code for idle clients, counts a frame's header in max_frame_size. */
-static uint32_t max_message_bytes(struct slice options)
+static uint32_t size_limit(struct slice options, const char *key, uint32_t fallback)
+{
+    uint32_t most = item_number(options, key, fallback);
+    return most ? bounded(most, FRAME_BYTES_MAX) : FRAME_BYTES_MAX;
+}
+
+/* Cowboy applies max_frame_size to the whole message. Bandit, which is known by its code for idle clients, applies it
+ * to each frame with its header, and has limits of their own for fragments and for inflating (A-087). */
+static void take_limits(struct slice options, struct guest_admission *a)
 {
     bool bandit = item_number(options, "timeout_code", CLOSE_PROTOCOL) == CLOSE_PROTOCOL;
-    uint32_t most = item_number(options, "max_frame_size", bandit ? BANDIT_FRAME_BYTES : FRAME_BYTES);
-    if (most == 0 || most > FRAME_BYTES_MAX)
-        return FRAME_BYTES_MAX;
-    uint32_t header = most >= 65536 + 14 ? 14 : most >= 126 + 8 ? 8 : 6;
-    return bandit && most > header ? most - header : most;
+    uint32_t frame = size_limit(options, "max_frame_size", bandit ? BANDIT_FRAME_BYTES : FRAME_BYTES);
+    a->max_message_bytes = frame;
+    if (!bandit)
+        return;
+    uint32_t header = frame >= 65536 + 14 ? 14 : frame >= 126 + 8 ? 8 : 6;
+    a->wire.frame_bytes = frame > header ? frame - header : frame;
+    a->wire.fragmented_bytes =
+        size_limit(options, "max_fragmented_message_size", frame > BANDIT_FRAME_BYTES ? frame : BANDIT_FRAME_BYTES);
+    a->wire.inflate_ratio = (uint16_t)bounded(item_number(options, "max_inflate_ratio", 0), UINT16_MAX);
+    if (a->wire.fragmented_bytes > frame)
+        a->max_message_bytes = a->wire.fragmented_bytes;
 }
 
 static enum serializer serializer_of(struct slice options)
@@ -313,12 +361,13 @@ static void on_upgraded(struct guest *g, struct app_node *n, const struct item *
     struct guest_admission a = {
         .id = item_text(it->options, "id"),
         .timeout_ms = bounded(item_number(it->options, "timeout", TIMEOUT_MS), TIMEOUT_MAX_MS),
-        .max_frame_bytes = max_message_bytes(it->options),
         .own_serializer = v == SERIALIZER_OWN && item_text(it->options, "serializer").len > 0,
         .compress = slice_is(item_text(it->options, "compress"), "true"),
     };
     struct buf headers;
     buf_init(&headers, UPGRADE_HEADERS_MAX);
+    take_limits(it->options, &a);
+    g->any_text = slice_is(item_text(it->options, "validate_text"), "false");
     g->pid = (struct remote_pid){it->pid.id, it->pid.serial, it->pid.creation};
     g->told_serializer = (uint8_t)v;
     if (!g->transport)
@@ -348,6 +397,9 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
     if (it->kind == ITEM_CREDIT && settled) {
         g->unacked -= bounded((uint32_t)it->number, g->unacked);
         guest_check_window(g);
+    } else if (it->kind == ITEM_IDLE) {
+        if (g->transport && g->transport->ops->close_if_idle)
+            g->transport->ops->close_if_idle(g->transport);
     } else if (it->kind == ITEM_UPGRADED) {
         on_upgraded(g, n, it);
     } else if (it->kind == ITEM_CLOSE && settled) {

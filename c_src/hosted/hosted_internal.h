@@ -243,7 +243,8 @@ struct exchange {
     uint64_t client; /* This stands for the client's address. */
     struct timer timer;
     uint8_t tries, waited;
-    bool admits;   /* It runs the socket's connect, and so takes one of the node's places. */
+    bool admits;   /* It runs the socket's connect, and so needs one of the node's places. */
+    bool placed;   /* It holds such a place. */
     bool pinned;   /* No other node may be asked. */
     bool upgraded; /* It is the x of a guest, and gets frames. */
 };
@@ -309,6 +310,7 @@ struct guest {
     bool quick : 1;  /* It has asked for the quick rejoin. */
     bool paused : 1;
     bool off_route : 1; /* Its path is no route of a socket. */
+    bool any_text : 1;  /* The application takes text that is not UTF-8. */
 };
 
 static inline struct hosted *guest_part(const struct guest *g)
@@ -320,9 +322,10 @@ static inline struct hosted *guest_part(const struct guest *g)
 struct guest *guest_new(struct guest_host *host, uint64_t client) MUST_CHECK;
 /* Starts the admission of a WebSocket, or of a session of the gateway's long polling. See guest_ops.request. */
 handle_t guest_request(struct hosted *h, const struct guest_request *req);
-/* These three are guest_ops.begin, .message and .end. */
+/* These four are guest_ops.begin, .message, .idle and .end. */
 void guest_begin(struct guest *g, struct transport *t, enum serializer v);
 void guest_message(struct guest *g, enum frame_type type, struct slice payload);
+bool guest_idle(struct guest *g, uint32_t timeout_ms);
 void guest_end(struct guest *g);
 /* This is exchange_ops.forget of a guest. */
 void guest_forget(struct exchange *x);

@@ -81,6 +81,9 @@ bool item_read(struct term_reader *r, struct item *to)
         to->kind = ITEM_REPEAT;
         return read_number(r, 0, UINT32_MAX, &to->number);
     case TERM_ATOM:
+        to->kind = ITEM_IDLE;
+        if (term_read_is_atom(r, "idle"))
+            return true;
         to->kind = term_read_is_atom(r, "leaving") ? ITEM_LEAVING : ITEM_UNAVAILABLE;
         return to->kind == ITEM_LEAVING || term_read_is_atom(r, "unavailable");
     default:

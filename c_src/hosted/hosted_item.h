@@ -11,6 +11,7 @@ enum item_kind {
     ITEM_FRAME,       /* It has type and bytes, and gets the next number. */
     ITEM_REPEAT,      /* It has the number of an earlier frame. */
     ITEM_CREDIT,      /* The client's process has taken so many bytes. */
+    ITEM_IDLE,        /* The client's process has handled no frame for the timeout. */
     ITEM_UPGRADED,    /* It has pid, headers and options. */
     ITEM_SESSION,     /* It has the pid of a long-polling session, and the socket's id in bytes. */
     ITEM_RESPONSE,    /* It has the status in number, headers, and the body in bytes. It ends its request. */

@@ -150,12 +150,19 @@ void transport_ended(struct transport *t)
     t->shared->o.handlers.ended(t->socket);
 }
 
+static enum transport_end end_of(enum close_code code)
+{
+    if (code == CLOSE_NORMAL || code == CLOSE_GOING_AWAY || code == CLOSE_RESTART)
+        return TRANSPORT_CLOSED_BY_US;
+    return code == CLOSE_TOO_BIG ? TRANSPORT_FRAME_TOO_BIG : TRANSPORT_REFUSED;
+}
+
 void transport_close(struct transport *t, enum close_code code)
 {
     if (t->state != TRANSPORT_OPEN)
         return;
     if (t->end == TRANSPORT_LOST)
-        t->end = TRANSPORT_CLOSED_BY_US;
+        t->end = end_of(code);
     t->ops->close(t, code);
     transport_ended(t);
 }

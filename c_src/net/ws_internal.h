@@ -21,6 +21,8 @@ struct ws_conn {
     struct timer timer;    /* idle, while held the end of that, and once closing the deadline of the close */
     uint64_t last_rx_us;
     uint32_t max_message_bytes;
+    struct ws_wire_limits wire;
+    uint32_t wire_bytes; /* the payloads of the present message's frames, if there are such limits */
     uint32_t idle_timeout_ms : 28;
     unsigned events : 3; /* what poll waits for */
     unsigned deflate : 2; /* enum deflate_offer: what was agreed */

@@ -20,9 +20,11 @@ enum { MESSAGE_CEILING = 1 << 30 }; /* the largest max_frame_bytes that can be c
 /* In a dry run the largest size that can be configured holds from now on, for this connection. */
 static bool refuse_long(struct ws_conn *c, size_t len)
 {
-    if (c->max_message_bytes == MESSAGE_CEILING || transport_refused(&c->t, LIMIT_MESSAGE_BYTES))
+    bool at_ceiling = c->max_message_bytes == MESSAGE_CEILING && !c->wire.frame_bytes;
+    if (at_ceiling || transport_refused(&c->t, LIMIT_MESSAGE_BYTES))
         return true;
     c->max_message_bytes = MESSAGE_CEILING;
+    c->wire = (struct ws_wire_limits){0};
     if (c->in)
         c->in->b.limit = MESSAGE_CEILING;
     return len > MESSAGE_CEILING;
@@ -86,6 +88,16 @@ static void end_inflating(struct ws_conn *c, struct ws_codec *codec)
     c->in->extra = 0;
 }
 
+/* The ratio is known only at the message's end. Bandit does not count the last two or three pieces of 16 KiB. */
+static size_t inflated_max(const struct ws_conn *c, bool final)
+{
+    enum { UNCOUNTED = 48 * 1024 };
+    uint64_t by_ratio = (uint64_t)c->wire_bytes * c->wire.inflate_ratio + UNCOUNTED;
+    if (!c->wire.inflate_ratio || (!final && by_ratio < c->max_message_bytes))
+        return c->max_message_bytes;
+    return by_ratio < MESSAGE_CEILING ? (size_t)by_ratio : MESSAGE_CEILING;
+}
+
 /* Returns 0 or the code to close with. A piece inflates to about 1 MB at most, so shares are checked afterwards. */
 static int keep_inflated(struct ws_conn *c, struct ws_codec *codec, const struct ws_piece *p)
 {
@@ -93,10 +105,13 @@ static int keep_inflated(struct ws_conn *c, struct ws_codec *codec, const struct
     if (!c->inflater && !begin_inflating(c, codec))
         return CLOSE_TRY_LATER;
     struct client_buf *in = c->in;
-    in->b.limit = all->o.limits->dry_run[LIMIT_MESSAGE_BYTES] ? MESSAGE_CEILING : c->max_message_bytes;
+    size_t most = inflated_max(c, p->final);
+    in->b.limit = all->o.limits->dry_run[LIMIT_MESSAGE_BYTES] ? MESSAGE_CEILING : most;
     int rc = inflater_take(c->inflater, &in->b, in->b.limit, p->bytes, p->final);
-    if ((rc == BG_ELIMIT || in->b.len > c->max_message_bytes) && (refuse_long(c, in->b.len) || rc == BG_ELIMIT))
+    if ((rc == BG_ELIMIT || in->b.len > most) && (refuse_long(c, in->b.len) || rc == BG_ELIMIT)) {
+        c->t.end = TRANSPORT_INFLATES_TOO_MUCH;
         return CLOSE_TOO_BIG;
+    }
     if (rc != BG_OK)
         return rc == BG_EINVAL ? CLOSE_BAD_UTF8 : CLOSE_TRY_LATER;
     if (p->final) {
@@ -145,6 +160,18 @@ static bool is_malformed(const struct ws_piece *p)
     return before == header && (p->read[0] & OPCODE) == opcode && length_before(payload, len, 0);
 }
 
+/* Counts a frame that begins, and tells whether it breaks a limit of c->wire. */
+static bool refuse_frame(struct ws_conn *c, size_t len)
+{
+    bool too_long = len > c->wire.frame_bytes;
+    uint64_t sum = (uint64_t)len + (c->in ? c->wire_bytes : 0);
+    c->wire_bytes = (uint32_t)sum;
+    if ((!too_long && (!c->in || sum <= c->wire.fragmented_bytes)) || !refuse_long(c, len))
+        return false;
+    c->t.end = too_long ? TRANSPORT_FRAME_TOO_BIG : TRANSPORT_FRAGMENTS_TOO_BIG;
+    return true;
+}
+
 int ws_message_take(struct ws_conn *c, struct ws_codec *codec, const struct ws_piece *p)
 {
     bool frame_begins = !c->mid_frame;
@@ -157,6 +184,8 @@ int ws_message_take(struct ws_conn *c, struct ws_codec *codec, const struct ws_p
     /* Endless empty fragments cost the peer nothing and us a callback each (P-078). */
     if (p->bytes.len == 0 && p->rest == 0 && !p->final && !p->first)
         return CLOSE_POLICY;
+    if (frame_begins && c->wire.frame_bytes && refuse_frame(c, p->bytes.len + p->rest))
+        return CLOSE_TOO_BIG;
     if (p->reserved || c->inflater)
         return keep_inflated(c, codec, p);
     if (!p->final || c->in || p->bytes.len > c->max_message_bytes)

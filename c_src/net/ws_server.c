@@ -307,6 +307,8 @@ static void on_close(struct transport *t, enum close_code code)
     on_close_with(t, code, SLICE_NONE);
 }
 
+static void on_close_if_idle(struct transport *t);
+
 static const struct transport_ops ws_transport = {
     .name = "websocket",
     .flush = on_flush,
@@ -314,6 +316,7 @@ static const struct transport_ops ws_transport = {
     .tcp = on_tcp,
     .close_with = on_close_with,
     .pause = on_pause,
+    .close_if_idle = on_close_if_idle,
 };
 
 /* The peer closes: answer at once, then let lws end the connection without a word of its own (returns -1). */
@@ -388,14 +391,20 @@ static uint64_t kernel_last_rx_us(const struct ws_conn *c, uint64_t now_us)
 
 /* The idle timer runs out: re-armed for the rest of the time when something came in since (no re-arming per message).
  */
-static void on_idle_timer(struct ws_conn *c)
+static void check_idle(struct ws_conn *c, bool may_put_off)
 {
+    const struct transport_handlers *handlers = &c->t.shared->o.handlers;
     struct timers *ts = timers_of(c);
     uint64_t idle_us = (uint64_t)c->idle_timeout_ms * 1000;
     if (c->t.paused)
         return;
     if (ts->now_us >= c->last_rx_us + idle_us)
         c->last_rx_us = kernel_last_rx_us(c, ts->now_us);
+    if (ts->now_us >= c->last_rx_us + idle_us && may_put_off && handlers->idle &&
+        handlers->idle(c->t.socket, c->idle_timeout_ms)) {
+        arm_idle_timer(c);
+        return;
+    }
     if (ts->now_us >= c->last_rx_us + idle_us && !transport_refused(&c->t, LIMIT_IDLE))
         c->last_rx_us = ts->now_us;
     if (ts->now_us < c->last_rx_us + idle_us) {
@@ -406,6 +415,13 @@ static void on_idle_timer(struct ws_conn *c)
     log_debug("edge", "client is silent, closing", "conn=%u idle_ms=%u", c->t.id, c->idle_timeout_ms);
     c->t.end = TRANSPORT_TIMED_OUT;
     transport_close(&c->t, CLOSE_PROTOCOL);
+}
+
+static void on_close_if_idle(struct transport *t)
+{
+    struct ws_conn *c = conn_of(t);
+    if (t->state == TRANSPORT_OPEN && !c->held && c->idle_timeout_ms)
+        check_idle(c, false);
 }
 
 /* Tells lws of events on the socket. If it begins to close but holds a partial write, it tells nobody. */
@@ -444,7 +460,7 @@ static void on_timer(struct timer *t)
     if (c->t.state == TRANSPORT_OPEN && c->held) {
         on_hold_over(c);
     } else if (c->t.state == TRANSPORT_OPEN) {
-        on_idle_timer(c);
+        check_idle(c, true);
     } else if (c->wsi) {
         conn_kill(c);
     }
@@ -733,6 +749,7 @@ struct transport *ws_new(struct ws_server *ws, const struct ws_client *client)
     c->t.socket = (struct phoenix_socket *)(c + 1);
     c->server = ws;
     c->max_message_bytes = client->max_message_bytes;
+    c->wire = client->wire;
     c->idle_timeout_ms = client->idle_timeout_ms & IDLE_TIMEOUT_MAX_MS;
     c->bridge = client->bridge;
     c->deflate = accept_offer(ws, client->deflate) & 3U;

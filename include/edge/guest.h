@@ -9,7 +9,7 @@
 #define BEAMGATE_GUEST_H
 
 #include "edge/upgrade.h"
-#include "net/transport.h"
+#include "net/ws_server.h"
 
 struct guest;      /* This is a client as that part sees it. */
 struct guest_host; /* This is a socket path of an application. */
@@ -48,8 +48,10 @@ struct guest_ops {
     void (*forget)(void *ctx, handle_t asked);
     /* The guest may use t until end(). v is SERIALIZER_OWN unless the gateway has channels on that socket too. */
     void (*begin)(struct guest *g, struct transport *t, enum serializer v);
-    /* Takes a message, a ping or a pong of the client. Text is valid UTF-8. */
+    /* Takes a message, a ping or a pong of the client. Text is not checked for UTF-8. */
     void (*message)(struct guest *g, enum frame_type type, struct slice payload);
+    /* This is transport_handlers.idle. */
+    bool (*idle)(struct guest *g, uint32_t timeout_ms);
     /* These two add to what people see of the client. */
     void (*show)(const struct guest *g, struct edge_client *to);
     void (*state)(const struct guest *g, struct process_state *st);
@@ -64,8 +66,9 @@ struct guest_admission {
     struct guest *guest;
     struct slice id;      /* edge_disconnect() and the limit for each user know the socket by it. It may be empty. */
     struct slice headers; /* These lines go into the 101. */
-    uint32_t timeout_ms;  /* This and the next are ignored where the path is also in the configuration. */
-    uint32_t max_frame_bytes;
+    uint32_t timeout_ms;  /* This and the next two are ignored where the path is also in the configuration. */
+    uint32_t max_message_bytes;
+    struct ws_wire_limits wire;
     bool compress;
     bool own_serializer; /* Its frames cannot be read here, so it gets no channels of the gateway (H-057). */
 };

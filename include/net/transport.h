@@ -49,6 +49,8 @@ struct transport_ops {
     void (*close_with)(struct transport *t, unsigned code, struct slice reason);
     /* t->paused has changed. NULL if the transport cannot stop reading. */
     void (*pause)(struct transport *t);
+    /* Closes the client if it is still idle, after handlers.idle() has put that off. NULL if it never calls that. */
+    void (*close_if_idle)(struct transport *t);
 };
 
 /* What the transport tells the socket: message* ended release. */
@@ -65,6 +67,9 @@ struct transport_handlers {
     void (*release)(struct phoenix_socket *s);
     /* A pong with a payload came; libwebsockets shows neither pings nor empty pongs. May be NULL. */
     void (*pong)(struct phoenix_socket *s, struct slice payload);
+    /* The client has sent nothing for its timeout. Returns true to put the close off until ops.close_if_idle(), or until
+     * this is asked again after the same time. May be NULL. */
+    bool (*idle)(struct phoenix_socket *s, uint32_t timeout_ms);
 };
 
 struct transport_options {
@@ -97,7 +102,18 @@ struct transports {
 enum transport_state { TRANSPORT_NEW, TRANSPORT_OPEN, TRANSPORT_CLOSING, TRANSPORT_BROKEN };
 
 /* Why a conversation is over. */
-enum transport_end { TRANSPORT_LOST, TRANSPORT_CLOSED_BY_US, TRANSPORT_CLOSED_BY_PEER, TRANSPORT_TIMED_OUT };
+enum transport_end {
+    TRANSPORT_LOST,
+    TRANSPORT_CLOSED_BY_US,
+    TRANSPORT_CLOSED_BY_PEER,
+    TRANSPORT_TIMED_OUT,
+    /* With the others, we have closed it for an error. */
+    TRANSPORT_REFUSED,
+    TRANSPORT_BAD_TEXT,
+    TRANSPORT_FRAME_TOO_BIG,
+    TRANSPORT_FRAGMENTS_TOO_BIG,
+    TRANSPORT_INFLATES_TOO_MUCH
+};
 
 /* The first member of each transport's own struct. */
 struct transport {

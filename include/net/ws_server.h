@@ -20,10 +20,19 @@ struct ws_options {
     struct bridges *bridges;
 };
 
+/* Limits on a message as it is on the wire, where it may be fragmented and compressed. Each closes with 1009 (A-087).
+ * All zero means that only max_message_bytes applies. */
+struct ws_wire_limits {
+    uint32_t frame_bytes;      /* This bounds the payload of each frame. */
+    uint32_t fragmented_bytes; /* This bounds the sum of the payloads, if there are several frames. */
+    uint16_t inflate_ratio;    /* A compressed message may grow so many times, even beyond max_message_bytes. */
+};
+
 struct ws_client {
     size_t socket_bytes;        /* size of its transport.socket, which shares the allocation */
     uint32_t max_message_bytes; /* a longer message closes with 1009, P-075 */
     uint32_t idle_timeout_ms;   /* no data for so long closes with 1002, P-079; 0: never */
+    struct ws_wire_limits wire;
     handle_t bridge;            /* HANDLE_NONE: the socket is the client's; else it is the far end of this bridge */
     enum deflate_offer deflate; /* the offer of compression to accept, W-018 */
 };

@@ -300,19 +300,38 @@ defmodule HostTest do
     test "reports the socket's id and options", %{collector: collector} do
       request(collector, 1, "/socket/websocket?vsn=2.0.0&user=ann")
       assert_receive {1, {:upgraded, _, _, %{id: "ann", serializer: Phoenix.Socket.V2.JSONSerializer} = options}}
-      refute Map.has_key?(options, :max_frame_size)
+      assert options[:max_frame_size] in [nil, 10_000_000], "it is WebSockAdapter's default, if that has one"
       request(collector, 2, "/raw/websocket")
       assert_receive {2, {:upgraded, pid, _, options}}
-      assert options == %{handler: Host.Raw, timeout: 5000, timeout_code: 1002, max_frame_size: 99, compress: true}
+      assert %{handler: Host.Raw, timeout: 5000, timeout_code: 1002, max_frame_size: 99, compress: true} = options
+      assert %{max_fragmented_message_size: 8_000_000, max_inflate_ratio: 25, validate_text: true} = options
       assert elem(Process.info(pid, :garbage_collection), 1)[:fullsweep_after] == 7
     end
 
     test "takes the options of the listener where the socket has none", %{collector: collector} do
       reconfigure(server: false, http: [websocket_options: [compress: false, max_frame_size: 0]])
-      request(collector, 1, "/socket/websocket")
-      assert_receive {1, {:upgraded, _, _, %{max_frame_size: :infinity}}}
+      upgrade = &Plug.Conn.upgrade_adapter(&1, :websocket, {Host.Raw, %{}, []})
+      assert {:upgraded, _, _, %{max_frame_size: :infinity}} = call_with(collector, 1, upgrade)
       request(collector, 2, "/raw/websocket")
       assert_receive {2, {:upgraded, _, _, %{max_frame_size: 99, compress: false}}}
+    end
+
+    test "takes the options of the listener of its scheme (A-087)", %{collector: collector} do
+      listener = &[websocket_options: [max_fragmented_message_size: &1]]
+      reconfigure(server: false, http: listener.(1), https: listener.(2))
+
+      for {scheme, size} <- [http: 1, https: 2] do
+        request(collector, size, "/raw/websocket", %{scheme: scheme})
+        assert_receive {^size, {:upgraded, _, _, %{max_fragmented_message_size: ^size}}}
+      end
+    end
+
+    test "gets no limits that its Bandit does not have (A-087)", %{collector: collector} do
+      :application.load({:application, :bandit, vsn: ~c"1.12.5"})
+      set_version(:bandit, ~c"1.10.4")
+      request(collector, 1, "/raw/websocket")
+      assert_receive {1, {:upgraded, _, _, options}}
+      assert Map.take(options, [:max_fragmented_message_size, :max_inflate_ratio]) == %{}
     end
 
     test "that opens long polling reports the session and its id", %{collector: collector} do

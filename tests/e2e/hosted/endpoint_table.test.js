@@ -17,8 +17,10 @@ const REAL = Boolean(process.env.PHOENIX_APP);
 const NEWEST = REAL && (process.env.PHOENIX || "1.8") === "1.8";
 const RECORD = NEWEST && Boolean(process.env.RECORD);
 const recorded = RECORD ? {} : JSON.parse(fs.readFileSync(RECORDED, "utf8"));
-// libwebsockets answers a ping without showing it to the gateway. docs/compatibility.md names this difference.
-const DIFFERENT = { "handle_control/2 gets a ping": "the next frame" };
+// libwebsockets shows the gateway neither pings nor empty pongs. docs/compatibility.md names this difference.
+const DIFFERENT = Object.fromEntries(
+  ["a ping", "an empty ping", "an empty pong"].map((what) => [`handle_control/2 gets ${what}`, "the next frame"]),
+);
 // Phoenix 1.5 and 1.6 run on Cowboy, which answers these rows in its own way. The gateway answers as Bandit does.
 const COWBOY = REAL && process.env.PHOENIX < "1.7";
 const AS_BANDIT = new Set([
@@ -30,6 +32,7 @@ const AS_BANDIT = new Set([
   ...Object.keys(rows).filter((name) => name.includes("(A-085)")),
   "a raw socket's init/1 crashes (A-076)", // 1011
   "a raw socket times out", // 1000
+  "the timeout runs from the end of a slow handle_in/2 (A-088)",
 ]);
 // These versions render no page for the exception, and Cowboy answers 500.
 if (COWBOY) DIFFERENT["connect/3 raises an exception with a status"] = { status: 410, headers: {}, body: "" };
@@ -43,7 +46,7 @@ before(async () => {
   tls = { ca: ca.pem, cert: fs.readFileSync(device.crt), key: fs.readFileSync(device.key) };
   fs.writeFileSync(path.join(certs.dir, "refusal.txt"), "from a file\n");
 
-  own = { main: await freePort(), ssl: await freePort(), device: await freePort() };
+  own = { main: await freePort(), ssl: await freePort(), device: await freePort(), strict: await freePort() };
   Object.assign(run.env, { TABLE_DIR: certs.dir, TABLE_PORTS: Object.values(own).join(" ") });
   if (REAL) run.env.ERL_LIBS = path.join(process.env.MIX_BUILD_PATH, "lib");
   await run.beam("app", { main: `Code.require_file("${TABLE}/start.exs"); TestNode.main()`, ms: 120000 });
@@ -56,10 +59,11 @@ listeners: [{port: ${port}, tls_certificate: ${server.crt}, tls_key: ${server.ke
 applications:
   - {nodes: [app@127.0.0.1], endpoint: Table.Endpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.SslEndpoint}
+  - {nodes: [app@127.0.0.1], endpoint: Table.StrictEndpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.DeviceEndpoint, port: ${port}}
 `, { wait: false });
-  const ready = () => gateway.lines.filter((line) => line.includes("ready for clients")).length === 3;
-  await eventually(ready, "all three endpoints take clients", 120000);
+  const ready = () => gateway.lines.filter((line) => line.includes("ready for clients")).length === 4;
+  await eventually(ready, "all four endpoints take clients", 120000);
   hosted = { main: gateway.port, device: port };
 });
 
@@ -78,8 +82,11 @@ async function play(row, ports) {
   }
 }
 
+// These rows are about Bandit's limits and reasons, which an application on Cowboy does not get.
+const skip = (name) => COWBOY && name.includes("(A-087)") && "it needs Bandit";
+
 for (const [name, row] of Object.entries(rows))
-  it(name, async () => {
+  it(name, { skip: skip(name) }, async () => {
     const wanted = REAL && !(COWBOY && AS_BANDIT.has(name)) ? await play(row, own) : recorded[name];
     assert.notEqual(wanted, undefined, "the row has an answer");
     if (RECORD) return void (recorded[name] = wanted);

@@ -17,7 +17,7 @@ discovery: {nodes: ${JSON.stringify(NODES)}}
 const JOIN = ["1", "1", "room:1", "phx_join", {}];
 const WHERE = ["1", "2", "room:1", "where", {}];
 const NODES = ["app1@127.0.0.1", "app2@127.0.0.1"];
-let run, nodes, gateway;
+let run, nodes, gateway, slowConnect;
 
 const count = (of, text) => of.lines.filter((line) => line.includes(text)).length;
 
@@ -33,6 +33,8 @@ before(async () => {
   const main = `Code.require_file("${ROOT}/tests/hosted/pair.exs"); TestNode.main()`;
   nodes = await Promise.all(["app1", "app2"].map((name) => run.beam(name, { main, ms: 120000 })));
   gateway = await start("single", 1);
+  slowConnect = Conn.open(gateway, "vsn=2.0.0&ms=11000"); // It runs beside the other cases.
+  slowConnect.catch(() => {});
 });
 after(() => run?.stop());
 
@@ -111,4 +113,9 @@ it("no client notices that rex and the endpoint's supervisor are held up (H-014,
   drained.send(["1", "2", "room:1", "drain", {}]);
   assert.equal(await drained.recv(), '(WS close code=1012 reason="")');
   assert.doesNotMatch(gateway.lines.slice(from).join("\n"), /takes no new clients|lost their node/);
+});
+
+it("a connect/3 that takes longer than a handshake may still admits its client (H-093)", async () => {
+  const conn = await (await slowConnect).join("room:1");
+  conn.terminate();
 });

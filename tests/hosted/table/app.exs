@@ -156,12 +156,15 @@ defmodule Table.Raw do
   def handle_in({"fail", _}, s), do: {:stop, {:shutdown, :failed}, s}
   def handle_in({"crash", _}, _), do: raise("an intended crash")
   def handle_in({"ping", _}, s), do: {:reply, :ok, {:ping, "from the server"}, s}
+  def handle_in({"empty ping", _}, s), do: {:reply, :ok, {:ping, ""}, s}
+  def handle_in({"sleep " <> ms, _}, s), do: {:reply, Process.sleep(String.to_integer(ms)), {:text, "awake"}, s}
   def handle_in({"much", _}, s), do: {:reply, :ok, {:binary, :binary.copy("0123456789", 2_000_000)}, s}
   def handle_in({"size " <> data, _}, s), do: {:reply, :ok, {:text, "#{byte_size(data)}"}, s}
   def handle_in({data, opcode: opcode}, s), do: {:reply, :ok, {opcode, data}, s}
 
   def handle_control({data, opcode: opcode}, s), do: {:reply, :ok, {:text, "#{opcode} #{data}"}, s}
   def handle_info(message, s), do: {:push, {:text, "unexpected #{inspect(message)}"}, s}
+  def terminate(reason, %{"watched" => _}), do: Table.Channel.log("terminate", inspect(reason))
   def terminate(_, _), do: :ok
 end
 
@@ -209,6 +212,7 @@ defmodule Table.Endpoint do
   socket("/small", Raw, websocket: [max_frame_size: 1000])
   socket("/large", Raw, websocket: [max_frame_size: :infinity])
   socket("/idle", Raw, websocket: [timeout: 300])
+  socket("/patient", Raw, websocket: [timeout: 1500])
   socket("/compressed", Raw, websocket: [compress: true])
 
   plug(:page)
@@ -234,4 +238,11 @@ defmodule Table.DeviceEndpoint do
   use Phoenix.Endpoint, otp_app: :table
 
   socket("/device", Table.Socket, websocket: [connect_info: [:peer_data]])
+end
+
+# Its listener has websocket_options.
+defmodule Table.StrictEndpoint do
+  use Phoenix.Endpoint, otp_app: :table
+
+  socket("/strict", Table.Raw, websocket: [compress: true])
 end

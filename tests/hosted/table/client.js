@@ -41,7 +41,7 @@ class Socket extends Conn {
 }
 
 class Client {
-  // ports has the port for /ssl, for /device and, as main, for all other paths.
+  // ports has the port for /ssl, /device and /strict and, as main, for all other paths.
   constructor(ports, tls) {
     Object.assign(this, { ports, tls, sockets: [] });
   }

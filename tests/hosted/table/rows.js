@@ -1,6 +1,6 @@
 // The requests of the table. Each row gets a Client and returns what it has seen. app.exs has the declarations.
 "use strict";
-const { X509Certificate } = require("node:crypto");
+const { X509Certificate, createHash } = require("node:crypto");
 const { once } = require("node:events");
 const { atLast, sleep, within } = require("../../e2e/harness");
 const { digest } = require("./client");
@@ -225,6 +225,11 @@ rows["a raw socket echoes bytes"] = async (c) => (await c.open("/raw/websocket")
 rows["a raw socket's init/1 crashes (A-076)"] = async (c) => (await c.open("/raw/websocket?crash=1")).next();
 rows["a raw socket times out"] = async (c) => (await c.open("/idle/websocket")).next();
 
+rows["the timeout runs from the end of a slow handle_in/2 (A-088)"] = async (c) => {
+  const socket = await c.open("/patient/websocket");
+  return [await socket.exchange("sleep 2000"), await socket.next()];
+};
+
 rows["a raw socket's last frames precede its close frame"] = async (c) => {
   const socket = await c.open("/raw/websocket");
   return [await socket.exchange("last words"), await socket.next(), await socket.next()];
@@ -242,11 +247,20 @@ rows["pings are answered, and sent"] = async (c) => {
 };
 
 for (const kind of ["ping", "pong"])
-  rows[`handle_control/2 gets a ${kind}`] = async (c) => {
-    const socket = await c.open("/raw/websocket");
-    socket.ws[kind]("from the client");
-    return socket.exchange("the next frame");
-  };
+  for (const payload of ["from the client", ""])
+    rows[`handle_control/2 gets ${payload ? "a" : "an empty"} ${kind}`] = async (c) => {
+      const socket = await c.open("/raw/websocket");
+      socket.ws[kind](payload);
+      return socket.exchange("the next frame");
+    };
+
+rows["handle_control/2 gets the pong for its own empty ping (A-089)"] = async (c) => {
+  const socket = await c.open("/raw/websocket");
+  const pinged = control(socket, "ping");
+  socket.send("empty ping");
+  await pinged;
+  return socket.exchange("the next frame");
+};
 
 rows["a message in fragments"] = async (c) => {
   const socket = await c.open("/raw/websocket");
@@ -265,6 +279,50 @@ for (const [path, bytes] of [["/small", 900], ["/small", 1100], ["/large", 90000
     const answer = await (await c.open(`${path}/websocket`)).exchange(`size ${"x".repeat(bytes)}`);
     return answer.replace(/ reason=.*/, ")");
   };
+
+// Sends the frames as one message. Resolves with the answer, and with the reason of terminate/2 if that is a close.
+async function outcome(c, path, frames, options) {
+  const log = await c.log();
+  const socket = await c.open(`${path}/websocket?watched=1`, options);
+  frames.forEach((frame, n) => socket.ws.send(frame, { binary: false, fin: n === frames.length - 1 }));
+  const answer = await socket.next();
+  if (!answer.startsWith("(WS close")) socket.close();
+  return [answer.replace(/ reason=.*/, ")"), (await log.next())[4].value];
+}
+
+for (const [path, count, bytes] of [
+  ["/small", 4, 900],
+  ["/small", 1, 992],
+  ["/small", 1, 993],
+  ["/small", 2, 993],
+  ["/strict", 10, 10000],
+  ["/strict", 10, 10001],
+  ["/strict", 1, 300000],
+  ["/large", 3, 3000000],
+])
+  rows[`${count} frames of ${bytes} bytes at ${path} (A-087)`] = (c) => {
+    const frames = Array.from({ length: count }, (_, n) => (n ? "" : "size ").padEnd(bytes, "x"));
+    return outcome(c, path, frames);
+  };
+
+// The text has so many bytes, and shrinks to a 10th or, without noise, to a 1000th.
+function compressible(bytes, noise) {
+  const line = (n) => (noise ? createHash("md5").update(`${n}`).digest("hex") : "").padEnd(200, "x");
+  return `size ${Array.from({ length: bytes / 200 }, (_, n) => line(n)).join("")}`;
+}
+
+for (const [path, bytes, noise] of [
+  ["/compressed", 400000, true],
+  ["/compressed", 400000, false],
+  ["/compressed", 20000, false],
+  ["/compressed", 12000000, true],
+  ["/strict", 400000, true],
+])
+  rows[`${bytes} bytes that shrink to a ${noise ? 10 : 1000}th at ${path} (A-087)`] = (c) =>
+    outcome(c, path, [compressible(bytes, noise)], { perMessageDeflate: true });
+
+for (const path of ["/raw", "/strict"])
+  rows[`text that is no UTF-8 at ${path} (A-087)`] = (c) => outcome(c, path, [Buffer.from("size \xff", "latin1")]);
 
 rows["20 MB reach a client that pauses"] = async (c) => {
   const socket = await c.open("/raw/websocket");

@@ -2,12 +2,13 @@
 # TABLE_PORTS has their ports. TABLE_DIR has refusal.txt and the certificates ca.crt, server.crt and server.key.
 real = Code.ensure_loaded?(Phoenix.Token)
 dir = System.fetch_env!("TABLE_DIR")
-[plain, ssl, device] = "TABLE_PORTS" |> System.fetch_env!() |> String.split() |> Enum.map(&String.to_integer/1)
+[plain, ssl, device, strict] = "TABLE_PORTS" |> System.fetch_env!() |> String.split() |> Enum.map(&String.to_integer/1)
 cowboy = Code.ensure_loaded?(Plug.Cowboy)
 local = [ip: {127, 0, 0, 1}]
 server = [certfile: "#{dir}/server.crt", keyfile: "#{dir}/server.key"]
 clients = [cacertfile: ~c"#{dir}/ca.crt", verify: :verify_peer, fail_if_no_peer_cert: true]
 clients = if cowboy, do: clients, else: [thousand_island_options: [transport_options: clients]]
+limits = [max_fragmented_message_size: 100_000, max_inflate_ratio: 5, validate_text_frames: false]
 
 common =
   [server: true, url: [host: "shop.test"], check_origin: true, pubsub_server: :table_pubsub] ++
@@ -17,7 +18,8 @@ common =
 endpoints = [
   {Table.Endpoint, http: [port: plain] ++ local},
   {Table.SslEndpoint, http: [port: ssl] ++ local, force_ssl: [rewrite_on: [:x_forwarded_proto], host: "shop.test"]},
-  {Table.DeviceEndpoint, https: [port: device] ++ local ++ server ++ clients}
+  {Table.DeviceEndpoint, https: [port: device] ++ local ++ server ++ clients},
+  {Table.StrictEndpoint, http: [port: strict] ++ local ++ if(cowboy, do: [], else: [websocket_options: limits])}
 ]
 
 for {endpoint, config} <- endpoints, do: Application.put_env(:table, endpoint, config ++ common)

@@ -321,6 +321,10 @@ static void an_admission_without_an_answer_gets_503(void **state)
     (void)state;
     rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
     pass_seconds(8, 0);
+    assert_int_equal(rig_node()->busy, 1);
+    pass_seconds(2, 0);
+    assert_int_equal(rig_node()->busy, 0);
+    pass_seconds(49, 0);
     assert_int_equal(ann->status, 0);
     pass_seconds(2, 0);
     assert_int_equal(ann->status, 503);
