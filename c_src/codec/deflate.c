@@ -11,8 +11,9 @@
 #include "codec/http_head.h"
 
 enum {
-    RAW_WINDOW = -15, /* The window has 32 KiB, and the data has no zlib header. */
-    LEVEL = 1,        /* Higher levels save a tenth more for up to three times the work (W-017). */
+    RAW_WINDOW = -15,  /* The window has 32 KiB, and the data has no zlib header. */
+    SMALL_WINDOW = -9, /* zlib then looks back 250 bytes at most, which fits a reader's window of 8 bits. */
+    LEVEL = 1,         /* Higher levels save a tenth more for up to three times the work (W-017). */
     MEMORY_LEVEL = 8,
     INFLATE_STEP = 8 * 1024,
     AT_BLOCK_END = 128 /* This is a bit of z_stream.data_type. */
@@ -61,9 +62,9 @@ static int window_bits(struct slice value)
     return 0;
 }
 
-enum { SERVER_CONTEXT = 1, CLIENT_CONTEXT = 2, SERVER_WINDOW = 4, CLIENT_WINDOW = 8 };
+enum { SERVER_CONTEXT = 1, CLIENT_CONTEXT = 2, SERVER_WINDOW = 4, CLIENT_WINDOW = 8, SMALL = 16 };
 
-/* Returns the bit of a parameter, or 0 if we cannot accept it. */
+/* Returns the bits of a parameter, or 0 if we cannot accept it. */
 static unsigned parameter_bit(struct slice parameter)
 {
     bool has_value = memchr(parameter.ptr, '=', parameter.len) != NULL;
@@ -72,8 +73,8 @@ static unsigned parameter_bit(struct slice parameter)
         return SERVER_CONTEXT;
     if (is_word(name, "client_no_context_takeover") && !has_value)
         return CLIENT_CONTEXT;
-    if (is_word(name, "server_max_window_bits") && window_bits(parameter) == -RAW_WINDOW)
-        return SERVER_WINDOW;
+    if (is_word(name, "server_max_window_bits") && window_bits(parameter))
+        return window_bits(parameter) == -RAW_WINDOW ? SERVER_WINDOW : SERVER_WINDOW | SMALL;
     if (is_word(name, "client_max_window_bits") && (!has_value || window_bits(parameter)))
         return CLIENT_WINDOW;
     return 0;
@@ -90,17 +91,25 @@ static enum deflate_offer read_offer(struct slice offer)
             return DEFLATE_NONE;
         seen |= bit;
     }
+    if (seen & SMALL)
+        return DEFLATE_SMALL_WINDOW;
     return seen & SERVER_WINDOW ? DEFLATE_WINDOW_NAMED : DEFLATE_OFFERED;
 }
 
 enum deflate_offer deflate_offer_of(const struct http_head *h)
 {
-    enum deflate_offer found = DEFLATE_NONE;
+    enum deflate_offer fallback = DEFLATE_NONE;
     struct slice offers;
-    for (uint32_t pos = 0; !found && http_header_next(h, "sec-websocket-extensions", &pos, &offers);)
-        while (!found && offers.len)
-            found = read_offer(next_item(&offers, ','));
-    return found;
+    for (uint32_t pos = 0; http_header_next(h, "sec-websocket-extensions", &pos, &offers);) {
+        while (offers.len) {
+            enum deflate_offer offer = read_offer(next_item(&offers, ','));
+            if (offer == DEFLATE_SMALL_WINDOW)
+                fallback = offer;
+            else if (offer != DEFLATE_NONE)
+                return offer;
+        }
+    }
+    return fallback;
 }
 
 /* --- compressing -------------------------------------------------------------------------------------------------- */
@@ -109,13 +118,23 @@ struct deflater {
     z_stream stream;
 };
 
-struct deflater *deflater_new(void)
+static struct deflater *deflater_of(int window)
 {
     struct deflater *d = calloc(1, sizeof(*d));
-    if (d && deflateInit2(&d->stream, LEVEL, Z_DEFLATED, RAW_WINDOW, MEMORY_LEVEL, Z_DEFAULT_STRATEGY) == Z_OK)
+    if (d && deflateInit2(&d->stream, LEVEL, Z_DEFLATED, window, MEMORY_LEVEL, Z_DEFAULT_STRATEGY) == Z_OK)
         return d;
     free(d);
     return NULL;
+}
+
+struct deflater *deflater_new(void)
+{
+    return deflater_of(RAW_WINDOW);
+}
+
+struct deflater *deflater_new_small(void)
+{
+    return deflater_of(SMALL_WINDOW);
 }
 
 void deflater_free(struct deflater *d)

@@ -331,6 +331,12 @@ static struct slice upgrade_headers(const struct upgrade *up)
     return up->who.phoenix_subprotocol ? SLICE_LIT("Sec-WebSocket-Protocol: phoenix\r\n") : SLICE_NONE;
 }
 
+/* A client with a small window shares no compressed broadcast with others, so only an application agrees to that. */
+static bool compresses(const struct upgrade *up)
+{
+    return (up->admission && up->admission->compress) || (up->config->compress && up->deflate != DEFLATE_SMALL_WINDOW);
+}
+
 static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct client_source *from)
 {
     struct edge *ed = ctx;
@@ -343,7 +349,7 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
         .idle_timeout_ms = up->forwards ? up->admission->timeout_ms : up->config->timeout_ms,
         .wire = up->forwards ? up->admission->wire : (struct ws_wire_limits){0},
         .bridge = from->bridge,
-        .deflate = up->config->compress || (up->admission && up->admission->compress) ? up->deflate : DEFLATE_NONE,
+        .deflate = compresses(up) ? up->deflate : DEFLATE_NONE,
     };
     struct transport *t = fd >= 0 && enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
     if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {

@@ -19,12 +19,15 @@ bool ws_codec_start(struct ws_codec *codec)
 {
     if (!codec->deflater)
         codec->deflater = deflater_new();
-    return codec->deflater != NULL;
+    if (!codec->small_deflater)
+        codec->small_deflater = deflater_new_small();
+    return codec->deflater && codec->small_deflater;
 }
 
 void ws_codec_fini(struct ws_codec *codec)
 {
     deflater_free(codec->deflater);
+    deflater_free(codec->small_deflater);
     inflater_free(codec->inflater);
     buf_fini(&codec->payload);
     buf_fini(&codec->frames);
@@ -44,7 +47,7 @@ static void put_compressed(struct ws_codec *codec, struct buf *out, unsigned fir
     bool begins = (first & OPCODE) != FRAME_CONTINUATION;
     bool ends = (first & FINAL) != 0;
     buf_reset(&codec->payload);
-    deflater_put(codec->deflater, &codec->payload, payload, ends);
+    deflater_put(codec->small_window ? codec->small_deflater : codec->deflater, &codec->payload, payload, ends);
     codec->work += payload.len;
     if (!buf_ok(&codec->payload))
         out->failed = true;
@@ -87,7 +90,7 @@ struct slice ws_compress_next(struct ws_codec *codec, struct client_buf *out)
         const struct queued_frame f = client_buf_peek(out);
         if (!is_to_compress(&f))
             buf_add_slice(&codec->frames, f.whole);
-        else if (f.shared)
+        else if (f.shared && !codec->small_window)
             put_shared(codec, &f);
         else if (!put_piece(codec, out, &f))
             continue;

@@ -27,6 +27,7 @@ static int on_extension(struct lws_context *context, const struct lws_extension 
     static const struct lws_ext_options options[] = {{"server_no_context_takeover", EXTARG_NONE},
                                                      {"client_no_context_takeover", EXTARG_NONE},
                                                      {"server_max_window_bits=15", EXTARG_NONE},
+                                                     {"server_max_window_bits=8", EXTARG_NONE},
                                                      {NULL, EXTARG_NONE}};
     (void)context, (void)extension, (void)wsi, (void)user, (void)len;
     if (reason == LWS_EXT_CB_CONSTRUCT)
@@ -50,6 +51,8 @@ const char *ws_extension_line(enum deflate_offer offer)
 {
     if (offer == DEFLATE_NONE || extensions == NULL)
         return NULL;
+    if (offer == DEFLATE_SMALL_WINDOW)
+        return DEFLATE_LINE "; server_max_window_bits=8\r\n";
     return offer == DEFLATE_WINDOW_NAMED ? DEFLATE_LINE "; server_max_window_bits=15\r\n" : DEFLATE_LINE "\r\n";
 }
 

@@ -36,10 +36,11 @@ enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1, WS_RSV1 = 0x40 };
 
 /* What all connections with compression share. Zeroed to begin with. */
 struct ws_codec {
-    struct deflater *deflater;
+    struct deflater *deflater, *small_deflater;
     struct inflater *inflater; /* a spare one, or NULL */
     struct buf payload, frames;
     size_t work; /* bytes that were compressed since the caller cleared it */
+    bool small_window; /* The caller sets it while it writes to a client of DEFLATE_SMALL_WINDOW. */
 };
 
 /* A piece of a message, as it was read. */

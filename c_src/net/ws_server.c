@@ -208,6 +208,7 @@ static bool hand_down(const struct ws_conn *c, struct slice frames)
 static bool write_next(struct ws_conn *c, struct ws_codec *codec)
 {
     struct client_buf *out = c->t.out;
+    codec->small_window = c->deflate == DEFLATE_SMALL_WINDOW;
     struct slice frames =
         c->deflate ? ws_compress_next(codec, out) : client_buf_next(&c->t.shared->bufs, out, CLIENT_BUF_CHUNK);
     if (!frames.len || !hand_down(c, frames))

@@ -15,17 +15,20 @@ struct http_head;
 enum deflate_offer {
     DEFLATE_NONE,
     DEFLATE_OFFERED,
-    DEFLATE_WINDOW_NAMED /* The offer has server_max_window_bits=15, which the answer must repeat. */
+    DEFLATE_WINDOW_NAMED, /* The offer has server_max_window_bits=15, which the answer must repeat. */
+    DEFLATE_SMALL_WINDOW  /* It asks for less. The answer names the smallest window, of 256 bytes. */
 };
 
 /* Returns the first acceptable offer of the request. An offer is passed over if it has an unknown, repeated or invalid
- * parameter, or asks us for a window below 32 KiB (W-021). */
+ * parameter. One that asks us for a window below 32 KiB comes after all others (W-021). */
 enum deflate_offer deflate_offer_of(const struct http_head *h);
 
 struct deflater;
 
 /* Returns NULL if out of memory. One deflater serves any number of connections. */
 struct deflater *deflater_new(void) MUST_CHECK;
+/* The same for the clients of DEFLATE_SMALL_WINDOW. */
+struct deflater *deflater_new_small(void) MUST_CHECK;
 /* NULL is allowed. */
 void deflater_free(struct deflater *d);
 /* Appends a part of a message, of less than 1 GiB, in compressed form; last says that the message ends with it. Parts

@@ -187,6 +187,7 @@ defmodule Table.Endpoint do
   socket("/window", Socket, longpoll: [window_ms: 2000])
   socket("/info", Socket, websocket: [connect_info: [:peer_data, :uri, :x_headers]], longpoll: true)
   socket("/token", Socket, auth_token: true, longpoll: true)
+  socket("/packed", Socket, websocket: [compress: true])
   socket("/guarded", Socket)
   socket("/wrapped", Table.WrappedSocket)
   socket("/base64", Socket, websocket: [serializer: [{Table.Serializer, "~> 2.0.0"}]])

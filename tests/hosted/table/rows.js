@@ -341,6 +341,19 @@ for (const path of ["/compressed", "/raw"])
     return [socket.ws.extensions, digest(echo), socket.ws._socket.bytesRead < echo.length / 2];
   };
 
+// The text repeats at a distance of 4 KB, which a window of 8 bits does not reach.
+rows["a broadcast reaches clients with small windows compressed (W-021)"] = async (c) => {
+  const noise = Array.from({ length: 128 }, (_, n) => createHash("md5").update(`${n}`).digest("hex")).join("");
+  const sockets = [];
+  for (const serverMaxWindowBits of [15, 15, 8, 12, 15])
+    sockets.push(await c.joined("/packed/websocket?", "room:packed", { perMessageDeflate: { serverMaxWindowBits } }));
+  sockets[0].send(["1", "2", "room:packed", "shout", { text: noise.repeat(20) }]);
+  const seen = [];
+  for (const socket of sockets)
+    seen.push([digest((await socket.next())[4].text), socket.ws._socket.bytesRead < noise.length * 15]);
+  return seen;
+};
+
 // ---- long polling ----
 
 const LINE = JSON.stringify(JOIN);

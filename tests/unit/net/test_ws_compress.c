@@ -38,6 +38,8 @@ static void offers_are_read_strictly(void **state)
         {"Permessage-Deflate ; client_max_window_bits = 9;server_no_context_takeover", DEFLATE_OFFERED},
         {"permessage-deflate; server_max_window_bits=\"15\"", DEFLATE_WINDOW_NAMED},
         {"permessage-deflate; server_max_window_bits=14, permessage-deflate", DEFLATE_OFFERED},
+        {"permessage-deflate; server_max_window_bits=8, other", DEFLATE_SMALL_WINDOW},
+        {"permessage-deflate; server_max_window_bits=8; server_max_window_bits=15", DEFLATE_NONE},
         {"permessage-deflate; server_max_window_bits", DEFLATE_NONE},
         {"permessage-deflate; client_max_window_bits=7", DEFLATE_NONE},
         {"permessage-deflate; client_max_window_bits=09", DEFLATE_NONE},
