@@ -228,8 +228,10 @@ static int inflate_all(struct inflater *z, struct buf *out, size_t max_len, stru
             return BG_ENOMEM;
         z->in_stream = true;
         z->in_block = !(s->data_type & AT_BLOCK_END);
-        if (rc == Z_STREAM_END) /* More blocks may follow a final one (RFC 7692 7.2.3.4). */
-            inflater_reset(z);
+        if (rc == Z_STREAM_END) { /* More blocks may follow a final one, in the same window (RFC 7692 7.2.3.4). */
+            inflateResetKeep(s);
+            z->in_stream = z->in_block = false;
+        }
     } while (s->avail_in > 0 || s->avail_out == 0);
     return BG_OK;
 }

@@ -165,10 +165,17 @@ describe("compressed frames", () => {
     raw.destroy();
   });
 
+  function acrossFinalBlock() {
+    const first = Buffer.from(" ".repeat(40) + "\t".repeat(40));
+    const flushed = { dictionary: first, finishFlush: zlib.constants.Z_SYNC_FLUSH };
+    return Buffer.concat([zlib.deflateRawSync(first), zlib.deflateRawSync(first + beat(""), flushed).subarray(0, -4)]);
+  }
+
   for (const [what, frames, code, socket] of [
     ["that inflate to the limit", [{ rsv: RSV1, payload: deflated(beat("").padEnd(100000)) }], undefined, "/small"],
     ["that inflate to a byte more", [{ rsv: RSV1, payload: deflated(beat("").padEnd(100001)) }], 1009, "/small"],
     ["with a final block", [{ rsv: RSV1, payload: Buffer.concat([zlib.deflateRawSync(beat("")), Buffer.alloc(1)]) }]],
+    ["with a block that refers to text before a final one", [{ rsv: RSV1, payload: acrossFinalBlock() }]],
     ["with invalid data", [{ rsv: RSV1, payload: Buffer.alloc(20, 0xff) }], 1007],
     // This stored block promises 100 bytes. A block with codes, cut anywhere, may happen to end with the appended tail.
     ["that end too early", [{ rsv: RSV1, payload: Buffer.from([0, 100, 0, 155, 255, 91]) }], 1007],
