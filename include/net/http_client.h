@@ -1,6 +1,6 @@
 /*
- * http_client.h: requests to one URL, one at a time, by libcurl on the event loop. Certificates are verified, redirects
- * are not followed, and the proxies of the environment are not used.
+ * http_client.h: requests to a URL, one at a time, by libcurl on the event loop. Certificates are verified, redirects
+ * are not followed, and compressed answers are inflated.
  */
 #ifndef BEAMGATE_HTTP_CLIENT_H
 #define BEAMGATE_HTTP_CLIENT_H
@@ -15,6 +15,7 @@ struct http_client;
 struct http_client_answer {
     unsigned status;        /* It is 0 if no status line has arrived. */
     const char *error;      /* It is NULL if the whole answer has arrived. */
+    bool untrusted;         /* The error is that the server's certificate could not be verified. */
     struct slice body;      /* It is empty after an error. */
     uint64_t retry_after_s; /* It comes from Retry-After, and is 0 without that header. */
 };
@@ -24,6 +25,7 @@ struct http_client_options {
     struct timers *timers;
     const char *url;          /* http_client_url_valid() must accept it. */
     const char *ca_file;      /* These authorities are trusted in place of the system's, unless it is NULL. */
+    bool proxy;               /* https URLs go through HTTPS_PROXY, unless NO_PROXY lists their host. */
     size_t max_body_bytes;    /* A longer answer is an error. */
     uint64_t timeout_us;      /* It covers the whole request, from the name lookup on. */
     host_resolve_fn *resolve; /* NULL stands for getaddrinfo(). */
@@ -34,8 +36,17 @@ struct http_client_options {
 
 /* Returns whether url is an http or https URL in ASCII, without a user, a password or a fragment. */
 bool http_client_url_valid(const char *url);
-/* The options and their texts are copied. Returns NULL without memory. */
+/* Returns whether HTTPS_PROXY is unset, or names a proxy that can be used. */
+bool http_client_proxy_valid(void);
+/* Returns whether a list as in NO_PROXY has the host: as *, by its name or address, or by a domain above it. */
+bool http_client_host_listed(struct slice list, struct slice host);
+/* Returns BG_OK if the file holds a certificate in PEM form. Otherwise e names the file and the reason. It blocks. */
+int http_client_check_ca_file(const char *path, struct err *e) MUST_CHECK;
+/* The options are copied, and ca_file must outlive the client. Returns NULL without memory. */
 struct http_client *http_client_new(const struct http_client_options *o) MUST_CHECK;
+/* Sends later requests to a copy of url, which http_client_url_valid() must accept. No request may be under way.
+ * Returns BG_OK, or BG_ENOMEM, after which it must succeed before the next request. */
+int http_client_set_url(struct http_client *c, const char *url) MUST_CHECK;
 /* Adds a header to all later requests. The caller has checked both parts. Returns BG_OK or BG_ENOMEM. */
 int http_client_add_header(struct http_client *c, struct slice name, struct slice value) MUST_CHECK;
 /* Starts a POST, or a GET if body.ptr is NULL. No request may be under way, and body must live until done() is called.

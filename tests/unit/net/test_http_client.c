@@ -82,9 +82,26 @@ static void only_web_urls_without_credentials_are_valid(void **state)
         assert_false(http_client_url_valid(bad[i]));
 }
 
+static void no_proxy_lists_hosts_and_their_domains(void **state)
+{
+    static const struct {
+        const char *list, *host;
+        bool listed;
+    } cases[] = {
+        {"", "a.example", false},         {"*", "a.example", true},        {"x, A.Example", "a.example", true},
+        {"example", "a.example", true},   {".example", "a.example", true}, {"*.example", "a.example", true},
+        {"ample", "a.example", false},    {",.,", "a.example", false},     {"b.a.example", "a.example", false},
+        {"127.0.0.1", "127.0.0.1", true}, {"::1", "[::1]", true},          {"[::1]", "[::1]", true},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
+        assert_int_equal(http_client_host_listed(slice_str(cases[i].list), slice_str(cases[i].host)), cases[i].listed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_hanging_resolver_delays_neither_the_timeout_nor_the_end),
+                                       cmocka_unit_test(no_proxy_lists_hosts_and_their_domains),
                                        cmocka_unit_test(only_web_urls_without_credentials_are_valid)};
     return cmocka_run_group_tests_name("http_client", tests, NULL, NULL);
 }
