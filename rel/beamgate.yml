@@ -60,6 +60,13 @@ push:
 # functions:
 #   - {match: "my_service/get_*", read_only: true}
 
+# Offers the listed functions to AI assistants, as MCP tools.
+# mcp:
+#   path: /mcp
+#   functions: ["my_service/get_*"]
+#   tool_names: portable
+#   strict: true
+
 # The gateway can also hold the sockets of a Phoenix application.
 # applications:
 #   - nodes: [my_app@127.0.0.1]

@@ -40,7 +40,7 @@ struct api *api_new(const struct api_options *o, struct err *e)
     identity_init(&api->who);
     list_init(&api->listeners);
     api_calls_init(api);
-    api->mcp = (struct api_endpoint){.path = c->mcp.path, .audience = c->mcp.resource, .calls = METRIC_API_MCP_CALLS};
+    api->mcp = (struct api_endpoint){.path = c->mcp.path, .calls = METRIC_API_MCP_CALLS};
     api->http = (struct api_endpoint){.path = c->http_api.path, .calls = METRIC_API_HTTP_CALLS};
     if (c->mcp.path) {
         endpoint_init(&api->mcp, api, c->mcp.socket, c->mcp.channel);

@@ -113,6 +113,8 @@ static bool refuse_stranger(const struct api_visit *v, const struct refusal *how
 {
     const struct api *api = v->endpoint->api;
     gate_note_refusal(api->gate, v->req->from, api->o.timers->now_us);
+    if (v->endpoint->oauth_errors && !how && api->who.verdict != TOKEN_OK)
+        return mcp_refuse_token(v, api->who.verdict);
     enum api_code code = how ? API_DENIED : API_UNAUTHENTICATED;
     if (how && (how->status == 401 || how->status == 429))
         code = how->status == 401 ? API_UNAUTHENTICATED : API_EXHAUSTED;
@@ -122,7 +124,7 @@ static bool refuse_stranger(const struct api_visit *v, const struct refusal *how
     return false;
 }
 
-static bool has_role(const struct api_visit *v, struct slice role)
+bool api_has_role(const struct api_visit *v, struct slice role)
 {
     for (struct slice rest = v->role_texts; rest.len;)
         if (slice_eq(slice_split(&rest, '\0'), role))
@@ -137,8 +139,10 @@ static bool admit_to_channel(const struct api_visit *v)
     if (!v->who.user_id.len && (ch->require_user || ch->rules.require_verified_user_id))
         return refuse_stranger(v, NULL);
     for (uint32_t i = 0; i < ch->roles_count; i++)
-        if (has_role(v, slice_str(ch->roles[i])))
+        if (api_has_role(v, slice_str(ch->roles[i])))
             return true;
+    if (ch->roles_count && v->endpoint->roles_are_scopes)
+        return mcp_refuse_scope(v, slice_str(ch->roles[0]));
     return ch->roles_count == 0 || api_refuse(v, API_DENIED, failure_rows[FAILURE_DENIED].text);
 }
 
@@ -149,7 +153,7 @@ static bool admit_user(struct api_visit *v)
     const struct refusal *refusal;
     identity_fini(who);
     identity_init(who);
-    who->audience = v->endpoint->audience;
+    who->policy = &v->endpoint->tokens;
     enum caller_verdict verdict = caller_authenticate(api->o.edge, v->endpoint->socket, v->req, who, &refusal);
     if (verdict == CALLER_REFUSED)
         return refuse_stranger(v, refusal);

@@ -21,8 +21,10 @@ struct api_endpoint {
     const struct socket_config *socket;
     const struct channel_config *channel;
     struct channel_rules rules;
-    const char *audience; /* JWTs must be for it, unless it is NULL. */
-    struct buf challenge; /* This is the header line of a 401. */
+    struct token_policy tokens;
+    bool oauth_errors;     /* A challenge says what is wrong with the token; see mcp_oauth.c. */
+    bool roles_are_scopes; /* And it names a role that is lacking as a scope to ask for. */
+    struct buf challenge;  /* This is the header line of a 401. */
     enum metric calls;
     /* Tells whether the request's path takes GET too. It may be NULL. */
     bool (*takes_get)(const struct api_endpoint *endpoint, const struct http_head *h);
@@ -42,6 +44,7 @@ struct api {
     struct list listeners;    /* These calls are subscriptions; see mcp_tools.c. */
     struct timer tools_timer;
     uint64_t tools_inputs, tools_hash;
+    bool told_undescribed; /* The log has said that tools lack a description. */
     uint64_t id_base, id_count;
     struct buf service, function, version, payload, scratch; /* They belong to the request that is being read. */
     struct identity who;                                     /* So does this. */
@@ -83,6 +86,8 @@ enum api_code api_read_json(const struct api_visit *v, struct slice text, struct
 void api_put_on_one_line(struct buf *out, struct slice json);
 /* Returns how many bytes a body may have. */
 size_t api_max_body(const struct api_endpoint *endpoint);
+/* Tells whether the caller has the role. */
+bool api_has_role(const struct api_visit *v, struct slice role);
 /* Tells whether SERVICE/FUNCTION fits one of the patterns. */
 bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, struct slice function);
 
@@ -176,11 +181,29 @@ void api_calls_fini(struct api *api);
 
 /* Returns the function that a tool's name stands for, or NULL. */
 const struct fun_config *mcp_tool_find(const struct api *api, struct slice name);
+/* Tells whether the name may be that of a tool whose service has not been loaded yet. */
+bool mcp_tool_awaited(const struct api *api, struct slice name);
+/* Tells whether a list of tools would mislead, because a service has not been loaded yet. A service that is down does
+ * not hold back the tools of others, unless it is required. */
+bool mcp_tools_awaited(const struct api *api);
 /* Appends the members "tools" and, unless it is the last page, "nextCursor". The page begins behind the name `after`.
  */
 void mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out);
 /* From now on the format of the call gets an empty item whenever the tools have changed. */
 void mcp_tools_watch(struct api_call *c);
+
+/* ---- mcp_oauth.c ---- */
+
+/* Sets what the endpoint asks of tokens, and its challenge. */
+void mcp_oauth_init(struct api_endpoint *endpoint);
+/* Answers a request for the metadata of the resource. Returns false for any other request. */
+bool mcp_answer_metadata(const struct mcp_settings *m, const struct http_head *h, struct http_response *res);
+/* Answers a caller whose token was refused, with 401 or 403. Always returns false. */
+bool mcp_refuse_token(const struct api_visit *v, enum token_verdict verdict);
+/* Answers 403 and names the scopes to ask for, with this one unless it is empty. Always returns false. */
+bool mcp_refuse_scope(const struct api_visit *v, struct slice scope);
+/* Returns a scope that would permit the function, or nothing if scopes do not decide about it. */
+struct slice mcp_scope_for(const struct api_endpoint *endpoint, const struct fun_config *fc);
 
 /* ---- the routes ---- */
 

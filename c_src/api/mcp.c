@@ -1,6 +1,6 @@
 /*
- * mcp.c: the route of the Model Context Protocol over Streamable HTTP, without sessions, and its metadata for OAuth
- * (RFC 9728). The first note of each call is the id of its request; the second is a progress token or a cursor.
+ * mcp.c: the route of the Model Context Protocol over Streamable HTTP, without sessions. The first note of each
+ * call is the id of its request; the second is a progress token or a cursor.
  */
 #include "api_internal.h"
 
@@ -12,7 +12,10 @@
 #define SERVER_INFO "{\"name\":\"beamgate\",\"version\":\"" BEAMGATE_VERSION "\"}"
 #define SUBSCRIPTION_META "\"_meta\":{\"io.modelcontextprotocol/subscriptionId\":"
 
-static const char well_known[] = "/.well-known/oauth-protected-resource";
+static bool is_strict(const struct api *api)
+{
+    return is_on(api->o.config->mcp.strict);
+}
 
 /* ---- JSON-RPC ---- */
 
@@ -39,7 +42,7 @@ static void refuse(const struct api_visit *v, const struct mcp_request *r, enum 
 {
     struct buf *out = &v->res->body;
     metric_inc(v->endpoint->api->o.metrics, METRIC_API_REFUSED);
-    v->res->status = error == MCP_NO_METHOD || error == MCP_INVALID_PARAMS ? 200 : 400;
+    v->res->status = error == MCP_NO_METHOD || (error == MCP_INVALID_PARAMS && !r->lacks_meta) ? 200 : 400;
     if (error == MCP_NO_METHOD && r->modern)
         v->res->status = 404;
     v->res->content_type = "application/json";
@@ -54,6 +57,14 @@ static void refuse(const struct api_visit *v, const struct mcp_request *r, enum 
         buf_putc(out, '}');
     }
     buf_puts(out, "}}");
+}
+
+/* A client that got an empty list, or "Unknown tool", would keep that for the truth. */
+static void refuse_for_now(const struct api_visit *v, const struct mcp_request *r)
+{
+    refuse(v, r, MCP_INTERNAL_ERROR, "The tools have not been loaded yet");
+    v->res->status = 503;
+    buf_puts(&v->res->headers, "retry-after: 1\r\n");
 }
 
 /* Answers initialize, server/discover and ping. Only a subscription can tell that the tools have changed. */
@@ -92,6 +103,10 @@ static void introduce(const struct api_visit *v, const struct mcp_request *r)
 static void put_text(const struct api_call *c, struct slice json, struct buf *out)
 {
     struct buf toon = {0};
+    if (is_strict(c->endpoint->api) && json_kind(json) == JSON_STRING) {
+        api_put_on_one_line(out, json);
+        return;
+    }
     bool as_toon = strcmp(c->endpoint->api->o.config->mcp.text, "toon") == 0 && toon_from_json(json, &toon) == BG_OK;
     json_put_text(out, as_toon && toon.len ? buf_slice(&toon) : json);
     buf_fini(&toon);
@@ -149,6 +164,16 @@ static void put_result_event(const struct api_call *c, const struct api_outcome 
     buf_puts(out, "\n\n");
 }
 
+/* Returns the scope that the caller must get before it can call the function, or nothing. */
+static struct slice lacking_scope(const struct api_visit *v, const struct fun_config *fc)
+{
+    struct slice scope = mcp_scope_for(v->endpoint, fc);
+    for (uint32_t i = 0; scope.len && i < fc->roles_count; i++)
+        if (api_has_role(v, fc->roles[i]))
+            return SLICE_NONE;
+    return scope;
+}
+
 static void call_tool(struct api_visit *v, const struct mcp_request *r)
 {
     static const struct api_format plain = {.answer = answer_call, .collects = true};
@@ -157,7 +182,15 @@ static void call_tool(struct api_visit *v, const struct mcp_request *r)
     const struct fun_config *fc = mcp_tool_find(v->endpoint->api, r->name);
     struct trace_context trace;
     if (!fc) {
-        refuse(v, r, MCP_INVALID_PARAMS, "Unknown tool");
+        if (mcp_tool_awaited(v->endpoint->api, r->name))
+            refuse_for_now(v, r);
+        else
+            refuse(v, r, MCP_INVALID_PARAMS, "Unknown tool");
+        return;
+    }
+    struct slice scope = lacking_scope(v, fc);
+    if (scope.len) {
+        mcp_refuse_scope(v, scope);
         return;
     }
     if (r->traceparent.len == TRACEPARENT_LEN && traceparent_parse(r->traceparent, &trace) == BG_OK && trace.sampled)
@@ -269,47 +302,23 @@ static void serve(struct api_visit *v)
         api_refuse(v, code, e.text);
         return;
     }
+    struct api *api = v->endpoint->api;
     enum mcp_error error =
-        code == API_OK ? mcp_request_read(v->req->head, json, &r, &v->endpoint->api->function) : MCP_PARSE_ERROR;
+        code == API_OK ? mcp_request_read(v->req->head, json, is_strict(api), &r, &api->function) : MCP_PARSE_ERROR;
     if (error != MCP_FINE)
         refuse(v, &r, error, error == MCP_PARSE_ERROR ? e.text : r.message);
     else if (r.method == MCP_NOTIFICATION)
         v->res->status = 202;
     else if (r.method == MCP_CALL)
         call_tool(v, &r);
+    else if (r.method == MCP_LIST && mcp_tools_awaited(api))
+        refuse_for_now(v, &r);
     else if (r.method == MCP_LIST)
         list_tools(v, &r);
     else if (r.method == MCP_LISTEN)
         listen_for_changes(v, &r);
     else
         introduce(v, &r);
-}
-
-/* Returns the path of mcp.resource, which may be empty. */
-static const char *resource_path(const char *url)
-{
-    const char *host = strstr(url, "://") + strlen("://");
-    return host + strcspn(host, "/");
-}
-
-/* Clients look below the well-known path for the resource's own path, and then for none. */
-static bool answer_metadata(const struct mcp_settings *m, const struct http_head *h, struct http_response *res)
-{
-    if (!m->resource ||
-        !(http_path_is(h->path, well_known, resource_path(m->resource)) || http_path_is(h->path, well_known, "")))
-        return false;
-    buf_puts(&res->headers, "access-control-allow-origin: *\r\naccess-control-allow-headers: *\r\n");
-    res->status = slice_is(h->method, "OPTIONS") ? 204 : 405;
-    if (!slice_is(h->method, "GET") && !slice_is(h->method, "HEAD"))
-        return true;
-    res->status = 200;
-    res->content_type = "application/json";
-    buf_printf(&res->body, "{\"resource\":\"%s\",\"bearer_methods_supported\":[\"header\"],\"authorization_servers\":[",
-               m->resource);
-    for (uint32_t i = 0; i < m->authorization_servers_count; i++)
-        buf_printf(&res->body, "%s\"%s\"", i ? "," : "", m->authorization_servers[i]);
-    buf_puts(&res->body, "]}");
-    return true;
 }
 
 static bool is_call(void *ctx, const struct http_head *h)
@@ -329,7 +338,7 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     if (req->from->admin)
         return ROUTE_NEXT;
     if (!is_call(ctx, req->head))
-        return answer_metadata(&endpoint->api->o.config->mcp, req->head, res) ? ROUTE_ANSWERED : ROUTE_NEXT;
+        return mcp_answer_metadata(&endpoint->api->o.config->mcp, req->head, res) ? ROUTE_ANSWERED : ROUTE_NEXT;
     if (api_admit(&v, endpoint, req, res))
         serve(&v);
     return ROUTE_ANSWERED;
@@ -338,12 +347,9 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
 void mcp_start(struct api *api)
 {
     const struct http_route route = {.handle = on_request, .max_body = max_body, .is_call = is_call};
-    const char *url = api->o.config->mcp.resource;
     http_routes_add(edge_routes(api->o.edge), route, &api->mcp, false);
-    if (!url)
-        return;
-    const char *path = resource_path(url);
-    buf_reset(&api->mcp.challenge);
-    buf_printf(&api->mcp.challenge, "www-authenticate: Bearer resource_metadata=\"%.*s%s%s\"\r\n", (int)(path - url),
-               url, well_known, path);
+    mcp_oauth_init(&api->mcp);
+    if (strcmp(api->o.config->mcp.tool_names, "dotted") == 0)
+        log_warning("api", "the names of MCP tools have a dot, which many assistants refuse",
+                    "hint=\"set mcp.tool_names: portable\"");
 }

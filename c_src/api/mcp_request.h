@@ -14,6 +14,7 @@ enum mcp_error {
     MCP_INVALID_REQUEST = -32600,
     MCP_NO_METHOD = -32601,
     MCP_INVALID_PARAMS = -32602,
+    MCP_INTERNAL_ERROR = -32603,
     MCP_HEADER_MISMATCH = -32020,
     MCP_UNSUPPORTED_VERSION = -32022
 };
@@ -31,11 +32,14 @@ struct mcp_request {
     struct slice progress_token;
     struct slice traceparent; /* This is a text. */
     bool wants_tool_changes;
+    bool lacks_meta;     /* The error is that _meta lacks what the modern revision requires. */
     const char *message; /* It explains an error, and needs no escapes in JSON. */
 };
 
-/* Fills *r from a checked JSON value, as far as it is right. Texts with escapes are resolved into room. */
-enum mcp_error mcp_request_read(const struct http_head *h, struct slice json, struct mcp_request *r, struct buf *room);
+/* Fills *r from a checked JSON value, as far as it is right. Texts with escapes are resolved into room. With
+ * strict, a request of the modern revision needs all of its _meta, and cannot be a ping. */
+enum mcp_error mcp_request_read(const struct http_head *h, struct slice json, bool strict, struct mcp_request *r,
+                                struct buf *room);
 /* Tells whether this is one of the older revisions that are served. */
 bool mcp_is_older(struct slice version);
 /* Appends the array of all revisions that are served. */

@@ -1,17 +1,18 @@
-/* mcp_tools.c: the functions that mcp.functions lists, as tools named SERVICE.FUNCTION: finds, lists and watches them.
- */
+/* mcp_tools.c: the functions that mcp.functions lists, as tools: finds, lists and watches them. */
 #include "api_internal.h"
 
 #include "base/text.h"
+#include "cluster/discovery/node_pattern.h"
 #include "functions/rules/json_schema.h"
 #include "functions/rules/permission.h"
+#include "functions/services/config_puller.h"
+#include "mcp_name.h"
 
-enum { TOOL_NAME_MAX = 128, PAGE_TOOLS = 100, PAGE_BYTES = 1024 * 1024, WATCH_US = 200000 };
+enum { PAGE_TOOLS = 100, PAGE_BYTES = 1024 * 1024, WATCH_US = 200000 };
 
 struct tool {
     const struct fun_config *fc;
-    size_t len;
-    char name[TOOL_NAME_MAX];
+    struct mcp_name name;
 };
 
 static bool is_listed(const struct api *api, struct slice service, struct slice function)
@@ -20,58 +21,125 @@ static bool is_listed(const struct api *api, struct slice service, struct slice 
     return api_is_listed(live->functions, live->functions_count, service, function);
 }
 
-static bool is_tool_name(struct slice name)
+static bool is_portable(const struct api *api)
 {
-    for (size_t i = 0; i < name.len; i++) {
-        char c = name.ptr[i];
-        if (!((c | 0x20) >= 'a' && (c | 0x20) <= 'z') && !(c >= '0' && c <= '9') && c != '_' && c != '.' && c != '-')
-            return false;
-    }
-    return name.len <= TOOL_NAME_MAX;
+    return strcmp(api->o.config->mcp.tool_names, "portable") == 0;
 }
 
-/* Both halves may have dots. The longest service that has such a function counts. */
-const struct fun_config *mcp_tool_find(const struct api *api, struct slice name)
+static const struct fun_config *find_listed(const struct api *api, struct slice service, struct slice function)
 {
-    for (size_t dot = is_tool_name(name) ? name.len : 0; dot-- > 0;) {
-        struct slice service = slice_make(name.ptr, dot);
-        struct slice function = slice_drop(name, dot + 1);
-        struct fun_config *fc;
-        if (name.ptr[dot] == '.' && is_listed(api, service, function) &&
-            config_db_find(api->o.db, service, function, SLICE_NONE, &fc) == CONFIG_FOUND)
-            return fc;
+    struct fun_config *fc;
+    bool found = is_listed(api, service, function) &&
+                 config_db_find(api->o.db, service, function, SLICE_NONE, &fc) == CONFIG_FOUND;
+    return found ? fc : NULL;
+}
+
+/* A name with a hash cannot be undone, so the functions of its service are named until one fits. */
+static const struct fun_config *find_portable(const struct api *api, struct slice text)
+{
+    const struct fun_config *fc;
+    struct mcp_name name;
+    struct slice function;
+    if (mcp_name_split(text, &name, &function))
+        return find_listed(api, mcp_name_text(&name), function);
+    for (size_t pos = 0; (fc = config_db_next(api->o.db, &pos)) != NULL;) {
+        if (!mcp_name_of_service(text, fc->service))
+            continue;
+        mcp_name_portable(fc->service, fc->request_type, &name);
+        if (slice_eq(mcp_name_text(&name), text))
+            return find_listed(api, fc->service, fc->request_type);
     }
     return NULL;
 }
 
+/* Both halves of a dotted name may have dots. The longest service that has such a function counts. */
+const struct fun_config *mcp_tool_find(const struct api *api, struct slice name)
+{
+    const struct fun_config *fc = NULL;
+    if (!name.len || !mcp_name_is_valid(name))
+        return NULL;
+    if (!memchr(name.ptr, '.', name.len))
+        return is_portable(api) ? find_portable(api, name) : NULL;
+    for (size_t dot = name.len; !fc && dot-- > 0;)
+        if (name.ptr[dot] == '.')
+            fc = find_listed(api, slice_make(name.ptr, dot), slice_drop(name, dot + 1));
+    return fc;
+}
+
+/* Finds the next service that has not been loaded yet, and that a pattern of mcp.functions names. */
+static bool next_awaited(const struct api *api, size_t *pos, struct config_puller_status *s)
+{
+    const struct mcp_settings *live = &(*api->o.live)->mcp;
+    while (config_puller_next(api->o.puller, pos, s)) {
+        for (uint32_t i = 0; !s->node.len && i < live->functions_count; i++) {
+            struct slice pattern = slice_str(live->functions[i]);
+            if (node_glob(slice_split(&pattern, '/'), s->config->service) &&
+                config_puller_awaits(api->o.puller, s->config->service))
+                return true;
+        }
+    }
+    return false;
+}
+
+bool mcp_tool_awaited(const struct api *api, struct slice name)
+{
+    struct config_puller_status s;
+    for (size_t pos = 0; next_awaited(api, &pos, &s);)
+        if (mcp_name_of_service(name, s.config->service))
+            return true;
+    return false;
+}
+
+bool mcp_tools_awaited(const struct api *api)
+{
+    struct config_puller_status s;
+    const struct fun_config *fc;
+    bool awaited = false;
+    for (size_t pos = 0; next_awaited(api, &pos, &s); awaited = true)
+        if (s.config->required || s.failures == 0)
+            return true;
+    for (size_t pos = 0; awaited && (fc = config_db_next(api->o.db, &pos)) != NULL;)
+        awaited = !is_listed(api, fc->service, fc->request_type);
+    return awaited;
+}
+
 static struct slice name_of(const struct tool *t)
 {
-    return slice_make(t->name, t->len);
+    return mcp_name_text(&t->name);
 }
 
 /* Returns false unless the function is listed and has a name that a tool can have. */
 static bool name_tool(const struct api *api, const struct fun_config *fc, struct tool *t)
 {
-    char *at = t->name;
     if (!is_listed(api, fc->service, fc->request_type))
         return false;
     t->fc = fc;
-    t->len = fc->service.len + 1 + fc->request_type.len;
-    if (t->len <= TOOL_NAME_MAX) {
-        slice_keep(&at, fc->service);
-        *at++ = '.';
-        slice_keep(&at, fc->request_type);
+    if (is_portable(api)) {
+        mcp_name_portable(fc->service, fc->request_type, &t->name);
+        return true;
     }
-    if (t->len <= TOOL_NAME_MAX && is_tool_name(name_of(t)))
+    if (mcp_name_dotted(fc->service, fc->request_type, &t->name))
         return true;
     log_limited(LOG_WARNING, "api", "a function is no tool: its name must have at most 128 of A-Z a-z 0-9 _ . -",
-                "service=%s request_type=%s", log_text(fc->service), log_text(fc->request_type));
+                "service=%s request_type=%s hint=\"set mcp.tool_names: portable\"", log_text(fc->service),
+                log_text(fc->request_type));
     return false;
 }
 
-/* What a callback or an argument decides is not known before the call. */
-static bool may_call(const struct fun_config *fc, const struct session *who)
+/* Tells whether a call of the tool would get this very version of this function. */
+static bool is_called(const struct api *api, const struct tool *t)
 {
+    const struct fun_config *fc = t->fc;
+    return fc == (is_portable(api) ? find_listed(api, fc->service, fc->request_type) : mcp_tool_find(api, name_of(t)));
+}
+
+/* What a callback or an argument decides is not known before the call. A client can ask its user for a scope, but only
+ * if it has seen the tool. */
+static bool may_call(const struct api_call *c, const struct fun_config *fc)
+{
+    const struct session *who = &c->who;
+    if (mcp_scope_for(c->endpoint, fc).len)
+        return true;
     if (fc->permission == PERMIT_ARG && !fc->permission_callback.present)
         return who->user_id.len > 0;
     return permission_check(fc, who->user_id, who->roles, who->roles_count, SLICE_NONE) != PERMISSION_DENIED;
@@ -91,7 +159,7 @@ static size_t choose_tools(const struct api_call *c, struct slice after, struct 
         size_t at = count;
         while (at > 0 && slice_compare(name_of(&t), name_of(&page[at - 1])) < 0)
             at--;
-        if (at == max || !may_call(fc, &c->who) || mcp_tool_find(api, name_of(&t)) != fc)
+        if (at == max || !may_call(c, fc) || !is_called(api, &t))
             continue;
         count += count < max;
         memmove(page + at + 1, page + at, (count - at - 1) * sizeof(*page));
@@ -100,12 +168,31 @@ static size_t choose_tools(const struct api_call *c, struct slice after, struct 
     return count;
 }
 
-/* The older revisions know only objects as structured results. */
+/* The older revisions know only objects as structured results. A client throws away a result that differs from the
+ * schema, and nothing makes a function keep to its @spec, so in strict mode there is none. */
 static bool has_output_schema(const struct api_call *c, const struct fun_config *fc, struct slice schema)
 {
-    return schema.len && json_kind(schema) == JSON_OBJECT &&
+    return !is_on(c->endpoint->api->o.config->mcp.strict) && schema.len && json_kind(schema) == JSON_OBJECT &&
            (fc->response_type == RESPONSE_SYNC || fc->response_type == RESPONSE_ASYNC) &&
            (c->modern || slice_is(json_member(schema, SLICE_LIT("type")), "\"object\""));
+}
+
+/* A model chooses tools by their descriptions, and some clients refuse a tool without one. */
+static void put_default_description(struct api *api, const struct fun_config *fc, struct buf *out)
+{
+    if (!api->told_undescribed)
+        log_warning("api", "MCP tools have no description",
+                    "service=%s request_type=%s hint=\"keep each @doc with strip_beams, or set functions[].description\"",
+                    log_text(fc->service), log_text(fc->request_type));
+    api->told_undescribed = true;
+    if (!is_portable(api) && !is_on(api->o.config->mcp.strict))
+        return;
+    struct buf text = {0};
+    buf_printf(&text, "Calls the function %.*s of the service %.*s.", (int)fc->request_type.len, fc->request_type.ptr,
+               (int)fc->service.len, fc->service.ptr);
+    buf_puts(out, ",\"description\":");
+    json_put_text(out, buf_slice(&text));
+    buf_fini(&text);
 }
 
 static void put_tool(const struct api_call *c, const struct tool *t, struct buf *out)
@@ -123,6 +210,8 @@ static void put_tool(const struct api_call *c, const struct tool *t, struct buf 
     } else if (marks.description) {
         buf_puts(out, ",\"description\":");
         json_put_text(out, slice_str(marks.description));
+    } else {
+        put_default_description(c->endpoint->api, t->fc, out);
     }
     if (marks.read_only)
         buf_puts(out, ",\"annotations\":{\"readOnlyHint\":true}");

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/text.h"
 #include "codec/base64.h"
 #include "jwt_internal.h"
 
@@ -37,9 +38,11 @@ static const struct jwt_algorithm algorithms[] = {
     {"EdDSA", NULL, EVP_PKEY_ED25519, false, NULL, 0},
 };
 
-/* NULL for a name that is not in the table. */
+/* NULL for a name that is not in the table. RFC 9864 has given EdDSA on our one curve the name Ed25519. */
 static const struct jwt_algorithm *algorithm_named(const char *name)
 {
+    if (name && strcmp(name, "Ed25519") == 0)
+        name = "EdDSA";
     for (size_t i = 0; name && i < ARRAY_SIZE(algorithms); i++)
         if (strcmp(name, algorithms[i].name) == 0)
             return &algorithms[i];
@@ -318,6 +321,15 @@ static bool is_double(const struct jwt_keys *keys, const struct jwt_key *k)
     return false;
 }
 
+/* Tells whether an earlier entry of the list is the same in every member. */
+static bool is_repeat(const json_t *list, size_t at)
+{
+    for (size_t i = 0; i < at; i++)
+        if (json_equal(json_array_get(list, i), json_array_get(list, at)))
+            return true;
+    return false;
+}
+
 static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, bool published, struct err *e)
 {
     struct buf a, b;
@@ -327,13 +339,19 @@ static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, 
     buf_init(&b, KEY_BYTES_MAX);
     for (size_t i = 0; rc == BG_OK && i < json_array_size(list); i++) {
         struct jwt_key k = {0};
+        if (is_repeat(list, i))
+            continue;
         int taken = take_jwk(json_array_get(list, i), alg, published, &k, &a, &b, &why);
+        if (taken == BG_OK && published && is_double(keys, &k))
+            taken = err_set(&why, BG_EINVAL, 0, "an earlier key has the same kid");
         bool ours = taken == BG_OK;
         if (!ours && i == 0)
             first = why;
         if (!ours && taken != BG_EGONE && keys->skipped++ == 0)
             err_set(&keys->first_skipped, taken, 0, "key %zu: %s", i + 1, why.text);
-        if (ours && is_double(keys, &k))
+        if (taken == BG_ENOMEM)
+            rc = err_set(e, taken, 0, "%s", why.text);
+        else if (ours && is_double(keys, &k))
             rc = err_set(e, BG_EINVAL, 0, "two of its keys have the same kid");
         else if (ours)
             keys->key[keys->count++] = k;
@@ -345,15 +363,21 @@ static int take_all(struct jwt_keys *keys, const json_t *list, const char *alg, 
     buf_fini(&a);
     buf_fini(&b);
     ERR_clear_error(); /* keys that OpenSSL would not have */
-    if (rc != BG_OK || keys->count)
+    if (rc != BG_OK || keys->count || published)
         return rc;
     return err_set(e, BG_EINVAL, 0, "none of its keys can be used%s%s", first.text[0] ? "; the first: " : "", first.text);
+}
+
+static json_t *load(struct slice text, json_error_t *where)
+{
+    slice_take(&text, SLICE_LIT("\xef\xbb\xbf")); /* RFC 8259 section 8.1 allows to skip a byte-order mark. */
+    return text.len <= JWKS_BYTES_MAX ? json_loadb(text.ptr, text.len, JSON_REJECT_DUPLICATES, where) : NULL;
 }
 
 static struct jwt_keys *parse_set(struct slice jwks, const char *alg, bool published, struct err *e)
 {
     json_error_t where = {0}; /* Its text is not shown, because it quotes the file, which may hold secrets. */
-    json_t *root = jwks.len <= JWKS_BYTES_MAX ? json_loadb(jwks.ptr, jwks.len, JSON_REJECT_DUPLICATES, &where) : NULL;
+    json_t *root = load(jwks, &where);
     const json_t *list = json_object_get(root, "keys");
     size_t n = json_array_size(list);
     struct jwt_keys *keys = NULL;
@@ -382,6 +406,23 @@ struct jwt_keys *jwt_keys_parse(struct slice jwks, const char *alg, struct err *
 struct jwt_keys *jwt_keys_parse_published(struct slice jwks, const char *alg, struct err *e)
 {
     return parse_set(jwks, alg, true, e);
+}
+
+char *jwt_discovered_keys_url(struct slice document, const char *issuer, struct err *e)
+{
+    json_t *root = load(document, NULL);
+    const char *named = text_of(root, "issuer"), *url = text_of(root, "jwks_uri");
+    char *copy = NULL;
+    if (!named || !url)
+        err_set(e, BG_EINVAL, 0, "it is no JSON object with issuer and jwks_uri");
+    else if (strcmp(named, issuer) != 0)
+        err_set(e, BG_EINVAL, 0, "it names another issuer: %.150s", named);
+    else if (strncasecmp(url, "https://", 8) != 0)
+        err_set(e, BG_EINVAL, 0, "its jwks_uri is no https:// URL");
+    else if (!(copy = slice_dup(slice_str(url))))
+        err_set(e, BG_ENOMEM, 0, "no memory");
+    json_decref(root);
+    return copy;
 }
 
 void jwt_keys_log_skipped(const struct jwt_keys *keys, const char *source)

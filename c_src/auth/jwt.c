@@ -100,7 +100,8 @@ static bool member(struct slice object, const char *name, struct slice *value)
 /* Whether the token may be one of this key's. kid.ptr NULL: it names none. */
 static bool key_fits(const struct jwt_keys *keys, const struct jwt_key *k, struct slice alg, struct slice kid)
 {
-    if (!json_string_is(alg, slice_str(k->alg->name)))
+    if (!json_string_is(alg, slice_str(k->alg->name)) &&
+        !(k->alg->key_type == EVP_PKEY_ED25519 && json_string_is(alg, SLICE_LIT("Ed25519"))))
         return false;
     return keys->any_kid || !kid.ptr || (k->kid && json_string_is(kid, slice_str(k->kid)));
 }
@@ -211,19 +212,39 @@ static bool has_claim(struct slice data, const char *path, struct slice wanted)
     return false;
 }
 
-static bool has_required_claims(struct slice required, struct slice data)
+/* A missing scope is the verdict only if nothing else is wrong, since the client will ask its user for that scope. */
+static enum token_verdict check_required_claims(struct slice required, struct slice data)
 {
     struct term_reader r = term_reader(required);
     struct slice name, wanted;
+    enum token_verdict v = TOKEN_OK;
     char path[256];
     uint32_t n = 0;
     if (required.len && term_read_map(&r, &n) != BG_OK)
-        return false;
-    for (; n > 0; n--)
-        if (term_read_atom(&r, &name) != BG_OK || term_skip(&r, &wanted) != BG_OK ||
-            !has_claim(data, slice_cstr(name, path, sizeof(path)), wanted))
-            return false;
-    return true;
+        return TOKEN_WRONG_CLAIM;
+    for (; n > 0; n--) {
+        if (term_read_atom(&r, &name) != BG_OK || term_skip(&r, &wanted) != BG_OK)
+            return TOKEN_WRONG_CLAIM;
+        if (has_claim(data, slice_cstr(name, path, sizeof(path)), wanted))
+            continue;
+        if (!token_path_is_scope(path))
+            return TOKEN_WRONG_CLAIM;
+        v = TOKEN_LACKS_SCOPE;
+    }
+    return v;
+}
+
+void jwt_put_required_scopes(const struct jwt_rules *rules, struct buf *out)
+{
+    struct term_reader r = term_reader(rules->required);
+    struct slice name, wanted, scope;
+    char path[256];
+    uint32_t n = 0;
+    if (!rules->required.len || term_read_map(&r, &n) != BG_OK)
+        return;
+    for (; n > 0 && term_read_atom(&r, &name) == BG_OK && term_skip(&r, &wanted) == BG_OK; n--)
+        if (token_path_is_scope(slice_cstr(name, path, sizeof(path))) && term_as_binary(wanted, &scope))
+            buf_printf(out, " %.*s", (int)scope.len, scope.ptr);
 }
 
 static enum token_verdict check_claims(const struct jwt_rules *rules, struct slice claims, uint64_t now_ms)
@@ -280,8 +301,8 @@ enum token_verdict jwt_verify(const struct jwt_keys *keys, const struct jwt_rule
     if (v == TOKEN_OK && json_to_term(claims, scratch, &bounds, NULL) != BG_OK)
         v = TOKEN_BAD_CONTENT;
     *data = buf_slice(scratch);
-    if (v == TOKEN_OK && !has_required_claims(rules->required, *data))
-        v = TOKEN_WRONG_CLAIM;
+    if (v == TOKEN_OK)
+        v = check_required_claims(rules->required, *data);
     buf_fini(&work);
     return v;
 }

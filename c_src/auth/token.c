@@ -20,6 +20,8 @@ const char *token_verdict_text(enum token_verdict v)
         [TOKEN_WRONG_ISSUER] = "issued by somebody else (see issuer)",
         [TOKEN_WRONG_AUDIENCE] = "meant for somebody else (see audience)",
         [TOKEN_WRONG_CLAIM] = "a claim is missing or has another value (see required_claims)",
+        [TOKEN_LACKS_SCOPE] = "a scope is missing (see required_claims)",
+        [TOKEN_KEYS_UNKNOWN] = "the keys of the issuer could not be fetched",
     };
     return text[v];
 }
@@ -59,6 +61,14 @@ bool token_path_is_scope(const char *path)
 {
     const char *dot = strrchr(path, '.'), *name = dot ? dot + 1 : path;
     return strcmp(name, "scope") == 0 || strcmp(name, "scp") == 0;
+}
+
+bool token_is_scope(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.ptr[i] <= ' ' || text.ptr[i] > '~' || text.ptr[i] == '"' || text.ptr[i] == '\\')
+            return false;
+    return text.len > 0;
 }
 
 int token_put_id(struct slice term, struct buf *out)

@@ -4,10 +4,8 @@
  */
 #include "config/auth_setup.h"
 
-#include <errno.h>
-#include <unistd.h>
-
 #include "base/file.h"
+#include "net/http_client.h"
 
 static const struct {
     const char *word;
@@ -68,6 +66,11 @@ const char *auth_keys_file(const struct auth_settings *from)
     return from->jwks_file ? from->jwks_file : from->key_file;
 }
 
+bool auth_fetches_keys(const struct auth_settings *from)
+{
+    return strcmp(from->type, "jwt") == 0 && !auth_keys_file(from) && !from->secret && !from->secret_file;
+}
+
 struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
 {
     struct err why = {0};
@@ -91,9 +94,11 @@ static int make_key(const struct auth_settings *from, struct auth_method *to, st
         return make_phoenix_key(from, to, e);
     if (to->type != AUTH_JWT)
         return BG_OK;
-    if (from->jwks_ca_file && access(from->jwks_ca_file, R_OK) != 0)
-        return err_set(e, BG_ESYS, 0, "%s: cannot be read: %s", from->jwks_ca_file, strerror(errno));
-    if (from->jwks_url)
+    if (from->jwks_ca_file && http_client_check_ca_file(from->jwks_ca_file, e) != BG_OK)
+        return e->code;
+    if (is_on(from->jwks_proxy) && !http_client_proxy_valid())
+        return err_set(e, BG_EINVAL, 0, "jwks_proxy: HTTPS_PROXY is not an http:// or https:// URL");
+    if (auth_fetches_keys(from))
         return BG_OK; /* The server fetches the keys once it runs. */
     to->jwt_keys = auth_load_keys(from, e);
     return to->jwt_keys ? BG_OK : BG_EINVAL;

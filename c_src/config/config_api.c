@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "auth/token.h"
 #include "base/text.h"
 
 const char *config_check_function_pattern(const char *text)
@@ -14,6 +15,16 @@ const char *config_check_function_pattern(const char *text)
 const char *config_check_mcp_text(const char *text)
 {
     return strcmp(text, "json") == 0 || strcmp(text, "toon") == 0 ? NULL : "is neither json nor toon";
+}
+
+const char *config_check_tool_names(const char *text)
+{
+    return strcmp(text, "dotted") == 0 || strcmp(text, "portable") == 0 ? NULL : "is neither dotted nor portable";
+}
+
+const char *config_check_scope(const char *text)
+{
+    return token_is_scope(slice_str(text)) ? NULL : "is not one OAuth scope; write it as shop:read";
 }
 
 /* The URL stands between quotes in a header. */
@@ -73,6 +84,8 @@ static void check_mcp(const struct server_config *c, const struct config_source 
         report(source, "mcp", "functions", "must list the functions that are tools, such as [\"user_service/get_*\"]");
     if (!m->resource != !m->authorization_servers_count)
         report(source, "mcp", "resource", "this option and authorization_servers need each other");
+    if (m->scopes_count && !m->resource)
+        report(source, "mcp", "scopes", "this option needs resource and authorization_servers");
     if (c->http_api.path && strcmp(c->http_api.path, m->path) == 0)
         report(source, "mcp", "path", "is http_api.path too");
 }

@@ -100,6 +100,8 @@ static const char *stray_key(const struct auth_settings *a, unsigned takes)
         {"jwks_url", KEY_KEYS, a->jwks_url != NULL},
         {"jwks_ca_file", KEY_KEYS, a->jwks_ca_file != NULL},
         {"jwks_refresh_s", KEY_KEYS, a->jwks_refresh_s != 0},
+        {"jwks_max_age_s", KEY_KEYS, a->jwks_max_age_s != 0},
+        {"jwks_proxy", KEY_KEYS, is_on(a->jwks_proxy)},
         {"required_claims", KEY_CLAIMS, a->required_claims.len != 0},
         {"issuer", KEY_CLAIMS, a->issuer != NULL},
         {"audience", KEY_CLAIMS, a->audience_count != 0},
@@ -153,16 +155,19 @@ static bool has_plain_values(struct slice map)
 static const char *jwt_problem(const struct auth_settings *a)
 {
     bool has_secret = a->secret || a->secret_file;
-    if (!!a->secret + !!a->secret_file + !!a->key_file + !!a->jwks_file + !!a->jwks_url != 1)
-        return "needs one of secret_file, secret, key_file, jwks_file and jwks_url";
+    int sources = !!a->secret + !!a->secret_file + !!a->key_file + !!a->jwks_file + !!a->jwks_url;
+    if (sources > 1 || (!sources && !a->issuer))
+        return "needs one of secret_file, secret, key_file, jwks_file and jwks_url, or issuer alone";
+    if (!sources && (config_check_endpoint(a->issuer) || strchr(a->issuer, '?')))
+        return "has no key, so its issuer must be a URL without query, such as https://login.example.com";
     if (!has_plain_values(buf_slice(&a->required_claims)))
         return "takes strings, integers, true and false in required_claims; put other values in quotes";
     if (a->jwks_file && (strncmp(a->jwks_file, "https://", 8) == 0 || strncmp(a->jwks_file, "http://", 7) == 0))
         return "has a URL in jwks_file; use jwks_url";
-    if (a->jwks_url)
-        return a->algorithm && jwt_algorithm_has_secret(a->algorithm) ? "takes no secret keys from jwks_url" : NULL;
-    if (a->jwks_ca_file || a->jwks_refresh_s)
-        return "takes jwks_ca_file and jwks_refresh_s only with jwks_url";
+    if (a->jwks_url || !sources)
+        return a->algorithm && jwt_algorithm_has_secret(a->algorithm) ? "takes no secret keys from a URL" : NULL;
+    if (a->jwks_ca_file || a->jwks_refresh_s || a->jwks_max_age_s || is_on(a->jwks_proxy))
+        return "takes jwks_ca_file, jwks_refresh_s, jwks_max_age_s and jwks_proxy only for keys from a URL";
     if (!a->jwks_file && !a->algorithm)
         return "needs algorithm beside its key";
     if (a->algorithm && !a->jwks_file && jwt_algorithm_has_secret(a->algorithm) != has_secret)

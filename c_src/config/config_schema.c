@@ -486,6 +486,8 @@ TABLES(channels, CHANNELS);
     R##_TEXT(auth_settings, jwks_url, false, TEXT_MAX, NULL, config_check_endpoint) \
     R##_TEXT(auth_settings, jwks_ca_file, false, TEXT_MAX, NULL, NULL) \
     R##_NUMBER(auth_settings, jwks_refresh_s, false, 0, 86400, 0) \
+    R##_NUMBER(auth_settings, jwks_max_age_s, false, 0, 1000000000, 0) \
+    R##_SWITCH(auth_settings, jwks_proxy, TOGGLE_OFF) \
     R##_TEXT(auth_settings, issuer, false, TEXT_MAX, NULL, NULL) \
     R##_TEXT_OR_TEXTS(auth_settings, audience) \
     R##_PAIRS(auth_settings, required_claims) \
@@ -731,6 +733,10 @@ TABLES(http_api, HTTP_API);
     R##_LIVE_TEXTS(mcp_settings, functions, false, config_check_function_pattern) \
     R##_TEXT(mcp_settings, text, false, 16, "json", config_check_mcp_text) \
     R##_TEXT(mcp_settings, instructions, false, TEXT_MAX, NULL, NULL) \
+    R##_TEXT(mcp_settings, tool_names, false, 16, "dotted", config_check_tool_names) \
+    R##_SWITCH(mcp_settings, strict, TOGGLE_OFF) \
+    R##_TEXTS(mcp_settings, scopes, false, config_check_scope) \
+    R##_TEXT_OR_TEXTS(mcp_settings, audience) \
     R##_TEXT(mcp_settings, resource, false, 255, NULL, config_check_public_url) \
     R##_TEXTS(mcp_settings, authorization_servers, false, config_check_public_url)
 TABLES(mcp, MCP);
@@ -754,6 +760,7 @@ TABLES(admin, ADMIN);
     R##_TEXT(opentelemetry_settings, service_name, false, 255, "beamgate", NULL) \
     R##_TEXT(opentelemetry_settings, resource_attributes, false, ATTRIBUTES_MAX, NULL, config_check_attributes) \
     R##_NUMBER(opentelemetry_settings, one_in, false, 0, 1000000000, 0) \
+    R##_SWITCH(opentelemetry_settings, ignore_parent, TOGGLE_OFF) \
     R##_NUMBER(opentelemetry_settings, max_per_s, false, 1, 100000, 100)
 TABLES(opentelemetry, OPENTELEMETRY);
 

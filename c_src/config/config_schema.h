@@ -96,6 +96,8 @@ bool config_is_deprecated_limit(const char *text);
 /* config_api.c: the checks of http_api and mcp. */
 const char *config_check_function_pattern(const char *text);
 const char *config_check_mcp_text(const char *text);
+const char *config_check_tool_names(const char *text);
+const char *config_check_scope(const char *text);
 const char *config_check_public_url(const char *text);
 const char *config_check_server_url(const char *text);
 void config_check_api(const struct server_config *c, const struct config_source *source);

@@ -356,9 +356,9 @@ static enum token_verdict verify_jwt(const struct auth_method *m, const struct i
                                      uint64_t now_ms, struct buf *scratch, struct slice *data)
 {
     struct jwt_rules rules = m->jwt_rules;
-    if (who->audience) {
-        rules.audiences = &who->audience;
-        rules.audiences_count = 1;
+    if (who->policy && who->policy->audiences_count) {
+        rules.audiences = who->policy->audiences;
+        rules.audiences_count = who->policy->audiences_count;
     }
     return jwt_verify(m->jwt_keys, &rules, token, now_ms, scratch, data);
 }
@@ -378,10 +378,22 @@ static bool may_need_new_key(enum token_verdict v)
     return v == TOKEN_NO_KEY || v == TOKEN_BAD_SIGNATURE;
 }
 
+static const char *token_param(const struct inquiry *q, const struct auth_method *method)
+{
+    return q->who->policy && q->who->policy->ignores_query ? NULL : method->param;
+}
+
+/* Of several methods, the one that has verified the signature knows best what is wrong with a token. */
+static void note_verdict(struct identity *who, enum token_verdict v)
+{
+    if (who->verdict == TOKEN_OK || (who->verdict != TOKEN_LACKS_SCOPE && v != TOKEN_MALFORMED && !may_need_new_key(v)))
+        who->verdict = v == TOKEN_OK ? TOKEN_BAD_CONTENT : v;
+}
+
 static int take_token(struct inquiry *q, const struct auth_method *method)
 {
     struct slice data = SLICE_NONE;
-    if (!find_token(q, method->param))
+    if (!find_token(q, token_param(q, method)))
         return BG_EGONE;
     enum token_verdict v = verify(q, method, &data);
     const char *why = v == TOKEN_OK ? take_identity(method, data, q->who) : token_verdict_text(v);
@@ -389,6 +401,7 @@ static int take_token(struct inquiry *q, const struct auth_method *method)
         return BG_OK;
     if (!q->refusal || v != TOKEN_MALFORMED) /* of several methods, the one whose token it was */
         q->refusal = q->token.len > TOKEN_MAX || !buf_ok(&q->token) ? "the token is longer than 16 KiB" : why;
+    note_verdict(q->who, v);
     q->unknown_key = q->unknown_key || (v == TOKEN_NO_KEY && method->key_source);
     q->signed_by_known_key = q->signed_by_known_key || (v != TOKEN_MALFORMED && !may_need_new_key(v));
     forget(q->who);
@@ -431,12 +444,16 @@ static int ask_issuers(struct inquiry *q)
     struct slice data;
     for (uint32_t i = 0; i < q->config->auth_count && !q->signed_by_known_key; i++) {
         const struct auth_method *m = &q->config->auth[i];
-        if (!m->key_source || !find_token(q, m->param))
+        if (!m->key_source || !find_token(q, token_param(q, m)))
             continue;
         /* A signature is not checked twice: without keys, only the form of the token is. */
         if (jwt_verify(NULL, &m->jwt_rules, buf_slice(&q->token), q->now_ms, &q->scratch, &data) != TOKEN_NO_KEY)
             continue;
         m->key_source->refresh(m->key_source);
+        if (!m->jwt_keys) {
+            q->who->verdict = TOKEN_KEYS_UNKNOWN;
+            q->refusal = token_verdict_text(TOKEN_KEYS_UNKNOWN);
+        }
         if (m->key_source->awaited && !q->who->ask && q->unknown_key) {
             q->who->ask = m;
             buf_add_slice(&q->who->token, buf_slice(&q->token));
@@ -449,9 +466,10 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
 {
     struct buf scratch;
     struct slice data;
-    bool awaited = false, has_key = false;
+    bool awaited = false, has_key = false, unknown = false;
     buf_init(&scratch, TOKEN_MAX);
     *why = token_verdict_text(TOKEN_NO_KEY);
+    who->verdict = TOKEN_NO_KEY;
     for (uint32_t i = 0; *why && i < config->auth_count; i++) {
         const struct auth_method *m = &config->auth[i];
         if (!m->key_source)
@@ -460,6 +478,8 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
         forget(who);
         enum token_verdict v = verify_jwt(m, who, buf_slice(&who->token), now_ms, &scratch, &data);
         has_key = has_key || v != TOKEN_NO_KEY;
+        unknown = unknown || !m->jwt_keys;
+        note_verdict(who, v);
         if (v != TOKEN_NO_KEY)
             *why = v == TOKEN_OK ? take_identity(m, data, who) : token_verdict_text(v);
     }
@@ -467,6 +487,10 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
     if (!*why)
         return BG_OK;
     forget(who);
+    if (unknown && who->verdict == TOKEN_NO_KEY) {
+        who->verdict = TOKEN_KEYS_UNKNOWN;
+        *why = token_verdict_text(TOKEN_KEYS_UNKNOWN);
+    }
     return awaited && !has_key ? BG_EMORE : BG_EINVAL;
 }
 

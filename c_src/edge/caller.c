@@ -62,11 +62,11 @@ static void put_parameters(struct buf *out, const struct socket_config *config, 
 
 /* Appends all that edge_authenticate() looks at to tell who calls. */
 static void put_credentials(struct buf *out, const struct socket_config *config, const struct http_head *h,
-                            const char *audience)
+                            const struct token_policy *policy)
 {
     const struct slice names[] = {SLICE_LIT("authorization"), SLICE_LIT("x-phoenix-authtoken"),
                                   SLICE_LIT("sec-websocket-protocol")};
-    const void *const rules[] = {config, audience};
+    const void *const rules[] = {config, policy};
     buf_add(out, (const void *)rules, sizeof(rules));
     put_parameters(out, config, h->query);
     for (uint32_t i = 0; i < h->headers_count; i++) {
@@ -100,7 +100,7 @@ static int authenticate(struct edge *ed, const struct socket_config *config, con
     struct slice known;
     int rc;
     if (config->auth_count)
-        put_credentials(&credentials, config, h, who->audience);
+        put_credentials(&credentials, config, h, who->policy);
     bool has_key = credentials.len && buf_ok(&credentials);
     if (has_key && yes_cache_find(&ed->verified, buf_slice(&credentials), ed->o.timers->now_us, &known)) {
         take_counted(&known, &who->user_id);
@@ -135,14 +135,22 @@ static enum caller_verdict ask_function(struct edge *ed, const struct socket_con
     return client == HANDLE_NONE ? CALLER_UNDECIDED : CALLER_WAITS;
 }
 
+/* It is not the client's fault that keys are missing, so it must not be told to throw its token away. */
+static enum caller_verdict refused(const struct identity *who)
+{
+    return who->verdict == TOKEN_KEYS_UNKNOWN ? CALLER_UNDECIDED : CALLER_REFUSED;
+}
+
 enum caller_verdict caller_authenticate(struct edge *ed, const struct socket_config *config,
                                         const struct http_request *req, struct identity *who,
                                         const struct refusal **refusal)
 {
     struct upgrade *up = req->again ? ed->decided : NULL;
     *refusal = up ? up->refusal : NULL;
-    if (up && !ed->accepted)
-        return up->undecided ? CALLER_UNDECIDED : CALLER_REFUSED;
+    if (up && !ed->accepted) {
+        who->verdict = up->who.verdict;
+        return up->undecided ? CALLER_UNDECIDED : refused(who);
+    }
     if (up) {
         identity_fini(who);
         *who = up->who;
@@ -152,7 +160,7 @@ enum caller_verdict caller_authenticate(struct edge *ed, const struct socket_con
     int rc = authenticate(ed, config, req->head, who);
     if (rc == BG_EMORE)
         return ask_function(ed, config, req, who);
-    return rc == BG_OK ? CALLER_ACCEPTED : CALLER_REFUSED;
+    return rc == BG_OK ? CALLER_ACCEPTED : refused(who);
 }
 
 void caller_decided(struct edge *ed, handle_t client, struct upgrade *up, bool accepted)

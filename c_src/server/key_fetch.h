@@ -1,5 +1,5 @@
-/* key_fetch.h: fetches the keys of a jwt method from its jwks_url, at intervals and when a token names an unknown one.
- */
+/* key_fetch.h: fetches the keys of a jwt method from its jwks_url or by its issuer's metadata, at intervals and when a
+ * token names an unknown one. */
 #ifndef BEAMGATE_KEY_FETCH_H
 #define BEAMGATE_KEY_FETCH_H
 

@@ -483,7 +483,7 @@ static int start_api(struct server *s, struct err *e)
 {
     struct api_options o = {.config = s->config, .live = &s->live, .sockets = s->sockets, .edge = s->edge,
                                   .executor = s->executor, .docs = s->docs, .db = s->db, .timers = &s->timers,
-                                  .metrics = &s->metrics,
+                                  .metrics = &s->metrics, .puller = s->puller,
                                   .limits = &s->limits, .gather = &s->gather, .json = json_limits(s)};
     if (!s->config->http_api.path && !s->config->mcp.path)
         return BG_OK;

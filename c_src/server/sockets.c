@@ -132,7 +132,7 @@ static enum origin_check origin_check_of(const struct socket_settings *s)
 static int watch_keys(struct server *s, const struct auth_settings *from, struct auth_method *to, struct err *e)
 {
     enum { LOOK_MS = 5000 };
-    if (from->jwks_url)
+    if (auth_fetches_keys(from))
         return key_fetch_start(&s->loop, &s->timers, &s->metrics, from, to, e);
     if (to->type != AUTH_JWT || !auth_keys_file(from))
         return BG_OK;

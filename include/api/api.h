@@ -6,6 +6,7 @@
 #include "edge/edge.h"
 
 struct api;
+struct config_puller;
 struct executor;
 struct function_docs;
 struct shared_memory;
@@ -18,6 +19,7 @@ struct api_options {
     struct edge *edge;
     struct executor *executor;
     const struct config_db *db;
+    const struct config_puller *puller;
     struct function_docs *docs;
     const struct shared_memory *memory; /* The HTTP API keeps its idempotency keys there. */
     struct timers *timers;

@@ -20,7 +20,9 @@ enum token_verdict {
     TOKEN_NOT_YET,
     TOKEN_WRONG_ISSUER,
     TOKEN_WRONG_AUDIENCE,
-    TOKEN_WRONG_CLAIM
+    TOKEN_WRONG_CLAIM,
+    TOKEN_LACKS_SCOPE, /* It is right in everything but a required scope. */
+    TOKEN_KEYS_UNKNOWN /* It cannot be judged, because the keys of an issuer could not be fetched. */
 };
 
 /* For log lines. */
@@ -32,6 +34,8 @@ const char *token_verdict_text(enum token_verdict v);
 bool token_find(struct slice term, const char *path, struct slice *value);
 /* Returns whether the path ends in scope or scp, whose strings are lists divided by spaces (RFC 8693 section 4.2). */
 bool token_path_is_scope(const char *path);
+/* Returns whether the text is one scope (RFC 6749 section 3.3). It then needs no escapes in a header or in JSON. */
+bool token_is_scope(struct slice text);
 /* Appends the text that a user id, or a role, is: of a binary its bytes, of an integer the decimal digits. BG_EINVAL
  * for other terms (an atom is no user), for what is empty, not UTF-8 or holds a zero byte. */
 int token_put_id(struct slice term, struct buf *out) MUST_CHECK;

@@ -11,6 +11,8 @@
 int auth_setup(const struct auth_settings *from, struct auth_method *to, struct err *e) MUST_CHECK;
 /* The file that a jwt method's keys come from, and that may change; NULL when it has a secret. */
 const char *auth_keys_file(const struct auth_settings *from);
+/* Returns whether this is a jwt method whose keys come from jwks_url, or are found from its issuer. */
+bool auth_fetches_keys(const struct auth_settings *from);
 /* Reads a jwt method's keys; touches nothing but files, so any thread may call it. NULL with a text for the operator;
  * the caller frees them with jwt_keys_free(). */
 struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e) MUST_CHECK;

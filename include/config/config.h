@@ -131,6 +131,8 @@ struct auth_settings {
     char *jwks_url;
     char *jwks_ca_file;
     uint32_t jwks_refresh_s; /* 0 stands for the default. */
+    uint32_t jwks_max_age_s; /* With 0, keys that cannot be fetched again stay for good. */
+    enum toggle jwks_proxy;
     char *issuer;
     char **audience;
     uint32_t audience_count;
@@ -385,6 +387,12 @@ struct mcp_settings {
     char *resource; /* the URL by which clients know the endpoint; NULL: no metadata is served */
     char **authorization_servers;
     uint32_t authorization_servers_count;
+    char **scopes;
+    uint32_t scopes_count;
+    char **audience; /* Without any, a JWT must name the resource. */
+    uint32_t audience_count;
+    char *tool_names; /* dotted or portable */
+    enum toggle strict;
 };
 
 struct console_settings {
@@ -408,6 +416,7 @@ struct opentelemetry_settings {
     char *service_name;
     char *resource_attributes; /* as baggage.h reads them; NULL: none */
     uint32_t one_in;
+    enum toggle ignore_parent;
     uint32_t max_per_s;
 };
 

@@ -11,6 +11,13 @@
 
 enum { ASSIGNS_MAX = 16384, USER_ID_MAX = 1024, DEVICE_ID_MAX = 255, ROLES_MAX = 256, ROLES_BYTES_MAX = 16384 };
 
+/* What an endpoint asks of tokens, beyond the rules of its socket. */
+struct token_policy {
+    const char *const *audiences; /* If there are any, a JWT must name one, in place of its method's audiences. */
+    uint32_t audiences_count;
+    bool ignores_query; /* A token in the URL is not looked at, except by a connect function. */
+};
+
 /* What is known about a client after its request was accepted. */
 struct identity {
     struct buf user_id;      /* empty: nobody in particular */
@@ -18,7 +25,8 @@ struct identity {
     struct buf device_id;    /* raw JSON string; empty: requests say it */
     struct buf assigns;      /* the term that told who this is; empty: none did */
     const struct auth_method *ask; /* Its function decides; or it is a jwt method, whose keys are being fetched. */
-    const char *audience;    /* The caller may set this: a JWT must then name it, in place of its method's audiences. */
+    const struct token_policy *policy; /* The caller may set this. */
+    enum token_verdict verdict; /* After a refusal it says what was wrong with the token; TOKEN_OK if there was none. */
     struct buf token;        /* for that function: what came in Authorization or the subprotocol */
     char traceparent[TRACEPARENT_LEN + 1]; /* of its requests that bring none; empty: none */
     bool has_claims;         /* The assigns are the content of a token. */
@@ -53,7 +61,7 @@ void identity_fini(struct identity *who);
 int edge_authenticate(const struct socket_config *config, const struct http_head *h, uint64_t now_ms, struct metrics *m,
                       struct identity *who) MUST_CHECK;
 /* Decides about a client whose who->ask is a jwt method, with the keys that are known at now_ms. Returns BG_OK; BG_EMORE
- * while keys are still awaited; or BG_EINVAL with *why, which the caller logs. */
+ * while keys are still awaited; or BG_EINVAL. Unless it is BG_OK, who->verdict is set, and *why for the caller's log. */
 int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, struct identity *who, const char **why)
     MUST_CHECK;
 /* Takes user, roles and device from what a function of the services has returned; none of them must be there. NULL, or

@@ -6,7 +6,8 @@
 #include "edge/http_routes.h"
 
 /* CALLER_WAITS: a function of the services is being asked. The request is held, and comes to its route again.
- * CALLER_UNDECIDED: that function gave no answer. Refusals have been counted and logged. */
+ * CALLER_UNDECIDED: that function gave no answer, or the keys for the token are not known. Refusals have been counted
+ * and logged. */
 enum caller_verdict { CALLER_ACCEPTED, CALLER_WAITS, CALLER_REFUSED, CALLER_UNDECIDED };
 
 /* Checks the Origin of a request, from within its route. A request without one is accepted. */

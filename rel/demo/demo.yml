@@ -18,7 +18,7 @@ functions:
   - {match: demo/add, read_only: true}
   - {match: demo/countdown, read_only: true}
 http_api: {path: /api, idempotency_by_value: true, openapi: {public: true, title: Demo}}
-mcp: {path: /mcp, functions: ["demo/get_*", demo/list_users, demo/add, demo/countdown]}
+mcp: {path: /mcp, tool_names: portable, strict: true, functions: ["demo/get_*", demo/list_users, demo/add, demo/countdown]}
 presence:
   - {module: DemoService.Presence, pubsub: DemoService.PubSub, topics: ["room:*"], meta: {online_at: "{joined_at}"}}
 services:

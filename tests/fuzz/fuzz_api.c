@@ -6,6 +6,7 @@
 #include "c_src/api/api_query.h"
 #include "c_src/api/api_request.h"
 #include "c_src/api/json_hash.h"
+#include "c_src/api/mcp_name.h"
 #include "c_src/api/mcp_request.h"
 #include "fuzz.h"
 
@@ -61,11 +62,22 @@ static void read_call(const struct http_head *h)
     buf_fini(&version);
 }
 
+/* A name leads to no function but the one that has it. */
+static void check_name(struct slice text)
+{
+    struct mcp_name service, again;
+    struct slice function;
+    if (!mcp_name_split(text, &service, &function))
+        return;
+    mcp_name_portable(mcp_name_text(&service), function, &again);
+    assert_always(slice_eq(mcp_name_text(&again), text) && mcp_name_of_service(text, mcp_name_text(&service)));
+}
+
 static void read_message(const struct http_head *h, struct slice json)
 {
     struct buf room = {0};
     struct mcp_request r;
-    enum mcp_error error = mcp_request_read(h, json, &r, &room);
+    enum mcp_error error = mcp_request_read(h, json, json.len % 2, &r, &room);
     check_json(r.id);
     assert_always((error == MCP_FINE) == (r.message == NULL));
     if (error == MCP_FINE && r.progress_token.len)
@@ -74,6 +86,7 @@ static void read_message(const struct http_head *h, struct slice json)
         struct slice named = api_header(h, "mcp-name");
         assert_always(!r.arguments.len || json_kind(r.arguments) == JSON_OBJECT);
         assert_always(named.ptr ? slice_eq(named, r.name) || named.ptr[0] == '=' : !r.modern);
+        check_name(r.name);
     }
     buf_fini(&room);
 }

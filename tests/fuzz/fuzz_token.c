@@ -117,6 +117,10 @@ static void check_jwks(struct slice text)
     struct jwt_keys *keys = jwt_keys_parse(text, NULL, &e);
     assert_always(!keys || (jwt_keys_count(keys) > 0 && jwt_keys_count(keys) <= JWKS_KEYS_MAX));
     jwt_keys_free(keys);
+    jwt_keys_free(jwt_keys_parse_published(text, NULL, &e));
+    char *url = jwt_discovered_keys_url(text, "https://a", &e);
+    assert_always(!url || strncasecmp(url, "https://", 8) == 0);
+    free(url);
 }
 
 static void check_position(struct slice text)

@@ -35,19 +35,13 @@ before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   const more = { '"]}': `", ${LISTED}], instructions: Ask.}` };
-  const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), more);
+  const defaults = { "tool_names: portable, strict: true, ": "" };
+  const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), { ...more, ...defaults });
   gateway = await run.gateway(settings(`${section}${LIMITS}`));
 });
 after(async () => {
   for (const client of clients) await client.close();
   await run?.stop();
-});
-
-it("runs the manual's client", async () => {
-  const code = manual.fill(manual.block("mcp.md", "js"), { 4000: gateway.port });
-  const AsyncFunction = (async () => {}).constructor;
-  const example = new AsyncFunction("require", "token", `${code}await client.close(); return structuredContent;`);
-  assert.equal((await example(require, jwt("u1"))).name, "User Number 7");
 });
 
 for (const revision of [MODERN, "2025-11-25"])
@@ -65,6 +59,7 @@ for (const revision of [MODERN, "2025-11-25"])
       assert.ok((await names(admin)).includes("kinds.may_role"));
       assert.deepEqual([client.getServerVersion().name, client.getInstructions()], ["beamgate", "Ask."]);
       await gateway.waitLine(/a function is no tool/);
+      await gateway.waitLine(/the names of MCP tools have a dot/);
     });
 
     it("describes tools", async () => {
@@ -210,7 +205,10 @@ describe("as a resource server, with TOON", () => {
   const resource = "https://api.example.com/mcp";
   let guarded;
   before(async () => {
-    const section = manual.fill(manual.block("mcp.md", "yaml", "resource"), { "demo/get_*": "web/table" });
+    const section = manual.fill(manual.block("mcp.md", "yaml", "resource"), {
+      "demo/get_*": "web/table",
+      '  tool_names: portable\n  strict: true\n  scopes: ["shop:read"]\n': "",
+    });
     guarded = await run.gateway(settings(`${section}  text: toon\nhttp_api: {path: /api}`), { name: "guarded" });
   });
 

@@ -120,17 +120,39 @@ static void what_is_no_set_or_an_ambiguous_one_is_refused(void **state)
         {"{\"keys\":[" OCT ",\"use\":\"enc\"}]}",
          "none of its keys can be used; the first: its use or key_ops is not for verifying signatures"},
         {"{\"keys\":[]}", "none of its keys can be used"},
-        {"{\"keys\":[" OCT ",\"kid\":\"a\"}," OCT ",\"kid\":\"a\"}]}", "two of its keys have the same kid"},
+        {"{\"keys\":[" OCT ",\"kid\":\"a\"}," OCT ",\"kid\":\"a\",\"x\":1}]}", "two of its keys have the same kid"},
     };
     struct err e;
     for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
         assert_null(jwt_keys_parse(slice_str(bad[i][0]), NULL, &e));
         assert_string_equal(e.text, bad[i][1]);
     }
-    struct jwt_keys *keys = jwt_keys_parse(slice_str("{\"keys\":[" OCT "}," OCT "}]}"), NULL, &e);
+    struct jwt_keys *keys = jwt_keys_parse(slice_str("{\"keys\":[" OCT "}," OCT "}," OCT ",\"x\":1}]}"), NULL, &e);
     assert_non_null(keys); /* without a kid only ambiguous for tokens that name none */
     assert_int_equal(jwt_keys_count(keys), 2);
     jwt_keys_free(keys);
+}
+
+static void metadata_must_repeat_the_issuer_and_name_keys_by_https(void **state)
+{
+    (void)state;
+    static const char *const bad[][2] = {
+        {"", "it is no JSON object with issuer and jwks_uri"},
+        {"<html>", "it is no JSON object with issuer and jwks_uri"},
+        {"{\"issuer\":\"https://a\",\"jwks_uri\":1}", "it is no JSON object with issuer and jwks_uri"},
+        {"{\"issuer\":\"https://a\\u0000b\",\"jwks_uri\":\"https://k\"}", "it is no JSON object with issuer and jwks_uri"},
+        {"{\"issuer\":\"https://a/\",\"jwks_uri\":\"https://k\"}", "it names another issuer: https://a/"},
+        {"{\"issuer\":\"https://a\",\"jwks_uri\":\"http://k\"}", "its jwks_uri is no https:// URL"},
+    };
+    struct err e;
+    for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
+        assert_null(jwt_discovered_keys_url(slice_str(bad[i][0]), "https://a", &e));
+        assert_string_equal(e.text, bad[i][1]);
+    }
+    char *url = jwt_discovered_keys_url(SLICE_LIT("{\"issuer\":\"https://a\",\"jwks_uri\":\"https://k\"}"), "https://a", &e);
+    assert_non_null(url);
+    assert_string_equal(url, "https://k");
+    free(url);
 }
 
 static void a_set_is_bounded(void **state)
@@ -159,6 +181,7 @@ int main(void)
         cmocka_unit_test(a_key_of_another_kind_is_refused),
         cmocka_unit_test(a_set_passes_over_what_it_cannot_use),
         cmocka_unit_test(what_is_no_set_or_an_ambiguous_one_is_refused),
+        cmocka_unit_test(metadata_must_repeat_the_issuer_and_name_keys_by_https),
         cmocka_unit_test(a_set_is_bounded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

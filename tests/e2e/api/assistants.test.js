@@ -1,0 +1,144 @@
+// MCP as the manual sets it up for assistants: portable names, strict mode, scopes, and a service that starts late.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, describe, it } = require("node:test");
+const mcp = require("@modelcontextprotocol/client");
+const { Run, eventually, httpGet } = require("../harness");
+const { bearer, jwt, post, settings } = require("../support/http_client");
+const manual = require("../support/manual");
+
+const MODERN = "2026-07-28";
+const LONG = "f".repeat(200);
+const SHOP = `defmodule Shop do
+  def say(text), do: {:ok, text}
+  def get_config do
+    fun = &HttpService.fun(&2, :say, [], [service: &1, mfa: {Shop, :say, [&1 <> "/" <> &2 <> "\\n"]}] ++ &3)
+    names = [{"shop", "get_user"}, {"shop", "valid?"}, {"shop", "valid!"}, {"shop", "${LONG}"}]
+    plain = for {service, name} <- names, do: fun.(service, name, [])
+    [fun.("shop", "buy", check_permission: {:role, ["shop:write"]}) | plain]
+  end
+end
+:ok`;
+
+let run, svc, gateway, guarded;
+const early = {};
+const clients = [];
+const request = (method, params = {}) => ({ jsonrpc: "2.0", id: 1, method, params });
+const list = (to, headers) => post(to, "/mcp", request("tools/list"), headers);
+const call = (to, name, headers) => post(to, "/mcp", request("tools/call", { name }), headers);
+
+async function connect(revision) {
+  const options = revision === MODERN ? { versionNegotiation: { mode: "auto" } } : {};
+  const client = new mcp.Client({ name: "test", version: "1" }, options);
+  const url = new URL(`http://127.0.0.1:${gateway.port}/mcp`);
+  clients.push(client);
+  await client.connect(new mcp.StreamableHTTPClientTransport(url, { requestInit: { headers: bearer(jwt("u1")) } }));
+  return client;
+}
+
+before(async () => {
+  run = await Run.start();
+  const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), { '"]}': '", "shop/*", "down/*"]}' });
+  const down = '  - {service: down, nodes: ["down@127.0.0.1"], module: Down, function: get_config}\n';
+  gateway = await run.gateway(settings(down + section), { wait: false });
+  early.list = await eventually(() => list(gateway).catch(() => null), "the gateway listens");
+  for (const name of ["demo_get_user", "demo.get_user", "other_f"]) early[name] = await call(gateway, name);
+  svc = await run.beam("svc");
+  const oauth = manual.fill(manual.block("mcp.md", "yaml", "resource"), { "demo/get_*": "shop/*" });
+  const scoped = manual.fill(settings(`${oauth}  audience: [client-id]`), {
+    "roles_path: roles": 'roles_path: scope, required_claims: {scope: "shop:read", typ: access}',
+  });
+  guarded = await run.gateway(scoped, { name: "guarded" });
+  await gateway.ready();
+  await svc.run(SHOP);
+  for (const { node } of [gateway, guarded])
+    await svc.run(`{:ok, _} = TestPusher.push(:"${node}", TestPusher.config("shop", "1", Shop.get_config()))`);
+  await eventually(async () => (await call(gateway, "demo_countdown")).status === 200, "the demo is loaded");
+});
+after(async () => {
+  for (const client of clients) await client.close();
+  await run?.stop();
+});
+
+it("gives 503 for the list and for tools until their service is loaded", () => {
+  for (const answer of [early.list, early.demo_get_user, early["demo.get_user"]])
+    assert.deepEqual([answer.status, answer.headers["retry-after"], answer.json.error.code], [503, "1", -32603]);
+  assert.equal(early.other_f.json.error.code, -32602);
+});
+
+it("runs the manual's client", async () => {
+  const code = manual.fill(manual.block("mcp.md", "js"), { 4000: gateway.port });
+  const AsyncFunction = (async () => {}).constructor;
+  const example = new AsyncFunction("require", "token", `${code}await client.close(); return structuredContent;`);
+  assert.equal((await example(require, jwt("u1"))).name, "User Number 7");
+});
+
+for (const revision of [MODERN, "2025-11-25"])
+  it(`gives the official client of ${revision} portable, described tools, and strings as text`, async () => {
+    const client = await connect(revision);
+    const { tools } = await eventually(() => client.listTools().catch(() => null), "the list");
+    const texts = [];
+    for (const { name, description, outputSchema } of tools) {
+      assert.match(name, /^[a-zA-Z0-9_-]{1,64}$/);
+      assert.ok(description && !outputSchema, name);
+      if (name.startsWith("shop_")) texts.push((await client.callTool({ name })).content[0].text);
+    }
+    assert.deepEqual(texts.sort(), [LONG, "get_user", "valid!", "valid?"].map((name) => `shop/${name}\n`));
+    const named = (name) => tools.find((tool) => tool.name === name);
+    assert.equal(named("shop_get_user").description, "Calls the function get_user of the service shop.");
+    assert.doesNotMatch(named("demo_get_user").description, /^Calls the function/);
+    assert.equal((await client.callTool({ name: "shop.get_user" })).isError, false);
+    for (const name of ["demo_echo", "shop_valid_", "shop_valid_-000000000000", "shop", ""])
+      await assert.rejects(client.callTool({ name }), { code: -32602 });
+    await gateway.waitLine(/MCP tools have no description.*strip_beams/);
+    assert.doesNotMatch(gateway.log(1000), /have a dot/);
+  });
+
+it("holds requests of the modern revision to its rules", async () => {
+  const version = { "io.modelcontextprotocol/protocolVersion": MODERN };
+  const capabilities = { "io.modelcontextprotocol/clientCapabilities": {} };
+  for (const [method, _meta, status, code] of [
+    ["server/discover", undefined, 400, -32602],
+    ["server/discover", version, 400, -32602],
+    ["server/discover", capabilities, 400, -32602],
+    ["server/discover", { ...version, ...capabilities }, 200, undefined],
+    ["ping", { ...version, ...capabilities }, 404, -32601],
+  ]) {
+    const headers = { "mcp-protocol-version": MODERN, "mcp-method": method };
+    const answer = await post(gateway, "/mcp", request(method, { _meta }), headers);
+    assert.deepEqual([answer.status, answer.json.error?.code], [status, code], JSON.stringify([method, _meta]));
+  }
+  assert.deepEqual((await post(gateway, "/mcp", request("ping"))).json.result, {});
+});
+
+describe("with OAuth scopes", () => {
+  const path = "/.well-known/oauth-protected-resource/mcp";
+  const token = (claims) => jwt("u1", { aud: "client-id", typ: "access", scope: "shop:read", ...claims });
+  const challenge = (error, scope = "shop:read") =>
+    `Bearer ${error ? `error="${error}", ` : ""}resource_metadata="https://api.example.com${path}", scope="${scope}"`;
+  const refusal = (answer) => [answer.status, answer.headers["www-authenticate"]];
+
+  it("tells a client which to ask for", async () => {
+    assert.deepEqual(refusal(await list(guarded, { authorization: null })), [401, challenge()]);
+    assert.deepEqual(JSON.parse((await httpGet(guarded.port, path)).body).scopes_supported, ["shop:read"]);
+  });
+
+  it("takes tokens for mcp.audience, in the header only, and says what is wrong with others", async () => {
+    assert.equal((await call(guarded, "shop_get_user", bearer(token()))).json.result.isError, false);
+    const inUrl = await post(guarded, `/mcp?token=${token()}`, request("ping"), { authorization: null });
+    assert.deepEqual(refusal(inUrl), [401, challenge()]);
+    for (const claims of [{ exp: 1 }, { aud: "https://api.example.com/mcp" }, { typ: "refresh", scope: "" }])
+      assert.deepEqual(refusal(await list(guarded, bearer(token(claims)))), [401, challenge("invalid_token")]);
+    const narrow = await list(guarded, bearer(token({ scope: "openid" })));
+    assert.deepEqual(refusal(narrow), [403, challenge("insufficient_scope")]);
+  });
+
+  it("lists a tool whose scope is lacking, and names that scope when it is called", async () => {
+    const listed = await eventually(async () => (await list(guarded, bearer(token()))).json.result, "the list");
+    assert.ok(listed.tools.some((tool) => tool.name === "shop_buy"));
+    const refused = await call(guarded, "shop_buy", bearer(token()));
+    assert.deepEqual(refusal(refused), [403, challenge("insufficient_scope", "shop:read shop:write")]);
+    const granted = await call(guarded, "shop_buy", bearer(token({ scope: "shop:write shop:read" })));
+    assert.equal(granted.json.result.isError, false);
+  });
+});
