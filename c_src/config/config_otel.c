@@ -15,6 +15,7 @@
 #include "base/text.h"
 #include "codec/baggage.h"
 #include "codec/http_head.h"
+#include "net/http_client.h"
 
 enum { ONE_IN_MAX = 1000000000 };
 
@@ -46,14 +47,16 @@ static void take_text(char **member, const char *usual, const char *variable, co
         config_replace_text(member, value);
 }
 
-/* 0.01 is one in 100. False: it is no part of 1. */
+/* 0.01 is one in 100. Of two neighbours, the N counts whose 1/N is nearer. False: it is no part of 1. */
 static bool one_in(const char *ratio, uint32_t *n)
 {
     char *end = NULL;
     double part = is_set(ratio) ? strtod(ratio, &end) : 1;
     if (!(part >= 0 && part <= 1) || (end && *end))
         return false;
-    *n = part * (double)ONE_IN_MAX < 1 ? 0 : (uint32_t)(1 / part + 0.5);
+    *n = part * (double)ONE_IN_MAX < 1 ? 0 : (uint32_t)(1 / part);
+    if (*n && *n < ONE_IN_MAX && 1.0 / *n - part > part - 1.0 / (*n + 1))
+        ++*n;
     return true;
 }
 
@@ -62,16 +65,73 @@ static void take_sampler(struct opentelemetry_settings *t, const struct otel_env
     const char *name = variable_of(env, "OTEL_TRACES_SAMPLER"), *arg = variable_of(env, "OTEL_TRACES_SAMPLER_ARG");
     if (t->one_in || !is_set(name))
         return;
-    if (strcmp(name, "always_off") == 0)
-        turn_off(t);
-    else if (strcmp(name, "always_on") == 0 || strcmp(name, "parentbased_always_on") == 0)
+    bool by_parent = strncasecmp(name, "parentbased_", 12) == 0;
+    const char *root = by_parent ? name + 12 : name;
+    if (strcasecmp(root, "always_off") == 0) {
+        if (!by_parent)
+            turn_off(t);
+        return;
+    }
+    if (strcasecmp(root, "always_on") == 0) {
         t->one_in = 1;
-    else if (strcmp(name, "parentbased_traceidratio") != 0 && strcmp(name, "parentbased_always_off") != 0)
-        config_warning(report, "OTEL_TRACES_SAMPLER", 0, "%s is not known here; it is ignored. Use parentbased_traceidratio, "
-                       "parentbased_always_on, parentbased_always_off, always_on or always_off", log_text(slice_str(name)));
-    else if (strcmp(name, "parentbased_traceidratio") == 0 && !one_in(arg, &t->one_in))
+    } else if (strcasecmp(root, "traceidratio") != 0) {
+        config_warning(report, "OTEL_TRACES_SAMPLER", 0, "%s is not known here; it is ignored. Use always_on, always_off or "
+                       "traceidratio, each also with parentbased_", log_text(slice_str(name)));
+        return;
+    } else if (!one_in(arg, &t->one_in)) {
         config_warning(report, "OTEL_TRACES_SAMPLER_ARG", 0, "%s is not a number from 0 to 1; no traces are started",
                        log_text(slice_str(arg)));
+        return;
+    }
+    if (!by_parent)
+        t->ignore_parent = TOGGLE_ON;
+}
+
+/* Tells whether a later pair of the list has this name. Pairs that are malformed are passed over. */
+static bool comes_again(struct slice rest, struct slice name)
+{
+    struct buf value = {0};
+    bool found = false;
+    while (rest.len && !found)
+        found = baggage_get(slice_split(&rest, ','), name, &value);
+    buf_fini(&value);
+    return found;
+}
+
+/* Takes each pair of a list that passes the check by itself, so that one flaw does not lose the others. Of a repeated
+ * name the last pair counts. A pair is named by its place, because it may hold a secret. */
+static void take_list(char **member, const char *variable, const char *value, option_check_fn *check,
+                      struct config_report *report)
+{
+    struct buf kept = {0}, pair = {0};
+    struct slice rest = *member ? SLICE_NONE : slice_optional(value);
+    for (unsigned place = 1; rest.len; place++) {
+        struct slice text = http_trim(slice_split(&rest, ',')), after_name = text;
+        buf_reset(&pair);
+        buf_add_slice(&pair, text);
+        buf_putc(&pair, '\0');
+        if (!text.len || !buf_ok(&pair))
+            continue;
+        const char *problem = check((const char *)pair.data);
+        if (!problem && comes_again(rest, http_trim(slice_split(&after_name, '='))))
+            problem = "has a name that comes again";
+        if (problem)
+            config_warning(report, variable, 0, "its part %u %s; that part is ignored", place, problem);
+        else
+            buf_printf(&kept, "%s%s", kept.len ? "," : "", (const char *)pair.data);
+    }
+    buf_putc(&kept, '\0');
+    take_text(member, NULL, variable, buf_ok(&kept) ? (const char *)kept.data : NULL, check, report);
+    buf_fini(&kept);
+    buf_fini(&pair);
+}
+
+static void warn_of_own_attributes(const char *attributes, struct config_report *report)
+{
+    static const char *const own[] = {"service.version", "service.instance.id"};
+    for (size_t i = 0; i < ARRAY_SIZE(own); i++)
+        if (comes_again(slice_optional(attributes), slice_str(own[i])))
+            config_warning(report, "opentelemetry.resource_attributes", 0, "%s is ignored: the gateway sends its own", own[i]);
 }
 
 /* The service may also be named among the attributes. */
@@ -121,7 +181,10 @@ static void take_exporter_text(char **member, const char *what, option_check_fn 
     snprintf(name, sizeof(name), "OTEL_EXPORTER_OTLP_TRACES_%s", what);
     if (!is_set(variable_of(env, name)))
         snprintf(name, sizeof(name), "OTEL_EXPORTER_OTLP_%s", what);
-    take_text(member, NULL, name, variable_of(env, name), check, report);
+    if (check == check_headers)
+        take_list(member, name, variable_of(env, name), check, report);
+    else
+        take_text(member, NULL, name, variable_of(env, name), check, report);
 }
 
 static const char *check_protocol(const char *text)
@@ -178,7 +241,7 @@ void config_take_otel(struct opentelemetry_settings *t, const struct otel_enviro
     if (!t->endpoint)
         take_text(&t->traces_endpoint, NULL, traces, variable_of(env, traces), config_check_endpoint, report);
     take_text(&t->endpoint, NULL, base, variable_of(env, base), config_check_endpoint, report);
-    take_text(&t->resource_attributes, NULL, attributes, variable_of(env, attributes), config_check_attributes, report);
+    take_list(&t->resource_attributes, attributes, variable_of(env, attributes), config_check_attributes, report);
     take_name(t, env, report);
     take_sampler(t, env, report);
     if ((t->endpoint || t->traces_endpoint) && is_disabled(env, report))
@@ -188,4 +251,8 @@ void config_take_otel(struct opentelemetry_settings *t, const struct otel_enviro
     take_exporter_text(&t->headers, "HEADERS", check_headers, env, report);
     take_exporter_text(&t->ca_file, "CERTIFICATE", config_check_name, env, report);
     warn_of_unsupported(env, report);
+    warn_of_own_attributes(t->resource_attributes, report);
+    struct err why;
+    if (t->ca_file && http_client_check_ca_file(t->ca_file, &why) != BG_OK)
+        config_warning(report, "opentelemetry.ca_file", 0, "%s", why.text);
 }

@@ -396,7 +396,7 @@ static int start_spans(struct server *s, struct span_ops *ops, struct err *e)
     if (!t->endpoint && !t->traces_endpoint)
         return BG_OK;
     s->otlp = otlp_new(&o);
-    *ops = (struct span_ops){s->otlp, otlp_span, t->one_in, t->max_per_s};
+    *ops = (struct span_ops){s->otlp, otlp_span, t->one_in, t->max_per_s, is_on(t->ignore_parent)};
     return s->otlp ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the spans");
 }
 

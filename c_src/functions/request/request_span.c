@@ -90,6 +90,14 @@ static uint16_t take_place(struct open_spans *s)
     return place;
 }
 
+/* The choice follows the random end of a trace's id, so that all gateways choose the same traces. */
+static bool is_wanted(const struct span_ops *ops, const struct trace_context *parent)
+{
+    if (parent && !ops->ignores_parent)
+        return parent->sampled;
+    return ops->one_in && (parent ? get_be64(parent->trace_id + TRACE_ID_BYTES - 8) : random_u64()) % ops->one_in == 0;
+}
+
 uint16_t span_begin(const struct request *r, const struct asked *a)
 {
     const struct gateway *gw = r->gw;
@@ -97,8 +105,7 @@ uint16_t span_begin(const struct request *r, const struct asked *a)
     struct open_spans *s = gw->spans;
     struct trace_context parent;
     bool is_part = find_parent(a, &parent);
-    bool wanted = is_part ? parent.sampled : ops->one_in && random_u64() % ops->one_in == 0;
-    if (!wanted)
+    if (!is_wanted(ops, is_part ? &parent : NULL))
         return 0;
     if (!has_room(s, gw->o.timers->now_us, ops->max_per_s)) {
         metric_inc(gw->o.metrics, METRIC_SPANS_DROPPED);

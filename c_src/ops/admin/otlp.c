@@ -3,7 +3,7 @@
  * one at a time. The next body grows meanwhile.
  *
  * Invariants: at most two bodies are held, each of SPANS_MAX spans and BODY_MAX bytes. A body that the collector refuses
- * for good is dropped; one that it could not take is sent again, RETRIES times.
+ * for good is dropped; one that it could not take is sent again until it does.
  */
 #include "ops/admin/otlp.h"
 
@@ -22,8 +22,8 @@ enum {
     BODY_MAX = 4 * 1024 * 1024,
     GATHER_US = 1000000,
     PATIENCE_US = 10000000, /* with one attempt */
-    RETRY_US = 1000000, /* before the first; each other pause is twice as long */
-    RETRIES = 5,
+    RETRY_US = 1000000, /* Pauses double from this one on. Each is cut by up to a half, at random. */
+    RETRY_MAX_US = 30000000,
     WAIT_MAX_S = 3600, /* A longer Retry-After counts as this. */
     ANSWER_MAX = 64 * 1024,
     FINISH_US = 1000000
@@ -75,10 +75,10 @@ static void attempt_failed(struct otlp *t, const char *why, bool again)
     const char *url = (const char *)t->url.data;
     if (log_repeat_pass(&t->failing, why))
         log_warning("otlp", "the collector does not accept spans", "endpoint=%.*s reason=%s", (int)strcspn(url, "?"), url,
-                    log_text(slice_str(why)));
-    uint64_t pause_us = backoff_pause(RETRY_US, t->tries++, UINT64_MAX);
-    if (again && t->tries <= RETRIES)
-        try_at(t, t->o.timers->now_us + pause_us);
+                    log_long_text(slice_str(why)));
+    uint64_t pause_us = backoff_pause(RETRY_US, t->tries++, RETRY_MAX_US);
+    if (again)
+        try_at(t, t->o.timers->now_us + pause_us - random_u64() % (pause_us / 2));
     else
         forget_body(t, 0);
 }
@@ -106,9 +106,13 @@ static void succeeded(struct otlp *t, struct slice answer)
 static void on_answer(void *ctx, const struct http_client_answer *a)
 {
     struct otlp *t = ctx;
-    char why[32];
+    struct buf message = {0};
+    char why[256];
     if (a->status >= 200 && a->status < 300) {
-        succeeded(t, a->body);
+        if (otlp_is_page(a->body))
+            attempt_failed(t, "it answers with a web page, so it is no collector", false);
+        else
+            succeeded(t, a->body);
         return;
     }
     if (a->status < 200) {
@@ -117,7 +121,10 @@ static void on_answer(void *ctx, const struct http_client_answer *a)
     }
     if (is_temporary(a->status))
         t->not_before_us = t->o.timers->now_us + (a->retry_after_s < WAIT_MAX_S ? a->retry_after_s : WAIT_MAX_S) * 1000000;
-    snprintf(why, sizeof(why), "it answers %u", a->status);
+    otlp_read_status(a->body, &message);
+    snprintf(why, sizeof(why), "it answers %u%s%.*s", a->status, message.len ? ": " : "",
+             (int)(message.len < 200 ? message.len : 200), message.len ? (const char *)message.data : "");
+    buf_fini(&message);
     attempt_failed(t, why, is_temporary(a->status));
 }
 

@@ -103,15 +103,35 @@ void otlp_put_span(struct buf *out, const struct trace_span *s)
     buf_putc(out, '}');
 }
 
-uint32_t otlp_read_rejected(struct slice answer, uint32_t sent, struct buf *message)
+/* Returns a member of an answer that is a JSON object, or nothing. */
+static struct slice member_of(struct slice answer, struct slice name)
 {
     static const struct json_limits limits = {.max_depth = 8, .max_keys = 64};
     struct json_reader r = json_reader(answer);
     struct slice all;
-    uint64_t rejected = 0;
     if (!answer.len || json_peek(&r) != JSON_OBJECT || json_value(&r, &limits, &all, NULL) != BG_OK)
-        return 0;
-    struct slice partial = json_member(all, SLICE_LIT("partialSuccess"));
+        return SLICE_NONE;
+    return json_member(all, name);
+}
+
+void otlp_read_status(struct slice answer, struct buf *message)
+{
+    struct slice text = member_of(answer, SLICE_LIT("message"));
+    if (text.ptr && json_kind(text) == JSON_STRING)
+        json_string_text(text, message);
+}
+
+bool otlp_is_page(struct slice answer)
+{
+    slice_take(&answer, SLICE_LIT("\xef\xbb\xbf"));
+    const char *first = answer.len ? json_skip_space(answer.ptr, slice_end(answer)) : NULL;
+    return first && first < slice_end(answer) && *first == '<';
+}
+
+uint32_t otlp_read_rejected(struct slice answer, uint32_t sent, struct buf *message)
+{
+    struct slice partial = member_of(answer, SLICE_LIT("partialSuccess"));
+    uint64_t rejected = 0;
     if (!partial.ptr || json_kind(partial) != JSON_OBJECT)
         return 0;
     struct slice text = json_member(partial, SLICE_LIT("errorMessage")), n = json_member(partial, SLICE_LIT("rejectedSpans"));

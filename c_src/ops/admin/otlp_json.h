@@ -11,6 +11,10 @@
 void otlp_put_head(struct buf *out, const char *service_name, const char *instance, const char *attributes);
 void otlp_put_span(struct buf *out, const struct trace_span *s);
 void otlp_put_tail(struct buf *out);
+/* Appends the message of the Status with which a collector refuses a request, if the answer is one. */
+void otlp_read_status(struct slice answer, struct buf *message);
+/* Returns whether an answer is HTML or XML, which no collector writes. */
+bool otlp_is_page(struct slice answer);
 /* Reads partialSuccess in a collector's answer. Returns how many of the sent spans it rejects, and appends its message.
  * Any other answer gives 0. */
 uint32_t otlp_read_rejected(struct slice answer, uint32_t sent, struct buf *message);

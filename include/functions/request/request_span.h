@@ -26,6 +26,7 @@ struct span_ops {
     void (*ended)(void *ctx, const struct trace_span *s); /* NULL: nobody wants any */
     uint32_t one_in;     /* of so many requests that name no trace, one begins a trace; 0: none does */
     uint32_t max_per_s;  /* requests that are sampled, whoever wants it: clients may */
+    bool ignores_parent; /* one_in also decides about requests that name a trace, whether that is sampled or not. */
 };
 
 #endif

@@ -51,12 +51,14 @@ const counted = (gateway, name, n) =>
   eventually(async () => (await gateway.metric(name)) === n, `${name} is ${n}`, 20000);
 
 describe("a hosted collector", { concurrency: true }, () => {
-  it("gets spans below its path, with the headers", async () => {
-    const gateway = await traced("base", { OTEL_EXPORTER_OTLP_HEADERS: "Authorization=Basic%20a2V5==, x-team=a b" });
+  it("gets spans below its path, with the headers that can be added", async () => {
+    const listed = "Authorization=Basic%20a2V5==, Content-Type=text/plain, x-team=a b, ";
+    const gateway = await traced("base", { OTEL_EXPORTER_OTLP_HEADERS: listed });
     await counted(gateway, "spans_sent_total", 2);
     const [{ url, headers }] = seen.base;
     assert.deepEqual([url, headers.authorization, headers["x-team"]], ["/base/v1/traces", "Basic a2V5==", "a b"]);
     assert.equal(headers["content-type"], "application/json");
+    await gateway.waitLine(/OTEL_EXPORTER_OTLP_HEADERS.*its part 2 is no list of headers/);
   });
 
   it("is reached at the exact URL for traces, with the headers for traces", async () => {
@@ -84,6 +86,19 @@ describe("a hosted collector", { concurrency: true }, () => {
     answers.busy = [(r) => r.writeHead(429, { "retry-after": "3" }).end()];
     await counted(await traced("busy"), "spans_sent_total", 2);
     assert.ok(seen.busy[1].at - seen.busy[0].at >= 2900);
+  });
+
+  it("gives the log its reason for a refusal, and is not mistaken for a web page", async () => {
+    const page = (r) => r.end("\n<!doctype html><title>Jaeger</title>");
+    answers.wrong = [(r) => r.writeHead(400).end('{"code":3,"message":"missing header x-team"}'), page];
+    const gateway = await traced("wrong", { OTEL_TRACES_SAMPLER: "always_on" });
+    await gateway.waitLine(/it answers 400: missing header x-team/);
+    const conn = await (await Conn.open(gateway)).join();
+    await conn.call("echo", { msg: "x" }, { traceparent: `00-${"a".repeat(32)}-${"b".repeat(16)}-00` });
+    await conn.close();
+    await gateway.waitLine(/it answers with a web page/);
+    await counted(gateway, "spans_dropped_total", 4);
+    assert.equal(await gateway.metric("spans_sent_total"), 0);
   });
 
   it("may reject some spans, which are counted and logged", async () => {

@@ -481,9 +481,13 @@ static void the_environment_of_opentelemetry_fills_what_the_file_leaves_out(void
     static const struct {
         const char *sampler, *arg;
         uint32_t one_in;
+        bool ignores_parent;
     } samplers[] = {
-        {"parentbased_traceidratio", "0.01", 100}, {"parentbased_traceidratio", NULL, 1}, {"parentbased_traceidratio", "0", 0},
-        {"parentbased_traceidratio", "1e-300", 0}, {"always_on", "", 1}, {"parentbased_always_off", NULL, 0}, {"", NULL, 0},
+        {"parentbased_traceidratio", "0.01", 100, false}, {"parentbased_traceidratio", NULL, 1, false},
+        {"parentbased_traceidratio", "0", 0, false}, {"parentbased_traceidratio", "1e-300", 0, false},
+        {"parentbased_traceidratio", "0.7", 2, false}, {"parentbased_traceidratio", "0.8", 1, false},
+        {"always_on", "", 1, true}, {"ParentBased_Always_On", "", 1, false}, {"traceidratio", "0.1", 10, true},
+        {"TRACEIDRATIO", "1", 1, true}, {"parentbased_always_off", NULL, 0, false}, {"", NULL, 0, false},
     };
     (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(samplers); i++) {
@@ -495,6 +499,7 @@ static void the_environment_of_opentelemetry_fills_what_the_file_leaves_out(void
         assert_string_equal(c->opentelemetry.service_name, "a+b");
         assert_string_equal(c->opentelemetry.resource_attributes, "service.name=a%2Bb,region=eu");
         assert_int_equal(c->opentelemetry.one_in, samplers[i].one_in);
+        assert_int_equal(c->opentelemetry.ignore_parent == TOGGLE_ON, samplers[i].ignores_parent);
         config_free(c);
     }
     struct server_config *c = load_as_file(DATA "valid/everything.yml");
@@ -513,25 +518,28 @@ static void what_it_says_wrong_is_a_warning(void **state)
 {
     (void)state;
     struct server_config *c = load_as_file(DATA "valid/smallest.yml");
-    struct config_overrides o = {.otel = otel("grpc://there", NULL, "a=b,a=c", "xray", NULL)};
+    struct config_overrides o = {.otel = otel("grpc://there", NULL, "a", "xray", NULL)};
     assert_int_equal(config_override(c, &o, &report), BG_OK);
-    o.otel = otel("http://there:4318", NULL, "a", "parentbased_traceidratio", "1.5");
+    assert_null(c->opentelemetry.resource_attributes);
+    o.otel = otel("http://there:4318", NULL, "a=b,service.name=n,service.version=1,a=c, ", "parentbased_traceidratio", "1.5");
     assert_int_equal(config_override(c, &o, &report), BG_OK);
     assert_int_equal(c->opentelemetry.one_in, 0);
-    assert_null(c->opentelemetry.resource_attributes);
-    o.otel = otel(NULL, NULL, NULL, "always_off", NULL);
+    assert_string_equal(c->opentelemetry.resource_attributes, "service.name=n,service.version=1,a=c");
+    assert_string_equal(c->opentelemetry.service_name, "n");
+    o.otel = otel(NULL, NULL, NULL, "ALWAYS_OFF", NULL);
     assert_int_equal(config_override(c, &o, &report), BG_OK);
     assert_null(c->opentelemetry.endpoint);
     assert_string_equal(
         report_text(),
         "OTEL_EXPORTER_OTLP_ENDPOINT: warning: \"grpc://there\" is not an http:// or https:// URL without a user or "
         "password; it is ignored\n"
-        "OTEL_RESOURCE_ATTRIBUTES: warning: \"a=b,a=c\" has a name twice; it is ignored\n"
-        "OTEL_TRACES_SAMPLER: warning: \"xray\" is not known here; it is ignored. Use parentbased_traceidratio, "
-        "parentbased_always_on, parentbased_always_off, always_on or always_off\n"
-        "OTEL_RESOURCE_ATTRIBUTES: warning: \"a\" is no list of attributes; write deployment.environment=production,region=eu; "
-        "it is ignored\n"
-        "OTEL_TRACES_SAMPLER_ARG: warning: \"1.5\" is not a number from 0 to 1; no traces are started\n");
+        "OTEL_RESOURCE_ATTRIBUTES: warning: its part 1 is no list of attributes; write "
+        "deployment.environment=production,region=eu; that part is ignored\n"
+        "OTEL_TRACES_SAMPLER: warning: \"xray\" is not known here; it is ignored. Use always_on, always_off or "
+        "traceidratio, each also with parentbased_\n"
+        "OTEL_RESOURCE_ATTRIBUTES: warning: its part 1 has a name that comes again; that part is ignored\n"
+        "OTEL_TRACES_SAMPLER_ARG: warning: \"1.5\" is not a number from 0 to 1; no traces are started\n"
+        "opentelemetry.resource_attributes: warning: service.version is ignored: the gateway sends its own\n");
     config_free(c);
 }
 

@@ -18,6 +18,7 @@ static struct fake_world world;
 static struct told told[MOST];
 static unsigned count;
 static uint32_t one_in, max_per_s;
+static bool ignores_parent;
 
 static void on_span(void *ctx, const struct trace_span *s)
 {
@@ -43,7 +44,7 @@ static void on_span(void *ctx, const struct trace_span *s)
 
 static void adjust(struct gateway_options *o)
 {
-    o->span = (struct span_ops){NULL, on_span, one_in, max_per_s};
+    o->span = (struct span_ops){NULL, on_span, one_in, max_per_s, ignores_parent};
 }
 
 static void begin(uint32_t one_of, uint32_t most)
@@ -85,6 +86,22 @@ static void who_samples_decides_for_what_follows(void **state)
     fake_answer(&world, 1, CALL_RETURN, "{:ok, 1}");
     assert_int_equal(count, 2);
     assert_string_equal(told[1].parent, "");
+    fake_world_fini(&world);
+}
+
+static void without_regard_to_the_parent_the_id_of_the_trace_decides(void **state)
+{
+    (void)state;
+    ignores_parent = true;
+    begin(2, 10);
+    ignores_parent = false;
+    fake_request(&world, "1", ASK("f", OF_TRACE("00-5b8efff798038103d269b633813fc60d-eee19b7ec3c1b174-01")));
+    fake_answer(&world, 0, CALL_RETURN, "{:ok, 1}");
+    assert_int_equal(count, 0);
+    fake_request(&world, "1", ASK("f", OF_TRACE("00-5b8efff798038103d269b633813fc60c-eee19b7ec3c1b174-00")));
+    fake_answer(&world, 1, CALL_RETURN, "{:ok, 1}");
+    assert_int_equal(count, 2);
+    assert_string_equal(told[1].parent, "eee19b7ec3c1b174");
     fake_world_fini(&world);
 }
 
@@ -156,6 +173,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_request_and_its_call_go_on_with_the_trace),
         cmocka_unit_test(who_samples_decides_for_what_follows),
+        cmocka_unit_test(without_regard_to_the_parent_the_id_of_the_trace_decides),
         cmocka_unit_test(a_client_may_name_a_trace_for_all_its_requests),
         cmocka_unit_test(request_info_has_the_trace),
         cmocka_unit_test(failures_and_clients_that_leave_end_their_spans),

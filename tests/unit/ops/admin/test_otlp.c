@@ -1,11 +1,25 @@
-/* test_otlp.c: spans that no collector takes are kept up to a bound, tried again and dropped, each counted once. */
+/* test_otlp.c: spans that no collector takes are kept up to a bound, and tried again for as long as it is away. */
 #include "unit.h"
 
+#include <arpa/inet.h>
 #include <unistd.h>
 
 #include "ops/admin/otlp.h"
 
-enum { GIVEN = 3000, KEPT = 2048 };
+enum { GIVEN = 3000, KEPT = 2048, ATTEMPTS = 12, STEP_US = 250000 };
+
+/* Returns a socket that listens on loopback and does not block. */
+static int listen_as_collector(char *url, size_t size)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof(at);
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    assert_int_equal(bind(fd, (struct sockaddr *)&at, len), 0);
+    assert_int_equal(listen(fd, 8), 0);
+    assert_int_equal(getsockname(fd, (struct sockaddr *)&at, &len), 0);
+    snprintf(url, size, "http://127.0.0.1:%u", ntohs(at.sin_port));
+    return fd;
+}
 
 static void spans_without_a_collector_are_bounded(void **state)
 {
@@ -13,10 +27,12 @@ static void spans_without_a_collector_are_bounded(void **state)
     struct metrics metrics = {0};
     struct timers timers;
     uv_loop_t loop;
+    char url[32];
+    int collector = listen_as_collector(url, sizeof(url));
     (void)state;
     timers_init(&timers, 1000000);
     assert_int_equal(uv_loop_init(&loop), 0);
-    const struct otlp_options o = {.loop = &loop, .timers = &timers, .metrics = &metrics, .endpoint = "http://127.0.0.1:1",
+    const struct otlp_options o = {.loop = &loop, .timers = &timers, .metrics = &metrics, .endpoint = url,
                                    .service_name = "edge", .instance = "a@h", .attributes = "region=eu"};
     struct otlp *t = otlp_new(&o);
     assert_non_null(t);
@@ -24,12 +40,20 @@ static void spans_without_a_collector_are_bounded(void **state)
         otlp_span(t, &span);
     const uint64_t *dropped = &metrics.value[METRIC_SPANS_DROPPED];
     assert_int_equal(*dropped, GIVEN - KEPT);
-    for (int i = 0; i < 5000 && *dropped < GIVEN; i++) {
+    /* The collector hangs up at once. Twelve attempts take minutes on the test's clock. */
+    for (unsigned attempts = 0; attempts < ATTEMPTS && *dropped < GIVEN;) {
         uv_run(&loop, UV_RUN_NOWAIT);
-        timers_run(&timers, timers.now_us + 50000, 10);
-        usleep(500);
+        timers_run(&timers, timers.now_us + STEP_US, 10);
+        int fd = accept(collector, NULL, NULL);
+        if (fd < 0) {
+            usleep(500);
+            continue;
+        }
+        close(fd);
+        attempts++;
     }
-    assert_int_equal(*dropped, GIVEN);
+    assert_int_equal(*dropped, GIVEN - KEPT);
+    close(collector);
     assert_int_equal(metrics.value[METRIC_SPANS_SENT], 0);
     otlp_free(t);
     uv_run(&loop, UV_RUN_DEFAULT);
