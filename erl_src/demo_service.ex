@@ -55,7 +55,10 @@ defmodule DemoService.Api do
   def whoami(request_info), do: {:ok, Map.take(request_info, [:user_id, :device_id, :request_id])}
   def fail(reason), do: {:error, reason}
 
+  @type countdown_item :: %{left: number}
+
   @doc "Sends n numbers to whoever asked, four a second, from a process of its own."
+  @spec countdown(number, map) :: {:ok, %{from: number}}
   def countdown(n, request_info) do
     stream = %StreamHelper{stream_pid: request_info.stream_pid, request_id: request_info.request_id}
     spawn(fn -> count_down(stream, min(n, 100)) end)

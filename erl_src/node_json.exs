@@ -5,17 +5,26 @@ defmodule Beamgate.NodeJson do
 
   # Looking for a module that does not exist searches the code path, so that is done only once.
   @installed Enum.filter([Nestru.Encoder, Phoenix, Jason, JSON, Plug.Exception], &Code.ensure_loaded?/1)
-  @compile {:no_warn_undefined, [Nestru.Encoder, JSON, Plug.Exception, Ecto.Changeset]}
+  @compile {:no_warn_undefined, [Nestru.Encoder, JSON, Plug.Exception, Ecto.Changeset, __MODULE__.Describe]}
   @scalars [Date, Time, NaiveDateTime, DateTime, Decimal]
 
   @doc "Encodes a payload as Phoenix does, or a list of structs, `{:key, key}` and `{:error, struct}`."
-  @spec encode(:payload | :result, term) :: binary | {:error, binary}
+  @spec encode(:payload | :result | :docs, term) :: binary | {:error, binary}
   def encode(kind, value) do
     IO.iodata_to_binary(encode(kind, value, libraries()))
   catch
     {__MODULE__, reason} -> {:error, reason}
   end
 
+  @doc "Returns what a client decodes of a struct in a result. It raises or throws if the struct cannot be encoded."
+  @spec written(struct) :: term
+  def written(struct) do
+    libraries = libraries()
+    hd(libraries).decode!(IO.iodata_to_binary(item(struct, libraries)))
+  end
+
+  # That module comes from node_docs.exs, which is sent only with this kind of call.
+  defp encode(:docs, {module, named?}, _libraries), do: __MODULE__.Describe.describe(module, named?)
   defp encode(:payload, payload, libraries), do: explained(payload, fn -> json(payload, libraries) end)
 
   defp encode(:result, items, libraries) do

@@ -42,6 +42,7 @@ struct openapi {
     struct document current;
     struct document next;
     struct config_walk walk;
+    struct named_schemas named; /* The next document uses these. */
     struct docs_waiter docs_waiter;
     bool docs_asked;
     struct list waiting; /* These readers wait for a current document. */
@@ -177,7 +178,7 @@ static void add_function(void *ctx, const struct fun_config *fc, bool latest)
         return;
     size_t start = d->text.len;
     buf_puts(&d->text, d->paths++ ? ",\n" : "\n");
-    openapi_put_path(&d->text, &api->o, fc);
+    openapi_put_path(&d->text, &api->o, fc, &api->named);
     d->hash = hash_keyed((const uint64_t[]){d->hash, 0}, d->text.data + start, d->text.len - start);
 }
 
@@ -197,10 +198,13 @@ static void end_document(struct openapi *api)
     struct document *d = &api->next;
     const struct openapi_settings *info = &(*api->o.live)->http_api.openapi;
     config_walk_end(&api->walk);
+    for (const struct named_schema *s = api->named.first; s; s = s->next)
+        d->hash = hash_keyed((const uint64_t[]){d->hash, 0}, s->schema.ptr, s->schema.len);
     d->hash = hash_info(d->hash, info);
     (void)snprintf(d->version, sizeof(d->version), "%016" PRIx64, d->hash);
     openapi_put_info(&d->text, info, d->version);
-    openapi_put_tail(&d->text);
+    openapi_put_tail(&d->text, &api->o, &api->named);
+    named_schemas_fini(&api->named);
     if (d->hash != api->current.hash || !buf_ok(&d->text)) {
         drop_readers(&api->ready, true);
         drop_readers(&api->blocked, true);
@@ -332,5 +336,6 @@ void openapi_free(struct openapi *api)
     config_walk_end(&api->walk);
     buf_fini(&api->current.text);
     buf_fini(&api->next.text);
+    named_schemas_fini(&api->named);
     free(api);
 }

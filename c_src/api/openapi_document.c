@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "codec/url_encode.h"
 #include "functions/rules/json_schema.h"
+#include "openapi_types.h"
 
 #define STRING "{\"type\":\"string\"}"
 #define PARAMETER(name) "{\"$ref\":\"#/components/parameters/" name "\"}"
@@ -75,6 +76,8 @@ static void put_success(struct buf *out, const struct fun_config *fc, struct sli
 {
     if (fc->response_type == RESPONSE_NONE) {
         buf_puts(out, ACCEPTED);
+    } else if (fc->response_type == RESPONSE_STREAM && result.len) {
+        openapi_put_items(out, result);
     } else if (fc->response_type == RESPONSE_STREAM) {
         buf_puts(
             out,
@@ -160,8 +163,9 @@ static void put_query(struct buf *out, const struct openapi_options *o, const st
 }
 
 static void put_operation(struct buf *out, const struct openapi_options *o, const struct fun_config *fc,
-                          const struct api_marks *marks, bool get)
+                          const struct api_marks *marks, const struct function_types *types, bool get)
 {
+    bool typed_errors = function_docs_options(o->docs).typed_errors;
     struct function_doc doc = function_docs_find(o->docs, fc);
     buf_puts(out, get ? "\"get\":{" : "\"post\":{");
     put_operation_id(out, fc, get);
@@ -180,14 +184,17 @@ static void put_operation(struct buf *out, const struct openapi_options *o, cons
         buf_puts(out, "}}}");
     }
     buf_puts(out, ",\"responses\":{");
-    put_success(out, fc, doc.result);
-    if (is_published(o))
+    put_success(out, fc, types->result);
+    if (is_published(o) && !typed_errors)
         buf_puts(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Error\"}");
-    buf_puts(out, ",\"default\":{\"$ref\":\"#/components/responses/Error\"}}}");
+    openapi_put_errors(out, typed_errors, types->errors);
+    buf_puts(out, "}}");
 }
 
-void openapi_put_path(struct buf *out, const struct openapi_options *o, const struct fun_config *fc)
+void openapi_put_path(struct buf *out, const struct openapi_options *o, const struct fun_config *fc,
+                      struct named_schemas *named)
 {
+    const struct function_types types = named_schemas_take(named, o->docs, fc);
     const struct api_marks marks = api_marks_of(*o->live, fc->service, fc->request_type);
     struct slice base = slice_str(o->path);
     buf_puts(out, "\"/");
@@ -197,15 +204,15 @@ void openapi_put_path(struct buf *out, const struct openapi_options *o, const st
     buf_putc(out, '/');
     url_encode(fc->request_type, out);
     buf_puts(out, "\":{");
-    put_operation(out, o, fc, &marks, false);
+    put_operation(out, o, fc, &marks, &types, false);
     if (marks.read_only) {
         buf_putc(out, ',');
-        put_operation(out, o, fc, &marks, true);
+        put_operation(out, o, fc, &marks, &types, true);
     }
     buf_putc(out, '}');
 }
 
-void openapi_put_tail(struct buf *out)
+void openapi_put_tail(struct buf *out, const struct openapi_options *o, const struct named_schemas *named)
 {
     buf_puts(out, ",\"components\":{\"parameters\":{");
     for (size_t i = 0; i < ARRAY_SIZE(headers); i++)
@@ -213,8 +220,7 @@ void openapi_put_tail(struct buf *out)
                    i ? "," : "", headers[i].name, headers[i].name, headers[i].schema, headers[i].description);
     buf_puts(out, "},\"securitySchemes\":{\"bearer\":{\"type\":\"http\",\"scheme\":\"bearer\"}},"
                   "\"responses\":{\"Error\":{\"description\":\"The request has failed.\",\"content\":{"
-                  "\"application/json\":{\"schema\":{\"$ref\":\"#/components/schemas/Error\"}}}}},"
-                  "\"schemas\":{\"Error\":{\"type\":\"object\",\"required\":[\"code\",\"message\"],\"properties\":{"
-                  "\"code\":" STRING ",\"message\":" STRING ",\"request_id\":{\"type\":[\"string\",\"null\"]},"
-                  "\"can_retry\":{\"type\":\"boolean\"}}}}}}\n");
+                  "\"application/json\":{\"schema\":{\"$ref\":\"#/components/schemas/Error\"}}}}},");
+    openapi_put_schemas(out, function_docs_options(o->docs).typed_errors, named);
+    buf_puts(out, "}}\n");
 }

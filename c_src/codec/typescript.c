@@ -108,13 +108,37 @@ static void open_by_type(struct writer *w, struct slice schema)
     }
 }
 
+static void put_words(struct buf *out, struct slice words)
+{
+    struct json_iter it;
+    struct slice key, word;
+    json_iter_init(&it, words);
+    for (const char *bar = ""; json_iter_next(&it, &key, &word); bar = " | ") {
+        buf_puts(out, bar);
+        put_literal(out, json_kind(word) == JSON_STRING ? word : SLICE_LIT("unknown"));
+    }
+}
+
+static void put_reference(struct buf *out, struct slice name_and_quote)
+{
+    buf_puts(out, "Schemas[\"");
+    put_literal(out, name_and_quote);
+    buf_putc(out, ']');
+}
+
 static void open_schema(struct writer *w, struct slice schema)
 {
+    struct slice reference = keyword(schema, "$ref");
+    struct slice words = keyword(schema, "enum");
     struct slice alternatives = keyword(schema, "anyOf");
     struct slice constant = keyword(schema, "const");
     enum json_kind kind = json_kind(constant);
     if (w->depth == DEPTH_MAX)
         buf_puts(w->out, "unknown");
+    else if (slice_take(&reference, SLICE_LIT("\"#/components/schemas/")))
+        put_reference(w->out, reference);
+    else if (has_parts(words, JSON_ARRAY))
+        put_words(w->out, words);
     else if (has_parts(alternatives, JSON_ARRAY))
         open_type(w, "", alternatives, "");
     else if (kind == JSON_STRING || kind == JSON_TRUE || kind == JSON_FALSE)

@@ -634,6 +634,7 @@ static const char *check_claim(const char *text)
     R##_SWITCH(requests_settings, detail_error, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, pass_error_reason, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, typed_errors, TOGGLE_OFF) \
+    R##_SWITCH(requests_settings, named_types, TOGGLE_OFF) \
     R##_TEXTS(requests_settings, request_info, false, check_info_key) \
     R##_TEXTS(requests_settings, claims, false, check_claim) \
     R##_SWITCH(requests_settings, fallback_on_exit, TOGGLE_OFF) \

@@ -217,7 +217,8 @@ static int start_configs(struct server *s, struct err *e)
     s->failed = config_failed_new(FAILED_CONFIGS_MAX);
     const struct call_ops call = remote_calls_ops(s->calls, call_way(s));
     s->checks = s->db ? function_checks_new(&call, s->db) : NULL;
-    s->docs = s->db ? function_docs_new(&call, s->db, &s->timers) : NULL;
+    const struct docs_options described = {is_on(s->config->requests.named_types), is_on(s->config->requests.typed_errors)};
+    s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
         .call = call,

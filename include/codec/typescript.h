@@ -5,7 +5,8 @@
 #include "codec/json.h"
 
 /* Appends, on one line and in ASCII, the type of a JSON Schema, which is checked JSON or empty. It knows the keywords
- * anyOf, const, type, items, properties, required and additionalProperties; anything else becomes `unknown`. */
+ * anyOf, const, enum, type, items, properties, required and additionalProperties; anything else becomes `unknown`. A
+ * $ref to #/components/schemas/NAME becomes Schemas["NAME"]. */
 void typescript_put_type(struct buf *out, struct slice schema);
 
 /* Appends a checked JSON string as a documentation comment, with indent before each line and a line end behind it. */

@@ -42,6 +42,13 @@ defmodule StandIn do
 
   def json(value, protocol), do: raise(Protocol.UndefinedError, protocol: protocol, value: value)
 
+  # The JSON that json/2 writes is read as an Elixir literal.
+  def decode(text) do
+    words = %{"{" => "%{", ":" => " => ", "null" => "nil"}
+    literal = Regex.replace(~r/"(?:[^"\\]|\\.)*"|[{:]|null/, text, &(words[&1] || String.replace(&1, "#", "\\#")))
+    elem(Code.eval_string(literal), 0)
+  end
+
   defp string(text), do: ~s("#{String.replace(text, ["\\", "\""], &("\\" <> &1))}")
 end
 
@@ -68,7 +75,6 @@ for library <- [Jason, JSON], not Code.ensure_loaded?(library) do
     @moduledoc false
     def encode!(value), do: StandIn.json(value, Module.concat(__MODULE__, Encoder))
 
-    # Tests decode only flat objects, for which the set of members is enough to compare two.
-    def decode!(text), do: text |> String.slice(1..-2//1) |> String.split(",") |> MapSet.new()
+    def decode!(text), do: StandIn.decode(text)
   end
 end

@@ -201,8 +201,7 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
         buf_fini(&json);
         return ERROR_WAITS;
     }
-    *error = (struct typed_error){type_of(reason.code, api_status(reason.code)),
-                                  shortened(reason.message)};
+    *error = (struct typed_error){type_of(reason.code, api_status(reason.code)), shortened(reason.message)};
     if (reason.is_exception)
         *error = error_of_status(rc == BG_OK ? buf_slice(&json) : SLICE_NONE);
     else if (rc == BG_OK)

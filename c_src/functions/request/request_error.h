@@ -4,7 +4,8 @@
 
 #include "request_record.h"
 
-/* An error is the value that a function has returned or a stream has sent, or the reason with which a call has ended. */
+/* An error is the value that a function has returned or a stream has sent, or the reason with which a call has ended.
+ */
 enum error_origin { ERROR_RETURNED, ERROR_RAISED };
 
 enum error_form {

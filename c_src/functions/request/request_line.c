@@ -21,8 +21,8 @@ static struct slice copy_text(char **at, struct slice text)
 
 static struct line *line_new(const struct session *who)
 {
-    size_t bytes = sizeof(struct line) + who->user_id.len + who->ip_address.len + who->device_id.len +
-                   who->claims.len + who->assigns.len;
+    size_t bytes = sizeof(struct line) + who->user_id.len + who->ip_address.len + who->device_id.len + who->claims.len +
+                   who->assigns.len;
     for (uint32_t i = 0; i < who->roles_count; i++) {
         bytes += sizeof(struct slice) + who->roles[i].len;
     }

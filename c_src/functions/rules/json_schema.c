@@ -2,8 +2,10 @@
 #include "functions/rules/json_schema.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "codec/transcode.h"
+#include "functions/rules/api_code.h"
 
 /* An untyped list holds only these (E-116), and a map with options holds these and lists of them (E-127). */
 #define SCALARS "{\"type\":[\"string\",\"number\",\"boolean\"]}"
@@ -138,4 +140,132 @@ void json_schema_put_args(struct buf *out, const struct fun_config *fc, const st
     }
     buf_puts(out, written ? "]" : "");
     buf_puts(out, ",\"additionalProperties\":false}");
+}
+
+/* ---- typed errors (E-205) ---- */
+
+#define OBJECT "{\"type\":\"object\",\"additionalProperties\":true}"
+
+const char json_schema_field_errors[] =
+    "{\"type\":\"object\",\"additionalProperties\":{\"anyOf\":[{\"type\":\"array\",\"items\":{\"type\":\"string\"}}"
+    "," OBJECT ",{\"type\":\"array\",\"items\":" OBJECT "}]}}";
+
+static const enum api_code all_codes[] = {
+#define X(id, status, code) API_##id,
+    API_CODES(X)
+#undef X
+};
+
+/* Steps to the next error whose reason is a code. */
+static bool next_error(struct json_iter *it, enum api_code *code, struct slice *details)
+{
+    struct slice key, error, reason;
+    while (json_iter_next(it, &key, &error)) {
+        struct slice raw = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
+        *code = json_kind(raw) == JSON_STRING && json_string_plain(raw, &reason) ? api_code_of_reason(reason) : API_OK;
+        if (*code != API_OK) {
+            *details = json_member(error, SLICE_LIT("details"));
+            return true;
+        }
+    }
+    return false;
+}
+
+unsigned json_schema_next_status(struct slice errors, unsigned after)
+{
+    struct json_iter it;
+    struct slice details;
+    enum api_code code;
+    unsigned next = 0;
+    json_iter_init(&it, errors);
+    while (next_error(&it, &code, &details))
+        if (api_status(code) > after && (!next || api_status(code) < next))
+            next = api_status(code);
+    return next;
+}
+
+bool json_schema_has_details(struct slice errors)
+{
+    struct json_iter it;
+    struct slice details;
+    enum api_code code;
+    json_iter_init(&it, errors);
+    while (next_error(&it, &code, &details))
+        if (details.len)
+            return true;
+    return false;
+}
+
+/* Tells whether the code is an error with that status, and the first such one of its name. */
+static bool is_wanted(enum api_code code, unsigned status)
+{
+    for (enum api_code other = API_INVALID; other <= code; other++)
+        if ((!status || api_status(other) == status) && strcmp(api_code_name(other), api_code_name(code)) == 0)
+            return other == code;
+    return false;
+}
+
+/* Appends the schemas that the details of a code can have, with commas between them, and returns their number. */
+static unsigned put_details(struct buf *out, struct slice errors, enum api_code wanted, bool for_http)
+{
+    struct json_iter it;
+    struct slice details;
+    enum api_code code;
+    unsigned count = strcmp(api_code_name(wanted), api_code_name(API_INVALID)) == 0;
+    if (count)
+        buf_puts(out, for_http ? "{\"$ref\":\"#/components/schemas/FieldErrors\"}" : json_schema_field_errors);
+    json_iter_init(&it, errors);
+    while (next_error(&it, &code, &details)) {
+        if (!details.len || strcmp(api_code_name(code), api_code_name(wanted)) != 0)
+            continue;
+        buf_puts(out, count++ ? "," : "");
+        buf_add_slice(out, details);
+    }
+    return count;
+}
+
+static void put_error(struct buf *out, struct slice names, struct slice details, unsigned details_count, bool for_http)
+{
+    buf_puts(out, for_http ? "{\"type\":\"object\",\"required\":[\"code\",\"message\"],\"properties\":{"
+                             "\"message\":{\"type\":\"string\"},\"request_id\":{\"type\":\"string\"},"
+                             "\"can_retry\":{\"type\":\"boolean\"},"
+                           : "{\"type\":\"object\",\"required\":[\"code\"],\"properties\":{");
+    buf_puts(out, "\"code\":{\"type\":\"string\",\"enum\":[");
+    buf_add_slice(out, names);
+    buf_puts(out, details_count > 1 ? "]},\"details\":{\"anyOf\":[" : "]},\"details\":");
+    buf_add_slice(out, details_count ? details : SLICE_LIT("{}"));
+    buf_puts(out, details_count > 1 ? "]}}}" : "}}");
+}
+
+/* Each code whose details are known is an alternative by itself, and the other codes share one. */
+void json_schema_put_errors(struct buf *out, struct slice errors, unsigned status, bool for_http)
+{
+    struct buf union_of = {0}, others = {0}, details = {0};
+    unsigned count = 0;
+    char name[64];
+    for (size_t i = 0; i < ARRAY_SIZE(all_codes); i++) {
+        if (!is_wanted(all_codes[i], status))
+            continue;
+        (void)snprintf(name, sizeof(name), "\"%s\"", api_code_name(all_codes[i]));
+        unsigned known = put_details(&details, errors, all_codes[i], for_http);
+        if (known) {
+            buf_puts(&union_of, count++ ? "," : "");
+            put_error(&union_of, slice_str(name), buf_slice(&details), known, for_http);
+        } else {
+            buf_printf(&others, "%s%s", others.len ? "," : "", name);
+        }
+        out->failed |= !buf_ok(&details);
+        buf_reset(&details);
+    }
+    if (others.len) {
+        buf_puts(&union_of, count++ ? "," : "");
+        put_error(&union_of, buf_slice(&others), SLICE_NONE, 0, for_http);
+    }
+    buf_puts(out, count > 1 ? "{\"anyOf\":[" : "");
+    buf_add_slice(out, buf_slice(&union_of));
+    buf_puts(out, count > 1 ? "]}" : "");
+    out->failed |= !buf_ok(&union_of) || !buf_ok(&others);
+    buf_fini(&union_of);
+    buf_fini(&others);
+    buf_fini(&details);
 }

@@ -10,14 +10,14 @@
 #include "codec/json.h"
 #include "codec/term.h"
 
+/* The text of node_docs_source goes on with that of node_json_source, whose encoders it needs. */
 __asm__(".pushsection .rodata\n"
-        ".global node_json_source\n"
-        "node_json_source:\n"
-        ".incbin \"erl_src/node_json.exs\"\n"
-        ".byte 0\n"
         ".global node_docs_source\n"
         "node_docs_source:\n"
         ".incbin \"erl_src/node_docs.exs\"\n"
+        ".global node_json_source\n"
+        "node_json_source:\n"
+        ".incbin \"erl_src/node_json.exs\"\n"
         ".byte 0\n"
         ".popsection\n");
 extern const char node_json_source[], node_docs_source[];

@@ -59,6 +59,7 @@ struct function_docs {
     uint64_t round;
     uint64_t db_generation; /* The last round began with this state of the store. */
     uint64_t fresh_until_us;
+    struct docs_options o;
 };
 
 static bool has_listed_nodes(const struct fun_config *fc)
@@ -139,7 +140,9 @@ static void ask(struct function_docs *d, struct question *q)
     struct slice node = node_for(d, q->module->sample);
     struct buf name;
     buf_init(&name, 0);
+    term_put_tuple(&name, 2);
     term_put_atom_slice(&name, q->module->sample->mfa.module);
+    term_put_atom(&name, d->o.named_types ? "true" : "false");
     const struct node_json_call call = {.kind = NODE_JSON_DOCS,
                                         .terms = buf_slice(&name),
                                         .timeout_us = CALL_US,
@@ -287,6 +290,26 @@ static struct slice member_of_kind(struct slice object, struct slice name, enum 
     return json_kind(value) == kind ? value : SLICE_NONE;
 }
 
+static struct slice indexed(const struct module *m, struct slice name)
+{
+    const char *start = m ? map_get(&m->index, name) : NULL;
+    return start ? slice_make(start, (size_t)(json_skip(start, slice_end(buf_slice(&m->json))) - start)) : SLICE_NONE;
+}
+
+/* An encoder or an after hook may make anything of a result (E-044, E-0441), but sees no item of a stream. */
+static struct function_types types_in(struct slice member, const struct fun_config *fc)
+{
+    struct function_types types = {0};
+    if (fc->response_type == RESPONSE_NONE)
+        return types;
+    if (fc->response_type == RESPONSE_STREAM)
+        types.result = member_of_kind(member, SLICE_LIT("item"), JSON_OBJECT);
+    else if (!fc->result_encoder.present && !fc->after_execute.present)
+        types.result = member_of_kind(member, SLICE_LIT("result"), JSON_OBJECT);
+    types.errors = member_of_kind(member, SLICE_LIT("errors"), JSON_ARRAY);
+    return types;
+}
+
 struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc)
 {
     char key[KEY_BYTES];
@@ -294,16 +317,24 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     struct function_doc doc = {0};
     const struct module *m = map_get(&d->modules, module_key(fc, key));
     (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
-    const char *start = m ? map_get(&m->index, slice_str(name)) : NULL;
-    if (!start)
-        return doc;
-    struct slice member = slice_make(start, (size_t)(json_skip(start, slice_end(buf_slice(&m->json))) - start));
+    struct slice member = indexed(m, slice_str(name));
     doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
-    /* An encoder or an after hook may make anything of the value (E-044, E-0441), and chunks have no spec. */
-    bool returns_value = fc->response_type == RESPONSE_SYNC || fc->response_type == RESPONSE_ASYNC;
-    if (returns_value && !fc->result_encoder.present && !fc->after_execute.present)
-        doc.result = member_of_kind(member, SLICE_LIT("result"), JSON_OBJECT);
+    doc.plain = types_in(member, fc);
+    doc.named = types_in(member_of_kind(member, SLICE_LIT("named"), JSON_OBJECT), fc);
+    doc.result = fc->response_type == RESPONSE_STREAM ? SLICE_NONE : doc.plain.result;
     return doc;
+}
+
+struct slice function_docs_schema(const struct function_docs *d, const struct fun_config *fc, struct slice name)
+{
+    char key[KEY_BYTES];
+    struct slice schema = indexed(map_get(&d->modules, module_key(fc, key)), name);
+    return json_kind(schema) == JSON_OBJECT ? schema : SLICE_NONE;
+}
+
+struct docs_options function_docs_options(const struct function_docs *d)
+{
+    return d->o;
 }
 
 uint64_t function_docs_generation(const struct function_docs *d)
@@ -311,13 +342,15 @@ uint64_t function_docs_generation(const struct function_docs *d)
     return config_db_generation(d->db) + d->changes;
 }
 
-struct function_docs *function_docs_new(const struct call_ops *call, const struct config_db *db, struct timers *timers)
+struct function_docs *function_docs_new(const struct call_ops *call, const struct config_db *db, struct timers *timers,
+                                        struct docs_options o)
 {
     struct function_docs *d = calloc(1, sizeof(*d));
     if (!d)
         return NULL;
     d->call = *call;
     d->db = db;
+    d->o = o;
     d->timers = timers;
     d->step.fn = on_step;
     d->deadline.fn = release_waiters;

@@ -7,7 +7,7 @@
 #include "codec/url_encode.h"
 #include "functions/rules/config_walk.h"
 #include "functions/rules/json_schema.h"
-#include "functions/services/function_docs.h"
+#include "functions/services/named_schemas.h"
 #include "ops/facts/facts.h"
 
 __asm__(".pushsection .rodata\n"
@@ -22,14 +22,40 @@ struct ctl_types {
     struct ctl_job *job;
     struct docs_waiter waiter;
     struct config_walk walk;
+    struct named_schemas named;
     struct buf schema;
     struct buf text;
 };
+
+static void put_errors(struct buf *out, struct slice errors)
+{
+    struct buf schema = {0};
+    json_schema_put_errors(&schema, errors, 0, false);
+    out->failed |= !buf_ok(&schema);
+    buf_puts(out, ";\n    error: ");
+    typescript_put_type(out, buf_ok(&schema) ? buf_slice(&schema) : SLICE_NONE);
+    buf_fini(&schema);
+}
+
+static void put_schemas(struct ctl_types *t)
+{
+    struct buf *out = &t->text;
+    buf_puts(out, "\nexport interface Schemas {\n");
+    for (const struct named_schema *s = t->named.first; s; s = s->next) {
+        buf_puts(out, "  ");
+        json_put_text(out, s->name);
+        buf_puts(out, ": ");
+        typescript_put_type(out, s->schema);
+        buf_puts(out, ";\n");
+    }
+    buf_puts(out, "}\n");
+}
 
 /* Names are percent-encoded, so that the client can take the key apart. */
 static void put_member(struct ctl_types *t, const struct fun_config *fc, bool with_version)
 {
     struct function_doc doc = function_docs_find(t->job->o->docs, fc);
+    struct function_types types = named_schemas_take(&t->named, t->job->o->docs, fc);
     struct buf *out = &t->text;
     if (doc.description.len)
         typescript_put_comment(out, doc.description, "  ");
@@ -47,7 +73,9 @@ static void put_member(struct ctl_types *t, const struct fun_config *fc, bool wi
     if (fc->response_type == RESPONSE_NONE)
         buf_puts(out, "undefined");
     else
-        typescript_put_type(out, doc.result);
+        typescript_put_type(out, types.result);
+    if (function_docs_options(t->job->o->docs).typed_errors)
+        put_errors(out, types.errors);
     buf_puts(out, ";\n  };\n");
 }
 
@@ -79,6 +107,7 @@ static void end_types(struct ctl_job *job)
     struct ctl_types *t = job->types;
     function_docs_cancel(&t->waiter);
     config_walk_end(&t->walk);
+    named_schemas_fini(&t->named);
     buf_fini(&t->schema);
     buf_fini(&t->text);
     free(t);
@@ -111,6 +140,8 @@ enum ctl_step ctl_step_types(struct ctl_job *job, struct buf *out)
     }
     bool more = config_walk_step(&t->walk, put_function, t);
     buf_puts(&t->text, more ? "" : "}\n");
+    if (!more && t->named.first)
+        put_schemas(t);
     if (!more && ctl_request_option(&job->request, "client").ptr)
         buf_printf(&t->text, "\n%s", typed_client_source);
     if (!buf_ok(&t->text))

@@ -36,6 +36,10 @@ export class CallError extends Error {
   }
 }
 
+/** This is what `attempt` gives for an error. Its `code` tells the type of `details`; a lost channel has none. */
+export type Failure<Signature> = Omit<CallError, "code" | "details"> &
+  (Signature extends { error: infer Typed } ? Typed | { code: undefined; details?: undefined } : unknown);
+
 export interface ClientOptions {
   /** This is the channel's `event` in the gateway's configuration. */
   event?: string;
@@ -83,7 +87,8 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
         const response = state.replied ? queue.shift() : undefined;
         if (response) {
           state.ended = !response.success || !(isStream ? response.has_more : response.async);
-          if (!response.success) throw new CallError(response.error ?? "the request failed", response.can_retry, response);
+          if (!response.success)
+            throw new CallError(response.error ?? "the request failed", response.can_retry, response);
           yield response;
         } else if (state.failure) {
           throw state.failure;
@@ -97,12 +102,26 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
     }
   }
 
+  async function call<Name extends NamesOf<F, "sync" | "async" | "none">>(name: Name, args: F[Name]["args"]) {
+    let result: unknown;
+    for await (const response of responses(name, args, false)) result = response.result;
+    return result as F[Name]["result"];
+  }
+
   return {
     /** Calls a function. The promise is rejected with a CallError. */
-    async call<Name extends NamesOf<F, "sync" | "async" | "none">>(name: Name, args: F[Name]["args"]) {
-      let result: unknown;
-      for await (const response of responses(name, args, false)) result = response.result;
-      return result as F[Name]["result"];
+    call,
+
+    /** Calls a function, and returns its error with a type instead of throwing it. */
+    async attempt<Name extends NamesOf<F, "sync" | "async" | "none">>(
+      name: Name,
+      args: F[Name]["args"],
+    ): Promise<{ data: F[Name]["result"]; error?: undefined } | { data?: undefined; error: Failure<F[Name]> }> {
+      try {
+        return { data: await call(name, args) };
+      } catch (error) {
+        return { error: error as Failure<F[Name]> }; // `call` throws nothing else.
+      }
     },
 
     /** Yields what a stream's function returns, and then each chunk. Leaving the loop stops the stream. */

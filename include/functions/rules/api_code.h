@@ -19,9 +19,9 @@
     X(EXHAUSTED, 429, "resource_exhausted")                                                                            \
     X(INTERNAL, 500, "internal")                                                                                       \
     X(UNAVAILABLE, 503, "unavailable")                                                                                 \
-    X(DEADLINE, 504, "deadline_exceeded") \
-    X(EXISTS, 409, "already_exists") \
-    X(PRECONDITION, 400, "failed_precondition") \
+    X(DEADLINE, 504, "deadline_exceeded")                                                                              \
+    X(EXISTS, 409, "already_exists")                                                                                   \
+    X(PRECONDITION, 400, "failed_precondition")                                                                        \
     X(UNPROCESSABLE, 422, "invalid_argument")
 
 enum api_code {

@@ -1,4 +1,5 @@
-/* json_schema.h: describes the arguments of a function in JSON Schema 2020-12, for OpenAPI, MCP and TypeScript. */
+/* json_schema.h: describes the arguments and errors of a function in JSON Schema 2020-12, for OpenAPI, MCP and
+ * TypeScript. */
 #ifndef BEAMGATE_JSON_SCHEMA_H
 #define BEAMGATE_JSON_SCHEMA_H
 
@@ -18,5 +19,16 @@ static inline bool json_schema_is_required(const struct arg_spec *arg)
  * are, unless out has failed. */
 void json_schema_put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits,
                           bool without_user);
+
+/* This is the schema of the details of invalid_argument: messages by field, nested as a changeset is. */
+extern const char json_schema_field_errors[];
+
+/* Returns the lowest HTTP status above `after` among a function's errors (function_types.errors), or 0. */
+unsigned json_schema_next_status(struct slice errors, unsigned after);
+/* Tells whether any of these errors has details. */
+bool json_schema_has_details(struct slice errors);
+/* Appends the schema of the typed errors with this status, or with 0 of all, as a union that `code` discriminates.
+ * for_http adds the other members of an HTTP error, and refers to the schema FieldErrors by its name. */
+void json_schema_put_errors(struct buf *out, struct slice errors, unsigned status, bool for_http);
 
 #endif

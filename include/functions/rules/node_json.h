@@ -13,7 +13,7 @@
 enum node_json_kind {
     NODE_JSON_PAYLOAD, /* One term, which the JSON library encodes. */
     NODE_JSON_RESULT,  /* The terms that term_structs has found, or {error, Struct} (E-205). The JSON is an array. */
-    NODE_JSON_DOCS     /* The name of a module, whose documentation node_docs.exs encodes in place of node_json.exs. */
+    NODE_JSON_DOCS     /* {Module, WithNamedTypes}: the documentation of that module, which node_docs.exs describes. */
 };
 
 struct node_json_call {

@@ -13,10 +13,24 @@
 
 struct function_docs;
 
-/* Both members are checked JSON, or empty if they are not known. They are valid until the loop turns. */
+/* These are the options requests.named_types and requests.typed_errors, which change how functions are described. */
+struct docs_options {
+    bool named_types;
+    bool typed_errors;
+};
+
+/* Each member is checked JSON, or empty. */
+struct function_types {
+    struct slice result; /* This is the schema of a successful result, or of each item of a stream. */
+    struct slice errors; /* This array has {"reason": atom} for each error of the spec, perhaps with "details". */
+};
+
+/* The slices are checked JSON, or empty if they are not known. They are valid until the loop turns. */
 struct function_doc {
-    struct slice description; /* This is a string with its quotes. */
-    struct slice result;      /* This is the JSON Schema of a successful result, without references. */
+    struct slice description;    /* This is a string with its quotes. */
+    struct slice result;         /* This is the JSON Schema of a successful result, without references. */
+    struct function_types plain; /* These have no references. */
+    struct function_types named; /* These are empty without named_types. */
 };
 
 /* The caller embeds this in its own record, zeroed but for ready. */
@@ -26,8 +40,8 @@ struct docs_waiter {
 };
 
 /* call is copied, and the rest is borrowed. Returns NULL without memory. */
-struct function_docs *function_docs_new(const struct call_ops *call, const struct config_db *db,
-                                        struct timers *timers) MUST_CHECK;
+struct function_docs *function_docs_new(const struct call_ops *call, const struct config_db *db, struct timers *timers,
+                                        struct docs_options o) MUST_CHECK;
 /* Cancels what is under way and calls no waiter. NULL is allowed. */
 void function_docs_free(struct function_docs *d);
 
@@ -39,6 +53,10 @@ void function_docs_cancel(struct docs_waiter *w);
 
 /* Returns what the cache has for a function. */
 struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc);
+/* Returns the schema that the types of a function know by this name, or an empty slice. */
+struct slice function_docs_schema(const struct function_docs *d, const struct fun_config *fc, struct slice name);
+/* Returns the options that function_docs_new() was given. */
+struct docs_options function_docs_options(const struct function_docs *d);
 /* Returns a number that grows whenever the store or the cache changes: the key for whatever is made of both. */
 uint64_t function_docs_generation(const struct function_docs *d);
 

@@ -8,10 +8,10 @@ const { bearer, jwt, post, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
 const NODES = 'nodes: ["svc@127.0.0.1"]';
-const JOIN = `join_module: TypedService, join_function: join, join_${NODES}`;
+const ROOMS = `{topic: "room:*", event: api, join_module: TypedService, join_function: join, join_${NODES}}`;
 const SOCKET = `  - path: /typed
     auth: [{type: remote, module: TypedService, function: connect, ${NODES}, cache_ms: 60000}]
-    channels: [{topic: "api:*", event: api}, {topic: "room:*", event: api, ${JOIN}}]
+    channels: [{topic: "api:*", event: api}, ${ROOMS}]
 services:
   - {service: typed, ${NODES}, module: TypedService, function: get_config}`;
 const FORGED = { roles: ["root"], user_roles: ["root"], claims: { tenant: "x" }, assigns: { a: 1 }, ip_address: "x" };
@@ -22,7 +22,7 @@ let run;
 function start(name, socket, requests = manual.block("services.md", "yaml", "claims")) {
   const more = `http_api: {path: /api, socket: ${socket}}\nmcp: {path: /mcp, socket: ${socket}, functions: ["*/*"]}\n`;
   const text = settings(more + requests).replace("services:", SOCKET);
-  return run.gateway(text.replace("{topic: staff, roles: [admin]}", `{topic: "room:*", event: api, ${JOIN}}`), { name });
+  return run.gateway(text.replace("{topic: staff, roles: [admin]}", ROOMS), { name });
 }
 
 async function byChannel(conn, topic = "api:lobby") {

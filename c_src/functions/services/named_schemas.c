@@ -1,0 +1,116 @@
+/* named_schemas.c: see named_schemas.h. */
+#define _GNU_SOURCE /* memmem */
+#include "functions/services/named_schemas.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "base/text.h"
+#include "functions/rules/json_schema.h"
+
+/* All schemas are written in one turn of the loop. */
+enum { BYTES_MAX = 2 * 1024 * 1024 };
+
+/* This follows the references of one function. Only what a client can get is named, since a result_encoder may be there
+ * to hide a struct. */
+struct search {
+    struct named_schemas *all;
+    const struct function_docs *docs;
+    const struct fun_config *fc;
+    struct named_schema *unread;
+};
+
+static struct named_schema *add(struct named_schemas *all, struct slice name, struct slice schema)
+{
+    size_t bytes = name.len + schema.len;
+    struct named_schema *s = all->bytes + bytes <= BYTES_MAX ? calloc(1, sizeof(*s) + bytes) : NULL;
+    if (!s)
+        return NULL;
+    char *at = s->bytes;
+    s->name = slice_keep(&at, name);
+    s->schema = slice_keep(&at, schema);
+    if (map_put(&all->by_name, s->name, s) != BG_OK) {
+        free(s);
+        return NULL;
+    }
+    *(all->last ? &all->last->next : &all->first) = s;
+    all->last = s;
+    all->bytes += bytes;
+    return s;
+}
+
+static void forget_after(struct named_schemas *all, struct named_schema *last)
+{
+    struct named_schema **link = last ? &last->next : &all->first;
+    for (struct named_schema *s; (s = *link) != NULL; free(s)) {
+        *link = s->next;
+        map_del(&all->by_name, s->name);
+        all->bytes -= s->name.len + s->schema.len;
+    }
+    all->last = last;
+}
+
+static bool meet(struct search *search, struct slice name)
+{
+    struct named_schema *s = map_get(&search->all->by_name, name);
+    if (s && s->search == search->all->searches)
+        return true;
+    struct slice schema = function_docs_schema(search->docs, search->fc, name);
+    if (!s && schema.len)
+        s = add(search->all, name, schema);
+    if (!s || !slice_eq(s->schema, schema)) {
+        log_limited(LOG_WARNING, "config", "the types of a function are described without names",
+                    "service=%s request_type=%s type=%s reason=\"%s\"", log_text(search->fc->service),
+                    log_text(search->fc->request_type), log_text(name),
+                    s ? "another node defines this type differently" : "there is no room for this type");
+        return false;
+    }
+    s->search = search->all->searches;
+    s->next_unread = search->unread;
+    search->unread = s;
+    return true;
+}
+
+/* Inside a string the quotes would be escaped, so this text is always a reference. */
+static bool meet_references(struct search *search, struct slice schema)
+{
+    static const char prefix[] = "\"$ref\":\"#/components/schemas/";
+    const char *at;
+    while (schema.len && (at = memmem(schema.ptr, schema.len, prefix, sizeof(prefix) - 1)) != NULL) {
+        schema = slice_drop(schema, (size_t)(at - schema.ptr) + sizeof(prefix) - 1);
+        if (!meet(search, slice_split(&schema, '"')))
+            return false;
+    }
+    return true;
+}
+
+struct function_types named_schemas_take(struct named_schemas *all, const struct function_docs *docs,
+                                         const struct fun_config *fc)
+{
+    const struct function_doc doc = function_docs_find(docs, fc);
+    struct search search = {all, docs, fc, NULL};
+    struct named_schema *last = all->last;
+    struct buf errors = {0};
+    if (!function_docs_options(docs).named_types)
+        return doc.plain;
+    if (function_docs_options(docs).typed_errors && json_schema_has_details(doc.named.errors))
+        json_schema_put_errors(&errors, doc.named.errors, 0, false);
+    all->searches++;
+    bool agrees =
+        buf_ok(&errors) && meet_references(&search, doc.named.result) && meet_references(&search, buf_slice(&errors));
+    buf_fini(&errors);
+    for (struct named_schema *s; agrees && (s = search.unread) != NULL;) {
+        search.unread = s->next_unread;
+        agrees = meet_references(&search, s->schema);
+    }
+    if (!agrees)
+        forget_after(all, last);
+    return agrees ? doc.named : doc.plain;
+}
+
+void named_schemas_fini(struct named_schemas *all)
+{
+    forget_after(all, NULL);
+    map_fini(&all->by_name);
+    *all = (struct named_schemas){0};
+}
