@@ -226,6 +226,13 @@ static int put_row(const struct reader *r, struct slice cells, char delimiter)
     return row.len == 0 && !more ? BG_OK : fail(r, "a row does not have one value for each field");
 }
 
+/* An encoder puts quotes around a value with a colon, so `x: 2` is a member, and the table has ended too early. */
+static bool is_member(struct slice text, char delimiter)
+{
+    take_until(&text, (char[]){':', delimiter, 0});
+    return take_char(&text, ':') && (text.len == 0 || text.ptr[0] == ' ');
+}
+
 static int put_table(struct reader *r, const struct header *h, unsigned indent)
 {
     buf_putc(r->out, h->keyed ? '{' : '[');
@@ -233,7 +240,7 @@ static int put_table(struct reader *r, const struct header *h, unsigned indent)
         struct slice text = SLICE_NONE;
         unsigned at = 0;
         int rc = next_line(r, &text, &at);
-        if (rc != BG_OK || at != indent)
+        if (rc != BG_OK || at != indent || (!h->keyed && is_member(text, h->delimiter)))
             return rc == BG_EINVAL ? rc : fail(r, "a table does not have its declared length");
         buf_puts(r->out, i ? "," : "");
         if (h->keyed && put_key(r, take_until(&text, ":"), r->out) != BG_OK)

@@ -98,6 +98,7 @@ describe("TOON frames", () => {
       ['["1","2","api:lobby","api",{}]', 1011],
       [payload("a[2]: 1"), 1011],
       [payload("a[2]{x}:\n      1"), 1011],
+      [payload("a[2]{x}:\n      1\n      x: 2"), 1011],
       [payload("a[1]{x}:\n      1,2"), 1011],
       [payload('a: "open'), 1011],
       [payload('a: "\\ud800"'), 1011],
