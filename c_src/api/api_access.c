@@ -237,7 +237,7 @@ bool api_admit(struct api_visit *v, struct api_endpoint *endpoint, const struct 
     choose_id(v);
     if ((!req->again && !admit_bytes(v, v->body.len + (v->is_get ? req->head->query.len : 0))) || !admit_origin(v))
         return false;
-    if (http_server_body_is_too_long(req->server))
+    if (req->too_long)
         return refuse_too_long(v, "the body");
     return admit_method(v) && admit_user(v) && admit_body(v);
 }

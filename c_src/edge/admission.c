@@ -378,7 +378,8 @@ static bool route_request(void *ctx, const struct http_head *h, const struct cli
                           struct http_response *res)
 {
     const struct edge *ed = ctx;
-    return http_routes_answer(&ed->routes, &(struct http_request){h, from, again, ed->http}, res);
+    const struct http_request req = {h, from, again, ed->http, http_server_body_is_too_long(ed->http)};
+    return http_routes_answer(&ed->routes, &req, res);
 }
 
 static size_t route_body(void *ctx, const struct http_head *h)

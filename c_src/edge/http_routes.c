@@ -24,7 +24,7 @@ void http_routes_add(struct http_routes *r, struct http_route route, void *ctx, 
 static enum route_result try_route(const struct http_route_entry *e, const struct http_request *req,
                                    struct http_response *res)
 {
-    if (e->admin_only && !req->from->admin)
+    if ((e->admin_only && !req->from->admin) || (req->too_long && !e->route.is_call))
         return ROUTE_NEXT;
     if (e->route.handle)
         return e->route.handle(e->ctx, req, res);
@@ -41,7 +41,9 @@ bool http_routes_answer(const struct http_routes *r, const struct http_request *
     enum route_result result = ROUTE_NEXT;
     for (uint32_t i = 0; i < r->count && result == ROUTE_NEXT; i++)
         result = try_route(&r->entries[i], req, res);
-    if (result == ROUTE_NEXT) {
+    if (result == ROUTE_NEXT && req->too_long) {
+        res->status = 413;
+    } else if (result == ROUTE_NEXT) {
         res->status = 404;
         res->content_type = "text/plain; charset=utf-8";
         buf_puts(&res->body, "not found");

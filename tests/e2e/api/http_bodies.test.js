@@ -57,7 +57,7 @@ describe("with the options", () => {
 
   before(async () => {
     const listen = manual.fill(manual.block("http.md", "yaml", "gzip"), { 4000: "@PORT@" });
-    const text = settings(`${OPTIONS}\n${COMMON}`).replace("path: /socket", "path: /own");
+    const text = settings(`${OPTIONS}\n${COMMON}`).replace("/socket", "/own").replace("/open", "/api/open");
     gateway = await run.gateway(text.replace(/^listen: .*\n/m, listen));
     await pulled(gateway);
   });
@@ -105,7 +105,7 @@ describe("with the options", () => {
 
   const echo = (msg) => ({ service: "demo", request_type: "echo", request_id: "r", args: { msg } });
   for (const [whose, where, topic, event, payload] of [
-    ["its own", "/open/longpoll", "api:lobby", "phoenix_gen_api", echo],
+    ["its own", "/api/open/longpoll", "api:lobby", "phoenix_gen_api", echo],
     ["an application's", "/socket/longpoll", "room:1", "echo", (msg) => ({ msg })],
   ])
     it(`compresses the answers to ${whose} polls`, async () => {
@@ -157,6 +157,12 @@ describe("with the options", () => {
     const chunks = `transfer-encoding: chunked\r\n\r\n2\r\n{}\r\n300000\r\n${request("web/table", {})}`;
     const answer = `${await sendAndEnd(gateway, head + chunks)}`;
     assert.match(answer, /^HTTP\/1.1 413 [^]*allow-origin[^]*connection: close[^]*is longer than[^{]*$/);
+  });
+
+  it("does not take a poll whose body is too long for an empty one", async () => {
+    const poller = await new Poller(gateway, "vsn=2.0.0", "/api/open/longpoll").open();
+    assert.equal((await poller.request("POST", { headers: { "content-length": 20000000 } })).status, 413);
+    poller.close();
   });
 
   it("refuses an invalid length on any path", async () => {
