@@ -48,13 +48,20 @@ static bool begin(int fd, struct header *h)
            pread(fd, h, sizeof(*h), offset_of(SHARED_HEADER)) == (ssize_t)sizeof(*h);
 }
 
-static int end(int fd, const struct header *h, bool ok, struct err *e)
+/* wanted is the size of the region that was to be mapped, or 0. */
+static int end(int fd, const struct header *h, bool ok, size_t wanted, struct err *e)
 {
     ok = ok && pwrite(fd, h, sizeof(*h), offset_of(SHARED_HEADER)) == (ssize_t)sizeof(*h);
     int why = errno;
     if (set_lock(fd, F_UNLCK, 0) && ok)
         return BG_OK;
-    return err_set(e, BG_ESYS, 0, "the workers' shared memory cannot be used: %s", strerror(why));
+    if (why == EFBIG)
+        return err_set(e, BG_ESYS, 0, "shared memory is a sparse file of %llu GiB; raise ulimit -f or LimitFSIZE",
+                       (unsigned long long)offset_of(SHARED_REGIONS) >> 30);
+    if (why == ENOMEM && wanted)
+        return err_set(e, BG_ESYS, 0, "no address space for %zu MiB more of shared memory; raise ulimit -v or LimitAS",
+                       (wanted + (1 << 20) - 1) >> 20);
+    return err_set(e, BG_ESYS, 0, "shared memory cannot be used: %s", strerror(why));
 }
 
 int shared_memory_open(struct shared_memory *m, int fd, struct metrics *metrics, struct err *e)
@@ -64,7 +71,7 @@ int shared_memory_open(struct shared_memory *m, int fd, struct metrics *metrics,
     if (h.last_member++ == 0)
         random_bytes(h.hash_key, sizeof(h.hash_key));
     *m = (struct shared_memory){fd, (uint32_t)h.last_member, {h.hash_key[0], h.hash_key[1]}, metrics};
-    return end(fd, &h, ok && set_lock(fd, F_WRLCK, m->member), e);
+    return end(fd, &h, ok && set_lock(fd, F_WRLCK, m->member), 0, e);
 }
 
 void *shared_memory_map(const struct shared_memory *m, enum shared_region which, size_t *size, shared_init_fn *init,
@@ -80,11 +87,17 @@ void *shared_memory_map(const struct shared_memory *m, enum shared_region which,
     if (region != MAP_FAILED && h.size[which] == 0)
         init(region, *size);
     h.size[which] = *size;
-    if (end(m->fd, &h, region != MAP_FAILED, e) == BG_OK)
+    if (end(m->fd, &h, region != MAP_FAILED, *size, e) == BG_OK)
         return region;
     if (region != MAP_FAILED)
         munmap(region, *size);
     return NULL;
+}
+
+size_t shared_memory_size(int fd, enum shared_region which)
+{
+    struct header h;
+    return pread(fd, &h, sizeof(h), offset_of(SHARED_HEADER)) == (ssize_t)sizeof(h) ? (size_t)h.size[which] : 0;
 }
 
 bool shared_memory_is_alive(const struct shared_memory *m, uint32_t member)

@@ -14,12 +14,15 @@
 
 #include <openssl/bio.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <stdlib.h>
 #include <time.h>
 
-enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8 };
+#include "base/file.h"
+
+enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8, PEM_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* 1.2 only: what Mozilla's "intermediate" has, without finite-field Diffie-Hellman. 1.3 has no bad ones. */
 static const char ciphers_1_2[] =
@@ -121,27 +124,72 @@ static int choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_l
     return SSL_TLSEXT_ERR_OK;
 }
 
+static bool use_chain(SSL_CTX *ctx, BIO *pem)
+{
+    X509 *x = PEM_read_bio_X509_AUX(pem, NULL, no_pass_phrase, NULL);
+    bool good = x && SSL_CTX_use_certificate(ctx, x) == 1;
+    X509_free(x);
+    while (good && (x = PEM_read_bio_X509(pem, NULL, no_pass_phrase, NULL)) != NULL) {
+        good = SSL_CTX_add1_chain_cert(ctx, x) == 1;
+        X509_free(x);
+    }
+    return good && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE; /* That is how the text ends. */
+}
+
+static bool use_key(SSL_CTX *ctx, BIO *pem)
+{
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(pem, NULL, no_pass_phrase, NULL);
+    bool good = key && SSL_CTX_use_PrivateKey(ctx, key) == 1 && SSL_CTX_check_private_key(ctx) == 1;
+    EVP_PKEY_free(key);
+    return good;
+}
+
+static bool use_authorities(SSL_CTX *ctx, BIO *pem)
+{
+    STACK_OF(X509_INFO) *all = PEM_X509_INFO_read_bio(pem, NULL, no_pass_phrase, NULL);
+    X509_STORE *store = SSL_CTX_get_cert_store(ctx);
+    bool good = true, any = false;
+    for (int i = 0; good && i < sk_X509_INFO_num(all); i++) {
+        const X509_INFO *each = sk_X509_INFO_value(all, i);
+        any = any || each->x509;
+        if (each->x509)
+            good = X509_STORE_add_cert(store, each->x509) == 1 && SSL_CTX_add_client_CA(ctx, each->x509) == 1;
+        if (each->crl && good)
+            good = X509_STORE_add_crl(store, each->crl) == 1;
+    }
+    sk_X509_INFO_pop_free(all, X509_INFO_free);
+    return good && any;
+}
+
+/* OpenSSL is given no path, so that a worker can use the files that are in force (struct file_set). */
+static int load(SSL_CTX *ctx, const char *what, const char *path, bool (*use)(SSL_CTX *ctx, BIO *pem), struct err *e)
+{
+    struct buf text = {0};
+    struct err reason;
+    int rc = file_read(path, PEM_BYTES_MAX, &text, NULL, &reason);
+    BIO *pem = rc == BG_OK ? BIO_new_mem_buf(text.data, (int)text.len) : NULL;
+    if (!pem || !use(ctx, pem))
+        rc = err_set(e, BG_EINVAL, 0, "%s %s: %s", what, path, rc == BG_OK ? why("not usable") : reason.text);
+    ERR_clear_error();
+    BIO_free(pem);
+    file_wipe(&text);
+    return rc;
+}
+
 static int load_certificate(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
 {
     if (!o->certificate)
         return BG_OK;
-    if (SSL_CTX_use_certificate_chain_file(ctx, o->certificate) != 1)
-        return err_set(e, BG_EINVAL, 0, "certificate %s: %s", o->certificate, why("not usable"));
-    if (SSL_CTX_use_PrivateKey_file(ctx, o->key, SSL_FILETYPE_PEM) != 1 || SSL_CTX_check_private_key(ctx) != 1)
-        return err_set(e, BG_EINVAL, 0, "key %s: %s", o->key, why("not usable"));
-    return BG_OK;
+    int rc = load(ctx, "certificate", o->certificate, use_chain, e);
+    return rc == BG_OK ? load(ctx, "key", o->key, use_key, e) : rc;
 }
 
 static int load_ca(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
 {
     if (!o->ca)
         return BG_OK;
-    STACK_OF(X509_NAME) *names = SSL_load_client_CA_file(o->ca);
-    if (!names || SSL_CTX_load_verify_file(ctx, o->ca) != 1) {
-        sk_X509_NAME_pop_free(names, X509_NAME_free);
-        return err_set(e, BG_EINVAL, 0, "CA file %s: %s", o->ca, why("not usable"));
-    }
-    SSL_CTX_set_client_CA_list(ctx, names);
+    if (load(ctx, "CA file", o->ca, use_authorities, e) != BG_OK)
+        return BG_EINVAL;
     SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | (o->peer_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT), NULL);
     SSL_CTX_set_verify_depth(ctx, CHAIN_DEPTH);
     return BG_OK;

@@ -12,6 +12,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/text.h"
 #include "codec/baggage.h"
 #include "codec/http_head.h"
@@ -236,7 +237,7 @@ void config_take_otel(struct opentelemetry_settings *t, const struct otel_enviro
                       attributes[] = "OTEL_RESOURCE_ATTRIBUTES";
     if (t->headers && check_headers(t->headers)) /* The option's table would quote the value, which is a secret. */
         config_error(report, "opentelemetry.headers", 0, "its value %s", check_headers(t->headers));
-    if (t->ca_file && access(t->ca_file, R_OK) != 0)
+    if (t->ca_file && file_access(t->ca_file, R_OK) != 0)
         config_error(report, "opentelemetry.ca_file", 0, "%s cannot be read: %s", t->ca_file, strerror(errno));
     if (!t->endpoint)
         take_text(&t->traces_endpoint, NULL, traces, variable_of(env, traces), config_check_endpoint, report);

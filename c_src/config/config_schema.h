@@ -5,7 +5,7 @@
 #define BEAMGATE_CONFIG_SCHEMA_H
 
 #include "base/map.h"
-#include "config/config.h"
+#include "config/config_files.h"
 
 enum option_kind {
     OPT_TEXT,     /* char *; min..max bytes */
@@ -86,9 +86,6 @@ const char *config_check_level(const char *text);
 const char *config_check_endpoint(const char *text);
 const char *config_check_name(const char *text);
 const char *config_check_attributes(const char *text);
-
-/* Puts a copy of text, or NULL, in place of a text of the configuration. */
-void config_replace_text(char **where, const char *text);
 
 /* Whether text names one of the deprecated limits that requests.max_in_flight_per_client replaces. */
 bool config_is_deprecated_limit(const char *text);

@@ -57,6 +57,11 @@ static bool has_pubsub(const struct guest *g)
     return g->x.host->app->has_pubsub;
 }
 
+bool hosted_is_available(const struct hosted *h, uint32_t index)
+{
+    return h && app_is_available(&h->apps[index]);
+}
+
 uint32_t hosted_unavailable(const struct hosted *h)
 {
     uint32_t count = 0;

@@ -265,13 +265,17 @@ struct slice key_fetch_text(const struct auth_method *method, uint64_t *fetched_
     return buf_slice(&f->text);
 }
 
-void key_fetch_restore(struct auth_method *method, struct slice text)
+void key_fetch_restore(struct auth_method *method, struct slice text, uint64_t fetched_us)
 {
     struct key_fetch *f = container_of(method->key_source, struct key_fetch, source);
     struct err why = {0};
-    f->to->jwt_keys = f->to->jwt_keys ? f->to->jwt_keys : jwt_keys_parse_published(text, f->from->algorithm, &why);
-    if (f->to->jwt_keys && f->text.len == 0)
-        buf_add_slice(&f->text, text);
+    if (f->to->jwt_keys)
+        return;
+    f->to->jwt_keys = jwt_keys_parse_published(text, f->from->algorithm, &why);
+    if (!f->to->jwt_keys)
+        return;
+    buf_add_slice(&f->text, text);
+    f->started_us = fetched_us; /* jwks_max_age_s counts from there. */
 }
 
 void key_fetch_stop(struct auth_method *method)

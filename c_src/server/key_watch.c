@@ -10,7 +10,9 @@
 #include <openssl/crypto.h>
 #include <stdlib.h>
 
+#include "base/file.h"
 #include "base/log.h"
+#include "base/timers.h"
 
 struct key_watch {
     uv_fs_poll_t poll;
@@ -20,16 +22,22 @@ struct key_watch {
     struct auth_method *to;  /* NULL after key_watch_free() */
     struct jwt_keys *loaded; /* by the thread, for the loop; NULL: it could not, and why says so */
     struct err why;
+    struct file_set read; /* by the thread, likewise */
+    struct buf files;     /* The keys in use come from these, unless they are those of the start. */
+    uint64_t loaded_us;
     bool reading;
     bool again;
     bool open;
 };
 
-/* In a thread: nothing but from, loaded and why is touched. */
+/* In a thread: nothing but from, loaded, why and read is touched. */
 static void read_keys(uv_work_t *work)
 {
     struct key_watch *w = container_of(work, struct key_watch, work);
+    file_wipe(&w->read.files);
+    file_use_set(&w->read);
     w->loaded = auth_load_keys(w->from, &w->why);
+    file_use_set(NULL);
     OPENSSL_thread_stop(); /* libuv's threads outlive OpenSSL at the end, which then could not free what it keeps for each */
 }
 
@@ -38,6 +46,8 @@ static void free_if_closed(struct key_watch *w)
     if (w->open || w->reading)
         return;
     jwt_keys_free(w->loaded);
+    file_wipe(&w->read.files);
+    file_wipe(&w->files);
     free(w);
 }
 
@@ -54,6 +64,10 @@ static void on_read(uv_work_t *work, int status)
         jwt_keys_free(w->to->jwt_keys);
         w->to->jwt_keys = w->loaded;
         w->loaded = NULL;
+        file_wipe(&w->files);
+        w->files = w->read.files;
+        w->read.files = (struct buf){0};
+        w->loaded_us = clock_now_us();
         log_info("server", "JWT keys read again", "file=%s keys=%u", log_text(slice_str(path)),
                  jwt_keys_count(w->to->jwt_keys));
         jwt_keys_log_skipped(w->to->jwt_keys, path);
@@ -70,6 +84,32 @@ void key_watch_now(struct key_watch *w)
     w->again = w->reading;
     if (!w->reading)
         w->reading = uv_queue_work(w->poll.loop, &w->work, read_keys, on_read) == 0;
+}
+
+bool key_watch_is_reading(const struct key_watch *w)
+{
+    return w->reading;
+}
+
+struct slice key_watch_files(const struct key_watch *w, uint64_t *loaded_us)
+{
+    *loaded_us = w->loaded_us;
+    return buf_slice(&w->files);
+}
+
+void key_watch_restore(struct key_watch *w, struct slice files)
+{
+    struct file_set set = {0};
+    struct err why;
+    buf_add_slice(&set.files, files);
+    file_use_set(&set);
+    struct jwt_keys *keys = auth_load_keys(w->from, &why);
+    file_use_set(NULL);
+    file_wipe(&set.files);
+    if (!keys)
+        return;
+    jwt_keys_free(w->to->jwt_keys);
+    w->to->jwt_keys = keys;
 }
 
 /* Also called when the file goes away or comes back; a file that is gone is no news, since the next change will

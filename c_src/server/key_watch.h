@@ -17,6 +17,12 @@ struct key_watch *key_watch_new(uv_loop_t *loop, struct metrics *m, const struct
                                 struct auth_method *to, uint32_t interval_ms) MUST_CHECK;
 /* Reads the file now, changed or not. */
 void key_watch_now(struct key_watch *w);
+bool key_watch_is_reading(const struct key_watch *w);
+/* Returns the file from which the keys were last read again, as the files of a struct file_set. *loaded_us says when, and
+ * is 0 if they never were. */
+struct slice key_watch_files(const struct key_watch *w, uint64_t *loaded_us);
+/* Uses the keys of another worker's key_watch_files(), if they are usable. */
+void key_watch_restore(struct key_watch *w, struct slice files);
 /* A read that is under way is dropped when it ends, so from must live until the loop is closed. NULL is allowed. */
 void key_watch_free(struct key_watch *w);
 

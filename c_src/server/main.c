@@ -18,6 +18,7 @@
 #include "flag_config.h"
 #include "ops/ctl/ctl.h"
 #include "parent.h"
+#include "process_setup.h"
 #include "worker.h"
 
 #define DEFAULT_FILE "/etc/beamgate/beamgate.yml"
@@ -80,7 +81,8 @@ struct command {
     struct config_overrides with;
     char cookie_path[512];
     char **argv;
-    struct worker *worker; /* NULL: this process is no worker */
+    struct worker *worker;  /* NULL: this process is no worker */
+    struct file_set *files; /* Any other process reads each file once at its start, into this set. */
 };
 
 /* OPT_FLAG plus an enum flag is that flag's number. */
@@ -215,9 +217,9 @@ static void find_default_cookie(struct command *cmd)
     const char *folder = getenv(cmd->without_file ? "HOME" : "CREDENTIALS_DIRECTORY");
     if (folder)
         snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, cmd->without_file ? ".erlang." : "");
-    if (folder && (cmd->without_file || access(cmd->cookie_path, F_OK) == 0))
+    if (folder && (cmd->without_file || file_access(cmd->cookie_path, F_OK) == 0))
         cmd->with.default_cookie_file = cmd->cookie_path;
-    else if (access(DEFAULT_COOKIE_FILE, F_OK) == 0)
+    else if (file_access(DEFAULT_COOKIE_FILE, F_OK) == 0)
         cmd->with.default_cookie_file = DEFAULT_COOKIE_FILE;
 }
 
@@ -240,7 +242,7 @@ static struct server_config *load(const struct command *cmd, struct config_repor
 {
     if (cmd->without_file)
         return flags_config(&cmd->flags, cmd->with.name != NULL, r);
-    return cmd->worker ? worker_load_config(cmd->worker, cmd->file, r) : config_load(cmd->file, r);
+    return config_load(cmd->file, r);
 }
 
 /* Everything that must be right before a start. A file may be checked on another machine than it is for, so there a
@@ -321,8 +323,10 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     if (!names_cookie(c, cmd) && !cmd->worker)
         log_info("server", "using the default cookie file", "path=%s", log_text(slice_str(cmd->with.default_cookie_file)));
     if (c->workers && !cmd->worker)
-        return parent_run(c, cmd->argv);
-    struct server *s = server_new_process(c, cookie, cmd->worker, &e);
+        return parent_run(c, cmd->files, cmd->argv);
+    struct server *s = process_start_threads(&e) == BG_OK ? server_new_process(c, cookie, cmd->worker, &e) : NULL;
+    file_use_set(NULL);
+    file_wipe(&cmd->files->files);
     if (!s) {
         log_error("server", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;
@@ -349,10 +353,12 @@ int main(int argc, char **argv)
 {
     char cookie[NODE_COOKIE_MAX + 1] = "";
     struct environment environment;
-    struct command cmd = {.argv = argv};
+    static struct file_set files;
+    struct command cmd = {.argv = argv, .files = &files};
     static struct worker worker;
     struct err e;
     struct config_report report;
+    process_prepare();
     if (argc > 1 && strcmp(argv[1], "ctl") == 0)
         return ctl_main(argc - 1, argv + 1);
     if (argc == 2 && strcmp(argv[1], "help") == 0 && access("help", F_OK) != 0)
@@ -367,6 +373,8 @@ int main(int argc, char **argv)
         return EXIT_FAILED;
     }
     cmd.worker = rc ? &worker : NULL;
+    if (!cmd.worker)
+        file_use_set(&files);
     take_environment(&cmd, &environment);
     find_default_cookie(&cmd);
     config_report_init(&report);
@@ -375,6 +383,8 @@ int main(int argc, char **argv)
         config_free(c);
         c = NULL;
     }
+    if (c && cmd.worker)
+        worker_keep_options(cmd.worker, c);
     if (!c || !cmd.worker) /* The parent has shown the warnings. */
         print_report(&report);
     if (c && cmd.check)
@@ -385,6 +395,8 @@ int main(int argc, char **argv)
     else if (!cmd.check)
         rc = serve(c, &cmd, cookie);
     config_free(c);
+    worker_detach(&worker);
+    file_wipe(&files.files);
     explicit_bzero(cookie, sizeof(cookie));
     explicit_bzero(&environment, sizeof(environment));
     return rc;

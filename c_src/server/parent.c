@@ -6,6 +6,7 @@
 #include "parent.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,11 +16,11 @@
 
 #include "codec/log_json.h"
 #include "codec/tls.h"
-#include "cpu_count.h"
 #include "net/listener.h"
 #include "parent_state.h"
 #include "ports.h"
 #include "server_state.h"
+#include "worker.h"
 
 /* A worker makes keys of its own after TLS_TICKET_KEYS_S, so the parent is a minute ahead of that. */
 #define TICKETS_US ((TLS_TICKET_KEYS_S - 60) * UINT64_C(1000000))
@@ -193,11 +194,17 @@ static void supervise(struct parent *p)
 
 /* ---- start and end ------------------------------------------------------------------------------------- */
 
-static uint32_t count_workers(const struct server_config *c)
+/* The parent has checked these files, and a pipe among them cannot be read again. */
+static int keep_files(struct parent *p, struct file_set *files, struct err *e)
 {
-    _Static_assert(CONFIG_WORKERS_MAX + 1 == WORKER_SLOTS, "a slot for each worker and for the spare");
-    uint32_t n = strcmp(c->workers, "auto") == 0 ? cpu_count() : (uint32_t)strtoul(c->workers, NULL, 10);
-    return n < CONFIG_WORKERS_MAX ? n : CONFIG_WORKERS_MAX;
+    worker_add_parent_options(files, p->config);
+    p->files_fd = buf_ok(&files->files) ? worker_text_file(buf_slice(&files->files)) : -1;
+    p->release.start_config_fd = p->files_fd < 0 ? -1 : fcntl(p->files_fd, F_DUPFD_CLOEXEC, 0);
+    if (p->release.start_config_fd < 0)
+        return err_set(e, BG_ESYS, 0, "cannot keep the configuration for the workers: %s", strerror(errno));
+    file_use_set(NULL);
+    file_wipe(&files->files);
+    return BG_OK;
 }
 
 static int make_board(struct parent *p, struct err *e)
@@ -209,7 +216,7 @@ static int make_board(struct parent *p, struct err *e)
     if (at == MAP_FAILED)
         return err_set(e, BG_ESYS, 0, "no shared memory for the workers: %s", strerror(errno));
     p->board = at;
-    p->board->count = count_workers(p->config);
+    p->board->count = worker_count(p->config);
     p->board->log_level = log_level_now();
     p->board->log_json = strcmp(p->config->log.format, "json") == 0;
     p->board->counters_fd = memfd_create("beamgate-counters", 0);
@@ -267,11 +274,12 @@ static void start_loop(struct parent *p)
     assert_always(timer_arm_in(&p->timers, &p->tick, 0) == BG_OK);
 }
 
-static int start(struct parent *p, struct err *e)
+static int start(struct parent *p, struct file_set *files, struct err *e)
 {
     for (uint32_t i = 0; i < WORKER_SLOTS; i++)
         p->children[i] = (struct child){.parent = p, .slot = i};
-    if (release_open(p, &p->release, p->program, e) != BG_OK || make_board(p, e) != BG_OK || open_ports(p, e) != BG_OK)
+    if (release_open(p, &p->release, p->program, e) != BG_OK || keep_files(p, files, e) != BG_OK ||
+        make_board(p, e) != BG_OK || open_ports(p, e) != BG_OK)
         return BG_ESYS;
     parent_renew_tickets(p);
     return reports_start(p, e);
@@ -289,14 +297,14 @@ static void end(struct parent *p)
     release_close(&p->release);
 }
 
-int parent_run(const struct server_config *c, char **argv)
+int parent_run(const struct server_config *c, struct file_set *files, char **argv)
 {
     struct parent p = {.config = c, .argv = argv, .started_wall_ms = (uint64_t)clock_wall_ms()};
     struct err e = {0};
     unsigned long path = getauxval(AT_EXECFN); /* Links are not resolved, so an upgrade may repoint one. */
     memcpy((void *)&p.program, &path, sizeof(p.program));
     start_loop(&p);
-    if (start(&p, &e) == BG_OK) {
+    if (start(&p, files, &e) == BG_OK) {
         log_info("workers", "starting the workers", "workers=%u", p.board->count);
         supervise(&p);
         log_info("workers", "all workers have stopped", "exit_code=%d", p.exit_code);

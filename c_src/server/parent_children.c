@@ -56,7 +56,7 @@ static struct release *release_of(const struct child *c)
 static void take_config(struct child *c, int message, int *fd)
 {
     struct release *r = release_of(c);
-    if (!r || *fd < 0 || (message == WORKER_START_CONFIG && r->start_config_fd >= 0))
+    if (!r || *fd < 0)
         return;
     replace_fd(message == WORKER_START_CONFIG ? &r->start_config_fd : &r->live_config_fd, *fd);
     *fd = -1;
@@ -81,6 +81,8 @@ static void read_messages(struct child *c)
     while ((message = worker_receive(c->channel, &fd)) >= 0) {
         if (message == WORKER_START_CONFIG || message == WORKER_LIVE_CONFIG)
             take_config(c, message, &fd);
+        else if (message == WORKER_NEEDS_RESTART)
+            upgrade_take_needs_restart(c->parent, fd);
         else if (message == WORKER_CHANGED)
             catch_up(c);
         else if (message == WORKER_WANT_METRICS)
@@ -138,16 +140,19 @@ static _Noreturn void become_worker(const struct child *c, const struct release 
 {
     const struct parent *p = c->parent;
     char value[48];
+    char files[16];
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
         _exit(EXIT_FAILED);
     pass_on(child_seat(c)->channel_fd);
+    pass_on(p->files_fd);
     pass_on(r->start_config_fd);
     pass_on(r->live_config_fd);
     for (uint32_t i = 0; i < p->board->sockets_count; i++)
         pass_on(p->board->sockets[i].fd);
     snprintf(value, sizeof(value), "%d:%d:%u", WORKER_PROTOCOL, p->board_fd, c->slot);
+    snprintf(files, sizeof(files), "%d", p->files_fd);
     unsetenv("NOTIFY_SOCKET");
-    if (setenv(WORKER_VARIABLE, value, 1) == 0)
+    if (setenv(WORKER_VARIABLE, value, 1) == 0 && setenv(WORKER_FILES_VARIABLE, files, 1) == 0)
         fexecve(r->program_fd, p->argv, environ);
     log_error("workers", "cannot run the program", "path=%s reason=\"%s\"", log_text(slice_str(p->program)),
               strerror(errno));
@@ -262,7 +267,7 @@ static void on_ended(struct child *c, int status)
                   how);
         if (p->board->stopping && p->exit_code == EXIT_STOPPED)
             p->exit_code = code;
-    } else if (!p->started_told && WIFEXITED(status) && !in_order) {
+    } else if (!p->started_told && !in_order) {
         log_error("workers", "a worker cannot start", "worker=%u %s", c->slot + 1, how);
         parent_quit(p, code);
     } else {

@@ -178,6 +178,8 @@ static int upgraded(void *ctx, struct err *e)
 {
     const struct parent *p = ctx;
     *e = p->upgrade.outcome;
+    if (e->code == BG_OK)
+        slice_cstr(slice_str(p->upgrade.needs_restart), e->text, sizeof(e->text));
     return p->upgrade.step == UPGRADE_NONE ? e->code : BG_EMORE;
 }
 

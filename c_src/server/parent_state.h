@@ -14,7 +14,7 @@
 struct release {
     uint32_t number;
     int program_fd;
-    int start_config_fd; /* -1 until a worker has read the file */
+    int start_config_fd; /* -1 until the spare of an upgrade has read the disk */
     int live_config_fd;  /* -1 until a reload */
     uint32_t reloads;
 };
@@ -48,6 +48,7 @@ struct upgrade {
     uint64_t deadline_us;
     bool needs_ready; /* A worker was ready at the beginning, so the new ones must become so. */
     struct err outcome;
+    char needs_restart[WORKER_TEXT_BYTES]; /* the options that it does not apply */
 };
 
 enum { PARENT_SIGNALS = 6 };
@@ -63,6 +64,7 @@ struct parent {
     struct timer tick;
     struct worker_board *board;
     int board_fd;
+    int files_fd; /* See WORKER_FILES_VARIABLE. */
     struct child children[WORKER_SLOTS];
     struct release release;
     uint32_t releases;
@@ -119,6 +121,8 @@ uint32_t children_count(const struct parent *p, enum worker_state first, enum wo
 int upgrade_begin(struct parent *p, struct err *e);
 /* Takes the next step if it is due. */
 void upgrade_go_on(struct parent *p);
+/* Keeps the text of WORKER_NEEDS_RESTART for `ctl upgrade`. */
+void upgrade_take_needs_restart(struct parent *p, int fd);
 /* Gives up an upgrade that is under way. */
 void upgrade_fail(struct parent *p, const char *reason);
 

@@ -32,6 +32,7 @@ static int try_to_begin(struct parent *p, struct err *e)
     u->needs_ready = children_count(p, WORKER_READY, WORKER_READY) > 0;
     u->deadline_us = p->timers.now_us + READY_US;
     u->outcome = (struct err){0};
+    u->needs_restart[0] = '\0';
     return BG_OK;
 }
 
@@ -43,6 +44,14 @@ int upgrade_begin(struct parent *p, struct err *e)
     else
         log_error("workers", "upgrade refused", "reason=\"%s\"", e->text);
     return rc;
+}
+
+void upgrade_take_needs_restart(struct parent *p, int fd)
+{
+    struct buf text = {0};
+    if (worker_read_text(fd, &text))
+        slice_cstr(buf_slice(&text), p->upgrade.needs_restart, sizeof(p->upgrade.needs_restart));
+    buf_fini(&text);
 }
 
 static bool is_serving(const struct child *c)
@@ -90,7 +99,11 @@ static void wait_for_spare(struct parent *p)
         for (struct child *c = p->children; c < spare_of(p); c++)
             c->failures = 0;
     } else if (p->timers.now_us > u->deadline_us) {
-        upgrade_fail(p, "the spare worker was not ready within a minute; the old workers go on");
+        char reason[sizeof(u->outcome.text)];
+        snprintf(reason, sizeof(reason),
+                 "the spare worker was not ready within a minute; the old workers go on (%.120s)",
+                 child_seat(spare_of(p))->reason);
+        upgrade_fail(p, reason);
     }
 }
 

@@ -155,7 +155,7 @@ static int refused(const struct reload_report *r, int rc)
     return rc == BG_OK ? BG_EINVAL : rc;
 }
 
-int server_reload(struct server *s, struct reload_report *r)
+static int reload(struct server *s, struct reload_report *r)
 {
     struct changes c = {.report = r};
     if (!s->source.load) {
@@ -176,13 +176,21 @@ int server_reload(struct server *s, struct reload_report *r)
     }
     take(s, &c, now);
     if (s->worker)
-        worker_reloaded(s);
+        worker_reloaded(s, true);
     each_line(&r->messages.text, log_warned);
     each_line(&r->changed, log_changed);
     each_line(&r->restart, log_restart);
     log_info("config", "configuration reloaded", "changed=%u needs_restart=%u warnings=%u", r->changed_count,
              r->restart_count, r->messages.warnings);
     return BG_OK;
+}
+
+int server_reload(struct server *s, struct reload_report *r)
+{
+    int rc = !s->worker || worker_begin_reading(s->worker) ? reload(s, r) : refused(r, BG_ENOMEM);
+    if (s->worker && rc != BG_OK)
+        worker_reloaded(s, false);
+    return rc;
 }
 
 void server_set_source(struct server *s, const struct settings_source *source)

@@ -236,7 +236,7 @@ static void read_snapshot(struct snapshot *n)
     struct restored r = {.s = n->s};
     struct err e = {.text = ""};
     struct buf file = {0};
-    int rc = file_read(n->path, SNAPSHOT_HEAD + SNAPSHOT_BODY_MAX, &file, NULL, &e);
+    int rc = file_read_disk(n->path, SNAPSHOT_HEAD + SNAPSHOT_BODY_MAX, &file, NULL, &e);
     if (rc == BG_OK)
         rc = snapshot_read(buf_slice(&file), restore, &r, &e);
     buf_fini(&file);

@@ -9,16 +9,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "base/text.h"
 #include "codec/tls.h"
+#include "holdings.h"
+#include "key_watch.h"
 #include "net/transport.h"
 #include "ops/admin/admin.h"
 #include "ops/ctl/ctl.h"
 #include "server_state.h"
 #include "worker_changes.h"
 
-enum { CONFIG_BYTES_MAX = 16 * 1024 * 1024 };
 #define SILENT_US UINT64_C(2000000)
 
 /* ---- before the server --------------------------------------------------------------------------------- */
@@ -51,44 +51,16 @@ int worker_attach(struct worker *w, struct err *e)
     w->seat = &w->board->seats[slot];
     w->generation = w->seat->generation;
     w->counters_fd = w->board->counters_fd;
-    w->next_config_fd = w->seat->start_config_fd;
+    w->next_files_fd = w->seat->start_config_fd;
+    bool has_files = slice_decimal(slice_optional(getenv(WORKER_FILES_VARIABLE)), UINT16_MAX, &fd);
+    if ((has_files && !worker_read_text((int)fd, &w->parent_files)) || !worker_begin_reading(w))
+        return err_set(e, BG_EINVAL, 0, "the configuration that the parent keeps cannot be read");
+    if (has_files)
+        close((int)fd);
     (void)prctl(PR_SET_NAME, "beamgate"); /* Older kernels name it after the descriptor of the program. */
     snprintf(field, sizeof(field), "worker=%u", slot + 1);
     log_set_origin(field);
     return 1;
-}
-
-struct server_config *worker_load_config(struct worker *w, const char *path, struct config_report *report)
-{
-    struct err e;
-    int fd = w->next_config_fd;
-    w->next_config_fd = -1;
-    w->read_file = fd < 0;
-    file_wipe(&w->config_text);
-    bool has_text = fd < 0 ? file_read(path, CONFIG_BYTES_MAX, &w->config_text, NULL, &e) == BG_OK
-                           : worker_read_text(fd, &w->config_text);
-    if (fd >= 0)
-        close(fd);
-    if (has_text)
-        return config_parse(path, buf_slice(&w->config_text), report);
-    w->read_file = false;
-    return config_load(path, report); /* It reports why the file cannot be read. */
-}
-
-int worker_adapt_config(const struct worker *w, struct server_config *c, struct config_report *report)
-{
-    const char *at = c->node.name ? strchr(c->node.name, '@') : NULL;
-    char name[2 * WORKER_TEXT_BYTES];
-    if (w->slot == 0 || !at)
-        return BG_OK;
-    snprintf(name, sizeof(name), "%.*s-w%u%s", (int)(at - c->node.name), c->node.name, w->slot + 1, at);
-    if (c->node.listen_port && c->node.listen_port + w->slot > UINT16_MAX) {
-        config_note(report, true, "workers", "node.listen_port needs a port behind it for each further worker");
-        return BG_EINVAL;
-    }
-    if (c->node.listen_port)
-        c->node.listen_port = (uint16_t)(c->node.listen_port + w->slot);
-    return config_override(c, &(struct config_overrides){.name = name}, report);
 }
 
 static int take_socket(void *ctx, const struct listener_options *o, struct err *e)
@@ -204,7 +176,9 @@ static void on_beat(struct timer *t)
     struct server *s = w->server;
     char reason[WORKER_TEXT_BYTES];
     (void)server_is_ready(s, reason, sizeof(reason) - 1);
-    slice_cstr(slice_str(reason), w->seat->reason, sizeof(w->seat->reason));
+    const char *missing = holdings_missing(w->holdings);
+    slice_cstr(slice_str(missing[0] ? missing : reason), w->seat->reason, sizeof(w->seat->reason));
+    holdings_publish(w->holdings);
     w->seat->drain_delay_ms = s->live->drain.delay_ms;
     w->seat->drain_timeout_ms = s->live->drain.timeout_ms;
     worker_meet_siblings(w);
@@ -221,8 +195,11 @@ static enum worker_state state_of(struct worker *w)
         return s->closing ? WORKER_CLOSING : WORKER_DRAINING;
     if (!w->was_ready) {
         worker_meet_siblings(w);
-        w->was_ready = worker_changes_caught_up(w->changes) && server_is_ready(s, reason, sizeof(reason)) &&
+        w->was_ready = worker_changes_caught_up(w->changes) && holdings_catch_up(w->holdings) &&
+                       server_is_ready(s, reason, sizeof(reason)) &&
                        (worker_has_met_siblings(w) || !facts_patient(&s->facts));
+        if (w->was_ready)
+            holdings_publish(w->holdings);
     }
     return w->was_ready ? WORKER_READY : WORKER_UNREADY;
 }
@@ -276,13 +253,6 @@ static void fill_seat(const struct server *s, struct worker_seat *seat)
     seat->creation = s->self.creation;
 }
 
-static void send_config(struct worker *w, enum worker_message message)
-{
-    if (w->read_file && !worker_send_text(w->seat->channel_fd, message, buf_slice(&w->config_text)))
-        log_warning("workers", "cannot hand the configuration to the parent", "");
-    file_wipe(&w->config_text);
-}
-
 int worker_start(struct server *s, struct err *e)
 {
     struct worker *w = s->worker;
@@ -290,7 +260,8 @@ int worker_start(struct server *s, struct err *e)
         if (!w->taken[i])
             return err_set(e, BG_EINVAL, 0, "closing port %u needs a restart", w->board->sockets[i].port);
     w->changes = worker_changes_new(s, e);
-    if (!w->changes)
+    w->holdings = w->changes ? holdings_new(s, e) : NULL;
+    if (!w->holdings)
         return BG_ENOMEM;
     if (uv_poll_init(&s->loop, &w->channel, w->seat->channel_fd) != 0)
         return err_set(e, BG_ESYS, 0, "cannot hear the parent");
@@ -300,7 +271,7 @@ int worker_start(struct server *s, struct err *e)
     if (s->admin)
         admin_share_metrics(s->admin, &(struct admin_sharing){want_metrics, send_metrics, w});
     fill_seat(s, w->seat);
-    send_config(w, WORKER_START_CONFIG);
+    worker_end_reading(w, WORKER_START_CONFIG, true);
     w->beat.fn = on_beat;
     return timer_arm_in(&s->timers, &w->beat, 0) == BG_OK ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for a timer");
 }
@@ -309,24 +280,27 @@ int worker_start(struct server *s, struct err *e)
 void worker_catch_up(struct server *s)
 {
     struct worker *w = s->worker;
-    bool has_newest = w->read_file;
+    bool has_newest = w->seat->start_config_fd < 0;
     if (w->seat->live_config_fd >= 0) {
         struct reload_report report;
-        w->next_config_fd = w->seat->live_config_fd;
+        w->next_files_fd = w->seat->live_config_fd;
         reload_report_init(&report);
         (void)server_reload(s, &report); /* It logs its outcome itself. */
         reload_report_fini(&report);
     }
+    for (uint32_t i = 0; w->generation > w->board->count && i < s->auth_count; i++)
+        if (s->key_watches[i]) /* The other workers have followed these files since they were kept. */
+            key_watch_now(s->key_watches[i]);
     if (!has_newest)
         log_set_level((enum log_level)w->board->log_level);
     w->board->log_level = w->log_level = log_level_now();
     w->board->log_json = strcmp(s->live->log.format, "json") == 0;
 }
 
-void worker_reloaded(struct server *s)
+void worker_reloaded(struct server *s, bool succeeded)
 {
     s->worker->board->log_json = strcmp(s->live->log.format, "json") == 0;
-    send_config(s->worker, WORKER_LIVE_CONFIG);
+    worker_end_reading(s->worker, WORKER_LIVE_CONFIG, succeeded);
 }
 
 static void send_last_stats(const struct server *s)
@@ -344,7 +318,7 @@ static void send_last_stats(const struct server *s)
 void worker_end(struct server *s)
 {
     struct worker *w = s->worker;
-    file_wipe(&w->config_text);
+    holdings_free(w->holdings);
     if (!w->server)
         return;
     w->seat->state = WORKER_CLOSING;

@@ -4,6 +4,7 @@
 
 #include <uv.h>
 
+#include "base/file.h"
 #include "base/timers.h"
 #include "config/config.h"
 #include "net/listener.h"
@@ -31,9 +32,12 @@ struct worker {
     struct listener_sharing sharing;
     bool taken[WORKER_SOCKETS];
     struct sibling siblings[WORKER_SLOTS];
-    int next_config_fd; /* The next configuration is read from it; -1 says to read the file. */
-    bool read_file;     /* config_text is from the file. */
-    struct buf config_text;
+    struct holdings *holdings;
+    struct file_set files;    /* of the start or the reload that is under way */
+    size_t files_given;       /* So many bytes of them have come from the parent. */
+    int next_files_fd;        /* The next files are taken from it; -1 says to read the disk. */
+    struct buf parent_files;  /* It is empty under a parent of 0.2.0. */
+    struct buf needs_restart; /* the options that keep the value of the parent's start, with commas between them */
     uint32_t ticket_epoch;
     enum log_level log_level;
     bool was_ready;
@@ -41,11 +45,23 @@ struct worker {
 
 /* Returns 1 with *w filled in if this process was started as a worker, 0 if it was not, or BG_EINVAL with a text. */
 int worker_attach(struct worker *w, struct err *e) MUST_CHECK;
-/* Loads the configuration as config_load() does. At the start of a worker that replaces another, it is the text that
- * the other workers run with. */
-struct server_config *worker_load_config(struct worker *w, const char *path, struct config_report *report) MUST_CHECK;
+
+/* worker_config.c */
+/* Has all files read from the set that is in force, or from the disk if this worker is to read them first. It is called
+ * before the start and before each reload. Returns false if the set cannot be read. */
+bool worker_begin_reading(struct worker *w) MUST_CHECK;
+/* Ends that, and hands what was read from the disk to the parent if it is in force from now on. */
+void worker_end_reading(struct worker *w, enum worker_message message, bool in_force);
 /* Gives c this worker's node name and port. Returns BG_OK, or BG_EINVAL with the problem in the report. */
 int worker_adapt_config(const struct worker *w, struct server_config *c, struct config_report *report) MUST_CHECK;
+/* Gives the configuration of the start the values that stay in force until the whole gateway restarts. */
+void worker_keep_options(struct worker *w, struct server_config *c);
+/* Adds the options that worker_keep_options() needs to the parent's files. */
+void worker_add_parent_options(struct file_set *files, const struct server_config *c);
+/* Returns the number of workers that the configuration asks for. */
+uint32_t worker_count(const struct server_config *c);
+/* Frees what worker_attach() and the functions above have made. */
+void worker_detach(struct worker *w);
 
 /* These are for a server whose member `worker` is set. */
 /* Makes the listeners use the parent's sockets. It is called before they are made. */
@@ -57,8 +73,8 @@ int worker_start(struct server *s, struct err *e) MUST_CHECK;
 void worker_catch_up(struct server *s);
 /* Tells the parent and the other workers how this one is. It is called in each turn of the loop. */
 void worker_turn(struct server *s);
-/* Tells the parent of a reload that has succeeded. */
-void worker_reloaded(struct server *s);
+/* Ends worker_begin_reading() for a reload. */
+void worker_reloaded(struct server *s, bool succeeded);
 /* Answers /ready for the whole gateway, as struct probes asks. */
 bool worker_gateway_ready(void *server, char *reason, size_t size);
 /* Hands the last metrics to the parent. It is called while all parts still exist. */

@@ -32,13 +32,21 @@ bool worker_send(int channel, enum worker_message message, int fd)
     return sendmsg(channel, &m, MSG_DONTWAIT | MSG_NOSIGNAL) == 1;
 }
 
-bool worker_send_text(int channel, enum worker_message message, struct slice text)
+int worker_text_file(struct slice text)
 {
     int fd = memfd_create("beamgate-text", MFD_CLOEXEC);
+    if (fd < 0 || text.len == 0 || write(fd, text.ptr, text.len) == (ssize_t)text.len)
+        return fd;
+    close(fd);
+    return -1;
+}
+
+bool worker_send_text(int channel, enum worker_message message, struct slice text)
+{
+    int fd = worker_text_file(text);
     if (fd < 0)
         return false;
-    bool whole = text.len == 0 || write(fd, text.ptr, text.len) == (ssize_t)text.len;
-    bool sent = whole && worker_send(channel, message, fd);
+    bool sent = worker_send(channel, message, fd);
     close(fd);
     return sent;
 }

@@ -3,8 +3,9 @@
  * pair for each worker on which they send short messages.
  *
  * After an upgrade the parent is of an older release than its workers. A change of anything in this file therefore
- * needs a new WORKER_PROTOCOL; such a release can only be reached by a restart. Each field has one writer and no lock,
- * so a worker may die at any instruction.
+ * needs a new WORKER_PROTOCOL; such a release can only be reached by a restart. Only messages and variables may be
+ * added, since each side ignores those that it does not know. Each field has one writer and no lock, so a worker may
+ * die at any instruction.
  */
 #ifndef BEAMGATE_WORKER_BOARD_H
 #define BEAMGATE_WORKER_BOARD_H
@@ -17,6 +18,10 @@
 /* The variable that makes a process a worker. It holds WORKER_PROTOCOL and the descriptor of the board, as in "1:7",
  * followed by ":SLOT". */
 #define WORKER_VARIABLE "BEAMGATE_WORKER"
+/* It holds the descriptor of the files that the parent has read (struct file_set). Among them are the parent's own
+ * options, each under WORKER_OPTION and its name. A parent of 0.2.0 does not set it. */
+#define WORKER_FILES_VARIABLE "BEAMGATE_PARENT_FILES"
+#define WORKER_OPTION "option "
 
 enum {
     WORKER_PROTOCOL = 1,
@@ -47,8 +52,9 @@ struct worker_seat {
     _Atomic uint32_t drain_timeout_ms;
     uint32_t generation;
     int32_t channel_fd;
-    int32_t start_config_fd; /* The text of the configuration at the last start or upgrade; -1 says to read the file. */
-    int32_t live_config_fd;  /* The text at the last reload, or -1. */
+    /* The parent passes these on from a worker of the same release, whatever their form. */
+    int32_t start_config_fd; /* The configuration's files at the last start or upgrade; -1 says to read the disk. */
+    int32_t live_config_fd;  /* The files at the last reload, or -1. */
     /* These are valid from WORKER_UNREADY on. */
     uint32_t creation;
     uint16_t node_port;
@@ -92,16 +98,19 @@ enum worker_message {
     WORKER_MAKE_METRICS = 'm', /* The answer is WORKER_METRICS. */
     WORKER_ALL_METRICS = 'a',  /* with a file */
     /* From a worker. */
-    WORKER_CHANGED = 'C',      /* Its state has changed. */
-    WORKER_START_CONFIG = 'S', /* with a file */
-    WORKER_LIVE_CONFIG = 'L',  /* with a file */
-    WORKER_WANT_METRICS = 'W', /* The answer is WORKER_ALL_METRICS. */
-    WORKER_METRICS = 'M',      /* with a file */
-    WORKER_LAST_STATS = 'F'    /* with a file that holds the metrics of `ctl stats` as a JSON object */
+    WORKER_CHANGED = 'C',       /* Its state has changed. */
+    WORKER_START_CONFIG = 'S',  /* with a file */
+    WORKER_LIVE_CONFIG = 'L',   /* with a file */
+    WORKER_NEEDS_RESTART = 'R', /* with a file that names the options which an upgrade has not applied */
+    WORKER_WANT_METRICS = 'W',  /* The answer is WORKER_ALL_METRICS. */
+    WORKER_METRICS = 'M',       /* with a file */
+    WORKER_LAST_STATS = 'F'     /* with a file that holds the metrics of `ctl stats` as a JSON object */
 };
 
 /* Sends a message without waiting. fd is -1 or a descriptor, which stays the caller's. Returns whether it was sent. */
 bool worker_send(int channel, enum worker_message message, int fd);
+/* Returns the descriptor of a new file in memory that holds the text, or -1. */
+int worker_text_file(struct slice text) MUST_CHECK;
 /* Sends a message with a file in memory that holds the text. */
 bool worker_send_text(int channel, enum worker_message message, struct slice text);
 /* Returns the next message, BG_EMORE if none waits, or BG_EGONE if the other side has gone. *fd is -1 or a descriptor

@@ -11,6 +11,7 @@
 #include "base/base.h"
 #include "base/metrics.h"
 
+/* Releases share the file during an upgrade, so a new region goes to the end. */
 enum shared_region {
     SHARED_HEADER,
     SHARED_RATE_LIMITS,
@@ -18,6 +19,7 @@ enum shared_region {
     SHARED_IDEMPOTENCY,
     SHARED_JOURNAL,
     SHARED_JOURNAL_POSITIONS,
+    SHARED_HOLDINGS,
     SHARED_REGIONS
 };
 
@@ -41,6 +43,8 @@ typedef void shared_init_fn(void *region, size_t size);
  * becomes the size that the region has. The caller gives it back with munmap(). For the start only. */
 void *shared_memory_map(const struct shared_memory *m, enum shared_region which, size_t *size, shared_init_fn *init,
                         struct err *e) MUST_CHECK;
+/* Returns the size that a region of the file has, or 0 if nobody has mapped it yet. */
+size_t shared_memory_size(int fd, enum shared_region which);
 /* Whether the process with this number still runs. It costs a system call. */
 bool shared_memory_is_alive(const struct shared_memory *m, uint32_t member);
 /* A hash on which all members agree, and which clients cannot predict. Different seeds give unrelated hashes, so the

@@ -10,4 +10,7 @@
  * good. What a start can do without is a warning. BG_OK or BG_EINVAL. */
 int config_check_files(const struct server_config *c, struct config_report *report) MUST_CHECK;
 
+/* Puts a copy of text, or NULL, in place of a text of the configuration. */
+void config_replace_text(char **where, const char *text);
+
 #endif

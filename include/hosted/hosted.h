@@ -38,6 +38,8 @@ void hosted_node_down(struct hosted *h, struct slice node);
 void hosted_node_stops(struct hosted *h, struct slice node);
 /* Takes the lists of nodes from a reloaded file, unless it has another number of applications (N-053). */
 void hosted_reload(struct hosted *h, const struct application_settings *now, uint32_t count, uint32_t round_ms);
+/* Tells whether the application with this index in the configuration has a node that takes clients. */
+bool hosted_is_available(const struct hosted *h, uint32_t index);
 /* Returns how many applications have no node that takes clients. */
 uint32_t hosted_unavailable(const struct hosted *h);
 

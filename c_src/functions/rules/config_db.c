@@ -493,6 +493,14 @@ size_t config_db_source_count(const struct config_db *db, struct slice source)
     return s ? s->count : 0;
 }
 
+void config_db_each_of(const struct config_db *db, struct slice source, void (*fn)(void *ctx, const struct fun_config *fc),
+                       void *ctx)
+{
+    const struct source *s = map_get(&db->sources, source);
+    for (struct list *it = s ? s->entries.next : NULL; s && it != &s->entries; it = it->next)
+        fn(ctx, container_of(it, struct entry, in_source)->fc);
+}
+
 /* ---- lookups ---- */
 
 /* The request path. */

@@ -653,6 +653,7 @@ static void offer_done(struct pulled_service *s)
         s->settled = false;
     s->refused_hash = o->refused_hash;
     s->stored = o->stored;
+    s->stored_at_us = s->o->timers->now_us;
     s->refused = o->refused;
     if (o->stored > 0 && all_loaded(s))
         delivered(s);

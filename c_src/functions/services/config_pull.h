@@ -89,6 +89,7 @@ struct pulled_service {
     char source[PULL_NAME_MAX];       /* the node whose FunConfigs are in the store; empty: none yet */
     bool replacing;                   /* that node has left, and the others are being asked (N-048) */
     uint64_t pulled_at_us;
+    uint64_t stored_at_us;
     char last_error[PULL_ERROR_MAX];
     bool tried_once;
     uint64_t refused_since_us; /* since when the nodes answer, but with no functions; 0: they do not */

@@ -207,6 +207,53 @@ void config_puller_node_leaves(struct config_puller *p, struct slice node)
         pulled_service_node_leaves(p->services[i], node);
 }
 
+/* ---- copies for other workers ---- */
+
+static void save_function(void *out, const struct fun_config *fc)
+{
+    term_put_binary(out, fc->origin);
+    term_put_raw(out, fc->term);
+}
+
+/* The term is {DeliveredBy, Origin1, Config1, Origin2, ...}. Workers of two releases exchange it. */
+void config_puller_save(const struct config_puller *p, size_t index, struct buf *out)
+{
+    const struct pulled_service *s = p->services[index];
+    term_put_tuple(out, 1 + 2 * (uint32_t)config_db_source_count(p->o.db, s->config.service));
+    term_put_text(out, s->delivered_by);
+    config_db_each_of(p->o.db, s->config.service, save_function, out);
+}
+
+static bool restore_function(const struct pulled_service *s, struct slice origin, struct slice term)
+{
+    struct fun_config_reasons why = {.count = 0};
+    struct fun_config *fc = fun_config_from_term(term, s->config.service, &why);
+    bool stored = fc && !mfa_rules_refused(s->o->rules, fc) && fun_config_set_origin(fc, origin) == BG_OK &&
+                  config_db_put(s->o->db, fc, s->config.service) == BG_OK;
+    fun_config_unref(fc);
+    return stored;
+}
+
+void config_puller_restore(struct config_puller *p, size_t index, struct slice saved)
+{
+    struct pulled_service *s = p->services[index];
+    struct term_reader r = term_reader(saved);
+    struct slice node, origin, term;
+    struct err e;
+    size_t used = 0;
+    uint32_t arity = 0, stored = 0;
+    if (s->delivered_by[0] || s->state >= PULL_STORING ||
+        term_check(saved.ptr, saved.len, TERM_DEPTH_MAX, &used, &e) != BG_OK ||
+        term_read_tuple(&r, &arity) != BG_OK || term_read_binary(&r, &node) != BG_OK)
+        return;
+    while (term_read_binary(&r, &origin) == BG_OK && term_skip(&r, &term) == BG_OK)
+        stored += restore_function(s, origin, term);
+    slice_cstr(node, s->delivered_by, sizeof(s->delivered_by));
+    slice_cstr(node, s->source, sizeof(s->source));
+    log_info("config", "functions copied from another worker", "service=%s count=%u refused=%u", log_text(s->config.service),
+             stored, arity / 2 - stored);
+}
+
 /* ---- status ---- */
 
 bool config_puller_replacing(const struct config_puller *p, struct slice service)
@@ -257,6 +304,7 @@ bool config_puller_next(const struct config_puller *p, size_t *pos, struct confi
         .stored = s->stored,
         .refused = s->refused,
         .pulled_at_us = s->pulled_at_us,
+        .stored_at_us = s->stored_at_us,
         .next_pull_us = s->state == PULL_IDLE && timer_armed(&s->timer) ? s->timer.deadline_us : 0,
     };
     return true;

@@ -343,6 +343,8 @@ static void take_line(struct answer *a, const char *text, size_t n)
     } else if (error) {
         tell_error(a, error, NULL);
         a->ended = true;
+    } else if (json_is_string(json_object_get(line, "warning"))) {
+        fprintf(stderr, "beamgate ctl: %s\n", json_string_value(json_object_get(line, "warning")));
     } else {
         a->ended = json_is_true(json_object_get(line, "end"));
     }

@@ -81,6 +81,8 @@ static void look_at_upgrade(struct timer *t)
     int rc = all->upgraded(all->ctx, &e);
     if (rc == BG_EMORE && timer_arm_in(job->o->timers, t, LOOK_US) == BG_OK)
         return;
+    if (rc == BG_OK && e.text[0])
+        buf_printf(&job->later, "{\"warning\":\"these changes need a restart: %s\"}\n", e.text);
     if (rc == BG_OK)
         put_workers(all, &job->later);
     ctl_end(job, rc == BG_OK ? NULL : rc == BG_EMORE ? "no memory; the upgrade goes on" : e.text);

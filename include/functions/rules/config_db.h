@@ -43,6 +43,9 @@ size_t config_db_sweep(struct config_db *db, struct slice source);
 uint64_t config_db_losses(const struct config_db *db);
 /* Grows whenever an entry comes, goes or changes. The same config offered again by the same node is no change. */
 uint64_t config_db_generation(const struct config_db *db);
+/* Calls fn for each entry of the source. fn changes nothing. */
+void config_db_each_of(const struct config_db *db, struct slice source, void (*fn)(void *ctx, const struct fun_config *fc),
+                       void *ctx);
 /* How many entries the source holds now. */
 size_t config_db_source_count(const struct config_db *db, struct slice source);
 

@@ -82,10 +82,16 @@ struct config_puller_status {
     uint32_t stored;        /* functions stored by the last full pull */
     uint32_t refused;       /* functions refused by it */
     uint64_t pulled_at_us;  /* timers' clock; 0: never */
+    uint64_t stored_at_us;  /* when a pull last stored a list; 0: none did */
     uint64_t next_pull_us;  /* timers' clock; 0: a pull is under way */
 };
 /* Every service, in the order they were added: start with *pos = 0. False at the end. */
 bool config_puller_next(const struct config_puller *p, size_t *pos, struct config_puller_status *s);
+/* Appends the functions of the service at this position of config_puller_next(), as a term for the function below. */
+void config_puller_save(const struct config_puller *p, size_t index, struct buf *out);
+/* Stores what another worker has saved, by the rules in force here, and counts the service as loaded. It does nothing once
+ * a pull has begun to store, or if saved has another form. The first pull goes on as after an earlier one. */
+void config_puller_restore(struct config_puller *p, size_t index, struct slice saved);
 /* Whether the node is connected and not stopping, as the puller sees it. */
 bool config_puller_node_up(const struct config_puller *p, struct slice node);
 /* The node has begun to stop or has gone: services whose functions it delivered are pulled from another (N-048). */

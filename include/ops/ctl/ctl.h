@@ -41,7 +41,8 @@ struct ctl_workers {
     bool (*show)(void *ctx, uint32_t slot, struct ctl_worker *w); /* It fills *w, and tells whether there is a process. */
     int (*connect)(void *ctx, uint32_t slot); /* It returns a socket on which that worker takes a command, or -1. */
     void (*stop)(void *ctx);
-    /* These return BG_OK, or a negative code with a text. upgraded returns BG_EMORE while the upgrade is under way. */
+    /* These return BG_OK, or a negative code with a text. upgraded returns BG_EMORE while the upgrade is under way,
+     * and with BG_OK its text names the options that need a restart. */
     int (*stay)(void *ctx, struct err *e);
     int (*upgrade)(void *ctx, struct err *e);
     int (*upgraded)(void *ctx, struct err *e);

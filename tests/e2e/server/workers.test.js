@@ -1,7 +1,7 @@
 // Three workers look like one gateway to operators, and a worker that dies or hangs is replaced.
 "use strict";
 const assert = require("node:assert/strict");
-const { spawn, spawnSync } = require("node:child_process");
+const { execFileSync, spawn, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Run, eventually, httpGet } = require("../harness");
@@ -174,9 +174,10 @@ describe("a worker that fails", () => {
 
   it("is started again after longer and longer pauses while it cannot start", async () => {
     const other = await startWorkers(run, 1, { name: "backoff" });
-    fs.renameSync(run.cookieFile, `${run.cookieFile}.away`);
+    const limitFiles = (bytes) => execFileSync("prlimit", ["--pid", String(other.process.pid), `--fsize=${bytes}:`]);
+    limitFiles(0);
     process.kill((await other.whole())[0].pid, "SIGKILL");
-    await other.waitLine(/pause_ms=400/).finally(() => fs.renameSync(`${run.cookieFile}.away`, run.cookieFile));
+    await other.waitLine(/pause_ms=400/).finally(() => limitFiles("unlimited"));
     const pauses = other.lines.flatMap((line) => /pause_ms=(\d+)/.exec(line)?.[1] ?? []);
     assert.deepEqual(pauses.slice(0, 4), ["0", "100", "200", "400"]);
     assert.equal((await (await open("patient", other)).call("echo", { msg: "x" })).push.success, true);

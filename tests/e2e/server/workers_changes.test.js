@@ -6,7 +6,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Run, eventually } = require("../harness");
 const { Conn } = require("../client");
-const { isRunning, startWorkers } = require("../support/workers_rig");
+const { startWorkers } = require("../support/workers_rig");
 
 const NODES = ["beamgate", "beamgate-w2", "beamgate-w3"].map((name) => `:"${name}@127.0.0.1"`);
 let run, svc, gateway, snapshot;
@@ -39,12 +39,7 @@ const states = (service, type) =>
   onEach("ConfigDb", "get", `"${service}", "${type}"`, "fn {:ok, _} -> :ok; {:error, why} -> why end");
 
 // All three die at once, so no worker is left to ask.
-async function replaceAll() {
-  const old = await gateway.json("workers");
-  for (const { pid } of old) process.kill(pid, "SIGKILL");
-  await eventually(() => !old.some(({ pid }) => isRunning(pid)), "the workers have ended");
-  await eventually(async () => (await gateway.whole()).every((w) => isRunning(w.pid)), "the successors are ready");
-}
+const replaceAll = () => gateway.replaceAll();
 
 describe("a change by rpc on one of three workers", () => {
   it("holds for all when a push is acknowledged, also a large one", async () => {

@@ -9,21 +9,15 @@ const { monitorEventLoopDelay } = require("node:perf_hooks");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Run, config, eventually, freePort, httpGet, sleep } = require("../harness");
 const { Conn } = require("../client");
-const { Crowd, FULL, assertNotBackwards, startWorkers } = require("../support/workers_rig");
+const { Crowd, FULL, assertNotBackwards, install, startWorkers } = require("../support/workers_rig");
 
 let run, svc, gateway, program;
-
-// Puts a file in the program's place as a package manager does, so the old one lives on only where it is open.
-function install(from) {
-  fs.copyFileSync(from, `${program}.new`);
-  fs.renameSync(`${program}.new`, program);
-}
 
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   program = path.join(run.dir, "beamgate");
-  install(BINARY);
+  install(BINARY, program);
   gateway = await startWorkers(run, 3, { binary: program });
 });
 after(() => run?.stop());
@@ -65,7 +59,7 @@ describe("an upgrade", () => {
         const metrics = await gateway.scrape();
         const names = (await gateway.whole()).map((w) => w.node);
         const from = gateway.lines.length;
-        install(BINARY);
+        install(BINARY, program);
         if (round % 2) gateway.process.kill("SIGUSR2");
         else await gateway.json("upgrade");
         await gateway.waitLine(/upgrade finished/, 60000, from);
@@ -128,12 +122,12 @@ describe("an upgrade", () => {
   }
 
   it("to a program that fails leaves the old workers, and their program replaces one that dies", async () => {
-    install("/bin/false");
+    install("/bin/false", program);
     await assertFails(/worker ended.* exit_code=1/);
     const [{ pid }] = await gateway.whole();
     process.kill(pid, "SIGKILL");
     await eventually(async () => (await gateway.whole())[0].pid !== pid, "a successor");
-    install(BINARY);
+    install(BINARY, program);
   });
 
   it("takes options that need a restart, but not a wrong file or other ports", async () => {

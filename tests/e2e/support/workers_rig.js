@@ -2,10 +2,13 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
+const crypto = require("node:crypto");
 const fs = require("node:fs");
+const http = require("node:http");
 const path = require("node:path");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
+const { Conn } = require("../client");
 const { BINARY, atLast, config, eventually, freePort, httpGet, sleep } = require("../harness");
 
 const FULL = Boolean(process.env.WORKERS_FULL);
@@ -34,6 +37,12 @@ async function startWorkers(run, count, { more = "", edit = (text) => text, name
       const workers = await gateway.json("workers");
       return workers.length === count && workers.every((w) => w.state === "ready") && workers;
     }, "all workers are ready");
+  gateway.replaceAll = async () => {
+    const old = await gateway.whole();
+    for (const { pid } of old) process.kill(pid, "SIGKILL");
+    const isNew = (worker) => old.every(({ pid }) => pid !== worker.pid);
+    await eventually(async () => (await gateway.whole()).every(isNew), "the successors are ready");
+  };
   gateway.scrape = async () => {
     const page = await httpGet(adminPort, "/metrics");
     assert.equal(page.status, 200);
@@ -50,6 +59,47 @@ function isRunning(pid) {
     return false;
   }
 }
+
+// Puts a file in the program's place as a package manager does, so the old one lives on only where it is open.
+function install(from, program) {
+  fs.copyFileSync(from, `${program}.new`);
+  fs.renameSync(`${program}.new`, program);
+}
+
+// Signs a token with a secret or with a private key.
+function jwt(key) {
+  const b64 = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
+  const isSecret = typeof key === "string";
+  const claims = { sub: "u", aud: "web", exp: Math.floor(Date.now() / 1000) + 600 };
+  const text = `${b64({ alg: isSecret ? "HS256" : "ES256", kid: "one" })}.${b64(claims)}`;
+  const signature = isSecret
+    ? crypto.createHmac("sha256", key).update(text).digest()
+    : crypto.sign("sha256", text, { key, dsaEncoding: "ieee-p1363" });
+  return `${text}.${signature.toString("base64url")}`;
+}
+
+// Starts an issuer of tokens on loopback. It answers 503 while `down` is set.
+async function startIssuer() {
+  const { publicKey, privateKey } = crypto.generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const keys = [{ ...publicKey.export({ format: "jwk" }), kid: "one", alg: "ES256" }];
+  const issuer = { down: false, token: jwt(privateKey) };
+  const server = http.createServer((_, response) =>
+    response.writeHead(issuer.down ? 503 : 200, { connection: "close" }).end(JSON.stringify({ keys })),
+  );
+  await new Promise((resolve) => server.unref().listen(0, "127.0.0.1", resolve));
+  return Object.assign(issuer, { url: `http://127.0.0.1:${server.address().port}/keys` });
+}
+
+// Returns a row of `sockets` for tokens that are checked with these keys.
+const jwtSocket = (name, keys) =>
+  `  - {path: /${name}, auth: [{type: jwt, audience: web, ${keys}}], channels: [{topic: "api:*", event: api}]}\n`;
+
+// Resolves with the status of a login at the socket of that name.
+const login = (gateway, name, token) =>
+  Conn.open(gateway, `vsn=2.0.0&token=${token}`, { path: `/${name}/websocket` }).then(
+    (conn) => conn.close().then(() => 101),
+    (error) => error.status ?? error.message,
+  );
 
 // Every counter of the first page is on the second, and is not lower there.
 function assertNotBackwards(before, after) {
@@ -127,4 +177,15 @@ class Crowd {
   }
 }
 
-module.exports = { Crowd, FULL, assertNotBackwards, isRunning, startWorkers };
+module.exports = {
+  Crowd,
+  FULL,
+  assertNotBackwards,
+  install,
+  isRunning,
+  jwt,
+  jwtSocket,
+  login,
+  startIssuer,
+  startWorkers,
+};

@@ -1,0 +1,189 @@
+/* holding_list.c: lists what a worker gets from outside after its start. See holdings.h. */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "config/auth_setup.h"
+#include "holdings.h"
+#include "key_fetch.h"
+#include "key_watch.h"
+#include "server_state.h"
+#include "worker.h"
+
+struct walk {
+    struct server *s;
+    holding_fn *fn;
+    struct holdings *h;
+};
+
+/* ---- keys ---------------------------------------------------------------------------------------------- */
+
+static void save_keys(struct server *s, size_t index, struct buf *out)
+{
+    uint64_t unused = 0;
+    const struct key_watch *watch = s->key_watches[index];
+    buf_add_slice(out, watch ? key_watch_files(watch, &unused) : key_fetch_text(&s->auth[index], &unused));
+}
+
+static void restore_keys(struct server *s, size_t index, struct slice saved, uint64_t obtained_us)
+{
+    if (s->key_watches[index])
+        key_watch_restore(s->key_watches[index], saved);
+    else
+        key_fetch_restore(&s->auth[index], saved, obtained_us);
+}
+
+/* It does not say whether it has keys, and a wrong no would lock every client out. */
+static enum holding_guess guess_keys(const struct server *s, struct slice name, const char *reason)
+{
+    (void)s;
+    (void)name;
+    (void)reason;
+    return HOLDING_HELD;
+}
+
+static void list_keys(const struct walk *w, const struct auth_settings *from, size_t index)
+{
+    static const struct holding_kind kind = {"the keys of", save_keys, restore_keys, guess_keys};
+    const struct auth_method *method = &w->s->auth[index];
+    const struct key_watch *watch = w->s->key_watches[index];
+    struct holding it = {.kind = &kind, .index = index};
+    if (watch) {
+        it.name = slice_str(auth_keys_file(from));
+        it.held = w->s->worker->was_ready || !key_watch_is_reading(watch);
+        (void)key_watch_files(watch, &it.obtained_us);
+    } else if (method->key_source) {
+        it.name = slice_optional(from->jwks_url ? from->jwks_url : from->issuer);
+        it.held = key_fetch_text(method, &it.obtained_us).len > 0;
+    }
+    if (it.name.ptr)
+        w->fn(w->h, &it);
+}
+
+/* ---- nodes --------------------------------------------------------------------------------------------- */
+
+static bool has_link(const struct server *s, const struct node_set *nodes)
+{
+    for (uint32_t i = 0; i < nodes->count; i++)
+        if (cluster_link(s->cluster, nodes->nodes[i]))
+            return true;
+    return false;
+}
+
+static void list_nodes(const struct walk *w, struct slice name, const struct node_set *nodes)
+{
+    static const struct holding_kind kind = {.what = "a node of"};
+    w->fn(w->h, &(struct holding){.kind = &kind, .name = name, .held = has_link(w->s, nodes)});
+}
+
+static void list_asked_function(const struct walk *w, const struct remote_function *f)
+{
+    char name[2 * WORKER_TEXT_BYTES];
+    if (!f->nodes)
+        return;
+    snprintf(name, sizeof(name), "%s.%s", f->module, f->function);
+    list_nodes(w, slice_str(name), f->nodes);
+}
+
+static void list_sockets(const struct walk *w)
+{
+    const struct server *s = w->s;
+    size_t index = 0;
+    for (uint32_t i = 0; i < s->config->sockets_count; i++) {
+        const struct socket_config *socket = &s->sockets[i];
+        list_asked_function(w, &socket->origin_function);
+        for (uint32_t k = 0; k < socket->channels_count; k++)
+            list_asked_function(w, &socket->channels[k].join);
+        for (uint32_t k = 0; k < socket->auth_count; k++, index++) {
+            list_asked_function(w, &s->auth[index].remote);
+            list_keys(w, &s->config->sockets[i].auth[k], index);
+        }
+    }
+}
+
+/* ---- services ------------------------------------------------------------------------------------------ */
+
+static void save_functions(struct server *s, size_t index, struct buf *out)
+{
+    config_puller_save(s->puller, index, out);
+}
+
+static void restore_functions(struct server *s, size_t index, struct slice saved, uint64_t obtained_us)
+{
+    (void)obtained_us;
+    config_puller_restore(s->puller, index, saved);
+}
+
+/* Its reason has a part such as "; missing: a, b", and is cut where it is too long. */
+static enum holding_guess guess_functions(const struct server *s, struct slice name, const char *reason)
+{
+    static const char label[] = "missing:";
+    const char *at = strstr(reason, label);
+    (void)s;
+    if (!at)
+        return HOLDING_HELD;
+    struct slice list = slice_make(at + strlen(label), strcspn(at + strlen(label), ";"));
+    while (list.len > 0) {
+        struct slice entry = slice_split(&list, ',');
+        if (entry.len > 0 && slice_eq(slice_make(entry.ptr + 1, entry.len - 1), name))
+            return HOLDING_LACKED;
+    }
+    return strlen(reason) + 2 >= WORKER_TEXT_BYTES ? HOLDING_UNKNOWN : HOLDING_HELD;
+}
+
+static enum holding_guess guess_lacked(const struct server *s, struct slice name, const char *reason)
+{
+    (void)s;
+    (void)name;
+    (void)reason;
+    return HOLDING_LACKED;
+}
+
+/* A push comes by the journal, but what has been pulled from its service since is copied. Copied functions are of no
+ * use without a node. */
+static void list_services(const struct walk *w)
+{
+    static const struct holding_kind pulled = {"the functions of", save_functions, restore_functions, guess_functions};
+    static const struct holding_kind pushed = {"the functions of", save_functions, restore_functions, guess_lacked};
+    static const struct holding_kind nodes = {.what = "a node of the service", .guess = guess_functions};
+    struct config_puller_status status;
+    for (size_t pos = 0; config_puller_next(w->s->puller, &pos, &status);) {
+        struct slice name = status.config->service;
+        bool is_pushed = status.config->start == PULL_PUSHED;
+        bool held = status.node.len > 0 || (!is_pushed && config_db_source_count(w->s->db, name) > 0);
+        w->fn(w->h, &(struct holding){is_pushed ? &pushed : &pulled, name, pos - 1, held, status.stored_at_us});
+        if (!is_pushed)
+            w->fn(w->h, &(struct holding){.kind = &nodes, .name = name, .held = has_link(w->s, status.nodes)});
+    }
+}
+
+/* ---- applications -------------------------------------------------------------------------------------- */
+
+static enum holding_guess guess_application(const struct server *s, struct slice name, const char *reason)
+{
+    (void)name;
+    if (!strstr(reason, "no node of an application is ready"))
+        return HOLDING_HELD;
+    return s->config->applications_count > 1 ? HOLDING_UNKNOWN : HOLDING_LACKED;
+}
+
+static void list_applications(const struct walk *w)
+{
+    static const struct holding_kind kind = {.what = "a ready node of", .guess = guess_application};
+    for (uint32_t i = 0; i < w->s->config->applications_count; i++) {
+        const char *endpoint = w->s->config->applications[i].endpoint;
+        char name[WORKER_TEXT_BYTES];
+        snprintf(name, sizeof(name), "applications[%u]%s%s", i, endpoint ? " " : "", endpoint ? endpoint : "");
+        w->fn(w->h,
+              &(struct holding){.kind = &kind, .name = slice_str(name), .held = hosted_is_available(w->s->hosted, i)});
+    }
+}
+
+void holdings_each(struct server *s, holding_fn *fn, struct holdings *h)
+{
+    const struct walk w = {s, fn, h};
+    list_sockets(&w);
+    list_services(&w);
+    list_applications(&w);
+    if (s->pubsub_nodes && s->pubsub_nodes->count + s->pubsub_nodes->patterns_count > 0)
+        list_nodes(&w, SLICE_LIT("pubsub.nodes"), s->pubsub_nodes);
+}

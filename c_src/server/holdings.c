@@ -1,0 +1,236 @@
+/*
+ * holdings.c: see holdings.h. A holding has one record in a shared table. Its state has a bit for each worker that
+ * has it, and its queue is a struct head followed by the newest copy.
+ */
+#include "holdings.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/file.h"
+#include "base/shared_table.h"
+#include "server_state.h"
+#include "worker.h"
+
+enum { TABLE_BYTES = 64 << 20, WORD_BITS = 64 };
+#define KEPT_US UINT64_C(60000000) /* So long a record outlasts the last worker that had the holding. */
+
+/* Both words are written after the copy, so a writer that is killed leaves none. */
+struct head {
+    uint64_t bytes;
+    uint64_t obtained_us;
+};
+
+struct holdings {
+    struct server *s;
+    struct shared_table *table;
+    bool has_copied;
+    bool has_warned;
+    char missing[WORKER_TEXT_BYTES];
+};
+
+static uint64_t key_of(const struct holdings *h, const struct holding *it)
+{
+    return shared_table_hash(h->table, shared_table_hash(h->table, 0, slice_str(it->kind->what)), it->name);
+}
+
+/* The caller has the lock. */
+static struct shared_record *find(const struct holdings *h, const struct holding *it)
+{
+    struct shared_record *r = shared_table_find(h->table, key_of(h, it));
+    if (!r || r->expires_us > h->s->timers.now_us)
+        return r;
+    shared_table_remove(h->table, r);
+    return NULL;
+}
+
+static struct head head_of(const struct holdings *h, const struct shared_record *r)
+{
+    struct head head = {0};
+    if (r && r->length * sizeof(uint64_t) >= sizeof(head))
+        shared_table_read(h->table, r, &head, sizeof(head));
+    return head;
+}
+
+/* ---- publishing ---------------------------------------------------------------------------------------- */
+
+static struct shared_record *add(const struct holdings *h, const struct holding *it, size_t bytes)
+{
+    (void)shared_table_make_room(h->table, shared_table_cost(NULL, bytes), h->s->timers.now_us, false);
+    struct shared_record *r = shared_table_add(h->table, key_of(h, it));
+    if (r)
+        r->expires_us = h->s->timers.now_us + KEPT_US;
+    return r;
+}
+
+/* Returns false if the copy has no room. Its time is noted all the same, so that it is not tried in each beat. */
+static bool replace_copy(const struct holdings *h, const struct holding *it, const struct buf *copy)
+{
+    const struct head empty = {0};
+    struct shared_record *r = find(h, it);
+    if (!r || head_of(h, r).obtained_us >= it->obtained_us)
+        return true;
+    const struct shared_record before = *r;
+    shared_table_remove(h->table, r);
+    r = add(h, it, sizeof(empty) + copy->len);
+    if (!r || !shared_table_append(h->table, r, slice_make(&empty, sizeof(empty))))
+        return false;
+    memcpy(r->state, before.state, sizeof(r->state));
+    bool fits = buf_ok(copy) && shared_table_append(h->table, r, buf_slice(copy));
+    *shared_table_word(h->table, r, 0) = fits ? copy->len : 0;
+    *shared_table_word(h->table, r, 1) = it->obtained_us;
+    return fits;
+}
+
+static void publish_copy(const struct holdings *h, const struct holding *it)
+{
+    struct buf copy = {0};
+    bool fits = true;
+    it->kind->save(h->s, it->index, &copy);
+    if (shared_table_lock(h->table)) {
+        fits = replace_copy(h, it, &copy);
+        shared_table_unlock(h->table);
+    }
+    if (!fits)
+        log_limited(LOG_WARNING, "workers", "no room for a copy, so a new worker depends on the source",
+                    "what=\"%s\" name=%s bytes=%zu", it->kind->what, log_text(it->name), copy.len);
+    file_wipe(&copy);
+}
+
+static void publish(struct holdings *h, const struct holding *it)
+{
+    _Static_assert(WORKER_SLOTS <= 3 * WORD_BITS, "a record has a bit for each worker");
+    const struct worker *w = h->s->worker;
+    uint32_t word = w->slot / WORD_BITS;
+    uint64_t bit = UINT64_C(1) << (w->slot % WORD_BITS);
+    if (!shared_table_lock(h->table))
+        return;
+    struct shared_record *r = find(h, it);
+    if (!r && it->held)
+        r = add(h, it, 0);
+    if (r && it->held) {
+        r->expires_us = h->s->timers.now_us + KEPT_US;
+        r->state[word] |= bit;
+    } else if (r && it->kind->save && w->was_ready && (r->state[word] & bit)) {
+        shared_table_remove(h->table, r); /* The source has taken it back, so its copy must not come to life again. */
+        r = NULL;
+    } else if (r) {
+        r->state[word] &= ~bit;
+    }
+    bool is_newer = r && it->held && it->obtained_us > head_of(h, r).obtained_us;
+    shared_table_unlock(h->table);
+    if (is_newer)
+        publish_copy(h, it);
+}
+
+void holdings_publish(struct holdings *h)
+{
+    holdings_each(h->s, publish, h);
+}
+
+/* ---- catching up --------------------------------------------------------------------------------------- */
+
+/* A copy comes before the source's answer, so that this worker also keeps what the others keep of earlier answers. */
+static void take_copy(struct holdings *h, const struct holding *it)
+{
+    struct buf copy = {0};
+    if (!it->kind->restore || it->obtained_us || (it->held && h->has_copied) || !shared_table_lock(h->table))
+        return;
+    const struct shared_record *r = find(h, it);
+    const struct head head = head_of(h, r);
+    size_t bytes = (size_t)head.bytes;
+    uint8_t *room = bytes ? buf_reserve(&copy, sizeof(struct head) + bytes) : NULL;
+    if (room)
+        shared_table_read(h->table, r, room, sizeof(struct head) + bytes);
+    shared_table_unlock(h->table);
+    if (room)
+        it->kind->restore(h->s, it->index, slice_make(room + sizeof(struct head), bytes), head.obtained_us);
+    file_wipe(&copy);
+}
+
+static bool has(const struct holdings *h, uint32_t slot, const struct holding *it, const struct shared_record *r)
+{
+    const struct worker_seat *seat = &h->s->worker->board->seats[slot];
+    char reason[WORKER_TEXT_BYTES] = "";
+    if (strcmp(seat->version, "0.2.0") != 0)
+        return r && (r->state[slot / WORD_BITS] >> (slot % WORD_BITS) & 1);
+    memcpy(reason, seat->reason, sizeof(reason) - 1);
+    enum holding_guess guess = it->kind->guess ? it->kind->guess(h->s, it->name, reason) : HOLDING_UNKNOWN;
+    return guess == HOLDING_HELD || (guess == HOLDING_UNKNOWN && facts_patient(&h->s->facts));
+}
+
+/* What only some workers have may be out of this one's reach, such as a node that dials worker 1. Without ready workers
+ * nobody serves, so what the last one had is not waited for long. */
+static bool is_needed(const struct holdings *h, const struct holding *it, const struct shared_record *r)
+{
+    const struct worker *w = h->s->worker;
+    bool is_alone = true;
+    for (uint32_t i = 0; i <= w->board->count; i++) {
+        if (i == w->slot || w->board->seats[i].state != WORKER_READY)
+            continue;
+        if (!has(h, i, it, r))
+            return false;
+        is_alone = false;
+    }
+    return !is_alone || (r && facts_patient(&h->s->facts));
+}
+
+static void check(struct holdings *h, const struct holding *it)
+{
+    bool needed = true;
+    if (it->held || h->missing[0])
+        return;
+    if (shared_table_lock(h->table)) {
+        needed = is_needed(h, it, find(h, it));
+        shared_table_unlock(h->table);
+    }
+    if (needed)
+        snprintf(h->missing, sizeof(h->missing), "a new worker waits for %s %.*s", it->kind->what, (int)it->name.len,
+                 it->name.ptr);
+}
+
+bool holdings_catch_up(struct holdings *h)
+{
+    const struct worker *w = h->s->worker;
+    if (w->generation <= w->board->count)
+        return true; /* It is one of the first workers. */
+    holdings_each(h->s, take_copy, h);
+    h->has_copied = true;
+    h->missing[0] = '\0';
+    holdings_each(h->s, check, h);
+    if (h->missing[0] && !h->has_warned && !facts_patient(&h->s->facts)) {
+        h->has_warned = true;
+        log_warning("workers", "this worker takes no clients until it has what the others have", "reason=%s",
+                    log_long_text(slice_str(h->missing)));
+    }
+    return !h->missing[0];
+}
+
+const char *holdings_missing(const struct holdings *h)
+{
+    return h->missing;
+}
+
+/* ---- life ---------------------------------------------------------------------------------------------- */
+
+struct holdings *holdings_new(struct server *s, struct err *e)
+{
+    struct holdings *h = calloc(1, sizeof(*h));
+    if (!h) {
+        err_set(e, BG_ENOMEM, 0, "no memory for what the workers have");
+        return NULL;
+    }
+    h->s = s;
+    h->table = shared_table_open(&s->counters.memory, SHARED_HOLDINGS, TABLE_BYTES, e);
+    if (h->table)
+        return h;
+    free(h);
+    return NULL;
+}
+
+void holdings_free(struct holdings *h)
+{
+    if (h)
+        shared_table_close(h->table);
+    free(h);
+}

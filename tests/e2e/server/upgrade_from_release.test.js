@@ -1,0 +1,113 @@
+// `ctl upgrade` from the real program of 0.2.0, whose parent goes on to supervise this release's workers (W-057).
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
+const { Conn } = require("../client");
+const { BINARY, ROOT, Run, eventually, httpGet } = require("../harness");
+const rig = require("../support/workers_rig");
+
+const RELEASE = process.env.BEAMGATE_RELEASE && path.resolve(ROOT, process.env.BEAMGATE_RELEASE);
+const skip = !RELEASE && "needs a build of 0.2.0: make test-more";
+const [FIRST, SECOND] = ["a", "b"].map((letter) => letter.repeat(32));
+const ABSENT = "  - {service: absent, nodes: [nobody@127.0.0.1], module: Absent, function: get}\n";
+const MORE = `http_api: {path: /api}
+rate_limiter:
+  api_limits: [{service: user_service, request_type: slow, key: user_id, max_requests: 1, window_ms: 600000}]\n`;
+
+describe("an upgrade from 0.2.0", () => {
+  let run, svc, issuer, gateway, program, secret;
+
+  before(async () => {
+    if (skip) return;
+    run = await Run.start();
+    [svc, issuer] = await Promise.all([run.beam("svc"), rig.startIssuer()]);
+    [program, secret] = ["beamgate", "secret"].map((name) => path.join(run.dir, name));
+    fs.writeFileSync(secret, FIRST, { mode: 0o600 });
+    rig.install(RELEASE, program);
+    const sockets =
+      rig.jwtSocket("url", `jwks_url: "${issuer.url}"`) +
+      rig.jwtSocket("secret", `algorithm: HS256, secret_file: "${secret}"`);
+    const edit = (text) =>
+      text.replace("event: api\n", `$&${sockets}`).replace("services:\n", `$&${ABSENT}`) + MORE;
+    gateway = await rig.startWorkers(run, 2, { binary: program, edit });
+  });
+  after(() => run?.stop());
+
+  const versions = async () => (await gateway.json("workers")).map((w) => w.version);
+  const post = (route, body, headers) =>
+    httpGet(gateway.port, `/api/${route}?user_id=u1`, {
+      method: "POST",
+      headers: { "content-type": "application/json", ...headers },
+      body: JSON.stringify(body),
+    });
+  const limited = (headers) => post("user_service/slow", { ms: 1 }, headers);
+
+  async function assertServes() {
+    assert.equal(await rig.login(gateway, "url", issuer.token), 101);
+    assert.equal(await rig.login(gateway, "secret", rig.jwt(FIRST)), 101);
+    assert.equal((await post("pushed/echo", { msg: "x" })).status, 200);
+    assert.equal((await limited({ "idempotency-key": "one" })).status, 200, "the answer is replayed");
+    assert.equal((await limited()).status, 429);
+    const conn = await (await Conn.open(gateway)).join();
+    assert.equal((await conn.call("echo", { msg: "x" })).push.success, true);
+    await conn.close();
+  }
+
+  it("waits for the keys of the old workers, and keeps clients, pushes, limits and counters", { skip }, async () => {
+    const fun = 'TestPusher.fun(:pushed, "echo", :echo, [{"msg", :string}], [])';
+    await svc.run(`TestPusher.push(:"${gateway.node}", TestPusher.config(:pushed, "1", [${fun}], []), [])`);
+    await assertServes();
+    assert.deepEqual(await versions(), ["0.2.0", "0.2.0"]);
+    const metrics = await gateway.scrape();
+    const crowd = new rig.Crowd(gateway, 10, 100);
+    try {
+      await crowd.served();
+      issuer.down = true;
+      rig.install(BINARY, program);
+      const upgraded = gateway.ctl("upgrade");
+      await gateway.waitLine(/msg="ready" .* worker=3$/);
+      await gateway.waitLine(/JWT keys not fetched.* worker=3$/);
+      await gateway.json("stats");
+      assert.deepEqual((await gateway.json("workers")).map((w) => w.state), ["ready", "ready", "not ready"]);
+      issuer.down = false;
+      const { code, err } = await upgraded;
+      assert.equal(code, 0, err + gateway.log());
+      await crowd.served();
+    } finally {
+      await crowd.stop();
+    }
+    crowd.assertFaultless();
+    const installed = fs.statSync(program).ino;
+    for (const { pid } of await gateway.whole()) assert.equal(fs.statSync(`/proc/${pid}/exe`).ino, installed);
+    rig.assertNotBackwards(metrics, await gateway.scrape());
+    await assertServes();
+  });
+
+  it("leaves a parent that gives successors the files in force, and answers the old ctl", { skip }, async () => {
+    await gateway.json("reload");
+    fs.writeFileSync(secret, SECOND);
+    issuer.down = true;
+    await gateway.replaceAll();
+    await assertServes();
+    fs.writeFileSync(secret, FIRST);
+    const { stdout } = await promisify(execFile)(RELEASE, ["ctl", "-s", gateway.socket, "--json", "workers"]);
+    assert.equal(JSON.parse(stdout).length, 2);
+  });
+
+  it("can be followed by another, and taken back", { skip }, async () => {
+    fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("workers: 2", "workers: 3"));
+    await gateway.json("upgrade");
+    assert.deepEqual((await gateway.json("reload")).needs_restart, ["workers"]);
+    await assertServes();
+    issuer.down = false;
+    rig.install(RELEASE, program);
+    await gateway.json("upgrade");
+    assert.deepEqual(await versions(), ["0.2.0", "0.2.0"]);
+    await eventually(async () => (await rig.login(gateway, "url", issuer.token)) === 101, "it has its keys");
+    await assertServes();
+  });
+});
