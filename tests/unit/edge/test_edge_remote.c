@@ -121,7 +121,7 @@ static int begin(void **state)
     log_set_level(LOG_ERROR);
     rig_init(&r);
     r.options.call = (struct call_ops){
-        .node_up = fake_node_up, .ask = fake_begin, .commit = fake_commit, .abort = fake_abort, .cancel = fake_cancel, NULL};
+        .node_up = fake_node_up, .ask = fake_begin, .commit = fake_commit, .abort = fake_abort, .cancel = fake_cancel};
     method = (struct auth_method){
         .type = AUTH_REMOTE,
         .user_id_path = "user_id",
