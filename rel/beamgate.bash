@@ -6,7 +6,7 @@ _beamgate_names() {
 }
 
 _beamgate_ctl() {
-    local commands=" health top stats flows types call-flow cluster nodes links services failed limits counters global-counters clients groups pools applications sockets channels breakers sticky call trace config pull reload disconnect drain undrain workers upgrade log-level "
+    local commands=" health top stats flows types call-flow cluster nodes links services failed missing limits counters global-counters clients groups pools applications sockets channels breakers sticky call trace config pull reload disconnect drain undrain workers upgrade log-level "
     local i command= service=
     for ((i = 2; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
@@ -24,7 +24,7 @@ _beamgate_ctl() {
     call-flow) words+=" --version $(_beamgate_names "$service")" ;;
     top) words+=" --by=time --by=requests --by=errors --seconds" ;;
     types) words+=" --client" ;;
-    flows | failed | limits | pull) [ "$service" ] || words+=" $(_beamgate_names)" ;;
+    flows | failed | missing | limits | pull) [ "$service" ] || words+=" $(_beamgate_names)" ;;
     disconnect) words+=" --user --conn" ;;
     health) words+=" --all" ;;
     clients) words+=" --user" ;;

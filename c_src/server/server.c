@@ -216,7 +216,8 @@ static int start_configs(struct server *s, struct err *e)
     s->db = config_db_new(&s->metrics, c->limits.max_functions);
     s->failed = config_failed_new(FAILED_CONFIGS_MAX);
     const struct call_ops call = remote_calls_ops(s->calls, call_way(s));
-    s->checks = s->db ? function_checks_new(&call, s->db) : NULL;
+    const struct function_check_options checks = {call, s->db, &s->timers, slice_optional(c->requests.hook_node)};
+    s->checks = s->db ? function_checks_new(&checks) : NULL;
     const struct docs_options described = {is_on(s->config->requests.named_types), is_on(s->config->requests.typed_errors)};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     struct config_puller_options o = {
@@ -620,6 +621,7 @@ static void fill_facts(struct server *s)
     f->limiter = s->limiter;
     f->db = s->db;
     f->failed = s->failed;
+    f->checks = s->checks;
     f->puller = s->puller;
     f->receiver = s->receiver;
     f->relay = s->relay_groups ? relay_groups_rules(s->relay_groups) : NULL;

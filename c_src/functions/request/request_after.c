@@ -40,11 +40,17 @@ void after_hooks_forget(struct gateway *gw)
         hook_free(container_of(gw->after_hooks.next, struct after_hook, all));
 }
 
+/* E-047: an answer goes out, or has gone out, without its hook. r is NULL if no request waits for it. */
+static void report_loss(struct gateway *gw, struct fun_config *fc, const struct request *r, enum call_outcome outcome,
+                        struct slice reason)
+{
+    metric_inc(gw->o.metrics, METRIC_AFTER_HOOKS_DROPPED);
+    after_hook_log(fc, r, hook_words(outcome), reason);
+}
+
 static bool run_alone(struct after_hook *h)
 {
     h->alone = lasting_take(&h->gw->after_alone, h->asker, 1);
-    if (!h->alone)
-        metric_inc(h->gw->o.metrics, METRIC_AFTER_HOOKS_DROPPED);
     return h->alone;
 }
 
@@ -63,8 +69,10 @@ static struct after_hook *hook_new(const struct request *r, after_done_fn *done)
     return NULL;
 }
 
-static void hook_end(struct after_hook *h, enum call_outcome outcome, struct slice value)
+static void hook_end(struct after_hook *h, const struct request *r, enum call_outcome outcome, struct slice value)
 {
+    if (outcome != CALL_RETURN)
+        report_loss(h->gw, h->fc, r, outcome, value);
     if (h->told)
         tell_hook_end(h->gw->telemetry, h->fc, HOOK_AFTER, h->since_us, outcome, value);
     hook_free(h);
@@ -76,7 +84,7 @@ static void on_done(void *owner, uint64_t tag, enum call_outcome outcome, struct
     struct after_hook *h = owner;
     struct request *r = request_find(h->gw, tag);
     after_done_fn *done = h->done;
-    hook_end(h, outcome, value);
+    hook_end(h, r, outcome, value);
     if (!r)
         return;
     r->call = HANDLE_NONE;
@@ -90,7 +98,7 @@ bool after_leave(struct request *r)
     r->after = NULL;
     if (!h || run_alone(h))
         return h != NULL;
-    hook_end(h, CALL_BUSY, SLICE_NONE);
+    hook_end(h, NULL, CALL_BUSY, SLICE_NONE);
     return false;
 }
 
@@ -116,12 +124,13 @@ static void put_arguments(struct request *r, const struct response *resp, struct
 static bool hook_call(struct after_hook *h, struct request *r, const struct response *resp, handle_t *call)
 {
     const struct call_ops *ops = &r->gw->o.call;
-    bool coming;
-    struct buf *out = hook_begin(r, &r->fc->after_execute, 3, &coming);
-    if (!out)
+    enum call_outcome why;
+    struct buf *out = hook_begin(r, &r->fc->after_execute, 3, &why);
+    if (!out) {
+        report_loss(r->gw, r->fc, r, why, SLICE_NONE);
         return false;
+    }
     put_arguments(r, resp, out);
-    r->after_asked = true;
     h->since_us = h->told ? clock_now_us() : 0;
     if (h->told)
         tell_hook_start(r, HOOK_AFTER);
@@ -132,16 +141,21 @@ static bool hook_call(struct after_hook *h, struct request *r, const struct resp
 
 bool after_ask(struct request *r, const struct response *resp, after_done_fn *done)
 {
-    struct after_hook *h = is_shown(r, resp) ? hook_new(r, done) : NULL;
     handle_t call = HANDLE_NONE;
-    if (!h)
+    if (!is_shown(r, resp))
         return false;
+    r->after_asked = true;
+    struct after_hook *h = hook_new(r, done);
+    if (!h) {
+        report_loss(r->gw, r->fc, r, CALL_BUSY, SLICE_NONE);
+        return false;
+    }
     if (!hook_call(h, r, resp, &call)) {
         hook_free(h);
         return false;
     }
     if (call == HANDLE_NONE) {
-        hook_end(h, CALL_NODEDOWN, SLICE_NONE);
+        hook_end(h, r, CALL_NODEDOWN, SLICE_NONE);
         return false;
     }
     if (done) {

@@ -220,7 +220,6 @@ static bool read_response(struct slice value, struct response *resp)
 
 static void on_after_done(struct request *r, enum call_outcome outcome, struct slice value)
 {
-    const struct failure hook_failed = {.what = "after_execute failed, the answer stays as it was", .reason = value};
     struct response resp;
     if (outcome == CALL_RETURN && read_response(value, &resp)) {
         const struct failure made = {.kind = resp.can_retry ? FAILURE_UNAVAILABLE : FAILURE_INTERNAL,
@@ -232,8 +231,6 @@ static void on_after_done(struct request *r, enum call_outcome outcome, struct s
         finish_response(r, &resp);
         return;
     }
-    if (outcome != CALL_RETURN)
-        request_log(r, &hook_failed, NULL);
     send_held(r, NULL);
 }
 

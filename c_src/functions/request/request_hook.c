@@ -19,34 +19,56 @@
 /* -- asking ------------------------------------------------------------------------------------ */
 
 /* Opens a call of mfa with own arguments before its own, on the node that would run the call: the first candidate
- * that takes it. NULL when none does; *coming: one of them is being connected. */
-static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uint32_t own, bool *coming)
+ * that takes it. NULL when none does, with *why as for hook_begin(). */
+static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
-    enum call_outcome why;
+    enum call_outcome its;
     struct buf *out = NULL;
-    *coming = false;
+    *why = r->candidate_count ? CALL_ABSENT : CALL_NODEDOWN;
     for (uint32_t i = 0; !out && i < r->candidate_count; i++) {
-        if (starting_node_has(r->gw->starting, call_node_name(r, i), mfa->module, &why))
-            out = call->ask(call->ctx, call_node_name(r, i), mfa->module, mfa->function, own + mfa->args_count, &why);
-        *coming = *coming || (!out && why == CALL_CONNECTING);
+        if (starting_node_has(r->gw->starting, call_node_name(r, i), mfa->module, &its))
+            out = call->ask(call->ctx, call_node_name(r, i), mfa->module, mfa->function, own + mfa->args_count, &its);
+        if (!out && its != CALL_ABSENT && *why != CALL_CONNECTING)
+            *why = its;
     }
     return out;
 }
 
 /* The same for hooks, which an operator may have put on one node (E-046 want): when that cannot be reached they do not
  * run elsewhere, where their module may be another one. */
-struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, bool *coming)
+struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
-    enum call_outcome why;
     if (r->gw->o.hook_node.len == 0)
-        return ask_begin(r, hook, own, coming);
-    struct buf *out = NULL;
-    if (starting_node_has(r->gw->starting, r->gw->o.hook_node, hook->module, &why))
-        out = call->ask(call->ctx, r->gw->o.hook_node, hook->module, hook->function, own + hook->args_count, &why);
-    *coming = !out && why == CALL_CONNECTING;
-    return out;
+        return ask_begin(r, hook, own, why);
+    if (!starting_node_has(r->gw->starting, r->gw->o.hook_node, hook->module, why))
+        return NULL;
+    return call->ask(call->ctx, r->gw->o.hook_node, hook->module, hook->function, own + hook->args_count, why);
+}
+
+const char *hook_words(enum call_outcome outcome)
+{
+    switch (outcome) {
+    case CALL_ABSENT:
+        return "its node does not have it";
+    case CALL_TIMEOUT:
+        return "it timed out";
+    case CALL_BUSY:
+        return "too many calls or hooks are running";
+    default:
+        return "its node cannot be reached";
+    }
+}
+
+/* Nodes that have lacked a function for a minute are not starting any more, so another try will not help (E-185). */
+static bool lacks_for_good(const struct request *r, uint64_t *since_us, enum call_outcome outcome)
+{
+    enum { STARTING_US = 60 * 1000 * 1000 };
+    uint64_t now_us = r->gw->o.timers->now_us;
+    if (outcome == CALL_ABSENT && *since_us == 0)
+        *since_us = now_us;
+    return outcome == CALL_ABSENT && now_us - *since_us >= STARTING_US;
 }
 
 static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa, uint32_t timeout_ms, call_done_fn *done)
@@ -161,12 +183,14 @@ static struct failure hook_failure(const struct request *r, enum call_outcome ou
     buf_reset(text);
     if (outcome == CALL_TIMEOUT)
         buf_printf(text, "\"hook timed out after %ums\"", r->fc->hook_timeout_ms);
-    else if (outcome != CALL_EXIT && outcome != CALL_ABSENT)
+    else if ((outcome != CALL_EXIT && outcome != CALL_ABSENT) || value.len == 0)
         buf_puts(text, "\"hook could not be run\"");
     else if (!put_thrown(value, text))
         put_raised(value, text);
-    return (struct failure){.kind = is_undecided(outcome) ? FAILURE_HOOK_LOST : FAILURE_REJECTED, .ending = ENDING_MORE,
-                            .text = buf_slice(text), .what = "before_execute failed", .reason = value};
+    bool may_retry = is_undecided(outcome) && !lacks_for_good(r, &r->fc->before_lacked_since_us, outcome);
+    return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_REJECTED, .ending = ENDING_MORE,
+                            .text = buf_slice(text), .what = "before_execute failed", .reason = value,
+                            .words = hook_words(outcome), .hook = &r->fc->before_execute};
 }
 
 /* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant to
@@ -265,32 +289,34 @@ static void go_on_with(struct request *r, struct slice value)
     r->go_on(r, rejected || f.what ? &f : NULL);
 }
 
-static bool ask_before(struct request *r, const struct asked *a, bool *coming);
+static bool ask_before(struct request *r, const struct asked *a, enum call_outcome *why);
 
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct request *r = request_find(owner, tag);
     struct asked a;
-    bool coming;
+    enum call_outcome why;
     if (!r)
         return;
     r->call = HANDLE_NONE;
     if (r->told)
         tell_hook_end(r->gw->telemetry, r->fc, HOOK_BEFORE, r->step_us, outcome, value);
     if (outcome == CALL_RETURN) {
+        r->fc->before_lacked_since_us = 0;
         go_on_with(r, value);
-    } else if (!may_ask_others(r, outcome, &a) || !ask_before(r, &a, &coming)) {
+    } else if (!may_ask_others(r, outcome, &a) || !ask_before(r, &a, &why)) {
         const struct failure f = hook_failure(r, outcome, value);
         r->go_on(r, &f);
     }
 }
 
-static bool ask_before(struct request *r, const struct asked *a, bool *coming)
+static bool ask_before(struct request *r, const struct asked *a, enum call_outcome *why)
 {
     const struct mfa *hook = &r->fc->before_execute;
-    struct buf *out = hook_begin(r, hook, 2, coming);
+    struct buf *out = hook_begin(r, hook, 2, why);
     if (!out)
         return false;
+    *why = CALL_BUSY; /* if it cannot be sent */
     put_request(out, a, &r->gw->o.json);
     fun_config_put_term(r->fc, out);
     if (!ask_commit(r, out, hook, r->fc->hook_timeout_ms, on_before_done))
@@ -304,41 +330,48 @@ static bool ask_before(struct request *r, const struct asked *a, bool *coming)
 
 enum step stage_before_hook(struct request *r, struct asked *a, struct failure *f)
 {
-    bool coming;
+    enum call_outcome why;
     if (!r->fc->before_execute.present)
         return STEP_NEXT;
     r->absent = 0;
-    if (ask_before(r, a, &coming))
+    if (ask_before(r, a, &why))
         return STEP_WAITS;
-    return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, hook_failure(r, CALL_NODEDOWN, SLICE_NONE));
+    if (why == CALL_CONNECTING && link_wait(r))
+        return STEP_AGAIN;
+    return step_failed(f, hook_failure(r, why == CALL_ABSENT ? why : CALL_NODEDOWN, SLICE_NONE));
 }
 
 /* -- permission_callback -------------------------------------------------------------------------- */
 
-static bool ask_permission(struct request *r, const struct asked *a, bool *coming);
+static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why);
+
+static struct failure callback_failure(const struct request *r, const char *what, enum call_outcome outcome, struct slice value)
+{
+    bool may_retry = is_undecided(outcome) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
+    return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_DENIED, .ending = ENDING_DENIED, .what = what,
+                            .reason = value, .hook = &r->fc->permission_callback};
+}
 
 /* E-055: only exactly true allows. */
 static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct request *r = request_find(owner, tag);
     struct asked a;
-    bool coming;
+    enum call_outcome why;
     if (!r)
         return;
     r->call = HANDLE_NONE;
+    if (outcome == CALL_RETURN)
+        r->fc->callback_lacked_since_us = 0;
     if (outcome == CALL_RETURN && term_is_atom(value, "true")) {
         r->go_on(r, NULL);
         return;
     }
-    if (may_ask_others(r, outcome, &a) && ask_permission(r, &a, &coming))
+    if (may_ask_others(r, outcome, &a) && ask_permission(r, &a, &why))
         return;
-    struct failure f = {.kind = is_undecided(outcome) ? FAILURE_UNDECIDED : FAILURE_DENIED, .ending = ENDING_DENIED};
-    if (outcome != CALL_RETURN) {
-        f.what = "permission_callback failed";
-        f.reason = value;
-    } else {
-        f.words = "permission_callback did not return true";
-    }
+    struct failure f = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = "permission_callback did not return true"};
+    if (outcome != CALL_RETURN)
+        f = callback_failure(r, "permission_callback failed", outcome, value);
     r->go_on(r, &f);
 }
 
@@ -354,23 +387,22 @@ static void put_question(const struct request *r, const struct asked *a, struct 
     put_args(out, a, lim);
 }
 
-static bool ask_permission(struct request *r, const struct asked *a, bool *coming)
+static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why)
 {
     const struct mfa *callback = &r->fc->permission_callback;
     uint32_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
-    struct buf *out = ask_begin(r, callback, r->fc->callback_of_args ? 2 : 1, coming);
+    struct buf *out = ask_begin(r, callback, r->fc->callback_of_args ? 2 : 1, why);
     if (!out)
         return false;
+    *why = CALL_BUSY; /* if it cannot be sent */
     put_question(r, a, out);
     return ask_commit(r, out, callback, timeout_ms, on_permission_done);
 }
 
 enum step stage_permission(struct request *r, struct asked *a, struct failure *f)
 {
-    static const struct failure unasked = {
-        .kind = FAILURE_UNDECIDED, .ending = ENDING_DENIED, .what = "permission_callback cannot be asked"};
-    static char why[200];
-    bool coming;
+    static char words[200];
+    enum call_outcome why;
     if (permission_is_free(r->fc))
         return STEP_NEXT;
     switch (permission_check(r->fc, request_user(r->gw, a), a->who->roles, a->who->roles_count, a->f.args)) {
@@ -378,11 +410,14 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
         return STEP_NEXT;
     case PERMISSION_ASK:
         r->absent = 0;
-        if (ask_permission(r, a, &coming))
+        if (ask_permission(r, a, &why))
             return STEP_WAITS;
-        return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, unasked);
+        if (why == CALL_CONNECTING && link_wait(r))
+            return STEP_AGAIN;
+        why = why == CALL_ABSENT ? why : CALL_NODEDOWN;
+        return step_failed(f, callback_failure(r, "permission_callback cannot be asked", why, SLICE_NONE));
     default:
-        permission_explain(r->fc, request_user(r->gw, a), why, sizeof(why));
-        return step_failed(f, (struct failure){.kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = why});
+        permission_explain(r->fc, request_user(r->gw, a), words, sizeof(words));
+        return step_failed(f, (struct failure){.kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = words});
     }
 }

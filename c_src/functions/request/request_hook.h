@@ -8,7 +8,10 @@
 enum step stage_before_hook(struct request *r, struct asked *a, struct failure *f);
 /* Checks the permission, and asks permission_callback where that decides (E-055..E-060). */
 enum step stage_permission(struct request *r, struct asked *a, struct failure *f);
-/* Opens a call of a hook with own arguments before its own. NULL: nobody takes it; *coming: its node is connecting. */
-struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, bool *coming);
+/* Opens a call of a hook with own arguments before its own. NULL: nobody takes it. Then *why is CALL_CONNECTING if
+ * a node is being connected, CALL_ABSENT if all nodes lack the hook, and something else otherwise. */
+struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why);
+/* Says for the log why a hook has failed that gave no reason. */
+const char *hook_words(enum call_outcome outcome);
 
 #endif

@@ -56,13 +56,26 @@ static const char *more_of(uint64_t suppressed)
     return text;
 }
 
+/* Nothing when there is no hook. Valid until the next call. */
+static const char *hook_of(const struct mfa *hook)
+{
+    static char text[400];
+    char name[300];
+    if (!hook)
+        return "";
+    snprintf(name, sizeof(name), "%.*s:%.*s", (int)hook->module.len, hook->module.ptr, (int)hook->function.len,
+             hook->function.ptr);
+    snprintf(text, sizeof(text), " hook=%s", log_text(slice_str(name)));
+    return text;
+}
+
 /* class: NULL when the request goes on. */
 static void write_line(const struct request *r, const struct failure *f, enum log_level level, const char *class,
                        struct slice reason, uint64_t suppressed)
 {
-    log_write(level, "request", f->what ? f->what : failure_rows[f->kind].text, "%s%s%s%s reason=%s%s", class ? "class=" : "",
-              class ? class : "", class ? " " : "", request_log_facts(r, node_of(r, f)), log_long_text(reason),
-              more_of(suppressed));
+    log_write(level, "request", f->what ? f->what : failure_rows[f->kind].text, "%s%s%s%s%s reason=%s%s", class ? "class=" : "",
+              class ? class : "", class ? " " : "", request_log_facts(r, node_of(r, f)), hook_of(f->hook),
+              log_long_text(reason), more_of(suppressed));
 }
 
 /* All of them, or of each function a few that were slow. */
@@ -95,5 +108,26 @@ void request_log(const struct request *r, const struct failure *f, const char *c
         term_inspect(f->reason, &text, INSPECT_MAX);
         write_line(r, f, LOG_DEBUG, class, buf_slice(&text), 0);
     }
+    buf_fini(&text);
+}
+
+void after_hook_log(struct fun_config *fc, const struct request *r, const char *words, struct slice reason)
+{
+    uint64_t suppressed = 0;
+    struct buf text;
+    if (!log_enabled(LOG_WARNING) || !log_limit_pass(&fc->log_limit, &suppressed))
+        return;
+    buf_init(&text, 0);
+    if (reason.len)
+        term_inspect_as(TERM_SHOWN_SHAPE, reason, &text, SHAPE_MAX);
+    else
+        buf_puts(&text, words);
+    const char *msg = "after_execute failed, the answer stays as it was", *hook = hook_of(&fc->after_execute);
+    if (r)
+        log_warning("request", msg, "%s%s reason=%s%s", request_log_facts(r, call_node_now(r)), hook,
+                    log_long_text(buf_slice(&text)), more_of(suppressed));
+    else
+        log_warning("request", msg, "service=%s request_type=%s%s reason=%s%s", log_text(fc->service),
+                    log_text(fc->request_type), hook, log_long_text(buf_slice(&text)), more_of(suppressed));
     buf_fini(&text);
 }

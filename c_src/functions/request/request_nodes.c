@@ -327,25 +327,6 @@ static enum step ask_nodes(struct request *r, struct failure *f)
     return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, nobody);
 }
 
-/* [], or visible, connected, or a list of one of them. */
-static bool asks_for_others(const struct mfa *mfa)
-{
-    struct slice kind = mfa->args;
-    struct term_reader t = term_reader(kind);
-    uint32_t n;
-    if (term_peek(&t) == TERM_LIST && (term_read_list(&t, &n) != BG_OK || n != 1 || term_skip(&t, &kind) != BG_OK))
-        return false;
-    return term_is_atom(kind, "visible") || term_is_atom(kind, "connected");
-}
-
-static bool means_connected_nodes(const struct mfa *mfa)
-{
-    if (mfa->args_count > 1 || (mfa->args_count == 1 && !asks_for_others(mfa)))
-        return false;
-    return (slice_is(mfa->module, "erlang") && slice_is(mfa->function, "nodes")) ||
-           (slice_is(mfa->module, "Elixir.Node") && slice_is(mfa->function, "list"));
-}
-
 /* The list of what we are connected to, as a term, so that it takes the way of an answer. */
 static struct node_list *connected_nodes(struct gateway *gw, const struct fun_config *fc)
 {
@@ -369,7 +350,7 @@ enum step nodes_resolve(struct request *r, struct failure *f)
     if (r->nodes)
         return STEP_NEXT;
     struct node_list *l = find_list(gw, r->fc);
-    if (!l && means_connected_nodes(&r->fc->nodes_mfa))
+    if (!l && fun_config_names_connected(r->fc))
         l = connected_nodes(gw, r->fc);
     if (!l)
         return ask_nodes(r, f);
@@ -390,7 +371,7 @@ const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_con
     if (fc->nodes_kind != NODES_MFA)
         return fc->nodes;
     l = find_list(gw, fc);
-    if (!l && means_connected_nodes(&fc->nodes_mfa))
+    if (!l && fun_config_names_connected(fc))
         l = connected_nodes(gw, fc);
     *count = l ? l->count : 0;
     return l ? l->name : NULL;

@@ -70,11 +70,12 @@ enum ending {
 struct failure {
     enum failure_kind kind;
     enum ending ending;
-    struct slice text;   /* for the client */
-    const char *what;    /* for the log, when there is more to say than the kind: somebody has to look at it */
-    struct slice reason; /* the term that another node gave for it, */
-    const char *words;   /* or our own; NULL: none */
-    struct slice node;   /* where, unless it is the node of the last call */
+    struct slice text;      /* for the client */
+    const char *what;       /* for the log, when there is more to say than the kind: somebody has to look at it */
+    struct slice reason;    /* the term that another node gave for it, */
+    const char *words;      /* or our own; NULL: none */
+    const struct mfa *hook; /* the hook or callback that has failed; NULL: none */
+    struct slice node;      /* where, unless it is the node of the last call */
 };
 
 /* What a stage returns. The state machine acts on it: it keeps a request that waits, and answers a failure. */

@@ -7,6 +7,9 @@
 /* request_log.c writes one line, found by the id that the client knows. It has the shape of a reason, at debug all of
  * it. class is that of the failure if the request fails of it, and NULL if it goes on. */
 void request_log(const struct request *r, const struct failure *f, const char *class);
+/* Logs that an answer of fc goes out without its after hook, at a bounded rate. r is NULL if no request waits for the
+ * hook. The line has the shape of reason, or else the words. */
+void after_hook_log(struct fun_config *fc, const struct request *r, const char *words, struct slice reason);
 /* What every line about a request has: whose it is, for what, where and how long. Valid until the next call. */
 const char *request_log_facts(const struct request *r, struct slice node);
 /* It has ended, and took log_requests_from_us or more. */

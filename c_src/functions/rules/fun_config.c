@@ -755,3 +755,23 @@ void fun_config_put_term(const struct fun_config *fc, struct buf *out)
     buf_add_slice(out, fc->term_head);
     term_put_atom(out, fc->disabled ? "true" : "false");
 }
+
+/* [], or visible, connected, or a list of one of them. */
+static bool asks_for_others(const struct mfa *mfa)
+{
+    struct slice kind = mfa->args;
+    struct term_reader t = term_reader(kind);
+    uint32_t n;
+    if (term_peek(&t) == TERM_LIST && (term_read_list(&t, &n) != BG_OK || n != 1 || term_skip(&t, &kind) != BG_OK))
+        return false;
+    return term_is_atom(kind, "visible") || term_is_atom(kind, "connected");
+}
+
+bool fun_config_names_connected(const struct fun_config *fc)
+{
+    const struct mfa *mfa = &fc->nodes_mfa;
+    if (mfa->args_count > 1 || (mfa->args_count == 1 && !asks_for_others(mfa)))
+        return false;
+    return (slice_is(mfa->module, "erlang") && slice_is(mfa->function, "nodes")) ||
+           (slice_is(mfa->module, "Elixir.Node") && slice_is(mfa->function, "list"));
+}

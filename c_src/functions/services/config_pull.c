@@ -667,7 +667,7 @@ static void offer_done(struct pulled_service *s)
         buf_reset(&s->version);
     telemetry_tell_stored(s->o->telemetry, o->stored, s->config.service);
     if (changed)
-        function_check(s->o->checks, s->config.service, o->origin);
+        function_check(s->o->checks, s->config.service);
     succeed(s, o->stored);
 }
 

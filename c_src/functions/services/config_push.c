@@ -307,7 +307,7 @@ static void accepted(struct push *p)
     metric_inc(r->o.metrics, p->replaces ? METRIC_PUSHES_SKIPPED : METRIC_PUSHES);
     log_accepted(p);
     tell_accepted(p);
-    function_check(r->o.checks, p->config.service, p->node);
+    function_check(r->o.checks, p->config.service);
     if (p->replaces)
         put_skipped(&p->answer);
     else

@@ -379,6 +379,8 @@ const struct ctl_command ctl_commands[] = {
     {"services", "", "where functions come from: services pulled and pushed", NULL, 0, 0, NULL, TABLE},
     {"failed", OF_SERVICE, "FunConfigs that were refused, and why", "The newest first. They are kept for 24 hours.", 0, 1,
      NULL, TABLE},
+    {"missing", OF_SERVICE, "functions and hooks that FunConfigs name and their nodes lack",
+     "TYPE is one of the CONFIGS that name it. What is missing is looked for again each minute.", 0, 1, NULL, TABLE},
     {"limits", OF_SERVICE, "rate limits, and what each has refused", NULL, 0, 1, NULL, TABLE},
     {"counters", OF_SERVICE, "counters of the rate limits of functions", NULL, 0, 1, value_option, TABLE},
     {"global-counters", "", "counters of the global rate limits", NULL, 0, 0, value_option, TABLE},

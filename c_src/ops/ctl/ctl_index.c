@@ -5,7 +5,7 @@
 
 const struct ctl_group ctl_groups[] = {
     {"Status", {"health", "top", "stats", "config", "workers"}},
-    {"Functions", {"flows", "call-flow", "call", "trace", "services", "failed", "pools", "types"}},
+    {"Functions", {"flows", "call-flow", "call", "trace", "services", "failed", "missing", "pools", "types"}},
     {"Clients", {"clients", "groups"}},
     {"Phoenix applications", {"applications", "sockets", "channels"}},
     {"Cluster", {"nodes", "links", "cluster", "breakers", "sticky"}},

@@ -6,6 +6,8 @@
  */
 #include "diagnostics_internal.h"
 
+#include <stdio.h>
+
 #define LIBRARY "Elixir.PhoenixGenApi."
 
 enum runs { RUNS, RUNS_WITH_LIMITER, RUNS_WITH_RELAY };
@@ -97,6 +99,22 @@ static void put_own(const struct facts *f, bool ready, const char *reason, struc
     diag_put_loop(f, out);
 }
 
+/* Names the first hook, callback, encoder or nodes function that a node lacks. The status stays as it is. */
+static void add_missing_hook(const struct facts *f, char *reason, size_t size)
+{
+    const struct missing_function *m;
+    size_t len = strlen(reason);
+    for (size_t i = 0; f->checks && (m = function_checks_missing(f->checks, i)); i++) {
+        if (strcmp(m->field, "mfa") == 0)
+            continue;
+        int n = snprintf(reason + len, size - len, "%s%s %.*s is missing on %.*s (see ctl missing)", len ? "; " : "", m->field,
+                         (int)m->name.len, m->name.ptr, (int)m->node.len, m->node.ptr);
+        if (n < 0 || (size_t)n >= size - len)
+            reason[len] = '\0';
+        return;
+    }
+}
+
 static bool is_strained(const struct facts *f, uint64_t max_memory_bytes)
 {
     return process_count(f->processes) >= f->config->limits.max_processes / 10 * 9 ||
@@ -118,6 +136,7 @@ enum rpc_outcome diag_health_check(void *ctx, const struct rpc_call *call, struc
     bool ready = f->cluster && facts_ready(f, reason, sizeof(reason));
     if (f->cluster)
         facts_add_cause(f, reason, sizeof(reason));
+    add_missing_hook(f, reason, sizeof(reason));
     bool strained = is_strained(f, max_memory_bytes);
     term_put_map(out, 4);
     pair_atom(out, "status", !registered ? "error" : strained || !ready || facts_lacks_nodes(f) ? "degraded" : "ok");

@@ -116,6 +116,22 @@ static uint64_t failed_bytes(const struct facts *f)
     return sum;
 }
 
+/* ---- functions that FunConfigs name and nodes lack ------------------------------------------------------- */
+
+static const struct fact_column missing_columns[] = {
+    {"service", FACT_TEXT, "SERVICE"}, {"field", FACT_ATOM, "FIELD"},       {"function", FACT_TEXT, "FUNCTION"},
+    {"node", FACT_ATOM, "NODE"},       {"request_type", FACT_TEXT, "TYPE"}, {"configs", FACT_NUMBER, "CONFIGS"},
+};
+
+static bool step_missing_functions(struct fact_walk *w)
+{
+    const struct missing_function *m = function_checks_missing(w->f->checks, w->pos.at++);
+    if (m)
+        GIVE(w, missing_columns, TEXT(m->service), WORD(m->field), TEXT(m->name), TEXT(m->node), TEXT(m->request_type),
+             NUMBER(m->configs));
+    return m != NULL;
+}
+
 /* ---- services: those that are pulled, then those that are only pushed ------------------------------------ */
 
 static const struct fact_column service_columns[] = {
@@ -554,6 +570,7 @@ const struct fact_table fact_tables[] = {
      function_bytes},
     {"limits", "beamgate_limits", COLUMNS(limit_columns), 4, 8, PART(limiter), step_limits, NULL, NULL},
     {"services", "beamgate_services", COLUMNS(service_columns), 1, 10, PART(puller), step_services, NULL, NULL},
+    {"missing", "beamgate_missing", COLUMNS(missing_columns), 4, 6, PART(checks), step_missing_functions, NULL, NULL},
     {"clients", "beamgate_clients", COLUMNS(client_columns), 1, 6, PART(edge), step_clients, clients_size, NULL},
     {"links", "beamgate_links", COLUMNS(link_columns), 1, 6, PART(cluster), step_links, NULL, NULL},
     {"applications", "beamgate_applications", COLUMNS(application_columns), 1, 6, PART(hosted), step_applications, NULL, NULL},

@@ -102,6 +102,7 @@ struct fun_config {
     struct log_limit log_limit; /* of lines about its requests */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
     uint64_t lacked_since_us; /* when all its nodes first said that they do not have it; 0: one has */
+    uint64_t before_lacked_since_us, callback_lacked_since_us; /* the same for before_execute and permission_callback */
 };
 
 /* Bounds on what a service may send. */
@@ -147,6 +148,8 @@ int fun_config_args(struct arena *a, struct slice list, struct slice *args, uint
 /* As a FunConfig writes them: "list_string", "async". Constants. */
 const char *arg_type_name(enum arg_type type);
 const char *response_type_name(enum response_type type);
+/* Whether its nodes function is {erlang, nodes, []} or the like, which the gateway answers itself (E-160). */
+bool fun_config_names_connected(const struct fun_config *fc);
 /* The argument called name, or NULL. *index may be NULL. */
 const struct arg_spec *fun_config_arg(const struct fun_config *fc, struct slice name, uint32_t *index);
 /* The argument that a raw key of checked JSON names, or NULL. */

@@ -1,21 +1,42 @@
 /*
  * function_check.h: whether the functions that FunConfigs name are there, with as many arguments as calls of them will
- * have: a warning when they arrive instead of an error at the first call.
+ * have: a warning when they arrive instead of an error at the first call (E-047).
  */
 #ifndef BEAMGATE_FUNCTION_CHECK_H
 #define BEAMGATE_FUNCTION_CHECK_H
 
 #include "base/call.h"
+#include "base/timers.h"
 #include "functions/rules/config_db.h"
 
 struct function_checks;
 
-/* call is copied, db borrowed. NULL without memory. */
-struct function_checks *function_checks_new(const struct call_ops *call, const struct config_db *db) MUST_CHECK;
+struct function_check_options {
+    struct call_ops call;
+    const struct config_db *db;
+    struct timers *timers;
+    struct slice hook_node; /* E-046; empty: none */
+};
+
+/* A function that FunConfigs name and that a node lacks. */
+struct missing_function {
+    struct slice service;
+    struct slice request_type; /* of one FunConfig that names it */
+    const char *field;         /* "mfa", "after_execute", ... */
+    struct slice name;         /* Module:function/arity */
+    struct slice node;
+    uint32_t configs; /* So many FunConfigs name it. */
+};
+
+/* o is copied, what it points to is borrowed. NULL without memory. */
+struct function_checks *function_checks_new(const struct function_check_options *o) MUST_CHECK;
 /* Forgets what is under way. NULL is fine. */
 void function_checks_free(struct function_checks *c);
-/* Looks, on node, for the functions of a service that the node has brought; the log tells what is missing. A module that
- * is not there says nothing: the functions may run elsewhere. Both are copied. c NULL: nothing happens. */
-void function_check(struct function_checks *c, struct slice service, struct slice node);
+/* Looks for the functions, hooks, callbacks, encoders and nodes functions of a service that has changed. The log tells
+ * what is missing, and which timeouts are infinite. A function's own module may be absent, since the function may run on
+ * other nodes. service is copied. c NULL: nothing happens. */
+void function_check(struct function_checks *c, struct slice service);
+/* Returns what is missing, from index 0 on, and NULL at the end. It is valid until the loop runs again. */
+const struct missing_function *function_checks_missing(const struct function_checks *c, size_t index);
 
 #endif

@@ -17,6 +17,7 @@
 #include "functions/rules/rate_limiter.h"
 #include "functions/services/config_puller.h"
 #include "functions/services/config_receiver.h"
+#include "functions/services/function_check.h"
 #include "hosted/hosted.h"
 #include "messaging/relay/relay.h"
 
@@ -39,6 +40,7 @@ struct facts {
     struct rate_limiter *limiter; /* NULL: switched off */
     struct config_db *db;
     struct config_failed *failed;
+    const struct function_checks *checks;
     struct config_puller *puller;
     struct config_receiver *receiver;
     const struct relay *relay;

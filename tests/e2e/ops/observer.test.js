@@ -368,7 +368,8 @@ describe("Table Viewer (D-21)", () => {
       {Enum.map(tables, & &1[:name]), Enum.all?(tables, &(is_integer(&1[:size]) and is_integer(&1[:memory]))),
         ${rpc(":observer_backend", ":get_table_list", "[:mnesia, opts]")}}`,
       "{[PhoenixGenApi.ConfigDb, PhoenixGenApi.ConfigFailed, :phoenix_gen_api_sticky_nodes, :rate_limiter_global, " +
-        ":rate_limiter_api, :beamgate_limits, :beamgate_services, :beamgate_clients, :beamgate_links, :beamgate_breakers, " +
+        ":rate_limiter_api, :beamgate_limits, :beamgate_services, :beamgate_missing, :beamgate_clients, " +
+        ":beamgate_links, :beamgate_breakers, " +
         ":phoenix_gen_api_relay_groups, :beamgate_pools, :beamgate_nodes, :beamgate_functions, :beamgate_config], true, []}");
   });
 

@@ -387,6 +387,23 @@ static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
         assert_frame(w, 2 * i, rows[i].push);
         assert_frame(w, 2 * i + 1, "reply 7 1 ok \"get\"");
     }
+    assert_int_equal(w->metrics.value[METRIC_AFTER_HOOKS_DROPPED], 2); /* the exit and the timeout (E-047) */
+}
+
+/* E-047 */
+static void a_hook_that_is_missing_for_a_minute_is_not_worth_another_try(void **state)
+{
+    struct fake_world *w = *state;
+    static const char *const fields[] = {", before_execute: {H, :before}", ", permission_callback: {H, :allow, []}"};
+    for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
+        fake_function(w, "get", fields[i]);
+        for (int seconds = 0; seconds <= 60; seconds += 30) {
+            fake_request(w, "1", ASK("get"));
+            fake_answer(w, w->calls - 1, CALL_ABSENT, "{:undef, []}");
+            assert_non_null(strstr(w->frame[w->frames - 2], seconds < 60 ? "\"can_retry\":true" : "\"can_retry\":false"));
+            timers_run(&w->timers, w->timers.now_us + 30000000, 0);
+        }
+    }
 }
 
 static void an_after_hook_may_change_errors_but_no_denial(void **state)
@@ -505,6 +522,7 @@ int main(void)
         TEST(a_result_encoder_that_fails_is_an_error),
         TEST(the_response_that_an_after_hook_returns_is_the_answer),
         TEST(an_after_hook_may_change_errors_but_no_denial),
+        TEST(a_hook_that_is_missing_for_a_minute_is_not_worth_another_try),
         TEST(an_after_hook_ends_its_work_when_the_client_leaves),
         TEST(all_three_have_their_say_in_order),
         TEST(errors_show_no_fields_of_structs),
