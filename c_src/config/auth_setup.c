@@ -1,6 +1,6 @@
 /*
- * auth_setup.c: see auth_setup.h. The one place where secrets of clients' tokens are read. They live on only as derived
- * keys, and no message holds a byte of them.
+ * auth_setup.c: see auth_setup.h. The one place where secrets of clients' tokens are read. Here they live on only as
+ * derived keys, and no message holds a byte of them.
  */
 #include "config/auth_setup.h"
 

@@ -148,9 +148,11 @@ static void list_services(const struct walk *w)
     struct config_puller_status status;
     for (size_t pos = 0; config_puller_next(w->s->puller, &pos, &status);) {
         struct slice name = status.config->service;
+        uint64_t lost_us = w->s->worker->db_lost_us;
+        uint64_t changed_us = status.stored_at_us > lost_us ? status.stored_at_us : lost_us;
         bool is_pushed = status.config->start == PULL_PUSHED;
         bool held = status.node.len > 0 || (!is_pushed && config_db_source_count(w->s->db, name) > 0);
-        w->fn(w->h, &(struct holding){is_pushed ? &pushed : &pulled, name, pos - 1, held, status.stored_at_us});
+        w->fn(w->h, &(struct holding){is_pushed ? &pushed : &pulled, name, pos - 1, held, changed_us});
         if (!is_pushed)
             w->fn(w->h, &(struct holding){.kind = &nodes, .name = name, .held = has_link(w->s, status.nodes)});
     }

@@ -204,11 +204,28 @@ static enum worker_state state_of(struct worker *w)
     return w->was_ready ? WORKER_READY : WORKER_UNREADY;
 }
 
+/* A successor takes the copies of pulled functions after the journal, so they must not be older than an acknowledged
+ * change. */
+static void publish_changes(struct worker *w)
+{
+    const struct server *s = w->server;
+    bool changed = w->was_ready && w->db_generation != config_db_generation(s->db);
+    if (w->was_ready && w->db_losses != config_db_losses(s->db))
+        w->db_lost_us = clock_now_us();
+    w->applied = worker_changes_applied(w->changes);
+    w->db_generation = config_db_generation(s->db);
+    w->db_losses = config_db_losses(s->db);
+    if (changed)
+        holdings_publish(w->holdings);
+}
+
 void worker_turn(struct server *s)
 {
     struct worker *w = s->worker;
     struct worker_seat *seat = w->seat;
     worker_changes_turn(w->changes);
+    if (w->applied != worker_changes_applied(w->changes))
+        publish_changes(w);
     enum worker_state state = state_of(w);
     atomic_store_explicit(&seat->beat_us, s->timers.now_us, memory_order_relaxed);
     atomic_store_explicit(&seat->connections, edge_connections(s->edge), memory_order_relaxed);

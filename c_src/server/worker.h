@@ -41,6 +41,11 @@ struct worker {
     uint32_t ticket_epoch;
     enum log_level log_level;
     bool was_ready;
+    /* These three were read after the last entry of the journal. */
+    uint64_t applied;
+    uint64_t db_generation;
+    uint64_t db_losses;
+    uint64_t db_lost_us; /* when a change by rpc last replaced or removed a function; 0 if none has */
 };
 
 /* Returns 1 with *w filled in if this process was started as a worker, 0 if it was not, or BG_EINVAL with a text. */

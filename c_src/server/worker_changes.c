@@ -370,6 +370,11 @@ bool worker_changes_caught_up(const struct worker_changes *c)
     return !c || c->applied >= shared_journal_last(c->journal);
 }
 
+uint64_t worker_changes_applied(const struct worker_changes *c)
+{
+    return c->applied;
+}
+
 /* A worker that starts repeats the last reload of the others, which is older than what the journal holds. */
 void worker_changes_limits_reloaded(struct worker_changes *c)
 {

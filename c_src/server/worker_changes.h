@@ -21,6 +21,8 @@ void worker_changes_free(struct worker_changes *c);
 void worker_changes_turn(struct worker_changes *c);
 /* Whether this worker has applied all entries. */
 bool worker_changes_caught_up(const struct worker_changes *c);
+/* Returns the number of the last entry that this worker has applied. c must not be NULL. */
+uint64_t worker_changes_applied(const struct worker_changes *c);
 /* A reload has put the configured rate limits in place of those that were set by rpc. */
 void worker_changes_limits_reloaded(struct worker_changes *c);
 

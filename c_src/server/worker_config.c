@@ -141,6 +141,7 @@ void worker_keep_options(struct worker *w, struct server_config *c)
         keep_number(w, "control.max_clients", &c->control.max_clients, max_clients);
     keep_number(w, "rate_limiter.max_bytes", &c->rate_limiter.max_bytes,
                 shared_memory_size(w->counters_fd, SHARED_RATE_LIMITS));
-    keep_number(w, "http_api.idempotency_max_bytes", &c->http_api.idempotency_max_bytes,
-                shared_memory_size(w->counters_fd, SHARED_IDEMPOTENCY));
+    if (c->http_api.path)
+        keep_number(w, "http_api.idempotency_max_bytes", &c->http_api.idempotency_max_bytes,
+                    shared_memory_size(w->counters_fd, SHARED_IDEMPOTENCY));
 }

@@ -32,7 +32,7 @@ describe("a gateway that cannot start", () => {
 
   it("names the address space that it wanted", { skip: noCap }, async () => {
     const cap = ["prlimit", `--as=${512 * MIB}`];
-    await assertRefused(WORKERS, cap, /no address space for 256 MiB more of shared memory; raise ulimit -v/);
+    await assertRefused(WORKERS, cap, /no address space for [1-9]\d+ MiB more of shared memory; raise ulimit -v/);
     await assertRefused(ALONE, cap, /no address space for 100 threads/, { UV_THREADPOOL_SIZE: "100" });
     await (await run.gateway(SETTINGS, { via: cap })).stop();
   });

@@ -15,6 +15,7 @@ const skip = !RELEASE && "needs a build of 0.2.0: make test-more";
 const [FIRST, SECOND] = ["a", "b"].map((letter) => letter.repeat(32));
 const ABSENT = "  - {service: absent, nodes: [nobody@127.0.0.1], module: Absent, function: get}\n";
 const MORE = `http_api: {path: /api}
+applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]
 rate_limiter:
   api_limits: [{service: user_service, request_type: slow, key: user_id, max_requests: 1, window_ms: 600000}]\n`;
 
@@ -24,7 +25,8 @@ describe("an upgrade from 0.2.0", () => {
   before(async () => {
     if (skip) return;
     run = await Run.start();
-    [svc, issuer] = await Promise.all([run.beam("svc"), rig.startIssuer()]);
+    const main = `Code.require_file("${ROOT}/tests/hosted/standin_second.exs"); TestNode.main()`;
+    [svc, issuer] = await Promise.all([run.beam("svc", { main }), rig.startIssuer()]);
     [program, secret] = ["beamgate", "secret"].map((name) => path.join(run.dir, name));
     fs.writeFileSync(secret, FIRST, { mode: 0o600 });
     rig.install(RELEASE, program);
@@ -34,6 +36,7 @@ describe("an upgrade from 0.2.0", () => {
     const edit = (text) =>
       text.replace("event: api\n", `$&${sockets}`).replace("services:\n", `$&${ABSENT}`) + MORE;
     gateway = await rig.startWorkers(run, 2, { binary: program, edit });
+    for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`));
   });
   after(() => run?.stop());
 
@@ -54,6 +57,8 @@ describe("an upgrade from 0.2.0", () => {
     assert.equal((await limited()).status, 429);
     const conn = await (await Conn.open(gateway)).join();
     assert.equal((await conn.call("echo", { msg: "x" })).push.success, true);
+    conn.send(["9", "9", "room:1", "phx_join", {}]);
+    assert.equal((await conn.recvJson())[4].status, "ok", "the application answers");
     await conn.close();
   }
 
@@ -104,10 +109,25 @@ describe("an upgrade from 0.2.0", () => {
     assert.deepEqual((await gateway.json("reload")).needs_restart, ["workers"]);
     await assertServes();
     issuer.down = false;
+    const from = gateway.lines.length;
     rig.install(RELEASE, program);
     await gateway.json("upgrade");
     assert.deepEqual(await versions(), ["0.2.0", "0.2.0"]);
     await eventually(async () => (await rig.login(gateway, "url", issuer.token)) === 101, "it has its keys");
+    for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`), 0, from);
     await assertServes();
+  });
+
+  it("works the other way round: this release's parent supervises workers of 0.2.0", { skip }, async () => {
+    await gateway.stop();
+    rig.install(BINARY, program);
+    gateway = await rig.startWorkers(run, 1, { binary: program, name: "newer" });
+    rig.install(RELEASE, program);
+    await gateway.json("upgrade");
+    await gateway.replaceAll();
+    assert.deepEqual(await versions(), ["0.2.0"]);
+    rig.install(BINARY, program);
+    await gateway.json("upgrade");
+    assert.notDeepEqual(await versions(), ["0.2.0"]);
   });
 });

@@ -135,8 +135,11 @@ describe("a successor", () => {
     await svc.run("TestService.Supporter.hide(:this_raises)");
     await gateway.json("upgrade");
     assert.deepEqual(await serves(), [101, true]);
+    const db = (fn, args) => svc.run(`:rpc.call(:"${gateway.node}", PhoenixGenApi.ConfigDb, :${fn}, [${args}])`);
+    assert.equal(await db("delete", '"user_service", "slow"'), ":ok");
     await gateway.replaceAll();
     assert.deepEqual(await serves(), [101, true]);
+    assert.equal(await db("get_latest", '"user_service", "slow"'), "{:error, :not_found}");
     await svc.run('TestService.Supporter.hide(["echo"])');
     await eventually(async () => !(await echoes(gateway)), "a copied function is withdrawn");
     await gateway.stop();
