@@ -242,7 +242,7 @@ int key_fetch_start(uv_loop_t *loop, struct timers *timers, struct metrics *m, c
         free(f);
         return err_set(e, BG_ENOMEM, 0, "no memory to fetch %s", url);
     }
-    *f = (struct key_fetch){.source.refresh = refresh,
+    *f = (struct key_fetch){.source = {.refresh = refresh, .url = url},
                             .timers = timers,
                             .metrics = m,
                             .from = from,

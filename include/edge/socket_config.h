@@ -52,6 +52,7 @@ enum auth_type {
 struct key_source {
     void (*refresh)(struct key_source *source); /* Has the keys fetched as soon as that is allowed. */
     bool awaited;                               /* A fetch is due or under way, and clients should wait for it. */
+    const char *url;                            /* This is jwks_url, or else the issuer. */
 };
 
 /* One way to identify a client. Its files have been read and its keys derived. */

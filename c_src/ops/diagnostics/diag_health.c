@@ -137,6 +137,7 @@ enum rpc_outcome diag_health_check(void *ctx, const struct rpc_call *call, struc
     if (f->cluster)
         facts_add_cause(f, reason, sizeof(reason));
     add_missing_hook(f, reason, sizeof(reason));
+    facts_add_missing_keys(f, reason, sizeof(reason));
     bool strained = is_strained(f, max_memory_bytes);
     term_put_map(out, 4);
     pair_atom(out, "status", !registered ? "error" : strained || !ready || facts_lacks_nodes(f) ? "degraded" : "ok");

@@ -1,13 +1,14 @@
 // Keys follow their issuer: discovery, withdrawal, CAs and a proxy. Issuers and the proxy are servers on loopback.
 "use strict";
 const assert = require("node:assert/strict");
-const { spawnSync } = require("node:child_process");
+const { execFile, spawnSync } = require("node:child_process");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
 const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
 const zlib = require("node:zlib");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
@@ -126,16 +127,21 @@ describe("keys", { concurrency: true }, () => {
   });
 
   it("give a caller 503 while they are unknown", async () => {
-    const gateway = await run.gateway(settings({ late: byUrl("late", failing(503)) }), { name: "late" });
+    const socket = `${run.dir}/late.sock`;
+    const text = `${settings({ late: byUrl("late", failing(503)) })}control: {socket: ${socket}}\n`;
+    const gateway = await run.gateway(text, { name: "late" });
+    const health = async () => (await promisify(execFile)(BINARY, ["ctl", "-s", socket, "health"])).stdout;
     const call = (token, path = "/api/a/b") => post(gateway, path, {}, token ? bearer(token) : { authorization: null });
     for (const path of ["/api/a/b", "/mcp"]) {
       const { status: code, headers, json: body } = await call(jwt(), path);
       assert.deepEqual([code, headers["retry-after"], body.can_retry], [503, "1", true]);
     }
     for (const token of [null, "no.token"]) assert.equal((await call(token)).status, 401);
+    assert.match(await health(), /for want of JWT keys from https:.*late/);
     pages["/late"] = json(KEYS);
     await eventually(async () => (await call(jwt())).status === 404, "the caller is let in");
     assert.equal((await call(jwt(undefined, { pair: second }))).status, 401);
+    await eventually(async () => !(await health()).includes("JWT"), "health is silent about the keys");
   });
 
   it("expire after jwks_max_age_s of an outage", async () => {
