@@ -187,8 +187,8 @@ bool mcp_tool_awaited(const struct api *api, struct slice name);
  * not hold back the tools of others, unless it is required. */
 bool mcp_tools_awaited(const struct api *api);
 /* Appends the members "tools" and, unless it is the last page, "nextCursor". The page begins behind the name `after`.
- */
-void mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out);
+ * Returns false, and the caller drops the text, if the documentation of a tool is still on its way. */
+bool mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out);
 /* From now on the format of the call gets an empty item whenever the tools have changed. */
 void mcp_tools_watch(struct api_call *c);
 

@@ -59,12 +59,17 @@ static void refuse(const struct api_visit *v, const struct mcp_request *r, enum 
     buf_puts(out, "}}");
 }
 
-/* A client that got an empty list, or "Unknown tool", would keep that for the truth. */
-static void refuse_for_now(const struct api_visit *v, const struct mcp_request *r)
+/* A client that got an incomplete list, or "Unknown tool", would keep that for the truth. */
+static void refuse_for_now(const struct api *api, struct slice id, struct http_response *res)
 {
-    refuse(v, r, MCP_INTERNAL_ERROR, "The tools have not been loaded yet");
-    v->res->status = 503;
-    buf_puts(&v->res->headers, "retry-after: 1\r\n");
+    metric_inc(api->o.metrics, METRIC_API_REFUSED);
+    res->status = 503;
+    res->content_type = "application/json";
+    buf_puts(&res->headers, "retry-after: 1\r\n");
+    buf_reset(&res->body);
+    put_head(&res->body, id);
+    buf_printf(&res->body, ",\"error\":{\"code\":%d,\"message\":\"The tools have not been loaded yet\"}}",
+               MCP_INTERNAL_ERROR);
 }
 
 /* Answers initialize, server/discover and ping. Only a subscription can tell that the tools have changed. */
@@ -183,7 +188,7 @@ static void call_tool(struct api_visit *v, const struct mcp_request *r)
     struct trace_context trace;
     if (!fc) {
         if (mcp_tool_awaited(v->endpoint->api, r->name))
-            refuse_for_now(v, r);
+            refuse_for_now(v->endpoint->api, r->id, v->res);
         else
             refuse(v, r, MCP_INVALID_PARAMS, "Unknown tool");
         return;
@@ -212,7 +217,10 @@ static void answer_list(const struct api_call *c, const struct api_outcome *outc
     (void)outcome;
     res->content_type = "application/json";
     begin_result(&res->body, c->notes[0], c->modern);
-    mcp_tools_put(c, c->notes[1], &res->body);
+    if (!mcp_tools_put(c, c->notes[1], &res->body)) {
+        refuse_for_now(c->endpoint->api, c->notes[0], res);
+        return;
+    }
     if (c->modern)
         put_cache_hint(&res->body, c->endpoint->api);
     buf_puts(&res->body, "}}");
@@ -312,7 +320,7 @@ static void serve(struct api_visit *v)
     else if (r.method == MCP_CALL)
         call_tool(v, &r);
     else if (r.method == MCP_LIST && mcp_tools_awaited(api))
-        refuse_for_now(v, &r);
+        refuse_for_now(api, r.id, v->res);
     else if (r.method == MCP_LIST)
         list_tools(v, &r);
     else if (r.method == MCP_LISTEN)

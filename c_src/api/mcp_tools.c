@@ -181,9 +181,10 @@ static bool has_output_schema(const struct api_call *c, const struct fun_config 
 static void put_default_description(struct api *api, const struct fun_config *fc, struct buf *out)
 {
     if (!api->told_undescribed)
-        log_warning("api", "MCP tools have no description",
-                    "service=%s request_type=%s hint=\"keep each @doc with strip_beams, or set functions[].description\"",
-                    log_text(fc->service), log_text(fc->request_type));
+        log_warning(
+            "api", "MCP tools have no description",
+            "service=%s request_type=%s hint=\"keep each @doc with strip_beams, or set functions[].description\"",
+            log_text(fc->service), log_text(fc->request_type));
     api->told_undescribed = true;
     if (!is_portable(api) && !is_on(api->o.config->mcp.strict))
         return;
@@ -216,7 +217,10 @@ static void put_tool(const struct api_call *c, const struct tool *t, struct buf 
     if (marks.read_only)
         buf_puts(out, ",\"annotations\":{\"readOnlyHint\":true}");
     buf_puts(out, ",\"inputSchema\":");
-    json_schema_put_args(out, t->fc, &limits, true);
+    if (is_on(o->config->mcp.strict))
+        json_schema_put_tool_args(out, t->fc, &limits);
+    else
+        json_schema_put_args(out, t->fc, &limits, true);
     if (has_output_schema(c, t->fc, doc.result)) {
         buf_puts(out, ",\"outputSchema\":");
         buf_add_slice(out, doc.result);
@@ -224,13 +228,15 @@ static void put_tool(const struct api_call *c, const struct tool *t, struct buf 
     buf_putc(out, '}');
 }
 
-void mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out)
+bool mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out)
 {
     struct tool page[PAGE_TOOLS + 1];
     size_t count = choose_tools(c, after, page, ARRAY_SIZE(page));
     size_t n = 0;
     buf_puts(out, "\"tools\":[");
     for (; n < count && n < PAGE_TOOLS && (n == 0 || out->len < PAGE_BYTES); n++) {
+        if (function_docs_find(c->endpoint->api->o.docs, page[n].fc).pending)
+            return false;
         buf_puts(out, n ? "," : "");
         put_tool(c, &page[n], out);
     }
@@ -239,6 +245,7 @@ void mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out
         buf_puts(out, ",\"nextCursor\":");
         json_put_text(out, name_of(&page[n - 1]));
     }
+    return true;
 }
 
 /* Tells whether the listed functions differ from those of the last look. Other functions are nobody's business here. */

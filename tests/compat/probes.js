@@ -234,6 +234,9 @@ const OBSERVERS = {
     const options = revision > "2026" ? { versionNegotiation: { mode: { pin: revision } } } : {};
     const client = new Client({ name: "probe", version: "1" }, options);
     const url = new URL(`http://127.0.0.1:${s.ports.clients}/mcp?user_id=ann`);
+    const body = '{"jsonrpc":"2.0","id":1,"method":"tools/list"}';
+    const list = { method: "POST", headers: { "content-type": "application/json" }, body };
+    if (method === "listTools") await eventually(async () => (await fetch(url, list)).status !== 503, "the tools");
     await client.connect(new StreamableHTTPClientTransport(url));
     const result = await client[method](JSON.parse(argument)).catch(({ code }) => ({ code }));
     await client.close();

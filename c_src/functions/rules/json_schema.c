@@ -30,6 +30,16 @@ static const struct {
     [ARG_ANY] = {NULL, ""},
 };
 
+/* Appends a piece of a schema. With single_types, SCALARS is spelled without an array of types. */
+static void put_piece(struct buf *out, const char *text, bool single_types)
+{
+    for (const char *at; single_types && (at = strstr(text, SCALARS)) != NULL; text = at + strlen(SCALARS)) {
+        buf_add(out, text, (size_t)(at - text));
+        buf_puts(out, "{\"anyOf\":[{\"type\":\"string\"},{\"type\":\"number\"},{\"type\":\"boolean\"}]}");
+    }
+    buf_puts(out, text);
+}
+
 static void put_limit(struct buf *out, const char *keyword, uint64_t own, uint32_t otherwise)
 {
     uint64_t limit = own ? own : otherwise;
@@ -37,7 +47,7 @@ static void put_limit(struct buf *out, const char *keyword, uint64_t own, uint32
 }
 
 /* Writes the names as the elements of an array, or as keys with this value. A repeated name is written once. */
-static void put_names(struct buf *out, const struct slice *names, uint32_t count, const char *value)
+static void put_names(struct buf *out, const struct slice *names, uint32_t count, const char *value, bool single_types)
 {
     for (uint32_t i = 0; i < count; i++) {
         uint32_t first = 0;
@@ -47,11 +57,11 @@ static void put_names(struct buf *out, const struct slice *names, uint32_t count
             continue;
         buf_puts(out, i ? "," : "");
         json_put_text(out, names[i]);
-        buf_puts(out, value);
+        put_piece(out, value, single_types);
     }
 }
 
-static void put_map_keys(struct buf *out, const struct arg_spec *arg)
+static void put_map_keys(struct buf *out, const struct arg_spec *arg, bool single_types)
 {
     if (!arg->checked_map) {
         buf_puts(out, ",\"additionalProperties\":true");
@@ -59,14 +69,15 @@ static void put_map_keys(struct buf *out, const struct arg_spec *arg)
     }
     if (arg->required_count) {
         buf_puts(out, ",\"required\":[");
-        put_names(out, arg->required, arg->required_count, "");
+        put_names(out, arg->required, arg->required_count, "", false);
         buf_putc(out, ']');
     }
     bool closed = arg->accept_count > 0;
     buf_puts(out, ",\"properties\":{");
     put_names(out, closed ? arg->accept : arg->required, closed ? arg->accept_count : arg->required_count,
-              ":" MAP_VALUE);
-    buf_printf(out, "},\"additionalProperties\":%s", closed ? "false" : MAP_VALUE);
+              ":" MAP_VALUE, single_types);
+    buf_puts(out, "},\"additionalProperties\":");
+    put_piece(out, closed ? "false" : MAP_VALUE, single_types);
 }
 
 /* Tools follow "$ref" wherever it stands, so a default in which a string begins with a dollar sign is left out. So is a
@@ -84,13 +95,14 @@ static void put_default(struct buf *out, const struct arg_spec *arg, const char 
         buf_truncate(out, before);
 }
 
-static void put_arg(struct buf *out, const struct arg_spec *arg, const struct args_limits *limits)
+static void put_arg(struct buf *out, const struct arg_spec *arg, const struct args_limits *limits, bool single_types)
 {
     const char *type = forms[arg->type].type;
-    buf_putc(out, '{');
+    bool or_null = single_types && type && arg->allow_nil;
+    buf_puts(out, or_null ? "{\"anyOf\":[{" : "{");
     if (type)
-        buf_printf(out, arg->allow_nil ? "\"type\":[\"%s\",\"null\"]" : "\"type\":\"%s\"", type);
-    buf_puts(out, forms[arg->type].keywords);
+        buf_printf(out, arg->allow_nil && !or_null ? "\"type\":[\"%s\",\"null\"]" : "\"type\":\"%s\"", type);
+    put_piece(out, forms[arg->type].keywords, single_types);
     /* The gateway counts bytes and JSON Schema counts characters, so maxLength is an upper bound. */
     if (arg->type == ARG_STRING)
         put_limit(out, "maxLength", arg->max_bytes, limits->string_max_bytes);
@@ -103,8 +115,9 @@ static void put_arg(struct buf *out, const struct arg_spec *arg, const struct ar
         put_limit(out, "maxItems", arg->max_items, limits->list_max_items);
     if (arg->type == ARG_MAP) {
         put_limit(out, "maxProperties", arg->max_items, limits->map_max_items);
-        put_map_keys(out, arg);
+        put_map_keys(out, arg, single_types);
     }
+    buf_puts(out, or_null ? "},{\"type\":\"null\"}]" : "");
     put_default(out, arg, type ? "," : "");
     buf_putc(out, '}');
 }
@@ -116,8 +129,8 @@ const struct arg_spec *json_schema_user_arg(const struct fun_config *fc)
     return fun_config_arg(fc, fc->permission_arg, NULL);
 }
 
-void json_schema_put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits,
-                          bool without_user)
+static void put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits, bool without_user,
+                     bool single_types)
 {
     const struct arg_spec *left_out = without_user ? json_schema_user_arg(fc) : NULL;
     uint32_t written = 0;
@@ -128,7 +141,7 @@ void json_schema_put_args(struct buf *out, const struct fun_config *fc, const st
         buf_puts(out, written++ ? "," : "");
         json_put_text(out, arg->name);
         buf_putc(out, ':');
-        put_arg(out, arg, limits);
+        put_arg(out, arg, limits, single_types);
     }
     buf_putc(out, '}');
     written = 0;
@@ -140,6 +153,17 @@ void json_schema_put_args(struct buf *out, const struct fun_config *fc, const st
     }
     buf_puts(out, written ? "]" : "");
     buf_puts(out, ",\"additionalProperties\":false}");
+}
+
+void json_schema_put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits,
+                          bool without_user)
+{
+    put_args(out, fc, limits, without_user, false);
+}
+
+void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits)
+{
+    put_args(out, fc, limits, true, true);
 }
 
 /* ---- typed errors (E-205) ---- */

@@ -16,6 +16,7 @@ enum {
     WAIT_US = 5000000,
     CALL_US = 5000000,
     CALLS_MAX = 8,
+    FIRST_TRIES = 3,
     CONFIGS_A_TURN = 1000,
     MODULE_BYTES_MAX = 1024 * 1024,
     CACHE_BYTES_MAX = 32 * 1024 * 1024,
@@ -31,6 +32,7 @@ struct module {
     uint64_t round;            /* This is the last round that has met it. */
     struct buf json;           /* This is the node's answer. */
     struct map index;          /* It leads from "name/arity" to the start of that member's value in json. */
+    unsigned tries_left;       /* While it is above 0, the first answer is still expected. */
     size_t bytes;
     size_t key_len;
     char key[];
@@ -151,8 +153,10 @@ static void ask(struct function_docs *d, struct question *q)
                                         .tag = (uint64_t)(q - d->questions)};
     q->call = node.len && buf_ok(&name) ? node_json_ask(&d->call, node, &call, &q->with_source) : HANDLE_NONE;
     buf_fini(&name);
-    if (q->call == HANDLE_NONE)
+    if (q->call == HANDLE_NONE) {
+        q->module->tries_left = 0;
         end_question(q);
+    }
 }
 
 static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -162,6 +166,8 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     struct slice json;
     struct err why;
     int rc = node_json_read(outcome, value, &q->with_source, &json, &why);
+    if (rc != BG_EMORE && q->module->tries_left)
+        q->module->tries_left = outcome == CALL_TIMEOUT ? q->module->tries_left - 1 : 0;
     if (rc == BG_OK)
         take_answer(d, q->module, json);
     else if (rc != BG_EMORE)
@@ -186,6 +192,7 @@ static void meet(struct function_docs *d, struct fun_config *fc)
         if (!m)
             return;
         m->key_len = key.len;
+        m->tries_left = FIRST_TRIES;
         memcpy(m->key, key.ptr, key.len);
         if (map_put(&d->modules, slice_make(m->key, key.len), m) != BG_OK) {
             free(m);
@@ -319,6 +326,7 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
     struct slice member = indexed(m, slice_str(name));
     doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
+    doc.pending = m && m->tries_left;
     doc.plain = types_in(member, fc);
     doc.named = types_in(member_of_kind(member, SLICE_LIT("named"), JSON_OBJECT), fc);
     doc.result = fc->response_type == RESPONSE_STREAM ? SLICE_NONE : doc.plain.result;

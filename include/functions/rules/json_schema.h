@@ -19,6 +19,8 @@ static inline bool json_schema_is_required(const struct arg_spec *arg)
  * are, unless out has failed. */
 void json_schema_put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits,
                           bool without_user);
+/* Does the same without the user, and with anyOf in place of each array of types, which some models refuse. */
+void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits);
 
 /* This is the schema of the details of invalid_argument: messages by field, nested as a changeset is. */
 extern const char json_schema_field_errors[];

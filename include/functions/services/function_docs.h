@@ -31,6 +31,7 @@ struct function_doc {
     struct slice result;         /* This is the JSON Schema of a successful result, without references. */
     struct function_types plain; /* These have no references. */
     struct function_types named; /* These are empty without named_types. */
+    bool pending;                /* The node is slow with its first answer, so the slices are empty for now. */
 };
 
 /* The caller embeds this in its own record, zeroed but for ready. */

@@ -15,7 +15,10 @@ const SHOP = `defmodule Shop do
     fun = &HttpService.fun(&2, :say, [], [service: &1, mfa: {Shop, :say, [&1 <> "/" <> &2 <> "\\n"]}] ++ &3)
     names = [{"shop", "get_user"}, {"shop", "valid?"}, {"shop", "valid!"}, {"shop", "${LONG}"}]
     plain = for {service, name} <- names, do: fun.(service, name, [])
-    [fun.("shop", "buy", check_permission: {:role, ["shop:write"]}) | plain]
+    types = %{"a" => [type: :list, allow_nil?: true], "b" => [type: :map, required: ["k"]]}
+    buy = [check_permission: {:role, ["shop:write"]}]
+    typed = HttpService.fun("typed", :count, [a: :any, b: :any], service: "shop", arg_types: types)
+    [fun.("shop", "buy", buy), typed | plain]
   end
 end
 :ok`;
@@ -81,11 +84,15 @@ for (const revision of [MODERN, "2025-11-25"])
     for (const { name, description, outputSchema } of tools) {
       assert.match(name, /^[a-zA-Z0-9_-]{1,64}$/);
       assert.ok(description && !outputSchema, name);
-      if (name.startsWith("shop_")) texts.push((await client.callTool({ name })).content[0].text);
+      if (/^shop_(?!typed)/.test(name)) texts.push((await client.callTool({ name })).content[0].text);
     }
     assert.deepEqual(texts.sort(), [LONG, "get_user", "valid!", "valid?"].map((name) => `shop/${name}\n`));
     const named = (name) => tools.find((tool) => tool.name === name);
     assert.equal(named("shop_get_user").description, "Calls the function get_user of the service shop.");
+    const { a, b } = named("shop_typed").inputSchema.properties;
+    const scalar = { anyOf: ["string", "number", "boolean"].map((type) => ({ type })) };
+    assert.deepEqual([a.anyOf[0].items, a.anyOf[1], b.properties.k.anyOf[0]], [scalar, { type: "null" }, scalar]);
+    assert.doesNotMatch(JSON.stringify(tools), /"type":\[/);
     assert.doesNotMatch(named("demo_get_user").description, /^Calls the function/);
     assert.equal((await client.callTool({ name: "shop.get_user" })).isError, false);
     for (const name of ["demo_echo", "shop_valid_", "shop_valid_-000000000000", "shop", ""])
@@ -117,6 +124,12 @@ describe("with OAuth scopes", () => {
   const challenge = (error, scope = "shop:read") =>
     `Bearer ${error ? `error="${error}", ` : ""}resource_metadata="https://api.example.com${path}", scope="${scope}"`;
   const refusal = (answer) => [answer.status, answer.headers["www-authenticate"]];
+
+  it("gives 503, and no bare list, while the node is slow with its documentation", async (t) => {
+    t.after(() => svc.thaw());
+    await svc.freeze();
+    assert.equal((await list(guarded, bearer(token()))).status, 503);
+  });
 
   it("tells a client which to ask for", async () => {
     assert.deepEqual(refusal(await list(guarded, { authorization: null })), [401, challenge()]);

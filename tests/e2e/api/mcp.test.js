@@ -38,6 +38,8 @@ before(async () => {
   const defaults = { "tool_names: portable, strict: true, ": "" };
   const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), { ...more, ...defaults });
   gateway = await run.gateway(settings(`${section}${LIMITS}`));
+  const list = { jsonrpc: "2.0", id: 1, method: "tools/list" };
+  await eventually(async () => (await post(gateway, "/mcp", list)).status === 200, "the tools are loaded");
 });
 after(async () => {
   for (const client of clients) await client.close();
