@@ -413,6 +413,7 @@ static struct {
 } world;
 
 static bool all_large; /* every result is converted as a large one */
+static bool typed_errors;
 
 static const struct session session = {
     .user_id = {"u1", 2}, .roles = (const struct slice[]){{"admin", 5}}, .roles_count = 1};
@@ -614,6 +615,7 @@ static void world_up(void)
         .push_form = push_form, .push_packed = push_packed};
     o.large = (struct large_ops){.from_bytes = 1, .offload = all_large ? offload : NULL};
     o.stream = (struct stream_ops){NULL, stream_open, stream_put_pid, stream_told, stream_told};
+    o.typed_errors = typed_errors;
     world.gw = gateway_new(&o);
     assert_non_null(world.gw);
     request_list_init(&world.waiting);
@@ -735,6 +737,12 @@ static const struct row {
      CALL_RETURN, "{:ok, 1}", false},
     {"roles", "{\"service\":\"svc\",\"request_type\":\"roles\",\"request_id\":\"r1\",\"args\":{}}", CALL_RETURN,
      "{:ok, 1}", false},
+    {"an error with details", "{\"service\":\"svc\",\"request_type\":\"asked\",\"request_id\":\"r1\",\"args\":{}}",
+     CALL_RETURN, "{:error, {:not_found, \"m\", %{id: 1}}}", false},
+    {"a changeset", "{\"service\":\"svc\",\"request_type\":\"async\",\"request_id\":\"r1\",\"args\":{}}", CALL_RETURN,
+     "{:error, %{__struct__: Ecto.Changeset}}", false},
+    {"an exception", "{\"service\":\"svc\",\"request_type\":\"again\",\"request_id\":\"r1\",\"args\":{}}", CALL_EXIT,
+     "{%{__struct__: Gone, __exception__: true}, []}", false},
     {"unknown", "{\"service\":\"svc\",\"request_type\":\"nope\",\"request_id\":\"r1\"}", CALL_RETURN, "1", false},
     {"undecodable", "{\"service\":7}", CALL_RETURN, "1", false},
     {"no object", "[1]", CALL_RETURN, "1", false},
@@ -771,8 +779,9 @@ static void run_request(void)
 static void every_request_has_one_answer_or_its_client_is_closed(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        row = &rows[i];
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(rows); i++) {
+        row = &rows[i / 2];
+        typed_errors = i % 2 == 0;
         torture_both(row->name, run_request);
         all_large = true;
         torture_both(row->name, run_request);

@@ -42,7 +42,8 @@ before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   const traces = `opentelemetry: {endpoint: "http://127.0.0.1:${await freePort()}"}`;
-  gateway = await run.gateway(settings(`${manual.block("http.md", "yaml")}${LIMITS}\n${traces}`));
+  const sections = manual.fill(manual.block("http.md", "yaml"), { "requests: {typed_errors: true}\n": "" });
+  gateway = await run.gateway(settings(`${sections}${LIMITS}\n${traces}`));
 });
 after(() => run?.stop());
 

@@ -8,7 +8,6 @@ const { jwt, post, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
 const MORE = `  - {service: typed, nodes: ["svc@127.0.0.1"], module: TypedService, function: get_config}
-http_api: {path: /api}
 mcp: {path: /mcp, functions: ["typed/*"]}
 limits: {connects_per_s_per_address: 10000}
 `;
@@ -114,7 +113,7 @@ it("replays a typed error for its Idempotency-Key, since the function has run", 
 });
 
 it("changes nothing without the option", async () => {
-  const plain = await run.gateway(settings(MORE), { name: "plain" });
+  const plain = await run.gateway(settings(`${MORE}http_api: {path: /api}`), { name: "plain" });
   for (const code of ["{:error, :not_found}", `{:error, ${CHANGESET}}`, "raise TypedService.Gone"]) {
     const answer = await post(plain, "/api/typed/run", { code });
     assert.deepEqual([answer.status, typed(answer.json)], [500, INTERNAL]);

@@ -76,6 +76,7 @@ static void test_reasons(void **state)
     }
 }
 
+/* E-207 */
 static void test_limits(void **state)
 {
     struct buf term = {0}, text = {0};
@@ -96,6 +97,7 @@ static void test_limits(void **state)
     buf_fini(&text);
 }
 
+/* E-206 */
 static void test_a_refusal_is_not_retried(void **state)
 {
     (void)state;
