@@ -15,6 +15,8 @@ enum {
     PIECE_BYTES = 64 * 1024,
     CLIENTS_A_TURN = 8,
     KEEP_US = 60000000, /* A document that nobody asks for is freed after this time. */
+    LATE_US = 20000000, /* A reader waits so long for documentation that has never come. */
+    LOOK_US = 250000,
     CONDITION_BYTES = 256,
     VERSION_BYTES = 17
 };
@@ -34,6 +36,7 @@ struct reader {
     handle_t held;
     bool streaming;
     size_t sent;
+    uint64_t since_us;
     char if_none_match[CONDITION_BYTES];
 };
 
@@ -240,11 +243,34 @@ static void on_docs(struct docs_waiter *w)
     schedule(api);
 }
 
+/* The document is not made while a node is late with its types. Those who have waited for too long are refused. */
+static void await_late_docs(struct openapi *api)
+{
+    struct http_response res = {.keep = true};
+    put_cors(&api->o, &res);
+    refuse_for_now(&res, "a node has not given the documentation of its functions yet");
+    while (!list_empty(&api->waiting)) {
+        struct reader *r = container_of(api->waiting.next, struct reader, link);
+        if (api->o.timers->now_us - r->since_us < LATE_US)
+            break;
+        list_pop(&api->waiting);
+        http_server_release(r->server, r->held, &res);
+        free(r);
+    }
+    buf_fini(&res.headers);
+    buf_fini(&res.body);
+    api->docs_asked = false;
+    if (!list_empty(&api->waiting))
+        timer_arm_in(api->o.timers, &api->work, LOOK_US);
+}
+
 static void on_work(struct timer *t)
 {
     struct openapi *api = container_of(t, struct openapi, work);
     if (!api->docs_asked && !list_empty(&api->waiting))
         api->docs_asked = function_docs_refresh(api->o.docs, &api->docs_waiter);
+    if (api->docs_asked && !is_being_made(api) && function_docs_is_late(api->o.docs))
+        await_late_docs(api);
     if (api->docs_asked && update_document(api)) {
         api->docs_asked = false;
         list_append_all(&api->ready, &api->waiting);
@@ -296,7 +322,7 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
         res->status = 503;
         return ROUTE_ANSWERED;
     }
-    *r = (struct reader){.api = api, .server = req->server, .held = held};
+    *r = (struct reader){.api = api, .server = req->server, .held = held, .since_us = api->o.timers->now_us};
     struct slice condition;
     uint32_t pos = 0;
     if (http_header_next(h, "if-none-match", &pos, &condition))

@@ -291,12 +291,12 @@ static bool tell_gateway(void *ctx, struct slice node, struct slice msg)
     return s->gateways && gateways_send_to(s->gateways, node, edge_part, msg);
 }
 
-/* A service that is not required and has been tried does not count, as for /ready. */
+/* A service that is not required and has been tried is not waited for, unless there is no function at all. */
 static bool functions_are_loading(void *server)
 {
     const struct server *s = server;
     const struct pull_progress p = s->puller ? config_puller_progress(s->puller) : (struct pull_progress){0};
-    return p.loaded < p.total && (p.loaded == 0 || p.required > 0 || p.untried > 0);
+    return p.loaded < p.total && (config_db_count(s->db) == 0 || p.required > 0 || p.untried > 0);
 }
 
 /* Unless it is public, the document is shown to whom the console shows the functions. */

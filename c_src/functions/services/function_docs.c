@@ -283,6 +283,15 @@ bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
     return false;
 }
 
+bool function_docs_is_late(const struct function_docs *d)
+{
+    const struct module *m;
+    for (size_t pos = 0; (m = map_next(&d->modules, &pos, NULL));)
+        if (m->tries_left && m->round == d->round)
+            return true;
+    return false;
+}
+
 void function_docs_cancel(struct docs_waiter *w)
 {
     if (w->link.next)

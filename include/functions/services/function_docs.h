@@ -49,6 +49,8 @@ void function_docs_free(struct function_docs *d);
 /* Returns true if the cache can be used now. Otherwise it asks the nodes and calls w->ready once, in a later turn of
  * the loop and within five seconds. Without w it only starts asking. */
 bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w);
+/* Tells whether function_docs_find() says `pending` of some function. */
+bool function_docs_is_late(const struct function_docs *d);
 /* Takes a waiter back. It is harmless if w does not wait. */
 void function_docs_cancel(struct docs_waiter *w);
 

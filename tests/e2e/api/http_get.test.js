@@ -13,11 +13,11 @@ const MARKS = `${manual.block("http.md", "yaml", "read_only")}  - {match: web/co
   - {match: web/count, description: The node has another.}
   - {match: kinds/may_role, read_only: true}
   - {match: demo/countdown, read_only: true}`;
-const MORE = `${manual.block("openapi.md", "yaml")}mcp: {path: /mcp, functions: ["web/*"]}
+const MORE = `${manual.block("openapi.md", "yaml", "public")}mcp: {path: /mcp, functions: ["web/*"]}
 limits: {connects_per_s_per_address: 10000}`;
 const EVENTS = { accept: "text/event-stream" };
 
-let run, svc, gateway, early;
+let run, svc, gateway;
 
 const get = (name, headers = {}, method = "GET") =>
   post(gateway, `/api/${name}`, "", { "content-type": null, ...headers }, { method });
@@ -27,16 +27,39 @@ const document = () => eventually(async () => ifComplete(await get("openapi.json
 
 before(async () => {
   run = await Run.start();
-  gateway = await run.gateway(settings(`${MARKS}\n${MORE}`), { wait: false });
-  early = await eventually(() => get("openapi.json"), "the gateway listens");
   svc = await run.beam("svc");
-  await gateway.ready();
-  for (const name of ["web/table", "demo/add?a=1&b=2", "kinds/may_role?v=1"])
-    await eventually(async () => (await get(name)).status !== 503, "all services are pulled");
 });
 after(() => run?.stop());
 
+async function start() {
+  gateway = await run.gateway(settings(`${MARKS}\n${MORE}`));
+  for (const name of ["web/table", "demo/add?a=1&b=2", "kinds/may_role?v=1"])
+    await eventually(async () => (await get(name)).status !== 503, "all services are pulled");
+}
+
+describe("the OpenAPI document of a gateway that starts", () => {
+  it("is refused before the first pull, and waits for a node that is late with its documentation", async () => {
+    const text = settings("http_api: {path: /api}\nconsole: {enabled: true}\npull: {interval_ms: 1000}");
+    const path = "/api/openapi.json";
+    await svc.freeze();
+    const early = await run.gateway(text, { name: "early", wait: false });
+    const first = await eventually(() => early.get(path), "the gateway listens").finally(() => svc.thaw());
+    assert.deepEqual([first.status, first.headers["retry-after"]], [503, "1"]);
+
+    for (const name of ["web/table", "demo/add", "kinds/sync"])
+      await eventually(async () => (await post(early, `/api/${name}`)).status !== 503, "all services are pulled");
+    await svc.freeze();
+    const late = early.get(path, { ms: 60000 });
+    await early.waitLine(/has not given the documentation/).finally(() => svc.thaw());
+    const { status, body } = await late;
+    assert.ok(status === 503 || body.includes("Waits, and says"), "the document has no descriptions");
+    await early.stop();
+  });
+});
+
 describe("GET", () => {
+  before(start);
+
   it("calls a read-only function with the arguments of the query", async () => {
     const answer = await get("demo/add?a=1&b=2.5");
     assert.deepEqual(answer.json, (await post(gateway, "/api/demo/add", { a: 1, b: 2.5 })).json);
@@ -116,9 +139,7 @@ describe("GET", () => {
 });
 
 describe("descriptions", () => {
-  it("wait for the first pull", () => {
-    assert.deepEqual([early.status, early.headers["retry-after"], early.json.code], [503, "1", "unavailable"]);
-  });
+  before(() => gateway ?? start());
 
   it("are published with the team's title, version and server, without the console", async () => {
     const { json, headers } = await document();
