@@ -112,6 +112,8 @@ static bool enter_key(const struct api_visit *v, const struct api_order *order, 
     static const struct api_outcome refusals[] = {
         [IDEMPOTENCY_RUNNING] = {API_CONFLICT, true,
                                  SLICE_LIT("\"a request with this Idempotency-Key is still running\"")},
+        [IDEMPOTENCY_ABANDONED] = {API_CONFLICT, false,
+                                   SLICE_LIT("\"the outcome of this request is unknown: its worker has ended\"")},
         [IDEMPOTENCY_MISMATCH] = {API_KEY_REUSED, false,
                                   SLICE_LIT("\"this Idempotency-Key was used with another body or version\"")},
         [IDEMPOTENCY_FULL] = {API_EXHAUSTED, true, SLICE_LIT("\"there is no room for another Idempotency-Key\"")},

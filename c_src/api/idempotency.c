@@ -5,6 +5,9 @@
  */
 #include "idempotency.h"
 
+#include <signal.h>
+#include <unistd.h>
+
 #include "json_hash.h"
 
 enum { REQUEST, ANSWERED, LENGTH }; /* the state of a key */
@@ -13,8 +16,10 @@ enum { HELD };                      /* the state of an owner: the sum of its cha
 /* A charge is one word: the millisecond at which it ends, and below it a number of units. */
 enum { UNIT_BYTES = 64, UNIT_BITS = 24 };
 
-/* A key whose worker has died while it ran is freed so much later than an answered one. */
+/* A running key is kept so much longer than an answered one. */
 #define RUNNING_US UINT64_C(3600000000)
+/* Until a key is answered, its LENGTH holds this bit and the pid of its worker. Workers of 0.2.0 leave it 0. */
+#define RUNS_IN_PID (UINT64_C(1) << 63)
 
 static uint64_t hash_name(const struct idempotency *s, uint64_t seed, const struct idempotency_texts *texts)
 {
@@ -45,6 +50,13 @@ void idempotency_key_add(const struct idempotency *s, struct idempotency_key *ke
     key->request = shared_table_hash(s->table, key->request, bytes);
     if (key->value)
         key->value = shared_table_hash(s->table, key->value, bytes) | 2;
+}
+
+/* A pid that another process has taken since keeps the key running, which never lets a request run twice. */
+static bool is_abandoned(const struct shared_record *r)
+{
+    return !r->state[ANSWERED] && (r->state[LENGTH] & RUNS_IN_PID) &&
+           kill((pid_t)(r->state[LENGTH] & ~RUNS_IN_PID), 0) != 0;
 }
 
 static struct shared_record *find_live(const struct idempotency *s, uint64_t key, uint64_t now_us)
@@ -101,7 +113,7 @@ static enum idempotency_state recall(const struct idempotency *s, const struct s
     if (r->state[REQUEST] != key->request && !may_be_same)
         return IDEMPOTENCY_MISMATCH;
     if (!r->state[ANSWERED])
-        return IDEMPOTENCY_RUNNING;
+        return is_abandoned(r) ? IDEMPOTENCY_ABANDONED : IDEMPOTENCY_RUNNING;
     if (!r->state[LENGTH])
         return IDEMPOTENCY_NOT_KEPT;
     uint8_t *to = buf_reserve(answer, r->state[LENGTH]);
@@ -119,12 +131,17 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, const stru
     if (!shared_table_lock(s->table))
         return state;
     struct shared_record *r = find_live(s, key->name, now_us);
+    if (r && r->expires_us <= now_us + RUNNING_US && is_abandoned(r)) { /* The ttl counts from its beginning. */
+        shared_table_remove(s->table, r);
+        r = NULL;
+    }
     if (r) {
         state = recall(s, r, key, answer);
     } else if (fits(s, key->owner, shared_table_cost(NULL, 1), now_us)) {
         r = shared_table_add(s->table, key->name);
         if (r) {
             r->state[REQUEST] = key->request;
+            r->state[LENGTH] = RUNS_IN_PID | (uint64_t)getpid();
             r->expires_us = now_us + s->ttl_us + RUNNING_US;
             state = IDEMPOTENCY_NEW;
         }

@@ -27,10 +27,11 @@ struct idempotency_key {
 enum idempotency_state {
     IDEMPOTENCY_NEW,     /* The caller runs the request, and then calls idempotency_finish() or idempotency_forget(). */
     IDEMPOTENCY_RUNNING, /* The first request with this key has no answer yet. */
-    IDEMPOTENCY_MISMATCH, /* The key was used for another request. */
-    IDEMPOTENCY_FULL,     /* The owner has its share of the memory, or the table cannot be locked. */
-    IDEMPOTENCY_ANSWERED, /* The answer has been appended, unless the buffer has failed. */
-    IDEMPOTENCY_NOT_KEPT  /* The request has run, but its answer found no room. */
+    IDEMPOTENCY_ABANDONED, /* Its worker has ended before the answer, so the outcome is unknown. */
+    IDEMPOTENCY_MISMATCH,  /* The key was used for another request. */
+    IDEMPOTENCY_FULL,      /* The owner has its share of the memory, or the table cannot be locked. */
+    IDEMPOTENCY_ANSWERED,  /* The answer has been appended, unless the buffer has failed. */
+    IDEMPOTENCY_NOT_KEPT   /* The request has run, but its answer found no room. */
 };
 
 /* What a key is made of. */
