@@ -138,6 +138,11 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
     return NULL;
 }
 
+void edge_guest_answered(const struct transport *t)
+{
+    handover_answered(t->socket->extra->handover);
+}
+
 int edge_set_guest_id(struct transport *t, struct slice id)
 {
     struct phoenix_socket *s = t->socket;

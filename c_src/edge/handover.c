@@ -13,6 +13,8 @@
 #define PONG_US UINT64_C(3000000)
 /* A browser answers a ping before the page has seen the messages in front of it. */
 #define SCRIPT_US UINT64_C(100000)
+/* A client that polls has no pong. It gets this time to fetch the notice, and to send what crosses it. */
+#define FETCH_US UINT64_C(500000)
 
 static const struct slice ping_payload = SLICE_LIT("beamgate:handover");
 
@@ -43,18 +45,35 @@ static void look_in(struct handover *h, uint64_t us)
     timer_arm_in(h->socket->px->timers, &h->timer, us);
 }
 
-static void announce(struct handover *h)
+/* Returns false if there is nothing to tell. */
+static bool announce(struct handover *h)
 {
     struct phoenix_socket *s = h->socket;
-    h->announced = h->awaits_pong = true;
-    look_in(h, h->patience_us < PONG_US ? h->patience_us : PONG_US);
+    bool has_pings = s->transport->ops->tcp(s->transport) >= 0;
+    bool told_guest = client_guest(s) && s->px->guests->announce_restart(client_guest(s));
+    h->announced = true;
+    if (!told_guest && !(s->channels && has_pings))
+        return false;
+    uint64_t wait_us = has_pings ? PONG_US : FETCH_US;
+    h->awaits_pong = has_pings;
+    look_in(h, h->patience_us < wait_us ? h->patience_us : wait_us);
     for (struct channel *ch = s->channels; ch; ch = ch->next)
         channel_announce_restart(ch);
-    struct buf *out = transport_frame_begin(s->transport);
-    if (!out)
-        return;
-    buf_add_slice(out, ping_payload);
-    transport_frame_end(s->transport, FRAME_PING);
+    struct buf *out = has_pings ? transport_frame_begin(s->transport) : NULL;
+    if (out) {
+        buf_add_slice(out, ping_payload);
+        transport_frame_end(s->transport, FRAME_PING);
+    }
+    return true;
+}
+
+/* The application's pushes cannot be refused. So a client that keeps sending them is told to leave when the patience
+ * ends, and its replies are awaited for half as long again. */
+static bool awaits_application(const struct handover *h, uint64_t waited_us)
+{
+    const struct phoenix_socket *s = h->socket;
+    return client_guest(s) && waited_us < h->patience_us + (h->announced ? h->patience_us / 2 : 0) &&
+           s->px->guests->awaits_reply(client_guest(s));
 }
 
 /* A client with a long request is looked at less and less often. */
@@ -63,15 +82,14 @@ static void on_look(struct timer *t)
     struct handover *h = container_of(t, struct handover, timer);
     struct phoenix_socket *s = h->socket;
     uint64_t waited_us = s->px->timers->now_us - h->begun_us, pause_us = LOOK_MIN_US + waited_us / 16;
-    bool has_pings = s->transport->ops->tcp(s->transport) >= 0;
     h->awaits_pong = false;
-    if (!handover_is_idle(s)) {
+    if (client_guest(s) && s->px->guests->release(client_guest(s)))
+        return;
+    if (!handover_is_idle(s) || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
             handover_refuse_requests(s);
         look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
-    } else if (!h->announced && s->channels && has_pings) {
-        announce(h);
-    } else {
+    } else if (h->announced || !announce(h)) {
         transport_close(s->transport, CLOSE_RESTART);
     }
 }

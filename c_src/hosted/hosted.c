@@ -125,6 +125,9 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .show = guest_show,
                                 .state = guest_put_state,
                                 .end = guest_end,
+                                .release = session_release,
+                                .awaits_reply = topics_await_reply,
+                                .announce_restart = topics_announce_restart,
                                 .has_pubsub = has_pubsub};
     h->apps = calloc(o->applications_count, sizeof(*h->apps));
     int rc = h->apps ? BG_OK : BG_ENOMEM;

@@ -143,6 +143,20 @@ static void session_forget(struct poll_session *s)
     session_free(s);
 }
 
+/* The session lives on the node, and other workers forward its requests. Those that are under way here get their
+ * answers. */
+bool session_release(struct guest *g)
+{
+    struct poll_session *s = g->session;
+    if (!s)
+        return false;
+    for (struct list *it = list_pop(&s->requests); it; it = list_pop(&s->requests))
+        container_of(it, struct forward, of_session)->session = NULL;
+    s->requests_count = 0;
+    session_forget(s);
+    return true;
+}
+
 /* A session whose process lives is not idle: its client polls through another gateway. */
 static void on_idle(struct timer *t)
 {

@@ -198,8 +198,11 @@ void guest_message(struct guest *g, enum frame_type type, struct slice payload)
             take_between_nodes(g, type, payload);
         return;
     }
-    if (data && topics_read_head(g, type == FRAME_BINARY, payload, &f))
+    if (data && topics_read_head(g, type == FRAME_BINARY, payload, &f)) {
+        if (g->restarts && slice_is(f.event, "\"phx_join\"")) /* It joins again on the next connection (P-085). */
+            return;
         topics_note(g, &f, payload);
+    }
     if (!g->session) /* Its messages travel in its own requests. */
         (void)guest_send(g, type, payload);
 }
@@ -259,7 +262,8 @@ static void write_frame(struct transport *t, enum frame_type type, struct slice 
 void guest_frame(struct guest *g, enum frame_type type, struct slice payload, struct shared_frames *shared,
                  bool may_end)
 {
-    bool watched = (may_end || g->joins_pending || g->heartbeat[0]) && type < FRAME_CLOSE;
+    bool may_be_reply = g->replies_due && !g->transport->shared->fans_out;
+    bool watched = (may_end || g->joins_pending || g->heartbeat[0] || may_be_reply) && type < FRAME_CLOSE;
     if (!watched || topics_watch(g, type == FRAME_BINARY, payload))
         write_frame(g->transport, type, payload, shared);
     if (g->bridge)

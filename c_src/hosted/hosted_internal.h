@@ -301,6 +301,7 @@ struct guest {
     uint32_t topic_bytes;
     uint16_t channels_count;
     uint16_t joins_pending;
+    uint16_t replies_due;    /* So many channels have a push without a reply. */
     char heartbeat[14];      /* This is the ref of a heartbeat without an answer, as JSON, or "". */
     uint8_t state;           /* enum guest_state */
     uint8_t serializer;      /* It is SERIALIZER_OWN until the client has shown that it speaks V1 or V2. */
@@ -309,6 +310,7 @@ struct guest {
     bool opaque : 1; /* Its topics are not known, so it cannot move. */
     bool quick : 1;  /* It has asked for the quick rejoin. */
     bool paused : 1;
+    bool restarts : 1;  /* It has been told that its worker is replaced. */
     bool off_route : 1; /* Its path is no route of a socket. */
     bool any_text : 1;  /* The application takes text that is not UTF-8. */
 };
@@ -362,9 +364,12 @@ struct hosted_channel {
     handle_t self;
     char *join; /* This is the client's join, if another node may get it, or NULL. */
     uint32_t join_len;
+    uint32_t push_ref; /* This is a hash of the ref of its last push, or 0 once that has its reply. */
+    uint32_t push_ms;  /* This is the time of that push or of the join, and wraps around. */
     uint16_t topic_len, join_ref_len, ref_len;
     uint8_t state;      /* enum topic_state */
     uint8_t closes_due; /* So many phx_close are for earlier joins with the same join_ref. */
+    bool has_replied;   /* The application has replied to a push on it. */
     char text[];        /* These are topic, join_ref and ref, as JSON. */
 };
 
@@ -380,12 +385,17 @@ void channel_forget(struct hosted_channel *ch);
 void channel_lost(struct hosted_channel *ch);
 /* Reads the head of a client's message. If it is neither V1 nor V2, the guest becomes opaque and this returns false. */
 bool topics_read_head(struct guest *g, bool binary, struct slice message, struct channel_frame *f);
-/* Notes a join, a leave or a heartbeat that goes to the node. */
+/* Returns whether it is the channel of a LiveView. */
+bool channel_is_live_view(const struct hosted_channel *ch);
+/* Notes a join, a leave, a push or a heartbeat that goes to the node. */
 void topics_note(struct guest *g, const struct channel_frame *f, struct slice message);
 /* Tells cheaply whether a text frame of the application may be phx_close or phx_error. */
 bool topics_may_end(struct slice frame);
 /* Notes what a frame of the application says of the topics. Returns false if the client must not get it. */
 bool topics_watch(struct guest *g, bool binary, struct slice frame);
+/* These two are guest_ops.awaits_reply and .announce_restart. */
+bool topics_await_reply(const struct guest *g);
+bool topics_announce_restart(struct guest *g);
 /* Answers the heartbeat that was noted last, unless the node has. */
 void topics_answer_heartbeat(struct guest *g);
 /* Writes a message of the gateway's own. ref, topic and payload are JSON. */
@@ -414,6 +424,8 @@ void forward_response(struct hosted *h, uint64_t ticket, const struct item *resp
 void forward_status(struct hosted *h, uint64_t ticket, unsigned status);
 /* Ends a long-polling session of Phoenix on its node. It does nothing if pid is none. */
 void session_disconnect(const struct app_node *n, struct remote_pid pid);
+/* This is guest_ops.release. */
+bool session_release(struct guest *g);
 /* The guest of a session has ended. */
 void session_end(struct poll_session *s);
 void sessions_fini(struct hosted *h);

@@ -9,9 +9,8 @@ enum { PACE_US = 10000, CLOSES_AT_ONCE = 500 };
 
 static bool has_live_view(const struct guest *g)
 {
-    static const struct slice prefix = SLICE_LIT("\"lv:");
     for (const struct hosted_channel *ch = g->channels; ch; ch = ch->next)
-        if (ch->topic_len > prefix.len && memcmp(ch->text, prefix.ptr, prefix.len) == 0)
+        if (channel_is_live_view(ch))
             return true;
     return false;
 }

@@ -17,6 +17,7 @@ enum {
     TOPIC_BYTES_MAX = 256 * 1024, /* This bounds the names and joins that are kept for one client. */
     JOIN_MAX = 64 * 1024,
     END_FRAME_MAX = 8 * 1024,
+    REPLY_MS = 10000, /* phoenix.js gives a push up after this time. Some pushes never get a reply. */
     BINARY_REPLY = 1,
     BINARY_REPLY_HEAD = 5
 };
@@ -42,6 +43,35 @@ static struct slice channel_ref(const struct hosted_channel *ch)
 static bool is_pending(const struct hosted_channel *ch)
 {
     return ch->state == TOPIC_JOINING || ch->state == TOPIC_REJOINING;
+}
+
+bool channel_is_live_view(const struct hosted_channel *ch)
+{
+    static const struct slice prefix = SLICE_LIT("\"lv:");
+    return ch->topic_len > prefix.len && memcmp(ch->text, prefix.ptr, prefix.len) == 0;
+}
+
+static uint32_t now_ms(const struct guest *g)
+{
+    return (uint32_t)(guest_part(g)->o.timers->now_us / 1000);
+}
+
+/* A collision costs a client at most one reply, when its worker is replaced. The result is never 0. */
+static uint32_t hash_ref(struct slice ref)
+{
+    uint32_t hash = 0;
+    for (size_t i = 0; i < ref.len; i++)
+        hash = hash * 31 + (uint8_t)ref.ptr[i];
+    return hash << 1 | 1;
+}
+
+static void set_push_ref(struct hosted_channel *ch, uint32_t ref)
+{
+    if (ref && !ch->push_ref)
+        ch->guest->replies_due++;
+    else if (!ref && ch->push_ref)
+        ch->guest->replies_due--;
+    ch->push_ref = ref;
 }
 
 const char *channel_state(const struct hosted_channel *ch)
@@ -82,6 +112,7 @@ void channel_forget(struct hosted_channel *ch)
         at = &(*at)->next;
     *at = ch->next;
     drop_join(ch);
+    set_push_ref(ch, 0);
     g->joins_pending -= is_pending(ch);
     g->topic_bytes -= ch->topic_len + ch->join_ref_len + ch->ref_len;
     g->channels_count--;
@@ -196,6 +227,7 @@ static struct hosted_channel *channel_new(struct guest *g, const struct channel_
     ch->ref_len = (uint16_t)slice_keep(&at, f->ref).len;
     ch->guest = g;
     ch->state = TOPIC_JOINING;
+    ch->push_ms = now_ms(g);
     while (*last)
         last = &(*last)->next;
     g->topic_bytes += (uint32_t)len;
@@ -222,6 +254,16 @@ static void note_join(struct guest *g, const struct channel_frame *f, struct sli
         keep_join(ch, message);
 }
 
+/* A channel replies in the order of the pushes, so only the last one is remembered. */
+static void note_push(struct guest *g, const struct channel_frame *f)
+{
+    struct hosted_channel *ch = slice_eq(f->ref, json_null) ? NULL : channel_of(g, f->topic);
+    if (!ch)
+        return;
+    set_push_ref(ch, hash_ref(f->ref));
+    ch->push_ms = now_ms(g);
+}
+
 void topics_note(struct guest *g, const struct channel_frame *f, struct slice message)
 {
     if (slice_is(f->event, "\"phx_join\"")) {
@@ -236,7 +278,34 @@ void topics_note(struct guest *g, const struct channel_frame *f, struct slice me
             channel_enter(ch, TOPIC_LEAVING);
     } else if (slice_is(f->topic, "\"phoenix\"") && f->ref.len < sizeof(g->heartbeat)) {
         slice_cstr(f->ref, g->heartbeat, sizeof(g->heartbeat));
+    } else {
+        note_push(g, f);
     }
+}
+
+/* ---- moving to another worker ---- */
+
+/* After the announcement the client has no channels, so it is not kept waiting for one that has never replied. */
+bool topics_await_reply(const struct guest *g)
+{
+    for (const struct hosted_channel *ch = g->channels; ch; ch = ch->next)
+        if ((ch->push_ref || is_pending(ch)) && now_ms(g) - ch->push_ms < REPLY_MS && (!g->restarts || ch->has_replied))
+            return true;
+    return false;
+}
+
+/* LiveView keeps no events while it has no channel, so an early phx_error would only lengthen its pause. */
+bool topics_announce_restart(struct guest *g)
+{
+    bool told = false;
+    g->restarts = true;
+    for (const struct hosted_channel *ch = g->channels; ch; ch = ch->next) {
+        if (channel_is_live_view(ch))
+            continue;
+        topics_push(g, channel_join_ref(ch), channel_topic(ch), "phx_error", SLICE_LIT("{\"reason\":\"restart\"}"));
+        told = true;
+    }
+    return told;
 }
 
 /* ---- from the application ---- */
@@ -311,6 +380,13 @@ bool topics_watch(struct guest *g, bool binary, struct slice frame)
     struct hosted_channel *ch = reply || closes || slice_is(f.event, "\"phx_error\"") ? channel_of(g, f.topic) : NULL;
     if (!ch)
         return true;
+    if (reply && ch->push_ref && !is_pending(ch)) {
+        ch->has_replied = true;
+        if (ch->push_ref == hash_ref(f.ref))
+            set_push_ref(ch, 0);
+        if (!g->replies_due)
+            edge_guest_answered(g->transport);
+    }
     if (reply)
         return !is_pending(ch) || !slice_eq(f.ref, channel_ref(ch)) ||
                on_join_reply(ch, slice_is(status_of(&f), "\"ok\""));

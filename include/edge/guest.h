@@ -59,6 +59,13 @@ struct guest_ops {
     void (*end)(struct guest *g);
     /* Tells whether the application has a PubSub, on which its sockets hear "disconnect" by themselves. */
     bool (*has_pubsub)(const struct guest *g);
+    /* These three serve the move to another worker (P-085). The first ends a guest whose session can go on without this
+     * worker, and then returns true. */
+    bool (*release)(struct guest *g);
+    /* Tells whether the application owes the client a reply that is worth waiting for. */
+    bool (*awaits_reply)(const struct guest *g);
+    /* Sends phx_error for its channels, which stay, and takes no more joins. Returns whether any was sent. */
+    bool (*announce_restart)(struct guest *g);
 };
 
 /* An application's yes. The slices are read before the call returns. */
@@ -84,5 +91,7 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
                                      const struct transport_ops *ops);
 /* Gives the socket of t another id, which may be empty. Returns BG_OK or BG_ENOMEM. */
 int edge_set_guest_id(struct transport *t, struct slice id) MUST_CHECK;
+/* The application has replied to all of the client's pushes, so that the client may be moved now (P-085). */
+void edge_guest_answered(const struct transport *t);
 
 #endif

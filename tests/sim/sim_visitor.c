@@ -272,6 +272,11 @@ int edge_set_guest_id(struct transport *t, struct slice id)
     return socket_id_set(t->socket, id);
 }
 
+void edge_guest_answered(const struct transport *t)
+{
+    (void)t;
+}
+
 void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
 {
     ed->phoenix.guests = ops;

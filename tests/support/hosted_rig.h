@@ -201,6 +201,11 @@ int edge_set_guest_id(struct transport *t, struct slice id)
     return BG_OK;
 }
 
+void edge_guest_answered(const struct transport *t)
+{
+    (void)t;
+}
+
 void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
 {
     (void)ed;

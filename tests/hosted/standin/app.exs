@@ -94,6 +94,13 @@ defmodule App.RoomChannel do
   def handle_in("stop", %{"why" => "normal"}, s), do: {:stop, :normal, s}
   def handle_in("stop", _, s), do: {:stop, :odd, s}
 
+  def handle_in("silent", _, s), do: {:noreply, s}
+
+  def handle_in("later", %{"ms" => ms} = payload, s) do
+    Process.sleep(ms)
+    {:reply, {:ok, payload}, s}
+  end
+
   # Pushes `count` texts of `bytes` bytes.
   def handle_in("flood", %{"count" => count, "bytes" => bytes}, s),
     do: noreply(for(n <- 1..count, do: push(s, "flood", %{n: n, text: :binary.copy("x", bytes)})), s)

@@ -422,6 +422,47 @@ static void a_token_names_its_node_unless_it_is_damaged(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* P-085 */
+static void a_reply_is_awaited_until_it_comes_or_the_client_gives_up(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    say(ann, JOIN("a"));
+    assert_true(rig.ops->awaits_reply(ann->guest));
+    tell_frame(id, SLICE_LIT(REPLY("a", "ok")));
+    assert_false(rig.ops->awaits_reply(ann->guest));
+    say(ann, "[\"1\",\"2\",\"a\",\"e\",{}]");
+    say(ann, "[\"1\",\"3\",\"a\",\"e\",{}]");
+    tell_frame(id, SLICE_LIT("[\"1\",\"2\",\"a\",\"phx_reply\",{}]"));
+    assert_true(rig.ops->awaits_reply(ann->guest));
+    tell_frame(id, SLICE_LIT("[\"1\",\"3\",\"a\",\"phx_reply\",{}]"));
+    assert_false(rig.ops->awaits_reply(ann->guest));
+    say(ann, "[\"1\",\"4\",\"a\",\"silent\",{}]");
+    pass_seconds(9, 1);
+    assert_true(rig.ops->awaits_reply(ann->guest));
+    pass_seconds(1, 1);
+    assert_false(rig.ops->awaits_reply(ann->guest));
+}
+
+/* P-085 */
+static void a_client_that_is_told_to_leave_joins_no_more_and_waits_for_no_silent_channel(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    say(ann, JOIN("a"));
+    say(ann, JOIN("lv:1"));
+    tell_frame(id, SLICE_LIT(REPLY("a", "ok")));
+    tell_frame(id, SLICE_LIT(REPLY("lv:1", "ok")));
+    expect_heard(ann, REPLY("a", "ok") "\n" REPLY("lv:1", "ok") "\n");
+    say(ann, "[\"1\",\"2\",\"a\",\"silent\",{}]");
+    assert_true(rig.ops->announce_restart(ann->guest));
+    expect_heard(ann, "[\"1\",\"1\",\"a\",\"phx_error\",{\"reason\":\"restart\"}]\n");
+    assert_false(rig.ops->awaits_reply(ann->guest));
+    (void)sent("");
+    say(ann, JOIN("a"));
+    assert_int_equal(sent("phx_join"), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -437,6 +478,8 @@ int main(void)
         TEST(a_client_that_joins_during_the_gateways_rejoin_is_still_followed),
         TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),
         TEST(a_response_keeps_its_headers_unless_one_would_split_it),
+        TEST(a_reply_is_awaited_until_it_comes_or_the_client_gives_up),
+        TEST(a_client_that_is_told_to_leave_joins_no_more_and_waits_for_no_silent_channel),
         TEST(an_upgrade_without_a_handshake_is_refused),
         TEST(an_admission_without_an_answer_gets_503),
         TEST(a_session_that_polls_elsewhere_is_kept_until_its_node_goes),
