@@ -1,9 +1,10 @@
 /*
- * discovery_setup.c: starts discovery and the two sets of nodes that have no other owner, node.gateways and
- * pubsub.nodes, and gives them the settings of each reload (N-053).
+ * discovery_setup.c: starts discovery, the list of siblings and the two sets of nodes that have no other owner,
+ * node.gateways and pubsub.nodes, and gives them the settings of each reload (N-053).
  */
 #include "base/log.h"
 #include "cluster/discovery/discovery.h"
+#include "cluster/discovery/siblings.h"
 #include "server_state.h"
 
 /* Only a hidden node can be a gateway, so a wide pattern in node.gateways takes no other node for one. */
@@ -42,6 +43,21 @@ static void look_again(void *server)
     discovery_look_again(((struct server *)server)->discovery);
 }
 
+/* The address of a node that has gone may belong to another cluster by now (N-055). A hidden node may be a worker,
+ * which does not listen on discovery.port (N-052). */
+static enum dial_verdict filter_dial(void *server, struct slice node)
+{
+    const struct server *s = server;
+    if (node_registry_configures(&s->nodes, node) || siblings_of_others_have(s->siblings, node))
+        return DIAL_ALLOWED;
+    enum listing found = discovery_listing(s->discovery, node);
+    enum listing gateway = gateways_listing(s->gateways, node);
+    if ((found > gateway ? found : gateway) == LISTING_DROPPED)
+        return DIAL_REFUSED;
+    bool needs_port = s->live->discovery.port && found == LISTING_UNKNOWN;
+    return needs_port && gateways_is_asking(s->gateways, node) ? DIAL_LATER : DIAL_ALLOWED;
+}
+
 int server_start_discovery(struct server *s, struct err *e)
 {
     s->discovery = discovery_new(&(struct discovery_options){
@@ -55,8 +71,12 @@ int server_start_discovery(struct server *s, struct err *e)
     });
     s->listed_gateways = node_set_of(&s->nodes, "node.gateways", NULL, 0, NULL);
     s->pubsub_nodes = node_set_of(&s->nodes, "pubsub.nodes", NULL, 0, NULL);
-    if (!s->discovery || !s->listed_gateways || !s->pubsub_nodes)
+    s->siblings = siblings_new(&(struct siblings_options){
+        .self = &s->self, .cluster = s->cluster, .timers = &s->timers, .calls = s->calls, .gateways = s->gateways});
+    if (!s->discovery || !s->siblings || !s->listed_gateways || !s->pubsub_nodes)
         return err_set(e, BG_ENOMEM, 0, "no memory for discovery");
+    cluster_filter_dials(s->cluster, filter_dial, s);
+    s->listed_gateways->of_gateways = true;
     node_set_watch(s->listed_gateways, NULL, s);
     node_set_watch_members(s->listed_gateways, on_gateway_member);
     s->nodes.look_again = look_again;
@@ -73,6 +93,10 @@ void server_reload_discovery(struct server *s, const struct server_config *befor
 
 void server_stop_discovery(struct server *s)
 {
+    if (s->cluster)
+        cluster_filter_dials(s->cluster, NULL, NULL);
+    siblings_free(s->siblings);
+    s->siblings = NULL;
     discovery_free(s->discovery);
     s->discovery = NULL;
     s->facts.seen = NULL;

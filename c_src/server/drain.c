@@ -26,6 +26,7 @@ static void leave_when_idle(struct timer *t)
         return;
     log_info("server", "all requests answered, leaving the cluster", "");
     presences_goodbye(s->presences);
+    relay_groups_goodbye(s->relay_groups);
     process_end_all(s->processes, "shutdown"); /* Monitors fire before the link closes (D-17). */
     cluster_stop(s->cluster, on_left_cluster, s);
 }

@@ -28,4 +28,5 @@ static void release(void *server, struct slice node)
 void server_init_peers(struct server *s)
 {
     node_registry_init(&s->nodes, stay_connected, release, s);
+    s->nodes.is_gateway = dist_link_is_gateway;
 }

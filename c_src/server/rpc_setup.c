@@ -6,6 +6,7 @@
 
 #include "ops/diagnostics/diagnostics.h"
 #include "ops/observer/observer.h"
+#include "ops/rpc/rpc_sync.h"
 #include "ops/rpc/telemetry_handlers.h"
 
 enum { RPC_WAITERS_MAX = 10000 }; /* calls of other nodes that wait for their answer; more are told system_limit */
@@ -69,7 +70,16 @@ int server_rpc_start(struct server *s)
         rpc_tracer(&s->trace_api),
         rpc_diagnostics(s->diagnostics),
     };
-    return rpc_table_join(&s->rpc, groups, ARRAY_SIZE(groups));
+    int rc = rpc_table_join(&s->rpc, groups, ARRAY_SIZE(groups));
+    if (rc != BG_OK || !s->worker)
+        return rc;
+    s->rpc_sync = rpc_sync_new(&(struct rpc_sync_options){.table = &s->rpc,
+                                                          .later = s->later,
+                                                          .timers = &s->timers,
+                                                          .calls = s->calls,
+                                                          .siblings = s->siblings,
+                                                          .groups = s->relay_groups});
+    return s->rpc_sync ? BG_OK : BG_ENOMEM;
 }
 
 void server_rpc_end(struct server *s)

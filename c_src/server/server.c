@@ -25,6 +25,7 @@
 #include "ops/ctl/ctl.h"
 #include "ops/diagnostics/diagnostics.h"
 #include "ops/observer/observer.h"
+#include "ops/rpc/rpc_sync.h"
 #include "ops/rpc/telemetry_handlers.h"
 #include "ports.h"
 #include "worker.h"
@@ -277,7 +278,8 @@ bool server_is_ready(void *server, char *reason, size_t size)
         snprintf(reason, size, "the histories of other gateways have not come yet");
         return false;
     }
-    if (!clients_make_groups(s->config) || relay_groups_ready(s->relay_groups))
+    bool is_successor = s->worker && s->worker->board->started && !s->worker->was_ready;
+    if (!(clients_make_groups(s->config) || is_successor) || relay_groups_ready(s->relay_groups))
         return true;
     snprintf(reason, size, "the relay groups of other gateways are not known yet");
     return false;
@@ -530,6 +532,8 @@ static int start_pubsub(struct server *s, struct err *e)
         .processes = s->processes,
         .timers = &s->timers,
         .calls = s->calls,
+        .look_again = s->nodes.look_again,
+        .look_again_ctx = s,
     };
     s->pubsub = pubsub_new(&o, e);
     return s->pubsub ? BG_OK : BG_EINVAL;
@@ -568,7 +572,7 @@ static int start_relay(struct server *s, struct err *e)
         .edge = s->edge,
     };
     s->relay_groups = relay_groups_new(&o, e);
-    s->relay_calls = s->relay_groups ? relay_calls_new(s->relay_groups, o.settings) : NULL;
+    s->relay_calls = s->relay_groups ? relay_calls_new(s->relay_groups, o.settings, s->puller) : NULL;
     if (!s->relay_calls)
         return s->relay_groups ? err_set(e, BG_ENOMEM, 0, "no memory for relay groups") : BG_ENOMEM;
     gateway_set_native(s->gateway, relay_calls_ops(s->relay_calls));
@@ -791,6 +795,7 @@ static void close_loop(struct server *s)
 static void free_senders(struct server *s)
 {
     presences_goodbye(s->presences);
+    rpc_sync_free(s->rpc_sync);
     server_stop_discovery(s);
     pubsub_free(s->pubsub);
     gateways_free(s->gateways);

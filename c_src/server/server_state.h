@@ -130,6 +130,8 @@ struct server {
     struct node_set *listed_gateways;
     struct node_set *pubsub_nodes;
     struct gateways *gateways; /* the others */
+    struct siblings *siblings;
+    struct rpc_sync *rpc_sync;
     struct pubsub *pubsub;
     struct hosted *hosted; /* NULL: no application is configured */
     struct broadcasts *broadcasts;

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 
 #include "cluster/discovery/gateways.h"
+#include "cluster/discovery/siblings.h"
 #include "server_state.h"
 #include "worker.h"
 
@@ -25,7 +26,7 @@ static void meet(struct worker *w, struct sibling *known, const struct worker_se
     struct node_place place = {.port = seat->node_port, .creation = seat->creation};
     struct slice node = slice_str(known->node);
     memcpy(place.ip, seat->node_ip, sizeof(place.ip) - 1);
-    if (gateways_add(s->gateways, node) != BG_OK ||
+    if (siblings_add(s->siblings, node, seat->node_port) != BG_OK ||
         (known->generation < w->generation && cluster_found(s->cluster, node, &place) != BG_OK))
         log_limited(LOG_WARNING, "workers", "no room for another worker", "node=%s", log_text(node));
 }
@@ -40,7 +41,7 @@ void worker_meet_siblings(struct worker *w)
         if (known->generation && known->generation != generation) {
             if (!generation && cluster_link(s->cluster, slice_str(known->node)))
                 continue; /* A gateway can be forgotten only when its link is down. */
-            gateways_remove(s->gateways, slice_str(known->node));
+            siblings_remove(s->siblings, slice_str(known->node));
             cluster_forget(s->cluster, slice_str(known->node));
             known->generation = 0;
         }

@@ -35,6 +35,7 @@ struct gateways {
     void *ctx;
     struct buf queue[GATEWAYS]; /* to each other one: length, term, length, term... */
     bool linked[GATEWAYS];
+    uint32_t starts;
 };
 
 /* A client's channel, from its join to its end. */
@@ -149,6 +150,15 @@ bool gateways_all_met(const struct gateways *g, const char *name)
     (void)g;
     (void)name;
     return true;
+}
+
+uint32_t gateways_creation(const struct gateways *g, struct slice node)
+{
+    uint32_t i = 0;
+    (void)g;
+    while (!slice_is(node, world->self[i].name))
+        i++;
+    return world->gateways[i].starts;
 }
 
 bool gateways_send_to(struct gateways *g, struct slice node, const char *name, struct slice msg)
@@ -650,9 +660,11 @@ static void settle(struct groups *w)
             for (uint32_t to = 0; to < GATEWAYS; to++)
                 while (from != to && pass(w, from, to))
                     quiet = 0;
-        for (uint32_t i = 0; i < GATEWAYS; i++) /* the time of a kept membership has just run out */
-            if (relay_groups_rules(w->rg[i])->news_count)
+        for (uint32_t i = 0; i < GATEWAYS; i++) { /* the time of a kept membership has just run out, or runs */
+            const struct relay *r = relay_groups_rules(w->rg[i]);
+            if (r->news_count || r->kept_s > w->s->timers.now_us / 1000000)
                 quiet = 0;
+        }
     }
     for (uint32_t group = 0; group < GROUPS; group++) {
         all_equal(w, group);
@@ -727,6 +739,7 @@ static void start_groups(struct groups *w, uint32_t i)
                                            .metrics = &w->s->metrics,
                                            .gateways = &w->gateways[i],
                                            .edge = ed};
+    w->gateways[i].starts++;
     w->rg[i] = relay_groups_new(&o, NULL);
     assert_always(w->rg[i]);
 }

@@ -38,6 +38,8 @@ struct dns_name {
     bool is_asked;
     bool has_address; /* in the answer to the last question */
     bool has_failed;  /* The last answer that has come had no address. */
+    uint64_t asked_us;
+    uint64_t valid_us; /* when the last question was asked that a name server has answered; 0: none has */
     struct log_repeat failing;
     char text[];
 };
@@ -277,9 +279,32 @@ static void on_answer(struct host_lookup *lookup, const struct host_addresses *f
     (void)found;
     name->is_asked = false;
     name->has_failed = !name->has_address;
+    if (name->has_address || (why && strcmp(why, HOST_UNKNOWN) == 0))
+        name->valid_us = name->asked_us;
     e->looked_up(e->ctx, any_name_fails(name->scan));
     if (!name->has_address && log_repeat_pass(&name->failing, "failed"))
         log_warning("cluster", "cannot look up a name of discovery.dns", "name=%s reason=\"%s\"", name->text, why);
+}
+
+uint64_t address_scan_valid_us(const struct address_scan *s)
+{
+    uint64_t oldest = 0;
+    for (const struct list *it = s->names.next; it != &s->names; it = it->next) {
+        const struct dns_name *name = container_of(it, const struct dns_name, item);
+        if (name->valid_us && (!oldest || name->valid_us < oldest))
+            oldest = name->valid_us;
+    }
+    return oldest;
+}
+
+uint64_t address_scan_listed_us(const struct address_scan *s, const char *ip)
+{
+    struct node_place place = {.port = s->port ? s->port : epmd_port()};
+    char address[ADDRESS_TEXT];
+    slice_cstr(slice_str(ip), place.ip, sizeof(place.ip));
+    format_address(&place, address);
+    const struct target *t = map_get(&s->targets, slice_str(address));
+    return t ? t->listed_us : 0;
 }
 
 static void free_names(struct address_scan *s)
@@ -334,6 +359,7 @@ void address_scan_round(struct address_scan *s, uint64_t keep_us)
         if (name->is_asked)
             continue;
         name->has_address = false;
+        name->asked_us = s->o.timers->now_us;
         name->is_asked = host_lookup_begin(s->hosts, slice_str(name->text), &name->lookup) == BG_OK;
     }
 }

@@ -9,10 +9,12 @@
 
 #include "base/log.h"
 #include "base/slots.h"
+#include "base/text.h"
 #include "cluster/discovery/address_scan.h"
 
 enum {
     KEEP_ROUNDS = 3,
+    DROPPED_MAX = 1024,
     ROUND_GAP_US = 100 * 1000, /* the least time between two rounds */
     EPMD_WAIT_US = 10 * 1000,  /* between looks at whether the gateway may dial yet */
     ANSWER_US = 5 * 1000 * 1000
@@ -29,6 +31,13 @@ struct discovery {
     struct slots questions; /* the records of the nodes that are being asked */
     uint64_t interval_us;
     uint64_t round_us; /* when the last round began */
+    /* What a source has last listed before its time here, it has dropped. */
+    uint64_t dns_valid_us;
+    uint64_t lists_valid_us;
+    bool has_listers; /* There are seeds, or the last round has found a node to ask. */
+    /* These are the hashes of the names that were forgotten last. Old FunConfigs and pushes may still have them. */
+    uint64_t dropped[DROPPED_MAX];
+    uint32_t dropped_count;
     struct timer round;
     struct log_repeat failing;
 };
@@ -38,7 +47,51 @@ static uint64_t now_us(const struct discovery *d)
     return d->o.timers->now_us;
 }
 
+static uint64_t later_of(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 /* What the sources list */
+
+/* Returns DROPPED_MAX if the name is not among them. */
+static uint32_t find_dropped(const struct discovery *d, struct slice node)
+{
+    uint64_t hash = hash_bytes(node.ptr, node.len);
+    uint32_t i = 0;
+    while (i < DROPPED_MAX && d->dropped[i] != hash)
+        i++;
+    return i;
+}
+
+enum listing discovery_listing(const struct discovery *d, struct slice node)
+{
+    const struct seen_node *n = map_get(&d->seen.by_name, node);
+    if (!node_registry_fits(d->o.registry, node))
+        return LISTING_UNKNOWN;
+    if (!n || !n->source)
+        return find_dropped(d, node) < DROPPED_MAX ? LISTING_DROPPED : LISTING_UNKNOWN;
+    bool in_dns = n->in_dns_us && n->in_dns_us >= d->dns_valid_us;
+    return in_dns || (n->in_list_us && n->in_list_us >= d->lists_valid_us) ? LISTING_CURRENT : LISTING_DROPPED;
+}
+
+/* A node whose sources have failed ever since is forgotten without a trace. */
+static void note_forgotten(struct discovery *d, const struct seen_node *n)
+{
+    struct slice node = slice_str(n->name);
+    uint32_t known = find_dropped(d, node);
+    if (known < DROPPED_MAX)
+        d->dropped[known] = 0;
+    if (discovery_listing(d, node) == LISTING_DROPPED || (n->in_dns_us && d->dns_valid_us > n->listed_us))
+        d->dropped[d->dropped_count++ % DROPPED_MAX] = hash_bytes(node.ptr, node.len);
+}
+
+/* Whatever a source says of a node may end a pause in which it was not dialled. */
+static void connect_to(struct discovery *d, struct slice node, const struct node_place *place)
+{
+    if (cluster_found(d->o.cluster, node, place) != BG_OK && log_repeat_pass(&d->failing, "failed"))
+        log_warning("cluster", "no room for a node that was found", "node=%s", log_text(node));
+}
 
 /* place is NULL if a seed lists the node. A seed says nothing about the place that DNS has given, so it does not keep
  * that from being forgotten; the node is then found anew, and dialled by its name. */
@@ -48,22 +101,42 @@ static void on_listed(struct discovery *d, struct slice node, const char *addres
     if (slice_is(node, d->o.self->name) || (!fits && cluster_knows(d->o.cluster, node)))
         return;
     struct seen_node *n = seen_nodes_need(&d->seen, node, fits);
-    if (!n || (!place && n->source == by_dns))
+    if (!n)
         return;
+    *(place ? &n->in_dns_us : &n->in_list_us) = now_us(d);
+    if (!place && n->source == by_dns) {
+        if (fits && n->fits)
+            connect_to(d, node, NULL);
+        return;
+    }
     if (fits && (!n->source || !n->fits))
         log_info("cluster", "found a node", "node=%s by=%s", log_text(node), place ? by_dns : by_seed);
     n->source = place ? by_dns : by_seed;
-    if (place)
+    if (place) {
         slice_cstr(slice_str(address), n->address, sizeof(n->address));
+        slice_cstr(slice_str(place->ip), n->ip, sizeof(n->ip));
+    }
     n->fits = fits;
     n->listed_us = now_us(d);
-    if (fits && cluster_found(d->o.cluster, node, place) != BG_OK && log_repeat_pass(&d->failing, "failed"))
-        log_warning("cluster", "no room for a node that was found", "node=%s", log_text(node));
+    if (fits)
+        connect_to(d, node, place);
 }
 
 static void on_scanned(void *ctx, struct slice node, const char *address, const struct node_place *place)
 {
     on_listed(ctx, node, address, place);
+}
+
+/* A gateway may have connected to us, or be a sibling that is reached at another address than the one in DNS. */
+static bool is_connected_gateway(const struct discovery *d, struct slice alive)
+{
+    uint32_t pos = 0;
+    for (struct dist_link *l = cluster_next_link(d->o.cluster, &pos); l; l = cluster_next_link(d->o.cluster, &pos)) {
+        struct slice name = dist_link_node(l);
+        if (dist_link_is_gateway(l) && slice_eq(slice_split(&name, '@'), alive))
+            return true;
+    }
+    return false;
 }
 
 static void on_other(void *ctx, struct slice alive, const char *address)
@@ -72,7 +145,7 @@ static void on_other(void *ctx, struct slice alive, const char *address)
     struct seen_node *n = cluster_link_at(d->o.cluster, address) ? NULL : seen_nodes_need(&d->seen, alive, false);
     if (!n)
         return;
-    n->source = by_dns;
+    n->source = is_connected_gateway(d, alive) ? NULL : by_dns;
     n->listed_us = now_us(d);
     slice_cstr(slice_str(address), n->address, sizeof(n->address));
 }
@@ -91,6 +164,14 @@ static void on_looked_up(void *ctx, bool fails)
 {
     struct discovery *d = ctx;
     d->seen.dns_fails = fails;
+    for (struct list *it = d->seen.all.next; it != &d->seen.all; it = it->next) {
+        struct seen_node *n = container_of(it, struct seen_node, item);
+        if (n->fits && n->ip[0])
+            n->in_dns_us = later_of(n->in_dns_us, address_scan_listed_us(d->scan, n->ip));
+    }
+    d->dns_valid_us = later_of(d->dns_valid_us, address_scan_valid_us(d->scan));
+    if (!d->has_listers) /* DNS is the only source that is left. */
+        d->lists_valid_us = later_of(d->lists_valid_us, d->dns_valid_us);
 }
 
 /* Asking nodes */
@@ -106,6 +187,7 @@ static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struc
     asked->is_asked = false;
     if (outcome != CALL_RETURN || term_read_list(&r, &count) != BG_OK)
         return;
+    d->lists_valid_us = later_of(d->lists_valid_us, asked->asked_us);
     for (; count > 0 && term_read_atom(&r, &node) == BG_OK; count--)
         if (node_name_is_valid(node))
             on_listed(d, node, NULL, NULL);
@@ -116,8 +198,10 @@ static void ask_for_nodes(struct discovery *d, struct slice node)
     static const char no_arguments[] = {106}; /* NIL_EXT */
     struct seen_node *n = seen_nodes_need(&d->seen, node, true);
     handle_t question = n && !n->is_asked ? slots_add(&d->questions, n) : HANDLE_NONE;
+    d->has_listers = true;
     if (question == HANDLE_NONE)
         return;
+    n->asked_us = now_us(d);
     n->is_asked = remote_call(d->o.calls, node, CALL_REX, "erlang", "nodes", slice_make(no_arguments, 1), ANSWER_US,
                               on_nodes, d, question) != HANDLE_NONE;
     if (!n->is_asked)
@@ -128,6 +212,7 @@ static void ask_for_nodes(struct discovery *d, struct slice node)
 static void ask_connected(struct discovery *d)
 {
     uint32_t pos = 0;
+    d->has_listers = d->seeds->count > 0;
     for (struct dist_link *l = cluster_next_link(d->o.cluster, &pos); l; l = cluster_next_link(d->o.cluster, &pos)) {
         struct slice node = dist_link_node(l);
         if (node_set_find(d->seeds, node) < d->seeds->count ||
@@ -159,6 +244,8 @@ static void forget_nodes(struct discovery *d, uint64_t keep_us)
             n->listed_us = now_us(d);
         if (n->is_asked || (still_fits == n->fits && now_us(d) - n->listed_us <= keep_us))
             continue;
+        if (n->source && n->fits)
+            note_forgotten(d, n);
         cluster_forget(d->o.cluster, node);
         seen_nodes_remove(&d->seen, n);
     }
@@ -202,6 +289,8 @@ int discovery_configure(struct discovery *d, const struct discovery_sources *sou
 {
     d->interval_us = (uint64_t)sources->interval_ms * 1000U;
     d->seen.dns_fails = false;
+    if (sources->dns_count == 0)
+        d->dns_valid_us = now_us(d) + 1;
     int names = address_scan_configure(d->scan, sources->dns, sources->dns_count, sources->port);
     int seeds = node_set_replace(d->seeds, sources->seeds, sources->seeds_count);
     discovery_look_again(d);

@@ -6,7 +6,7 @@
  * shells and other C-nodes never see a connection of ours. Of two gateways the one that connects later finds the other; and
  * whoever is connected to is found through pg, whose scopes greet each other.
  *
- * A gateway is wanted like the node of a function (cluster_want): looked for as long as somebody lists it.
+ * A gateway is wanted like the node of a function (cluster_want), and dialled for as long as somebody lists it.
  */
 #include "cluster/discovery/gateways.h"
 
@@ -19,6 +19,7 @@
 
 enum { HIDDEN_MAX = 1000, TIMEOUTS_MAX = 3 };
 #define ROUND_US UINT64_C(30000000)
+#define AFTER_LOSS_US UINT64_C(1000000) /* until the next round, when a gateway has gone */
 #define ANSWER_MS 2000                  /* for the hidden node */
 #define ANSWER_US UINT64_C(5000000)     /* for the node that asks it */
 #define ASK_AGAIN_US UINT64_C(600000000) /* who is none may become one under the same name */
@@ -43,7 +44,9 @@ struct hidden_node {
     bool is_other; /* it lacks the functions that every release has */
     handle_t listed_by; /* the link to the node that listed it last */
     uint64_t listed_us;
+    uint32_t listed_round; /* the round in which a node last listed it; 0: none has */
     uint64_t ask_us; /* when it may be asked again what it is */
+    uint32_t questions; /* about it, to which no answer has come yet */
     uint32_t timeouts; /* of questions in a row */
     size_t name_len;
     char name[];
@@ -58,6 +61,8 @@ struct gateways {
     struct timer round;
     struct buf args;
     uint32_t questions; /* to which no answer has come yet */
+    uint32_t round_number;
+    uint32_t answered_round; /* the last in which a node has answered */
     bool has_asked;
 };
 
@@ -91,7 +96,7 @@ static void hidden_free(struct gateways *g, struct hidden_node *n)
 }
 
 /* Calls rpc:call(Node, 'Elixir.Beamgate', Function, [], Timeout) on the node that listed it. */
-static bool ask_through(struct gateways *g, const struct hidden_node *n, const struct dist_link *through,
+static bool ask_through(struct gateways *g, struct hidden_node *n, const struct dist_link *through,
                         const char *function, call_done_fn *done)
 {
     struct buf *b = &g->args;
@@ -103,32 +108,36 @@ static bool ask_through(struct gateways *g, const struct hidden_node *n, const s
     term_put_nil(b);
     term_put_uint(b, ANSWER_MS);
     term_put_nil(b);
-    return buf_ok(b) && remote_call(g->o.calls, dist_link_node(through), CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US,
-                                    done, g, n->self) != HANDLE_NONE;
+    if (!buf_ok(b) || remote_call(g->o.calls, dist_link_node(through), CALL_REX, "rpc", "call", buf_slice(b), ANSWER_US, done,
+                                  g, n->self) == HANDLE_NONE)
+        return false;
+    n->questions++;
+    return true;
 }
 
 /* A gateway that epmd knows answers nil, and one of an earlier release has no such function. */
 static void on_port(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct gateways *g = owner;
-    const struct hidden_node *n = slots_get(&g->hidden, tag);
+    struct hidden_node *n = slots_get(&g->hidden, tag);
     struct term_reader r = term_reader(value);
     int64_t port = 0;
     if (!n)
         return;
-    (void)cluster_want(g->o.cluster, name_of(n), false);
+    n->questions--;
+    (void)cluster_want(g->o.cluster, name_of(n), true);
     if (outcome == CALL_RETURN)
         g->o.set_port(g->o.cluster, name_of(n),
                       term_read_int(&r, &port) == BG_OK && port > 0 && port <= UINT16_MAX ? (uint16_t)port : 0);
 }
 
 /* The connection is kept from now on, whoever made it. If there is none, the gateway is first asked for its port. */
-static void keep_connected(struct gateways *g, const struct hidden_node *n)
+static void keep_connected(struct gateways *g, struct hidden_node *n)
 {
     const struct dist_link *through = cluster_link_by_handle(g->o.cluster, n->listed_by);
     bool needs_port = g->o.set_port && through && !cluster_link(g->o.cluster, name_of(n));
     if (!needs_port || !ask_through(g, n, through, "port", on_port))
-        (void)cluster_want(g->o.cluster, name_of(n), false);
+        (void)cluster_want(g->o.cluster, name_of(n), true);
 }
 
 static void on_gateway(struct gateways *g, struct hidden_node *n)
@@ -151,6 +160,7 @@ static void on_what_it_is(void *owner, uint64_t tag, enum call_outcome outcome, 
     g->questions--;
     if (!n)
         return;
+    n->questions--;
     const struct dist_link *through = cluster_link_by_handle(g->o.cluster, n->listed_by);
     bool timed_out = outcome == CALL_TIMEOUT || (outcome == CALL_BADRPC && term_is_atom(value, "timeout"));
     n->timeouts = timed_out ? (n->timeouts + 1) % TIMEOUTS_MAX : 0;
@@ -185,6 +195,7 @@ static void on_listed(struct gateways *g, struct slice name, const struct dist_l
     }
     n->listed_us = g->o.timers->now_us;
     n->listed_by = dist_link_handle(l);
+    n->listed_round = g->round_number;
     if (n->is_gateway)
         keep_connected(g, n);
     else if (n->listed_us >= n->ask_us)
@@ -201,6 +212,7 @@ static void on_list(void *owner, uint64_t tag, enum call_outcome outcome, struct
     g->questions--;
     if (!l || outcome != CALL_RETURN || term_read_list(&r, &n) != BG_OK)
         return;
+    g->answered_round = g->round_number;
     for (; n > 0 && term_read_atom(&r, &name) == BG_OK; n--)
         on_listed(g, name, l);
 }
@@ -239,6 +251,7 @@ static void on_round(struct timer *t)
     struct gateways *g = container_of(t, struct gateways, round);
     const struct dist_link *l;
     forget_old(g);
+    g->round_number++;
     for (uint32_t pos = 0; (l = cluster_next_link(g->o.cluster, &pos));)
         ask_for_hidden(g, l);
     if (timer_arm_in(g->o.timers, t, ROUND_US) != BG_OK)
@@ -254,7 +267,7 @@ void gateways_link_up(struct gateways *g, struct dist_link *l)
         ask_for_hidden(g, l);
 }
 
-int gateways_add(struct gateways *g, struct slice node)
+int gateways_introduce(struct gateways *g, struct slice node)
 {
     struct hidden_node *n = map_get(&g->by_name, node);
     if (!n)
@@ -262,10 +275,34 @@ int gateways_add(struct gateways *g, struct slice node)
     if (!n)
         return g->hidden.count < HIDDEN_MAX ? BG_ENOMEM : BG_ELIMIT;
     struct dist_link *l = n->is_gateway ? NULL : cluster_link(g->o.cluster, node);
-    n->is_gateway = n->added = true;
+    n->is_gateway = true;
+    n->listed_us = g->o.timers->now_us;
     if (l)
         pg_scope_link_up(g->scope, l);
     return BG_OK;
+}
+
+int gateways_add(struct gateways *g, struct slice node)
+{
+    int rc = gateways_introduce(g, node);
+    struct hidden_node *n = map_get(&g->by_name, node);
+    if (n)
+        n->added = true;
+    return rc;
+}
+
+enum listing gateways_listing(const struct gateways *g, struct slice node)
+{
+    const struct hidden_node *n = map_get(&g->by_name, node);
+    if (!n || !n->is_gateway)
+        return LISTING_UNKNOWN;
+    return n->added || (n->listed_round && n->listed_round >= g->answered_round) ? LISTING_CURRENT : LISTING_DROPPED;
+}
+
+bool gateways_is_asking(const struct gateways *g, struct slice node)
+{
+    const struct hidden_node *n = map_get(&g->by_name, node);
+    return n && n->questions > 0 && !n->added;
 }
 
 void gateways_remove(struct gateways *g, struct slice node)
@@ -375,9 +412,11 @@ static const struct process_ops part_ops = {
 /* A gateway that leaves a group while its link is up is stopping. */
 static void on_changed(void *ctx, struct slice node, struct slice group, bool joined)
 {
-    const struct gateways *g = ctx;
+    struct gateways *g = ctx;
     if (!joined && g->o.expect_down)
         g->o.expect_down(g->o.cluster, node);
+    if (!joined && g->round.deadline_us > g->o.timers->now_us + AFTER_LOSS_US)
+        (void)timer_arm_in(g->o.timers, &g->round, AFTER_LOSS_US); /* It is armed, so there is room. */
     for (struct list *it = g->parts.next; it != &g->parts; it = it->next) {
         const struct part *p = container_of(it, struct part, node);
         if (slice_is(group, p->name) && p->met)
@@ -426,6 +465,11 @@ bool gateways_all_met(const struct gateways *g, const char *name)
     return g->questions == 0 && (g->has_asked || g->hidden.count);
 }
 
+uint32_t gateways_creation(const struct gateways *g, struct slice node)
+{
+    return pg_scope_creation(g->scope, node);
+}
+
 bool gateways_has(const struct gateways *g, struct slice node, const char *name)
 {
     return pg_scope_has(g->scope, node, slice_str(name));
@@ -453,6 +497,7 @@ struct gateways *gateways_new(const struct gateways_options *o, struct err *e)
     map_init(&g->by_name);
     buf_init(&g->args, 0);
     g->round.fn = on_round;
+    g->round_number = 1;
     g->scope = pg_scope_new(&scope, e);
     if (g->scope && timer_arm_in(o->timers, &g->round, ROUND_US) == BG_OK)
         return g;

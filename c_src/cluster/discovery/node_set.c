@@ -15,6 +15,7 @@
 struct connected_node {
     struct list item;
     struct dist_link *link;
+    bool is_gateway;
     char name[];
 };
 
@@ -46,15 +47,25 @@ static int keep_connected(const struct node_registry *r, struct slice address)
     return r && r->connect && address.len ? r->connect(r->ctx, address) : BG_OK;
 }
 
-bool node_registry_names(const struct node_registry *r, struct slice node)
+static bool any_set_names(const struct node_registry *r, struct slice node, bool with_pushed)
 {
     for (const struct list *it = r->sets.next; it != &r->sets; it = it->next) {
         const struct node_set *set = container_of(it, struct node_set, link);
         uint32_t index = node_set_find(set, node);
-        if (index < set->count && !node_set_by_pattern(set, index))
+        if (index < set->count && !node_set_by_pattern(set, index) && (with_pushed || !set->is_pushed))
             return true;
     }
     return false;
+}
+
+bool node_registry_names(const struct node_registry *r, struct slice node)
+{
+    return any_set_names(r, node, true);
+}
+
+bool node_registry_configures(const struct node_registry *r, struct slice node)
+{
+    return any_set_names(r, node, false);
 }
 
 /* Frees a member that its set does not count any more. */
@@ -125,11 +136,12 @@ bool node_registry_has_patterns(const struct node_registry *r)
 }
 
 /* Returns the first connected node that fits. */
-static struct connected_node *find_connected(const struct node_registry *r, fits_fn *fits, struct slice pattern)
+static struct connected_node *find_connected(const struct node_registry *r, fits_fn *fits, struct slice pattern,
+                                             bool with_gateways)
 {
     for (struct list *it = r->connected.next; it != &r->connected; it = it->next) {
         struct connected_node *n = container_of(it, struct connected_node, item);
-        if (fits(pattern, slice_str(n->name)))
+        if (fits(pattern, slice_str(n->name)) && (with_gateways || !n->is_gateway))
             return n;
     }
     return NULL;
@@ -141,7 +153,7 @@ uint32_t node_registry_unmatched(const struct node_registry *r, node_unmatched_f
     for (const struct list *it = r->sets.next; it != &r->sets; it = it->next) {
         const struct node_set *set = container_of(it, struct node_set, link);
         for (uint32_t i = 0; i < set->patterns_count; i++) {
-            if (find_connected(r, node_pattern_fits, slice_str(set->patterns[i])))
+            if (find_connected(r, node_pattern_fits, slice_str(set->patterns[i]), set->of_gateways))
                 continue;
             count++;
             if (fn)
@@ -172,11 +184,18 @@ static int add_pattern(struct node_set *set, const char *pattern)
     return BG_OK;
 }
 
+/* Returns whether the node is connected, and a pattern of the set stands for it. */
+static bool takes_by_pattern(const struct node_set *set, struct slice node)
+{
+    return set->registry && set_fits(set, node_pattern_fits, node) &&
+           find_connected(set->registry, slice_eq, node, set->of_gateways);
+}
+
 /* Tells the owner that the node is up, if it is a member or becomes one by a pattern. */
 static void tell_up(struct node_set *set, struct slice node, struct dist_link *link)
 {
     uint32_t index = node_set_find(set, node);
-    if (index == set->count && set_fits(set, node_pattern_fits, node) && append(set, node, SLICE_LIT("")) != BG_OK)
+    if (index == set->count && takes_by_pattern(set, node) && append(set, node, SLICE_LIT("")) != BG_OK)
         log_limited(LOG_ERROR, "cluster", "no memory for a node that fits a pattern", "node=%s", log_text(node));
     if (index < set->count && set->event)
         set->event(set->owner, index, true, link);
@@ -222,7 +241,7 @@ void node_registry_fini(struct node_registry *r)
 
 static void note_connected(struct node_registry *r, struct slice node, bool up, struct dist_link *link)
 {
-    struct connected_node *n = find_connected(r, slice_eq, node);
+    struct connected_node *n = find_connected(r, slice_eq, node, true);
     if (n)
         list_remove(&n->item);
     free(n);
@@ -230,6 +249,7 @@ static void note_connected(struct node_registry *r, struct slice node, bool up, 
     if (!n)
         return;
     n->link = link;
+    n->is_gateway = r->is_gateway && r->is_gateway(link);
     memcpy(n->name, node.ptr, node.len);
     list_append(&r->connected, &n->item);
 }
@@ -331,8 +351,7 @@ int node_set_replace(struct node_set *set, char *const *entries, uint32_t count)
     for (uint32_t i = set->count; i-- > 0;) {
         struct slice node = set->nodes[i];
         struct slice address = entry_of(node, entries, count);
-        bool up = set->registry && find_connected(set->registry, slice_eq, node);
-        if (address.len == 0 && !(up && set_fits(set, node_pattern_fits, node)))
+        if (address.len == 0 && !takes_by_pattern(set, node))
             node_set_remove(set, i);
         else if (!slice_eq(address, address_of(node)))
             whole = readdress(set, i, address) == BG_OK && whole;

@@ -41,6 +41,7 @@ static int list_link(struct cluster *c, struct dist_link *l)
         return BG_ELIMIT;
     dist_link_up(l, hs->peer, hs->flags, hs->peer_creation, h);
     l->hidden = !(hs->peer_flags & DIST_FLAG_PUBLISHED);
+    l->gateway = (hs->peer_flags & ~DIST_FLAG_PUBLISHED) == DIST_FLAGS_DEFAULT;
     l->otp_29 = (hs->peer_flags & DIST_FLAG_NATIVE_RECORDS) != 0;
     if (map_put(&c->by_node, slice_str(l->node), l) != BG_OK) {
         slots_remove(&c->links, h);
@@ -77,7 +78,7 @@ static void unlist_link(struct cluster *c, struct dist_link *l, const char *reas
               log_text(slice_str(l->node)), reason, (unsigned long long)(up_us / 1000000u), cluster_hint(hint).text);
     c->o.events.link_down(c->o.events.ctx, l, reason);
     if (p)
-        peer_down(p, up_us);
+        peer_down(p, l, up_us);
 }
 
 /* Both proved the cookie. Which of the two is the connection that the other side keeps, too? */
@@ -104,6 +105,8 @@ static void handshake_done(struct cluster *c, struct dist_link *l)
 {
     struct dist_link *old = map_get(&c->by_node, slice_str(l->hs->peer));
     leave_pending(c, l);
+    if (l->hs->was_alive) /* Only now is it certain that the wanted node has said so. */
+        peer_says_alive(l->peer);
     if (old && !supersedes(c, l, old)) {
         if (l->peer)
             peer_attempt_abandon(l->peer);
@@ -194,7 +197,6 @@ static size_t on_handshake(void *ctx, struct dist_link *l, struct slice in)
         } else if (r == HS_NAMED) {
             r = decide(c, l, &e);
         } else if (r == HS_ALIVE) { /* wanted as long as it exists: a link that comes up ends our attempts (peer_up) */
-            peer_says_alive(l->peer);
             r = dist_handshake_go_on(l->hs, true, dist_link_raw(l), &e);
         }
         if (r == HS_DONE)

@@ -39,6 +39,8 @@ struct peer {
     bool unreachable;          /* the last attempt came to nothing */
     bool doubts_cookie;        /* it ended where a node with another cookie ends it */
     bool stops;                /* the node has announced its stop since it last came up */
+    bool was_gateway;          /* its last link led to a gateway */
+    bool is_filtered;          /* cluster.filter has refused the last attempt */
     bool on_demand;            /* only calls or discovery name it */
     uint64_t wanted_us;        /* on_demand: when a call last did, or its link went down; 0: never */
     bool found;                /* discovery lists it */
@@ -54,6 +56,8 @@ struct cluster {
     uint32_t on_demand; /* of them */
     bool doubted;       /* the operator has been told about 127.0.0.1 */
     uint16_t default_port;
+    dial_filter_fn *filter;
+    void *filter_ctx;
     struct list probes;
     struct list pending;
     uint32_t pending_count;
@@ -111,7 +115,7 @@ void peers_may_begin(void *cluster);
 void peer_says_alive(const struct peer *p);
 /* l, whoever began it, is the connection to p; or the connection, which was up for so long, has gone. */
 void peer_up(struct peer *p, struct dist_link *l);
-void peer_down(struct peer *p, uint64_t up_us);
+void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us);
 /* Our name has been sent: from now on the other side takes us for its simultaneous connect, too. p may be NULL. */
 bool peer_is_dialling(const struct peer *p);
 /* The attempt under way came to nothing: the next one is scheduled. why, a text for the log; NULL: nothing to

@@ -17,6 +17,7 @@ enum {
     PEERS_MAX = 1024,      /* and as many more that only calls name */
     FORGET_PAUSES = 6,     /* of reconnect_max_ms, until a node that nobody names is given up */
     SPARE_US = 500 * 1000, /* a name server's time where the host's last addresses are known */
+    ASK_AGAIN_US = 20 * 1000,
     RESTART_US = 60 * 1000 * 1000,
     SHORT_LIFE_US = 5 * 1000 * 1000,
     SHORT_LIVES = 3 /* in a row: somebody else takes the connections */
@@ -43,6 +44,7 @@ static void schedule_with_backoff(struct peer *p)
 static void report_failure(struct peer *p, const char *why, const char *hint)
 {
     bool is_expected = p->stops && !p->doubts_cookie && cluster_now_us(p->c) - p->down_us < RESTART_US;
+    is_expected = is_expected || p->is_filtered;
     if (log_repeat_pass(&p->failing, why))
         log_write(is_expected ? LOG_INFO : LOG_WARNING, "cluster", "cannot connect", "node=%s reason=\"%s\"%s",
                   log_text(slice_str(p->name)), why, cluster_hint(hint).text);
@@ -202,6 +204,16 @@ static void attempt_begin(struct peer *p)
         return;
     if (peer_is_calling(p) && peer_attempt_yield(p))
         return;
+    enum dial_verdict verdict = c->filter ? c->filter(c->filter_ctx, slice_str(p->name)) : DIAL_ALLOWED;
+    p->is_filtered = verdict == DIAL_REFUSED;
+    if (verdict == DIAL_LATER) {
+        schedule(p, ASK_AGAIN_US);
+        return;
+    }
+    if (p->is_filtered) {
+        peer_attempt_failed(p, "it is not dialled while no source lists it", "");
+        return;
+    }
     if (!port_to_dial(p) && !c->o.epmd) {
         peer_attempt_failed(p, "its port is not known, and node.epmd is false",
                             "set discovery.port to the port of all nodes");
@@ -249,13 +261,14 @@ void peer_up(struct peer *p, struct dist_link *l)
         p->opening = NULL;
     peer_attempt_abandon(p);
     p->is_up = true;
-    p->unreachable = p->doubts_cookie = p->stops = false;
+    p->unreachable = p->doubts_cookie = p->stops = p->is_filtered = false;
     p->failing = (struct log_repeat){0};
 }
 
 /* The first attempt comes almost at once: within reconnect_min_ms. */
-void peer_down(struct peer *p, uint64_t up_us)
+void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us)
 {
+    p->was_gateway = l->gateway;
     p->is_up = false;
     p->down_us = cluster_now_us(p->c);
     if (!p->found)
@@ -379,7 +392,7 @@ static void dial_anew(struct peer *p)
         return;
     peer_attempt_abandon(p);
     p->retries = 0;
-    p->unreachable = false;
+    p->unreachable = p->is_filtered = false;
     schedule(p, 0);
 }
 
@@ -400,7 +413,7 @@ int cluster_found(struct cluster *c, struct slice node, const struct node_place 
     bool is_new = place && (!p->place.port || p->place.creation != place->creation);
     if (is_new || (place && p->unreachable))
         p->place = *place;
-    if (is_new)
+    if (is_new || p->is_filtered)
         dial_anew(p);
     return BG_OK;
 }
@@ -414,6 +427,12 @@ void cluster_forget(struct cluster *c, struct slice node)
     p->place = (struct node_place){0};
     if (is_forgotten(p))
         cluster_remove_peer(c, node);
+}
+
+void cluster_filter_dials(struct cluster *c, dial_filter_fn *filter, void *ctx)
+{
+    c->filter = filter;
+    c->filter_ctx = ctx;
 }
 
 void cluster_set_port(struct cluster *c, struct slice node, uint16_t port)
@@ -460,6 +479,7 @@ bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_n
     while ((p = map_next(&c->peers, pos, NULL)) != NULL && p->is_up)
         ;
     if (p)
-        *m = (struct missing_node){slice_str(p->name), p->down_us, p->failing.reason, p->doubts_cookie};
+        *m = (struct missing_node){slice_str(p->name), p->down_us, p->failing.reason, p->doubts_cookie,
+                                   p->was_gateway && p->stops && p->on_demand};
     return p != NULL;
 }

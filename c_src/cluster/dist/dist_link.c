@@ -83,6 +83,11 @@ bool dist_link_is_hidden(const struct dist_link *l)
     return l->hidden;
 }
 
+bool dist_link_is_gateway(const struct dist_link *l)
+{
+    return l->gateway;
+}
+
 bool dist_link_is_otp_29(const struct dist_link *l)
 {
     return l->otp_29;

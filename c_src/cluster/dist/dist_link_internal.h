@@ -113,6 +113,7 @@ struct dist_link {
     handle_t handle;
     uint64_t flags;
     bool hidden;
+    bool gateway;
     bool otp_29;
     uint32_t creation;
     char node[NODE_NAME_MAX + 1]; /* outgoing: whom we want; once it is up: who it is */

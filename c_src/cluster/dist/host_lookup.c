@@ -108,7 +108,7 @@ static void *ask(void *ctx)
     } else {
         a->why = errno == EMFILE || errno == ENFILE ? "no file descriptor is free"
                  : rc == EAI_AGAIN                  ? "no name server answers"
-                                                    : "host name is not known";
+                                                    : HOST_UNKNOWN;
     }
     deliver(a);
     return NULL;
@@ -231,7 +231,7 @@ static void take(struct host_lookups *hs, struct answer *a)
     }
     h->asked = false;
     hs->threads--;
-    if (a->found.count || strcmp(a->why, "host name is not known") == 0)
+    if (a->found.count || strcmp(a->why, HOST_UNKNOWN) == 0)
         h->last = a->found;
     tell_each(h, a);
     bool keep = h->last.count && (a->all || !a->found.count); /* an address or an unknown name leaves nothing to keep */

@@ -699,6 +699,14 @@ bool pg_scope_has(const struct pg_scope *pg, struct slice node, struct slice gro
     return p && find_group(p, group);
 }
 
+uint32_t pg_scope_creation(const struct pg_scope *pg, struct slice node)
+{
+    const struct scope_peer *p = map_get(&pg->peers, node);
+    struct term_reader r = term_reader(p ? buf_slice(&p->scope) : SLICE_NONE);
+    struct term_pid pid;
+    return term_read_pid(&r, &pid) == BG_OK ? pid.creation : 0;
+}
+
 bool pg_scope_next_node(const struct pg_scope *pg, size_t *pos, struct slice *node)
 {
     return map_next(&pg->peers, pos, node) != NULL;

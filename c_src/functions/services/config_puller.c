@@ -157,6 +157,7 @@ int config_puller_add(struct config_puller *p, const struct service_config *conf
     struct pulled_service *s = pulled_service_new(&p->o, config);
     if (!s)
         return err_set(e, BG_ENOMEM, 0, "no memory for the service %s", log_text(config->service));
+    s->supporters.listed->is_pushed = config->start == PULL_PUSHED;
     /* A node that a push or an operator names is used while it connects by itself, also if we cannot dial it. */
     rc = node_set_start(s->supporters.listed, p->o.nodes, e);
     if (rc != BG_OK && config->start == PULL_CONFIGURED) {

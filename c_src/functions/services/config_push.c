@@ -300,6 +300,7 @@ static void accepted(struct push *p)
     if (old && old->pulled != now->pulled)
         p->offer.removed += pushed_remove_functions(r, now->config.service, old->pulled);
     pushed_follow_pull(r, now);
+    now->nodes->is_pushed = true;
     node_set_start(now->nodes, r->o.nodes, NULL);
     node_set_watch(now->nodes, on_node, now);
     config_push_ask_nodes(now);

@@ -355,6 +355,8 @@ static void on_member(struct pubsub *p, const struct pubsub_name *n, struct slic
 {
     struct dist_link *l = cluster_link(p->o.cluster, node);
     (void)cluster_want(p->o.cluster, node, !l);
+    if (!l && news == PUBSUB_ANNOUNCED && p->o.look_again) /* Discovery may have dropped its name (N-055). */
+        p->o.look_again(p->o.look_again_ctx);
     if (l && node_groups(p, n, node))
         return;
     if (l)

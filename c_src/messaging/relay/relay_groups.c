@@ -5,9 +5,9 @@
  * end of either finds it. Messages go to channels and to processes of other nodes as two audiences of the group, each
  * encoded once and delivered in slices of the loop's time (fanout.h).
  *
- * Invariants: member->own is the length of the list in member->ends, but while relay.c calls settled(); a connection stands
- * in an audience exactly while its member receives and its holder is not kept. What is sent to a process is a tuple of fixed
- * shape.
+ * Invariants: member->own is the length of the list in member->ends, but while relay.c calls settled() and once the
+ * gateway stops; a connection stands in an audience exactly while its member receives and its holder is not kept. What is
+ * sent to a process is a tuple of fixed shape.
  *
  * What gateways tell each other, to the part "relay": see relay_peers.c.
  */
@@ -141,7 +141,7 @@ static void on_settled(void *ctx, struct relay_member *m)
         on_wake(rg);
 }
 
-/* His process has ended. */
+/* His process has ended. On a gateway that stops he is still counted, since he may be on his way to another. */
 static void connection_lost(struct relay_groups *rg, struct relay_connection *c)
 {
     struct relay_member *m = c->of;
@@ -150,7 +150,8 @@ static void connection_lost(struct relay_groups *rg, struct relay_connection *c)
         at = &(*at)->next;
     *at = c->next;
     connection_free(rg, c);
-    relay_end_lost(&rg->relay, m);
+    if (!rg->leaves)
+        relay_end_lost(&rg->relay, m);
 }
 
 /* The holder goes with its last connection. */
@@ -612,6 +613,9 @@ static void on_soon(struct timer *t)
         more = relay_losses_work(rg, AT_ONCE) || more;
     } while (more && clock_now_us() < end);
     relay_peers_tell(rg);
+    uint64_t kept_us = rg->relay.kept_s * UINT64_C(1000000);
+    if (kept_us > rg->o.timers->now_us && kept_us < rg->minute.deadline_us)
+        (void)timer_arm(rg->o.timers, &rg->minute, kept_us);
     if (more)
         on_wake(rg);
 }
@@ -704,10 +708,7 @@ bool relay_groups_ready(const struct relay_groups *rg)
 
 void relay_groups_leave(struct relay_groups *rg)
 {
-    if (!rg)
-        return;
     rg->leaves = true;
-    relay_peers_leave(rg);
 }
 
 void relay_groups_end(struct relay_groups *rg)

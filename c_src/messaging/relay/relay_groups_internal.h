@@ -13,7 +13,7 @@
 #include "messaging/relay/relay_groups.h"
 
 /* So long a member who has lost a connection through no fault of the client stays what he was. */
-#define RELAY_RETURN_US UINT64_C(30000000)
+#define RELAY_RETURN_US (RELAY_RETURN_S * UINT64_C(1000000))
 
 /* group->run: who gets its messages here. */
 struct relay_run {
@@ -114,8 +114,6 @@ bool relay_losses_work(struct relay_groups *rg, uint32_t max);
 /* BG_ENOMEM or BG_ELIMIT. */
 int relay_peers_start(struct relay_groups *rg) MUST_CHECK;
 void relay_peers_end(struct relay_groups *rg);
-/* Tells the others that this gateway stops in order. */
-void relay_peers_leave(struct relay_groups *rg);
 /* Sends what has changed. */
 void relay_peers_tell(struct relay_groups *rg);
 /* The same message to members on other gateways. */

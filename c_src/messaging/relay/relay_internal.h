@@ -47,6 +47,10 @@ struct relay_group *relay_group_deleted(struct relay *r, struct relay_group *g, 
 void relay_prefer_application(struct relay *r, struct slice id);
 /* Connections of the member on another gateway, which is since.gateway. BG_ENOMEM. */
 int relay_set_place(struct relay *r, struct relay_member *m, struct relay_stamp since, uint32_t ends);
+/* Returns for how many more seconds he is a member because his gateway has gone. */
+uint32_t relay_kept_for(const struct relay *r, const struct relay_member *m);
+/* He is so for at least that many seconds. relay_settle() must follow. */
+void relay_keep(struct relay *r, struct relay_member *m, uint32_t for_s);
 /* The index of a gateway; RELAY_GATEWAYS_MAX when there is no room for another. */
 uint16_t relay_gateway_index(struct relay *r, struct slice name);
 

@@ -33,6 +33,7 @@ struct relay_peer {
     bool stops;
     uint64_t missed_us; /* it may have missed our messages from then on, and has yet to be told; 0: none */
     uint32_t missed_at; /* how far that has come in the table of groups */
+    uint32_t creation;  /* of its node, when we met last */
     struct timer lost;
     uint32_t len;
     char name[];
@@ -134,7 +135,7 @@ static void on_reports(struct timer *t)
     struct relay_groups *rg = container_of(t, struct relay_groups, reports);
     bool more = false, failed = false;
     list_each (p, struct relay_peer, node, &rg->peers) {
-        if (p->reports && !rg->leaves && !report_on(p)) {
+        if (p->reports && !report_on(p)) {
             p->report = (struct relay_report){0};
             p->reports = true;
             p->begun = false;
@@ -142,7 +143,7 @@ static void on_reports(struct timer *t)
         }
         if (is_owed_missed(p) && !tell_missed(p))
             failed = true;
-        more = more || (p->reports && !rg->leaves) || is_owed_missed(p);
+        more = more || p->reports || is_owed_missed(p);
     }
     if (more)
         (void)timer_arm_in(rg->o.timers, t, failed ? AGAIN_US : 0);
@@ -187,7 +188,7 @@ void relay_peers_tell(struct relay_groups *rg)
 {
     struct relay *r = &rg->relay;
     struct buf msg;
-    if (r->news_count == 0 || list_empty(&rg->peers) || rg->leaves) {
+    if (r->news_count == 0 || list_empty(&rg->peers)) {
         forget_news(r);
         return;
     }
@@ -227,8 +228,14 @@ void relay_peers_send(struct relay_groups *rg, const struct relay_group *g, stru
     buf_fini(&msg);
 }
 
-void relay_peers_leave(struct relay_groups *rg)
+void relay_groups_flush(struct relay_groups *rg)
 {
+    relay_peers_tell(rg);
+}
+
+void relay_groups_goodbye(struct relay_groups *rg)
+{
+    relay_peers_tell(rg);
     for (const struct list *it = rg->peers.next; it != &rg->peers; it = it->next)
         (void)send_word(container_of(it, const struct relay_peer, node), "stops");
 }
@@ -375,8 +382,12 @@ static void on_met(void *ctx, struct slice node, bool up)
         p = up ? peer_new(rg, node) : NULL;
     if (!p)
         return;
-    if (up && timer_armed(&p->lost))
+    uint32_t creation = up ? gateways_creation(rg->o.gateways, node) : p->creation;
+    if (up && timer_armed(&p->lost)) {
+        relay_gateway_back(&rg->relay, node, creation != p->creation);
         report_to_all(rg); /* it may have started anew, and forgotten what it told */
+    }
+    p->creation = creation;
     timer_disarm(rg->o.timers, &p->lost);
     if (!up && p->announces_stop && !p->stops)
         on_broken_link(p);
@@ -387,6 +398,7 @@ static void on_met(void *ctx, struct slice node, bool up)
         report_to(p, 0);
     } else {
         p->reports = false;
+        relay_gateway_away(&rg->relay, node);
         (void)timer_arm_in(rg->o.timers, &p->lost, RELAY_RETURN_US);
     }
 }

@@ -4,6 +4,7 @@
  *
  *   {group, Id, Type, Fleeting, Created, Deleted}
  *   {member, Group, User, Status, Admin, Unbound, JoinedAt, Stamp, Ends, Since}
+ *   {kept, Group, User, Seconds}    in a report, behind a member whose gateway has gone (R-119); 0.2 passes over it
  *
  * A stamp is {Counter, Gateway}. Ends are the member's connections on the gateway that tells, and Since its counter when the
  * newest was made.
@@ -64,6 +65,20 @@ static void put_member(const struct relay *r, const struct relay_member *m, stru
     term_put_uint(out, m->since.counter);
 }
 
+/* Returns whether there is such a record. */
+static bool put_kept(const struct relay *r, const struct relay_member *m, struct buf *out)
+{
+    uint32_t for_s = m->there ? relay_kept_for(r, m) : 0;
+    if (for_s == 0)
+        return false;
+    put_origin(r, m->group, out);
+    term_put_tagged(out, "kept", 4);
+    term_put_binary(out, relay_group_id(m->group));
+    term_put_binary(out, relay_user(m));
+    term_put_uint(out, for_s);
+    return true;
+}
+
 static void count_news(struct relay *r)
 {
     if (r->news_count == 0)
@@ -102,7 +117,7 @@ bool relay_report(const struct relay *r, struct relay_report *at, uint32_t max, 
         if (list_linked(&m->group->ending))
             continue;
         put_member(r, m, out);
-        list.count++;
+        list.count += 1u + put_kept(r, m, out);
     }
     bool more = list.count >= max;
     list.count *= TERMS_OF_RECORD;
@@ -230,6 +245,23 @@ static int take_member(struct relay *r, uint16_t from, enum relay_origin origin,
     return rc;
 }
 
+static int take_kept(struct relay *r, enum relay_origin origin, struct term_reader *t)
+{
+    struct slice group, user;
+    int64_t for_s;
+    if (read_id(t, &group) != BG_OK || read_id(t, &user) != BG_OK || read_number(t, RELAY_RETURN_S, &for_s) != BG_OK)
+        return BG_EINVAL;
+    const struct relay_group *g = relay_find(r, group, origin);
+    struct relay_member *m = g ? map_get(&g->users, user) : NULL;
+    if (!m)
+        return BG_OK;
+    relay_keep(r, m, (uint32_t)for_s);
+    if (relay_settle(r, m))
+        relay_tell_member(r, m);
+    relay_prefer_application(r, group);
+    return BG_OK;
+}
+
 /* What is no record is passed over: a later version may tell more. */
 static int take_record(struct relay *r, uint16_t from, enum relay_origin origin, struct slice record)
 {
@@ -239,6 +271,8 @@ static int take_record(struct relay *r, uint16_t from, enum relay_origin origin,
         t = inner;
     if (term_read_tagged(&t, "member", &arity) == BG_OK)
         return arity == 10 ? take_member(r, from, origin, &t) : BG_OK;
+    if (term_read_tagged(&t, "kept", &arity) == BG_OK)
+        return arity == 4 ? take_kept(r, origin, &t) : BG_OK;
     return term_read_tagged(&t, "group", &arity) == BG_OK && arity == 6 ? take_group(r, origin, &t) : BG_OK;
 }
 

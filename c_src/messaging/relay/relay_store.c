@@ -261,6 +261,32 @@ static struct relay_place **find_place(struct relay_member *m, uint64_t gateway)
     return at;
 }
 
+static uint32_t place_kept_for(const struct relay *r, const struct relay_place *p)
+{
+    const struct relay_gateway *gw = &r->gateways[p->since.gateway];
+    return p->telling == gw->lost_telling && gw->kept_s > seconds(r) ? gw->kept_s - seconds(r) : 0;
+}
+
+uint32_t relay_kept_for(const struct relay *r, const struct relay_member *m)
+{
+    uint32_t most = m->kept_s > seconds(r) ? m->kept_s - seconds(r) : 0;
+    for (const struct relay_place *p = m->places; p; p = p->next)
+        if (place_kept_for(r, p) > most)
+            most = place_kept_for(r, p);
+    return most;
+}
+
+void relay_keep(struct relay *r, struct relay_member *m, uint32_t for_s)
+{
+    uint32_t until_s = seconds(r) + for_s;
+    if (for_s == 0 || until_s <= m->kept_s)
+        return;
+    m->kept_s = until_s;
+    if (until_s > r->kept_s)
+        r->kept_s = until_s;
+    relay_wake(r);
+}
+
 static void drop_place(struct relay_member *m, struct relay_place **at)
 {
     struct relay_place *p = *at;
@@ -287,6 +313,8 @@ static void note_newest(const struct relay *r, struct relay_group *g, struct rel
 int relay_set_place(struct relay *r, struct relay_member *m, struct relay_stamp since, uint32_t ends)
 {
     struct relay_place **at = find_place(m, since.gateway);
+    if (*at)
+        relay_keep(r, m, place_kept_for(r, *at));
     if (ends == 0) {
         if (*at)
             drop_place(m, at);
@@ -305,11 +333,12 @@ int relay_set_place(struct relay *r, struct relay_member *m, struct relay_stamp 
 }
 
 /* Connections on other gateways. */
-static uint32_t count_places(const struct relay *r, struct relay_member *m)
+static uint32_t count_places(struct relay *r, struct relay_member *m)
 {
     uint32_t sum = 0;
     for (struct relay_place **at = &m->places; *at;) {
         if (is_void(r, m, *at)) {
+            relay_keep(r, m, place_kept_for(r, *at));
             drop_place(m, at);
             continue;
         }
@@ -341,7 +370,7 @@ static bool is_there(const struct relay *r, const struct relay_member *m)
 {
     const struct relay_group *g = m->group;
     return !list_linked(&g->ending) && was_created(r, g) && m->said.status != RELAY_GONE &&
-           relay_is_later(r, m->said.stamp, g->deleted) && (m->said.unbound || m->all > 0);
+           relay_is_later(r, m->said.stamp, g->deleted) && (m->said.unbound || m->all > 0 || m->kept_s > seconds(r));
 }
 
 bool relay_is_current(const struct relay *r, const struct relay_member *m)
@@ -542,6 +571,24 @@ void relay_report_begins(struct relay *r, struct slice gateway)
 void relay_report_ends(struct relay *r, struct slice gateway)
 {
     report(r, gateway, false, false);
+}
+
+void relay_gateway_away(struct relay *r, struct slice gateway)
+{
+    uint16_t i = relay_gateway_index(r, gateway);
+    if (i == RELAY_GATEWAYS_MAX)
+        return;
+    r->gateways[i].lost_telling = r->gateways[i].telling;
+    r->gateways[i].kept_s = seconds(r) + RELAY_RETURN_S;
+}
+
+void relay_gateway_back(struct relay *r, struct slice gateway, bool restarted)
+{
+    uint16_t i = relay_gateway_index(r, gateway);
+    if (restarted)
+        relay_report_begins(r, gateway);
+    else if (i < RELAY_GATEWAYS_MAX)
+        r->gateways[i].kept_s = 0;
 }
 
 void relay_gateway_lost(struct relay *r, struct slice gateway)

@@ -247,6 +247,8 @@ static bool step_missing(struct fact_walk *w)
     struct missing_node m;
     if (w->pos.counter || !cluster_next_missing(w->f->cluster, &w->pos.at, &m))
         return step_unfit(w);
+    if (m.has_left)
+        return true;
     GIVE(w, node_columns, TEXT(m.node), NUMBER(0), NUMBER(m.down_us ? age_ms(w->f, m.down_us) : FACT_UNKNOWN),
          TEXT(SLICE_NONE), TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(0),
          WORD(m.doubts_cookie ? "closed by peer, which likely has another cookie" : m.reason),

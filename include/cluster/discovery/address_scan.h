@@ -41,5 +41,10 @@ int address_scan_configure(struct address_scan *s, char *const *names, uint32_t 
 /* Begins a round, and forgets the addresses that were last listed more than keep_us ago. A name or address whose last
  * question is still open is not asked again. */
 void address_scan_round(struct address_scan *s, uint64_t keep_us);
+/* Returns when DNS last gave the IP address, or 0 if that is longer ago than keep_us. */
+uint64_t address_scan_listed_us(const struct address_scan *s, const char *ip);
+/* Returns the time since which DNS has given every address that it still lists. The time stands still while a name
+ * server fails, and is 0 until one has answered. */
+uint64_t address_scan_valid_us(const struct address_scan *s);
 
 #endif

@@ -37,6 +37,8 @@ void discovery_free(struct discovery *d);
 int discovery_configure(struct discovery *d, const struct discovery_sources *sources) MUST_CHECK;
 /* Begins a round now, or 100 ms after the last one if that is later. NULL is allowed. */
 void discovery_look_again(struct discovery *d);
+/* Returns what DNS, the seeds and the connected nodes say about a name. Only names that fit a pattern are known. */
+enum listing discovery_listing(const struct discovery *d, struct slice node);
 /* Returns the names that were seen lately. The table lives as long as d. */
 const struct seen_nodes *discovery_seen(const struct discovery *d);
 

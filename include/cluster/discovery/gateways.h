@@ -6,6 +6,7 @@
 #ifndef BEAMGATE_GATEWAYS_H
 #define BEAMGATE_GATEWAYS_H
 
+#include "cluster/discovery/seen_nodes.h"
 #include "cluster/otp/pg_scope.h"
 #include "cluster/otp/remote_call.h"
 #include "cluster/otp/rpc_server.h"
@@ -33,6 +34,12 @@ void gateways_link_up(struct gateways *g, struct dist_link *l);
 int gateways_add(struct gateways *g, struct slice node) MUST_CHECK;
 /* Takes that back. A gateway that is connected stays one. */
 void gateways_remove(struct gateways *g, struct slice node);
+/* As gateways_add(), on another gateway's word. The node is forgotten after five minutes without that word or a link. */
+int gateways_introduce(struct gateways *g, struct slice node) MUST_CHECK;
+/* Returns what the nodes' lists of hidden nodes say about a gateway. One of gateways_add() is always listed. */
+enum listing gateways_listing(const struct gateways *g, struct slice node);
+/* Returns whether a hidden node has yet to say if it is a gateway, or which port it has. */
+bool gateways_is_asking(const struct gateways *g, struct slice node);
 /* 'Elixir.Beamgate':gateway/0, by which gateways are told from other hidden nodes, and port/0. */
 struct rpc_group rpc_gateways(struct gateways *g);
 
@@ -56,6 +63,8 @@ void gateways_call_others(struct gateways *g, const char *name, const char *func
 bool gateways_next_node(const struct gateways *g, size_t *pos, struct slice *node);
 /* Whether the nodes have told us of all other gateways, and each has shown its part of that name. */
 bool gateways_all_met(const struct gateways *g, const char *name);
+/* Returns a number that differs after that gateway has restarted, or 0 if it is not connected. */
+uint32_t gateways_creation(const struct gateways *g, struct slice node);
 /* Whether that node is a gateway with a part of that name. */
 bool gateways_has(const struct gateways *g, struct slice node, const char *name);
 

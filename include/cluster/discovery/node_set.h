@@ -24,7 +24,8 @@ typedef void node_release_fn(void *ctx, struct slice node);
 struct node_registry {
     node_connect_fn *connect;
     node_release_fn *release;
-    void (*look_again)(void *ctx); /* may be set after node_registry_init() */
+    void (*look_again)(void *ctx);                    /* may be set after node_registry_init() */
+    bool (*is_gateway)(const struct dist_link *link); /* likewise; without it no node counts as one */
     void *ctx;
     struct list sets;
     struct list connected; /* the nodes that are up, for patterns that come later */
@@ -46,6 +47,8 @@ struct node_set {
     uint32_t count;
     char **patterns;
     uint32_t patterns_count;
+    bool of_gateways; /* Gateways fit its patterns. They fit those of no other set (N-056). */
+    bool is_pushed;   /* Its names come from a push, so they do not say that the nodes still belong to us (N-055). */
     struct node_registry *registry; /* NULL until node_set_start() */
     struct list link;
     node_event_fn *event;
@@ -64,6 +67,8 @@ void node_registry_notify(struct node_registry *r, struct slice node, bool up, s
 void node_registry_look_again(const struct node_registry *r);
 /* Returns whether any set has the node by its name. */
 bool node_registry_names(const struct node_registry *r, struct slice node);
+/* Returns the same, but leaves out the sets of pushes. */
+bool node_registry_configures(const struct node_registry *r, struct slice node);
 /* Returns whether any set has a pattern. */
 bool node_registry_has_patterns(const struct node_registry *r);
 /* Returns whether the node fits a pattern of any set. */

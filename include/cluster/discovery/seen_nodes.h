@@ -8,11 +8,22 @@
 #include "base/map.h"
 #include "cluster/discovery/node_set.h"
 
+/* What the sources of a name say about it (N-055). The greatest value of all sources counts. */
+enum listing {
+    LISTING_UNKNOWN, /* They have never listed it. */
+    LISTING_DROPPED,
+    LISTING_CURRENT /* They list it, or have not answered since they did. */
+};
+
 struct seen_node {
     struct list item;
-    const char *source; /* "dns" or "seed"; NULL if the node is only known by its link */
-    char address[64];   /* empty if a seed has listed it */
-    uint64_t listed_us;
+    const char *source;  /* "dns" or "seed"; NULL if the node is only known by its link */
+    char address[64];    /* empty if a seed has listed it */
+    char ip[48];         /* the same without the port */
+    uint64_t listed_us;  /* when a source last led to it, or it had a link */
+    uint64_t in_dns_us;  /* when DNS last gave its address; 0: never */
+    uint64_t in_list_us; /* when another node last listed it; 0: never */
+    uint64_t asked_us;
     bool fits;
     bool is_asked; /* a call of erlang:nodes/0 is under way there */
     char name[];   /* only the part before the @, if epmd has listed a name that fits no pattern */

@@ -96,6 +96,14 @@ struct node_place {
 int cluster_found(struct cluster *c, struct slice node, const struct node_place *place) MUST_CHECK;
 /* Ends that, unless something else wants the node (N-051). A link stays up. */
 void cluster_forget(struct cluster *c, struct slice node);
+enum dial_verdict {
+    DIAL_ALLOWED,
+    DIAL_LATER,  /* The question is repeated in a moment. */
+    DIAL_REFUSED /* The attempt has failed. The next comes as usual, or at once after cluster_found(). */
+};
+typedef enum dial_verdict dial_filter_fn(void *ctx, struct slice node);
+/* Has the filter asked before each attempt to connect (N-055). NULL allows all. */
+void cluster_filter_dials(struct cluster *c, dial_filter_fn *filter, void *ctx);
 /* Notes that a connected node is stopping, so that the end of its link is not logged as a warning, nor are the failed
  * attempts of the next minute. Does nothing for other nodes. */
 void cluster_expect_down(struct cluster *c, struct slice node);
@@ -119,6 +127,7 @@ struct missing_node {
     uint64_t down_us;   /* when its connection was lost; 0: it never had one */
     const char *reason; /* of the last attempt; "": there was none */
     bool doubts_cookie; /* That attempt failed as it does when the cookies differ. */
+    bool has_left;      /* It is a gateway that has stopped in order, and that no list names. */
 };
 /* Walks these: start with *pos = 0; false at the end. Valid until the loop turns. */
 bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m);

@@ -38,6 +38,8 @@ handle_t dist_link_handle(const struct dist_link *l);
 uint32_t dist_link_creation(const struct dist_link *l);
 /* The node is a hidden one: another gateway, a remote shell, a C-node. */
 bool dist_link_is_hidden(const struct dist_link *l);
+/* The node is a gateway, as the flags of its handshake show: no BEAM offers that set. */
+bool dist_link_is_gateway(const struct dist_link *l);
 /* The node runs OTP 29 or later, as the flags of its handshake show. */
 bool dist_link_is_otp_29(const struct dist_link *l);
 /* Whether the message of the packet that is being delivered has passed dist_message_check_more() while it arrived. */

@@ -18,6 +18,9 @@ struct host_addresses {
     struct sockaddr_storage at[HOST_ADDRESSES_MAX];
 };
 
+/* This reason says that a name server has answered, and knows no address. */
+#define HOST_UNKNOWN "host name is not known"
+
 struct host_lookups;
 typedef int host_resolve_fn(const char *host, const char *service, const struct addrinfo *wanted, struct addrinfo **found);
 

@@ -45,5 +45,7 @@ bool pg_scope_has(const struct pg_scope *pg, struct slice node, struct slice gro
 /* Walks the nodes that are looked after, whether or not they have the scope: start with *pos = 0; false at the end.
  * Sending is allowed meanwhile. */
 bool pg_scope_next_node(const struct pg_scope *pg, size_t *pos, struct slice *node);
+/* The creation of the node, as the pid of its scope has it; 0 if the scope there is not known. */
+uint32_t pg_scope_creation(const struct pg_scope *pg, struct slice node);
 
 #endif

@@ -17,6 +17,8 @@ struct pubsub_options {
     struct process_table *processes;
     struct timers *timers;
     struct remote_calls *calls;
+    void (*look_again)(void *ctx); /* NULL, or is asked for a round of discovery when a member without a link appears */
+    void *look_again_ctx;
 };
 
 /* All is borrowed. NULL: e says why. */

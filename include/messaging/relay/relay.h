@@ -112,6 +112,7 @@ struct relay_member {
     uint32_t all;               /* on all gateways */
     uint32_t counted;           /* private: of these, in group->ends */
     uint32_t absent_s;          /* private: since when he is no member, in seconds of the timers' clock */
+    uint32_t kept_s;            /* private: until then he needs no connection, because his gateway has gone */
     bool there : 1;             /* is a member */
     bool counted_active : 1;    /* private, as the next */
     bool counted_admin : 1;     /* an active one */
@@ -157,10 +158,13 @@ struct relay_gateway {
     uint32_t len;
     uint16_t telling; /* changes with each beginning of a full report, and when the gateway is lost */
     bool in_report;   /* places told before it hold until it ends */
+    uint16_t lost_telling; /* It was this when the link ended, */
+    uint32_t kept_s;       /* and the members of that telling stay until this second. */
 };
 
 enum {
     RELAY_GATEWAYS_MAX = 1024,
+    RELAY_RETURN_S = 30,     /* a member who has lost his connection with its gateway stays so long */
     RELAY_FORGET_S = 600,    /* what is deleted or gone is remembered so long */
     RELAY_TEXT_MAX = 65535   /* bytes of a group's or user's id */
 };
@@ -189,7 +193,7 @@ struct relay_options {
 
 struct relay {
     struct relay_options o;
-    /* All private but count, joined, tells and news. */
+    /* All private but count, joined, kept_s, tells and news. */
     struct slots groups;  /* records of all kinds */
     struct slots members; /* likewise */
     struct map by_id[2];  /* the application's groups, and those of clients: an id may have a record in each */
@@ -204,6 +208,7 @@ struct relay {
         uint32_t at, left; /* the next slot, and how many are left */
     } over_members, over_groups;
     uint32_t spare_member, spare_group; /* where to look next for a record that makes room */
+    uint32_t kept_s; /* relay_look() is due at this second of the timers, when the last member of R-119 goes */
     bool tells;      /* there are other gateways: changes go to news */
     struct buf news; /* the elements of a list of records, one after another */
     uint32_t news_count;
@@ -287,6 +292,11 @@ bool relay_report(const struct relay *r, struct relay_report *at, uint32_t max, 
 /* Another gateway begins, or ends, to tell all that it has: connections that it did not tell again are gone. */
 void relay_report_begins(struct relay *r, struct slice gateway);
 void relay_report_ends(struct relay *r, struct slice gateway);
+/* The link to it has ended. */
+void relay_gateway_away(struct relay *r, struct slice gateway);
+/* It is back before it was lost for good. If it has restarted, it knows nothing of its members, who stay for the rest of
+ * their time (R-119). */
+void relay_gateway_back(struct relay *r, struct slice gateway, bool restarted);
 /* It is lost for good: nobody is connected there. */
 void relay_gateway_lost(struct relay *r, struct slice gateway);
 

@@ -30,9 +30,13 @@ struct relay_groups *relay_groups_new(const struct relay_groups_options *o, stru
 /* Whether all groups of other gateways are known, or were waited for long enough after the start. Until then no client makes
  * one: it would take the place of theirs. */
 bool relay_groups_ready(const struct relay_groups *rg);
-/* This gateway stops: others hear no more of who leaves here, so that members who come to them within 30 s are still what they
- * were (R-102). NULL is fine. */
+/* This gateway stops: connections that end here go on counting, so that members who come to another within 30 s are still
+ * what they were (R-102). All other changes are told as before. */
 void relay_groups_leave(struct relay_groups *rg);
+/* Tells the other gateways what has changed, now instead of in the next turn of the loop. */
+void relay_groups_flush(struct relay_groups *rg);
+/* Does so, and says that no message follows: the end of the links loses none. */
+void relay_groups_goodbye(struct relay_groups *rg);
 /* Before gateways_free() and edge_free(): nobody is connected any more, and nothing is sent. NULL is fine, for both. */
 void relay_groups_end(struct relay_groups *rg);
 void relay_groups_free(struct relay_groups *rg);

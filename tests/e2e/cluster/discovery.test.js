@@ -73,6 +73,11 @@ async function foundSoon(gateway, listed) {
   await eventually(() => platform.dns.rounds.some(isInTime), "rounds follow discovery.interval_ms");
 }
 
+async function rounds(n) {
+  const wanted = platform.dns.rounds.length + n;
+  await eventually(() => platform.dns.rounds.length >= wanted, "further rounds");
+}
+
 async function reload(gateway, options) {
   const text = settings(options, gateway.socket).replace("@PORT@", gateway.port);
   fs.writeFileSync(gateway.file, text.replace("@COOKIE_FILE@", platform.run.cookieFile));
@@ -168,6 +173,88 @@ describe("discovery", { skip }, () => {
   for (const style of Object.keys(STYLES)) {
     it(`follows a deploy: ${style} (N-041, N-042, N-051, N-052)`, () => replaceAllNodes(style));
   }
+
+  // The node is behind a listener that counts who calls. A push still names it when DNS has dropped it.
+  it("dials a node only while a source lists it, or while DNS fails (N-055)", async () => {
+    const [stays, goes] = await Promise.all([
+      startNode("no epmd", { listed: false }),
+      startNode("no epmd", { listed: false, name: [] }),
+    ]);
+    const address = "127.0.0.12";
+    const name = `myapp@${address}`;
+    const there = { calls: 0, sockets: new Set() };
+    const server = net.createServer((near) => {
+      there.calls++;
+      const far = net.connect(COMMON_PORT, goes.address);
+      for (const [from, to] of [[near, far], [far, near]]) from.on("error", () => to.destroy()).pipe(to);
+      there.sockets.add(near).add(far);
+    });
+    server.listen(COMMON_PORT, address).unref();
+    await goes.run(`{:ok, _} = Node.start(:"${name}")`);
+    for (const listed of [stays.address, address]) platform.dns.add(SERVICE, listed);
+    const gateway = await startGateway({ discovery: `${DNS}, port: ${COMMON_PORT}` });
+    const cut = async () => {
+      const downs = count(gateway, /link down/);
+      for (const socket of there.sockets) socket.destroy();
+      await eventually(() => count(gateway, /link down/) > downs, "the link is down");
+    };
+    await linked(gateway, name);
+    const fun = `TestPusher.fun(:shop, "echo", :echo, [{"msg", :string}], nodes: [node()])`;
+    const push = `TestPusher.push(:"beamgate@10.77.0.1", TestPusher.config(:shop, "1", [${fun}], []), [])`;
+    assert.equal(await goes.run(push), "{:ok, :accepted}");
+
+    platform.dns.mode = "fail";
+    await rounds(5);
+    await cut();
+    await linked(gateway, name);
+
+    platform.dns.mode = "answer";
+    platform.dns.remove(SERVICE, address);
+    await rounds(3);
+    there.calls = 0;
+    await cut();
+    const conn = await (await Conn.open(gateway)).join();
+    for (let i = 0; i < 15; i++, await rounds(1))
+      assert.equal((await conn.call("echo", { msg: "x" }, { service: "shop" })).push.success, false);
+    assert.equal(there.calls, 0, gateway.log());
+
+    platform.dns.add(SERVICE, address);
+    await linked(gateway, name);
+    server.close();
+  });
+
+  it("does not follow a reused address into another cluster (N-055)", async () => {
+    const [ours, reused, theirs] = await Promise.all([
+      startNode("kubernetes"),
+      startNode("kubernetes", { name: [], main: undefined }),
+      startNode("kubernetes", { listed: false }),
+    ]);
+    reused.node = `myapp@${reused.address}`;
+    await reused.run(`{:ok, _} = Node.start(:"${reused.node}"); true = Node.connect(:"${ours.node}")`);
+    await reused.run("TestPubSub.start()");
+    const gateway = await startGateway();
+    const hears = await listen(gateway);
+    for (const node of [ours, reused]) await hears(node);
+    await reused.run("Node.stop()");
+    platform.dns.remove(SERVICE, reused.address);
+    await rounds(2);
+    await reused.run(`{:ok, _} = Node.start(:"${reused.node}"); true = Node.connect(:"${theirs.node}")`);
+    await rounds(10);
+    for (const node of [reused, theirs]) assert.equal(await node.run("Node.list(:hidden)"), "[]", gateway.log());
+  });
+
+  it("lets the workers of two gateways meet at their own ports (N-052, N-057)", async () => {
+    const hosts = await Promise.all([1, 2].map(() => platform.host({ epmd: false })));
+    await startNode("no epmd");
+    const node = `epmd: false, listen_port: ${COMMON_PORT}`;
+    const options = { name: "beamgate@@IP@", node, discovery: `${DNS}, port: ${COMMON_PORT}`, more: "workers: 2" };
+    const both = [await startGateway(options, hosts[0]), await startGateway(options, hosts[1])];
+    for (const [gateway, other] of [[both[0], hosts[1]], [both[1], hosts[0]]])
+      for (const worker of [1, 2])
+        for (const alive of ["beamgate", "beamgate-w2"])
+          await gateway.waitLine(new RegExp(`link up.*${alive}@${other.ipv4}".* worker=${worker}$`));
+    for (const gateway of both) assert.equal(count(gateway, /have our name|than the wanted one/), 0, gateway.log(200));
+  });
 
   it("links once to a node with two addresses, and shows the names that do not fit (N-025, N-045, N-054)", async () => {
     const [node, container] = await Promise.all([startNode("fly"), startNode("container")]);

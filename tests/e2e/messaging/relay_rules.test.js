@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { Run, config, eventually } = require("../harness");
-const { Inbox } = require("../client");
+const { Conn, Inbox } = require("../client");
 const { settled, spySocket } = require("../support/phoenix_client");
 
 const CHANNEL = '      - {topic: "chat:*", event: chat, relay: {group: "{topic_rest}", create: public}}\n';
@@ -94,6 +94,21 @@ it("members are told of a killed gateway, not of a stopped one, and stay accepte
   await two.kill();
   await ann.rejoined(1);
   assert.equal((await ann.ask("relay_msg", { message: "back" })).result.recipients_count, 1);
+});
+
+it("relay_msg is closed until the first pull has ended (R-076)", async (t) => {
+  t.after(() => svc.thaw());
+  await svc.freeze();
+  const early = await run.gateway(settings, { name: "early", wait: false });
+  await eventually(() => early.get("/ready"), "it listens");
+  const conn = await (await Conn.open(early)).join();
+  const args = { group_id: "none", message: "hi" };
+  const send = async () => (await conn.call("relay_msg", args, { service: "relay" })).push;
+  assert.equal((await send()).error, "not_ready");
+  svc.thaw();
+  await early.ready();
+  assert.equal((await send()).error, "Group not found");
+  await early.stop();
 });
 
 it("relay_msg is no way round a FunConfig for handle_relay (R-076)", async () => {

@@ -589,6 +589,44 @@ static void expect(struct world *w, unsigned at, const char *does, const char *s
     assert_string_equal(run(&w->node[at].relay, does, text, sizeof(text)), says);
 }
 
+static void look_all(struct world *w)
+{
+    for (unsigned i = 0; i < GATEWAYS; i++) {
+        relay_look(&w->node[i].relay);
+        while (relay_work(&w->node[i].relay, 10))
+            ;
+    }
+}
+
+/* the second gateway comes back without its member, and the third has started meanwhile. */
+static void members_of_a_restarted_gateway_stay_for_their_time(void **state)
+{
+    (void)state;
+    for (unsigned restarted = 0; restarted < 2; restarted++) {
+        struct world w;
+        struct relay *first = &w.node[0].relay;
+        world_init(&w, &(struct relay_options){.strict = false}, GATEWAYS);
+        expect(&w, 1, "create g a private", "ok");
+        expect(&w, 1, "join g b", "pending");
+        expect(&w, 1, "accept g a b", "ok");
+        report_to(&w, 1, 0);
+        relay_gateway_away(first, slice_str(names[1]));
+        w.timers.now_us += 10 * UINT64_C(1000000);
+        relay_gateway_back(first, slice_str(names[1]), restarted);
+        relay_report_begins(first, slice_str(names[1]));
+        relay_report_ends(first, slice_str(names[1]));
+        look_all(&w);
+        report_to(&w, 0, 2);
+        expect(&w, 0, "is g b", restarted ? "active" : "none");
+        expect(&w, 2, "join g b", restarted ? "active" : "pending");
+        w.timers.now_us += 20 * UINT64_C(1000000);
+        look_all(&w);
+        expect(&w, 0, "is g a", "none");
+        expect(&w, 2, "is g a", "none");
+        world_fini(&w, GATEWAYS);
+    }
+}
+
 /* whichever was first, and whatever the client did with its group. */
 static void the_applications_group_wins_when_gateways_meet(void **state)
 {
@@ -644,6 +682,7 @@ int main(void)
         cmocka_unit_test(gateways_end_with_the_same),
         cmocka_unit_test(parted_gateways_agree_again),
         cmocka_unit_test(a_lost_gateway_takes_its_connections_along),
+        cmocka_unit_test(members_of_a_restarted_gateway_stay_for_their_time),
         cmocka_unit_test(the_applications_group_wins_when_gateways_meet),
         cmocka_unit_test(malformed_records_are_refused),
     };

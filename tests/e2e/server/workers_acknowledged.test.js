@@ -1,0 +1,253 @@
+// What a gateway with workers has acknowledged holds when a worker drains or dies, and its workers are no trouble.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, describe, it } = require("node:test");
+const { LongPoll, Socket } = require("phoenix");
+const { WebSocket } = require("ws");
+const { ROOT, Run, atLast, eventually, httpGet } = require("../harness");
+const { Conn } = require("../client");
+const { settled } = require("../support/phoenix_client");
+const { isRunning, startWorkers } = require("../support/workers_rig");
+
+const ROOMS = '      - {topic: "room:*", event: api, relay: {group: "{topic_rest}", create: public}}\n';
+const withRooms = (text) => text.replace(/event: api\n/, `$&${ROOMS}`);
+const withoutServices = (text) => text.replace(/^services:\n(?: .*\n)+/m, "");
+let run, svc;
+
+before(async () => {
+  run = await Run.start();
+  svc = await run.beam("svc", { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
+});
+after(() => run?.stop());
+
+const relay = (name, fun, args) => `:rpc.call(:"${name}@127.0.0.1", PhoenixGenApi.Relay, :${fun}, [${args}])`;
+
+// Returns a client of each worker, the first worker's first. open(i) makes a connection.
+async function onEachWorker(gateway, count, open) {
+  const conns = [];
+  for (let i = 0; Object.keys(conns).length < count; i++) {
+    assert.ok(i < 100, "a worker gets no clients");
+    const known = new Set((await gateway.json("clients")).map((client) => client.id));
+    const conn = await open(i);
+    conns[(await gateway.json("clients")).find((client) => !known.has(client.id)).worker - 1] ??= conn;
+  }
+  return conns;
+}
+
+async function replaced(gateway, pid) {
+  await eventually(async () => (await gateway.whole()).every((w) => w.pid !== pid), "the successor is ready");
+}
+
+describe("a gateway with two workers", () => {
+  let gateway;
+  const pidOf = async (worker) => (await gateway.whole())[worker - 1].pid;
+  const statuses = (name, group) =>
+    svc.run(`with {:ok, info} <- ${relay(name, "get_group_info", `"${group}"`)},
+      do: Enum.map_join(info.members, " ", fn {user, member} -> "#{user}:#{member.status}" end)`);
+
+  before(async () => {
+    const more = "http_api: {path: /api, socket: /socket, idempotency_ttl_ms: 4000}\ndrain: {timeout_ms: 600000}\n";
+    gateway = await startWorkers(run, 2, { more, edit: withRooms });
+  });
+  after(() => gateway?.stop());
+
+  it("tells the changes of groups that a draining worker makes (R-102, R-118)", async () => {
+    for (const change of [
+      relay("beamgate", "create_group", '"board", :strict_private, "ann", nil'),
+      relay("beamgate", "create_group", '"doomed", :public, "ann", nil'),
+      ...["bob", "eve"].flatMap((user) => [
+        relay("beamgate", "join_group", `"board", "${user}", nil`),
+        relay("beamgate", "accept_member", `"board", "ann", "${user}"`),
+      ]),
+    ])
+      assert.match(await svc.run(change), /^:ok|^{:ok/, change);
+    const [busy] = await onEachWorker(gateway, 2, async () => (await Conn.open(gateway)).join());
+    const ticks = { service: "user_service", request_type: "stream_ticks", request_id: "own", args: { ms: 600000 } };
+    busy.send(["1", "2", "api:lobby", "api", ticks]);
+    while ((await busy.recvJson())[3] !== "phx_reply");
+    const pid = await pidOf(1);
+    process.kill(pid, "SIGTERM");
+    await gateway.waitLine(/closing clients.* worker=1$/);
+    try {
+      for (const change of [
+        relay("beamgate", "leave_group", '"board", "eve"'),
+        relay("beamgate", "mute_member", '"board", "ann", "bob"'),
+        relay("beamgate", "delete_group", '"doomed"'),
+        relay("beamgate", "create_group", '"fresh", :public, "ann", nil'),
+      ])
+        assert.equal(await svc.run(change), ":ok", change);
+    } finally {
+      busy.terminate();
+    }
+    await replaced(gateway, pid);
+    for (const name of ["beamgate", "beamgate-w2"]) {
+      assert.equal(await statuses(name, "board"), '"ann:active bob:muted"');
+      assert.equal(await statuses(name, "doomed"), "{:error, :not_found}");
+      assert.equal(await statuses(name, "fresh"), '"ann:active"');
+    }
+  });
+
+  it("keeps an accepted member who comes back after his worker's successor has started (R-119)", async () => {
+    assert.equal(await svc.run(relay("beamgate", "create_group", '"club", :strict_private, "ann", nil')), ":ok");
+    const join = async () => (await Conn.open(gateway, "user_id=joe&vsn=2.0.0")).join("room:club");
+    for (const signal of ["SIGTERM", "SIGKILL"]) {
+      const conn = await join();
+      const accept = relay("beamgate", "accept_member", '"club", "ann", "joe"');
+      if (signal === "SIGTERM") await eventually(async () => (await svc.run(accept)) === ":ok", "joe is accepted");
+      const pid = await pidOf((await gateway.json("clients")).find((client) => client.user === "joe").worker);
+      await eventually(async () => /joe/.test(await statuses("beamgate-w2", "club")), "both know him");
+      process.kill(pid, signal);
+      await conn.closed;
+      await replaced(gateway, pid);
+      for (const name of ["beamgate", "beamgate-w2"])
+        assert.equal(await statuses(name, "club"), '"ann:active joe:active"', `${name} after ${signal}`);
+    }
+  });
+
+  it("answers a change of a group only when the other worker has it (R-118)", async (t) => {
+    const pid = await pidOf(2);
+    t.after(() => process.kill(pid, "SIGCONT"));
+    process.kill(pid, "SIGSTOP");
+    const create = relay("beamgate", "create_group", '"shared", :public, "ann", nil');
+    assert.equal(await svc.run(`{us, :ok} = :timer.tc(fn -> ${create} end); us > 2_000_000`), "true");
+    process.kill(pid, "SIGCONT");
+    await eventually(async () => (await statuses("beamgate-w2", "shared")) === '"ann:active"', "it has caught up");
+  });
+
+  it("says that the outcome is unknown when the worker of an Idempotency-Key has died (W-059)", async (t) => {
+    const headers = { "content-type": "application/json", "idempotency-key": "k" };
+    const body = JSON.stringify({ msg: "x" });
+    const post = () => httpGet(gateway.port, "/api/user_service/echo?user_id=u1", { method: "POST", headers, body });
+    const pids = (await gateway.whole()).map((w) => w.pid);
+    t.after(() => svc.thaw());
+    await svc.freeze();
+    const begun = Date.now();
+    const both = [post(), post()].map((answer) => answer.catch(() => ({})));
+    assert.match((await Promise.race(both)).body, /still running/);
+    for (const pid of pids) process.kill(pid, "SIGKILL");
+    await eventually(() => !pids.some(isRunning), "the workers have ended");
+    svc.thaw();
+    for (const pid of pids) await replaced(gateway, pid);
+    const again = await post();
+    if (again.status !== 200 || Date.now() - begun < 4000) {
+      assert.deepEqual([again.status, JSON.parse(again.body).can_retry], [409, false], again.body);
+      assert.match(again.body, /outcome of this request is unknown/);
+    }
+    await eventually(async () => (await post()).status === 200, "the key ends with its ttl");
+  });
+});
+
+describe("two gateways with workers that share no node (N-057)", () => {
+  const both = [];
+  before(async () => {
+    for (const [name, other] of [
+      ["ga", "gb"],
+      ["gb", "ga"],
+    ]) {
+      const gateways = `  gateways: [${other}@127.0.0.1]\n`;
+      const edit = (text) => withRooms(withoutServices(text)).replace("node:\n", `$&${gateways}`);
+      both.push(await startWorkers(run, 2, { name, edit }));
+    }
+  });
+  after(() => Promise.all(both.map((gateway) => gateway.stop())));
+
+  async function assertAllHearAll(room) {
+    const conns = [];
+    for (const gateway of both) {
+      const open = async (i) =>
+        (await Conn.open(gateway, `user_id=${gateway.name}${i}&vsn=2.0.0`)).join(`room:${room}`);
+      conns.push(...(await onEachWorker(gateway, 2, open)));
+    }
+    const heard = conns.map(() => new Set());
+    conns.forEach((conn, i) => conn.ws.on("message", (frame) => heard[i].add(JSON.parse(frame)[4].result?.message)));
+    const request = (message) => ({
+      service: "relay",
+      request_type: "relay_msg",
+      request_id: "r",
+      args: { group_id: room, message },
+    });
+    await eventually(() => {
+      conns.forEach((conn, i) => conn.send(["1", "2", `room:${room}`, "api", request(i)]));
+      return heard.every((messages) => conns.every((_, i) => messages.has(i)));
+    }, "each worker's client hears those of all others");
+  }
+
+  it("pass messages between all workers", () => assertAllHearAll("first"));
+
+  it("do so after an upgrade, whose spare is no lost link (N-056)", async () => {
+    await both[0].json("upgrade");
+    await both[1].waitLine(/link down.*ga-w3@/);
+    await assertAllHearAll("second");
+    for (const gateway of both)
+      assert.deepEqual(
+        [...(await gateway.scrape()).keys()].filter((name) => /link_up\{.*ga-w3@/.test(name)),
+        [],
+      );
+  });
+});
+
+it("a gateway's workers fit no pattern for nodes, and are listed once (N-056)", async () => {
+  const more = 'applications: [{nodes: ["shop*@*"]}]\ndiscovery: {dns: [127.0.0.1], interval_ms: 100}\n';
+  const gateway = await startWorkers(run, 2, { name: "shop-gw", more });
+  await gateway.whole();
+  await gateway.waitLine(/link up.*shop-gw-w2@/);
+  assert.deepEqual(
+    (await gateway.json("applications")).filter((row) => /shop-gw/.test(row.node)),
+    [],
+  );
+  assert.match((await httpGet(gateway.adminPort, "/ready")).body, /no connected node matches shop\*@\*/);
+  await gateway.stop();
+
+  const other = await startWorkers(run, 2, { name: "other", more });
+  await other.whole();
+  await eventually(async () => {
+    const names = (await other.json("nodes")).map((row) => row.node).filter((name) => name.startsWith("other"));
+    return names.sort().join() === "other-w2@127.0.0.1,other@127.0.0.1";
+  }, "each worker is listed once");
+  await other.stop();
+});
+
+describe("an upgrade under an application's clients (P-085)", () => {
+  // Has a client of phoenix.js push one slow event after another, and resolves with the outcomes.
+  function keepPushing(url, transport, state) {
+    const timing = { reconnectAfterMs: () => 50, rejoinAfterMs: () => atLast(0), timeout: 20000 };
+    const socket = new Socket(url, { transport, ...timing });
+    const channel = socket.channel("room:1");
+    const client = { outcomes: [] };
+    socket.connect();
+    client.done = (async () => {
+      await settled(channel.join());
+      while (state.running) client.outcomes.push((await settled(channel.push("later", { ms: 300 })))[0]);
+      await settled(channel.leave());
+      socket.disconnect();
+    })();
+    return client;
+  }
+
+  for (const [what, name, sockets] of [
+    ["a socket of the application", "own", ""],
+    ["a socket that it shares with the gateway", "mixed", 'sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\n'],
+  ])
+    it(`answers every push on ${what}`, async () => {
+      const edit = (text) => withoutServices(text).replace(/^sockets:\n(?: .*\n)+/m, sockets);
+      const gateway = await startWorkers(run, 1, { name, edit, more: "applications: [{nodes: [svc@127.0.0.1]}]\n" });
+      const state = { running: true };
+      const ways = [WebSocket, WebSocket, LongPoll, LongPoll];
+      const clients = ways.map((transport) => keepPushing(gateway.url, transport, state));
+      const served = (counts) =>
+        eventually(() => clients.every((client, i) => client.outcomes.length > counts[i] + 1), "further replies");
+      try {
+        await served(clients.map(() => 0));
+        await gateway.json("upgrade");
+        await served(clients.map((client) => client.outcomes.length));
+      } finally {
+        state.running = false;
+        await Promise.all(clients.map((client) => client.done));
+      }
+      assert.deepEqual(
+        clients.map((client) => client.outcomes.filter((outcome) => outcome !== "ok")),
+        ways.map(() => []),
+      );
+      await gateway.stop();
+    });
+});
