@@ -118,7 +118,8 @@ static void on_line_ended(const struct line_owner *owner)
 static void end_requests(struct channel *ch)
 {
     struct phoenix *px = ch->socket->px;
-    const struct line_owner owner = {.ended = on_line_ended, .ctx = px, .socket = ch->socket->process};
+    const struct line_owner owner = {
+        .ended = on_line_ended, .ctx = px, .socket = ch->socket->process, .topic = topic_of(ch)};
     if (gateway_channel_left(px->gateway, &ch->waiting, &owner) > 0)
         gate_hold(ch->waiting.asker);
     gateway_channel_closed(px->gateway, &ch->waiting);

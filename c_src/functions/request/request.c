@@ -140,6 +140,7 @@ void gateway_free(struct gateway *gw)
     timer_disarm(gw->o.timers, &gw->backlog_timer);
     node_questions_forget(gw);
     node_lists_forget(gw);
+    map_fini(&gw->newest_lines);
     slots_fini(&gw->requests);
     node_selector_free(gw->selector);
     breakers_free(gw->breakers);
@@ -602,7 +603,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     if (r->self == HANDLE_NONE)
         finish_failure(r, &refused);
     else
-        advance(r, &a, rules->in_order ? order_enter(r, &f) : STEP_NEXT, &f);
+        advance(r, &a, rules->in_order ? order_enter(r, who, &f) : STEP_NEXT, &f);
 }
 
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting)

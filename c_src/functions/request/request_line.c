@@ -78,6 +78,8 @@ uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, 
     }
     line->owner.count = line->unfinished = line->waiting.count;
     list_append(&gw->lines, &line->all);
+    order_line_begins(gw, line, owner->topic);
+    line->owner.topic = SLICE_NONE;
     asker_take(line->waiting.asker, &gw->kept, line->bytes);
     gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = gw->kept.used;
     return line->unfinished;

@@ -5,10 +5,12 @@
 #include "request_record.h"
 
 /* E-012: the request takes its place behind the others of its channel. */
-enum step order_enter(struct request *r, struct failure *f);
+enum step order_enter(struct request *r, const struct session *who, struct failure *f);
 /* It has had its reply, or ends: the next one goes on. Must be called while it is still in its channel's list. */
 void order_leave(struct request *r);
 /* A request of the line has finished and needs its asker no more. The last one frees the line. */
 void line_release(struct gateway *gw, struct line *line);
+/* The line has taken over the requests of a channel. A channel with the same socket and topic will wait for them. */
+void order_line_begins(struct gateway *gw, struct line *line, struct slice topic);
 
 #endif

@@ -199,6 +199,8 @@ struct line {
     struct list all; /* in gateway.lines */
     struct line_owner owner;
     uint32_t unfinished;
+    uint64_t key[2];    /* of its socket and topic, in gateway.newest_lines */
+    handle_t successor; /* the first request of the channel that was joined in its place */
     size_t bytes;
     struct session who;
     struct slice roles[]; /* The texts of the session follow. */
@@ -234,7 +236,8 @@ struct gateway {
     struct map node_lists;     /* answers of {M, F, A}, see request_nodes.c */
     struct map node_questions; /* those that are under way */
     struct list lines;
-    struct list for_link; /* requests, see request_link.c */
+    struct map newest_lines; /* by socket and topic, while they have requests that owe their reply */
+    struct list for_link;    /* requests, see request_link.c */
     struct timer link_timer;
     struct list backlogs; /* that wait for their client or for the next turn, see request_backlog.c */
     struct timer backlog_timer;

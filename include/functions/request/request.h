@@ -240,6 +240,7 @@ struct line_owner {
     void (*ended)(const struct line_owner *owner); /* It must not call the gateway. */
     void *ctx;
     handle_t socket;
+    struct slice topic;  /* of the channel, as in its session; only gateway_channel_left() reads it */
     struct asker *asker; /* The gateway sets this, */
     uint32_t count;      /* and how many requests it has kept. */
 };
