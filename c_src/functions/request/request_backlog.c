@@ -46,6 +46,7 @@ struct backlog {
     const struct backlog_ops *ops;
     size_t bytes;  /* of the messages */
     size_t weight; /* bytes of memory that it takes */
+    struct encoded_ahead ahead;
     bool has_end;
     bool sending; /* send_slice() is at work */
 };
@@ -71,7 +72,7 @@ bool backlog_is_clear(const struct request *r)
 
 size_t backlog_weight(const struct request *r)
 {
-    return r->backlog->weight;
+    return r->backlog->weight + r->backlog->ahead.counts.cap + r->backlog->ahead.json.cap;
 }
 
 bool backlog_has_room(const struct request *r, size_t bytes)
@@ -83,6 +84,27 @@ bool backlog_has_room(const struct request *r, size_t bytes)
 bool backlog_has_end(const struct request *r)
 {
     return r->backlog && r->backlog->has_end;
+}
+
+struct encoded_ahead *backlog_ahead(const struct request *r)
+{
+    return &r->backlog->ahead;
+}
+
+bool backlog_peek(const struct request *r, struct backlog_walk *w, struct slice *msg)
+{
+    if (!w->block && (w->block = r->backlog->first) != NULL)
+        w->at = w->block->read;
+    while (w->block && w->at == w->block->written && w->block->next) {
+        w->block = w->block->next;
+        w->at = 0;
+    }
+    if (!w->block || w->at == w->block->written || w->block->blob)
+        return false;
+    const uint8_t *at = w->block->bytes + w->at;
+    *msg = slice_make(at + LENGTH_BYTES, get_be32(at));
+    w->at += LENGTH_BYTES + msg->len;
+    return true;
 }
 
 static void drop_first_block(struct backlog *b)
@@ -106,6 +128,8 @@ void backlog_forget(struct request *r)
     list_remove(&b->turn);
     if (list_empty(&r->gw->backlogs))
         timer_disarm(r->gw->o.timers, &r->gw->backlog_timer);
+    buf_fini(&b->ahead.counts);
+    buf_fini(&b->ahead.json);
     free(b);
     r->backlog = NULL;
     share_weigh(r);

@@ -31,6 +31,8 @@ enum delivery {
 static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
 static go_on_fn pass_held;
 
+static piece_value_fn value_of;
+
 /* Writing a piece gave rc: it is being converted, its node is asked about its structs, or the stream ends. */
 static enum delivery not_written(struct request *r, int rc, const char *what, struct err *e)
 {
@@ -38,6 +40,8 @@ static enum delivery not_written(struct request *r, int rc, const char *what, st
         r->go_on = pass_held;
         return DELIVERY_WAITS;
     }
+    if (rc == BG_EMORE && !r->large)
+        structs_look_ahead(r, value_of);
     if (rc == BG_EMORE && structs_ask(r, pass_held, e))
         return DELIVERY_WAITS;
     finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = what, .words = e->text});
@@ -82,6 +86,13 @@ static enum stream_word read_message(struct slice msg, struct slice *value)
             return (enum stream_word)i;
     }
     return STREAM_OTHER;
+}
+
+static struct slice value_of(struct slice msg)
+{
+    struct slice value;
+    enum stream_word word = read_message(msg, &value);
+    return word == STREAM_RESULT || word == STREAM_LAST_RESULT ? value : SLICE_NONE;
 }
 
 /* GenServer.cast(stream, :stop): what StreamCall.stop does on an Elixir gateway (E-152). */
@@ -192,6 +203,7 @@ static void pass_held(struct request *r, const struct failure *f)
 
 static void pass_message(struct request *r, struct slice msg)
 {
+    structs_next_piece(r);
     pass_on(r, PIECE_MESSAGE, msg);
 }
 

@@ -3,14 +3,21 @@
  *
  * The gateway writes dates, decimals and sets itself unless that node implements Nestru.Encoder for them (E-2311). It
  * caches which of them a node implements, so that a result with a date needs no second call.
+ *
+ * A stream would move at one piece for each round trip, so the structs of the pieces that wait go along with the one at
+ * hand. Their texts are kept with the backlog until each piece has its turn.
  */
 #include "request_structs.h"
 #include "functions/rules/node_json.h"
+#include "request_backlog.h"
 #include "request_nodes.h"
+#include "request_share.h"
 
 #include <stdio.h>
 
 enum { FOUND_KEEP = 64 * 1024, ALL_OVERRIDES = (1U << TERM_STRUCT_FORMS) - 1 };
+
+enum { BATCH_BYTES = 256 * 1024, BATCH_PIECES = 1024 };
 
 /* After this time a node is asked again, since it may have loaded new code. */
 #define OVERRIDES_US UINT64_C(10000000)
@@ -172,6 +179,112 @@ void structs_ready(struct request *r)
     buf_shrink(&structs->found, FOUND_KEEP);
 }
 
+static void forget_ahead(struct encoded_ahead *ahead)
+{
+    buf_fini(&ahead->counts);
+    buf_fini(&ahead->json);
+    *ahead = (struct encoded_ahead){0};
+}
+
+/* Adds the structs of a value to those that were found. False: it cannot be written yet, and nothing was added. */
+static bool find_more(struct request *r, struct slice value, struct buf *scratch)
+{
+    struct term_structs *structs = &r->gw->structs;
+    const struct term_to_json_options options = {.structs = structs};
+    size_t len = structs->found.len;
+    uint32_t count = structs->count;
+    buf_reset(scratch);
+    int rc = term_to_json(value, scratch, &options, NULL);
+    if ((rc == BG_OK || rc == BG_EMORE) && !r->json.overrides_wanted)
+        return true;
+    r->json.overrides_wanted = false;
+    structs->count = count;
+    if (buf_ok(&structs->found))
+        buf_truncate(&structs->found, len);
+    return false;
+}
+
+void structs_look_ahead(struct request *r, piece_value_fn *value_of)
+{
+    const struct term_structs *structs = &r->gw->structs;
+    struct backlog_walk walk = {0};
+    struct buf scratch;
+    struct slice msg;
+    size_t bytes = 0;
+    if (!r->backlog || backlog_ahead(r)->one_by_one || r->json.overrides_wanted || structs_have_failed(r))
+        return;
+    struct encoded_ahead *ahead = backlog_ahead(r);
+    forget_ahead(ahead);
+    if (!buf_reserve(&ahead->counts, BATCH_PIECES * sizeof(uint32_t)))
+        return;
+    buf_init(&scratch, 0);
+    for (int i = 0; i < BATCH_PIECES && backlog_peek(r, &walk, &msg) && (bytes += msg.len) <= BATCH_BYTES; i++) {
+        struct slice value = value_of(msg);
+        uint32_t before = structs->count;
+        if (value.len && !find_more(r, value, &scratch))
+            break;
+        uint32_t count = structs->count - before;
+        buf_add(&ahead->counts, &count, sizeof(count));
+        ahead->asked = ahead->asked || count > 0;
+    }
+    buf_fini(&scratch);
+}
+
+static void skip_texts(struct json_iter *texts, uint32_t count)
+{
+    struct slice key, text;
+    while (count > 0 && json_iter_next(texts, &key, &text))
+        count--;
+}
+
+/* The piece at hand has the first texts, and the others are kept. Without room they are asked for again. */
+static void keep_ahead(struct request *r, struct slice json)
+{
+    struct encoded_ahead *ahead = backlog_ahead(r);
+    uint32_t own = r->structs_asked, count;
+    for (size_t at = 0; at < ahead->counts.len; at += sizeof(count)) {
+        memcpy(&count, ahead->counts.data + at, sizeof(count));
+        own -= count;
+    }
+    if (asker_fits(r->asker, &r->gw->kept, json.len))
+        buf_add_slice(&ahead->json, json);
+    if (ahead->json.len == json.len) {
+        json_iter_init(&ahead->next, buf_slice(&ahead->json));
+        skip_texts(&ahead->next, own);
+    } else {
+        forget_ahead(ahead);
+        ahead->one_by_one = true;
+    }
+    share_weigh(r);
+}
+
+/* After a failure the piece at hand is asked about alone, since a later one may be to blame. */
+static void batch_answered(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    backlog_ahead(r)->asked = false;
+    if (gw->structs.known) {
+        keep_ahead(r, gw->structs_json);
+    } else if (structs_have_failed(r)) {
+        gw->structs_failed = HANDLE_NONE;
+        r->json.with_source = false;
+        backlog_ahead(r)->one_by_one = true;
+    }
+}
+
+void structs_next_piece(struct request *r)
+{
+    struct encoded_ahead *ahead = r->backlog ? backlog_ahead(r) : NULL;
+    uint32_t count;
+    if (!ahead || ahead->json.len == 0 || ahead->passed == ahead->counts.len)
+        return;
+    memcpy(&count, ahead->counts.data + ahead->passed, sizeof(count));
+    ahead->passed += sizeof(count);
+    r->gw->structs.known = count > 0;
+    r->gw->structs.text = ahead->next;
+    skip_texts(&ahead->next, count);
+}
+
 /* The JSON must be an array with one value for each struct. */
 static bool read_texts(struct slice json, uint32_t count, struct json_iter *texts)
 {
@@ -204,6 +317,8 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
         if (!gw->structs.known)
             fail(r, "the node's JSON library did not return one value for each struct");
     }
+    if (r->backlog && backlog_ahead(r)->asked)
+        batch_answered(r);
     r->go_on(r, NULL);
 }
 

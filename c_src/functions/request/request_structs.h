@@ -9,6 +9,13 @@ void structs_ready(struct request *r);
 /* Writing gave BG_EMORE: asks the node, and calls go_on when it has answered. False: the structs cannot be
  * encoded, and *e says why. */
 bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e) MUST_CHECK;
+/* Returns what a stream's message has to be encoded, which is empty if it has nothing. */
+typedef struct slice piece_value_fn(struct slice msg);
+/* May be called before structs_ask() for a stream's piece that is not large. The node then encodes the structs of the
+ * messages in the backlog in the same call. */
+void structs_look_ahead(struct request *r, piece_value_fn *value_of);
+/* Must be called for each message of a stream, right before it is passed on for the first time. */
+void structs_next_piece(struct request *r);
 /* The node may come back with other code. */
 void structs_node_down(struct gateway *gw, struct slice node);
 /* Whether its node has just failed to encode them, which structs_ask() will say. */

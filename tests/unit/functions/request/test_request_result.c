@@ -15,6 +15,7 @@
 #define ERROR_PUSH(text) PUSH("r", "\"error\":\"" text "\",\"async\":false,\"success\":false,\"result\":null") "false}"
 #define ASK(type) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"r\"}"
 #define USER(id) "%{__struct__: App.User, id: " id ", password_hash: \"secret\"}"
+#define SHOWN_USER(id) "%App.User{id: " id ", password_hash: \"secret\"}"
 #define RESPONSE(fields) "%{__struct__: PhoenixGenApi.Structs.Response, request_id: \"other\", " fields "}"
 #define NODE_JSON "Elixir.Beamgate.NodeJson.V" /* A hash of its source follows. */
 #define INTERNAL "Internal Server Error"
@@ -248,19 +249,62 @@ static void pieces_of_a_stream_keep_their_order(void **state)
     fake_answer(w, 0, CALL_RETURN, USER("0"));
     sends(w, "{:result, 3}");
     assert_int_equal(w->frames, 2);
-    fake_answer(w, asked(w, NODE_JSON, "[:result, [%App.User{id: 0, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[0]\"");
-    assert_int_equal(w->frames, 3);
-    assert_non_null(strstr(w->frame[2], "\"result\":0,\"request_id\":\"r\""));
+    uint32_t first = asked(w, NODE_JSON, "[:result, [" SHOWN_USER("0") ", " SHOWN_USER("1") "]]");
     sends(w, "{:last_result, " USER("4") "}");
     gateway_stream_down(w->gw, w->stream_tag, "its producer has ended");
-    fake_answer(w, asked(w, NODE_JSON, "[:result, [%App.User{id: 1, password_hash: \"secret\"}]]"), CALL_RETURN, "\"[1]\"");
+    fake_answer(w, first, CALL_RETURN, "\"[0,1]\"");
+    assert_non_null(strstr(w->frame[2], "\"result\":0,\"request_id\":\"r\""));
     assert_frame(w, 3, CHUNK("1"));
     assert_frame(w, 4, CHUNK("2"));
     assert_frame(w, 5, CHUNK("3"));
     assert_int_equal(w->frames, 6);
-    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_RETURN, "\"[4]\"");
+    fake_answer(w, asked(w, NODE_JSON, "[:result, [" SHOWN_USER("4") "]]"), CALL_RETURN, "\"[4]\"");
     assert_frame(w, 6, LAST("4"));
     assert_int_equal(w->frames, 7);
+}
+
+/* E-154: a piece whose JSON depends on another question ends a batch. */
+static void pieces_that_wait_are_encoded_in_one_call(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "feed", ", response_type: :stream", "1");
+    sends(w, "{:result, " USER("1") "}");
+    sends(w, "{:result, [" USER("2") ", " USER("3") "]}");
+    sends(w, "{:noise, " USER("9") "}");
+    sends(w, "{:result, 4}");
+    sends(w, "{:result, %{a: " USER("5") "}}");
+    sends(w, "{:result, [" USER("6") ", " DATE "]}");
+    sends(w, "{:last_result, " USER("7") "}");
+    encodes(w, "[1]");
+    asked(w, NODE_JSON, "[:result, [" SHOWN_USER("2") ", " SHOWN_USER("3") ", " SHOWN_USER("5") "]]");
+    encodes(w, "[2,{\"x\":[3]},5]");
+    assert_frame(w, 4, CHUNK("[2,{\"x\":[3]}]"));
+    assert_frame(w, 5, CHUNK("4"));
+    assert_frame(w, 6, CHUNK("{\"a\":5}"));
+    fake_answer(w, asked(w, OVERRIDES, NULL), CALL_RETURN, NO_DATE_OVERRIDE);
+    asked(w, NODE_JSON, "[:result, [" SHOWN_USER("6") ", " SHOWN_USER("7") "]]");
+    encodes(w, "[6,7]");
+    assert_frame(w, 7, CHUNK("[6,\"2026-03-01\"]"));
+    assert_frame(w, 8, LAST("7"));
+}
+
+static void a_piece_without_json_does_not_cost_the_pieces_before_it(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "feed", ", response_type: :stream", "1");
+    sends(w, "{:result, " USER("1") "}");
+    sends(w, "{:result, " USER("2") "}");
+    sends(w, "{:result, " USER("3") "}");
+    encodes(w, "[1]");
+    fake_answer(w, asked(w, NODE_JSON, "[:result, [" SHOWN_USER("2") ", " SHOWN_USER("3") "]]"), CALL_RETURN,
+                "{:error, \"no\"}");
+    asked(w, NODE_JSON, "[:result, [" SHOWN_USER("2") "]]");
+    encodes(w, "[2]");
+    assert_frame(w, 4, CHUNK("2"));
+    fake_answer(w, asked(w, NODE_JSON, "[:result, [" SHOWN_USER("3") "]]"), CALL_RETURN,
+                "{:error, \"no\"}");
+    assert_frame(w, 5, ERROR_PUSH(INTERNAL));
+    assert_int_equal(w->streams, 0);
 }
 
 static void a_stream_ends_where_a_piece_has_no_json(void **state)
@@ -515,6 +559,8 @@ int main(void)
         TEST(structs_of_async_results_are_encoded),
         TEST(client_leaves_while_a_struct_is_encoded),
         TEST(pieces_of_a_stream_keep_their_order),
+        TEST(pieces_that_wait_are_encoded_in_one_call),
+        TEST(a_piece_without_json_does_not_cost_the_pieces_before_it),
         TEST(a_stream_ends_where_a_piece_has_no_json),
         TEST(a_stream_that_outruns_its_encoder_ends),
         TEST(a_stream_ends_where_a_piece_cannot_be_kept),
