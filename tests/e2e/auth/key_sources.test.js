@@ -175,6 +175,18 @@ describe("keys", { concurrency: true }, () => {
     await becomes(101, gateway, "openid", jwt(`${base}/openid/`));
   });
 
+  it("that were found survive an upgrade of workers while the issuer is down", async () => {
+    const [issuer, socket] = [`${base}/kept`, `${run.dir}/kept.sock`];
+    pages[`/kept/${OPENID}`] = json({ issuer, jwks_uri: `${base}/keys` });
+    const text = settings({ kept: `issuer: "${issuer}", jwks_ca_file: "${ca.crt}"` });
+    const gateway = await run.gateway(`${text}workers: 2\ncontrol: {socket: ${socket}}\n`, { name: "kept" });
+    await becomes(101, gateway, "kept", jwt(issuer));
+    pages[`/kept/${OPENID}`] = failing(503);
+    await promisify(execFile)(BINARY, ["ctl", "-s", socket, "upgrade"]);
+    await gateway.waitLine(/JWT keys not fetched.*answers 503/);
+    for (let i = 0; i < 8; i++) assert.equal(await status(gateway, "kept", jwt(issuer)), 101);
+  });
+
   it("come through HTTPS_PROXY only on request, and not from hosts of NO_PROXY", async () => {
     // Nothing listens at this port but the proxy itself, which speaks no TLS.
     const hidden = `jwks_url: "https://localhost:${proxyPort}/keys", jwks_ca_file: "${ca.crt}"`;

@@ -6,7 +6,8 @@
 
 #include "ops/admin/otlp.h"
 
-enum { GIVEN = 3000, KEPT = 2048, ATTEMPTS = 12, STEP_US = 250000 };
+enum { GIVEN = 3000, KEPT = 2048, ATTEMPTS = 16, DOUBLINGS = 6 };
+enum { STEP_US = 250000, TIMEOUT_US = 10000000, PAUSE_MAX_US = 30000000 };
 
 /* Returns a socket that listens on loopback and does not block. */
 static int listen_as_collector(char *url, size_t size)
@@ -40,9 +41,16 @@ static void spans_without_a_collector_are_bounded(void **state)
         otlp_span(t, &span);
     const uint64_t *dropped = &metrics.value[METRIC_SPANS_DROPPED];
     assert_int_equal(*dropped, GIVEN - KEPT);
-    /* The collector hangs up at once. Twelve attempts take minutes on the test's clock. */
+    /* The collector hangs up at once. The attempts take minutes on the test's clock. */
+    uint64_t least_us = UINT64_MAX, most_us = 0, due_us = 0;
     for (unsigned attempts = 0; attempts < ATTEMPTS && *dropped < GIVEN;) {
         uv_run(&loop, UV_RUN_NOWAIT);
+        uint64_t pause_us = timers_next(&timers) - timers.now_us;
+        if (attempts >= DOUBLINGS && pause_us > TIMEOUT_US && timers_next(&timers) != due_us) {
+            due_us = timers_next(&timers);
+            least_us = pause_us < least_us ? pause_us : least_us;
+            most_us = pause_us > most_us ? pause_us : most_us;
+        }
         timers_run(&timers, timers.now_us + STEP_US, 10);
         int fd = accept(collector, NULL, NULL);
         if (fd < 0) {
@@ -53,6 +61,7 @@ static void spans_without_a_collector_are_bounded(void **state)
         attempts++;
     }
     assert_int_equal(*dropped, GIVEN - KEPT);
+    assert_true(least_us + STEP_US < most_us && most_us <= PAUSE_MAX_US); /* The longest pauses have jitter. */
     close(collector);
     assert_int_equal(metrics.value[METRIC_SPANS_SENT], 0);
     otlp_free(t);
