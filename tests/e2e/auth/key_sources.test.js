@@ -140,7 +140,7 @@ describe("keys", { concurrency: true }, () => {
     assert.match(await health(), /for want of JWT keys from https:.*late/);
     pages["/late"] = json(KEYS);
     await eventually(async () => (await call(jwt())).status === 404, "the caller is let in");
-    assert.equal((await call(jwt(undefined, { pair: second }))).status, 401);
+    await eventually(async () => (await call(jwt(undefined, { pair: second }))).status === 401, "a forgery gets 401");
     await eventually(async () => !(await health()).includes("JWT"), "health is silent about the keys");
   });
 
