@@ -115,7 +115,7 @@ it("no client notices that rex and the endpoint's supervisor are held up (H-014,
   assert.doesNotMatch(gateway.lines.slice(from).join("\n"), /takes no new clients|lost their node/);
 });
 
-it("a connect/3 that takes longer than a handshake may still admits its client (H-093)", async () => {
+it("a connect/3 that takes 11 s admits its client (H-093)", async () => {
   const conn = await (await slowConnect).join("room:1");
   conn.terminate();
 });

@@ -156,7 +156,7 @@ defmodule StandIn.LongPoll do
   defp ask(token, request) do
     ["SFMyNTY", data, "signed"] = String.split(token, ".")
     {{:v1, _, pid, _}, _, _} = :erlang.binary_to_term(Base.url_decode64!(data, padding: false))
-    GenServer.call(pid, request, :infinity)
+    if node(pid) in [node() | Node.list()], do: GenServer.call(pid, request, :infinity), else: :gone
   catch
     _, _ -> :gone
   end
