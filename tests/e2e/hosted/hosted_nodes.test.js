@@ -38,14 +38,16 @@ before(async () => {
 });
 after(() => run?.stop());
 
+const onBoth = (code) => Promise.all(nodes.map((node) => node.run(code)));
+
 async function where(conn) {
   conn.send(WHERE);
   const answer = await conn.recv();
   return answer.startsWith("[") ? JSON.parse(answer)[4].response.node : answer;
 }
 
-async function joined(t, query = "") {
-  const conn = await Conn.open(gateway, `vsn=2.0.0${query}`);
+async function joined(t) {
+  const conn = await Conn.open(gateway, "vsn=2.0.0");
   t.after(() => conn.terminate());
   return conn.join("room:1");
 }
@@ -101,7 +103,6 @@ it("no client notices that rex and the endpoint's supervisor are held up (H-014,
   const [conn, poller] = [await joined(t), await polling(t, gateway)];
   await exchange(poller, JOIN);
   const place = await where(conn);
-  const onBoth = (code) => Promise.all(nodes.map((node) => node.run(code)));
   await onBoth(":sys.suspend(:rex); :sys.suspend(Pair.Endpoint)");
   t.after(() => onBoth(":sys.resume(:rex); :sys.resume(Pair.Endpoint)"));
   for (let second = 0; second < 8; second++) {
@@ -109,10 +110,16 @@ it("no client notices that rex and the endpoint's supervisor are held up (H-014,
     assert.ok(NODES.includes((await exchange(poller, WHERE)).node));
   }
   assert.equal(await where(conn), place);
-  const drained = await joined(t);
-  drained.send(["1", "2", "room:1", "drain", {}]);
-  assert.equal(await drained.recv(), '(WS close code=1012 reason="")');
+  assert.ok(NODES.includes(await where(await joined(t))), "a new client is admitted");
   assert.doesNotMatch(gateway.lines.slice(from).join("\n"), /takes no new clients|lost their node/);
+});
+
+it("the drain of one socket is not taken for the stop of a node that stalls (A-086)", async (t) => {
+  const conn = await joined(t);
+  await onBoth(":sys.suspend(Pair.Endpoint)");
+  t.after(() => onBoth(":sys.resume(Pair.Endpoint)"));
+  conn.send(["1", "2", "room:1", "drain", {}]);
+  assert.equal(await conn.recv(), '(WS close code=1012 reason="")');
 });
 
 it("a connect/3 that takes 11 s admits its client (H-093)", async () => {
