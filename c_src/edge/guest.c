@@ -143,6 +143,11 @@ void edge_guest_answered(const struct transport *t)
     handover_answered(t->socket->extra->handover);
 }
 
+bool edge_is_draining(const struct edge *ed)
+{
+    return ed->drain.fn != NULL;
+}
+
 int edge_set_guest_id(struct transport *t, struct slice id)
 {
     struct phoenix_socket *s = t->socket;

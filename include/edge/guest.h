@@ -89,6 +89,8 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
  * or without memory. Takes over a->guest in either case. The request still needs edge_respond(). */
 struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
                                      const struct transport_ops *ops);
+/* Tells whether the gateway stops, and waits for its clients to leave. */
+bool edge_is_draining(const struct edge *ed);
 /* Gives the socket of t another id, which may be empty. Returns BG_OK or BG_ENOMEM. */
 int edge_set_guest_id(struct transport *t, struct slice id) MUST_CHECK;
 /* The application has replied to all of the client's pushes, so that the client may be moved now (P-085). */

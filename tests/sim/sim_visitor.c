@@ -267,6 +267,12 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
     sim_violation(container_of(ed, struct hosting, edge)->s, "a session of long polling has begun");
 }
 
+bool edge_is_draining(const struct edge *ed)
+{
+    (void)ed;
+    return false;
+}
+
 int edge_set_guest_id(struct transport *t, struct slice id)
 {
     return socket_id_set(t->socket, id);

@@ -34,6 +34,7 @@ static struct rig {
     call_done_fn *done; /* It is set while a question waits. */
     void *owner;
     uint64_t tag;
+    bool draining;
     struct rig_client clients[RIG_CLIENTS];
     struct rig_client session; /* This is the newest session of the application's own long polling. */
 } rig;
@@ -193,6 +194,12 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
     c->status = res->status;
     buf_add_slice(&c->heard, buf_slice(&res->headers));
     buf_add_slice(&c->heard, buf_slice(&res->body));
+}
+
+bool edge_is_draining(const struct edge *ed)
+{
+    (void)ed;
+    return rig.draining;
 }
 
 int edge_set_guest_id(struct transport *t, struct slice id)

@@ -330,6 +330,18 @@ static void an_admission_without_an_answer_gets_503(void **state)
     assert_int_equal(ann->status, 503);
 }
 
+/* H-093 */
+static void a_drain_does_not_wait_long_for_an_admission(void **state)
+{
+    (void)state;
+    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig.draining = true;
+    pass_seconds(8, 0);
+    assert_int_equal(ann->status, 0);
+    pass_seconds(2, 0);
+    assert_int_equal(ann->status, 503);
+}
+
 /* */
 static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **state)
 {
@@ -482,6 +494,7 @@ int main(void)
         TEST(a_client_that_is_told_to_leave_joins_no_more_and_waits_for_no_silent_channel),
         TEST(an_upgrade_without_a_handshake_is_refused),
         TEST(an_admission_without_an_answer_gets_503),
+        TEST(a_drain_does_not_wait_long_for_an_admission),
         TEST(a_session_that_polls_elsewhere_is_kept_until_its_node_goes),
         TEST(a_node_keeps_its_clients_while_rex_is_held_up),
         TEST(a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_one),
