@@ -208,6 +208,16 @@ it("a gateway's workers fit no pattern for nodes, and are listed once (N-056)", 
 });
 
 describe("an upgrade under an application's clients (P-085)", () => {
+  // The timers of its requests are never cleared, and would keep this program running.
+  class Polling extends LongPoll {
+    ajax(...args) {
+      const usual = globalThis.setTimeout;
+      globalThis.setTimeout = (...timer) => usual(...timer).unref();
+      super.ajax(...args);
+      globalThis.setTimeout = usual;
+    }
+  }
+
   // Has a client of phoenix.js push one slow event after another, and resolves with the outcomes.
   function keepPushing(url, transport, state) {
     const timing = { reconnectAfterMs: () => 50, rejoinAfterMs: () => atLast(0), timeout: 20000 };
@@ -232,7 +242,7 @@ describe("an upgrade under an application's clients (P-085)", () => {
       const edit = (text) => withoutServices(text).replace(/^sockets:\n(?: .*\n)+/m, sockets);
       const gateway = await startWorkers(run, 1, { name, edit, more: "applications: [{nodes: [svc@127.0.0.1]}]\n" });
       const state = { running: true };
-      const ways = [WebSocket, WebSocket, LongPoll, LongPoll];
+      const ways = [WebSocket, WebSocket, Polling, Polling];
       const clients = ways.map((transport) => keepPushing(gateway.url, transport, state));
       const served = (counts) =>
         eventually(() => clients.every((client, i) => client.outcomes.length > counts[i] + 1), "further replies");
