@@ -144,7 +144,7 @@ const SMALLEST = {
 // Starts another gateway, and tells what its first log line about the start says.
 async function started(s, args, env = {}) {
   const child = s.run.add(new Child("other", s.binary, args, { env: { ...s.run.env, ...env } }));
-  const line = await child.waitLine(/msg="started"/).catch(() => "");
+  const line = await child.waitLine(/msg="started"(?!.* worker=2$)/).catch(() => "");
   const { code } = await child.kill("SIGTERM");
   return [/ node=\S+/.exec(line)?.[0].trim(), `exit ${code}`];
 }

@@ -43,6 +43,9 @@ const CTL_VALUES = {
 // The OpenAPI document describes every function alike, so two of them stand for all.
 const REPEATED = /^\.paths\.(?!\/http\/user_service\/(echo|stream)[.:])/;
 
+// `ctl stats` shows a counter once it has counted. These count by chance, or while the probes are being found.
+const CHANCE = /\.metrics\.(calls_(stale|timeout)|hosted_refusals|link_(downs|unknown_name)|rpc_in_undef)_total/;
+
 const HTTP_PROBES = [
   'POST echo {"msg":"m"}', 'POST echo {"msg":"m"} Accept-Encoding:gzip', 'POST echo {"msg":1}', "POST echo {}",
   "POST echo {", 'POST echo {"msg":"m"} Content-Type:text/plain', "GET echo ", "POST nothing {}", "POST fail_error {}",
@@ -170,7 +173,7 @@ async function main() {
     for (const probe of await allProbes(subject)) {
       const results = await subject.observe(probe);
       // A field's type tells that it is there; wrong usage is nothing that a release offers.
-      const kept = results.filter((result) => !REPEATED.test(result))
+      const kept = results.filter((result) => !REPEATED.test(result) && !CHANCE.test(result))
         .filter((result) => !results.some((other) => other.startsWith(`${result}: `)));
       if (kept.length && !kept.includes("exit 2")) record.set(probe, kept);
     }
