@@ -41,6 +41,7 @@ struct hidden_node {
     handle_t self;
     bool is_gateway;
     bool added; /* by the configuration: never forgotten */
+    bool has_left; /* it was met, and has gone since: a start does not wait for it */
     bool is_other; /* it lacks the functions that every release has */
     handle_t listed_by; /* the link to the node that listed it last */
     uint64_t listed_us;
@@ -413,6 +414,9 @@ static const struct process_ops part_ops = {
 static void on_changed(void *ctx, struct slice node, struct slice group, bool joined)
 {
     struct gateways *g = ctx;
+    struct hidden_node *n = map_get(&g->by_name, node);
+    if (n)
+        n->has_left = !joined;
     if (!joined && g->o.expect_down)
         g->o.expect_down(g->o.cluster, node);
     if (!joined && g->round.deadline_us > g->o.timers->now_us + AFTER_LOSS_US)
@@ -460,7 +464,7 @@ bool gateways_all_met(const struct gateways *g, const char *name)
 {
     const struct hidden_node *n;
     for (uint32_t pos = 0; (n = slots_next(&g->hidden, &pos, NULL));)
-        if (n->is_gateway && !gateways_has(g, name_of(n), name))
+        if (n->is_gateway && !n->has_left && !gateways_has(g, name_of(n), name))
             return false;
     return g->questions == 0 && (g->has_asked || g->hidden.count);
 }

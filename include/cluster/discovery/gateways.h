@@ -61,7 +61,7 @@ void gateways_owe(struct gateways *g, struct slice node, const char *name, struc
 void gateways_call_others(struct gateways *g, const char *name, const char *function, struct slice args);
 /* Walks the connected gateways: start with *pos = 0; false at the end. Sending is allowed meanwhile. */
 bool gateways_next_node(const struct gateways *g, size_t *pos, struct slice *node);
-/* Whether the nodes have told us of all other gateways, and each has shown its part of that name. */
+/* Whether the nodes have told us of all other gateways, and each has shown its part of that name or has left. */
 bool gateways_all_met(const struct gateways *g, const char *name);
 /* Returns a number that differs after that gateway has restarted, or 0 if it is not connected. */
 uint32_t gateways_creation(const struct gateways *g, struct slice node);

@@ -154,8 +154,10 @@ describe("two gateways with workers that share no node (N-057)", () => {
   async function assertAllHearAll(room) {
     const conns = [];
     for (const gateway of both) {
-      const open = async (i) =>
-        (await Conn.open(gateway, `user_id=${gateway.name}${i}&vsn=2.0.0`)).join(`room:${room}`);
+      const open = async (i) => {
+        const conn = await Conn.open(gateway, `user_id=${gateway.name}${i}&vsn=2.0.0`);
+        return eventually(() => conn.join(`room:${room}`), "a young worker lets clients create groups (R-103)");
+      };
       conns.push(...(await onEachWorker(gateway, 2, open)));
     }
     const heard = conns.map(() => new Set());
