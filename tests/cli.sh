@@ -231,7 +231,7 @@ exec 3<>"$tmp/unread"
 timeout 1 cat /dev/zero >"$tmp/unread"
 "$bin" "$tmp/good.yml" 2>"$tmp/unread" 3>&- &
 pid=$!
-until_ok "the start" sh -c "ls -l /proc/$pid/fd | grep -q 'socket:'"
+until_ok "the start" sh -c "ls -l /proc/$pid/fd | grep -qE ' ([3-9]|[0-9]{2,}) -> socket:'"
 kill -TERM "$pid"
 until_ok "the end of a gateway whose log nobody reads" sh -c "! kill -0 $pid || grep -q 'State:.Z' /proc/$pid/status"
 kill -KILL "$pid" 2>/dev/null
