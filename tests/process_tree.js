@@ -2,6 +2,7 @@
 "use strict";
 const fs = require("node:fs");
 
+// Returns the pids of the children of a process.
 function childrenOf(pid) {
   try {
     const lists = fs.readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/children`);
@@ -24,4 +25,4 @@ function killTree(pid) {
   }
 }
 
-module.exports = { killTree };
+module.exports = { childrenOf, killTree };

@@ -24,7 +24,8 @@ const E2E_MORE = ["interop", "mix_dependency", "discovery", "compat", "upgrade_f
 const E2E_AGAIN = ["nodes", "manual", "ctl", "ports"];
 // These take the longest, so they begin first.
 const E2E_LONG = ["recovery", "deploys", "hosted", "nodes", "presence", "link_timeout", "observer", "long_poll",
-  "pubsub", "transcripts", "hosted_traffic", "tls", "gaps", "large_results", "openapi", "browser", "crowd_leaves"];
+  "pubsub", "transcripts", "hosted_traffic", "tls", "gaps", "large_results", "openapi", "browser", "crowd_leaves",
+  "workers_acknowledged", "manual", "workers", "workers_upgrade"];
 const E2E_USUAL = [...E2E_LONG, ...allFiles().map(nameOf)].filter((name) => !E2E_MORE.includes(name));
 
 const e2e = (names) => ({ run: `node tests/e2e/run.js ${names.join(" ")}`, isE2e: true });

@@ -9,7 +9,7 @@ const { spawn } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const readline = require("node:readline");
-const { killTree } = require("../process_tree");
+const { childrenOf, killTree } = require("../process_tree");
 const { addResult, counts, emptyResult, printSummary } = require("../summary");
 
 const JOBS = Number(process.env.E2E_JOBS || 1);
@@ -94,14 +94,17 @@ function runFile(file) {
   const result = new FileResult(file);
   const output = [];
   let timer;
+  // At SIGTERM, node:test reports what it has kept back, such as the failure of the last `after` hook.
   const giveUp = () => {
-    if (result.unfinished || !result.failed)
+    if (result.unfinished > 0 || !result.failed)
       result.fail("the file hangs", `nothing has happened for ${TIMEOUT_MS / 1000} s after: ${result.last}`);
-    killTree(child.pid);
+    childrenOf(child.pid).forEach(killTree);
+    child.kill("SIGTERM");
+    setTimeout(() => child.kill("SIGKILL"), END_AFTER_FAILURE_MS).unref();
   };
   const expectMore = () => {
     clearTimeout(timer);
-    timer = setTimeout(giveUp, !result.unfinished && result.failed ? END_AFTER_FAILURE_MS : TIMEOUT_MS);
+    timer = setTimeout(giveUp, result.unfinished <= 0 && result.failed ? END_AFTER_FAILURE_MS : TIMEOUT_MS);
   };
   running.add(child.pid);
   expectMore();

@@ -89,7 +89,8 @@ after(async () => {
   try {
     await run?.stop();
   } finally {
-    for (const server of servers) server.close().closeAllConnections();
+    for (const server of servers) server.close();
+    for (const server of servers) server.closeAllConnections();
   }
 });
 

@@ -365,7 +365,7 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
       request.pipe(upstream).on("error", () => response.destroy());
     });
     await new Promise((resolve) => proxy.listen(0, "127.0.0.1", resolve));
-    t.after(() => proxy.close().closeAllConnections());
+    t.after(() => (proxy.close(), proxy.closeAllConnections()));
     const { port } = proxy.address();
     const polling = await visit(`poll&socket=${port}`, port);
     t.after(() => polling.close());
