@@ -18,6 +18,12 @@
 
 /* -- asking ------------------------------------------------------------------------------------ */
 
+/* An after hook cannot wait while a new node is asked for its module, so it is called at once. */
+static bool may_call(const struct request *r, struct slice node, struct slice module, enum call_outcome *why)
+{
+    return starting_node_has(r->gw->starting, node, module, why) || (r->after_asked && *why == CALL_CONNECTING);
+}
+
 /* Opens a call of mfa with own arguments before its own, on the node that would run the call: the first candidate
  * that takes it. NULL when none does, with *why as for hook_begin(). */
 static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uint32_t own, enum call_outcome *why)
@@ -27,7 +33,7 @@ static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uin
     struct buf *out = NULL;
     *why = r->candidate_count ? CALL_ABSENT : CALL_NODEDOWN;
     for (uint32_t i = 0; !out && i < r->candidate_count; i++) {
-        if (starting_node_has(r->gw->starting, call_node_name(r, i), mfa->module, &its))
+        if (may_call(r, call_node_name(r, i), mfa->module, &its))
             out = call->ask(call->ctx, call_node_name(r, i), mfa->module, mfa->function, own + mfa->args_count, &its);
         if (!out && its != CALL_ABSENT && *why != CALL_CONNECTING)
             *why = its;
@@ -42,7 +48,7 @@ struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t
     const struct call_ops *call = &r->gw->o.call;
     if (r->gw->o.hook_node.len == 0)
         return ask_begin(r, hook, own, why);
-    if (!starting_node_has(r->gw->starting, r->gw->o.hook_node, hook->module, why))
+    if (!may_call(r, r->gw->o.hook_node, hook->module, why))
         return NULL;
     return call->ask(call->ctx, r->gw->o.hook_node, hook->module, hook->function, own + hook->args_count, why);
 }
@@ -349,7 +355,7 @@ static struct failure callback_failure(const struct request *r, const char *what
 {
     bool may_retry = is_undecided(outcome) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
     return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_DENIED, .ending = ENDING_DENIED, .what = what,
-                            .reason = value, .hook = &r->fc->permission_callback};
+                            .reason = value, .words = hook_words(outcome), .hook = &r->fc->permission_callback};
 }
 
 /* E-055: only exactly true allows. */

@@ -122,6 +122,21 @@ it("a request that fails for want of its before hook is logged with the hook's n
   await gateway.waitLine(/before_execute failed.*hook="Elixir.Gateway.Hooks:check" reason="[^"]/);
 });
 
+it("so is one that fails for want of its permission callback", async () => {
+  assert.equal((await call("guarded")).success, false);
+  await gateway.waitLine(/permission_callback failed.*hook="Elixir.Shop:allow" reason="[^"]/);
+});
+
+it("the first answer of a node that has just connected has its after hook, whichever module has that", async () => {
+  await svc.run('defmodule Mask do def hide(_, _, response), do: %{response | result: "***"} end; :ok');
+  const fresh = await start("fresh");
+  const config = 'TestPusher.config("masked", "1", [Shop.config("masked", "get", after_execute: {Mask, :hide})], [])';
+  assert.equal(await svc.run(`TestPusher.push(:"${fresh.node}", ${config}, [])`), "{:ok, :accepted}");
+  const client = await (await Conn.open(fresh)).join();
+  assert.equal((await client.call("get", {}, { service: "masked" })).push.result, "***");
+  await client.close();
+});
+
 it("a push is checked on the node that would run the hook, and a mended one leaves the list", async () => {
   assert.equal(await push("1", `after_execute: {Shop, :audit}, nodes: [:"${other.node}"]`), "{:ok, :accepted}");
   await gateway.waitLine(/service="pushed".*function="Elixir.Shop:audit\/3" node="other@127/);
