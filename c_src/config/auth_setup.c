@@ -139,6 +139,20 @@ int auth_setup(const struct auth_settings *from, struct auth_method *to, struct 
     return make_key(from, to, e);
 }
 
+int auth_reload_secret(const struct auth_settings *from, struct auth_method *to, struct err *e)
+{
+    struct auth_method fresh = {.type = to->type};
+    int rc = make_key(from, &fresh, e);
+    if (rc == BG_OK) {
+        struct jwt_keys *old = to->jwt_keys;
+        to->key = fresh.key;
+        to->jwt_keys = fresh.jwt_keys;
+        fresh.jwt_keys = old;
+    }
+    auth_clear(&fresh, 1);
+    return rc;
+}
+
 void auth_clear(struct auth_method *methods, uint32_t count)
 {
     for (uint32_t i = 0; methods && i < count; i++)

@@ -9,6 +9,9 @@
 
 /* Reads the secret and derives the key. from must outlive *to. BG_EINVAL with a text for the operator. */
 int auth_setup(const struct auth_settings *from, struct auth_method *to, struct err *e) MUST_CHECK;
+/* Reads the secret_file of a method again and replaces its key. After an error, with a text for the operator, the old
+ * key stays. */
+int auth_reload_secret(const struct auth_settings *from, struct auth_method *to, struct err *e) MUST_CHECK;
 /* The file that a jwt method's keys come from, and that may change; NULL when it has a secret. */
 const char *auth_keys_file(const struct auth_settings *from);
 /* Returns whether this is a jwt method whose keys come from jwks_url, or are found from its issuer. */

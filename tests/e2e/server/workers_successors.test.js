@@ -93,7 +93,7 @@ describe("the files of a successor", () => {
     assert.equal(await echoes(gateway), true);
   });
 
-  it("include the certificates of the last reload, and the last good keys of a watched file", async () => {
+  it("include the secrets and certificates of the last reload, and the last good keys of a watched file", async () => {
     for (const name of ["cookie", "ca.crt"]) write(name, contents[name]);
     putKey(leaves[1]);
     write("key.pem", pem(pairs[1]));
@@ -103,7 +103,8 @@ describe("the files of a successor", () => {
     for (const name of ["tls.crt", "key.pem"]) write(name, "half a file");
     await gateway.replaceAll();
     assert.equal(await certificateName(), "second");
-    assert.equal(await login(gateway, "secret", jwt(FIRST)), 101);
+    assert.equal(await login(gateway, "secret", jwt(SECOND)), 101);
+    assert.equal(await login(gateway, "secret", jwt(FIRST)), 403);
     assert.equal(await login(gateway, "file", jwt(pairs[1].privateKey)), 101);
     assert.equal(await login(gateway, "file", jwt(pairs[0].privateKey)), 403);
   });

@@ -1,0 +1,40 @@
+// A reload reads the secrets of clients' tokens again, as the manual says.
+"use strict";
+const assert = require("node:assert/strict");
+const crypto = require("node:crypto");
+const fs = require("node:fs");
+const { it } = require("node:test");
+const { Conn } = require("../client");
+const { Run } = require("../harness");
+
+const [OLD, NEW] = ["o", "n"].map((letter) => letter.repeat(64));
+const base64 = (value) => Buffer.from(value).toString("base64url");
+const signed = (text, key) => `${text}.${crypto.createHmac("sha256", key).update(text).digest("base64url")}`;
+
+// This is the term {"u", milliseconds, 86400}, as Phoenix.Token signs it.
+function phoenixToken(secret) {
+  const now = Buffer.alloc(6);
+  now.writeUIntLE(Date.now(), 0, 6);
+  const term = Buffer.from([131, 104, 3, 109, 0, 0, 0, 1, 117, 110, 6, 0, ...now, 98, 0, 1, 81, 128]);
+  return signed(`${base64("HS256")}.${base64(term)}`, crypto.pbkdf2Sync(secret, "s", 1000, 32, "sha256"));
+}
+
+const jwt = (secret) => signed(`${base64('{"alg":"HS256"}')}.${base64('{"sub":"u","exp":4000000000}')}`, secret);
+
+for (const [method, token] of [["phoenix_token, salt: s", phoenixToken], ["jwt, algorithm: HS256", jwt]])
+  it(`a changed secret_file is in force after a reload: ${method}`, async (t) => {
+    const run = await Run.start();
+    t.after(() => run.stop());
+    const file = `${run.dir}/secret`;
+    fs.writeFileSync(file, OLD, { mode: 0o600 });
+    const gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+sockets: [{path: /socket, auth: [{type: ${method}, secret_file: "${file}"}], channels: [{topic: api}]}]`);
+    const status = (secret) =>
+      Conn.open(gateway, `vsn=2.0.0&token=${token(secret)}`).then((c) => c.close().then(() => 101), (e) => e.status);
+    assert.deepEqual([await status(OLD), await status(NEW)], [101, 403]);
+    fs.writeFileSync(file, NEW);
+    gateway.process.kill("SIGHUP");
+    await gateway.waitLine(/configuration reloaded/);
+    assert.deepEqual([await status(OLD), await status(NEW)], [403, 101]);
+  });
