@@ -31,26 +31,64 @@ static bool put_leaf(struct slice term, struct buf *out)
     return false;
 }
 
-/* A map that JSON cannot hold as a whole keeps its members that have a name. */
-static bool put_members(struct slice term, struct buf *out, put_fn *put_value)
+/* Tells whether a term is a map in which an atom and a string could give two keys one name. */
+static bool has_mixed_keys(struct slice term)
 {
     struct term_reader t = term_reader(term);
     struct slice key;
     struct slice value;
+    uint32_t pairs = 0;
+    bool has_atom = false;
+    bool has_string = false;
+    if (term_read_map(&t, &pairs) != BG_OK) {
+        return false;
+    }
+    for (; pairs > 0 && term_skip(&t, &key) == BG_OK && term_skip(&t, &value) == BG_OK; pairs--) {
+        has_atom = has_atom || term_kind(key) == TERM_ATOM;
+        has_string = has_string || term_kind(key) == TERM_BINARY;
+    }
+    return has_atom && has_string;
+}
+
+/* t stands at the first of a map's pairs. */
+static bool any_has_mixed_keys(struct term_reader t, uint32_t pairs)
+{
+    struct slice key;
+    struct slice value;
+    for (; pairs > 0 && term_skip(&t, &key) == BG_OK && term_skip(&t, &value) == BG_OK; pairs--) {
+        if (has_mixed_keys(value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A map that JSON cannot hold as a whole keeps its members that have a name. A rule reads the first member of a name,
+ * and the library's rules read strings, so these come before atoms. */
+static bool put_members(struct slice term, struct buf *out, put_fn *put_value)
+{
+    static const enum term_kind order[] = {TERM_BINARY, TERM_ATOM};
+    struct term_reader first = term_reader(term);
+    struct slice key;
+    struct slice value;
     struct slice name;
     uint32_t pairs;
-    if (term_read_map(&t, &pairs) != BG_OK) {
+    bool comma = false;
+    if (term_read_map(&first, &pairs) != BG_OK) {
         return put_leaf(term, out);
     }
-    if (put_exactly(term, out)) {
+    if (!has_mixed_keys(term) && !any_has_mixed_keys(first, pairs) && put_exactly(term, out)) {
         return true;
     }
     buf_putc(out, '{');
-    for (bool comma = false; pairs > 0 && term_skip(&t, &key) == BG_OK && term_skip(&t, &value) == BG_OK; pairs--) {
-        if (term_text(key, &name) && utf8_valid_prefix(name.ptr, name.len) == name.len &&
-            json_put_key(out, name, comma) == BG_OK) {
-            (void)put_value(value, out);
-            comma = true;
+    for (size_t pass = 0; pass < ARRAY_SIZE(order); pass++) {
+        struct term_reader t = first;
+        for (uint32_t i = 0; i < pairs && term_skip(&t, &key) == BG_OK && term_skip(&t, &value) == BG_OK; i++) {
+            if (term_kind(key) == order[pass] && term_text(key, &name) &&
+                utf8_valid_prefix(name.ptr, name.len) == name.len && json_put_key(out, name, comma) == BG_OK) {
+                (void)put_value(value, out);
+                comma = true;
+            }
         }
     }
     buf_putc(out, '}');

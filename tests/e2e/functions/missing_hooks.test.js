@@ -137,6 +137,19 @@ it("the first answer of a node that has just connected has its after hook, which
   await client.close();
 });
 
+it("a permission reads the client's key, not a hook's atom of the same name (E-052)", async () => {
+  await svc.run(`defmodule Stamp do
+    def put(request, config), do: {:ok, update_in(request.args["doc"], &Map.put(&1, :user_id, "u1")), config}
+    def echo(%{"doc" => doc}), do: doc["user_id"]
+  end; :ok`);
+  const fields = 'before_execute: {Stamp, :put}, mfa: {Stamp, :echo, []}, check_permission: {:arg, "user_id"}, ' +
+    'arg_types: %{"doc" => :map}, arg_orders: :map';
+  assert.equal(await push("0", fields), "{:ok, :accepted}");
+  const ask = async (user_id) => (await conn.call("get", { doc: { user_id } }, { service: "pushed" })).push;
+  assert.equal((await ask("u1")).result, "u1");
+  assert.equal((await ask("victim")).error, "Permission denied");
+});
+
 it("a push is checked on the node that would run the hook, and a mended one leaves the list", async () => {
   assert.equal(await push("1", `after_execute: {Shop, :audit}, nodes: [:"${other.node}"]`), "{:ok, :accepted}");
   await gateway.waitLine(/service="pushed".*function="Elixir.Shop:audit\/3" node="other@127/);
