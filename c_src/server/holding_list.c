@@ -109,8 +109,10 @@ static void save_functions(struct server *s, size_t index, struct buf *out)
 
 static void restore_functions(struct server *s, size_t index, struct slice saved, uint64_t obtained_us)
 {
+    /* The spare of an upgrade is the first with a new file, so it must try a supporter that the file has changed. */
+    bool is_spare = s->worker->slot == s->worker->board->count;
     (void)obtained_us;
-    config_puller_restore(s->puller, index, saved);
+    config_puller_restore(s->puller, index, saved, is_spare);
 }
 
 /* Its reason has a part such as "; missing: a, b", and is cut where it is too long. */

@@ -114,7 +114,7 @@ static void publish(struct holdings *h, const struct holding *it)
     } else if (r && it->kind->save && w->was_ready && (r->state[word] & bit)) {
         shared_table_remove(h->table, r); /* The source has taken it back, so its copy must not come to life again. */
         r = NULL;
-    } else if (r) {
+    } else if (r && w->was_ready) { /* Until then the bit tells what this worker's predecessor had. */
         r->state[word] &= ~bit;
     }
     bool is_newer = r && it->held && it->obtained_us > head_of(h, r).obtained_us;
@@ -148,23 +148,30 @@ static void take_copy(struct holdings *h, const struct holding *it)
     file_wipe(&copy);
 }
 
+static bool has_bit(const struct shared_record *r, uint32_t slot)
+{
+    return r && (r->state[slot / WORD_BITS] >> (slot % WORD_BITS) & 1);
+}
+
 static bool has(const struct holdings *h, uint32_t slot, const struct holding *it, const struct shared_record *r)
 {
     const struct worker_seat *seat = &h->s->worker->board->seats[slot];
     char reason[WORKER_TEXT_BYTES] = "";
     if (strcmp(seat->version, "0.2.0") != 0)
-        return r && (r->state[slot / WORD_BITS] >> (slot % WORD_BITS) & 1);
+        return has_bit(r, slot);
     memcpy(reason, seat->reason, sizeof(reason) - 1);
     enum holding_guess guess = it->kind->guess ? it->kind->guess(h->s, it->name, reason) : HOLDING_UNKNOWN;
     return guess == HOLDING_HELD || (guess == HOLDING_UNKNOWN && facts_patient(&h->s->facts));
 }
 
-/* What only some workers have may be out of this one's reach, such as a node that dials worker 1. Without ready workers
- * nobody serves, so what the last one had is not waited for long. */
+/* What only some workers have may be out of this one's reach, such as a node that dials worker 1. So may what its
+ * predecessor has served without, which is not waited for long. Nor is anything while no worker serves. */
 static bool is_needed(const struct holdings *h, const struct holding *it, const struct shared_record *r)
 {
     const struct worker *w = h->s->worker;
     bool is_alone = true;
+    if (w->slot < w->board->count && !has_bit(r, w->slot) && !facts_patient(&h->s->facts))
+        return false;
     for (uint32_t i = 0; i <= w->board->count; i++) {
         if (i == w->slot || w->board->seats[i].state != WORKER_READY)
             continue;

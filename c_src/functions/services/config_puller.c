@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "codec/phash2.h"
 #include "config_pull.h"
 
 enum { SERVICES_MAX = 1024, NODES_MAX = 1024, TIMEOUT_DEFAULT_MS = 5000, INTERVAL_DEFAULT_MS = 30000 };
@@ -217,10 +218,16 @@ static void save_function(void *out, const struct fun_config *fc)
 }
 
 /* The term is {DeliveredBy, Origin1, Config1, Origin2, ...}. Workers of two releases exchange it. */
+static uint32_t supporter_hash(const struct service_config *c)
+{
+    return (phash2_binary(c->module) * 31 + phash2_binary(c->function)) * 31 + phash2_binary(c->args);
+}
+
 void config_puller_save(const struct config_puller *p, size_t index, struct buf *out)
 {
     const struct pulled_service *s = p->services[index];
-    term_put_tuple(out, 1 + 2 * (uint32_t)config_db_source_count(p->o.db, s->config.service));
+    term_put_tuple(out, 2 + 2 * (uint32_t)config_db_source_count(p->o.db, s->config.service));
+    term_put_int(out, supporter_hash(&s->config));
     term_put_text(out, s->delivered_by);
     config_db_each_of(p->o.db, s->config.service, save_function, out);
 }
@@ -235,24 +242,26 @@ static bool restore_function(const struct pulled_service *s, struct slice origin
     return stored;
 }
 
-void config_puller_restore(struct config_puller *p, size_t index, struct slice saved)
+void config_puller_restore(struct config_puller *p, size_t index, struct slice saved, bool same_supporter)
 {
     struct pulled_service *s = p->services[index];
     struct term_reader r = term_reader(saved);
     struct slice node, origin, term;
     struct err e;
     size_t used = 0;
+    int64_t supporter = 0;
     uint32_t arity = 0, stored = 0;
     if (s->delivered_by[0] || s->state >= PULL_STORING ||
         term_check(saved.ptr, saved.len, TERM_DEPTH_MAX, &used, &e) != BG_OK ||
-        term_read_tuple(&r, &arity) != BG_OK || term_read_binary(&r, &node) != BG_OK)
+        term_read_tuple(&r, &arity) != BG_OK || term_read_int(&r, &supporter) != BG_OK ||
+        term_read_binary(&r, &node) != BG_OK || (same_supporter && supporter != supporter_hash(&s->config)))
         return;
     while (term_read_binary(&r, &origin) == BG_OK && term_skip(&r, &term) == BG_OK)
         stored += restore_function(s, origin, term);
     slice_cstr(node, s->delivered_by, sizeof(s->delivered_by));
     slice_cstr(node, s->source, sizeof(s->source));
     log_info("config", "functions copied from another worker", "service=%s count=%u refused=%u", log_text(s->config.service),
-             stored, arity / 2 - stored);
+             stored, arity / 2 - 1 - stored);
 }
 
 /* ---- status ---- */

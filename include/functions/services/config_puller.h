@@ -90,8 +90,9 @@ bool config_puller_next(const struct config_puller *p, size_t *pos, struct confi
 /* Appends the functions of the service at this position of config_puller_next(), as a term for the function below. */
 void config_puller_save(const struct config_puller *p, size_t index, struct buf *out);
 /* Stores what another worker has saved, by the rules in force here, and counts the service as loaded. It does nothing once
- * a pull has begun to store, or if saved has another form. The first pull goes on as after an earlier one. */
-void config_puller_restore(struct config_puller *p, size_t index, struct slice saved);
+ * a pull has begun to store, or if saved has another form. With same_supporter, the copy must also come from the
+ * module, function and arguments that the service has here. The first pull goes on as after an earlier one. */
+void config_puller_restore(struct config_puller *p, size_t index, struct slice saved, bool same_supporter);
 /* Whether the node is connected and not stopping, as the puller sees it. */
 bool config_puller_node_up(const struct config_puller *p, struct slice node);
 /* The node has begun to stop or has gone: services whose functions it delivered are pulled from another (N-048). */

@@ -146,6 +146,34 @@ describe("a successor", () => {
     await gateway.stop();
   });
 
+  it("does not wait for ever for a node that only another worker can reach", async () => {
+    const bee = await run.beam("bee", { flags: "-connect_all false" });
+    await bee.run("defmodule Other do def get, do: {:ok, []} end");
+    const edit = (text) => text.replace("services:\n", `$&${OTHER.replace("svc@127.0.0.1", '"bee*@*"')}`);
+    const gateway = await startWorkers(run, 2, { name: "dialled", edit });
+    await bee.run(`:net_kernel.allow([:"${gateway.node}"]); Node.connect(:"${gateway.node}")`);
+    await gateway.waitLine(/functions pulled.* service="other"/);
+    const [, { pid }] = await gateway.whole();
+    process.kill(pid, "SIGKILL");
+    await eventually(async () => (await gateway.whole())[1].pid !== pid, "the successor is ready");
+    await Promise.all([gateway.stop(), bee.kill()]);
+  });
+
+  it("of an upgrade copies no functions for a supporter that has another name", async () => {
+    const gateway = await startWorkers(run, 2, { name: "renamed" });
+    const text = fs.readFileSync(gateway.file, "utf8");
+    fs.writeFileSync(gateway.file, text.replaceAll("TestService.Supporter", "Renamed"));
+    const upgraded = gateway.ctl("upgrade");
+    await gateway.waitLine(/functions not pulled.* worker=3$/);
+    assert.doesNotMatch(gateway.log(1000), /functions copied/);
+    await svc.run(`defmodule Renamed do
+      def get_config(service), do: TestService.Supporter.get_config(service)
+      def unquote(:"$handle_undefined_function")(f, args), do: apply(TestService.Supporter, f, args)
+    end`);
+    assert.equal((await upgraded).code, 0);
+    await gateway.stop();
+  });
+
   // The node keeps its links, but accepts no other node until it is allowed.
   const allow = (node, ...names) => node.run(`:net_kernel.allow([${names.map((name) => `:"${name}@127.0.0.1"`)}])`);
 
