@@ -96,7 +96,7 @@ bool mcp_tools_awaited(const struct api *api)
     const struct fun_config *fc;
     bool awaited = false;
     for (size_t pos = 0; next_awaited(api, &pos, &s); awaited = true)
-        if (s.config->required || s.failures == 0)
+        if (s.config->start == PULL_CONFIGURED && (s.config->required || s.failures == 0))
             return true;
     for (size_t pos = 0; awaited && (fc = config_db_next(api->o.db, &pos)) != NULL;)
         awaited = !is_listed(api, fc->service, fc->request_type);

@@ -1,6 +1,7 @@
 // MCP as the manual sets it up for assistants: portable names, strict mode, scopes, and a service that starts late.
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const mcp = require("@modelcontextprotocol/client");
 const { Run, eventually, httpGet } = require("../harness");
@@ -67,6 +68,17 @@ it("gives 503 for the list and for tools until their service is loaded", () => {
   for (const answer of [early.list, early.demo_get_user, early["demo.get_user"]])
     assert.deepEqual([answer.status, answer.headers["retry-after"], answer.json.error.code], [503, "1", -32603]);
   assert.equal(early.other_f.json.error.code, -32602);
+});
+
+it("lists the other tools while a service that a reload has added is away", async () => {
+  const more = '  - {service: away, nodes: ["away@127.0.0.1"], module: Away, function: get, required: true}\n';
+  const section = 'mcp: {path: /mcp, functions: ["demo/get_user", "away/*"]}';
+  const own = await run.gateway(settings(section), { name: "reloaded" });
+  await eventually(async () => (await list(own)).status === 200, "the list");
+  fs.writeFileSync(own.file, fs.readFileSync(own.file, "utf8").replace("services:\n", `$&${more}`));
+  own.process.kill("SIGHUP");
+  await own.waitLine(/configuration reloaded/);
+  assert.equal((await list(own)).status, 200);
 });
 
 it("runs the manual's client", async () => {
