@@ -162,7 +162,7 @@ void transport_close(struct transport *t, enum close_code code)
     if (t->state != TRANSPORT_OPEN)
         return;
     if (t->end == TRANSPORT_LOST)
-        t->end = end_of(code);
+        t->end = (uint8_t)end_of(code);
     t->ops->close(t, code);
     transport_ended(t);
 }

@@ -178,6 +178,14 @@ void gateway_channel_closed(struct gateway *gw, struct request_list *waiting)
 }
 
 /* The fake's only stream is called "s". */
+uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, const struct line_owner *owner)
+{
+    (void)gw;
+    (void)waiting;
+    (void)owner;
+    return 0;
+}
+
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     (void)waiting;
