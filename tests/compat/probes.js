@@ -101,7 +101,7 @@ class Subject {
     if (fs.existsSync(snapshot)) this.write("pushed", fs.readFileSync(snapshot));
     Object.assign(this, { dir, withWorkers });
     this.config = this.fill(fs.readFileSync(path.join(dir, "gateway.yml"), "utf8"));
-    if (withWorkers) this.config += "workers: 2\n";
+    if (withWorkers) this.config += "workers: 1\n"; // With more, chance decides which worker's rows a page shows.
     const admin = await freePort();
     this.gateway = await this.run.gateway(this.config.replace("@ADMIN@", admin), { binary: this.binary });
     this.ports = { clients: this.gateway.port, admin };

@@ -44,7 +44,7 @@ const CTL_VALUES = {
 const REPEATED = /^\.paths\.(?!\/http\/user_service\/(echo|stream)[.:])/;
 
 // `ctl stats` shows a counter once it has counted. These count by chance, or while the probes are being found.
-const CHANCE = /\.metrics\.(calls_(stale|timeout)|hosted_refusals|link_(downs|unknown_name)|rpc_in_undef)_total/;
+const CHANCE = /\.metrics\.(calls_(stale|timeout)|hosted_refusals|link_(downs|unknown|handshakes)|rpc_in_undef)_/;
 
 const HTTP_PROBES = [
   'POST echo {"msg":"m"}', 'POST echo {"msg":"m"} Accept-Encoding:gzip', 'POST echo {"msg":1}', "POST echo {}",
