@@ -119,7 +119,7 @@ static int copy_out(struct slice content, const struct head *h, size_t max, stru
 
 int file_read(const char *path, size_t max, struct buf *out, struct stat *st, struct err *e)
 {
-    struct stat unused;
+    struct stat unused = {0};
     struct head h;
     if (!in_use)
         return file_read_disk(path, max, out, st, e);
