@@ -196,11 +196,23 @@ static void check(struct holdings *h, const struct holding *it)
                  it->name.ptr);
 }
 
+/* A worker's notes lag by one beat at most, and it has had one when its loop has turned that long after our start. */
+static bool notes_are_current(const struct holdings *h)
+{
+    const struct worker_board *board = h->s->worker->board;
+    for (uint32_t i = 0; i <= board->count && facts_patient(&h->s->facts); i++)
+        if (board->seats[i].state == WORKER_READY && board->seats[i].beat_us < h->s->facts.started_us + WORKER_BEAT_US)
+            return false;
+    return true;
+}
+
 bool holdings_catch_up(struct holdings *h)
 {
     const struct worker *w = h->s->worker;
     if (w->generation <= w->board->count)
         return true; /* It is one of the first workers. */
+    if (!notes_are_current(h))
+        return false;
     holdings_each(h->s, take_copy, h);
     h->has_copied = true;
     h->missing[0] = '\0';

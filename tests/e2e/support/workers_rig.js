@@ -38,6 +38,9 @@ async function startWorkers(run, count, { more = "", edit = (text) => text, name
       return workers.length === count && workers.every((w) => w.state === "ready") && workers;
     }, "all workers are ready");
   gateway.replaceAll = async () => {
+    // Workers note what they have ten times a second. One that answers after that time has done so.
+    await sleep(110);
+    await gateway.json("stats");
     const old = await gateway.whole();
     for (const { pid } of old) process.kill(pid, "SIGKILL");
     const isNew = (worker) => old.every(({ pid }) => pid !== worker.pid);
