@@ -123,7 +123,7 @@ start() {
     : >"$tmp/log"
     "$bin" "$2" 2>"$tmp/log" &
     pid=$!
-    (sleep $((4 * patience)) && kill -KILL "$pid") >/dev/null 2>&1 &
+    (for _ in $(seq $((4 * patience))); do sleep 1; done && kill -KILL "$pid") >/dev/null 2>&1 &
     watchdog=$!
     logged "$1" 'msg="started"'
 }

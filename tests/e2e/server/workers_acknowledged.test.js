@@ -210,6 +210,13 @@ it("a gateway's workers fit no pattern for nodes, and are listed once (N-056)", 
 });
 
 describe("an upgrade under an application's clients (P-085)", () => {
+  // A browser repeats a request when a kept connection turns out to be closed before any answer. Node.js does not.
+  const usualFetch = globalThis.fetch;
+  const isClosed = ({ cause }) => ["ECONNRESET", "EPIPE", "UND_ERR_SOCKET"].includes(cause?.code);
+  const likeBrowser = (...args) =>
+    usualFetch(...args).catch((error) => (isClosed(error) ? likeBrowser(...args) : Promise.reject(error)));
+  before(() => (globalThis.fetch = likeBrowser));
+
   // The timers of its requests are never cleared, and would keep this program running.
   class Polling extends LongPoll {
     ajax(...args) {
