@@ -76,7 +76,7 @@ $(BUILD)/%.o: c_src/%.c $(BUILD)/toolchain
 	@echo "  CC    [$(PLACE_$<)/$(words $(SRC))] $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(BUILD)/hosted/hosted_load.o: erl_src/beamgate_host.erl
+$(BUILD)/hosted/hosted_load.o: erl_src/node/beamgate_host.erl
 $(BUILD)/functions/rules/node_json.o: erl_src/node_json.exs erl_src/node_docs.exs
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
 $(BUILD)/ops/ctl/ctl_types.o: c_src/ops/ctl/typed_client.ts

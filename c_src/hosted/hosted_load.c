@@ -7,7 +7,7 @@
 
 __asm__(".pushsection .rodata\n"
         ".global hosted_source\n"
-        "hosted_source:\n.incbin \"erl_src/beamgate_host.erl\"\n.byte 0\n"
+        "hosted_source:\n.incbin \"erl_src/node/beamgate_host.erl\"\n.byte 0\n"
         ".popsection\n");
 extern const char hosted_source[];
 

@@ -1,4 +1,4 @@
-# Tests of erl_src/beamgate_host.erl. The test's process takes the gateway's place. tests/e2e/hosted/host_module.test.js runs
+# Tests of erl_src/node/beamgate_host.erl. The test's process takes the gateway's place. tests/e2e/hosted/host_module.test.js runs
 # this on the stand-in, and `make phoenix` on Phoenix.
 real = Code.ensure_loaded?(Phoenix.Token)
 
@@ -93,7 +93,7 @@ defmodule Host do
 
   @doc "Loads the module under this name, as the gateway does."
   def load(name) do
-    source = File.read!(Path.expand("../../erl_src/beamgate_host.erl", __DIR__))
+    source = File.read!(Path.expand("../../erl_src/node/beamgate_host.erl", __DIR__))
     file = Path.join(File.cwd!(), "#{name}.erl")
     File.write!(file, String.replace(source, "-module(beamgate_host)", "-module(#{name})"))
     {:ok, ^name, code} = :compile.file(to_charlist(file), [:binary, :report, :warnings_as_errors])
