@@ -39,7 +39,7 @@ LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
 LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functions/rules functions/request \
           functions/services edge api messaging/pubsub messaging/presence messaging/relay hosted config \
-          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin server
+          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin server server/workers
 # Sources that do no I/O. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request,c_src/$(l)/*.c)) \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \

@@ -20,6 +20,8 @@ FNR == 1 {
     split($0, part, "\"")
     header = part[2]
     from[++edges] = FILENAME
+    # The workers are a part of the server, so these two folders include each other.
+    if (own == "server" && header ~ /^workers\// || own == "server/workers" && header ~ /^\.\.\/[^\/]*$/) next
     to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
     # The settings in config.h are plain data, which every layer may read.
     if (header !~ /\// || header == "config/config.h") next

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "ops/admin/otlp.h"
-#include "worker.h"
+#include "workers/worker.h"
 
 static void on_left_cluster(void *ctx)
 {

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "codec/term.h"
-#include "worker.h"
-#include "worker_changes.h"
+#include "workers/worker.h"
+#include "workers/worker_changes.h"
 
 enum { CLEANUP_STEP = 1000, CLEANUP_AGAIN_US = 10000 };
 

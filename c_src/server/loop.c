@@ -12,7 +12,7 @@
 #include <signal.h>
 
 #include "ops/diagnostics/diagnostics.h"
-#include "worker.h"
+#include "workers/worker.h"
 
 const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
 

@@ -13,7 +13,7 @@
 #include "base/text.h"
 #include "certificates.h"
 #include "codec/log_json.h"
-#include "worker.h"
+#include "workers/worker.h"
 
 /* ---- parts that need a line only ----------------------------------------------------------------------- */
 

@@ -28,8 +28,8 @@
 #include "ops/rpc/rpc_sync.h"
 #include "ops/rpc/telemetry_handlers.h"
 #include "ports.h"
-#include "worker.h"
-#include "worker_changes.h"
+#include "workers/worker.h"
+#include "workers/worker_changes.h"
 
 /* Descriptors beside the clients': links to other nodes, epmd, the log, libuv's own. */
 enum { FILES_BESIDE_CLIENTS = 1024, FAILED_CONFIGS_MAX = 1000 };

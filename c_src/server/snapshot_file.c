@@ -19,7 +19,7 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "functions/services/push_snapshot.h"
-#include "worker.h"
+#include "workers/worker.h"
 
 enum { DEBOUNCE_US = 1000000, RETRY_US = 5000000 };
 

@@ -9,8 +9,8 @@
 #include "cluster/discovery/function_nodes.h"
 #include "codec/term.h"
 #include "config/auth_setup.h"
-#include "key_fetch.h"
-#include "key_watch.h"
+#include "config/key_fetch.h"
+#include "config/key_watch.h"
 #include "reload.h"
 
 /* ---- functions that are asked -------------------------------------------------------------------------- */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "c_src/server/cpu_count.h"
+#include "c_src/server/workers/cpu_count.h"
 
 enum { FILES_MAX = 8, PATH_BYTES = 128 };
 

@@ -5,7 +5,7 @@
  * fetch begins with the issuer's metadata. Fetches start at least SPACING_US apart, whatever clients send. A client
  * whose key is unknown waits for the next one, so that forged key ids cannot lock out those who have a fresh key.
  */
-#include "key_fetch.h"
+#include "config/key_fetch.h"
 
 #include <stdlib.h>
 

@@ -11,7 +11,7 @@
 
 #include "change_rules.h"
 #include "cluster/otp/rpc_args.h"
-#include "server_state.h"
+#include "../server_state.h"
 #include "worker.h"
 
 enum {

@@ -5,7 +5,7 @@
  * a file that cannot be used changes nothing but the log and a counter. One read at a time; a change during it starts
  * another, so that the last state of the file is what counts in the end.
  */
-#include "key_watch.h"
+#include "config/key_watch.h"
 
 #include <openssl/crypto.h>
 #include <stdlib.h>

@@ -9,7 +9,7 @@
 
 #include "base/file.h"
 #include "base/shared_table.h"
-#include "server_state.h"
+#include "../server_state.h"
 #include "worker.h"
 
 enum { TABLE_BYTES = 64 << 20, WORD_BITS = 64 };

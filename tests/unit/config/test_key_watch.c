@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "c_src/server/key_watch.h"
+#include "config/key_watch.h"
 #include "base/log.h"
 
 #define FIRST "tests/data/tokens/jwks.json"

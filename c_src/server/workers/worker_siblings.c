@@ -7,7 +7,7 @@
 
 #include "cluster/discovery/gateways.h"
 #include "cluster/discovery/siblings.h"
-#include "server_state.h"
+#include "../server_state.h"
 #include "worker.h"
 
 enum {

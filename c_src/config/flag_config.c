@@ -1,5 +1,5 @@
 /* flag_config.c: see flag_config.h. The flags are written as YAML, so the schema checks them like a file. */
-#include "flag_config.h"
+#include "config/flag_config.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

@@ -12,11 +12,11 @@
 #include "base/text.h"
 #include "codec/tls.h"
 #include "holdings.h"
-#include "key_watch.h"
+#include "config/key_watch.h"
 #include "net/transport.h"
 #include "ops/admin/admin.h"
 #include "ops/ctl/ctl.h"
-#include "server_state.h"
+#include "../server_state.h"
 #include "worker_changes.h"
 
 #define SILENT_US UINT64_C(2000000)

@@ -4,9 +4,9 @@
 #include "base/text.h"
 #include "config/auth_setup.h"
 #include "holdings.h"
-#include "key_fetch.h"
-#include "key_watch.h"
-#include "server_state.h"
+#include "config/key_fetch.h"
+#include "config/key_watch.h"
+#include "../server_state.h"
 #include "worker.h"
 
 struct walk {
