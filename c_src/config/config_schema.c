@@ -466,6 +466,7 @@ TABLES(relay, RELAY);
     R##_TEXT(channel_settings, join_function, false, 255, NULL, check_atom) \
     R##_LIVE_TEXTS(channel_settings, join_nodes, false, check_peer) \
     R##_NUMBER(channel_settings, join_timeout_ms, false, 10, 60000, 5000) \
+    R##_TEXT(channel_settings, join_roles_path, false, 255, "roles", NULL) \
     R##_SWITCH(channel_settings, broadcasts, TOGGLE_OFF) \
     R##_SECTION(channel_settings, history, false) \
     R##_SECTION(channel_settings, relay, false)
@@ -630,6 +631,9 @@ static const char *check_claim(const char *text)
     R##_NUMBER(requests_settings, stream_grace_ms, false, 1, 86400000, 5000) \
     R##_NUMBER(requests_settings, max_stream_backlog_bytes, false, 0, 1024 * MiB, 0) \
     R##_TEXT(requests_settings, hook_node, false, 255, NULL, config_check_node) \
+    R##_LIVE_TEXTS(requests_settings, code_nodes, false, check_peer) \
+    R##_SWITCH(requests_settings, before_hook_ok, TOGGLE_OFF) \
+    R##_SWITCH(requests_settings, report_exceptions, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, retry_on_error, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, detail_error, TOGGLE_OFF) \
     R##_SWITCH(requests_settings, pass_error_reason, TOGGLE_OFF) \

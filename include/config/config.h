@@ -110,6 +110,7 @@ struct channel_settings {
     char **join_nodes;
     uint32_t join_nodes_count;
     uint32_t join_timeout_ms;
+    char *join_roles_path;
     enum toggle broadcasts;
     struct history_settings history;
     struct relay_settings relay;
@@ -282,6 +283,10 @@ struct requests_settings {
     uint32_t stream_grace_ms;
     uint32_t max_stream_backlog_bytes; /* 0: max_result_bytes */
     char *hook_node; /* NULL: hooks run where the call does */
+    char **code_nodes;
+    uint32_t code_nodes_count;
+    enum toggle before_hook_ok;
+    enum toggle report_exceptions;
     enum toggle retry_on_error;
     enum toggle detail_error;
     enum toggle pass_error_reason;
