@@ -2,6 +2,7 @@
 #
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
+#            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
 VERSION := 0.3.0
 # All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
@@ -13,6 +14,7 @@ CC := gcc
 endif
 BUILD ?= build/$(CC)$(if $(SANITIZE),-san)
 PREFIX ?= /usr/local
+ESCRIPT ?= escript
 PKGS := libwebsockets libuv jansson libssl libcrypto yaml-0.1 libcurl zlib
 PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) 2>/dev/null)
 PKG_LIBS := $(shell pkg-config --libs $(PKGS) 2>/dev/null)
@@ -45,7 +47,7 @@ PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
 SRC := $(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))
-LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC)))
+LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(BUILD)/node_code.o
 UNIT := $(patsubst tests/unit/%.c,%,$(sort $(shell find tests/unit -name 'test_*.c')))
 TEST_CFLAGS := -I. -Itests/support
 
@@ -55,14 +57,14 @@ TEST_CFLAGS := -I. -Itests/support
         observer-clicks observer-load observer-soak torture torture-run lint lint-new format
 all: $(BUILD)/beamgate ## build the gateway
 
-$(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o)
+$(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
 # This file describes the compiler, the flags and the libraries. It changes when they do, and all is then built again.
 # `sudo make install` has another environment, and installs what was built.
 $(BUILD)/toolchain: $(if $(filter install,$(MAKECMDGOALS)),,FORCE)
-	$(Q)sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" && mkdir -p $(@D)
+	$(Q)sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" "$(ESCRIPT)" && mkdir -p $(@D)
 	$(Q){ $(CC) --version && $(CC) -dumpmachine && pkg-config --modversion $(PKGS) && cksum <$(ERL_INTERFACE)/lib/libei.a \
 		&& getconf GNU_LIBC_VERSION 2>&1; echo '$(subst ','\'',$(CC) $(PKG_CFLAGS) $(SAN) $(CFLAGS) $(LDFLAGS))'; } >$@.$$$$; \
 		if cmp -s $@.$$$$ $@; then rm $@.$$$$; else mv $@.$$$$ $@; fi
@@ -76,7 +78,14 @@ $(BUILD)/%.o: c_src/%.c $(BUILD)/toolchain
 	@echo "  CC    [$(PLACE_$<)/$(words $(SRC))] $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(BUILD)/hosted/hosted_load.o: erl_src/node/beamgate_host.erl
+# The code for nodes. The folder is a prerequisite so that a removed file is noticed.
+$(BUILD)/node_code.c: erl_src/embed_node_code.erl erl_src/node $(wildcard erl_src/node/*.[eh]rl) $(BUILD)/toolchain
+	@echo "  ERLC  erl_src/node"
+	$(Q)ERL_FLAGS= ERL_AFLAGS= ERL_ZFLAGS= $(ESCRIPT) $< $@ $(sort $(filter erl_src/node/%.erl,$^))
+
+$(BUILD)/node_code.o: $(BUILD)/node_code.c
+	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
+
 $(BUILD)/functions/rules/node_json.o: erl_src/node_json.exs erl_src/node_docs.exs
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
 $(BUILD)/ops/ctl/ctl_types.o: c_src/ops/ctl/typed_client.ts
@@ -158,7 +167,7 @@ sim-run: $(BUILD)/sim/sim
 	$(Q)$< $(if $(SEED),-s $(SEED),$(SEEDS))
 
 # The lower layers with their allocations led to the test's own: it fails them one by one.
-TORTURE_OBJ := $(PURE:c_src/%.c=$(BUILD)/%.o)
+TORTURE_OBJ := $(PURE:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
 
 $(BUILD)/torture/layers.a: $(TORTURE_OBJ)
 	@mkdir -p $(@D)

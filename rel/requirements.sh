@@ -1,8 +1,8 @@
 #!/bin/sh
 # Checks that this machine can build the gateway. If not, it names the packages to install and exits with 1.
-# Usage: requirements.sh COMPILER ERL_INTERFACE
+# Usage: requirements.sh COMPILER ERL_INTERFACE ESCRIPT
 set -u
-compiler=$1 erl_interface=$2
+compiler=$1 erl_interface=$2 escript=$3
 
 if [ "$(uname -s)" != Linux ]; then
     echo "beamgate builds on Linux only. Elsewhere, use the container: see docs/install.md." >&2
@@ -14,6 +14,7 @@ packages='
 compiler      gcc,libc6-dev            gcc                  build-base,linux-headers gcc
 pkg-config    pkg-config               pkgconf              pkgconf                  pkgconf
 ei.h          erlang-dev               erlang-erl_interface erlang-dev               erlang
+escript       erlang-base              erlang-compiler      erlang                   erlang
 libwebsockets libwebsockets-dev        libwebsockets-devel  libwebsockets-dev        libwebsockets
 libuv         libuv1-dev               libuv-devel          libuv-dev                libuv
 jansson       libjansson-dev           jansson-devel        jansson-dev              jansson
@@ -26,6 +27,7 @@ missing=
 command -v "${compiler%% *}" >/dev/null || missing="$missing compiler"
 command -v pkg-config >/dev/null || missing="$missing pkg-config"
 [ -e "$erl_interface/include/ei.h" ] || missing="$missing ei.h"
+command -v "$escript" >/dev/null || missing="$missing escript"
 for library in libwebsockets libuv jansson zlib libcurl libssl yaml-0.1; do
     pkg-config --exists "$library" 2>/dev/null || missing="$missing $library"
 done

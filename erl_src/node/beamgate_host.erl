@@ -8,6 +8,7 @@
 %% knows only macros without arguments. The types below are the whole protocol; docs/internals/spec/hosted-node.md has
 %% the reasons.
 -module(beamgate_host).
+-requires('Elixir.Phoenix.Endpoint').
 
 %% The gateway calls these.
 -export([start/2, describe/1]).

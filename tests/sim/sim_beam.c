@@ -102,15 +102,15 @@ static void read_mfa(struct term_reader *r, struct call *c)
                   term_skip(r, &c->args) == BG_OK);
 }
 
-/* Returns the first binding of spawn(erl_eval, exprs, [Expressions, Bindings]), which is the gateway's pid. */
+/* Returns the first binding of spawn(erl_eval, expr, [Expression, Bindings, ...]), which is the gateway's pid. */
 static struct slice gateway_of(struct slice args)
 {
     struct term_reader r = term_reader(args);
     struct slice term;
     uint32_t n;
     assert_always(term_read_list(&r, &n) == BG_OK && term_read_is_atom(&r, "erl_eval") &&
-                  term_read_is_atom(&r, "exprs") && term_read_list(&r, &n) == BG_OK && term_skip(&r, &term) == BG_OK &&
-                  term_read_list(&r, &n) == BG_OK && term_read_tagged_of(&r, "Gateway", 2) &&
+                  term_read_is_atom(&r, "expr") && term_read_list(&r, &n) == BG_OK && term_skip(&r, &term) == BG_OK &&
+                  term_read_list(&r, &n) == BG_OK && term_read_tagged_of(&r, "1", 2) &&
                   term_skip(&r, &term) == BG_OK);
     return term;
 }
@@ -129,8 +129,8 @@ static void run(struct beam *b, struct call *c)
     struct term_reader r = term_reader(c->args);
     struct slice first;
     uint32_t n;
-    if (slice_is(c->function, "string") || slice_is(c->function, "parse_exprs")) {
-        term_of(&c->result, "{:ok, [:script]}");
+    if (slice_is(c->function, "expr")) {
+        term_of(&c->result, ":loaded");
     } else if (slice_is(c->function, "spawn")) {
         host_start(b, gateway_of(c->args));
         beam_put_pid(b, &c->result, FIRST_WORKER);

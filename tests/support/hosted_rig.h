@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "c_src/hosted/hosted_internal.h"
+#include "cluster/otp/node_loader.h"
 
 enum { RIG_CLIENTS = 4, RIG_COLLECTOR = 5 };
 
@@ -72,9 +73,18 @@ void remote_calls_forget(struct remote_calls *rc, const void *owner)
     (void)rc, (void)owner;
 }
 
-void remote_script_start(struct remote_script *s, const struct dist_link *l)
+handle_t node_load(struct remote_calls *rc, struct slice node, const struct node_module *m, uint64_t timeout_us,
+                   call_done_fn *done, void *owner, uint64_t tag)
 {
-    (void)s, (void)l;
+    (void)rc, (void)node, (void)m, (void)timeout_us, (void)done, (void)owner, (void)tag;
+    return HANDLE_NONE;
+}
+
+handle_t node_script_spawn(struct remote_calls *rc, struct slice node, const struct node_script *script,
+                           struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag)
+{
+    (void)script, (void)args;
+    return node_load(rc, node, NULL, timeout_us, done, owner, tag);
 }
 
 int pubsub_join(struct pubsub *p, struct slice name)

@@ -19,6 +19,8 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
         callee->link = link;
         callee->since_us = rc->timers->now_us;
         list_init(&callee->calls);
+        callee->code.calls = rc;
+        list_init(&callee->code.waiting);
     }
     return callee;
 }

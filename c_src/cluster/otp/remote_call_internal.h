@@ -1,6 +1,7 @@
 /*
  * remote_call_internal.h: calls of functions on other nodes, as the files that make them see them. Each calls only
  * those below it:
+ *   node_loader.c  the gateway's own code on nodes
  *   remote_call.c  sending them
  *   call_status.c  whether a node is starting or stopping
  *   call_program.c what erl_eval runs around some of them
@@ -69,6 +70,15 @@ struct absent {
     uint64_t until_us;
 };
 
+/* What node_loader.c knows of a node. */
+struct callee_code {
+    struct remote_calls *calls;
+    struct list waiting; /* These calls wait for the module whose index is in their `at`. */
+    uint64_t loading;    /* It has a bit for each module with a step in flight. */
+    uint64_t compile_after_us;
+    bool bytecode_refused;
+};
+
 /* The node at the other end of a link, as far as it is called. */
 struct callee {
     handle_t link;
@@ -84,6 +94,7 @@ struct callee {
     bool stopping;                 /* it has said so (N-049) */
     struct remote_calls *calls_of; /* NULL: nobody watches its status */
     struct timer status_timer;
+    struct callee_code code;
 };
 
 struct way_ctx {

@@ -1,0 +1,52 @@
+%% Loads a set of the gateway's modules into the node. node_code.c evaluates this, first without any code, and the answer
+%% says which code to bring. Nothing here ends a process or replaces a module (A-003).
+-module(beamgate_loader).
+
+-export([load/4]).
+-scripts([load/4]).
+
+%% Required has the modules without which the set is useless. The bytecode was compiled by the OTP release BuiltWith.
+%% The calling process must end afterwards, which releases the lock.
+-spec load([module()], Required :: [module()], BuiltWith :: pos_integer() | unusable,
+           none | {bytecode | source, [{module(), binary()}]}) ->
+          loaded | compiled | bytecode | source | bytecode_refused | {error, term()}.
+load(Modules, Required, BuiltWith, Code) ->
+    case lists:all(fun erlang:module_loaded/1, Modules) of
+        true -> loaded;
+        false when Code =:= none -> wanted(Required, BuiltWith);
+        false -> lock(), install(Code)
+    end.
+
+%% Bytecode of a later release may load and still misbehave.
+wanted(Required, BuiltWith) ->
+    Fits = is_integer(BuiltWith) andalso list_to_integer(erlang:system_info(otp_release)) >= BuiltWith,
+    case [Module || Module <- Required ++ [compile || not Fits], code:ensure_loaded(Module) =/= {module, Module}] of
+        [] when Fits -> bytecode;
+        [] -> source;
+        [Module | _] -> {error, {missing, Module}}
+    end.
+
+%% The workers of all gateways take turns, so that only the first one does the work.
+lock() ->
+    try
+        register(beamgate_loader, self())
+    catch error:badarg ->
+        Monitor = monitor(process, beamgate_loader),
+        receive {'DOWN', Monitor, _, _, _} -> lock() end
+    end.
+
+install({Kind, Code}) ->
+    Missing = [{Module, "", bytecode(Kind, Bytes)} || {Module, Bytes} <- Code, not erlang:module_loaded(Module)],
+    %% A module that somebody has deleted has left its old code behind.
+    _ = [code:soft_purge(Module) || {Module, _, _} <- Missing, erlang:check_old_code(Module)],
+    case code:atomic_load(Missing) of
+        ok when Kind =:= source, Missing =/= [] -> compiled;
+        ok -> loaded;
+        {error, [{_, badfile} | _]} when Kind =:= bytecode -> bytecode_refused;
+        {error, [{_, Reason} | _]} -> {error, Reason}
+    end.
+
+bytecode(bytecode, Bytes) -> Bytes;
+bytecode(source, Forms) ->
+    {ok, _, Bytes} = compile:noenv_forms(binary_to_term(Forms), [return_errors]),
+    Bytes.

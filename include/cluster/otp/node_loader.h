@@ -1,0 +1,28 @@
+/*
+ * node_loader.h: runs the gateway's own code (base/node_code.h) on other nodes.
+ *
+ * Each function returns the handle of a call, which ends as those of remote_call.h do and can be cancelled like them.
+ * HANDLE_NONE means that the node is not connected or that too much waits for it; done is then not called.
+ */
+#ifndef BEAMGATE_NODE_LOADER_H
+#define BEAMGATE_NODE_LOADER_H
+
+#include "base/node_code.h"
+#include "cluster/otp/remote_call.h"
+
+/* Makes sure that the node has the module and all that it calls. The node is asked each time, so a caller that meets
+ * `undef` calls this again. done gets CALL_RETURN with the atom m->name, or another outcome with the reason, such as
+ * {missing, Module} for the compiler or a module that -requires names. The loading goes on after a timeout. */
+handle_t node_load(struct remote_calls *rc, struct slice node, const struct node_module *m, uint64_t timeout_us,
+                   call_done_fn *done, void *owner, uint64_t tag);
+
+/* Runs a script on the node. args holds its arguments as terms, one after another. done gets what it returns. */
+handle_t node_script_call(struct remote_calls *rc, struct slice node, const struct node_script *script,
+                          struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag);
+
+/* The same in a process of its own, whose pid done gets. The script must end by itself when the link is gone. A call
+ * that has timed out still starts the script when the node gets to it. */
+handle_t node_script_spawn(struct remote_calls *rc, struct slice node, const struct node_script *script,
+                           struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag);
+
+#endif
