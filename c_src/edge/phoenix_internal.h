@@ -25,7 +25,7 @@ struct person {
 struct extra {
     struct phoenix_socket *socket;
     struct join_list joining;
-    struct guest *guest;  /* NULL: all its channels are ours */
+    struct hosted_client *guest;  /* NULL: all its channels are ours */
     struct socket_id *id; /* NULL: it has none */
     struct list by_id;
     struct handover *handover; /* NULL: it stays */
@@ -98,7 +98,7 @@ static inline struct slice client_ip(const struct phoenix_socket *s)
 }
 
 /* Who has the topics that are not ours; NULL: nobody. */
-static inline struct guest *client_guest(const struct phoenix_socket *s)
+static inline struct hosted_client *client_guest(const struct phoenix_socket *s)
 {
     return s->extra ? s->extra->guest : NULL;
 }

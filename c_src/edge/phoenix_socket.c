@@ -374,7 +374,7 @@ int phoenix_socket_init(struct phoenix *px, struct transport *t, const struct so
     return BG_OK;
 }
 
-int phoenix_socket_host(struct phoenix_socket *s, struct guest **g, struct slice id)
+int phoenix_socket_host(struct phoenix_socket *s, struct hosted_client **g, struct slice id)
 {
     if (!extra_make(s))
         return BG_ENOMEM;

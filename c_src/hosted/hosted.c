@@ -1,5 +1,7 @@
-/* hosted.c: see hosted.h, and hosted_internal.h for the files beside it. */
-#include "hosted_internal.h"
+/* hosted.c: starts and ends the applications, and takes the requests that the edge has for them. */
+#include "frames.h"
+#include "polling.h"
+#include "topics.h"
 
 #include <stdlib.h>
 
@@ -38,7 +40,7 @@ static handle_t on_request(void *ctx, const struct guest_request *req, bool *wai
     else if (!app_is_available(req->host->app))
         app_hasten(req->host->app);
     else
-        asked = req->wish == GUEST_FORWARD ? forward_request(h, req, waits) : guest_request(h, req);
+        asked = req->wish == GUEST_FORWARD ? forward_request(h, req, waits) : admit_request(h, req);
     if (asked == HANDLE_NONE)
         metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
     return asked;
@@ -52,9 +54,19 @@ static void on_forget(void *ctx, handle_t asked)
         x->ops->forget(x);
 }
 
-static bool has_pubsub(const struct guest *g)
+static bool has_pubsub(const struct hosted_client *c)
 {
-    return g->x.host->app->has_pubsub;
+    return c->x.host->app->has_pubsub;
+}
+
+void hosted_watch(struct hosted *h, const struct hosted_watcher *watcher)
+{
+    h->watcher = watcher ? *watcher : (struct hosted_watcher){0};
+}
+
+void hosted_hasten(struct hosted *h, uint32_t application)
+{
+    app_hasten(&h->apps[application]);
 }
 
 bool hosted_is_available(const struct hosted *h, uint32_t index)
@@ -80,7 +92,7 @@ static int app_init(struct app *app, struct hosted *h, const struct application_
     if (rc != BG_OK)
         return rc;
     for (uint32_t i = 0; i < set->paths_count; i++) {
-        struct guest_host *host = host_need(app, slice_str(set->paths[i]));
+        struct hosted_path *host = host_need(app, slice_str(set->paths[i]));
         if (!host)
             return BG_ENOMEM;
         host->listed = true;
@@ -93,7 +105,7 @@ static void app_fini(struct app *app)
     app_members_fini(app);
     timer_disarm(app->h->o.timers, &app->pace);
     timer_disarm(app->h->o.timers, &app->give);
-    for (struct guest_host *host = app->hosts, *next; host; host = next) {
+    for (struct hosted_path *host = app->hosts, *next; host; host = next) {
         next = host->next;
         free(host);
     }
@@ -119,12 +131,12 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .polls = forward_polls,
                                 .request = on_request,
                                 .forget = on_forget,
-                                .begin = guest_begin,
-                                .message = guest_message,
-                                .idle = guest_idle,
-                                .show = guest_show,
-                                .state = guest_put_state,
-                                .end = guest_end,
+                                .begin = client_begin,
+                                .message = frames_from_client,
+                                .idle = frames_idle,
+                                .show = client_show,
+                                .state = client_put_state,
+                                .end = client_end,
                                 .release = session_release,
                                 .awaits_reply = topics_await_reply,
                                 .announce_restart = topics_announce_restart,

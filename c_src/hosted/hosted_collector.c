@@ -3,7 +3,8 @@
  * number (A-031), so the frames since the last `forget` are kept here. A large one exists once for all its clients.
  * A frame that is named again is a broadcast, which is written in slices (W-072).
  */
-#include "hosted_internal.h"
+#include "frames.h"
+#include "topics.h"
 
 #include <stdlib.h>
 
@@ -93,16 +94,16 @@ static void deliver(struct known_frames *known, struct known_frame *f, struct ex
 {
     if (!x || !x->upgraded)
         return;
-    struct guest *g = container_of(x, struct guest, x);
+    struct hosted_client *c = container_of(x, struct hosted_client, x);
     struct slice payload = f->len ? slice_make(known->bytes.data + f->at, f->len) : SLICE_NONE;
     if (f->type >= FRAME_CLOSE && f->len > CONTROL_MAX) {
-        transport_close(g->transport, CLOSE_SERVER_ERROR);
+        transport_close(c->transport, CLOSE_SERVER_ERROR);
         return;
     }
     bool shared = f->len >= (repeated ? SHARED_FROM : CLIENT_BUF_CHUNK);
-    struct transports *all = g->transport->shared;
+    struct transports *all = c->transport->shared;
     transports_fan_out(all, repeated);
-    guest_frame(g, f->type, payload, shared ? share(known, f, payload, g->transport) : NULL, f->may_end);
+    frames_to_client(c, f->type, payload, shared ? share(known, f, payload, c->transport) : NULL, f->may_end);
     transports_fan_out(all, false);
 }
 

@@ -2,7 +2,7 @@
  * hosted_exchange.c: one request on one node. An admission runs the application's connect/3, which takes as long as it
  * likes, so a node gets a bounded number at a time, and an address only its share of these (H-093).
  */
-#include "hosted_internal.h"
+#include "exchange.h"
 
 enum {
     TRIES_MAX = 4,
@@ -16,9 +16,9 @@ static struct hosted *part_of(const struct exchange *x)
     return x->host->app->h;
 }
 
-void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct guest_host *host, uint64_t client)
+void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct hosted_path *host, uint64_t address)
 {
-    *x = (struct exchange){.ops = ops, .host = host, .client = client};
+    *x = (struct exchange){.ops = ops, .host = host, .address = address};
     list_init(&x->link);
 }
 
@@ -35,7 +35,7 @@ static void give_place_back(struct exchange *x)
         return;
     x->placed = false;
     n->busy--;
-    lasting_give(&n->connects, x->client, 1);
+    lasting_give(&n->connects, x->address, 1);
     app_give_soon(n->app);
 }
 
@@ -89,8 +89,8 @@ static uint64_t load_of(void *exchange, uint32_t index)
     const struct exchange *x = exchange;
     const struct app *app = x->host->app;
     const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL;
-    bool usable = n && node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
-    return usable ? ((uint64_t)n->slow << 32) + n->guests_count + n->busy : NODE_UNUSABLE;
+    bool usable = n && app_node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
+    return usable ? ((uint64_t)n->slow << 32) + n->clients_count + n->busy : NODE_UNUSABLE;
 }
 
 /* Returns the node with the fewest clients, slow ones last (H-090), or NULL if none is ready and has room. */
@@ -104,10 +104,10 @@ static struct app_node *choose(struct exchange *x)
 static bool try_admit(struct exchange *x)
 {
     struct app_node *n = choose(x);
-    if (!n || !lasting_take(&n->connects, x->client, 1))
+    if (!n || !lasting_take(&n->connects, x->address, 1))
         return false;
     if (!send_to(x, n)) {
-        lasting_give(&n->connects, x->client, 1);
+        lasting_give(&n->connects, x->address, 1);
         return false;
     }
     x->placed = true;
@@ -119,7 +119,7 @@ static bool try_admit(struct exchange *x)
 static bool has_room(const struct app *app)
 {
     for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (node_takes_clients(app->nodes[i]) && app->nodes[i]->busy < NODE_BUSY_MAX)
+        if (app_node_takes_clients(app->nodes[i]) && app->nodes[i]->busy < NODE_BUSY_MAX)
             return true;
     return false;
 }
@@ -214,22 +214,20 @@ void exchanges_fail(struct app_node *n, bool polls_only)
     }
 }
 
-void exchange_tell_gone(const struct app_node *n, struct remote_pid pid, struct slice why)
+void exchange_dismiss(const struct app_node *n, const struct item *upgraded)
 {
-    struct buf *out = node_begin(n, pid, LINK_PROTOCOL);
+    struct buf *out = node_begin_client(n, item_pid(upgraded), "gone", LINK_PROTOCOL);
     if (!out)
         return;
-    term_put_tagged(out, "beamgate", 3);
-    term_put_atom(out, "gone");
-    term_put_raw(out, why);
+    term_put_tagged(out, "error", 2);
+    term_put_atom(out, "closed");
     (void)node_commit(n); /* If that fails the link is closed, which ends the process too. */
 }
 
 void exchange_item(struct exchange *x, struct app_node *n, const struct item *it)
 {
     if (it->kind == ITEM_UPGRADED && (!x || x->upgraded))
-        exchange_tell_gone(n, (struct remote_pid){it->pid.id, it->pid.serial, it->pid.creation},
-                           SLICE_LIT("h\2w\5errorw\6closed"));
+        exchange_dismiss(n, it);
     if (!x)
         return;
     switch (it->kind) {

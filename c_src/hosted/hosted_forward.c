@@ -6,11 +6,11 @@
  * the edge, so limits count it, operators see it and can disconnect it. Once it has ended, its polls get an empty 503,
  * which makes phoenix.js connect again at once.
  */
-#include "hosted_internal.h"
+#include "frames.h"
+#include "polling.h"
+#include "topics.h"
 
 #include <stdlib.h>
-
-#include "net/gate.h"
 
 enum {
     SESSION_REQUESTS_MAX = 16, /* phoenix.js has two at a time, and old versions one for each message. */
@@ -21,7 +21,7 @@ enum {
 
 struct poll_session {
     struct hosted *h;
-    struct guest *guest; /* It is NULL once the session has ended. */
+    struct hosted_client *client; /* It is NULL once the session has ended. */
     struct list requests;
     struct timer idle;
     handle_t watcher; /* This process monitors the session's own. It is HANDLE_NONE if that is unknown or has ended. */
@@ -119,7 +119,7 @@ static void stop_watching(struct poll_session *s, uint64_t idle_us)
 
 void session_end(struct poll_session *s)
 {
-    s->guest = NULL;
+    s->client = NULL;
     stop_watching(s, SESSION_IDLE_US);
     metric_dec(s->h->o.metrics, METRIC_CLIENT_POLLING);
     for (struct list *it; (it = list_pop(&s->requests)) != NULL;)
@@ -136,18 +136,18 @@ static void session_free(struct poll_session *s)
 /* Later polls with its token get Phoenix's own answer. */
 static void session_forget(struct poll_session *s)
 {
-    if (s->guest) {
-        s->guest->pid = (struct remote_pid){0};
-        transport_close(s->guest->transport, CLOSE_NORMAL);
+    if (s->client) {
+        s->client->pid = (struct remote_pid){0};
+        transport_close(s->client->transport, CLOSE_NORMAL);
     }
     session_free(s);
 }
 
 /* The session lives on the node, and other workers forward its requests. Those that are under way here get their
  * answers. */
-bool session_release(struct guest *g)
+bool session_release(struct hosted_client *c)
 {
-    struct poll_session *s = g->session;
+    struct poll_session *s = c->session;
     if (!s)
         return false;
     for (struct list *it = list_pop(&s->requests); it; it = list_pop(&s->requests))
@@ -172,7 +172,7 @@ static void on_server_down(void *owner, handle_t self, handle_t monitor, struct 
     (void)monitor;
     /* The polls of a session that ends with its node get 503 for a while. */
     bool by_itself = !term_is_atom(reason, "noconnection") && !term_is_atom(reason, "shutdown");
-    stop_watching(owner, by_itself && s->guest->node ? 0 : SESSION_IDLE_US);
+    stop_watching(owner, by_itself && s->client->node ? 0 : SESSION_IDLE_US);
 }
 
 static void watch_server(struct poll_session *s, const struct app_node *n, struct remote_pid server)
@@ -227,8 +227,8 @@ static bool session_open(const struct forward *f, struct app_node *n, struct sli
 {
     struct hosted *h = n->app->h;
     struct poll_session *s = map_get(&h->sessions, token) ? NULL : calloc(1, sizeof(*s) + token.len);
-    struct guest *g = s ? guest_new(f->x.host, f->x.client) : NULL;
-    if (!g) {
+    struct hosted_client *c = s ? client_new(f->x.host, f->x.address) : NULL;
+    if (!c) {
         free(s);
         return false;
     }
@@ -236,15 +236,15 @@ static bool session_open(const struct forward *f, struct app_node *n, struct sli
     s->h = h;
     s->token_len = (uint32_t)token.len;
     s->idle.fn = on_idle;
-    s->guest = g;
+    s->client = c;
     list_init(&s->requests);
-    g->session = s;
-    g->pid = f->server;
-    guest_settle(g, n);
+    c->session = s;
+    c->pid = f->server;
+    client_settle(c, n);
     metric_inc(h->o.metrics, METRIC_CLIENT_POLLING);
     if (map_put(&h->sessions, slice_keep(&at, token), s) != BG_OK) {
-        guest_end(g);
-    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct guest_admission){.guest = g, .id = buf_slice(&f->id)},
+        client_end(c);
+    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct guest_admission){.guest = c, .id = buf_slice(&f->id)},
                                   &session_ops)) {
         watch_server(s, n, f->server);
         return true;
@@ -255,16 +255,16 @@ static bool session_open(const struct forward *f, struct app_node *n, struct sli
 
 /* ---- requests ---- */
 
-static void follow_messages(struct guest *g, struct slice messages)
+static void follow_messages(struct hosted_client *c, struct slice messages)
 {
-    struct hosted *h = guest_part(g);
+    struct hosted *h = client_part(c);
     struct slice key, message;
     struct json_iter it;
     json_iter_init(&it, messages);
     while (json_iter_next(&it, &key, &message)) {
         metric_inc(h->o.metrics, METRIC_CLIENT_FRAMES_OUT);
         if (json_kind(message) == JSON_STRING)
-            (void)topics_watch(g, false, json_string_in(message, &h->text));
+            (void)topics_watch(c, false, json_string_in(message, &h->text));
     }
 }
 
@@ -287,10 +287,10 @@ static void on_response(struct forward *f, struct app_node *n, const struct item
     if (f->x.admits && (it->number >= 300 || reply.status == 403))
         metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
     forward_free(f);
-    if (!s || !s->guest || !polled)
+    if (!s || !s->client || !polled)
         return;
     metric_add(h->o.metrics, METRIC_CLIENT_BYTES_OUT, it->bytes.len);
-    follow_messages(s->guest, reply.messages);
+    follow_messages(s->client, reply.messages);
     if (gone)
         session_forget(s);
 }
@@ -298,15 +298,14 @@ static void on_response(struct forward *f, struct app_node *n, const struct item
 static void on_item(struct exchange *x, struct app_node *n, const struct item *it)
 {
     struct forward *f = container_of(x, struct forward, x);
-    const struct remote_pid pid = {it->pid.id, it->pid.serial, it->pid.creation};
     if (it->kind == ITEM_RESPONSE) {
         on_response(f, n, it);
     } else if (it->kind == ITEM_SESSION) {
-        f->server = pid;
+        f->server = item_pid(it);
         buf_reset(&f->id);
         buf_add_slice(&f->id, it->bytes);
     } else if (it->kind == ITEM_UPGRADED) { /* The request was no valid handshake. */
-        exchange_tell_gone(n, pid, SLICE_LIT("h\2w\5errorw\6closed"));
+        exchange_dismiss(n, it);
         forward_fail(f, 400);
     } else if (it->kind != ITEM_CREDIT) {
         forward_fail(f, it->kind == ITEM_CLOSE ? 500 : 503);
@@ -349,15 +348,15 @@ enum guest_poll forward_polls(void *hosted, const struct http_head *head)
         return GUEST_POLL_NONE;
     struct slice token = token_of(h, head);
     const struct poll_session *s = token.len ? map_get(&h->sessions, token) : NULL;
-    if (s && s->guest)
+    if (s && s->client)
         return GUEST_POLL_SESSION;
     return token.len ? GUEST_POLL_UNKNOWN_TOKEN : GUEST_POLL_NONE;
 }
 
 /* A body is one message, or one on each line, of which the binary ones are in base64 and never joins. */
-static void follow_body(struct guest *g, struct slice body)
+static void follow_body(struct hosted_client *c, struct slice body)
 {
-    struct metrics *m = guest_part(g)->o.metrics;
+    struct metrics *m = client_part(c)->o.metrics;
     metric_add(m, METRIC_CLIENT_BYTES_IN, body.len);
     for (unsigned n = 0; body.len && n < LINES_FOLLOWED; n++) {
         const char *end = memchr(body.ptr, '\n', body.len);
@@ -365,7 +364,7 @@ static void follow_body(struct guest *g, struct slice body)
         body = end ? slice_make(end + 1, body.len - line.len - 1) : SLICE_NONE;
         metric_inc(m, METRIC_CLIENT_FRAMES_IN);
         if (json_kind(line) == JSON_ARRAY || json_kind(line) == JSON_OBJECT)
-            guest_message(g, FRAME_TEXT, line);
+            frames_from_client(c, FRAME_TEXT, line);
     }
 }
 
@@ -375,7 +374,7 @@ static struct forward *forward_new(struct hosted *h, const struct guest_request 
     struct forward *f = calloc(1, sizeof(*f) + method.len + 1);
     if (!f)
         return NULL;
-    exchange_init(&f->x, &forward_ops, req->host, req->from->at ? gate_asker(req->from->at)->id : 0);
+    exchange_init(&f->x, &forward_ops, req->host, request_address(req));
     list_init(&f->of_session);
     slice_cstr(method, f->method, method.len + 1);
     f->ticket = req->ticket;
@@ -391,21 +390,21 @@ static struct forward *forward_new(struct hosted *h, const struct guest_request 
 
 static bool send_in_session(struct forward *f, struct poll_session *s)
 {
-    if (!s->guest || !s->guest->node || s->guest->x.host->app != f->x.host->app ||
-        s->requests_count >= SESSION_REQUESTS_MAX || !exchange_send(&f->x, s->guest->node))
+    if (!s->client || !s->client->node || s->client->x.host->app != f->x.host->app ||
+        s->requests_count >= SESSION_REQUESTS_MAX || !exchange_send(&f->x, s->client->node))
         return false;
     f->session = s;
     s->requests_count++;
     list_append(&s->requests, &f->of_session);
     timer_disarm(s->h->o.timers, &s->idle);
-    follow_body(s->guest, buf_slice(&f->body));
+    follow_body(s->client, buf_slice(&f->body));
     buf_fini(&f->body); /* No other node will get it. */
     return true;
 }
 
 /* Another worker or gateway has seen the session begin. Only its own node is sure to reach it, since the application's
  * nodes may not be connected (A-022). Returns NULL if that node is not ready. */
-static struct app_node *node_of_token(const struct guest_host *host, struct slice token)
+static struct app_node *node_of_token(const struct hosted_path *host, struct slice token)
 {
     struct slice name = session_token_node(token, &host->app->h->names);
     struct app_node *n = name.len ? node_named(host->app, name) : NULL;

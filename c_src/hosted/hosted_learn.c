@@ -1,5 +1,5 @@
 /* hosted_learn.c: takes a node's description of its endpoint, which the module's describe/1 gives (H-010, H-015). */
-#include "hosted_internal.h"
+#include "node.h"
 
 #include <stdlib.h>
 
@@ -7,7 +7,7 @@
 
 enum { SOCKETS_MAX = 64, DESCRIPTION_MAX = 256 * 1024 };
 
-const struct node_socket *node_socket(const struct app_node *n, const struct guest_host *host)
+const struct node_socket *node_socket(const struct app_node *n, const struct hosted_path *host)
 {
     for (uint32_t i = 0; n->learnt && i < n->learnt->sockets_count; i++)
         if (n->learnt->sockets[i].host == host)

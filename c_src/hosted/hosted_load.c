@@ -2,7 +2,7 @@
  * hosted_load.c: has the gateway's module loaded into a node of an application, and starts a collector there.
  */
 #include "cluster/otp/node_loader.h"
-#include "hosted_internal.h"
+#include "node.h"
 
 extern const struct node_module beamgate_host;
 extern const struct node_script beamgate_start_collector;
@@ -17,7 +17,7 @@ static void on_spawned(void *owner, uint64_t tag, enum call_outcome outcome, str
 
 static void on_loaded(void *owner, uint64_t pid, enum call_outcome outcome, struct slice value)
 {
-    struct app_node *n = container_of(owner, struct app_node, script);
+    struct app_node *n = owner;
     const struct hosted_options *o = &n->app->h->o;
     uint8_t room[PROCESS_PID_MAX];
     struct buf args;
@@ -37,5 +37,5 @@ static void on_loaded(void *owner, uint64_t pid, enum call_outcome outcome, stru
 
 void load_begin(struct app_node *n, const struct dist_link *l)
 {
-    node_load(n->app->h->o.calls, dist_link_node(l), &beamgate_host, LOAD_US, on_loaded, &n->script, n->pid);
+    node_load(n->app->h->o.calls, dist_link_node(l), &beamgate_host, LOAD_US, on_loaded, n, n->pid);
 }

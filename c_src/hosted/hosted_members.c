@@ -2,7 +2,7 @@
  * hosted_members.c: which nodes an application has. Members come and go with deploys and reloads (N-040, N-053). A node
  * that is no longer a member gets no new clients, and is forgotten when its last one has left.
  */
-#include "hosted_internal.h"
+#include "exchange.h"
 
 #include <stdlib.h>
 
@@ -49,7 +49,7 @@ static void move_to(struct app *app, const struct app_node *n, uint32_t place)
 
 static bool is_unused(const struct app_node *n)
 {
-    return !n->member && n->guests_count == 0 && list_empty(&n->exchanges);
+    return !n->member && n->clients_count == 0 && list_empty(&n->exchanges);
 }
 
 static void sweep(struct timer *t)
@@ -117,7 +117,7 @@ bool node_by_pattern(const struct app_node *n)
 bool app_is_available(const struct app *app)
 {
     for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (node_takes_clients(app->nodes[i]))
+        if (app_node_takes_clients(app->nodes[i]))
             return true;
     return false;
 }

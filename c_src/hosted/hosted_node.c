@@ -5,7 +5,7 @@
  * it is not ready or has polling clients (A-022), and else once a second, since a node that hangs breaks no connection.
  * The collector answers these probes. Only the description comes through rex, which anybody on the node can hold up.
  */
-#include "hosted_internal.h"
+#include "client.h"
 
 #include <stdlib.h>
 
@@ -37,9 +37,20 @@ bool node_is_linked(const struct app_node *n)
     return node_link(n) != NULL;
 }
 
-bool node_takes_clients(const struct app_node *n)
+bool app_node_takes_clients(const struct app_node *n)
 {
     return n->member && n->state == NODE_READY;
+}
+
+bool app_node_is_slow(const struct app_node *n)
+{
+    return n->slow;
+}
+
+struct app_node_info app_node_info(const struct app_node *n)
+{
+    return (struct app_node_info){(uint32_t)(n->app - n->app->h->apps), slice_str(n->at.name),
+                                  n->learnt ? n->learnt->endpoint : SLICE_NONE, node_link(n)};
 }
 
 struct buf *node_begin(const struct app_node *n, struct remote_pid to, enum link_urgency urgency)
@@ -58,6 +69,25 @@ struct buf *node_begin(const struct app_node *n, struct remote_pid to, enum link
 bool node_commit(const struct app_node *n)
 {
     return dist_link_commit(node_link(n)) == BG_OK;
+}
+
+struct buf *node_begin_client(const struct app_node *n, struct remote_pid to, const char *tag,
+                              enum link_urgency urgency)
+{
+    struct buf *out = node_begin(n, to, urgency);
+    if (out) {
+        term_put_tagged(out, "beamgate", 3);
+        term_put_atom(out, tag);
+    }
+    return out;
+}
+
+bool node_tell(const struct app_node *n, struct remote_pid to, const char *tag, uint64_t number)
+{
+    struct buf *out = node_begin_client(n, to, tag, LINK_PROTOCOL);
+    if (out)
+        term_put_uint(out, number);
+    return out && node_commit(n);
 }
 
 /* ---- states ---- */
@@ -95,18 +125,25 @@ static void tell_ready(const struct app_node *n)
     buf_fini(&paths);
 }
 
-static void lose_guests(struct app_node *n, bool polls_only)
+static void lose_clients(struct app_node *n, bool polls_only)
 {
     struct list *it, *next;
-    if (!polls_only && n->guests_count)
+    if (!polls_only && n->clients_count)
         log_write(n->stopping ? LOG_INFO : LOG_WARNING, "hosted", "clients have lost their node",
-                  "node=%s clients=%u rejoins_per_s=%u", n->at.name, n->guests_count, n->app->set->rejoin_rate);
-    list_each_safe (it, next, &n->guests) {
-        struct guest *g = container_of(it, struct guest, of_node);
-        if (!polls_only || g->session || g->bridge)
-            guest_lose_node(g);
+                  "node=%s clients=%u rejoins_per_s=%u", n->at.name, n->clients_count, n->app->set->rejoin_rate);
+    list_each_safe (it, next, &n->clients) {
+        struct hosted_client *c = container_of(it, struct hosted_client, of_node);
+        if (!polls_only || c->session || c->bridge)
+            client_lose_node(c);
     }
     exchanges_fail(n, polls_only);
+}
+
+static void tell_watcher(struct app_node *n, enum hosted_node_event event)
+{
+    const struct hosted_watcher *w = &n->app->h->watcher;
+    if (w->event)
+        w->event(w->ctx, n, event);
 }
 
 static void enter(struct app_node *n, enum node_state state)
@@ -115,12 +152,14 @@ static void enter(struct app_node *n, enum node_state state)
     n->state = state;
     if (state == was)
         return;
+    if (state == NODE_READY || was == NODE_READY)
+        tell_watcher(n, state == NODE_READY ? HOSTED_NODE_READY : HOSTED_NODE_CLOSED);
     if (state == NODE_READY) {
         n->trouble = (struct log_repeat){0};
         tell_ready(n);
         app_give_soon(n->app);
     } else if (state == NODE_CLOSED) {
-        lose_guests(n, true); /* A stopping endpoint tells its WebSockets by itself, but not those who poll. */
+        lose_clients(n, true); /* A stopping endpoint tells its WebSockets by itself, but not those who poll. */
     }
 }
 
@@ -139,7 +178,8 @@ static void stop_collector(struct app_node *n, enum node_state state)
     n->loading_until_us = 0;
     n->probing = n->slow = false;
     n->state = state;
-    lose_guests(n, false);
+    tell_watcher(n, HOSTED_NODE_GONE);
+    lose_clients(n, false);
     collector_forget(n);
 }
 
@@ -406,7 +446,7 @@ void node_link_down(struct app_node *n)
 void node_init(struct app_node *n, struct app *app)
 {
     *n = (struct app_node){.app = app, .probe = {.fn = on_look}};
-    list_init(&n->guests);
+    list_init(&n->clients);
     list_init(&n->exchanges);
     lasting_init(&n->connects, NODE_BUSY_MAX);
 }
@@ -414,6 +454,6 @@ void node_init(struct app_node *n, struct app *app)
 void node_fini(struct app_node *n)
 {
     forget_link(n);
-    remote_calls_forget(options_of(n)->calls, &n->script);
+    remote_calls_forget(options_of(n)->calls, n);
     lasting_fini(&n->connects);
 }

@@ -2,7 +2,7 @@
  * hosted_paths.c: decides which requests are forwarded, and to which application. An endpoint's call/2 is the whole
  * application, so only what lies below a socket's path may reach it (A-013).
  */
-#include "hosted_internal.h"
+#include "node.h"
 
 #include <stdlib.h>
 #include <strings.h>
@@ -11,17 +11,17 @@
 
 enum { HOSTS_MAX = 64 };
 
-static struct guest_host *host_named(const struct app *app, struct slice path)
+static struct hosted_path *host_named(const struct app *app, struct slice path)
 {
-    struct guest_host *host = app->hosts;
+    struct hosted_path *host = app->hosts;
     while (host && !slice_is(path, host->path))
         host = host->next;
     return host;
 }
 
-struct guest_host *host_need(struct app *app, struct slice path)
+struct hosted_path *host_need(struct app *app, struct slice path)
 {
-    struct guest_host *host = host_named(app, path), **last = &app->hosts;
+    struct hosted_path *host = host_named(app, path), **last = &app->hosts;
     uint32_t count = 0;
     if (host)
         return host;
@@ -79,7 +79,7 @@ static bool has_route(const struct node_socket *s, struct slice path)
 }
 
 /* With host NULL it looks at the sockets that applications[].paths leaves out. */
-static bool app_has_route(const struct app *app, const struct guest_host *host, struct slice path)
+static bool app_has_route(const struct app *app, const struct hosted_path *host, struct slice path)
 {
     for (uint32_t i = 0; i < app->nodes_count; i++) {
         const struct learnt *l = app->nodes[i]->learnt;
@@ -90,15 +90,24 @@ static bool app_has_route(const struct app *app, const struct guest_host *host, 
     return false;
 }
 
-bool host_has_route(const struct guest_host *host, struct slice path)
+bool host_has_route(const struct hosted_path *host, struct slice path)
 {
     return app_has_route(host->app, host, path);
+}
+
+bool hosted_is_socket_route(const struct hosted *h, uint32_t application, struct slice path)
+{
+    const struct app *app = &h->apps[application];
+    for (const struct hosted_path *host = app->hosts; host; host = host->next)
+        if (host_has_route(host, path))
+            return true;
+    return app_has_route(app, NULL, path);
 }
 
 bool any_host_has_route(const struct hosted *h, struct slice path)
 {
     for (uint32_t i = 0; i < h->o.applications_count; i++) {
-        for (const struct guest_host *host = h->apps[i].hosts; host; host = host->next) {
+        for (const struct hosted_path *host = h->apps[i].hosts; host; host = host->next) {
             struct slice rest = path;
             if (take_pattern(&rest, slice_str(host->path)) && host_has_route(host, path))
                 return true;
@@ -107,7 +116,7 @@ bool any_host_has_route(const struct hosted *h, struct slice path)
     return false;
 }
 
-static bool is_declared(const struct guest_host *host)
+static bool is_declared(const struct hosted_path *host)
 {
     for (uint32_t i = 0; i < host->app->nodes_count; i++)
         if (node_socket(host->app->nodes[i], host))
@@ -115,12 +124,12 @@ static bool is_declared(const struct guest_host *host)
     return false;
 }
 
-bool host_is_on(const struct guest_host *host, const struct app_node *n)
+bool host_is_on(const struct hosted_path *host, const struct app_node *n)
 {
     return node_socket(n, host) || (host->listed && !is_declared(host));
 }
 
-static bool has_fixed_beginning(const struct guest_host *host)
+static bool has_fixed_beginning(const struct hosted_path *host)
 {
     struct slice path = slice_str(host->path), first = http_path_part(&path);
     return first.len && fixed_bytes(first) == first.len;
@@ -128,7 +137,7 @@ static bool has_fixed_beginning(const struct guest_host *host)
 
 /* Tells whether a request below the path, but on none of its routes, is forwarded. It may be an upgrade that the
  * application's router takes, so it is if it only reads. */
-static bool takes_other_paths(const struct guest_host *host, const struct http_head *h)
+static bool takes_other_paths(const struct hosted_path *host, const struct http_head *h)
 {
     if (!has_fixed_beginning(host) && !http_header_has(h, "upgrade", "websocket"))
         return false;
@@ -155,18 +164,38 @@ static unsigned app_fit(const struct app *app, struct slice name, uint16_t port)
     return 1 + (named ? 4u : 0) + (set->port ? 2u : 0) + is_name(name, app->url_host);
 }
 
-struct guest_host *host_find(void *hosted, const struct http_head *h, uint16_t port,
-                             const struct socket_config **config)
+static struct slice host_name(const struct http_head *h)
+{
+    int64_t port;
+    return remote_host(h, &(const struct client_source){0}, &port);
+}
+
+int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port,
+                           bool (*wanted)(const struct application_settings *set))
+{
+    struct slice name = host_name(head);
+    unsigned best_fit = 0;
+    int best = -1;
+    for (uint32_t i = 0; i < h->o.applications_count; i++) {
+        unsigned fit = wanted(h->apps[i].set) ? app_fit(&h->apps[i], name, port) : 0;
+        if (fit > best_fit) {
+            best = (int)i;
+            best_fit = fit;
+        }
+    }
+    return best;
+}
+
+struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t port,
+                              const struct socket_config **config)
 {
     const struct hosted *all = hosted;
-    const struct client_source nowhere = {0};
-    struct guest_host *best = NULL;
+    struct hosted_path *best = NULL;
     unsigned best_fit = 0;
-    int64_t named_port;
-    struct slice name = remote_host(h, &nowhere, &named_port);
+    struct slice name = host_name(h);
     for (uint32_t i = 0; i < all->o.applications_count; i++) {
         unsigned fit = 2 * app_fit(&all->apps[i], name, port);
-        for (struct guest_host *host = all->apps[i].hosts; fit && host; host = host->next) {
+        for (struct hosted_path *host = all->apps[i].hosts; fit && host; host = host->next) {
             struct slice rest = h->path;
             if (!take_pattern(&rest, slice_str(host->path)))
                 continue;
@@ -188,7 +217,7 @@ static bool are_told_apart(const struct app *a, const struct app *b)
            strcasecmp(a->url_host, b->url_host) != 0;
 }
 
-void host_check_taken(struct guest_host *host)
+void host_check_taken(struct hosted_path *host)
 {
     const struct hosted *h = host->app->h;
     for (uint32_t i = 0; !host->warned && i < h->o.applications_count; i++) {

@@ -2,13 +2,14 @@
  * hosted_request.c: a client's HTTP request as the map from which the module on the node makes a Plug.Conn. What the
  * client sent goes as it came, in binaries, but for header names, which Plug wants in lower case (A-012, A-072).
  */
-#include "hosted_internal.h"
+#include "exchange.h"
 
 #include <ctype.h>
 #include <stdlib.h>
 #include <strings.h>
 
 #include "edge/connect_info.h"
+#include "net/gate.h"
 
 enum { SAVED_PAIRS = 7, OTHER_PAIRS = 4 };
 
@@ -62,6 +63,11 @@ static uint32_t put_headers(struct buf *out, const struct guest_request *req)
         count++;
     }
     return count;
+}
+
+uint64_t request_address(const struct guest_request *req)
+{
+    return req->from->at ? gate_asker(req->from->at)->id : 0;
 }
 
 struct saved_request *request_save(const struct guest_request *req)

@@ -1,7 +1,7 @@
 /*
  * hosted_show.c: applications as people see them: their nodes, what was learned from these, and the topics of clients.
  */
-#include "hosted_internal.h"
+#include "topics.h"
 
 #include "cluster/otp/process_state.h"
 
@@ -10,7 +10,7 @@
 void node_put_paths(const struct app_node *n, struct buf *out)
 {
     const char *before = "";
-    for (const struct guest_host *host = n->app->hosts; n->learnt && host; host = host->next) {
+    for (const struct hosted_path *host = n->app->hosts; n->learnt && host; host = host->next) {
         if (!host_is_on(host, n))
             continue;
         buf_printf(out, "%s%s", before, host->path);
@@ -44,7 +44,7 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
                                .phoenix = n->learnt && n->learnt->phoenix.len ? n->learnt->phoenix : SLICE_NONE,
                                .plug = n->learnt && n->learnt->plug.len ? n->learnt->plug : SLICE_NONE,
                                .paths = buf_slice(&h->text),
-                               .clients = n->guests_count,
+                               .clients = n->clients_count,
                                .asked = n->busy};
     ++*pos;
     return true;
@@ -75,23 +75,23 @@ bool hosted_next_socket(struct hosted *h, size_t *node, size_t *pos, struct host
 
 /* ---- clients ---- */
 
-void guest_show(const struct guest *g, struct edge_client *to)
+void client_show(const struct hosted_client *c, struct edge_client *to)
 {
-    to->channels += g->channels_count;
-    if (g->node)
-        to->node = slice_str(g->node->at.name);
+    to->channels += c->channels_count;
+    if (c->node)
+        to->node = slice_str(c->node->at.name);
 }
 
 /* The topics are [{Topic, State}], the newest first. */
-void guest_put_state(const struct guest *g, struct process_state *st)
+void client_put_state(const struct hosted_client *c, struct process_state *st)
 {
     enum { TOPICS_SHOWN = 100 };
     const struct hosted_channel *shown[TOPICS_SHOWN];
-    struct buf *text = &guest_part(g)->text;
+    struct buf *text = &client_part(c)->text;
     uint32_t count = 0;
-    process_state_text(st, "node", g->node ? slice_str(g->node->at.name) : SLICE_NONE);
-    process_state_uint(st, "hosted_channels", g->channels_count);
-    for (const struct hosted_channel *ch = g->channels; ch && count < TOPICS_SHOWN; ch = ch->next)
+    process_state_text(st, "node", c->node ? slice_str(c->node->at.name) : SLICE_NONE);
+    process_state_uint(st, "hosted_channels", c->channels_count);
+    for (const struct hosted_channel *ch = c->channels; ch && count < TOPICS_SHOWN; ch = ch->next)
         shown[count++] = ch;
     struct buf *out = process_state_value(st, "hosted_topics");
     struct term_list_mark list = term_list_open(out);
@@ -111,11 +111,11 @@ bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to)
     const struct hosted_channel *ch = slots_next(&h->topics, pos, &self);
     if (!ch)
         return false;
-    const struct guest *g = ch->guest;
+    const struct hosted_client *c = ch->client;
     buf_reset(&h->text);
     json_string_text(channel_topic(ch), &h->text);
-    *to = (struct hosted_topic){g->transport->id, buf_slice(&h->text), channel_state(ch),
-                                g->node ? slice_str(g->node->at.name) : SLICE_NONE};
+    *to = (struct hosted_topic){c->transport->id, buf_slice(&h->text), channel_state(ch),
+                                c->node ? slice_str(c->node->at.name) : SLICE_NONE};
     return true;
 }
 

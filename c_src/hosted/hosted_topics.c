@@ -4,7 +4,7 @@
  * that it cannot follow becomes opaque, and is closed if it loses its node.
  */
 #define _GNU_SOURCE /* memmem */
-#include "hosted_internal.h"
+#include "topics.h"
 
 #include <stdlib.h>
 
@@ -51,9 +51,9 @@ bool channel_is_live_view(const struct hosted_channel *ch)
     return ch->topic_len > prefix.len && memcmp(ch->text, prefix.ptr, prefix.len) == 0;
 }
 
-static uint32_t now_ms(const struct guest *g)
+static uint32_t now_ms(const struct hosted_client *c)
 {
-    return (uint32_t)(guest_part(g)->o.timers->now_us / 1000);
+    return (uint32_t)(client_part(c)->o.timers->now_us / 1000);
 }
 
 /* A collision costs a client at most one reply, when its worker is replaced. The result is never 0. */
@@ -68,9 +68,9 @@ static uint32_t hash_ref(struct slice ref)
 static void set_push_ref(struct hosted_channel *ch, uint32_t ref)
 {
     if (ref && !ch->push_ref)
-        ch->guest->replies_due++;
+        ch->client->replies_due++;
     else if (!ref && ch->push_ref)
-        ch->guest->replies_due--;
+        ch->client->replies_due--;
     ch->push_ref = ref;
 }
 
@@ -83,14 +83,14 @@ const char *channel_state(const struct hosted_channel *ch)
 
 void channel_enter(struct hosted_channel *ch, enum topic_state state)
 {
-    ch->guest->joins_pending -= is_pending(ch);
+    ch->client->joins_pending -= is_pending(ch);
     ch->state = (uint8_t)state;
-    ch->guest->joins_pending += is_pending(ch);
+    ch->client->joins_pending += is_pending(ch);
 }
 
-struct hosted_channel *channel_of(const struct guest *g, struct slice topic)
+struct hosted_channel *channel_of(const struct hosted_client *c, struct slice topic)
 {
-    struct hosted_channel *ch = g->channels;
+    struct hosted_channel *ch = c->channels;
     while (ch && !slice_eq(channel_topic(ch), topic))
         ch = ch->next;
     return ch;
@@ -98,7 +98,7 @@ struct hosted_channel *channel_of(const struct guest *g, struct slice topic)
 
 static void drop_join(struct hosted_channel *ch)
 {
-    ch->guest->topic_bytes -= ch->join_len;
+    ch->client->topic_bytes -= ch->join_len;
     free(ch->join);
     ch->join = NULL;
     ch->join_len = 0;
@@ -106,50 +106,50 @@ static void drop_join(struct hosted_channel *ch)
 
 void channel_forget(struct hosted_channel *ch)
 {
-    struct guest *g = ch->guest;
-    struct hosted_channel **at = &g->channels;
+    struct hosted_client *c = ch->client;
+    struct hosted_channel **at = &c->channels;
     while (*at != ch)
         at = &(*at)->next;
     *at = ch->next;
     drop_join(ch);
     set_push_ref(ch, 0);
-    g->joins_pending -= is_pending(ch);
-    g->topic_bytes -= ch->topic_len + ch->join_ref_len + ch->ref_len;
-    g->channels_count--;
-    metric_dec(guest_part(g)->o.metrics, METRIC_CHANNEL_JOINED);
-    slots_remove(&guest_part(g)->topics, ch->self);
+    c->joins_pending -= is_pending(ch);
+    c->topic_bytes -= ch->topic_len + ch->join_ref_len + ch->ref_len;
+    c->channels_count--;
+    metric_dec(client_part(c)->o.metrics, METRIC_CHANNEL_JOINED);
+    slots_remove(&client_part(c)->topics, ch->self);
     free(ch);
 }
 
 /* ---- frames of the gateway's own ---- */
 
-void topics_push(struct guest *g, struct slice ref, struct slice topic, const char *event, struct slice payload)
+void topics_push(struct hosted_client *c, struct slice ref, struct slice topic, const char *event, struct slice payload)
 {
-    struct buf *out = transport_frame_begin(g->transport);
+    struct buf *out = transport_frame_begin(c->transport);
     if (!out)
         return;
-    frame_put_push_head(out, (enum serializer)g->serializer, ref, ref, topic, slice_str(event));
+    frame_put_push_head(out, (enum serializer)c->serializer, ref, ref, topic, slice_str(event));
     buf_add_slice(out, payload);
-    frame_put_push_tail(out, (enum serializer)g->serializer, topic);
-    transport_frame_end(g->transport, FRAME_TEXT);
+    frame_put_push_tail(out, (enum serializer)c->serializer, topic);
+    transport_frame_end(c->transport, FRAME_TEXT);
 }
 
 void channel_lost(struct hosted_channel *ch)
 {
-    topics_push(ch->guest, channel_join_ref(ch), channel_topic(ch), "phx_error",
+    topics_push(ch->client, channel_join_ref(ch), channel_topic(ch), "phx_error",
                 SLICE_LIT("{\"reason\":\"channel_crash\"}"));
     channel_forget(ch);
 }
 
-void topics_answer_heartbeat(struct guest *g)
+void topics_answer_heartbeat(struct hosted_client *c)
 {
-    struct buf *out = g->heartbeat[0] ? transport_frame_begin(g->transport) : NULL;
+    struct buf *out = c->heartbeat[0] ? transport_frame_begin(c->transport) : NULL;
     if (out) {
-        frame_put_reply(out, (enum serializer)g->serializer, json_null, slice_str(g->heartbeat),
+        frame_put_reply(out, (enum serializer)c->serializer, json_null, slice_str(c->heartbeat),
                         SLICE_LIT("\"phoenix\""), "ok", SLICE_LIT("{}"));
-        transport_frame_end(g->transport, FRAME_TEXT);
+        transport_frame_end(c->transport, FRAME_TEXT);
     }
-    g->heartbeat[0] = '\0';
+    c->heartbeat[0] = '\0';
 }
 
 /* ---- from the client ---- */
@@ -159,39 +159,39 @@ static bool is_ref(struct slice json)
     return json_kind(json) == JSON_STRING || json_kind(json) == JSON_NULL || json_kind(json) == JSON_NUMBER;
 }
 
-static bool read_head(const struct guest *g, enum serializer v, bool binary, struct slice frame,
+static bool read_head(const struct hosted_client *c, enum serializer v, bool binary, struct slice frame,
                       struct channel_frame *f)
 {
     return channel_frame_parse(v, binary, frame, &head_only, f, NULL) == BG_OK &&
-           channel_frame_normalize(f, &guest_part(g)->names) == BG_OK && is_ref(f->join_ref) && is_ref(f->ref) &&
+           channel_frame_normalize(f, &client_part(c)->names) == BG_OK && is_ref(f->join_ref) && is_ref(f->ref) &&
            json_kind(f->topic) == JSON_STRING && json_kind(f->event) == JSON_STRING;
 }
 
-static void become_opaque(struct guest *g)
+static void become_opaque(struct hosted_client *c)
 {
-    g->opaque = true;
-    g->heartbeat[0] = '\0';
-    while (g->channels)
-        channel_forget(g->channels);
+    c->opaque = true;
+    c->heartbeat[0] = '\0';
+    while (c->channels)
+        channel_forget(c->channels);
 }
 
-bool topics_read_head(struct guest *g, bool binary, struct slice message, struct channel_frame *f)
+bool topics_read_head(struct hosted_client *c, bool binary, struct slice message, struct channel_frame *f)
 {
-    enum serializer v = (enum serializer)g->serializer;
-    if (g->opaque)
+    enum serializer v = (enum serializer)c->serializer;
+    if (c->opaque)
         return false;
     if (v == SERIALIZER_OWN)
         v = message.len && message.ptr[0] == '{' ? SERIALIZER_V1 : SERIALIZER_V2;
-    if (read_head(g, v, binary, message, f))
-        g->serializer = (uint8_t)v;
+    if (read_head(c, v, binary, message, f))
+        c->serializer = (uint8_t)v;
     else
-        become_opaque(g);
-    return !g->opaque;
+        become_opaque(c);
+    return !c->opaque;
 }
 
 static bool is_rejoined_by_gateway(const struct hosted_channel *ch)
 {
-    const struct application_settings *set = ch->guest->x.host->app->set;
+    const struct application_settings *set = ch->client->x.host->app->set;
     struct slice text = slice_make(ch->text + 1, ch->topic_len - 2u);
     for (uint32_t i = 0; i < set->rejoin_topics_count; i++)
         if (topic_match(set->rejoin_topics[i], text, SLICE_NONE) == TOPIC_MATCHES)
@@ -202,21 +202,21 @@ static bool is_rejoined_by_gateway(const struct hosted_channel *ch)
 /* A join that is not kept ends with phx_error if the node is lost. */
 static void keep_join(struct hosted_channel *ch, struct slice message)
 {
-    struct guest *g = ch->guest;
-    if (!g->request || message.len > JOIN_MAX || g->topic_bytes + message.len > TOPIC_BYTES_MAX / 2)
+    struct hosted_client *c = ch->client;
+    if (!c->request || message.len > JOIN_MAX || c->topic_bytes + message.len > TOPIC_BYTES_MAX / 2)
         return;
     ch->join = slice_dup(message);
     ch->join_len = ch->join ? (uint32_t)message.len : 0;
-    g->topic_bytes += ch->join_len;
+    c->topic_bytes += ch->join_len;
 }
 
-static struct hosted_channel *channel_new(struct guest *g, const struct channel_frame *f)
+static struct hosted_channel *channel_new(struct hosted_client *c, const struct channel_frame *f)
 {
     size_t len = f->topic.len + f->join_ref.len + f->ref.len;
-    bool fits = len <= NAME_MAX_BYTES && g->topic_bytes + len <= TOPIC_BYTES_MAX && g->channels_count < CHANNELS_MAX;
-    struct hosted_channel *ch = fits ? calloc(1, sizeof(*ch) + len) : NULL, **last = &g->channels;
+    bool fits = len <= NAME_MAX_BYTES && c->topic_bytes + len <= TOPIC_BYTES_MAX && c->channels_count < CHANNELS_MAX;
+    struct hosted_channel *ch = fits ? calloc(1, sizeof(*ch) + len) : NULL, **last = &c->channels;
     if (ch)
-        ch->self = slots_add(&guest_part(g)->topics, ch);
+        ch->self = slots_add(&client_part(c)->topics, ch);
     if (!ch || ch->self == HANDLE_NONE) {
         free(ch);
         return NULL;
@@ -225,28 +225,28 @@ static struct hosted_channel *channel_new(struct guest *g, const struct channel_
     ch->topic_len = (uint16_t)slice_keep(&at, f->topic).len;
     ch->join_ref_len = (uint16_t)slice_keep(&at, f->join_ref).len;
     ch->ref_len = (uint16_t)slice_keep(&at, f->ref).len;
-    ch->guest = g;
+    ch->client = c;
     ch->state = TOPIC_JOINING;
-    ch->push_ms = now_ms(g);
+    ch->push_ms = now_ms(c);
     while (*last)
         last = &(*last)->next;
-    g->topic_bytes += (uint32_t)len;
-    g->channels_count++;
-    g->joins_pending++;
-    metric_inc(guest_part(g)->o.metrics, METRIC_CHANNEL_JOINED);
+    c->topic_bytes += (uint32_t)len;
+    c->channels_count++;
+    c->joins_pending++;
+    metric_inc(client_part(c)->o.metrics, METRIC_CHANNEL_JOINED);
     return *last = ch;
 }
 
 /* Phoenix closes the earlier channel of a topic after its reply to the new join. */
-static void note_join(struct guest *g, const struct channel_frame *f, struct slice message)
+static void note_join(struct hosted_client *c, const struct channel_frame *f, struct slice message)
 {
-    struct hosted_channel *old = channel_of(g, f->topic);
+    struct hosted_channel *old = channel_of(c, f->topic);
     uint8_t closes_due = old && slice_eq(channel_join_ref(old), f->join_ref) ? (uint8_t)(old->closes_due + 1) : 0;
     if (old)
         channel_forget(old);
-    struct hosted_channel *ch = channel_new(g, f);
+    struct hosted_channel *ch = channel_new(c, f);
     if (!ch) {
-        become_opaque(g);
+        become_opaque(c);
         return;
     }
     ch->closes_due = closes_due;
@@ -255,54 +255,54 @@ static void note_join(struct guest *g, const struct channel_frame *f, struct sli
 }
 
 /* A channel replies in the order of the pushes, so only the last one is remembered. */
-static void note_push(struct guest *g, const struct channel_frame *f)
+static void note_push(struct hosted_client *c, const struct channel_frame *f)
 {
-    struct hosted_channel *ch = slice_eq(f->ref, json_null) ? NULL : channel_of(g, f->topic);
+    struct hosted_channel *ch = slice_eq(f->ref, json_null) ? NULL : channel_of(c, f->topic);
     if (!ch)
         return;
     set_push_ref(ch, hash_ref(f->ref));
-    ch->push_ms = now_ms(g);
+    ch->push_ms = now_ms(c);
 }
 
-void topics_note(struct guest *g, const struct channel_frame *f, struct slice message)
+void topics_note(struct hosted_client *c, const struct channel_frame *f, struct slice message)
 {
     if (slice_is(f->event, "\"phx_join\"")) {
-        note_join(g, f, message);
+        note_join(c, f, message);
     } else if (slice_is(f->event, "\"phx_leave\"")) {
-        struct hosted_channel *ch = channel_of(g, f->topic);
+        struct hosted_channel *ch = channel_of(c, f->topic);
         bool meant = ch && (slice_eq(f->join_ref, channel_join_ref(ch)) || slice_eq(f->join_ref, json_null) ||
                             slice_eq(channel_join_ref(ch), json_null));
         if (meant)
             drop_join(ch);
         if (meant && ch->state == TOPIC_JOINED)
             channel_enter(ch, TOPIC_LEAVING);
-    } else if (slice_is(f->topic, "\"phoenix\"") && f->ref.len < sizeof(g->heartbeat)) {
-        slice_cstr(f->ref, g->heartbeat, sizeof(g->heartbeat));
+    } else if (slice_is(f->topic, "\"phoenix\"") && f->ref.len < sizeof(c->heartbeat)) {
+        slice_cstr(f->ref, c->heartbeat, sizeof(c->heartbeat));
     } else {
-        note_push(g, f);
+        note_push(c, f);
     }
 }
 
 /* ---- moving to another worker ---- */
 
 /* After the announcement the client has no channels, so it is not kept waiting for one that has never replied. */
-bool topics_await_reply(const struct guest *g)
+bool topics_await_reply(const struct hosted_client *c)
 {
-    for (const struct hosted_channel *ch = g->channels; ch; ch = ch->next)
-        if ((ch->push_ref || is_pending(ch)) && now_ms(g) - ch->push_ms < REPLY_MS && (!g->restarts || ch->has_replied))
+    for (const struct hosted_channel *ch = c->channels; ch; ch = ch->next)
+        if ((ch->push_ref || is_pending(ch)) && now_ms(c) - ch->push_ms < REPLY_MS && (!c->restarts || ch->has_replied))
             return true;
     return false;
 }
 
 /* LiveView keeps no events while it has no channel, so an early phx_error would only lengthen its pause. */
-bool topics_announce_restart(struct guest *g)
+bool topics_announce_restart(struct hosted_client *c)
 {
     bool told = false;
-    g->restarts = true;
-    for (const struct hosted_channel *ch = g->channels; ch; ch = ch->next) {
+    c->restarts = true;
+    for (const struct hosted_channel *ch = c->channels; ch; ch = ch->next) {
         if (channel_is_live_view(ch))
             continue;
-        topics_push(g, channel_join_ref(ch), channel_topic(ch), "phx_error", SLICE_LIT("{\"reason\":\"restart\"}"));
+        topics_push(c, channel_join_ref(ch), channel_topic(ch), "phx_error", SLICE_LIT("{\"reason\":\"restart\"}"));
         told = true;
     }
     return told;
@@ -323,7 +323,7 @@ bool topics_may_end(struct slice frame)
 }
 
 /* Reads a binary reply (P-032), whose status goes into f->event. */
-static bool read_binary_reply(const struct guest *g, struct slice frame, struct channel_frame *f)
+static bool read_binary_reply(const struct hosted_client *c, struct slice frame, struct channel_frame *f)
 {
     struct slice *const names[] = {&f->join_ref, &f->ref, &f->topic, &f->event};
     size_t at = BINARY_REPLY_HEAD;
@@ -337,7 +337,7 @@ static bool read_binary_reply(const struct guest *g, struct slice frame, struct 
         at += len;
     }
     f->binary = true;
-    return channel_frame_normalize(f, &guest_part(g)->names) == BG_OK;
+    return channel_frame_normalize(f, &client_part(c)->names) == BG_OK;
 }
 
 static struct slice status_of(const struct channel_frame *f)
@@ -352,7 +352,7 @@ static struct slice status_of(const struct channel_frame *f)
 /* The client never hears the reply to a join of the gateway; if that is refused, it hears of the loss (H-091). */
 static bool on_join_reply(struct hosted_channel *ch, bool ok)
 {
-    struct metrics *m = guest_part(ch->guest)->o.metrics;
+    struct metrics *m = client_part(ch->client)->o.metrics;
     bool again = ch->state == TOPIC_REJOINING;
     metric_inc(m, ok ? METRIC_HOSTED_JOINS : METRIC_HOSTED_JOIN_REFUSALS);
     metric_inc(m, ok ? METRIC_CHANNEL_JOINS : METRIC_CHANNEL_JOIN_ERRORS);
@@ -368,24 +368,24 @@ static bool on_join_reply(struct hosted_channel *ch, bool ok)
     return !again;
 }
 
-bool topics_watch(struct guest *g, bool binary, struct slice frame)
+bool topics_watch(struct hosted_client *c, bool binary, struct slice frame)
 {
     struct channel_frame f;
-    if (g->opaque || g->serializer == SERIALIZER_OWN ||
-        !(binary ? read_binary_reply(g, frame, &f) : read_head(g, (enum serializer)g->serializer, false, frame, &f)))
+    if (c->opaque || c->serializer == SERIALIZER_OWN ||
+        !(binary ? read_binary_reply(c, frame, &f) : read_head(c, (enum serializer)c->serializer, false, frame, &f)))
         return true;
     bool reply = binary || slice_is(f.event, "\"phx_reply\""), closes = slice_is(f.event, "\"phx_close\"");
-    if (reply && slice_is(f.topic, "\"phoenix\"") && slice_is(f.ref, g->heartbeat))
-        g->heartbeat[0] = '\0';
-    struct hosted_channel *ch = reply || closes || slice_is(f.event, "\"phx_error\"") ? channel_of(g, f.topic) : NULL;
+    if (reply && slice_is(f.topic, "\"phoenix\"") && slice_is(f.ref, c->heartbeat))
+        c->heartbeat[0] = '\0';
+    struct hosted_channel *ch = reply || closes || slice_is(f.event, "\"phx_error\"") ? channel_of(c, f.topic) : NULL;
     if (!ch)
         return true;
     if (reply && ch->push_ref && !is_pending(ch)) {
         ch->has_replied = true;
         if (ch->push_ref == hash_ref(f.ref))
             set_push_ref(ch, 0);
-        if (!g->replies_due)
-            edge_guest_answered(g->transport);
+        if (!c->replies_due)
+            edge_guest_answered(c->transport);
     }
     if (reply)
         return !is_pending(ch) || !slice_eq(f.ref, channel_ref(ch)) ||

@@ -11,8 +11,8 @@
 #include "edge/upgrade.h"
 #include "net/ws_server.h"
 
-struct guest;      /* This is a client as that part sees it. */
-struct guest_host; /* This is a socket path of an application. */
+struct hosted_client; /* This is a client as that part sees it. */
+struct hosted_path;   /* This is a socket path of an application. */
 struct process_state;
 
 enum guest_wish {
@@ -22,7 +22,7 @@ enum guest_wish {
 };
 
 struct guest_request {
-    struct guest_host *host;
+    struct hosted_path *host;
     enum guest_wish wish;
     const struct http_head *head;
     const struct client_source *from;
@@ -36,8 +36,8 @@ enum guest_poll { GUEST_POLL_NONE, GUEST_POLL_UNKNOWN_TOKEN, GUEST_POLL_SESSION 
 struct guest_ops {
     void *ctx;
     /* Returns the path that serves a request which came to that port, or NULL. *config lives as long as the edge. */
-    struct guest_host *(*find)(void *ctx, const struct http_head *h, uint16_t port,
-                               const struct socket_config **config);
+    struct hosted_path *(*find)(void *ctx, const struct http_head *h, uint16_t port,
+                                const struct socket_config **config);
     /* Tells whether a path that find() does not know may be one that an application has not told yet. */
     bool (*may_be_ours)(void *ctx);
     enum guest_poll (*polls)(void *ctx, const struct http_head *h);
@@ -47,30 +47,30 @@ struct guest_ops {
     /* The client has left before the answer. */
     void (*forget)(void *ctx, handle_t asked);
     /* The guest may use t until end(). v is SERIALIZER_OWN unless the gateway has channels on that socket too. */
-    void (*begin)(struct guest *g, struct transport *t, enum serializer v);
+    void (*begin)(struct hosted_client *g, struct transport *t, enum serializer v);
     /* Takes a message, a ping or a pong of the client. Text is not checked for UTF-8. */
-    void (*message)(struct guest *g, enum frame_type type, struct slice payload);
+    void (*message)(struct hosted_client *g, enum frame_type type, struct slice payload);
     /* This is transport_handlers.idle. */
-    bool (*idle)(struct guest *g, uint32_t timeout_ms);
+    bool (*idle)(struct hosted_client *g, uint32_t timeout_ms);
     /* These two add to what people see of the client. */
-    void (*show)(const struct guest *g, struct edge_client *to);
-    void (*state)(const struct guest *g, struct process_state *st);
+    void (*show)(const struct hosted_client *g, struct edge_client *to);
+    void (*state)(const struct hosted_client *g, struct process_state *st);
     /* This is the last call for each guest that was admitted, also for one that never began. */
-    void (*end)(struct guest *g);
+    void (*end)(struct hosted_client *g);
     /* Tells whether the application has a PubSub, on which its sockets hear "disconnect" by themselves. */
-    bool (*has_pubsub)(const struct guest *g);
+    bool (*has_pubsub)(const struct hosted_client *g);
     /* These three serve the move to another worker (P-085). The first ends a guest whose session can go on without this
      * worker, and then returns true. */
-    bool (*release)(struct guest *g);
+    bool (*release)(struct hosted_client *g);
     /* Tells whether the application owes the client a reply that is worth waiting for. */
-    bool (*awaits_reply)(const struct guest *g);
+    bool (*awaits_reply)(const struct hosted_client *g);
     /* Sends phx_error for its channels, which stay, and takes no more joins. Returns whether any was sent. */
-    bool (*announce_restart)(struct guest *g);
+    bool (*announce_restart)(struct hosted_client *g);
 };
 
 /* An application's yes. The slices are read before the call returns. */
 struct guest_admission {
-    struct guest *guest;
+    struct hosted_client *guest;
     struct slice id;      /* edge_disconnect() and the limit for each user know the socket by it. It may be empty. */
     struct slice headers; /* These lines go into the 101. */
     uint32_t timeout_ms;  /* This and the next two are ignored where the path is also in the configuration. */

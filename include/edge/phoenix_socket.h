@@ -17,7 +17,7 @@
 /* What the sockets of one edge share. */
 enum { CHANNEL_WATCHES_MAX = 4 };
 
-struct guest;
+struct hosted_client;
 
 struct phoenix {
     const struct guest_ops *guests; /* NULL: all channels are ours */
@@ -66,7 +66,7 @@ void phoenix_socket_fini(struct phoenix_socket *s);
 void phoenix_socket_seat(struct phoenix_socket *s, struct client_source *from, struct gate_user *user);
 /* Its topics that are not ours are the guest's, which is taken over (*g becomes NULL), known by id if that is not empty, and
  * begins. BG_ENOMEM. */
-int phoenix_socket_host(struct phoenix_socket *s, struct guest **g, struct slice id) MUST_CHECK;
+int phoenix_socket_host(struct phoenix_socket *s, struct hosted_client **g, struct slice id) MUST_CHECK;
 /* The process that stands for it; HANDLE_NONE when there was no room for one. */
 handle_t phoenix_socket_process(const struct phoenix_socket *s);
 /* Fills what the socket knows: user, address, path, channels. */

@@ -9,7 +9,7 @@
 #include "edge/http_routes.h"
 
 struct guest_admission;
-struct guest_host;
+struct hosted_path;
 
 /* The sockets that clients can reach. */
 struct socket_paths {
@@ -38,8 +38,8 @@ struct upgrade {
     struct slice key; /* It points into the request head. */
     enum deflate_offer deflate;
     struct identity who;
-    struct guest_host *host; /* If this is set, that application decides last, and has the channels. */
-    bool forwards;           /* The path is only an application's, so none of the gateway's checks apply. */
+    struct hosted_path *host; /* If this is set, that application decides last, and has the channels. */
+    bool forwards;            /* The path is only an application's, so none of the gateway's checks apply. */
     struct guest_admission
         *admission;                /* The application has admitted the client. Its guest is NULL once it is taken. */
     const struct refusal *refusal; /* A client that a service refuses gets this answer, or else 403. */

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "c_src/hosted/hosted_internal.h"
+#include "c_src/hosted/node.h"
 #include "cluster/otp/dist_dispatch.h"
 #include "sim_hosted.h"
 #include "term_text.h"
@@ -346,8 +346,8 @@ static void check_empty(struct hosting *w)
     for (uint32_t i = 0; i < HOSTING; i++) {
         const struct app_node *n = h->apps[0].nodes[i];
         processes += n->pid != HANDLE_NONE;
-        sim_rule(w->s, n->guests_count + n->busy + n->connects.used == 0,
-                 "%s has %u clients, %u admissions and %zu connects", n->at.name, n->guests_count, n->busy,
+        sim_rule(w->s, n->clients_count + n->busy + n->connects.used == 0,
+                 "%s has %u clients, %u admissions and %zu connects", n->at.name, n->clients_count, n->busy,
                  n->connects.used);
     }
     sim_rule(w->s, process_count(w->processes) == processes, "%u processes are left",

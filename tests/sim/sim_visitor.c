@@ -186,7 +186,7 @@ static void part(struct visitor *v)
 }
 
 /* Does what admission.c does for an upgrade. Without a guest, all channels are the gateway's. */
-static void let_in(struct hosting *w, struct visitor *v, struct guest *g, struct slice id)
+static void let_in(struct hosting *w, struct visitor *v, struct hosted_client *g, struct slice id)
 {
     static const struct channel_config channels[] = {{.topic = "api:*",
                                                       .event = "phoenix_gen_api",
@@ -312,7 +312,7 @@ void visitor_come(struct hosting *w, struct visitor *v)
     (void)snprintf(request, sizeof(request), "GET /socket/websocket?who=%u&visit=%u%s HTTP/1.1\r\nHost: h\r\n\r\n",
                    index, v->visit, v->quick ? "&quick_rejoin=true" : "");
     assert_always(http_head_parse(slice_str(request), &head, &used, NULL) == BG_OK);
-    struct guest_host *host = ops->find(ops->ctx, &head, 0, &config);
+    struct hosted_path *host = ops->find(ops->ctx, &head, 0, &config);
     sim_trace(w->s, "client %u comes%s%s", index, host ? "" : " for functions only", v->quick ? ", quick" : "");
     if (!host && v->v != SERIALIZER_OWN) {
         let_in(w, v, NULL, SLICE_NONE);

@@ -8,14 +8,14 @@
 
 #include <stdlib.h>
 
-#include "c_src/hosted/hosted_internal.h"
+#include "c_src/hosted/client.h"
 #include "cluster/otp/node_loader.h"
 
 enum { RIG_CLIENTS = 4, RIG_COLLECTOR = 5 };
 
 struct rig_client {
     struct transport *transport; /* It is NULL unless the client is in. */
-    struct guest *guest;
+    struct hosted_client *guest;
     handle_t asked; /* It is set while the client waits for an answer. */
     unsigned status, close_code;
     bool deaf;        /* It reads nothing. */
@@ -150,7 +150,7 @@ static inline int rig_tcp(const struct transport *t)
 static inline void rig_ended(struct phoenix_socket *s)
 {
     struct rig_client *c = (struct rig_client *)s;
-    struct guest *g = c->guest;
+    struct hosted_client *g = c->guest;
     c->guest = NULL;
     rig.ops->end(g);
 }
@@ -160,7 +160,7 @@ static inline void rig_release(struct phoenix_socket *s)
     ((struct rig_client *)s)->transport = NULL;
 }
 
-static inline struct transport *rig_seat(struct rig_client *c, struct guest *g, const struct transport_ops *ops)
+static inline struct transport *rig_seat(struct rig_client *c, struct hosted_client *g, const struct transport_ops *ops)
 {
     c->transport = calloc(1, sizeof(*c->transport));
     assert_always(c->transport);
@@ -328,7 +328,7 @@ static inline void rig_request(unsigned i, enum guest_wish wish, const char *hea
     bool waits;
     size_t used;
     assert_always(http_head_parse(slice_str(head_text), &head, &used, NULL) == BG_OK);
-    struct guest_host *host = rig.ops->find(rig.ops->ctx, &head, 0, &config);
+    struct hosted_path *host = rig.ops->find(rig.ops->ctx, &head, 0, &config);
     c->close_code = 0;
     buf_reset(&c->heard);
     if (host)
@@ -401,7 +401,7 @@ static inline void rig_end(struct dist_link *l)
     rig_leave(&rig.session);
     transports_flush(&rig.transports);
     assert_always(rig.h->exchanges.count == 0 && rig.h->asked.count == 0 && rig.h->topics.count == 0);
-    assert_always(rig_node()->busy == 0 && rig_node()->guests_count == 0 && rig_node()->pollers == 0);
+    assert_always(rig_node()->busy == 0 && rig_node()->clients_count == 0 && rig_node()->pollers == 0);
     rig_link(l, false);
     hosted_free(rig.h);
     node_registry_fini(&rig.registry);

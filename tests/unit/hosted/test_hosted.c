@@ -162,7 +162,7 @@ static void an_unknown_number_takes_the_node_from_its_clients(void **state)
     (void)state;
     tell(connect_client(0), "0");
     assert_int_equal(rig_node()->state, NODE_CLOSED);
-    assert_int_equal(ann->guest->state, GUEST_LOST);
+    assert_int_equal(ann->guest->state, CLIENT_LOST);
 }
 
 /* */
@@ -384,7 +384,7 @@ static void a_node_keeps_its_clients_while_rex_is_held_up(void **state)
     assert_non_null(rig.done);
     rig_answer(CALL_TIMEOUT, SLICE_NONE);
     pass_seconds(10, 0);
-    assert_int_equal(ann->guest->state, GUEST_SETTLED);
+    assert_int_equal(ann->guest->state, CLIENT_SETTLED);
     (void)connect_client(1);
 }
 
@@ -395,7 +395,7 @@ static void a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_on
     (void)connect_client(0);
     pass_seconds(30, 20);
     assert_true(rig_node()->slow);
-    assert_int_equal(ann->guest->state, GUEST_SETTLED);
+    assert_int_equal(ann->guest->state, CLIENT_SETTLED);
     (void)connect_client(1);
     pass_seconds(3, 0);
     assert_false(rig_node()->slow);
@@ -413,7 +413,7 @@ static void a_node_is_silent_only_when_no_batch_comes_either(void **state)
     assert_int_equal(rig_node()->state, NODE_READY);
     pass_seconds(6, 1000);
     assert_int_equal(rig_node()->state, NODE_SILENT);
-    assert_int_not_equal(ann->guest->state, GUEST_SETTLED);
+    assert_int_not_equal(ann->guest->state, CLIENT_SETTLED);
 }
 
 /* The payload is that of {{v1, <<"id">>, Pid, <<"topic">>}, 0, 0}, with a pid of svc@h. */

@@ -1,0 +1,79 @@
+/* app.h: the applications, with their lists of nodes (hosted_members.c) and their socket paths (hosted_paths.c). */
+#ifndef BEAMGATE_HOSTED_APP_H
+#define BEAMGATE_HOSTED_APP_H
+
+#include "base/log.h"
+#include "edge/guest.h"
+#include "hosted/hosted_nodes.h"
+
+struct hosted {
+    struct hosted_options o;
+    struct guest_ops ops;
+    struct hosted_watcher watcher;
+    struct app *apps;
+    struct slots exchanges; /* A handle is the Id by which a node knows the request. */
+    struct slots asked;     /* These exchanges have a client that waits at the edge. */
+    struct slots topics;
+    struct map sessions;    /* These are the applications' long-polling sessions, by their tokens. */
+    struct buf text, names; /* These are scratch space. */
+};
+
+/* A socket path of an application. It stays, whatever nodes come and go. */
+struct hosted_path {
+    struct socket_config config;
+    struct app *app;
+    struct hosted_path *next;
+    bool listed; /* applications[].paths has it. */
+    bool warned; /* The log has said that another application has it too. */
+    char path[];
+};
+
+enum { PUBSUBS_MAX = 4 };
+
+struct app {
+    struct hosted *h;
+    const struct application_settings *set;
+    struct node_set *members;
+    struct app_node **nodes; /* The members come first, in their order, then former ones that are still in use. */
+    uint32_t nodes_count;
+    struct timer sweep;  /* It frees former members. */
+    struct timer hasten; /* See app_hasten(). */
+    bool learnt;         /* A node has told its paths. */
+    bool has_pubsub;
+    char *joined[PUBSUBS_MAX]; /* The gateway has joined these PubSubs. A deploy may rename one. */
+    char url_host[256];
+    struct hosted_path *hosts;
+    struct list waiting; /* These exchanges wait for a node with room. */
+    struct timer give;
+    struct list lost;    /* These clients have lost their node, and wait for their turn to move. */
+    struct list closing; /* These have lost it, and are about to be closed. */
+    struct timer pace;
+    uint64_t next_moves_us;
+};
+
+/* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */
+int app_members_init(struct app *app, struct err *e);
+void app_members_fini(struct app *app);
+/* Returns its node of that name, which may be a former member, or NULL. */
+struct app_node *node_named(const struct app *app, struct slice name);
+/* Tells whether one of its nodes takes clients. */
+bool app_is_available(const struct app *app);
+/* Looks for its nodes that are away without the usual pauses, while clients wait or a node drains. */
+void app_hasten(struct app *app);
+/* Tells whether only a pattern makes it a member (N-046). */
+bool node_by_pattern(const struct app_node *n);
+
+/* Returns the record of a path, which the first call makes. Returns NULL without memory, or if there are too many. */
+struct hosted_path *host_need(struct app *app, struct slice path);
+/* This is guest_ops.find. */
+struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t port,
+                              const struct socket_config **config);
+/* Tells whether the path is one of the socket's own routes, and so cannot be a page. */
+bool host_has_route(const struct hosted_path *host, struct slice path);
+bool any_host_has_route(const struct hosted *h, struct slice path);
+/* Tells whether a node has that socket, or may get requests for that path without one. */
+bool host_is_on(const struct hosted_path *host, const struct app_node *n);
+/* Warns if nothing tells the clients of this path from those of another application. */
+void host_check_taken(struct hosted_path *host);
+
+#endif

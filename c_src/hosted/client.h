@@ -1,0 +1,87 @@
+/* client.h: a client whose socket is a process on a node. The gateway is a remote web server for that socket: it
+ * forwards requests and frames, and imitates no rule of Phoenix. */
+#ifndef BEAMGATE_HOSTED_CLIENT_H
+#define BEAMGATE_HOSTED_CLIENT_H
+
+#include "exchange.h"
+
+enum hosted_client_state {
+    CLIENT_ASKING, /* It waits for its first admission. */
+    CLIENT_SETTLED,
+    CLIENT_LOST,   /* It is in app->lost. */
+    CLIENT_MOVING, /* It waits for an admission on another node. */
+    CLIENT_CLOSING
+};
+
+struct hosted_client {
+    struct exchange x;
+    struct app_node *node; /* It is NULL unless the client is settled. */
+    struct list of_node;   /* It is in node->clients, app->lost or app->closing. */
+    struct transport *transport;
+    struct saved_request *request;   /* It is NULL if the client will never move. */
+    struct hosted_channel *channels; /* They are in the order of joining. */
+    struct client_buf *held;         /* These messages of the client wait to be sent. It may be NULL. */
+    struct poll_bridge *bridge;      /* It is set if the gateway polls the application for the client. */
+    struct poll_session *session;    /* It is set if the client polls the application itself. */
+    uint64_t ticket;
+    handle_t asked;
+    struct remote_pid pid; /* This is its process on the node. */
+    uint32_t unacked;      /* The node has not returned credit for so much of the client's frames. */
+    uint32_t unwritten;    /* The node has not had credit for so much of its frames. */
+    uint32_t topic_bytes;
+    uint16_t channels_count;
+    uint16_t joins_pending;
+    uint16_t replies_due;    /* So many channels have a push without a reply. */
+    char heartbeat[14];      /* This is the ref of a heartbeat without an answer, as JSON, or "". */
+    uint8_t state;           /* enum hosted_client_state */
+    uint8_t serializer;      /* It is SERIALIZER_OWN until the client has shown that it speaks V1 or V2. */
+    uint8_t told_serializer; /* The node has named this one. */
+    uint8_t backoff;
+    bool opaque : 1; /* Its topics are not known, so it cannot move. */
+    bool quick : 1;  /* It has asked for the quick rejoin. */
+    bool paused : 1;
+    bool restarts : 1;  /* It has been told that its worker is replaced. */
+    bool off_route : 1; /* Its path is no route of a socket. */
+    bool any_text : 1;  /* The application takes text that is not UTF-8. */
+};
+
+static inline struct hosted *client_part(const struct hosted_client *c)
+{
+    return c->x.host->app->h;
+}
+
+/* Returns a client on no node, or NULL without memory. */
+struct hosted_client *client_new(struct hosted_path *host, uint64_t address) MUST_CHECK;
+/* These four are guest_ops.begin, .end, .show and .state. */
+void client_begin(struct hosted_client *c, struct transport *t, enum serializer v);
+void client_end(struct hosted_client *c);
+void client_show(const struct hosted_client *c, struct edge_client *to);
+void client_put_state(const struct hosted_client *c, struct process_state *st);
+/* This is exchange_ops.forget of a client. */
+void client_forget(struct exchange *x);
+/* Counts it among the clients of that node. */
+void client_settle(struct hosted_client *c, struct app_node *n);
+/* Takes it off its node, and ends its requests there. */
+void client_leave_node(struct hosted_client *c);
+
+/* Starts the admission of a WebSocket, or of a session of the gateway's long polling. See guest_ops.request. */
+handle_t admit_request(struct hosted *h, const struct guest_request *req);
+/* Node n has upgraded its request. c may have ended when this returns. */
+void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct item *it);
+/* Node n has admitted it, for the first time or after a move. c may have ended when this returns. */
+void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_admission *a);
+/* The application has answered its admission with that response instead. c has ended when this returns. */
+void admit_refused(struct hosted_client *c, const struct item *response);
+/* No node has answered its admission. c has ended when this returns. */
+void admit_unanswered(struct hosted_client *c, unsigned status);
+
+/* The client has lost its node. It is moved or closed in a later turn of the loop. */
+void client_lose_node(struct hosted_client *c);
+/* Starts the move of a lost client at once. */
+void client_move(struct hosted_client *c);
+/* Another node has admitted it. c may have ended when this returns. */
+void client_moved(struct hosted_client *c);
+/* This is the function of app->pace. */
+void app_pace_moves(struct timer *t);
+
+#endif

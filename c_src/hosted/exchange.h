@@ -1,0 +1,72 @@
+/* exchange.h: one HTTP request on one node, the queue for admissions, and the request as a term. */
+#ifndef BEAMGATE_HOSTED_EXCHANGE_H
+#define BEAMGATE_HOSTED_EXCHANGE_H
+
+#include "node.h"
+
+/* A client's request, kept so that another node can get it. It is one allocation, for free(). */
+struct saved_request {
+    uint32_t pairs_len, headers_len, query_len, headers_count;
+    bool has_origin;
+    char bytes[];
+};
+
+/* What a long-polling request of the gateway's own adds to a saved one. */
+struct request_extra {
+    struct slice method, token, content_type, body;
+};
+
+/* Returns the number that stands for the client's address in quotas. */
+uint64_t request_address(const struct guest_request *req);
+/* Returns NULL without memory. */
+struct saved_request *request_save(const struct guest_request *req) MUST_CHECK;
+/* Appends the map that the module makes a Plug.Conn of. */
+void request_put(struct buf *out, const struct saved_request *saved, const struct request_extra *extra);
+
+struct exchange;
+
+struct exchange_ops {
+    /* Appends the request. It is called again for each node that is tried. */
+    void (*put_request)(const struct exchange *x, struct buf *out);
+    /* Takes an item that is no frame, from node n. An item that ends the request has ended x already. */
+    void (*item)(struct exchange *x, struct app_node *n, const struct item *it);
+    /* No node has answered, and x has ended. */
+    void (*failed)(struct exchange *x);
+    /* The client has left the edge before the answer. It is NULL if x is not in hosted.asked. */
+    void (*forget)(struct exchange *x);
+};
+
+/* One request on one node, and after an upgrade its stream of frames. */
+struct exchange {
+    const struct exchange_ops *ops;
+    struct hosted_path *host;
+    struct app_node *node; /* It is NULL unless the request is on a node. */
+    struct list link;      /* It is in app->waiting or node->exchanges until the answer. */
+    handle_t id;
+    uint64_t address; /* This is request_address() of the client. */
+    struct timer timer;
+    uint8_t tries, waited;
+    bool admits;   /* It runs the socket's connect, and so needs one of the node's places. */
+    bool placed;   /* It holds such a place. */
+    bool pinned;   /* No other node may be asked. */
+    bool upgraded; /* It is the x of a client, and gets frames. */
+};
+
+void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct hosted_path *host, uint64_t address);
+/* Sends an admission to the node with the fewest clients, as soon as one has room. */
+void exchange_admit(struct exchange *x);
+/* Sends a request that may take any time to that node, or to any for NULL. Returns false if that fails at once. */
+bool exchange_send(struct exchange *x, struct app_node *n) MUST_CHECK;
+/* Ends it without a callback; later items of its Id are dropped. It may be started again. */
+void exchange_end(struct exchange *x);
+/* Takes an item that is no frame. x is NULL if the Id is not known. */
+void exchange_item(struct exchange *x, struct app_node *n, const struct item *it);
+/* Fails those that have no answer from the node yet; with polls_only, only those that are no admissions. */
+void exchanges_fail(struct app_node *n, bool polls_only);
+/* Ends the process of an upgrade that no client waits for. */
+void exchange_dismiss(const struct app_node *n, const struct item *upgraded);
+/* Gives out the free places in the next turn of the loop, by app_give_places(). */
+void app_give_soon(struct app *app);
+void app_give_places(struct timer *t);
+
+#endif

@@ -1,0 +1,32 @@
+/* frames.h: passes a client's frames unchanged in both directions (hosted_frames.c), under flow control
+ * (hosted_flow.c). */
+#ifndef BEAMGATE_HOSTED_FRAMES_H
+#define BEAMGATE_HOSTED_FRAMES_H
+
+#include "client.h"
+
+/* These two are guest_ops.message and .idle. */
+void frames_from_client(struct hosted_client *c, enum frame_type type, struct slice payload);
+bool frames_idle(struct hosted_client *c, uint32_t timeout_ms);
+/* Sends a message of the client to its node. Returns false if c has ended. */
+bool frames_send(struct hosted_client *c, enum frame_type type, struct slice payload);
+/* Writes a frame of the application to the client. shared may be NULL. may_end is topics_may_end() of it. */
+void frames_to_client(struct hosted_client *c, enum frame_type type, struct slice payload, struct shared_frames *shared,
+                      bool may_end);
+
+/* Counts a message of the client against its window, and stops reading from the client when that is full. */
+void flow_take_credit(struct hosted_client *c, size_t len);
+/* Gives the client up to so much of its window back. */
+void flow_give_credit(struct hosted_client *c, uint64_t credit);
+/* Counts a frame to the client, for which the node gets credit once it is written. */
+void flow_count_frame(struct hosted_client *c, size_t len);
+/* Keeps a message in c->held. Returns false if c has ended for lack of room. */
+bool flow_hold(struct hosted_client *c, enum frame_type type, struct slice payload);
+/* Reads the held message at *at, and moves *at behind it. Returns false at the end. */
+bool flow_next_held(const struct client_buf *held, size_t *at, enum frame_type *type, struct slice *payload);
+/* Closes a client for which too much waits, and returns false. */
+bool flow_overflow(struct hosted_client *c);
+/* Calls fn by c->x.timer, later each time while c->backoff is not reset. */
+void flow_look_later(struct hosted_client *c, timer_fn *fn);
+
+#endif

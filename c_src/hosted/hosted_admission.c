@@ -1,0 +1,148 @@
+/* hosted_admission.c: asks a node to admit a client, and applies the answer and the socket's options. */
+#include "polling.h"
+
+enum {
+    TIMEOUT_MS = 60000,
+    FRAME_BYTES = 10000000,
+    BANDIT_FRAME_BYTES = 8000000,
+    FRAME_BYTES_MAX = 1 << 30,
+    TIMEOUT_MAX_MS = (1 << 28) - 1,
+    UPGRADE_HEADERS_MAX = 16 * 1024
+};
+
+static bool asks_for_quick_rejoin(struct hosted *h, struct slice query)
+{
+    buf_reset(&h->text);
+    return http_query_get(query, "quick_rejoin", &h->text) == BG_OK && slice_is(buf_slice(&h->text), "true");
+}
+
+handle_t admit_request(struct hosted *h, const struct guest_request *req)
+{
+    struct hosted_client *c = client_new(req->host, request_address(req));
+    if (!c)
+        return HANDLE_NONE;
+    c->ticket = req->ticket;
+    c->quick = asks_for_quick_rejoin(h, req->head->query);
+    c->off_route = !host_has_route(req->host, req->head->path);
+    c->request = request_save(req);
+    c->asked = slots_add(&h->asked, &c->x);
+    if (!c->request || c->asked == HANDLE_NONE || (req->wish == GUEST_POLLING && !bridge_init(c))) {
+        client_end(c);
+        return HANDLE_NONE;
+    }
+    exchange_admit(&c->x);
+    return c->asked;
+}
+
+static uint64_t take_ticket(struct hosted_client *c)
+{
+    slots_remove(&client_part(c)->asked, c->asked);
+    c->asked = HANDLE_NONE;
+    return c->ticket;
+}
+
+void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_admission *a)
+{
+    bool moves = c->state == CLIENT_MOVING;
+    client_settle(c, n);
+    if (!moves) {
+        a->guest = c;
+        edge_admit(client_part(c)->o.edge, take_ticket(c), a);
+    } else if (edge_set_guest_id(c->transport, a->id) == BG_OK) {
+        client_moved(c);
+    } else {
+        transport_close(c->transport, CLOSE_RESTART);
+    }
+}
+
+/* The gateway never invents the refusal of a join: a client that no node takes is closed, and connects again (A-057).
+ */
+void admit_unanswered(struct hosted_client *c, unsigned status)
+{
+    struct hosted *h = client_part(c);
+    metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
+    if (c->transport) {
+        transport_close(c->transport, CLOSE_RESTART);
+        return;
+    }
+    forward_status(h, take_ticket(c), status);
+    client_end(c);
+}
+
+void admit_refused(struct hosted_client *c, const struct item *response)
+{
+    if (response->number == 403 && c->request->has_origin)
+        log_limited(LOG_INFO, "hosted", "the application has refused a client",
+                    "path=%s hint=\"its log says why; check_origin and url of the endpoint decide about the Origin\"",
+                    c->x.host->path);
+    if (!c->transport)
+        forward_response(client_part(c), take_ticket(c), response, c->off_route);
+    admit_unanswered(c, 503); /* The ticket is used, so this only counts and ends it. */
+}
+
+static uint32_t bounded(uint32_t value, uint32_t most)
+{
+    return value < most ? value : most;
+}
+
+static uint32_t size_limit(struct slice options, const char *key, uint32_t fallback)
+{
+    uint32_t most = item_number(options, key, fallback);
+    return most ? bounded(most, FRAME_BYTES_MAX) : FRAME_BYTES_MAX;
+}
+
+/* Cowboy applies max_frame_size to the whole message. Bandit, which is known by its code for idle clients, applies it
+ * to each frame with its header, and has limits of their own for fragments and for inflating (A-087). */
+static void take_limits(struct slice options, struct guest_admission *a)
+{
+    bool bandit = item_number(options, "timeout_code", CLOSE_PROTOCOL) == CLOSE_PROTOCOL;
+    uint32_t frame = size_limit(options, "max_frame_size", bandit ? BANDIT_FRAME_BYTES : FRAME_BYTES);
+    a->max_message_bytes = frame;
+    if (!bandit)
+        return;
+    uint32_t header = frame >= 65536 + 14 ? 14 : frame >= 126 + 8 ? 8 : 6;
+    a->wire.frame_bytes = frame > header ? frame - header : frame;
+    a->wire.fragmented_bytes =
+        size_limit(options, "max_fragmented_message_size", frame > BANDIT_FRAME_BYTES ? frame : BANDIT_FRAME_BYTES);
+    a->wire.inflate_ratio = (uint16_t)bounded(item_number(options, "max_inflate_ratio", 0), UINT16_MAX);
+    if (a->wire.fragmented_bytes > frame)
+        a->max_message_bytes = a->wire.fragmented_bytes;
+}
+
+static enum serializer serializer_of(struct slice options)
+{
+    struct slice module = item_text(options, "serializer");
+    if (slice_is(module, "Elixir.Phoenix.Socket.V2.JSONSerializer"))
+        return SERIALIZER_V2;
+    return slice_is(module, "Elixir.Phoenix.Socket.V1.JSONSerializer") ? SERIALIZER_V1 : SERIALIZER_OWN;
+}
+
+void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct item *it)
+{
+    enum serializer v = serializer_of(it->options);
+    bool changed = c->transport && v != c->told_serializer;
+    struct guest_admission a = {
+        .id = item_text(it->options, "id"),
+        .timeout_ms = bounded(item_number(it->options, "timeout", TIMEOUT_MS), TIMEOUT_MAX_MS),
+        .own_serializer = v == SERIALIZER_OWN && item_text(it->options, "serializer").len > 0,
+        .compress = slice_is(item_text(it->options, "compress"), "true"),
+    };
+    struct buf headers;
+    buf_init(&headers, UPGRADE_HEADERS_MAX);
+    take_limits(it->options, &a);
+    c->any_text = slice_is(item_text(it->options, "validate_text"), "false");
+    c->pid = item_pid(it);
+    c->told_serializer = (uint8_t)v;
+    if (!c->transport)
+        c->serializer = (uint8_t)v;
+    if (!changed && item_put_headers(it->headers, &headers)) {
+        a.headers = buf_slice(&headers);
+        admit_accepted(c, n, &a);
+    } else {
+        log_limited(LOG_WARNING, "hosted", "an upgrade cannot be passed on", "path=%s reason=\"%s\"", c->x.host->path,
+                    changed ? "the next node has another serializer" : "its headers are not valid");
+        client_settle(c, n); /* So its process hears of the end. */
+        admit_unanswered(c, 500);
+    }
+    buf_fini(&headers);
+}

@@ -1,0 +1,99 @@
+/*
+ * hosted_flow.c: flow control by credit. The gateway stops reading from a client whose process has not taken its frames
+ * (A-081), and the process stops sending while the gateway has not written its frames (A-083).
+ */
+#include "frames.h"
+
+enum {
+    IN_WINDOW = 64 * 1024,
+    IN_FRAME_COST = 2048,
+    OUT_CREDIT = 256 * 1024, /* The node's window is four times as large. */
+    OUT_FRAME_COST = 64,
+    HELD_MAX = 16 * 1024 * 1024,
+    HELD_HEAD = 5,
+    BACKOFF_MAX = 7 /* A client that does not read is looked at every 2^7 ms. */
+};
+
+static void check_window(struct hosted_client *c)
+{
+    bool full = c->unacked >= IN_WINDOW;
+    if (full != c->paused && !c->bridge)
+        transport_pause(c->transport, full);
+    c->paused = full;
+}
+
+void flow_take_credit(struct hosted_client *c, size_t len)
+{
+    c->unacked += (uint32_t)len + IN_FRAME_COST;
+    check_window(c);
+}
+
+void flow_give_credit(struct hosted_client *c, uint64_t credit)
+{
+    c->unacked -= credit < c->unacked ? (uint32_t)credit : c->unacked;
+    check_window(c);
+}
+
+bool flow_overflow(struct hosted_client *c)
+{
+    log_limited(LOG_WARNING, "hosted", "too much waits for the application, closing the client", "conn=%u",
+                c->transport->id);
+    transport_close(c->transport, CLOSE_TRY_LATER);
+    return false;
+}
+
+bool flow_hold(struct hosted_client *c, enum frame_type type, struct slice payload)
+{
+    struct transports *all = c->transport->shared;
+    uint8_t head[HELD_HEAD] = {(uint8_t)type};
+    if (!c->held)
+        c->held = client_buf_get(&all->bufs, HELD_MAX);
+    if (!c->held)
+        return flow_overflow(c);
+    c->held->asker = c->transport->asker ? c->transport->asker : &all->others;
+    if (!asker_fits(c->held->asker, &all->bufs.kept, payload.len))
+        return flow_overflow(c);
+    put_be32(head + 1, (uint32_t)payload.len);
+    buf_add(&c->held->b, head, sizeof(head));
+    buf_add_slice(&c->held->b, payload);
+    client_buf_count(&all->bufs, c->held);
+    return buf_ok(&c->held->b) || flow_overflow(c);
+}
+
+bool flow_next_held(const struct client_buf *held, size_t *at, enum frame_type *type, struct slice *payload)
+{
+    if (!held || *at >= held->b.len)
+        return false;
+    const uint8_t *head = held->b.data + *at;
+    *type = (enum frame_type)head[0];
+    *payload = slice_make(head + HELD_HEAD, get_be32(head + 1));
+    *at += HELD_HEAD + payload->len;
+    return true;
+}
+
+void flow_look_later(struct hosted_client *c, timer_fn *fn)
+{
+    c->x.timer.fn = fn;
+    timer_arm_in(client_part(c)->o.timers, &c->x.timer, UINT64_C(1000) << c->backoff);
+    if (c->backoff < BACKOFF_MAX)
+        c->backoff++;
+}
+
+static void return_credit(struct timer *t)
+{
+    struct hosted_client *c = container_of(t, struct hosted_client, x.timer);
+    size_t unsent = transport_unsent(c->transport);
+    if (unsent + OUT_CREDIT <= c->unwritten && node_tell(c->node, c->pid, "written", c->unwritten - unsent)) {
+        c->unwritten = (uint32_t)unsent;
+        c->backoff = 0;
+    }
+    if (c->unwritten >= 2 * OUT_CREDIT)
+        flow_look_later(c, return_credit);
+}
+
+void flow_count_frame(struct hosted_client *c, size_t len)
+{
+    c->unwritten += (uint32_t)len + OUT_FRAME_COST;
+    if (c->unwritten >= 2 * OUT_CREDIT && !timer_armed(&c->x.timer))
+        return_credit(&c->x.timer);
+}

@@ -1,0 +1,55 @@
+/* topics.h: the topics that a client has joined, as its frames show them. */
+#ifndef BEAMGATE_HOSTED_TOPICS_H
+#define BEAMGATE_HOSTED_TOPICS_H
+
+#include "client.h"
+
+enum topic_state { TOPIC_JOINING, TOPIC_JOINED, TOPIC_LEAVING, TOPIC_REJOINING };
+
+/* A topic that a client has joined, or joins. */
+struct hosted_channel {
+    struct hosted_client *client;
+    struct hosted_channel *next;
+    handle_t self;
+    char *join; /* This is the client's join, if another node may get it, or NULL. */
+    uint32_t join_len;
+    uint32_t push_ref; /* This is a hash of the ref of its last push, or 0 once that has its reply. */
+    uint32_t push_ms;  /* This is the time of that push or of the join, and wraps around. */
+    uint16_t topic_len, join_ref_len, ref_len;
+    uint8_t state;      /* enum topic_state */
+    uint8_t closes_due; /* So many phx_close are for earlier joins with the same join_ref. */
+    bool has_replied;   /* The application has replied to a push on it. */
+    char text[];        /* These are topic, join_ref and ref, as JSON. */
+};
+
+struct slice channel_topic(const struct hosted_channel *ch);
+/* Returns joining, joined or leaving. */
+const char *channel_state(const struct hosted_channel *ch);
+void channel_enter(struct hosted_channel *ch, enum topic_state state);
+/* Returns the channel of a topic, which is JSON, or NULL. */
+struct hosted_channel *channel_of(const struct hosted_client *c, struct slice topic);
+/* Frees it. Nobody is told. */
+void channel_forget(struct hosted_channel *ch);
+/* Sends the client phx_error for it, and frees it. */
+void channel_lost(struct hosted_channel *ch);
+/* Reads the head of a client's message. If it is neither V1 nor V2, the client becomes opaque and this returns false.
+ */
+bool topics_read_head(struct hosted_client *c, bool binary, struct slice message, struct channel_frame *f);
+/* Returns whether it is the channel of a LiveView. */
+bool channel_is_live_view(const struct hosted_channel *ch);
+/* Notes a join, a leave, a push or a heartbeat that goes to the node. */
+void topics_note(struct hosted_client *c, const struct channel_frame *f, struct slice message);
+/* Tells cheaply whether a text frame of the application may be phx_close or phx_error. */
+bool topics_may_end(struct slice frame);
+/* Notes what a frame of the application says of the topics. Returns false if the client must not get it. */
+bool topics_watch(struct hosted_client *c, bool binary, struct slice frame);
+/* These two are guest_ops.awaits_reply and .announce_restart. */
+bool topics_await_reply(const struct hosted_client *c);
+bool topics_announce_restart(struct hosted_client *c);
+/* Answers the heartbeat that was noted last, unless the node has. */
+void topics_answer_heartbeat(struct hosted_client *c);
+/* Writes a message of the gateway's own. ref, topic and payload are JSON. */
+void topics_push(struct hosted_client *c, struct slice ref, struct slice topic, const char *event,
+                 struct slice payload);
+
+#endif

@@ -1,0 +1,49 @@
+/* hosted_nodes.h: lets another part of the gateway follow the nodes of the applications. */
+#ifndef BEAMGATE_HOSTED_NODES_H
+#define BEAMGATE_HOSTED_NODES_H
+
+#include "codec/http_head.h"
+#include "hosted/hosted.h"
+
+/* A node of an application. The pointer is valid from HOSTED_NODE_READY until HOSTED_NODE_GONE has been handled. */
+struct app_node;
+
+enum hosted_node_event {
+    HOSTED_NODE_READY,  /* Its endpoint runs. This comes again after HOSTED_NODE_CLOSED, if the endpoint runs again. */
+    HOSTED_NODE_CLOSED, /* Its endpoint or the node stops. */
+    HOSTED_NODE_GONE    /* Its collector has ended. This also comes for nodes that were never ready. */
+};
+
+struct hosted_watcher {
+    void *ctx;
+    void (*event)(void *ctx, struct app_node *n, enum hosted_node_event event);
+};
+
+/* Sets the one watcher, which is copied. NULL removes it. */
+void hosted_watch(struct hosted *h, const struct hosted_watcher *watcher);
+
+/* What is known of a node. The slices are valid until the loop turns. */
+struct app_node_info {
+    uint32_t application; /* This is its index in the configuration. */
+    struct slice name;
+    struct slice endpoint;  /* This is the text of an atom, or empty. */
+    struct dist_link *link; /* It is NULL once the link has closed. */
+};
+
+struct app_node_info app_node_info(const struct app_node *n);
+/* Tells whether new clients and requests may go there: it is ready, a member, and in service. It is cheap. */
+bool app_node_takes_clients(const struct app_node *n);
+/* Tells whether it takes long to answer probes, so that other nodes are to be preferred (H-090). */
+bool app_node_is_slow(const struct app_node *n);
+
+/* Returns the index of the application that fits the request's host name and the port best, or -1 (H-011). Only those
+ * count for which wanted() returns true. */
+int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port,
+                           bool (*wanted)(const struct application_settings *set));
+/* Tells whether a path, as it is spelled, is a route of one of that application's sockets. This includes the sockets
+ * that applications[].paths leaves out. */
+bool hosted_is_socket_route(const struct hosted *h, uint32_t application, struct slice path);
+/* Looks for that application's nodes without the usual pauses, because a request waits for one. */
+void hosted_hasten(struct hosted *h, uint32_t application);
+
+#endif
