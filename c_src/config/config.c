@@ -144,6 +144,8 @@ static void resolve_names(struct server_config *c)
         resolve_atom(&s->function);
         resolve_atom(&s->version_module);
         resolve_atom(&s->version_function);
+        resolve_atom(&s->nodes_module);
+        resolve_atom(&s->nodes_function);
     }
     for (uint32_t i = 0; i < c->sockets_count; i++)
         resolve_socket_names(&c->sockets[i]);
@@ -203,6 +205,12 @@ static void check_service(const struct whole *w, uint32_t i, struct map *seen)
                      "services[%u]: %s needs %s beside it", i, has,
                      s->version_module ? "version_function" : "version_module");
     }
+    if (!s->nodes_module != !s->nodes_function || (s->nodes_args.len && !s->nodes_module))
+        config_error(w->report, w->name, line_at(w, "services", i, "service"),
+                     "services[%u]: a function that names the nodes needs both nodes_module and nodes_function", i);
+    else if (!s->nodes_count && !s->nodes_module)
+        config_error(w->report, w->name, line_at(w, "services", i, "service"),
+                     "services[%u]: nodes is missing or empty; list them, or set nodes_module and nodes_function", i);
     if (map_get(seen, slice_str(s->service)))
         config_error(w->report, w->name, line_at(w, "services", i, "service"),
                      "services[%u]: the service %s is listed twice", i, log_text(slice_str(s->service)));

@@ -397,6 +397,7 @@ enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
     R##_NUMBER(node_settings, max_output_bytes, false, 65536, 1024 * MiB, 64 * MiB) \
     R##_NUMBER(node_settings, max_pending, false, 1, 65535, 256) \
     R##_LIVE_TEXTS(node_settings, gateways, false, check_peer) \
+    R##_LIVE_SWITCH(node_settings, connect_services, TOGGLE_OFF) \
     R##_WORD(node_settings, call_way) \
     R##_TEXT(node_settings, tls_certificate, false, TEXT_MAX, NULL, NULL) \
     R##_TEXT(node_settings, tls_key, false, TEXT_MAX, NULL, NULL) \
@@ -537,7 +538,10 @@ TABLES(sockets, SOCKETS);
 
 #define SERVICES(R) \
     R##_TEXT(service_settings, service, true, 255, NULL, check_bare_name) \
-    R##_TEXTS(service_settings, nodes, true, check_peer) \
+    R##_TEXTS(service_settings, nodes, false, check_peer) \
+    R##_TEXT(service_settings, nodes_module, false, 255, NULL, check_atom) \
+    R##_TEXT(service_settings, nodes_function, false, 255, NULL, check_atom) \
+    R##_TERMS(service_settings, nodes_args) \
     R##_TEXT(service_settings, module, true, 255, NULL, check_atom) \
     R##_TEXT(service_settings, function, true, 255, NULL, check_atom) \
     R##_TERMS(service_settings, args) \
@@ -549,7 +553,8 @@ TABLES(services, SERVICES);
 
 #define PULL(R) \
     R##_LIVE_NUMBER(pull_settings, timeout_ms, false, 100, 600000, 5000) \
-    R##_LIVE_NUMBER(pull_settings, interval_ms, false, 1000, 86400000, 30000)
+    R##_LIVE_NUMBER(pull_settings, interval_ms, false, 1000, 86400000, 30000) \
+    R##_LIVE_TEXTS(pull_settings, node_allowlist, false, check_node_pattern)
 TABLES(pull, PULL);
 
 #define ALLOW(R) \
@@ -562,6 +567,7 @@ TABLES(allow, ALLOW);
     R##_LIVE_TEXT(push_settings, token, false, CONFIG_TOKEN_MAX, NULL, NULL) \
     R##_LIVE_TEXT(push_settings, token_file, false, TEXT_MAX, NULL, NULL) \
     R##_LIVE_NUMBER(push_settings, max_services, false, 1, 100000, 1000) \
+    R##_LIVE_SWITCH(push_settings, reject_downgrades, TOGGLE_OFF) \
     R##_TEXT(push_settings, snapshot_file, false, TEXT_MAX, NULL, check_absolute) \
     R##_LIVE_SECTIONS(push_settings, allow, false)
 TABLES(push, PUSH);
@@ -642,6 +648,8 @@ static const char *check_claim(const char *text)
     R##_TEXTS(requests_settings, request_info, false, check_info_key) \
     R##_TEXTS(requests_settings, claims, false, check_claim) \
     R##_SWITCH(requests_settings, fallback_on_exit, TOGGLE_OFF) \
+    R##_SWITCH(requests_settings, allow_client_version, TOGGLE_ON) \
+    R##_NUMBER(requests_settings, max_function_versions, false, 0, 127, 0) \
     R##_NUMBER(requests_settings, string_max_bytes, false, 1, 1024 * MiB, 3000) \
     R##_NUMBER(requests_settings, list_max_items, false, 1, 10000000, 1000) \
     R##_NUMBER(requests_settings, map_max_items, false, 1, 10000000, 1000)
@@ -824,7 +832,7 @@ bool config_is_guard(const char *key)
     static const char *const guards[] = {
         "auth", "roles", "require_user", "join_module", "join_function", "join_nodes", "origins", "host", "paths", "functions",
         "mfa_allowlist", "allow", "cookie", "cookie_file", "token", "token_file", "secret", "secret_file", "issuer",
-        "audience", "required_claims", "jwks_ca_file", "ca_file",
+        "audience", "node_allowlist", "required_claims", "jwks_ca_file", "ca_file",
         "max_age_s", "listen_address", "tls_certificate", "tls_key", "tls_ca", "tls_client_ca"};
     for (size_t i = 0; i < ARRAY_SIZE(guards); i++)
         if (strcmp(key, guards[i]) == 0)

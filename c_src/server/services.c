@@ -14,15 +14,27 @@
 
 static int add_service(struct server *s, const struct service_settings *from, enum pull_start when, struct err *e)
 {
-    struct slice *nodes = calloc(from->nodes_count, sizeof(*nodes));
+    struct slice *nodes = calloc(from->nodes_count + 1, sizeof(*nodes));
     if (!nodes)
         return err_set(e, BG_ENOMEM, 0, "no memory for the services");
     for (uint32_t i = 0; i < from->nodes_count; i++)
         nodes[i] = slice_str(from->nodes[i]);
+    struct buf function;
+    buf_init(&function, 0);
+    if (from->nodes_module) {
+        term_put_tuple(&function, 3);
+        term_put_atom(&function, from->nodes_module);
+        term_put_atom(&function, from->nodes_function);
+        if (from->nodes_args.len > 0)
+            term_put_raw(&function, buf_slice(&from->nodes_args));
+        else
+            term_put_nil(&function);
+    }
     struct service_config to = {
         .service = slice_str(from->service),
         .nodes = nodes,
         .nodes_count = from->nodes_count,
+        .nodes_function = buf_slice(&function),
         .module = slice_str(from->module),
         .function = slice_str(from->function),
         .args = buf_slice(&from->args),
@@ -32,7 +44,8 @@ static int add_service(struct server *s, const struct service_settings *from, en
         .start = when,
         .required = is_on(from->required),
     };
-    int rc = config_puller_add(s->puller, &to, e);
+    int rc = buf_ok(&function) ? config_puller_add(s->puller, &to, e) : err_set(e, BG_ENOMEM, 0, "no memory for the services");
+    buf_fini(&function);
     free(nodes); /* the puller has its own copy */
     return rc;
 }

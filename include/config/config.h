@@ -33,6 +33,7 @@ struct node_settings {
     uint32_t max_pending;
     char **gateways; /* others, beside those that are found */
     uint32_t gateways_count;
+    enum toggle connect_services;
     enum call_way_setting call_way;
     char *tls_certificate; /* files; NULL, and then the others too: links are plain */
     char *tls_key;
@@ -199,12 +200,17 @@ struct service_settings {
     char *version_function;
     struct buf args;         /* a list term; empty when not given */
     struct buf version_args; /* the same */
+    char *nodes_module;      /* NULL: nodes are the service's; else they are where this function is called */
+    char *nodes_function;
+    struct buf nodes_args;
     enum toggle required;
 };
 
 struct pull_settings {
     uint32_t timeout_ms;
     uint32_t interval_ms;
+    char **node_allowlist;
+    uint32_t node_allowlist_count;
 };
 
 /* Relay groups, of all gateways together. */
@@ -300,6 +306,8 @@ struct requests_settings {
     uint32_t string_max_bytes;
     uint32_t list_max_items;
     uint32_t map_max_items;
+    enum toggle allow_client_version;
+    uint32_t max_function_versions; /* 0: none is evicted */
 };
 
 /* key: as rate_key_parse() reads it. */
@@ -458,6 +466,7 @@ struct push_settings {
     char *token; /* from wherever it is kept, after config_push_token(); NULL: none asked for */
     char *token_file;
     uint32_t max_services;
+    enum toggle reject_downgrades;
     char *snapshot_file; /* NULL: none */
     struct allow_settings *allow;
     uint32_t allow_count;
