@@ -8,6 +8,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The gateway {{ $labels.instance }} does not answer"
+      - alert: BeamgateHealth
+        expr: beamgate_health_findings > 0
+        for: 2m
+        labels: {severity: '{{ if eq $labels.severity "error" }}critical{{ else }}warning{{ end }}'}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} findings of the severity {{ $labels.severity }}"
+          description: "beamgate ctl health and the console say what is wrong, and what to do."
       - alert: BeamgateErrors
         expr: >-
           sum by (job) (rate(beamgate_requests_total{result=~"internal|timeout|unavailable"}[5m]))

@@ -26,7 +26,7 @@ _beamgate_ctl() {
     types) words+=" --client" ;;
     flows | failed | missing | limits | pull) [ "$service" ] || words+=" $(_beamgate_names)" ;;
     disconnect) words+=" --user --conn" ;;
-    health) words+=" --all" ;;
+    health) words+=" --all --strict" ;;
     clients) words+=" --user" ;;
     channels) words+=" --client --topic --node" ;;
     counters | global-counters) words+=" --value" ;;

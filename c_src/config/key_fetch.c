@@ -33,6 +33,7 @@ struct key_fetch {
     uint64_t started_us;
     uint64_t not_before_us;
     uint32_t failures; /* So many fetches in a row have failed. */
+    char problem[200]; /* The last of them has failed for this reason. */
     struct buf text;   /* The keys in use come from this answer. */
     struct log_repeat failing, discovery_failing;
     uint64_t fetched_us; /* It is 0 until this process has fetched a usable answer. */
@@ -162,6 +163,7 @@ static void expire_keys(struct key_fetch *f)
 static void fail(struct key_fetch *f, const char *why, uint64_t retry_after_s)
 {
     f->fetching = f->source.awaited = false;
+    slice_cstr(slice_str(why), f->problem, sizeof(f->problem));
     expire_keys(f);
     metric_inc(f->metrics, METRIC_KEY_FETCH_FAILURES);
     if (log_repeat_pass(&f->failing, why))
@@ -263,6 +265,14 @@ struct slice key_fetch_text(const struct auth_method *method, uint64_t *fetched_
     const struct key_fetch *f = container_of(method->key_source, struct key_fetch, source);
     *fetched_us = f->fetched_us;
     return buf_slice(&f->text);
+}
+
+const char *key_fetch_problem(const struct auth_method *method)
+{
+    const struct key_fetch *f = container_of(method->key_source, struct key_fetch, source);
+    if (f->failures)
+        return f->problem;
+    return f->fetched_us && method->jwt_keys && !jwt_keys_count(method->jwt_keys) ? "it has no usable key" : NULL;
 }
 
 void key_fetch_restore(struct auth_method *method, struct slice text, uint64_t fetched_us)

@@ -12,7 +12,6 @@
 #include "base/log.h"
 #include "config/tls_setup.h"
 
-enum { DAY_S = 86400, SOON_DAYS = 14 };
 #define LOOK_US UINT64_C(3600000000) /* once an hour */
 
 /* When the first one ends, in seconds since 1970; INT64_MAX when there is none. */
@@ -32,7 +31,7 @@ static void warn(const struct certificate *c, int64_t now)
     static const char hint[] = "put a new one in its place and reload (SIGHUP)";
     if (left < 0)
         log_error("server", "certificate has expired", "file=%s hint=\"%s\"", log_text(slice_str(c->file)), hint);
-    else if (left < (int64_t)SOON_DAYS * DAY_S)
+    else if (left < (int64_t)CERTIFICATE_SOON_DAYS * DAY_S)
         log_warning("server", "certificate expires soon", "file=%s days=%lld hint=\"%s\"", log_text(slice_str(c->file)),
                     (long long)(left / DAY_S), hint);
 }

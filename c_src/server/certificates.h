@@ -7,6 +7,8 @@
 
 #include "server_state.h"
 
+enum { DAY_S = 86400, CERTIFICATE_SOON_DAYS = 14 };
+
 /* Fills s->listeners, with their TLS, and s->node_tls. On failure *e says which file is no good; certificates_end() all
  * the same. */
 int certificates_start(struct server *s, struct err *e) MUST_CHECK;

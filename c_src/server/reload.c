@@ -190,6 +190,7 @@ int server_reload(struct server *s, struct reload_report *r)
     int rc = !s->worker || worker_begin_reading(s->worker) ? reload(s, r) : refused(r, BG_ENOMEM);
     if (s->worker && rc != BG_OK)
         worker_reloaded(s, false);
+    server_update_health(s);
     return rc;
 }
 

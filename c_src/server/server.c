@@ -637,6 +637,7 @@ static int (*const parts[])(struct server *s, struct err *e) = {
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
     server_start_snapshot, server_start_deploys, server_start_status, start_api, start_functions,
+    server_start_monitoring,
 };
 
 static int start(struct server *s, const char *cookie, struct err *e)
@@ -847,6 +848,7 @@ void server_free(struct server *s)
     timer_disarm(&s->timers, &s->drain_timer);
     timer_disarm(&s->timers, &s->leave_timer);
     timer_disarm(&s->timers, &s->status_timer);
+    server_stop_monitoring(s);
     timer_disarm(&s->timers, &s->deploy_timer);
     s->ending = true;
     if (s->gateway)

@@ -54,6 +54,12 @@ struct shared_counters {
     bool is_private; /* the memory is this process's own */
 };
 
+struct monitoring {
+    struct timer timer;
+    void *pages; /* The workers share them. */
+    size_t size;
+};
+
 struct server {
     struct facts facts; /* what those are told that tell about it; its parts are filled in when all have started */
     const struct server_config *config;  /* of the start: for options that are not live */
@@ -152,6 +158,7 @@ struct server {
     bool retiring;            /* Other workers go on, and take over the clients. */
     bool cut_short;           /* drain.timeout_ms ended requests */
     struct timer status_timer;
+    struct monitoring monitoring;
     char status[192];   /* what systemd was told last */
     bool started_told;  /* READY=1 was sent */
     bool left_cluster;
@@ -234,6 +241,14 @@ void server_stop_limiter(struct server *s);
 /* limit_setup.c: at the start, and whenever the configuration has changed. max_connections stays what the limit of open
  * files allows. */
 void server_apply_limits(struct server *s, const struct server_config *c);
+
+/* monitoring.c: makes s->facts.health. The stop is harmless without a start. */
+int server_start_monitoring(struct server *s, struct err *e) MUST_CHECK;
+void server_stop_monitoring(struct server *s);
+/* Runs the health checks now, for the gauge and the other workers. */
+void server_update_health(struct server *s);
+/* health_checks.c: runs them, as struct health_options asks. */
+void server_run_checks(void *server, struct health *h);
 
 /* readiness.c */
 /* Each turn of the loop: tells the log and systemd, once, that the server has started and that it is ready. */

@@ -152,8 +152,6 @@ static int make_auth(struct server *s, struct err *e)
     s->key_watches = calloc(s->auth_count + 1, sizeof(struct key_watch *));
     if (!s->auth || !s->key_watches)
         return err_set(e, BG_ENOMEM, 0, "no memory for the sockets");
-    s->facts.auth = s->auth;
-    s->facts.auth_count = s->auth_count;
     struct auth_method *to = s->auth;
     for (uint32_t i = 0; i < c->sockets_count; i++) {
         for (uint32_t k = 0; k < c->sockets[i].auth_count; k++) {
@@ -272,7 +270,6 @@ void server_free_sockets(struct server *s)
         key_fetch_stop(&s->auth[i]);
     free(s->key_watches);
     free(s->sockets);
-    s->facts.auth_count = 0;
     auth_clear(s->auth, s->auth_count);
     free(s->auth);
     free(s->channels);

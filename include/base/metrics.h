@@ -155,6 +155,8 @@
     X(SERVICES_MISSING, "services_missing", "services of the configuration that were never loaded") \
     X(APPLICATIONS_UNAVAILABLE, "applications_unavailable", "applications without a node that takes clients") \
     X(PATTERNS_UNMATCHED, "node_patterns_unmatched", "patterns in lists of nodes that no connected node matches") \
+    X(HEALTH_ERRORS, "health_errors", "findings of the health checks", "health_findings{severity=\"error\"}") \
+    X(HEALTH_WARNINGS, "health_warnings", "findings that fail no client", "health_findings{severity=\"warning\"}") \
     X(PULL_FAILURES, "pull_failures_total", "pulls of one service that failed")                         \
     X(PUSHES, "pushes_total", "pushes of a service's functions accepted")                               \
     X(PUSHES_SKIPPED, "pushes_skipped_total", "pushes of a version that is here already")               \

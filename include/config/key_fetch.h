@@ -16,6 +16,9 @@ int key_fetch_start(uv_loop_t *loop, struct timers *timers, struct metrics *m, c
  * turns. *fetched_us says when this process last fetched it, and is 0 for a restored one. The method must have a
  * key_source. */
 struct slice key_fetch_text(const struct auth_method *method, uint64_t *fetched_us);
+/* Returns why the last fetch has brought no keys, or NULL if it has, or none has ended. The method must have a
+ * key_source. */
+const char *key_fetch_problem(const struct auth_method *method);
 /* Uses another worker's key_fetch_text(), with its time, until a fetch succeeds. A method that has keys keeps them. */
 void key_fetch_restore(struct auth_method *method, struct slice text, uint64_t fetched_us);
 /* Drops a fetch that is under way, and leaves the keys to the method. It is harmless if nothing was started. */

@@ -13,11 +13,14 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "codec/base64.h"
+#include "codec/json.h"
 #include "config/config.h"
 #include "metrics_page.h"
 #include "net/http_server.h"
 #include "ops/admin/metrics_sum.h"
 #include "ops/facts/fact_json.h"
+#include "ops/facts/facts.h"
+#include "ops/facts/health.h"
 
 enum {
     READERS_MAX = 4,                  /* pages that are made at a time; Prometheus reads one */
@@ -260,6 +263,26 @@ static void get_table(const struct admin *a, const struct fact_table *table, str
     buf_putc(&res->body, ']');
 }
 
+static void put_finding(void *ctx, const struct finding *f)
+{
+    struct buf *out = ctx;
+    buf_printf(out, "%s{\"severity\":\"%s\",\"check\":", out->len > 1 ? "," : "", f->is_error ? "error" : "warning");
+    json_put_text(out, slice_str(f->check));
+    buf_puts(out, ",\"text\":");
+    json_put_text(out, slice_str(f->text));
+    buf_putc(out, '}');
+}
+
+static void get_findings(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    const struct admin *a = ctx;
+    (void)req;
+    res->content_type = "application/json";
+    buf_putc(&res->body, '[');
+    health_each(a->f->health, put_finding, &res->body);
+    buf_putc(&res->body, ']');
+}
+
 /* ---- pages --------------------------------------------------------------------------------------------- */
 
 static enum route_result handle(void *ctx, const struct http_request *req, struct http_response *res)
@@ -316,6 +339,7 @@ struct admin *admin_new(const struct admin_settings *s, const struct facts *f, s
     }
     if (!s->token_file || read_token(a, s->token_file, e) == BG_OK) {
         http_routes_add(routes, (struct http_route){.handle = handle}, a, true);
+        http_routes_add(routes, (struct http_route){.path = "/findings.json", .get = get_findings}, a, true);
         return a;
     }
     admin_free(a);

@@ -382,10 +382,14 @@ static void print_answer(struct answer *a)
     bool is_health = strcmp(cmd->name, "health") == 0, is_table = cmd->view == VIEW_TABLE || cmd->view == VIEW_RANKING;
     struct buf out;
     buf_init(&out, 0);
+    if (is_health && json_object_get(a->in->options, "strict") && is_healthy(a->value) &&
+        json_array_size(ctl_findings(a->value)) > 0)
+        json_object_set_new(a->value, "status", json_string("degraded"));
+    bool is_unhealthy = is_health && !is_healthy(a->value);
     if (a->value && a->in->json)
         put_json(a->value, JSON_INDENT(2), &out);
-    else if (a->value && is_health && !json_object_get(a->in->options, "all"))
-        ctl_print_health(a->value, &out);
+    else if (a->value && is_health)
+        ctl_print_health(a->value, json_object_get(a->in->options, "all") != NULL, &out);
     else if (a->value)
         ctl_print_tree(a->value, &out);
     else if (is_table && a->exit_code == CTL_EXIT_OK && a->in->json)
@@ -395,7 +399,7 @@ static void print_answer(struct answer *a)
     if (show(&out) != CTL_EXIT_OK)
         a->exit_code = CTL_EXIT_BROKEN;
     buf_fini(&out);
-    if (a->exit_code == CTL_EXIT_OK && is_health && !is_healthy(a->value))
+    if (a->exit_code == CTL_EXIT_OK && is_unhealthy)
         a->exit_code = CTL_EXIT_NOT_HEALTHY;
 }
 

@@ -346,7 +346,8 @@ static const char *const trace_options[] = {
 static const char *const top_options[] = {
     "by=ORDER", "time, requests or errors", "seconds=N", "what happens in so long: 2", NULL};
 static const char *const whom_options[] = {"user=ID", "all sockets of this user", "conn=N", "the one with this number", NULL};
-static const char *const all_option[] = {"all", "every part, with its process and its memory", NULL};
+static const char *const health_options[] = {
+    "all", "every part, with its process and its memory", "strict", "any finding makes the status degraded", NULL};
 static const char *const client_option[] = {"client", "also print a typed client for phoenix.js", NULL};
 static const char *const wait_option[] = {"wait", "until the gateway has ended", NULL};
 
@@ -354,10 +355,10 @@ static const char *const wait_option[] = {"wait", "until the gateway has ended",
 #define OF_SERVICE "[SERVICE]"
 
 const struct ctl_command ctl_commands[] = {
-    {"health", "", "whether all parts work",
-     "Exit code 6 when the status is not ok. Keys are those of PhoenixGenApi.Diagnostics.health_check/0.\n"
-     "docs/internals/diagnostics.md says what each means here.",
-     0, 0, all_option, VIEW_TREE, step_rpc, "health_check", false},
+    {"health", "", "what is wrong, and what to do about it",
+     "Exit code 6 when the gateway is not ready or lacks nodes or workers; with --strict also for any finding.\n"
+     "Keys are those of PhoenixGenApi.Diagnostics.health_check/0; docs/internals/diagnostics.md explains them.",
+     0, 0, health_options, VIEW_TREE, step_rpc, "health_check", false},
     {"top", "", "the busiest functions: requests, errors, time",
      "Counts for some seconds, then shows what has come meanwhile. MEAN and P99 are in microseconds, the latter as the bound\n"
      "that 99 of 100 requests did not exceed. The rest behind the first 200 functions is _OTHER.", 0, 0, top_options,

@@ -396,12 +396,33 @@ static void put_check(const char *name, const json_t *check, int depth, struct b
     buf_putc(out, '\n');
 }
 
-void ctl_print_health(const json_t *value, struct buf *out)
+json_t *ctl_findings(const json_t *health)
+{
+    return json_object_get(json_object_get(json_object_get(health, "checks"), "beamgate"), "findings");
+}
+
+void ctl_print_health(json_t *value, bool all, struct buf *out)
 {
     const char *name, *part;
-    json_t *check, *inner;
+    json_t *check, *inner, *finding;
+    size_t i, count = json_array_size(ctl_findings(value));
+    if (count && is_well(value))
+        json_object_set_new(value, "status", json_sprintf("serving, with %zu finding%s", count, count > 1 ? "s" : ""));
+    if (all) {
+        ctl_print_tree(value, out);
+        return;
+    }
     put_check("status", value, 0, out);
+    json_array_foreach (ctl_findings(value), i, finding) {
+        buf_puts(out, "  ");
+        put_value(json_object_get(finding, "severity"), out);
+        buf_puts(out, ": ");
+        put_value(json_object_get(finding, "text"), out);
+        buf_putc(out, '\n');
+    }
     json_object_foreach (json_object_get(value, "checks"), name, check) {
+        if (count && is_well(check))
+            continue;
         put_check(name, check, 1, out);
         json_object_foreach (json_object_get(check, "checks"), part, inner)
             if (!is_well(inner))

@@ -22,8 +22,11 @@ void ctl_put_cut(struct slice text, size_t width, struct buf *out);
 void ctl_print_table(const struct fact_table *t, json_t *rows, bool by_key, size_t width, struct buf *out);
 /* One value, indented: objects as keys and values, lists with a dash. */
 void ctl_print_tree(const json_t *value, struct buf *out);
-/* What health_check/0 gives, one line a check; of their parts those that are not well. */
-void ctl_print_health(const json_t *value, struct buf *out);
+/* Returns the findings in what health_check/0 gives, borrowed, or NULL for a gateway without the checks. */
+json_t *ctl_findings(const json_t *health);
+/* What health_check/0 gives: the status, the findings, and one line a check, or with all everything. Beside findings,
+ * the status in value is reworded, and only checks that are not well get a line. */
+void ctl_print_health(json_t *value, bool all, struct buf *out);
 /* One row in one line: key=value. */
 void ctl_print_line(const json_t *row, struct buf *out);
 

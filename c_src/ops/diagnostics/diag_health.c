@@ -6,7 +6,7 @@
  */
 #include "diagnostics_internal.h"
 
-#include <stdio.h>
+#include "ops/facts/health.h"
 
 #define LIBRARY "Elixir.PhoenixGenApi."
 
@@ -87,9 +87,22 @@ static void put_node(const struct facts *f, bool registered, struct buf *out)
     diag_put_nodes(f, out);
 }
 
+static void put_finding(void *out, const struct finding *f)
+{
+    term_put_map(out, 3);
+    pair_atom(out, "severity", f->is_error ? "error" : "warning");
+    pair_text(out, "check", f->check);
+    pair_text(out, "text", f->text);
+}
+
+/* Findings leave the status as it is, because probes rely on it. */
 static void put_own(const struct facts *f, bool ready, const char *reason, struct buf *out)
 {
-    term_put_map(out, 6);
+    term_put_map(out, 7);
+    pair_key(out, "findings");
+    const struct term_list_mark findings = term_list_open(out);
+    health_each(f->health, put_finding, out);
+    term_list_end(out, findings);
     pair_atom(out, "status", ready && !facts_lacks_nodes(f) ? "ok" : "degraded");
     pair_text(out, "version", BEAMGATE_VERSION);
     pair_flag(out, "ready", ready);
@@ -97,22 +110,6 @@ static void put_own(const struct facts *f, bool ready, const char *reason, struc
     pair_flag(out, "draining", f->draining);
     pair_key(out, "loop");
     diag_put_loop(f, out);
-}
-
-/* Names the first hook, callback, encoder or nodes function that a node lacks. The status stays as it is. */
-static void add_missing_hook(const struct facts *f, char *reason, size_t size)
-{
-    const struct missing_function *m;
-    size_t len = strlen(reason);
-    for (size_t i = 0; f->checks && (m = function_checks_missing(f->checks, i)); i++) {
-        if (strcmp(m->field, "mfa") == 0)
-            continue;
-        int n = snprintf(reason + len, size - len, "%s%s %.*s is missing on %.*s (see ctl missing)", len ? "; " : "", m->field,
-                         (int)m->name.len, m->name.ptr, (int)m->node.len, m->node.ptr);
-        if (n < 0 || (size_t)n >= size - len)
-            reason[len] = '\0';
-        return;
-    }
 }
 
 static bool is_strained(const struct facts *f, uint64_t max_memory_bytes)
@@ -136,8 +133,6 @@ enum rpc_outcome diag_health_check(void *ctx, const struct rpc_call *call, struc
     bool ready = f->cluster && facts_ready(f, reason, sizeof(reason));
     if (f->cluster)
         facts_add_cause(f, reason, sizeof(reason));
-    add_missing_hook(f, reason, sizeof(reason));
-    facts_add_missing_keys(f, reason, sizeof(reason));
     bool strained = is_strained(f, max_memory_bytes);
     term_put_map(out, 4);
     pair_atom(out, "status", !registered ? "error" : strained || !ready || facts_lacks_nodes(f) ? "degraded" : "ok");

@@ -133,16 +133,6 @@ void facts_add_cause(const struct facts *f, char *reason, size_t size)
         add(reason, size, "; ", SLICE_LIT("likely cause: a name of discovery.dns cannot be looked up"));
 }
 
-void facts_add_missing_keys(const struct facts *f, char *reason, size_t size)
-{
-    for (const struct auth_method *m = f->auth; f->auth_count && m < f->auth + f->auth_count; m++) {
-        if (!m->key_source || (m->jwt_keys && jwt_keys_count(m->jwt_keys)))
-            continue;
-        add(reason, size, "; ", SLICE_LIT("tokens are refused for want of JWT keys from"));
-        add(reason, size, " ", slice_str(m->key_source->url));
-    }
-}
-
 static void put_reason(const struct facts *f, char *reason, size_t size)
 {
     const struct pull_progress p = config_puller_progress(f->puller);

@@ -10,6 +10,7 @@
 #include "base/file.h"
 #include "base/shared_table.h"
 #include "../server_state.h"
+#include "ops/facts/health.h"
 #include "worker.h"
 
 enum { TABLE_BYTES = 64 << 20, WORD_BITS = 64 };
@@ -24,6 +25,7 @@ struct head {
 struct holdings {
     struct server *s;
     struct shared_table *table;
+    struct health *health; /* It is set during holdings_report(). */
     bool has_copied;
     bool has_warned;
     char missing[WORKER_TEXT_BYTES];
@@ -228,6 +230,32 @@ bool holdings_catch_up(struct holdings *h)
 const char *holdings_missing(const struct holdings *h)
 {
     return h->missing;
+}
+
+/* ---- health -------------------------------------------------------------------------------------------- */
+
+static void report(struct holdings *h, const struct holding *it)
+{
+    const struct worker *w = h->s->worker;
+    const uint64_t subject[] = {key_of(h, it), w->slot};
+    bool others_have_it = false;
+    if (it->held || !shared_table_lock(h->table))
+        return;
+    const struct shared_record *r = find(h, it);
+    for (uint32_t i = 0; i <= w->board->count; i++)
+        others_have_it |= i != w->slot && w->board->seats[i].state == WORKER_READY && has_bit(r, i);
+    shared_table_unlock(h->table);
+    if (others_have_it)
+        (w->was_ready ? health_error : health_warning)(
+            h->health, slice_make(subject, sizeof(subject)),
+            "Worker %u lacks %s %.*s, unlike other workers, so %s. Its lines in the log say why.", w->slot + 1,
+            it->kind->what, SLICE_ARGS(it->name), w->was_ready ? "its clients may fail" : "it takes no clients");
+}
+
+void holdings_report(struct holdings *h, struct health *to)
+{
+    h->health = to;
+    holdings_each(h->s, report, h);
 }
 
 /* ---- life ---------------------------------------------------------------------------------------------- */

@@ -10,6 +10,7 @@
 
 #include "base/buf.h"
 
+struct health;
 struct holdings;
 struct server;
 
@@ -51,5 +52,7 @@ void holdings_publish(struct holdings *h);
 bool holdings_catch_up(struct holdings *h);
 /* Returns a sentence on the first thing that holdings_catch_up() has last missed, or "". */
 const char *holdings_missing(const struct holdings *h);
+/* Reports each holding that this worker lacks and a ready one has. */
+void holdings_report(struct holdings *h, struct health *to);
 
 #endif

@@ -40,7 +40,7 @@ void worker_end_reading(struct worker *w, enum worker_message message, bool in_f
     bool is_start = message == WORKER_START_CONFIG;
     if (in_force && (is_start ? w->files.files.len > w->files_given : w->files_given == 0))
         hand_over(w, message, &w->files.files);
-    if (is_start && w->needs_restart.len)
+    if (is_start && w->seat->start_config_fd < 0 && w->needs_restart.len)
         hand_over(w, WORKER_NEEDS_RESTART, &w->needs_restart);
     file_use_set(NULL);
     file_wipe(&w->files.files);
@@ -97,13 +97,13 @@ static struct slice parent_option(const struct worker *w, const char *option)
     return file_set_find(buf_slice(&w->parent_files), name);
 }
 
-/* Only the spare of an upgrade says it. */
+/* Only the spare of an upgrade logs it. */
 static void tell_kept(struct worker *w, const char *option)
 {
-    if (w->seat->start_config_fd >= 0)
-        return;
     buf_printf(&w->needs_restart, "%s%s", w->needs_restart.len ? ", " : "", option);
-    log_warning("config", "option changed in the file only", "option=%s hint=\"takes effect at a restart\"", option);
+    if (w->seat->start_config_fd < 0)
+        log_warning("config", "option changed in the file only", "option=%s hint=\"takes effect at a restart\"",
+                    option);
 }
 
 /* in_force is SLICE_NONE if it is not known, and empty if the option was not set. */

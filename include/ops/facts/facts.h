@@ -34,8 +34,7 @@ struct facts {
     struct process_table *processes;
     struct remote_calls *calls;
     struct edge *edge;
-    const struct auth_method *auth; /* These are the methods of all sockets. */
-    uint32_t auth_count;
+    struct health *health;
     struct hosted *hosted; /* NULL: no application is configured */
     struct gateway *gateway;
     const struct node_registry *nodes;
@@ -61,8 +60,6 @@ bool facts_ready(const struct facts *f, char *reason, size_t size);
 /* Appends to such a reason why a pattern has no node, if one has none and the cause is known. What does not fit is cut.
  * The text may name a node, so it is for operators only. */
 void facts_add_cause(const struct facts *f, char *reason, size_t size);
-/* Appends to such a reason that tokens are refused, if an issuer has given no key that can be used. */
-void facts_add_missing_keys(const struct facts *f, char *reason, size_t size);
 /* The services of the configuration that were never loaded, by name, appended to text; what does not fit is cut.
  * Returns how many. */
 uint32_t facts_missing_services(const struct facts *f, char *text, size_t size);

@@ -8,6 +8,8 @@ tests:
       - {series: 'up{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="ok"}', values: 0+6000x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="internal"}', values: 0+60x30}
+      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="error"}', values: 0x30}
+      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="warning"}', values: 0x30}
       - {series: 'beamgate_services_missing{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_applications_unavailable{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_node_patterns_unmatched{job="beamgate",instance="a"}', values: 0x30}
@@ -25,6 +27,8 @@ tests:
       - {series: 'up{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="ok"}', values: 0+80x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="timeout"}', values: 0+20x30}
+      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="error"}', values: 1x30}
+      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="warning"}', values: 1x30}
       - {series: 'beamgate_services_missing{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_applications_unavailable{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_node_patterns_unmatched{job="beamgate",instance="a"}', values: 1x30}
@@ -40,6 +44,7 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="BeamgateDown"}', value: 1}
+          - {labels: '{alertname="BeamgateHealth"}', value: 2}
           - {labels: '{alertname="BeamgateErrors"}', value: 1}
           - {labels: '{alertname="BeamgateServiceMissing"}', value: 1}
           - {labels: '{alertname="BeamgateApplicationUnavailable"}', value: 1}

@@ -91,7 +91,7 @@ it("ctl missing lists just these, and ctl health names one and still succeeds", 
   const rows = await missing(gateway, "shop");
   assert.deepEqual(rows.map((row) => [row.field, row.function, row.configs]).sort(), MISSING);
   assert.match(await gateway.ctl("missing"), /shop +after_execute +Elixir.Gateway.Hooks:audit\/3 +svc@127/);
-  assert.match(await gateway.ctl("health"), /beamgate: ok, \w+ Elixir\.\S+ is missing on svc@127/);
+  assert.match(await gateway.ctl("health"), /error: The \w+ Elixir\.\S+ of shop is missing on svc@127/);
 });
 
 it("the pull says what an infinite timeout means (E-181)", async () => {

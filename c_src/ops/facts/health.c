@@ -1,0 +1,210 @@
+/* health.c: keeps and merges the findings of the health checks. See health.h. */
+#include "ops/facts/health.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "codec/json.h"
+
+#define SECOND_US UINT64_C(1000000)
+#define PAGE_VALID_US (5 * SECOND_US)
+#define GROWTH_US (10 * SECOND_US)
+
+struct report {
+    struct finding finding;
+    bool repeated; /* The run that is under way has reported it. */
+    bool shown;
+};
+
+struct health {
+    struct health_options o;
+    const char *check; /* This check is running. */
+    uint64_t after_us;
+    uint32_t check_reports;
+    struct {
+        uint64_t value, recent_until_us;
+    } counters[METRIC_COUNT];
+    uint32_t count;
+    struct report reports[FINDINGS_MAX];
+};
+
+/* ---- the other workers --------------------------------------------------------------------------------- */
+
+/* Returns NULL for the own page, and for that of a worker that has gone or hangs. */
+static const struct finding_list *list_of(const struct health *h, uint32_t worker)
+{
+    const struct health_page *page = &h->o.pages[worker];
+    const struct finding_list *list = &page->lists[page->current & 1];
+    return worker != h->o.own && list->at_us + PAGE_VALID_US > h->o.timers->now_us ? list : NULL;
+}
+
+static bool is_shown_by_others(const struct health *h, uint64_t key, uint32_t workers)
+{
+    for (uint32_t worker = 0; worker < workers; worker++) {
+        const struct finding_list *list = list_of(h, worker);
+        for (uint32_t i = 0; list && i < list->count && i < FINDINGS_MAX; i++)
+            if (list->findings[i].key == key)
+                return true;
+    }
+    return false;
+}
+
+static void publish(const struct health *h)
+{
+    struct health_page *page = &h->o.pages[h->o.own];
+    uint32_t next = !(page->current & 1);
+    struct finding_list *list = &page->lists[next];
+    list->at_us = h->o.timers->now_us;
+    list->count = 0;
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->reports[i].shown)
+            list->findings[list->count++] = h->reports[i].finding;
+    page->current = next;
+}
+
+/* ---- reports ------------------------------------------------------------------------------------------- */
+
+/* FNV-1a, because all workers must get the same key. */
+static uint64_t add_to_key(uint64_t key, struct slice text)
+{
+    for (size_t i = 0; i <= text.len; i++)
+        key = (key ^ (i < text.len ? (uint8_t)text.ptr[i] : 0)) * UINT64_C(0x100000001b3);
+    return key;
+}
+
+static struct report *find(struct health *h, uint64_t key)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->reports[i].finding.key == key)
+            return &h->reports[i];
+    return NULL;
+}
+
+static void report(struct health *h, bool is_error, struct slice subject, const char *format, va_list args)
+    PRINTF_LIKE(4, 0);
+
+/* A new worker does not hide what the others show already, so a finding stays through an upgrade. */
+static void report(struct health *h, bool is_error, struct slice subject, const char *format, va_list args)
+{
+    bool is_rest = h->check_reports >= FINDINGS_PER_CHECK;
+    uint64_t key = add_to_key(UINT64_C(0xcbf29ce484222325) + is_error, slice_str(h->check));
+    key = is_rest ? key : add_to_key(key, subject);
+    struct report *r = find(h, key);
+    if (!r && h->count < FINDINGS_MAX) {
+        r = &h->reports[h->count++];
+        *r = (struct report){.finding = {.key = key, .since_us = h->o.timers->now_us, .is_error = is_error}};
+        slice_cstr(slice_str(h->check), r->finding.check, sizeof(r->finding.check));
+    }
+    if (!r || (r->repeated && !is_rest))
+        return;
+    struct finding *f = &r->finding;
+    h->check_reports++;
+    if (is_rest)
+        snprintf(f->text, sizeof(f->text), "The check %s has %u more findings, which are shown when others are cured.",
+                 h->check, h->check_reports - FINDINGS_PER_CHECK);
+    else
+        vsnprintf(f->text, sizeof(f->text), format, args);
+    f->text[utf8_valid_prefix(f->text, strlen(f->text))] = '\0';
+    r->repeated = true;
+    r->shown = r->shown || h->o.timers->now_us - f->since_us >= h->after_us ||
+               is_shown_by_others(h, key, h->o.pages_count);
+}
+
+void health_error(struct health *h, struct slice subject, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    report(h, true, subject, format, args);
+    va_end(args);
+}
+
+void health_warning(struct health *h, struct slice subject, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    report(h, false, subject, format, args);
+    va_end(args);
+}
+
+void health_begin(struct health *h, const char *check, uint32_t after_s)
+{
+    h->check = check;
+    h->after_us = after_s * SECOND_US;
+    h->check_reports = 0;
+}
+
+bool health_counter_grows(struct health *h, enum metric counter)
+{
+    uint64_t now_us = h->o.timers->now_us;
+    if (h->counters[counter].value != h->o.metrics->value[counter])
+        h->counters[counter].recent_until_us = now_us + GROWTH_US;
+    h->counters[counter].value = h->o.metrics->value[counter];
+    return h->counters[counter].recent_until_us > now_us;
+}
+
+static void run_checks(struct health *h)
+{
+    uint32_t kept = 0;
+    h->o.run(h->o.ctx, h);
+    for (uint32_t i = 0; i < h->count; i++) {
+        if (!h->reports[i].repeated)
+            continue;
+        h->reports[i].repeated = false;
+        memmove(&h->reports[kept++], &h->reports[i], sizeof(h->reports[i]));
+    }
+    h->count = kept;
+}
+
+void health_update(struct health *h)
+{
+    run_checks(h);
+    publish(h);
+}
+
+/* ---- reading ------------------------------------------------------------------------------------------- */
+
+static void each_of_severity(struct health *h, bool is_error, finding_fn *fn, void *ctx)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->reports[i].shown && h->reports[i].finding.is_error == is_error)
+            fn(ctx, &h->reports[i].finding);
+    for (uint32_t worker = 0; worker < h->o.pages_count; worker++) {
+        const struct finding_list *list = list_of(h, worker);
+        for (uint32_t i = 0; list && i < list->count && i < FINDINGS_MAX; i++) {
+            const struct report *own = find(h, list->findings[i].key);
+            if (list->findings[i].is_error != is_error || (own && own->shown) ||
+                is_shown_by_others(h, list->findings[i].key, worker))
+                continue;
+            struct finding copy = list->findings[i]; /* Its worker may be writing it. */
+            copy.check[sizeof(copy.check) - 1] = copy.text[sizeof(copy.text) - 1] = '\0';
+            fn(ctx, &copy);
+        }
+    }
+}
+
+void health_each(struct health *h, finding_fn *fn, void *ctx)
+{
+    if (!h)
+        return;
+    run_checks(h);
+    each_of_severity(h, true, fn, ctx);
+    each_of_severity(h, false, fn, ctx);
+}
+
+struct health *health_new(const struct health_options *o)
+{
+    struct health *h = calloc(1, sizeof(*h));
+    if (h)
+        h->o = *o;
+    return h;
+}
+
+void health_free(struct health *h)
+{
+    if (!h)
+        return;
+    h->count = 0;
+    publish(h);
+    free(h);
+}

@@ -1,0 +1,293 @@
+/*
+ * health_checks.c: the one table of health checks (O-160). To add a check, write a function that reports what is wrong
+ * at this moment by health_error() or health_warning(), and give it a row. All checks run each second and for each
+ * reader, so they only read what the parts know already.
+ */
+#include <stdio.h>
+#include <time.h>
+
+#include "certificates.h"
+#include "codec/tls.h"
+#include "config/key_fetch.h"
+#include "functions/rules/breaker.h"
+#include "ops/facts/health.h"
+#include "server_state.h"
+#include "workers/holdings.h"
+#include "workers/worker.h"
+#include "workers/worker_changes.h"
+
+/* ---- keys, certificates and options -------------------------------------------------------------------- */
+
+static void check_keys(const struct server *s, struct health *h)
+{
+    for (uint32_t i = 0; i < s->auth_count; i++) {
+        const struct auth_method *m = &s->auth[i];
+        const char *why = m->key_source ? key_fetch_problem(m) : NULL, *url = why ? m->key_source->url : NULL;
+        if (why && m->jwt_keys && jwt_keys_count(m->jwt_keys))
+            health_warning(h, slice_str(url), "The JWT keys from %s cannot be renewed (%s). Check the issuer.", url,
+                           why);
+        else if (why)
+            health_error(h, slice_str(url),
+                         "Tokens are refused for want of JWT keys from %s (%s). Check the URL and the issuer.", url,
+                         why);
+    }
+}
+
+static void check_certificates(const struct server *s, struct health *h)
+{
+    static const char remedy[] = "Put a new one in its place and run `beamgate ctl reload`.";
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
+        long long left_s = tls_context_expires(c->tls) - time(NULL), days = left_s / DAY_S;
+        if (left_s < 0)
+            health_error(h, slice_str(c->file), "The certificate %s has expired. %s", c->file, remedy);
+        else if (days < CERTIFICATE_SOON_DAYS)
+            health_warning(h, slice_str(c->file), "The certificate %s expires within %lld day%s. %s", c->file, days + 1,
+                           days ? "s" : "", remedy);
+    }
+}
+
+static void add_waiting_option(void *list, const char *path, bool live)
+{
+    struct buf *b = list;
+    if (!live && b->len < FINDING_TEXT_BYTES / 2)
+        buf_printf(b, "%s%s", b->len ? ", " : "", path);
+}
+
+static void check_restart(const struct server *s, struct health *h)
+{
+    struct buf list = {0};
+    if (s->reloaded)
+        config_diff(s->config, s->reloaded, add_waiting_option, &list);
+    else if (s->worker)
+        buf_add_slice(&list, buf_slice(&s->worker->needs_restart));
+    if (list.len)
+        health_warning(h, SLICE_NONE, "Changed options wait for a restart: %.*s. %s", SLICE_ARGS(buf_slice(&list)),
+                       s->worker && s->reloaded ? "Run `beamgate ctl upgrade`." : "Restart the gateway.");
+    buf_fini(&list);
+}
+
+/* ---- services and applications ------------------------------------------------------------------------- */
+
+static void check_pulls(const struct server *s, struct health *h)
+{
+    struct config_puller_status p;
+    for (size_t pos = 0; config_puller_next(s->puller, &pos, &p);) {
+        struct slice name = p.config->service;
+        if (p.node.len == 0 && p.config->start != PULL_PUSHED)
+            health_error(h, name, "The service %.*s has never been loaded (%s). Check its nodes and its supporter.",
+                         SLICE_ARGS(name), p.last_error[0] ? p.last_error : "no node has answered");
+        else if (p.failures > 0)
+            health_warning(h, name,
+                           "The service %.*s cannot be pulled (%s), so its functions may be outdated. Check its nodes "
+                           "and its supporter, then run `beamgate ctl pull`.",
+                           SLICE_ARGS(name), p.last_error);
+    }
+}
+
+static void check_refused_configs(const struct server *s, struct health *h)
+{
+    struct config_puller_status p;
+    for (size_t pos = 0; config_puller_next(s->puller, &pos, &p);)
+        if (p.refused > 0)
+            health_error(h, p.config->service,
+                         "The gateway has refused %u of the FunConfigs of %.*s. `beamgate ctl failed` says what to "
+                         "correct.",
+                         p.refused, SLICE_ARGS(p.config->service));
+}
+
+static void check_missing_hooks(const struct server *s, struct health *h)
+{
+    const struct missing_function *m;
+    for (size_t i = 0; s->checks && (m = function_checks_missing(s->checks, i)); i++)
+        if (strcmp(m->field, "mfa") != 0)
+            health_error(h, m->name, "The %s %.*s of %.*s is missing on %.*s. Deploy it there.", m->field,
+                         SLICE_ARGS(m->name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
+}
+
+static void check_applications(const struct server *s, struct health *h)
+{
+    for (uint32_t i = 0; s->hosted && i < s->config->applications_count; i++) {
+        const char *endpoint = s->config->applications[i].endpoint;
+        if (!hosted_is_available(s->hosted, i))
+            health_error(h, slice_make(&i, sizeof(i)),
+                         "No node of applications[%u]%s%s is ready, so its clients get 503. `beamgate ctl "
+                         "applications` shows the nodes, and the log says why.",
+                         i, endpoint ? ", " : "", endpoint ? endpoint : "");
+    }
+}
+
+/* ---- the cluster --------------------------------------------------------------------------------------- */
+
+static void check_epmd(const struct server *s, struct health *h)
+{
+    if (!cluster_registered(s->cluster))
+        health_error(h, SLICE_NONE, "The gateway is not registered with epmd, so nodes cannot find it. Start epmd.");
+}
+
+struct pattern_check {
+    struct health *h;
+    char cause[300];
+};
+
+/* A gateway may well be the only one. */
+static void report_pattern(void *ctx, const struct node_set *set, const char *pattern)
+{
+    const struct pattern_check *c = ctx;
+    if (strcmp(set->name, "node.gateways") != 0)
+        (set->count ? health_warning : health_error)(
+            c->h, slice_str(pattern),
+            "No connected node matches %s of %s%s%s. `beamgate ctl nodes` shows the names that were seen.", pattern,
+            set->name, c->cause[0] ? "; " : "", c->cause);
+}
+
+static void check_patterns(const struct server *s, struct health *h)
+{
+    struct pattern_check c = {.h = h};
+    facts_add_cause(&s->facts, c.cause, sizeof(c.cause));
+    node_registry_unmatched(&s->nodes, report_pattern, &c);
+}
+
+static const char *why_missing(const struct missing_node *m)
+{
+    return m->doubts_cookie ? "it likely has another cookie" : m->reason[0] ? m->reason : "no answer";
+}
+
+static bool is_sibling(const struct server *s, struct slice node)
+{
+    for (uint32_t i = 0; s->worker && i <= s->worker->board->count; i++)
+        if (slice_is(node, s->worker->siblings[i].node))
+            return true;
+    return false;
+}
+
+static void check_gateways(const struct server *s, struct health *h)
+{
+    struct missing_node m;
+    for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
+        if (!m.has_left && gateways_listing(s->gateways, m.node) == LISTING_CURRENT && !is_sibling(s, m.node))
+            health_error(h, m.node,
+                         "The gateway %.*s is not connected (%s), so its clients and ours miss each other's messages. "
+                         "Check that it runs, and that its port can be reached.",
+                         SLICE_ARGS(m.node), why_missing(&m));
+}
+
+static void check_nodes(const struct server *s, struct health *h)
+{
+    struct missing_node m;
+    for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
+        if (gateways_listing(s->gateways, m.node) == LISTING_UNKNOWN && node_registry_configures(&s->nodes, m.node))
+            health_warning(h, m.node, "The node %.*s is not connected (%s). Start it, or take it out of the options.",
+                           SLICE_ARGS(m.node), why_missing(&m));
+}
+
+static void check_breakers(const struct server *s, struct health *h)
+{
+    struct breaker_info b;
+    for (size_t pos = 0; breakers_next(gateway_breakers(s->gateway), &pos, &b);)
+        if (b.state != BREAKER_CLOSED)
+            health_error(h, b.node,
+                         "The node %.*s is connected but does not answer, so it gets no calls. Check its load, or "
+                         "restart it.",
+                         SLICE_ARGS(b.node));
+}
+
+/* ---- workers ------------------------------------------------------------------------------------------- */
+
+static void check_workers(const struct server *s, struct health *h)
+{
+    const struct worker *w = s->worker;
+    for (uint32_t i = 0; w && !w->board->stopping && i < w->board->count; i++) {
+        const struct worker_seat *seat = &w->board->seats[i];
+        if (i != w->slot && !worker_is_responsive(seat, s->timers.now_us, 20 * WORKER_BEAT_US))
+            health_error(h, slice_make(&i, sizeof(i)), "Worker %u %s. See `beamgate ctl workers` and the log.", i + 1,
+                         seat->state >= WORKER_UNREADY ? "does not answer" : "does not start");
+    }
+}
+
+static void check_worker_links(const struct server *s, struct health *h)
+{
+    const struct worker *w = s->worker;
+    for (uint32_t i = 0; w && i < w->slot; i++) {
+        const struct worker_seat *seat = &w->board->seats[i];
+        const uint32_t pair[] = {i, w->slot};
+        if (seat->state == WORKER_READY && worker_is_responsive(seat, s->timers.now_us, 20 * WORKER_BEAT_US) &&
+            !cluster_link(s->cluster, slice_str(w->siblings[i].node)))
+            health_error(h, slice_make(pair, sizeof(pair)),
+                         "Workers %u and %u are not connected, so their clients miss each other's messages. Check "
+                         "that node.listen_address can be reached from this machine.",
+                         i + 1, w->slot + 1);
+    }
+}
+
+static void check_worker_state(const struct server *s, struct health *h)
+{
+    const struct worker *w = s->worker;
+    if (!w || !w->holdings)
+        return;
+    holdings_report(w->holdings, h);
+    if (!worker_changes_caught_up(w->changes))
+        health_error(h, slice_make(&w->slot, sizeof(w->slot)),
+                     "Worker %u has not applied a change that the others have. Run `beamgate ctl upgrade`.",
+                     w->slot + 1);
+}
+
+/* ---- failures that keep coming ------------------------------------------------------------------------- */
+
+static void check_counters(const struct server *s, struct health *h)
+{
+    static const struct {
+        enum metric counter;
+        const char *text;
+    } rows[] = {
+        {METRIC_REQUESTS_UNAVAILABLE, "Requests keep finding no node or no free slot. The log says which."},
+        {METRIC_REQUESTS_TIMEOUT, "Requests keep timing out. `beamgate ctl top --by=errors` shows the functions."},
+        {METRIC_CONNECT_FAILURES, "A connect function keeps failing, so clients are refused. The log says why."},
+        {METRIC_JOIN_FAILURES, "A join function keeps failing, so joins are refused. The log says why."},
+        {METRIC_ORIGIN_FAILURES, "An Origin function keeps failing, so clients are refused. The log says why."},
+        {METRIC_AFTER_HOOKS_DROPPED, "Answers keep going out without their after hook. The log says why."},
+        {METRIC_LIMIT_CONNECTIONS, "The gateway is full. Raise limits.max_connections, and LimitNOFILE with it."},
+        {METRIC_BROADCASTS_REFUSED, "Broadcasts keep being refused as too large or not JSON. The log names them."},
+        {METRIC_BROADCASTS_DROPPED, "Broadcasts come faster than they can be sent. Add workers, or send fewer."},
+    };
+    (void)s;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+        if (health_counter_grows(h, rows[i].counter))
+            health_error(h, slice_str(metric_name[rows[i].counter]), "%s", rows[i].text);
+}
+
+/* ---- the table ----------------------------------------------------------------------------------------- */
+
+/* A finding is shown when it has lasted so many seconds, which an orderly start, deploy or upgrade does not reach. */
+enum { AT_ONCE = 0, SETTLED = 10, SUSTAINED = 20, AFTER_RESTART = 30 };
+
+static const struct {
+    const char *name;
+    uint32_t after_s;
+    void (*run)(const struct server *s, struct health *h);
+} checks[] = {
+    {"keys", AT_ONCE, check_keys},
+    {"certificate", AT_ONCE, check_certificates},
+    {"restart", AT_ONCE, check_restart},
+    {"pull", SETTLED, check_pulls},
+    {"refused_config", AT_ONCE, check_refused_configs},
+    {"missing_hook", AT_ONCE, check_missing_hooks},
+    {"application", SETTLED, check_applications},
+    {"epmd", SETTLED, check_epmd},
+    {"pattern", SETTLED, check_patterns},
+    {"gateway_link", SETTLED, check_gateways},
+    {"node", AFTER_RESTART, check_nodes},
+    {"breaker", AT_ONCE, check_breakers},
+    {"worker", SETTLED, check_workers},
+    {"worker_link", SETTLED, check_worker_links},
+    {"worker_state", SETTLED, check_worker_state},
+    {"failures", SUSTAINED, check_counters},
+};
+
+void server_run_checks(void *server, struct health *h)
+{
+    const struct server *s = server;
+    for (size_t i = 0; !s->closing && i < ARRAY_SIZE(checks); i++) {
+        health_begin(h, checks[i].name, checks[i].after_s);
+        checks[i].run(s, h);
+    }
+}

@@ -1,0 +1,78 @@
+/* monitoring.c: runs the health checks each second, in memory that all workers share. */
+#include <sys/mman.h>
+
+#include "base/log.h"
+#include "ops/facts/health.h"
+#include "server_state.h"
+#include "workers/worker.h"
+
+#define SECOND_US UINT64_C(1000000)
+
+static void count_finding(void *metrics, const struct finding *f)
+{
+    metric_inc(metrics, f->is_error ? METRIC_HEALTH_ERRORS : METRIC_HEALTH_WARNINGS);
+}
+
+static bool is_first_responsive(const struct server *s)
+{
+    for (uint32_t i = 0; s->worker && i < s->worker->slot; i++)
+        if (worker_is_responsive(&s->worker->board->seats[i], s->timers.now_us, 2 * SECOND_US))
+            return false;
+    return true;
+}
+
+/* One worker counts the findings of all, because a parent of any release adds up the gauges that it does not know. */
+void server_update_health(struct server *s)
+{
+    health_update(s->facts.health);
+    s->metrics.value[METRIC_HEALTH_ERRORS] = s->metrics.value[METRIC_HEALTH_WARNINGS] = 0;
+    if (is_first_responsive(s))
+        health_each(s->facts.health, count_finding, &s->metrics);
+}
+
+static void on_second(struct timer *t)
+{
+    struct server *s = container_of(t, struct server, monitoring.timer);
+    server_update_health(s);
+    if (timer_arm_in(&s->timers, t, SECOND_US) != BG_OK)
+        log_error("server", "no memory for a timer: the health checks run only on request", "");
+}
+
+/* The pages begin as zeros, and cost nothing until they are touched. */
+static void leave_empty(void *region, size_t size)
+{
+    (void)region;
+    (void)size;
+}
+
+static void *map_pages(struct server *s, size_t *size, struct err *e)
+{
+    if (s->worker)
+        return shared_memory_map(&s->counters.memory, SHARED_MONITORING, size, leave_empty, e);
+    void *pages = mmap(NULL, *size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    return pages == MAP_FAILED ? NULL : pages;
+}
+
+int server_start_monitoring(struct server *s, struct err *e)
+{
+    struct monitoring *m = &s->monitoring;
+    uint32_t count = s->worker ? s->worker->board->count + 1 : 1, own = s->worker ? s->worker->slot : 0;
+    err_set(e, BG_ENOMEM, 0, "no memory for the health checks");
+    m->size = count * sizeof(struct health_page);
+    m->pages = map_pages(s, &m->size, e);
+    if (!m->pages)
+        return BG_ENOMEM;
+    s->facts.health =
+        health_new(&(struct health_options){&s->timers, &s->metrics, m->pages, count, own, server_run_checks, s});
+    m->timer.fn = on_second;
+    return s->facts.health ? timer_arm_in(&s->timers, &m->timer, 0) : BG_ENOMEM;
+}
+
+void server_stop_monitoring(struct server *s)
+{
+    timer_disarm(&s->timers, &s->monitoring.timer);
+    health_free(s->facts.health);
+    s->facts.health = NULL;
+    if (s->monitoring.pages)
+        munmap(s->monitoring.pages, s->monitoring.size);
+}

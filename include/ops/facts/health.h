@@ -1,0 +1,73 @@
+/*
+ * health.h: the findings of the health checks (O-160), for `ctl health`, the admin port, the gauge and the console. The
+ * checks themselves are the table in server/health_checks.c.
+ *
+ * A check reports what is wrong at this moment. This module hides what has not lasted long enough, forgets what is
+ * cured, and merges the findings of all workers through shared memory, so that any worker can answer for the gateway.
+ */
+#ifndef BEAMGATE_HEALTH_H
+#define BEAMGATE_HEALTH_H
+
+#include "base/metrics.h"
+#include "base/timers.h"
+
+enum { FINDINGS_MAX = 128, FINDINGS_PER_CHECK = 20, FINDING_TEXT_BYTES = 600 };
+
+struct finding {
+    uint64_t key;      /* It is a hash of the check, the severity and the subject. */
+    uint64_t since_us; /* The check has reported it without a break since then. */
+    bool is_error;     /* It fails clients. Otherwise it is a warning. */
+    char check[31];
+    char text[FINDING_TEXT_BYTES];
+};
+
+/* What one worker shows to the others. It writes the list that is not current, and then switches. Releases share this
+ * during an upgrade: see LAYOUT in shared_memory.c. */
+struct health_page {
+    _Atomic uint32_t current;
+    struct finding_list {
+        uint64_t at_us;
+        uint32_t count;
+        struct finding findings[FINDINGS_MAX];
+    } lists[2];
+};
+
+struct health;
+
+struct health_options {
+    const struct timers *timers;
+    const struct metrics *metrics;
+    struct health_page *pages; /* There is one for each worker, zeroed at first. */
+    uint32_t pages_count;
+    uint32_t own;                             /* This is the index of this worker's page. */
+    void (*run)(void *ctx, struct health *h); /* It calls health_begin() and then the check, for each check. */
+    void *ctx;
+};
+
+/* *o is copied, and what it points to is borrowed. Returns NULL without memory. */
+struct health *health_new(const struct health_options *o) MUST_CHECK;
+/* Withdraws this worker's findings. NULL is allowed. */
+void health_free(struct health *h);
+/* Runs the checks, and shows the findings to the other workers. They count for five seconds. */
+void health_update(struct health *h);
+
+typedef void finding_fn(void *ctx, const struct finding *f);
+/* Runs the checks, and passes each finding of any worker to fn once, errors first. With h NULL there are none. */
+void health_each(struct health *h, finding_fn *fn, void *ctx);
+
+/* The rest is for the checks. */
+
+/* The reports that follow belong to this check, and are shown when they have lasted after_s seconds. */
+void health_begin(struct health *h, const char *check, uint32_t after_s);
+/* Reports something that fails clients. The subject tells this finding from the check's others, and must stay the same
+ * while it lasts. The text is whole sentences that say what is wrong and what to do. */
+void health_error(struct health *h, struct slice subject, const char *format, ...) PRINTF_LIKE(3, 4);
+/* Reports in the same way something that fails no client. */
+void health_warning(struct health *h, struct slice subject, const char *format, ...) PRINTF_LIKE(3, 4);
+/* Tells whether the counter has grown in the last ten seconds. A check that uses it must ask each time it runs. */
+bool health_counter_grows(struct health *h, enum metric counter);
+
+/* The arguments for "%.*s". */
+#define SLICE_ARGS(s) (int)(s).len, (s).ptr
+
+#endif
