@@ -10,6 +10,9 @@
 #include <stdlib.h>
 
 #include "cluster/dist/dist_send.h"
+#include "cluster/otp/node_loader.h"
+
+extern const struct node_module beamgate_host;
 
 enum {
     LOOK_MS = 250,
@@ -19,6 +22,7 @@ enum {
     DESCRIBE_US = 5000000,
     LOADING_US = 30000000,
     STARTING_US = 60000000, /* After that a bystander is asked once a round (N-046). */
+    BATCH_OVERHEAD = 8 * 1024 * 1024,
     REASON_SHOWN = 150
 };
 
@@ -175,7 +179,8 @@ static void stop_collector(struct app_node *n, enum node_state state)
     process_end_atom(options_of(n)->processes, n->pid, "shutdown");
     n->pid = HANDLE_NONE;
     n->collector = (struct remote_pid){0};
-    n->loading_until_us = 0;
+    remote_call_cancel(options_of(n)->calls, n->starting);
+    n->starting = HANDLE_NONE;
     n->probing = n->slow = false;
     n->state = state;
     tell_watcher(n, HOSTED_NODE_GONE);
@@ -224,46 +229,17 @@ static void not_ready_because(struct app_node *n, const char *why, struct slice 
 
 /* ---- the collector ---- */
 
-static void on_started(struct app_node *n, struct term_reader r)
-{
-    const struct hosted_options *o = options_of(n);
-    struct slice module, collector;
-    struct term_pid pid;
-    if (n->collector.creation || term_read_atom(&r, &module) != BG_OK || term_skip(&r, &collector) != BG_OK)
-        return;
-    r = term_reader(collector);
-    if (term_read_pid(&r, &pid) != BG_OK || !slice_is(pid.node, n->at.name) ||
-        process_monitor(o->processes, n->pid, node_link(n), collector) == HANDLE_NONE)
-        return;
-    slice_cstr(module, n->module, sizeof(n->module));
-    n->collector = (struct remote_pid){pid.id, pid.serial, pid.creation};
-    n->learnt_us = 0;
-    look_in(n, 0);
-}
-
 static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg)
 {
     struct app_node *n = owner;
-    struct term_reader batch = term_reader(msg), started = batch;
+    struct term_reader batch = term_reader(msg);
     struct term_pid sender;
-    struct slice why;
     (void)self;
-    if (dist_link_handle(from) != n->link)
+    if (dist_link_handle(from) != n->link || !term_read_tagged_of(&batch, "beamgate", 3) ||
+        term_read_pid(&batch, &sender) != BG_OK || sender.id != n->collector.id || sender.serial != n->collector.serial)
         return;
-    if (term_read_tagged_of(&batch, "beamgate", 3) && term_read_pid(&batch, &sender) == BG_OK) {
-        if (sender.id != n->collector.id || sender.serial != n->collector.serial)
-            return;
-        n->heard_us = options_of(n)->timers->now_us;
-        collector_take(n, batch);
-    } else if (term_read_tagged_of(&started, "beamgate_started", 3)) {
-        on_started(n, started);
-    } else if (term_as_pair(msg, "beamgate_failed", &why) && !n->collector.creation) {
-        n->loading_until_us = 0;
-        if (term_is_atom(why, "no_phoenix"))
-            not_ready(n, "no endpoint runs there");
-        else
-            not_ready_because(n, "it cannot load the gateway's module", why);
-    }
+    n->heard_us = options_of(n)->timers->now_us;
+    collector_take(n, batch);
 }
 
 /* Frames are lost with the batch, and the numbers of later ones would be wrong. */
@@ -284,18 +260,63 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
 static const struct process_ops node_ops = {
     .kind = "hosted", .exit = process_stay, .message = on_message, .unread = on_unread, .down = on_down};
 
-static void start_collector(struct app_node *n, const struct dist_link *l)
+static void on_started(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct app_node *n = owner;
+    struct term_reader r = term_reader(value);
+    struct term_pid pid;
+    (void)tag;
+    n->starting = HANDLE_NONE;
+    if (outcome == CALL_RETURN && term_read_pid(&r, &pid) == BG_OK && slice_is(pid.node, n->at.name) && node_link(n) &&
+        process_monitor(options_of(n)->processes, n->pid, node_link(n), value) != HANDLE_NONE) {
+        n->collector = (struct remote_pid){pid.id, pid.serial, pid.creation};
+        n->learnt_us = 0;
+        look_in(n, 0);
+        return;
+    }
+    stop_collector(n, n->state); /* A collector that starts after a timeout must not stay. */
+    if (value.len && outcome != CALL_NODEDOWN)
+        not_ready_because(n, "the gateway's module has failed there", value);
+}
+
+static struct buf *call_begin(const struct app_node *n, const char *function, uint32_t arity)
+{
+    enum call_outcome why;
+    return remote_call_begin(options_of(n)->calls, slice_str(n->at.name), CALL_REX, slice_str(beamgate_host.name),
+                             slice_str(function), arity, &why);
+}
+
+static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct app_node *n = owner;
+    const struct hosted_options *o = options_of(n);
+    struct buf *out = outcome == CALL_RETURN ? call_begin(n, "start", 2) : NULL;
+    uint32_t packet = o->max_packet_bytes;
+    uint8_t room[PROCESS_PID_MAX];
+    struct slice missing;
+    (void)tag;
+    n->starting = HANDLE_NONE;
+    if (out) {
+        term_put_raw(out, process_pid(o->processes, n->pid, room));
+        term_put_map(out, 1);
+        pair_uint(out, "max_frame_bytes", packet > 2 * BATCH_OVERHEAD ? packet - BATCH_OVERHEAD : packet / 2);
+        n->starting = remote_call_commit(o->calls, LOADING_US, on_started, n, 0);
+    } else if (term_as_pair(value, "missing", &missing) && term_is_atom(missing, "Elixir.Phoenix.Endpoint")) {
+        not_ready(n, "no endpoint runs there");
+    } else if (value.len && outcome != CALL_RETURN && outcome != CALL_NODEDOWN) {
+        not_ready_because(n, "it cannot load the gateway's module", value);
+    }
+}
+
+static void start_collector(struct app_node *n)
 {
     const struct hosted_options *o = options_of(n);
-    if (o->timers->now_us < n->loading_until_us)
-        return;
     if (n->pid == HANDLE_NONE)
         n->pid = process_start(o->processes, &node_ops, n);
-    if (n->pid == HANDLE_NONE)
+    if (n->pid == HANDLE_NONE || n->starting != HANDLE_NONE)
         return;
     n->bystander = !n->learnt && node_by_pattern(n);
-    n->loading_until_us = o->timers->now_us + LOADING_US;
-    load_begin(n, l);
+    n->starting = node_load(o->calls, slice_str(n->at.name), &beamgate_host, LOADING_US, on_loaded, n, 0);
 }
 
 /* ---- questions ---- */
@@ -321,6 +342,8 @@ static void on_description(void *owner, uint64_t tag, enum call_outcome outcome,
         n->state = NODE_CLOSED;
         look_in(n, 0);
     } else if (outcome != CALL_RETURN) {
+        if (!n->learnt) /* The module may have been removed, which else the collector notices at a probe. */
+            stop_collector(n, n->state);
         not_ready_because(n, "the gateway's module has failed there", value);
     } else {
         const char *why = learn_take(n, value);
@@ -336,11 +359,7 @@ static void describe(struct app_node *n)
 {
     const struct hosted_options *o = options_of(n);
     const char *named = n->app->set->endpoint;
-    enum call_outcome why;
-    if (n->describing != HANDLE_NONE)
-        return;
-    struct buf *out = remote_call_begin(o->calls, slice_str(n->at.name), CALL_REX, slice_str(n->module),
-                                        SLICE_LIT("describe"), 1, &why);
+    struct buf *out = n->describing == HANDLE_NONE ? call_begin(n, "describe", 1) : NULL;
     if (!out)
         return;
     /* A second endpoint that starts later does not take the node from its clients. */
@@ -396,15 +415,14 @@ static void await_answer(struct app_node *n, uint64_t now_us)
 static void on_look(struct timer *t)
 {
     struct app_node *n = container_of(t, struct app_node, probe);
-    const struct dist_link *l = node_link(n);
     uint64_t now_us = options_of(n)->timers->now_us;
-    if (!l)
+    if (!node_link(n))
         return;
     look_in(n, LOOK_MS);
     if (n->state == NODE_SILENT) {
         describe(n);
     } else if (!n->collector.creation) {
-        start_collector(n, l);
+        start_collector(n);
     } else if (n->probing) {
         await_answer(n, now_us);
     } else {
@@ -454,6 +472,5 @@ void node_init(struct app_node *n, struct app *app)
 void node_fini(struct app_node *n)
 {
     forget_link(n);
-    remote_calls_forget(options_of(n)->calls, n);
     lasting_fini(&n->connects);
 }

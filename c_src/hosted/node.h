@@ -53,8 +53,7 @@ struct app_node {
     handle_t link; /* It is HANDLE_NONE while the node is not connected. */
     handle_t pid;  /* The collector sends to this process, and ends with it. */
     struct remote_pid collector;
-    char module[64]; /* This is the name of the module there, once it is loaded. */
-    uint64_t loading_until_us;
+    handle_t starting; /* This call loads the modules, or starts the collector. */
     struct known_frames *known;
     struct learnt *learnt;
     uint64_t learnt_us;
@@ -103,10 +102,6 @@ bool node_commit(const struct app_node *n);
 bool node_tell(const struct app_node *n, struct remote_pid to, const char *tag, uint64_t number);
 /* Appends the paths of its sockets, with blanks between them. */
 void node_put_paths(const struct app_node *n, struct buf *out);
-
-/* Has the node load the module and start a collector. n->pid then gets {beamgate_started, Module, Collector} or
- * {beamgate_failed, Reason}. */
-void load_begin(struct app_node *n, const struct dist_link *l);
 
 /* Takes {beamgate, Collector, Items}, from the list on. */
 void collector_take(struct app_node *n, struct term_reader items);

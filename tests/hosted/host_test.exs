@@ -1,5 +1,5 @@
-# Tests of erl_src/node/beamgate_host.erl. The test's process takes the gateway's place. tests/e2e/hosted/host_module.test.js runs
-# this on the stand-in, and `make phoenix` on Phoenix.
+# Tests of erl_src/node/beamgate_host*.erl. The test's process takes the gateway's place.
+# tests/e2e/hosted/host_module.test.js runs this on the stand-in, and `make phoenix` on Phoenix.
 real = Code.ensure_loaded?(Phoenix.Token)
 
 if real do
@@ -91,13 +91,17 @@ defmodule Host do
   def start(_type, _arguments),
     do: Supervisor.start_link([{Host.Endpoint, Application.get_env(:host, :child, [])}], strategy: :one_for_one)
 
-  @doc "Loads the module under this name, as the gateway does."
+  @doc "Loads the modules with this name in the place of beamgate_host, as two releases of the gateway would."
   def load(name) do
-    source = File.read!(Path.expand("../../erl_src/node/beamgate_host.erl", __DIR__))
-    file = Path.join(File.cwd!(), "#{name}.erl")
-    File.write!(file, String.replace(source, "-module(beamgate_host)", "-module(#{name})"))
-    {:ok, ^name, code} = :compile.file(to_charlist(file), [:binary, :report, :warnings_as_errors])
-    :ok = :code.atomic_load([{name, ~c"beamgate", code}])
+    rename = &String.replace(&1, "beamgate_host", "#{name}")
+    sources = Path.wildcard(Path.expand("../../erl_src/node/beamgate_host*", __DIR__))
+    files = Enum.map(sources, &rename.(Path.basename(&1)))
+    for {source, file} <- Enum.zip(sources, files), do: File.write!(file, rename.(File.read!(source)))
+
+    for file <- files, Path.extname(file) == ".erl" do
+      {:ok, module, code} = :compile.file(to_charlist(file), [:binary, :report, :warnings_as_errors])
+      :ok = :code.atomic_load([{module, ~c"beamgate", code}])
+    end
   end
 end
 

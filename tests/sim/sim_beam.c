@@ -102,19 +102,6 @@ static void read_mfa(struct term_reader *r, struct call *c)
                   term_skip(r, &c->args) == BG_OK);
 }
 
-/* Returns the first binding of spawn(erl_eval, expr, [Expression, Bindings, ...]), which is the gateway's pid. */
-static struct slice gateway_of(struct slice args)
-{
-    struct term_reader r = term_reader(args);
-    struct slice term;
-    uint32_t n;
-    assert_always(term_read_list(&r, &n) == BG_OK && term_read_is_atom(&r, "erl_eval") &&
-                  term_read_is_atom(&r, "expr") && term_read_list(&r, &n) == BG_OK && term_skip(&r, &term) == BG_OK &&
-                  term_read_list(&r, &n) == BG_OK && term_read_tagged_of(&r, "1", 2) &&
-                  term_skip(&r, &term) == BG_OK);
-    return term;
-}
-
 static const char *description(const struct beam *b)
 {
     if (!b->open)
@@ -131,9 +118,9 @@ static void run(struct beam *b, struct call *c)
     uint32_t n;
     if (slice_is(c->function, "expr")) {
         term_of(&c->result, ":loaded");
-    } else if (slice_is(c->function, "spawn")) {
-        host_start(b, gateway_of(c->args));
-        beam_put_pid(b, &c->result, FIRST_WORKER);
+    } else if (slice_is(c->function, "start")) {
+        assert_always(term_read_list(&r, &n) == BG_OK && term_skip(&r, &first) == BG_OK);
+        beam_put_pid(b, &c->result, b->link->up ? host_start(b, first) : FIRST_WORKER);
     } else if (slice_is(c->function, "describe")) {
         term_of(&c->result, description(b));
     } else if (slice_is(c->function, "ensure_loaded")) {

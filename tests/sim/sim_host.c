@@ -57,10 +57,8 @@ void host_free(struct hosting *w)
 
 /* ---- the collector ---- */
 
-void host_start(struct beam *b, struct slice gateway)
+uint32_t host_start(struct beam *b, struct slice gateway)
 {
-    if (!b->link->up)
-        return;
     struct proc *c = proc_new(b, PROC_COLLECTOR);
     struct buf pid, term;
     sim_trace(b->w->s, "  process %u collects on %s", c->number, sim_node_name(b->link->node));
@@ -70,13 +68,9 @@ void host_start(struct beam *b, struct slice gateway)
     beam_put_pid(b, &pid, c->number);
     term_put_ref(&term, &(struct term_ref){slice_str(sim_node_name(b->link->node)), b->creation, 3, {c->number, 0, 0}});
     beam_post(b, DIST_MONITOR_P, (struct slice[]){buf_slice(&pid), gateway, buf_slice(&term)}, 3, SLICE_NONE);
-    buf_reset(&term);
-    term_put_tagged(&term, "beamgate_started", 3);
-    term_put_atom(&term, "beamgate_host_00000000");
-    term_put_raw(&term, buf_slice(&pid));
-    beam_send(b, c->number, gateway, buf_slice(&term));
     buf_fini(&pid);
     buf_fini(&term);
+    return c->number;
 }
 
 void host_end_collector(struct proc *collector)

@@ -202,8 +202,8 @@ void beam_post(struct beam *b, enum dist_op op, const struct slice *terms, unsig
 
 /* ---- sim_host.c ---- */
 
-/* Starts a collector for that pid of the gateway, as the loader's script does. */
-void host_start(struct beam *b, struct slice gateway);
+/* Starts a collector for that pid of the gateway, and returns its number. */
+uint32_t host_start(struct beam *b, struct slice gateway);
 /* Judges a message in the moment that the gateway sends it to p. */
 void host_judge_sent(struct proc *p, struct slice message);
 /* Lets a living process do one thing. Returns false if it has nothing to do now. */

@@ -68,23 +68,11 @@ void remote_call_cancel(struct remote_calls *rc, handle_t call)
         rig.done = NULL;
 }
 
-void remote_calls_forget(struct remote_calls *rc, const void *owner)
-{
-    (void)rc, (void)owner;
-}
-
 handle_t node_load(struct remote_calls *rc, struct slice node, const struct node_module *m, uint64_t timeout_us,
                    call_done_fn *done, void *owner, uint64_t tag)
 {
-    (void)rc, (void)node, (void)m, (void)timeout_us, (void)done, (void)owner, (void)tag;
-    return HANDLE_NONE;
-}
-
-handle_t node_script_spawn(struct remote_calls *rc, struct slice node, const struct node_script *script,
-                           struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag)
-{
-    (void)script, (void)args;
-    return node_load(rc, node, NULL, timeout_us, done, owner, tag);
+    (void)node, (void)m;
+    return remote_call_commit(rc, timeout_us, done, owner, tag);
 }
 
 int pubsub_join(struct pubsub *p, struct slice name)
@@ -305,16 +293,17 @@ static inline void rig_put_description(struct buf *out)
 /* Answers as a node with a running endpoint does, until it takes clients. */
 static inline void rig_make_ready(struct dist_link *l)
 {
-    struct buf description = {0};
+    struct buf description = {0}, collector = {0};
+    term_put_pid(&collector, &(struct term_pid){SLICE_LIT("svc@h"), RIG_COLLECTOR, 0, 99});
     rig_put_description(&description);
     for (int i = 0; i < 8 && rig_node()->state != NODE_READY; i++) {
         rig_turn(rig.done || rig_node()->collector.creation ? 1 : 250000);
         rig_answer_probe(l);
-        if (rig.done)
-            rig_answer(CALL_RETURN, buf_slice(&description));
-        else if (!rig_node()->collector.creation)
-            rig_send(l, "beamgate_started", SLICE_LIT("w\1m"), SLICE_NONE);
+        while (rig_node()->starting != HANDLE_NONE)
+            rig_answer(CALL_RETURN, buf_slice(&collector));
+        rig_answer(CALL_RETURN, buf_slice(&description));
     }
+    buf_fini(&collector);
     buf_fini(&description);
 }
 

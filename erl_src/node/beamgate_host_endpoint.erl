@@ -1,0 +1,107 @@
+%% Reads an endpoint's configuration, and describes it to the gateway.
+-module(beamgate_host_endpoint).
+
+-export([describe/1, stopping/0, listeners/1, minor_version/1, option/3, is_on/1, segments/1]).
+
+-define(NEWEST_TESTED, [{phoenix, [1, 8]}, {plug, [1, 19]}]).
+
+-spec stopping() -> boolean().
+stopping() -> element(1, init:get_status()) =:= stopping.
+
+%% Describes this endpoint, or the only one that runs. An endpoint is registered under the name of its module.
+-spec describe(module() | undefined) -> {ok, map()} | {error | several, binary()}.
+describe(undefined) ->
+    case [Name || Name <- registered(), erlang:function_exported(Name, '__sockets__', 0)] of
+        [] -> {error, <<"no endpoint runs there">>};
+        [Endpoint] -> describe(Endpoint);
+        Several -> {several, words([inspect(Name) || Name <- lists:sort(Several)])}
+    end;
+describe(Endpoint) ->
+    try is_pid(whereis(Endpoint)) andalso not stopping() andalso description(Endpoint) of
+        false -> {error, <<"its endpoint does not run">>};
+        Description -> {ok, Description}
+    catch Kind:Reason -> {error, text("its endpoint cannot be described: ~0tP", [{Kind, Reason}, 12])}
+    end.
+
+description(Endpoint) ->
+    Listeners = listeners(Endpoint),
+    Enabled = [option([websocket_options, enabled], Listener, true) || Listener <- Listeners],
+    #{endpoint => Endpoint, phoenix => version(phoenix), plug => version(plug),
+      server => serves(Endpoint:config(server)),
+      flame => os:getenv("FLAME_PARENT") =/= false,
+      websockets => Enabled =:= [] orelse lists:member(true, Enabled),
+      client_cert => lists:any(fun demands_certificate/1, Listeners),
+      pubsub => Endpoint:config(pubsub_server), host => Endpoint:host(),
+      warnings => lists:flatmap(fun version_warning/1, ?NEWEST_TESTED)
+                  ++ adapter_warning(beamgate_host_conn:adapter()),
+      sockets => [socket(Socket, Endpoint) || Socket <- lists:reverse(Endpoint:'__sockets__'())]}.
+
+%% Phoenix.Endpoint.server?/2 does not see the options that the endpoint gets from its supervisor.
+serves(nil) -> is_on(application:get_env(phoenix, serve_endpoints, false));
+serves(Server) -> is_on(Server).
+
+socket({Path, Module, Options}, Endpoint) ->
+    Transports = [{Name, Config} || {Name, Default} <- [{websocket, true}, {longpoll, false}],
+                                    Config <- [option([Name], Options, Default)], Config =/= false, Config =/= nil],
+    First = hd([Config || {_, Config} <- Transports] ++ [[]]),
+    Routes = [segments(<<Path/binary, "/", (option([path], Config, atom_to_binary(Name)))/binary>>)
+              || {Name, Config} <- Transports],
+    Keys = [case Key of {Name, _} -> Name; Name -> Name end || Key <- option([connect_info], First, [])],
+    #{path => Path, module => Module, routes => [iolist_to_binary([$/ | lists:join($/, Route)]) || Route <- Routes],
+      timeout => option([timeout], First, 60000), max_frame_size => option([max_frame_size], First, infinity),
+      origins => origins(option([check_origin], First, Endpoint:config(check_origin)), Endpoint),
+      connect_info => words([atom_to_binary(Key) || Key <- Keys])}.
+
+origins(false, _) -> <<"any">>;
+origins(true, Endpoint) -> Endpoint:host();
+origins(conn, _) -> <<"that of the request">>;
+origins({Module, Function, _}, _) -> text("~ts.~ts", [inspect(Module), Function]);
+origins(Origins, _) when is_list(Origins) -> words(Origins);
+origins(Other, _) -> inspect(Other).
+
+-spec listeners(module()) -> [list()].
+listeners(Endpoint) -> [Options || Scheme <- [http, https], Options <- [Endpoint:config(Scheme)], is_list(Options)].
+
+%% Bandit and Cowboy keep the options of TLS at different depths.
+demands_certificate({fail_if_no_peer_cert, Value}) -> Value =:= true;
+demands_certificate({_, Options}) -> demands_certificate(Options);
+demands_certificate(Options) when is_map(Options) -> demands_certificate(maps:to_list(Options));
+demands_certificate(Options) -> is_list(Options) andalso lists:any(fun demands_certificate/1, Options).
+
+version(Application) ->
+    case application:get_key(Application, vsn) of
+        {ok, Version} -> list_to_binary(Version);
+        undefined -> <<>>
+    end.
+
+version_warning({Application, [Major, Minor] = Tested}) ->
+    [text("~s ~s is newer than ~b.~b, the newest that beamgate was tested with",
+          [Application, version(Application), Major, Minor]) || minor_version(Application) > Tested].
+
+-spec minor_version(atom()) -> [integer() | error].
+minor_version(Application) ->
+    Parts = binary:split(version(Application), <<".">>, [global, trim_all]),
+    [element(1, string:to_integer(Part)) || Part <- lists:sublist(Parts, 2)].
+
+adapter_warning(test) ->
+    [<<"Plug's test adapter serves its requests, so validate_header_keys_during_test of :plug is set to false">>];
+adapter_warning(none) -> [<<"its WebSockAdapter refuses every upgrade: run mix deps.update websock_adapter">>];
+adapter_warning(_) -> [].
+
+%% Looks a path of keys up in nested keyword lists. `true` in the place of a list means the defaults.
+-spec option([atom()], term(), term()) -> term().
+option([], Value, _) -> Value;
+option([Key | Keys], Options, Default) ->
+    case is_list(Options) andalso lists:keyfind(Key, 1, Options) of
+        {_, Value} -> option(Keys, Value, Default);
+        _ -> Default
+    end.
+
+-spec is_on(term()) -> boolean().
+is_on(Value) -> Value =/= false andalso Value =/= nil.
+-spec segments(binary()) -> [binary()].
+segments(Path) -> binary:split(Path, <<"/">>, [global, trim_all]).
+
+words(Words) -> iolist_to_binary(lists:join($\s, Words)).
+inspect(Term) -> 'Elixir.Kernel':inspect(Term).
+text(Format, Arguments) -> unicode:characters_to_binary(io_lib:format(Format, Arguments)).

@@ -1,0 +1,183 @@
+%% Drives a WebSocket by the callbacks of WebSock. Close codes and exit reasons are those of the endpoint's own web
+%% server (A-074).
+-module(beamgate_host_socket).
+
+-export([run/5, identity/1, handle_info/2, terminate/2]).
+-import(beamgate_host_endpoint, [is_on/1, listeners/1, minor_version/1, option/3, stopping/0]).
+-import(beamgate_host_request, [last/2, log/4, tell/2]).
+-include("beamgate_host.hrl").
+
+-define(IN_WINDOW, 65536).
+-define(IN_FRAME_COST, 2048).
+-define(OUT_WINDOW, 1048576).
+-define(OUT_FRAME_COST, 64).
+-define(IDLE_MS, 5000).
+-define(CLOSE_REASON_BYTES, 123).
+-define(EMPTY_PING, <<"beamgate:empty">>).
+
+-spec run(module(), beamgate_host:request(), beamgate_host:headers(), {module(), term(), list()}, #client{}) ->
+          no_return().
+run(Endpoint, #{scheme := Scheme}, Headers, {Handler, State, Options}, Client) ->
+    C = Client#client{server = web_server(Endpoint), handler = Handler, state = State},
+    link(C#client.warden),
+    [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
+    try
+        Told = options(C#client.server, Options, listener_options(Endpoint, Scheme)),
+        tell({upgraded, self(), Headers, maps:merge(Told#{handler => Handler}, identity(State))}, C),
+        result(Handler:init(State), C)
+    of
+        {noreply, Next} -> gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], handled(Next));
+        {stop, Reason, _} -> exit(Reason)
+    catch Kind:Reason:Stack ->
+        log(Kind, Reason, Stack, #{}),
+        exit({shutdown, Reason})
+    end.
+
+%% Phoenix 1.5 and 1.6 have a handler of their own for Cowboy.
+web_server(Endpoint) ->
+    case {Endpoint:config(adapter), erlang:function_exported(Endpoint, '__handler__', 2)} of
+        {'Elixir.Bandit.PhoenixAdapter', _} -> bandit;
+        {_, false} -> cowboy;
+        {_, true} -> phoenix_cowboy
+    end.
+
+%% The listener of the request's scheme would have served it. Behind a proxy, the endpoint may have only the other one.
+listener_options(Endpoint, Scheme) ->
+    Listeners = [Endpoint:config(Scheme) | listeners(Endpoint)],
+    option([websocket_options], hd([Options || Options <- Listeners, is_list(Options)] ++ [[]]), []).
+
+%% The socket's options come before those of the endpoint's listener (A-087).
+options(Server, Options, Listener) ->
+    Get = fun(Key, Default) -> option([Key], Options, option([Key], Listener, Default)) end,
+    Limits = case Server =:= bandit andalso (minor_version(bandit) =:= [] orelse minor_version(bandit) >= [1, 11]) of
+                 true -> [{max_fragmented_message_size, Get(max_fragmented_message_size, 8000000)},
+                          {max_inflate_ratio, option([max_inflate_ratio], Listener, 25)}];
+                 false -> []
+             end,
+    Numbers = [{timeout, option([timeout], Options, 60000)}, {max_frame_size, Get(max_frame_size, nil)} | Limits],
+    Validate = Get(case Server of bandit -> validate_text_frames; _ -> validate_utf8 end, true),
+    maps:from_list([{timeout_code, case Server of bandit -> 1002; _ -> 1000 end}, {validate_text, is_on(Validate)},
+                    {compress, option([compress], Options, false) =:= true
+                               andalso is_on(option([compress], Listener, true))}
+                    | [{Key, case N of 0 -> infinity; _ -> N end}
+                       || {Key, N} <- Numbers, is_integer(N) orelse N =:= infinity]]).
+
+-spec identity(term()) -> #{id => binary(), serializer => module()}.
+identity({_, #{'__struct__' := 'Elixir.Phoenix.Socket'} = Socket}) ->
+    maps:from_list([{id, Id} || #{id := Id} <- [Socket], is_binary(Id)] ++
+                   [{serializer, Name} || #{serializer := Name} <- [Socket], is_atom(Name), Name =/= nil]);
+identity(_) ->
+    #{}.
+
+-spec handle_info(beamgate_host:to_client() | term(), #client{}) -> {noreply, #client{}} | {stop, term(), finished}.
+handle_info({beamgate, written, _}, #client{unwritten = closed} = C) ->
+    {noreply, C};
+handle_info({beamgate, written, Bytes}, #client{unwritten = Unwritten} = C) ->
+    {noreply, C#client{unwritten = Unwritten - Bytes}};
+handle_info({beamgate, gone, Why}, C) ->
+    finish(Why, nothing, C);
+handle_info({beamgate, idle, Ms}, #client{handled_at = At} = C) ->
+    erlang:send_after(max(0, At + Ms - erlang:monotonic_time(millisecond)), self(), {beamgate, idle_since, At}),
+    {noreply, C};
+handle_info({beamgate, idle_since, At}, C) ->
+    _ = At =:= C#client.handled_at andalso tell(idle, C),
+    {noreply, C};
+handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when Opcode =:= text; Opcode =:= binary ->
+    Credited = taken(Data, C),
+    Result = H:handle_in({Data, [{opcode, Opcode}]}, S),
+    result(Result, handled(Credited));
+handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when Opcode =:= ping; Opcode =:= pong ->
+    case erlang:function_exported(H, handle_control, 2) of
+        true ->
+            Result = H:handle_control({case Data of ?EMPTY_PING -> <<>>; _ -> Data end, [{opcode, Opcode}]}, S),
+            result(Result, handled(taken(Data, C)));
+        false ->
+            {noreply, taken(Data, C)}
+    end;
+handle_info({'EXIT', Warden, _}, #client{warden = Warden} = C) ->
+    finish(shutdown, leaving, C);
+handle_info({plug_conn, sent}, C) ->
+    {noreply, C};
+handle_info(Message, #client{handler = H, state = S} = C) ->
+    result(H:handle_info(Message, S), C).
+
+%% gen_server calls this with a client when the collector has ended, or a callback has raised.
+-spec terminate(term(), #client{} | finished) -> term().
+terminate(_, finished) -> ok;
+terminate({shutdown, _}, C) -> finish({error, closed}, close(1006), C);
+terminate(Reason, C) -> finish({error, Reason}, close(1011), C).
+
+result({ok, S}, C) -> {noreply, C#client{state = S}};
+result({push, Frames, S}, C) -> {noreply, send_frames(Frames, C#client{state = S})};
+result({reply, _, Frames, S}, C) -> result({push, Frames, S}, C);
+result({stop, _, S}, #client{server = phoenix_cowboy} = C) -> result({stop, normal, 1000, S}, C);
+result({stop, {shutdown, restart}, S}, #client{sentinel = Sentinel} = C) -> % One client is drained, or all are.
+    Alone = is_process_alive(Sentinel) andalso not stopping(),
+    finish(normal, case Alone of true -> close(1012); false -> leaving end, C#client{state = S});
+result({stop, {shutdown, disconnected}, S}, C) -> result({stop, normal, S}, C);
+result({stop, normal, S}, C) -> result({stop, normal, 1000, S}, C);
+result({stop, Reason, S}, C) -> result({stop, Reason, 1011, S}, C);
+result({stop, normal, Code, S}, C) -> finish(normal, close(Code), C#client{state = S});
+result({stop, Reason, Code, S}, C) -> setelement(2, finish({error, Reason}, close(Code), C#client{state = S}), Reason);
+result({stop, Reason, Code, Frames, S}, C) -> result({stop, Reason, Code, S}, send_frames(Frames, C)).
+
+%% A wrong detail raises here, since an item that the gateway cannot read would cost all clients their node (A-085).
+close({Code, nil}) ->
+    close(Code);
+close({Code, Text}) when is_integer(Code), Code >= 1000, Code =< 4999 ->
+    Reason = iolist_to_binary(Text),
+    {close, Code, binary:part(Reason, 0, min(byte_size(Reason), ?CLOSE_REASON_BYTES))};
+close(Code) when is_integer(Code) ->
+    close({Code, <<>>});
+close(Detail) ->
+    error({bad_close_detail, Detail}).
+
+%% Without credit the process waits, as it would for a full TCP buffer (A-083). Bad frames raise, and end it alone.
+send_frames(Frames, C) when is_list(Frames) ->
+    lists:foldl(fun send_frames/2, C, Frames);
+send_frames(_, #client{unwritten = closed} = C) ->
+    C;
+send_frames(Frame, #client{collector = Collector, warden = Warden, unwritten = U} = C) when U >= ?OUT_WINDOW ->
+    receive
+        {beamgate, written, Bytes} -> send_frames(Frame, C#client{unwritten = U - Bytes});
+        {beamgate, gone, _} = End -> self() ! End, C#client{unwritten = closed};
+        {'EXIT', Pid, _} = End when Pid =:= Collector; Pid =:= Warden -> self() ! End, C#client{unwritten = closed}
+    end;
+send_frames({Opcode, Data}, #client{collector = Collector, id = Id, max_bytes = Max, unwritten = U} = C)
+  when Opcode =:= text; Opcode =:= binary; Opcode =:= ping; Opcode =:= pong ->
+    Size = iolist_size(Data),
+    Parts = if Size < 4096 -> iolist_to_binary(Data);
+               Size =< Max -> erlang:iolist_to_iovec(Data); % Large parts stay shared among the clients.
+               true -> error({frame_too_large_for_beamgate, Size, Max})
+            end,
+    case Opcode =:= ping andalso Size =:= 0 andalso erlang:function_exported(C#client.handler, handle_control, 2) of
+        true -> % The gateway cannot see an empty pong, and the handler may wait for it (A-089).
+            send_frames({ping, ?EMPTY_PING}, C);
+        false ->
+            Collector ! {frame, Id, {Opcode, Parts}},
+            C#client{unwritten = U + Size + ?OUT_FRAME_COST}
+    end.
+
+handled(C) -> C#client{handled_at = erlang:monotonic_time(millisecond)}.
+
+taken(Data, #client{collector = Collector, id = Id, taken = Before} = C) ->
+    case Before + byte_size(Data) + ?IN_FRAME_COST of
+        Sum when Sum >= ?IN_WINDOW div 2 -> Collector ! {tell, Id, {credit, Sum}}, C#client{taken = 0};
+        Sum -> C#client{taken = Sum}
+    end.
+
+%% The client learns of the end only after terminate/2 has run.
+finish(Why, Last, #client{server = phoenix_cowboy} = C) when Why =:= remote; Why =:= {error, closed} ->
+    finish(closed, Last, C);
+finish(Why, Last, #client{server = Server, handler = H, state = S} = C) ->
+    _ = try erlang:function_exported(H, terminate, 2) andalso H:terminate(Why, S)
+        catch Kind:Reason:Stack -> log(Kind, Reason, Stack, #{})
+        end,
+    last(Last, C),
+    {stop, exit_reason(Why, Server), finished}.
+
+exit_reason(shutdown, _) -> shutdown;
+exit_reason(timeout, bandit) -> {shutdown, read_timeout};
+exit_reason({error, closed}, bandit) -> {shutdown, peer_closed};
+exit_reason(_, bandit) -> {shutdown, local_closed};
+exit_reason(_, _) -> normal.

@@ -1,0 +1,78 @@
+%% Ties the clients' processes to the endpoint's supervision tree.
+%%
+%% The warden is a temporary child beside the web server's connections, so the endpoint outlives its sockets (A-075).
+%% The sentinel is a warden without clients. As the endpoint's youngest child, it is the first to be stopped (A-086).
+-module(beamgate_host_warden).
+
+-export([first_probe/2, server/3, start_warden/1, dismiss/2]).
+-include("beamgate_host.hrl").
+
+-define(SHUTDOWN_MS, 15000).
+
+%% A supervisor answers neither while it starts its children nor while it stops them.
+-spec first_probe(module(), pid()) -> ready | not_ready.
+first_probe(Endpoint, Collector) ->
+    try
+        false = beamgate_host_endpoint:stopping(),
+        _ = gen_server:call(Endpoint, count_children, 2000),
+        server(Endpoint, none, Collector)
+    of _ -> ready
+    catch _:_ -> not_ready
+    end.
+
+%% Returns the endpoint's two children and the adapter for its requests, which the collector remembers.
+-spec server(module(), #server{} | none, pid()) -> #server{}.
+server(Endpoint, #server{warden = Warden, sentinel = Sentinel} = Known, Collector) ->
+    case {is_process_alive(Warden), is_process_alive(Sentinel)} of
+        {true, true} -> Known;
+        {true, false} -> error(stopping);
+        {false, _} -> server(Endpoint, none, Collector)
+    end;
+server(Endpoint, none, Collector) ->
+    Servers = [Pid || {{Tag, _}, Pid, supervisor, _} <- supervisor:which_children(Endpoint), is_pid(Pid),
+                      lists:member(Tag, [Endpoint, ranch_listener_sup, ranch_embedded_sup])],
+    Warden = add_warden(hd(Servers ++ [Endpoint]), warden, Collector),
+    Sentinel = add_warden(Endpoint, sentinel, Collector),
+    Adapter = beamgate_host_conn:adapter(),
+    _ = Adapter =:= test andalso application:set_env(plug, validate_header_keys_during_test, false),
+    Server = #server{warden = Warden, sentinel = Sentinel, adapter = Adapter},
+    Collector ! {server, Endpoint, Server},
+    Server.
+
+add_warden(Supervisor, Role, Collector) ->
+    Child = #{id => {?MODULE, {Role, Collector}}, start => {?MODULE, start_warden, [Collector]}, restart => temporary,
+              shutdown => ?SHUTDOWN_MS + 1000},
+    case supervisor:start_child(Supervisor, Child) of
+        {ok, Pid} -> Pid;
+        {error, {already_started, Pid}} -> Pid
+    end.
+
+-spec start_warden(pid()) -> {ok, pid()}.
+start_warden(Collector) ->
+    Parent = self(),
+    {ok, proc_lib:spawn_link(fun() -> process_flag(trap_exit, true), watch(Parent, monitor(process, Collector)) end)}.
+
+watch(Parent, Monitor) ->
+    receive
+        {'EXIT', Parent, _} -> dismiss(shutdown, [Parent]);
+        {'DOWN', Monitor, _, _, _} -> ok;
+        _ -> watch(Parent, Monitor)
+    end.
+
+%% Ends the linked clients and then this process. Like a web server, it kills those that take too long.
+-spec dismiss(term(), [pid()]) -> no_return().
+dismiss(Reason, Except) ->
+    process_flag(priority, normal),
+    {links, Links} = process_info(self(), links),
+    Clients = maps:from_keys(Links -- Except, []),
+    [exit(Pid, Reason) || Pid <- maps:keys(Clients)],
+    [exit(Pid, kill) || Pid <- await(Clients, erlang:start_timer(?SHUTDOWN_MS, self(), []))],
+    exit(Reason).
+
+await(Clients, _) when map_size(Clients) =:= 0 -> [];
+await(Clients, Timer) ->
+    receive
+        {'EXIT', Pid, _} -> await(maps:remove(Pid, Clients), Timer);
+        {timeout, Timer, _} -> maps:keys(Clients);
+        _ -> await(Clients, Timer)
+    end.
