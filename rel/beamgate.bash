@@ -50,10 +50,11 @@ _beamgate() {
     case $3 in
     -c | --config | --check | --cookie-file) mapfile -t COMPREPLY < <(compgen -f -- "$2") && return ;;
     --log-level) mapfile -t COMPREPLY < <(compgen -W "debug info warning error" -- "$2") && return ;;
-    --name | --application | --endpoint | --service* | --auth | --topic | --*address | --*port | --trusted-proxy) return ;;
+    --name | --application | --endpoint | --service* | --auth | --topic | --*address | --*port | --pages-ports | --trusted-proxy) return ;;
     esac
     local words="-c --config --application --endpoint --port --check --cookie-file --name --log-level --version --help"
     words+=" --service --service-arg --service-node --auth --topic --address --trusted-proxy --admin-address --admin-port --workers"
+    words+=" --pages --pages-ports --access-log"
     [ "$COMP_CWORD" -eq 1 ] && words="ctl $words"
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$2")
     case $2 in

@@ -290,6 +290,12 @@ static const char *check_node_loss(const char *text)
     return known ? NULL : "is none of auto, keep and close";
 }
 
+static const char *check_port_range(const char *text)
+{
+    unsigned first, last;
+    return config_port_range(text, &first, &last) ? NULL : "is neither a port nor a range such as 4100-4199";
+}
+
 static const char *check_workers(const char *text)
 {
     unsigned n;
@@ -433,6 +439,7 @@ TABLES(discovery, DISCOVERY);
     R##_NUMBER(listen_settings, keep_alive_ms, false, 1000, 3600000, 75000) \
     R##_SWITCH(listen_settings, gzip, TOGGLE_OFF) \
     R##_SWITCH(listen_settings, strict_http, TOGGLE_OFF) \
+    R##_SWITCH(listen_settings, http2, TOGGLE_UNSET) \
     PORT(R, listen_settings) \
     R##_TEXT(listen_settings, client_address_header, false, 64, "X-Forwarded-For", check_header_name) \
     R##_TEXTS(listen_settings, trusted_proxies, false, check_range)
@@ -683,6 +690,7 @@ TABLES(rate_limiter, RATE_LIMITER);
 #define LIMITS(R) \
     R##_NUMBER(limits_settings, max_connections, false, 1, 1000000, 50000) \
     R##_LIVE_NUMBER(limits_settings, max_connections_per_address, false, 1, 1000000, 1000) \
+    R##_LIVE_NUMBER(limits_settings, max_requests_per_address, false, 1, 1000000, 1000) \
     R##_LIVE_NUMBER(limits_settings, max_connections_per_user, false, 1, 1000000, 100) \
     R##_LIVE_NUMBER(limits_settings, connects_per_s, false, 1, 1000000, 5000) \
     R##_LIVE_NUMBER(limits_settings, connects_per_s_per_address, false, 1, 1000000, 100) \
@@ -707,6 +715,11 @@ TABLES(limits, LIMITS);
     R##_TEXTS(application_settings, paths, false, check_path) \
     R##_TEXTS(application_settings, hosts, false, check_host) \
     R##_NUMBER(application_settings, port, false, 0, 65535, 0) \
+    R##_SWITCH(application_settings, pages, TOGGLE_OFF) \
+    R##_TEXT(application_settings, pages_ports, false, 16, NULL, check_port_range) \
+    R##_SWITCH(application_settings, pages_plain, TOGGLE_OFF) \
+    R##_SWITCH(application_settings, access_log, TOGGLE_OFF) \
+    R##_NUMBER(application_settings, wait_ms, false, 0, 600000, 5000) \
     R##_TEXT(application_settings, on_node_loss, false, 16, "auto", check_node_loss) \
     R##_NUMBER(application_settings, rejoin_rate, false, 1, 1000000, 1000) \
     R##_TEXTS(application_settings, rejoin_topics, false, check_rejoin_topic) \

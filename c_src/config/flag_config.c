@@ -16,6 +16,9 @@ static const struct {
 } kinds[FLAG_KINDS] = {
     [FLAG_APPLICATION] = {"application", "applications", false},
     [FLAG_ENDPOINT] = {"endpoint", "applications[].endpoint", false},
+    [FLAG_PAGES] = {"pages", "applications[].pages", false},
+    [FLAG_PAGES_PORTS] = {"pages-ports", "applications[].pages_ports", false},
+    [FLAG_ACCESS_LOG] = {"access-log", "applications[].access_log", false},
     [FLAG_SERVICE] = {"service", "services", false},
     [FLAG_SERVICE_ARG] = {"service-arg", "services[].args", true},
     [FLAG_SERVICE_NODE] = {"service-node", "services[].nodes", true},
@@ -32,6 +35,11 @@ static const struct {
 const char *flag_name(enum flag kind)
 {
     return kinds[kind].name;
+}
+
+bool flag_is_switch(enum flag kind)
+{
+    return kind == FLAG_PAGES || kind == FLAG_ACCESS_LOG;
 }
 
 /* Returns the value that was given last, or the default. */
@@ -97,8 +105,11 @@ int flags_check(const struct flags *f, bool has_file, struct err *e)
         return err_set(e, BG_EINVAL, 0, "%s needs no file; in a file it is %ss", source, source + 2);
     for (unsigned i = 0; i < f->count; i++) {
         enum flag kind = f->given[i].kind;
-        if (kind == FLAG_ENDPOINT && !has(f, FLAG_APPLICATION))
-            return err_set(e, BG_EINVAL, 0, "--endpoint goes with --application; in a file it is %s",
+        if ((kind == FLAG_ENDPOINT || kind == FLAG_PAGES) && !has(f, FLAG_APPLICATION))
+            return err_set(e, BG_EINVAL, 0, "--%s goes with --application; in a file it is %s", kinds[kind].name,
+                           kinds[kind].option);
+        if ((kind == FLAG_PAGES_PORTS || kind == FLAG_ACCESS_LOG) && !has(f, FLAG_PAGES))
+            return err_set(e, BG_EINVAL, 0, "--%s goes with --pages; in a file it is %s", kinds[kind].name,
                            kinds[kind].option);
         if (!source || (kinds[kind].needs_service && !has(f, FLAG_SERVICE)))
             return err_set(e, BG_EINVAL, 0, "--%s goes with %s--service; in a file it is %s", kinds[kind].name,
@@ -347,6 +358,9 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
         buf_puts(&yaml, "applications: [{");
         put_list(&yaml, "nodes", f, FLAG_APPLICATION);
         put_pair(&yaml, "endpoint", value_of(f, FLAG_ENDPOINT, NULL));
+        put_pair(&yaml, "pages_ports", value_of(f, FLAG_PAGES_PORTS, NULL));
+        buf_puts(&yaml, has(f, FLAG_PAGES) ? "pages: true, " : "");
+        buf_puts(&yaml, has(f, FLAG_ACCESS_LOG) ? "access_log: true, " : "");
         buf_puts(&yaml, "}]\n");
     }
     if (has(f, FLAG_SERVICE))

@@ -108,6 +108,7 @@ void client_source_forwarded(struct client_source *from, const struct http_head 
     bool standard = slice_eq_nocase(name, SLICE_LIT("forwarded"));
     if (!ip_in_ranges(&from->address, trusted, count))
         return;
+    from->forwarded = true;
     if (last_value(h, "x-forwarded-proto", &scheme))
         from->tls = is_secure(http_trim(take_last(&scheme)));
     for (uint32_t i = h->headers_count; i > 0; i--) {

@@ -14,6 +14,7 @@ static const struct {
     AT(HEAD_BYTES, listen.max_head_bytes),
     AT(HEADERS, listen.max_headers),
     AT(ADDRESS_CONNECTIONS, limits.max_connections_per_address),
+    AT(ADDRESS_REQUESTS, limits.max_requests_per_address),
     AT(USER_CONNECTIONS, limits.max_connections_per_user),
     AT(CONNECTS, limits.connects_per_s),
     AT(ADDRESS_CONNECTS, limits.connects_per_s_per_address),

@@ -42,6 +42,9 @@ static const char usage[] =
     "Without a file (+ may be repeated):\n"
     "    + --application NODE   serve the sockets of the Phoenix application on that node\n"
     "      --endpoint MODULE    its endpoint, if the node runs several\n"
+    "      --pages              pass on its pages and assets too\n"
+    "      --pages-ports RANGE  the ports on which its nodes listen for them, as in 4100-4199 (any)\n"
+    "      --access-log         log each page\n"
     "    + --service NAME=MODULE.FUNCTION\n"
     "                           serve on /socket the functions that this supporter returns\n"
     "    + --service-arg VALUE  an argument for the supporter of the --service before it\n"
@@ -116,7 +119,7 @@ static int take_flag(struct flags *flags, enum flag kind)
     if (flags->count == FLAGS_MAX)
         return wrong_usage("there are too many flags; use a pattern or a file");
     flags->given[flags->count].kind = kind;
-    flags->given[flags->count++].value = optarg;
+    flags->given[flags->count++].value = flag_is_switch(kind) ? "true" : optarg;
     return -1;
 }
 
@@ -157,8 +160,10 @@ static int take_options(struct command *cmd, int argc, char **argv)
         if (gives_cookie(argv[i]))
             return wrong_usage("other users could read a cookie on the command line; "
                                "set BEAMGATE_COOKIE, or give --cookie-file FILE");
-    for (int kind = 0; kind < FLAG_KINDS; kind++)
-        options[kind] = (struct option){flag_name((enum flag)kind), required_argument, NULL, OPT_FLAG + kind};
+    for (int kind = 0; kind < FLAG_KINDS; kind++) {
+        int argument = flag_is_switch((enum flag)kind) ? no_argument : required_argument;
+        options[kind] = (struct option){flag_name((enum flag)kind), argument, NULL, OPT_FLAG + kind};
+    }
     memcpy(options + FLAG_KINDS, common_options, sizeof(common_options));
     while ((opt = getopt_long(argc, argv, "c:h", options, NULL)) != -1)
         if ((rc = take_option(cmd, opt)) != -1)

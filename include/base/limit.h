@@ -19,6 +19,7 @@ struct shared_clients;
     X(CONNECTIONS, "limits.max_connections", 50000, "503") \
     X(ADDRESS_CONNECTIONS, "limits.max_connections_per_address", 1000, "429") \
     X(ADDRESS_CONNECTS, "limits.connects_per_s_per_address", 100, "429") \
+    X(ADDRESS_REQUESTS, "limits.max_requests_per_address", 1000, "429") \
     X(CONNECTS, "limits.connects_per_s", 5000, "accepting waits") \
     X(PENDING, "listen.max_pending", 4096, "the oldest is dropped") \
     X(HANDSHAKE, "listen.handshake_timeout_ms", 10000, "dropped") \

@@ -33,6 +33,7 @@
     X(LIMIT_CONNECTIONS, "limit_connections_total", "clients refused: too many connections")               \
     X(LIMIT_ADDRESS_CONNECTIONS, "limit_address_connections_total", "clients refused: too many of one address") \
     X(LIMIT_ADDRESS_CONNECTS, "limit_address_connects_total", "clients refused: one address connects too often") \
+    X(LIMIT_ADDRESS_REQUESTS, "limit_address_requests_total", "pages refused: too many of one address are in flight") \
     X(LIMIT_CONNECTS, "limit_connects_total", "times accepting clients waited: too many a second")          \
     X(LIMIT_PENDING, "limit_pending_total", "clients dropped: too many have not sent their request yet")    \
     X(LIMIT_HANDSHAKE, "limit_handshake_total", "clients dropped: their request took too long")             \
@@ -93,6 +94,14 @@
     X(HOSTED_REJOINS, "hosted_rejoins_total", "joins made again for clients that had lost their node") \
     X(HOSTED_JOIN_REFUSALS, "hosted_join_refusals_total", "joins that an application has refused, or not answered") \
     X(HOSTED_ORPHANS, "hosted_orphans_total", "channels of applications ended because nobody waited for their join any more") \
+    X(PAGES_2XX, "pages_2xx_total", "responses to requests for pages", "pages_total{status=\"2xx\"}") \
+    X(PAGES_3XX, "pages_3xx_total", "responses to requests for pages", "pages_total{status=\"3xx\"}") \
+    X(PAGES_4XX, "pages_4xx_total", "responses to requests for pages", "pages_total{status=\"4xx\"}") \
+    X(PAGES_5XX, "pages_5xx_total", "responses to requests for pages", "pages_total{status=\"5xx\"}") \
+    X(PAGE_FAILURES, "page_failures_total", "pages that no node has answered, or whose response broke off") \
+    X(PAGE_REPEATS, "page_repeats_total", "requests for pages that were sent again") \
+    X(PAGES_IN_FLIGHT, "pages_in_flight", "requests for pages in flight now") \
+    X(PAGE_CONNECTIONS, "page_connections", "connections to nodes for pages now") \
     X(CHANNEL_UNKNOWN_MESSAGES, "channel_unknown_messages_total", "messages to channels that mean nothing") \
     X(PRESENCE_BYTES, "presence_bytes", "memory for presences now") \
     X(PRESENCE_REFUSED, "presence_refused_total", "presences that had no room") \
@@ -190,6 +199,7 @@ enum metric {
 /* Histograms: X(enum suffix, name in Prometheus, help). Those of functions and nodes are in function_times.h. */
 #define METRIC_TIMES(X) \
     X(CONNECT, "connect_duration_seconds", "from accepting a client to its open WebSocket") \
+    X(PAGE, "page_duration_seconds", "from the request for a page to the head of its response") \
     X(CLIENT_RTT, "client_rtt_seconds", "round trips to clients as TCP knows them, read at each heartbeat") \
     X(LOOP_LAG, "loop_lag_seconds", "how long what was ready waited at most: turns of the event loop")
 

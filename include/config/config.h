@@ -9,6 +9,7 @@
 #define BEAMGATE_CONFIG_H
 
 #include "base/buf.h"
+#include "base/text.h"
 #include "base/log.h"
 
 /* After config_load() a switch is OFF or ON, unless it has no default. */
@@ -63,6 +64,7 @@ struct listen_settings {
     uint32_t keep_alive_ms;
     enum toggle gzip;
     enum toggle strict_http;
+    enum toggle http2; /* Unset, it is on for ports with TLS if config_has_pages(). */
     char *tls_certificate; /* files; NULL, and then the others too: no TLS */
     char *tls_key;
     char *tls_client_ca;   /* NULL: clients show no certificate */
@@ -251,6 +253,11 @@ struct application_settings {
     uint32_t hosts_count;
     uint32_t port;      /* it serves only the listener with this port; 0: all */
     char *on_node_loss; /* auto, keep or close */
+    enum toggle pages;  /* Its other HTTP requests are passed on too. */
+    char *pages_ports;  /* Its nodes listen for them on one of these ports, as in 4100-4199; NULL means any. */
+    enum toggle pages_plain; /* Pages may go to nodes without TLS although the links use it. */
+    enum toggle access_log;
+    uint32_t wait_ms; /* A page waits so long for a ready node. */
     /* These three are deprecated and have no effect. */
     uint32_t max_socket_bytes;
     char *transport; /* gateway or node */
@@ -341,6 +348,7 @@ struct rate_limiter_settings {
 struct limits_settings {
     uint32_t max_connections;
     uint32_t max_connections_per_address;
+    uint32_t max_requests_per_address;
     uint32_t max_connections_per_user;
     uint32_t connects_per_s;
     uint32_t connects_per_s_per_address;
@@ -520,6 +528,23 @@ struct server_config {
 static inline bool is_on(enum toggle t)
 {
     return t == TOGGLE_ON;
+}
+
+/* Tells whether one of the applications has `pages`. */
+static inline bool config_has_pages(const struct server_config *c)
+{
+    bool has = false;
+    for (uint32_t i = 0; i < c->applications_count; i++)
+        has = has || is_on(c->applications[i].pages);
+    return has;
+}
+
+/* Reads a port, or a range of them as in 4100-4199. Returns false if the text is neither. */
+static inline bool config_port_range(const char *text, unsigned *first, unsigned *last)
+{
+    const char *dash = strchr(text, '-');
+    return slice_decimal(slice_make(text, strcspn(text, "-")), UINT16_MAX, first) &&
+           slice_decimal(slice_str(dash ? dash + 1 : text), UINT16_MAX, last) && *first > 0 && *first <= *last;
 }
 
 /* Port i of listeners_count + 1: listen is the first. */

@@ -7,6 +7,9 @@
 enum flag {
     FLAG_APPLICATION,
     FLAG_ENDPOINT,
+    FLAG_PAGES,
+    FLAG_PAGES_PORTS,
+    FLAG_ACCESS_LOG,
     FLAG_SERVICE,
     FLAG_SERVICE_ARG,
     FLAG_SERVICE_NODE,
@@ -34,6 +37,8 @@ struct flags {
 
 /* Returns the flag's name without the dashes. */
 const char *flag_name(enum flag kind);
+/* Tells whether the flag takes no value. Its entry in struct flags then has the value "true". */
+bool flag_is_switch(enum flag kind);
 
 /* Returns "--application" or "--service", which messages use in place of a file's name. Returns NULL if neither was
  * given, so that a file is needed. */

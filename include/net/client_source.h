@@ -16,6 +16,7 @@ struct client_source {
     bool kept;                 /* its connection has had an answer before */
     bool tls;                  /* the client speaks TLS, to us or to the trusted proxy */
     bool admin;                /* it came to a port for operators */
+    bool forwarded;            /* A trusted proxy has sent this request, so its forwarding headers count. */
     uint16_t port;             /* the client's own; 0 where a header has named its address */
     uint16_t local_port;       /* of the listener */
     struct slice certificate;  /* of the TLS peer, as DER, until the request is answered or upgraded; may be empty */
