@@ -7,7 +7,10 @@
 
 #include "base/histogram.h"
 
-/* X(enum suffix, name, help[, in Prometheus]). There a name has beamgate_ before it; the last column is for those that
+/* How the workers' values of a gauge become one. Where each has a copy of the same thing, the worst one counts. */
+enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
+
+/* X(enum suffix, name, help[, in Prometheus[, merge]]). There a name has beamgate_ before it; that column is for those that
  * have another name or a label there, "-" for what others tell, too. limit_X_total is limit_hits_total{limit="X"},
  * once for each value of dry_run. */
 #define METRICS(X)                                                                                      \
@@ -25,9 +28,9 @@
     X(ADMIN_REFUSED, "admin_refused_total", "pages for operators refused: without the token, or too many at a time") \
     X(TLS_HANDSHAKES, "tls_handshakes_total", "TLS handshakes with clients done")                       \
     X(TLS_REFUSED, "tls_refused_total", "TLS handshakes with clients that failed")                       \
-    X(TLS_CERTIFICATE_DAYS, "tls_certificate_days", "days until the first of our certificates ends", "-") \
+    X(TLS_CERTIFICATE_DAYS, "tls_certificate_days", "days until the first of our certificates ends", "-", MERGE_SMALLEST) \
     X(TLS_CERTIFICATE_EXPIRY, "tls_certificate_expiry", "when the first of our certificates ends, in seconds since 1970", \
-      "tls_certificate_expiry_timestamp_seconds") \
+      "tls_certificate_expiry_timestamp_seconds", MERGE_SMALLEST) \
     X(CLIENT_ADDRESSES, "client_addresses", "addresses of clients remembered now")                         \
     X(CLIENT_USERS, "client_users", "users with a socket now")                                             \
     X(LIMIT_CONNECTIONS, "limit_connections_total", "clients refused: too many connections")               \
@@ -144,9 +147,9 @@
     X(CALLS_FALLOVER, "calls_fallover_total", "calls repeated on another node")                         \
     X(CALLS_RETRIED, "calls_retried_total", "rounds of calls begun again by a config's retry")                \
     X(BREAKERS_OPENED, "breakers_opened_total", "times a circuit breaker opened for a node")                \
-    X(BREAKERS_OPEN, "breakers_open", "circuit breakers that pass a node over now")                         \
+    X(BREAKERS_OPEN, "breakers_open", "circuit breakers that pass a node over now", "", MERGE_LARGEST) \
     X(CALLS_STALE, "calls_stale_total", "answers that arrived after their call had ended")              \
-    X(LINKS_UP, "links_up", "distribution links up now")                                                \
+    X(LINKS_UP, "links_up", "distribution links up now", "", MERGE_LARGEST) \
     X(LINK_UPS, "link_ups_total", "distribution links established")                                     \
     X(LINK_DOWNS, "link_downs_total", "distribution links lost")                                        \
     X(LINK_HANDSHAKES_REFUSED, "link_handshakes_refused_total", "distribution handshakes that failed")  \
@@ -161,33 +164,39 @@
     X(RPC_IN_UNDEF, "rpc_in_undef_total", "calls received for a function that does not exist here")     \
     X(EPMD_REGISTRATIONS, "epmd_registrations_total", "times the node name was registered")             \
     X(PULL_ROUNDS, "pull_rounds_total", "pulls of one service begun")                                   \
-    X(SERVICES_MISSING, "services_missing", "services of the configuration that were never loaded") \
-    X(APPLICATIONS_UNAVAILABLE, "applications_unavailable", "applications without a node that takes clients") \
-    X(PATTERNS_UNMATCHED, "node_patterns_unmatched", "patterns in lists of nodes that no connected node matches") \
-    X(HEALTH_ERRORS, "health_errors", "findings of the health checks", "health_findings{severity=\"error\"}") \
-    X(HEALTH_WARNINGS, "health_warnings", "findings that fail no client", "health_findings{severity=\"warning\"}") \
+    X(SERVICES_MISSING, "services_missing", "services of the configuration that were never loaded", "", MERGE_LARGEST) \
+    X(APPLICATIONS_UNAVAILABLE, "applications_unavailable", "applications without a node that takes clients", "", MERGE_LARGEST) \
+    X(PATTERNS_UNMATCHED, "node_patterns_unmatched", "patterns in lists of nodes that no connected node matches", "", MERGE_LARGEST) \
+    X(HEALTH_ERRORS, "health_errors", "findings of the health checks", "health_findings{severity=\"error\"}", MERGE_LARGEST) \
+    X(HEALTH_WARNINGS, "health_warnings", "findings that fail no client", "health_findings{severity=\"warning\"}", MERGE_LARGEST) \
     X(PULL_FAILURES, "pull_failures_total", "pulls of one service that failed")                         \
     X(PUSHES, "pushes_total", "pushes of a service's functions accepted")                               \
     X(PUSHES_SKIPPED, "pushes_skipped_total", "pushes of a version that is here already")               \
     X(PUSHES_REFUSED, "pushes_refused_total", "pushes refused")                                         \
-    X(TRACES, "traces", "traces of requests on now")                                                    \
+    X(TRACES, "traces", "traces of requests on now", "", MERGE_LARGEST) \
     X(TRACE_MESSAGES, "trace_messages_total", "messages about traced requests")                         \
     X(TRACE_DROPPED, "trace_dropped_total", "such messages dropped because they were too many")         \
     X(SPANS_SENT, "spans_sent_total", "spans that the OpenTelemetry collector has taken") \
     X(SPANS_DROPPED, "spans_dropped_total", "spans, and requests to be sampled, dropped for want of room or a collector") \
-    X(TELEMETRY_HANDLERS, "telemetry_handlers", "handlers of telemetry events attached now")            \
+    X(TELEMETRY_HANDLERS, "telemetry_handlers", "handlers of telemetry events attached now", "", MERGE_LARGEST) \
     X(TELEMETRY_EVENTS, "telemetry_events_total", "telemetry events sent to a handler")                 \
     X(TELEMETRY_DROPPED, "telemetry_dropped_total", "telemetry events dropped because they were too many") \
-    X(RELAY_GROUPS, "relay_groups", "relay groups now")                                                 \
-    X(RELAY_MEMBERS, "relay_members", "members of relay groups now")                                    \
+    X(RELAY_GROUPS, "relay_groups", "relay groups now", "", MERGE_LARGEST) \
+    X(RELAY_MEMBERS, "relay_members", "members of relay groups now", "", MERGE_LARGEST) \
     X(RELAY_MESSAGES, "relay_messages_total", "messages sent to relay groups")                          \
     X(RELAY_RECIPIENTS, "relay_recipients_total", "connections to which these went")                    \
     X(RELAY_REJECTED, "relay_rejected_total", "messages to relay groups that were refused")             \
     X(RELAY_DROPPED, "relay_dropped_total", "messages that clients of this gateway missed: too many waited in their group") \
     X(RELAY_FULL, "relay_full_total", "relay groups not created or joined because a limit was reached") \
     X(RELAY_RECORDS_DROPPED, "relay_records_dropped_total", "records of other gateways about relay groups that found no room") \
-    X(CONFIGS, "configs", "functions known now")                                                        \
+    X(CONFIGS, "configs", "functions known now", "", MERGE_LARGEST) \
     X(CONFIGS_FAILED, "configs_failed_total", "FunConfigs refused")
+
+/* These gauges are made for the page alone, and are not summed: X(name, merge). */
+#define METRIC_PAGE_GAUGES(X) \
+    X("build_info", MERGE_LARGEST) X("ready", MERGE_LARGEST) X("service_functions", MERGE_LARGEST) \
+    X("service_functions_refused", MERGE_LARGEST) X("service_pull_age_seconds", MERGE_LARGEST) \
+    X("link_up", MERGE_SMALLEST) X("process_start_time_seconds", MERGE_SMALLEST)
 
 enum metric {
 #define X(id, ...) METRIC_##id,
@@ -218,9 +227,14 @@ struct metrics {
 
 extern const char *const metric_name[METRIC_COUNT];
 extern const char *const metric_help[METRIC_COUNT];
-extern const char *const metric_exposed[METRIC_COUNT]; /* the last column; "": there is none */
+extern const char *const metric_exposed[METRIC_COUNT]; /* the column for Prometheus; "": there is none */
 extern const char *const metric_time_name[METRIC_TIME_COUNT];
 extern const char *const metric_time_help[METRIC_TIME_COUNT];
+
+/* Returns the rule for a gauge, by its own name or that in Prometheus without beamgate_. An unknown one is summed. */
+enum metric_merge metric_merge_rule(struct slice name);
+/* Returns what two workers' values make together. */
+uint64_t metric_merge(enum metric_merge rule, uint64_t a, uint64_t b);
 
 /* A gauge is set in value[] itself, or counted up and down; what is named _total only grows. */
 static inline void metric_add(struct metrics *m, enum metric which, uint64_t n)

@@ -6,38 +6,18 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "base/metrics.h"
 #include "base/text.h"
 
 enum { BYTES_MAX = 64 * 1024 * 1024, HELP_MAX = 512, MICRO = 1000000 };
 #define ABSENT UINT64_MAX
 #define FORGET_US UINT64_C(300000000)
 
-enum rule { GROWS, SUMMED, LARGEST, SMALLEST };
-
-/* Every process has its own copy of what these gauges measure. */
-static const char *const largest[] = {
-    "beamgate_applications_unavailable",
-    "beamgate_breakers_open",
-    "beamgate_build_info",
-    "beamgate_configs",
-    "beamgate_links_up",
-    "beamgate_node_patterns_unmatched",
-    "beamgate_ready",
-    "beamgate_relay_groups",
-    "beamgate_relay_members",
-    "beamgate_service_functions",
-    "beamgate_service_functions_refused",
-    "beamgate_service_pull_age_seconds",
-    "beamgate_services_missing",
-    "beamgate_telemetry_handlers",
-    "beamgate_traces",
-};
-static const char *const smallest_prefixes[] = {"beamgate_link_up", "beamgate_tls_certificate_", "process_start_time_"};
-
 struct family {
     struct list node;
     struct list series;
-    enum rule rule;
+    bool is_gauge;
+    enum metric_merge merge;
     struct slice name;
     struct slice head; /* its lines HELP and TYPE */
 };
@@ -123,16 +103,6 @@ static bool read_value(struct slice text, uint64_t *value, bool *in_micros)
     return text.len > 0;
 }
 
-static enum rule rule_of(const struct head *h)
-{
-    if (!slice_is(h->type, "gauge"))
-        return GROWS;
-    for (size_t i = 0; i < ARRAY_SIZE(smallest_prefixes); i++)
-        if (slice_begins(h->name, slice_str(smallest_prefixes[i])))
-            return SMALLEST;
-    return slice_among(h->name, largest, ARRAY_SIZE(largest)) ? LARGEST : SUMMED;
-}
-
 static struct family *family_for(struct metrics_sum *m, const struct head *h)
 {
     struct family *f = map_get(&m->family_by_name, h->name);
@@ -145,7 +115,10 @@ static struct family *family_for(struct metrics_sum *m, const struct head *h)
     char *at = (char *)(f + 1);
     f->name = slice_keep(&at, h->name);
     f->head = slice_keep(&at, h->both_lines);
-    f->rule = rule_of(h);
+    f->is_gauge = slice_is(h->type, "gauge");
+    struct slice own = h->name;
+    (void)slice_take(&own, SLICE_LIT("beamgate_"));
+    f->merge = metric_merge_rule(own);
     if (map_put(&m->family_by_name, f->name, f) != BG_OK) {
         free(f);
         return NULL;
@@ -237,19 +210,14 @@ void metrics_sum_forget(struct metrics_sum *m, uint32_t source)
 /* ---- writing ------------------------------------------------------------------------------------------- */
 
 /* Returns ABSENT if the series has ended. */
-static uint64_t value_of(const struct metrics_sum *m, enum rule rule, const struct series *s, uint64_t now_us)
+static uint64_t value_of(const struct metrics_sum *m, const struct family *f, const struct series *s, uint64_t now_us)
 {
     static const char node_label[] = "node=\"";
     uint64_t value = ABSENT;
-    for (const uint64_t *one = s->last; one < s->last + m->sources; one++) {
-        if (*one == ABSENT)
-            continue;
-        if (value == ABSENT || (rule == LARGEST && *one > value) || (rule == SMALLEST && *one < value))
-            value = *one;
-        else if (rule == SUMMED)
-            value += *one;
-    }
-    if (rule != GROWS)
+    for (const uint64_t *one = s->last; one < s->last + m->sources; one++)
+        if (*one != ABSENT)
+            value = value == ABSENT ? *one : metric_merge(f->merge, value, *one);
+    if (f->is_gauge)
         return value;
     bool is_stale = value == ABSENT && now_us - s->seen_us > FORGET_US;
     return is_stale && memmem(s->name.ptr, s->name.len, node_label, strlen(node_label)) ? ABSENT : s->total;
@@ -262,7 +230,7 @@ static void write_family(struct metrics_sum *m, struct family *f, uint64_t now_u
     buf_putc(out, '\n');
     list_each_safe (at, next, &f->series) {
         struct series *s = container_of(at, struct series, node);
-        unsigned long long value = value_of(m, f->rule, s, now_us);
+        unsigned long long value = value_of(m, f, s, now_us);
         if (value == ABSENT) {
             map_del(&m->series_by_name, s->name);
             list_remove(&s->node);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/metrics.h"
 #include "base/text.h"
 #include "ops/facts/fact_tables.h"
 
@@ -27,20 +28,6 @@ static const struct ctl_merge rules[] = {
     {"reload", CTL_ASK_EVERYBODY, false, NULL, NULL},
     {"log-level", CTL_ASK_EVERYBODY, false, NULL, NULL},
 };
-
-/* Every worker has its own copy of what these gauges measure. */
-static const char *const copies[] = {"applications_unavailable",
-                                     "breakers_open",
-                                     "configs",
-                                     "links_up",
-                                     "node_patterns_unmatched",
-                                     "relay_groups",
-                                     "relay_members",
-                                     "services_missing",
-                                     "telemetry_handlers",
-                                     "tls_certificate_days",
-                                     "tls_certificate_expiry",
-                                     "traces"};
 
 const struct ctl_merge *ctl_merge_rule(const char *command)
 {
@@ -132,11 +119,12 @@ void ctl_merge_metrics(json_t *into, json_t *from, bool only_counters)
     json_t *value;
     json_object_foreach(from, key, value)
     {
-        json_int_t a = number_of(into, key), b = json_integer_value(value);
-        bool is_copy = slice_among(slice_str(key), copies, ARRAY_SIZE(copies));
+        uint64_t n = (uint64_t)json_integer_value(value);
+        if (json_object_get(into, key))
+            n = metric_merge(metric_merge_rule(slice_str(key)), (uint64_t)number_of(into, key), n);
         size_t len = strlen(key), suffix = strlen("_total");
         if (!only_counters || (len > suffix && strcmp(key + len - suffix, "_total") == 0))
-            json_object_set_new(into, key, json_integer(!is_copy ? a + b : a > b ? a : b));
+            json_object_set_new(into, key, json_integer((json_int_t)n));
     }
 }
 
