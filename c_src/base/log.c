@@ -23,8 +23,8 @@ enum {
     LOG_WINDOW_US = 10 * 1000 * 1000,
     LOG_REPEAT_US = 60 * 1000 * 1000,
     LOG_TEXT_MAX = 120,
-    LOG_LINE_MAX = 2048, /* below PIPE_BUF: a pipe that has any room takes a line whole */
-    LOG_FORM_MAX = 4000, /* the same in another form; below PIPE_BUF, too */
+    LOG_FORM_MAX = 4000, /* of a line in another form; below PIPE_BUF, too */
+    LOG_WORKER_ROOM = 24,
     LOG_TEXTS = 8,
     LOG_LONG_MAX = 800
 };
@@ -35,7 +35,8 @@ static int own_fd = -1; /* log_fd, when it was opened here */
 static bool to_journal;
 static bool to_socket;
 static log_form_fn *form_now;
-static char origin[32]; /* with a blank before it */
+static uint32_t worker; /* 0: this process is none */
+static char texts[LOG_TEXTS][LOG_TEXT_MAX * 4 + 8], long_text[LOG_LONG_MAX * 4 + 8];
 uint64_t log_requests_from_us = UINT64_MAX;
 static atomic_ulong lost; /* lines, since the last that was written; the thread pool logs, too */
 static const char *const level_name[] = {"debug", "info", "warning", "error"};
@@ -71,9 +72,9 @@ void log_set_form(log_form_fn *form)
     form_now = form;
 }
 
-void log_set_origin(const char *field)
+void log_set_worker(uint32_t number)
 {
-    snprintf(origin, sizeof(origin), " %s", field);
+    worker = number;
 }
 
 void log_set_requests(bool all, uint32_t slow_ms)
@@ -132,25 +133,106 @@ const char *log_priority(enum log_level level)
     return to_journal ? priority[level] : "";
 }
 
-static size_t put_head(char *line, size_t room, enum log_level level, const char *part, const char *msg)
+static void put(struct log_line *l, const char *text, size_t len)
 {
-    size_t n = to_journal ? 0 : put_time(line, room);
-    n += (size_t)snprintf(line + n, room - n, "%slevel=%s part=%s msg=\"%s\"", to_journal ? log_priority(level) : " ",
-                          level_name[level], part, msg);
-    return n < room ? n : room - 1;
+    len = len < l->room - l->len ? len : l->room - l->len;
+    memcpy(l->text + l->len, text, len);
+    l->len += len;
 }
 
-/* The line of n bytes with its end, in the form that is wanted. False when it would have to wait, or nobody will ever read
- * it. */
-static bool put_now(const char *line, size_t n)
+/* Prints the next argument by the conversion behind a percent sign, and returns what follows that. *text is the
+ * argument of a %s. */
+static const char *convert(struct log_line *l, const char *at, va_list *ap, const char **text)
+{
+    char number[40];
+    int precision = *at != '.' ? -1 : at[1] == '*' ? va_arg(*ap, int) : (int)strtol(at + 1, NULL, 10);
+    at += strspn(at, ".*0123456789");
+    size_t longs = strspn(at, "lz");
+    char kind = at[longs];
+    if (kind == 's') {
+        *text = precision == 0 ? (va_arg(*ap, const char *), "") : va_arg(*ap, const char *);
+        if (*text)
+            put(l, *text, strnlen(*text, precision < 0 ? l->room : (size_t)precision));
+        return at + 1;
+    }
+    if (kind == 'f')
+        snprintf(number, sizeof(number), "%.*f", precision, va_arg(*ap, double));
+    else if (kind == 'd')
+        snprintf(number, sizeof(number), "%lld",
+                 longs > 1 ? va_arg(*ap, long long) : longs ? va_arg(*ap, long) : (long)va_arg(*ap, int));
+    else if (kind == 'u' || kind == 'x')
+        snprintf(number, sizeof(number), kind == 'u' ? "%llu" : "%llx",
+                 longs > 1 ? va_arg(*ap, unsigned long long) : longs ? va_arg(*ap, size_t) : va_arg(*ap, unsigned));
+    else
+        slice_cstr(slice_make(at - 1, kind == '%' ? 1 : strlen(at) + 1), number, sizeof(number));
+    put(l, number, strlen(number));
+    return strchr("fdux%", kind) && kind ? at + longs + 1 : ""; /* Behind an unknown conversion, no argument is read. */
+}
+
+/* Adds the first field of the format, and returns the rest. Only the format says where a key or a value ends. */
+static const char *add_field(struct log_line *l, const char *fmt, va_list *ap)
+{
+    size_t before = l->len, equals = 0;
+    const char *text = "";
+    bool quoted = false, has_null = false;
+    put(l, " ", l->count || l->time.len);
+    size_t key = l->len;
+    while (*fmt && (*fmt != ' ' || quoted)) {
+        size_t plain = 1 + strcspn(fmt + 1, "%= \"");
+        if (*fmt == '%') {
+            fmt = convert(l, fmt + 1, ap, &text);
+            has_null |= !text;
+            continue;
+        }
+        quoted ^= *fmt == '"';
+        equals = *fmt == '=' && !equals ? l->len : equals;
+        put(l, fmt, plain);
+        fmt += plain;
+    }
+    if (has_null || equals == l->len || l->count == LOG_FIELDS_MAX) {
+        l->len = before;
+    } else {
+        size_t value = equals ? equals + 1 : key;
+        bool escaped = (uintptr_t)text - (uintptr_t)texts < sizeof(texts) || text == long_text;
+        l->fields[l->count++] = (struct log_field){equals ? slice_make(l->text + key, equals - key) : SLICE_LIT("text"),
+                                                   slice_make(l->text + value, l->len - value), escaped};
+    }
+    return fmt;
+}
+
+static void add_fields(struct log_line *l, const char *fmt, va_list *ap)
+{
+    while (*(fmt += strspn(fmt, " ")) && l->len < l->room)
+        fmt = add_field(l, fmt, ap);
+}
+
+void log_add(struct log_line *line, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    add_fields(line, fmt, &ap);
+    va_end(ap);
+}
+
+void log_begin(struct log_line *line, enum log_level level, const char *part, const char *msg)
+{
+    line->level = level;
+    line->count = 0;
+    line->room = sizeof(line->text) - LOG_WORKER_ROOM;
+    line->len = to_journal ? 0 : put_time(line->text, line->room);
+    line->time = slice_make(line->text, line->len);
+    put(line, log_priority(level), strlen(log_priority(level)));
+    log_add(line, "level=%s part=%s msg=\"%s\"", level_name[level], part, msg);
+}
+
+/* Returns false when the line would have to wait, or nobody will ever read it. */
+static bool send_line(struct log_line *l)
 {
     char other[LOG_FORM_MAX + 1];
-    size_t m = form_now ? form_now(line, n - 1, other, LOG_FORM_MAX) : 0;
-    if (m) {
-        other[m] = '\n';
-        line = other;
-        n = m + 1;
-    }
+    size_t n = form_now ? form_now(l, other, LOG_FORM_MAX) : 0;
+    char *line = n ? other : l->text;
+    n = n ? n : l->len;
+    line[n++] = '\n';
     if (to_socket) /* poll() would call a Unix socket full at a quarter of its buffer. */
         return send(log_fd, line, n, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t)n;
     struct pollfd out = {.fd = log_fd, .events = POLLOUT};
@@ -160,43 +242,40 @@ static bool put_now(const char *line, size_t n)
 /* Before the next line that finds room: how many did not. */
 static bool tell_lost(void)
 {
-    char line[256];
+    struct log_line line;
     unsigned long lines = atomic_exchange(&lost, 0);
     if (lines == 0)
         return true;
-    size_t n = put_head(line, sizeof(line), LOG_WARNING, "log", "lines lost");
-    n += (size_t)snprintf(line + n, sizeof(line) - n, " lines=%lu hint=\"%s\"\n", lines,
-                          "who reads the log was too slow");
-    if (put_now(line, n))
+    log_begin(&line, LOG_WARNING, "log", "lines lost");
+    log_add(&line, "lines=%lu hint=\"who reads the log was too slow\"", lines);
+    if (send_line(&line))
         return true;
     atomic_fetch_add(&lost, lines);
     return false;
 }
 
-static void put_line(const char *line, size_t n)
+void log_end(struct log_line *line, uint64_t suppressed)
 {
-    if (!tell_lost() || !put_now(line, n))
+    if (suppressed)
+        log_add(line, "suppressed=%llu", (unsigned long long)suppressed);
+    line->room = sizeof(line->text) - 1;
+    if (worker)
+        log_add(line, "worker=%u", worker);
+    if (log_enabled(line->level) && (!tell_lost() || !send_line(line)))
         atomic_fetch_add(&lost, 1);
 }
 
 void log_write(enum log_level level, const char *part, const char *msg, const char *fmt, ...)
 {
+    struct log_line line;
+    va_list ap;
     if (!log_enabled(level))
         return;
-    char line[LOG_LINE_MAX];
-    size_t origin_len = strlen(origin), room = sizeof(line) - 1 - origin_len, n = put_head(line, room, level, part, msg);
-    if (fmt[0] != '\0' && n + 1 < room) {
-        line[n++] = ' ';
-        va_list ap;
-        va_start(ap, fmt);
-        int more = vsnprintf(line + n, room - n, fmt, ap);
-        va_end(ap);
-        n += more < 0 ? 0 : (size_t)more < room - n ? (size_t)more : room - n - 1;
-    }
-    memcpy(line + n, origin, origin_len + 1);
-    n += origin_len;
-    line[n++] = '\n';
-    put_line(line, n);
+    log_begin(&line, level, part, msg);
+    va_start(ap, fmt);
+    add_fields(&line, fmt, &ap);
+    va_end(ap);
+    log_end(&line, 0);
 }
 
 /* Outside bytes as one quoted word: no line break, no terminal escape and no quote of a stranger reaches the log. out has
@@ -229,15 +308,13 @@ static const char *quote(struct slice s, size_t max, char *out)
 /* The eight texts are used in turn, enough for the fields of one line. */
 const char *log_text(struct slice s)
 {
-    static char texts[LOG_TEXTS][LOG_TEXT_MAX * 4 + 8];
     static unsigned next;
     return quote(s, LOG_TEXT_MAX, texts[next++ % LOG_TEXTS]);
 }
 
 const char *log_long_text(struct slice s)
 {
-    static char text[LOG_LONG_MAX * 4 + 8];
-    return quote(s, LOG_LONG_MAX, text);
+    return quote(s, LOG_LONG_MAX, long_text);
 }
 
 /* Five lines of a kind in ten seconds, then silence; the first of the next window says how many were not written. */

@@ -1,53 +1,10 @@
-/*
- * log_json.c: see log_json.h. The one who writes a line does not know the form it will have: the fields are taken out of
- * the text again, which costs a microsecond or two a line, and only who wants JSON pays it.
- *
- * Texts with quotes of their own may stand between quotes (reason="\"%s\""): a text ends at a quote behind which there is
- * the next field, or nothing.
- */
+/* log_json.c: writes the fields of a log line as a JSON object. */
 #include "codec/log_json.h"
 
+#include <stdlib.h>
+
+#include "base/text.h"
 #include "codec/json.h"
-
-static bool is_key_char(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
-}
-
-/* The key at p with its =; empty when there is none. */
-static struct slice key_at(const char *p, const char *end)
-{
-    const char *q = p;
-    while (q < end && is_key_char(*q))
-        q++;
-    return slice_make(p, q > p && q < end && *q == '=' ? (size_t)(q - p) : 0);
-}
-
-static bool ends_text(const char *quote, const char *end)
-{
-    return quote + 1 == end || (quote[1] == ' ' && key_at(quote + 2, end).len > 0);
-}
-
-static int hex_digit(char c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-/* What log_text() has escaped becomes what it was: \" \\ \xNN. p: behind the quote; returns the one at the end, or end. */
-static const char *take_text(const char *p, const char *end, struct buf *text)
-{
-    for (; p < end && !(*p == '"' && ends_text(p, end)); p++) {
-        if (*p != '\\' || p + 1 == end) {
-            buf_putc(text, *p);
-        } else if (p + 3 < end && p[1] == 'x' && hex_digit(p[2]) >= 0 && hex_digit(p[3]) >= 0) {
-            buf_putc(text, hex_digit(p[2]) << 4 | hex_digit(p[3]));
-            p += 3;
-        } else {
-            buf_putc(text, *++p);
-        }
-    }
-    return p;
-}
 
 /* Numbers, true and false. */
 static bool is_plain(struct slice value)
@@ -59,57 +16,43 @@ static bool is_plain(struct slice value)
            json_value(&r, &json_limits_default, &raw, NULL) == BG_OK && json_finish(&r, NULL) == BG_OK;
 }
 
-/* Returns what is behind the value. */
-static const char *put_value(const char *p, const char *end, struct buf *out)
+/* A value that was cut has no closing quote. What log_text() has escaped becomes what it was. */
+static void put_quoted(const struct log_field *f, struct buf *out)
 {
-    struct buf text;
-    if (p < end && *p == '"') {
-        buf_init(&text, 0);
-        p = take_text(p + 1, end, &text);
-        json_put_text(out, buf_slice(&text));
-        buf_fini(&text);
-        return p < end ? p + 1 : end;
-    }
-    const char *blank = p < end ? memchr(p, ' ', (size_t)(end - p)) : NULL;
-    struct slice value = slice_make(p, (size_t)((blank ? blank : end) - p));
-    if (is_plain(value))
-        buf_add_slice(out, value);
-    else
-        json_put_text(out, value);
-    return p + value.len;
-}
-
-static void put_fields(const char *p, const char *end, struct buf *out)
-{
-    while (p < end) {
-        struct slice key = key_at(p, end);
-        if (key.len) {
-            buf_printf(out, "%s\"%.*s\":", out->data[out->len - 1] == '{' ? "" : ",", (int)key.len, key.ptr);
-            p = put_value(p + key.len + 1, end, out);
+    char text[LOG_LINE_MAX];
+    size_t n = 0;
+    for (const char *p = f->value.ptr + 1, *end = slice_end(f->value); p < end && !(*p == '"' && p + 1 == end); p++) {
+        if (!f->escaped || *p != '\\' || p + 1 == end) {
+            text[n++] = *p;
+        } else if (*++p == 'x' && p + 2 < end) {
+            text[n++] = (char)strtoul((const char[]){p[1], p[2], '\0'}, NULL, 16);
+            p += 2;
         } else {
-            p++; /* a blank, or a word that is no field */
+            text[n++] = *p;
         }
     }
+    json_put_text(out, n ? slice_make(text, n) : SLICE_LIT(""));
 }
 
-size_t log_json(const char *line, size_t n, char *out, size_t size)
+size_t log_json(const struct log_line *line, char *out, size_t size)
 {
-    const char *end = line + n;
     struct buf b;
     buf_init(&b, size);
-    if (n > 3 && line[0] == '<') { /* a priority for the journal */
-        buf_add(&b, line, 3);
-        line += 3;
+    buf_printf(&b, "%s{", log_priority(line->level));
+    if (line->time.len)
+        buf_printf(&b, "\"time\":\"%.*s\",", (int)line->time.len, line->time.ptr);
+    for (const struct log_field *f = line->fields; f < line->fields + line->count; f++) {
+        json_put_text(&b, f->key);
+        buf_putc(&b, ':');
+        if (slice_begins(f->value, SLICE_LIT("\"")))
+            put_quoted(f, &b);
+        else if (is_plain(f->value))
+            buf_add_slice(&b, f->value);
+        else
+            json_put_text(&b, f->value);
+        buf_putc(&b, f + 1 < line->fields + line->count ? ',' : '}');
     }
-    buf_putc(&b, '{');
-    if (key_at(line, end).len == 0) {
-        const char *blank = memchr(line, ' ', (size_t)(end - line));
-        buf_printf(&b, "\"time\":\"%.*s\"", (int)((blank ? blank : end) - line), line);
-        line = blank ? blank : end;
-    }
-    put_fields(line, end, &b);
-    buf_putc(&b, '}');
-    n = buf_ok(&b) ? b.len : 0;
+    size_t n = buf_ok(&b) ? b.len : 0;
     if (n)
         memcpy(out, b.data, n);
     buf_fini(&b);

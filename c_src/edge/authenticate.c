@@ -56,8 +56,8 @@ static void tell_refused(const struct socket_config *config, struct metrics *m, 
                          const char *reason)
 {
     metric_inc(m, METRIC_CLIENT_ORIGIN_REFUSED);
-    log_limited(LOG_WARNING, "edge", "Origin is not allowed, refusing", "path=%s origin=%s%s%s reason=\"%s\"", config->path,
-                log_text(origin), other.ptr ? " compared_with=" : "", other.ptr ? log_text(other) : "", reason);
+    log_limited(LOG_WARNING, "edge", "Origin is not allowed, refusing", "path=%s origin=%s compared_with=%s reason=\"%s\"",
+                config->path, log_text(origin), other.ptr ? log_text(other) : NULL, reason);
 }
 
 void edge_origin_refused(const struct socket_config *config, struct metrics *m, struct slice origin, const char *reason)

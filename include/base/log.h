@@ -23,21 +23,44 @@ int log_level_parse(struct slice name, enum log_level *level) MUST_CHECK;
  * next one that does is told with how many there were. Where fd is systemd's journal (JOURNAL_STREAM), lines bear its
  * priorities in place of the time, which it has itself. */
 void log_open(int fd);
-/* Lines in another form than this one: form() writes the line of n bytes, without its end, to out, at most size bytes, and
- * returns how many; 0: it stays as it is. NULL: all do. It may be called from any thread. */
-typedef size_t log_form_fn(const char *line, size_t n, char *out, size_t size);
+
+enum { LOG_LINE_MAX = 2048, LOG_FIELDS_MAX = 32 }; /* A line is shorter than PIPE_BUF, so a pipe takes it whole. */
+
+struct log_field {
+    struct slice key, value; /* They lie in the line's text. */
+    bool escaped;            /* The value is a result of log_text(). Any other stands as it was given. */
+};
+
+struct log_line {
+    enum log_level level;
+    struct slice time; /* It is empty where the journal adds the time. */
+    struct log_field fields[LOG_FIELDS_MAX];
+    size_t count, len, room;
+    char text[LOG_LINE_MAX];
+};
+
+/* Writes a line in another form than its text, without its end. Returns the length, or 0 if size bytes are too few. It
+ * may be called from any thread. */
+typedef size_t log_form_fn(const struct log_line *line, char *out, size_t size);
+/* Has all lines written in this form; NULL stands for their text. */
 void log_set_form(log_form_fn *form);
-/* Ends every line with this field, such as worker=2. It is copied, and set before there are threads. */
-void log_set_origin(const char *field);
+/* Ends every line with the field `worker`. It is called before there are threads. */
+void log_set_worker(uint32_t number);
 /* Requests that have a line of their own when they end: all of them, or those that took so long (0: none). */
 void log_set_requests(bool all, uint32_t slow_ms);
 extern uint64_t log_requests_from_us; /* set by the last: those that took at least so long; read only */
 /* A priority of sd-daemon(3) for text that is no line of log_write(); "" where the log is not the journal. */
 const char *log_priority(enum log_level level);
 
-/* part: the module's word (cluster, edge, config, request…); msg: a constant sentence; fmt: further
- * fields as key=value with values quoted where they can hold blanks, or "" for none. */
+/* Writes a line. part is the module's word (cluster, edge, config, request…), and msg a constant sentence. fmt lists
+ * further fields as key=value with blanks between them, and quotes around values that can hold blanks. It takes the
+ * conversions s, d, u, x and f of printf, without flags or width. A field with NULL for a %s is left out. */
 void log_write(enum log_level level, const char *part, const char *msg, const char *fmt, ...) PRINTF_LIKE(4, 5);
+/* These three do the same in steps. What finds no room in the line is cut. suppressed is 0, or comes from
+ * log_limit_pass(). */
+void log_begin(struct log_line *line, enum log_level level, const char *part, const char *msg);
+void log_add(struct log_line *line, const char *fmt, ...) PRINTF_LIKE(2, 3);
+void log_end(struct log_line *line, uint64_t suppressed);
 
 /* A quoted, escaped copy of outside bytes, cut at 120 bytes. Valid until the 8th call after it. */
 const char *log_text(struct slice s);

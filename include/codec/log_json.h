@@ -1,13 +1,10 @@
-/*
- * log_json.h: a line of the log as JSON, for log_set_form(). Its fields keep their names; what was quoted is a string,
- * a number a number. Where the journal adds the time, there is none.
- */
+/* log_json.h: writes the fields of a log line as a JSON object. What was quoted is a string, and a number is a number. */
 #ifndef BEAMGATE_LOG_JSON_H
 #define BEAMGATE_LOG_JSON_H
 
-#include "base/base.h"
+#include "base/log.h"
 
-/* line: n bytes as log.h has them, without the line end. Writes at most size bytes; returns how many, 0: it does not fit. */
-size_t log_json(const char *line, size_t n, char *out, size_t size);
+/* It is the form for log_set_form(). */
+size_t log_json(const struct log_line *line, char *out, size_t size);
 
 #endif

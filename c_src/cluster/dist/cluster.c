@@ -74,8 +74,8 @@ static void unlist_link(struct cluster *c, struct dist_link *l, const char *reas
                            ? "it was silent for four times node.tick_interval_s, which must be a quarter of its net_ticktime"
                            : "";
     log_write(p && !p->stops && !c->stopping ? LOG_WARNING : LOG_INFO, "cluster", "link down",
-              "node=%s reason=\"%s\" up_s=%llu%s",
-              log_text(slice_str(l->node)), reason, (unsigned long long)(up_us / 1000000u), cluster_hint(hint).text);
+              "node=%s reason=\"%s\" up_s=%llu hint=\"%s\"",
+              log_text(slice_str(l->node)), reason, (unsigned long long)(up_us / 1000000u), hint[0] ? hint : NULL);
     c->o.events.link_down(c->o.events.ctx, l, reason);
     if (p)
         peer_down(p, l, up_us);
@@ -160,8 +160,8 @@ static void handshake_failed(struct cluster *c, struct dist_link *l, const char 
     bool is_wordless = l->hs && l->hs->step == HS_WAIT_NAME && !dist_tls_to_blame(l->tls) && strcmp(why, "closed by peer") == 0;
     if (!l->outgoing)
         log_limited(is_wordless ? LOG_INFO : LOG_WARNING, "cluster", "handshake failed",
-                    "address=%s node=%s reason=\"%s\"%s", l->stats.address,
-                    log_text(slice_str(l->hs ? l->hs->peer : "")), why, cluster_hint(hint).text);
+                    "address=%s node=%s reason=\"%s\" hint=\"%s\"", l->stats.address,
+                    log_text(slice_str(l->hs ? l->hs->peer : "")), why, hint[0] ? hint : NULL);
     dist_link_close(l, "handshake failed");
     if (p)
         peer_attempt_failed(p, why, hint);

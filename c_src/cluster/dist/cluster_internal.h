@@ -94,19 +94,6 @@ static inline struct dist_link *cluster_find_link(const struct cluster *c, struc
     return l && l->state == LINK_UP ? l : NULL;
 }
 
-/* ` hint="..."`, or nothing. */
-struct hint_field {
-    char text[160];
-};
-
-static inline struct hint_field cluster_hint(const char *hint)
-{
-    struct hint_field f = {""};
-    if (hint[0])
-        snprintf(f.text, sizeof(f.text), " hint=\"%s\"", hint);
-    return f;
-}
-
 /* ---- cluster_peers.c ---- */
 
 /* From now on our name is ours: whoever waited for that is called. */

@@ -46,8 +46,8 @@ static void report_failure(struct peer *p, const char *why, const char *hint)
     bool is_expected = p->stops && !p->doubts_cookie && cluster_now_us(p->c) - p->down_us < RESTART_US;
     is_expected = is_expected || p->is_filtered;
     if (log_repeat_pass(&p->failing, why))
-        log_write(is_expected ? LOG_INFO : LOG_WARNING, "cluster", "cannot connect", "node=%s reason=\"%s\"%s",
-                  log_text(slice_str(p->name)), why, cluster_hint(hint).text);
+        log_write(is_expected ? LOG_INFO : LOG_WARNING, "cluster", "cannot connect", "node=%s reason=\"%s\" hint=\"%s\"",
+                  log_text(slice_str(p->name)), why, hint[0] ? hint : NULL);
 }
 
 /* ---- one attempt ---------------------------------------------------------------------------------------- */

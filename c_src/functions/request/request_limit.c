@@ -40,13 +40,19 @@ static struct slice log_value(const struct rate_limit *l, const struct rate_subj
 static void log_dry_run(const struct request *r, const struct rate_subject *s, const struct rate_finding *f)
 {
     const struct rate_limit *l = f->limit;
+    static struct log_limit limit;
+    struct log_line line;
+    uint64_t suppressed = 0;
     char key[RATE_KEY_TEXT_MAX];
+    if (!log_enabled(LOG_INFO) || !log_limit_pass(&limit, &suppressed))
+        return;
     rate_key_print(&l->key, key, sizeof(key));
-    log_limited(LOG_INFO, "request", "rate limit exceeded",
-                "dry_run=true scope=%s %s key=%s value=%s max_requests=%u window_ms=%u retry_after_ms=%llu",
-                l->scope.service.len ? "function" : "global", request_log_facts(r, SLICE_LIT("")), log_text(slice_str(key)),
-                log_text(log_value(l, s)), l->max_requests, l->window_ms,
-                (unsigned long long)f->retry_after_ms);
+    log_begin(&line, LOG_INFO, "request", "rate limit exceeded");
+    log_add(&line, "dry_run=true scope=%s", l->scope.service.len ? "function" : "global");
+    request_log_facts(&line, r, SLICE_LIT(""));
+    log_add(&line, "key=%s value=%s max_requests=%u window_ms=%u retry_after_ms=%llu", log_text(slice_str(key)),
+            log_text(log_value(l, s)), l->max_requests, l->window_ms, (unsigned long long)f->retry_after_ms);
+    log_end(&line, suppressed);
 }
 
 /* The wait is rounded up, so that a client that obeys is not refused again (E-076). */

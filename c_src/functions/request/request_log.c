@@ -33,49 +33,37 @@ static struct slice node_of(const struct request *r, const struct failure *f)
     return r->fc && r->candidate_next > 0 ? call_node_now(r) : SLICE_LIT("");
 }
 
-const char *request_log_facts(const struct request *r, struct slice node)
+void request_log_facts(struct log_line *line, const struct request *r, struct slice node)
 {
-    static char text[1400];
     const struct session *who = request_session(r);
     const struct slice none = SLICE_LIT("");
-    snprintf(text, sizeof(text), "request_id=%s user=%s conn=%u service=%s request_type=%s node=%s duration_ms=%.1f",
-             log_text(json_unquoted(request_text(r, r->request_id))), log_text(who ? who->user_id : none),
-             who ? who->conn : 0, log_text(r->fc ? r->fc->service : none),
-             log_text(json_unquoted(request_text(r, r->request_type))), log_text(node),
-             (double)(r->gw->o.timers->now_us - r->since_us) / 1000);
-    return text;
+    log_add(line, "request_id=%s user=%s conn=%u service=%s request_type=%s node=%s duration_ms=%.1f",
+            log_text(json_unquoted(request_text(r, r->request_id))), log_text(who ? who->user_id : none),
+            who ? who->conn : 0, log_text(r->fc ? r->fc->service : none),
+            log_text(json_unquoted(request_text(r, r->request_type))), log_text(node),
+            (double)(r->gw->o.timers->now_us - r->since_us) / 1000);
 }
 
-/* How many lines were not written; nothing when none was. Valid until the next call. */
-static const char *more_of(uint64_t suppressed)
+/* The hook may be NULL. */
+static void end_with_reason(struct log_line *line, const struct mfa *hook, struct slice reason, uint64_t suppressed)
 {
-    static char text[40];
-    text[0] = '\0';
-    if (suppressed)
-        snprintf(text, sizeof(text), " suppressed=%llu", (unsigned long long)suppressed);
-    return text;
-}
-
-/* Nothing when there is no hook. Valid until the next call. */
-static const char *hook_of(const struct mfa *hook)
-{
-    static char text[400];
-    char name[300];
-    if (!hook)
-        return "";
-    snprintf(name, sizeof(name), "%.*s:%.*s", (int)hook->module.len, hook->module.ptr, (int)hook->function.len,
-             hook->function.ptr);
-    snprintf(text, sizeof(text), " hook=%s", log_text(slice_str(name)));
-    return text;
+    char name[300] = "";
+    if (hook)
+        snprintf(name, sizeof(name), "%.*s:%.*s", (int)hook->module.len, hook->module.ptr, (int)hook->function.len,
+                 hook->function.ptr);
+    log_add(line, "hook=%s reason=%s", hook ? log_text(slice_str(name)) : NULL, log_long_text(reason));
+    log_end(line, suppressed);
 }
 
 /* class: NULL when the request goes on. */
 static void write_line(const struct request *r, const struct failure *f, enum log_level level, const char *class,
                        struct slice reason, uint64_t suppressed)
 {
-    log_write(level, "request", f->what ? f->what : failure_rows[f->kind].text, "%s%s%s%s%s reason=%s%s", class ? "class=" : "",
-              class ? class : "", class ? " " : "", request_log_facts(r, node_of(r, f)), hook_of(f->hook),
-              log_long_text(reason), more_of(suppressed));
+    struct log_line line;
+    log_begin(&line, level, "request", f->what ? f->what : failure_rows[f->kind].text);
+    log_add(&line, "class=%s", class);
+    request_log_facts(&line, r, node_of(r, f));
+    end_with_reason(&line, f->hook, reason, suppressed);
 }
 
 /* All of them, or of each function a few that were slow. */
@@ -86,9 +74,13 @@ void request_log_ended(const struct request *r)
     uint64_t suppressed = 0;
     bool all = log_requests_from_us == 0;
     enum log_level level = all ? LOG_INFO : LOG_WARNING;
-    if (log_enabled(level) && (all || log_limit_pass(limit, &suppressed)))
-        log_write(level, "request", all ? "request" : "slow request", "result=%s %s%s",
-                  request_result_name[r->result], request_log_facts(r, node_of(r, &none)), more_of(suppressed));
+    struct log_line line;
+    if (!log_enabled(level) || !(all || log_limit_pass(limit, &suppressed)))
+        return;
+    log_begin(&line, level, "request", all ? "request" : "slow request");
+    log_add(&line, "result=%s", request_result_name[r->result]);
+    request_log_facts(&line, r, node_of(r, &none));
+    log_end(&line, suppressed);
 }
 
 void request_log(const struct request *r, const struct failure *f, const char *class)
@@ -122,12 +114,12 @@ void after_hook_log(struct fun_config *fc, const struct request *r, const char *
         term_inspect_as(TERM_SHOWN_SHAPE, reason, &text, SHAPE_MAX);
     else
         buf_puts(&text, words);
-    const char *msg = "after_execute failed, the answer stays as it was", *hook = hook_of(&fc->after_execute);
+    struct log_line line;
+    log_begin(&line, LOG_WARNING, "request", "after_execute failed, the answer stays as it was");
     if (r)
-        log_warning("request", msg, "%s%s reason=%s%s", request_log_facts(r, call_node_now(r)), hook,
-                    log_long_text(buf_slice(&text)), more_of(suppressed));
+        request_log_facts(&line, r, call_node_now(r));
     else
-        log_warning("request", msg, "service=%s request_type=%s%s reason=%s%s", log_text(fc->service),
-                    log_text(fc->request_type), hook, log_long_text(buf_slice(&text)), more_of(suppressed));
+        log_add(&line, "service=%s request_type=%s", log_text(fc->service), log_text(fc->request_type));
+    end_with_reason(&line, &fc->after_execute, buf_slice(&text), suppressed);
     buf_fini(&text);
 }

@@ -10,8 +10,8 @@ void request_log(const struct request *r, const struct failure *f, const char *c
 /* Logs that an answer of fc goes out without its after hook, at a bounded rate. r is NULL if no request waits for the
  * hook. The line has the shape of reason, or else the words. */
 void after_hook_log(struct fun_config *fc, const struct request *r, const char *words, struct slice reason);
-/* What every line about a request has: whose it is, for what, where and how long. Valid until the next call. */
-const char *request_log_facts(const struct request *r, struct slice node);
+/* Adds the fields that say whose request it is, for which function, on which node, and how long it has taken. */
+void request_log_facts(struct log_line *line, const struct request *r, struct slice node);
 /* It has ended, and took log_requests_from_us or more. */
 void request_log_ended(const struct request *r);
 /* Returns a raw JSON string without its quotes and with its escapes as they are, and anything else as it is. */

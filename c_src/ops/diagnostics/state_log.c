@@ -28,20 +28,18 @@ void diagnostics_log_start(const struct facts *f)
 static void log_row(void *ctx, const struct fact_cell *row)
 {
     const struct fact_table *t = ctx;
-    struct buf line;
-    buf_init(&line, 0);
+    struct log_line line;
+    log_begin(&line, LOG_INFO, "state", t->name);
     for (uint32_t i = 0; i < t->columns_count; i++) {
         const struct fact_column *c = &t->columns[i];
-        const char *blank = line.len ? " " : "";
         if (c->kind == FACT_TEXT || c->kind == FACT_ATOM)
-            buf_printf(&line, "%s%s=%s", blank, c->name, log_text(row[i].text));
+            log_add(&line, "%s=%s", c->name, log_text(row[i].text));
         else if (c->kind == FACT_FLAG)
-            buf_printf(&line, "%s%s=%s", blank, c->name, row[i].number ? "true" : "false");
+            log_add(&line, "%s=%s", c->name, row[i].number ? "true" : "false");
         else if (c->kind != FACT_TERM && c->kind != FACT_TEXTS && row[i].number != FACT_UNKNOWN)
-            buf_printf(&line, "%s%s=%llu", blank, c->name, (unsigned long long)row[i].number);
+            log_add(&line, "%s=%llu", c->name, (unsigned long long)row[i].number);
     }
-    log_info("state", t->name, "%.*s", (int)line.len, line.data ? (const char *)line.data : "");
-    buf_fini(&line);
+    log_end(&line, 0);
 }
 
 static void log_tables(const struct facts *f)
@@ -61,10 +59,10 @@ void diagnostics_log_state(const struct facts *f)
     char reason[128];
     bool ready = facts_ready(f, reason, sizeof(reason));
     log_info("state", "server",
-             "node=%s uptime_s=%llu ready=%s%s%s draining=%s connections=%u processes=%u in_flight=%u calls=%u "
+             "node=%s uptime_s=%llu ready=%s reason=%s draining=%s connections=%u processes=%u in_flight=%u calls=%u "
              "functions=%zu refused_functions=%zu timers=%u",
              f->self->name, (unsigned long long)(facts_uptime_us(f) / 1000000), ready ? "true" : "false",
-             ready ? "" : " reason=", ready ? "" : log_text(slice_str(reason)), f->draining ? "true" : "false",
+             ready ? NULL : log_text(slice_str(reason)), f->draining ? "true" : "false",
              edge_connections(f->edge), process_count(f->processes), gateway_in_flight(f->gateway),
              remote_calls_in_flight(f->calls), config_db_count(f->db), config_failed_count(f->failed), f->timers->count);
     log_tables(f);

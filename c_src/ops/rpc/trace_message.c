@@ -183,27 +183,24 @@ void trace_put_json(const struct trace_event *e, uint32_t id, struct buf *out)
 /* ---- the log ------------------------------------------------------------------------------------------- */
 
 /* Names that clients chose are quoted and cut as everything from outside. */
-static void add_field(const struct fact *f, struct buf *line)
+static void add_field(const struct fact *f, struct log_line *line)
 {
     if (f->kind == FACT_NUMBER)
-        buf_printf(line, " %s=%llu", f->name, (unsigned long long)f->number);
+        log_add(line, "%s=%llu", f->name, (unsigned long long)f->number);
     else if (f->kind == FACT_FLAG)
-        buf_printf(line, " %s=%s", f->name, f->number ? "true" : "false");
+        log_add(line, "%s=%s", f->name, f->number ? "true" : "false");
     else if (f->text.len)
-        buf_printf(line, " %s=%s", f->name, f->kind == FACT_WORD ? f->text.ptr : log_text(f->text));
+        log_add(line, "%s=%s", f->name, f->kind == FACT_WORD ? f->text.ptr : log_text(f->text));
 }
 
 void trace_log(const struct trace_event *e, uint32_t id)
 {
     struct fact facts[FACTS_MAX];
     uint32_t n = read_facts(e, facts);
-    struct buf line;
-    buf_init(&line, 4096);
-    buf_printf(&line, "trace=%u", id);
+    struct log_line line;
+    log_begin(&line, LOG_INFO, "trace", kind_texts[e->kind]);
+    log_add(&line, "trace=%u", id);
     for (uint32_t i = 0; i < n; i++)
         add_field(&facts[i], &line);
-    buf_putc(&line, '\0');
-    if (buf_ok(&line))
-        log_info("trace", kind_texts[e->kind], "%s", (const char *)line.data);
-    buf_fini(&line);
+    log_end(&line, 0);
 }

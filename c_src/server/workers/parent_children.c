@@ -253,9 +253,8 @@ static void on_ended(struct child *c, int status)
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_FAILED, pid = (int)c->pid;
     bool retired = c->retiring, is_spare = c->slot == p->board->count;
     bool in_order = code == EXIT_STOPPED || code == EXIT_FORCED;
-    char how[32];
-    snprintf(how, sizeof(how), WIFEXITED(status) ? "exit_code=%d" : "signal=%d",
-             WIFEXITED(status) ? code : WTERMSIG(status));
+    const char *how = WIFEXITED(status) ? "exit_code" : "signal";
+    int number = WIFEXITED(status) ? code : WTERMSIG(status);
     c->pid = 0;
     read_messages(c);
     reports_child_gone(c);
@@ -263,17 +262,18 @@ static void on_ended(struct child *c, int status)
         c->failures = 0;
     clear(c);
     if (p->board->stopping || retired || is_spare) {
-        log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s", c->slot + 1, pid,
-                  how);
+        log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s=%d", c->slot + 1,
+                  pid, how, number);
         if (p->board->stopping && p->exit_code == EXIT_STOPPED)
             p->exit_code = code;
     } else if (!p->started_told && !in_order) {
-        log_error("workers", "a worker cannot start", "worker=%u %s", c->slot + 1, how);
+        log_error("workers", "a worker cannot start", "worker=%u %s=%d", c->slot + 1, how, number);
         parent_quit(p, code);
     } else {
         c->restarts++;
         log_write(in_order ? LOG_WARNING : LOG_ERROR, "workers", "worker ended and is replaced",
-                  "worker=%u pid=%d %s pause_ms=%llu", c->slot + 1, pid, how, (unsigned long long)back_off(c) / 1000);
+                  "worker=%u pid=%d %s=%d pause_ms=%llu", c->slot + 1, pid, how, number,
+                  (unsigned long long)back_off(c) / 1000);
     }
 }
 

@@ -9,14 +9,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../server_state.h"
 #include "base/text.h"
 #include "codec/tls.h"
-#include "holdings.h"
 #include "config/key_watch.h"
+#include "holdings.h"
 #include "net/transport.h"
 #include "ops/admin/admin.h"
 #include "ops/ctl/ctl.h"
-#include "../server_state.h"
 #include "worker_changes.h"
 
 #define SILENT_US UINT64_C(2000000)
@@ -37,7 +37,6 @@ int worker_attach(struct worker *w, struct err *e)
 {
     struct slice rest = slice_optional(getenv(WORKER_VARIABLE));
     unsigned protocol, fd, slot = 0;
-    char field[32];
     if (!rest.ptr)
         return 0;
     if (!slice_decimal(slice_split(&rest, ':'), UINT16_MAX, &protocol) || protocol != WORKER_PROTOCOL)
@@ -58,8 +57,7 @@ int worker_attach(struct worker *w, struct err *e)
     if (has_files)
         close((int)fd);
     (void)prctl(PR_SET_NAME, "beamgate"); /* Older kernels name it after the descriptor of the program. */
-    snprintf(field, sizeof(field), "worker=%u", slot + 1);
-    log_set_origin(field);
+    log_set_worker(slot + 1);
     return 1;
 }
 

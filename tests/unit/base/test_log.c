@@ -12,6 +12,9 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include <jansson.h>
+
+#include "base/text.h"
 #include "codec/log_json.h"
 
 enum { LINES = 3000, LINE = 400 }; /* more than pipes, sockets and terminals hold */
@@ -165,32 +168,74 @@ static void what_lasts_is_told_once_and_when_its_reason_changes(void **state)
     assert_true(log_repeat_pass(&r, "no route"));
 }
 
-static void assert_json(const char *line, const char *want)
+/* The time is left out. */
+static void assert_forms(const struct log_line *line, const char *text, const char *json)
 {
-    char out[512];
-    size_t n = log_json(line, strlen(line), out, sizeof(out));
-    assert_slice_is(slice_make(out, n), want);
+    char out[4000];
+    size_t head = strlen("level=info part=a msg=\"b c\" "), n = log_json(line, out, sizeof(out));
+    assert_slice_is(slice_drop(slice_make(line->text, line->len), line->time.len + 1 + head), text);
+    assert_memory_equal(out, "{\"time\":\"20", 11);
+    head = strlen("{'time':'','level':'info','part':'a','msg':'b c',") + line->time.len;
+    assert_slice_is(slice_drop(slice_make(out, n), head), json);
 }
+
+#define ASSERT_LINE(text, json, ...)            \
+    do {                                        \
+        struct log_line line;                   \
+        log_begin(&line, LOG_INFO, "a", "b c"); \
+        log_add(&line, __VA_ARGS__);            \
+        assert_forms(&line, text, json);        \
+    } while (0)
 
 static void as_json_a_line_keeps_its_fields(void **state)
 {
     (void)state;
-    assert_json("2026-11-21T03:00:00.123Z level=info part=a msg=\"b c\" n=17 ms=0.5 on=true node=svc@10.0.0.1 version=1.0.2",
-                "{\"time\":\"2026-11-21T03:00:00.123Z\",\"level\":\"info\",\"part\":\"a\",\"msg\":\"b c\",\"n\":17,\"ms\":0.5,"
-                "\"on\":true,\"node\":\"svc@10.0.0.1\",\"version\":\"1.0.2\"}");
+    log_open(2);
+    ASSERT_LINE("n=-17 ms=0.5 on=true node=svc@10.0.0.1 v=1.0",
+                "\"n\":-17,\"ms\":0.5,\"on\":true,\"node\":\"svc@10.0.0.1\",\"v\":1.0}",
+                "n=%d ms=%.1f on=true %s=%s@%.*s v=%.3s", -17, 0.5, "node", "svc", 8, "10.0.0.10", "1.0.2");
+    ASSERT_LINE("a=18446744073709551615 b=7 c=0xff d=-5000000000 e=5%",
+                "\"a\":18446744073709551615,\"b\":7,\"c\":\"0xff\",\"d\":-5000000000,\"e\":\"5%\"}",
+                "a=%llu b=%zu c=0x%llx d=%lld e=%u%%", ~0ull, (size_t)7, 255ull, -5000000000ll, 5u);
     /* A user may have a number for a name, and a name of any kind. */
-    assert_json("<4>level=warning user=\"42\" name=\"Jos\\xc3\\xa9 \\\"J\\\" \\x0a\\xff\"",
-                "<4>{\"level\":\"warning\",\"user\":\"42\",\"name\":\"Jos\xc3\xa9 \\\"J\\\" \\n\xef\xbf\xbd\"}");
-    /* Our own texts may quote something. */
-    assert_json("t msg=\"m\" reason=\"\"x\" is none\" hint=\"cut",
-                "{\"time\":\"t\",\"msg\":\"m\",\"reason\":\"\\\"x\\\" is none\",\"hint\":\"cut\"}");
-    assert_int_equal(log_json("t a=1", 5, (char[4]){0}, 4), 0);
+    ASSERT_LINE("user=\"42\" name=\"Jos\\xc3\\xa9 \\\"J\\\" \\x0a\\xff\"",
+                "\"user\":\"42\",\"name\":\"Jos\xc3\xa9 \\\"J\\\" \\n\xef\xbf\xbd\"}", "user=%s name=%s",
+                log_text(SLICE_LIT("42")), log_text(SLICE_LIT("Jos\xc3\xa9 \"J\" \n\xff")));
+    const char *volatile nothing = NULL;
+    ASSERT_LINE("a=1 b=\"\"", "\"a\":1,\"b\":\"\"}", "a=1 hint=\"%s\" b=\"%.*s\"", nothing, 0, nothing);
+}
+
+static void no_value_becomes_a_field_of_its_own(void **state)
+{
+    (void)state;
+    ASSERT_LINE("reason=\"\"x\" level=error C:\\new\" file=a b=c",
+                "\"reason\":\"\\\"x\\\" level=error C:\\\\new\",\"file\":\"a b=c\"}", "reason=\"%s\" file=%s",
+                "\"x\" level=error C:\\new", "a b=c");
+}
+
+static void a_line_that_is_cut_is_still_json(void **state)
+{
+    (void)state;
+    char text[LOG_LINE_MAX + 1], out[4000];
+    for (size_t len = LOG_LINE_MAX - 160; len <= LOG_LINE_MAX; len++) {
+        struct log_line line;
+        memset(text, 'x', len);
+        text[len] = '\0';
+        log_begin(&line, LOG_INFO, "a", "b");
+        log_add(&line, "first=\"%s\" second=%s third=%u", text, log_text(SLICE_LIT("\"\n\\")), 3u);
+        json_t *object = json_loadb(out, log_json(&line, out, sizeof(out)), 0, NULL);
+        assert_non_null(json_object_get(object, "first"));
+        json_decref(object);
+        assert_int_equal(log_json(&line, out, 100), 0);
+    }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(as_json_a_line_keeps_its_fields),
+        cmocka_unit_test(no_value_becomes_a_field_of_its_own),
+        cmocka_unit_test(a_line_that_is_cut_is_still_json),
         cmocka_unit_test(a_pipe_that_nobody_reads_stops_nothing),
         cmocka_unit_test(a_socket_that_nobody_reads_stops_nothing),
         cmocka_unit_test(a_socket_is_filled_before_a_line_is_lost),
