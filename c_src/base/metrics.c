@@ -49,7 +49,8 @@ enum metric_merge metric_merge_rule(struct slice name)
 #define PAGE(name, merge) {name, name, merge},
         METRICS(X) METRIC_PAGE_GAUGES(PAGE)};
     for (size_t i = 0; i < ARRAY_SIZE(rules); i++)
-        if (rules[i].merge != MERGE_SUM && (slice_is(name, rules[i].name) || slice_is(name, rules[i].exposed)))
+        if (rules[i].merge != MERGE_SUM &&
+            (slice_is(name, rules[i].name) || slice_eq(name, slice_make(rules[i].exposed, strcspn(rules[i].exposed, "{")))))
             return rules[i].merge;
     return MERGE_SUM;
 }

@@ -1,6 +1,7 @@
 /* test_ctl_merge.c: the answers of several workers become one. */
 #include "unit.h"
 
+#include "base/metrics.h"
 #include "c_src/ops/ctl/ctl_merge.h"
 
 /* Single quotes stand for double ones. */
@@ -56,6 +57,17 @@ static void top_ranks_the_sums(void **state)
                   "[" TOP("b", "4", "200", "500") "," TOP("a", "3", "10", "50") "]");
 }
 
+static void a_gauge_has_one_rule_under_both_its_names(void **state)
+{
+    (void)state;
+    assert_int_equal(metric_merge_rule(SLICE_LIT("health_errors")), MERGE_LARGEST);
+    assert_int_equal(metric_merge_rule(SLICE_LIT("health_findings")), MERGE_LARGEST);
+    assert_merged("stats", "",
+                  "[{'beamgate':{'metrics':{'tls_certificate_days':80,'configs':3,'channel_joined':1}}},"
+                  "{'beamgate':{'metrics':{'tls_certificate_days':2,'configs':4,'channel_joined':1}}}]",
+                  "{'beamgate':{'metrics':{'tls_certificate_days':2,'configs':4,'channel_joined':2}}}");
+}
+
 static void health_is_that_of_the_worst_worker(void **state)
 {
     (void)state;
@@ -77,6 +89,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_node_is_down_if_one_worker_lacks_it),
         cmocka_unit_test(top_ranks_the_sums),
+        cmocka_unit_test(a_gauge_has_one_rule_under_both_its_names),
         cmocka_unit_test(health_is_that_of_the_worst_worker),
         cmocka_unit_test(stats_add_what_is_not_a_copy),
     };
