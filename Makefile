@@ -44,6 +44,7 @@ LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functio
           ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin server server/workers
 # Sources that do no I/O. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request,c_src/$(l)/*.c)) \
+        c_src/cluster/discovery/node_exports.c \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
 SRC := $(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))

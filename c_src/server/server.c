@@ -217,13 +217,15 @@ static int start_configs(struct server *s, struct err *e)
     s->db = config_db_new(&s->metrics, c->limits.max_functions);
     s->failed = config_failed_new(FAILED_CONFIGS_MAX);
     const struct call_ops call = remote_calls_ops(s->calls, call_way(s));
-    const struct function_check_options checks = {call, s->db, &s->timers, slice_optional(c->requests.hook_node)};
-    s->checks = s->db ? function_checks_new(&checks) : NULL;
+    s->exports = node_exports_new(&call, &s->timers);
+    const struct function_check_options checks = {s->exports, s->db, &s->timers, slice_optional(c->requests.hook_node)};
+    s->checks = s->db && s->exports ? function_checks_new(&checks) : NULL;
     const struct docs_options described = {is_on(s->config->requests.named_types), is_on(s->config->requests.typed_errors)};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
         .call = call,
+        .exports = s->exports,
         .nodes = &s->nodes,
         .timers = &s->timers,
         .metrics = &s->metrics,
@@ -467,6 +469,7 @@ static int start_gateway(struct server *s, struct err *e)
     s->tracer = tracer_new(&to);
     if (s->tracer)
         o.trace = tracer_ops(s->tracer);
+    o.exports = s->exports;
     s->gateway = s->tracer && s->executor ? gateway_new(&o) : NULL;
     if (!s->gateway)
         return err_set(e, BG_ENOMEM, 0, "no memory for the gateway");
@@ -829,6 +832,7 @@ static void free_parts(struct server *s)
     observer_free(s->observer);
     dist_dispatch_free(s->dispatch);
     server_rpc_end(s);
+    node_exports_free(s->exports);
     remote_calls_free(s->calls);
     process_table_free(s->processes);
     cluster_free(s->cluster);

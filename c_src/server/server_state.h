@@ -101,6 +101,7 @@ struct server {
     struct access next_access; /* during a reload */
     struct config_puller *puller;
     struct function_checks *checks;
+    struct node_exports *exports;
     struct function_docs *docs;
     struct openapi *openapi;
     struct config_receiver *receiver;

@@ -24,7 +24,7 @@ static int ask_at(struct server *s, char *const *nodes, uint32_t count, struct r
 {
     struct asked_function *f = calloc(1, sizeof(*f));
     if (f) {
-        *f = (struct asked_function){s->asked, {.call = remote_calls_ops(s->calls, CALL_REX), .timers = &s->timers,
+        *f = (struct asked_function){s->asked, {.exports = s->exports, .timers = &s->timers,
                                                 .module = slice_str(fn->module), .function = slice_str(fn->function)}};
         s->asked = f;
     }

@@ -1,26 +1,25 @@
 /*
- * function_nodes.c: see function_nodes.h. A candidate is asked for Module:module_info(exports), which also loads the
- * module (N-030). It has either that question in flight or its timer armed.
+ * function_nodes.c: follows which of the nodes that fit a pattern have a function. Such a candidate either waits for
+ * the cache of exports or has its timer armed.
  */
 #include "cluster/discovery/function_nodes.h"
 
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "codec/term.h"
 
 enum {
     STARTING_US = 60 * 1000 * 1000, /* what a node may take to load its application */
     SOON_US = 250 * 1000,
-    LATER_US = 5 * 1000 * 1000,
-    TIMEOUT_US = 5 * 1000 * 1000
+    LATER_US = 5 * 1000 * 1000
 };
 
 struct candidate {
     struct list link;
     struct function_nodes *f;
     struct timer timer;
-    handle_t question;
+    struct export_waiter waiter;
+    uint64_t mark;
     uint64_t since_us;
     bool logged;
     struct slice node;
@@ -28,68 +27,40 @@ struct candidate {
 
 static void candidate_free(struct candidate *c)
 {
-    if (c->question != HANDLE_NONE)
-        c->f->call.cancel(c->f->call.ctx, c->question);
+    export_waiter_cancel(&c->waiter);
     timer_disarm(c->f->timers, &c->timer);
     list_remove(&c->link);
     free(c);
 }
 
-static void ask_later(struct candidate *c)
+/* Any arity will do, so that wrong arguments end in an error that names them. */
+static void look(struct export_waiter *waiter)
 {
-    struct timers *timers = c->f->timers;
-    timer_arm_in(timers, &c->timer, timers->now_us - c->since_us < STARTING_US ? SOON_US : LATER_US);
-}
-
-/* exports is [{Function, Arity}]. Any arity will do, so that wrong arguments end in an error that names them. */
-static bool has_function(struct slice exports, struct slice function)
-{
-    struct term_reader list = term_reader(exports);
-    struct slice item;
-    uint32_t n;
-    uint32_t arity;
-    if (term_read_list(&list, &n) != BG_OK)
-        return false;
-    while (n-- > 0 && term_skip(&list, &item) == BG_OK) {
-        struct term_reader pair = term_reader(item);
-        if (term_read_tagged_slice(&pair, function, &arity) == BG_OK)
-            return true;
-    }
-    return false;
-}
-
-static void on_exports(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
-{
-    struct candidate *c = owner;
+    struct candidate *c = container_of(waiter, struct candidate, waiter);
     struct function_nodes *f = c->f;
-    (void)tag;
-    c->question = HANDLE_NONE;
-    if (outcome == CALL_RETURN && has_function(value, f->function) && node_set_add(f->nodes, c->node) == BG_OK) {
+    struct export_query q = {c->node, f->module, f->function, EXPORT_ANY_ARITY, .after = c->mark, .waiter = waiter};
+    enum export_state state = node_exports_find(f->exports, &q);
+    if (state == EXPORT_PENDING)
+        return;
+    if (state == EXPORT_PRESENT && node_set_add(f->nodes, c->node) == BG_OK) {
         if (f->usable)
             f->usable(f->owner, c->node);
         candidate_free(c);
         return;
     }
-    if (!c->logged && (outcome == CALL_RETURN || outcome == CALL_EXIT)) {
+    if (!c->logged && state != EXPORT_UNKNOWN) {
         log_info("cluster", "a matching node is not asked until it has the function", "node=%s module=%s function=%s",
                  log_text(c->node), log_text(f->module), log_text(f->function));
         c->logged = true;
     }
-    ask_later(c);
+    timer_arm_in(f->timers, &c->timer, f->timers->now_us - c->since_us < STARTING_US ? SOON_US : LATER_US);
 }
 
 static void ask(struct timer *t)
 {
     struct candidate *c = container_of(t, struct candidate, timer);
-    const struct call_ops *call = &c->f->call;
-    enum call_outcome why;
-    struct buf *out = call->begin(call->ctx, c->node, c->f->module, SLICE_LIT("module_info"), 1, &why);
-    if (out) {
-        term_put_atom(out, "exports");
-        c->question = call->commit(call->ctx, TIMEOUT_US, on_exports, c, 0);
-    }
-    if (c->question == HANDLE_NONE)
-        ask_later(c);
+    c->mark = node_exports_mark(c->f->exports);
+    look(&c->waiter);
 }
 
 static bool add_candidate(struct function_nodes *f, struct slice node)
@@ -100,6 +71,7 @@ static bool add_candidate(struct function_nodes *f, struct slice node)
     char *text = (char *)(c + 1);
     c->f = f;
     c->timer.fn = ask;
+    c->waiter.fn = look;
     c->since_us = f->timers->now_us;
     c->node = slice_keep(&text, node);
     list_append(&f->candidates, &c->link);

@@ -62,7 +62,7 @@ struct pool_chunk {
 enum user_state { USER_UNKNOWN, USER_ASKED, USER_KNOWN, USER_NONE };
 
 /* A node is in the cluster before its application has started. A function that it does not have in its first minute is
- * not called there again for a moment: calls go to the next node, and this one can start (see starting_node.h). */
+ * not called there again for a moment: calls go to the next node, and this one can start (see node_exports.h). */
 enum { STARTING_US = 60 * 1000 * 1000, ABSENT_US = 1000 * 1000, ABSENT_MAX = 64 };
 
 struct absent {

@@ -15,7 +15,7 @@
 
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
-#include "functions/rules/starting_node.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_after.h"
 #include "request_answer.h"
 #include "request_backlog.h"
@@ -69,15 +69,17 @@ static struct breakers *breakers_of(struct gateway *gw)
     return breakers_new(&o);
 }
 
-static void on_start_changed(void *ctx)
+static void on_exports_answer(void *ctx)
 {
     gateway_links_changed(ctx);
 }
 
-static struct starting_nodes *starting_of(struct gateway *gw)
+static void release_exports(const struct gateway *gw)
 {
-    const struct starting_options o = {.timers = gw->o.timers, .call = &gw->o.call, .changed = on_start_changed, .ctx = gw};
-    return starting_nodes_new(&o);
+    if (gw->o.exports)
+        node_exports_watch(gw->exports, NULL, NULL);
+    else
+        node_exports_free(gw->exports);
 }
 
 struct gateway *gateway_new(const struct gateway_options *o)
@@ -92,18 +94,19 @@ struct gateway *gateway_new(const struct gateway_options *o)
         gw->o.max_stream_backlog_bytes = o->max_result_bytes;
     gw->selector = node_selector_new();
     gw->breakers = breakers_of(gw);
-    gw->starting = starting_of(gw);
+    gw->exports = o->exports ? o->exports : node_exports_new(&o->call, o->timers);
     gw->times = function_times_new();
     gw->spans = o->span.ended ? open_spans_new() : NULL;
-    if (!gw->selector || !gw->breakers || !gw->starting || !gw->times || (o->span.ended && !gw->spans)) {
+    if (!gw->selector || !gw->breakers || !gw->exports || !gw->times || (o->span.ended && !gw->spans)) {
         free(gw->spans);
         function_times_free(gw->times);
         node_selector_free(gw->selector);
         breakers_free(gw->breakers);
-        starting_nodes_free(gw->starting);
+        release_exports(gw);
         free(gw);
         return NULL;
     }
+    node_exports_watch(gw->exports, on_exports_answer, gw);
     node_selector_set_sticky_max(gw->selector, o->max_sticky, &o->metrics->value[METRIC_STICKY_FORGOTTEN]);
     gw->telemetry = o->telemetry ? o->telemetry : &gw->nobody;
     list_init(&gw->after_hooks);
@@ -144,7 +147,7 @@ void gateway_free(struct gateway *gw)
     slots_fini(&gw->requests);
     node_selector_free(gw->selector);
     breakers_free(gw->breakers);
-    starting_nodes_free(gw->starting);
+    release_exports(gw);
     function_times_free(gw->times);
     free(gw->spans);
     struct buf *const texts[] = {&gw->service, &gw->type, &gw->version, &gw->user, &gw->message, &gw->structs.found};

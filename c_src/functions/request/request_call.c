@@ -9,7 +9,7 @@
 
 #include "base/backoff.h"
 #include "functions/rules/breaker.h"
-#include "functions/rules/starting_node.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_answer.h"
 #include "request_error.h"
 #include "request_link.h"
@@ -302,7 +302,7 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     if (r->span)
         span_calling(r);
     /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew. */
-    if (starting_node_has(r->gw->starting, node, fc->mfa.module, &why) || (r->ran && why == CALL_CONNECTING))
+    if (node_exports_may_call(r->gw->exports, node, fc->mfa.module, &why) || (r->ran && why == CALL_CONNECTING))
         out = opener->begin(opener->ctx, node, fc->mfa.module, fc->mfa.function, r->args_count, &why);
     if (!out) {
         *coming = *coming || why == CALL_CONNECTING;

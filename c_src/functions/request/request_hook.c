@@ -10,7 +10,7 @@
 
 #include "functions/rules/mfa_rules.h"
 #include "functions/rules/permission.h"
-#include "functions/rules/starting_node.h"
+#include "cluster/discovery/node_exports.h"
 #include "hook_view.h"
 #include "request_link.h"
 #include "request_report.h"
@@ -21,7 +21,7 @@
 /* An after hook cannot wait while a new node is asked for its module, so it is called at once. */
 static bool may_call(const struct request *r, struct slice node, struct slice module, enum call_outcome *why)
 {
-    return starting_node_has(r->gw->starting, node, module, why) || (r->after_asked && *why == CALL_CONNECTING);
+    return node_exports_may_call(r->gw->exports, node, module, why) || (r->after_asked && *why == CALL_CONNECTING);
 }
 
 /* Opens a call of mfa with own arguments before its own, on the node that would run the call: the first candidate

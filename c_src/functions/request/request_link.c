@@ -4,7 +4,7 @@
  *
  * Invariant: for_link is in the order of link_until_us, since all wait equally long; its timer runs towards the first.
  */
-#include "functions/rules/starting_node.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_link.h"
 #include "request_nodes.h"
 
@@ -63,7 +63,7 @@ bool gateway_awaits_link(const struct request_list *waiting)
 
 void gateway_node_up(struct gateway *gw, struct slice node)
 {
-    starting_node_up(gw->starting, node);
+    node_exports_node_up(gw->exports, node);
     gateway_links_changed(gw);
 }
 

@@ -213,7 +213,7 @@ struct gateway {
     struct breakers *breakers;
     struct function_times *times;
     struct open_spans *spans; /* NULL: nobody wants any */
-    struct starting_nodes *starting;
+    struct node_exports *exports;
     struct slots requests;
     struct request *pool;
     uint32_t pooled;

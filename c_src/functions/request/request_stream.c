@@ -9,7 +9,7 @@
 #include "request_stream.h"
 
 #include "functions/rules/breaker.h"
-#include "functions/rules/starting_node.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_answer.h"
 #include "request_backlog.h"
 #include "request_error.h"
@@ -272,7 +272,7 @@ void gateway_node_down(struct gateway *gw, struct slice node)
 {
     struct request *r;
     breaker_node_down(gw->breakers, node);
-    starting_node_down(gw->starting, node);
+    node_exports_node_down(gw->exports, node);
     structs_node_down(gw, node);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
         if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_now(r), node))

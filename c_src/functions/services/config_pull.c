@@ -164,7 +164,8 @@ static void release_round(struct pulled_service *s)
         free(s->modules[i].reason);
     free(s->modules);
     s->modules = NULL;
-    s->modules_count = s->modules_asked = s->modules_waiting = 0;
+    s->modules_count = s->modules_done = 0;
+    export_waiter_cancel(&s->waiter);
     map_fini(&s->module_by_name);
     buf_shrink(&s->list, 0);
 }
@@ -176,9 +177,6 @@ static void cancel_calls(struct pulled_service *s)
     if (s->call != HANDLE_NONE)
         call->cancel(call->ctx, s->call);
     s->call = HANDLE_NONE;
-    for (uint32_t i = 0; i < s->modules_asked; i++)
-        if (s->modules[i].call != HANDLE_NONE)
-            call->cancel(call->ctx, s->modules[i].call);
 }
 
 /* The next step, or the next round, by the timer. */
@@ -489,6 +487,7 @@ static void take_list(struct pulled_service *s)
     int rc = collect_modules(s);
     if (rc == BG_OK) {
         s->state = PULL_MODULES;
+        s->modules_mark = node_exports_mark(s->o->exports);
         check_modules(s);
         return;
     }
@@ -559,42 +558,9 @@ static void cannot_verify(struct pulled_service *s, struct pull_module *m, enum 
 static void node_lost(struct pulled_service *s)
 {
     set_error(s, "", CALL_NODEDOWN, SLICE_NONE);
-    cancel_calls(s);
     release_round(s);
     next_node(s);
     ask_configs(s);
-}
-
-static void on_module(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
-{
-    struct pulled_service *s = owner;
-    struct pull_module *m = &s->modules[tag];
-    m->call = HANDLE_NONE;
-    s->modules_waiting--;
-    if (outcome == CALL_NODEDOWN || outcome == CALL_BUSY) {
-        node_lost(s);
-        return;
-    }
-    m->loaded = outcome == CALL_RETURN && term_is_atom(value, "true");
-    if (outcome != CALL_RETURN)
-        cannot_verify(s, m, outcome, value);
-    else if (!m->loaded)
-        refuse_module(s, m, NULL);
-    check_modules(s);
-}
-
-/* CALL_RETURN when sent. */
-static enum call_outcome ask_module(struct pulled_service *s, uint32_t index)
-{
-    const struct call_ops *call = &s->o->call;
-    struct pull_module *m = &s->modules[index];
-    enum call_outcome why = CALL_NODEDOWN;
-    struct buf *b = call->begin(call->ctx, node_now(s), SLICE_LIT("Elixir.Code"), SLICE_LIT("ensure_loaded?"), 1, &why);
-    if (!b)
-        return why;
-    term_put_atom_slice(b, m->name);
-    m->call = call->commit(call->ctx, (uint64_t)s->o->pull_timeout_ms * 1000, on_module, s, index);
-    return m->call != HANDLE_NONE ? CALL_RETURN : CALL_BUSY;
 }
 
 /* ---- storing ---- */
@@ -775,24 +741,40 @@ static void begin_store(struct pulled_service *s)
     store_some(s);
 }
 
-/* Keeps some checks under way; goes on when all are answered. */
+/* Takes the verdicts in order, and keeps the questions for the next modules under way. */
 static void check_modules(struct pulled_service *s)
 {
-    while (s->modules_waiting < MODULES_AT_ONCE && s->modules_asked < s->modules_count) {
-        enum call_outcome sent = ask_module(s, s->modules_asked);
-        if (sent == CALL_BUSY && s->modules_waiting == 0)
+    struct export_query q = {.node = node_now(s), .after = s->modules_mark, .timeout_us = s->o->pull_timeout_ms * 1000ULL};
+    for (uint32_t i = s->modules_done; i < s->modules_count && i < s->modules_done + MODULES_AT_ONCE; i++) {
+        struct pull_module *m = &s->modules[i];
+        bool is_next = i == s->modules_done;
+        q.module = m->name;
+        q.waiter = is_next ? &s->waiter : NULL;
+        enum export_state state = node_exports_find(s->o->exports, &q);
+        if (!is_next || state == EXPORT_PENDING)
+            continue;
+        if (state == EXPORT_UNKNOWN && q.outcome == CALL_BUSY && !q.was_sent) {
             step_in(s, BUSY_RETRY_MS);
-        if (sent == CALL_BUSY)
             return;
-        if (sent != CALL_RETURN) {
+        }
+        if (state == EXPORT_UNKNOWN && (is_away(q.outcome) || q.outcome == CALL_BUSY)) {
             node_lost(s);
             return;
         }
-        s->modules_asked++;
-        s->modules_waiting++;
+        m->loaded = state == EXPORT_PRESENT;
+        if (state == EXPORT_UNKNOWN)
+            cannot_verify(s, m, q.outcome, q.reason);
+        else if (!m->loaded)
+            refuse_module(s, m, NULL);
+        s->modules_done++;
     }
-    if (s->modules_waiting == 0)
+    if (s->modules_done == s->modules_count)
         begin_store(s);
+}
+
+static void on_module(struct export_waiter *waiter)
+{
+    check_modules(container_of(waiter, struct pulled_service, waiter));
 }
 
 /* ---- life ---- */
@@ -967,7 +949,7 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
 static bool copy_nodes(struct pulled_service *s, const struct service_config *from)
 {
     struct function_nodes *f = &s->supporters;
-    *f = (struct function_nodes){.call = s->o->call, .timers = s->o->timers, .module = s->config.module,
+    *f = (struct function_nodes){.exports = s->o->exports, .timers = s->o->timers, .module = s->config.module,
                                  .function = s->config.function, .usable = on_node, .owner = s};
     char **entries = calloc(from->nodes_count + 1, sizeof(*entries));
     if (!entries)
@@ -994,6 +976,7 @@ struct pulled_service *pulled_service_new(const struct config_puller_options *o,
         return NULL;
     s->o = o;
     s->timer.fn = on_timer;
+    s->waiter.fn = on_module;
     s->starting_timer.fn = on_starting_timer;
     arena_init(&s->memory);
     map_init(&s->module_by_name);

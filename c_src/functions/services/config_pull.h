@@ -22,7 +22,6 @@ enum pull_state { PULL_IDLE, PULL_VERSION, PULL_CONFIGS, PULL_MODULES, PULL_STOR
 /* One distinct module of a round's configs. */
 struct pull_module {
     struct slice name; /* in the round's list */
-    handle_t call;     /* HANDLE_NONE unless its check is under way */
     bool loaded;
     char *reason; /* why not, for ConfigFailed; NULL: none */
 };
@@ -58,8 +57,9 @@ struct pulled_service {
     struct pull_module *modules;
     struct map module_by_name;
     uint32_t modules_count;
-    uint32_t modules_asked;
-    uint32_t modules_waiting;
+    uint32_t modules_done;
+    uint64_t modules_mark;
+    struct export_waiter waiter;
     struct config_offer offer;
     struct config_offer other; /* what another node still offers */
     uint32_t others_asked;

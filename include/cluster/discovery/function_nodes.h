@@ -7,13 +7,12 @@
 #ifndef BEAMGATE_FUNCTION_NODES_H
 #define BEAMGATE_FUNCTION_NODES_H
 
-#include "base/call.h"
-#include "base/timers.h"
+#include "cluster/discovery/node_exports.h"
 #include "cluster/discovery/node_set.h"
 
 /* The owner fills the first part, leaves the rest zero, and does not move the struct after function_nodes_init(). */
 struct function_nodes {
-    struct call_ops call;
+    struct node_exports *exports;
     struct timers *timers;
     struct slice module; /* borrowed */
     struct slice function;
@@ -28,7 +27,7 @@ struct function_nodes {
 
 /* Makes both sets, without entries. Returns BG_OK or BG_ENOMEM; function_nodes_fini() is due in either case. */
 int function_nodes_init(struct function_nodes *f, struct slice name) MUST_CHECK;
-/* Cancels its questions and frees the sets. Harmless on a struct that is all zero. */
+/* Frees the sets. Harmless on a struct that is all zero. */
 void function_nodes_fini(struct function_nodes *f);
 /* Replaces the entries, which are names and patterns. Returns BG_OK, or BG_ENOMEM if some are missing. */
 int function_nodes_replace(struct function_nodes *f, char *const *entries, uint32_t count) MUST_CHECK;

@@ -152,6 +152,7 @@ struct gateway_options {
     struct timers *timers;
     struct metrics *metrics;
     struct rate_limiter *limiter; /* NULL: nothing is limited */
+    struct node_exports *exports; /* is told of the nodes that come and go; NULL: the gateway makes one for itself */
     struct call_ops call;
     struct call_ops stream_call; /* its begin() opens the calls of streams, which call goes on with; NULL: that of call */
     struct client_ops client;

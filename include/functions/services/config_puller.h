@@ -6,8 +6,7 @@
 #ifndef BEAMGATE_CONFIG_PULLER_H
 #define BEAMGATE_CONFIG_PULLER_H
 
-#include "base/call.h"
-#include "base/timers.h"
+#include "cluster/discovery/node_exports.h"
 #include "cluster/discovery/node_set.h"
 #include "functions/rules/config_db.h"
 #include "functions/rules/config_failed.h"
@@ -44,6 +43,7 @@ struct service_config {
 struct config_puller_options {
     struct slice self;    /* this node's name */
     struct call_ops call; /* remote_calls_ops(): the pulls' way of calling */
+    struct node_exports *exports;
     struct node_registry *nodes;
     struct timers *timers;
     struct metrics *metrics;

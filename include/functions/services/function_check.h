@@ -5,14 +5,13 @@
 #ifndef BEAMGATE_FUNCTION_CHECK_H
 #define BEAMGATE_FUNCTION_CHECK_H
 
-#include "base/call.h"
-#include "base/timers.h"
+#include "cluster/discovery/node_exports.h"
 #include "functions/rules/config_db.h"
 
 struct function_checks;
 
 struct function_check_options {
-    struct call_ops call;
+    struct node_exports *exports;
     const struct config_db *db;
     struct timers *timers;
     struct slice hook_node; /* E-046; empty: none */

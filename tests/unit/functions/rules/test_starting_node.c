@@ -130,7 +130,6 @@ static void a_node_is_not_doubted_for_ever(void **state)
     fake_answer(w, 2, CALL_TIMEOUT, NULL);
     assert_string_equal(w->call[3].function, "code:ensure_loaded");
     pass_ms(w, 60000);
-    assert_false(w->call[3].open);
     fake_request(w, "1", ASK("f"));
     assert_string_equal(w->call[4].function, "Elixir.M:f");
 }

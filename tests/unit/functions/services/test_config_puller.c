@@ -22,6 +22,7 @@ struct fake_call {
 
 struct fixture {
     struct config_puller *p;
+    struct node_exports *exports;
     struct config_db *db;
     struct config_failed *failed;
     struct metrics metrics;
@@ -114,6 +115,7 @@ static int setup(void **state)
         .db = f->db,
         .failed = f->failed,
     };
+    o.exports = f->exports = node_exports_new(&o.call, &f->timers);
     f->p = config_puller_new(&o);
     *state = f;
     return f->p ? 0 : -1;
@@ -123,6 +125,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
     config_puller_free(f->p);
+    node_exports_free(f->exports);
     node_registry_fini(&f->nodes);
     for (unsigned i = 0; i < f->count; i++) {
         assert_false(f->calls[i].open); /* answered, or cancelled when the puller went */
@@ -228,14 +231,16 @@ static struct config_puller_status status(struct fixture *f)
 
 #define VERSION "Elixir.Sup:version"
 #define CONFIGS "Elixir.Sup:get_config"
-#define LOADED "Elixir.Code:ensure_loaded?"
+#define LOADED "code:ensure_loaded"
+#define YES "{:module, M}"
+#define NO "{:error, :nofile}"
 
 /* A whole good round from node a@h. */
 static void pull_good(struct fixture *f, const char *functions)
 {
     answer(f, "a@h", CONFIGS, offer(functions));
     while (f->answered < f->count)
-        answer(f, "a@h", LOADED, "true");
+        answer(f, "a@h", LOADED, YES);
     run_ms(f, 0);
 }
 
@@ -258,9 +263,9 @@ static void pull_begins_when_a_link_comes_up(void **state)
     assert_int_equal(f->count - f->answered, 2); /* one check per distinct module */
     struct term_reader r = term_reader(buf_slice(&f->calls[f->answered].args));
     assert_true(term_read_is_atom(&r, "Elixir.MyApp.Users"));
-    answer(f, "a@h", LOADED, "true");
+    answer(f, "a@h", LOADED, YES);
     assert_false(known(f, "user", "get"));
-    answer(f, "a@h", LOADED, "true");
+    answer(f, "a@h", LOADED, YES);
     assert_true(known(f, "user", "get") && known(f, "user", "put") && known(f, "user", "del"));
     assert_int_equal(config_puller_progress(f->p).untried, 0);
     assert_int_equal(config_puller_progress(f->p).loaded, 1);
@@ -356,7 +361,7 @@ static void other_nodes_follow_in_order(void **state)
     answer(f, "b@h", VERSION, "1");
     end_call(f, "b@h", CONFIGS, CALL_BADRPC, ":nodedown");
     answer(f, "a@h", CONFIGS, offer("get/M"));
-    answer(f, "a@h", LOADED, "true");
+    answer(f, "a@h", LOADED, YES);
     assert_true(known(f, "user", "get"));
     assert_slice_is(status(f).node, "a@h");
 }
@@ -433,13 +438,13 @@ static void node_that_has_just_booted_is_asked_again_soon(void **state)
     }
     answer(f, "b@h", VERSION, "2");
     answer(f, "b@h", CONFIGS, offer("get/M new/M"));
-    answer(f, "b@h", LOADED, "true");
+    answer(f, "b@h", LOADED, YES);
     assert_true(known(f, "user", "new"));
     /* its list may have been half full: once more before the version says all */
     run_ms(f, 30000);
     answer(f, "b@h", VERSION, "2");
     answer(f, "b@h", CONFIGS, offer("get/M new/M newer/M"));
-    answer(f, "b@h", LOADED, "true");
+    answer(f, "b@h", LOADED, YES);
     assert_true(known(f, "user", "newer"));
     run_ms(f, 30000);
     answer(f, "b@h", VERSION, "2");
@@ -458,7 +463,7 @@ static void what_another_node_still_offers_stays(void **state)
         add_service(f, "user", false, "a@h", "b@h");
         run_ms(f, 0);
         answer(f, "b@h", CONFIGS, offer("get/M put/M"));
-        answer(f, "b@h", LOADED, "true");
+        answer(f, "b@h", LOADED, YES);
         f->up = "a@h b@h";
         node_registry_notify(&f->nodes, SLICE_LIT("a@h"), true, NULL);
         for (int rounds = 0; rounds < 12; rounds++) {
@@ -468,7 +473,7 @@ static void what_another_node_still_offers_stays(void **state)
                 if (strcmp(c->what, CONFIGS) == 0)
                     answer(f, c->node, CONFIGS, offer(a ? lists[i] : "get/M put/M"));
                 else
-                    answer(f, c->node, LOADED, strcmp(lists[i], "get/Gone") == 0 ? "false" : "true");
+                    answer(f, c->node, LOADED, strcmp(lists[i], "get/Gone") == 0 ? NO : YES);
                 assert_true(known(f, "user", "get") && known(f, "user", "put"));
             }
             run_ms(f, 30000);
@@ -486,18 +491,18 @@ static void what_nobody_offers_goes_after_a_second_look(void **state)
     pull_good(f, "get/M put/M del/M");
     run_ms(f, 30000);
     answer(f, "a@h", CONFIGS, offer("get/M"));
-    answer(f, "a@h", LOADED, "true");
+    answer(f, "a@h", LOADED, YES);
     answer(f, "b@h", CONFIGS, "{:error, :starting}"); /* says nothing */
     assert_true(known(f, "user", "put") && known(f, "user", "del"));
     run_ms(f, 1000);
     config_puller_pull(f->p, false); /* too soon to be believed */
     answer(f, "a@h", CONFIGS, offer("get/M"));
-    answer(f, "a@h", LOADED, "true");
+    answer(f, "a@h", LOADED, YES);
     answer(f, "b@h", CONFIGS, offer(""));
     assert_true(known(f, "user", "put") && known(f, "user", "del"));
     run_ms(f, 5000);
     answer(f, "a@h", CONFIGS, offer("del/M"));
-    answer(f, "a@h", LOADED, "true");
+    answer(f, "a@h", LOADED, YES);
     answer(f, "b@h", CONFIGS, offer(""));
     assert_true(!known(f, "user", "put") && known(f, "user", "del")); /* it has come back meanwhile */
     assert_true(known(f, "user", "get"));
@@ -516,7 +521,7 @@ static void another_node_stands_in_for_the_one_that_delivered(void **state)
     run_ms(f, 30000);
     answer(f, "b@h", VERSION, "1");
     answer(f, "b@h", CONFIGS, offer("get/M")); /* N-048: the version says nothing about nodes */
-    answer(f, "b@h", LOADED, "true");
+    answer(f, "b@h", LOADED, YES);
     assert_slice_is(status(f).node, "b@h");
     run_ms(f, 30000);
     answer(f, "b@h", VERSION, "1");
@@ -532,10 +537,10 @@ static void modules_that_are_not_loaded_are_refused(void **state)
     run_ms(f, 0);
     answer(f, "svc@127.0.0.1", VERSION, "1");
     answer(f, "svc@127.0.0.1", CONFIGS, offer("a/MyApp.Gone b/:old_mod c/MyApp.Slow d/MyApp.Fine"));
-    answer(f, "svc@127.0.0.1", LOADED, "false");
+    answer(f, "svc@127.0.0.1", LOADED, NO);
     end_call(f, "svc@127.0.0.1", LOADED, CALL_EXIT, "{:killed, \"secret\"}");
     end_call(f, "svc@127.0.0.1", LOADED, CALL_TIMEOUT, NULL);
-    answer(f, "svc@127.0.0.1", LOADED, "true");
+    answer(f, "svc@127.0.0.1", LOADED, YES);
     assert_true(known(f, "user", "d") && !known(f, "user", "a") && !known(f, "user", "b") && !known(f, "user", "c"));
     static const char *const want[] = {"cannot verify module MyApp.Slow on node :\"svc@127.0.0.1\": :timeout",
                                        "cannot verify module :old_mod on node :\"svc@127.0.0.1\": {:EXIT, {:killed, _}}",
@@ -555,7 +560,7 @@ static void modules_that_are_not_loaded_are_refused(void **state)
     run_ms(f, 30000);
     answer(f, "svc@127.0.0.1", VERSION, "1");
     answer(f, "svc@127.0.0.1", CONFIGS, offer("a/MyApp.Gone"));
-    answer(f, "svc@127.0.0.1", LOADED, "true");
+    answer(f, "svc@127.0.0.1", LOADED, YES);
     assert_true(known(f, "user", "a"));
     assert_int_equal(status(f).refused, 0);
 }
@@ -635,8 +640,9 @@ static void node_lost_during_the_checks_is_left_for_the_next(void **state)
     run_ms(f, 0);
     answer(f, "a@h", CONFIGS, offer("get/M put/N"));
     end_call(f, "a@h", LOADED, CALL_NODEDOWN, NULL);
-    answer(f, "b@h", CONFIGS, offer("get/M")); /* the second check on a@h was cancelled */
-    answer(f, "b@h", LOADED, "true");
+    end_call(f, "a@h", LOADED, CALL_NODEDOWN, NULL);
+    answer(f, "b@h", CONFIGS, offer("get/M"));
+    answer(f, "b@h", LOADED, YES);
     assert_true(known(f, "user", "get") && !known(f, "user", "put"));
     assert_int_equal(config_failed_count(f->failed), 0);
 }
@@ -671,7 +677,7 @@ static void what_is_lost_while_it_is_stored_comes_back(void **state)
         run_ms(f, round * 30000);
         struct fake_call *c = expect_call(f, "a@h", CONFIGS);
         c->done(c->owner, c->tag, CALL_RETURN, buf_slice(&list));
-        answer(f, "a@h", LOADED, "true");
+        answer(f, "a@h", LOADED, YES);
         if (round == 0)
             config_db_clear(f->db);
         for (int i = 0; i < 10; i++)
@@ -699,7 +705,7 @@ static void many_modules_are_checked_in_a_window(void **state)
     unsigned most = 0, answered = 0;
     for (; f->answered < f->count; answered++) {
         most = f->count - f->answered > most ? f->count - f->answered : most;
-        answer(f, "a@h", LOADED, "true");
+        answer(f, "a@h", LOADED, YES);
     }
     assert_int_equal(answered, MODULES);
     assert_int_equal(most, 32);
@@ -740,7 +746,7 @@ static void node_that_came_up_during_a_failed_round_is_asked(void **state)
     node_registry_notify(&f->nodes, SLICE_LIT("b@h"), true, NULL);
     end_call(f, "a@h", CONFIGS, CALL_NODEDOWN, NULL);
     answer(f, "b@h", CONFIGS, offer("get/M"));
-    answer(f, "b@h", LOADED, "true");
+    answer(f, "b@h", LOADED, YES);
     assert_true(known(f, "user", "get"));
     expect_no_call(f);
 }
