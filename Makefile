@@ -87,7 +87,6 @@ $(BUILD)/node_code.c: erl_src/embed_node_code.erl erl_src/node $(wildcard erl_sr
 $(BUILD)/node_code.o: $(BUILD)/node_code.c
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(BUILD)/functions/rules/node_json.o: erl_src/node_json.exs erl_src/node_docs.exs
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
 $(BUILD)/ops/ctl/ctl_types.o: c_src/ops/ctl/typed_client.ts
 $(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_client.js

@@ -86,7 +86,8 @@ module(Module, Index, Set, Forms) ->
 script(Module, {Name, Arity}, Forms) ->
     Functions = maps:from_list([{{F, A}, Clauses} || {function, _, F, A, Clauses} <- Forms]),
     [{clause, _, Parameters, [], Body}] = map_get({Name, Arity}, Functions),
-    Numbers = maps:from_list([{element(3, {var, _, _} = P), list_to_atom([N])} || {N, P} <- lists:enumerate($1, Parameters)]),
+    Numbers = maps:from_list(lists:map(fun({N, {var, _, Var}}) -> {Var, list_to_atom([N])} end,
+                                       lists:enumerate($1, Parameters))),
     Main = rewrite(fun({var, At, Var}) -> {var, At, maps:get(Var, Numbers, Var)}; (Tree) -> Tree end, Body),
     Helpers = [{match, 0, variable(F), {named_fun, 0, element(3, variable(F)), map_get(F, Functions)}}
                || F <- lists:uniq(helpers(Body, Functions, []))],
@@ -95,13 +96,14 @@ script(Module, {Name, Arity}, Forms) ->
                              ({'fun', _, {function, F, A}}) -> variable({F, A});
                              (Tree) -> Tree
                           end, Helpers ++ Main),
-    io_lib:format("const struct node_script ~s_~s = {~b,~n~s};~n",
-                  [Module, Name, Arity, term([erl_parse:map_anno(fun(_) -> erl_anno:new(0) end, E) || E <- Expressions])]).
+    Short = [erl_parse:map_anno(fun(_) -> erl_anno:new(0) end, Expression) || Expression <- Expressions],
+    io_lib:format("const struct node_script ~s_~s = {~b,~n~s};~n", [Module, Name, Arity, term(Short)]).
 
 %% Returns the local functions that the code calls, each after those that it calls itself.
 helpers(Code, Functions, Callers) ->
     Trees = subtrees(Code),
-    Called = [{F, length(Args)} || {call, _, {atom, _, F}, Args} <- Trees] ++ [{F, A} || {'fun', _, {function, F, A}} <- Trees],
+    Called = [{F, length(Args)} || {call, _, {atom, _, F}, Args} <- Trees]
+             ++ [{F, A} || {'fun', _, {function, F, A}} <- Trees],
     lists:append([case lists:member(F, Callers) of
                       true -> error({functions_of_a_script_call_each_other, Callers});
                       false -> helpers(map_get(F, Functions), Functions, [F | Callers]) ++ [F]

@@ -55,8 +55,7 @@ static void on_link_up(void *ctx, struct dist_link *l)
 {
     struct server *s = ctx;
     dist_dispatch_link_up(s->dispatch, l);
-    s->link_timeout = (struct link_timeout){.self = &s->self, .cluster = s->cluster, .calls = s->calls};
-    link_timeout_set(&s->link_timeout, l);
+    link_timeout_set(s->cluster, s->calls, s->self.name, l);
     observer_link_up(s->observer, l);
     node_registry_notify(&s->nodes, dist_link_node(l), true, l);
     gateways_link_up(s->gateways, l);

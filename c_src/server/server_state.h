@@ -131,7 +131,6 @@ struct server {
     struct socket_config *sockets;   /* the edge's view of config->sockets */
     struct auth_method *auth; /* of all sockets */
     uint32_t auth_count;
-    struct link_timeout link_timeout;
     struct node_registry nodes;
     struct discovery *discovery;
     struct node_set *listed_gateways;

@@ -1,5 +1,5 @@
-%% Loads a set of the gateway's modules into the node. node_code.c evaluates this, first without any code, and the answer
-%% says which code to bring. Nothing here ends a process or replaces a module (A-003).
+%% Loads a set of the gateway's modules into the node. node_code.c evaluates this, first without any code, and the
+%% answer says which code to bring. Nothing here ends a process or replaces a module (A-003).
 -module(beamgate_loader).
 
 -export([load/4]).

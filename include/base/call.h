@@ -24,6 +24,8 @@ enum call_outcome {
 /* value: an encoded term, valid during the call. */
 typedef void call_done_fn(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value);
 
+struct node_module;
+
 struct call_ops {
     void *ctx;
     /* Whether it is connected and not stopping. A stopping node can still be called, as the last choice (N-049). To ask, like
@@ -54,6 +56,9 @@ struct call_ops {
     void (*label)(void *ctx, struct slice text);
     /* Whether it is up and known to have finished starting (N-0491). NULL: every node that is up has. */
     bool (*node_ready)(void *ctx, struct slice node);
+    /* Has a module of the gateway loaded into the node, as node_load() does. The handle is that of a call. */
+    handle_t (*load)(void *ctx, struct slice node, const struct node_module *m, uint64_t timeout_us, call_done_fn *done,
+                     void *owner, uint64_t tag);
 };
 
 /* Whether the node is a first choice for work: connected, started and not stopping. */

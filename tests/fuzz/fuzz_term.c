@@ -48,10 +48,10 @@ static void show(struct slice term)
         struct slice raw;
         assert_always(json_value(&r, &lim, &raw, &e) == 0 || e.code == BG_ELIMIT);
     }
-    for (int sent = 0; sent < 2; sent++) {
-        bool with_source = sent;
+    for (int loading = 0; loading < 2; loading++) {
+        enum node_json_step step = loading ? NODE_JSON_LOADING : NODE_JSON_FIRST;
         struct slice json;
-        if (node_json_read(CALL_RETURN, term, &with_source, &json, &e) == BG_OK)
+        if (node_json_read(loading ? CALL_BADRPC : CALL_RETURN, term, &step, &json, &e) == BG_OK)
             assert_always(json.ptr >= term.ptr && json.ptr + json.len <= term.ptr + term.len);
     }
     struct term_structs structs = {0};

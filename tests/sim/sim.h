@@ -59,7 +59,6 @@ struct sim_call {
     bool unexpected;  /* a tuple that means nothing (E-202) */
     bool unknown;     /* its node says that it does not have the function */
     uint32_t nargs;
-    bool evaluates; /* It calls Code.eval_string/2, which returns {value, binding}. */
     bool changes;     /* of a hook: a Response, which takes the place of the answer */
     uint32_t serial;  /* the value; 0: any */
     int new_type;     /* of a hook's FunConfig; -1: as it was */

@@ -208,7 +208,7 @@ static enum sim_asks asks_of(struct slice function)
            : slice_is(function, "node") ? ASKS_ALIVE
            : slice_is(function, "ensure_loaded") ? ASKS_MODULE
            : slice_is(function, "public") ? ASKS_ENCODER
-           : slice_is(function, "encode") || slice_is(function, "eval_string") ? ASKS_STRUCTS
+           : slice_is(function, "encode") || slice_is(function, "load") ? ASKS_STRUCTS
                                             : ASKS_MAIN;
 }
 
@@ -255,7 +255,6 @@ static struct buf *begin(struct sim *s, const struct call_ops *real, struct slic
         s->opened = call_new(s, l->node, asks_of(function));
         s->opened->nargs = nargs;
         s->opened->sends = real == &s->real_stream;
-        s->opened->evaluates = slice_is(function, "eval_string");
     }
     return out;
 }
@@ -366,9 +365,21 @@ static void op_cancel(void *ctx, handle_t h)
         s->real.cancel(s->real.ctx, h);
 }
 
+/* The loader counts as one more question about structs, which may end in every way. */
+static handle_t op_load(void *ctx, struct slice node, const struct node_module *m, uint64_t timeout_us, call_done_fn *done,
+                        void *owner, uint64_t tag)
+{
+    enum call_outcome why;
+    (void)m;
+    if (!op_begin(ctx, node, SLICE_LIT("loader"), SLICE_LIT("load"), 0, &why))
+        return HANDLE_NONE;
+    return op_commit(ctx, timeout_us, done, owner, tag);
+}
+
 struct call_ops sim_call_ops(struct sim *s)
 {
-    return (struct call_ops){s, op_node_up, op_begin, op_begin, op_commit, op_abort, op_cancel, op_nodes, NULL, NULL};
+    return (struct call_ops){s, op_node_up, op_begin, op_begin, op_commit, op_abort, op_cancel, op_nodes, NULL, NULL,
+                             op_load};
 }
 
 struct call_ops sim_stream_call_ops(struct sim *s)

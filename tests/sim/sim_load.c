@@ -425,11 +425,7 @@ static struct slice struct_json(struct sim *s, const struct sim_call *call)
     char text[16];
     snprintf(text, sizeof(text), "[%u]", q->nested && q->fifo_count ? q->fifo[0].serial : q->serial);
     buf_reset(&s->term);
-    if (call->evaluates)
-        term_put_tuple(&s->term, 2);
     term_put_text(&s->term, text);
-    if (call->evaluates)
-        term_put_nil(&s->term);
     return buf_slice(&s->term);
 }
 

@@ -9,6 +9,7 @@
 
 #include <stdio.h>
 
+#include "base/node_code.h"
 #include "functions/request/request.h"
 #include "base/slots.h"
 #include "term_text.h"
@@ -114,6 +115,16 @@ static inline handle_t fake_commit(void *ctx, uint64_t timeout_us, call_done_fn 
     c->handle = handle_make(w->calls % FAKE_CALLS, w->calls + 1);
     w->calls++;
     return c->handle;
+}
+
+/* The test sees this as a call of load:MODULE. */
+static inline handle_t fake_load(void *ctx, struct slice node, const struct node_module *m, uint64_t timeout_us,
+                                 call_done_fn *done, void *owner, uint64_t tag)
+{
+    enum call_outcome why;
+    if (!fake_begin(ctx, node, SLICE_LIT("load"), slice_str(m->name), 0, &why))
+        return HANDLE_NONE;
+    return fake_commit(ctx, timeout_us, done, owner, tag);
 }
 
 static inline void fake_abort(void *ctx)
@@ -234,7 +245,7 @@ static inline void fake_world_init(struct fake_world *w, void (*adjust)(struct g
     o.timers = &w->timers;
     o.metrics = &w->metrics;
     o.call = (struct call_ops){w, fake_node_up, fake_begin, fake_begin, fake_commit, fake_abort, fake_cancel, fake_nodes,
-                               fake_label, fake_node_ready};
+                               fake_label, fake_node_ready, fake_load};
     o.client = (struct client_ops){
         .ctx = w, .session = fake_session, .push_begin = fake_push_begin, .push_end = fake_push_end, .reply = fake_reply};
     o.stream = (struct stream_ops){w, fake_stream_open, fake_stream_put_pid, fake_stream_told, fake_stream_close};

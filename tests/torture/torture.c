@@ -450,6 +450,16 @@ static handle_t call_commit(void *ctx, uint64_t timeout_us, call_done_fn *done, 
     return ++world.calls;
 }
 
+static handle_t call_load(void *ctx, struct slice node, const struct node_module *m, uint64_t timeout_us,
+                          call_done_fn *done, void *owner, uint64_t tag)
+{
+    enum call_outcome why;
+    (void)m;
+    if (!call_begin(ctx, node, SLICE_LIT("loader"), SLICE_LIT("load"), 0, &why))
+        return HANDLE_NONE;
+    return call_commit(ctx, timeout_us, done, owner, tag);
+}
+
 static void call_abort(void *ctx)
 {
     (void)ctx;
@@ -609,7 +619,7 @@ static void world_up(void)
     o.timers = &world.timers;
     o.metrics = &metrics;
     o.call = (struct call_ops){NULL, node_up, call_begin, call_begin, call_commit, call_abort, call_cancel, call_nodes,
-                               NULL, NULL};
+                               NULL, NULL, call_load};
     o.client = (struct client_ops){
         .session = client_session, .push_begin = push_begin, .push_end = push_end, .reply = client_reply,
         .push_form = push_form, .push_packed = push_packed};

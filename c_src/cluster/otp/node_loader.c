@@ -10,12 +10,22 @@
 
 extern const struct node_script beamgate_loader_load;
 
-/* A slow node is not asked again: it answers in the end, or its link ends. */
-#define STEP_US (UINT64_C(3600) * 1000 * 1000)
 /* A node that has compiled in vain is spared for so long. */
 #define COMPILE_PAUSE_US (UINT64_C(60) * 1000 * 1000)
 
 enum step { STEP_ASK, STEP_BYTECODE, STEP_SOURCE, STEPS };
+
+void node_code_warn(const struct dist_link *l, const char *message, struct slice reason, const char *lost)
+{
+    enum { REASON_SHOWN = 200 };
+    struct buf text;
+    buf_init(&text, 0);
+    if (reason.len)
+        term_inspect(reason, &text, REASON_SHOWN);
+    log_limited(LOG_WARNING, "cluster", message, "node=%s reason=%s hint=\"%s\"", log_text(dist_link_node(l)),
+                log_text(reason.len ? buf_slice(&text) : SLICE_LIT("no room for the call")), lost);
+    buf_fini(&text);
+}
 
 /* ---- scripts ---- */
 
@@ -109,7 +119,7 @@ static bool send_step(struct callee *callee, const struct dist_link *l, const st
         put_code(&args, m, step);
     bool sent = buf_ok(&args) &&
                 node_script_call(callee->code.calls, dist_link_node(l), &beamgate_loader_load, buf_slice(&args),
-                                 STEP_US, on_step, callee, (uint64_t)m->index * STEPS + step) != HANDLE_NONE;
+                                 NODE_CODE_PATIENCE_US, on_step, callee, (uint64_t)m->index * STEPS + step) != HANDLE_NONE;
     buf_fini(&args);
     return sent;
 }

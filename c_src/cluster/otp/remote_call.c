@@ -18,6 +18,9 @@
 #include <stdlib.h>
 
 #include "cluster/dist/dist_send.h"
+#include "cluster/otp/node_loader.h"
+
+extern const struct node_script beamgate_call_run, beamgate_call_run_and_send;
 
 enum { USER_TIMEOUT_US = 10 * 1000 * 1000 };
 
@@ -110,6 +113,21 @@ static void put_ref(const struct remote_calls *rc, struct buf *b, const struct c
     buf_add(b, words, sizeof(words));
 }
 
+/* Appends the arguments of erl_eval:exprs/3, up to the list that is the script's last argument. exprs/2 would have the
+ * linter look at the expressions first. */
+static void put_script_head(struct buf *b, struct slice me, bool sends_result)
+{
+    const struct node_script *script = sends_result ? &beamgate_call_run_and_send : &beamgate_call_run;
+    term_put_list(b, 3);
+    term_put_raw(b, script->expressions);
+    term_put_list(b, script->arity);
+    term_put_tagged(b, "1", 2);
+    if (sends_result) {
+        term_put_raw(b, me);
+        term_put_tagged(b, "2", 2);
+    }
+}
+
 /* {29, Ref, Me, User, {erpc, execute_call, 4}, [monitor]} | [Tag, M, F, Args], up to M; with a label {30, ..., Token}.
  * While User is not known, we stand in for it until the worker has looked it up. */
 static void put_spawn_head(struct remote_calls *rc, struct buf *b, const struct call *call)
@@ -126,9 +144,8 @@ static void put_spawn_head(struct remote_calls *rc, struct buf *b, const struct 
         dist_put_token(b, me, label);
     term_put_version(b);
     if (call->evaluated)
-        call_program_begin(b, me, call->sends_result);
-    else
-        term_put_list(b, 4);
+        put_script_head(b, me, call->sends_result);
+    term_put_list(b, 4);
     term_put_int(b, call_tag(call->self));
 }
 
@@ -308,8 +325,11 @@ static void put_tail(struct buf *b, const struct call *call, uint32_t nargs)
         term_put_nil(b);
     if (call->spawned || call->question)
         term_put_nil(b);
-    if (call->evaluated)
-        call_program_end(b);
+    if (call->evaluated) {
+        term_put_nil(b);
+        term_put_atom(b, "none");
+        term_put_nil(b);
+    }
     if (!call->spawned)
         buf_puts(b, "w\4user");
 }
@@ -511,8 +531,14 @@ static void op_cancel(void *ctx, handle_t call)
     remote_call_cancel(((struct way_ctx *)ctx)->calls, call);
 }
 
+static handle_t op_load(void *ctx, struct slice node, const struct node_module *m, uint64_t timeout_us,
+                        call_done_fn *done, void *owner, uint64_t tag)
+{
+    return node_load(((struct way_ctx *)ctx)->calls, node, m, timeout_us, done, owner, tag);
+}
+
 struct call_ops remote_calls_ops(struct remote_calls *rc, enum call_way way)
 {
     return (struct call_ops){&rc->ways[way], op_node_up, op_begin, op_ask, op_commit, op_abort, op_cancel, op_nodes,
-                             op_label, op_node_ready};
+                             op_label, op_node_ready, op_load};
 }

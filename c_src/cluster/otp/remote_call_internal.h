@@ -4,7 +4,6 @@
  *   node_loader.c  the gateway's own code on nodes
  *   remote_call.c  sending them
  *   call_status.c  whether a node is starting or stopping
- *   call_program.c what erl_eval runs around some of them
  *   call_answer.c  what comes back
  *   call_record.c  a call in flight, and the node that it goes to
  */
@@ -46,7 +45,7 @@ struct call {
     bool question;          /* only what is returned is an answer */
     bool has_worker;
     bool left_to_run;       /* its worker is never killed, and so need not be known */
-    bool evaluated;         /* sent inside the expressions of call_program.c */
+    bool evaluated;         /* sent inside the expressions of beamgate_call.erl */
     bool sends_result;      /* its worker answers with a message, as rex does, unless the function fails */
     bool uncounted;         /* a question of call_status.c: metrics and counts of calls leave it out */
 };
@@ -141,14 +140,6 @@ void call_status_watch(struct remote_calls *rc, struct callee *callee);
 /* Whether the node has started and is not stopping. One that is not watched yet is asked now, and is not ready before it
  * has answered. No call may be open. */
 bool call_status_ready(struct remote_calls *rc, struct callee *callee);
-
-/* ---- call_program.c ---- */
-
-/* Appends the arguments of erl_eval:exprs/3 up to where those of erpc:execute_call/4 stand: the caller appends these
- * four and the end of their list. With sends_result the result goes to pid as {Tag, Result}. */
-void call_program_begin(struct buf *b, struct slice pid, bool sends_result);
-/* Appends the rest. */
-void call_program_end(struct buf *b);
 
 /* ---- call_record.c ---- */
 

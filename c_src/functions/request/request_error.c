@@ -139,7 +139,7 @@ static struct reason reason_of(enum error_origin origin, struct slice value)
     return reason_of_parts(parts, count);
 }
 
-/* Appends what node_json.exs says about an exception or a changeset. It returns as term_to_json() does. */
+/* Appends what beamgate_json.erl says about an exception or a changeset. It returns as term_to_json() does. */
 static int put_node_text(struct term_structs *structs, struct slice term, struct buf *out)
 {
     struct slice key, text;

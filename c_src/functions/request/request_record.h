@@ -25,6 +25,7 @@
 #include "functions/rules/api_code.h"
 #include "functions/rules/failure.h"
 #include "functions/rules/function_times.h"
+#include "functions/rules/node_json.h"
 #include "functions/rules/node_selector.h"
 #include "functions/rules/rate_limiter.h"
 #include "functions/rules/telemetry.h"
@@ -109,7 +110,7 @@ struct structs_state {
     uint8_t overrides : TERM_STRUCT_FORMS; /* What term_structs.overridden returns, once it is known. */
     bool overrides_known : 1;
     bool overrides_wanted : 1; /* The node must be asked for them before the result can be written. */
-    bool with_source;          /* This belongs to node_json_ask(). */
+    enum node_json_step step;  /* This belongs to node_json_ask(). */
 };
 
 /* The struct forms for which a node implements Nestru.Encoder. */

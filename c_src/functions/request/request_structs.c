@@ -267,7 +267,7 @@ static void batch_answered(struct request *r)
         keep_ahead(r, gw->structs_json);
     } else if (structs_have_failed(r)) {
         gw->structs_failed = HANDLE_NONE;
-        r->json.with_source = false;
+        r->json.step = NODE_JSON_FIRST;
         backlog_ahead(r)->one_by_one = true;
     }
 }
@@ -307,11 +307,11 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
     if (!r)
         return;
     r->call = HANDLE_NONE;
-    int rc = node_json_read(outcome, value, &r->json.with_source, &json, &gw->structs_error);
+    int rc = node_json_read(outcome, value, &r->json.step, &json, &gw->structs_error);
     if (rc == BG_EINVAL)
         gw->structs_failed = r->self;
     if (rc == BG_OK) {
-        r->json.with_source = false;
+        r->json.step = NODE_JSON_FIRST;
         gw->structs_json = json;
         gw->structs.known = read_texts(json, r->structs_asked, &gw->structs.text);
         if (!gw->structs.known)
@@ -333,7 +333,7 @@ static bool ask_json(struct request *r)
                                         .owner = gw,
                                         .tag = r->self};
     r->structs_asked = call.count;
-    r->call = node_json_ask(&gw->o.call, call_node_now(r), &call, &r->json.with_source);
+    r->call = node_json_ask(&gw->o.call, call_node_now(r), &call, &r->json.step);
     return r->call != HANDLE_NONE;
 }
 
@@ -353,7 +353,7 @@ bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)
         return true;
     const char *why = failed ? r->gw->structs_error.text : "its node cannot be asked to encode its structs";
     r->gw->structs_failed = HANDLE_NONE;
-    r->json.with_source = false;
+    r->json.step = NODE_JSON_FIRST;
     (void)err_set(e, BG_EINVAL, 0, "%s", why);
     return false;
 }

@@ -1,6 +1,6 @@
 /*
- * function_docs.c: see function_docs.h. A round walks the store in pieces, queues each module that it meets, and asks a
- * few nodes at a time; erl_src/node_docs.exs answers there. A module whose node does not answer keeps what it had.
+ * function_docs.c: caches the documentation of functions. A round walks the store in pieces, queues each module that it
+ * meets, and asks beamgate_docs.erl on a few nodes at a time. A module whose node does not answer keeps what it had.
  */
 #include "functions/services/function_docs.h"
 
@@ -41,7 +41,7 @@ struct module {
 struct question {
     struct module *module; /* It is NULL while the place is free. */
     handle_t call;
-    bool with_source;
+    enum node_json_step json_step;
 };
 
 struct function_docs {
@@ -151,7 +151,7 @@ static void ask(struct function_docs *d, struct question *q)
                                         .done = on_answer,
                                         .owner = d,
                                         .tag = (uint64_t)(q - d->questions)};
-    q->call = node.len && buf_ok(&name) ? node_json_ask(&d->call, node, &call, &q->with_source) : HANDLE_NONE;
+    q->call = node.len && buf_ok(&name) ? node_json_ask(&d->call, node, &call, &q->json_step) : HANDLE_NONE;
     buf_fini(&name);
     if (q->call == HANDLE_NONE) {
         q->module->tries_left = 0;
@@ -165,14 +165,14 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     struct question *q = &d->questions[tag];
     struct slice json;
     struct err why;
-    int rc = node_json_read(outcome, value, &q->with_source, &json, &why);
+    int rc = node_json_read(outcome, value, &q->json_step, &json, &why);
     if (rc != BG_EMORE && q->module->tries_left)
         q->module->tries_left = outcome == CALL_TIMEOUT ? q->module->tries_left - 1 : 0;
     if (rc == BG_OK)
         take_answer(d, q->module, json);
     else if (rc != BG_EMORE)
-        log_limited(LOG_INFO, "config", "a node has not given the documentation of a module", "module=%s",
-                    log_text(q->module->sample->mfa.module));
+        log_limited(LOG_INFO, "config", "a node has not given the documentation of a module", "module=%s reason=%s",
+                    log_text(q->module->sample->mfa.module), log_text(slice_str(why.text)));
     if (rc == BG_EMORE)
         ask(d, q);
     else

@@ -35,7 +35,7 @@ struct round {
     uint32_t changes;   /* how many of the room's it tells */
     struct buf asked;   /* struct presence *, held until the application has answered; it is asked about the last ones */
     struct buf fetched; /* the term that is being encoded */
-    bool with_source;   /* see node_json_ask() */
+    enum node_json_step json_step; /* see node_json_ask() */
     handle_t call;
     uint64_t node; /* the hash of the one that is called */
 };
@@ -244,7 +244,7 @@ static void encode(struct room *r)
     for (const struct list *it = t->nodes.next; it != &t->nodes && round->call == HANDLE_NONE; it = it->next) {
         struct slice name = container_of(it, struct tracker_node, node)->name;
         if (hash_bytes(name.ptr, name.len) == round->node && buf_ok(&round->fetched))
-            round->call = node_json_ask(&t->of->o.call, name, &call, &round->with_source);
+            round->call = node_json_ask(&t->of->o.call, name, &call, &round->json_step);
     }
     if (round->call == HANDLE_NONE)
         end_fetch(r, SLICE_NONE);
@@ -257,7 +257,7 @@ static void on_encoded(void *owner, uint64_t tag, enum call_outcome outcome, str
     struct err e;
     (void)tag;
     r->round.call = HANDLE_NONE;
-    int rc = node_json_read(outcome, value, &r->round.with_source, &json, &e);
+    int rc = node_json_read(outcome, value, &r->round.json_step, &json, &e);
     if (rc == BG_EINVAL)
         log_limited(LOG_WARNING, "pubsub", "the result of fetch/2 cannot be encoded", "module=%s reason=%s",
                     r->tracker->settings->module, log_text(slice_str(e.text)));
@@ -277,7 +277,7 @@ static void on_fetched(void *owner, uint64_t tag, enum call_outcome outcome, str
     if (outcome == CALL_RETURN && term_foreign_struct(value, &module)) {
         buf_reset(&r->round.fetched);
         buf_add_slice(&r->round.fetched, value);
-        r->round.with_source = false;
+        r->round.json_step = NODE_JSON_FIRST;
         encode(r);
         return;
     }

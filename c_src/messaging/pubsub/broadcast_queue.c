@@ -35,7 +35,7 @@ struct waiting {
     bool encode;
     uint64_t since_us;
     handle_t call;
-    bool with_source;    /* see node_json_ask() */
+    enum node_json_step json_step; /* see node_json_ask() */
     const char *refusal; /* why it does not reach clients */
     char *json;          /* the payload, once it has come, or the text of the refusal */
     size_t size;
@@ -107,7 +107,7 @@ static bool ask(struct waiting *w)
     const struct call_ops ops = remote_calls_ops(w->from->queue->calls, CALL_REX);
     const struct node_json_call call = {
         .kind = NODE_JSON_PAYLOAD, .terms = w->m.payload, .timeout_us = ANSWER_US, .done = on_json, .owner = w};
-    w->call = node_json_ask(&ops, w->from->name, &call, &w->with_source);
+    w->call = node_json_ask(&ops, w->from->name, &call, &w->json_step);
     w->from->calls += w->call != HANDLE_NONE;
     return w->call != HANDLE_NONE;
 }
@@ -171,7 +171,7 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
     (void)tag;
     w->call = HANDLE_NONE;
     w->from->calls--;
-    int rc = node_json_read(outcome, value, &w->with_source, &json, &e);
+    int rc = node_json_read(outcome, value, &w->json_step, &json, &e);
     if (rc == BG_EMORE && ask(w))
         return;
     if (rc == BG_OK && json_kind(json) == JSON_OBJECT)

@@ -4,14 +4,15 @@
 #ifndef BEAMGATE_MEMBER_WATCH_H
 #define BEAMGATE_MEMBER_WATCH_H
 
-#include "cluster/otp/remote_script.h"
+#include "cluster/otp/node_loader.h"
 
 /* Embedded in its owner, which fills in the first three and borrows what they point to. */
 struct member_watch {
     const struct node_identity *self;
     const char *scope;
     handle_t receiver; /* This process gets the reports. The watchers end with it. */
-    struct remote_script script;
+    struct cluster *cluster;
+    struct remote_calls *calls;
     struct buf links; /* These are the handles of the links that have a watcher. */
 };
 

@@ -10,18 +10,10 @@
 #ifndef BEAMGATE_LINK_TIMEOUT_H
 #define BEAMGATE_LINK_TIMEOUT_H
 
-#include "cluster/otp/remote_script.h"
+#include "cluster/otp/node_loader.h"
 
-/* The owner fills in the first three. It borrows them, and must live as long as calls does. */
-struct link_timeout {
-    const struct node_identity *self;
-    struct cluster *cluster;
-    struct remote_calls *calls;
-    struct remote_script guard; /* This one is not the owner's. */
-};
-
-/* Sets the timeout on the node's side of a link that has come up, and logs a warning if the node refuses. Hidden nodes
- * that have connected to us, such as remote shells, are not asked. */
-void link_timeout_set(struct link_timeout *t, const struct dist_link *l);
+/* Sets the timeout on the node's side of a link that has come up, and logs a warning if the node refuses. self is this
+ * node's name. Gateways are not asked, nor are hidden nodes that have connected to us, such as remote shells. */
+void link_timeout_set(struct cluster *c, struct remote_calls *rc, const char *self, const struct dist_link *l);
 
 #endif

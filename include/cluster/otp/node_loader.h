@@ -10,6 +10,9 @@
 #include "base/node_code.h"
 #include "cluster/otp/remote_call.h"
 
+/* A timeout for callers that need not ask a slow node again: it answers in the end, or its link ends. */
+#define NODE_CODE_PATIENCE_US (UINT64_C(3600) * 1000 * 1000)
+
 /* Makes sure that the node has the module and all that it calls. The node is asked each time, so a caller that meets
  * `undef` calls this again. done gets CALL_RETURN with the atom m->name, or another outcome with the reason, such as
  * {missing, Module} for the compiler or a module that -requires names. The loading goes on after a timeout. */
@@ -24,5 +27,9 @@ handle_t node_script_call(struct remote_calls *rc, struct slice node, const stru
  * that has timed out still starts the script when the node gets to it. */
 handle_t node_script_spawn(struct remote_calls *rc, struct slice node, const struct node_script *script,
                            struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag);
+
+/* Logs that code does not run on the link's node, and what is lost by that. reason is a term, or empty when there was
+ * no room for the call. */
+void node_code_warn(const struct dist_link *l, const char *message, struct slice reason, const char *lost);
 
 #endif

@@ -2,8 +2,8 @@
  * node_json.h: has an application's node encode what only the application can: its structs (E-231). Results, broadcasts
  * and presences all go through here, so all use the JSON library that the application has configured (E-2312).
  *
- * The node runs node_json.exs. A node that lacks that module says so by failing the first call; the second call brings
- * the source with it. The gateway therefore keeps no state about nodes.
+ * The node runs beamgate_json.erl. A node that lacks that module says so by failing the first call; the module is then
+ * loaded, and the call is repeated. The gateway therefore keeps no state about nodes.
  */
 #ifndef BEAMGATE_NODE_JSON_H
 #define BEAMGATE_NODE_JSON_H
@@ -13,8 +13,11 @@
 enum node_json_kind {
     NODE_JSON_PAYLOAD, /* One term, which the JSON library encodes. */
     NODE_JSON_RESULT,  /* The terms that term_structs has found, or {error, Struct} (E-205). The JSON is an array. */
-    NODE_JSON_DOCS     /* {Module, WithNamedTypes}: the documentation of that module, which node_docs.exs describes. */
+    NODE_JSON_DOCS     /* {Module, WithNamedTypes}: the documentation of that module, which beamgate_docs.erl gives. */
 };
+
+/* Each request has one, so it takes one byte. */
+enum __attribute__((packed)) node_json_step { NODE_JSON_FIRST, NODE_JSON_LOADING, NODE_JSON_LOADED };
 
 struct node_json_call {
     enum node_json_kind kind;
@@ -26,15 +29,15 @@ struct node_json_call {
     uint64_t tag;
 };
 
-/* Calls the node. *with_source is false for the first call about these terms; the caller keeps it until the answer and
+/* Calls the node. *step is NODE_JSON_FIRST for the first call about these terms; the caller keeps it until the answer and
  * passes it to node_json_read(). Returns the call's handle, or HANDLE_NONE when the node cannot be called. */
 handle_t node_json_ask(const struct call_ops *ops, struct slice node, const struct node_json_call *call,
-                       bool *with_source) MUST_CHECK;
+                       enum node_json_step *step) MUST_CHECK;
 
 /* Reads the outcome of that call. Returns BG_OK with one checked JSON value in *json, which points into value; BG_EMORE
- * when the caller must call node_json_ask() again with the changed *with_source; or BG_EINVAL with a reason in *e that
+ * when the caller must call node_json_ask() again with the changed *step; or BG_EINVAL with a reason in *e that
  * contains no values of the application. */
-int node_json_read(enum call_outcome outcome, struct slice value, bool *with_source, struct slice *json,
+int node_json_read(enum call_outcome outcome, struct slice value, enum node_json_step *step, struct slice *json,
                    struct err *e) MUST_CHECK;
 
 #endif

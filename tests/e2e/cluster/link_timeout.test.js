@@ -17,15 +17,11 @@ services:
      function: get_config, args: [user_service]}
 pubsub: {names: [MyApp.PubSub]}\n`;
 
-// The node answers os:type/0 as macOS does.
+// The gateway's script does not recognise the node's system as Linux.
 const PLAY_MACOS = `rex = Process.whereis(:rex)
 Process.unregister(:rex)
-serve = fn ->
-  receive do
-    {:"$gen_call", from, {:call, :os, :type, [], _}} -> GenServer.reply(from, {:unix, :darwin})
-    other -> send(rex, other)
-  end
-end
+rename = &:erlang.binary_to_term(String.replace(:erlang.term_to_binary(&1), "linux", "other"))
+serve = fn -> receive do: (request -> send(rex, rename.(request))) end
 Process.register(spawn(fn -> Stream.run(Stream.repeatedly(serve)) end), :rex)`;
 
 // Each gives a node, and the configuration of its gateway.
@@ -87,10 +83,9 @@ const fanOut = (svc) =>
 const KEEP_PID = `:persistent_term.put(:gateway_pid,
   Enum.find(:pg.get_members(Phoenix.PubSub, MyApp.PubSub.Adapter), &(node(&1) != node())))`;
 
-// The watcher of PubSub is run by erl_eval too, but it monitors processes (B-110).
-const GUARDS = `Enum.filter(Process.list(),
-  &(Process.info(&1, [:initial_call, :monitors]) == [initial_call: {:erl_eval, :exprs, 2}, monitors: []]))`;
-const guards = async (svc) => Number(await svc.run(`length(${GUARDS})`));
+const GUARDS = `for pid <- Process.list(), {:dictionary, keys} <- [Process.info(pid, :dictionary)],
+  {:"$process_label", {:beamgate, :link_guard, _}} <- keys, do: pid`;
+const guards = async (svc) => Number(await svc.run(`length((${GUARDS}))`));
 
 async function hearsBroadcasts(gateway, svc) {
   const conn = await (await Conn.open(gateway)).join("news:1");
@@ -162,7 +157,7 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
   it("the node keeps no process for a gateway that stays away (D-27)", async (t) => {
     const { svc, gateway } = await start(t, "plain");
     await gateway.stop();
-    const reasons = await svc.run(`for pid <- ${GUARDS}, ref = Process.monitor(pid) do
+    const reasons = await svc.run(`for pid <- (${GUARDS}), ref = Process.monitor(pid) do
       receive do: ({:DOWN, ^ref, _, _, reason} -> reason), after: (20_000 -> :alive) end`);
     assert.equal(reasons, "[:normal]");
   });

@@ -107,7 +107,7 @@ it("requests that arrive together share one compilation of the encoder (E-231)",
   const clients = await Promise.all([1, 2, 3, 4, 5, 6].map(async () => (await Conn.open(gateway)).join()));
   const answers = await Promise.all(clients.map((client) => client.call("value")));
   for (const { push } of answers) assert.deepEqual(push.result, { value: 1 });
-  assert.deepEqual(svc.lines.filter((line) => /warning.*redefining|NodeJson|node_json/.test(line)), []);
+  assert.deepEqual(svc.lines.filter((line) => /warning.*redefining|beamgate_json/.test(line)), []);
 });
 
 it("Nestru.Encoder decides about a result, at every depth (E-2311)", async () => {

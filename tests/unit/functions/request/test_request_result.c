@@ -17,7 +17,7 @@
 #define USER(id) "%{__struct__: App.User, id: " id ", password_hash: \"secret\"}"
 #define SHOWN_USER(id) "%App.User{id: " id ", password_hash: \"secret\"}"
 #define RESPONSE(fields) "%{__struct__: PhoenixGenApi.Structs.Response, request_id: \"other\", " fields "}"
-#define NODE_JSON "Elixir.Beamgate.NodeJson.V" /* A hash of its source follows. */
+#define NODE_JSON "beamgate_json_" /* A hash of its source follows. */
 #define INTERNAL "Internal Server Error"
 
 static struct fake_world world;
@@ -39,7 +39,7 @@ static int teardown(void **state)
 static uint32_t asked(struct fake_world *w, const char *function, const char *args)
 {
     assert_true(w->calls > 0);
-    assert_memory_equal(w->call[(w->calls - 1) % FAKE_CALLS].function, function, strlen(function) + !!strchr(function, ':'));
+    assert_memory_equal(w->call[(w->calls - 1) % FAKE_CALLS].function, function, strlen(function) + !strstr(function, NODE_JSON));
     assert_string_equal(w->call[(w->calls - 1) % FAKE_CALLS].node, "svc@localhost");
     if (args)
         assert_call_args(w, w->calls - 1, args);
@@ -98,12 +98,13 @@ static void structs_are_encoded_by_their_application(void **state)
     }
 }
 
-static void a_node_without_the_module_is_sent_its_source(void **state)
+static void a_node_without_the_module_gets_it_and_is_asked_again(void **state)
 {
     struct fake_world *w = *state;
     calls(w, "get", "", USER("1"));
     fake_answer(w, asked(w, NODE_JSON, NULL), CALL_EXIT, "{:undef, []}");
-    fake_answer(w, asked(w, "Elixir.Code:eval_string", NULL), CALL_RETURN, "{\"[1]\", []}");
+    fake_answer(w, asked(w, "load:" NODE_JSON, NULL), CALL_RETURN, ":module");
+    fake_answer(w, asked(w, NODE_JSON, NULL), CALL_RETURN, "\"[1]\"");
     assert_frame(w, 0, OK_PUSH("1"));
     calls(w, "get", "", USER("2"));
     fake_answer(w, asked(w, NODE_JSON, NULL), CALL_RETURN, "\"[2]\"");
@@ -175,7 +176,8 @@ static void a_struct_without_json_is_an_error(void **state)
         const char *logged;
     } rows[] = {
         {CALL_RETURN, "{:error, \"Jason.Encoder is not implemented for App.User\"}", "not implemented for App.User"},
-        {CALL_EXIT, "{:badarg, " USER("1") "}", "must run Elixir"},
+        {CALL_EXIT, "{:badarg, " USER("1") "}", "module has failed"},
+        {CALL_BADRPC, "{:missing, :compile}", "cannot load the module for structs and documentation: {:missing, :compile}"},
         {CALL_TIMEOUT, NULL, "has not answered"},
         {CALL_NODEDOWN, NULL, "has not answered"},
         {CALL_RETURN, "\"[1,2]\"", "one value for each struct"},
@@ -187,9 +189,11 @@ static void a_struct_without_json_is_an_error(void **state)
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         log_catch(LOG_INFO);
         calls(w, "get", "", "[" USER("1") "]");
-        fake_answer(w, w->calls - 1, rows[i].outcome, rows[i].value);
+        if (rows[i].outcome == CALL_EXIT || rows[i].outcome == CALL_BADRPC)
+            fake_answer(w, asked(w, NODE_JSON, NULL), CALL_EXIT, "{:undef, []}");
         if (rows[i].outcome == CALL_EXIT)
-            fake_answer(w, asked(w, "Elixir.Code:eval_string", NULL), rows[i].outcome, rows[i].value);
+            fake_answer(w, asked(w, "load:" NODE_JSON, NULL), CALL_RETURN, ":module");
+        fake_answer(w, w->calls - 1, rows[i].outcome, rows[i].value);
         const char *said = log_caught();
         assert_frame(w, 2 * i, ERROR_PUSH(INTERNAL));
         assert_frame(w, 2 * i + 1, "reply 7 1 ok \"get\"");
@@ -549,7 +553,7 @@ int main(void)
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(structs_are_encoded_by_their_application),
-        TEST(a_node_without_the_module_is_sent_its_source),
+        TEST(a_node_without_the_module_gets_it_and_is_asked_again),
         TEST(a_node_is_asked_whether_it_encodes_dates_itself),
         TEST(structs_in_a_set_are_encoded_by_their_application),
         TEST(a_date_is_not_sent_when_its_node_has_never_answered),

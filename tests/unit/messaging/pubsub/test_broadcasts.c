@@ -227,7 +227,8 @@ static void structs_are_encoded_by_their_node_and_the_order_stays(void **state)
     expect_call(",encode,[payload,#{u=>", UNDEFINED);
     expect_call(",encode,[payload,#{u=>", "<<\"{  }\">>"); /* the third is ready before the first */
     expect_said("");
-    expect_call("'Elixir.Code',eval_string,", "{<<\"{ }\">>,[]}");
+    expect_call("erl_eval,expr,", "loaded");
+    expect_call(",encode,[payload,#{u=>", "<<\"{ }\">>");
     expect_said("[room:1 e { }][room:1 e {\"n\":2}][room:1 e {  }][room:1 e {\"n\":4}]");
     from_node(textf(USER, 5));
     expect_call(",encode,[payload,#{u=>", "<<\"{}\">>");
@@ -250,7 +251,7 @@ static void a_struct_without_json_is_refused_and_the_next_goes_on(void **state)
     }
     from_node(textf(USER, 1));
     expect_call(",encode,", UNDEFINED);
-    expect_call("eval_string", UNDEFINED);
+    expect_call("erl_eval,expr,", "{error,{missing,compile}}");
     from_node(textf(USER, 1));
     from_node("#{}");
     link_down(world.l);

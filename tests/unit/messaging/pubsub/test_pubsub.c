@@ -164,7 +164,7 @@ static void nodes_are_told_once_however_large_their_pool(void **state)
 static void expect_call(const char *what, const char *value)
 {
     char *sent, tag[128];
-    while ((sent = fake_sent(world.l)) && (!strstr(sent, "$gen_call") || strstr(sent, "erl_scan")))
+    while ((sent = fake_sent(world.l)) && (!strstr(sent, "$gen_call") || strstr(sent, "pubsub_watcher")))
         free(sent);
     assert_non_null(sent);
     if (!strstr(sent, what))

@@ -1,0 +1,155 @@
+%% Encodes for node_json.c what only the application can: its structs, with its own libraries (E-231).
+-module(beamgate_json).
+-requires('Elixir.Kernel').
+
+-export([encode/2, written/1]).
+-import('Elixir.Kernel', [inspect/1]).
+-import('Elixir.String.Chars', [to_string/1]).
+
+-define(NESTRU, 'Elixir.Nestru.Encoder').
+-define(IS_STRUCT(Term), is_atom(map_get('__struct__', Term))).
+
+%% Encodes a payload as Phoenix does, or a list of structs, {key, Key} and {error, Struct}.
+-spec encode(payload | result, term()) -> binary() | {error, binary()}.
+encode(Kind, Value) ->
+    Libraries = libraries(),
+    try
+        iolist_to_binary(case Kind of
+            payload -> explained(fun json/2, Value, Libraries);
+            result -> [$[, lists:join($,, [explained(fun item/2, Item, Libraries) || Item <- Value]), $]]
+        end)
+    catch throw:{?MODULE, Reason} -> {error, iolist_to_binary(Reason)}
+    end.
+
+%% Returns what a client decodes of a struct in a result. It raises or throws if the struct cannot be encoded.
+-spec written(map()) -> term().
+written(Struct) ->
+    [Library | _] = Libraries = libraries(),
+    Library:'decode!'(iolist_to_binary(item(Struct, Libraries))).
+
+item({key, Key}, Libraries) -> json(to_string(Key), Libraries);
+item({error, #{'__struct__' := 'Elixir.Ecto.Changeset'} = Changeset}, _) ->
+    beamgate_plain_json:encode('Elixir.Ecto.Changeset':traverse_errors(Changeset, fun message/1));
+item({error, Exception}, _) ->
+    beamgate_plain_json:encode(case available('Elixir.Plug.Exception') of
+        true -> 'Elixir.Plug.Exception':status(Exception);
+        false -> maps:get(plug_status, Exception, nil)
+    end);
+item(Struct, Libraries) ->
+    case available(?NESTRU) of
+        %% A struct's own JSON encoder may compute with the dates in its fields, and then needs them as they are.
+        true -> try json(gather(Struct, plain), Libraries)
+                catch _:_ -> json(gather(Struct, keep_scalars), Libraries)
+                end;
+        false -> json(Struct, Libraries)
+    end.
+
+message({Text, Options}) ->
+    Values = 'Elixir.Map':new(Options, fun({Key, Value}) -> {to_string(Key), Value} end),
+    Fill = fun(Whole, Key) -> shown(maps:get(Key, Values, Whole)) end,
+    'Elixir.Regex':replace('Elixir.Regex':'compile!'(<<"%{(\\w+)}">>), Text, Fill).
+
+shown(List) when is_list(List) -> 'Elixir.Enum':map_join(List, <<", ">>, fun shown/1);
+shown(Value) -> case 'Elixir.String.Chars':impl_for(Value) of nil -> inspect(Value); _ -> to_string(Value) end.
+
+%%% Nestru
+
+%% Replaces each struct that implements Nestru.Encoder with what that gives, at every depth (E-2311).
+gather(#{'__struct__' := Module} = Struct, in_struct)
+  when Module =:= 'Elixir.Date'; Module =:= 'Elixir.Time'; Module =:= 'Elixir.NaiveDateTime';
+       Module =:= 'Elixir.DateTime'; Module =:= 'Elixir.Decimal' -> Struct;
+gather(#{'__struct__' := Module} = Struct, Mode) when is_atom(Module) ->
+    Each = fun(Item) -> gather(Item, Mode) end,
+    case ?NESTRU:impl_for(Struct) of
+        Own when Own =/= nil, Own =/= 'Elixir.Nestru.Encoder.Any' -> gather(fields(Module, Struct), Mode);
+        _ when Module =:= 'Elixir.MapSet', Mode =:= in_struct -> 'Elixir.MapSet':new(Struct, Each);
+        _ when Module =:= 'Elixir.MapSet' -> 'Elixir.Enum':map(Struct, Each);
+        _ when Mode =:= keep_scalars -> gather_values(Struct, in_struct);
+        _ -> gather_values(Struct, Mode)
+    end;
+gather(Map, Mode) when is_map(Map) -> gather_values(Map, Mode);
+gather([Head | Tail], Mode) -> [gather(Head, Mode) | gather(Tail, Mode)];
+gather(Tuple, Mode) when is_tuple(Tuple) -> list_to_tuple(gather(tuple_to_list(Tuple), Mode));
+gather(Other, _) -> Other.
+
+gather_values(Map, Mode) -> maps:map(fun(_, Value) -> gather(Value, Mode) end, Map).
+
+fields(Module, Struct) ->
+    case ?NESTRU:gather_fields_from_struct(Struct, nil) of
+        {ok, Value} when Value =:= nil; is_binary(Value); is_map(Value), not is_map_key('__struct__', Value) -> Value;
+        {ok, #{'__struct__' := Name} = Value} when not is_atom(Name) -> Value;
+        {error, Reason} -> refuse(["Nestru.Encoder of ", inspect(Module), " returned an error: ", type_of(Reason)]);
+        _ -> refuse(["Nestru.Encoder of ", inspect(Module), " returned neither a map nor a binary"])
+    end.
+
+%%% JSON libraries
+
+%% The configured library, else the default of Phoenix, else those that the node has (E-2312).
+libraries() ->
+    case application:get_env(phoenix, json_library, nil) of
+        Library when Library =/= nil, Library =/= false -> [Library];
+        _ -> case available('Elixir.Phoenix') andalso available('Elixir.Jason') of
+                 true -> ['Elixir.Jason'];
+                 false -> lists:filter(fun available/1, ['Elixir.Jason', 'Elixir.JSON'])
+             end
+    end.
+
+available(Module) -> erlang:module_loaded(Module) orelse load(Module).
+
+%% Looking for a module that does not exist searches the code path, so that is done at most once a second. With an atom
+%% as its key and a small integer as its value, a persistent term changes without a scan of all processes.
+load(Module) ->
+    Key = binary_to_atom(<<"beamgate_lacks_", (atom_to_binary(Module))/binary>>),
+    Now = erlang:monotonic_time(second),
+    case persistent_term:get(Key, never) =/= Now andalso code:ensure_loaded(Module) of
+        {module, _} -> true;
+        {error, _} -> persistent_term:put(Key, Now), false;
+        false -> false
+    end.
+
+json(_, []) -> refuse("the node has no JSON library");
+json(Value, [Library]) -> Library:'encode!'(Value);
+%% With two libraries and no choice between them, neither may show what the other hides.
+json(Value, [First, _] = Both) ->
+    case [Text || Library <- Both, Text <- try [Library:'encode!'(Value)] catch _:_ -> [] end] of
+        [] -> First:'encode!'(Value);
+        [Text] -> Text;
+        [One, Other] ->
+            case One =:= Other orelse 'Elixir.JSON':'decode!'(One) == 'Elixir.JSON':'decode!'(Other) of
+                true -> One;
+                false -> refuse("Jason and JSON encode it differently; choose one with config :phoenix, :json_library")
+            end
+    end.
+
+%%% Failures. The reason goes to the gateway's log, so it names modules and types but no values.
+
+-spec refuse(iodata()) -> no_return().
+refuse(Reason) -> throw({?MODULE, Reason}).
+
+explained(Encode, Value, Libraries) ->
+    try Encode(Value, Libraries)
+    catch Kind:Reason:Stack -> refuse(["cannot encode ", type_of(Value), ": ", explain(Kind, Reason, Stack)])
+    end.
+
+explain(throw, {?MODULE, Reason}, _) -> Reason;
+explain(error, #{'__struct__' := 'Elixir.Protocol.UndefinedError', protocol := Protocol, value := Value}, _) ->
+    [inspect(Protocol), " is not implemented for ", type_of(Value)];
+explain(error, Reason, Stack) -> [type_of('Elixir.Exception':normalize(error, Reason, Stack)), place(Stack)];
+explain(Kind, Reason, Stack) -> [atom_to_binary(Kind), " of ", type_of(Reason), place(Stack)].
+
+place([{Module, Function, Arguments, Location} | _]) ->
+    Arity = if is_list(Arguments) -> length(Arguments); true -> Arguments end,
+    Entry = {Module, Function, Arity, 'Elixir.Keyword':take(Location, [file, line])},
+    [" in ", 'Elixir.Exception':format_stacktrace_entry(Entry)];
+place(_) -> "".
+
+type_of(Struct) when ?IS_STRUCT(Struct) -> inspect(map_get('__struct__', Struct));
+type_of({key, Struct}) when ?IS_STRUCT(Struct) -> ["the map key ", type_of(Struct)];
+type_of({key, Key}) when is_list(Key) -> "a list as a map key";
+type_of(Value) when is_atom(Value) -> inspect(Value);
+type_of(Value) when is_map(Value) -> "a map";
+type_of(Value) when is_tuple(Value) -> "a tuple";
+type_of(Value) when is_bitstring(Value) -> "a binary";
+type_of(Value) when is_pid(Value) -> "a pid";
+type_of(Value) when is_function(Value) -> "a function";
+type_of(_) -> "a value".
