@@ -160,7 +160,8 @@ static bool find_function(const struct api_visit *v, struct slice path, struct a
     if (live->functions_count &&
         !api_is_listed(live->functions, live->functions_count, order->service, order->function))
         return api_refuse(v, API_NOT_FOUND, failure_rows[FAILURE_UNSUPPORTED].text);
-    if (config_db_find(api->o.db, order->service, order->function, order->version, &fc) == CONFIG_FOUND)
+    struct slice version = config_db_client_version(api->o.db, order->version);
+    if (config_db_find(api->o.db, order->service, order->function, version, &fc) == CONFIG_FOUND)
         order->fc = fc;
     return true;
 }

@@ -185,12 +185,8 @@ static int start_receiver(struct server *s, struct err *e)
     const struct push_settings *p = &s->config->push;
     struct config_receiver_options o = {
         .self = slice_str(s->self.name),
-        .db = s->db,
-        .failed = s->failed,
+        .store = &s->offers,
         .puller = s->puller,
-        .call = remote_calls_ops(s->calls, call_way(s)),
-        .metrics = &s->metrics,
-        .rules = &s->access.rules,
         .disabled = p->enabled == TOGGLE_OFF,
         .token = slice_optional(p->token),
         .allow = s->access.push_rules,
@@ -199,8 +195,6 @@ static int start_receiver(struct server *s, struct err *e)
         .timers = &s->timers,
         .nodes = &s->nodes,
         .changed = server_pushes_changed,
-        .telemetry = &s->telemetry,
-        .checks = s->checks,
         .ctx = s,
     };
     s->receiver = config_receiver_new(&o);
@@ -214,6 +208,8 @@ static int start_configs(struct server *s, struct err *e)
     if (rc != BG_OK)
         return rc;
     s->db = config_db_new(&s->metrics, c->limits.max_functions);
+    if (s->db)
+        config_db_set_version_rules(s->db, c->requests.max_function_versions, !is_on(c->requests.allow_client_version));
     s->failed = config_failed_new(FAILED_CONFIGS_MAX);
     const struct call_ops call = remote_calls_ops(s->calls, call_way(s));
     s->exports = node_exports_new(&call, &s->timers);
@@ -221,21 +217,16 @@ static int start_configs(struct server *s, struct err *e)
     s->checks = s->db && s->exports ? function_checks_new(&checks) : NULL;
     const struct docs_options described = {is_on(s->config->requests.named_types), is_on(s->config->requests.typed_errors)};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
+    s->offers = (struct offer_store){call, s->db, s->failed, &s->metrics, &s->access.rules, &s->telemetry, s->checks};
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
-        .call = call,
+        .store = &s->offers,
         .exports = s->exports,
         .nodes = &s->nodes,
         .timers = &s->timers,
-        .metrics = &s->metrics,
-        .db = s->db,
-        .failed = s->failed,
-        .rules = &s->access.rules,
         .pull_timeout_ms = c->pull.timeout_ms,
         .pull_interval_ms = c->pull.interval_ms,
         .closing = &s->closing,
-        .telemetry = &s->telemetry,
-        .checks = s->checks,
     };
     s->puller = s->checks && s->docs && s->failed ? config_puller_new(&o) : NULL;
     return s->puller ? start_receiver(s, e) : err_set(e, BG_ENOMEM, 0, "no memory for the function store");

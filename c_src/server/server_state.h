@@ -102,6 +102,7 @@ struct server {
     struct config_puller *puller;
     struct function_checks *checks;
     struct node_exports *exports;
+    struct offer_store offers;
     struct function_docs *docs;
     struct openapi *openapi;
     struct config_receiver *receiver;

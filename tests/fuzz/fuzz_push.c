@@ -110,11 +110,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct config_failed *failed = config_failed_new(10);
     struct node_registry nodes;
     node_registry_init(&nodes, NULL, NULL, NULL);
-    struct config_puller_options po = {
-        .call = {.node_up = no_node_up}, .nodes = &nodes, .timers = &timers, .metrics = &metrics, .db = db, .failed = failed};
+    const struct offer_store store = {.call = {.node_up = no_node_up}, .db = db, .failed = failed, .metrics = &metrics};
+    struct config_puller_options po = {.store = &store, .nodes = &nodes, .timers = &timers};
     struct config_puller *puller = config_puller_new(&po);
-    struct config_receiver_options ro = {
-        .nodes = &nodes, .db = db, .failed = failed, .puller = puller, .metrics = &metrics, .timers = &timers};
+    struct config_receiver_options ro = {.store = &store, .nodes = &nodes, .puller = puller, .timers = &timers};
     struct config_receiver *r = config_receiver_new(&ro);
     uint8_t *input = malloc(used);
     memcpy(input, data, used);

@@ -217,7 +217,7 @@ static bool names_stream(const struct request *r)
     request_fields_read(request_text(r, r->payload), &f);
     return names_function(&f) &&
            config_db_find(gw->o.db, raw_text(f.service, &gw->service), raw_text(f.request_type, &gw->type),
-                          raw_text(f.version, &gw->version), &fc) == CONFIG_FOUND &&
+                          config_db_client_version(gw->o.db, raw_text(f.version, &gw->version)), &fc) == CONFIG_FOUND &&
            fc->response_type == RESPONSE_STREAM;
 }
 
@@ -227,7 +227,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     struct gateway *gw = r->gw;
     struct slice service = raw_text(a->f.service, &gw->service);
     struct slice type = raw_text(a->f.request_type, &gw->type);
-    struct slice version = raw_text(a->f.version, &gw->version);
+    struct slice version = config_db_client_version(gw->o.db, raw_text(a->f.version, &gw->version));
     struct fun_config *fc = NULL;
     bool named = names_function(&a->f);
     enum config_lookup found = named ? config_db_find(gw->o.db, service, type, version, &fc) : CONFIG_NOT_FOUND;

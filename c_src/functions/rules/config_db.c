@@ -70,6 +70,8 @@ struct config_db {
     uint64_t losses;
     uint64_t generation;
     size_t relays; /* entries that send messages to relay groups */
+    uint32_t max_versions;
+    bool ignores_client_version;
     struct metrics *metrics;
 };
 
@@ -615,6 +617,30 @@ size_t config_db_remove_if(struct config_db *db, bool (*fits)(void *ctx, const s
             entry_remove(db, db->all[i]);
     db->losses += before - db->count;
     return before - db->count;
+}
+
+void config_db_set_version_rules(struct config_db *db, uint32_t max_versions, bool ignores_client_version)
+{
+    db->max_versions = max_versions;
+    db->ignores_client_version = ignores_client_version;
+}
+
+/* This counts as no loss, or each pull would bring the evicted versions again. */
+void config_db_evict_versions(struct config_db *db)
+{
+    for (size_t i = db->count; db->max_versions > 0 && i-- > 0;) {
+        struct entry *e = db->all[i];
+        uint32_t later = 0;
+        list_each (other, struct entry, in_group, &e->group->entries)
+            later += config_db_is_later(other->fc, e->fc);
+        if (e->fc->version.ptr && later >= db->max_versions)
+            entry_remove(db, e);
+    }
+}
+
+struct slice config_db_client_version(const struct config_db *db, struct slice version)
+{
+    return db->ignores_client_version ? SLICE_NONE : version;
 }
 
 void config_db_clear(struct config_db *db)

@@ -1,11 +1,10 @@
 /*
- * config_pull.h: one service that is pulled, and the round that pulls it. Private to config_puller and config_pull.
+ * config_pull.h: one service that is pulled, and the round that pulls it. Private to the puller's files.
  */
 #ifndef BEAMGATE_CONFIG_PULL_H
 #define BEAMGATE_CONFIG_PULL_H
 
 #include "cluster/discovery/function_nodes.h"
-#include "functions/rules/config_offer.h"
 #include "functions/services/config_puller.h"
 
 enum {
@@ -14,6 +13,8 @@ enum {
     PULL_DOUBT_MS = 5000,         /* S-058: between two looks at what has gone */
     PULL_BACKOFF_MAX_MS = 300000, /* S-050 */
     PULL_ERROR_MAX = 320,
+    PULL_INSPECT_MAX = 120,
+    PULL_VERSION_MAX = 4096,
     PULL_NAME_MAX = 256 /* of a node, with its zero byte */
 };
 
@@ -110,5 +111,78 @@ void pulled_service_node_leaves(struct pulled_service *s, struct slice node);
 bool pulled_service_has_node(const struct pulled_service *s);
 /* Makes the timer begin the next round in so many milliseconds. IDLE only. */
 void pulled_service_pull_in(struct pulled_service *s, uint64_t ms);
+
+/* The node whose turn it is, during a round. */
+static inline uint32_t pull_node_index(const struct pulled_service *s)
+{
+    return node_search_index(s->asked, &s->search);
+}
+
+static inline struct slice pull_node(const struct pulled_service *s)
+{
+    return s->asked->nodes[pull_node_index(s)];
+}
+
+static inline bool pull_is_away(enum call_outcome outcome)
+{
+    return outcome == CALL_NODEDOWN || outcome == CALL_CONNECTING;
+}
+
+/* ---- config_pull.c ---- */
+
+/* Returns whether the node whose FunConfigs are in the store is away, stopping or no member. */
+bool pull_source_has_left(const struct pulled_service *s);
+/* Frees the round's list and modules. Lists can be large and pulls are rare, so nothing is kept between rounds. */
+void pull_release_list(struct pulled_service *s);
+/* Arms the timer for the next step, or for the next round. */
+void pull_step_in(struct pulled_service *s, uint64_t ms);
+/* Returns how long a function must have been missing before it is removed (S-058). */
+uint64_t pull_second_look_ms(const struct pulled_service *s);
+/* Both end the round. A failure is logged the first, second and fourth time and so on, as a starting node is asked often. */
+void pull_fail(struct pulled_service *s);
+void pull_succeed(struct pulled_service *s, uint32_t stored);
+/* The node whose turn it is has said all that it has. */
+void pull_delivered(struct pulled_service *s);
+/* Ends a round that has brought nothing new. by says what has shown that. */
+void pull_unchanged(struct pulled_service *s, const char *by);
+
+/* ---- pull_error.c ---- */
+
+/* Appends why a call failed, as the library prints the reason of a badrpc. */
+void pull_inspect_outcome(enum term_shown how, enum call_outcome outcome, struct slice value, struct buf *out);
+/* Sets the round's error. That a node is away does not replace what another one has answered. */
+void pull_set_error(struct pulled_service *s, const char *what, enum call_outcome outcome, struct slice value);
+/* Returns what the operator can do about the error. */
+const char *pull_hint(const struct pulled_service *s);
+
+/* ---- pull_ask.c ---- */
+
+/* Calls the function with s as owner. Returns HANDLE_NONE and sets *why if it cannot be sent. */
+handle_t pull_send(struct pulled_service *s, struct slice node, struct slice module, struct slice function,
+                   const struct call_args *args, call_done_fn *done, enum call_outcome *why);
+/* Passes the turn to the next node. */
+void pull_next_node(struct pulled_service *s);
+/* S-055: when no node tells its version, a full pull is tried all the same. */
+void pull_ask_version(struct pulled_service *s);
+/* False, with the error set, when the answer is no list that can be taken. */
+bool pull_accept_list(struct pulled_service *s, struct slice value);
+/* Keeps the round's version, once what it stands for is in the store. */
+void pull_keep_version(struct pulled_service *s);
+/* Asks the next usable node for its list, or fails the round. */
+void pull_ask_configs(struct pulled_service *s);
+
+/* ---- pull_modules.c ---- */
+
+/* Begins to check the modules of s->list, and then stores it. */
+void pull_modules_begin(struct pulled_service *s);
+/* Takes the verdicts in order, and keeps the questions for the next modules under way. */
+void pull_modules_check(struct export_waiter *waiter);
+
+/* ---- pull_store.c ---- */
+
+/* Every module has its verdict: the list can go into the store. */
+void pull_store_begin(struct pulled_service *s);
+/* Takes the next slice, when the timer says so. */
+void pull_store_go_on(struct pulled_service *s);
 
 #endif

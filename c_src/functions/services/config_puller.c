@@ -121,11 +121,6 @@ static int check_config(const struct service_config *s, const struct mfa_rules *
     return BG_OK;
 }
 
-bool config_puller_node_up(const struct config_puller *p, struct slice node)
-{
-    return p->o.call.node_up(p->o.call.ctx, node);
-}
-
 /* With a node that is up there will be no link_up to wait for. */
 static uint64_t first_pull_ms(const struct config_puller *p, const struct pulled_service *s)
 {
@@ -149,7 +144,7 @@ static int make_room(struct config_puller *p)
 /* A service of that name is replaced only when the new one stands: a bad row leaves the old one running. */
 int config_puller_add(struct config_puller *p, const struct service_config *config, struct err *e)
 {
-    int rc = check_config(config, p->o.rules, e);
+    int rc = check_config(config, p->o.store->rules, e);
     if (rc != BG_OK)
         return rc;
     uint32_t at = find(p, config->service);
@@ -226,18 +221,18 @@ static uint32_t supporter_hash(const struct service_config *c)
 void config_puller_save(const struct config_puller *p, size_t index, struct buf *out)
 {
     const struct pulled_service *s = p->services[index];
-    term_put_tuple(out, 2 + 2 * (uint32_t)config_db_source_count(p->o.db, s->config.service));
+    term_put_tuple(out, 2 + 2 * (uint32_t)config_db_source_count(p->o.store->db, s->config.service));
     term_put_int(out, supporter_hash(&s->config));
     term_put_text(out, s->delivered_by);
-    config_db_each_of(p->o.db, s->config.service, save_function, out);
+    config_db_each_of(p->o.store->db, s->config.service, save_function, out);
 }
 
 static bool restore_function(const struct pulled_service *s, struct slice origin, struct slice term)
 {
     struct fun_config_reasons why = {.count = 0};
     struct fun_config *fc = fun_config_from_term(term, s->config.service, &why);
-    bool stored = fc && !mfa_rules_refused(s->o->rules, fc) && fun_config_set_origin(fc, origin) == BG_OK &&
-                  config_db_put(s->o->db, fc, s->config.service) == BG_OK;
+    bool stored = fc && !mfa_rules_refused(s->o->store->rules, fc) && fun_config_set_origin(fc, origin) == BG_OK &&
+                  config_db_put(s->o->store->db, fc, s->config.service) == BG_OK;
     fun_config_unref(fc);
     return stored;
 }

@@ -11,18 +11,14 @@
 #include "config_receiver_internal.h"
 
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/log.h"
 #include "cluster/discovery/node_pattern.h"
-#include "functions/rules/config_offer.h"
 #include "functions/rules/telemetry.h"
-#include "functions/services/function_check.h"
 
 enum {
     INVALID_SHOWN_MAX = 100,
     AT_ONCE_BYTES = 32 * 1024,  /* of a push that is taken without waiting: some 0.5 ms */
-    STEP_FUNCTIONS = 100,       /* in one turn: under a millisecond */
     NODES_TIMEOUT_US = 5000000,
     NODE_ATOM_MAX = 256,
     JOBS_MAX = 64,              /* pushes that wait */
@@ -155,13 +151,6 @@ static bool reads_force(struct slice options)
     return false;
 }
 
-static int64_t wall_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
-
 static size_t kept_without(const struct push *p, const struct pushed *old)
 {
     return p->r->kept_bytes - (old ? old->term.len : 0);
@@ -191,10 +180,9 @@ static void log_accepted(const struct push *p)
 /* O-024. */
 static void tell_accepted(const struct push *p)
 {
-    struct telemetry *t = p->r->o.telemetry;
-    struct buf *b;
-    telemetry_tell_stored(t, p->offer.stored, p->config.service);
-    if ((b = telemetry_begin(t, TELEMETRY_PUSH)) == NULL)
+    struct telemetry *t = p->r->o.store->telemetry;
+    struct buf *b = telemetry_begin(t, TELEMETRY_PUSH);
+    if (!b)
         return;
     telemetry_put_number(b, "count", p->offer.stored);
     term_put_map(b, 2);
@@ -207,8 +195,8 @@ static void refuse(struct push *p, const char *reason, bool answered)
 {
     if (!answered)
         push_put_pair(&p->answer, "error", reason);
-    metric_inc(p->r->o.metrics, METRIC_PUSHES_REFUSED);
-    telemetry_tell_config_error(p->r->o.telemetry, TELEMETRY_PUSH_REJECTED, p->config.service, "invalid_request", reason);
+    metric_inc(p->r->o.store->metrics, METRIC_PUSHES_REFUSED);
+    telemetry_tell_config_error(p->r->o.store->telemetry, TELEMETRY_PUSH_REJECTED, p->config.service, "invalid_request", reason);
     log_limited(LOG_WARNING, "config", "push refused", "service=%s node=%s reason=%s first=%s first_reason=%s",
                 log_text(p->config.service), log_text(p->node), reason, log_text(slice_str(p->offer.first_type)),
                 log_text(slice_str(p->offer.first_reason)));
@@ -233,22 +221,16 @@ static void give_up_place(struct push *p)
 /* S-024, S-025. */
 static void begin_store(struct push *p)
 {
-    const struct config_receiver_options *o = &p->r->o;
     p->now->pulled = pushed_may_pull(p->r, &p->config);
     p->offer = (struct config_offer){
-        .db = o->db,
-        .failed = o->failed,
-        .metrics = o->metrics,
-        .rules = o->rules,
         .service = p->config.service,
         .source_key = pushed_source_key(p->config.service, p->now->pulled, p->source),
         .source = CONFIG_PUSH,
         .origin = p->node,
-        .now_ms = wall_ms(),
         .replaces = !p->now->pulled, /* pulls ask the service's other nodes first */
     };
     p->state = PUSH_STORING;
-    if (config_offer_begin(&p->offer, p->config.field[PUSH_FUN_CONFIGS]) != BG_OK) {
+    if (offer_store_begin(p->r->o.store, &p->offer, p->config.field[PUSH_FUN_CONFIGS]) != BG_OK) {
         give_up_place(p);
         refuse(p, "validation_failed", false);
     }
@@ -305,10 +287,10 @@ static void accepted(struct push *p)
     node_set_watch(now->nodes, on_node, now);
     config_push_ask_nodes(now);
     pushed_changed(r);
-    metric_inc(r->o.metrics, p->replaces ? METRIC_PUSHES_SKIPPED : METRIC_PUSHES);
+    metric_inc(r->o.store->metrics, p->replaces ? METRIC_PUSHES_SKIPPED : METRIC_PUSHES);
     log_accepted(p);
+    offer_store_end(r->o.store, &p->offer, true);
     tell_accepted(p);
-    function_check(r->o.checks, p->config.service);
     if (p->replaces)
         put_skipped(&p->answer);
     else
@@ -327,7 +309,7 @@ static void skip(struct push *p, struct pushed *old)
         standby_keep(p->r, old, p->node, buf_slice(&p->now->term));
         pushed_changed(p->r);
     }
-    metric_inc(p->r->o.metrics, METRIC_PUSHES_SKIPPED);
+    metric_inc(p->r->o.store->metrics, METRIC_PUSHES_SKIPPED);
     put_skipped(&p->answer);
     p->accepted = true;
     p->state = PUSH_DONE;
@@ -339,7 +321,7 @@ static bool may_ask_nodes(const struct push *p)
     struct mfa mfa;
     struct arena memory;
     arena_init(&memory);
-    bool allowed = !push_config_nodes_function(&p->config, &memory, &mfa) || mfa_rules_allow_nodes(p->r->o.rules, &mfa);
+    bool allowed = !push_config_nodes_function(&p->config, &memory, &mfa) || mfa_rules_allow_nodes(p->r->o.store->rules, &mfa);
     arena_fini(&memory);
     return allowed;
 }
@@ -381,12 +363,12 @@ static void judge(struct push *p)
 {
     struct pushed *old = old_of(p);
     bool is_same = old && !p->force && slice_eq(old->config.version, p->config.version);
-    if (p->done == answer_nobody && (!is_same || config_puller_node_up(p->r->o.puller, pushed_origin(old)))) {
+    if (p->done == answer_nobody && (!is_same || offer_store_node_serves(p->r->o.store, pushed_origin(old)))) {
         p->state = PUSH_DONE; /* another push or a delete came first */
         return;
     }
-    p->replaces = is_same && !p->restored && !config_puller_node_up(p->r->o.puller, pushed_origin(old)) &&
-                  config_puller_node_up(p->r->o.puller, p->node);
+    p->replaces = is_same && !p->restored && !offer_store_node_serves(p->r->o.store, pushed_origin(old)) &&
+                  offer_store_node_serves(p->r->o.store, p->node);
     is_same = is_same && !p->replaces;
     const char *why = sender_refusal(p);
     if (!why && !is_same)
@@ -522,7 +504,7 @@ static void on_step(struct timer *t)
     struct config_receiver *r = container_of(t, struct config_receiver, step);
     struct push *p = first_job(r); /* NULL when all have been finished meanwhile */
     if (p)
-        step(p, STEP_FUNCTIONS);
+        step(p, OFFER_SLICE);
     if (p && p->state == PUSH_DONE)
         job_done(p);
     next_step(r);
@@ -679,7 +661,7 @@ static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struc
 
 void config_push_ask_nodes(struct pushed *p)
 {
-    const struct call_ops *call = &p->r->o.call;
+    const struct call_ops *call = &p->r->o.store->call;
     struct mfa mfa;
     struct arena memory;
     enum call_outcome why;

@@ -218,6 +218,6 @@ bool config_receiver_next(const struct config_receiver *r, size_t *pos, struct c
         return false;
     *status = (struct config_receiver_status){
         .service = p->config.service, .version = p->config.version, .pulled = p->pulled};
-    status->functions = config_db_source_count(r->o.db, pushed_source_key(p->config.service, p->pulled, bytes));
+    status->functions = config_db_source_count(r->o.store->db, pushed_source_key(p->config.service, p->pulled, bytes));
     return true;
 }

@@ -80,7 +80,7 @@ static void choose_node(struct pull_nodes *p)
     struct buf atoms;
     struct slice node = SLICE_NONE;
     buf_init(&atoms, 0);
-    uint32_t count = p->o->call.nodes(p->o->call.ctx, &atoms);
+    uint32_t count = p->o->store->call.nodes(p->o->store->call.ctx, &atoms);
     struct term_reader r = term_reader(buf_slice(&atoms));
     uint32_t left = count > 0 ? p->turn++ % count + 1 : 0;
     while (left > 0 && term_read_atom(&r, &node) == BG_OK)
@@ -92,7 +92,7 @@ static void choose_node(struct pull_nodes *p)
 static void on_timer(struct timer *t)
 {
     struct pull_nodes *p = container_of(t, struct pull_nodes, timer);
-    const struct call_ops *call = &p->o->call;
+    const struct call_ops *call = &p->o->store->call;
     enum call_outcome why = CALL_NODEDOWN;
     struct buf *out = NULL;
     if (!p->node[0])
@@ -130,7 +130,7 @@ void pull_nodes_free(struct pull_nodes *p)
     if (!p)
         return;
     timer_disarm(p->o->timers, &p->timer);
-    p->o->call.cancel(p->o->call.ctx, p->call);
+    p->o->store->call.cancel(p->o->store->call.ctx, p->call);
     arena_fini(&p->memory);
     free(p);
 }

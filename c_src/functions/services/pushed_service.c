@@ -13,7 +13,7 @@ void pushed_free(struct pushed *p)
     if (!p)
         return;
     if (p->question != HANDLE_NONE)
-        p->r->o.call.cancel(p->r->o.call.ctx, p->question);
+        p->r->o.store->call.cancel(p->r->o.store->call.ctx, p->question);
     buf_fini(&p->term);
     node_set_free(p->nodes);
     free(p);
@@ -74,7 +74,7 @@ void pushed_take_over(const struct config_receiver *r, struct pushed *now, const
 {
     for (uint32_t i = 0; old && i < old->nodes->count && now->nodes->count - now->named < PUSHERS_MAX; i++) {
         struct slice node = old->nodes->nodes[i];
-        if (config_puller_node_up(r->o.puller, node) && node_set_add(now->nodes, node) != BG_OK)
+        if (offer_store_node_serves(r->o.store, node) && node_set_add(now->nodes, node) != BG_OK)
             return; /* without memory: the others will do */
     }
 }
@@ -83,7 +83,7 @@ void pushed_take_over(const struct config_receiver *r, struct pushed *now, const
 static uint32_t least_needed(const struct config_receiver *r, const struct pushed *p)
 {
     for (uint32_t i = p->named; i + 1 < p->nodes->count; i++)
-        if (!config_puller_node_up(r->o.puller, p->nodes->nodes[i]))
+        if (!offer_store_node_serves(r->o.store, p->nodes->nodes[i]))
             return i;
     return p->named;
 }
@@ -144,8 +144,8 @@ uint32_t pushed_remove_functions(struct config_receiver *r, struct slice service
     if (pulled && !is_pushers(r, service, true))
         return 0;
     struct slice source = pushed_source_key(service, pulled, bytes);
-    config_db_mark(r->o.db, source);
-    return (uint32_t)config_db_sweep(r->o.db, source);
+    config_db_mark(r->o.store->db, source);
+    return (uint32_t)config_db_sweep(r->o.store->db, source);
 }
 
 /* An optional name: nil and what has no text give nothing. */

@@ -68,10 +68,10 @@ void standbys_take_over(struct config_receiver *r, struct pushed *now, struct pu
 
 const struct standby *standby_needed(const struct config_receiver *r, const struct pushed *p)
 {
-    if (!p->standbys || config_puller_node_up(r->o.puller, pushed_origin(p)))
+    if (!p->standbys || offer_store_node_serves(r->o.store, pushed_origin(p)))
         return NULL;
     const struct standby *s = p->standbys;
-    while (s && !config_puller_node_up(r->o.puller, s->node))
+    while (s && !offer_store_node_serves(r->o.store, s->node))
         s = s->next;
     return s;
 }

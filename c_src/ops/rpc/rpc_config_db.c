@@ -222,6 +222,7 @@ static struct fun_config *add(const struct config_api *a, struct slice item, str
         rpc_put_error(out, "limit_reached");
         fun_config_reason(&why, "the gateway's limit of functions is reached");
     } else {
+        config_db_evict_versions(a->db);
         return fc;
     }
     fun_config_unref(fc);

@@ -154,7 +154,7 @@ static bool run(struct worker_changes *c, uint64_t number, const struct entry *e
     enum change_kind kind = e->original->kind;
     enum rpc_outcome outcome = RPC_RETURN;
     if (kind == CHANGE_HANDLER && !e->call.link) {
-        config_puller_node_up(c->s->puller, e->call.caller_node); /* To ask for a node is to dial it. */
+        offer_store_node_serves(&c->s->offers, e->call.caller_node); /* To ask for a node is to dial it. */
         return false;
     }
     if (kind == CHANGE_PUSH)

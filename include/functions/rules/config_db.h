@@ -62,6 +62,12 @@ int config_db_set_disabled(struct config_db *db, struct slice service, struct sl
 int config_db_delete(struct config_db *db, struct slice service, struct slice request_type, struct slice version);
 /* Removes every entry that fits() says yes to; operators' words stay. Returns how many. fits() changes nothing. */
 size_t config_db_remove_if(struct config_db *db, bool (*fits)(void *ctx, const struct fun_config *fc), void *ctx);
+/* Sets how many versions of a function config_db_evict_versions() keeps (0: all), and whether clients may choose one. */
+void config_db_set_version_rules(struct config_db *db, uint32_t max_versions, bool ignores_client_version);
+/* Removes the lowest versions of each function that has too many. An entry without a version does not count. */
+void config_db_evict_versions(struct config_db *db);
+/* Returns the version to look up for a request that names this one. */
+struct slice config_db_client_version(const struct config_db *db, struct slice version);
 /* Removes every entry and every operator's word. */
 void config_db_clear(struct config_db *db);
 size_t config_db_count(const struct config_db *db);

@@ -8,13 +8,9 @@
 
 #include "cluster/discovery/node_exports.h"
 #include "cluster/discovery/node_set.h"
-#include "functions/rules/config_db.h"
-#include "functions/rules/config_failed.h"
-#include "functions/rules/mfa_rules.h"
+#include "functions/services/offer_store.h"
 
 struct config_puller;
-struct function_checks;
-struct telemetry;
 
 /* When a service is pulled first, and whether a start waits for it. */
 enum pull_start {
@@ -42,18 +38,12 @@ struct service_config {
 
 struct config_puller_options {
     struct slice self;    /* this node's name */
-    struct call_ops call; /* remote_calls_ops(): the pulls' way of calling */
+    const struct offer_store *store;
     struct node_exports *exports;
     struct node_registry *nodes;
     struct timers *timers;
-    struct metrics *metrics;
-    struct config_db *db;
-    struct config_failed *failed;
-    const struct mfa_rules *rules; /* NULL: the deny list alone */
     uint32_t pull_timeout_ms;      /* each call; 0: 5000 */
     uint32_t pull_interval_ms;     /* 0: 30000 */
-    struct telemetry *telemetry;   /* NULL: no events are made */
-    struct function_checks *checks; /* NULL: nobody looks whether the functions exist */
     const bool *closing; /* While it is true, a failed pull is no warning: the gateway ends its links. May be NULL. */
 };
 
@@ -93,8 +83,6 @@ void config_puller_save(const struct config_puller *p, size_t index, struct buf 
  * a pull has begun to store, or if saved has another form. With same_supporter, the copy must also come from the
  * module, function and arguments that the service has here. The first pull goes on as after an earlier one. */
 void config_puller_restore(struct config_puller *p, size_t index, struct slice saved, bool same_supporter);
-/* Whether the node is connected and not stopping, as the puller sees it. */
-bool config_puller_node_up(const struct config_puller *p, struct slice node);
 /* The node has begun to stop or has gone: services whose functions it delivered are pulled from another (N-048). */
 void config_puller_node_leaves(struct config_puller *p, struct slice node);
 /* Whether such a pull is under way for the service; with SLICE_NONE, for any service. */

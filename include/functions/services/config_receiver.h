@@ -20,20 +20,14 @@ struct push_rule {
 struct config_receiver_options {
     struct slice self; /* this node's name */
     struct node_registry *nodes;
-    struct call_ops call; /* asks a function for the nodes of a service; all zero: none is asked */
-    struct config_db *db;
-    struct config_failed *failed;
+    const struct offer_store *store; /* without call.ask, no function is asked for the nodes of a service */
     struct config_puller *puller; /* for services that name the function to pull by (S-026) */
-    struct metrics *metrics;
-    const struct mfa_rules *rules; /* NULL: the deny list alone */
     bool disabled;                 /* every push is refused */
     struct slice token;            /* what a push must bring (S-022); ptr NULL: nothing */
     const struct push_rule *allow; /* NULL: any node may push any service */
     uint32_t allow_count;
     uint32_t max_services;                         /* 0: 1000 */
     struct timers *timers;                         /* for pushes in pieces; NULL: all are taken at once */
-    struct telemetry *telemetry;                   /* NULL: no events are made */
-    struct function_checks *checks;                /* NULL: nobody looks whether the functions exist */
     void (*changed)(void *ctx);                    /* told after each accepted push and each delete; NULL: nobody is */
     void *ctx;
 };

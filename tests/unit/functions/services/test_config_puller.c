@@ -23,6 +23,7 @@ struct fake_call {
 struct fixture {
     struct config_puller *p;
     struct node_exports *exports;
+    struct offer_store store;
     struct config_db *db;
     struct config_failed *failed;
     struct metrics metrics;
@@ -102,20 +103,19 @@ static int setup(void **state)
     f->up = "";
     f->db = config_db_new(&f->metrics, 100000);
     f->failed = config_failed_new(100);
-    struct config_puller_options o = {
+    f->store = (struct offer_store){
         .call = {.ctx = f,
                  .node_up = fake_node_up,
                  .begin = fake_begin,
                  .commit = fake_commit,
                  .abort = fake_abort,
                  .cancel = fake_cancel},
-        .nodes = &f->nodes,
-        .timers = &f->timers,
         .metrics = &f->metrics,
         .db = f->db,
         .failed = f->failed,
     };
-    o.exports = f->exports = node_exports_new(&o.call, &f->timers);
+    f->exports = node_exports_new(&f->store.call, &f->timers);
+    struct config_puller_options o = {.store = &f->store, .exports = f->exports, .nodes = &f->nodes, .timers = &f->timers};
     f->p = config_puller_new(&o);
     *state = f;
     return f->p ? 0 : -1;

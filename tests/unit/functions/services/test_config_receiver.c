@@ -17,6 +17,7 @@ struct fixture {
     struct timers timers;
     struct node_registry nodes;
     struct buf term, configs, item, options, out, want;
+    struct offer_store store;
     char connected[512]; /* nodes told to stay connected, blank separated */
     char released[512];  /* nodes that no push names any more */
     const char *up;      /* the node that is up, or NULL */
@@ -58,20 +59,11 @@ static int setup(void **state)
     node_registry_init(&f.nodes, remember_node, forget_node, &f);
     f.db = config_db_new(&f.metrics, 1000);
     f.failed = config_failed_new(20);
-    struct config_puller_options po = {.call = {.ctx = &f, .node_up = node_up},
-                                       .nodes = &f.nodes,
-                                       .timers = &f.timers,
-                                       .metrics = &f.metrics,
-                                       .db = f.db,
-                                       .failed = f.failed};
+    f.store = (struct offer_store){{.ctx = &f, .node_up = node_up}, .db = f.db, .failed = f.failed, .metrics = &f.metrics};
+    struct config_puller_options po = {.store = &f.store, .nodes = &f.nodes, .timers = &f.timers};
     f.puller = config_puller_new(&po);
-    f.o = (struct config_receiver_options){.self = SLICE_LIT("gateway@h"),
-                                           .db = f.db,
-                                           .failed = f.failed,
-                                           .puller = f.puller,
-                                           .metrics = &f.metrics,
-                                           .nodes = &f.nodes,
-                                           .ctx = &f};
+    f.o = (struct config_receiver_options){
+        .self = SLICE_LIT("gateway@h"), .store = &f.store, .puller = f.puller, .nodes = &f.nodes, .ctx = &f};
     struct buf *all[] = {&f.term, &f.configs, &f.item, &f.options, &f.out, &f.want};
     for (size_t i = 0; i < ARRAY_SIZE(all); i++)
         buf_init(all[i], 0);
@@ -332,7 +324,7 @@ static void an_allowlist_holds_for_pushes(void **state)
     struct fixture *f = *state;
     const struct mfa_rule allow[] = {{SLICE_LIT("Elixir.MyApp.Users"), SLICE_LIT("get")}};
     const struct mfa_rules rules = {.restricted = true, .allow = allow, .allow_count = 1};
-    f->o.rules = &rules;
+    f->store.rules = &rules;
     make_receiver(f);
     one(f, "a");
     config(f, "request_type", "\"b\"", "mfa", "{MyApp.Users, :put, []}", NULL);

@@ -49,15 +49,11 @@ static int setup(void **state)
     timers_init(&timers, 1000);
     api = (struct config_api){.db = config_db_new(&metrics, 100), .failed = config_failed_new(10)};
     node_registry_init(&nodes, connect_node, release_node, NULL);
-    struct config_puller_options po = {.call = {.node_up = no_node_up},
-                                       .nodes = &nodes,
-                                       .timers = &timers,
-                                       .metrics = &metrics,
-                                       .db = api.db,
-                                       .failed = api.failed};
+    static struct offer_store store;
+    store = (struct offer_store){.call = {.node_up = no_node_up}, .db = api.db, .failed = api.failed, .metrics = &metrics};
+    struct config_puller_options po = {.store = &store, .nodes = &nodes, .timers = &timers};
     api.puller = config_puller_new(&po);
-    struct config_receiver_options ro = {
-        .nodes = &nodes, .db = api.db, .failed = api.failed, .puller = api.puller, .metrics = &metrics};
+    struct config_receiver_options ro = {.store = &store, .nodes = &nodes, .puller = api.puller};
     api.receiver = config_receiver_new(&ro);
     log_set_level(LOG_ERROR);
     node_ctx = (struct node_api){.self = &self, .table = &table};

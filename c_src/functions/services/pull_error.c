@@ -1,0 +1,66 @@
+/* pull_error.c: says in words why a node could not be pulled from. */
+#include "config_pull.h"
+
+void pull_inspect_outcome(enum term_shown how, enum call_outcome outcome, struct slice value, struct buf *out)
+{
+    static const char *const constant[] = {
+        [CALL_TIMEOUT] = ":timeout", [CALL_NODEDOWN] = ":nodedown",   [CALL_UNREAD] = ":unread",
+        [CALL_BUSY] = ":busy",       [CALL_CONNECTING] = ":nodedown", [CALL_ABSENT] = ":undef"};
+    if ((size_t)outcome < ARRAY_SIZE(constant) && constant[outcome]) {
+        buf_puts(out, constant[outcome]);
+        return;
+    }
+    if (outcome == CALL_EXIT)
+        buf_puts(out, "{:EXIT, ");
+    if (value.len > 0)
+        term_inspect_as(how, value, out, PULL_INSPECT_MAX);
+    if (outcome == CALL_EXIT)
+        buf_putc(out, '}');
+}
+
+static void put_error(const struct pulled_service *s, const char *what, enum term_shown how, struct slice value,
+                      char error[PULL_ERROR_MAX])
+{
+    struct buf b;
+    buf_init(&b, PULL_ERROR_MAX - 1);
+    buf_printf(&b, "%.*s: %s", (int)pull_node(s).len, pull_node(s).ptr, what);
+    pull_inspect_outcome(how, s->error_kind, value, &b);
+    slice_cstr(buf_slice(&b), error, PULL_ERROR_MAX);
+    buf_fini(&b);
+}
+
+void pull_set_error(struct pulled_service *s, const char *what, enum call_outcome outcome, struct slice value)
+{
+    if (s->error[0] && pull_is_away(outcome) && !pull_is_away(s->error_kind))
+        return;
+    s->error_kind = outcome;
+    put_error(s, what, TERM_SHOWN, value, s->error);
+    put_error(s, what, TERM_SHOWN_SHAPE, value, s->logged_error);
+}
+
+const char *pull_hint(const struct pulled_service *s)
+{
+    switch (s->error_kind) {
+    case CALL_RETURN:
+        return "the function must return {:ok, list of FunConfig}, and not too many";
+    case CALL_EXIT:
+    case CALL_ABSENT:
+        return "is its application still starting? Else the function does not exist or raised: check module, function "
+               "and "
+               "args, and the node's own log";
+    case CALL_TIMEOUT:
+        return "the function took longer than the pull timeout";
+    case CALL_NODEDOWN:
+    case CALL_CONNECTING:
+        if (s->supporters.listed->patterns_count > 0)
+            return "no connected node both matches and has the supporter: see beamgate ctl nodes, and "
+                   "check module and function";
+        return "start the node or correct its name; it is asked at once when it comes up";
+    case CALL_BUSY:
+        return "the call did not reach the node: the link was lost or is full, or the node is at its process limit";
+    case CALL_UNREAD:
+        return "the node's answer was too large or could not be read";
+    default:
+        return "the node answered with an error of its own";
+    }
+}
