@@ -59,7 +59,7 @@ void api_drain(struct api *api)
         return;
     api->draining = true;
     for (struct list *at = api->calls.next; at != &api->calls; at = at->next)
-        if (container_of(at, struct api_call, all)->subscribes)
+        if (container_of(at, struct api_call, all)->format->endless)
             api_call_end(container_of(at, struct api_call, all), API_OK, "null");
 }
 

@@ -18,7 +18,7 @@
 #include "functions/services/executor.h"
 
 enum { BEHIND_BYTES = 256 * 1024, KEEP_BYTES = 16 * 1024, SIGN_OF_LIFE_US = 15000000 };
-enum { HASH_PIECE = 1024 * 1024, LINK_LOOK_US = 10000 };
+enum { LARGE_BYTES = 256 * 1024, HASH_PIECE = 1024 * 1024, LINK_LOOK_US = 10000 };
 
 static const char unavailable[] = "\"Service temporarily unavailable\"";
 static const char internal[] = "\"Internal Server Error\"";
@@ -39,38 +39,46 @@ void api_call_send(struct api_call *c)
 
 /* ---- the outcome ---- */
 
-/* A request that has not run frees its key, so that the next try runs. What is kept begins with the code. */
+/* A request that has not run frees its key, so that the next try runs. */
 static void settle_key(struct api_call *c, const struct api_outcome *outcome)
 {
     struct api *api = api_of(c);
     bool may_have_run = outcome->code < API_INVALID || outcome->code >= API_INTERNAL;
-    struct buf answer = {0};
-    c->keyed = false;
-    if (outcome->can_retry || !may_have_run) {
+    if (outcome->can_retry || !may_have_run)
         idempotency_forget(&api->keys, &c->key);
-        return;
-    }
-    buf_putc(&answer, (int)outcome->code);
-    buf_add_slice(&answer, outcome->json);
-    idempotency_finish(&api->keys, &c->key, api->o.timers->now_us, buf_ok(&answer) ? buf_slice(&answer) : SLICE_NONE);
-    buf_fini(&answer);
+    else
+        idempotency_finish(&api->keys, &c->key, api->o.timers->now_us, (uint8_t)outcome->code, outcome->json);
+    c->key.name = 0;
 }
 
-static void set_outcome(struct api_call *c, enum api_code code, bool can_retry)
+void api_call_set_outcome(struct api_call *c, enum api_code code, bool can_retry)
 {
+    if (!c->large && code == API_OK && c->result.len >= LARGE_BYTES)
+        c->large = blob_take(&c->result);
     c->outcome = (struct api_outcome){code, can_retry, c->large ? c->large->bytes : buf_slice(&c->result)};
     if (!buf_ok(&c->result))
         c->outcome = (struct api_outcome){API_INTERNAL, false, SLICE_LIT(internal)};
-    c->ended = true;
+    c->state = CALL_ENDED;
     api_call_send(c);
 }
 
 void api_call_end(struct api_call *c, enum api_code code, const char *message)
 {
-    if (!c->ended)
+    if (!api_call_has_ended(c)) {
         c->outcome = (struct api_outcome){code, false, slice_str(message)};
-    c->ended = true;
+        c->state = CALL_ENDED;
+    }
     api_call_send(c);
+}
+
+/* A stream has ended well, and its last item is among the collected ones. */
+static void take_collected(struct api_call *c)
+{
+    buf_puts(&c->collected, c->collected.len ? "]" : "[]");
+    buf_fini(&c->result);
+    c->result = c->collected;
+    buf_init(&c->collected, 0);
+    api_call_set_outcome(c, API_OK, false);
 }
 
 /* ---- what the pipeline says ---- */
@@ -89,59 +97,71 @@ static int put_value(struct buf *out, struct slice term, struct slice json, stru
     return rc;
 }
 
-static bool collect(struct api_call *c, struct slice json)
+void api_call_put_item(struct api_call *c, struct slice json, struct buf *out)
 {
-    if (!lasting_take(&api_of(c)->collected, c->asker->id, json.len + 1))
-        return false;
-    c->collected += json.len + 1;
-    buf_putc(&c->result, c->result.len ? ',' : '[');
-    buf_add_slice(&c->result, json);
-    return buf_ok(&c->result);
+    if (c->format->collects) {
+        buf_putc(&c->collected, c->collected.len ? ',' : '[');
+        buf_add_slice(&c->collected, json);
+    }
+    if (c->format->item)
+        c->format->item(c, json, out);
 }
 
-/* The first item comes inside a Response of its own (E-146), whose JSON already has the texts of its structs. */
+static bool take_quota(struct api_call *c, size_t bytes)
+{
+    if (c->quota + bytes > c->result.limit || !lasting_take(&api_of(c)->collected, c->asker->id, bytes))
+        return false;
+    c->quota += bytes;
+    return true;
+}
+
+/* The first item comes inside a Response of its own (E-146), whose JSON already has the texts of its structs. The
+ * pipeline gives no item while a large one is under way, since is_behind() then holds. */
 static int take_item(struct api_call *c, const struct response *resp, struct term_structs *structs)
 {
-    struct buf *json = &api_of(c)->scratch;
-    struct slice text = resp->nested_term.len ? json_member(resp->result_json, SLICE_LIT("result")) : resp->result_json;
-    buf_shrink(json, KEEP_BYTES);
-    int rc = put_value(json, resp->result_term, text, structs);
+    struct buf *scratch = &api_of(c)->scratch;
+    struct slice json = resp->nested_term.len ? json_member(resp->result_json, SLICE_LIT("result")) : resp->result_json;
+    buf_shrink(scratch, KEEP_BYTES);
+    int rc = resp->large ? BG_OK : put_value(scratch, resp->result_term, json, structs);
     if (rc != BG_OK)
         return rc;
-    if (json->len > c->result.limit || (c->format->collects && !collect(c, buf_slice(json))))
+    json = resp->large ? json : buf_slice(scratch);
+    if (c->item || json.len > c->result.limit || (c->format->collects && !take_quota(c, json.len + 1)))
         return BG_ELIMIT;
     c->items++;
-    if (c->format->item) {
-        c->format->item(c, buf_slice(json), &c->out);
-        api_call_send(c);
-    }
+    c->item = json.len >= LARGE_BYTES ? blob_keep(resp->large, &json) : NULL;
+    if (!c->item)
+        api_call_put_item(c, json, &c->out);
+    api_call_send(c);
     return BG_OK;
 }
 
 static int take_part(struct api_call *c, const struct response *resp, struct term_structs *structs)
 {
     int rc = resp->result_term.len || resp->result_json.len ? take_item(c, resp, structs) : BG_OK;
-    if (rc != BG_OK || resp->has_more)
-        return rc;
-    buf_puts(&c->result, c->result.len ? "]" : "[]");
-    set_outcome(c, API_OK, false);
-    return BG_OK;
+    if (rc == BG_OK && !resp->has_more) {
+        c->state = CALL_COLLECTING;
+        api_call_send(c);
+    }
+    return rc;
 }
 
 static int on_response(void *owner, struct slice request_id, const struct response *resp, struct term_structs *structs)
 {
     struct api_call *c = owner;
     (void)request_id;
-    c->responded = true;
-    if (c->ended)
+    if (api_call_has_ended(c))
         return BG_OK;
+    if (c->state == CALL_STARTED)
+        c->state = CALL_RESPONDED;
     if (resp->error.ptr) {
         buf_reset(&c->result);
-        c->bad_arguments = resp->failure == FAILURE_ARGUMENTS && resp->code == API_OK;
-        set_outcome(c, api_take_error(resp, &c->result), resp->can_retry);
+        api_call_set_outcome(c, api_take_error(resp, &c->result), resp->can_retry);
+        if (resp->failure == FAILURE_ARGUMENTS && resp->code == API_OK)
+            c->state = CALL_BAD_ARGUMENTS;
         return BG_OK;
     }
-    if (resp->async && !c->replied) { /* This is the acknowledgement (E-136, E-145). */
+    if (resp->async && c->state == CALL_RESPONDED) { /* This is the acknowledgement (E-136, E-145). */
         c->is_stream = resp->has_more;
         return BG_OK;
     }
@@ -152,7 +172,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
         c->large = blob_keep(resp->large, &json);
     int rc = c->large ? BG_OK : put_value(&c->result, resp->result_term, json, structs);
     if (rc == BG_OK)
-        set_outcome(c, API_OK, false);
+        api_call_set_outcome(c, API_OK, false);
     return rc;
 }
 
@@ -161,14 +181,14 @@ static int on_response(void *owner, struct slice request_id, const struct respon
 static void on_reply(void *owner, bool ok, struct slice text)
 {
     struct api_call *c = owner;
-    c->replied = true;
-    c->detached = (c->detached && !c->is_stream) || !c->responded;
-    if (!ok && c->bad_arguments) {
+    if (c->state < CALL_RUNNING)
+        c->state = c->state == CALL_STARTED || (c->may_detach && !c->is_stream) ? CALL_DETACHED : CALL_RUNNING;
+    if (!ok && c->state == CALL_BAD_ARGUMENTS) {
         buf_reset(&c->result);
         buf_add_slice(&c->result, text);
-        set_outcome(c, API_INVALID, false);
+        api_call_set_outcome(c, API_INVALID, false);
     }
-    if (c->detached)
+    if (c->state == CALL_DETACHED)
         api_call_send(c);
 }
 
@@ -176,7 +196,7 @@ static void on_done(void *owner)
 {
     struct api_call *c = owner;
     c->run = HANDLE_NONE;
-    api_call_end(c, c->detached && c->replied ? API_ACCEPTED : API_UNAVAILABLE, unavailable);
+    api_call_end(c, c->state == CALL_DETACHED ? API_ACCEPTED : API_UNAVAILABLE, unavailable);
 }
 
 static bool is_behind(void *owner)
@@ -184,7 +204,7 @@ static bool is_behind(void *owner)
     const struct api_call *c = owner;
     const struct api *api = api_of(c);
     size_t unsent = c->out.len + (c->is_open ? http_server_stream_unsent(api->server, c->client) : 0);
-    return unsent >= BEHIND_BYTES || unsent >= api->o.config->limits.max_buffered_bytes / 2;
+    return c->item || c->text || unsent >= BEHIND_BYTES || unsent >= api->o.config->limits.max_buffered_bytes / 2;
 }
 
 /* ---- the client ---- */
@@ -203,6 +223,12 @@ static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
     (void)tag;
     (void)unsent;
     forget_client(ctx);
+    api_call_send(ctx);
+}
+
+static void on_drained(void *ctx, uint64_t tag)
+{
+    (void)tag;
     api_call_send(ctx);
 }
 
@@ -239,7 +265,7 @@ static void open_stream(struct api_call *c)
     buf_puts(&res->headers, "x-accel-buffering: no\r\n");
     c->out.failed |= !buf_ok(&res->headers);
     if (buf_ok(&c->out))
-        http_server_stream(api_of(c)->server, c->client, res, NULL);
+        http_server_stream(api_of(c)->server, c->client, res, on_drained);
     end_response(res);
     c->is_open = true;
     metric_inc(api_of(c)->o.metrics, METRIC_API_STREAMS);
@@ -258,12 +284,17 @@ static void send_items(struct api_call *c)
 }
 
 /* A stream that fails before its first item has a status of its own. */
+bool api_call_ends_stream(const struct api_call *c, const struct api_outcome *outcome)
+{
+    return c->is_open || c->out.len || !buf_ok(&c->out) || (c->is_stream && c->format->item && outcome->code == API_OK);
+}
+
 static void send_outcome(struct api_call *c, const struct api_outcome *outcome)
 {
     struct http_server *server = api_of(c)->server;
-    bool has_items = c->is_open || c->out.len || !buf_ok(&c->out);
-    if (has_items || (c->is_stream && c->format->item && outcome->code == API_OK)) {
-        c->format->end(c, outcome, &c->out);
+    if (api_call_ends_stream(c, outcome)) {
+        if (c->state != CALL_FORMATTED)
+            c->format->end(c, outcome, &c->out);
         send_items(c);
         http_server_stream_end(server, c->client);
     } else {
@@ -292,14 +323,24 @@ static void arm_timer(struct api_call *c)
 static void on_timer(struct timer *t)
 {
     struct api_call *c = container_of(t, struct api_call, timer);
-    if (c->deadline_us && c->deadline_us <= api_of(c)->o.timers->now_us && !c->ended) {
-        send_outcome(c, &(struct api_outcome){API_DEADLINE, false, SLICE_LIT("\"Connect-Timeout-Ms is over\"")});
-    } else if (!c->ended) {
+    static const char late[] = "\"Connect-Timeout-Ms is over\"";
+    if (api_call_has_ended(c))
+        return;
+    if (!c->deadline_us || c->deadline_us > api_of(c)->o.timers->now_us) {
         if (c->is_stream)
             buf_puts(&c->out, ":\n\n");
         arm_timer(c);
+    } else if (c->is_stream) { /* An item may be half sent. */
+        api_call_end(c, API_DEADLINE, late);
+    } else { /* An Idempotency-Key still waits for the real outcome. */
+        send_outcome(c, &(struct api_outcome){API_DEADLINE, false, SLICE_LIT(late)});
     }
     api_call_send(c);
+}
+
+static void on_step(struct timer *t)
+{
+    api_call_send(container_of(t, struct api_call, step));
 }
 
 /* ---- life ---- */
@@ -309,18 +350,23 @@ static void call_free(struct api_call *c)
     struct api *api = api_of(c);
     if (c->run != HANDLE_NONE)
         executor_cancel(api->o.executor, c->run);
-    if (c->keyed)
+    if (c->key.name)
         settle_key(c, &(struct api_outcome){API_UNAVAILABLE, false, SLICE_LIT(unavailable)});
-    if (c->collected)
-        lasting_give(&api->collected, c->asker->id, c->collected);
-    function_docs_cancel(&c->docs);
+    if (c->quota)
+        lasting_give(&api->collected, c->asker->id, c->quota);
+    if (c->format->release)
+        c->format->release(c);
+    free(c->context);
+    timer_disarm(api->o.timers, &c->step);
     list_remove(&c->all);
     list_remove(&c->ready);
-    list_remove(&c->listens);
-    gate_user_leave(api->gate, c->seat);
+    list_remove(&c->unformatted);
     gate_release(api->gate, c->asker, api->o.timers->now_us);
     buf_fini(&c->result);
     blob_unref(c->large);
+    blob_unref(c->item);
+    blob_unref(c->text);
+    buf_fini(&c->collected);
     buf_fini(&c->out);
     free(c);
 }
@@ -329,25 +375,53 @@ static void call_free(struct api_call *c)
  * there is more. */
 static bool hash_piece(struct api_call *c)
 {
-    if (!c->format->tagged || !c->ended || c->outcome.code != API_OK || c->is_stream)
+    if (!c->format->tagged || !api_call_has_ended(c) || c->outcome.code != API_OK || c->is_stream)
         return false;
-    struct slice rest = slice_drop(c->outcome.json, c->hashed);
+    struct slice rest = slice_drop(c->outcome.json, c->done);
     size_t len = rest.len < HASH_PIECE ? rest.len : HASH_PIECE;
     if (len)
         c->hash = hash_keyed((const uint64_t[]){c->hash, 0}, rest.ptr, len);
-    c->hashed += len;
+    c->done += len;
     return len < rest.len;
 }
 
-/* Tells whether the answer has to wait, and then has the call looked at again. A request is not accepted while its node
- * is being connected to, since that may fail. */
-static bool postpone(struct api_call *c)
+/* Sends the next piece of a large text in a stream, when the client has taken the last one. */
+static void send_piece(struct api_call *c)
+{
+    struct http_server *server = api_of(c)->server;
+    struct slice piece = slice_drop(c->text->bytes, c->done);
+    if (!c->is_open)
+        open_stream(c);
+    if (http_server_stream_unsent(server, c->client))
+        return;
+    piece.len = piece.len < LARGE_BYTES ? piece.len : LARGE_BYTES;
+    http_server_stream_write(server, c->client, piece);
+    c->done += piece.len;
+    if (c->done < c->text->bytes.len)
+        return;
+    blob_unref(c->text);
+    c->text = NULL;
+}
+
+/* Does the next step of what takes several turns of the loop. Returns false if none is left. A request is not accepted
+ * while its node is being connected to, since that may fail. */
+static bool take_step(struct api_call *c)
 {
     struct api *api = api_of(c);
-    bool connecting = c->detached && c->replied && !c->ended && executor_awaits_link(api->o.executor, c->run);
-    if (c->client == HANDLE_NONE || !(connecting || hash_piece(c)))
+    bool connecting = c->state == CALL_DETACHED && executor_awaits_link(api->o.executor, c->run);
+    bool sends = c->text && c->is_stream && c->format->item;
+    if (sends) {
+        send_piece(c);
+    } else if (c->item || (c->large && c->format->result && c->state == CALL_ENDED)) {
+        c->state = c->item ? c->state : CALL_FORMATTED;
+        api_large_format(c);
+        return true;
+    } else if (!connecting && !hash_piece(c)) {
         return false;
-    if (timer_arm_in(api->o.timers, &c->timer, connecting ? LINK_LOOK_US : 0) != BG_OK)
+    }
+    bool waits =
+        connecting || (sends && http_server_stream_unsent(api->server, c->client)); /* on_drained() is sooner. */
+    if (timer_arm_in(api->o.timers, &c->step, waits ? LINK_LOOK_US : 1) != BG_OK)
         drop_client(c);
     return c->client != HANDLE_NONE;
 }
@@ -355,17 +429,23 @@ static bool postpone(struct api_call *c)
 static void flush_call(struct api_call *c)
 {
     static const struct api_outcome accepted = {.code = API_ACCEPTED};
-    if (postpone(c))
+    if (api_large_has(c))
         return;
-    bool goes_on = c->detached && c->replied && !c->ended;
-    const struct api_outcome *outcome = goes_on ? &accepted : c->ended ? &c->outcome : NULL;
-    if (outcome && c->keyed)
+    if (c->state == CALL_COLLECTING && !c->item)
+        take_collected(c);
+    if (c->client != HANDLE_NONE && !buf_ok(&c->out))
+        drop_client(c);
+    if (c->client != HANDLE_NONE && take_step(c))
+        return;
+    bool goes_on = c->state == CALL_DETACHED;
+    const struct api_outcome *outcome = goes_on ? &accepted : api_call_has_ended(c) ? &c->outcome : NULL;
+    if (outcome && c->key.name)
         settle_key(c, outcome);
     if (outcome && c->client != HANDLE_NONE)
         send_outcome(c, outcome);
-    else if (c->client != HANDLE_NONE && (c->out.len || !buf_ok(&c->out)))
+    else if (c->client != HANDLE_NONE && c->out.len)
         send_items(c);
-    if (c->client == HANDLE_NONE && !goes_on && !c->keyed)
+    if (c->client == HANDLE_NONE && !goes_on && !c->key.name)
         call_free(c);
 }
 
@@ -383,14 +463,20 @@ static struct api_call *call_new(const struct api_visit *v, const struct api_ord
     for (size_t i = 0; i < v->role_texts.len; i++)
         roles += v->role_texts.ptr[i] == '\0';
     size_t texts = who->user_id.len + who->ip_address.len + who->device_id.len + who->traceparent.len +
-                   v->role_texts.len + v->id.len + v->res->headers.len + order->notes[0].len + order->notes[1].len;
+                   v->role_texts.len + v->id.len + v->res->headers.len;
     texts += who->claims.len + who->assigns.len;
     struct api_call *c = malloc(sizeof(*c) + roles * sizeof(struct slice) + texts);
-    if (!c)
+    if (!c) {
+        free(order->context);
         return NULL;
+    }
     char *at = (char *)(c->roles + roles);
-    *c = (struct api_call){
-        .endpoint = v->endpoint, .format = order->format, .detached = order->detached, .timer.fn = on_timer};
+    *c = (struct api_call){.endpoint = v->endpoint,
+                           .format = order->format,
+                           .context = order->context,
+                           .may_detach = order->may_detach,
+                           .timer.fn = on_timer,
+                           .step.fn = on_step};
     c->who.user_id = slice_keep(&at, who->user_id);
     c->who.ip_address = slice_keep(&at, who->ip_address);
     c->who.device_id = slice_keep(&at, who->device_id);
@@ -402,12 +488,9 @@ static struct api_call *call_new(const struct api_visit *v, const struct api_ord
         c->roles[c->who.roles_count++] = slice_split(&rest, '\0');
     c->id = slice_keep(&at, v->id);
     c->headers = slice_keep(&at, buf_slice(&v->res->headers));
-    c->notes[0] = slice_keep(&at, order->notes[0]);
-    c->notes[1] = slice_keep(&at, order->notes[1]);
     c->result.limit = v->endpoint->api->o.config->requests.max_result_bytes;
-    c->modern = order->modern;
     list_init(&c->ready);
-    list_init(&c->listens);
+    list_init(&c->unformatted);
     list_append(&v->endpoint->api->calls, &c->all);
     return c;
 }
@@ -488,12 +571,10 @@ void api_call_start(const struct api_visit *v, const struct api_order *order)
         api_call_end(c, API_UNAVAILABLE, unavailable);
         c->outcome.can_retry = true;
     }
-    if (order->key && c) {
+    if (order->key && c)
         c->key = *order->key;
-        c->keyed = true;
-    } else if (order->key) {
+    else if (order->key)
         idempotency_forget(&api->keys, order->key);
-    }
 }
 
 /* Tells whether the sockets of the call's user have this id. */
@@ -512,7 +593,7 @@ static uint32_t on_disconnect(void *ctx, struct slice id, struct slice user)
     uint32_t count = 0;
     for (struct list *at = api->calls.next; at != &api->calls; at = at->next) {
         struct api_call *c = container_of(at, struct api_call, all);
-        if (!c->is_stream || c->ended || !c->who.user_id.len ||
+        if (!c->is_stream || api_call_has_ended(c) || !c->who.user_id.len ||
             !(id.ptr ? has_id(c, id) : slice_eq(user, c->who.user_id)))
             continue;
         api_call_end(c, API_UNAUTHENTICATED, "\"the user was disconnected\"");
@@ -525,6 +606,7 @@ void api_calls_init(struct api *api)
 {
     list_init(&api->calls);
     list_init(&api->ready);
+    list_init(&api->unformatted);
     api->flush.fn = on_flush;
     lasting_init(&api->collected, api->o.config->requests.max_kept_bytes);
     api->watch = (struct caller_watch){on_disconnect, api};
@@ -534,6 +616,7 @@ void api_calls_init(struct api *api)
 void api_calls_fini(struct api *api)
 {
     caller_set_watch(api->o.edge, NULL);
+    api_large_fini(api);
     while (!list_empty(&api->calls)) {
         struct api_call *c = container_of(list_pop(&api->calls), struct api_call, all);
         drop_client(c);

@@ -42,6 +42,8 @@ struct api {
     struct timer flush;
     struct lasting collected; /* These are the bytes of streams that become one result. */
     struct list listeners;    /* These calls are subscriptions; see mcp_tools.c. */
+    struct api_job *job;      /* It formats a large value on another thread, or is NULL. */
+    struct list unformatted;  /* These calls wait for that thread. */
     struct timer tools_timer;
     uint64_t tools_inputs, tools_hash;
     bool told_undescribed; /* The log has said that tools lack a description. */
@@ -115,6 +117,12 @@ struct api_format {
     void (*item)(const struct api_call *c, struct slice json, struct buf *out);
     /* Appends what follows the last item. */
     void (*end)(const struct api_call *c, const struct api_outcome *outcome, struct buf *out);
+    /* Appends the body that answer() makes of a result. It is NULL if that is the result itself. For large values it
+     * is called on another thread, as are item() and end(). */
+    void (*result)(const struct api_call *c, const struct api_outcome *outcome, struct buf *out);
+    /* Releases what the call's context refers to. It may be NULL. */
+    void (*release)(struct api_call *c);
+    bool endless;  /* The stream goes on until its client leaves or the gateway drains. */
     bool tagged;   /* A result has an ETag: answer() finds the hash of its JSON in the call. */
     bool events;   /* Items are server-sent events, or else lines of JSON. */
     bool collects; /* The result of a stream is the array of its items. */
@@ -127,41 +135,58 @@ struct api_order {
     struct slice version;              /* With ptr NULL it is the latest. */
     const struct fun_config *fc;       /* It is NULL if the store has no such function. */
     struct slice args;                 /* This is a checked object, or empty. */
-    struct slice notes[2];             /* These are for the format. */
+    void *context;                     /* It is NULL or from malloc(), and passes to the call. */
     uint32_t timeout_ms;               /* With 0 only the function's own timeout holds. */
-    bool modern;                       /* This is for the format too. */
-    bool detached;                     /* An async function is answered with 202. */
+    bool may_detach;                   /* An async function is answered with 202. */
     const struct idempotency_key *key; /* It is entered as running, or NULL. */
+};
+
+enum api_call_state {
+    CALL_STARTED,
+    CALL_RESPONDED,     /* The pipeline has given a Response that is no outcome, and its reply follows. */
+    CALL_RUNNING,       /* The reply has come, and the client waits for items or the outcome. */
+    CALL_DETACHED,      /* The reply has come, and the client gets 202 while the function runs on. */
+    CALL_ENDED,         /* From here on there is an outcome. */
+    CALL_BAD_ARGUMENTS, /* The reply may still say what is wrong with them. */
+    CALL_COLLECTING,    /* A stream has ended well, and its result is made when its last item is formatted. */
+    CALL_FORMATTED,     /* The large result has gone to api_large_format(). */
 };
 
 struct api_call {
     struct api_endpoint *endpoint;
     const struct api_format *format;
-    struct list all, ready, listens;
+    void *context; /* Only the format knows what it is. */
+    enum api_call_state state;
+    struct list all, ready, unformatted;
     handle_t client; /* It is HANDLE_NONE when the response is complete, or its client has gone. */
     handle_t run;    /* It is HANDLE_NONE when the pipeline has finished. */
     struct asker *asker;
-    struct gate_user *seat;     /* A subscription counts as a socket of this user. */
-    struct docs_waiter docs;    /* A list of tools waits for their descriptions. */
     struct timer timer;         /* It is due at the deadline, or for the next sign of life. */
+    struct timer step;          /* It has the call looked at again in a later turn of the loop. */
     uint64_t deadline_us;       /* It is 0 without a deadline. */
     struct api_outcome outcome; /* Its text is in result. */
     struct buf result;
-    struct blob *large; /* Unless it is NULL, it has the JSON of the result in place of that. */
-    struct buf out;     /* These items have not been given to the HTTP server. */
-    size_t collected;
-    size_t hashed; /* So many bytes of the result are in hash. */
+    struct blob *large;   /* Unless it is NULL, it has the JSON of the result in place of that. */
+    struct buf collected; /* The items so far, as an array without its end. */
+    size_t quota;         /* So many bytes of api->collected are taken for them. */
+    struct buf out;       /* These items have not been given to the HTTP server. */
+    struct blob *item;    /* This large item has not been formatted. */
+    struct blob *text;    /* This is the formatted form of a large item or result. */
+    size_t done;          /* So many bytes of text have been sent, or of the result are in hash. */
     uint64_t hash;
     uint32_t items;
-    bool ended;     /* There is an outcome. */
-    bool responded; /* The pipeline has given a Response, */
-    bool replied;   /* and its reply. */
-    bool is_stream, is_open, detached, keyed, modern, subscribes, bad_arguments;
-    struct idempotency_key key;
-    struct slice id, headers, notes[2];
+    bool may_detach, is_stream;
+    bool is_open;               /* The head of a streamed response has been sent. */
+    struct idempotency_key key; /* Its name is 0 unless it is entered as running. */
+    struct slice id, headers;
     struct session who;
     struct slice roles[]; /* The texts follow. */
 };
+
+static inline bool api_call_has_ended(const struct api_call *c)
+{
+    return c->state >= CALL_ENDED;
+}
 
 /* Holds the request and runs the function. If that cannot be done, v->res is the answer. */
 void api_call_start(const struct api_visit *v, const struct api_order *order);
@@ -172,12 +197,37 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
 void api_call_send(struct api_call *c);
 /* Gives the call its outcome, unless it has one, and has that sent. message is a JSON string. */
 void api_call_end(struct api_call *c, enum api_code code, const char *message);
+/* Gives the call its outcome from the JSON in c->large, or else in c->result, and has that sent. */
+void api_call_set_outcome(struct api_call *c, enum api_code code, bool can_retry);
+/* Adds an item to the collected ones and to out, as far as the format wants either. */
+void api_call_put_item(struct api_call *c, struct slice json, struct buf *out);
+/* Tells whether the outcome ends a streamed response, and is not a whole one. */
+bool api_call_ends_stream(const struct api_call *c, const struct api_outcome *outcome);
 /* Prepares api->calls. */
 void api_calls_init(struct api *api);
 /* Drops all calls with their clients. */
 void api_calls_fini(struct api *api);
 
+/* ---- api_large.c ---- */
+
+/* Has c->item, or else the result, formatted on another thread. Until api_large_has() turns false, the call is not
+ * freed and gets no item. Then c->text has the text, or c->out has failed, and api_call_send() was called. */
+void api_large_format(struct api_call *c);
+bool api_large_has(const struct api_call *c);
+/* Waits for the other thread, and forgets the calls that wait for it. */
+void api_large_fini(struct api *api);
+
 /* ---- mcp_tools.c ---- */
+
+/* The context of MCP's calls. */
+struct mcp_call {
+    struct api_call *call;
+    struct slice id, progress_token, cursor;
+    bool modern;
+    struct docs_waiter docs; /* A list of tools waits for their descriptions. */
+    struct list listens;     /* A subscription is in api->listeners, */
+    struct gate_user *user;  /* and counts as a socket of this user. */
+};
 
 /* Returns the function that a tool's name stands for, or NULL. */
 const struct fun_config *mcp_tool_find(const struct api *api, struct slice name);
@@ -186,9 +236,9 @@ bool mcp_tool_awaited(const struct api *api, struct slice name);
 /* Tells whether a list of tools would mislead, because a service has not been loaded yet. A service that is down does
  * not hold back the tools of others, unless it is required. */
 bool mcp_tools_awaited(const struct api *api);
-/* Appends the members "tools" and, unless it is the last page, "nextCursor". The page begins behind the name `after`.
+/* Appends the members "tools" and, unless it is the last page, "nextCursor". The page begins behind the cursor.
  * Returns false, and the caller drops the text, if the documentation of a tool is still on its way. */
-bool mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out);
+bool mcp_tools_put(const struct api_call *c, struct buf *out);
 /* From now on the format of the call gets an empty item whenever the tools have changed. */
 void mcp_tools_watch(struct api_call *c);
 

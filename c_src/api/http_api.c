@@ -3,6 +3,7 @@
 
 #include "api_query.h"
 #include "api_request.h"
+#include "base/text.h"
 
 /* This is the id of the last event of a stream by GET. */
 #define LAST_ID "end"
@@ -14,7 +15,7 @@ static void put_answer(const struct api_call *c, const struct api_outcome *outco
     api_put_outcome(c->endpoint, res->large ? &without_body : outcome, c->id, res);
 }
 
-/* The first note is the request's If-None-Match. The tag is weak, since the body may be compressed. */
+/* The context is the request's If-None-Match. The tag is weak, since the body may be compressed. */
 static void put_tagged_answer(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
 {
     char etag[] = "\"0123456789abcdef\"";
@@ -26,7 +27,7 @@ static void put_tagged_answer(const struct api_call *c, const struct api_outcome
     buf_puts(&res->headers, "etag: W/");
     buf_puts(&res->headers, etag);
     buf_puts(&res->headers, "\r\n");
-    if (api_has_etag(c->notes[0], slice_str(etag)))
+    if (api_has_etag(slice_optional(c->context), slice_str(etag)))
         res->status = 304;
 }
 
@@ -81,12 +82,17 @@ static const struct api_format get_lines = {
 
 /* ---- Idempotency-Key ---- */
 
-static void replay(const struct api_visit *v, const struct buf *kept)
+/* The call sends a large answer without a further copy. */
+static void replay(const struct api_visit *v, const struct api_order *order, uint8_t code, struct buf *kept)
 {
-    const struct api_outcome outcome = {(enum api_code)kept->data[0], false, slice_make(kept->data + 1, kept->len - 1)};
     metric_inc(v->endpoint->api->o.metrics, METRIC_API_REPLAYS);
     buf_puts(&v->res->headers, "idempotent-replayed: true\r\n");
-    api_put_outcome(v->endpoint, &outcome, v->id, v->res);
+    struct api_call *c = api_call_open(v, order);
+    if (!c)
+        return;
+    c->result = *kept;
+    buf_init(kept, 0);
+    api_call_set_outcome(c, (enum api_code)code, false);
 }
 
 /* An answer may depend on the claims and assigns that the function is told, so it is replayed only for the same. */
@@ -122,6 +128,7 @@ static bool enter_key(const struct api_visit *v, const struct api_order *order, 
     };
     const struct api *api = v->endpoint->api;
     struct buf kept = {0};
+    uint8_t code = 0;
     if (order->fc && order->fc->response_type == RESPONSE_STREAM)
         return api_refuse(v, API_INVALID, "a stream cannot have an Idempotency-Key");
     const struct idempotency_texts texts = {.is_user = v->who.user_id.len > 0,
@@ -134,9 +141,9 @@ static bool enter_key(const struct api_visit *v, const struct api_order *order, 
     *key = idempotency_key_make(&api->keys, &texts);
     if (!add_caller(v, key))
         return api_refuse(v, API_UNAVAILABLE, failure_rows[FAILURE_UNAVAILABLE].text);
-    enum idempotency_state state = idempotency_begin(&api->keys, key, api->o.timers->now_us, &kept);
+    enum idempotency_state state = idempotency_begin(&api->keys, key, api->o.timers->now_us, &code, &kept);
     if (state == IDEMPOTENCY_ANSWERED && buf_ok(&kept)) {
-        replay(v, &kept);
+        replay(v, order, code, &kept);
     } else if (state != IDEMPOTENCY_NEW) {
         metric_inc(api->o.metrics, METRIC_API_REFUSED);
         api_put_outcome(v->endpoint, &refusals[buf_ok(&kept) ? state : IDEMPOTENCY_FULL], v->id, v->res);
@@ -207,7 +214,6 @@ static void get(const struct api_visit *v, struct api_order *order)
     const struct http_head *h = v->req->head;
     bool is_stream = order->fc && order->fc->response_type == RESPONSE_STREAM;
     order->format = order->format->events ? &get_events : &get_lines;
-    order->notes[0] = api_header(h, "if-none-match");
     order->key = NULL;
     if (is_stream && slice_is(h->method, "HEAD")) {
         buf_puts(&v->res->headers, "allow: GET, POST, OPTIONS\r\n");
@@ -215,6 +221,8 @@ static void get(const struct api_visit *v, struct api_order *order)
     } else if (is_stream && slice_is(api_header(h, "last-event-id"), LAST_ID)) {
         v->res->status = 204;
     } else if (read_query(v, order)) {
+        struct slice tags = api_header(h, "if-none-match");
+        order->context = tags.len ? slice_dup(tags) : NULL;
         api_call_start(v, order);
     }
 }
@@ -232,7 +240,7 @@ static void call(const struct api_visit *v, struct slice path)
     struct api_order order = {.format = r.events ? &as_events : &as_lines,
                               .version = r.has_version ? buf_slice(&api->version) : SLICE_NONE,
                               .timeout_ms = r.timeout_ms,
-                              .detached = r.detached,
+                              .may_detach = r.detached,
                               .key = r.key.ptr ? &key : NULL};
     if (!find_function(v, path, &order))
         return;

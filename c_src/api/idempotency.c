@@ -1,13 +1,14 @@
 /*
- * idempotency.c: see idempotency.h. A key is a record whose queue is the answer. An owner is a record whose queue has a
- * charge for each of its answered keys, the oldest first. Running keys are not charged: the limits on requests in
- * flight bound them.
+ * idempotency.c: see idempotency.h. A key is a record whose queue is the code and the answer. An owner is a record
+ * whose queue has a charge for each of its answered keys, the oldest first. Running keys are not charged: the limits on
+ * requests in flight bound them.
  */
 #include "idempotency.h"
 
 #include <signal.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "json_hash.h"
 
 enum { REQUEST, ANSWERED, LENGTH }; /* the state of a key */
@@ -107,7 +108,7 @@ static void charge(const struct idempotency *s, uint64_t owner, size_t bytes, ui
 }
 
 static enum idempotency_state recall(const struct idempotency *s, const struct shared_record *r,
-                                     const struct idempotency_key *key, struct buf *answer)
+                                     const struct idempotency_key *key, uint8_t *code, struct buf *answer)
 {
     bool may_be_same = key->value && (!r->state[ANSWERED] || r->state[ANSWERED] == key->value);
     if (r->state[REQUEST] != key->request && !may_be_same)
@@ -119,13 +120,15 @@ static enum idempotency_state recall(const struct idempotency *s, const struct s
     uint8_t *to = buf_reserve(answer, r->state[LENGTH]);
     if (to) {
         shared_table_read(s->table, r, to, r->state[LENGTH]);
-        answer->len += r->state[LENGTH];
+        *code = to[0];
+        memmove(to, to + 1, r->state[LENGTH] - 1);
+        answer->len += r->state[LENGTH] - 1;
     }
     return IDEMPOTENCY_ANSWERED;
 }
 
 enum idempotency_state idempotency_begin(const struct idempotency *s, const struct idempotency_key *key,
-                                         uint64_t now_us, struct buf *answer)
+                                         uint64_t now_us, uint8_t *code, struct buf *answer)
 {
     enum idempotency_state state = IDEMPOTENCY_FULL;
     if (!shared_table_lock(s->table))
@@ -136,7 +139,7 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, const stru
         r = NULL;
     }
     if (r) {
-        state = recall(s, r, key, answer);
+        state = recall(s, r, key, code, answer);
     } else if (fits(s, key->owner, shared_table_cost(NULL, 1), now_us)) {
         r = shared_table_add(s->table, key->name);
         if (r) {
@@ -157,15 +160,21 @@ static struct shared_record *find_running(const struct idempotency *s, const str
 }
 
 /* Without the lock the key stays running, which never lets a request run twice. */
-void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us,
+void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
                         struct slice answer)
 {
+    uint8_t word[8] = {code}; /* The table appends whole words. */
+    size_t first = answer.len < sizeof(word) - 1 ? answer.len : sizeof(word) - 1;
+    if (first)
+        memcpy(word + 1, answer.ptr, first);
     if (!shared_table_lock(s->table))
         return;
-    bool has_room = answer.len && fits(s, key->owner, shared_table_cost(NULL, answer.len), now_us);
+    bool has_room = fits(s, key->owner, shared_table_cost(NULL, 1 + answer.len), now_us);
     struct shared_record *r = find_running(s, key);
     if (r) {
-        size_t kept = has_room && shared_table_append(s->table, r, answer) ? answer.len : 0;
+        has_room = has_room && shared_table_append(s->table, r, slice_make(word, 1 + first)) &&
+                   (first == answer.len || shared_table_append(s->table, r, slice_drop(answer, first)));
+        size_t kept = has_room ? 1 + answer.len : 0;
         r->state[LENGTH] = kept;
         r->state[ANSWERED] = key->value ? key->value : 1;
         r->expires_us = now_us + s->ttl_us;

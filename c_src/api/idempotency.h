@@ -48,9 +48,9 @@ struct idempotency_key idempotency_key_make(const struct idempotency *s, const s
 void idempotency_key_add(const struct idempotency *s, struct idempotency_key *key, struct slice bytes);
 /* Looks the key up, and enters it as running if it is new. */
 enum idempotency_state idempotency_begin(const struct idempotency *s, const struct idempotency_key *key,
-                                         uint64_t now_us, struct buf *answer);
-/* Keeps the answer of a running key for ttl_us, if it fits. An empty one counts as not kept. */
-void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us,
+                                         uint64_t now_us, uint8_t *code, struct buf *answer);
+/* Keeps the answer of a running key and its code for ttl_us, if they fit. */
+void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
                         struct slice answer);
 /* Frees a running key whose request has had no effect. */
 void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key);

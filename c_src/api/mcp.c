@@ -1,8 +1,9 @@
 /*
- * mcp.c: the route of the Model Context Protocol over Streamable HTTP, without sessions. The first note of each
- * call is the id of its request; the second is a progress token or a cursor.
+ * mcp.c: the route of the Model Context Protocol over Streamable HTTP, without sessions.
  */
 #include "api_internal.h"
+
+#include <stdlib.h>
 
 #include "base/text.h"
 #include "codec/toon.h"
@@ -15,6 +16,35 @@
 static bool is_strict(const struct api *api)
 {
     return is_on(api->o.config->mcp.strict);
+}
+
+static struct mcp_call *mcp_of(const struct api_call *c)
+{
+    return c->context;
+}
+
+/* Returns the context for a call, or NULL when the request has been refused. */
+static struct mcp_call *context_new(const struct api_visit *v, const struct mcp_request *r)
+{
+    struct mcp_call *m = malloc(sizeof(*m) + r->id.len + r->progress_token.len + r->name.len);
+    if (!m) {
+        api_refuse(v, API_UNAVAILABLE, failure_rows[FAILURE_UNAVAILABLE].text);
+        return NULL;
+    }
+    char *at = (char *)(m + 1);
+    *m = (struct mcp_call){.modern = r->modern};
+    m->id = slice_keep(&at, r->id);
+    m->progress_token = slice_keep(&at, r->progress_token);
+    m->cursor = slice_keep(&at, r->name);
+    list_init(&m->listens);
+    return m;
+}
+
+static void release(struct api_call *c)
+{
+    function_docs_cancel(&mcp_of(c)->docs);
+    list_remove(&mcp_of(c)->listens);
+    gate_user_leave(c->endpoint->api->gate, mcp_of(c)->user);
 }
 
 /* ---- JSON-RPC ---- */
@@ -131,7 +161,7 @@ static void put_typed_error(const struct api_call *c, const struct api_outcome *
 /* An error is a result too, so that the model can mend its call. */
 static void put_result(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
 {
-    begin_result(out, c->notes[0], c->modern);
+    begin_result(out, mcp_of(c)->id, mcp_of(c)->modern);
     buf_puts(out, "\"content\":[{\"type\":\"text\",\"text\":");
     if (outcome->code == API_OK)
         put_text(c, outcome->json, out);
@@ -140,7 +170,7 @@ static void put_result(const struct api_call *c, const struct api_outcome *outco
     else
         buf_add_slice(out, outcome->code == API_ACCEPTED ? SLICE_LIT("\"accepted\"") : outcome->json);
     buf_puts(out, api_is_error(outcome->code) ? "}],\"isError\":true" : "}],\"isError\":false");
-    if (outcome->code == API_OK && (c->modern || json_kind(outcome->json) == JSON_OBJECT)) {
+    if (outcome->code == API_OK && (mcp_of(c)->modern || json_kind(outcome->json) == JSON_OBJECT)) {
         buf_puts(out, ",\"structuredContent\":");
         api_put_on_one_line(out, outcome->json);
     }
@@ -150,13 +180,15 @@ static void put_result(const struct api_call *c, const struct api_outcome *outco
 static void answer_call(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)
 {
     res->content_type = "application/json";
-    put_result(c, outcome, &res->body);
+    res->large = c->text;
+    if (!res->large)
+        put_result(c, outcome, &res->body);
 }
 
 static void put_progress(const struct api_call *c, struct slice json, struct buf *out)
 {
     buf_puts(out, "data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/progress\",\"params\":{\"progressToken\":");
-    buf_add_slice(out, c->notes[1]);
+    buf_add_slice(out, mcp_of(c)->progress_token);
     buf_printf(out, ",\"progress\":%u,\"message\":", c->items);
     put_text(c, json, out);
     buf_puts(out, "}}\n\n");
@@ -181,9 +213,13 @@ static struct slice lacking_scope(const struct api_visit *v, const struct fun_co
 
 static void call_tool(struct api_visit *v, const struct mcp_request *r)
 {
-    static const struct api_format plain = {.answer = answer_call, .collects = true};
-    static const struct api_format with_progress = {
-        .answer = answer_call, .item = put_progress, .end = put_result_event, .events = true, .collects = true};
+    static const struct api_format plain = {.answer = answer_call, .result = put_result, .collects = true};
+    static const struct api_format with_progress = {.answer = answer_call,
+                                                    .item = put_progress,
+                                                    .end = put_result_event,
+                                                    .result = put_result,
+                                                    .events = true,
+                                                    .collects = true};
     const struct fun_config *fc = mcp_tool_find(v->endpoint->api, r->name);
     struct trace_context trace;
     if (!fc) {
@@ -205,9 +241,9 @@ static void call_tool(struct api_visit *v, const struct mcp_request *r)
                                     .function = fc->request_type,
                                     .fc = fc,
                                     .args = r->arguments,
-                                    .notes = {r->id, r->progress_token},
-                                    .modern = r->modern};
-    api_call_start(v, &order);
+                                    .context = context_new(v, r)};
+    if (order.context)
+        api_call_start(v, &order);
 }
 
 /* ---- tools/list ---- */
@@ -216,31 +252,32 @@ static void answer_list(const struct api_call *c, const struct api_outcome *outc
 {
     (void)outcome;
     res->content_type = "application/json";
-    begin_result(&res->body, c->notes[0], c->modern);
-    if (!mcp_tools_put(c, c->notes[1], &res->body)) {
-        refuse_for_now(c->endpoint->api, c->notes[0], res);
+    begin_result(&res->body, mcp_of(c)->id, mcp_of(c)->modern);
+    if (!mcp_tools_put(c, &res->body)) {
+        refuse_for_now(c->endpoint->api, mcp_of(c)->id, res);
         return;
     }
-    if (c->modern)
+    if (mcp_of(c)->modern)
         put_cache_hint(&res->body, c->endpoint->api);
     buf_puts(&res->body, "}}");
 }
 
 static void on_docs(struct docs_waiter *w)
 {
-    api_call_end(container_of(w, struct api_call, docs), API_OK, "null");
+    api_call_end(container_of(w, struct mcp_call, docs)->call, API_OK, "null");
 }
 
 static void list_tools(const struct api_visit *v, const struct mcp_request *r)
 {
-    static const struct api_format format = {.answer = answer_list};
-    const struct api_order order = {.format = &format, .notes = {r->id, r->name}, .modern = r->modern};
-    struct api_call *c = api_call_open(v, &order);
+    static const struct api_format format = {.answer = answer_list, .release = release};
+    struct mcp_call *m = context_new(v, r);
+    struct api_call *c = m ? api_call_open(v, &(struct api_order){.format = &format, .context = m}) : NULL;
     if (!c)
         return;
-    c->docs.ready = on_docs;
-    if (function_docs_refresh(v->endpoint->api->o.docs, &c->docs))
-        on_docs(&c->docs);
+    m->call = c;
+    m->docs.ready = on_docs;
+    if (function_docs_refresh(v->endpoint->api->o.docs, &m->docs))
+        on_docs(&m->docs);
 }
 
 /* ---- subscriptions/listen ---- */
@@ -249,7 +286,7 @@ static void put_notification(const struct api_call *c, const char *method, const
 {
     buf_printf(out, "data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/%s\",\"params\":{%s" SUBSCRIPTION_META,
                method, more);
-    buf_add_slice(out, c->notes[0]);
+    buf_add_slice(out, mcp_of(c)->id);
     buf_puts(out, "}}}\n\n");
 }
 
@@ -263,9 +300,9 @@ static void put_listen_result(const struct api_call *c, const struct api_outcome
 {
     (void)outcome;
     buf_puts(out, "data: ");
-    begin_result(out, c->notes[0], true);
+    begin_result(out, mcp_of(c)->id, true);
     buf_puts(out, SUBSCRIPTION_META);
-    buf_add_slice(out, c->notes[0]);
+    buf_add_slice(out, mcp_of(c)->id);
     buf_puts(out, "}}}\n\n");
 }
 
@@ -273,21 +310,23 @@ static void put_listen_result(const struct api_call *c, const struct api_outcome
  */
 static void listen_for_changes(const struct api_visit *v, const struct mcp_request *r)
 {
-    static const struct api_format format = {.item = put_change, .end = put_listen_result, .events = true};
-    const struct api_order order = {.format = &format, .notes = {r->id}, .modern = true};
+    static const struct api_format format = {
+        .item = put_change, .end = put_listen_result, .release = release, .endless = true, .events = true};
     struct api *api = v->endpoint->api;
-    struct gate_user *seat = v->who.user_id.len ? gate_user_enter(api->gate, v->who.user_id, v->who.ip_address) : NULL;
-    if (v->who.user_id.len && !seat) {
+    struct gate_user *user = v->who.user_id.len ? gate_user_enter(api->gate, v->who.user_id, v->who.ip_address) : NULL;
+    if (v->who.user_id.len && !user) {
         api_refuse(v, API_EXHAUSTED, "this user has too many sockets and subscriptions");
         return;
     }
-    struct api_call *c = api_call_open(v, &order);
+    struct mcp_call *m = context_new(v, r);
+    struct api_call *c = m ? api_call_open(v, &(struct api_order){.format = &format, .context = m}) : NULL;
     if (!c) {
-        gate_user_leave(api->gate, seat);
+        gate_user_leave(api->gate, user);
         return;
     }
-    c->seat = seat;
-    c->is_stream = c->subscribes = true;
+    m->call = c;
+    m->user = user;
+    c->is_stream = true;
     put_notification(c, "subscriptions/acknowledged",
                      r->wants_tool_changes ? "\"notifications\":{\"toolsListChanged\":true}," : "\"notifications\":{},",
                      &c->out);

@@ -174,7 +174,8 @@ static bool has_output_schema(const struct api_call *c, const struct fun_config 
 {
     return !is_on(c->endpoint->api->o.config->mcp.strict) && schema.len && json_kind(schema) == JSON_OBJECT &&
            (fc->response_type == RESPONSE_SYNC || fc->response_type == RESPONSE_ASYNC) &&
-           (c->modern || slice_is(json_member(schema, SLICE_LIT("type")), "\"object\""));
+           (((const struct mcp_call *)c->context)->modern ||
+            slice_is(json_member(schema, SLICE_LIT("type")), "\"object\""));
 }
 
 /* A model chooses tools by their descriptions, and some clients refuse a tool without one. */
@@ -228,8 +229,9 @@ static void put_tool(const struct api_call *c, const struct tool *t, struct buf 
     buf_putc(out, '}');
 }
 
-bool mcp_tools_put(const struct api_call *c, struct slice after, struct buf *out)
+bool mcp_tools_put(const struct api_call *c, struct buf *out)
 {
+    const struct slice after = ((const struct mcp_call *)c->context)->cursor;
     struct tool page[PAGE_TOOLS + 1];
     size_t count = choose_tools(c, after, page, ARRAY_SIZE(page));
     size_t n = 0;
@@ -279,7 +281,7 @@ static void on_watch(struct timer *t)
     if (!tools_have_changed(api))
         return;
     for (struct list *at = api->listeners.next; at != &api->listeners; at = at->next) {
-        struct api_call *c = container_of(at, struct api_call, listens);
+        struct api_call *c = container_of(at, struct mcp_call, listens)->call;
         c->format->item(c, SLICE_NONE, &c->out);
         api_call_send(c);
     }
@@ -290,7 +292,7 @@ void mcp_tools_watch(struct api_call *c)
     struct api *api = c->endpoint->api;
     if (list_empty(&api->listeners))
         (void)tools_have_changed(api);
-    list_append(&api->listeners, &c->listens);
+    list_append(&api->listeners, &((struct mcp_call *)c->context)->listens);
     api->tools_timer.fn = on_watch;
     if (!timer_armed(&api->tools_timer) && timer_arm_in(api->o.timers, &api->tools_timer, WATCH_US) != BG_OK)
         api_call_end(c, API_OK, "null");

@@ -479,7 +479,8 @@ static int start_gateway(struct server *s, struct err *e)
 static int start_api(struct server *s, struct err *e)
 {
     struct api_options o = {.config = s->config, .live = &s->live, .sockets = s->sockets, .edge = s->edge,
-                                  .executor = s->executor, .docs = s->docs, .db = s->db, .timers = &s->timers,
+                                  .executor = s->executor, .docs = s->docs, .db = s->db, .loop = &s->loop,
+                                                                                         .timers = &s->timers,
                                   .metrics = &s->metrics, .puller = s->puller,
                                   .limits = &s->limits, .gather = &s->gather, .json = json_limits(s)};
     if (!s->config->http_api.path && !s->config->mcp.path)

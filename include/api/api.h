@@ -10,6 +10,7 @@ struct config_puller;
 struct executor;
 struct function_docs;
 struct shared_memory;
+struct uv_loop_s;
 
 /* Everything is borrowed until api_free(). */
 struct api_options {
@@ -22,6 +23,7 @@ struct api_options {
     const struct config_puller *puller;
     struct function_docs *docs;
     const struct shared_memory *memory; /* The HTTP API keeps its idempotency keys there. */
+    struct uv_loop_s *loop;
     struct timers *timers;
     struct metrics *metrics;
     struct client_limits *limits;

@@ -1,5 +1,5 @@
 // `make bench ONLY=large`: the longest turn of the loop for the largest messages that the default limits allow, plain,
-// compressed and with TLS, and results also by HTTP and by long polling. CASES=result runs some.
+// compressed and with TLS, and results also by HTTP, by MCP and by long polling. CASES=result runs some.
 "use strict";
 const { once } = require("node:events");
 const WebSocket = require("ws");
@@ -15,10 +15,12 @@ const ROW_BYTES = 78; // at most, as JSON
 const SERVICE = `defmodule Large do
   def rows(n), do: for(i <- 1..n, do: ${ROW})
   def result(n), do: {:ok, :persistent_term.get(n)}
+  def feed(n, %{stream_pid: pid}), do: (send(pid, {:last_result, :persistent_term.get(n)}) && {:ok, 0})
   def configs(service) do
     {:ok, all} = TestService.Supporter.get_config(service)
     big = Enum.find(all, &(&1.request_type == "big"))
-    {:ok, [big, %{big | request_type: "rows", mfa: {Large, :result, []}, timeout: 60_000}]}
+    rows = %{big | request_type: "rows", mfa: {Large, :result, []}, timeout: 60_000}
+    {:ok, [big, rows, %{rows | request_type: "feed", mfa: {Large, :feed, []}, response_type: :stream, request_info: true}]}
   end
 end`.replaceAll("\n", "; ").replaceAll("do; ", "do ");
 
@@ -32,6 +34,7 @@ sockets:
     channels: [{topic: "api:*", event: api}, {topic: "news:*", broadcasts: true}]}
   - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}
 http_api: {path: /api, socket: /open}
+mcp: {path: /mcp, socket: /open, functions: ["user_service/*"]}
 limits: {bytes_per_s: 1000000000, bytes_per_s_per_address: 1000000000}
 `;
 
@@ -43,10 +46,13 @@ async function open(url, options) {
   return conn.join("news:1", "2");
 }
 
-function byHttp(gateway) {
-  const call = async (type, n) => {
-    const { status } = await post(gateway, `/api/user_service/${type}`, { n }, { authorization: null });
-    if (status !== 200) throw new Error(`not the large result: ${status}`);
+// requests(n) returns the path, the body and the headers of each request.
+function byHttp(gateway, requests) {
+  const call = async (n, bytes) => {
+    for (const [path, body, headers] of requests(n)) {
+      const { size, status } = await post(gateway, path, body, { authorization: null, ...headers });
+      if (size < bytes * 0.8 && status !== 409) throw new Error(`not the large result: ${status}`);
+    }
   };
   return { post: call, terminate() {} };
 }
@@ -57,7 +63,7 @@ async function receive(conn, bytes) {
 }
 
 async function result(conn, type, n, bytes) {
-  if (conn.post) return conn.post(type, n);
+  if (conn.post) return conn.post(n, bytes);
   const call = { service: "user_service", request_type: type, request_id: "r", args: { n } };
   conn.send(["1", "9", "api:lobby", "api", call]);
   await receive(conn, bytes);
@@ -67,7 +73,7 @@ async function result(conn, type, n, bytes) {
 async function cases(svc) {
   const count = (bytes) => Math.floor(bytes / ROW_BYTES);
   const all = { "result, a string of 66 MB": (conn) => result(conn, "big", 66e6, 66e6) };
-  for (const mb of [1, 8, 66]) {
+  for (const mb of [1, 8, 24, 66]) {
     const n = count(mb * 1e6);
     await svc.run(`:persistent_term.put(${n}, Large.rows(${n}))`, 60000);
     all[`result, ${mb} MB of rows`] = (conn) => result(conn, "rows", n, mb * 1e6);
@@ -101,14 +107,22 @@ async function main(run) {
   };
   const waysOfResults = {
     ...ways,
-    HTTP: () => byHttp(gateway),
+    HTTP: () => byHttp(gateway, (n) => [["/api/user_service/rows", { n }]]),
+    "stream item": () => byHttp(gateway, (n) => [["/api/user_service/feed", { n }]]),
+    "kept and repeated": () =>
+      byHttp(gateway, (n) => Array(2).fill(["/api/user_service/rows", { n }, { "idempotency-key": `k${n}` }])),
+    MCP: () =>
+      byHttp(gateway, (n) => {
+        const params = { name: "user_service.rows", arguments: { n } };
+        return [["/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }]];
+      }),
     "long polling": async () => (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0")).join(),
   };
   console.log("large: the longest turn of the loop in milliseconds (budget 20)");
   for (const [what, act] of Object.entries(await cases(svc))) {
     if (!what.includes(process.env.CASES || "")) continue;
     const figures = [];
-    for (const [way, connect] of Object.entries(/result, (8|66) MB/.test(what) ? waysOfResults : ways)) {
+    for (const [way, connect] of Object.entries(/result, (8|24|66) MB/.test(what) ? waysOfResults : ways)) {
       const conn = await connect();
       await sleep(2000 - (Number(process.hrtime.bigint() / 1000000n) % 1000)); // The meter forgets whole seconds.
       const longest = watchTurns(svc);

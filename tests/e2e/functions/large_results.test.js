@@ -7,7 +7,7 @@ const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
 const { Run, config, eventually } = require("../harness");
-const { post } = require("../support/http_client");
+const { open, post, read } = require("../support/http_client");
 const { PollConn } = require("../support/poller");
 
 const CODE = String.raw`
@@ -59,7 +59,7 @@ const SETTINGS = `${config()
   .replace("event: api", "$&\n        in_order: true")
   .replace("\nservices:", `${MORE_SOCKETS}$&`)}
 http_api: {path: /api, socket: /open}
-mcp: {path: /mcp, socket: /open, functions: ["user_service/rows"]}
+mcp: {path: /mcp, socket: /open, functions: ["user_service/rows", "user_service/feed"]}
 requests: {max_result_bytes: 20000000}
 `;
 const N = 12000; // So many rows are a term of more than 256 KiB.
@@ -196,6 +196,41 @@ it("answers by HTTP and MCP", async () => {
   const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params };
   const { json } = await http("/mcp", call, { accept: "application/json, text/event-stream" });
   assert.deepEqual(JSON.parse(json.result.content[0].text), rows(N));
+});
+
+it("gives MCP the large items of a stream as progress and as its result", async () => {
+  const call = (meta) => ({
+    jsonrpc: "2.0",
+    id: 1,
+    method: "tools/call",
+    params: { name: "user_service.feed", arguments: { n: N }, _meta: meta },
+  });
+  const accept = { accept: "application/json, text/event-stream" };
+  assert.deepEqual(JSON.parse((await http("/mcp", call({}), accept)).json.result.content[0].text), FEED.map(rows));
+  const { text } = await http("/mcp", call({ progressToken: "p" }), accept);
+  const events = [...text.matchAll(/^data: (.*)$/gm)].map((m) => JSON.parse(m[1]));
+  assert.deepEqual(JSON.parse(events.pop().result.content[0].text), FEED.map(rows));
+  assert.deepEqual(
+    events.map(({ params }) => [params.progress, JSON.parse(params.message)]),
+    FEED.map((n, i) => [i + 1, rows(n)]),
+  );
+});
+
+it("lets a large item wait for a slow reader, and forgets it when the reader leaves", async () => {
+  const n = 15 * N;
+  const start = () => open(gateway, "/api/user_service/feed", { n }, { authorization: null });
+  const [slow, leaving] = [await start(), await start()];
+  assert.deepEqual((await conn.call("rows", { n: 1 })).push.result, rows(1));
+  leaving.destroy();
+  const counts = (await read(slow)).text.match(/.+/g).map((line) => JSON.parse(line).result.length);
+  assert.deepEqual(counts, [n, n + 1, 1, n + 2, n + 3, 2, n + 4]);
+  await eventually(async () => (await gateway.metric("api_streams")) === 0 && (await kept()) === 0, "both have ended");
+});
+
+it("repeats a large answer for its Idempotency-Key", async () => {
+  const call = () => http("/api/user_service/rows", { n: N }, { "idempotency-key": "large" });
+  const [first, second] = [await call(), await call()];
+  assert.deepEqual([first.json, second.json, second.headers["idempotent-replayed"]], [rows(N), rows(N), "true"]);
 });
 
 it("has the node encode structs, and shows the result to the after hook", async () => {

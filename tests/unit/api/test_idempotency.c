@@ -14,6 +14,7 @@ static struct metrics metrics;
 static struct shared_memory memory[2];
 static struct idempotency store[2]; /* as two workers have it */
 static struct buf answer;
+static uint8_t code;
 static int fd;
 
 static int begin(void **state)
@@ -51,7 +52,7 @@ static enum idempotency_state ask(int worker, const char *user, const char *key,
 {
     const struct idempotency_key k = key_of(worker, user, key, args);
     buf_reset(&answer);
-    return idempotency_begin(&store[worker], &k, now_us, &answer);
+    return idempotency_begin(&store[worker], &k, now_us, &code, &answer);
 }
 
 static void a_key_holds_in_another_worker_until_its_time_is_over(void **state)
@@ -61,9 +62,10 @@ static void a_key_holds_in_another_worker_until_its_time_is_over(void **state)
     (void)state;
     assert_int_equal(ask(0, "ann", "k", "{}", START_US), IDEMPOTENCY_NEW);
     assert_int_equal(ask(1, "ann", "k", "{}", done_us), IDEMPOTENCY_RUNNING);
-    idempotency_finish(&store[0], &key, done_us, SLICE_LIT("the answer"));
+    idempotency_finish(&store[0], &key, done_us, 7, SLICE_LIT("the answer"));
     assert_int_equal(ask(1, "ann", "k", "{}", done_us + TTL_US - 1), IDEMPOTENCY_ANSWERED);
     assert_true(slice_is(buf_slice(&answer), "the answer"));
+    assert_int_equal(code, 7);
     assert_int_equal(ask(1, "ann", "k", "[]", done_us), IDEMPOTENCY_MISMATCH);
     assert_int_equal(ask(1, "ann", "k", "[]", done_us + TTL_US), IDEMPOTENCY_NEW);
 }
@@ -81,20 +83,20 @@ static void bodies_can_be_compared_by_value(void **state)
     const struct idempotency_key key = key_of(0, "ann", "k", first);
     assert_int_equal(ask(0, "ann", "k", first, START_US), IDEMPOTENCY_NEW);
     assert_int_equal(ask(0, "ann", "k", same, START_US), IDEMPOTENCY_RUNNING);
-    idempotency_finish(&store[0], &key, START_US, SLICE_LIT("the answer"));
+    idempotency_finish(&store[0], &key, START_US, 7, SLICE_LIT("the answer"));
     assert_int_equal(ask(0, "ann", "k", same, START_US), IDEMPOTENCY_ANSWERED);
     for (size_t i = 0; i < ARRAY_SIZE(others); i++)
         assert_int_equal(ask(0, "ann", "k", others[i], START_US), IDEMPOTENCY_MISMATCH);
     struct idempotency_key other_claims = key;
     idempotency_key_add(&store[0], &other_claims, SLICE_LIT("another tenant"));
-    assert_int_equal(idempotency_begin(&store[0], &other_claims, START_US, &answer), IDEMPOTENCY_MISMATCH);
+    assert_int_equal(idempotency_begin(&store[0], &other_claims, START_US, &code, &answer), IDEMPOTENCY_MISMATCH);
 
     /* In an upgrade, a worker that compares bytes shares the table. */
     const struct idempotency_key older = key_of(1, "ann", "older", first);
     assert_int_equal(ask(1, "ann", "k", first, START_US), IDEMPOTENCY_ANSWERED);
     assert_int_equal(ask(1, "ann", "k", same, START_US), IDEMPOTENCY_MISMATCH);
     assert_int_equal(ask(1, "ann", "older", first, START_US), IDEMPOTENCY_NEW);
-    idempotency_finish(&store[1], &older, START_US, SLICE_LIT("the answer"));
+    idempotency_finish(&store[1], &older, START_US, 7, SLICE_LIT("the answer"));
     assert_int_equal(ask(0, "ann", "older", first, START_US), IDEMPOTENCY_ANSWERED);
 }
 
@@ -106,9 +108,9 @@ static void texts_do_not_run_into_each_other(void **state)
     (void)state;
     assert_int_equal(ask(0, "ann", "k", "{}", START_US), IDEMPOTENCY_NEW);
     assert_int_equal(ask(0, "an", "nk", "{}", START_US), IDEMPOTENCY_NEW);
-    assert_int_equal(idempotency_begin(&store[0], &key, START_US, &answer), IDEMPOTENCY_NEW);
+    assert_int_equal(idempotency_begin(&store[0], &key, START_US, &code, &answer), IDEMPOTENCY_NEW);
     idempotency_forget(&store[1], &key);
-    assert_int_equal(idempotency_begin(&store[0], &key, START_US, &answer), IDEMPOTENCY_NEW);
+    assert_int_equal(idempotency_begin(&store[0], &key, START_US, &code, &answer), IDEMPOTENCY_NEW);
 }
 
 /* Returns how many answers of 500 bytes the user gets in, one a millisecond. */
@@ -121,7 +123,7 @@ static unsigned fill(const char *user, uint64_t now_us)
         const struct idempotency_key key = key_of(0, user, name, "{}");
         if (ask(0, user, name, "{}", now_us) == IDEMPOTENCY_FULL)
             return n;
-        idempotency_finish(&store[0], &key, now_us, slice_make(text, sizeof(text)));
+        idempotency_finish(&store[0], &key, now_us, 7, slice_make(text, sizeof(text)));
         if (ask(1, user, name, "{}", now_us) == IDEMPOTENCY_NOT_KEPT)
             return n;
     }
