@@ -217,12 +217,12 @@ it("gives MCP the large items of a stream as progress and as its result", async 
 });
 
 it("lets a large item wait for a slow reader, and forgets it when the reader leaves", async () => {
-  const n = 15 * N;
+  const n = 7 * N; // The items that wait stay below max_result_bytes.
   const start = () => open(gateway, "/api/user_service/feed", { n }, { authorization: null });
   const [slow, leaving] = [await start(), await start()];
   assert.deepEqual((await conn.call("rows", { n: 1 })).push.result, rows(1));
   leaving.destroy();
-  const counts = (await read(slow)).text.match(/.+/g).map((line) => JSON.parse(line).result.length);
+  const counts = (await read(slow)).text.match(/.+/g).map((line) => JSON.parse(line).result?.length ?? line);
   assert.deepEqual(counts, [n, n + 1, 1, n + 2, n + 3, 2, n + 4]);
   await eventually(async () => (await gateway.metric("api_streams")) === 0 && (await kept()) === 0, "both have ended");
 });
