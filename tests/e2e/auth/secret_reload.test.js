@@ -6,22 +6,15 @@ const fs = require("node:fs");
 const { it } = require("node:test");
 const { Conn } = require("../client");
 const { Run } = require("../harness");
+const { phoenixToken } = require("../support/http_client");
 
 const [OLD, NEW] = ["o", "n"].map((letter) => letter.repeat(64));
 const base64 = (value) => Buffer.from(value).toString("base64url");
 const signed = (text, key) => `${text}.${crypto.createHmac("sha256", key).update(text).digest("base64url")}`;
 
-// This is the term {"u", milliseconds, 86400}, as Phoenix.Token signs it.
-function phoenixToken(secret) {
-  const now = Buffer.alloc(6);
-  now.writeUIntLE(Date.now(), 0, 6);
-  const term = Buffer.from([131, 104, 3, 109, 0, 0, 0, 1, 117, 110, 6, 0, ...now, 98, 0, 1, 81, 128]);
-  return signed(`${base64("HS256")}.${base64(term)}`, crypto.pbkdf2Sync(secret, "s", 1000, 32, "sha256"));
-}
-
 const jwt = (secret) => signed(`${base64('{"alg":"HS256"}')}.${base64('{"sub":"u","exp":4000000000}')}`, secret);
 
-for (const [method, token] of [["phoenix_token, salt: s", phoenixToken], ["jwt, algorithm: HS256", jwt]])
+for (const [method, token] of [["phoenix_token, salt: s", (key) => phoenixToken(key, "s")], ["jwt, algorithm: HS256", jwt]])
   it(`a changed secret_file is in force after a reload: ${method}`, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());

@@ -13,12 +13,19 @@ const { WebSocket } = require("ws");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
 const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, httpGet, linesOf, within } = require("../harness");
+const { phoenixToken, post } = require("../support/http_client");
 const { block, blocks, fill, read } = require("../support/manual");
 const { PollConn } = require("../support/poller");
 const { demoEnv } = require("../support/demo");
 const { lacking, startNginx } = require("../support/servers");
 
 const REAL = Boolean(process.env.PHOENIX_APP);
+const PRODUCTION = {
+  POD_IP: "127.0.0.1",
+  DNS_CLUSTER_QUERY: "localhost",
+  RELEASE_COOKIE: "c",
+  SECRET_KEY_BASE: "s".repeat(64),
+};
 
 function write(dir, name, text) {
   const file = path.join(dir, name);
@@ -44,9 +51,9 @@ async function output(child, ms = 60000) {
 const evaluate = (code, scope) => new Function(...Object.keys(scope), code)(...Object.values(scope));
 
 describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, () => {
-  const page = "services.md";
+  const page = "functions.md";
   const command = (begin) => linesOf(`docs/${page}`, begin);
-  let run, gateway, dir, env;
+  let run, gateway, dir, env, ports;
 
   // The page's dependency comes from hex or from DEPS_DIR. The stand-in is compiled as a part of the project.
   function dependencies() {
@@ -66,14 +73,15 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     write(dir, "config/config.exs", block(page, "elixir", "client_mode"));
     const both = { "[\n       %FunConfig": "[\n       MyApp.Counter.config(),\n       %FunConfig" };
     write(dir, "lib/users.ex", fill(block(page, "elixir", "MyApp.Supporter"), both));
-    write(dir, "lib/counter.ex", block(page, "elixir", "MyApp.Counter"));
+    write(dir, "lib/counter.ex", block("services.md", "elixir", "MyApp.Counter"));
     const standIn = path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex");
     if (!REAL) fs.copyFileSync(standIn, path.join(dir, "lib/stand_in.ex"));
     if (REAL && !process.env.DEPS_DIR) await output(start(run, "mix deps.get", { cwd: dir, env }), 300000);
     await output(start(run, "mix compile", { cwd: dir, env }), 600000);
     start(run, command("elixir --name"), { cwd: dir, env });
     const port = await freePort();
-    write(dir, "beamgate.yml", fill(block(page, "yaml"), { 4000: port }));
+    ports = { 4000: port, 9568: await freePort() };
+    write(dir, "beamgate.yml", fill(block(page, "yaml"), ports));
     gateway = Object.assign(start(run, command("beamgate --cookie-file"), { cwd: dir }), { port });
     await gateway.waitLine(/functions pulled.* count=2/);
   });
@@ -82,6 +90,19 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
   it("answers beamgate ctl call", async () => {
     const printed = await output(start(run, command("beamgate ctl")));
     assert.deepEqual(JSON.parse(printed), { id: "1", name: "Ada" });
+  });
+
+  const curl = async (line, more) =>
+    output(start(run, `${fill(line, { 4000: ports[4000] })} -s`, { env: { NO_PROXY: "*", ...more } }));
+
+  it("answers curl and an assistant, and shows the console", async () => {
+    assert.deepEqual(JSON.parse(await curl(command("curl '"))), { id: "1", name: "Ada" });
+    assert.match(await curl(`${fill(command("curl '"), { '"1"': '"2"' })} -i`), /^HTTP\/1.1 404/);
+    const [, target, name] = /4000(\/mcp\S*)`, and finds the tool `(\w+)`/.exec(read(page));
+    const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name, arguments: { id: "1" } } };
+    const { json } = await post(gateway, target, call, { authorization: null });
+    assert.deepEqual(json.result.structuredContent, { id: "1", name: "Ada" });
+    assert.equal((await httpGet(ports[9568], "/")).status, 200);
   });
 
   it("streams to a client", async () => {
@@ -100,13 +121,32 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
 
   it("pushes its functions with ConfigPusher", async () => {
     await gateway.kill("SIGTERM");
-    write(dir, "beamgate.yml", fill(block(page, "yaml"), { 4000: gateway.port }).replace(/^services:[^]*/m, ""));
-    await start(run, command("beamgate --cookie-file"), { cwd: dir }).waitLine(/msg="ready"/);
-    const code = JSON.stringify(block(page, "elixir", "ConfigPusher"));
+    write(dir, "beamgate.yml", fill(block(page, "yaml"), ports).replace(/^services:\n.*/m, ""));
+    gateway = start(run, command("beamgate --cookie-file"), { cwd: dir });
+    await gateway.waitLine(/msg="ready"/);
+    const code = JSON.stringify(block("services.md", "elixir", "ConfigPusher"));
     const push = `{answer, _} = :rpc.call(:"app@127.0.0.1", Code, :eval_string, [${code}])\nIO.inspect(answer)`;
     const script = write(run.dir, "push.exs", push);
     assert.match(await output(start(run, `elixir --name shell@127.0.0.1 ${script}`)), /^\{:ok, :accepted\}$/m);
     assert.deepEqual(JSON.parse(await output(start(run, command("beamgate ctl")))), { id: "1", name: "Ada" });
+  });
+
+  it("runs with the settings for production, and takes only a token", async () => {
+    await gateway.kill("SIGTERM");
+    const here = { " 0.0.0.0": " 127.0.0.1", 4000: ports[4000], auto: 2 };
+    const file = fill(block(page, "yaml"), { ...ports, "app@127.0.0.1": '"app*@*"' })
+      .replace(/user_id_param.*\n/, block(page, "yaml", "auth:"))
+      .replace(/^node:.*\nlisten:.*\n/, fill(block(page, "yaml", "discovery:"), here));
+    write(dir, "beamgate.yml", file);
+    const RELEASE_COOKIE = fs.readFileSync(path.join(run.env.HOME, ".erlang.cookie"), "utf8").trim();
+    const options = { cwd: dir, env: { ...PRODUCTION, RELEASE_COOKIE } };
+    await output(start(run, command("beamgate --check"), options));
+    start(run, "beamgate beamgate.yml", options);
+    const TOKEN = phoenixToken(PRODUCTION.SECRET_KEY_BASE, "user socket");
+    await eventually(async () => (await httpGet(ports[4000], "/ready").catch(() => ({}))).status === 200, "ready");
+    await eventually(async () => /Ada/.test(await curl(command("curl http"), { TOKEN })), "Ada's record");
+    assert.match(await curl(`${command("curl '")} -i`), /^HTTP\/1.1 401/);
+    await eventually(async () => (await start(run, command("beamgate ctl health"), options).exited).code === 0, "ok");
   });
 });
 
@@ -275,7 +315,7 @@ describe("the topic pages", () => {
     assert.ok(examples.length >= 10);
     for (const text of examples) {
       const file = write(run.dir, "check.yml", complete(text).replaceAll("/etc/beamgate", `${run.dir}/etc`));
-      await output(start(run, `beamgate --check ${file}`));
+      await output(start(run, `beamgate --check ${file}`, { env: PRODUCTION }));
     }
   });
 

@@ -41,6 +41,16 @@ function jwt(sub, claims = {}) {
   return `${text}.${crypto.createHmac("sha256", SECRET).update(text).digest("base64url")}`;
 }
 
+// This is the term {"u", milliseconds, 86400}, as Phoenix.Token signs it.
+function phoenixToken(secret, salt) {
+  const now = Buffer.alloc(6);
+  now.writeUIntLE(Date.now(), 0, 6);
+  const term = Buffer.from([131, 104, 3, 109, 0, 0, 0, 1, 117, 110, 6, 0, ...now, 98, 0, 1, 81, 128]);
+  const text = `${Buffer.from("HS256").toString("base64url")}.${term.toString("base64url")}`;
+  const key = crypto.pbkdf2Sync(secret, salt, 1000, 32, "sha256");
+  return `${text}.${crypto.createHmac("sha256", key).update(text).digest("base64url")}`;
+}
+
 const bearer = (token) => ({ authorization: `Bearer ${token}` });
 
 // Resolves with the response as soon as its head is there. A header that is null is left out.
@@ -66,4 +76,4 @@ async function read(response) {
 
 const post = async (...args) => read(await open(...args));
 
-module.exports = { bearer, jwt, open, post, read, settings };
+module.exports = { bearer, jwt, open, phoenixToken, post, read, settings };
