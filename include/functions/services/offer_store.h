@@ -13,7 +13,7 @@ struct function_checks;
 struct telemetry;
 
 /* So many FunConfigs are checked, stored or removed in one turn of the loop. That takes about a millisecond. */
-enum { OFFER_SLICE = 128 };
+enum { OFFER_SLICE = 100 };
 
 /* What the puller and the receiver share. Its owner fills it, and keeps it and all that it points to. */
 struct offer_store {
