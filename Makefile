@@ -42,7 +42,7 @@ LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functions/rules functions/request \
           functions/services edge api messaging/pubsub messaging/presence messaging/relay hosted config \
           ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin server server/workers
-# Sources that do no I/O. `make layers` checks that, and `make torture` fails each of their allocations.
+# Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request,c_src/$(l)/*.c)) \
         c_src/cluster/discovery/node_exports.c \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
@@ -357,7 +357,7 @@ systemd: deb erl_src ## the Debian package in a booted systemd, from installatio
 debian13: ## build, package and test the last commit in a Debian 13 tree (root; ONLY="unit e2e", or T=auth for e2e files)
 	$(Q)T="$(T)" sh tests/interop/debian13_test.sh $(VERSION)
 
-layers: ## check that a file includes only its own or lower layers, and that pure code does no I/O
+layers: ## check that a file includes only its own or lower layers, and that pure code needs no event loop
 	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)"
 
 citations: ## check that numbers, metrics and the tests of promises are where the documents say

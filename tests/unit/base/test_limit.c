@@ -49,18 +49,20 @@ static void every_limit_is_an_option_with_the_same_default(void **state)
     }
 }
 
-/* | `OPTION` | what happens | `COUNTER` | */
+/* | `OPTION` | DEFAULT | what happens | `COUNTER` | */
 static void every_limit_has_its_row_in_the_manual(void **state)
 {
     (void)state;
     const char *text = file_text("docs/limits.md");
     for (unsigned i = 0; i < LIMIT_COUNT; i++) {
         char begin[128], end[128];
-        snprintf(begin, sizeof(begin), "\n| `%s` |", limit_rows[i].option);
+        struct config_option o;
+        assert_true(find_option(limit_rows[i].option, &o));
+        snprintf(begin, sizeof(begin), "\n| `%s` | %s |", limit_rows[i].option, o.fallback);
         snprintf(end, sizeof(end), "| `%s` |\n", metric_name[limit_rows[i].counter]);
         const char *row = strstr(text, begin), *tail = row ? strstr(row + 1, end) : NULL;
         if (!row || !tail || memchr(row + 1, '\n', (size_t)(tail - row - 1)))
-            fail_msg("docs/limits.md lacks a row \"| `%s` | ... | `%s` |\"", limit_rows[i].option,
+            fail_msg("docs/limits.md lacks a row \"| `%s` | DEFAULT | ... | `%s` |\"", limit_rows[i].option,
                      metric_name[limit_rows[i].counter]);
     }
 }

@@ -242,7 +242,7 @@ static void log_telemetry_and_answer_agree_on_every_way_to_fail(void **state)
             fail_msg("no way leads to \"%s\" of class %s", failure_rows[i].text, failure_class(i));
 }
 
-/* | `TEXT...` | `can_retry` | what to do | */
+/* | `TEXT...`, `TEXT...` | `can_retry` | what to do | */
 static void every_text_has_its_row_in_the_manual_for_clients(void **state)
 {
     static char text[65536];
@@ -253,8 +253,8 @@ static void every_text_has_its_row_in_the_manual_for_clients(void **state)
     fclose(f);
     for (unsigned i = 0; i < FAILURE_KINDS; i++) {
         char begin[80], line[400];
-        snprintf(begin, sizeof(begin), "\n| `%s", failure_rows[i].text);
-        const char *row = strstr(text, begin), *can_retry = failure_rows[i].can_retry ? "`true`" : "`false`";
+        snprintf(begin, sizeof(begin), " `%s", failure_rows[i].text);
+        const char *row = strstr(strstr(text, "\n| `error` | `can_retry` |"), begin), *can_retry = failure_rows[i].can_retry ? "`true`" : "`false`";
         if (!row)
             fail_msg("docs/clients.md lacks a row for `%s`", failure_rows[i].text);
         slice_cstr(slice_make(row + 1, strcspn(row + 1, "\n")), line, sizeof(line));
