@@ -6,7 +6,7 @@ _beamgate_names() {
 }
 
 _beamgate_ctl() {
-    local commands=" health top stats flows types call-flow cluster nodes links services failed missing limits counters global-counters clients groups pools applications sockets channels breakers sticky call trace config pull reload disconnect drain undrain workers upgrade log-level "
+    local commands=" health top stats flows types call-flow cluster nodes links services failed missing limits counters global-counters clients groups pools applications sockets channels cordon uncordon breakers sticky call trace config pull reload disconnect drain undrain workers upgrade log-level "
     local i command= service=
     for ((i = 2; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
@@ -32,6 +32,7 @@ _beamgate_ctl() {
     counters | global-counters) words+=" --value" ;;
     trace) words+=" --user --service --type --topic --request-id" ;;
     call) words+=" --user --roles --version --timeout $(_beamgate_names "$service")" ;;
+    cordon | uncordon) [ "$service" ] || words+=" $(${COMP_WORDS[0]} ctl applications 2>/dev/null | awk 'NR > 1 { printf "%s ", $1 }')" ;;
     drain) words+=" --wait" ;;
     log-level) words+=" debug info warning error" ;;
     esac

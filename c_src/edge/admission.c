@@ -271,12 +271,14 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
 
 /* Until an application has told its paths, a socket that we do not know may be one of them. 503 lets a proxy try the
  * next gateway. */
-static enum route_result answer_unknown(const struct edge *ed, const struct http_head *h, struct http_response *res)
+static enum route_result answer_unknown(struct edge *ed, const struct http_head *h, struct http_response *res)
 {
     const struct guest_ops *guests = ed->paths.guests;
     struct slice last = http_path_last(h->path);
     if (!guests || !(slice_is(last, "websocket") || slice_is(last, "longpoll")) || !guests->may_be_ours(guests->ctx))
         return ROUTE_NEXT;
+    if (guests_delay(ed, h, NULL))
+        return ROUTE_ANSWERED;
     res->status = 503;
     res->content_type = "text/plain; charset=utf-8";
     buf_puts(&res->body, "no node of an application is ready");

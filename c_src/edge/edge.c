@@ -193,7 +193,7 @@ void edge_free(struct edge *ed)
     connects_free(ed->connects);
     origin_checks_free(ed->origins);
     yes_cache_fini(&ed->verified);
-    guests_fini(&ed->guests);
+    guests_fini(ed);
     ws_server_free(ed->ws);
     ed->http = NULL;
     long_polls_free(ed->polls);

@@ -15,6 +15,9 @@
 struct guests {
     const struct guest_ops *ops; /* This is NULL if no application is hosted. */
     struct slots waiting;        /* These clients wait for an application's answer. */
+    struct buf delayed;          /* These are the handles of clients that wait for a node. */
+    size_t due;                  /* So many bytes at its front are to be resumed. */
+    struct timer resume;
 };
 
 struct edge {
@@ -59,7 +62,9 @@ bool admission_seat_session(struct edge *ed, struct transport *t, const struct u
                             const struct client_source *from) MUST_CHECK;
 
 void guests_init(struct guests *gs);
-void guests_fini(struct guests *gs);
+void guests_fini(struct edge *ed);
+/* Holds the client if a node for its path, or for NULL an unknown one, is about to be ready. Returns whether it has. */
+bool guests_delay(struct edge *ed, const struct http_head *h, const struct hosted_path *host);
 /* Forwards the request of ed->upgrade to its application and holds the client. If that fails, res is the answer. */
 void guests_ask(struct edge *ed, const struct http_head *h, const struct client_source *from,
                 struct http_response *res);

@@ -5,7 +5,7 @@
 
 #include "phoenix_internal.h"
 
-enum { WAITING_MAX = 1 << 20 };
+enum { WAITING_MAX = 1 << 20, RESUMED_AT_ONCE = 256 };
 
 struct guest_waiting {
     struct upgrade up;
@@ -14,8 +14,47 @@ struct guest_waiting {
     handle_t asked;
 };
 
+static void resume_delayed(struct timer *t)
+{
+    struct edge *ed = container_of(t, struct edge, guests.resume);
+    struct guests *gs = &ed->guests;
+    size_t at = 0;
+    for (handle_t client; at < gs->due && at < RESUMED_AT_ONCE * sizeof(client); at += sizeof(client)) {
+        memcpy(&client, gs->delayed.data + at, sizeof(client));
+        ed->origin = ORIGIN_NOT_ASKED;
+        http_server_resume(ed->http, client); /* This may delay it again. */
+    }
+    buf_consume(&gs->delayed, at);
+    gs->due -= at;
+    if (gs->due)
+        timer_arm_in(ed->o.timers, t, 0);
+    else if (!gs->delayed.len)
+        buf_fini(&gs->delayed);
+}
+
+void edge_resume_delayed(struct edge *ed)
+{
+    ed->guests.due = ed->guests.delayed.len;
+    if (ed->guests.due)
+        timer_arm_in(ed->o.timers, &ed->guests.resume, 0);
+}
+
+/* The request is routed again afterwards, because only a node can say which paths are sockets. */
+bool guests_delay(struct edge *ed, const struct http_head *h, const struct hosted_path *host)
+{
+    struct guests *gs = &ed->guests;
+    if (ed->drain.fn || !slice_is(h->method, "GET") || !gs->ops->expects_node(gs->ops->ctx, host) ||
+        gs->ops->polls(gs->ops->ctx, h) != GUEST_POLL_NONE || gs->delayed.len >= WAITING_MAX * sizeof(handle_t) ||
+        !buf_reserve(&gs->delayed, sizeof(handle_t)))
+        return false;
+    handle_t client = http_server_hold(ed->http, NULL, NULL, 0);
+    buf_add(&gs->delayed, &client, sizeof(client));
+    return client != HANDLE_NONE;
+}
+
 void guests_init(struct guests *gs)
 {
+    gs->resume.fn = resume_delayed;
     slots_init(&gs->waiting, WAITING_MAX);
 }
 
@@ -26,13 +65,16 @@ static void waiting_free(struct guest_waiting *w)
     free(w);
 }
 
-void guests_fini(struct guests *gs)
+void guests_fini(struct edge *ed)
 {
+    struct guests *gs = &ed->guests;
     uint32_t pos = 0;
     struct guest_waiting *w;
     while ((w = slots_next(&gs->waiting, &pos, NULL)) != NULL)
         waiting_free(w);
     slots_fini(&gs->waiting);
+    timer_disarm(ed->o.timers, &gs->resume);
+    buf_fini(&gs->delayed);
 }
 
 void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
@@ -61,6 +103,8 @@ void guests_ask(struct edge *ed, const struct http_head *h, const struct client_
 {
     struct guests *gs = &ed->guests;
     struct upgrade *up = &ed->upgrade;
+    if (guests_delay(ed, h, up->host))
+        return;
     struct guest_waiting *w = up->key.len <= sizeof(w->key) ? calloc(1, sizeof(*w)) : NULL;
     uint64_t ticket = w ? slots_add(&gs->waiting, w) : HANDLE_NONE;
     const struct guest_request req = {up->host, wish_of(up), h, from, http_server_body(ed->http), ticket};

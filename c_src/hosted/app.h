@@ -15,6 +15,7 @@ struct hosted {
     struct slots asked;     /* These exchanges have a client that waits at the edge. */
     struct slots topics;
     struct map sessions;    /* These are the applications' long-polling sessions, by their tokens. */
+    struct map cordoned;    /* Its keys are the names of the nodes that an operator has taken out of service. */
     struct buf text, names; /* These are scratch space. */
 };
 
@@ -40,6 +41,8 @@ struct app {
     struct timer hasten; /* See app_hasten(). */
     bool learnt;         /* A node has told its paths. */
     bool has_pubsub;
+    bool delays;               /* The edge holds requests until it has a node. */
+    uint64_t grace_until_us;   /* Until then, a successor of the node that it has lost last may be on its way. */
     char *joined[PUBSUBS_MAX]; /* The gateway has joined these PubSubs. A deploy may rename one. */
     char url_host[256];
     struct hosted_path *hosts;
@@ -58,7 +61,11 @@ void app_members_fini(struct app *app);
 struct app_node *node_named(const struct app *app, struct slice name);
 /* Tells whether one of its nodes takes clients. */
 bool app_is_available(const struct app *app);
-/* Looks for its nodes that are away without the usual pauses, while clients wait or a node drains. */
+/* Tells whether it has no such node, but is likely to have one in a moment. */
+bool app_expects_node(const struct app *app);
+/* Lets the clients go on that wait for a node, since one may take them now. */
+void app_wake_clients(struct app *app);
+/* Looks for its nodes and asks them without the usual pauses, while clients wait or a node drains. */
 void app_hasten(struct app *app);
 /* Tells whether only a pattern makes it a member (N-046). */
 bool node_by_pattern(const struct app_node *n);

@@ -21,6 +21,19 @@ static bool may_be_ours(void *ctx)
     return unknown;
 }
 
+static bool expects_node(void *ctx, const struct hosted_path *host)
+{
+    struct hosted *h = ctx;
+    bool any = false;
+    for (struct app *app = h->apps; app < h->apps + h->o.applications_count; app++) {
+        if ((host ? host->app != app : app->learnt) || !app_expects_node(app))
+            continue;
+        app->delays = any = true;
+        app_hasten(app);
+    }
+    return any;
+}
+
 static bool lacks_certificate(const struct guest_request *req)
 {
     const struct app *app = req->host->app;
@@ -30,6 +43,12 @@ static bool lacks_certificate(const struct guest_request *req)
     return false;
 }
 
+/* A session goes on with its node also when that takes no new clients. */
+static bool is_of_session(struct hosted *h, const struct guest_request *req)
+{
+    return req->wish == GUEST_FORWARD && forward_polls(h, req->head) != GUEST_POLL_NONE;
+}
+
 static handle_t on_request(void *ctx, const struct guest_request *req, bool *waits)
 {
     struct hosted *h = ctx;
@@ -37,7 +56,7 @@ static handle_t on_request(void *ctx, const struct guest_request *req, bool *wai
     if (lacks_certificate(req)) /* */
         log_limited(LOG_WARNING, "hosted", "the endpoint demands a client certificate, refusing",
                     "path=%s hint=\"set listen.tls_client_ca\"", req->host->path);
-    else if (!app_is_available(req->host->app))
+    else if (!app_is_available(req->host->app) && !is_of_session(h, req))
         app_hasten(req->host->app);
     else
         asked = req->wish == GUEST_FORWARD ? forward_request(h, req, waits) : admit_request(h, req);
@@ -125,9 +144,11 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
     slots_init(&h->asked, EXCHANGES_MAX);
     slots_init(&h->topics, TOPICS_MAX);
     map_init(&h->sessions);
+    map_init(&h->cordoned);
     h->ops = (struct guest_ops){.ctx = h,
                                 .find = host_find,
                                 .may_be_ours = may_be_ours,
+                                .expects_node = expects_node,
                                 .polls = forward_polls,
                                 .request = on_request,
                                 .forget = on_forget,
@@ -164,6 +185,10 @@ void hosted_free(struct hosted *h)
     sessions_fini(h);
     for (uint32_t i = 0; h->apps && i < h->o.applications_count; i++)
         app_fini(&h->apps[i]);
+    char *name;
+    for (size_t pos = 0; (name = map_next(&h->cordoned, &pos, NULL)) != NULL;)
+        free(name);
+    map_fini(&h->cordoned);
     slots_fini(&h->exchanges);
     slots_fini(&h->asked);
     slots_fini(&h->topics);

@@ -6,7 +6,7 @@
 
 enum {
     TRIES_MAX = 4,
-    WAIT_US = 1500000, /* An admission waits for so long while no node is ready, */
+    WAIT_US = 1500000, /* An admission waits for so long while no node is ready or expected, */
     PLACE_WAITS = 6,   /* so many times as long for a place or in it, */
     ANSWER_WAITS = 40  /* and so many times as long in all, unless that holds a drain up. */
 };
@@ -141,7 +141,7 @@ static void on_waited(struct timer *t)
     struct exchange *x = container_of(t, struct exchange, timer);
     bool late = ++x->waited >= PLACE_WAITS;
     bool may_wait = x->node && x->waited < ANSWER_WAITS && !edge_is_draining(part_of(x)->o.edge);
-    if (late ? !may_wait : !x->node && !app_is_available(x->host->app)) {
+    if (late ? !may_wait : !x->node && !app_is_available(x->host->app) && !app_expects_node(x->host->app)) {
         log_limited(LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s", x->host->path);
         fail(x);
         return;

@@ -29,6 +29,7 @@ static struct app_node *node_add(struct app *app, struct slice name)
         return NULL;
     node_init(n, app);
     slice_cstr(name, n->at.name, sizeof(n->at.name));
+    n->cordoned = map_get(&app->h->cordoned, name) != NULL;
     nodes[app->nodes_count++] = n;
     return n;
 }
@@ -122,6 +123,27 @@ bool app_is_available(const struct app *app)
     return false;
 }
 
+bool app_expects_node(const struct app *app)
+{
+    uint64_t until_us = app->grace_until_us;
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        const struct app_node *n = app->nodes[i];
+        if (app_node_takes_clients(n))
+            return false;
+        if (n->member && !n->cordoned && !n->stopping && n->expected_until_us > until_us)
+            until_us = n->expected_until_us;
+    }
+    return app->h->o.timers->now_us < until_us;
+}
+
+void app_wake_clients(struct app *app)
+{
+    app_give_soon(app);
+    if (app->delays)
+        edge_resume_delayed(app->h->o.edge);
+    app->delays = false;
+}
+
 static bool is_draining(const struct app_node *n)
 {
     return n->link != HANDLE_NONE && n->stopping;
@@ -132,12 +154,17 @@ static bool is_draining(const struct app_node *n)
 static void hasten(struct timer *t)
 {
     struct app *app = container_of(t, struct app, hasten);
-    bool urgent = !list_empty(&app->waiting) && !app_is_available(app);
+    bool expects = app_expects_node(app);
+    bool urgent = expects || (!list_empty(&app->waiting) && !app_is_available(app));
+    if (app->delays && !expects)
+        app_wake_clients(app);
     for (uint32_t i = 0; i < app->nodes_count; i++) {
-        const struct app_node *n = app->nodes[i];
+        struct app_node *n = app->nodes[i];
         urgent = urgent || is_draining(n);
         if (n->member && n->link == HANDLE_NONE)
             (void)cluster_want(app->h->o.cluster, slice_str(n->at.name), true);
+        else if (n->member && expects)
+            node_hasten(n);
     }
     if (urgent)
         timer_arm_in(app->h->o.timers, t, HASTEN_US);

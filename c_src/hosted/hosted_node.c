@@ -21,6 +21,8 @@ enum {
     SILENT_US = 6000000,
     DESCRIBE_US = 5000000,
     LOADING_US = 30000000,
+    EXPECTED_US = 8000000, /* This is below the default of listen.handshake_timeout_ms, which ends a client's wait. */
+    GRACE_US = 1500000,
     STARTING_US = 60000000, /* After that a bystander is asked once a round (N-046). */
     BATCH_OVERHEAD = 8 * 1024 * 1024,
     REASON_SHOWN = 150
@@ -43,7 +45,7 @@ bool node_is_linked(const struct app_node *n)
 
 bool app_node_takes_clients(const struct app_node *n)
 {
-    return n->member && n->state == NODE_READY;
+    return n->member && !n->cordoned && n->state == NODE_READY;
 }
 
 bool app_node_is_slow(const struct app_node *n)
@@ -150,10 +152,19 @@ static void tell_watcher(struct app_node *n, enum hosted_node_event event)
         w->event(w->ctx, n, event);
 }
 
+static void set_state(struct app_node *n, enum node_state state)
+{
+    if (state != NODE_READY && app_node_takes_clients(n))
+        n->app->grace_until_us = options_of(n)->timers->now_us + GRACE_US;
+    if (state == NODE_READY || state == NODE_SILENT)
+        n->expected_until_us = 0;
+    n->state = state;
+}
+
 static void enter(struct app_node *n, enum node_state state)
 {
     enum node_state was = n->state;
-    n->state = state;
+    set_state(n, state);
     if (state == was)
         return;
     if (state == NODE_READY || was == NODE_READY)
@@ -161,7 +172,7 @@ static void enter(struct app_node *n, enum node_state state)
     if (state == NODE_READY) {
         n->trouble = (struct log_repeat){0};
         tell_ready(n);
-        app_give_soon(n->app);
+        app_wake_clients(n->app);
     } else if (state == NODE_CLOSED) {
         lose_clients(n, true); /* A stopping endpoint tells its WebSockets by itself, but not those who poll. */
     }
@@ -182,7 +193,7 @@ static void stop_collector(struct app_node *n, enum node_state state)
     remote_call_cancel(options_of(n)->calls, n->starting);
     n->starting = HANDLE_NONE;
     n->probing = n->slow = false;
-    n->state = state;
+    set_state(n, state);
     tell_watcher(n, HOSTED_NODE_GONE);
     lose_clients(n, false);
     collector_forget(n);
@@ -193,6 +204,12 @@ void node_restart(struct app_node *n, const char *why)
     tell_trouble(n, why);
     stop_collector(n, NODE_CLOSED);
     look_in(n, LOOK_MS);
+}
+
+void node_hasten(struct app_node *n)
+{
+    if (!n->stopping && (n->state == NODE_AWAY || n->state == NODE_CLOSED))
+        look_in(n, 0);
 }
 
 void node_closes(struct app_node *n, const char *why)
@@ -212,7 +229,7 @@ static void not_ready(struct app_node *n, const char *why)
     tell_closed(n, why);
     if (n->state != NODE_AWAY || n->learnt)
         enter(n, NODE_CLOSED);
-    n->learnt_us = 0;
+    n->learnt_us = n->expected_until_us = 0;
     look_in(n, idle ? o->round_ms : LOOK_MS);
 }
 
@@ -439,6 +456,7 @@ void node_link_up(struct app_node *n, struct dist_link *l)
 {
     n->link = dist_link_handle(l);
     n->up_us = options_of(n)->timers->now_us;
+    n->expected_until_us = n->up_us + EXPECTED_US;
     n->stopping = false;
     look_in(n, 0);
 }
@@ -446,6 +464,7 @@ void node_link_up(struct app_node *n, struct dist_link *l)
 static void forget_link(struct app_node *n)
 {
     n->link = HANDLE_NONE;
+    n->expected_until_us = 0;
     remote_call_cancel(options_of(n)->calls, n->describing);
     n->describing = HANDLE_NONE;
     timer_disarm(options_of(n)->timers, &n->probe);

@@ -39,7 +39,8 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
     buf_reset(&h->text);
     node_put_paths(n, &h->text);
     *to = (struct hosted_node){.name = slice_str(n->at.name),
-                               .state = n->member ? states[n->state] : "removed",
+                               .state = !n->member ? "removed" : n->cordoned ? "cordoned" : states[n->state],
+                               .cordoned = n->cordoned,
                                .endpoint = n->learnt ? n->learnt->endpoint : SLICE_NONE,
                                .phoenix = n->learnt && n->learnt->phoenix.len ? n->learnt->phoenix : SLICE_NONE,
                                .plug = n->learnt && n->learnt->plug.len ? n->learnt->plug : SLICE_NONE,

@@ -71,6 +71,8 @@ struct app_node {
     uint64_t heard_us;     /* The last batch came then. */
     uint64_t confirmed_us; /* The last probe to which it has said that it is ready was sent then. */
     uint64_t up_us;
+    uint64_t expected_until_us; /* Until then it counts as being prepared. It is 0 once the node has said yes or no. */
+    bool cordoned;
     bool member;             /* It is false once the application's list has dropped the node. */
     uint64_t quiet_until_us; /* Until then, the log does not say that it has closed. */
     bool stopping;           /* It has said so on this link (N-049). */
@@ -86,6 +88,8 @@ void node_link_up(struct app_node *n, struct dist_link *l);
 void node_link_down(struct app_node *n);
 /* Takes the collector's answer to a probe. */
 void node_probed(struct app_node *n, bool ready);
+/* Asks a connected node that is not ready at once whether it is now. */
+void node_hasten(struct app_node *n);
 /* Gives it no new clients until it says again that it is ready. */
 void node_closes(struct app_node *n, const char *why);
 /* Ends the collector, so that all clients lose the node, and starts another soon. */

@@ -116,6 +116,15 @@ static void check_applications(const struct server *s, struct health *h)
     }
 }
 
+static void check_cordons(const struct server *s, struct health *h)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
+        if (n.cordoned)
+            health_warning(h, n.name, "The node %.*s is out of service. `beamgate ctl uncordon %.*s` puts it back.",
+                           SLICE_ARGS(n.name), SLICE_ARGS(n.name));
+}
+
 /* ---- the cluster --------------------------------------------------------------------------------------- */
 
 static void check_epmd(const struct server *s, struct health *h)
@@ -272,6 +281,7 @@ static const struct {
     {"refused_config", AT_ONCE, check_refused_configs},
     {"missing_hook", AT_ONCE, check_missing_hooks},
     {"application", SETTLED, check_applications},
+    {"cordon", AT_ONCE, check_cordons},
     {"epmd", SETTLED, check_epmd},
     {"pattern", SETTLED, check_patterns},
     {"gateway_link", SETTLED, check_gateways},

@@ -40,6 +40,9 @@ struct guest_ops {
                                 const struct socket_config **config);
     /* Tells whether a path that find() does not know may be one that an application has not told yet. */
     bool (*may_be_ours)(void *ctx);
+    /* Tells whether the path's application has no node, but will probably have one in a moment. NULL stands for the
+     * paths that are not known yet. After true, edge_resume_delayed() follows within seconds. */
+    bool (*expects_node)(void *ctx, const struct hosted_path *host);
     enum guest_poll (*polls)(void *ctx, const struct http_head *h);
     /* Forwards a request. edge_admit() or edge_respond() follows, never before this returns. Returns the handle for
      * forget(), or HANDLE_NONE if the answer is 503. *waits is set if the response may take any time. */
@@ -89,6 +92,8 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
  * or without memory. Takes over a->guest in either case. The request still needs edge_respond(). */
 struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
                                      const struct transport_ops *ops);
+/* Routes the requests again that wait because of expects_node(), from the next turn of the loop on. */
+void edge_resume_delayed(struct edge *ed);
 /* Tells whether the gateway stops, and waits for its clients to leave. */
 bool edge_is_draining(const struct edge *ed);
 /* Gives the socket of t another id, which may be empty. Returns BG_OK or BG_ENOMEM. */

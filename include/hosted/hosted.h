@@ -7,6 +7,7 @@
 
 #include "cluster/discovery/node_set.h"
 #include "cluster/otp/remote_call.h"
+#include "cluster/otp/rpc_server.h"
 #include "config/config.h"
 #include "edge/edge.h"
 #include "messaging/pubsub/pubsub.h"
@@ -42,6 +43,10 @@ void hosted_reload(struct hosted *h, const struct application_settings *now, uin
 bool hosted_is_available(const struct hosted *h, uint32_t index);
 /* Returns how many applications have no node that takes clients. */
 uint32_t hosted_unavailable(const struct hosted *h);
+/* Tells whether an application has a node of that name, or the name is out of service. */
+bool hosted_knows_node(const struct hosted *h, struct slice node);
+/* Returns Beamgate.cordon/1 and uncordon/1, which take a node out of service and put it back (H-094). */
+struct rpc_group rpc_hosted(struct hosted *h);
 
 /* For people. Texts are valid until the next call of any of these. */
 
@@ -53,6 +58,7 @@ struct hosted_node {
     struct slice paths;    /* of its sockets, with blanks between them */
     struct slice phoenix, plug; /* their versions; empty: not known */
     uint32_t clients;
+    bool cordoned;
     uint32_t asked; /* connects that it works on now */
 };
 /* Walks them: start with *pos = 0; false at the end. */

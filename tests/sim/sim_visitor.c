@@ -267,6 +267,11 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
     sim_violation(container_of(ed, struct hosting, edge)->s, "a session of long polling has begun");
 }
 
+void edge_resume_delayed(struct edge *ed)
+{
+    (void)ed;
+}
+
 bool edge_is_draining(const struct edge *ed)
 {
     (void)ed;

@@ -36,6 +36,7 @@ static struct rig {
     void *owner;
     uint64_t tag;
     bool draining;
+    unsigned resumed; /* The edge was told so often to resume the requests that wait for a node. */
     struct rig_client clients[RIG_CLIENTS];
     struct rig_client session; /* This is the newest session of the application's own long polling. */
 } rig;
@@ -192,6 +193,12 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
     c->status = res->status;
     buf_add_slice(&c->heard, buf_slice(&res->headers));
     buf_add_slice(&c->heard, buf_slice(&res->body));
+}
+
+void edge_resume_delayed(struct edge *ed)
+{
+    (void)ed;
+    rig.resumed++;
 }
 
 bool edge_is_draining(const struct edge *ed)

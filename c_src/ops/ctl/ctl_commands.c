@@ -125,9 +125,9 @@ static enum ctl_step put_value(struct ctl_job *job, enum rpc_outcome outcome, st
     return fun_config_field(value, "error", &reason) ? fail_with_term(job, reason) : CTL_DONE;
 }
 
-static enum ctl_step step_rpc(struct ctl_job *job, struct buf *out)
+static enum ctl_step run_function(struct ctl_job *job, const char *module, struct buf *out)
 {
-    struct rpc_call call = {.module = SLICE_LIT(DIAGNOSTICS),
+    struct rpc_call call = {.module = slice_str(module),
                             .function = slice_str(job->command->function),
                             .caller_node = slice_str(job->o->facts->self->name)};
     struct buf args, value;
@@ -144,6 +144,11 @@ static enum ctl_step step_rpc(struct ctl_job *job, struct buf *out)
     buf_fini(&args);
     buf_fini(&value);
     return how;
+}
+
+static enum ctl_step step_rpc(struct ctl_job *job, struct buf *out)
+{
+    return run_function(job, DIAGNOSTICS, out);
 }
 
 /* What the connected nodes say of themselves is waited for, as for one who asks by rpc. */
@@ -242,6 +247,15 @@ static enum ctl_step step_disconnect(struct ctl_job *job, struct buf *out)
              (uint32_t)conn, closed);
     buf_printf(out, "{\"value\":{\"closed\":%u}}\n", closed);
     return CTL_DONE;
+}
+
+/* The rpc function writes the workers' journal, from which later workers learn it. */
+static enum ctl_step step_cordon(struct ctl_job *job, struct buf *out)
+{
+    if (hosted_knows_node(job->o->facts->hosted, job->request.args[0]))
+        return run_function(job, "Elixir.Beamgate", out);
+    err_set(&job->error, BG_EINVAL, 0, "no application has this node; `applications` shows them");
+    return CTL_FAILED;
 }
 
 /* ---- pulling ------------------------------------------------------------------------------------------- */
@@ -395,6 +409,10 @@ const struct ctl_command ctl_commands[] = {
     {"channels", "", "topics that clients have joined in these applications",
      "CLIENT is its number in `clients` and the log. Channels of functions run in the gateway itself; `clients` counts them.",
      0, 0, channel_options, TABLE},
+    {"cordon", "NODE", "take a node of an application out of service",
+     "It keeps its clients and finishes its requests, but gets no new ones from this gateway. That holds for its name\n"
+     "until `uncordon`, or until the gateway is restarted.", 1, 1, NULL, VIEW_TREE, step_cordon, "cordon", true},
+    {"uncordon", "NODE", "put a node back into service", NULL, 1, 1, NULL, VIEW_TREE, step_cordon, "uncordon", true},
     {"breakers", "", "circuit breakers of nodes that have not answered", NULL, 0, 0, NULL, TABLE},
     {"sticky", "", "the nodes that sticky functions have chosen", "Services, types and values are kept as hashes only.",
      0, 0, NULL, TABLE},

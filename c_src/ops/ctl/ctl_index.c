@@ -7,7 +7,7 @@ const struct ctl_group ctl_groups[] = {
     {"Status", {"health", "top", "stats", "config", "workers"}},
     {"Functions", {"flows", "call-flow", "call", "trace", "services", "failed", "missing", "pools", "types"}},
     {"Clients", {"clients", "groups"}},
-    {"Phoenix applications", {"applications", "sockets", "channels"}},
+    {"Phoenix applications", {"applications", "sockets", "channels", "cordon", "uncordon"}},
     {"Cluster", {"nodes", "links", "cluster", "breakers", "sticky"}},
     {"Rate limits", {"limits", "counters", "global-counters"}},
     {"Control", {"reload", "upgrade", "pull", "disconnect", "drain", "undrain", "log-level"}},

@@ -24,6 +24,8 @@ static const struct ctl_merge rules[] = {
     {"channels", CTL_ASK_RUNNING, false, NULL, NULL},
     {"trace", CTL_ASK_RUNNING, false, NULL, NULL},
     {"disconnect", CTL_ASK_EVERYBODY, false, "closed", NULL},
+    {"cordon", CTL_ASK_RUNNING, false, NULL, NULL},
+    {"uncordon", CTL_ASK_RUNNING, false, NULL, NULL},
     {"pull", CTL_ASK_EVERYBODY, false, NULL, NULL},
     {"reload", CTL_ASK_EVERYBODY, false, NULL, NULL},
     {"log-level", CTL_ASK_EVERYBODY, false, NULL, NULL},

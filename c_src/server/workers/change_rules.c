@@ -14,6 +14,8 @@ static const struct {
     enum change_kind kind;
 } rules[] = {
     {"Elixir.Beamgate", "disconnect", CHANGE_COUNTING},
+    {"Elixir.Beamgate", "cordon", CHANGE_CORDON},
+    {"Elixir.Beamgate", "uncordon", CHANGE_CORDON},
     {LIBRARY ".ConfigReceiver", "push", CHANGE_PUSH},
     {LIBRARY, "push_config", CHANGE_PUSH},
     {LIBRARY ".ConfigReceiver", "delete_pushed_service", CHANGE_UNPUSH},
@@ -84,6 +86,9 @@ static void settle_push(struct shared_journal *j, const struct shared_memory *m,
 static uint64_t subject_of(const struct shared_memory *m, enum change_kind kind, const struct rpc_call *call)
 {
     uint64_t subject = shared_memory_hash(m, 0, call->module);
+    struct slice node;
+    if (kind == CHANGE_CORDON && term_text(call->argv[0], &node))
+        return shared_memory_hash(m, kind, node);
     if (kind != CHANGE_DISABLE && kind != CHANGE_ENABLE)
         subject = shared_memory_hash(m, subject, call->function);
     for (unsigned i = 0; kind != CHANGE_SETTING && i < call->argc; i++)

@@ -14,6 +14,7 @@ enum change_kind {
     CHANGE_SETTING,  /* It holds until the same function is called again. */
     CHANGE_DISABLE,  /* It holds until its function is enabled, and waits for a function that is not pulled yet. */
     CHANGE_ENABLE,
+    CHANGE_CORDON,  /* It holds until the next one for the same node, also if it comes from `beamgate ctl`. */
     CHANGE_LIMITS,  /* It holds until a reload. */
     CHANGE_HANDLER, /* It needs a connection to the caller's node. */
     CHANGE_PUSH,

@@ -9,9 +9,9 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "../server_state.h"
 #include "change_rules.h"
 #include "cluster/otp/rpc_args.h"
-#include "../server_state.h"
 #include "worker.h"
 
 enum {
@@ -338,7 +338,7 @@ static enum rpc_outcome through_journal(void *ctx, const struct rpc_call *call, 
     static const struct rpc_waiter_ops waits;
     const struct original *original = ctx;
     struct worker_changes *c = original->changes;
-    if (!call->link)
+    if (!call->link && original->kind != CHANGE_CORDON)
         return original->fn(original->ctx, call, out);
     struct own *o = c->s->ending ? NULL : calloc(1, sizeof(*o));
     if (!o)
@@ -359,6 +359,8 @@ static enum rpc_outcome through_journal(void *ctx, const struct rpc_call *call, 
     apply_new(c);
     if (o->waiter != HANDLE_NONE)
         return RPC_LATER;
+    if (!call->link && !o->answer.len) /* The entry waits behind others, and `beamgate ctl` cannot. */
+        return original->fn(original->ctx, call, out);
     buf_add_slice(out, buf_slice(&o->answer));
     return o->outcome;
 }

@@ -117,6 +117,64 @@ static int teardown(void **state)
     return 0;
 }
 
+static bool expects_node(void)
+{
+    return rig.ops->expects_node(rig.ops->ctx, rig.h->apps[0].hosts);
+}
+
+/* */
+static void requests_wait_for_a_moment_after_a_loss(void **state)
+{
+    (void)state;
+    assert_false(expects_node());
+    rig_link(wire, false);
+    rig_turn(1400000);
+    assert_true(expects_node());
+    rig_turn(60000);
+    assert_int_equal(rig.resumed, 0);
+    rig_turn(60000);
+    assert_int_equal(rig.resumed, 1);
+    assert_false(expects_node());
+}
+
+static void connect_anew(void)
+{
+    rig_link(wire, false);
+    rig_turn(2000000);
+    rig_link(wire, true);
+    rig_turn(1);
+    assert_true(expects_node());
+}
+
+/* */
+static void requests_wait_while_a_node_is_prepared(void **state)
+{
+    (void)state;
+    connect_anew();
+    rig_turn(7000000);
+    assert_int_equal(rig.resumed, 0);
+    rig_make_ready(wire);
+    assert_int_equal(rig.resumed, 1);
+    connect_anew();
+    rig_turn(8000000);
+    assert_int_equal(rig.resumed, 2);
+    assert_false(expects_node());
+}
+
+/* */
+static void nobody_waits_for_a_node_without_phoenix(void **state)
+{
+    (void)state;
+    struct buf reason = {0};
+    put_text(&reason, "{missing,'Elixir.Phoenix.Endpoint'}");
+    connect_anew();
+    rig_answer(CALL_EXIT, buf_slice(&reason));
+    buf_fini(&reason);
+    rig_turn(300000);
+    assert_int_equal(rig.resumed, 1);
+    assert_false(expects_node());
+}
+
 /* */
 static void a_request_goes_as_it_came_with_names_in_lower_case(void **state)
 {
@@ -478,6 +536,9 @@ static void a_client_that_is_told_to_leave_joins_no_more_and_waits_for_no_silent
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(requests_wait_for_a_moment_after_a_loss),
+        TEST(requests_wait_while_a_node_is_prepared),
+        TEST(nobody_waits_for_a_node_without_phoenix),
         TEST(a_request_goes_as_it_came_with_names_in_lower_case),
         TEST(a_late_upgrade_is_ended_and_its_frames_are_numbered),
         TEST(frames_of_the_node_that_a_client_has_left_are_dropped),
