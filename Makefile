@@ -89,7 +89,7 @@ $(BUILD)/node_code.o: $(BUILD)/node_code.c
 
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
 $(BUILD)/ops/ctl/ctl_types.o: c_src/ops/ctl/typed_client.ts
-$(BUILD)/edge/console_assets.o: c_src/edge/console.html c_src/edge/console_client.js
+$(BUILD)/edge/console_assets.o: $(wildcard $(addprefix c_src/edge/console*.,html js css))
 
 $(BUILD)/libbeamgate.a: $(LIB_OBJ)
 	$(Q)rm -f $@ && ar rcs $@ $^
@@ -222,6 +222,10 @@ demo: ## install what is missing, build, start a demo cluster and make some call
 	$(Q)sh tests/setup.sh run
 	$(Q)$(MAKE) -s all erl_src
 	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node rel/demo/demo.js
+
+.PHONY: screenshots
+screenshots: all erl_src ## run the demo under traffic for TRAFFIC_S=180 seconds, and write docs/images/console.png
+	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/screenshots.js
 
 test: ## install what is missing, then the unit and end-to-end tests (ONLY="unit e2e" for some steps)
 	$(Q)sh tests/setup.sh test

@@ -18,5 +18,9 @@ module.exports = [
       semi: "error",
     },
   },
+  {
+    files: ["c_src/edge/console_*.js"],
+    languageOptions: { sourceType: "module", globals: { ...globals.browser, make: "readonly" } },
+  },
   ...typescript.configs.recommended.map((config) => ({ ...config, files: ["**/*.ts", "**/*.mts"] })),
 ];

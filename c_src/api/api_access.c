@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "api_request.h"
+#include "base/recent_failures.h"
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
 #include "codec/gzip.h"
@@ -37,13 +38,25 @@ void api_put_on_one_line(struct buf *out, struct slice json)
             out->data[at] = ' ';
 }
 
+void api_count_refusal(const struct api *api, const struct api_visit *v, enum api_code code, const char *reason)
+{
+    struct failure_texts texts = {.class = slice_str(api_code_name(code)), .reason = slice_str(reason)};
+    metric_inc(api->o.metrics, METRIC_API_REFUSED);
+    if (v) {
+        texts.function = v->tool.len ? v->tool : v->req->head->path;
+        texts.request_id = v->id;
+    }
+    if (api->o.metrics->failures)
+        failure_ring_add(&api->o.metrics->failures->refused, &texts);
+}
+
 bool api_refuse(const struct api_visit *v, enum api_code code, const char *message)
 {
     struct buf json = {0};
     json_put_text(&json, slice_str(message));
     const struct api_outcome error = {code, code == API_UNAVAILABLE || code == API_EXHAUSTED,
                                       buf_ok(&json) ? buf_slice(&json) : SLICE_LIT("\"\"")};
-    metric_inc(v->endpoint->api->o.metrics, METRIC_API_REFUSED);
+    api_count_refusal(v->endpoint->api, v, code, message);
     api_put_outcome(v->endpoint, &error, v->id, v->res);
     buf_fini(&json);
     return false;

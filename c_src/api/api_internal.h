@@ -66,6 +66,7 @@ struct api_visit {
     struct session who;        /* The roles are not filled in: see role_texts. */
     struct slice role_texts;   /* Each role is followed by a zero byte. */
     struct slice body;         /* It is inflated. */
+    struct slice tool;         /* An MCP request calls this tool. */
     bool is_get;               /* The method is GET or HEAD. */
     char id_room[32];
 };
@@ -74,6 +75,9 @@ struct api_visit {
  * answer, or the request is held. */
 bool api_admit(struct api_visit *v, struct api_endpoint *endpoint, const struct http_request *req,
                struct http_response *res) MUST_CHECK;
+/* Counts a request that is refused before any call, and keeps it for the console. v is NULL if it is gone. The reason
+ * must hold no value that the log would hide. */
+void api_count_refusal(const struct api *api, const struct api_visit *v, enum api_code code, const char *reason);
 /* Answers with an error before any call was made. Always returns false. */
 bool api_refuse(const struct api_visit *v, enum api_code code, const char *message);
 /* Fills res with a result or an error, as the HTTP API sends it. */

@@ -145,8 +145,9 @@ static bool enter_key(const struct api_visit *v, const struct api_order *order, 
     if (state == IDEMPOTENCY_ANSWERED && buf_ok(&kept)) {
         replay(v, order, code, &kept);
     } else if (state != IDEMPOTENCY_NEW) {
-        metric_inc(api->o.metrics, METRIC_API_REFUSED);
-        api_put_outcome(v->endpoint, &refusals[buf_ok(&kept) ? state : IDEMPOTENCY_FULL], v->id, v->res);
+        const struct api_outcome *refusal = &refusals[buf_ok(&kept) ? state : IDEMPOTENCY_FULL];
+        api_count_refusal(api, v, refusal->code, "the Idempotency-Key is in use, or cannot be kept");
+        api_put_outcome(v->endpoint, refusal, v->id, v->res);
     }
     buf_fini(&kept);
     return state == IDEMPOTENCY_NEW;

@@ -71,7 +71,7 @@ static void put_cache_hint(struct buf *out, const struct api *api)
 static void refuse(const struct api_visit *v, const struct mcp_request *r, enum mcp_error error, const char *message)
 {
     struct buf *out = &v->res->body;
-    metric_inc(v->endpoint->api->o.metrics, METRIC_API_REFUSED);
+    api_count_refusal(v->endpoint->api, v, API_INVALID, message);
     v->res->status = error == MCP_NO_METHOD || (error == MCP_INVALID_PARAMS && !r->lacks_meta) ? 200 : 400;
     if (error == MCP_NO_METHOD && r->modern)
         v->res->status = 404;
@@ -92,7 +92,7 @@ static void refuse(const struct api_visit *v, const struct mcp_request *r, enum 
 /* A client that got an incomplete list, or "Unknown tool", would keep that for the truth. */
 static void refuse_for_now(const struct api *api, struct slice id, struct http_response *res)
 {
-    metric_inc(api->o.metrics, METRIC_API_REFUSED);
+    api_count_refusal(api, NULL, API_UNAVAILABLE, "the tools have not been loaded yet");
     res->status = 503;
     res->content_type = "application/json";
     buf_puts(&res->headers, "retry-after: 1\r\n");
@@ -222,6 +222,7 @@ static void call_tool(struct api_visit *v, const struct mcp_request *r)
                                                     .collects = true};
     const struct fun_config *fc = mcp_tool_find(v->endpoint->api, r->name);
     struct trace_context trace;
+    v->tool = r->name;
     if (!fc) {
         if (mcp_tool_awaited(v->endpoint->api, r->name))
             refuse_for_now(v->endpoint->api, r->id, v->res);

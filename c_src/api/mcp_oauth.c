@@ -92,7 +92,7 @@ bool mcp_refuse_token(const struct api_visit *v, enum token_verdict verdict)
     const struct api_outcome error = {.code = API_UNAUTHENTICATED, .json = SLICE_LIT("\"the token is not valid\"")};
     if (verdict == TOKEN_LACKS_SCOPE)
         return mcp_refuse_scope(v, SLICE_NONE);
-    metric_inc(api->o.metrics, METRIC_API_REFUSED);
+    api_count_refusal(api, v, error.code, "the token is not valid");
     v->res->status = api_status(error.code);
     v->res->content_type = "application/json";
     put_challenge(&v->res->headers, &api->o.config->mcp, "invalid_token", SLICE_NONE);

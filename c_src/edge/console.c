@@ -7,8 +7,8 @@
 
 enum { PHOENIX_JS_MAX = 4 * 1024 * 1024 };
 
-/* console_assets.c links these in from console.html and console_client.js. */
-extern const char console_html[], console_client[];
+/* console_assets.c links these in from the files of the same names. */
+extern const char console_html[], console_client[], console_live[], console_chart[], console_live_css[];
 
 static void get_console(void *ctx, const struct http_request *req, struct http_response *res)
 {
@@ -24,6 +24,15 @@ static void get_phoenix_js(void *ctx, const struct http_request *req, struct htt
     (void)req;
     res->content_type = "text/javascript; charset=utf-8";
     buf_add_slice(&res->body, buf_slice(&c->script));
+}
+
+static void get_live_file(void *ctx, const struct http_request *req, struct http_response *res)
+{
+    bool is_style = http_path_is(req->head->path, "/live.css", "");
+    bool is_chart = http_path_is(req->head->path, "/chart.js", "");
+    (void)ctx;
+    res->content_type = is_style ? "text/css; charset=utf-8" : "text/javascript; charset=utf-8";
+    buf_puts(&res->body, is_style ? console_live_css : is_chart ? console_chart : console_live);
 }
 
 static void put_member(struct buf *out, char before, const char *name, struct slice text)
@@ -173,7 +182,10 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
 
 int console_start(struct console *c, struct http_routes *routes, struct err *e)
 {
+    static const char *const live_files[] = {"/live.js", "/chart.js", "/live.css"};
     struct err why;
+    for (size_t i = 0; i < ARRAY_SIZE(live_files); i++)
+        http_routes_add(routes, (struct http_route){.path = live_files[i], .get = get_live_file}, c, true);
     http_routes_add(routes, (struct http_route){.path = "/", .get = get_console}, c, c->admin_only);
     http_routes_add(routes, (struct http_route){.path = "/phoenix.js", .get = get_phoenix_js}, c, c->admin_only);
     http_routes_add(routes, (struct http_route){.path = "/functions.json", .get = get_functions}, c, c->admin_only);

@@ -7,3 +7,6 @@
 
 ASSET("console_html", "c_src/edge/console.html");
 ASSET("console_client", "c_src/edge/console_client.js");
+ASSET("console_live", "c_src/edge/console_live.js");
+ASSET("console_chart", "c_src/edge/console_chart.js");
+ASSET("console_live_css", "c_src/edge/console_live.css");

@@ -16,6 +16,8 @@
 #include "workers/worker.h"
 #include "workers/worker_changes.h"
 
+#define SILENT_US UINT64_C(4000000)
+
 /* ---- keys, certificates and options -------------------------------------------------------------------- */
 
 static void check_keys(const struct server *s, struct health *h)
@@ -202,15 +204,23 @@ static void check_breakers(const struct server *s, struct health *h)
 
 /* ---- workers ------------------------------------------------------------------------------------------- */
 
-static void check_workers(const struct server *s, struct health *h)
+static void check_silent_workers(const struct server *s, struct health *h)
 {
     const struct worker *w = s->worker;
-    for (uint32_t i = 0; w && !w->board->stopping && i < w->board->count; i++) {
+    for (uint32_t i = 0; w && i <= w->board->count; i++) {
         const struct worker_seat *seat = &w->board->seats[i];
-        if (i != w->slot && !worker_is_responsive(seat, s->timers.now_us, 20 * WORKER_BEAT_US))
-            health_error(h, slice_make(&i, sizeof(i)), "Worker %u %s. See `beamgate ctl workers` and the log.", i + 1,
-                         seat->state >= WORKER_UNREADY ? "does not answer" : "does not start");
+        if (i != w->slot && seat->state == WORKER_READY && !worker_is_responsive(seat, s->timers.now_us, SILENT_US))
+            health_error(h, slice_make(&i, sizeof(i)),
+                         "Worker %u does not answer, and is replaced if that lasts. Check the machine's load.", i + 1);
     }
+}
+
+static void check_absent_workers(const struct server *s, struct health *h)
+{
+    const struct worker *w = s->worker;
+    for (uint32_t i = 0; w && !w->board->stopping && i < w->board->count; i++)
+        if (w->board->seats[i].state < WORKER_UNREADY || !w->board->seats[i].has_name)
+            health_warning(h, slice_make(&i, sizeof(i)), "Worker %u does not start. The log says why.", i + 1);
 }
 
 static void check_worker_links(const struct server *s, struct health *h)
@@ -219,7 +229,7 @@ static void check_worker_links(const struct server *s, struct health *h)
     for (uint32_t i = 0; w && i < w->slot; i++) {
         const struct worker_seat *seat = &w->board->seats[i];
         const uint32_t pair[] = {i, w->slot};
-        if (seat->state == WORKER_READY && worker_is_responsive(seat, s->timers.now_us, 20 * WORKER_BEAT_US) &&
+        if (seat->state == WORKER_READY && worker_is_responsive(seat, s->timers.now_us, SILENT_US) &&
             !cluster_link(s->cluster, slice_str(w->siblings[i].node)))
             health_error(h, slice_make(pair, sizeof(pair)),
                          "Workers %u and %u are not connected, so their clients miss each other's messages. Check "
@@ -287,7 +297,8 @@ static const struct {
     {"gateway_link", SETTLED, check_gateways},
     {"node", AFTER_RESTART, check_nodes},
     {"breaker", AT_ONCE, check_breakers},
-    {"worker", SETTLED, check_workers},
+    {"worker_silent", AT_ONCE, check_silent_workers},
+    {"worker_absent", SETTLED, check_absent_workers},
     {"worker_link", SETTLED, check_worker_links},
     {"worker_state", SETTLED, check_worker_state},
     {"failures", SUSTAINED, check_counters},

@@ -1,4 +1,4 @@
-/* monitoring.c: runs the health checks each second, in memory that all workers share. */
+/* monitoring.c: runs the health checks and samples the activity each second, in memory that all workers share. */
 #include <sys/mman.h>
 
 #include "base/log.h"
@@ -30,11 +30,14 @@ void server_update_health(struct server *s)
         health_each(s->facts.health, count_finding, &s->metrics);
 }
 
+/* The timer keeps to whole seconds, so that each step of the activity gets as many samples. */
 static void on_second(struct timer *t)
 {
     struct server *s = container_of(t, struct server, monitoring.timer);
     server_update_health(s);
-    if (timer_arm_in(&s->timers, t, SECOND_US) != BG_OK)
+    if (s->admin)
+        activity_sample(&s->monitoring.activity, &s->facts, s->timers.now_us - SECOND_US / 2);
+    if (timer_arm_in(&s->timers, t, SECOND_US - s->timers.now_us % SECOND_US) != BG_OK)
         log_error("server", "no memory for a timer: the health checks run only on request", "");
 }
 
@@ -58,10 +61,15 @@ int server_start_monitoring(struct server *s, struct err *e)
     struct monitoring *m = &s->monitoring;
     uint32_t count = s->worker ? s->worker->board->count + 1 : 1, own = s->worker ? s->worker->slot : 0;
     err_set(e, BG_ENOMEM, 0, "no memory for the health checks");
-    m->size = count * sizeof(struct health_page);
+    m->size = count * (sizeof(struct health_page) + sizeof(struct activity_page));
     m->pages = map_pages(s, &m->size, e);
     if (!m->pages)
         return BG_ENOMEM;
+    _Static_assert((int)WORKER_SLOTS <= (int)ACTIVITY_PAGES_MAX, "each worker has a page");
+    struct activity_page *pages = (void *)((struct health_page *)m->pages + count);
+    m->activity = (struct activity){.pages = pages, .pages_count = count, .own = &pages[own]};
+    s->facts.activity = &m->activity;
+    s->metrics.failures = s->admin ? &pages[own].failures : NULL;
     s->facts.health =
         health_new(&(struct health_options){&s->timers, &s->metrics, m->pages, count, own, server_run_checks, s});
     m->timer.fn = on_second;
@@ -71,6 +79,9 @@ int server_start_monitoring(struct server *s, struct err *e)
 void server_stop_monitoring(struct server *s)
 {
     timer_disarm(&s->timers, &s->monitoring.timer);
+    if (s->metrics.failures)
+        activity_sample(&s->monitoring.activity, &s->facts, clock_now_us());
+    s->metrics.failures = NULL;
     health_free(s->facts.health);
     s->facts.health = NULL;
     if (s->monitoring.pages)

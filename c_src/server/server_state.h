@@ -24,6 +24,7 @@
 #include "functions/services/executor.h"
 #include "messaging/pubsub/history_fetch.h"
 #include "hosted/hosted.h"
+#include "ops/facts/activity.h"
 #include "ops/facts/facts.h"
 #include "base/shared_memory.h"
 #include "functions/rules/rate_limiter.h"
@@ -58,6 +59,7 @@ struct monitoring {
     struct timer timer;
     void *pages; /* The workers share them. */
     size_t size;
+    struct activity activity;
 };
 
 struct server {
@@ -243,7 +245,7 @@ void server_stop_limiter(struct server *s);
  * files allows. */
 void server_apply_limits(struct server *s, const struct server_config *c);
 
-/* monitoring.c: makes s->facts.health. The stop is harmless without a start. */
+/* monitoring.c: makes s->facts.health and s->facts.activity. The stop is harmless without a start. */
 int server_start_monitoring(struct server *s, struct err *e) MUST_CHECK;
 void server_stop_monitoring(struct server *s);
 /* Runs the health checks now, for the gauge and the other workers. */

@@ -241,8 +241,11 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
         r->traced |= trace_match(r, a);
     if (found == CONFIG_NOT_FOUND && gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service))
         return step_failed(f, refused);
-    if (found != CONFIG_FOUND)
-        return step_failed(f, no_function(found, type, version, &gw->message));
+    if (found != CONFIG_FOUND) {
+        *f = no_function(found, type, version, &gw->message);
+        f->service = service;
+        return STEP_FAILED;
+    }
     if (fc->after_execute.present && r->payload.len == 0)
         r->payload = request_keep(r, a->payload);
     return STEP_NEXT;

@@ -101,6 +101,8 @@ static void log_failed(struct request *r, const struct failure *f)
 {
     r->result = (uint8_t)failure_rows[f->kind].class;
     request_log(r, f, failure_class(f->kind));
+    if (r->gw->o.metrics->failures)
+        request_keep_failure(r, f);
 }
 
 /* -- what is held -------------------------------------------------------------------------------- */
@@ -272,7 +274,7 @@ static void put_text(struct buf *out, enum failure_kind why, struct slice more)
 
 void finish_not_run(struct request *r, enum failure_kind why, struct slice reason)
 {
-    const struct failure f = {.kind = why};
+    const struct failure f = {.kind = why, .text = reason};
     struct buf text;
     buf_init(&text, 0);
     if (why == FAILURE_UNDECODED) {

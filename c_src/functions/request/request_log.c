@@ -9,6 +9,9 @@
 
 #include <stdio.h>
 
+#include "base/recent_failures.h"
+#include "functions/rules/args.h"
+
 enum { SHAPE_MAX = 600 };
 
 struct slice json_unquoted(struct slice raw)
@@ -83,6 +86,38 @@ void request_log_ended(const struct request *r)
     log_end(&line, suppressed);
 }
 
+static void put_shown_reason(const struct failure *f, struct buf *out)
+{
+    if (f->reason.len)
+        term_inspect_as(TERM_SHOWN_SHAPE, f->reason, out, SHAPE_MAX);
+    else if (f->words)
+        buf_puts(out, f->words);
+}
+
+/* The text of an invalid request is the gateway's own, unless a function has given a reason. */
+void request_keep_failure(const struct request *r, const struct failure *f)
+{
+    struct recent_failures *all = r->gw->o.metrics->failures;
+    enum request_result class = failure_rows[f->kind].class;
+    bool is_refusal = class == RESULT_INVALID || class == RESULT_DENIED || class == RESULT_RATE_LIMITED;
+    struct buf text = {0};
+    struct slice detail = f->kind == FAILURE_ARGUMENTS   ? args_message_head(f->text)
+                          : f->kind == FAILURE_UNDECODED ? f->text
+                                                         : SLICE_NONE;
+    bool has_reason = f->reason.len || f->words;
+    buf_add_slice(&text, detail.len && !has_reason ? detail : slice_str(f->what ? f->what : failure_rows[f->kind].text));
+    buf_puts(&text, has_reason ? ": " : "");
+    put_shown_reason(f, &text);
+    failure_ring_add(is_refusal ? &all->refused : &all->failed,
+                     &(struct failure_texts){.class = slice_str(request_result_name[class]),
+                                             .service = r->fc ? r->fc->service : f->service,
+                                             .function = json_unquoted(request_text(r, r->request_type)),
+                                             .node = node_of(r, f),
+                                             .request_id = json_unquoted(request_text(r, r->request_id)),
+                                             .reason = buf_slice(&text)});
+    buf_fini(&text);
+}
+
 void request_log(const struct request *r, const struct failure *f, const char *class)
 {
     uint64_t suppressed = 0;
@@ -90,10 +125,7 @@ void request_log(const struct request *r, const struct failure *f, const char *c
     if (!may_write(r, f, &suppressed))
         return;
     buf_init(&text, 0);
-    if (f->reason.len)
-        term_inspect_as(TERM_SHOWN_SHAPE, f->reason, &text, SHAPE_MAX);
-    else if (f->words)
-        buf_puts(&text, f->words);
+    put_shown_reason(f, &text);
     write_line(r, f, f->what ? LOG_WARNING : LOG_INFO, class, buf_slice(&text), suppressed);
     buf_reset(&text);
     if (f->reason.len && log_enabled(LOG_DEBUG)) {

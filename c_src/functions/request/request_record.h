@@ -77,6 +77,7 @@ struct failure {
     const char *words;      /* or our own; NULL: none */
     const struct mfa *hook; /* the hook or callback that has failed; NULL: none */
     struct slice node;      /* where, unless it is the node of the last call */
+    struct slice service;   /* what was asked for, if no function was found */
 };
 
 /* What a stage returns. The state machine acts on it: it keeps a request that waits, and answers a failure. */

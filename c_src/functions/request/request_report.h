@@ -7,6 +7,8 @@
 /* request_log.c writes one line, found by the id that the client knows. It has the shape of a reason, at debug all of
  * it. class is that of the failure if the request fails of it, and NULL if it goes on. */
 void request_log(const struct request *r, const struct failure *f, const char *class);
+/* Adds a request that fails of f to metrics.failures, and hides values as the log does above debug. */
+void request_keep_failure(const struct request *r, const struct failure *f);
 /* Logs that an answer of fc goes out without its after hook, at a bounded rate. r is NULL if no request waits for the
  * hook. The line has the shape of reason, or else the words. */
 void after_hook_log(struct fun_config *fc, const struct request *r, const char *words, struct slice reason);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "arg_value.h"
+#include "base/text.h"
 #include "codec/iso8601.h"
 #include "codec/transcode.h"
 
@@ -62,6 +63,19 @@ static int fail_named(const struct build *b, const char *head, struct slice name
     put_inspected_text(b->message, name);
     buf_puts(b->message, tail);
     return BG_EINVAL;
+}
+
+/* These messages go on with a name from the FunConfig. */
+struct slice args_message_head(struct slice message)
+{
+    static const char *const starts[] = {"missing or nil argument ", "invalid ", "map argument ", "extra arguments for "};
+    struct slice rest = message;
+    (void)slice_split(&rest, '"');
+    (void)slice_split(&rest, '"');
+    for (size_t i = 0; i < ARRAY_SIZE(starts); i++)
+        if (slice_begins(message, slice_str(starts[i])))
+            return slice_make(message.ptr, message.len - rest.len);
+    return SLICE_NONE;
 }
 
 static int fail_value(const struct build *b, const char *head, struct slice raw, const char *tail)

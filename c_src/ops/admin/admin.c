@@ -18,6 +18,7 @@
 #include "metrics_page.h"
 #include "net/http_server.h"
 #include "ops/admin/metrics_sum.h"
+#include "ops/facts/activity.h"
 #include "ops/facts/fact_json.h"
 #include "ops/facts/facts.h"
 #include "ops/facts/health.h"
@@ -243,7 +244,8 @@ static void put_row(void *ctx, const struct fact_cell *row)
 
 static const struct fact_table *table_at(struct slice path)
 {
-    static const char *const paths[] = {"/failed.json", "/applications.json", "/sockets.json", "/channels.json"};
+    static const char *const paths[] = {"/failed.json", "/applications.json", "/sockets.json", "/channels.json",
+                                        "/nodes.json"};
     if (!slice_among(path, paths, ARRAY_SIZE(paths)))
         return NULL;
     return fact_table_find(slice_make(path.ptr + 1, path.len - strlen("/.json")));
@@ -273,14 +275,28 @@ static void put_finding(void *ctx, const struct finding *f)
     buf_putc(out, '}');
 }
 
-static void get_findings(void *ctx, const struct http_request *req, struct http_response *res)
+static void put_findings(const struct facts *f, struct buf *out)
 {
-    const struct admin *a = ctx;
-    (void)req;
+    buf_putc(out, '[');
+    health_each(f->health, put_finding, out);
+    buf_putc(out, ']');
+}
+
+static bool is_report(struct slice path)
+{
+    return slice_is(path, "/findings.json") || slice_is(path, "/history.json") || slice_is(path, "/failures.json");
+}
+
+static void get_report(const struct admin *a, struct slice path, struct http_response *res)
+{
+    res->status = 200;
     res->content_type = "application/json";
-    buf_putc(&res->body, '[');
-    health_each(a->f->health, put_finding, &res->body);
-    buf_putc(&res->body, ']');
+    if (slice_is(path, "/findings.json"))
+        put_findings(a->f, &res->body);
+    else if (slice_is(path, "/history.json"))
+        activity_put_history(a->f->activity, clock_now_us(), &res->body);
+    else
+        activity_put_failures(a->f->activity, clock_now_us(), &res->body);
 }
 
 /* ---- pages --------------------------------------------------------------------------------------------- */
@@ -297,14 +313,16 @@ static enum route_result handle(void *ctx, const struct http_request *req, struc
     }
     bool metrics = slice_is(h->path, "/metrics");
     const struct fact_table *table = table_at(h->path);
-    if (!metrics && !table)
+    if (!metrics && !table && !is_report(h->path))
         return ROUTE_NEXT;
     if (!slice_is(h->method, "GET"))
         res->status = 405;
     else if (metrics)
         get_metrics(a, req, res);
-    else
+    else if (table)
         get_table(a, table, res);
+    else
+        get_report(a, h->path, res);
     return ROUTE_ANSWERED;
 }
 
@@ -339,7 +357,6 @@ struct admin *admin_new(const struct admin_settings *s, const struct facts *f, s
     }
     if (!s->token_file || read_token(a, s->token_file, e) == BG_OK) {
         http_routes_add(routes, (struct http_route){.handle = handle}, a, true);
-        http_routes_add(routes, (struct http_route){.path = "/findings.json", .get = get_findings}, a, true);
         return a;
     }
     admin_free(a);

@@ -107,8 +107,8 @@ static void report(struct health *h, bool is_error, struct slice subject, const 
         vsnprintf(f->text, sizeof(f->text), format, args);
     f->text[utf8_valid_prefix(f->text, strlen(f->text))] = '\0';
     r->repeated = true;
-    r->shown = r->shown || h->o.timers->now_us - f->since_us >= h->after_us ||
-               is_shown_by_others(h, key, h->o.pages_count);
+    r->shown =
+        r->shown || h->o.timers->now_us - f->since_us >= h->after_us || is_shown_by_others(h, key, h->o.pages_count);
 }
 
 void health_error(struct health *h, struct slice subject, const char *format, ...)

@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "../server_state.h"
 #include "base/file.h"
 #include "base/shared_table.h"
-#include "../server_state.h"
 #include "ops/facts/health.h"
 #include "worker.h"
 

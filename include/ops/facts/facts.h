@@ -35,6 +35,7 @@ struct facts {
     struct remote_calls *calls;
     struct edge *edge;
     struct health *health;
+    const struct activity *activity;
     struct hosted *hosted; /* NULL: no application is configured */
     struct gateway *gateway;
     const struct node_registry *nodes;

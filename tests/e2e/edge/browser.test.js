@@ -232,7 +232,7 @@ describe("on the port for operators", () => {
     await at("tab-live").click();
     await eventually(async () => /svc@127.0.0.1/.test(await at("live").innerText()), "nodes");
     // The socket of the page before may be counted in the first look.
-    await eventually(async () => /1\nClients[^]*Memory/.test(await at("live").innerText()), "one client");
+    await eventually(async () => /Clients\n+1\n[^]*Memory/.test(await at("live").innerText()), "one client");
     await at("tab-calls").click();
     await at("tab-live").click();
     await eventually(async () => {

@@ -1,4 +1,4 @@
-// The console in headless Chromium: its layout, the curl line, and what Live shows of idle functions and applications.
+// The console in headless Chromium: its layout, the curl line, and what Live shows of functions and applications.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -7,7 +7,7 @@ const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { chromium } = require("playwright-core");
 const { Conn } = require("../client");
-const { BINARY, ROOT, Run, atLast, config, eventually, freePort } = require("../harness");
+const { BINARY, ROOT, Run, atLast, config, eventually, freePort, httpGet } = require("../harness");
 
 const exec = promisify(execFile);
 const FLAGS = "--no-sandbox --disable-gpu --disable-background-networking --disable-component-update".split(" ");
@@ -33,7 +33,8 @@ after(async () => {
 });
 
 describe("the console of a gateway with functions", () => {
-  let gateway;
+  const MARKUP = "<img src=x>";
+  let gateway, admin, conn;
 
   async function choose(name) {
     await at("search").fill(name);
@@ -42,14 +43,15 @@ describe("the console of a gateway with functions", () => {
 
   before(async () => {
     await run.beam("svc");
-    const admin = await freePort();
+    admin = await freePort();
     const api = 'http_api: {path: /api, functions: ["*/echo", "*/get_user"]}';
     gateway = await run.gateway(`${config()}admin: {port: ${admin}}\n${api}\n`);
     await page.goto(`http://127.0.0.1:${admin}/`);
   });
 
-  it("shows a result under the form, inside a window of 1200 by 760", async () => {
-    await at("join").click();
+  it("sends without Join, and shows the result under the form, inside a window of 1200 by 760", async () => {
+    await at("live").waitFor();
+    await at("tab-calls").click();
     await choose("echo");
     await at("arg-msg").fill("it's $HOME");
     await at("send").click();
@@ -74,11 +76,80 @@ describe("the console of a gateway with functions", () => {
     assert.equal(await at("curl").isVisible(), false, "the HTTP API does not offer it");
   });
 
-  it("says in Live that idle functions are loaded, and nothing of the page's own socket", async () => {
+  it("says why a call has failed, and why one could not be sent", async () => {
+    await choose("fail_error");
+    await at("send").click();
+    assert.match(await at("reason").innerText(), /\{:error, :not_found\}\non svc@127/);
+    await at("leave").click();
+    await at("topic").fill("nowhere");
+    await eventually(() => at("leave").isDisabled(), "it has left");
+    await at("send").click();
+    await at("cards").getByText("not sent: join refused").waitFor();
+    await at("topic").fill("api:lobby");
+  });
+
+  it("shows findings, nodes and the share of refused calls in Live, and nothing of the page's own socket", async () => {
+    conn = await (await Conn.open(gateway)).join();
     await at("tab-live").click();
-    await eventually(async () => /Functions\s+\d\d+ loaded, none called/.test(await at("live").innerText()), "idle");
+    await eventually(async () => {
+      await conn.call("add", { a: 1 });
+      return /user_service · add\s+\S+\s+100 %\s+0 %/.test(await at("table-functions").innerText());
+    }, "all calls of add are refused");
+    await at("table-nodes").locator("td").first().waitFor();
+    assert.match(await at("findings").innerText(), /^error\s+The gateway has refused \d+ of the FunConfigs/);
+    assert.match(await at("table-nodes").innerText(), /svc@127\.0\.0\.1\s+up/);
     assert.equal(await at("status").isVisible(), false);
-    assert.equal(await at("table-applications").count(), 0);
+    assert.equal(await at("table-applications").isVisible(), false);
+  });
+
+  it("lists failures and refusals as text, together or apart (O-161)", async () => {
+    const rows = async () => (await at("table-recent").locator("tbody tr").allInnerTexts()).map((r) => r.split("\t"));
+    await conn.call("fail_error");
+    await conn.call("add", { a: 1 }, { request_id: MARKUP });
+    await conn.call(MARKUP, {}, { service: MARKUP });
+    await at("table-recent").getByText(`${MARKUP} · ${MARKUP}`).waitFor();
+    const all = await rows();
+    const [unknown, invalid] = all.filter((row) => row[1] === "invalid_request");
+    const failed = all.find((row) => row[1] === "internal");
+    assert.equal(unknown[2], `${MARKUP} · ${MARKUP}`);
+    const missing = 'missing or nil argument "b"';
+    assert.deepEqual(invalid.slice(1), ["invalid_request", "user_service · add", "–", MARKUP, missing]);
+    assert.deepEqual(failed.slice(1, 4), ["internal", "user_service · fail_error", "svc@127.0.0.1"]);
+    assert.equal(await at("live").locator("img").count(), 0);
+    await at("kind").selectOption("failed");
+    await eventually(async () => (await rows()).length === 2, "only the failures");
+    await at("kind").selectOption("");
+  });
+
+  it("has its charts filled when it opens", async () => {
+    const samples = async () => JSON.parse((await httpGet(admin, "/history.json")).body).samples;
+    await eventually(async () => (await samples()).some((sample) => sample?.refusals), "a step has ended");
+    await page.reload();
+    await at("chart-refusals").locator(".line").waitFor({ state: "attached" });
+    for (const name of ["clients", "requests", "refusals", "failures", "latency"]) {
+      const areas = at(`chart-${name}`).locator(".area.s0");
+      const heights = await areas.evaluateAll((all) => all.map((a) => a.getBBox().height));
+      assert.ok(Math.max(...heights) > 0, name);
+    }
+    await conn.close();
+  });
+
+  it("fits a phone, and leads from a function's row to its form and back", async () => {
+    await page.setViewportSize({ width: 390, height: 844 });
+    const row = at("table-functions").getByRole("row", { name: /user_service · add/ });
+    await row.waitFor();
+    assert.equal(await page.evaluate("document.documentElement.scrollWidth"), 390);
+    await picture("phone");
+    await row.locator("td").last().click();
+    await at("arg-b").waitFor();
+    await page.goBack();
+    await at("live").waitFor();
+    await page.setViewportSize({ width: 1200, height: 760 });
+  });
+
+  it("does not call a gateway healthy that has gone", async () => {
+    await gateway.stop();
+    await at("findings").getByText("The gateway does not answer").waitFor();
   });
 });
 

@@ -103,6 +103,18 @@ describe("an upgrade from 0.2.0", () => {
     assert.equal(JSON.parse(stdout).length, 2);
   });
 
+  it("leaves a parent that shows the findings of all workers once (O-160)", { skip }, async () => {
+    await eventually(async () => {
+      const { findings } = (await gateway.json("health")).checks.beamgate;
+      const errors = findings.filter((f) => f.severity === "error");
+      const gauge = (await gateway.scrape()).get('beamgate_health_findings{severity="error"}');
+      return errors.filter((f) => /service absent has never/.test(f.text)).length === 1 && gauge === errors.length;
+    }, "the finding and its gauge");
+    assert.equal((await gateway.ctl("health", "--strict")).code, 6);
+    const { stdout } = await promisify(execFile)(RELEASE, ["ctl", "-s", gateway.socket, "health"]);
+    assert.match(stdout, /^status: ok/);
+  });
+
   it("can be followed by another, and taken back", { skip }, async () => {
     fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("workers: 2", "workers: 3"));
     await gateway.json("upgrade");

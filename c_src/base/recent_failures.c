@@ -1,0 +1,26 @@
+/* recent_failures.c: rings of failures with one writer and no lock. See recent_failures.h. */
+#include "base/recent_failures.h"
+
+#include <stdatomic.h>
+
+void failure_ring_add(struct failure_ring *ring, const struct failure_texts *texts)
+{
+    size_t i = ring->count % RECENT_FAILURES;
+    ring->entries[i].at_us = 0;
+    atomic_thread_fence(memory_order_release);
+#define X(name, bytes) slice_cstr(texts->name, ring->entries[i].failure.name, bytes);
+    FAILURE_TEXTS(X)
+#undef X
+    ring->entries[i].at_us = clock_now_us();
+    ring->count++;
+}
+
+uint64_t failure_ring_read(const struct failure_ring *ring, uint64_t number, struct recent_failure *to)
+{
+    size_t i = (number - 1) % RECENT_FAILURES;
+    uint64_t at_us = ring->entries[i].at_us;
+    if (to)
+        *to = ring->entries[i].failure;
+    atomic_thread_fence(memory_order_acquire);
+    return number && at_us == ring->entries[i].at_us && ring->count - number < RECENT_FAILURES ? at_us : 0;
+}

@@ -1,0 +1,220 @@
+// The console's Live tab, which only the admin port serves. It uses make() of console.html, so all texts stay text.
+import { chart } from "/chart.js";
+
+const LOOK_MS = 2000, LOOKS_KEPT = 15, FAILURES_SHOWN = 100, FUNCTIONS_SHOWN = 15, ROWS_MAX = 200;
+const FAILED = ["internal", "timeout", "unavailable"];
+const REFUSED = ["invalid_request", "permission_denied", "rate_limited"];
+
+const round = (n) => (n >= 100 ? Math.round(n).toLocaleString() : String(Number(n.toFixed(n >= 1 ? 1 : 2))));
+const duration = (ms) => (ms >= 1000 ? `${round(ms / 1000)} s` : `${round(ms)} ms`);
+const perSecond = (n) => `${round(n)} /s`;
+const pill = (text, tone) => make("span", { className: `pill ${tone}` }, text);
+const code = (text) => make("code", null, text);
+
+// --- the figures of /metrics ---
+
+// Returns {at, name: [{labels, value}]}.
+function parse(text) {
+  const all = { at: Date.now() / 1000 };
+  for (const [, name, labels = "", value] of text.matchAll(/^(?:beamgate_)?(\w+)(?:\{(.*)\})? (\S+)$/gm)) {
+    const pairs = [...labels.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map((l) => [l[1], l[2].replace(/\\(.)/g, "$1")]);
+    (all[name] ||= []).push({ key: labels, labels: Object.fromEntries(pairs), value: Number(value) });
+  }
+  return all;
+}
+
+const sum = (samples = [], fits = () => true) => samples.reduce((n, s) => n + (fits(s.labels) ? s.value : 0), 0);
+const looks = [];
+
+// Returns the growth a second over the looks that are kept, and at the first look since the gateway's start.
+function rates(name) {
+  const now = looks.at(-1), then = looks.length > 1 ? looks[0] : { at: sum(now.process_start_time_seconds) };
+  const before = new Map((then[name] ?? []).map((s) => [s.key, s.value])), seconds = Math.max(now.at - then.at, 1);
+  return (now[name] ?? []).map((s) => ({ ...s, value: Math.max(0, s.value - (before.get(s.key) ?? 0)) / seconds }));
+}
+
+// Returns the bound that 99 of 100 did not exceed.
+function p99(buckets, fits = () => true) {
+  const counts = new Map();
+  for (const { labels, value } of buckets)
+    if (fits(labels)) counts.set(labels.le, (counts.get(labels.le) ?? 0) + value);
+  const [bound] = [...counts].find(([, n]) => n > 0 && n >= 0.99 * counts.get("+Inf")) ?? [];
+  return !bound ? "–" : bound === "+Inf" ? "> 10 s" : `≤ ${duration(bound * 1000)}`;
+}
+
+// --- the parts of the page ---
+
+// Leaves what has not changed, and what somebody is selecting or has reached by the keyboard.
+function update(element, ...children) {
+  const selection = getSelection(), fresh = element.cloneNode();
+  fresh.append(...children);
+  const inUse = (!selection.isCollapsed && element.contains(selection.anchorNode)) ||
+    element.querySelector("a:focus-visible");
+  if (!inUse && !fresh.isEqualNode(element)) element.replaceChildren(...fresh.childNodes);
+}
+
+// Returns a section with fill(rows, note). A title that begins with # is that of a column of numbers.
+function table(id, title, head, ...controls) {
+  const body = make("div", { className: "rows" });
+  const cells = (tag, row) => make("tr", null, ...row.map((cell, i) =>
+    make(tag, { className: head[i].startsWith("#") ? "number" : "" }, cell ?? "–")));
+  const section = make("section", { className: id, "data-testid": `table-${id}` },
+    make("div", { className: "bar" }, make("h2", null, title), ...controls), body);
+  section.fill = (rows, note) => {
+    const titles = make("thead", null, cells("th", head.map((text) => text.replace("#", ""))));
+    const all = make("table", null, titles, make("tbody", null, ...rows.map((row) => cells("td", row))));
+    update(body, rows.length ? all : "", note ? make("p", { className: "soft" }, note) : "");
+  };
+  return section;
+}
+
+const counted = (key) => ({ lines: [(sample, seconds) => sample[key] / seconds], format: perSecond });
+const charts = [
+  { id: "clients", title: "Clients", lines: [(sample) => sample.clients], format: round },
+  { id: "requests", title: "Requests", ...counted("requests") },
+  { id: "latency", title: "Latency", lines: [(s) => s.mean_us / 1000, (s) => s.p99_us / 1000], format: duration,
+    readout: (mean, most) => `${duration(mean)} · p99 ≤ ${duration(most)}` },
+  { id: "refusals", title: "Refusals", ...counted("refusals") },
+  { id: "failures", title: "Failures", ...counted("failures") },
+].map(chart);
+const findings = make("div", { className: "findings", "data-testid": "findings", role: "status" });
+const vitals = make("dl");
+const kind = make("select", { "aria-label": "Which calls to show", "data-testid": "kind" },
+  new Option("all", ""), new Option("failures", "failed"), new Option("refusals", "refused"));
+const tables = {
+  recent: table("recent", "Last failures and refusals", ["time", "class", "function", "node", "request id", "reason"],
+    kind),
+  functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean"]),
+  nodes: table("nodes", "Nodes", ["name", "state", "#KiB/s in", "#out", "#p99"]),
+  applications: table("applications", "Applications", ["node", "state", "endpoint", "#clients", "Phoenix", "Plug"]),
+  sockets: table("sockets", "Sockets", ["node", "path", "module", "origins"]),
+  channels: table("channels", "Channels", ["client", "topic", "state", "node"]),
+  limits: table("limits", "Limits reached", ["since the start", "#times"]),
+};
+let page, timer;
+
+function showFindings(list) {
+  const marked = (text) => text.split("`").map((part, i) => (i % 2 ? code(part) : part));
+  const row = (tone, word, text) => make("p", { className: tone }, pill(word, tone), make("span", null, ...text));
+  const rows = list.map(({ severity, text }) => row(severity === "error" ? "bad" : "warn", severity, marked(text)));
+  update(findings, ...(list.length ? rows : [row("good", "healthy", ["The health checks find nothing wrong."])]));
+}
+
+// Returns the function's name, as a link to its form if it has one.
+function named(service, type) {
+  const name = [service, type].filter(Boolean).join(" · "), href = page.formOf(service, type);
+  return href ? make("a", { href }, name) : name || null;
+}
+
+function showRecent({ failed, refused }) {
+  const all = [...(kind.value === "refused" ? [] : failed), ...(kind.value === "failed" ? [] : refused)];
+  const rows = all.sort((a, b) => b.at_ms - a.at_ms).slice(0, FAILURES_SHOWN).map((f) => [
+    new Date(f.at_ms).toLocaleString([], Date.now() - f.at_ms < 864e5 ? { timeStyle: "medium" } : {}),
+    pill(f.class, failed.includes(f) ? "bad" : "warn"), named(f.service, f.function), f.node || null,
+    code(f.request_id), f.reason]);
+  tables.recent.fill(rows, rows.length ? "" : "None since the start.");
+}
+
+function showFunctions() {
+  const byName = new Map();
+  for (const part of ["count", "sum"]) {
+    for (const sample of rates(`request_duration_seconds_${part}`)) {
+      const key = JSON.stringify([sample.labels.service, sample.labels.request_type]);
+      if (!byName.has(key)) byName.set(key, { ...sample.labels, count: [], sum: [] });
+      byName.get(key)[part].push(sample);
+    }
+  }
+  const called = [...byName.values()].sort((a, b) => sum(b.sum) - sum(a.sum));
+  const share = (f, results, tone) => {
+    const part = sum(f.count, (labels) => results.includes(labels.result)) / sum(f.count);
+    return make("span", { className: part ? tone : "soft" }, sum(f.count) ? `${round(100 * part)} %` : "–");
+  };
+  const rows = called.slice(0, FUNCTIONS_SHOWN).map((f) => [
+    f.service === "_OTHER" ? "unknown or other" : named(f.service, f.request_type), round(sum(f.count)),
+    share(f, REFUSED, "warn"), share(f, FAILED, "bad"),
+    sum(f.count) ? duration((sum(f.sum) / sum(f.count)) * 1000) : null]);
+  tables.functions.fill(rows, rows.length ? "" : `${page.functionCount()} loaded, none called yet`);
+}
+
+function showNodes(nodes) {
+  const traffic = ["receive", "transmit"].map((way) => rates(`link_${way}_bytes_total`));
+  const calls = rates("call_duration_seconds_bucket");
+  const rows = nodes.map(({ node, up, reason }) => {
+    const fits = (labels) => labels.node === node;
+    const [word, tone] = up ? ["up", "good"] : up === null ? ["seen", "warn"] : ["down", "bad"];
+    const state = make("span", null, pill(word, tone), ` ${reason ?? ""}`);
+    return [node, state, ...traffic.map((samples) => round(sum(samples, fits) / 1024)), p99(calls, fits)];
+  });
+  tables.nodes.fill(rows, rows.length ? "" : "No node is connected.");
+}
+
+function showVitals(now) {
+  const pairs = {
+    "In flight": sum(now.requests_in_flight),
+    Processor: `${round(100 * sum(rates("process_cpu_seconds_total")))} %`,
+    Memory: `${round(sum(now.process_resident_memory_bytes) / 2 ** 20)} MiB`,
+    "Loop lag": p99(rates("loop_lag_seconds_bucket")),
+    Workers: now.workers ? `${sum(now.workers_ready)} of ${sum(now.workers)}` : 1,
+    Version: now.build_info[0].labels.version,
+  };
+  update(vitals, ...Object.entries(pairs).map(([name, value]) =>
+    make("div", null, make("dt", null, name), make("dd", null, value))));
+  const hits = (now.limit_hits_total ?? []).filter((s) => s.value > 0);
+  tables.limits.hidden = hits.length === 0;
+  tables.limits.fill(hits.map(({ labels: l, value }) => [l.limit + (l.dry_run === "true" ? " (dry run)" : ""), value]));
+}
+
+// The gateway sends the first rows of each table, and those of one worker.
+function showHosted(name, rows, columns) {
+  const isPart = rows.length >= ROWS_MAX || (looks.at(-1).workers && name !== "sockets");
+  const cell = (value, column) =>
+    column === "state" ? pill(value, ["ready", "joined"].includes(value) ? "good" : "warn") : value;
+  tables[name].hidden = rows.length === 0;
+  tables[name].fill(rows.map((row) => columns.map((column) => cell(row[column], column))),
+    isPart ? `This is a part of the clients; beamgate ctl ${name} shows all.` : "");
+}
+
+async function get(path) {
+  const response = await fetch(path, { signal: AbortSignal.timeout(5 * LOOK_MS) });
+  if (!response.ok) throw new Error(`${path} gives ${response.status}`);
+  return path.endsWith(".json") ? response.json() : response.text();
+}
+
+async function show() {
+  const names = ["findings", "history", "failures", "nodes", "applications", "sockets", "channels"];
+  const [list, history, failures, nodes, ...hosted] = await Promise.all(names.map((name) => get(`/${name}.json`)));
+  showFindings(list);
+  for (const each of charts) each.draw(history);
+  showRecent(failures);
+  looks.push(parse(await get("/metrics")));
+  while (looks.length > 2 && looks.at(-1).at - looks[0].at > (LOOKS_KEPT * LOOK_MS) / 1000) looks.shift();
+  showVitals(looks.at(-1));
+  showFunctions();
+  showNodes(nodes);
+  showHosted("applications", hosted[0], ["node", "state", "endpoint", "clients", "phoenix", "plug"]);
+  showHosted("sockets", hosted[1], ["node", "path", "module", "origins"]);
+  showHosted("channels", hosted[2], ["client", "topic", "state", "node"]);
+}
+
+// Shows the present state, and goes on doing so while the tab can be seen.
+export async function look() {
+  clearTimeout(timer);
+  if (page.element.hidden || document.hidden) return;
+  await show().catch((e) => showFindings([{ severity: "error", text: `The gateway does not answer: ${e.message}.` }]));
+  clearTimeout(timer); // Two looks may overlap.
+  timer = setTimeout(look, LOOK_MS);
+}
+
+// Builds the tab in `element`. formOf(service, type) returns the address of a function's form, if it has one.
+export function start({ element, formOf, functionCount }) {
+  page = { element, formOf, functionCount };
+  document.head.append(make("link", { rel: "stylesheet", href: "/live.css" }));
+  for (const name of ["applications", "sockets", "channels", "limits"]) tables[name].hidden = true;
+  const gateway = make("section", null, make("h2", null, "Gateway"), vitals);
+  element.append(findings, make("div", { className: "charts" }, ...charts.map((each) => each.element), gateway),
+    make("div", { className: "tables" }, ...Object.values(tables)));
+  kind.onchange = document.onvisibilitychange = look;
+  tables.functions.onclick = (e) => {
+    if (getSelection().isCollapsed && !e.target.closest("a")) e.target.closest("tr")?.querySelector("a")?.click();
+  };
+}

@@ -1,0 +1,94 @@
+// What the admin port keeps for the console: the figures and the last failures of all workers (O-161).
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { Run, eventually, httpGet, sleep } = require("../harness");
+const rig = require("../support/workers_rig");
+
+const SECRET = "hunter2";
+const MORE = 'http_api: {path: /api}\nmcp: {path: /mcp, functions: ["*/add"]}\n';
+let run, gateway, conns;
+
+const read = async (name) => JSON.parse((await httpGet(gateway.adminPort, `/${name}.json`)).body);
+const post = (path, body, id) =>
+  httpGet(gateway.port, `${path}?user_id=u1`, {
+    method: "POST",
+    headers: { "content-type": "application/json", accept: "application/json, text/event-stream", "x-request-id": id },
+    body: typeof body === "string" ? body : JSON.stringify(body),
+  });
+const tool = (name, args, id) =>
+  post("/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name, arguments: args } }, id);
+
+before(async () => {
+  run = await Run.start();
+  await run.beam("svc");
+  gateway = await rig.startWorkers(run, 2, { more: MORE });
+  conns = [];
+  await eventually(async () => {
+    conns.push(await (await Conn.open(gateway)).join());
+    return (await gateway.whole()).every((worker) => worker.connections > 0);
+  }, "both workers have clients");
+});
+after(() => run?.stop());
+
+it("failures and refusals by channel, HTTP and MCP are kept without their values", async () => {
+  await conns[0].call("add", { a: 1, b: SECRET }, { request_id: "channel" });
+  await conns[0].call("add", { a: 1, b: 2, [SECRET]: 3 }, { request_id: "extra" });
+  await conns[0].call("nothing", { a: SECRET }, { request_id: "unknown" });
+  await conns[0].call("fail_raise", {}, { request_id: "raised" });
+  await post("/api/user_service/fail_error", {}, "http");
+  await post("/api/user_service/add", `{"a": ${SECRET}}`, "body");
+  await tool("user_service.add", { a: SECRET }, "mcp");
+  await tool("nothing", { a: SECRET }, "tool");
+  const { failed, refused } = await read("failures");
+  const cells = (f) => [f.request_id, f.class, f.service, f.function, f.node];
+  assert.deepEqual(failed.map(cells), [
+    ["http", "internal", "user_service", "fail_error", "svc@127.0.0.1"],
+    ["raised", "internal", "user_service", "fail_raise", "svc@127.0.0.1"],
+  ]);
+  assert.deepEqual(refused.map(cells), [
+    ["tool", "invalid_argument", "", "nothing", ""],
+    ["mcp", "invalid_request", "user_service", "add", ""],
+    ["body", "invalid_argument", "", "/api/user_service/add", ""],
+    ["unknown", "invalid_request", "user_service", "nothing", ""],
+    ["extra", "invalid_request", "user_service", "add", ""],
+    ["channel", "invalid_request", "user_service", "add", ""],
+  ]);
+  assert.equal(refused.at(-1).reason, 'invalid argument type for "b"');
+  assert.match(failed[1].reason, /RuntimeError/);
+  assert.doesNotMatch(JSON.stringify([failed, refused]), new RegExp(`${SECRET}|boom`));
+  assert.ok(Math.abs(failed[0].at_ms - Date.now()) < 600000);
+});
+
+it("the last 100 refusals of all workers are kept in order, and push out no failure", async () => {
+  const ids = Array.from({ length: 210 }, (_, i) => `r${i}`);
+  for (const [i, request_id] of ids.entries()) await conns[i % conns.length].call("add", {}, { request_id });
+  const { failed, refused } = await read("failures");
+  assert.deepEqual(refused.map((f) => f.request_id), ids.reverse().slice(0, 100));
+  assert.equal(failed.length, 2);
+});
+
+it("the figures add up all workers, and they and the failures outlast an upgrade without findings", async () => {
+  const findings = await read("findings");
+  for (const conn of conns) await conn.call("add", { a: 1, b: 2 });
+  const latest = async () => sleep(200).then(async () => (await read("history")).samples.at(-1));
+  await eventually(async () => (await latest())?.clients === conns.length, "all clients are counted");
+  for (const conn of conns) await conn.call("add", { a: 1, b: 2 }).then(() => conn.close());
+  let upgraded;
+  const upgrade = gateway.json("upgrade").finally(() => (upgraded = true));
+  while (!upgraded) assert.deepEqual(await sleep(20).then(() => read("findings")), findings);
+  await upgrade;
+  await eventually(async () => (await latest())?.clients === 0, "the last step has ended");
+  const { samples, step_s } = await read("history");
+  const total = (key) => samples.reduce((sum, sample) => sum + (sample?.[key] ?? 0), 0);
+  assert.deepEqual(["requests", "refusals", "failures"].map(total), [218 + 2 * conns.length, 216, 2]);
+  assert.ok(total("mean_us") > 0 && total("p99_us") > 0);
+  assert.deepEqual([samples.length * step_s, samples[0]], [15 * 60, null]);
+  assert.equal((await read("failures")).failed.length, 2);
+});
+
+it("the port for clients serves none of it", async () => {
+  for (const page of ["/failures.json", "/history.json", "/findings.json", "/nodes.json", "/live.js"])
+    assert.equal((await gateway.get(page)).status, 404, page);
+});
