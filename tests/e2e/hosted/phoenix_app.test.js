@@ -24,15 +24,16 @@ limits: {connects_per_s_per_address: 10000, max_connections_per_address: 10000}\
 let run, gateway;
 const apps = {};
 
-// On two nodes at most, a1 and a2; its pages open their LiveView sockets at the gateway.
-async function app(name) {
+// The gateway knows a1 and a2; the pages open their LiveView sockets at the gateway.
+async function app(name, { waits = true } = {}) {
   const args = ["--name", `${name}@127.0.0.1`, "--erl", "-start_epmd false", "-S", "mix", "run", "--no-deps-check", "--no-compile", "--no-halt"];
   const port = await freePort();
   const more = { PEERS: "a1@127.0.0.1,a2@127.0.0.1", SOCKET_ORIGIN: `ws://127.0.0.1:${gateway.port}` };
   const env = { ...run.env, PORT: `${port}`, CHECK_ORIGIN: "false", LOG_LEVEL: "warning", ...more };
   const from = gateway.lines.length;
   apps[name] = Object.assign(run.add(new Child(name, "elixir", args, { env, cwd: APP })), { port });
-  await gateway.waitLine(new RegExp(`ready for clients.*${name}@`), 120000, from);
+  if (waits) await gateway.waitLine(new RegExp(`ready for clients.*${name}@`), 120000, from);
+  else await eventually(async () => (await httpGet(port, "/")).status === 200, `${name} serves`, 120000);
 }
 
 before(async () => {
@@ -434,5 +435,38 @@ describe("its LiveView in a browser (HC-15)", { skip: skipLiveView }, () => {
       best[name] = Math.min(...outages); // a busy machine only adds to a time
     }
     assert.ok(best.quick * 2 <= best.own && best.gateway <= best.own * 1.2, JSON.stringify(best));
+  });
+
+  it("stays on its WebSocket when the old node stops as soon as the new one serves (A-058)", async (t) => {
+    // This gateway hears of a node only when it looks for one, as between two rounds of discovery.
+    const discovery = "[{nodes: [\"a*@*\"]}]\ndiscovery: {dns: [localhost], interval_ms: 600000}";
+    const late = await run.gateway(SETTINGS.replace(/\[\{nodes.*/, discovery), { name: "late" });
+    const links = { own: await slowLink(() => apps[serving].port, 20), gateway: await slowLink(() => late.port, 20) };
+    t.after(() => Object.values(links).forEach((link) => link.close()));
+    const tabs = {};
+    for (const [name, link] of Object.entries(links)) {
+      tabs[name] = await visit(`socket=${link.port}&fallback`);
+      await tabs[name].evaluate(watchOutages);
+    }
+    for (let deploy = 1; deploy <= 3; deploy++) {
+      const [old, next] = [apps[serving], `a${deploy + 2}`];
+      await app(next, { waits: false });
+      serving = next;
+      old.process.kill("SIGTERM");
+      for (const tab of Object.values(tabs)) {
+        await shows("#who", `at ${next}@`, tab);
+        await tab.waitForSelector(".phx-connected");
+      }
+    }
+
+    const best = {};
+    for (const [name, tab] of Object.entries(tabs)) {
+      const outages = await tab.evaluate(() => globalThis.outages);
+      t.diagnostic(`${name}: the page was dead for ${outages.join(", ")} ms`);
+      assert.ok(await tab.evaluate(() => globalThis.liveSocket.getSocket().conn instanceof globalThis.WebSocket), name);
+      assert.deepEqual(tab.seen, { sockets: 4, loads: 1 }, name);
+      best[name] = Math.min(...outages);
+    }
+    assert.ok(best.gateway <= 2 * best.own, JSON.stringify(best));
   });
 });
