@@ -3,7 +3,6 @@
 #include "edge_internal.h"
 
 #include <strings.h>
-#include <unistd.h>
 
 #include "base/log.h"
 
@@ -339,7 +338,7 @@ static bool compresses(const struct upgrade *up)
     return (up->admission && up->admission->compress) || (up->config->compress && up->deflate != DEFLATE_SMALL_WINDOW);
 }
 
-static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct client_source *from)
+static unsigned on_upgrade(void *ctx, struct conn *conn, const struct http_head *h, struct client_source *from)
 {
     struct edge *ed = ctx;
     struct upgrade *up = &ed->upgrade;
@@ -350,22 +349,21 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
         .max_message_bytes = up->forwards ? up->admission->max_message_bytes : up->config->max_frame_bytes,
         .idle_timeout_ms = up->forwards ? up->admission->timeout_ms : up->config->timeout_ms,
         .wire = up->forwards ? up->admission->wire : (struct ws_wire_limits){0},
-        .bridge = from->bridge,
         .deflate = compresses(up) ? up->deflate : DEFLATE_NONE,
     };
-    struct transport *t = fd >= 0 && enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
+    unsigned refused = 0;
+    struct transport *t = enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
     if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {
         ws_drop(t);
         gate_leave(ed->gate, from, ed->o.timers->now_us);
-        if (fd >= 0)
-            close(fd);
+        conn_close(conn);
     } else if (!seat_user(ed, up, t->socket, from)) {
         drop_client(t);
-        http_refuse(fd, 429);
+        refused = 429;
     } else if (!seat_guest(up, t->socket)) {
         drop_client(t);
-        http_refuse(fd, 503);
-    } else if (ws_adopt(ed->ws, t, fd, up->key, upgrade_headers(up)) != BG_OK) {
+        refused = 503;
+    } else if (ws_adopt(ed->ws, t, conn, up->key, upgrade_headers(up)) != BG_OK) {
         log_limited(LOG_WARNING, "edge", "upgrade failed", "peer=%s", from->text);
         drop_client(t);
     } else {
@@ -374,6 +372,7 @@ static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct clie
                    log_text(buf_slice(&up->who.user_id)));
     }
     identity_fini(&up->who);
+    return refused;
 }
 
 static bool route_request(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
@@ -400,7 +399,6 @@ bool admission_start(struct edge *ed)
 {
     const struct edge_options *o = &ed->o;
     const struct http_options http = {
-        .bridges = &ed->bridges,
         .timers = o->timers,
         .metrics = o->metrics,
         .limits = o->limits,

@@ -104,7 +104,6 @@ static int start_ws(struct edge *ed, struct err *e)
     const struct ws_options o = {
         .loop = ed->o.loop,
         .transports = &ed->transports,
-        .bridges = &ed->bridges,
     };
     ed->ws = ws_server_new(&o, e);
     return ed->ws ? BG_OK : BG_ESYS;
@@ -137,8 +136,6 @@ static int open_entrance(struct edge *ed, struct err *e)
         .gate = ed->gate,
         .http = ed->http,
         .conns = &ed->conns,
-        .bridges = &ed->bridges,
-        .max_files = ed->o.max_files,
         .others = others,
         .ctx = ed,
     };
@@ -163,7 +160,6 @@ struct edge *edge_new(const struct edge_options *o, struct err *e)
         return NULL;
     }
     conns_init(&ed->conns, o->loop, o->timers, o->limits, ed->gate);
-    bridges_init(&ed->bridges);
     int rc = phoenix_init(&ed->phoenix, o->processes, &ed->o.call, o->metrics);
     ed->phoenix.limits = o->limits;
     ed->phoenix.gate = ed->gate;
@@ -188,13 +184,12 @@ void edge_free(struct edge *ed)
     entrance_free(ed->entrance);
     ed->entrance = NULL;
     http_server_free(ed->http);
-    bridges_fini(&ed->bridges);
-    conns_fini(&ed->conns);
     connects_free(ed->connects);
     origin_checks_free(ed->origins);
     yes_cache_fini(&ed->verified);
     guests_fini(ed);
     ws_server_free(ed->ws);
+    conns_fini(&ed->conns);
     ed->http = NULL;
     long_polls_free(ed->polls);
     (void)edge_drain_rest(ed); /* These are the sessions of edge_admit_session(). */

@@ -28,7 +28,6 @@ struct edge {
     struct entrance *entrance;
     struct http_server *http;
     struct conns conns;
-    struct bridges bridges;
     struct transports transports;
     struct ws_server *ws;
     struct long_polls *polls;

@@ -14,10 +14,7 @@
 #include "net/listener.h"
 #include "net/preamble.h"
 
-enum {
-    ADMIN_ROOM = 64, /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
-    SPARE_FILES = 64 /* beyond max_files, for the few plain clients that need a bridge */
-};
+enum { ADMIN_ROOM = 64 }; /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
 
 struct way {
     struct entrance *entrance;
@@ -97,27 +94,11 @@ static uint32_t clients(const struct entrance *en)
     return entrance_count(en) + http_server_count(en->o.http) + en->o.others(en->o.ctx);
 }
 
-/* Whether so many more descriptors are to be had. Only a client with a bridge takes more than one. */
-static bool has_files(const struct entrance *en, uint32_t more, bool admin)
-{
-    uint32_t used = clients(en) + BRIDGE_FILES * en->o.bridges->open.count;
-    return !en->o.max_files || used + more <= en->o.max_files + SPARE_FILES + (admin ? ADMIN_ROOM : 0);
-}
-
-static bool has_room_for_bridge(void *ctx, const struct client_source *from)
-{
-    const struct entrance *en = ctx;
-    while (!has_files(en, BRIDGE_FILES, from->admin))
-        if (!http_server_make_room(en->o.http))
-            return !limit_refuse(en->o.limits, LIMIT_CONNECTIONS, 0, slice_str(from->text));
-    return true;
-}
-
 static bool is_full(const struct way *w)
 {
     const struct entrance *en = w->entrance;
     uint32_t room = en->o.limits->value[LIMIT_CONNECTIONS] + (w->config->admin ? ADMIN_ROOM : 0);
-    return clients(en) >= room || !has_files(en, 1, w->config->admin);
+    return clients(en) >= room;
 }
 
 static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
@@ -178,8 +159,6 @@ static void start_steps(struct entrance *en, const struct entrance_options *o)
     en->tls.done = to_http;
     conn_queue_init(&en->proxy.queue);
     conn_queue_init(&en->tls.queue);
-    o->bridges->has_room = has_room_for_bridge;
-    o->bridges->ctx = en;
 }
 
 struct entrance *entrance_new(const struct entrance_options *o, struct err *e)
@@ -225,7 +204,6 @@ void entrance_free(struct entrance *en)
         listener_free(en->ways[i].listener);
     conn_queue_drop(&en->proxy.queue);
     conn_queue_drop(&en->tls.queue);
-    en->o.bridges->has_room = NULL;
     free(en->ways);
     free(en);
 }
@@ -271,7 +249,7 @@ bool entrance_identify(struct entrance *en, const struct http_head *h, struct cl
 
 uint32_t entrance_count(const struct entrance *en)
 {
-    return en->proxy.queue.count + en->tls.queue.count + en->o.bridges->closing;
+    return en->proxy.queue.count + en->tls.queue.count;
 }
 
 uint16_t entrance_port(const struct entrance *en, uint32_t i)

@@ -39,6 +39,7 @@ void conns_fini(struct conns *all)
 {
     deferred_fini(&all->leaving);
     buf_fini(&all->sealed);
+    buf_fini(&all->input);
 }
 
 /* --- events ------------------------------------------------------------------------------------------------------- */
@@ -233,8 +234,11 @@ static void decrypt(struct conn *c, struct slice bytes)
     struct err e;
     long n = c->shaking ? shake(c, &bytes, &e) : 0;
     while (n >= 0 && bytes.len && !c->shaking) {
-        n = tls_read(c->tls, &bytes, &all->sealed, all->opened, sizeof(all->opened), &e);
-        if (n > 0)
+        uint8_t *in_place = c->has_borrowed ? buf_reserve(&c->in, TLS_RECORD_MAX) : NULL;
+        n = tls_read(c->tls, &bytes, &all->sealed, in_place ? in_place : all->opened, TLS_RECORD_MAX, &e);
+        if (n > 0 && in_place)
+            c->in.len += (size_t)n;
+        else if (n > 0)
             keep(c, &c->in, slice_make(all->opened, (size_t)n), 0);
     }
     send_sealed(c);
@@ -267,9 +271,20 @@ static void serve(struct conn *c, int events)
         c->hung_up = true;
     if (events & UV_WRITABLE && !c->failure)
         flush(c);
+    c->has_borrowed = c->borrows && !c->in.data;
+    if (c->has_borrowed)
+        c->in = c->all->input;
     if (events & UV_READABLE && !c->failure && reads(c))
         receive(c);
     tell_owner(c);
+    if (!c->has_borrowed)
+        return;
+    c->all->input = c->in;
+    c->in = (struct buf){0};
+    c->has_borrowed = false;
+    keep(c, &c->in, buf_slice(&c->all->input), 0);
+    buf_reset(&c->all->input);
+    watch(c);
 }
 
 static void on_its_turn(struct list *node)
@@ -305,7 +320,7 @@ void conn_want(struct conn *c, size_t bytes)
 
 void conn_consume(struct conn *c, size_t n)
 {
-    if (n == c->in.len)
+    if (n == c->in.len && !c->has_borrowed)
         buf_fini(&c->in);
     else if (n)
         buf_consume(&c->in, n);

@@ -221,25 +221,20 @@ static void on_conn(struct conn *conn)
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
 
-/* Hands the socket over, or the end of a bridge where the connection holds something that a socket cannot. */
 static void upgrade(struct http_client *c, const struct http_head *h)
 {
-    const struct http_options *o = &c->server->o;
-    struct conn *conn = c->conn;
-    struct client_source from = conn->from;
-    bool direct = !conn->tls && !conn->in.len && !conn_unsent(conn);
-    int fd = -1;
-    from.bridge = direct ? HANDLE_NONE : bridge_open(o->bridges, conn, &fd);
-    if (!direct && from.bridge == HANDLE_NONE) {
-        from.at = NULL;
-        o->handlers.upgrade(o->handlers.ctx, -1, h, &from);
-        metric_inc(o->metrics, METRIC_CLIENT_REFUSED);
-        http_answer(c, &(struct http_response){.status = 503});
+    const struct http_handlers *handlers = &c->server->o.handlers;
+    struct client_source from = c->conn->from;
+    http_uncount(c);
+    c->conn->from.at = NULL;
+    struct http_response res = {.status = handlers->upgrade(handlers->ctx, c->conn, h, &from)};
+    if (res.status) {
+        buf_puts(&res.headers, "retry-after: 5\r\n");
+        http_answer(c, &res);
+        buf_fini(&res.headers);
         return;
     }
     unlink_client(c);
-    conn->from.at = NULL;
-    o->handlers.upgrade(o->handlers.ctx, direct ? conn_detach(conn) : fd, h, &from);
     free_client(c);
 }
 

@@ -4,7 +4,6 @@
 #include "net/throttle.h"
 
 #include "net/gate.h"
-#include "net/tcp_bytes.h"
 
 #define FLOOD_REST_US UINT64_C(1000000) /* half a burst: who needs no more has rested */
 
@@ -16,7 +15,7 @@ static bool pushes_on(const struct throttle *th, const struct transport *t, bool
 {
     if (!th->frame_bytes)
         return too_many_messages;
-    return tcp_unread_bytes(t->ops->tcp(t)) / th->frame_bytes > UNREAD_FRAMES_MAX;
+    return t->ops->unread(t) / th->frame_bytes > UNREAD_FRAMES_MAX;
 }
 
 /* True when the client has been held so often for so long, without a rest worth the name, that it must go. */

@@ -16,7 +16,6 @@ struct ws_context {
     void *owner;
     struct lws_context *lws;
     struct lws_vhost *vhost;
-    const uint8_t *serv_buf; /* libwebsockets reads into this buffer. It is NULL until that is known. */
 };
 
 enum { WS_CONTEXTS_MAX = 512 }; /* So many cover every descriptor that there can be. */

@@ -5,16 +5,18 @@
 #ifndef BEAMGATE_WS_INTERNAL_H
 #define BEAMGATE_WS_INTERNAL_H
 
+#include "codec/ws_reader.h"
 #include "net/throttle.h"
 #include "net/ws_server.h"
 
 struct ws_conn {
     struct transport t;
     struct ws_server *server;
-    void *wsi; /* struct lws; NULL once lws has let go */
+    void *wsi;         /* struct lws, as long as lws reads the client */
+    struct conn *conn; /* or its connection, as long as `reader` does */
+    struct ws_reader reader;
     uv_poll_t poll;
     struct list waiting; /* among those with work for a later slice of the loop's time */
-    handle_t bridge;
     struct throttle throttle;
     struct client_buf *in; /* a message that came in pieces; NULL between messages */
     struct inflater *inflater; /* only while that message is a compressed one */
@@ -27,12 +29,14 @@ struct ws_conn {
     unsigned events : 3; /* what poll waits for */
     unsigned deflate : 2; /* enum deflate_offer: what was agreed */
     bool held : 1;        /* it has sent too much, and is not read from */
-    bool leaving : 1;     /* its peer leaves in a crowd, and it waits for its turn to be read */
+    bool waits : 1;       /* for its turn to be read: it has had its share of this one, or leaves in a crowd */
+    bool stopped : 1;     /* some of what has been read is still to be looked at */
     bool lws_closes : 1;  /* lws has begun to close it */
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
+    uint8_t pongs; /* that were written since the kernel last took everything */
 };
-enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1, WS_RSV1 = 0x40 };
+enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1 };
 
 /* What all connections with compression share. Zeroed to begin with. */
 struct ws_codec {
@@ -43,17 +47,7 @@ struct ws_codec {
     bool small_window; /* The caller sets it while it writes to a client of DEFLATE_SMALL_WINDOW. */
 };
 
-/* A piece of a message, as it was read. */
-struct ws_piece {
-    struct slice bytes;
-    size_t rest; /* bytes of its frame that are yet to come */
-    unsigned reserved; /* the RSV bits of its frame, where they stand in the first byte */
-    bool binary;
-    bool first;          /* of the message */
-    bool final;          /* with it the message is complete */
-    const uint8_t *read; /* the buffer that it was read into, of WS_READ bytes; NULL: not known */
-};
-enum { WS_READ = WS_HEADERS_MAX + 2048 }; /* The 101 is written in that buffer, too. */
+enum { WS_READ = WS_HEADERS_MAX + 2048 }; /* The 101 is written in the buffer that lws reads into. */
 
 /* Looks at a piece, and keeps it in c->in, inflated if need be, unless it is a whole plain message. Returns 0, or the
  * code to close with. */

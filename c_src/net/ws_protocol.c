@@ -1,13 +1,9 @@
 /*
- * ws_protocol.c: what we do of RFC 6455 ourselves, because libwebsockets leaves it to us or gets it wrong. Knows no
- * socket.
+ * ws_protocol.c: what RFC 6455 and our limits ask of messages, whoever has read their frames. Knows no socket.
  *
- * libwebsockets hands up messages in pieces. A message in one piece is never copied; the pieces of any other are kept,
+ * Messages come in pieces. A message in one piece is never copied; the pieces of any other are kept,
  * with bounds on its size, on its time, and on the sum of all clients. A compressed message is inflated as its pieces
  * come, so those bounds hold for what it inflates to (W-019).
- *
- * libwebsockets accepts unmasked frames, and lengths in a longer form than necessary (P-077). Where the header still
- * lies in front of the payload, in the buffer that libwebsockets reads into, it is checked here.
  */
 #include "ws_internal.h"
 
@@ -133,33 +129,6 @@ void ws_message_drop(struct ws_conn *c)
 
 /* --- headers ------------------------------------------------------------------------------------------------------ */
 
-/* True when len ends at end, in the shortest of the three encodings; mask_bit: 0x80 or 0. */
-static bool length_before(const uint8_t *end, uint64_t len, int mask_bit)
-{
-    if (len < 126)
-        return end[-1] == (mask_bit | (int)len);
-    if (len < 65536)
-        return end[-3] == (mask_bit | 126) && get_be16(end - 2) == len;
-    return end[-9] == (mask_bit | 127) && get_be64(end - 8) == len;
-}
-
-/* True when this first piece of a frame has no mask in front of it, or a length that could be shorter. Only what lies
- * in the buffer is looked at: a header that came with an earlier read, or partly, gets the benefit of the doubt. */
-static bool is_malformed(const struct ws_piece *p)
-{
-    enum { MASK = 4, OPCODE = 0x3f };
-    const uint8_t *payload = (const uint8_t *)p->bytes.ptr;
-    if (!p->read || payload < p->read || payload >= p->read + WS_READ)
-        return false;
-    uint64_t len = p->bytes.len + p->rest;
-    size_t before = (size_t)(payload - p->read), header = len < 126 ? 2 : len < 65536 ? 4 : 10;
-    if (before > header + MASK)
-        return !length_before(payload - MASK, len, 0x80);
-    /* The read begins with this frame. */
-    uint8_t opcode = !p->first ? 0 : p->binary ? FRAME_BINARY : FRAME_TEXT;
-    return before == header && (p->read[0] & OPCODE) == opcode && length_before(payload, len, 0);
-}
-
 /* Counts a frame that begins, and tells whether it breaks a limit of c->wire. */
 static bool refuse_frame(struct ws_conn *c, size_t len)
 {
@@ -178,8 +147,6 @@ int ws_message_take(struct ws_conn *c, struct ws_codec *codec, const struct ws_p
     c->mid_frame = p->rest > 0;
     /* RSV1 marks the first frame of a compressed message, and no other (RFC 7692 6.1). */
     if (frame_begins && p->reserved && (p->reserved != WS_RSV1 || !c->deflate || c->in))
-        return CLOSE_PROTOCOL;
-    if (frame_begins && p->bytes.len && is_malformed(p))
         return CLOSE_PROTOCOL;
     /* Endless empty fragments cost the peer nothing and us a callback each (P-078). */
     if (p->bytes.len == 0 && p->rest == 0 && !p->final && !p->first)
@@ -222,7 +189,7 @@ bool ws_put_request(struct buf *out, struct slice key, const char *line)
     return true;
 }
 
-/* P-080. libwebsockets has already put 1002 in place of most codes that must not be sent. */
+/* P-080 */
 enum close_code ws_close_answer(struct slice body)
 {
     if (body.len == 0)

@@ -1,8 +1,11 @@
 /*
  * ws_server.c: see ws_server.h. Only this file and ws_contexts.c know libwebsockets.
  *
- * What Debian's 4.1.6 does well is kept: parsing and unmasking of frames, control frames, partial writes.
- * What it does badly is kept away from it:
+ * lws makes every handshake, and reads every client that it can read from a socket. It cannot take decrypted bytes, nor
+ * those that have come behind the request. Such a client keeps its struct conn, and ws_reader.c reads its frames. Both
+ * hand their pieces to on_piece(). P-077 has the departures from RFC 6455 that lws forces on us.
+ *
+ * What lws does badly is kept away from it:
  *  - HTTP from strangers never reaches it. It is given a request head that this file writes itself, so its HTTP/2
  *    code, its RAW fallback for CONNECT, its 128-byte limit for Sec-WebSocket-Protocol and its stale pointer after an
  *    unknown Upgrade are out of reach; every callback that would mean such a thing closes the connection all the same.
@@ -13,22 +16,12 @@
  *    whole frames. What the kernel does not take is kept by lws in front of its own pongs and closes, so frames never
  *    mix; until that is gone (lws_partial_buffered) nothing more is handed down.
  *  - Its UTF-8 check also judges the payload of pongs, so it is off: the JSON scanner checks every text message.
- *  - It takes frames that it should refuse: ws_protocol.c looks at them again.
  *  - Its timeouts never run; the deadlines here are ours.
- *
- * Known deviations from RFC 6455 that 4.1.6 forces on us:
- *   an unmasked frame, or a length that is not minimal, is     see ws_protocol.c
- *     accepted when its header came in an earlier read than
- *     its payload, or when it is a control frame (P-077)
- *   a peer's close gets FIN but no close frame while it        lws closes at once when it holds a partial write
- *     leaves frames of ours unread
- *   of several pings in one read only the first is answered    lws keeps one pong (allowed by RFC 6455 5.5.3)
- *   with compression, RSV1 on an empty pong, or on a ping      lws shows neither frame
- *     that is not read by itself, is overlooked
  */
 #include "ws_internal.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/socket.h>
@@ -44,7 +37,8 @@ enum {
     RX_BUFFER = 1008,    /* per connection, allocated by lws with 20 bytes more: it fits malloc's 1,040-byte class */
     TX_PACKET = 1 << 24, /* most bytes of one send(): more than any chunk, so that each is one call */
     WRITE_AT_ONCE = 1024 * 1024, /* to a client that reads as fast as it is written to */
-    READ_AT_ONCE = 128 * 1024 /* of one client's long frame in one turn, counted after inflating */
+    READ_AT_ONCE = 128 * 1024,   /* of one client in one turn, counted after inflating */
+    PIECE_COST = 1024            /* what each piece counts beside its bytes */
 };
 #define CLOSE_TIMEOUT_US UINT64_C(3000000)
 
@@ -55,7 +49,8 @@ struct ws_server {
     struct ws_conn *adopting; /* the connection whose upgrade lws is working on right now */
     struct slice headers;     /* what it is answered with */
     struct deferred later;
-    size_t received; /* what the present call of lws has handed up; 1 more for each piece */
+    int pair[2], spare; /* lws writes a 101 for a struct conn to spare, a copy of pair[1]; each may be -1 */
+    size_t received; /* what the present client has handed up in this turn, for READ_AT_ONCE */
     bool writeable;  /* the present call of lws has said that it has nothing to send */
 };
 
@@ -79,16 +74,22 @@ static struct timers *timers_of(const struct ws_conn *c)
     return c->t.shared->o.timers;
 }
 
-static struct bridges *bridges_of(const struct ws_conn *c)
+static bool is_gone(const struct ws_conn *c)
 {
-    return c->server->o.bridges;
+    return !c->wsi && !c->conn;
 }
 
 /* It knows how far the client has come. */
 static int on_tcp(const struct transport *t)
 {
     const struct ws_conn *c = container_of(t, const struct ws_conn, t);
-    return c->bridge == HANDLE_NONE ? lws_get_socket_fd(c->wsi) : bridge_tcp(bridges_of(c), c->bridge);
+    return c->conn ? c->conn->fd : lws_get_socket_fd(c->wsi);
+}
+
+static size_t on_unread(const struct transport *t)
+{
+    const struct ws_conn *c = container_of(t, const struct ws_conn, t);
+    return tcp_unread_bytes(on_tcp(t)) + (c->conn ? c->conn->in.len : 0);
 }
 
 /* --- polling ------------------------------------------------------------------------------------------------------ */
@@ -98,24 +99,41 @@ static void on_poll(uv_poll_t *poll, int status, int events);
 /* The kernel has not taken all that was written, so nothing more is. */
 static bool is_blocked(const struct ws_conn *c)
 {
-    return c->bridge == HANDLE_NONE ? lws_partial_buffered(c->wsi) : bridge_blocked(bridges_of(c), c->bridge);
+    return c->conn ? conn_unsent(c->conn) > 0 : lws_partial_buffered(c->wsi);
 }
 
 /* Once lws closes, it reads nothing until its partial write has left. */
 static bool may_read(const struct ws_conn *c)
 {
-    if (c->leaving || (c->lws_closes && lws_partial_buffered(c->wsi)))
+    if (c->waits || (c->lws_closes && lws_partial_buffered(c->wsi)))
         return false;
     return c->t.state != TRANSPORT_OPEN || !(c->held || c->t.paused);
+}
+
+/* What has been read is looked at in batches, so that a client at its rate is not held anew for each message. */
+static bool must_stop(const struct ws_conn *c)
+{
+    return !may_read(c) && c->server->received >= 16 * PIECE_COST;
+}
+
+/* Leaves the connection's work to on_its_turn(). With waits, it is not read from until then. */
+static void put_off(struct ws_conn *c, bool waits)
+{
+    c->waits |= waits;
+    deferred_add(&c->server->later, &c->waiting);
 }
 
 /* Brings what the socket is polled for up to date. That costs system calls only if it changes. */
 static void watch(struct ws_conn *c)
 {
+    if (!is_gone(c) && c->stopped && may_read(c))
+        put_off(c, true);
+    if (c->conn)
+        conn_want(c->conn, may_read(c) ? CONN_READ_MAX : 0);
     if (!c->wsi)
         return;
     unsigned events = may_read(c) ? UV_READABLE | UV_DISCONNECT : 0;
-    if (!c->leaving && lws_partial_buffered(c->wsi))
+    if (!c->waits && lws_partial_buffered(c->wsi))
         events |= UV_WRITABLE;
     if (events == c->events)
         return;
@@ -124,12 +142,6 @@ static void watch(struct ws_conn *c)
         uv_poll_start(&c->poll, (int)events, on_poll);
     else
         uv_poll_stop(&c->poll);
-}
-
-/* Leaves the connection's work to on_its_turn(). */
-static void put_off(struct ws_conn *c)
-{
-    deferred_add(&c->server->later, &c->waiting);
 }
 
 /* --- holding back ------------------------------------------------------------------------------------------------- */
@@ -194,14 +206,18 @@ static void finish_close(struct ws_conn *c)
     if (c->t.state != TRANSPORT_CLOSING || c->half_closed)
         return;
     c->half_closed = true;
-    shutdown(lws_get_socket_fd(c->wsi), SHUT_WR);
+    if (c->conn)
+        conn_shutdown(c->conn);
+    else
+        shutdown(lws_get_socket_fd(c->wsi), SHUT_WR);
 }
 
 static bool hand_down(const struct ws_conn *c, struct slice frames)
 {
-    if (c->bridge != HANDLE_NONE)
-        return bridge_write(bridges_of(c), c->bridge, frames);
-    return lws_write(c->wsi, (unsigned char *)frames.ptr, frames.len, LWS_WRITE_HTTP) >= 0;
+    if (!c->conn)
+        return lws_write(c->wsi, (unsigned char *)frames.ptr, frames.len, LWS_WRITE_HTTP) >= 0;
+    conn_write(c->conn, frames);
+    return !c->conn->failure;
 }
 
 /* Returns false if the connection is of no use any more. */
@@ -229,7 +245,7 @@ static void conn_flush(struct ws_conn *c)
     size_t had = out ? client_buf_left(out) : 0;
     for (codec->work = 0; out && client_buf_left(out) && !is_blocked(c);) {
         if (codec->work >= WS_COMPRESS_AT_ONCE || had - client_buf_left(out) >= WRITE_AT_ONCE) {
-            put_off(c);
+            put_off(c, false);
             break;
         }
         if (!write_next(c, codec)) {
@@ -245,9 +261,7 @@ static void conn_flush(struct ws_conn *c)
     }
     if (!c->t.out && !c->lws_closes)
         finish_close(c);
-    /* Frames for a bridge pass lws by, so what its socket is polled for stays the same. */
-    if (c->bridge == HANDLE_NONE || c->t.state != TRANSPORT_OPEN)
-        watch(c);
+    watch(c);
 }
 
 static void on_flush(struct transport *t, bool turn_ends)
@@ -264,13 +278,6 @@ static void on_writeable(struct ws_conn *c)
         timer_disarm(timers_of(c), &c->t.out->deadline);
     }
     conn_flush(c);
-}
-
-static void on_bridge_drained(void *owner)
-{
-    struct ws_conn *c = owner;
-    if (c->t.out)
-        on_writeable(c);
 }
 
 /* --- closing ------------------------------------------------------------------------------------------------------ */
@@ -315,20 +322,21 @@ static const struct transport_ops ws_transport = {
     .flush = on_flush,
     .close = on_close,
     .tcp = on_tcp,
+    .unread = on_unread,
     .close_with = on_close_with,
     .pause = on_pause,
     .close_if_idle = on_close_if_idle,
 };
 
-/* The peer closes: answer at once, then let lws end the connection without a word of its own (returns -1). */
-static int on_peer_close(struct ws_conn *c, struct slice body)
+/* The peer closes, and is answered at once. The close of the socket that follows brings the FIN. */
+static void on_peer_close(struct ws_conn *c, struct slice body, bool reserved)
 {
-    if (c->t.state == TRANSPORT_OPEN) {
-        c->t.end = TRANSPORT_CLOSED_BY_PEER;
-        on_close(&c->t, lws_get_reserved_bits(c->wsi) ? CLOSE_PROTOCOL : ws_close_answer(body));
-        conn_flush(c); /* tells ended() too */
-    }
-    return -1;
+    if (c->t.state != TRANSPORT_OPEN)
+        return;
+    c->t.end = TRANSPORT_CLOSED_BY_PEER;
+    c->half_closed = true;
+    on_close(&c->t, reserved ? CLOSE_PROTOCOL : ws_close_answer(body));
+    conn_flush(c); /* tells ended() too */
 }
 
 /* True when the peer has ended the stream or reset it, so that a close frame would find no reader. */
@@ -343,9 +351,8 @@ static bool peer_is_gone(struct lws *wsi)
  * latter (none for an over-long control frame), and adds texts of its own; P-077 has 1002 for all, without text. */
 static void on_lws_closes(struct ws_conn *c, struct lws *wsi)
 {
-    if (c->t.state != TRANSPORT_OPEN)
-        return;
-    conn_flush(c);
+    if (c->t.state != TRANSPORT_BROKEN)
+        conn_flush(c);
     if (c->t.state != TRANSPORT_OPEN)
         return;
     unsigned code = CLOSE_PROTOCOL;
@@ -354,6 +361,7 @@ static void on_lws_closes(struct ws_conn *c, struct lws *wsi)
     else if (peer_is_gone(wsi))
         code = 0;
     c->t.state = TRANSPORT_CLOSING;
+    c->t.end = code ? TRANSPORT_REFUSED : TRANSPORT_LOST;
     c->lws_closes = true;
     transport_ended(&c->t);
     if (!code)
@@ -369,11 +377,10 @@ static void on_poll_closed(uv_handle_t *poll)
     free(container_of(poll, struct ws_conn, poll));
 }
 
-/* lws lets go of the connection, and closes its socket next. The record lives until the end of libuv's turn. */
+/* Its socket is closed next, by lws or by the caller. The record lives until the end of libuv's turn. */
 static void conn_gone(struct ws_conn *c)
 {
-    bridge_watch(bridges_of(c), c->bridge, NULL, NULL);
-    c->wsi = NULL;
+    c->wsi = c->conn = NULL;
     c->t.state = TRANSPORT_BROKEN;
     transport_ended(&c->t);
     timer_disarm(timers_of(c), &c->timer);
@@ -444,14 +451,23 @@ static void hang_up(struct ws_conn *c)
         lws_set_timeout(c->wsi, PENDING_TIMEOUT_CLOSE_SEND, LWS_TO_KILL_SYNC);
 }
 
+static void end_own(struct ws_conn *c, void (*close_conn)(struct conn *))
+{
+    struct conn *conn = c->conn;
+    conn_gone(c);
+    close_conn(conn);
+}
+
 /* The close took too long, or the socket is broken. The reset frees what the kernel holds for a peer that does not
  * read. */
 static void conn_kill(struct ws_conn *c)
 {
     static const struct linger reset = {.l_onoff = 1, .l_linger = 0};
+    if (c->conn) {
+        end_own(c, conn_reset);
+        return;
+    }
     setsockopt(lws_get_socket_fd(c->wsi), SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
-    if (is_blocked(c))
-        bridge_abort(bridges_of(c), c->bridge);
     hang_up(c);
 }
 
@@ -462,7 +478,7 @@ static void on_timer(struct timer *t)
         on_hold_over(c);
     } else if (c->t.state == TRANSPORT_OPEN) {
         check_idle(c, true);
-    } else if (c->wsi) {
+    } else {
         conn_kill(c);
     }
 }
@@ -476,63 +492,138 @@ static void refuse(struct ws_conn *c, enum close_code code)
     transport_close(&c->t, code);
 }
 
-/* A ping or a pong came. lws answers the first ping of a read and keeps the others to itself: a read's worth is
- * counted. */
-static void on_control(struct ws_conn *c, bool reserved)
+/* A ping or a pong came, which counts as len bytes and perhaps as a message. */
+static void on_control(struct ws_conn *c, size_t len, bool is_message, bool reserved)
 {
+    c->server->received += PIECE_COST;
     throttle_note_frame(&c->throttle, 0);
     if (c->t.state != TRANSPORT_OPEN)
         return;
     if (reserved)
         refuse(c, CLOSE_PROTOCOL);
-    else if (!count_input(c, RX_BUFFER, true))
+    else if (!count_input(c, len, is_message))
         transport_close(&c->t, CLOSE_POLICY);
 }
 
-static void on_pong(struct ws_conn *c, struct slice payload)
+/* Like those of lws, a pong passes the frames that are queued, and only so many wait for a client that does not read. */
+static void send_pong(struct ws_conn *c, struct slice payload)
 {
-    const struct transport_handlers *handlers = &c->t.shared->o.handlers;
-    c->last_rx_us = timers_of(c)->now_us;
-    on_control(c, lws_get_reserved_bits(c->wsi) != 0);
-    if (c->t.state == TRANSPORT_OPEN && handlers->pong)
-        handlers->pong(c->t.socket, payload);
+    uint8_t pong[2 + 125] = {0x80 | FRAME_PONG, (uint8_t)payload.len};
+    c->pongs = is_blocked(c) ? c->pongs : 0;
+    if (c->pongs == UINT8_MAX)
+        return;
+    c->pongs++;
+    memcpy(pong + 2, payload.ptr, payload.len);
+    conn_write(c->conn, slice_make(pong, 2 + payload.len));
 }
 
 /* Most messages are one piece and are handed up where they lie. Rates count what a piece inflates to (W-021). */
-static void on_receive(struct ws_conn *c, struct lws *wsi, struct slice bytes)
+static void on_message_piece(struct ws_conn *c, const struct ws_piece *p)
 {
-    const struct ws_context *context = context_of(wsi);
-    struct ws_server *ws = context->owner;
-    c->last_rx_us = timers_of(c)->now_us;
-    if (c->t.state != TRANSPORT_OPEN)
-        return;
-    const struct ws_piece p = {
-        .bytes = bytes,
-        .rest = lws_remaining_packet_payload(wsi),
-        .reserved = lws_get_reserved_bits(wsi),
-        .binary = lws_frame_is_binary(wsi) != 0,
-        .first = lws_is_first_fragment(wsi) != 0,
-        .final = lws_is_final_fragment(wsi) != 0,
-        .read = context->serv_buf,
-    };
+    struct ws_server *ws = c->server;
+    struct slice bytes = p->bytes;
     if (!c->mid_frame)
-        throttle_note_frame(&c->throttle, bytes.len + p.rest);
+        throttle_note_frame(&c->throttle, bytes.len + p->rest);
     size_t had = c->in ? c->in->b.len : 0;
-    int code = ws_message_take(c, &ws->codec, &p);
+    int code = ws_message_take(c, &ws->codec, p);
     size_t len = c->in && c->in->b.len - had > bytes.len ? c->in->b.len - had : bytes.len;
-    ws->received += len + 1;
-    if (!count_input(c, len, p.final) && code == 0)
+    ws->received += len + PIECE_COST;
+    if (!count_input(c, len, p->final) && code == 0)
         code = CLOSE_POLICY;
     if (code) {
         refuse(c, (enum close_code)code);
         return;
     }
-    if (!p.final)
+    if (!p->final)
         return;
     struct client_buf *whole = c->in;
     c->in = NULL;
-    transport_deliver(&c->t, p.binary, whole ? buf_slice(&whole->b) : bytes);
+    transport_deliver(&c->t, p->binary, whole ? buf_slice(&whole->b) : bytes);
     client_buf_put(&c->t.shared->bufs, &whole);
+}
+
+/* Takes what either reader has found. */
+static void on_piece(struct ws_conn *c, const struct ws_piece *p)
+{
+    const struct transport_handlers *handlers = &c->t.shared->o.handlers;
+    c->last_rx_us = timers_of(c)->now_us;
+    if (c->t.state != TRANSPORT_OPEN)
+        return;
+    if (!p->control)
+        on_message_piece(c, p);
+    else if (p->control == FRAME_CLOSE)
+        on_peer_close(c, p->bytes, p->reserved);
+    else
+        on_control(c, p->bytes.len, p->bytes.len || p->control == FRAME_PING, p->reserved);
+    if (c->t.state == TRANSPORT_OPEN && p->control == FRAME_PING)
+        send_pong(c, p->bytes);
+    if (c->t.state == TRANSPORT_OPEN && p->control == FRAME_PONG && p->bytes.len && handlers->pong)
+        handlers->pong(c->t.socket, p->bytes);
+    if (c->server->received >= READ_AT_ONCE)
+        put_off(c, true);
+}
+
+/* --- reading a struct conn ---------------------------------------------------------------------------------------- */
+
+/* Compressed input is cut as small as lws reads it, since it may inflate a thousand times. */
+static void read_own(struct ws_conn *c)
+{
+    struct buf *in = &c->conn->in;
+    struct deferred *later = &c->server->later;
+    struct ws_piece p;
+    size_t at = 0, most = c->deflate ? RX_BUFFER : SIZE_MAX;
+    c->server->received = 0;
+    if (in->len && !c->mid_frame && in->data[0] == (0x80 | FRAME_CLOSE) && deferred_is_crowded(later) && !c->stopped)
+        put_off(c, true);
+    long n = may_read(c);
+    for (; n > 0 && at < in->len && c->t.state == TRANSPORT_OPEN && !must_stop(c); at += n > 0 ? n : 0) {
+        n = ws_reader_next(&c->reader, in->data + at, in->len - at < most ? in->len - at : most, &p);
+        if (n > 0)
+            on_piece(c, &p);
+        else if (n < 0)
+            refuse(c, CLOSE_PROTOCOL);
+    }
+    conn_consume(c->conn, c->t.state == TRANSPORT_OPEN ? at : in->len);
+    c->stopped = in->len && !may_read(c);
+}
+
+/* A client that has closed or ended its stream is still sent what is queued. */
+static void serve_own(struct ws_conn *c)
+{
+    struct conn *conn = c->conn;
+    if (!conn->failure)
+        read_own(c);
+    bool ended = conn->eof && !c->stopped;
+    if (ended && c->t.state == TRANSPORT_OPEN)
+        on_close(&c->t, CLOSE_ABNORMAL);
+    if (c->t.state != TRANSPORT_OPEN || (c->t.out && c->t.out->unwritten))
+        on_writeable(c);
+    if (conn->failure || ((ended || c->t.end == TRANSPORT_CLOSED_BY_PEER) && !c->t.out && !is_blocked(c))) {
+        deferred_count_end(&c->server->later);
+        end_own(c, conn_close);
+    }
+    watch(c);
+}
+
+static void on_conn(struct conn *conn)
+{
+    serve_own(conn->owner);
+}
+
+/* --- reading by libwebsockets ------------------------------------------------------------------------------------- */
+
+static void on_lws_piece(struct ws_conn *c, struct lws *wsi, unsigned control, struct slice bytes)
+{
+    const struct ws_piece p = {
+        .bytes = bytes,
+        .rest = lws_remaining_packet_payload(wsi),
+        .control = control,
+        .reserved = lws_get_reserved_bits(wsi),
+        .binary = lws_frame_is_binary(wsi) != 0,
+        .first = lws_is_first_fragment(wsi) != 0,
+        .final = lws_is_final_fragment(wsi) != 0,
+    };
+    on_piece(c, &p);
 }
 
 /* Lets lws send one thing: its partial write, a pong or its close frame. Returns false if it had nothing. */
@@ -543,20 +634,13 @@ static bool let_write(struct ws_conn *c, struct ws_server *ws)
     return !ws->writeable;
 }
 
-/* Whether the read that has just brought a ping consisted of one with RSV1. */
-static bool ping_is_reserved(const struct ws_conn *c, const struct ws_server *ws)
-{
-    const uint8_t *read = context_of(c->wsi)->serv_buf;
-    return !ws->received && lws_get_reserved_bits(c->wsi) && read && read[0] == (0x80 | WS_RSV1 | FRAME_PING);
-}
-
 /* lws does not say that it owes a pong or a close frame, so it is asked after each read. That takes no system call. */
 static void let_answer(struct ws_conn *c, struct ws_server *ws)
 {
     if (!c->wsi || lws_partial_buffered(c->wsi) || !let_write(c, ws) || !c->wsi)
         return;
     if (!c->lws_closes)
-        on_control(c, ping_is_reserved(c, ws));
+        on_control(c, RX_BUFFER, true, false); /* lws shows one ping of a read, so the whole read counts. */
     else if (!lws_partial_buffered(c->wsi))
         finish_close(c);
 }
@@ -564,13 +648,12 @@ static void let_answer(struct ws_conn *c, struct ws_server *ws)
 /* A read that lws has filled in the middle of a frame is followed by the next at once. */
 static void when_readable(struct ws_conn *c, struct ws_server *ws)
 {
-    enum { HEADER_MAX = 14 };
-    size_t total = 0;
+    size_t before;
+    ws->received = 0;
     do {
-        ws->received = 0;
+        before = ws->received;
         serve(c, POLLIN);
-        total += ws->received;
-    } while (c->wsi && c->mid_frame && ws->received > RX_BUFFER - HEADER_MAX && total < READ_AT_ONCE && may_read(c));
+    } while (c->wsi && c->mid_frame && ws->received - before > PIECE_COST + RX_BUFFER / 2 && may_read(c));
     let_answer(c, ws);
 }
 
@@ -578,7 +661,6 @@ static void when_writable(struct ws_conn *c, struct ws_server *ws)
 {
     if (lws_partial_buffered(c->wsi))
         serve(c, POLLOUT);
-    ws->received = 1; /* A ping that is answered here was read earlier. */
     let_answer(c, ws);
     if (c->wsi)
         on_writeable(c);
@@ -603,8 +685,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     if (status < 0)
         c->events = 0;
     if (deferred_is_crowded(&ws->later) && is_leaving(c, status, events)) {
-        c->leaving = true;
-        put_off(c);
+        put_off(c, true);
     } else if (status < 0) {
         hang_up(c);
     } else {
@@ -618,29 +699,20 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     watch(c);
 }
 
-/* Closes a client of a crowd, or sends a further piece of a long message. */
+/* Goes on reading, closes a client of a crowd, or sends a further piece of a long message. */
 static void on_its_turn(struct list *node)
 {
     struct ws_conn *c = container_of(node, struct ws_conn, waiting);
-    bool left = c->leaving;
-    c->leaving = false;
-    if (left && may_read(c))
+    bool waited = c->waits;
+    c->waits = false;
+    if (c->wsi && waited && may_read(c))
         when_readable(c, c->server);
-    if (c->wsi)
+    if (c->conn)
+        serve_own(c);
+    if (!is_gone(c))
         conn_flush(c);
-    watch(c);
-}
-
-/* lws reads into one buffer for all connections. It shows while it writes a 101 into it, behind what args says is left
- * of it. Only 4.1 to 4.3 are known to do so; from 5.0 on lws refuses unmasked frames itself. */
-static void learn_serv_buf(struct ws_context *context, const struct lws_process_html_args *args)
-{
-#if LWS_LIBRARY_VERSION_MAJOR == 4 && LWS_LIBRARY_VERSION_MINOR >= 1 && LWS_LIBRARY_VERSION_MINOR <= 3
-    context->serv_buf = (const uint8_t *)args->p + args->max_len - WS_READ;
-#else
-    (void)context;
-    (void)args;
-#endif
+    if (c->conn && c->t.state != TRANSPORT_OPEN)
+        serve_own(c);
 }
 
 /* --- libwebsockets ------------------------------------------------------------------------------------------------ */
@@ -648,14 +720,13 @@ static void learn_serv_buf(struct ws_context *context, const struct lws_process_
 static int on_established(struct ws_conn *c, struct lws *wsi)
 {
     struct ws_server *ws = server_of(wsi);
-    if (uv_poll_init(ws->o.loop, &c->poll, lws_get_socket_fd(wsi)) != 0)
+    if (!c->conn && uv_poll_init(ws->o.loop, &c->poll, lws_get_socket_fd(wsi)) != 0)
         return -1;
     ws->adopting = NULL;
-    c->wsi = wsi;
-    bridge_watch(bridges_of(c), c->bridge, on_bridge_drained, c);
-    c->timer.fn = on_timer;
-    transport_opened(&c->t);
-    read_again(c);
+    if (c->conn)
+        lws_set_wsi_user(wsi, NULL);
+    else
+        c->wsi = wsi;
     return 0;
 }
 
@@ -693,21 +764,21 @@ static int on_lws(struct lws *wsi, enum lws_callback_reasons reason, void *user,
         /* h2c above all: never anything but a WebSocket. */
         return in && strcasecmp(in, "websocket") == 0 ? 0 : -1;
     case LWS_CALLBACK_ADD_HEADERS:
-        learn_serv_buf(context_of(wsi), in);
         return add_headers(server_of(wsi), in);
     case LWS_CALLBACK_ESTABLISHED:
         return on_established(c, wsi);
     case LWS_CALLBACK_RECEIVE:
-        on_receive(c, wsi, slice_make(in, len));
+        on_lws_piece(c, wsi, 0, slice_make(in, len));
         return 0;
     case LWS_CALLBACK_RECEIVE_PONG:
-        on_pong(c, slice_make(in, len));
+        on_lws_piece(c, wsi, FRAME_PONG, slice_make(in, len));
         return 0;
     case LWS_CALLBACK_SERVER_WRITEABLE:
         server_of(wsi)->writeable = true;
         return 0;
     case LWS_CALLBACK_WS_PEER_INITIATED_CLOSE:
-        return on_peer_close(c, slice_make(in, len));
+        on_lws_piece(c, wsi, FRAME_CLOSE, slice_make(in, len));
+        return -1; /* lws then ends the connection without a word of its own. */
     case LWS_CALLBACK_WS_SERVER_DROP_PROTOCOL:
         if (c && c->wsi)
             on_lws_closes(c, wsi);
@@ -752,7 +823,6 @@ struct transport *ws_new(struct ws_server *ws, const struct ws_client *client)
     c->max_message_bytes = client->max_message_bytes;
     c->wire = client->wire;
     c->idle_timeout_ms = client->idle_timeout_ms & IDLE_TIMEOUT_MAX_MS;
-    c->bridge = client->bridge;
     c->deflate = accept_offer(ws, client->deflate) & 3U;
     list_init(&c->waiting);
     return &c->t;
@@ -764,29 +834,83 @@ void ws_drop(struct transport *t)
         free(conn_of(t));
 }
 
-int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key, struct slice headers)
+/* Has lws answer the request on fd, which it takes. Returns its connection, or NULL. */
+static struct lws *shake_hands(struct ws_server *ws, struct ws_conn *c, int fd, struct slice request)
 {
-    struct ws_conn *c = conn_of(t);
-    struct buf head;
-    buf_init(&head, 0);
-    if (!ws_put_request(&head, key, ws_extension_line(c->deflate))) {
+    const struct ws_context *context = ws_context_for(&ws->contexts, fd);
+    if (!context) {
         close(fd);
-        return BG_EINVAL;
+        return NULL;
     }
     ws->adopting = c;
-    ws->headers = headers;
-    const struct ws_context *context = ws_context_for(&ws->contexts, fd);
-    struct lws *wsi = NULL;
-    if (context && buf_ok(&head))
-        wsi = lws_adopt_socket_vhost_readbuf(context->vhost, fd, (const char *)head.data, head.len);
-    else
-        close(fd);
-    buf_fini(&head);
+    struct lws *wsi = lws_adopt_socket_vhost_readbuf(context->vhost, fd, request.ptr, request.len);
     bool opened = ws->adopting == NULL;
     ws->adopting = NULL;
     if (!opened && wsi) /* stuck half-way: it must not keep a pointer to c */
         lws_set_timeout(wsi, PENDING_TIMEOUT_CLOSE_SEND, LWS_TO_KILL_SYNC);
-    return opened ? BG_OK : BG_ESYS;
+    return opened ? wsi : NULL;
+}
+
+static void close_pair(struct ws_server *ws)
+{
+    for (int *fd = ws->pair; fd < ws->pair + 2 && *fd >= 0; *fd++ = -1)
+        close(*fd);
+}
+
+/* The copy is made ahead, so that it keeps its low number and is there when descriptors run out. */
+static bool has_spare(struct ws_server *ws)
+{
+    if (ws->spare < 0 && (ws->pair[0] >= 0 || !socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ws->pair)))
+        ws->spare = fcntl(ws->pair[1], F_DUPFD_CLOEXEC, 0);
+    return ws->spare >= 0;
+}
+
+/* lws writes the 101 to a pair of sockets that all clients share. After a hangup it closes without shutdown(). */
+static bool shake_hands_for_conn(struct ws_server *ws, struct ws_conn *c, struct slice request)
+{
+    uint8_t *answer = c->conn->all->received;
+    struct lws_pollfd hangup = {.events = LWS_POLLHUP, .revents = LWS_POLLHUP};
+    if (!has_spare(ws))
+        return false;
+    hangup.fd = ws->spare;
+    ws->spare = -1;
+    struct lws *wsi = shake_hands(ws, c, hangup.fd, request);
+    ssize_t n = wsi ? recv(ws->pair[0], answer, CONN_READ_MAX, 0) : 0;
+    if (wsi)
+        lws_service_fd(lws_get_context(wsi), &hangup);
+    if (n > 0)
+        conn_write(c->conn, slice_make(answer, (size_t)n));
+    else
+        close_pair(ws);
+    has_spare(ws);
+    return n > 0 && uv_idle_init(ws->o.loop, (uv_idle_t *)&c->poll) == 0;
+}
+
+int ws_adopt(struct ws_server *ws, struct transport *t, struct conn *conn, struct slice key, struct slice headers)
+{
+    struct ws_conn *c = conn_of(t);
+    struct buf request = {0};
+    bool is_sane = ws_put_request(&request, key, ws_extension_line(c->deflate)) && buf_ok(&request);
+    c->conn = !is_sane || conn->tls || conn->in.len || conn_unsent(conn) ? conn : NULL;
+    ws->headers = headers;
+    bool opened = is_sane && (c->conn ? shake_hands_for_conn(ws, c, buf_slice(&request))
+                                      : shake_hands(ws, c, conn_detach(conn), buf_slice(&request)) != NULL);
+    buf_fini(&request);
+    if (!opened && c->conn)
+        conn_close(conn);
+    if (!opened)
+        return is_sane ? BG_ESYS : BG_EINVAL;
+    if (c->conn) {
+        conn->changed = on_conn;
+        conn->owner = c;
+        conn->borrows = true;
+        conn_arrived(conn);
+        c->stopped = conn->in.len || conn->eof;
+    }
+    c->timer.fn = on_timer;
+    transport_opened(&c->t);
+    read_again(c);
+    return BG_OK;
 }
 
 struct ws_server *ws_server_new(const struct ws_options *o, struct err *e)
@@ -797,10 +921,11 @@ struct ws_server *ws_server_new(const struct ws_options *o, struct err *e)
         return NULL;
     }
     ws->o = *o;
+    ws->pair[0] = ws->pair[1] = ws->spare = -1;
     ws->contexts.protocols = protocols;
     ws->contexts.owner = ws;
     deferred_init(&ws->later, o->transports->o.timers, on_its_turn);
-    if (!ws_context_for(&ws->contexts, 0)) {
+    if (!ws_context_for(&ws->contexts, 0) || !has_spare(ws)) {
         err_set(e, BG_ESYS, 0, "libwebsockets did not start");
         ws_server_free(ws);
         return NULL;
@@ -812,7 +937,16 @@ void ws_server_free(struct ws_server *ws)
 {
     if (!ws)
         return;
+    struct list *node, *next;
+    list_each_safe (node, next, &ws->o.transports->all) {
+        struct transport *t = container_of(node, struct transport, all);
+        if (t->ops == &ws_transport && conn_of(t)->conn)
+            end_own(conn_of(t), conn_close);
+    }
     ws_contexts_fini(&ws->contexts);
+    close_pair(ws);
+    if (ws->spare >= 0)
+        close(ws->spare);
     deferred_fini(&ws->later);
     ws_codec_fini(&ws->codec);
     free(ws);

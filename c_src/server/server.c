@@ -87,34 +87,24 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
 
 /* ---- starting ------------------------------------------------------------------------------------------ */
 
-static bool has_tls(const struct server_config *c)
-{
-    for (uint32_t i = 0; i <= c->listeners_count; i++)
-        if (config_listener(c, i).tls_certificate)
-            return true;
-    return false;
-}
-
-/* Sets the soft limit to what the configuration needs. Returns how many descriptors clients may take: more would
+/* Sets the soft limit to what the configuration needs. Returns how many clients it has room for: more would
  * be an accept() that fails over and over instead of the answer that max_connections gives. */
 static uint32_t limit_files(const struct server_config *c)
 {
     enum { PLENTY_OF_CLIENTS = 5000 }; /* From here on, a default that does not fit is no cause for a warning. */
     struct rlimit r;
-    rlim_t each = has_tls(c) ? FILES_PER_TLS_CLIENT : 1;
-    rlim_t clients = c->limits.max_connections, files = clients * each, want = files + FILES_BESIDE_CLIENTS;
+    rlim_t clients = c->limits.max_connections, files = clients, want = files + FILES_BESIDE_CLIENTS;
     rlim_t for_discovery = c->discovery.dns_count ? HOST_EACH_MAX : 0; /* a connection to each address */
     if (getrlimit(RLIMIT_NOFILE, &r) < 0)
         return (uint32_t)files;
     if (r.rlim_max != RLIM_INFINITY && r.rlim_max < want) {
         files = r.rlim_max > 2 * FILES_BESIDE_CLIENTS ? r.rlim_max - FILES_BESIDE_CLIENTS : r.rlim_max / 2;
         want = r.rlim_max;
-        bool is_plenty = clients == limit_rows[LIMIT_CONNECTIONS].fallback && files / each >= PLENTY_OF_CLIENTS;
+        bool is_plenty = clients == limit_rows[LIMIT_CONNECTIONS].fallback && files >= PLENTY_OF_CLIENTS;
         log_write(is_plenty ? LOG_INFO : LOG_WARNING, "server",
                   "the limit of open files allows fewer clients than limits.max_connections",
-                  "max_connections=%llu open_files=%llu with_tls=%llu hint=\"%s\"",
+                  "max_connections=%llu open_files=%llu hint=\"%s\"",
                   (unsigned long long)(files < clients ? files : clients), (unsigned long long)want,
-                  (unsigned long long)(files / FILES_PER_TLS_CLIENT),
                   "raise LimitNOFILE in the systemd unit, or ulimit -n");
     }
     r.rlim_cur = want + for_discovery < r.rlim_max ? want + for_discovery : r.rlim_max;
@@ -369,7 +359,6 @@ static int start_edge(struct server *s, struct err *e)
     o.keep_alive_ms = c->listen.keep_alive_ms;
     o.gzip = is_on(c->listen.gzip);
     o.strict_http = is_on(c->listen.strict_http);
-    o.max_files = s->client_files;
     o.max_history_bytes = c->limits.max_history_bytes;
     o.json = json_limits(s);
     s->edge = edge_new(&o, e);
@@ -713,9 +702,7 @@ static struct server *make_server(const struct server_config *config, const char
     server_init_peers(s);
     loop_meter_init(&s->loop_meter, now);
     signal(SIGPIPE, SIG_IGN); /* a peer that goes away is an error code, not the end */
-    s->client_files = limit_files(config);
-    s->facts.max_connections =
-        s->client_files < config->limits.max_connections ? s->client_files : config->limits.max_connections;
+    s->facts.max_connections = limit_files(config);
     limit_init(&s->limits, &s->metrics);
     server_apply_limits(s, config);
     if (handle_signals)

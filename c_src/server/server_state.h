@@ -73,7 +73,6 @@ struct server {
     uv_signal_t signals[SERVER_SIGNALS];
     bool has_signals;
     struct metrics metrics;
-    uint32_t client_files; /* descriptors that clients may take */
     struct client_limits limits;
     struct shared_counters counters;
     struct timers timers;

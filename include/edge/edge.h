@@ -18,8 +18,6 @@ struct edge;
 struct gather;
 struct guest_ops;
 
-enum { FILES_PER_TLS_CLIENT = 3 }; /* descriptors of one WebSocket with TLS */
-
 /* One port that clients can reach. */
 struct listener_config {
     const char *address;
@@ -57,7 +55,6 @@ struct edge_options {
     uint32_t max_unread_ms;         /* time for it to take 64 KiB of them: 30000 */
     uint32_t keep_alive_ms;         /* between two HTTP requests of a connection; 0: 75000 */
     bool gzip, strict_http;         /* as in http_options */
-    uint32_t max_files;             /* descriptors for all clients; 0: no bound */
     struct json_limits json;        /* of a client's message; beyond them the socket closes with 1011 */
     size_t max_held_bytes;          /* the same of all clients, and of messages that are still coming in */
     size_t max_history_bytes;       /* of all messages that are kept for clients that come back */

@@ -23,8 +23,6 @@ struct entrance_options {
     struct gate *gate;
     struct http_server *http;
     struct conns *conns;
-    struct bridges *bridges;
-    uint32_t max_files; /* descriptors for all clients; 0: no bound */
     /* Clients that others hold and that count towards LIMIT_CONNECTIONS. */
     uint32_t (*others)(void *ctx);
     void *ctx;
@@ -40,7 +38,7 @@ void entrance_free(struct entrance *en);
  * counted at the gate only now. So is a further request of a connection, unless it is known, that is, of a client who is in
  * already. False: it is refused there. */
 bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known) MUST_CHECK;
-/* Clients on their way to HTTP, and those whose bridge outlives their WebSocket. */
+/* Clients on their way to HTTP. */
 uint32_t entrance_count(const struct entrance *en);
 /* The port of listener i. */
 uint16_t entrance_port(const struct entrance *en, uint32_t i);

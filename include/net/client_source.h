@@ -20,7 +20,6 @@ struct client_source {
     uint16_t port;             /* the client's own; 0 where a header has named its address */
     uint16_t local_port;       /* of the listener */
     struct slice certificate;  /* of the TLS peer, as DER, until the request is answered or upgraded; may be empty */
-    handle_t bridge;           /* of an upgraded client (bridge.h); HANDLE_NONE: the socket is the client's own */
     uint64_t accepted_us;      /* when it came: what it has to say first counts from here */
     struct gate_address *at;   /* its place at the gate, once it is in; whoever has the connection gives it back */
 };

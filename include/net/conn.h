@@ -1,6 +1,6 @@
 /*
  * conn.h: a client's buffered connection, with TLS as an optional layer. It belongs to one owner at a time: the reader
- * of the PROXY header, the TLS handshake, the HTTP server, then perhaps a bridge.
+ * of the PROXY header, the TLS handshake, the HTTP server, then perhaps a WebSocket.
  *
  * The owner has one callback. It is called when something may have changed, and looks at the fields to see what. Only
  * conn_await() and conn_queue_drop() call a callback themselves; what else fails is reported from the loop.
@@ -26,6 +26,7 @@ struct conns {
     struct gate *gate;
     struct deferred leaving;
     struct buf sealed; /* what TLS has just encrypted */
+    struct buf input;  /* what `in` is during one read of a connection that borrows */
     uint8_t received[CONN_READ_MAX];
     uint8_t opened[TLS_RECORD_MAX];
 };
@@ -54,6 +55,7 @@ struct conn {
     void *owner;
     struct client_source from; /* closing gives back from.at */
     struct buf in;             /* plaintext that has arrived; the owner removes it with conn_consume() */
+    bool borrows;              /* It mostly consumes all at once, and keeps no pointer into `in` beyond its callback. */
     /* The owner reads these. */
     struct conns *all;
     int fd;
@@ -65,7 +67,7 @@ struct conn {
     bool hung_up;              /* the client has ended its side, though not all may have been read */
     bool fin;                  /* our side has been ended, behind all output */
     /* The rest is private. */
-    bool ending, woken, calling, extended;
+    bool ending, woken, calling, extended, has_borrowed;
     bool end_seen, reset; /* what the poll has said of the client's end */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */
     int events;

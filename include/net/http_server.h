@@ -9,9 +9,10 @@
 
 #include "base/asker.h"
 #include "base/metrics.h"
+#include "base/slots.h"
 #include "base/timers.h"
 #include "codec/http_head.h"
-#include "net/bridge.h"
+#include "net/conn.h"
 
 struct http_server;
 
@@ -44,9 +45,9 @@ struct http_handlers {
      * has let it go on. */
     bool (*request)(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
                     struct http_response *res);
-    /* fd is the callee's, non-blocking; what follows the request head can be read from it. So is from->at. fd is -1 if
-     * there is no room for a bridge: the callee only forgets the client, which the server refuses. */
-    void (*upgrade)(void *ctx, int fd, const struct http_head *h, struct client_source *from);
+    /* from->at is the callee's. It returns 0 if it has taken conn, whose input begins behind the request head, or else the
+     * status that the server refuses the client with. */
+    unsigned (*upgrade)(void *ctx, struct conn *conn, const struct http_head *h, struct client_source *from);
 };
 
 /* A held client has gone, or has waited until its deadline. unsent: the body of an answer with
@@ -56,7 +57,6 @@ typedef void http_gone_fn(void *ctx, uint64_t tag, struct slice unsent);
 typedef void http_drained_fn(void *ctx, uint64_t tag);
 
 struct http_options {
-    struct bridges *bridges;
     struct timers *timers;
     struct metrics *metrics;
     struct client_limits *limits; /* LIMIT_HANDSHAKE: from accept to the end of the request head, and again for the response */

@@ -45,6 +45,8 @@ struct transport_ops {
     void (*close)(struct transport *t, enum close_code code);
     /* The client's TCP socket, only for asking the kernel about it; -1 if there is none now. */
     int (*tcp)(const struct transport *t);
+    /* The bytes that the client has sent and that still wait to be looked at. NULL if it sends no frames. */
+    size_t (*unread)(const struct transport *t);
     /* As close, with any code and a reason. NULL if the transport has neither. */
     void (*close_with)(struct transport *t, unsigned code, struct slice reason);
     /* t->paused has changed. NULL if the transport cannot stop reading. */
@@ -65,7 +67,7 @@ struct transport_handlers {
     bool (*leave)(struct phoenix_socket *s, uint32_t patience_ms);
     /* The last call. The socket gives back what it holds; its memory belongs to the transport. */
     void (*release)(struct phoenix_socket *s);
-    /* A pong with a payload came; libwebsockets shows neither pings nor empty pongs. May be NULL. */
+    /* A pong with a payload came. Pings and empty pongs are not told. May be NULL. */
     void (*pong)(struct phoenix_socket *s, struct slice payload);
     /* The client has sent nothing for its timeout. Returns true to put the close off until ops.close_if_idle(), or until
      * this is asked again after the same time. May be NULL. */

@@ -1,15 +1,13 @@
 /*
  * ws_server.h: WebSockets as a transport. The box around libwebsockets: nobody outside it includes that.
  *
- * The HTTP server reads the upgrade request and hands the TCP connection over to ws_adopt().
+ * The HTTP server reads the upgrade request and hands the connection over to ws_adopt().
  */
 #ifndef BEAMGATE_WS_SERVER_H
 #define BEAMGATE_WS_SERVER_H
 
-#include <uv.h>
-
 #include "codec/deflate.h"
-#include "net/bridge.h"
+#include "net/conn.h"
 #include "net/transport.h"
 
 struct ws_server;
@@ -17,7 +15,6 @@ struct ws_server;
 struct ws_options {
     uv_loop_t *loop;
     struct transports *transports;
-    struct bridges *bridges;
 };
 
 /* Limits on a message as it is on the wire, where it may be fragmented and compressed. Each closes with 1009 (A-087).
@@ -33,7 +30,6 @@ struct ws_client {
     uint32_t max_message_bytes; /* a longer message closes with 1009, P-075 */
     uint32_t idle_timeout_ms;   /* no data for so long closes with 1002, P-079; 0: never */
     struct ws_wire_limits wire;
-    handle_t bridge;            /* HANDLE_NONE: the socket is the client's; else it is the far end of this bridge */
     enum deflate_offer deflate; /* the offer of compression to accept, W-018 */
 };
 
@@ -50,9 +46,10 @@ void ws_drop(struct transport *t);
 
 enum { WS_HEADERS_MAX = 16 * 1024 };
 
-/* Takes the socket fd (also on failure) and answers 101 with the Sec-WebSocket-Accept of key, and with headers: checked
+/* Takes the connection (also on failure) and answers 101 with the Sec-WebSocket-Accept of key, and with headers: checked
  * lines that each end in CRLF, of WS_HEADERS_MAX bytes at most. From now on the transport frees itself. On failure
  * (BG_ESYS, BG_EINVAL) no handler is called, and the caller still has to ws_drop() it. */
-int ws_adopt(struct ws_server *ws, struct transport *t, int fd, struct slice key, struct slice headers) MUST_CHECK;
+int ws_adopt(struct ws_server *ws, struct transport *t, struct conn *conn, struct slice key,
+             struct slice headers) MUST_CHECK;
 
 #endif

@@ -4,6 +4,7 @@
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
+const { freePort } = require("./harness");
 
 const EC = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
 const openssl = (...args) => execFileSync("openssl", args, { stdio: ["ignore", "pipe", "pipe"] });
@@ -44,4 +45,13 @@ function distFlags(run, name, pair, ca) {
   return `-proto_dist inet_tls -ssl_dist_optfile ${file}`;
 }
 
-module.exports = { Certs, distFlags };
+// A further port with TLS: the line for a gateway's configuration, and what the clients of client.js need.
+async function tlsListener(run) {
+  const certs = new Certs(run);
+  const ca = certs.authority();
+  const { crt, key } = certs.leaf("live", ca);
+  const port = await freePort();
+  return { port, ca: ca.pem, settings: `listeners: [{port: ${port}, tls_certificate: ${crt}, tls_key: ${key}}]\n` };
+}
+
+module.exports = { Certs, distFlags, tlsListener };

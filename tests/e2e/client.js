@@ -4,6 +4,7 @@
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
 const net = require("node:net");
+const tls = require("node:tls");
 const { WebSocket } = require("ws");
 const { atLast, within } = require("./harness");
 
@@ -31,10 +32,15 @@ class Inbox {
   }
 }
 
+// In place of a gateway, both kinds of client take {port, ca} for a port with TLS.
+const connect = ({ port, ca }) => (ca ? tls.connect({ port, ca, host: "127.0.0.1" }) : net.connect(port, "127.0.0.1"));
+
 class Conn {
   // Resolves with an open connection; rejects with .status when the upgrade is refused.
   static open(gateway, query = "user_id=u1&vsn=2.0.0", { path = "/socket/websocket", ...options } = {}) {
-    const ws = new WebSocket(`ws://127.0.0.1:${gateway.port}${path}?${query}`, options.protocols, {
+    const scheme = gateway.ca ? "wss" : "ws";
+    const ws = new WebSocket(`${scheme}://127.0.0.1:${gateway.port}${path}?${query}`, options.protocols, {
+      ca: gateway.ca,
       perMessageDeflate: false,
       ...options,
     });
@@ -144,7 +150,7 @@ const OPCODES = { 1: "text", 2: "binary", 8: "close", 9: "ping", 10: "pong" };
 
 class RawConn {
   static async open(gateway, query = "user_id=u1&vsn=2.0.0") {
-    const socket = net.connect(gateway.port, "127.0.0.1");
+    const socket = connect(gateway);
     const raw = new RawConn(socket);
     const key = crypto.randomBytes(16).toString("base64");
     socket.write(
@@ -232,4 +238,4 @@ function compareFrames(got, want, what) {
   }
 }
 
-module.exports = { Conn, Inbox, RawConn, compareFrames, frame };
+module.exports = { Conn, Inbox, RawConn, compareFrames, connect, frame };

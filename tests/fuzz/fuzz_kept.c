@@ -64,10 +64,11 @@ static bool on_request(void *ctx, const struct http_head *h, const struct client
     return false;
 }
 
-static void on_upgrade(void *ctx, int fd, const struct http_head *h, struct client_source *from)
+static unsigned on_upgrade(void *ctx, struct conn *conn, const struct http_head *h, struct client_source *from)
 {
-    (void)ctx, (void)fd, (void)h, (void)from;
+    (void)ctx, (void)conn, (void)h, (void)from;
     assert_always(false); /* nobody asked for it */
+    return 0;
 }
 
 static void start(void)

@@ -357,6 +357,10 @@ static inline void http_read_head(struct rig *r, int fd, char *answer, size_t si
         answer[++n] = '\0';
 }
 
+/* While this is set, ws_open() sends an empty pong along with its request. libwebsockets cannot take that, so the client
+ * is read like one with TLS. */
+static bool rig_own_reader;
+
 /* An open WebSocket for a query such as "vsn=2.0.0". */
 static inline int ws_open(struct rig *r, const char *query)
 {
@@ -366,6 +370,8 @@ static inline int ws_open(struct rig *r, const char *query)
              "GET /socket/websocket%s%s HTTP/1.1\r\nHost: localhost\r\nConnection: keep-alive, Upgrade\r\n"
              "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n",
              query[0] ? "?" : "", query);
+    if (rig_own_reader)
+        memcpy(head + strlen(head), "\x8a\x80mask", sizeof("\x8a\x80mask"));
     tcp_send(r, fd, head, strlen(head));
     http_read_head(r, fd, answer, sizeof(answer));
     if (strncmp(answer, "HTTP/1.1 101 ", 13) != 0)
@@ -533,5 +539,10 @@ static inline int rig_quiet(void **state)
     log_set_level(LOG_ERROR + (getenv("SHOW_LOG") ? LOG_DEBUG - LOG_ERROR : 0));
     return 0;
 }
+
+/* Runs the tests with each of the two readers of frames. */
+#define RUN_WITH_BOTH_READERS(name, tests)                                                                             \
+    (cmocka_run_group_tests_name(name, tests, rig_quiet, NULL) ||                                                      \
+     (rig_own_reader = true, cmocka_run_group_tests_name(name ", own reader", tests, rig_quiet, NULL)))
 
 #endif

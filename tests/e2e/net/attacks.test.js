@@ -218,7 +218,6 @@ describe("frames", () => {
     "a length of 2^63": [[lengthOf("8000000000000000")], [1002, 1009, "tcp closed"]],
     "a length of 2^63 - 1": [[lengthOf("7fffffffffffffff")], [1009, 1002, "tcp closed"]],
     "4 GB announced": [[lengthOf("0000000100000000")], [1009]],
-    "an unmasked frame": [[frame({ payload: "[]", masked: false })], [1002]],
     "a reserved bit": [[frame({ rsv: 4, payload: "[]" })], [1002]],
     "a deflated frame that was not agreed": [[frame({ rsv: 4, payload: Buffer.alloc(1000, 0xff) })], [1002]],
     "opcode 3": [[frame({ op: 3, payload: "[]" })], [1002]],

@@ -5,11 +5,11 @@ const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
 const http = require("node:http");
-const net = require("node:net");
 const path = require("node:path");
 const zlib = require("node:zlib");
 const { after, before, describe, it } = require("node:test");
-const { Conn, RawConn, frame } = require("../client");
+const { tlsListener } = require("../certs");
+const { Conn, RawConn, connect, frame } = require("../client");
 const { Child, Run, atLast, config, eventually, freePort, within } = require("../harness");
 
 const AGREED = "permessage-deflate; server_no_context_takeover; client_no_context_takeover";
@@ -25,21 +25,31 @@ const CHANNELS = `    compress: true
 const MORE = `pubsub: {names: [MyApp.PubSub], nodes: [svc@127.0.0.1], max_broadcast_bytes: 4000000}
 security: {admin_actions: [relay]}\n`;
 const RSV1 = 4;
-let run, svc, gateway;
+let run, svc, gateway, secure, target;
 
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   await svc.run("TestPubSub.start()");
   const text = config().replace("    channels:\n", CHANNELS).replace("\nservices:", `${SOCKETS}$&`);
-  gateway = await run.gateway(text + MORE);
+  secure = await tlsListener(run);
+  gateway = await run.gateway(text + MORE + secure.settings);
   await gateway.waitLine(/is a member of PubSub/);
 });
 after(() => run?.stop());
 
+// Describes the cases twice, since libwebsockets reads only the frames of plain clients.
+function describeBoth(name, cases) {
+  for (const hasTls of [false, true])
+    describe(hasTls ? `${name}, with TLS` : name, () => {
+      before(() => (target = hasTls ? secure : gateway));
+      cases(hasTls);
+    });
+}
+
 let users = 0;
 const open = (options) =>
-  Conn.open(gateway, `user_id=u${users++}&vsn=2.0.0`, { perMessageDeflate: { threshold: 0 }, ...options });
+  Conn.open(target, `user_id=u${users++}&vsn=2.0.0`, { perMessageDeflate: { threshold: 0 }, ...options });
 const prose = (bytes) => Array.from({ length: bytes / 8 }, (_, i) => `w${i % 977} `.padEnd(8, "-")).join("");
 const beat = (data) => JSON.stringify([null, "1", "phoenix", "heartbeat", { data }]);
 const deflated = (text) => zlib.deflateRawSync(text, { finishFlush: zlib.constants.Z_SYNC_FLUSH }).subarray(0, -4);
@@ -47,7 +57,7 @@ const bytesRead = (conn) => conn.ws._socket.bytesRead;
 
 // Returns a raw connection; its property agreed is the answer to the offers.
 async function offer(offers = ["permessage-deflate"], socket = "/socket") {
-  const raw = new RawConn(net.connect(gateway.port, "127.0.0.1"));
+  const raw = new RawConn(connect(target));
   raw.socket.write(
     `GET ${socket}/websocket?user_id=u${users++}&vsn=2.0.0 HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\n` +
       "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n" +
@@ -59,7 +69,7 @@ async function offer(offers = ["permessage-deflate"], socket = "/socket") {
   return raw;
 }
 
-describe("an offer of compression (W-018)", () => {
+describeBoth("an offer of compression (W-018)", () => {
   for (const [offers, wanted, socket] of [
     [["permessage-deflate; client_max_window_bits"], AGREED],
     [["permessage-deflate; server_max_window_bits=15"], `${AGREED}; server_max_window_bits=15`],
@@ -78,7 +88,7 @@ describe("an offer of compression (W-018)", () => {
     });
 });
 
-describe("with the ws package", () => {
+describeBoth("with the ws package", () => {
   it("calls of every size come back whole, and long ones are smaller on the wire (W-021)", async () => {
     const conn = await (await open()).join();
     for (const bytes of [8, 600, 3000]) {
@@ -136,7 +146,7 @@ describe("with the ws package", () => {
   });
 });
 
-describe("compressed frames", () => {
+describeBoth("compressed frames", (hasTls) => {
   const whole = deflated(beat(crypto.randomBytes(3000).toString("hex")));
   const [head, rest] = [whole.subarray(0, 1500), whole.subarray(1500)];
   const begun = { rsv: RSV1, fin: 0, payload: head };
@@ -179,11 +189,12 @@ describe("compressed frames", () => {
     ["with invalid data", [{ rsv: RSV1, payload: Buffer.alloc(20, 0xff) }], 1007],
     // This stored block promises 100 bytes. A block with codes, cut anywhere, may happen to end with the appended tail.
     ["that end too early", [{ rsv: RSV1, payload: Buffer.from([0, 100, 0, 155, 255, 91]) }], 1007],
-    ["without a mask", [{ rsv: RSV1, masked: false, payload: deflated(beat("")) }], 1002],
+    // libwebsockets does not show a missing mask, nor a ping (P-077).
+    ["without a mask", [{ rsv: RSV1, masked: false, payload: deflated(beat("")) }], hasTls ? 1002 : undefined],
     ["with RSV2", [{ rsv: RSV1 | 2, payload: whole }], 1002],
     ["with RSV1 on a continuation", [begun, { op: 0, rsv: RSV1, payload: rest }], 1002],
     ["with RSV1 only on a continuation", [{ fin: 0, payload: "[" }, { op: 0, rsv: RSV1, payload: whole }], 1002],
-    ["with RSV1 on a ping", [{ op: 9, rsv: RSV1, payload: "p" }], 1002],
+    ["with RSV1 on a ping", [{ op: 9, rsv: RSV1, payload: "p" }, { payload: beat("") }], hasTls ? 1002 : undefined],
     ["with RSV1 on a pong", [{ op: 10, rsv: RSV1, payload: "p" }], 1002],
     ["with RSV1 on a close", [{ op: 8, rsv: RSV1, payload: Buffer.from([3, 232]) }], 1002],
   ])

@@ -117,7 +117,7 @@ describe("TLS", () => {
       assert.deepEqual([got.n, got.text.length], [n, BYTES]);
       ping();
     }
-    // Of several pings in one read only the first is answered, so they go on until a later one is.
+    // Only so many pongs wait for a client that lags, so the pings go on until a later one is answered.
     const sent = pings;
     assert.ok(lastPong !== null);
     await eventually(() => Number(lastPong) > sent, "a later ping is answered");
@@ -135,23 +135,20 @@ describe("TLS", () => {
     }
   });
 
-  it("a listener leaves plain clients all descriptors, and its own clients get 503 when those run out", async () => {
+  it("a client takes one descriptor, so as many fit as plain ones", async () => {
     const at = await freePort();
     const settings = `${NODE}${secure(at)}listen: {port: @PORT@}
 limits: {connects_per_s_per_address: 100000}
 sockets: [{path: /own, channels: [{topic: "api:*"}]}]\n`;
     const few = await run.gateway(settings, { name: "few", via: ["prlimit", "--nofile=400:400"] });
-    const plain = [];
-    while (plain.length < 190) plain.push(await Conn.open(few, "vsn=2.0.0", { path: "/own/websocket" }));
-    // One stays, so that a descriptor is left for the handshake of the client that is refused.
-    const held = [plain.pop()];
-    for (const conn of plain) conn.terminate();
-    await eventually(async () => (await few.metric("client_connected")) === 1, "the others are gone");
+    const descriptors = () => fs.readdirSync(`/proc/${few.process.pid}/fd`).length;
+    const [held, idle] = [[], descriptors()];
+    while (held.length < 190) held.push(await openSecure(at));
+    assert.ok(descriptors() <= idle + 190, `${descriptors() - idle} descriptors`);
     await assert.rejects(async () => {
-      while (held.length < 190) held.push(await openSecure(at));
+      while (held.length <= 200) held.push(await Conn.open(few, "vsn=2.0.0", { path: "/own/websocket" }));
     }, /503/);
-    assert.ok(held.length >= 66, `${held.length}`);
-    assert.ok(fs.readdirSync(`/proc/${few.process.pid}/fd`).length < 350);
+    assert.equal(held.length, 200);
     for (const conn of held) conn.terminate();
     await eventually(async () => (await few.metric("client_connected")) === 0, "all are gone");
   });

@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
 const { Run, atLast, within } = require("../harness");
+const { tlsListener } = require("../certs");
 const { Conn, RawConn, frame } = require("../client");
 
 const MESSAGES_PER_S = 30;
@@ -11,26 +12,30 @@ const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]
 limits: {messages_per_s: ${MESSAGES_PER_S}, bytes_per_s: ${BYTES_PER_S}, flood_ms: 1000}\n`;
-let run, gateway;
+const targets = {};
+let run;
 
 before(async () => {
   run = await Run.start();
-  gateway = await run.gateway(SETTINGS);
+  targets.TLS = await tlsListener(run);
+  targets.plain = await run.gateway(SETTINGS + targets.TLS.settings);
 });
 after(() => run?.stop());
 
 const beat = (bytes) => JSON.stringify([null, "1", "phoenix", "heartbeat", { data: "x".repeat(bytes) }]);
 
+const overBoth = (rows) => rows.flatMap((row) => ["plain", "TLS"].map((way) => [way, ...row]));
+
 describe("a client above its rates", { concurrency: true }, () => {
-  for (const [what, sizes, underWay] of [
+  for (const [way, what, sizes, underWay] of overBoth([
     ["uploads a file", [64000], 1],
     ["uploads 20 files and reports its progress", [64000, 50], 20],
     ["uploads 20 files in small chunks", [4000], 20],
     ["sends one small request after the other", [10], 1],
     ["has 100 small requests under way", [10], 100],
-  ])
-    it(`is slowed down and kept when it ${what}`, async () => {
-      const conn = await Conn.open(gateway);
+  ]))
+    it(`is slowed down and kept when it ${what} (${way})`, async () => {
+      const conn = await Conn.open(targets[way]);
       const mean = sizes.reduce((a, b) => a + b) / sizes.length;
       const count = Math.ceil(6 * Math.min(MESSAGES_PER_S, BYTES_PER_S / mean)); // a burst of 2 s, and 4 s more
       const from = Date.now();
@@ -42,14 +47,14 @@ describe("a client above its rates", { concurrency: true }, () => {
       await conn.close();
     });
 
-  for (const [what, repeated, first] of [
+  for (const [way, what, repeated, first] of overBoth([
     ["small messages", { payload: beat(10) }],
     ["messages of 300 bytes", { payload: beat(300) }],
     ["pongs", { op: 10, payload: "x".repeat(60) }],
     ["fragments of one byte", { op: 0, fin: 0, payload: " " }, { fin: 0, payload: "[" }],
-  ])
-    it(`is closed with 1008 when it floods with ${what}`, async (t) => {
-      const conn = await RawConn.open(gateway);
+  ]))
+    it(`is closed with 1008 when it floods with ${what} (${way})`, async (t) => {
+      const conn = await RawConn.open(targets[way]);
       t.after(() => conn.destroy());
       if (first) conn.send(first);
       const one = frame(repeated);

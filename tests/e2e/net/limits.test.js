@@ -4,15 +4,18 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { Run, config, eventually, httpGet } = require("../harness");
+const { tlsListener } = require("../certs");
 const { Conn } = require("../client");
 
-let run, gateway;
+let run, gateway, secure;
+let opens = 0;
 
 before(async () => {
   run = await Run.start();
   await run.beam("svc");
+  secure = await tlsListener(run);
   gateway = await run.gateway(`${config()}
-limits:
+${secure.settings}limits:
   max_connections_per_user: 2
 requests:
   max_in_flight_per_client: 12
@@ -20,7 +23,8 @@ requests:
 });
 after(() => run?.stop());
 
-const opened = (user) => Conn.open(gateway, `user_id=${user}&vsn=2.0.0`);
+// Every second client comes with TLS.
+const opened = (user) => Conn.open(opens++ % 2 ? secure : gateway, `user_id=${user}&vsn=2.0.0`);
 const refused = (user) => assert.rejects(opened(user), { status: 429 });
 
 // Rewrites the configuration and waits until it is in force.

@@ -418,11 +418,11 @@ static void who_sends_too_fast_is_delayed_and_loses_nothing(void **state)
 static void who_sends_too_many_bytes_is_delayed(void **state)
 {
     (void)state;
-    enum { SIZE = 40000 };
+    enum { SIZE = 400000 };
     static char text[SIZE + 1];
     struct rig r;
     rig_init(&r);
-    set(&r, LIMIT_BYTES, 10000);
+    set(&r, LIMIT_BYTES, 100000);
     start(&r);
     int fd = ws_open(&r, V2);
     int n = snprintf(text, sizeof(text), "[null,\"hb\",\"phoenix\",\"heartbeat\",{\"x\":\"");
@@ -430,14 +430,14 @@ static void who_sends_too_many_bytes_is_delayed(void **state)
     memcpy(text + SIZE - 3, "\"}]", 4);
     ws_send(&r, fd, 0x81, text, SIZE);
     turns(&r, 200);
-    assert_int_equal(r.metrics.value[METRIC_CLIENT_FRAMES_IN], 0); /* half of it waits in the kernel */
+    assert_int_equal(r.metrics.value[METRIC_CLIENT_FRAMES_IN], 0); /* a part of it waits in the kernel */
     r.skew_us += 3000000;
     for (int i = 0; i < 4; i++) {
         r.skew_us += 1000000;
         turns(&r, 20);
     }
     expect_text(&r, fd, BEAT_REPLY);
-    assert_in_range(count(&r, LIMIT_BYTES), 1, SIZE / 1000);
+    assert_in_range(count(&r, LIMIT_BYTES), 1, SIZE / 10000);
     close(fd);
     rig_stop(&r);
 }
@@ -822,5 +822,5 @@ int main(void)
         cmocka_unit_test(each_shape_is_refused_and_passes_in_a_dry_run),
         cmocka_unit_test(a_message_is_counted_at_the_limit_that_it_breaks),
     };
-    return cmocka_run_group_tests_name("edge_limits", tests, rig_quiet, NULL);
+    return RUN_WITH_BOTH_READERS("edge_limits", tests);
 }

@@ -441,5 +441,5 @@ int main(void)
         cmocka_unit_test(a_message_has_a_time_to_end_in),
         cmocka_unit_test(unsent_bytes_of_all_are_limited),
     };
-    return cmocka_run_group_tests_name("edge_slow", tests, rig_quiet, NULL);
+    return RUN_WITH_BOTH_READERS("edge_slow", tests);
 }
