@@ -118,6 +118,7 @@ void access_reload_apply(struct server *s, const struct server_config *before, c
     int rc = config_receiver_set_rules(s->receiver, p->token ? slice_str(p->token) : SLICE_NONE, s->access.push_rules,
                                        s->access.push_rules_count, p->max_services);
     assert_always(rc == BG_OK); /* a few bytes; without them the old token would go on being good */
+    config_receiver_reject_downgrades(s->receiver, is_on(p->reject_downgrades));
     access_fini(&old);
     /* A rule made stricter must not wait for the next pull. */
     size_t removed = config_db_remove_if(s->db, is_refused, &s->access.rules);

@@ -23,6 +23,12 @@ static void check_replacing(struct timer *t)
     gateway_links_changed(s->gateway);
 }
 
+void server_watch_replacing(struct server *s)
+{
+    s->deploy_timer.fn = check_replacing;
+    check_replacing(&s->deploy_timer);
+}
+
 void server_node_leaves(struct server *s, struct slice node)
 {
     if (s->ending || !s->gateway)
@@ -30,8 +36,7 @@ void server_node_leaves(struct server *s, struct slice node)
     config_puller_node_leaves(s->puller, node);
     config_receiver_node_leaves(s->receiver, node);
     gateway_node_leaves(s->gateway);
-    s->deploy_timer.fn = check_replacing;
-    check_replacing(&s->deploy_timer);
+    server_watch_replacing(s);
 }
 
 static void on_node_stops(void *server, struct slice node)

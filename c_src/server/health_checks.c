@@ -12,6 +12,7 @@
 #include "functions/rules/breaker.h"
 #include "ops/facts/health.h"
 #include "server_state.h"
+#include "service_health.h"
 #include "workers/holdings.h"
 #include "workers/worker.h"
 #include "workers/worker_changes.h"
@@ -103,6 +104,11 @@ static void check_missing_hooks(const struct server *s, struct health *h)
     for (size_t i = 0; s->checks && (m = function_checks_missing(s->checks, i)); i++)
         if (strcmp(m->field, "mfa") != 0)
             health_error(h, m->name, "The %s %.*s of %.*s is missing on %.*s. Deploy it there.", m->field,
+                         SLICE_ARGS(m->name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
+        else
+            health_error(h, m->name,
+                         "The function %.*s of %.*s is missing on %.*s. Check its name, and its arguments with "
+                         "request_info.",
                          SLICE_ARGS(m->name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
 }
 
@@ -290,6 +296,8 @@ static const struct {
     {"pull", SETTLED, check_pulls},
     {"refused_config", AT_ONCE, check_refused_configs},
     {"missing_hook", AT_ONCE, check_missing_hooks},
+    {"function_node", SETTLED, check_function_nodes},
+    {"mesh", SETTLED, check_mesh},
     {"application", SETTLED, check_applications},
     {"cordon", AT_ONCE, check_cordons},
     {"epmd", SETTLED, check_epmd},

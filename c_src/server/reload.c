@@ -36,12 +36,13 @@ static void apply_pull(struct server *s, const struct server_config *before, con
 {
     (void)before;
     config_puller_set_times(s->puller, now->pull.timeout_ms, now->pull.interval_ms);
+    config_puller_set_allowlist(s->puller, now->pull.node_allowlist, now->pull.node_allowlist_count);
 }
 
 /* Applied in this order. drain is read from s->live when it is needed. */
 static const struct reload_part parts[] = {
     {"log.", NULL, apply_log, NULL},
-    {"pull.", NULL, apply_pull, NULL},
+    {NULL, NULL, apply_pull, NULL}, /* the allowlist is borrowed from the file that was read last */
     {NULL, access_reload_prepare, access_reload_apply, access_reload_drop}, /* the token may stand in a file */
     {NULL, certificates_prepare, certificates_apply, certificates_drop},
     {"rate_limiter.", NULL, limiter_reload, NULL},

@@ -5,6 +5,7 @@
  * headers; nothing is decided here but order.
  */
 #include "server_state.h"
+#include "service_health.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -61,6 +62,8 @@ static void on_link_up(void *ctx, struct dist_link *l)
     gateways_link_up(s->gateways, l);
     pubsub_link_up(s->pubsub, l);
     gateway_node_up(s->gateway, dist_link_node(l));
+    server_watch_replacing(s);
+    mesh_wake(s->mesh);
 }
 
 /* Requests that wait for a connection go on: to a node that is there, or to their answer. */
@@ -178,6 +181,7 @@ static int start_receiver(struct server *s, struct err *e)
         .store = &s->offers,
         .puller = s->puller,
         .disabled = p->enabled == TOGGLE_OFF,
+        .rejects_downgrades = is_on(p->reject_downgrades),
         .token = slice_optional(p->token),
         .allow = s->access.push_rules,
         .allow_count = s->access.push_rules_count,
@@ -216,9 +220,13 @@ static int start_configs(struct server *s, struct err *e)
         .timers = &s->timers,
         .pull_timeout_ms = c->pull.timeout_ms,
         .pull_interval_ms = c->pull.interval_ms,
+        .allowed_nodes = c->pull.node_allowlist,
+        .allowed_nodes_count = c->pull.node_allowlist_count,
         .closing = &s->closing,
     };
-    s->puller = s->checks && s->docs && s->failed ? config_puller_new(&o) : NULL;
+    const struct mesh_options mesh = {s->cluster, s->calls, &s->timers, server_mesh_task, s};
+    s->mesh = mesh_new(&mesh);
+    s->puller = s->mesh && s->checks && s->docs && s->failed ? config_puller_new(&o) : NULL;
     return s->puller ? start_receiver(s, e) : err_set(e, BG_ENOMEM, 0, "no memory for the function store");
 }
 
@@ -780,6 +788,7 @@ static void free_senders(struct server *s)
     rpc_sync_free(s->rpc_sync);
     server_stop_discovery(s);
     pubsub_free(s->pubsub);
+    mesh_free(s->mesh);
     gateways_free(s->gateways);
     broadcasts_free(s->broadcasts);
     history_fetch_free(s->history_fetch);

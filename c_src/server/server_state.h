@@ -104,6 +104,7 @@ struct server {
     struct function_checks *checks;
     struct node_exports *exports;
     struct offer_store offers;
+    struct mesh *mesh;
     struct function_docs *docs;
     struct openapi *openapi;
     struct config_receiver *receiver;
@@ -218,6 +219,8 @@ int server_add_services(struct server *s, struct err *e);
 int server_start_deploys(struct server *s, struct err *e);
 /* The node has begun to stop, or its link has gone. */
 void server_node_leaves(struct server *s, struct slice node);
+/* Lets requests without a node wait for as long as the functions of their service are being replaced. */
+void server_watch_replacing(struct server *s);
 /* Sets the gauges of missing nodes, and drops the metrics of nodes that are forgotten (N-051, N-054). */
 void server_count_nodes(struct server *s);
 

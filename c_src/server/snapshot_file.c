@@ -226,7 +226,7 @@ struct restored {
 static void restore(void *ctx, struct slice nodes, struct slice term)
 {
     struct restored *r = ctx;
-    if (!config_receiver_restore(r->s->receiver, term, nodes))
+    if (!config_receiver_restore(r->s->receiver, term, nodes, false))
         r->refused++;
 }
 

@@ -149,3 +149,9 @@ int version_compare(struct slice a, struct slice b)
     }
     return compare_pre(va.pre, vb.pre);
 }
+
+bool version_is_downgrade(struct slice stored, struct slice offered)
+{
+    struct version v;
+    return version_parse(stored, &v) && version_parse(offered, &v) && version_compare(offered, stored) < 0;
+}

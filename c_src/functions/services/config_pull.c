@@ -213,7 +213,7 @@ static struct node_set *nodes_in_order(const struct pulled_service *s)
         struct slice node = all->nodes[(first + i) % all->count];
         bool its_turn = i < all->count ? call_node_ready(&s->o->store->call, node)
                                        : i >= 2 * all->count || offer_store_node_serves(s->o->store, node);
-        if (its_turn && node_set_add(order, node) != BG_OK) {
+        if (its_turn && (s->is_listed_in_file || pull_allows(s->o, node)) && node_set_add(order, node) != BG_OK) {
             node_set_free(order);
             return NULL;
         }
@@ -224,7 +224,10 @@ static struct node_set *nodes_in_order(const struct pulled_service *s)
 static void fail_without_nodes(struct pulled_service *s)
 {
     s->error_kind = CALL_NODEDOWN;
-    snprintf(s->error, sizeof(s->error), "%s", s->asked ? "no matching node has the function" : "out of memory");
+    const char *why = s->nodes->count > 0 ? "pull.node_allowlist has none of its nodes"
+                      : s->nodes_function ? "its nodes function has named no node"
+                                          : "no matching node has the function";
+    snprintf(s->error, sizeof(s->error), "%s", s->asked ? why : "out of memory");
     memcpy(s->logged_error, s->error, sizeof(s->error));
     pull_fail(s);
 }
@@ -376,13 +379,15 @@ static bool copy_nodes(struct pulled_service *s, const struct service_config *fr
     for (uint32_t i = 0; good && i < from->nodes_count; i++)
         if (from->start != PULL_PUSHED || !node_is_pattern(from->nodes[i]))
             good = (entries[count++] = slice_dup(from->nodes[i])) != NULL;
-    good = good && function_nodes_replace(f, entries, count) == BG_OK;
+    if (good && from->nodes_function.len > 0)
+        good = (s->nodes_function = pull_nodes_new(s->o, from, entries, count, f)) != NULL;
+    else
+        good = good && function_nodes_replace(f, entries, count) == BG_OK;
     while (count > 0)
         free(entries[--count]);
     free(entries);
     s->nodes = f->nodes;
-    if (good && from->nodes_function.len > 0)
-        good = (s->nodes_function = pull_nodes_new(s->o, from, f)) != NULL;
+    s->is_listed_in_file = from->start != PULL_PUSHED && from->added_by.len == 0 && !s->nodes_function;
     return good;
 }
 

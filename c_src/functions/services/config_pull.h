@@ -41,6 +41,7 @@ struct pulled_service {
     struct function_nodes supporters;
     const struct node_set *nodes; /* those of them that may be asked */
     struct pull_nodes *nodes_function; /* NULL: the nodes are a list */
+    bool is_listed_in_file;            /* Its nodes need not be in the allowlist. */
     struct call_args args;
     struct call_args version_args;
     struct arena memory;

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "codec/phash2.h"
 #include "config_pull.h"
+#include "pull_nodes.h"
 
 enum { SERVICES_MAX = 1024, NODES_MAX = 1024, TIMEOUT_DEFAULT_MS = 5000, INTERVAL_DEFAULT_MS = 30000 };
 enum { STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */ };
@@ -35,6 +36,17 @@ void config_puller_set_times(struct config_puller *p, uint32_t timeout_ms, uint3
 {
     p->o.pull_timeout_ms = timeout_ms ? timeout_ms : TIMEOUT_DEFAULT_MS;
     p->o.pull_interval_ms = interval_ms ? interval_ms : INTERVAL_DEFAULT_MS;
+}
+
+void config_puller_set_allowlist(struct config_puller *p, char *const *patterns, uint32_t count)
+{
+    p->o.allowed_nodes = patterns;
+    p->o.allowed_nodes_count = count;
+}
+
+bool config_puller_allows(const struct config_puller *p, struct slice node)
+{
+    return pull_allows(&p->o, node);
 }
 
 void config_puller_free(struct config_puller *p)
@@ -91,7 +103,7 @@ static bool may_ask_nodes(const struct service_config *s, const struct mfa_rules
     struct arena scratch;
     struct mfa mfa;
     arena_init(&scratch);
-    bool allowed = mfa_read(s->nodes_function, &scratch, &mfa) && mfa_rules_allow_nodes(rules, &mfa);
+    bool allowed = mfa_read(s->nodes_function, &scratch, &mfa) && mfa_rules_allow_nodes(s->added_by.len ? rules : NULL, &mfa);
     arena_fini(&scratch);
     return allowed;
 }
@@ -156,6 +168,8 @@ int config_puller_add(struct config_puller *p, const struct service_config *conf
     s->supporters.listed->is_pushed = config->start == PULL_PUSHED;
     /* A node that a push or an operator names is used while it connects by itself, also if we cannot dial it. */
     rc = node_set_start(s->supporters.listed, p->o.nodes, e);
+    if (rc == BG_OK && s->nodes_function)
+        rc = pull_nodes_start(s->nodes_function, e);
     if (rc != BG_OK && config->start == PULL_CONFIGURED) {
         pulled_service_free(s);
         return rc;

@@ -14,12 +14,14 @@
 
 #include "base/log.h"
 #include "cluster/discovery/node_pattern.h"
+#include "cluster/dist/dist_link.h"
 #include "functions/rules/telemetry.h"
 
 enum {
     INVALID_SHOWN_MAX = 100,
     AT_ONCE_BYTES = 32 * 1024,  /* of a push that is taken without waiting: some 0.5 ms */
     NODES_TIMEOUT_US = 5000000,
+    SETTLE_US = 1000000,        /* what the node of a push that was restored or passed on may take to connect */
     NODE_ATOM_MAX = 256,
     JOBS_MAX = 64,              /* pushes that wait */
     JOBS_BYTES_MAX = 128 * 1024 * 1024
@@ -221,7 +223,7 @@ static void give_up_place(struct push *p)
 /* S-024, S-025. */
 static void begin_store(struct push *p)
 {
-    p->now->pulled = pushed_may_pull(p->r, &p->config);
+    p->now->pulled = pushed_may_pull(p->now);
     p->offer = (struct config_offer){
         .service = p->config.service,
         .source_key = pushed_source_key(p->config.service, p->now->pulled, p->source),
@@ -252,12 +254,38 @@ static void none_stored(struct push *p)
 static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)
 {
     struct pushed *p = owner;
-    (void)index;
-    (void)link;
+    standbys_note_link(p, p->nodes->nodes[index], up, link ? dist_link_creation(link) : 0);
     if (!up)
         return;
     config_push_replace(p->r, p);
     config_push_ask_nodes(p);
+}
+
+static void on_settled(struct timer *t)
+{
+    struct pushed *p = container_of(t, struct pushed, settle);
+    if (offer_store_node_serves(p->r->o.store, pushed_origin(p)))
+        standbys_forget_old(p);
+    config_push_replace(p->r, p);
+}
+
+static void take_over(const struct push *p, struct pushed *old)
+{
+    struct pushed *now = p->now;
+    if (!p->replaces)
+        now->rank = ++p->r->last_rank;
+    pushed_take_over(now, old, p->restored && !now->pulled);
+    if (!old)
+        return;
+    standbys_take_over(now, old);
+    now->settle.fn = on_settled;
+    if (p->r->o.timers && now->standbys && now->standbys->rank < now->rank)
+        timer_arm_in(p->r->o.timers, &now->settle, SETTLE_US);
+    if (now->rank < old->rank)
+        log_warning("config", "an older push serves, since the functions of the last one have no node",
+                    "service=%s version=%s node=%s lost_version=%s lost_node=%s", log_text(now->config.service),
+                    log_text(now->config.version), log_text(p->node), log_text(old->config.version),
+                    log_text(pushed_origin(old)));
 }
 
 /* S-026, S-027. The functions are in the store; the new record stands in the place of the old one. */
@@ -265,7 +293,7 @@ static void accepted(struct push *p)
 {
     struct config_receiver *r = p->r;
     struct pushed *old = old_of(p), *now = p->now;
-    if (now->pulled != pushed_may_pull(r, &p->config)) { /* an operator's pull has come or gone meanwhile */
+    if (now->pulled != pushed_may_pull(now)) { /* an operator's pull has come or gone meanwhile */
         begin_store(p);
         return;
     }
@@ -276,9 +304,7 @@ static void accepted(struct push *p)
         assert_always(rc == BG_OK);
     }
     r->kept_bytes = kept_without(p, old) + now->term.len;
-    pushed_take_over(r, now, old);
-    if (old)
-        standbys_take_over(r, now, old);
+    take_over(p, old);
     if (old && old->pulled != now->pulled)
         p->offer.removed += pushed_remove_functions(r, now->config.service, old->pulled);
     pushed_follow_pull(r, now);
@@ -306,7 +332,7 @@ static void skip(struct push *p, struct pushed *old)
 {
     pushed_join(p->r, old, p->node);
     if (!p->joins && !slice_eq(p->node, pushed_origin(old))) {
-        standby_keep(p->r, old, p->node, buf_slice(&p->now->term));
+        standby_keep(old, p->node, p->now);
         pushed_changed(p->r);
     }
     metric_inc(p->r->o.store->metrics, METRIC_PUSHES_SKIPPED);
@@ -359,18 +385,32 @@ static void answer_nobody(void *ctx, uint64_t tag, struct slice answer)
     (void)answer;
 }
 
+/* S-034. */
+static bool is_downgrade(const struct push *p, const struct pushed *old)
+{
+    return p->r->o.rejects_downgrades && old && !p->force && !p->restored && !p->replaces &&
+           version_is_downgrade(old->config.version, p->config.version);
+}
+
 static void judge(struct push *p)
 {
     struct pushed *old = old_of(p);
+    const struct offer_store *store = p->r->o.store;
+    const struct standby *standby = old && p->done == answer_nobody ? standby_needed(old) : NULL;
     bool is_same = old && !p->force && slice_eq(old->config.version, p->config.version);
-    if (p->done == answer_nobody && (!is_same || offer_store_node_serves(p->r->o.store, pushed_origin(old)))) {
+    if (p->done == answer_nobody && !(standby && slice_eq(standby->node, p->node) &&
+                                      slice_eq(standby->version, p->config.version))) {
         p->state = PUSH_DONE; /* another push or a delete came first */
         return;
     }
-    p->replaces = is_same && !p->restored && !offer_store_node_serves(p->r->o.store, pushed_origin(old)) &&
-                  offer_store_node_serves(p->r->o.store, p->node);
+    p->replaces = standby || (is_same && !p->restored && !offer_store_node_serves(store, pushed_origin(old)) &&
+                              offer_store_node_serves(store, p->node));
+    if (p->replaces)
+        p->now->rank = standby ? standby->rank : old->rank;
     is_same = is_same && !p->replaces;
     const char *why = sender_refusal(p);
+    if (!why && is_downgrade(p, old))
+        why = "version_downgrade";
     if (!why && !is_same)
         why = room_refusal(p, old);
     if (why)
@@ -553,13 +593,14 @@ static struct slice take_name(struct slice *names)
 }
 
 /* Its token was good when it was accepted; what else is asked of a push is asked again. */
-static bool restore(struct config_receiver *r, struct slice config, struct slice node, bool joins, struct buf *out)
+static bool restore(struct config_receiver *r, struct slice config, struct slice node, bool joins, bool force, struct buf *out)
 {
     struct push *p = begin(r, config, SLICE_NONE, node, out);
     if (!p)
         return false;
     p->token_good = p->restored = true;
     p->joins = joins;
+    p->force = force;
     run_to_end(p);
     bool taken = p->accepted;
     push_free(p);
@@ -567,13 +608,13 @@ static bool restore(struct config_receiver *r, struct slice config, struct slice
 }
 
 /* Those that pushed the same after the first only join it. */
-bool config_receiver_restore(struct config_receiver *r, struct slice config, struct slice nodes)
+bool config_receiver_restore(struct config_receiver *r, struct slice config, struct slice nodes, bool force)
 {
     struct buf out;
     buf_init(&out, 0);
-    bool taken = restore(r, config, take_name(&nodes), false, &out);
+    bool taken = restore(r, config, take_name(&nodes), false, force, &out);
     while (taken && nodes.len > 0)
-        restore(r, config, take_name(&nodes), true, &out);
+        restore(r, config, take_name(&nodes), true, false, &out);
     buf_fini(&out);
     return taken;
 }
@@ -617,12 +658,18 @@ bool config_receiver_replacing(const struct config_receiver *r, struct slice ser
         if (p->done == answer_nobody && (!service.ptr || slice_eq(p->config.service, service)))
             return true;
     }
+    const struct pushed *p = service.ptr ? map_get(&r->services, service) : NULL;
+    if (service.ptr)
+        return p && timer_armed(&p->settle);
+    for (size_t pos = 0; (p = map_next(&r->services, &pos, NULL));)
+        if (timer_armed(&p->settle) && !offer_store_node_serves(r->o.store, pushed_origin(p)))
+            return true;
     return false;
 }
 
 void config_push_replace(struct config_receiver *r, const struct pushed *p)
 {
-    const struct standby *s = r->o.timers ? standby_needed(r, p) : NULL;
+    const struct standby *s = r->o.timers ? standby_needed(p) : NULL;
     struct buf refusal; /* it is in the log */
     if (!s)
         return;

@@ -38,6 +38,11 @@ int config_receiver_set_rules(struct config_receiver *r, struct slice token, con
     return BG_OK;
 }
 
+void config_receiver_reject_downgrades(struct config_receiver *r, bool rejects)
+{
+    r->o.rejects_downgrades = rejects;
+}
+
 struct config_receiver *config_receiver_new(const struct config_receiver_options *o)
 {
     struct config_receiver *r = calloc(1, sizeof(*r));
@@ -60,10 +65,8 @@ void config_receiver_free(struct config_receiver *r)
     if (!r)
         return;
     config_push_drop(r);
-    while ((p = map_next(&r->services, &pos, NULL))) {
-        standbys_free(r, p);
+    while ((p = map_next(&r->services, &pos, NULL)))
         pushed_free(p);
-    }
     map_fini(&r->services);
     forget_token(r);
     free(r);
@@ -150,7 +153,6 @@ void config_receiver_delete(struct config_receiver *r, struct slice service)
     uint32_t removed = pushed_remove_functions(r, p->config.service, p->pulled);
     log_info("config", "pushed service deleted", "service=%s removed=%u", log_text(p->config.service), removed);
     pushed_changed(r);
-    standbys_free(r, p);
     pushed_free(p);
 }
 
@@ -160,6 +162,8 @@ void config_receiver_node_leaves(struct config_receiver *r, struct slice node)
     for (size_t pos = 0; (p = map_next(&r->services, &pos, NULL));) {
         if (p->taking || node_set_find(p->nodes, node) == p->nodes->count)
             continue;
+        if (r->o.timers && slice_eq(node, pushed_origin(p)))
+            timer_disarm(r->o.timers, &p->settle);
         config_push_replace(r, p);
         config_push_ask_nodes(p);
     }
@@ -182,7 +186,8 @@ void config_receiver_put_status(const struct config_receiver *r, struct buf *out
 }
 
 /* *pos is a place in the map and, in its low bits, how many records of the service there have been given. A standby is a
- * record of its own behind that of its service, so restoring it is a skipped push. */
+ * record of its own. The records are in the order of their ranks, with the accepted push first in its rank, so restoring
+ * them repeats the pushes. */
 bool config_receiver_next_stored(const struct config_receiver *r, size_t *pos, struct buf *nodes, struct slice *term)
 {
     enum { RECORDS = 2048 }; /* more than a service has nodes */
@@ -191,11 +196,13 @@ bool config_receiver_next_stored(const struct config_receiver *r, size_t *pos, s
     if (!p)
         return false;
     const struct standby *standby = NULL, *following = p->standbys;
-    for (size_t i = 0; i < given && following; i++) {
-        standby = following;
-        following = following->next;
+    bool has_given_accepted = false;
+    for (size_t i = 0; i <= given; i++) {
+        standby = following && (has_given_accepted || following->rank < p->rank) ? following : NULL;
+        has_given_accepted = has_given_accepted || !standby;
+        following = standby ? standby->next : following;
     }
-    *pos = following && given + 1 < RECORDS ? *pos + 1 : place * RECORDS;
+    *pos = (following || !has_given_accepted) && given + 1 < RECORDS ? *pos + 1 : place * RECORDS;
     if (standby) {
         buf_add_slice(nodes, standby->node);
         *term = standby->term;

@@ -1,10 +1,9 @@
 /*
- * config_receiver_internal.h: services that were pushed, as the files that take care of them see them. Each calls only
- * those below it:
+ * config_receiver_internal.h: services that were pushed, as the files that take care of them see them.
  *   config_receiver.c  the services, and what is asked about them
  *   config_push.c      how a push is taken
- *   pushed_standby.c   the skipped pushes of a service
  *   pushed_service.c   one service: who serves it, and whether it is pulled
+ *   pushed_standby.c   the last push of each of its nodes
  */
 #ifndef BEAMGATE_CONFIG_RECEIVER_INTERNAL_H
 #define BEAMGATE_CONFIG_RECEIVER_INTERNAL_H
@@ -15,11 +14,14 @@
 
 enum { PUSH_SOURCE_MAX = 5 + FUN_CONFIG_NAME_MAX, PUSHERS_MAX = 16 /* later ones */ };
 
-/* A push that was skipped, and its node. */
+/* The last push of a node, while that of another node serves. */
 struct standby {
     struct standby *next;
     struct slice node;
     struct slice term; /* the PushConfig, token unreadable */
+    struct slice version;
+    uint64_t rank;
+    uint32_t creation; /* of the node when its link ended; 0: not known */
 };
 
 /* One service that was pushed. */
@@ -30,7 +32,10 @@ struct pushed {
      * have pushed the same version, of which the oldest makes room. */
     struct node_set *nodes;
     uint32_t named; /* without the later ones */
-    struct standby *standbys; /* at most one for each of these nodes, the newest first */
+    struct standby *standbys; /* at most one for each of these nodes, by rising rank, and in a rank the newest first */
+    uint64_t rank;            /* as in a standby, like the next one */
+    uint32_t creation;
+    struct timer settle; /* While it is armed, its node may still be connecting, and no older version takes over. */
     struct config_receiver *r;
     handle_t question; /* for its nodes, where a function names them */
     bool pulled;               /* its functions are in the store as the puller's: see pushed_source_key() */
@@ -43,6 +48,7 @@ struct config_receiver {
     struct map services;
     size_t kept_bytes;
     size_t standby_bytes;
+    uint64_t last_rank;
     /* pushes that are taken piece by piece, in the order in which they came */
     struct list jobs;
     uint32_t jobs_count;
@@ -52,7 +58,7 @@ struct config_receiver {
 
 /* ---- pushed_service.c ---- */
 
-/* NULL is fine. Its standbys have been freed or taken over. */
+/* NULL is fine. */
 void pushed_free(struct pushed *p);
 /* The node whose push was accepted. */
 struct slice pushed_origin(const struct pushed *p);
@@ -62,15 +68,16 @@ struct slice pushed_source_key(struct slice service, bool pulled, char out[PUSH_
 /* Returns how many. */
 uint32_t pushed_remove_functions(struct config_receiver *r, struct slice service, bool pulled);
 /* The config names the function to pull by, and no operator has said otherwise. */
-bool pushed_may_pull(const struct config_receiver *r, const struct push_config *pc);
+bool pushed_may_pull(const struct pushed *p);
 /* Begins to pull what was pushed, or ends it. */
 void pushed_follow_pull(struct config_receiver *r, const struct pushed *now);
 /* Ends the pull that a push has begun; one that an operator has set up stays. */
 void pushed_stop_pull(struct config_receiver *r, struct slice service);
 /* Finds out who serves it. False without memory. */
 bool pushed_find_nodes(const struct config_receiver *r, struct pushed *p, struct slice pusher);
-/* Nodes that served the old one (NULL: none) and are up do so still, perhaps with an older release. */
-void pushed_take_over(const struct config_receiver *r, struct pushed *now, const struct pushed *old);
+/* Nodes that served the old one (NULL: none) and are up do so still, perhaps with an older release. Those with a newer
+ * push are waited for, and with keeps_all so are the others. */
+void pushed_take_over(struct pushed *now, const struct pushed *old, bool keeps_all);
 /* Another node has pushed what is here already. */
 void pushed_join(struct config_receiver *r, struct pushed *p, struct slice pusher);
 
@@ -79,13 +86,19 @@ void pushed_changed(const struct config_receiver *r);
 
 /* ---- pushed_standby.c ---- */
 
-/* Keeps a copy of what a node of the service has pushed with the version that is here, in place of its earlier one. */
-void standby_keep(struct config_receiver *r, struct pushed *p, struct slice node, struct slice term);
-/* Passes the standbys of old, and old itself, to a push of the same version. Otherwise it frees them. */
-void standbys_take_over(struct config_receiver *r, struct pushed *now, struct pushed *old);
-void standbys_free(struct config_receiver *r, struct pushed *p);
-/* Returns the push that has to replace the accepted one, or NULL if its node serves or no other one does. */
-const struct standby *standby_needed(const struct config_receiver *r, const struct pushed *p);
+/* Keeps a copy of what a node of the service has pushed, in place of its earlier one. */
+void standby_keep(struct pushed *p, struct slice node, const struct pushed *push);
+/* Passes the standbys of old, and old itself, to the push that takes its place. */
+void standbys_take_over(struct pushed *now, struct pushed *old);
+void standbys_free(struct pushed *p);
+/* Returns whether the node's last push has a higher rank than this. */
+bool standby_outranks(const struct pushed *p, struct slice node, uint64_t rank);
+/* Is told when the link of a node of the service comes up or ends. */
+void standbys_note_link(struct pushed *p, struct slice node, bool up, uint32_t creation);
+/* Removes the nodes that are away and have pushed an older version. */
+void standbys_forget_old(struct pushed *p);
+/* Returns the push that has to replace the accepted one, or NULL. */
+const struct standby *standby_needed(const struct pushed *p);
 
 /* ---- config_push.c ---- */
 

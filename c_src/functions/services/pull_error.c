@@ -52,6 +52,9 @@ const char *pull_hint(const struct pulled_service *s)
         return "the function took longer than the pull timeout";
     case CALL_NODEDOWN:
     case CALL_CONNECTING:
+        if (s->nodes_function && s->nodes->count == 0)
+            return "a connected node must have the nodes function, and see the service's nodes: see "
+                   "node.connect_services";
         if (s->supporters.listed->patterns_count > 0)
             return "no connected node both matches and has the supporter: see beamgate ctl nodes, and "
                    "check module and function";

@@ -1,4 +1,4 @@
-/* pull_nodes.c: see pull_nodes.h. */
+/* pull_nodes.c: asks a function for the nodes of a service that is pulled. */
 #include "pull_nodes.h"
 
 #include <stdlib.h>
@@ -17,9 +17,20 @@ struct pull_nodes {
     struct mfa mfa;
     struct timer timer;
     handle_t call;
+    struct export_waiter waiter;
+    struct node_set *hosts;
+    uint64_t due_us;       /* Until then the answer holds, if one of its nodes is up. */
     uint32_t turn;         /* counts the nodes that were tried */
     char node[NAME_BYTES]; /* the one to ask; empty: the next connected one */
 };
+
+bool pull_allows(const struct config_puller_options *o, struct slice node)
+{
+    for (uint32_t i = 0; i < o->allowed_nodes_count; i++)
+        if (node_glob(slice_str(o->allowed_nodes[i]), node))
+            return true;
+    return o->allowed_nodes_count == 0;
+}
 
 static void ask_in(struct pull_nodes *p, uint64_t ms)
 {
@@ -51,6 +62,11 @@ static bool take_nodes(struct pull_nodes *p, struct slice list)
     for (; good && n > 0 && term_skip(&r, &item) == BG_OK; n--) {
         if (!term_text(item, &node) || node.len >= NAME_BYTES || node_is_pattern(node) || slice_eq(node, p->o->self))
             continue;
+        if (!pull_allows(p->o, node)) {
+            log_limited(LOG_WARNING, "config", "a node that is not in pull.node_allowlist is left out",
+                        "service=%s node=%s", log_text(p->service), log_text(node));
+            continue;
+        }
         names[count] = slice_dup(node);
         good = names[count++] != NULL;
     }
@@ -67,7 +83,8 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     (void)tag;
     p->call = HANDLE_NONE;
     if (outcome == CALL_RETURN && take_nodes(p, value)) {
-        ask_in(p, p->o->pull_interval_ms);
+        p->due_us = p->o->timers->now_us + p->o->pull_interval_ms * 1000ULL;
+        ask_in(p, RETRY_MS);
         return;
     }
     log_limited(LOG_WARNING, "config", "the function that names the nodes of a service gave no list",
@@ -75,18 +92,40 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     try_another(p);
 }
 
+/* Takes the next connected host that has the function. One that is being asked about that ends the pause. */
 static void choose_node(struct pull_nodes *p)
 {
     struct buf atoms;
-    struct slice node = SLICE_NONE;
+    struct export_query q = {.module = p->mfa.module, .function = p->mfa.function, .arity = (int)p->mfa.args_count};
+    bool is_any = p->hosts->count + p->hosts->patterns_count == 0;
+    uint32_t nearest = UINT32_MAX;
     buf_init(&atoms, 0);
     uint32_t count = p->o->store->call.nodes(p->o->store->call.ctx, &atoms);
     struct term_reader r = term_reader(buf_slice(&atoms));
-    uint32_t left = count > 0 ? p->turn++ % count + 1 : 0;
-    while (left > 0 && term_read_atom(&r, &node) == BG_OK)
-        left--;
-    slice_cstr(node, p->node, sizeof(p->node));
+    q.waiter = &p->waiter;
+    for (uint32_t i = 0; i < count && term_read_atom(&r, &q.node) == BG_OK; i++) {
+        uint32_t distance = (i + count - p->turn % count) % count;
+        if (distance < nearest && (is_any || node_set_find(p->hosts, q.node) < p->hosts->count) &&
+            node_exports_find(p->o->exports, &q) == EXPORT_PRESENT) {
+            slice_cstr(q.node, p->node, sizeof(p->node));
+            nearest = distance;
+        }
+    }
+    p->turn += nearest == UINT32_MAX ? 0 : nearest + 1;
     buf_fini(&atoms);
+}
+
+static void on_exports(struct export_waiter *waiter)
+{
+    ask_in(container_of(waiter, struct pull_nodes, waiter), 0);
+}
+
+static bool has_node(const struct pull_nodes *p)
+{
+    for (uint32_t i = 0; i < p->supporters->nodes->count; i++)
+        if (offer_store_node_serves(p->o->store, p->supporters->nodes->nodes[i]))
+            return true;
+    return false;
 }
 
 static void on_timer(struct timer *t)
@@ -95,10 +134,17 @@ static void on_timer(struct timer *t)
     const struct call_ops *call = &p->o->store->call;
     enum call_outcome why = CALL_NODEDOWN;
     struct buf *out = NULL;
-    if (!p->node[0])
+    bool is_served = has_node(p);
+    if (is_served && p->o->timers->now_us < p->due_us) {
+        ask_in(p, RETRY_MS);
+        return;
+    }
+    if (!p->node[0] || (!is_served && p->due_us > 0)) /* Another node may know more. */
         choose_node(p);
-    if (p->node[0])
+    if (p->node[0]) {
+        export_waiter_cancel(&p->waiter);
         out = call->ask(call->ctx, slice_str(p->node), p->mfa.module, p->mfa.function, p->mfa.args_count, &why);
+    }
     if (out) {
         buf_add_slice(out, p->mfa.args);
         p->call = call->commit(call->ctx, (uint64_t)p->o->pull_timeout_ms * 1000, on_answer, p, 0);
@@ -107,18 +153,34 @@ static void on_timer(struct timer *t)
         try_another(p);
 }
 
+static void on_host(void *owner, uint32_t index, bool up, struct dist_link *link)
+{
+    struct pull_nodes *p = owner;
+    (void)index;
+    (void)link;
+    if (up && p->call == HANDLE_NONE)
+        ask_in(p, 0);
+}
+
+int pull_nodes_start(struct pull_nodes *p, struct err *e)
+{
+    node_set_watch(p->hosts, on_host, p);
+    return node_set_start(p->hosts, p->o->nodes, e);
+}
+
 struct pull_nodes *pull_nodes_new(const struct config_puller_options *o, const struct service_config *config,
-                                  struct function_nodes *supporters)
+                                  char *const *hosts, uint32_t count, struct function_nodes *supporters)
 {
     struct pull_nodes *p = calloc(1, sizeof(*p));
     if (!p)
         return NULL;
-    *p = (struct pull_nodes){.o = o, .supporters = supporters, .timer.fn = on_timer};
+    *p = (struct pull_nodes){.o = o, .supporters = supporters, .timer.fn = on_timer, .waiter.fn = on_exports};
+    p->hosts = node_set_new(config->service);
     arena_init(&p->memory);
     slice_cstr(config->added_by, p->node, sizeof(p->node));
     p->service = arena_copy(&p->memory, config->service);
     struct slice term = arena_copy(&p->memory, config->nodes_function);
-    if (p->service.ptr && term.ptr && mfa_read(term, &p->memory, &p->mfa) &&
+    if (p->hosts && node_set_replace(p->hosts, hosts, count) == BG_OK && p->service.ptr && term.ptr && mfa_read(term, &p->memory, &p->mfa) &&
         timer_arm_in(o->timers, &p->timer, 0) == BG_OK)
         return p;
     pull_nodes_free(p);
@@ -131,6 +193,8 @@ void pull_nodes_free(struct pull_nodes *p)
         return;
     timer_disarm(p->o->timers, &p->timer);
     p->o->store->call.cancel(p->o->store->call.ctx, p->call);
+    export_waiter_cancel(&p->waiter);
+    node_set_free(p->hosts);
     arena_fini(&p->memory);
     free(p);
 }

@@ -71,7 +71,7 @@ static void offer_done(struct pulled_service *s)
         pull_keep_version(s);
     else
         buf_reset(&s->version);
-    offer_store_end(s->o->store, o, changed);
+    offer_store_end(s->o->store, o, changed || s->forced);
     pull_succeed(s, o->stored);
 }
 

@@ -14,6 +14,9 @@ void pushed_free(struct pushed *p)
         return;
     if (p->question != HANDLE_NONE)
         p->r->o.store->call.cancel(p->r->o.store->call.ctx, p->question);
+    if (p->r->o.timers)
+        timer_disarm(p->r->o.timers, &p->settle);
+    standbys_free(p);
     buf_fini(&p->term);
     node_set_free(p->nodes);
     free(p);
@@ -70,11 +73,12 @@ bool pushed_find_nodes(const struct config_receiver *r, struct pushed *p, struct
     return good;
 }
 
-void pushed_take_over(const struct config_receiver *r, struct pushed *now, const struct pushed *old)
+void pushed_take_over(struct pushed *now, const struct pushed *old, bool keeps_all)
 {
     for (uint32_t i = 0; old && i < old->nodes->count && now->nodes->count - now->named < PUSHERS_MAX; i++) {
         struct slice node = old->nodes->nodes[i];
-        if (offer_store_node_serves(r->o.store, node) && node_set_add(now->nodes, node) != BG_OK)
+        bool stays = keeps_all || standby_outranks(old, node, now->rank) || offer_store_node_serves(now->r->o.store, node);
+        if (stays && node_set_add(now->nodes, node) != BG_OK)
             return; /* without memory: the others will do */
     }
 }
@@ -121,9 +125,15 @@ static bool is_pushers(const struct config_receiver *r, struct slice service, bo
     return or_nobodys;
 }
 
-bool pushed_may_pull(const struct config_receiver *r, const struct push_config *pc)
+bool pushed_may_pull(const struct pushed *p)
 {
-    return wants_pull(pc) && is_pushers(r, pc->service, true);
+    if (!wants_pull(&p->config) || !is_pushers(p->r, p->config.service, true))
+        return false;
+    if (config_puller_allows(p->r->o.puller, pushed_origin(p)))
+        return true;
+    log_limited(LOG_WARNING, "config", "a pushed service will not be pulled", "service=%s node=%s reason=\"%s\"",
+                log_text(p->config.service), log_text(pushed_origin(p)), "its node is not in pull.node_allowlist");
+    return false;
 }
 
 struct slice pushed_source_key(struct slice service, bool pulled, char out[PUSH_SOURCE_MAX])

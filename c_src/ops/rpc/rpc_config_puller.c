@@ -85,6 +85,29 @@ static int delete_service(const struct config_api *a, const struct rpc_call *cal
     return BG_OK;
 }
 
+/* S-065: appends {error, {node_not_allowed, Nodes}} if the ServiceConfig lists such nodes. */
+static bool refuses_nodes(const struct config_api *a, struct slice term, struct buf *out)
+{
+    struct term_reader r = term_reader(args_of(term, "nodes"));
+    struct slice item, node;
+    uint32_t n = 0, refused = 0;
+    for (bool is_list = term_read_list(&r, &n) == BG_OK; is_list && n > 0 && term_skip(&r, &item) == BG_OK; n--) {
+        if (!term_text(item, &node) || config_puller_allows(a->puller, node))
+            continue;
+        if (refused++ == 0) {
+            term_put_tuple(out, 2);
+            term_put_atom(out, "error");
+            term_put_tuple(out, 2);
+            term_put_atom(out, "node_not_allowed");
+        }
+        term_put_list(out, 1); /* Each cell is the tail of the one before. */
+        term_put_raw(out, item);
+    }
+    if (refused > 0)
+        term_put_nil(out);
+    return refused > 0;
+}
+
 /* add/1 and delete/1. Every item is looked at before the first is taken. What then cannot be taken raises ArgumentError
  * (S-060) instead of being passed over. */
 static enum rpc_outcome change(void *ctx, const struct rpc_call *call, struct buf *out)
@@ -102,6 +125,10 @@ static enum rpc_outcome change(void *ctx, const struct rpc_call *call, struct bu
         if (term_skip(&check, &item) != BG_OK || !fun_config_field(item, "__struct__", &name) ||
             !term_is_atom(name, struct_name))
             return rpc_argument_error(out, slice_str(e.text));
+    check = r;
+    for (uint32_t i = 0; take == add_service && i < n && term_skip(&check, &item) == BG_OK; i++)
+        if (refuses_nodes(ctx, item, out))
+            return RPC_RETURN;
     for (uint32_t i = 0; i < n; i++)
         if (term_skip(&r, &item) != BG_OK || take(ctx, call, item, &e) != BG_OK)
             return rpc_argument_error(out, slice_str(e.text));

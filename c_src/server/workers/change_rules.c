@@ -5,7 +5,7 @@
 
 #define LIBRARY "Elixir.PhoenixGenApi"
 
-enum { LIMITS_SUBJECT = 1, JOINED_PUSHES_MAX = 128 };
+enum { LIMITS_SUBJECT = 1, JOINED_PUSHES_MAX = 128, OLDER_ACCEPTED_MAX = 3, OLDER_JOINED_MAX = 16 };
 
 /* A function that ends in * is a prefix. A module of NULL is any module of the library. */
 static const struct {
@@ -68,18 +68,26 @@ bool change_is_refusal(struct slice answer)
     return term_read_tagged_of(&r, "error", 2);
 }
 
-/* An accepted push replaces all earlier ones of its service. A skipped one adds its node to the service. */
+bool change_is_skip(struct slice answer)
+{
+    struct term_reader r = term_reader(answer);
+    return term_read_tagged_of(&r, "ok", 3);
+}
+
+/* A skipped push adds its node to the service. An accepted one leaves a few earlier ones, which serve if its node is
+ * lost (N-048). A deletion, which has no node, leaves none. */
 static void settle_push(struct shared_journal *j, const struct shared_memory *m, uint64_t number, struct slice service,
-                        struct slice skipped_node)
+                        struct slice node, bool is_skipped)
 {
     uint64_t accepted = shared_memory_hash(m, CHANGE_PUSH, service);
     uint64_t joined = shared_memory_hash(m, accepted, SLICE_NONE);
-    if (skipped_node.len > 0) {
-        shared_journal_file(j, shared_memory_hash(m, joined, skipped_node), number, 1);
+    if (node.len > 0)
+        shared_journal_file(j, shared_memory_hash(m, is_skipped ? joined : accepted, node), number, 1);
+    if (is_skipped) {
         shared_journal_file(j, joined, number, JOINED_PUSHES_MAX);
     } else {
-        shared_journal_file(j, accepted, number, 1);
-        shared_journal_file(j, joined, 0, 0);
+        shared_journal_file(j, accepted, number, node.len > 0 ? 1 + OLDER_ACCEPTED_MAX : 1);
+        shared_journal_file(j, joined, 0, node.len > 0 ? OLDER_JOINED_MAX : 0);
     }
 }
 
@@ -99,15 +107,14 @@ static uint64_t subject_of(const struct shared_memory *m, enum change_kind kind,
 void change_settle(struct shared_journal *j, const struct shared_memory *m, enum change_kind kind, uint64_t number,
                    const struct rpc_call *call, struct slice answer)
 {
-    struct term_reader r = term_reader(answer);
     struct slice service = SLICE_NONE;
     if (kind == CHANGE_PASSING || kind == CHANGE_COUNTING || answer.len == 0 || change_is_refusal(answer))
         shared_journal_remove(j, number);
     else if (kind == CHANGE_PUSH)
         settle_push(j, m, number, fun_config_field_text(call->argv[0], "service"),
-                    term_read_tagged_of(&r, "ok", 3) ? call->caller_node : SLICE_NONE);
+                    call->caller_node, change_is_skip(answer));
     else if (kind == CHANGE_UNPUSH && term_text(call->argv[0], &service))
-        settle_push(j, m, number, service, SLICE_NONE);
+        settle_push(j, m, number, service, SLICE_NONE, false);
     else
         shared_journal_file(j, subject_of(m, kind, call), number, 1);
     if (kind == CHANGE_LIMITS && answer.len > 0 && !change_is_refusal(answer))

@@ -30,5 +30,7 @@ void change_settle(struct shared_journal *j, const struct shared_memory *m, enum
 void change_forget_limits(struct shared_journal *j);
 /* Whether an answer is {error, _}. */
 bool change_is_refusal(struct slice answer);
+/* Returns whether the answer to a push says that its version was known. */
+bool change_is_skip(struct slice answer);
 
 #endif

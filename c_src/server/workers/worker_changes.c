@@ -60,6 +60,9 @@ struct retry {
     uint64_t since_us;
 };
 
+/* The sum of a push in the journal tells how it was answered. A worker of 0.2.0 writes 1 for both. */
+enum { PUSH_SKIPPED = 1, PUSH_ACCEPTED = 2 };
+
 struct worker_changes {
     struct server *s;
     struct shared_journal *journal;
@@ -139,8 +142,9 @@ static void apply_push(struct worker_changes *c, uint64_t number, const struct r
 {
     struct config_receiver *r = c->s->receiver;
     struct slice options = call->argc > 1 ? call->argv[1] : SLICE_NONE;
-    if (number <= c->history && shared_journal_sum(c->journal, number, 0) > 0)
-        config_receiver_restore(r, call->argv[0], call->caller_node);
+    uint64_t outcome = number <= c->history ? shared_journal_sum(c->journal, number, 0) : 0;
+    if (outcome > 0)
+        config_receiver_restore(r, call->argv[0], call->caller_node, outcome == PUSH_ACCEPTED);
     else if (config_receiver_waits(r, call->argv[0]))
         c->pushing =
             config_receiver_push_later(r, call->argv[0], options, call->caller_node, out, on_pushed, c, number);
@@ -278,7 +282,7 @@ static void finish(struct worker_changes *c, struct own *o)
         rpc_put_error(&o->answer, "workers_unavailable");
     struct slice answer = buf_slice(&o->answer);
     if (kind == CHANGE_PUSH && !change_is_refusal(answer))
-        shared_journal_sum(c->journal, o->number, 1);
+        shared_journal_sum(c->journal, o->number, change_is_skip(answer) ? PUSH_SKIPPED : PUSH_ACCEPTED);
     change_settle(c->journal, &c->s->counters.memory, kind, o->number, &e.call,
                   o->outcome == RPC_RETURN ? answer : SLICE_NONE);
     rpc_later_answer(c->s->later, o->waiter, o->outcome, answer);

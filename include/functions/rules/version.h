@@ -11,4 +11,7 @@
  * digits compared as numbers. */
 int version_compare(struct slice a, struct slice b);
 
+/* Whether both are semantic versions, and the offered one goes below the stored one. */
+bool version_is_downgrade(struct slice stored, struct slice offered);
+
 #endif

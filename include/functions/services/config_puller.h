@@ -32,8 +32,8 @@ struct service_config {
     struct slice version_args;
     enum pull_start start;
     bool required; /* the gateway is not ready before it was loaded */
-    struct slice nodes_function; /* the term {Module, Function, Args} in place of nodes; empty: none */
-    struct slice added_by;       /* the node on which that is called first */
+    struct slice nodes_function; /* {Module, Function, Args}, or empty. It names the nodes, and nodes say where it runs. */
+    struct slice added_by;       /* the node that added the service by rpc, on which that is called first */
 };
 
 struct config_puller_options {
@@ -44,6 +44,8 @@ struct config_puller_options {
     struct timers *timers;
     uint32_t pull_timeout_ms;      /* each call; 0: 5000 */
     uint32_t pull_interval_ms;     /* 0: 30000 */
+    char *const *allowed_nodes;    /* patterns; see config_puller_allows() */
+    uint32_t allowed_nodes_count;
     const bool *closing; /* While it is true, a failed pull is no warning: the gateway ends its links. May be NULL. */
 };
 
@@ -54,6 +56,10 @@ struct config_puller *config_puller_new(const struct config_puller_options *o) M
 void config_puller_free(struct config_puller *p);
 /* From the next call and the next round on; 0 as in the options. */
 void config_puller_set_times(struct config_puller *p, uint32_t timeout_ms, uint32_t interval_ms);
+/* Replaces the allowlist of the options. The patterns are borrowed. */
+void config_puller_set_allowlist(struct config_puller *p, char *const *patterns, uint32_t count);
+/* Whether the allowlist is empty or has the node. It holds for every node that the file does not list itself (S-065). */
+bool config_puller_allows(const struct config_puller *p, struct slice node);
 /* Adds a service, or replaces the one of the same name (then its stored version is forgotten). It is pulled at
  * once when one of its nodes is up, else when a link comes up, or after a second (S-050).
  * BG_EINVAL (no service name, nodes, module or function; args that are no list), BG_ELIMIT, BG_ENOMEM. */

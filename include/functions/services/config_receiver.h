@@ -23,6 +23,7 @@ struct config_receiver_options {
     const struct offer_store *store; /* without call.ask, no function is asked for the nodes of a service */
     struct config_puller *puller; /* for services that name the function to pull by (S-026) */
     bool disabled;                 /* every push is refused */
+    bool rejects_downgrades;       /* S-034 */
     struct slice token;            /* what a push must bring (S-022); ptr NULL: nothing */
     const struct push_rule *allow; /* NULL: any node may push any service */
     uint32_t allow_count;
@@ -34,7 +35,7 @@ struct config_receiver_options {
 
 /* Bounds besides max_services: functions of one push, and bytes of all PushConfigs as they are kept for display. */
 enum { PUSH_FUNCTIONS_MAX = 10000, PUSH_KEPT_BYTES_MAX = 64 * 1024 * 1024 };
-/* The bytes of all skipped pushes that are kept (N-048). */
+/* The bytes of all pushes that are kept beside the accepted ones (N-048). */
 enum { PUSH_STANDBY_BYTES_MAX = 32 * 1024 * 1024 };
 
 /* NULL when memory is out. */
@@ -46,6 +47,9 @@ void config_receiver_free(struct config_receiver *r);
  * all is as before. */
 int config_receiver_set_rules(struct config_receiver *r, struct slice token, const struct push_rule *allow,
                               uint32_t allow_count, uint32_t max_services) MUST_CHECK;
+
+/* Sets the option of that name, from the next push on. */
+void config_receiver_reject_downgrades(struct config_receiver *r, bool rejects);
 
 /* S-020..S-027. config: a checked term of any kind; options: the keyword list with force, or anything, or empty; node:
  * who pushes. Appends {ok, accepted}, {ok, skipped, version_matches} or {error, Reason}, and never anything else: other
@@ -61,14 +65,14 @@ typedef void config_push_done_fn(void *ctx, uint64_t tag, struct slice answer);
 bool config_receiver_push_later(struct config_receiver *r, struct slice config, struct slice options, struct slice node,
                                 struct buf *out, config_push_done_fn *done, void *ctx, uint64_t tag);
 /* What was accepted before a restart, as config_receiver_next_stored() gave it: taken as a push whose token is good.
- * False when it is refused now. Any checked term, any nodes. */
-bool config_receiver_restore(struct config_receiver *r, struct slice config, struct slice nodes);
-/* The node has begun to stop or has gone. Functions that it pushed are replaced, in later turns of the loop, by those that
- * another node has pushed with the same version (N-048). */
+ * False when it is refused now. Any checked term, any nodes. With force, it replaces a push of the same version. */
+bool config_receiver_restore(struct config_receiver *r, struct slice config, struct slice nodes, bool force);
+/* The node has begun to stop or has gone. Functions that it pushed are replaced, in later turns of the loop, by the last
+ * push of another node (N-048). */
 void config_receiver_node_leaves(struct config_receiver *r, struct slice node);
 /* Whether that is under way for the service; with SLICE_NONE, for any service. */
 bool config_receiver_replacing(const struct config_receiver *r, struct slice service);
-/* Every accepted PushConfig and each kept one of the same version, its token unreadable, and who pushed it, appended to
+/* Every accepted PushConfig and each kept one, its token unreadable, and who pushed it, appended to
  * nodes with blanks between: start with *pos = 0; false at the end. Borrowed until the next change. */
 bool config_receiver_next_stored(const struct config_receiver *r, size_t *pos, struct buf *nodes, struct slice *term);
 /* S-014: appends {ok, matched}, {ok, mismatch, Stored} or {error, not_found}. Any terms. */

@@ -772,6 +772,26 @@ static void services_are_replaced_and_deleted(void **state)
     assert_int_equal(config_puller_progress(f->p).total, 0);
 }
 
+/* S-065: the file's own nodes need no allowlist. */
+static void nodes_outside_the_allowlist_are_not_asked(void **state)
+{
+    struct fixture *f = *state;
+    char pattern[] = "b@*";
+    char *const allowed[] = {pattern};
+    struct slice nodes[] = {SLICE_LIT("a@h"), SLICE_LIT("b@h")};
+    const struct service_config added = {SLICE_LIT("chat"), nodes, 2, SLICE_LIT("Elixir.Sup"), SLICE_LIT("get_config"),
+                                         .start = PULL_ADDED, .added_by = nodes[0]};
+    config_puller_set_allowlist(f->p, allowed, 1);
+    f->up = "a@h b@h";
+    assert_int_equal(config_puller_add(f->p, &added, &f->e), BG_OK);
+    run_ms(f, 0);
+    end_call(f, "b@h", CONFIGS, CALL_TIMEOUT, NULL);
+    expect_no_call(f);
+    add_service(f, "user", false, "a@h", NULL);
+    run_ms(f, 0);
+    pull_good(f, "get/M");
+}
+
 static void bad_service_configs_are_told(void **state)
 {
     struct fixture *f = *state;
@@ -895,6 +915,7 @@ int main(void)
         TEST(a_service_is_awaited_for_a_minute_once_its_node_answers),
         TEST(services_are_replaced_and_deleted),
         TEST(bad_service_configs_are_told),
+        TEST(nodes_outside_the_allowlist_are_not_asked),
         TEST(log_tells_what_was_pulled_and_refused),
         TEST(a_pull_that_did_not_leave_is_not_blamed_on_the_node),
     };

@@ -20,13 +20,13 @@ struct fixture {
     struct offer_store store;
     char connected[512]; /* nodes told to stay connected, blank separated */
     char released[512];  /* nodes that no push names any more */
-    const char *up;      /* the node that is up, or NULL */
+    const char *up;      /* the nodes that are up, or NULL */
 };
 
 static bool node_up(void *ctx, struct slice node)
 {
     const struct fixture *f = ctx;
-    return f->up && slice_is(node, f->up);
+    return f->up && memmem(f->up, strlen(f->up), node.ptr, node.len);
 }
 
 static int remember_node(void *ctx, struct slice node)
@@ -78,6 +78,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
     config_receiver_free(f->r);
     config_puller_free(f->puller);
+    node_registry_fini(&f->nodes);
     config_failed_free(f->failed);
     config_db_free(f->db);
     timers_fini(&f->timers);
@@ -645,7 +646,7 @@ static void those_that_push_the_same_version_serve_it_too(void **state)
     buf_reset(&f->term);
     buf_add_slice(&f->term, term);
     make_receiver(f);
-    assert_true(config_receiver_restore(f->r, buf_slice(&f->term), buf_slice(&f->out)));
+    assert_true(config_receiver_restore(f->r, buf_slice(&f->term), buf_slice(&f->out), false));
     assert_served_by(f, "user", all);
 }
 
@@ -946,6 +947,155 @@ static void a_receiver_that_ends_takes_the_rest_with_it(void **state)
     assert_string_equal(answers_of(&a), "");
 }
 
+/* ---- N-048: the last push of each node ---- */
+
+#define SKIPPED "{:ok, :skipped, :version_matches}"
+
+/* The function runs on runs_on, or on the node that pushes if that is NULL. */
+static void push_version(struct fixture *f, const char *node, const char *version, const char *runs_on, const char *expected)
+{
+    char nodes[64], rest[160];
+    snprintf(nodes, sizeof(nodes), "[:%s]", runs_on ? runs_on : node);
+    snprintf(rest, sizeof(rest), "service: \"user\", nodes: %s, config_version: \"%s\"", nodes, version);
+    no_configs(f);
+    config(f, "nodes", nodes, NULL);
+    push_term_from(f, push_term(f, 1, rest), NULL, node, expected);
+}
+
+static void lose(struct fixture *f, const char *node, const char *still_up)
+{
+    f->up = still_up;
+    node_registry_notify(&f->nodes, slice_str(node), false, NULL);
+    config_receiver_node_leaves(f->r, slice_str(node));
+    turns(f, 100);
+}
+
+static void connect_node(struct fixture *f, const char *node, const char *up)
+{
+    f->up = up;
+    node_registry_notify(&f->nodes, slice_str(node), true, NULL);
+    turns(f, 100);
+}
+
+static void assert_serves(struct fixture *f, const char *node, const char *version)
+{
+    assert_slice_is(origin(f, "user"), node);
+    verify(f, "\"user\"", version, "{:ok, :matched}");
+}
+
+static void begin_deploy(struct fixture *f)
+{
+    in_pieces(f);
+    f->up = "a@h b@h c@h d@h";
+    push_version(f, "a@h", "1.0.0", NULL, ACCEPTED);
+    push_version(f, "b@h", "1.0.0", NULL, SKIPPED);
+    push_version(f, "c@h", "1.1.0", NULL, ACCEPTED);
+}
+
+static void an_earlier_push_serves_while_the_last_one_has_no_node(void **state)
+{
+    struct fixture *f = *state;
+    begin_deploy(f);
+    lose(f, "c@h", "a@h b@h");
+    assert_serves(f, "a@h", "\"1.0.0\"");
+    lose(f, "a@h", "b@h");
+    assert_serves(f, "b@h", "\"1.0.0\"");
+    connect_node(f, "c@h", "b@h c@h");
+    assert_serves(f, "c@h", "\"1.1.0\"");
+    lose(f, "c@h", "b@h");
+    assert_serves(f, "b@h", "\"1.0.0\"");
+}
+
+static void an_old_node_that_restarts_in_a_deploy_does_not_bury_the_new_one(void **state)
+{
+    struct fixture *f = *state;
+    begin_deploy(f);
+    push_version(f, "a@h", "1.0.0", NULL, ACCEPTED);
+    lose(f, "a@h", "b@h c@h");
+    assert_serves(f, "b@h", "\"1.0.0\"");
+    lose(f, "b@h", "c@h");
+    assert_serves(f, "c@h", "\"1.1.0\"");
+}
+
+static void a_push_whose_functions_run_elsewhere_outlives_its_node(void **state)
+{
+    struct fixture *f = *state;
+    begin_deploy(f);
+    push_version(f, "c@h", "1.2.0", "d@h", ACCEPTED);
+    lose(f, "c@h", "a@h b@h d@h");
+    assert_serves(f, "c@h", "\"1.2.0\"");
+    lose(f, "d@h", "a@h b@h");
+    assert_serves(f, "a@h", "\"1.0.0\"");
+}
+
+/* Copies all records into a new receiver, to which no node is connected. */
+static void restart(struct fixture *f)
+{
+    struct buf nodes[4] = {0}, terms[4] = {0};
+    struct slice term;
+    size_t pos = 0, n = 0;
+    for (; config_receiver_next_stored(f->r, &pos, &nodes[n], &term); n++) {
+        assert_true(n < 3);
+        buf_add_slice(&terms[n], term);
+    }
+    f->up = NULL;
+    make_receiver(f);
+    config_db_clear(f->db);
+    for (size_t i = 0; i < n; i++) {
+        assert_true(config_receiver_restore(f->r, buf_slice(&terms[i]), buf_slice(&nodes[i]), false));
+        buf_fini(&nodes[i]);
+        buf_fini(&terms[i]);
+    }
+}
+
+static void the_earlier_pushes_outlive_a_restart(void **state)
+{
+    struct fixture *f = *state;
+    f->o.rejects_downgrades = true;
+    begin_deploy(f);
+    for (int round = 0; round < 2; round++) {
+        restart(f);
+        connect_node(f, "b@h", "b@h");
+        assert_serves(f, "c@h", "\"1.1.0\""); /* Its node may be about to connect. */
+        assert_true(config_receiver_replacing(f->r, SLICE_NONE));
+        timers_run(&f->timers, f->timers.now_us + 1000000, 0);
+        turns(f, 100);
+        assert_serves(f, "b@h", "\"1.0.0\"");
+        assert_false(config_receiver_replacing(f->r, SLICE_NONE));
+    }
+}
+
+/* S-034. */
+static void only_an_older_semantic_version_is_a_downgrade(void **state)
+{
+    struct fixture *f = *state;
+    config_receiver_reject_downgrades(f->r, true);
+    one(f, "a");
+    push(f, 1, USER "\"1.10.0\"", NULL, ACCEPTED);
+    push(f, 1, USER "\"1.9.0\"", NULL, "{:error, :version_downgrade}");
+    push(f, 1, USER "\"1.10.0-rc.1\"", NULL, "{:error, :version_downgrade}");
+    push(f, 1, USER "\"1.10.0\"", NULL, SKIPPED);
+    push(f, 1, USER "\"1.10.0+build\"", NULL, ACCEPTED);
+    push(f, 1, USER "\"1.9.0\"", "[force: true]", ACCEPTED);
+    push(f, 1, USER "\"1.2\"", NULL, ACCEPTED);
+    push(f, 1, USER "\"0.1.0\"", NULL, ACCEPTED);
+}
+
+/* S-065. */
+static void a_push_from_outside_the_allowlist_is_taken_but_not_pulled(void **state)
+{
+    struct fixture *f = *state;
+    char pattern[] = "other*@*";
+    char *const allowed[] = {pattern};
+    config_puller_set_allowlist(f->puller, allowed, 1);
+    one(f, "a");
+    push(f, 1, USER "\"1\"" PULL, NULL, ACCEPTED);
+    assert_true(known(f, "a"));
+    assert_null(pulled(f, "user"));
+    push_term_from(f, push_term(f, 1, USER "\"2\"" PULL), NULL, "other1@h", ACCEPTED);
+    assert_non_null(pulled(f, "user"));
+}
+
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 
 int main(void)
@@ -989,6 +1139,12 @@ int main(void)
         TEST(a_large_push_that_is_refused_changes_nothing),
         TEST(too_many_pushes_at_a_time_are_refused),
         TEST(a_receiver_that_ends_takes_the_rest_with_it),
+        TEST(an_earlier_push_serves_while_the_last_one_has_no_node),
+        TEST(an_old_node_that_restarts_in_a_deploy_does_not_bury_the_new_one),
+        TEST(a_push_whose_functions_run_elsewhere_outlives_its_node),
+        TEST(the_earlier_pushes_outlive_a_restart),
+        TEST(only_an_older_semantic_version_is_a_downgrade),
+        TEST(a_push_from_outside_the_allowlist_is_taken_but_not_pulled),
     };
     return cmocka_run_group_tests_name("config_receiver", tests, NULL, NULL);
 }

@@ -1,0 +1,105 @@
+/*
+ * service_health.c: finds the functions that have no node, and the services that do not see each other. It also says
+ * when the connections between the nodes matter.
+ */
+#include "service_health.h"
+
+#include "workers/worker.h"
+
+static bool asks_for_nodes(const struct fun_config *fc)
+{
+    return fc->nodes_kind == NODES_MFA && !fc->is_native && !fc->disabled && !fun_config_names_connected(fc);
+}
+
+/* ---- functions without a node -------------------------------------------------------------------------- */
+
+/* The nodes of a FunConfig are dialled when a request needs them, so one that is not connected may well be there. */
+struct node_check {
+    const struct server *s;
+    const struct fun_config *fc;
+};
+
+static bool is_away(const void *ctx, struct slice node)
+{
+    const struct node_check *c = ctx;
+    struct missing_node m;
+    if (cluster_link(c->s->cluster, node))
+        return false;
+    bool is_known = slice_eq(node, c->fc->origin);
+    for (size_t pos = 0; !is_known && cluster_next_missing(c->s->cluster, &pos, &m);)
+        is_known = slice_eq(m.node, node);
+    return is_known;
+}
+
+static bool has_nobody_to_ask(const struct server *s, const struct fun_config *fc)
+{
+    struct slice node = fc->origin;
+    for (uint32_t i = 0; !cluster_link(s->cluster, node); i++)
+        if (!server_service_node((void *)(uintptr_t)s, fc->service, i, &node))
+            return true;
+    return false;
+}
+
+void check_function_nodes(const struct server *s, struct health *h)
+{
+    struct node_check c = {.s = s};
+    struct slice reported = SLICE_NONE;
+    for (size_t pos = 0; (c.fc = config_db_next(s->db, &pos)) != NULL;) {
+        const struct fun_config *fc = c.fc;
+        bool asks = asks_for_nodes(fc);
+        if (slice_eq(fc->service, reported) || !(asks ? has_nobody_to_ask(s, fc) : offer_lacks_node(fc, is_away, &c)))
+            continue;
+        reported = fc->service;
+        struct slice node = asks || fc->nodes_count == 0 ? fc->origin : fc->nodes[0];
+        health_error(h, fc->service, "Functions of %.*s, such as %.*s, have no connected node. Start %.*s, or %s.",
+                     SLICE_ARGS(fc->service), SLICE_ARGS(fc->request_type), SLICE_ARGS(node),
+                     config_receiver_nodes(s->receiver, fc->service) ? "let a running node push the service"
+                                                                     : "correct the FunConfig's nodes");
+    }
+}
+
+/* ---- the mesh ------------------------------------------------------------------------------------------ */
+
+/* Returns a service whose nodes are named by a function that runs on this node, or with SLICE_NONE on any node. */
+static struct slice service_that_asks(const struct server *s, struct slice node)
+{
+    const struct fun_config *fc;
+    struct config_puller_status p;
+    for (size_t pos = 0; config_puller_next(s->puller, &pos, &p);)
+        if (p.config->nodes_function.len > 0)
+            return p.config->service;
+    for (size_t pos = 0; (fc = config_db_next(s->db, &pos)) != NULL;)
+        if (asks_for_nodes(fc) && (!node.ptr || slice_eq(fc->origin, node)))
+            return fc->service;
+    return SLICE_NONE;
+}
+
+enum mesh_task server_mesh_task(void *server)
+{
+    const struct server *s = server;
+    if (s->closing || (s->worker && !worker_is_first(s->worker)))
+        return MESH_NOTHING;
+    if (is_on(s->live->node.connect_services))
+        return MESH_CONNECT;
+    return service_that_asks(s, SLICE_NONE).ptr ? MESH_WATCH : MESH_NOTHING;
+}
+
+/* Nodes may be kept apart on purpose. So without the option, only a nodes function is a sign that they should meet. */
+void check_mesh(const struct server *s, struct health *h)
+{
+    struct mesh_view v;
+    for (size_t pos = 0; mesh_next_gap(s->mesh, &pos, &v);) {
+        bool connects = is_on(s->live->node.connect_services);
+        struct slice service = !connects && v.sees_none ? service_that_asks(s, v.node) : SLICE_NONE;
+        if (connects)
+            health_warning(h, v.node,
+                           "The node %.*s cannot connect to %.*s, so their services do not see each other. Check the "
+                           "network between them, and their cookies.",
+                           SLICE_ARGS(v.node), SLICE_ARGS(v.unseen));
+        else if (service.ptr)
+            health_warning(h, service,
+                           "The node %.*s sees no other node, so the nodes function of %.*s may miss some. Set "
+                           "node.connect_services, or let the services connect to each other.",
+                           SLICE_ARGS(v.node), SLICE_ARGS(service));
+    }
+}

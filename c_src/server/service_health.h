@@ -1,0 +1,16 @@
+/* service_health.h: the health checks of services' nodes, which are rows of the table in health_checks.c. */
+#ifndef BEAMGATE_SERVICE_HEALTH_H
+#define BEAMGATE_SERVICE_HEALTH_H
+
+#include "cluster/discovery/mesh.h"
+#include "ops/facts/health.h"
+#include "server_state.h"
+
+/* Reports each service with a function whose nodes are all away. */
+void check_function_nodes(const struct server *s, struct health *h);
+/* Reports nodes that should be connected to each other and are not. */
+void check_mesh(const struct server *s, struct health *h);
+/* Tells the mesh what to do. Of several workers, only the first has a task. */
+enum mesh_task server_mesh_task(void *server);
+
+#endif
