@@ -1,7 +1,7 @@
 # An image with the gateway and epmd, which does not run as root: see "Containers" in docs/deploy.md.
 FROM debian:12-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev make pkg-config erlang-base erlang-dev \
-    libwebsockets-dev libuv1-dev libjansson-dev libssl-dev libyaml-dev zlib1g-dev libcurl4-openssl-dev
+    libwebsockets-dev libuv1-dev libjansson-dev libssl-dev libyaml-dev zlib1g-dev libcurl4-openssl-dev libnghttp2-dev
 COPY . /src
 WORKDIR /src
 RUN make -j"$(nproc)" deb && cp -L /usr/bin/epmd build/

@@ -15,7 +15,7 @@ endif
 BUILD ?= build/$(CC)$(if $(SANITIZE),-san)
 PREFIX ?= /usr/local
 ESCRIPT ?= escript
-PKGS := libwebsockets libuv jansson libssl libcrypto yaml-0.1 libcurl zlib
+PKGS := libwebsockets libuv jansson libssl libcrypto yaml-0.1 libcurl zlib libnghttp2
 PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) 2>/dev/null)
 PKG_LIBS := $(shell pkg-config --libs $(PKGS) 2>/dev/null)
 # The folder with include/ei.h and lib/libei.a, of the Erlang on the PATH.

@@ -19,6 +19,7 @@ libwebsockets libwebsockets-dev        libwebsockets-devel  libwebsockets-dev   
 libuv         libuv1-dev               libuv-devel          libuv-dev                libuv
 jansson       libjansson-dev           jansson-devel        jansson-dev              jansson
 libcurl       libcurl4-openssl-dev     libcurl-devel        curl-dev                 curl
+libnghttp2    libnghttp2-dev           libnghttp2-devel     nghttp2-dev              libnghttp2
 libssl        libssl-dev               openssl-devel        openssl-dev              openssl
 zlib          zlib1g-dev               zlib-devel           zlib-dev                 zlib
 yaml-0.1      libyaml-dev              libyaml-devel        yaml-dev                 libyaml'
@@ -28,9 +29,17 @@ command -v "${compiler%% *}" >/dev/null || missing="$missing compiler"
 command -v pkg-config >/dev/null || missing="$missing pkg-config"
 [ -e "$erl_interface/include/ei.h" ] || missing="$missing ei.h"
 command -v "$escript" >/dev/null || missing="$missing escript"
-for library in libwebsockets libuv jansson zlib libcurl libssl yaml-0.1; do
+for library in libwebsockets libuv jansson zlib libcurl libnghttp2 libssl yaml-0.1; do
     pkg-config --exists "$library" 2>/dev/null || missing="$missing $library"
 done
+# Distributions add the guards against floods of resets and of CONTINUATION frames to old versions, so look for them.
+if nghttp2=$(pkg-config --variable=includedir libnghttp2 2>/dev/null) && [ -e "$nghttp2/nghttp2/nghttp2.h" ]; then
+    for guard in stream_reset_rate_limit max_continuations; do
+        grep -q "nghttp2_option_set_$guard" "$nghttp2/nghttp2/nghttp2.h" && continue
+        echo "This libnghttp2 lacks nghttp2_option_set_$guard. Install its security updates, or 1.61 or later." >&2
+        exit 1
+    done
+fi
 [ -n "$missing" ] || exit 0
 
 # Prints the command $2 with the missing packages of column $1.

@@ -13,7 +13,7 @@ PATH=$PATH:/usr/sbin:/sbin:$PWD/build/servers/usr/sbin:$PWD/build/servers/usr/bi
 # Commands that may come from elsewhere than Debian (command:package), then packages.
 commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs npm:npm"
 packages="libc6-dev libwebsockets-dev libuv1-dev libjansson-dev libssl-dev
-    libyaml-dev zlib1g-dev libcurl4-openssl-dev ca-certificates"
+    libyaml-dev zlib1g-dev libcurl4-openssl-dev libnghttp2-dev ca-certificates"
 erlang="erlang-base erlang-dev"
 servers=""
 if [ "$what" != run ]; then

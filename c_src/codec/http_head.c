@@ -61,27 +61,34 @@ static bool cut(struct slice s, char c, struct slice *before, struct slice *rest
 }
 
 /* http://host/path as sent to proxies is the same as /path, and so is https:// (RFC 9112 section 3.2.2). */
-static struct slice origin_form(struct slice target)
+static struct slice origin_form(struct slice target, struct slice *authority)
 {
     size_t n = target.len > 8 && strncasecmp(target.ptr, "https://", 8) == 0  ? 8
                : target.len > 7 && strncasecmp(target.ptr, "http://", 7) == 0 ? 7
                                                                                : 0;
+    *authority = SLICE_NONE;
     if (!n)
         return target;
     const char *slash = memchr(target.ptr + n, '/', target.len - n);
+    *authority = slice_make(target.ptr + n, (slash ? (size_t)(slash - target.ptr) : target.len) - n);
     return slash ? slice_make(slash, (size_t)(target.ptr + target.len - slash)) : SLICE_LIT("/");
 }
 
 static bool target_parse(struct slice target, struct http_head *h)
 {
-    target = origin_form(target);
-    if (target.len == 0 || target.ptr[0] != '/')
-        return false;
+    struct slice fragment;
     for (size_t i = 0; i < target.len; i++) {
         unsigned char c = (unsigned char)target.ptr[i];
-        if (c <= ' ' || c == 0x7f || c == '#')
+        if (c <= ' ' || c == 0x7f)
             return false;
     }
+    h->target = target;
+    target = origin_form(target, &h->authority);
+    h->odd_target = slice_is(target, "*") && slice_is(h->method, "OPTIONS");
+    if (!h->odd_target && (target.len == 0 || target.ptr[0] != '/'))
+        return false;
+    if (cut(target, '#', &target, &fragment))
+        h->odd_target = true;
     h->query = SLICE_NONE;
     if (!cut(target, '?', &h->path, &h->query))
         h->path = target;

@@ -190,11 +190,11 @@ static enum guest_poll polls_application(const struct edge *ed, const struct htt
     return guests && !poll_socket(&ed->paths, h->path) ? guests->polls(guests->ctx, h) : GUEST_POLL_NONE;
 }
 
-static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from)
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
 {
     const struct edge *ed = ctx;
-    bool known =
-        http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) || polls_application(ed, h) == GUEST_POLL_SESSION;
+    bool known = streamed || http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) ||
+                 polls_application(ed, h) == GUEST_POLL_SESSION;
     return entrance_identify(ed->entrance, h, from, known) ? 0 : 429;
 }
 

@@ -128,7 +128,7 @@ static void begin_request(struct http_client *c, const struct http_head *h)
     struct http_exchange *x = &c->x;
     metric_inc(c->server->o.metrics, METRIC_HTTP_REQUESTS);
     http_uncount(c);
-    unsigned refused = on->identify(on->ctx, h, &c->conn->from);
+    unsigned refused = on->identify(on->ctx, h, &c->conn->from, false);
     http_count(c);
     int rc = http_body_length(h, &x->body_len);
     x->chunked = rc == BG_EMORE;
@@ -269,7 +269,7 @@ void http_read_head(struct http_client *c)
         http_answer_raw(c, head_too_large);
     else if (rc == BG_EMORE)
         await_head(c);
-    else if (rc != BG_OK)
+    else if (rc != BG_OK || h.odd_target)
         refuse_no_http(c);
     else if (keep_head(c, used))
         begin_request(c, &h);

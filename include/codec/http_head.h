@@ -17,11 +17,14 @@ struct http_header {
 
 struct http_head {
     struct slice method;
-    struct slice path;  /* begins with '/', not decoded */
+    struct slice target;    /* as sent */
+    struct slice authority; /* of an absolute target, where it counts in place of Host; else empty */
+    struct slice path;  /* begins with '/' or is the '*' of OPTIONS, not decoded */
     struct slice query; /* behind the '?', not decoded; empty when there is none */
     int minor;          /* HTTP/1.minor: 0 or 1 */
     struct http_header headers[HTTP_HEADERS_MAX];
     uint32_t headers_count;
+    bool odd_target;      /* It is '*', or has a '#', where path and query end. Only applications take such a target. */
     bool target_too_long; /* what BG_ELIMIT means */
 };
 

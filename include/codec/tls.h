@@ -24,7 +24,8 @@ struct tls_options {
     const char *ca;          /* who may sign the peer's certificate; NULL: the peer's is not looked at */
     bool peer_optional;      /* accepting, with ca: a peer without certificate comes in all the same */
     enum tls_version min_version;
-    bool http; /* ALPN: http/1.1 or nothing */
+    bool http;  /* ALPN: http/1.1 or nothing */
+    bool http2; /* with http: h2 is preferred */
 };
 
 enum {

@@ -33,9 +33,14 @@ struct http_response {
 
 struct http_handlers {
     void *ctx;
+    /* Whether the request is for streamed(), in place of body() and request(). It is asked first, and may be NULL. */
+    bool (*is_streamed)(void *ctx, const struct http_head *h, const struct client_source *from);
     /* A request has been read: from may be changed to what it tells of the client. 0, or the status to refuse it
-     * with. */
-    unsigned (*identify)(void *ctx, const struct http_head *h, struct client_source *from);
+     * with. streamed is what is_streamed() has said. */
+    unsigned (*identify)(void *ctx, const struct http_head *h, struct client_source *from, bool streamed);
+    /* Calls http_exchange_open(), or else the client gets 503. h and from are valid during the call, and
+     * http_body_length() of h is not BG_EINVAL. */
+    void (*streamed)(void *ctx, const struct http_head *h, const struct client_source *from);
     /* The longest body that is read of this request before request() is called; 0: none is. */
     size_t (*body)(void *ctx, const struct http_head *h);
     /* Whether request() itself refuses this request when its body is too long. It may be NULL. */

@@ -29,7 +29,7 @@ static void check_head(struct slice bytes, const struct http_head *h)
         check_text(bytes, h->headers[i].name);
         check_text(bytes, h->headers[i].value);
     }
-    assert_always(h->path.len > 0 && h->path.ptr[0] == '/');
+    assert_always(h->path.len > 0 && (h->path.ptr[0] == '/' || h->odd_target));
     (void)http_header_has(h, "connection", "upgrade");
     for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
         struct buf out;

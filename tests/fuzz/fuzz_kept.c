@@ -30,9 +30,9 @@ static struct {
     handle_t held;
 } w;
 
-static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from)
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
 {
-    (void)ctx, (void)h, (void)from;
+    (void)ctx, (void)h, (void)from, (void)streamed;
     return 0;
 }
 
@@ -118,7 +118,7 @@ static void expect(struct slice bytes)
     size_t used, len;
     w.count = w.seen = 0;
     buf_reset(&w.joined);
-    while (w.count < REQUESTS_MAX && http_head_parse(bytes, &h, &used, NULL) == BG_OK) {
+    while (w.count < REQUESTS_MAX && http_head_parse(bytes, &h, &used, NULL) == BG_OK && !h.odd_target) {
         int rc = http_body_length(&h, &len);
         bool post = slice_is(h.method, "POST");
         struct slice body = SLICE_NONE;

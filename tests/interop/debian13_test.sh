@@ -37,7 +37,7 @@ cat >"$root/src/run.sh" <<'SCRIPT'
 set -eu
 cd "$1"
 apt-get install -y -q --no-install-recommends gcc libc6-dev make pkg-config erlang-dev libwebsockets-dev \
-    libuv1-dev libjansson-dev libssl-dev libyaml-dev zlib1g-dev libcurl4-openssl-dev nodejs openssl \
+    libuv1-dev libjansson-dev libssl-dev libyaml-dev zlib1g-dev libcurl4-openssl-dev libnghttp2-dev nodejs openssl \
     ca-certificates >build/apt.log
 make -j"$(nproc)" WERROR=1
 make release

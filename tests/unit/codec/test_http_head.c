@@ -59,6 +59,20 @@ static void every_prefix_of_a_request_wants_more(void **state)
     assert_slice_is(h.path, "/path");
 }
 
+static void a_target_is_kept_as_sent_beside_its_parts(void **state)
+{
+    (void)state;
+    struct http_head h;
+    size_t used;
+    assert_int_equal(parse("GET http://a:1/b?c#d?e HTTP/1.1\r\nHost: x\r\n\r\n", &h, &used), BG_OK);
+    assert_true(slice_is(h.target, "http://a:1/b?c#d?e") && slice_is(h.authority, "a:1"));
+    assert_true(slice_is(h.path, "/b") && slice_is(h.query, "c") && h.odd_target);
+    assert_int_equal(parse("OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n", &h, &used), BG_OK);
+    assert_true(slice_is(h.path, "*") && h.odd_target && !h.authority.len);
+    assert_int_equal(parse("GET /* HTTP/1.1\r\nHost: x\r\n\r\n", &h, &used), BG_OK);
+    assert_false(h.odd_target);
+}
+
 static const char *const refused[] = {
     "hello\r\n",
     "\r\n\r\nhello\r\n",
@@ -74,7 +88,7 @@ static const char *const refused[] = {
     "ABCDEFGHIJKLMNOPQ / HTTP/1.1\r\nHost: x\r\n\r\n",
     "GET * HTTP/1.1\r\nHost: x\r\n\r\n",
     "GET x HTTP/1.1\r\nHost: x\r\n\r\n",
-    "GET /a#b HTTP/1.1\r\nHost: x\r\n\r\n",
+    "GET http://a\rb/ HTTP/1.1\r\nHost: x\r\n\r\n",
     "GET /a\x7f HTTP/1.1\r\nHost: x\r\n\r\n",
     "GET /a\tb HTTP/1.1\r\nHost: x\r\n\r\n",
     "GET / HTTP/1.1\r\n\r\n",
@@ -236,6 +250,7 @@ int main(void)
         cmocka_unit_test(request_is_taken_apart),
         cmocka_unit_test(every_prefix_of_a_request_wants_more),
         cmocka_unit_test(what_is_not_clearly_http_is_refused),
+        cmocka_unit_test(a_target_is_kept_as_sent_beside_its_parts),
         cmocka_unit_test(heads_are_limited),
         cmocka_unit_test(query_parameters_are_decoded),
         cmocka_unit_test(a_parameter_without_room_is_none),

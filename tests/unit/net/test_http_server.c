@@ -60,9 +60,9 @@ int counted_poll_start(uv_poll_t *poll, int events, uv_poll_cb fn)
     return real_poll_start(poll, events, fn);
 }
 
-static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from)
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
 {
-    (void)ctx, (void)h, (void)from;
+    (void)ctx, (void)h, (void)from, (void)streamed;
     return 0;
 }
 
