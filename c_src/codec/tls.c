@@ -110,15 +110,16 @@ static int no_pass_phrase(char *dst, int size, int writing, void *ctx)
     return -1;
 }
 
-/* A client that offers only h2 is told so (RFC 7301); one that offers nothing speaks HTTP/1.1. */
+/* A client that offers none of ours is told so (RFC 7301); one that offers nothing speaks HTTP/1.1. */
 static int choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len, const unsigned char *in,
                        unsigned in_len, void *ctx)
 {
-    static const unsigned char ours[] = "\x08http/1.1";
+    const struct tls_options *o = ctx;
+    const char *ours = o->http2 ? "\x02h2\x08http/1.1" : "\x08http/1.1";
     unsigned char *chosen;
     (void)ssl;
-    (void)ctx;
-    if (SSL_select_next_proto(&chosen, out_len, ours, sizeof(ours) - 1, in, in_len) != OPENSSL_NPN_NEGOTIATED)
+    if (SSL_select_next_proto(&chosen, out_len, (const unsigned char *)ours, (unsigned)strlen(ours), in, in_len) !=
+        OPENSSL_NPN_NEGOTIATED)
         return SSL_TLSEXT_ERR_ALERT_FATAL;
     *out = chosen;
     return SSL_TLSEXT_ERR_OK;
@@ -197,7 +198,7 @@ static int load_ca(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
 
 /* Tickets are the only way to resume: they cost us no memory. One is enough, since a client resumes one connection.
  * The groups of the key exchange are left to OpenSSL and its configuration. */
-static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
+static bool set_policy(struct tls_options *o, SSL_CTX *ctx)
 {
     static const unsigned char id[] = "beamgate";
     SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE |
@@ -207,7 +208,7 @@ static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
     SSL_CTX_set_timeout(ctx, TICKET_LIFE_S);
     SSL_CTX_set_default_passwd_cb(ctx, no_pass_phrase);
     if (o->http)
-        SSL_CTX_set_alpn_select_cb(ctx, choose_alpn, NULL);
+        SSL_CTX_set_alpn_select_cb(ctx, choose_alpn, o);
     return SSL_CTX_set_min_proto_version(ctx, o->min_version == TLS_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1 &&
            SSL_CTX_set_cipher_list(ctx, ciphers_1_2) == 1 &&
            SSL_CTX_set_num_tickets(ctx, 1) == 1 && SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1) == 1;

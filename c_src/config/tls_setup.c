@@ -21,7 +21,7 @@ struct tls_options tls_node_options(const struct node_settings *n)
     };
 }
 
-struct tls_options tls_listener_options(const struct listener_settings *l)
+struct tls_options tls_listener_options(const struct server_config *c, const struct listener_settings *l)
 {
     return (struct tls_options){
         .certificate = l->tls_certificate,
@@ -29,6 +29,7 @@ struct tls_options tls_listener_options(const struct listener_settings *l)
         .ca = l->tls_client_ca,
         .min_version = version_of(l->tls_min_version),
         .http = true,
+        .http2 = c->listen.http2 == TOGGLE_UNSET ? l->tls_certificate && config_has_pages(c) : is_on(c->listen.http2),
     };
 }
 
@@ -47,7 +48,7 @@ void tls_check_files(const struct server_config *c, struct config_report *report
     check(&node, "node", report);
     for (uint32_t i = 0; i <= c->listeners_count; i++) {
         const struct listener_settings l = config_listener(c, i);
-        const struct tls_options o = tls_listener_options(&l);
+        const struct tls_options o = tls_listener_options(c, &l);
         char where[32] = "listen";
         if (i)
             snprintf(where, sizeof(where), "listeners[%u]", i - 1);

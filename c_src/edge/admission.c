@@ -352,11 +352,13 @@ static unsigned on_upgrade(void *ctx, struct conn *conn, const struct http_head 
         .deflate = compresses(up) ? up->deflate : DEFLATE_NONE,
     };
     unsigned refused = 0;
-    struct transport *t = enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
+    struct transport *t = conn && enter_late(ed, from) ? ws_new(ed->ws, &client) : NULL;
     if (!t || phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, ip) != BG_OK) {
         ws_drop(t);
         gate_leave(ed->gate, from, ed->o.timers->now_us);
-        conn_close(conn);
+        if (conn)
+            conn_close(conn);
+        refused = conn ? 0 : 400;
     } else if (!seat_user(ed, up, t->socket, from)) {
         drop_client(t);
         refused = 429;

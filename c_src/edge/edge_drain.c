@@ -22,6 +22,7 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
                 void *ctx)
 {
     entrance_stop(ed->entrance);
+    http_server_drain(ed->http);
     ed->drain.fn = on_drain;
     ed->drain_batch = batch ? batch : 1;
     ed->drain_interval_ms = interval_ms;

@@ -108,6 +108,7 @@ static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
     struct client_source from;
     client_source_init(&from, peer, o->timers->now_us);
     from.admin = w->config->admin;
+    from.http2 = w->config->http2;
     from.local_port = listener_port(w->listener);
     if (!from.admin) {
         metric_inc(o->metrics, METRIC_CLIENT_ACCEPTED);

@@ -1,11 +1,11 @@
 /*
- * http_server.c: see http_server.h. The life of a client: its states, its hold, and its place at the gate.
+ * http_server.c: see http_server.h. The life of an exchange: its states, its hold, and its place at the gate.
  *
  * Invariants: a client is on `kept` between two requests, else on `busy`. It has a deadline, except while its holder has
  * one of his own or it keeps up with a stream. It keeps its place at the gate until it ends or becomes a WebSocket, which
  * takes the place over. A client is never freed while its request() runs.
  */
-#include "http_internal.h"
+#include "http_wire.h"
 
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -19,267 +19,361 @@ enum {
 
 /* --- what a client holds ------------------------------------------------------------------------------------------ */
 
-bool http_refused(const struct http_client *c, enum limit which)
+bool http_refused(const struct http_exchange *x, enum limit which)
 {
-    return limit_refuse(c->server->o.limits, which, 0, slice_str(c->conn->from.text));
+    return limit_refuse(x->server->o.limits, which, 0, slice_str(x->from->text));
 }
 
-void http_allow(struct http_client *c, enum limit which, bool counted)
+static void count_as(struct http_exchange *x, size_t now)
 {
-    const struct http_options *o = &c->server->o;
-    conn_deadline(c->conn, o->timers->now_us + (uint64_t)o->limits->value[which] * 1000, counted ? which : LIMIT_COUNT);
-}
-
-static void count_as(struct http_client *c, size_t now)
-{
-    struct common *all = c->server->o.messages;
-    size_t more = now - c->counted; /* less is more than SIZE_MAX: the sums come out right */
+    struct common *all = x->server->o.messages;
+    size_t more = now - x->counted; /* less is more than SIZE_MAX: the sums come out right */
     if (!all)
         return;
     all->used += more;
-    if (c->conn->from.at)
-        gate_asker(c->conn->from.at)->held[all->kind] += (uint32_t)more;
-    c->counted = now;
+    if (x->from->at)
+        gate_asker(x->from->at)->held[all->kind] += (uint32_t)more;
+    x->counted = now;
 }
 
-static struct slice answer_of(const struct http_client *c)
+static struct slice answer_of(const struct http_exchange *x)
 {
-    return c->x.answer ? c->x.answer->bytes : SLICE_NONE;
+    return x->answer ? x->answer->bytes : SLICE_NONE;
 }
 
-void http_count(struct http_client *c)
+void http_count(struct http_exchange *x)
 {
-    size_t input = c->x.head.len + c->conn->in.len;
-    input = input > HTTP_USUAL_HEAD ? input - HTTP_USUAL_HEAD : 0;
-    count_as(c, input + c->x.body.len + answer_of(c).len + conn_unsent(c->conn));
+    size_t input = x->head.len + x->in->len;
+    if (!x->stream)
+        input = input > HTTP_USUAL_HEAD ? input - HTTP_USUAL_HEAD : 0;
+    count_as(x, input + x->body.len + answer_of(x).len + http_unsent(x));
 }
 
-void http_uncount(struct http_client *c)
+void http_uncount(struct http_exchange *x)
 {
-    count_as(c, 0);
+    count_as(x, 0);
 }
 
 /* The rule of asker_fits(), for bytes that are counted already. Behind a proxy the address is not known before the head
  * is complete, so such heads get no more than what is free. */
-bool http_fits(const struct http_client *c)
+bool http_fits(const struct http_exchange *x)
 {
-    const struct common *all = c->server->o.messages;
+    const struct common *all = x->server->o.messages;
     if (!all)
         return true;
-    return c->conn->from.at ? asker_fits(gate_asker(c->conn->from.at), all, 0) : all->used <= all->total / 2;
+    return x->from->at ? asker_fits(gate_asker(x->from->at), all, 0) : all->used <= all->total / 2;
 }
 
-static void leave_gate(struct http_client *c)
+void http_leave_gate(struct http_exchange *x)
 {
-    http_uncount(c);
-    gate_leave(c->server->o.gate, &c->conn->from, c->server->o.timers->now_us);
+    const struct http_options *o = &x->server->o;
+    http_uncount(x);
+    if (x->shares_seat)
+        gate_release(o->gate, gate_asker(x->from->at), o->timers->now_us);
+    else
+        gate_leave(o->gate, x->from, o->timers->now_us);
+    x->from->at = NULL;
+    x->shares_seat = false;
 }
 
-void http_take_seat(struct http_client *c)
+void http_share_seat(struct http_exchange *x)
 {
-    if (!c->seated || c->conn->from.at)
+    if (x->from->at || !x->conn->from.at)
         return;
-    http_uncount(c);
-    if (!gate_return(c->server->o.gate, &c->conn->from, c->server->o.timers->now_us))
-        c->x.may_keep = false;
+    http_uncount(x);
+    x->from->at = x->conn->from.at;
+    x->shares_seat = true;
+    gate_hold(gate_asker(x->from->at));
 }
 
-static void forget_exchange(struct http_client *c)
+void http_take_seat(struct http_exchange *x)
 {
-    buf_fini(&c->x.head);
-    buf_fini(&c->x.body);
-    buf_fini(&c->x.late_head);
-    blob_unref(c->x.answer);
-    c->x = (struct http_exchange){0};
+    if (x->stream)
+        http_share_seat(x);
+    if (!x->connection->seated || x->from->at)
+        return;
+    http_uncount(x);
+    if (!gate_return(x->server->o.gate, x->from, x->server->o.timers->now_us))
+        x->may_keep = false;
+}
+
+void http_init(struct http_exchange *x, struct http_server *s, struct http_connection *c, struct conn *conn)
+{
+    *x = (struct http_exchange){.server = s, .connection = c, .conn = conn, .from = &conn->from, .in = &conn->in};
+    list_init(&x->turn);
+}
+
+void http_let_go(struct http_exchange *x)
+{
+    slots_remove(&x->server->held, x->held);
+    x->held = HANDLE_NONE;
+}
+
+static void stop_waiting(struct http_exchange *x)
+{
+    http_uncount(x);
+    timer_disarm(x->server->o.timers, &x->unread);
+    timer_disarm(x->server->o.timers, &x->probe);
+    list_remove(&x->turn);
+}
+
+static void free_buffers(struct http_exchange *x)
+{
+    buf_fini(&x->head);
+    buf_fini(&x->body);
+    buf_fini(&x->late_head);
+    blob_unref(x->answer);
 }
 
 /* --- states ------------------------------------------------------------------------------------------------------- */
 
-void http_enter(struct http_client *c, enum http_state state)
+void http_enter(struct http_exchange *x, enum http_state state)
 {
-    list_remove(&c->node);
+    x->state = state;
+    if (x->stream)
+        return;
+    list_remove(&x->connection->node);
     if (state != GONE)
-        list_append(state == KEPT ? &c->server->kept : &c->server->busy, &c->node);
-    c->state = state;
+        list_append(state == KEPT ? &x->server->kept : &x->server->busy, &x->connection->node);
 }
 
-/* Takes the client out of the server. Its connection and its memory are left to the caller. */
-static void unlink_client(struct http_client *c)
+/* Takes the connection out of the server. Its socket and its memory are left to the caller. */
+static void unlink_connection(struct http_exchange *x)
 {
-    http_uncount(c);
-    http_enter(c, GONE);
-    timer_disarm(c->server->o.timers, &c->unread);
-    timer_disarm(c->server->o.timers, &c->probe);
-    list_remove(&c->turn);
-    c->server->count--;
+    stop_waiting(x);
+    http_enter(x, GONE);
+    x->server->count--;
 }
 
-static void free_client(struct http_client *c)
+static void free_exchange(struct http_exchange *x)
 {
-    forget_exchange(c);
-    free(c);
+    free_buffers(x);
+    if (x->stream)
+        free(x->stream);
+    else
+        free(x->connection);
 }
 
-void http_end(struct http_client *c)
+static void close_stream(struct http_exchange *x, enum http_state state)
 {
-    if (slots_remove(&c->server->held, c->held) && c->gone)
-        c->gone(c->gone_ctx, c->tag, answer_of(c));
-    unlink_client(c);
-    conn_close(c->conn);
-    if (c->server->asking != c)
-        free_client(c);
+    stop_waiting(x);
+    http_leave_gate(x);
+    http_enter(x, state);
+    http2_stream_close(x->stream);
+}
+
+static void tell_gone(struct http_exchange *x)
+{
+    if (x->state == OPEN)
+        x->events->gone(x->ctx);
+    else if (x->gone)
+        x->gone(x->ctx, x->tag, answer_of(x));
+}
+
+void http_end(struct http_exchange *x)
+{
+    if (x->stream && x->state == OPEN) {
+        close_stream(x, ABANDONED);
+        x->events->gone(x->ctx);
+        return;
+    }
+    if (slots_remove(&x->server->held, x->held))
+        tell_gone(x);
+    if (x->stream) {
+        close_stream(x, GONE);
+    } else {
+        http2_free(x->connection->http2);
+        unlink_connection(x);
+        conn_close(x->conn);
+    }
+    if (x->server->asking != x)
+        free_exchange(x);
 }
 
 /* Behind the answer the next request may follow, of another client if a proxy speaks for many. */
-static void await_next(struct http_client *c)
+static void await_next(struct http_exchange *x)
 {
-    const struct http_options *o = &c->server->o;
-    struct client_source *from = &c->conn->from;
+    const struct http_options *o = &x->server->o;
+    const struct http_connection *c = x->connection;
+    struct client_source *from = x->from;
     if (!c->seated)
-        leave_gate(c);
+        http_leave_gate(x);
     if (!ip_same(&from->address, &c->address))
         client_source_set(from, &c->address);
     from->port = c->port;
     from->tls = c->tls;
+    from->forwarded = false;
     from->kept = true;
-    http_enter(c, KEPT);
-    conn_deadline(c->conn, o->timers->now_us + (o->keep_alive_us ? o->keep_alive_us : KEEP_ALIVE_US), LIMIT_COUNT);
+    http_enter(x, KEPT);
+    conn_deadline(x->conn, o->timers->now_us + (o->keep_alive_us ? o->keep_alive_us : KEEP_ALIVE_US), LIMIT_COUNT);
 }
 
 /* Closing with unread input would send a reset, which may overtake the answer. So FIN goes first, and input is
  * swallowed until the client closes too. */
-static void begin_lingering(struct http_client *c)
+static void begin_lingering(struct http_exchange *x)
 {
-    http_enter(c, LINGERING);
-    http_allow(c, LIMIT_HANDSHAKE, false);
-    conn_consume(c->conn, c->conn->in.len);
-    conn_shutdown(c->conn);
+    http_enter(x, LINGERING);
+    http_allow(x, LIMIT_HANDSHAKE, false);
+    http_consume(x, x->in->len);
+    conn_shutdown(x->conn);
 }
 
-void http_finish(struct http_client *c)
+void http_finish(struct http_exchange *x)
 {
-    bool keep = c->x.keep && !c->server->keep_none;
-    slots_remove(&c->server->held, c->held);
-    c->held = HANDLE_NONE;
-    timer_disarm(c->server->o.timers, &c->unread);
-    forget_exchange(c);
+    bool keep = x->keep && !x->server->keep_none;
+    bool uploads = x->is_streamed_request;
+    http_let_go(x);
+    if (x->stream) {
+        http_end(x);
+        return;
+    }
+    stop_waiting(x);
+    free_buffers(x);
+    http_init(x, x->server, x->connection, x->conn);
+    if (!keep) /* A browser reads the refusal of an upload only when it has sent all. */
+        x->body_max = uploads ? SIZE_MAX : LINGER_BYTES;
     if (keep)
-        await_next(c);
+        await_next(x);
     else
-        begin_lingering(c);
-    http_count(c);
-    conn_want(c->conn, HTTP_USUAL_HEAD);
-    if (c->conn->in.len || c->conn->eof)
-        conn_wake(c->conn);
+        begin_lingering(x);
+    http_count(x);
+    http_want(x, HTTP_USUAL_HEAD);
+    if (x->in->len || http_input_has_ended(x))
+        http_wake(x);
 }
 
-static void linger(struct http_client *c)
+static void linger(struct http_exchange *x)
 {
-    c->x.swallowed += c->conn->in.len;
-    conn_consume(c->conn, c->conn->in.len);
-    if (c->conn->eof || c->x.swallowed >= LINGER_BYTES)
-        http_end(c);
+    x->swallowed += x->in->len;
+    http_consume(x, x->in->len);
+    if (http_input_has_ended(x) || x->swallowed >= x->body_max)
+        http_end(x);
 }
 
 /* The end of the input looks the same whether the client has closed its socket or only its sending side. They differ in
  * what happens to bytes that are sent. Most calls are answered before that is tried. */
 static void on_probe(struct timer *t)
 {
-    struct http_client *c = container_of(t, struct http_client, probe);
+    struct http_exchange *x = container_of(t, struct http_exchange, probe);
     int error = 0;
     socklen_t size = sizeof(error);
-    if (c->state != HELD || !c->x.patient)
+    if ((x->state != HELD && x->state != OPEN) || !x->patient)
         return;
-    http_probe(c);
-    if (getsockopt(c->conn->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 || error ||
-        timer_arm_in(c->server->o.timers, t, PROBE_US) != BG_OK)
-        http_end(c);
+    if (!x->streamed)
+        http_probe(x);
+    if (getsockopt(x->conn->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 || error ||
+        timer_arm_in(x->server->o.timers, t, PROBE_US) != BG_OK)
+        http_end(x);
 }
 
 /* Tells whether a client whose input has ended may go on waiting for its answer. */
-static bool may_wait(struct http_client *c)
+static bool may_wait(struct http_exchange *x)
 {
-    c->probe.fn = on_probe;
-    return c->state == HELD && c->x.patient &&
-           (timer_armed(&c->probe) || timer_arm_in(c->server->o.timers, &c->probe, PROBE_US) == BG_OK);
+    if (x->state != HELD && x->state != OPEN)
+        return x->state != STREAMING;
+    if (!x->patient || timer_armed(&x->probe))
+        return x->patient;
+    x->probe.fn = on_probe;
+    return !(x->state == OPEN && http_exchange_ends_late(x)) &&
+           timer_arm_in(x->server->o.timers, &x->probe, PROBE_US) == BG_OK;
+}
+
+void http_changed(struct http_exchange *x)
+{
+    if (http_has_failed(x) || (!x->stream && x->conn->hung_up && !may_wait(x)))
+        http_end(x);
+    else if (x->state == READING || (x->state == KEPT && (x->in->len || x->conn->eof)))
+        http_read_head(x);
+    else if (x->state == READING_BODY)
+        http_read_body(x);
+    else if (x->state == WRITING || x->state == STREAMING)
+        http_wrote(x);
+    else if (x->state == OPEN)
+        http_exchange_changed(x);
+    else if (x->state == LINGERING)
+        linger(x);
 }
 
 static void on_conn(struct conn *conn)
 {
-    struct http_client *c = conn->owner;
-    if (conn->failure || (conn->hung_up && (c->state == HELD || c->state == STREAMING) && !may_wait(c)))
-        http_end(c);
-    else if (c->state == READING || (c->state == KEPT && (conn->in.len || conn->eof)))
-        http_read_head(c);
-    else if (c->state == READING_BODY)
-        http_read_body(c);
-    else if (c->state == WRITING || c->state == STREAMING)
-        http_wrote(c);
-    else if (c->state == LINGERING)
-        linger(c);
+    struct http_connection *c = conn->owner;
+    if (c->http2)
+        http2_changed(c->http2);
+    else
+        http_changed(&c->own);
 }
 
 /* --- requests ----------------------------------------------------------------------------------------------------- */
 
-static void upgrade(struct http_client *c, const struct http_head *h)
+static void upgrade(struct http_exchange *x, const struct http_head *h)
 {
-    const struct http_handlers *handlers = &c->server->o.handlers;
-    struct client_source from = c->conn->from;
-    http_uncount(c);
-    c->conn->from.at = NULL;
-    struct http_response res = {.status = handlers->upgrade(handlers->ctx, c->conn, h, &from)};
+    const struct http_handlers *handlers = &x->server->o.handlers;
+    if (x->stream)
+        http_leave_gate(x);
+    struct client_source from = *x->from;
+    http_uncount(x);
+    x->from->at = NULL;
+    struct http_response res = {.status = handlers->upgrade(handlers->ctx, x->stream ? NULL : x->conn, h, &from)};
     if (res.status) {
         buf_puts(&res.headers, "retry-after: 5\r\n");
-        http_answer(c, &res);
+        http_answer(x, &res);
         buf_fini(&res.headers);
         return;
     }
-    unlink_client(c);
-    free_client(c);
+    unlink_connection(x);
+    free_exchange(x);
 }
 
 /* A client that waits for long costs little meanwhile. */
-static void lighten(struct http_client *c)
+static void lighten(struct http_exchange *x)
 {
-    conn_arrived(c->conn);
-    buf_fini(&c->x.head);
-    if (c->x.keeps_seat)
-        buf_fini(&c->x.body);
-    else if (!c->x.body.len)
-        leave_gate(c);
-    http_count(c);
+    http_arrived(x);
+    buf_fini(&x->head);
+    if (x->keeps_seat)
+        buf_fini(&x->body);
+    else if (!x->body.len)
+        http_leave_gate(x);
+    http_count(x);
 }
 
-static void begin_waiting(struct http_client *c)
+static void begin_waiting(struct http_exchange *x)
 {
-    conn_want(c->conn, 1);
-    if (c->conn->hung_up)
-        conn_wake(c->conn);
-    if (c->state == HELD && c->x.long_hold)
-        lighten(c);
-    else if (c->state == HELD)
-        http_allow(c, LIMIT_HANDSHAKE, false);
+    http_want(x, x->state == OPEN && (x->chunked || x->body_len) ? CONN_READ_MAX : 1);
+    if (x->conn->hung_up || (x->reading && x->in->len))
+        http_wake(x);
+    if (x->state == OPEN) {
+        buf_fini(&x->head);
+        http_count(x);
+    } else if (x->state == HELD && x->long_hold) {
+        lighten(x);
+    } else if (x->state == HELD) {
+        http_allow(x, LIMIT_HANDSHAKE, false);
+    }
 }
 
-void http_handle(struct http_client *c, const struct http_head *h, bool again)
+void http_handle(struct http_exchange *x, const struct http_head *h, bool again)
 {
-    struct http_server *s = c->server;
-    struct http_client *outer = s->asking;
-    struct http_response res = {.status = 500};
-    http_enter(c, READING);
-    s->asking = c;
-    bool upgrades = s->o.handlers.request(s->o.handlers.ctx, h, &c->conn->from, again, &res);
-    s->asking = outer;
-    if (c->state == GONE)
-        free_client(c);
-    else if (c->state == WRITING)
-        http_wrote(c);
-    else if (c->state != READING)
-        begin_waiting(c);
-    else if (upgrades)
-        upgrade(c, h);
+    struct http_server *s = x->server;
+    struct http_exchange *outer = s->asking;
+    struct http_response res = {.status = x->is_streamed_request ? 503 : 500};
+    bool upgrades = false;
+    http_enter(x, READING);
+    s->asking = x;
+    if (x->is_streamed_request)
+        s->o.handlers.streamed(s->o.handlers.ctx, h, x->from);
     else
-        http_answer(c, &res);
+        upgrades = s->o.handlers.request(s->o.handlers.ctx, h, x->from, again, &res);
+    s->asking = outer;
+    if (x->state == GONE)
+        free_exchange(x);
+    else if (x->state == WRITING)
+        http_wrote(x);
+    else if (x->state != READING)
+        begin_waiting(x);
+    else if (upgrades)
+        upgrade(x, h);
+    else
+        http_answer(x, &res);
     buf_fini(&res.body);
     buf_fini(&res.headers);
 }
@@ -288,69 +382,69 @@ void http_handle(struct http_client *c, const struct http_head *h, bool again)
 
 handle_t http_server_hold(struct http_server *s, http_gone_fn *gone, void *ctx, uint64_t tag)
 {
-    struct http_client *c = s->asking;
-    assert_always(c && c->state == READING);
-    c->held = slots_add(&s->held, c);
-    if (c->held == HANDLE_NONE)
+    struct http_exchange *x = s->asking;
+    assert_always(x && x->state == READING);
+    x->held = slots_add(&s->held, x);
+    if (x->held == HANDLE_NONE)
         return HANDLE_NONE;
-    http_enter(c, HELD);
-    c->gone = gone;
-    c->gone_ctx = ctx;
-    c->tag = tag;
-    return c->held;
+    http_enter(x, HELD);
+    x->gone = gone;
+    x->ctx = ctx;
+    x->tag = tag;
+    return x->held;
 }
 
-struct http_client *http_find(const struct http_server *s, handle_t held, enum http_state state)
+struct http_exchange *http_find(const struct http_server *s, handle_t held, enum http_state state)
 {
-    struct http_client *c = slots_get(&s->held, held);
-    return c && c->state == state ? c : NULL;
+    struct http_exchange *x = slots_get(&s->held, held);
+    return x && x->state == state ? x : NULL;
 }
 
-static const struct http_client *find_waiting(const struct http_server *s, handle_t held)
+static const struct http_exchange *find_waiting(const struct http_server *s, handle_t held)
 {
-    const struct http_client *c = slots_get(&s->held, held);
-    return c && (c->state == HELD || c->state == STREAMING) ? c : NULL;
+    const struct http_exchange *x = slots_get(&s->held, held);
+    return x && (x->state == HELD || x->state == STREAMING || x->state == OPEN) ? x : NULL;
 }
 
 void http_server_hold_long(struct http_server *s, handle_t held)
 {
-    struct http_client *c = http_find(s, held, HELD);
-    if (!c)
+    struct http_exchange *x = http_find(s, held, HELD);
+    if (!x)
         return;
-    c->x.long_hold = true;
-    if (s->asking != c)
-        lighten(c);
-    else if (!c->x.body.len && !c->x.keeps_seat)
-        leave_gate(c);
+    x->long_hold = true;
+    if (s->asking != x)
+        lighten(x);
+    else if (!x->body.len && !x->keeps_seat)
+        http_leave_gate(x);
 }
 
 void http_server_hold_seated(struct http_server *s, handle_t held)
 {
-    struct http_client *c = http_find(s, held, HELD);
-    if (c)
-        c->x.keeps_seat = true;
+    struct http_exchange *x = http_find(s, held, HELD);
+    if (x)
+        x->keeps_seat = true;
     http_server_hold_long(s, held);
 }
 
 void http_server_expect_half_close(struct http_server *s)
 {
-    s->asking->x.patient = true;
+    s->asking->patient = true;
 }
 
 bool http_server_body_is_too_long(const struct http_server *s)
 {
-    return s->asking->x.too_long;
+    return s->asking->too_long;
 }
 
 struct slice http_server_body(const struct http_server *s)
 {
-    return buf_slice(&s->asking->x.body);
+    return buf_slice(&s->asking->body);
 }
 
 struct slice http_server_held_body(const struct http_server *s, handle_t held)
 {
-    const struct http_client *c = find_waiting(s, held);
-    return c ? buf_slice(&c->x.body) : SLICE_NONE;
+    const struct http_exchange *x = find_waiting(s, held);
+    return x ? buf_slice(&x->body) : SLICE_NONE;
 }
 
 bool http_server_holds(const struct http_server *s, handle_t held)
@@ -360,70 +454,65 @@ bool http_server_holds(const struct http_server *s, handle_t held)
 
 const struct client_source *http_server_source(const struct http_server *s, handle_t held)
 {
-    const struct http_client *c = find_waiting(s, held);
-    return c ? &c->conn->from : NULL;
+    const struct http_exchange *x = find_waiting(s, held);
+    return x ? x->from : NULL;
 }
 
 void http_server_drop(struct http_server *s, handle_t held)
 {
-    struct http_client *c = slots_get(&s->held, held);
-    if (c)
-        http_end(c);
-}
-
-static void let_go(struct http_client *c)
-{
-    slots_remove(&c->server->held, c->held);
-    c->held = HANDLE_NONE;
+    struct http_exchange *x = slots_get(&s->held, held);
+    if (x)
+        http_end(x);
 }
 
 void http_server_resume(struct http_server *s, handle_t held)
 {
-    struct http_client *c = http_find(s, held, HELD);
-    if (!c)
+    struct http_exchange *x = http_find(s, held, HELD);
+    if (!x)
         return;
-    assert_always(s->asking != c);
-    let_go(c);
-    http_handle_stored(c, true);
+    assert_always(s->asking != x);
+    http_let_go(x);
+    http_handle_stored(x, true);
 }
 
 void http_server_release(struct http_server *s, handle_t held, const struct http_response *res)
 {
-    struct http_client *c = http_find(s, held, HELD);
-    if (!c)
+    struct http_exchange *x = http_find(s, held, HELD);
+    if (!x)
         return;
-    assert_always(res || s->asking != c);
+    assert_always(res || s->asking != x);
     if (!res || !res->give_back)
-        let_go(c);
-    http_take_seat(c);
+        http_let_go(x);
+    http_take_seat(x);
     if (res)
-        http_answer(c, res);
+        http_answer(x, res);
     else
-        upgrade(c, NULL);
+        upgrade(x, NULL);
 }
 
 /* --- the server --------------------------------------------------------------------------------------------------- */
 
 void http_server_adopt(struct http_server *s, struct conn *conn)
 {
-    struct http_client *c = calloc(1, sizeof(*c));
+    struct http_connection *c = malloc(sizeof(*c));
     if (!c) {
         conn_close(conn);
         return;
     }
-    c->server = s;
-    c->conn = conn;
-    c->address = conn->from.address;
-    c->port = conn->from.port;
-    c->tls = conn->from.tls;
-    c->seated = conn->from.at != NULL;
-    list_init(&c->turn);
+    *c = (struct http_connection){
+        .address = conn->from.address, .port = conn->from.port, .tls = conn->from.tls, .seated = conn->from.at != NULL};
+    http_init(&c->own, s, c, conn);
     list_append(&s->busy, &c->node);
     s->count++;
     conn->changed = on_conn;
     conn->owner = c;
     conn_await(conn, &s->reading, conn->from.accepted_us);
-    http_read_head(c);
+    http_read_head(&c->own);
+}
+
+static void end_first(struct list *connections)
+{
+    http_end(&container_of(connections->next, struct http_connection, node)->own);
 }
 
 struct http_server *http_server_new(const struct http_options *o)
@@ -435,6 +524,7 @@ struct http_server *http_server_new(const struct http_options *o)
     }
     s->o = *o;
     deferred_init(&s->compressing, o->timers, http_compress_next);
+    deferred_init(&s->multiplexing, o->timers, http2_on_turn);
     conn_queue_init(&s->reading);
     list_init(&s->busy);
     list_init(&s->kept);
@@ -448,28 +538,51 @@ void http_server_free(struct http_server *s)
         return;
     s->keep_none = true;
     while (!list_empty(&s->busy))
-        http_end(container_of(list_pop(&s->busy), struct http_client, node));
-    http_server_keep_none(s);
+        end_first(&s->busy);
+    while (http_server_make_room(s))
+        ;
     slots_fini(&s->held);
     deferred_fini(&s->compressing);
+    deferred_fini(&s->multiplexing);
+    buf_fini(&s->frames);
+    buf_fini(&s->piece);
     deflater_free(s->deflater);
     buf_fini(&s->packed);
     buf_fini(&s->scratch);
     free(s);
 }
 
+void http_server_drain(struct http_server *s)
+{
+    s->draining = true;
+}
+
+static void keep_none_of(struct list *connections)
+{
+    for (struct list *at = connections->next, *next; at != connections; at = next) {
+        struct http_connection *c = container_of(at, struct http_connection, node);
+        next = at->next;
+        if (c->http2)
+            http2_go_away(c->http2);
+        else if (c->own.state == KEPT)
+            http_end(&c->own);
+    }
+}
+
 void http_server_keep_none(struct http_server *s)
 {
+    if (s->keep_none)
+        return;
     s->keep_none = true;
-    while (http_server_make_room(s))
-        ;
+    keep_none_of(&s->kept);
+    keep_none_of(&s->busy);
 }
 
 bool http_server_make_room(struct http_server *s)
 {
     if (list_empty(&s->kept))
         return false;
-    http_end(container_of(list_pop(&s->kept), struct http_client, node));
+    end_first(&s->kept);
     return true;
 }
 

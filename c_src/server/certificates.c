@@ -74,9 +74,9 @@ static int add_node(struct server *s, struct err *e)
 static int add_listener(struct server *s, uint32_t i, struct err *e)
 {
     const struct listener_settings l = config_listener(s->config, i);
-    const struct tls_options o = tls_listener_options(&l);
-    s->listeners[i] =
-        (struct listener_config){.address = l.address, .port = l.port, .proxy_protocol = is_on(l.proxy_protocol)};
+    const struct tls_options o = tls_listener_options(s->config, &l);
+    s->listeners[i] = (struct listener_config){
+        .address = l.address, .port = l.port, .proxy_protocol = is_on(l.proxy_protocol), .http2 = o.http2};
     return l.tls_certificate ? add(s, &o, &s->listeners[i].tls, e) : BG_OK;
 }
 

@@ -25,6 +25,7 @@ struct listener_config {
     bool reuse_port; /* SO_REUSEPORT: several workers share the port */
     struct tls_context *tls; /* borrowed; NULL: no TLS */
     bool proxy_protocol;     /* only for trusted proxies, which say who the client is before anything else */
+    bool http2;              /* Clients may speak HTTP/2: by ALPN with TLS, else by prior knowledge. */
     bool admin;              /* for operators: the console and admin pages; there is room when clients have taken theirs, and
                               * it stays open while clients are drained */
 };

@@ -3,6 +3,7 @@
  * response, closing in order. Who comes here is the entrance's affair.
  *
  * A connection is for one request, unless its response says `keep`. Pipelined requests are answered one after another.
+ * With HTTP/2 a "client" is a stream: dropping it resets the stream, and the connection stays.
  */
 #ifndef BEAMGATE_HTTP_SERVER_H
 #define BEAMGATE_HTTP_SERVER_H
@@ -51,7 +52,7 @@ struct http_handlers {
     bool (*request)(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
                     struct http_response *res);
     /* from->at is the callee's. It returns 0 if it has taken conn, whose input begins behind the request head, or else the
-     * status that the server refuses the client with. */
+     * status that the server refuses the client with. conn is NULL for a stream of HTTP/2, which must be refused. */
     unsigned (*upgrade)(void *ctx, struct conn *conn, const struct http_head *h, struct client_source *from);
 };
 
@@ -128,7 +129,11 @@ void http_server_stream_end(struct http_server *s, handle_t held);
 void http_server_drop(struct http_server *s, handle_t held);
 /* Closes the connection that has waited longest for another request. False: there is none. */
 bool http_server_make_room(struct http_server *s);
-/* Keeps nobody any longer: closes the connections between two requests now, the others after their answer. */
+/* The gateway drains: the response of a streamed exchange is the last of its connection, and one without `keep` sends
+ * an HTTP/2 client away. */
+void http_server_drain(struct http_server *s);
+/* Keeps nobody any longer: closes the connections between two requests now, the others after their answer. HTTP/2
+ * clients get GOAWAY, and what they have sent until they see it is served. */
 void http_server_keep_none(struct http_server *s);
 /* Clients that are being read from or answered, or kept. */
 uint32_t http_server_count(const struct http_server *s);

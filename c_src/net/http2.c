@@ -1,0 +1,283 @@
+/* http2.c: an HTTP/2 connection: its limits (U-022), its turns, and how it closes. See http2.h. */
+#include "http_wire.h"
+
+#include <nghttp2/nghttp2.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+
+enum {
+    STREAM_WINDOW = 512 * 1024,
+    CONNECTION_WINDOW = 4 * STREAM_WINDOW, /* A paused upload leaves room for others. */
+    RESETS_AT_ONCE = 200,
+    RESETS_PER_S = 20,
+    CONTINUATIONS_MAX = 8,
+    QUEUED_FRAMES_MAX = 2000, /* for a client that does not read */
+    BATCHES_PER_TURN = 8,
+    IDLE_US = 10000000,   /* An idle connection takes twice the memory of a WebSocket (U-019). */
+    WARNING_US = 2000000, /* for the answer to the PING behind the first GOAWAY */
+};
+
+static const uint8_t closing_ping[8] = "closing";
+
+void http2_schedule(struct http2 *h2)
+{
+    if (!h2->serving)
+        deferred_add(&h2->own->server->multiplexing, &h2->turn);
+}
+
+void http2_flush(struct http2 *h2)
+{
+    struct conn *conn = h2->own->conn;
+    struct buf *frames = &h2->own->server->frames;
+    for (int i = 0; i < BATCHES_PER_TURN && !conn_unsent(conn) && !conn->failure && !h2->failed; i++) {
+        const uint8_t *bytes;
+        ssize_t n = 0;
+        buf_reset(frames);
+        while (frames->len < HTTP2_BATCH && (n = nghttp2_session_mem_send(h2->session, &bytes)) > 0)
+            buf_add(frames, bytes, (size_t)n);
+        h2->failed = n < 0 || !buf_ok(frames);
+        if (!h2->failed && frames->len)
+            conn_write(conn, buf_slice(frames));
+        if (frames->len < HTTP2_BATCH)
+            break;
+    }
+}
+
+/* --- closing ------------------------------------------------------------------------------------------------------ */
+
+static void say_last_stream(struct http2 *h2)
+{
+    if (h2->phase == HTTP2_CLOSING)
+        return;
+    h2->phase = HTTP2_CLOSING;
+    timer_disarm(h2->own->server->o.timers, &h2->timer);
+    int32_t last = nghttp2_session_get_last_proc_stream_id(h2->session);
+    if (nghttp2_submit_goaway(h2->session, NGHTTP2_FLAG_NONE, last, NGHTTP2_NO_ERROR, NULL, 0) != 0)
+        h2->failed = true;
+}
+
+/* The first GOAWAY refuses no stream. Whatever the client sent before it saw that arrives before its answer to the
+ * PING, and only then the second one names the last stream (RFC 9113 section 6.8). */
+void http2_go_away(struct http2 *h2)
+{
+    if (h2->phase != HTTP2_SERVING)
+        return;
+    h2->phase = HTTP2_WARNED;
+    if (nghttp2_submit_shutdown_notice(h2->session) != 0 ||
+        timer_arm_in(h2->own->server->o.timers, &h2->timer, WARNING_US) != BG_OK)
+        say_last_stream(h2);
+    http2_schedule(h2);
+}
+
+/* The library sends a PING before other frames, so it is submitted only when the GOAWAY has left. */
+static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
+{
+    const struct http2 *h2 = ctx;
+    if (frame->hd.type == NGHTTP2_GOAWAY && h2->phase == HTTP2_WARNED)
+        (void)nghttp2_submit_ping(session, NGHTTP2_FLAG_NONE, closing_ping);
+    if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR)
+        log_limited(LOG_WARNING, "edge", "HTTP/2 error, closing", "peer=%s code=%s", h2->own->from->text,
+                    nghttp2_http2_strerror(frame->goaway.error_code));
+    return 0;
+}
+
+static void on_timer(struct timer *t)
+{
+    struct http2 *h2 = container_of(t, struct http2, timer);
+    if (h2->phase == HTTP2_SERVING)
+        http2_go_away(h2);
+    else
+        say_last_stream(h2);
+    http2_schedule(h2);
+}
+
+void http2_free(struct http2 *h2)
+{
+    if (!h2)
+        return;
+    h2->serving = true;
+    if (!h2->live) { /* It makes room for another, so the client may repeat what it has just sent. */
+        say_last_stream(h2);
+        http2_flush(h2);
+    }
+    h2->failed = true;
+    while (!list_empty(&h2->streams))
+        http_end(&container_of(h2->streams.next, struct http2_stream, node)->x);
+    timer_disarm(h2->own->server->o.timers, &h2->timer);
+    list_remove(&h2->turn);
+    nghttp2_session_del(h2->session);
+    h2->own->connection->http2 = NULL;
+    free(h2);
+}
+
+/* --- turns -------------------------------------------------------------------------------------------------------- */
+
+static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
+{
+    struct http2 *h2 = ctx;
+    uint8_t type = frame->hd.type, flags = frame->hd.flags;
+    (void)session;
+    if (type == NGHTTP2_HEADERS || type == NGHTTP2_DATA)
+        http2_stream_received(h2, frame->hd.stream_id,
+                              type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST,
+                              flags & NGHTTP2_FLAG_END_STREAM);
+    else if (type == NGHTTP2_PING && flags & NGHTTP2_FLAG_ACK && h2->phase == HTTP2_WARNED)
+        say_last_stream(h2);
+    return 0;
+}
+
+static void take_input(struct http2 *h2)
+{
+    struct conn *conn = h2->own->conn;
+    h2->decoded = 0;
+    ssize_t n = conn->in.len ? nghttp2_session_mem_recv(h2->session, conn->in.data, conn->in.len) : 0;
+    conn_consume(conn, conn->in.len);
+    if (n >= 0)
+        return;
+    log_limited(LOG_WARNING, "edge", "HTTP/2 error, closing", "peer=%s reason=\"%s\"", conn->from.text,
+                nghttp2_strerror((int)n));
+    h2->failed = true;
+}
+
+static struct http2_stream *pop(struct list *streams)
+{
+    return container_of(list_pop(streams), struct http2_stream, queue);
+}
+
+static bool may_start(const struct http2 *h2)
+{
+    return !list_empty(&h2->waiting) && h2->running < HTTP2_STREAMS_MAX;
+}
+
+/* A stream that is woken again meanwhile waits for the next turn. */
+static void serve_streams(struct http2 *h2)
+{
+    for (uint32_t most = h2->live; most && !list_empty(&h2->woken); most--)
+        http_changed(&pop(&h2->woken)->x);
+    while (may_start(h2))
+        http2_stream_start(pop(&h2->waiting));
+    http2_flush(h2);
+    while (!list_empty(&h2->ended) && !conn_unsent(h2->own->conn) && !h2->own->conn->failure) {
+        struct http2_stream *st = pop(&h2->ended);
+        st->delivered = true;
+        http_changed(&st->x);
+    }
+}
+
+static bool is_over(struct http2 *h2)
+{
+    if (!nghttp2_session_want_read(h2->session) && !nghttp2_session_want_write(h2->session))
+        return list_empty(&h2->ended);
+    return h2->phase == HTTP2_CLOSING && !h2->live;
+}
+
+static void await_more(struct http2 *h2)
+{
+    struct http_exchange *own = h2->own;
+    const struct http_options *o = &own->server->o;
+    enum http_state state = h2->live ? MULTIPLEXED : KEPT;
+    if (own->state != state)
+        http_enter(own, state);
+    if (h2->phase == HTTP2_SERVING && h2->live)
+        timer_disarm(o->timers, &h2->timer);
+    else if (h2->phase == HTTP2_SERVING && !timer_armed(&h2->timer) &&
+             timer_arm_in(o->timers, &h2->timer,
+                          o->keep_alive_us && o->keep_alive_us < IDLE_US ? o->keep_alive_us : IDLE_US) != BG_OK)
+        http2_go_away(h2);
+    http_count(own);
+    if (!list_empty(&h2->woken) || may_start(h2) ||
+        (!conn_unsent(own->conn) && nghttp2_session_want_write(h2->session)))
+        http2_schedule(h2);
+}
+
+void http2_changed(struct http2 *h2)
+{
+    struct http_exchange *own = h2->own;
+    struct conn *conn = own->conn;
+    list_remove(&h2->turn);
+    h2->serving = true;
+    if (!conn->failure)
+        take_input(h2);
+    if (h2->live && own->state == KEPT)
+        http_enter(own, MULTIPLEXED);
+    if (!conn->failure && !conn->eof && !h2->failed)
+        serve_streams(h2);
+    h2->serving = false;
+    if (conn->failure || conn->eof || h2->failed ||
+        nghttp2_session_get_outbound_queue_size(h2->session) > QUEUED_FRAMES_MAX) {
+        http_end(own);
+    } else if (is_over(h2)) {
+        http2_free(h2);
+        http_finish(own);
+    } else {
+        await_more(h2);
+    }
+}
+
+void http2_on_turn(struct list *turn)
+{
+    http2_changed(container_of(turn, struct http2, turn));
+}
+
+/* --- the beginning ------------------------------------------------------------------------------------------------ */
+
+/* SETTINGS_ENABLE_CONNECT_PROTOCOL is not offered, so a browser opens its WebSocket on a connection of its own (U-021).
+ */
+static bool greet(nghttp2_session *session, const struct client_limits *limits)
+{
+    const nghttp2_settings_entry settings[] = {
+        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, HTTP2_STREAMS_MAX},
+        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, STREAM_WINDOW},
+        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
+         limits->dry_run[LIMIT_HEAD_BYTES] ? HTTP_HEAD_MAX : limits->value[LIMIT_HEAD_BYTES]},
+    };
+    return nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings, ARRAY_SIZE(settings)) == 0 &&
+           nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0, CONNECTION_WINDOW) == 0;
+}
+
+static bool open_session(struct http2 *h2)
+{
+    nghttp2_session_callbacks *callbacks = NULL;
+    nghttp2_option *option = NULL;
+    bool ok = nghttp2_session_callbacks_new(&callbacks) == 0 && nghttp2_option_new(&option) == 0;
+    if (ok) {
+        nghttp2_option_set_no_auto_window_update(option, 1);
+        nghttp2_option_set_no_closed_streams(option, 1);
+        nghttp2_option_set_stream_reset_rate_limit(option, RESETS_AT_ONCE, RESETS_PER_S);
+        nghttp2_option_set_max_continuations(option, CONTINUATIONS_MAX);
+        nghttp2_option_set_max_send_header_block_length(option, (size_t)2 * HTTP_HEAD_MAX);
+        nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
+        nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
+        http2_stream_callbacks(callbacks);
+        ok = nghttp2_session_server_new2(&h2->session, callbacks, h2, option) == 0;
+    }
+    nghttp2_session_callbacks_del(callbacks);
+    nghttp2_option_del(option);
+    return ok;
+}
+
+void http2_begin(struct http_connection *c)
+{
+    struct http_exchange *own = &c->own;
+    struct http2 *h2 = calloc(1, sizeof(*h2));
+    if (!h2 || !open_session(h2)) {
+        free(h2);
+        http_end(own);
+        return;
+    }
+    c->http2 = h2;
+    h2->own = own;
+    h2->timer.fn = on_timer;
+    list_init(&h2->streams);
+    list_init(&h2->waiting);
+    list_init(&h2->woken);
+    list_init(&h2->ended);
+    list_init(&h2->turn);
+    h2->failed = !greet(h2->session, own->server->o.limits);
+    conn_arrived(own->conn);
+    conn_want(own->conn, CONN_READ_MAX);
+    if (own->server->keep_none)
+        http2_go_away(h2);
+    http2_changed(h2);
+}
