@@ -313,7 +313,7 @@ static void answer_fetch(struct poller *s, bool messages)
     set_fetch(s, HANDLE_NONE);
     arm_life(s);
     if (buf_ok(&res.body)) {
-        if (res.body.len > ANSWER_BYTES && !poll_is_far(client))
+        if (res.body.len > ANSWER_BYTES)
             res.large = blob_take(&res.body);
         release(s, client, &res);
         blob_unref(res.large);

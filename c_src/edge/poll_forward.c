@@ -7,6 +7,9 @@
  * session by the token. If the client goes while its answer is between the gateways, the session ends (L-043).
  * So that no later answer overtakes it, the session's next fetch waits until it has been recalled (L-057).
  *
+ * A large answer travels in parts, one for each turn of the loop, if the fetch says that its gateway takes them. Whatever
+ * else concerns that fetch first sends the remaining parts, so nothing overtakes the answer.
+ *
  * Invariant: a client that is held is answered when its answer comes, when the other gateway goes, or when it has taken
  * too long, whatever comes first.
  */
@@ -14,11 +17,14 @@
 
 #include <stdlib.h>
 
+#include "base/blob.h"
 #include "base/slots.h"
+#include "base/text.h"
 #include "codec/term.h"
 #include "edge/upgrade.h"
 
-enum { UNDER_WAY_MAX = 1 << 20, PATH_LEN_MAX = 255, GATEWAYS_MAX = 1000 };
+enum { UNDER_WAY_MAX = 1 << 20, PATH_LEN_MAX = 255, GATEWAYS_MAX = 1000, PART_BYTES = 256 * 1024 };
+#define TAKES_PARTS "parts" /* the body of a FETCH, which gateways of 0.2.0 ignore */
 #define LOOK_AGAIN_US UINT64_C(5000000)
 #define WITHDRAW_US UINT64_C(3000000) /* for the session's gateway to confirm that a fetch is withdrawn */
 
@@ -42,6 +48,7 @@ struct sent_request {
     bool is_recall; /* It has no client: see poll_far_recall(). */
     struct poll_token token;
     struct timer timer;
+    struct buf parts; /* of the answer */
     char path[PATH_LEN_MAX + 1];
 };
 
@@ -51,6 +58,10 @@ struct far_request {
     struct poll_token token;
     struct buf body;
     bool answered;
+    struct poll_forwards *f;
+    struct blob *large; /* This answer is being sent in parts, */
+    size_t sent;        /* of which so many bytes have gone. */
+    struct timer timer;
     size_t from_len;
     char from[];
 };
@@ -65,9 +76,9 @@ struct poll_forwards {
     bool leaving;
 };
 
-enum message_kind { FETCH, SEND_LINES, SEND_FRAME, GONE, ANSWER, MESSAGES, RECALL, MESSAGE_KINDS };
+enum message_kind { FETCH, SEND_LINES, SEND_FRAME, GONE, ANSWER, MESSAGES, RECALL, PART, MESSAGE_KINDS };
 static const char *const kind_names[MESSAGE_KINDS] = {"fetch",  "lines",    "frame", "gone",
-                                                      "answer", "messages", "recall"};
+                                                      "answer", "messages", "recall", "part"};
 
 struct message {
     enum message_kind kind;
@@ -131,6 +142,7 @@ static void sent_free(struct sent_request *q)
 {
     slots_remove(&q->f->sent, q->self);
     timer_disarm(q->f->o.timers, &q->timer);
+    buf_fini(&q->parts);
     free(q);
 }
 
@@ -215,23 +227,36 @@ static void on_answer(struct poll_forwards *f, const struct message *m, struct s
     static const char good[] = "{\"status\":2"; /* 200 and 204, as http_poll_answer() has it */
     if (!q || q->answered || !slice_eq(name_of(q->to), node))
         return;
+    if (m->kind == PART || q->parts.len || !buf_ok(&q->parts))
+        buf_add_slice(&q->parts, m->body);
+    if (m->kind == PART)
+        return;
     if (q->is_recall) {
         end_recall(q, false);
         return;
     }
+    res.large = q->parts.len ? blob_take(&q->parts) : NULL;
+    if (!res.large && (q->parts.len || !buf_ok(&q->parts))) {
+        on_late(&q->timer);
+        return;
+    }
+    struct slice body = res.large ? res.large->bytes : m->body;
     if (q->withdrawn && m->kind == ANSWER) {
+        blob_unref(res.large);
         send_away(q);
         return;
     }
     http_poll_answer(&res, 200);
     buf_reset(&res.body);
-    buf_add_slice(&res.body, m->body);
-    res.keep = !q->withdrawn && m->body.len > sizeof(good) && memcmp(m->body.ptr, good, sizeof(good) - 1) == 0;
+    if (!res.large)
+        buf_add_slice(&res.body, body);
+    res.keep = !q->withdrawn && body.len > sizeof(good) && memcmp(body.ptr, good, sizeof(good) - 1) == 0;
     q->answered = true;
     http_server_release(*f->o.http, q->client, &res);
     q = slots_get(&f->sent, m->ref); /* it is free if the client has gone */
     if (q)
         look_again(q);
+    blob_unref(res.large);
     buf_fini(&res.headers);
     buf_fini(&res.body);
 }
@@ -299,7 +324,7 @@ bool poll_forward(struct poll_forwards *f, enum poll_kind kind, struct slice pat
     struct sent_request *q = known ? sent_new(f, kind, path, token) : NULL;
     if (!q)
         return false;
-    if (!tell_about(q, as[kind], path, http_server_body(http))) {
+    if (!tell_about(q, as[kind], path, kind == POLL_FETCHES ? SLICE_LIT(TAKES_PARTS) : http_server_body(http))) {
         sent_free(q);
         return false;
     }
@@ -356,9 +381,39 @@ static struct far_request *far_get(const struct poll_forwards *f, handle_t far)
     return slots_get(&f->far, far & ~((handle_t)1 << 31));
 }
 
+/* Sends the next part of a large answer. If the link takes none, the other gateway gives up, and the session ends. */
+static void send_part(struct far_request *q)
+{
+    struct slice rest = slice_drop(q->large->bytes, q->sent);
+    bool last = rest.len <= PART_BYTES;
+    const struct message m = {
+        .kind = last ? MESSAGES : PART, .ref = q->ref, .body = slice_make(rest.ptr, last ? rest.len : PART_BYTES)};
+    q->sent += m.body.len;
+    if (tell(q->f, slice_make(q->from, q->from_len), &m) && !last)
+        return;
+    timer_disarm(q->f->o.timers, &q->timer);
+    blob_unref(q->large);
+    q->large = NULL;
+}
+
+static void send_all_parts(struct far_request *q)
+{
+    while (q && q->large)
+        send_part(q);
+}
+
+static void on_next_part(struct timer *t)
+{
+    struct far_request *q = container_of(t, struct far_request, timer);
+    send_part(q);
+    if (q->large && timer_arm_in(q->f->o.timers, t, 1) != BG_OK)
+        send_all_parts(q);
+}
+
 void poll_far_forget(struct poll_forwards *f, handle_t far)
 {
     struct far_request *q = slots_remove(&f->far, far & ~((handle_t)1 << 31));
+    send_all_parts(q);
     if (q)
         buf_fini(&q->body);
     free(q);
@@ -371,6 +426,8 @@ static handle_t far_new(struct poll_forwards *f, const struct message *m, const 
     struct far_request *q = calloc(1, sizeof(*q) + node.len);
     if (!q)
         return HANDLE_NONE;
+    q->f = f;
+    q->timer.fn = on_next_part;
     q->ref = m->ref;
     q->token = *token;
     q->from_len = node.len;
@@ -390,14 +447,20 @@ void poll_far_answer(struct poll_forwards *f, handle_t far, const struct http_re
     struct far_request *q = far_get(f, far);
     if (!q)
         return;
-    const struct message m = {.kind = res->give_back ? MESSAGES : ANSWER, .ref = q->ref, .body = buf_slice(&res->body)};
+    struct slice body = res->large ? res->large->bytes : buf_slice(&res->body);
+    const struct message m = {.kind = res->give_back ? MESSAGES : ANSWER, .ref = q->ref, .body = body};
     struct poll_token token = q->token;
-    bool told = tell(f, slice_make(q->from, q->from_len), &m);
     q->answered = true;
+    if (res->large && res->give_back && slice_is(buf_slice(&q->body), TAKES_PARTS)) {
+        q->large = blob_keep(res->large, &body);
+        on_next_part(&q->timer);
+        return;
+    }
+    bool told = tell(f, slice_make(q->from, q->from_len), &m);
     if (!told || !res->give_back)
         poll_far_forget(f, far);
     if (!told && res->give_back)
-        f->o.gone(f->o.ctx, &token, HANDLE_NONE, buf_slice(&res->body));
+        f->o.gone(f->o.ctx, &token, HANDLE_NONE, body);
 }
 
 struct slice poll_far_body(const struct poll_forwards *f, handle_t far)
@@ -426,15 +489,18 @@ bool poll_far_recall(struct poll_forwards *f, handle_t far)
     return false;
 }
 
-/* The unanswered request of that gateway with that reference. */
+/* The unanswered request of that gateway with that reference. An answered one has all its parts sent. */
 static handle_t far_find(const struct poll_forwards *f, struct slice node, uint64_t ref)
 {
     uint32_t pos = 0;
     handle_t h;
-    const struct far_request *q;
-    while ((q = slots_next(&f->far, &pos, &h)) != NULL)
-        if (q->ref == ref && !q->answered && slice_eq(slice_make(q->from, q->from_len), node))
+    for (struct far_request *q; (q = slots_next(&f->far, &pos, &h));) {
+        if (q->ref != ref || !slice_eq(slice_make(q->from, q->from_len), node))
+            continue;
+        if (!q->answered)
             return mark(h);
+        send_all_parts(q);
+    }
     return HANDLE_NONE;
 }
 
@@ -448,7 +514,7 @@ void poll_forwards_hear(struct poll_forwards *f, struct slice node, struct slice
     struct poll_token token;
     if (read_message(term, &m) != BG_OK)
         return;
-    if (m.kind == ANSWER || m.kind == MESSAGES) {
+    if (m.kind == ANSWER || m.kind == MESSAGES || m.kind == PART) {
         on_answer(f, &m, node);
         return;
     }
@@ -530,6 +596,7 @@ void poll_forwards_free(struct poll_forwards *f)
         free(container_of(it, struct gateway_known, node));
     for (struct sent_request *q; (q = slots_next(&f->sent, &pos, NULL));)
         sent_free(q);
+    f->o.tell = NULL;
     for (pos = 0; slots_next(&f->far, &pos, &h);)
         poll_far_forget(f, h);
     slots_fini(&f->sent);
