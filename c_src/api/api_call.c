@@ -39,19 +39,20 @@ void api_call_send(struct api_call *c)
 
 /* ---- the outcome ---- */
 
-/* A request that has not run frees its key, so that the next try runs. */
-static void settle_key(struct api_call *c, const struct api_outcome *outcome)
+/* A request that has not run frees its key, so that the next try runs. Returns false if it must be called again. */
+static bool settle_key(struct api_call *c, const struct api_outcome *outcome)
 {
     struct api *api = api_of(c);
     bool may_have_run = outcome->code < API_INVALID || outcome->code >= API_INTERNAL;
     if (outcome->can_retry || !may_have_run)
         idempotency_forget(&api->keys, &c->key);
-    else
-        idempotency_finish(&api->keys, &c->key, api->o.timers->now_us, (uint8_t)outcome->code, outcome->json);
+    else if (!idempotency_finish(&api->keys, &c->key, api->o.timers->now_us, (uint8_t)outcome->code, outcome->json))
+        return false;
     c->key.name = 0;
+    return true;
 }
 
-void api_call_set_outcome(struct api_call *c, enum api_code code, bool can_retry)
+static void set_outcome(struct api_call *c, enum api_code code, bool can_retry)
 {
     if (!c->large && code == API_OK && c->result.len >= LARGE_BYTES)
         c->large = blob_take(&c->result);
@@ -78,7 +79,7 @@ static void take_collected(struct api_call *c)
     buf_fini(&c->result);
     c->result = c->collected;
     buf_init(&c->collected, 0);
-    api_call_set_outcome(c, API_OK, false);
+    set_outcome(c, API_OK, false);
 }
 
 /* ---- what the pipeline says ---- */
@@ -156,7 +157,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
         c->state = CALL_RESPONDED;
     if (resp->error.ptr) {
         buf_reset(&c->result);
-        api_call_set_outcome(c, api_take_error(resp, &c->result), resp->can_retry);
+        set_outcome(c, api_take_error(resp, &c->result), resp->can_retry);
         if (resp->failure == FAILURE_ARGUMENTS && resp->code == API_OK)
             c->state = CALL_BAD_ARGUMENTS;
         return BG_OK;
@@ -172,7 +173,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
         c->large = blob_keep(resp->large, &json);
     int rc = c->large ? BG_OK : put_value(&c->result, resp->result_term, json, structs);
     if (rc == BG_OK)
-        api_call_set_outcome(c, API_OK, false);
+        set_outcome(c, API_OK, false);
     return rc;
 }
 
@@ -186,7 +187,7 @@ static void on_reply(void *owner, bool ok, struct slice text)
     if (!ok && c->state == CALL_BAD_ARGUMENTS) {
         buf_reset(&c->result);
         buf_add_slice(&c->result, text);
-        api_call_set_outcome(c, API_INVALID, false);
+        set_outcome(c, API_INVALID, false);
     }
     if (c->state == CALL_DETACHED)
         api_call_send(c);
@@ -350,8 +351,9 @@ static void call_free(struct api_call *c)
     struct api *api = api_of(c);
     if (c->run != HANDLE_NONE)
         executor_cancel(api->o.executor, c->run);
-    if (c->key.name)
-        settle_key(c, &(struct api_outcome){API_UNAVAILABLE, false, SLICE_LIT(unavailable)});
+    const struct api_outcome lost = {API_UNAVAILABLE, false, SLICE_LIT(unavailable)};
+    while (c->key.name && c->state != CALL_REPLAYING)
+        settle_key(c, c->large ? &c->outcome : &lost);
     if (c->quota)
         lasting_give(&api->collected, c->asker->id, c->quota);
     if (c->format->release)
@@ -403,6 +405,28 @@ static void send_piece(struct api_call *c)
     c->text = NULL;
 }
 
+static void replay_piece(struct api_call *c)
+{
+    uint8_t code = 0;
+    enum idempotency_state state = idempotency_read_on(&api_of(c)->keys, &c->key, &code, &c->result);
+    if (state == IDEMPOTENCY_MORE)
+        return;
+    c->key.name = 0;
+    if (state == IDEMPOTENCY_ANSWERED)
+        set_outcome(c, (enum api_code)code, false);
+    else
+        api_call_end(c, API_CONFLICT, "\"this request has run, but its answer is no longer kept\"");
+}
+
+/* Has the call looked at again after that time. Returns false, and drops the client, if that cannot be. */
+static bool step_again(struct api_call *c, uint64_t after_us)
+{
+    bool armed = timer_arm_in(api_of(c)->o.timers, &c->step, after_us) == BG_OK;
+    if (!armed)
+        drop_client(c);
+    return armed;
+}
+
 /* Does the next step of what takes several turns of the loop. Returns false if none is left. A request is not accepted
  * while its node is being connected to, since that may fail. */
 static bool take_step(struct api_call *c)
@@ -412,6 +436,8 @@ static bool take_step(struct api_call *c)
     bool sends = c->text && c->is_stream && c->format->item;
     if (sends) {
         send_piece(c);
+    } else if (c->state == CALL_REPLAYING) {
+        replay_piece(c);
     } else if (c->item || (c->large && c->format->result && c->state == CALL_ENDED)) {
         c->state = c->item ? c->state : CALL_FORMATTED;
         api_large_format(c);
@@ -421,9 +447,7 @@ static bool take_step(struct api_call *c)
     }
     bool waits =
         connecting || (sends && http_server_stream_unsent(api->server, c->client)); /* on_drained() is sooner. */
-    if (timer_arm_in(api->o.timers, &c->step, waits ? LINK_LOOK_US : 1) != BG_OK)
-        drop_client(c);
-    return c->client != HANDLE_NONE;
+    return step_again(c, waits ? LINK_LOOK_US : 1);
 }
 
 static void flush_call(struct api_call *c)
@@ -439,13 +463,14 @@ static void flush_call(struct api_call *c)
         return;
     bool goes_on = c->state == CALL_DETACHED;
     const struct api_outcome *outcome = goes_on ? &accepted : api_call_has_ended(c) ? &c->outcome : NULL;
-    if (outcome && c->key.name)
-        settle_key(c, outcome);
+    while (outcome && c->key.name && !settle_key(c, outcome))
+        if (step_again(c, 1))
+            return;
     if (outcome && c->client != HANDLE_NONE)
         send_outcome(c, outcome);
     else if (c->client != HANDLE_NONE && c->out.len)
         send_items(c);
-    if (c->client == HANDLE_NONE && !goes_on && !c->key.name)
+    if (c->client == HANDLE_NONE && !goes_on && (!c->key.name || c->state == CALL_REPLAYING))
         call_free(c);
 }
 
@@ -519,6 +544,24 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
     gather_asked(api->o.gather, handle_index(c->client));
     arm_timer(c);
     return c;
+}
+
+void api_call_replay(const struct api_visit *v, const struct api_order *order, uint8_t code, struct buf *kept,
+                     bool more)
+{
+    buf_puts(&v->res->headers, "idempotent-replayed: true\r\n");
+    struct api_call *c = api_call_open(v, order);
+    if (!c)
+        return;
+    c->result = *kept;
+    buf_init(kept, 0);
+    if (!more) {
+        set_outcome(c, (enum api_code)code, false);
+        return;
+    }
+    c->key = *order->key;
+    c->state = CALL_REPLAYING;
+    api_call_send(c);
 }
 
 /* An argument that must equal the user (E-052) is filled in when the caller leaves it out. */

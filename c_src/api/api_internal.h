@@ -148,6 +148,7 @@ struct api_order {
 enum api_call_state {
     CALL_STARTED,
     CALL_RESPONDED,     /* The pipeline has given a Response that is no outcome, and its reply follows. */
+    CALL_REPLAYING,     /* A large kept answer is being read. */
     CALL_RUNNING,       /* The reply has come, and the client waits for items or the outcome. */
     CALL_DETACHED,      /* The reply has come, and the client gets 202 while the function runs on. */
     CALL_ENDED,         /* From here on there is an outcome. */
@@ -181,7 +182,7 @@ struct api_call {
     uint32_t items;
     bool may_detach, is_stream;
     bool is_open;               /* The head of a streamed response has been sent. */
-    struct idempotency_key key; /* Its name is 0 unless it is entered as running. */
+    struct idempotency_key key; /* Its name is 0 unless it is entered as running, or is being replayed. */
     struct slice id, headers;
     struct session who;
     struct slice roles[]; /* The texts follow. */
@@ -201,8 +202,9 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
 void api_call_send(struct api_call *c);
 /* Gives the call its outcome, unless it has one, and has that sent. message is a JSON string. */
 void api_call_end(struct api_call *c, enum api_code code, const char *message);
-/* Gives the call its outcome from the JSON in c->large, or else in c->result, and has that sent. */
-void api_call_set_outcome(struct api_call *c, enum api_code code, bool can_retry);
+/* Answers with what was kept for order->key, and takes the buffer. more says that it has only the first part. */
+void api_call_replay(const struct api_visit *v, const struct api_order *order, uint8_t code, struct buf *kept,
+                     bool more);
 /* Adds an item to the collected ones and to out, as far as the format wants either. */
 void api_call_put_item(struct api_call *c, struct slice json, struct buf *out);
 /* Tells whether the outcome ends a streamed response, and is not a whole one. */

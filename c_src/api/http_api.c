@@ -82,19 +82,6 @@ static const struct api_format get_lines = {
 
 /* ---- Idempotency-Key ---- */
 
-/* The call sends a large answer without a further copy. */
-static void replay(const struct api_visit *v, const struct api_order *order, uint8_t code, struct buf *kept)
-{
-    metric_inc(v->endpoint->api->o.metrics, METRIC_API_REPLAYS);
-    buf_puts(&v->res->headers, "idempotent-replayed: true\r\n");
-    struct api_call *c = api_call_open(v, order);
-    if (!c)
-        return;
-    c->result = *kept;
-    buf_init(kept, 0);
-    api_call_set_outcome(c, (enum api_code)code, false);
-}
-
 /* An answer may depend on the claims and assigns that the function is told, so it is replayed only for the same. */
 static bool add_caller(const struct api_visit *v, struct idempotency_key *key)
 {
@@ -142,12 +129,12 @@ static bool enter_key(const struct api_visit *v, const struct api_order *order, 
     if (!add_caller(v, key))
         return api_refuse(v, API_UNAVAILABLE, failure_rows[FAILURE_UNAVAILABLE].text);
     enum idempotency_state state = idempotency_begin(&api->keys, key, api->o.timers->now_us, &code, &kept);
-    if (state == IDEMPOTENCY_ANSWERED && buf_ok(&kept)) {
-        replay(v, order, code, &kept);
+    if (state == IDEMPOTENCY_ANSWERED || state == IDEMPOTENCY_MORE) {
+        metric_inc(api->o.metrics, METRIC_API_REPLAYS);
+        api_call_replay(v, order, code, &kept, state == IDEMPOTENCY_MORE);
     } else if (state != IDEMPOTENCY_NEW) {
-        const struct api_outcome *refusal = &refusals[buf_ok(&kept) ? state : IDEMPOTENCY_FULL];
-        api_count_refusal(api, v, refusal->code, "the Idempotency-Key is in use, or cannot be kept");
-        api_put_outcome(v->endpoint, refusal, v->id, v->res);
+        api_count_refusal(api, v, refusals[state].code, "the Idempotency-Key is in use, or cannot be kept");
+        api_put_outcome(v->endpoint, &refusals[state], v->id, v->res);
     }
     buf_fini(&kept);
     return state == IDEMPOTENCY_NEW;

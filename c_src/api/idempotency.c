@@ -8,11 +8,12 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "base/text.h"
 #include "json_hash.h"
 
 enum { REQUEST, ANSWERED, LENGTH }; /* the state of a key */
 enum { HELD };                      /* the state of an owner: the sum of its charges, in bytes */
+
+enum { PIECE = 1024 * 1024 }; /* So much of an answer is copied at a time. It is a number of whole words. */
 
 /* A charge is one word: the millisecond at which it ends, and below it a number of units. */
 enum { UNIT_BYTES = 64, UNIT_BITS = 24 };
@@ -117,18 +118,30 @@ static enum idempotency_state recall(const struct idempotency *s, const struct s
         return is_abandoned(r) ? IDEMPOTENCY_ABANDONED : IDEMPOTENCY_RUNNING;
     if (!r->state[LENGTH])
         return IDEMPOTENCY_NOT_KEPT;
-    uint8_t *to = buf_reserve(answer, r->state[LENGTH]);
-    if (to) {
-        shared_table_read(s->table, r, to, r->state[LENGTH]);
-        *code = to[0];
-        memmove(to, to + 1, r->state[LENGTH] - 1);
-        answer->len += r->state[LENGTH] - 1;
-    }
-    return IDEMPOTENCY_ANSWERED;
+    size_t rest = r->state[LENGTH] - 1 - answer->len, n = rest < PIECE ? rest : PIECE;
+    uint8_t *to = buf_reserve(answer, rest + 1);
+    if (!to)
+        return IDEMPOTENCY_FULL;
+    shared_table_read(s->table, r, 0, code, 1);
+    shared_table_read(s->table, r, 1 + answer->len, to, n);
+    answer->len += n;
+    return n < rest ? IDEMPOTENCY_MORE : IDEMPOTENCY_ANSWERED;
 }
 
-enum idempotency_state idempotency_begin(const struct idempotency *s, const struct idempotency_key *key,
-                                         uint64_t now_us, uint8_t *code, struct buf *answer)
+enum idempotency_state idempotency_read_on(const struct idempotency *s, const struct idempotency_key *key,
+                                           uint8_t *code, struct buf *answer)
+{
+    if (!shared_table_lock(s->table))
+        return IDEMPOTENCY_FULL;
+    const struct shared_record *r = shared_table_find(s->table, key->name);
+    bool is_there = r && r->state[ANSWERED] && r->expires_us == key->expires_us;
+    enum idempotency_state state = is_there ? recall(s, r, key, code, answer) : IDEMPOTENCY_FULL;
+    shared_table_unlock(s->table);
+    return state;
+}
+
+enum idempotency_state idempotency_begin(const struct idempotency *s, struct idempotency_key *key, uint64_t now_us,
+                                         uint8_t *code, struct buf *answer)
 {
     enum idempotency_state state = IDEMPOTENCY_FULL;
     if (!shared_table_lock(s->table))
@@ -139,6 +152,7 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, const stru
         r = NULL;
     }
     if (r) {
+        key->expires_us = r->expires_us;
         state = recall(s, r, key, code, answer);
     } else if (fits(s, key->owner, shared_table_cost(NULL, 1), now_us)) {
         r = shared_table_add(s->table, key->name);
@@ -159,28 +173,42 @@ static struct shared_record *find_running(const struct idempotency *s, const str
     return r && r->state[REQUEST] == key->request && !r->state[ANSWERED] ? r : NULL;
 }
 
-/* Without the lock the key stays running, which never lets a request run twice. */
-void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
-                        struct slice answer)
+/* The table appends whole words, so the code goes together with the first bytes. The owner is charged at once. */
+static bool begin_answer(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
+                         struct slice answer)
 {
-    uint8_t word[8] = {code}; /* The table appends whole words. */
-    size_t first = answer.len < sizeof(word) - 1 ? answer.len : sizeof(word) - 1;
-    if (first)
-        memcpy(word + 1, answer.ptr, first);
-    if (!shared_table_lock(s->table))
-        return;
+    uint8_t word[8] = {code};
     bool has_room = fits(s, key->owner, shared_table_cost(NULL, 1 + answer.len), now_us);
     struct shared_record *r = find_running(s, key);
-    if (r) {
-        has_room = has_room && shared_table_append(s->table, r, slice_make(word, 1 + first)) &&
-                   (first == answer.len || shared_table_append(s->table, r, slice_drop(answer, first)));
-        size_t kept = has_room ? 1 + answer.len : 0;
-        r->state[LENGTH] = kept;
+    if (answer.len)
+        memcpy(word + 1, answer.ptr, answer.len < sizeof(word) ? answer.len : sizeof(word) - 1);
+    has_room = has_room && r && shared_table_append(s->table, r, slice_make(word, sizeof(word)));
+    if (r)
+        charge(s, key->owner, shared_table_cost(NULL, has_room ? 1 + answer.len : 0), now_us);
+    return has_room;
+}
+
+/* Without the lock the key stays running, which never lets a request run twice. The queue says how far it has come. */
+bool idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
+                        struct slice answer)
+{
+    if (!shared_table_lock(s->table))
+        return true;
+    struct shared_record *r = find_running(s, key);
+    bool has_room = r && (r->length > 0 || begin_answer(s, key, now_us, code, answer));
+    r = find_running(s, key);
+    size_t done = r && has_room ? (size_t)r->length * sizeof(uint64_t) - 1 : answer.len;
+    size_t rest = done < answer.len ? answer.len - done : 0;
+    if (rest)
+        has_room = shared_table_append(s->table, r, slice_make(answer.ptr + done, rest < PIECE ? rest : PIECE));
+    bool finished = !has_room || rest <= PIECE;
+    if (r && finished) {
+        r->state[LENGTH] = has_room ? 1 + answer.len : 0;
         r->state[ANSWERED] = key->value ? key->value : 1;
         r->expires_us = now_us + s->ttl_us;
-        charge(s, key->owner, shared_table_cost(NULL, kept), now_us);
     }
     shared_table_unlock(s->table);
+    return finished;
 }
 
 void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key)

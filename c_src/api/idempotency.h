@@ -19,9 +19,10 @@ struct idempotency {
 /* These are hashes under the table's secret. */
 struct idempotency_key {
     uint64_t owner;
-    uint64_t name;    /* This covers the owner too, */
-    uint64_t request; /* and this covers both, independently: an answer is found by 128 bits. */
-    uint64_t value;   /* This is like request, but the same for each spelling of the body; 0 without by_value. */
+    uint64_t name;       /* This covers the owner too, */
+    uint64_t request;    /* and this covers both, independently: an answer is found by 128 bits. */
+    uint64_t value;      /* This is like request, but the same for each spelling of the body; 0 without by_value. */
+    uint64_t expires_us; /* It tells the answer that is being read from a later one. */
 };
 
 enum idempotency_state {
@@ -30,7 +31,8 @@ enum idempotency_state {
     IDEMPOTENCY_ABANDONED, /* Its worker has ended before the answer, so the outcome is unknown. */
     IDEMPOTENCY_MISMATCH,  /* The key was used for another request. */
     IDEMPOTENCY_FULL,      /* The owner has its share of the memory, or the table cannot be locked. */
-    IDEMPOTENCY_ANSWERED,  /* The answer has been appended, unless the buffer has failed. */
+    IDEMPOTENCY_ANSWERED,  /* The whole answer is in the buffer. */
+    IDEMPOTENCY_MORE,      /* A part of it is, and idempotency_read_on() adds the next. */
     IDEMPOTENCY_NOT_KEPT   /* The request has run, but its answer found no room. */
 };
 
@@ -46,11 +48,15 @@ struct idempotency_texts {
 struct idempotency_key idempotency_key_make(const struct idempotency *s, const struct idempotency_texts *texts);
 /* Makes these bytes a part of the request that the key stands for. */
 void idempotency_key_add(const struct idempotency *s, struct idempotency_key *key, struct slice bytes);
-/* Looks the key up, and enters it as running if it is new. */
-enum idempotency_state idempotency_begin(const struct idempotency *s, const struct idempotency_key *key,
-                                         uint64_t now_us, uint8_t *code, struct buf *answer);
-/* Keeps the answer of a running key and its code for ttl_us, if they fit. */
-void idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
+/* Looks the key up, and enters it as running if it is new. answer must be empty. */
+enum idempotency_state idempotency_begin(const struct idempotency *s, struct idempotency_key *key, uint64_t now_us,
+                                         uint8_t *code, struct buf *answer);
+/* Reads on after IDEMPOTENCY_MORE. IDEMPOTENCY_FULL says that the answer has expired or cannot be read. */
+enum idempotency_state idempotency_read_on(const struct idempotency *s, const struct idempotency_key *key,
+                                           uint8_t *code, struct buf *answer);
+/* Keeps the answer of a running key and its code for ttl_us, if they fit. Returns false if a large one is only partly
+ * copied: the caller then repeats the call in a later turn of the loop. */
+bool idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
                         struct slice answer);
 /* Frees a running key whose request has had no effect. */
 void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key);

@@ -71,7 +71,7 @@ int shared_journal_read(struct shared_journal *j, uint64_t *number, uint64_t las
             continue;
         uint8_t *to = buf_reserve(out, r->state[LENGTH]);
         if (to) {
-            shared_table_read(j->table, r, to, r->state[LENGTH]);
+            shared_table_read(j->table, r, 0, to, r->state[LENGTH]);
             out->len += r->state[LENGTH];
             rc = BG_OK;
         }

@@ -298,15 +298,17 @@ uint64_t *shared_table_word(const struct shared_table *t, const struct shared_re
     return &p->word[index];
 }
 
-void shared_table_read(const struct shared_table *t, const struct shared_record *r, void *to, size_t size)
+void shared_table_read(const struct shared_table *t, const struct shared_record *r, size_t offset, void *to,
+                       size_t size)
 {
+    const size_t piece_bytes = WORDS * sizeof(uint64_t);
     uint32_t at = r->head;
-    uint32_t word = r->skip;
-    assert_always(words_for(size) <= r->length);
-    for (size_t done = 0; done < size; at = piece_at(t, at)->next, word = 0) {
-        size_t room = (WORDS - word) * sizeof(uint64_t);
-        size_t n = size - done < room ? size - done : room;
-        memcpy((char *)to + done, &piece_at(t, at)->word[word], n);
+    assert_always(words_for(offset + size) <= r->length);
+    for (offset += r->skip * sizeof(uint64_t); size && offset >= piece_bytes; offset -= piece_bytes)
+        at = piece_at(t, at)->next;
+    for (size_t done = 0; done < size; at = piece_at(t, at)->next, offset = 0) {
+        size_t n = size - done < piece_bytes - offset ? size - done : piece_bytes - offset;
+        memcpy((char *)to + done, (const char *)piece_at(t, at)->word + offset, n);
         done += n;
     }
 }

@@ -53,8 +53,9 @@ bool shared_table_append(struct shared_table *t, struct shared_record *r, struct
 void shared_table_pop(struct shared_table *t, struct shared_record *r);
 /* The word at an index below r->length, which the caller may change. The time grows with the index. */
 uint64_t *shared_table_word(const struct shared_table *t, const struct shared_record *r, uint32_t index);
-/* Copies the first size bytes of the queue, which must have as many. */
-void shared_table_read(const struct shared_table *t, const struct shared_record *r, void *to, size_t size);
+/* Copies size bytes of the queue, which must have as many behind the offset. The time grows with the offset. */
+void shared_table_read(const struct shared_table *t, const struct shared_record *r, size_t offset, void *to,
+                       size_t size);
 
 /* The free bytes that appending size bytes to r takes. If r is NULL, adding the record is included. */
 size_t shared_table_cost(const struct shared_record *r, size_t size);

@@ -100,6 +100,8 @@ async function main(run) {
   await svc.run(`TestPubSub.start(); ${SERVICE}; :ok`, 60000);
   const gateway = await run.gateway(settings(port, certs.leaf("bench", ca)));
   await gateway.waitLine(/is a member of PubSub/);
+  const other = await run.gateway(settings(await freePort(), certs.leaf("other", ca)), { name: "other" });
+  await other.waitLine(/found another gateway/);
   const ways = {
     plain: () => open(`ws://127.0.0.1:${gateway.port}`, { perMessageDeflate: false }),
     compressed: () => open(`ws://127.0.0.1:${gateway.port}`, { perMessageDeflate: true }),
@@ -117,6 +119,7 @@ async function main(run) {
         return [["/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }]];
       }),
     "long polling": async () => (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0")).join(),
+    "forwarded poll": async () => (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0", { through: [other] })).join(),
   };
   console.log("large: the longest turn of the loop in milliseconds (budget 20)");
   for (const [what, act] of Object.entries(await cases(svc))) {

@@ -50,7 +50,7 @@ static struct head head_of(const struct holdings *h, const struct shared_record 
 {
     struct head head = {0};
     if (r && r->length * sizeof(uint64_t) >= sizeof(head))
-        shared_table_read(h->table, r, &head, sizeof(head));
+        shared_table_read(h->table, r, 0, &head, sizeof(head));
     return head;
 }
 
@@ -143,7 +143,7 @@ static void take_copy(struct holdings *h, const struct holding *it)
     size_t bytes = (size_t)head.bytes;
     uint8_t *room = bytes ? buf_reserve(&copy, sizeof(struct head) + bytes) : NULL;
     if (room)
-        shared_table_read(h->table, r, room, sizeof(struct head) + bytes);
+        shared_table_read(h->table, r, 0, room, sizeof(struct head) + bytes);
     shared_table_unlock(h->table);
     if (room)
         it->kind->restore(h->s, it->index, slice_make(room + sizeof(struct head), bytes), head.obtained_us);

@@ -228,9 +228,21 @@ it("lets a large item wait for a slow reader, and forgets it when the reader lea
 });
 
 it("repeats a large answer for its Idempotency-Key", async () => {
-  const call = () => http("/api/user_service/rows", { n: N }, { "idempotency-key": "large" });
+  const call = () => http("/api/user_service/rows", { n: 9 * N }, { "idempotency-key": "large" });
   const [first, second] = [await call(), await call()];
-  assert.deepEqual([first.json, second.json, second.headers["idempotent-replayed"]], [rows(N), rows(N), "true"]);
+  assert.deepEqual([first.json, second.json, second.headers["idempotent-replayed"]], [rows(9 * N), rows(9 * N), "true"]);
+});
+
+it("passes large answers to polls that come through another gateway (L-058)", async () => {
+  const [at, through] = [gateway, [held.answers]];
+  held.answers.release();
+  await through[0].waitLine(/found another gateway.*beamgate@/);
+  const client = await (await PollConn.open(at, "user_id=u6&vsn=2.0.0", { through })).join();
+  for (const n of [9 * N, 1, 2 * N]) {
+    send(client, "rows", n);
+    assert.deepEqual((await frames(client, 2))[0][4].result, rows(n));
+  }
+  client.terminate();
 });
 
 it("has the node encode structs, and shows the result to the after hook", async () => {

@@ -50,14 +50,14 @@ static struct idempotency_key key_of(int worker, const char *user, const char *k
 
 static enum idempotency_state ask(int worker, const char *user, const char *key, const char *args, uint64_t now_us)
 {
-    const struct idempotency_key k = key_of(worker, user, key, args);
+    struct idempotency_key k = key_of(worker, user, key, args);
     buf_reset(&answer);
     return idempotency_begin(&store[worker], &k, now_us, &code, &answer);
 }
 
 static void a_key_holds_in_another_worker_until_its_time_is_over(void **state)
 {
-    const struct idempotency_key key = key_of(0, "ann", "k", "{}");
+    struct idempotency_key key = key_of(0, "ann", "k", "{}");
     const uint64_t done_us = START_US + 3 * TTL_US;
     (void)state;
     assert_int_equal(ask(0, "ann", "k", "{}", START_US), IDEMPOTENCY_NEW);
@@ -80,7 +80,7 @@ static void bodies_can_be_compared_by_value(void **state)
         "{\"a\":1,\"b\":[1.5,{\"c\":\"x\",\"d\":[]}]}",   "{\"a\":1,\"b\":[1.5,{\"c\":\"x\"}],\"d\":{}}"};
     (void)state;
     store[0].by_value = true;
-    const struct idempotency_key key = key_of(0, "ann", "k", first);
+    struct idempotency_key key = key_of(0, "ann", "k", first);
     assert_int_equal(ask(0, "ann", "k", first, START_US), IDEMPOTENCY_NEW);
     assert_int_equal(ask(0, "ann", "k", same, START_US), IDEMPOTENCY_RUNNING);
     idempotency_finish(&store[0], &key, START_US, 7, SLICE_LIT("the answer"));
@@ -104,7 +104,7 @@ static void texts_do_not_run_into_each_other(void **state)
 {
     const struct idempotency_texts address = {
         .owner = SLICE_LIT("ann"), .key = SLICE_LIT("k"), .args = SLICE_LIT("{}")};
-    const struct idempotency_key key = idempotency_key_make(&store[0], &address);
+    struct idempotency_key key = idempotency_key_make(&store[0], &address);
     (void)state;
     assert_int_equal(ask(0, "ann", "k", "{}", START_US), IDEMPOTENCY_NEW);
     assert_int_equal(ask(0, "an", "nk", "{}", START_US), IDEMPOTENCY_NEW);
@@ -120,7 +120,7 @@ static unsigned fill(const char *user, uint64_t now_us)
     char name[32];
     for (unsigned n = 0;; n++, now_us += 1000) {
         snprintf(name, sizeof(name), "%llu", (unsigned long long)now_us);
-        const struct idempotency_key key = key_of(0, user, name, "{}");
+        struct idempotency_key key = key_of(0, user, name, "{}");
         if (ask(0, user, name, "{}", now_us) == IDEMPOTENCY_FULL)
             return n;
         idempotency_finish(&store[0], &key, now_us, 7, slice_make(text, sizeof(text)));

@@ -99,7 +99,8 @@ static void bytes_come_back_as_they_were_appended(void **state)
     struct shared_record *r = shared_table_add(table, 7);
     assert_true(shared_table_append(table, r, slice_make(text, 24)));
     assert_true(shared_table_append(table, r, slice_make(text + 24, sizeof(text) - 27)));
-    shared_table_read(table, r, back, sizeof(back));
+    shared_table_read(table, r, 0, back, 61);
+    shared_table_read(table, r, 61, back + 61, sizeof(back) - 61);
     assert_memory_equal(back, text, sizeof(text) - 3);
     assert_memory_equal(back + sizeof(text) - 3, "\0\0\0", 3);
     shared_table_clear(table);
