@@ -252,6 +252,8 @@ void mcp_tools_watch(struct api_call *c);
 
 /* Sets what the endpoint asks of tokens, and its challenge. */
 void mcp_oauth_init(struct api_endpoint *endpoint);
+/* Tells whether the metadata of the resource has that path. */
+bool mcp_is_metadata(const struct mcp_settings *m, struct slice path);
 /* Answers a request for the metadata of the resource. Returns false for any other request. */
 bool mcp_answer_metadata(const struct mcp_settings *m, const struct http_head *h, struct http_response *res);
 /* Answers a caller whose token was refused, with 401 or 403. Always returns false. */

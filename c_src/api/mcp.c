@@ -392,9 +392,15 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     return ROUTE_ANSWERED;
 }
 
+static bool is_metadata(void *ctx, const struct http_head *h)
+{
+    return mcp_is_metadata(&((const struct api_endpoint *)ctx)->api->o.config->mcp, h->path);
+}
+
 void mcp_start(struct api *api)
 {
-    const struct http_route route = {.handle = on_request, .max_body = max_body, .is_call = is_call};
+    const struct http_route route = {
+        .handle = on_request, .max_body = max_body, .is_call = is_call, .keeps = is_metadata};
     http_routes_add(edge_routes(api->o.edge), route, &api->mcp, false);
     mcp_oauth_init(&api->mcp);
     if (strcmp(api->o.config->mcp.tool_names, "dotted") == 0)

@@ -24,10 +24,15 @@ static void put_list(struct buf *out, const char *name, char *const *texts, uint
 }
 
 /* Clients look below the well-known path for the resource's own path, and then for none. */
+bool mcp_is_metadata(const struct mcp_settings *m, struct slice path)
+{
+    return m->resource &&
+           (http_path_is(path, well_known, resource_path(m->resource)) || http_path_is(path, well_known, ""));
+}
+
 bool mcp_answer_metadata(const struct mcp_settings *m, const struct http_head *h, struct http_response *res)
 {
-    if (!m->resource ||
-        !(http_path_is(h->path, well_known, resource_path(m->resource)) || http_path_is(h->path, well_known, "")))
+    if (!mcp_is_metadata(m, h->path))
         return false;
     buf_puts(&res->headers, "access-control-allow-origin: *\r\naccess-control-allow-headers: *\r\n");
     res->status = slice_is(h->method, "OPTIONS") ? 204 : 405;

@@ -106,7 +106,7 @@ static bool request_line_parse(struct slice line, struct http_head *h)
     return h->minor || slice_is(version, "HTTP/1.0");
 }
 
-static bool header_parse(struct slice line, struct http_header *out)
+bool http_header_parse(struct slice line, struct http_header *out)
 {
     if (!cut(line, ':', &out->name, &out->value) || !is_token(out->name))
         return false;
@@ -190,7 +190,7 @@ int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struc
         }
         if (h->headers_count == HTTP_HEADERS_MAX)
             return err_set(e, BG_ELIMIT, pos, "too many headers");
-        if (!header_parse(line, &h->headers[h->headers_count++]))
+        if (!http_header_parse(line, &h->headers[h->headers_count++]))
             return err_set(e, BG_EINVAL, pos, "malformed header");
     }
     return bytes.len - pos > HTTP_LINE_MAX ? err_set(e, BG_ELIMIT, pos, "header too long") : need_more(bytes, e);

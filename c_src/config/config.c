@@ -528,6 +528,23 @@ static void warn_of_application_options(const struct whole *w)
     }
 }
 
+/* Pages go to nodes as plain HTTP, which an operator who encrypts the links must know (U-007). */
+static void check_pages(const struct whole *w)
+{
+    for (uint32_t i = 0; i < w->c->applications_count; i++) {
+        const struct application_settings *a = &w->c->applications[i];
+        size_t line = line_at(w, "applications", i, "pages");
+        if (is_on(a->pages) && w->c->node.tls_certificate && !is_on(a->pages_plain))
+            config_error(w->report, w->name, line,
+                         "applications[%u]: pages would go to its nodes without TLS, although the links use it; set "
+                         "pages_plain to allow that",
+                         i);
+        if (is_on(a->pages) && is_on(w->c->console.enabled) && !a->port && !a->hosts_count)
+            config_warning(w->report, w->name, line,
+                           "applications[%u]: its pages hide the console, which is then only on the admin port", i);
+    }
+}
+
 /* The library's guide says that this list guards pushes, so whoever wrote one without push_config may rely on it. */
 static void warn_of_open_pushes(const struct whole *w)
 {
@@ -555,6 +572,7 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
         resolve_names(c);
         apply_deprecated_limits(c, &whole);
         warn_of_application_options(&whole);
+        check_pages(&whole);
         warn_of_open_pushes(&whole);
         check_whole(&whole);
     }

@@ -195,7 +195,7 @@ static unsigned on_identify(void *ctx, const struct http_head *h, struct client_
     const struct edge *ed = ctx;
     bool known = streamed || http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) ||
                  polls_application(ed, h) == GUEST_POLL_SESSION;
-    return entrance_identify(ed->entrance, h, from, known) ? 0 : 429;
+    return entrance_identify(ed->entrance, h, from, known, streamed) ? 0 : 429;
 }
 
 /* Only the media type counts, whatever its parameters are (L-046, L-047). */
@@ -231,6 +231,7 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     struct upgrade *up = &ed->upgrade;
     *up = (struct upgrade){.tls = from->tls, .admin = from->admin, .origin = origin};
     identity_init(&up->who);
+    up->may_be_page = ed->pages && !http_routes_keep(&ed->routes, h);
     up->config = up->admin ? NULL : poll_socket(&ed->paths, h->path);
     up->polls = up->config != NULL;
     if (!up->polls)
@@ -268,13 +269,18 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
     identity_fini(&up->who);
 }
 
-/* Until an application has told its paths, a socket that we do not know may be one of them. 503 lets a proxy try the
- * next gateway. */
-static enum route_result answer_unknown(struct edge *ed, const struct http_head *h, struct http_response *res)
+/* Until an application has told its paths, a socket that we do not know may be one of them. */
+static bool may_be_unknown_socket(const struct edge *ed, const struct http_head *h)
 {
     const struct guest_ops *guests = ed->paths.guests;
     struct slice last = http_path_last(h->path);
-    if (!guests || !(slice_is(last, "websocket") || slice_is(last, "longpoll")) || !guests->may_be_ours(guests->ctx))
+    return guests && (slice_is(last, "websocket") || slice_is(last, "longpoll")) && guests->may_be_ours(guests->ctx);
+}
+
+/* 503 lets a proxy try the next gateway. */
+static enum route_result answer_unknown(struct edge *ed, const struct http_head *h, struct http_response *res)
+{
+    if (!may_be_unknown_socket(ed, h))
         return ROUTE_NEXT;
     if (guests_delay(ed, h, NULL))
         return ROUTE_ANSWERED;
@@ -397,6 +403,30 @@ static bool route_explains(void *ctx, const struct http_head *h)
     return http_routes_is_call(&ed->routes, h);
 }
 
+/* Every upgrade and every poll goes as it does without pages (U-008). */
+static bool is_page(void *ctx, const struct http_head *h, const struct client_source *from)
+{
+    const struct edge *ed = ctx;
+    const struct socket_config *config;
+    return ed->pages && !from->admin && !http_header_has(h, "upgrade", "websocket") &&
+           !http_routes_keep(&ed->routes, h) && !is_socket_path(&ed->paths, h->path) && !may_be_unknown_socket(ed, h) &&
+           !ed->paths.guests->find(ed->paths.guests->ctx, h, from->local_port, &config) &&
+           ed->pages->takes(ed->pages->ctx, h, from->local_port);
+}
+
+static void on_page(void *ctx, const struct http_head *h, const struct client_source *from)
+{
+    const struct edge *ed = ctx;
+    ed->pages->begin(ed->pages->ctx, h, from);
+}
+
+struct page_means edge_set_pages(struct edge *ed, const struct page_ops *ops)
+{
+    ed->pages = ops;
+    entrance_expect_pages(ed->entrance);
+    return (struct page_means){ed->http, &ed->conns};
+}
+
 bool admission_start(struct edge *ed)
 {
     const struct edge_options *o = &ed->o;
@@ -413,6 +443,8 @@ bool admission_start(struct edge *ed)
         .strict = o->strict_http,
         .handlers = {.ctx = ed,
                      .identify = on_identify,
+                     .is_streamed = is_page,
+                     .streamed = on_page,
                      .body = route_body,
                      .explains = route_explains,
                      .request = route_request,

@@ -8,6 +8,7 @@
 #include "edge/guest.h"
 #include "edge/long_poll.h"
 #include "edge/origin_check.h"
+#include "edge/page_ops.h"
 #include "edge/phoenix_socket.h"
 #include "edge/yes_cache.h"
 #include "net/ws_server.h"
@@ -35,6 +36,7 @@ struct edge {
     struct connects *connects;
     struct origin_checks *origins;
     struct guests guests;
+    const struct page_ops *pages; /* This is NULL unless an application has `pages`. */
     struct upgrade upgrade;  /* It lasts from a request to on_upgrade(), which follows at once. */
     enum origin_word origin; /* This is the verdict on the request that is being resumed. */
     struct upgrade *decided; /* This is the caller that is being resumed after its connect function, */

@@ -28,6 +28,7 @@ struct entrance {
     struct preamble_step proxy;
     struct preamble_step tls;
     struct ip_address untrusted; /* the last that was told of, see tell_untrusted() */
+    bool has_pages;
 };
 
 static void refuse(const struct way *w, int fd, unsigned status)
@@ -108,6 +109,7 @@ static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
     struct client_source from;
     client_source_init(&from, peer, o->timers->now_us);
     from.admin = w->config->admin;
+    from.browses = w->entrance->has_pages && !from.admin;
     from.http2 = w->config->http2;
     from.local_port = listener_port(w->listener);
     if (!from.admin) {
@@ -232,20 +234,28 @@ static void tell_untrusted(struct entrance *en, const struct http_head *h, const
                 from->text, log_text(says));
 }
 
-bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known)
+bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known,
+                       bool is_page)
 {
     const struct entrance_options *o = &en->o;
+    bool moves = from->browses != is_page;
     if (from->admin)
         return true;
+    from->browses = is_page;
     if (!is_trusted(o, from)) {
         tell_untrusted(en, h, from);
-        if (!from->kept || known)
+        if (!moves && (!from->kept || known))
             return true;
         gate_leave(o->gate, from, o->timers->now_us);
-        return gate_enter(o->gate, from, o->timers->now_us);
+    } else {
+        client_source_forwarded(from, h, address_header(o), o->trusted, o->trusted_count);
     }
-    client_source_forwarded(from, h, address_header(o), o->trusted, o->trusted_count);
     return (known ? gate_return : gate_enter)(o->gate, from, o->timers->now_us);
+}
+
+void entrance_expect_pages(struct entrance *en)
+{
+    en->has_pages = true;
 }
 
 uint32_t entrance_count(const struct entrance *en)

@@ -71,3 +71,11 @@ bool http_routes_is_call(const struct http_routes *r, const struct http_head *h)
             return true;
     return false;
 }
+
+bool http_routes_keep(const struct http_routes *r, const struct http_head *h)
+{
+    for (uint32_t i = 0; i < r->count; i++)
+        if (r->entries[i].route.keeps && r->entries[i].route.keeps(r->entries[i].ctx, h))
+            return true;
+    return http_routes_is_call(r, h);
+}

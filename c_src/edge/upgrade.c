@@ -170,6 +170,11 @@ const struct socket_config *upgrade_socket(const struct socket_paths *r, struct 
     return socket_with(r, path, "websocket");
 }
 
+bool is_socket_path(const struct socket_paths *r, struct slice path)
+{
+    return socket_with(r, path, "websocket") || socket_with(r, path, "longpoll");
+}
+
 struct slice http_path_last(struct slice path)
 {
     struct slice last = SLICE_NONE;
@@ -200,6 +205,8 @@ void upgrade_find_host(const struct socket_paths *r, const struct http_head *h, 
     if (!r->guests || (!up->config && socket_with(r, h->path, "longpoll")))
         return;
     up->host = r->guests->find(r->guests->ctx, h, port, &theirs);
+    if (!up->host && !up->config && up->may_be_page)
+        up->host = r->guests->find_router(r->guests->ctx, h, port, &theirs);
     if (up->host && !up->config) {
         up->config = theirs;
         up->forwards = true;

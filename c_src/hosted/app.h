@@ -46,6 +46,7 @@ struct app {
     char *joined[PUBSUBS_MAX]; /* The gateway has joined these PubSubs. A deploy may rename one. */
     char url_host[256];
     struct hosted_path *hosts;
+    struct hosted_path *router; /* With `pages`, this one of them takes the WebSockets on all other paths. */
     struct list waiting; /* These exchanges wait for a node with room. */
     struct timer give;
     struct list lost;    /* These clients have lost their node, and wait for their turn to move. */
@@ -75,6 +76,9 @@ struct hosted_path *host_need(struct app *app, struct slice path);
 /* This is guest_ops.find. */
 struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t port,
                               const struct socket_config **config);
+/* This is guest_ops.find_router. */
+struct hosted_path *host_find_router(void *hosted, const struct http_head *h, uint16_t port,
+                                     const struct socket_config **config);
 /* Tells whether the path is one of the socket's own routes, and so cannot be a page. */
 bool host_has_route(const struct hosted_path *host, struct slice path);
 bool any_host_has_route(const struct hosted *h, struct slice path);

@@ -116,7 +116,12 @@ static int app_init(struct app *app, struct hosted *h, const struct application_
             return BG_ENOMEM;
         host->listed = true;
     }
-    return BG_OK;
+    if (!is_on(set->pages))
+        return BG_OK;
+    app->router = host_need(app, SLICE_LIT(""));
+    if (app->router)
+        app->router->listed = true;
+    return app->router ? BG_OK : BG_ENOMEM;
 }
 
 static void app_fini(struct app *app)
@@ -147,6 +152,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
     map_init(&h->cordoned);
     h->ops = (struct guest_ops){.ctx = h,
                                 .find = host_find,
+                                .find_router = host_find_router,
                                 .may_be_ours = may_be_ours,
                                 .expects_node = expects_node,
                                 .polls = forward_polls,

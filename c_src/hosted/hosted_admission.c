@@ -23,7 +23,7 @@ handle_t admit_request(struct hosted *h, const struct guest_request *req)
         return HANDLE_NONE;
     c->ticket = req->ticket;
     c->quick = asks_for_quick_rejoin(h, req->head->query);
-    c->off_route = !host_has_route(req->host, req->head->path);
+    c->off_route = !req->host->app->router && !host_has_route(req->host, req->head->path);
     c->request = request_save(req);
     c->asked = slots_add(&h->asked, &c->x);
     if (!c->request || c->asked == HANDLE_NONE || (req->wish == GUEST_POLLING && !bridge_init(c))) {

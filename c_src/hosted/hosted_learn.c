@@ -43,7 +43,7 @@ static const char *take_sockets(struct app *app, struct learnt *l)
 {
     struct term_reader r;
     uint32_t count = open_list(l->term, "sockets", &r);
-    bool any = app->set->paths_count > 0;
+    bool any = app->set->paths_count > 0 || app->router;
     while (l->sockets_count < count) {
         struct node_socket *s = &l->sockets[l->sockets_count++];
         if (term_skip(&r, &s->term) != BG_OK || !term_map_get(s->term, "routes", &s->routes))

@@ -56,7 +56,8 @@ bool app_node_is_slow(const struct app_node *n)
 struct app_node_info app_node_info(const struct app_node *n)
 {
     return (struct app_node_info){(uint32_t)(n->app - n->app->h->apps), slice_str(n->at.name),
-                                  n->learnt ? n->learnt->endpoint : SLICE_NONE, node_link(n)};
+                                  n->learnt ? n->learnt->endpoint : SLICE_NONE, node_link(n),
+                                  n->learnt && n->learnt->demands_certificate};
 }
 
 struct buf *node_begin(const struct app_node *n, struct remote_pid to, enum link_urgency urgency)

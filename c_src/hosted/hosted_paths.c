@@ -139,7 +139,7 @@ static bool has_fixed_beginning(const struct hosted_path *host)
  * application's router takes, so it is if it only reads. */
 static bool takes_other_paths(const struct hosted_path *host, const struct http_head *h)
 {
-    if (!has_fixed_beginning(host) && !http_header_has(h, "upgrade", "websocket"))
+    if ((host->app->router || !has_fixed_beginning(host)) && !http_header_has(h, "upgrade", "websocket"))
         return false;
     if (!app_is_available(host->app))
         return true; /* The answer is 503. */
@@ -170,14 +170,13 @@ static struct slice host_name(const struct http_head *h)
     return remote_host(h, &(const struct client_source){0}, &port);
 }
 
-int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port,
-                           bool (*wanted)(const struct application_settings *set))
+int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port)
 {
     struct slice name = host_name(head);
     unsigned best_fit = 0;
     int best = -1;
     for (uint32_t i = 0; i < h->o.applications_count; i++) {
-        unsigned fit = wanted(h->apps[i].set) ? app_fit(&h->apps[i], name, port) : 0;
+        unsigned fit = h->apps[i].router ? app_fit(&h->apps[i], name, port) : 0;
         if (fit > best_fit) {
             best = (int)i;
             best_fit = fit;
@@ -197,7 +196,7 @@ struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t 
         unsigned fit = 2 * app_fit(&all->apps[i], name, port);
         for (struct hosted_path *host = all->apps[i].hosts; fit && host; host = host->next) {
             struct slice rest = h->path;
-            if (!take_pattern(&rest, slice_str(host->path)))
+            if (host == host->app->router || !take_pattern(&rest, slice_str(host->path)))
                 continue;
             bool routed = host_has_route(host, h->path);
             if (fit + routed > best_fit && (routed || takes_other_paths(host, h))) {
@@ -209,6 +208,18 @@ struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t 
     if (best)
         *config = &best->config;
     return best;
+}
+
+struct hosted_path *host_find_router(void *hosted, const struct http_head *h, uint16_t port,
+                                     const struct socket_config **config)
+{
+    const struct hosted *all = hosted;
+    int index = hosted_application_for(all, h, port);
+    struct hosted_path *router = index < 0 ? NULL : all->apps[index].router;
+    if (!router || !takes_other_paths(router, h))
+        return NULL;
+    *config = &router->config;
+    return router;
 }
 
 static bool are_told_apart(const struct app *a, const struct app *b)

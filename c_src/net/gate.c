@@ -18,6 +18,9 @@
 #include "base/shared_clients.h"
 
 enum { RESTING_MAX = 65536, FORGET_STEP = 2, SETTLE_BYTES = 4096 };
+/* An address has a second record for its connections for pages, whose key has a byte set that is otherwise 0. Its limits
+ * are those of a client times the connections that a browser opens (U-014). */
+enum { BROWSING_BYTE = 8, BROWSER_CONNECTIONS = 6 };
 
 struct gate_address {
     struct ip_address net;
@@ -119,9 +122,10 @@ static void forget_some(struct gate *g, uint64_t now_us)
     }
 }
 
-static struct gate_address *address_get(struct gate *g, const struct ip_address *ip, uint64_t now_us)
+static struct gate_address *address_get(struct gate *g, const struct client_source *from, uint64_t now_us)
 {
-    struct ip_address net = network_of(ip);
+    struct ip_address net = network_of(&from->address);
+    net.bytes[BROWSING_BYTE] = from->browses;
     struct gate_address *a = map_get(&g->addresses, slice_make(net.bytes, sizeof(net.bytes)));
     if (a)
         return a;
@@ -153,10 +157,11 @@ static void rest(struct gate *g, struct gate_address *a, uint64_t now_us)
 }
 
 /* Whether one more may join count, which is this worker's part. If so, the other workers know of it. */
-static bool take_place(struct client_limits *l, enum limit which, const struct asker *who, uint32_t count, struct slice ip)
+static bool take_place(struct client_limits *l, enum limit which, const struct asker *who, uint32_t count,
+                       uint32_t times, struct slice ip)
 {
     enum shared_subject what = who->is_user ? SHARED_USER_CONNECTIONS : SHARED_ADDRESS_CONNECTIONS;
-    if (shared_count_raise(l->shared, what, who->id, count + 1, l->value[which]))
+    if (shared_count_raise(l->shared, what, who->id, count + 1, l->value[which] * times))
         return true;
     if (limit_refuse(l, which, 0, ip))
         return false;
@@ -167,16 +172,18 @@ static bool take_place(struct client_limits *l, enum limit which, const struct a
 static bool may_enter(struct gate *g, struct gate_address *a, struct slice ip, uint64_t now_us, bool anew)
 {
     struct client_limits *l = g->limits;
-    const struct token_rate *rate = &l->rate[LIMIT_ADDRESS_CONNECTS];
-    if (anew && !shared_bucket_try(l->shared, SHARED_ADDRESS_CONNECTS, a->asker.id, &a->connects, rate, now_us) &&
+    uint32_t times = a->net.bytes[BROWSING_BYTE] ? BROWSER_CONNECTIONS : 1;
+    struct token_rate rate = l->rate[LIMIT_ADDRESS_CONNECTS];
+    rate.cost /= times;
+    if (anew && !shared_bucket_try(l->shared, SHARED_ADDRESS_CONNECTS, a->asker.id, &a->connects, &rate, now_us) &&
         limit_refuse(l, LIMIT_ADDRESS_CONNECTS, 0, ip))
         return false;
-    return take_place(l, LIMIT_ADDRESS_CONNECTIONS, &a->asker, a->connections, ip);
+    return take_place(l, LIMIT_ADDRESS_CONNECTIONS, &a->asker, a->connections, times, ip);
 }
 
 static bool enter(struct gate *g, struct client_source *from, uint64_t now_us, bool anew)
 {
-    struct gate_address *a = address_get(g, &from->address, now_us);
+    struct gate_address *a = address_get(g, from, now_us);
     if (!a)
         return false;
     if (!may_enter(g, a, slice_str(from->text), now_us, anew)) {
@@ -296,7 +303,7 @@ struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice 
         u = user_new(g, id);
     if (!u)
         return NULL;
-    if (!take_place(g->limits, LIMIT_USER_CONNECTIONS, &u->asker, u->sockets, ip)) {
+    if (!take_place(g->limits, LIMIT_USER_CONNECTIONS, &u->asker, u->sockets, 1, ip)) {
         forget_unused(g, u);
         return NULL;
     }

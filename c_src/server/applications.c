@@ -4,6 +4,24 @@
  */
 #include "reload.h"
 
+static int start_pages(struct server *s, struct err *e)
+{
+    const struct pages_options o = {
+        .edge = s->edge,
+        .hosted = s->hosted,
+        .processes = s->processes,
+        .calls = s->calls,
+        .timers = &s->timers,
+        .metrics = &s->metrics,
+        .limits = &s->limits,
+        .applications = s->config->applications,
+        .applications_count = s->config->applications_count,
+        .client_address_header = s->config->listen.client_address_header,
+    };
+    s->pages = pages_new(&o);
+    return s->pages ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for pages");
+}
+
 int server_start_applications(struct server *s, struct err *e)
 {
     const struct server_config *c = s->config;
@@ -24,7 +42,9 @@ int server_start_applications(struct server *s, struct err *e)
     if (!c->applications_count)
         return BG_OK;
     s->hosted = hosted_new(&o, e);
-    return s->hosted ? BG_OK : BG_ENOMEM;
+    if (!s->hosted)
+        return BG_ENOMEM;
+    return config_has_pages(c) ? start_pages(s, e) : BG_OK;
 }
 
 void applications_reload(struct server *s, const struct server_config *before, const struct server_config *now)

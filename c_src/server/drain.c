@@ -93,6 +93,7 @@ static void close_clients(struct timer *t)
     if (!s->retiring)
         executor_close(s->executor);
     api_drain(s->api);
+    pages_drain(s->pages, d->timeout_ms / 2);
     relay_groups_leave(s->relay_groups);
     edge_drain(s->edge, d->batch, d->interval_ms, s->retiring ? d->timeout_ms / 2 : 0, on_clients_gone, s);
 }

@@ -133,6 +133,20 @@ static void check_cordons(const struct server *s, struct health *h)
                            SLICE_ARGS(n.name), SLICE_ARGS(n.name));
 }
 
+static void check_pages(const struct server *s, struct health *h)
+{
+    struct pages_trouble t;
+    for (size_t pos = 0; pages_next_trouble(s->pages, &pos, &t);)
+        if (t.port)
+            health_error(h, t.node,
+                         "Pages cannot reach %.*s at port %u of %s (%s). Open that port in the firewall; "
+                         "applications[].pages_ports sets the range.",
+                         SLICE_ARGS(t.node), t.port, t.address, t.reason);
+        else
+            health_error(h, t.node, "%.*s takes no pages: %s. Correct that there, or in applications[].",
+                         SLICE_ARGS(t.node), t.reason);
+}
+
 /* ---- the cluster --------------------------------------------------------------------------------------- */
 
 static void check_epmd(const struct server *s, struct health *h)
@@ -265,6 +279,7 @@ static void check_counters(const struct server *s, struct health *h)
         const char *text;
     } rows[] = {
         {METRIC_REQUESTS_UNAVAILABLE, "Requests keep finding no node or no free slot. The log says which."},
+        {METRIC_PAGE_FAILURES, "Pages keep getting no answer, or break off. The log says why."},
         {METRIC_REQUESTS_TIMEOUT, "Requests keep timing out. `beamgate ctl top --by=errors` shows the functions."},
         {METRIC_CONNECT_FAILURES, "A connect function keeps failing, so clients are refused. The log says why."},
         {METRIC_JOIN_FAILURES, "A join function keeps failing, so joins are refused. The log says why."},
@@ -300,6 +315,7 @@ static const struct {
     {"mesh", SETTLED, check_mesh},
     {"application", SETTLED, check_applications},
     {"cordon", AT_ONCE, check_cordons},
+    {"pages", AT_ONCE, check_pages},
     {"epmd", SETTLED, check_epmd},
     {"pattern", SETTLED, check_patterns},
     {"gateway_link", SETTLED, check_gateways},

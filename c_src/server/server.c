@@ -612,6 +612,7 @@ static void fill_facts(struct server *s)
     f->calls = s->calls;
     f->edge = s->edge;
     f->hosted = s->hosted;
+    f->pages = s->pages;
     f->gateway = s->gateway;
     f->limiter = s->limiter;
     f->db = s->db;
@@ -850,6 +851,8 @@ void server_free(struct server *s)
     api_free(s->api);
     admin_free(s->admin);
     openapi_free(s->openapi);
+    pages_free(s->pages);
+    s->pages = s->facts.pages = NULL;
     edge_free(s->edge);
     s->edge = NULL;
     console_fini(&s->console);

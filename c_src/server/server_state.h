@@ -143,6 +143,7 @@ struct server {
     struct rpc_sync *rpc_sync;
     struct pubsub *pubsub;
     struct hosted *hosted; /* NULL: no application is configured */
+    struct pages *pages;   /* NULL: none of them has `pages` */
     struct broadcasts *broadcasts;
     struct history_fetch *history_fetch; /* NULL: no topic has a history */
     struct relay_groups *relay_groups;

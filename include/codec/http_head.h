@@ -35,6 +35,8 @@ struct http_head {
  * as h->target_too_long says. Empty lines in front of a request do not count (RFC 9112 section 2.2). */
 int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struct err *e) MUST_CHECK;
 
+/* Reads one header line, without its CRLF. Returns false if it is malformed. */
+bool http_header_parse(struct slice line, struct http_header *out) MUST_CHECK;
 /* Without the blanks and tabs around it (OWS, RFC 9110 section 5.6.3). */
 struct slice http_trim(struct slice s);
 /* Takes the next part off a path; empty at its end. As Plug reads paths: parts between slashes, of which empty ones do not

@@ -36,8 +36,11 @@ void entrance_stop(struct entrance *en);
 void entrance_free(struct entrance *en);
 /* A request has been read from a client: where it came by way of a trusted proxy, its own address is found, and it is
  * counted at the gate only now. So is a further request of a connection, unless it is known, that is, of a client who is in
- * already. False: it is refused there. */
-bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known) MUST_CHECK;
+ * already. It counts among the connections for pages if the request is for one. False: it is refused there. */
+bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known,
+                       bool is_page) MUST_CHECK;
+/* Has new connections count as those for pages until they ask for something else (U-014). */
+void entrance_expect_pages(struct entrance *en);
 /* Clients on their way to HTTP. */
 uint32_t entrance_count(const struct entrance *en);
 /* The port of listener i. */

@@ -38,6 +38,9 @@ struct guest_ops {
     /* Returns the path that serves a request which came to that port, or NULL. *config lives as long as the edge. */
     struct hosted_path *(*find)(void *ctx, const struct http_head *h, uint16_t port,
                                 const struct socket_config **config);
+    /* The same for a WebSocket on a path that nothing else has, which an application with `pages` may upgrade. */
+    struct hosted_path *(*find_router)(void *ctx, const struct http_head *h, uint16_t port,
+                                       const struct socket_config **config);
     /* Tells whether a path that find() does not know may be one that an application has not told yet. */
     bool (*may_be_ours)(void *ctx);
     /* Tells whether the path's application has no node, but will probably have one in a moment. NULL stands for the

@@ -26,6 +26,8 @@ struct http_route {
     size_t (*max_body)(void *ctx, const struct http_head *h);
     /* Tells whether this is a call with its own credentials, which does not count as a connect. May be NULL. */
     bool (*is_call)(void *ctx, const struct http_head *h);
+    /* Tells whether it keeps this request, although it is no call, from an application with `pages`. May be NULL. */
+    bool (*keeps)(void *ctx, const struct http_head *h);
 };
 
 enum { HTTP_ROUTES_MAX = 32 };
@@ -48,6 +50,8 @@ bool http_routes_answer(const struct http_routes *r, const struct http_request *
 size_t http_routes_max_body(const struct http_routes *r, const struct http_head *h);
 /* Tells whether some route says so of this request. */
 bool http_routes_is_call(const struct http_routes *r, const struct http_head *h);
+/* Tells whether the request is a call, or a route keeps it. All others yield to an application's pages (U-015). */
+bool http_routes_keep(const struct http_routes *r, const struct http_head *h);
 /* Removes the parts of base from the front of *path. Returns false if it does not begin with them. */
 bool http_path_take(struct slice *path, const char *base);
 /* Tells whether path consists of the parts of base followed by those of last. Empty parts do not count. */

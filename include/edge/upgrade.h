@@ -27,6 +27,7 @@ enum poll_wish { POLL_NOTHING, POLL_OPEN, POLL_FETCH, POLL_SEND };
 struct upgrade {
     bool tls;   /* The client speaks TLS, to us or to a proxy. */
     bool admin; /* The request came to a port for operators. */
+    bool may_be_page; /* An application has `pages`, and no route of the gateway keeps the path. */
     enum origin_word origin;
     bool polls; /* The client uses long polling. */
     bool calls; /* The request is a call, and wants no socket (caller.h). */
@@ -49,6 +50,8 @@ struct upgrade {
 /* These two return the configured socket whose WebSocket, or whose long polling, has this path, or NULL. */
 const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path);
 const struct socket_config *poll_socket(const struct socket_paths *r, struct slice path);
+/* Tells whether the path is one of those two, also where long polling is off. */
+bool is_socket_path(const struct socket_paths *r, struct slice path);
 /* Sets up->host if an application serves the request, which came to that port. If up->config is NULL then, the path is
  * only the application's: up->config and up->forwards are set, and up->key if the request is a valid handshake. */
 void upgrade_find_host(const struct socket_paths *r, const struct http_head *h, uint16_t port, struct upgrade *up);

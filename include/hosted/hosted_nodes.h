@@ -28,6 +28,7 @@ struct app_node_info {
     struct slice name;
     struct slice endpoint;  /* This is the text of an atom, or empty. */
     struct dist_link *link; /* It is NULL once the link has closed. */
+    bool demands_certificate; /* Its own listener refuses clients without one. */
 };
 
 struct app_node_info app_node_info(const struct app_node *n);
@@ -37,9 +38,8 @@ bool app_node_takes_clients(const struct app_node *n);
 bool app_node_is_slow(const struct app_node *n);
 
 /* Returns the index of the application that fits the request's host name and the port best, or -1 (H-011). Only those
- * count for which wanted() returns true. */
-int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port,
-                           bool (*wanted)(const struct application_settings *set));
+ * with `pages` count. */
+int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port);
 /* Tells whether a path, as it is spelled, is a route of one of that application's sockets. This includes the sockets
  * that applications[].paths leaves out. */
 bool hosted_is_socket_route(const struct hosted *h, uint32_t application, struct slice path);

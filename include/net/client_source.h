@@ -17,6 +17,7 @@ struct client_source {
     bool tls;                  /* the client speaks TLS, to us or to the trusted proxy */
     bool admin;                /* it came to a port for operators */
     bool forwarded;            /* A trusted proxy has sent this request, so its forwarding headers count. */
+    bool browses;              /* The gate counts it among the connections for pages of its address. */
     bool http2;                /* it speaks HTTP/2; before its first request: its listener allows that */
     uint16_t port;             /* the client's own; 0 where a header has named its address */
     uint16_t local_port;       /* of the listener */

@@ -30,12 +30,20 @@ bool facts_patient(const struct facts *f)
     return clock_now_us() - f->started_us < PATIENCE_US;
 }
 
+static bool lacks_pages(const struct facts *f)
+{
+    bool lacks = false;
+    for (uint32_t i = 0; f->pages && i < f->config->applications_count; i++)
+        lacks = lacks || (hosted_is_available(f->hosted, i) && pages_are_lacking(f->pages, i));
+    return lacks;
+}
+
 static bool has_ready_node(const struct facts *f)
 {
     struct hosted_node n;
     for (size_t pos = 0; f->hosted && hosted_next_node(f->hosted, &pos, &n);)
         if (strcmp(n.state, "ready") == 0)
-            return true;
+            return !lacks_pages(f);
     return false;
 }
 
@@ -141,6 +149,8 @@ static void put_reason(const struct facts *f, char *reason, size_t size)
         add(reason, size, "; ", SLICE_LIT("not registered with epmd"));
     if (hosted_unavailable(f->hosted) > 0)
         add(reason, size, "; ", SLICE_LIT("no node of an application is ready"));
+    if (lacks_pages(f))
+        add(reason, size, "; ", SLICE_LIT("no node of an application takes pages"));
     if (p.loaded < p.total) {
         char loaded[64];
         snprintf(loaded, sizeof(loaded), "%u of %u services loaded", p.loaded, p.total);

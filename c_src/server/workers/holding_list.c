@@ -177,8 +177,8 @@ static void list_applications(const struct walk *w)
         const char *endpoint = w->s->config->applications[i].endpoint;
         char name[WORKER_TEXT_BYTES];
         snprintf(name, sizeof(name), "applications[%u]%s%s", i, endpoint ? " " : "", endpoint ? endpoint : "");
-        w->fn(w->h,
-              &(struct holding){.kind = &kind, .name = slice_str(name), .held = hosted_is_available(w->s->hosted, i)});
+        bool held = hosted_is_available(w->s->hosted, i) && !pages_are_lacking(w->s->pages, i);
+        w->fn(w->h, &(struct holding){.kind = &kind, .name = slice_str(name), .held = held});
     }
 }
 

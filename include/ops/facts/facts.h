@@ -20,6 +20,7 @@
 #include "functions/services/function_check.h"
 #include "hosted/hosted.h"
 #include "messaging/relay/relay.h"
+#include "pages/pages.h"
 
 /* The parts, for reading. Until the gateway has started some are NULL; so are those that a test does without. */
 struct facts {
@@ -37,6 +38,7 @@ struct facts {
     struct health *health;
     const struct activity *activity;
     struct hosted *hosted; /* NULL: no application is configured */
+    struct pages *pages;   /* NULL: none of them has `pages` */
     struct gateway *gateway;
     const struct node_registry *nodes;
     struct rate_limiter *limiter; /* NULL: switched off */

@@ -9,8 +9,9 @@ const { after, before, it } = require("node:test");
 const { ROOT, Run, eventually, freePort } = require("../harness");
 const { Certs } = require("../certs");
 const { Client } = require("../../hosted/table/client");
-const { rows } = require("../../hosted/table/rows");
+const pages = require("../../hosted/table/page_rows");
 
+const rows = { ...require("../../hosted/table/rows").rows, ...pages.rows };
 const TABLE = path.join(ROOT, "tests", "hosted", "table");
 const RECORDED = path.join(TABLE, "recorded.json");
 const REAL = Boolean(process.env.PHOENIX_APP);
@@ -47,24 +48,31 @@ before(async () => {
   fs.writeFileSync(path.join(certs.dir, "refusal.txt"), "from a file\n");
 
   own = { main: await freePort(), ssl: await freePort(), device: await freePort(), strict: await freePort() };
-  Object.assign(run.env, { TABLE_DIR: certs.dir, TABLE_PORTS: Object.values(own).join(" ") });
+  const pagePorts = async () => ({ pages: await freePort(), pagesRedirect: await freePort(), pagesTls: await freePort() });
+  Object.assign(own, await pagePorts());
+  pages.writeFiles(certs.dir);
+  Object.assign(run.env, { TABLE_DIR: certs.dir, PAGES_DIR: certs.dir, TABLE_PORTS: Object.values(own).join(" ") });
   if (REAL) run.env.ERL_LIBS = path.join(process.env.MIX_BUILD_PATH, "lib");
   await run.beam("app", { main: `Code.require_file("${TABLE}/start.exs"); TestNode.main()`, ms: 120000 });
   if (RECORD) return;
 
-  const port = await freePort();
+  const [port, front] = [await freePort(), await pagePorts()];
+  const secure = `tls_certificate: ${server.crt}, tls_key: ${server.key}, tls_client_ca: ${ca.crt}`;
   const gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
-listeners: [{port: ${port}, tls_certificate: ${server.crt}, tls_key: ${server.key}, tls_client_ca: ${ca.crt}}]
+listeners: [{port: ${port}, ${secure}}, {port: ${front.pages}}, {port: ${front.pagesRedirect}}, {port: ${front.pagesTls}, ${secure}}]
 applications:
   - {nodes: [app@127.0.0.1], endpoint: Table.Endpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.SslEndpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.StrictEndpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.DeviceEndpoint, port: ${port}}
+  - {nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, port: ${front.pages}, pages: true}
+  - {nodes: [app@127.0.0.1], endpoint: Pages.SecureEndpoint, port: ${front.pagesRedirect}, pages: true}
+  - {nodes: [app@127.0.0.1], endpoint: Pages.SecureEndpoint, port: ${front.pagesTls}, pages: true}
 `, { wait: false });
-  const ready = () => gateway.lines.filter((line) => line.includes("ready for clients")).length === 4;
-  await eventually(ready, "all four endpoints take clients", 120000);
-  hosted = { main: gateway.port, device: port };
+  const count = (text) => gateway.lines.filter((line) => line.includes(text)).length;
+  await eventually(() => count("ready for clients") === 7 && count("ready for pages") === 3, "all are ready", 120000);
+  hosted = { main: gateway.port, device: port, ...front };
 });
 
 after(() => {
@@ -83,7 +91,7 @@ async function play(row, ports) {
 }
 
 // These rows are about Bandit's limits and reasons, which an application on Cowboy does not get.
-const skip = (name) => COWBOY && name.includes("(A-087)") && "it needs Bandit";
+const skip = (name) => COWBOY && (name.includes("(A-087)") || name in pages.rows) && "it needs Bandit";
 
 for (const [name, row] of Object.entries(rows))
   it(name, { skip: skip(name) }, async () => {

@@ -20,7 +20,7 @@ defmodule StandIn do
   end
 end
 
-StandIn.load(for name <- ~w(plug serializers channels endpoint), do: Path.join(__DIR__, "#{name}.exs"))
+StandIn.load(for name <- ~w(plug bandit serializers channels endpoint), do: Path.join(__DIR__, "#{name}.exs"))
 
 for {name, version} <- [phoenix: ~c"1.8.12", plug: ~c"1.19.2", websock_adapter: ~c"0.5.9"],
     do: :application.load({:application, name, vsn: version})

@@ -41,8 +41,15 @@ defmodule Plug.Conn do
   def resp(conn, status, body), do: %{conn | state: :set, status: status, resp_body: body}
   def send_resp(conn, status, body), do: conn |> resp(status, body) |> send_resp()
   def send_resp(%{state: :set} = conn), do: answer(conn, :sent, :send_resp, [conn.resp_body])
-  def send_file(conn, status, path), do: answer(%{conn | status: status}, :file, :send_file, [path, 0, :all])
   def send_chunked(conn, status), do: answer(%{conn | status: status}, :chunked, :send_chunked, [])
+
+  def send_file(conn, status, path, offset \\ 0, length \\ :all),
+    do: answer(%{conn | status: status}, :file, :send_file, [path, offset, length])
+
+  def put_resp_cookie(conn, name, value) do
+    secure = if conn.scheme == :https, do: "; secure", else: ""
+    %{conn | resp_headers: [{"set-cookie", "#{name}=#{value}; path=/#{secure}; HttpOnly"} | conn.resp_headers]}
+  end
 
   def put_resp_header(conn, name, value) do
     testing = match?({Plug.Adapters.Test.Conn, _}, conn.adapter)

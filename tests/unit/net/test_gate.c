@@ -183,12 +183,37 @@ static void a_user_has_so_many_sockets_and_is_forgotten_with_the_last(void **sta
     assert_int_equal(metrics.value[METRIC_CLIENT_USERS], 0);
 }
 
+/* U-014 */
+static void connections_for_pages_count_apart_and_six_to_one(void **state)
+{
+    struct client_source socket = from_text("192.0.2.1"), page[13];
+    (void)state;
+    set(LIMIT_ADDRESS_CONNECTIONS, 2);
+    for (size_t i = 0; i < ARRAY_SIZE(page); i++) {
+        page[i] = socket;
+        page[i].browses = true;
+        assert_int_equal(gate_return(gate, &page[i], now), i < 12);
+    }
+    assert_true(gate_enter(gate, &socket, now));
+    gate_leave(gate, &socket, now);
+    for (size_t i = 0; i < ARRAY_SIZE(page); i++)
+        gate_leave(gate, &page[i], now);
+    set(LIMIT_ADDRESS_CONNECTS, 1);
+    for (int i = 0; i <= 6 * LIMIT_ADDRESS_BURST_S; i++) {
+        assert_int_equal(gate_enter(gate, &page[0], now), i < 6 * LIMIT_ADDRESS_BURST_S);
+        gate_leave(gate, &page[0], now);
+    }
+    assert_true(gate_enter(gate, &socket, now));
+    gate_leave(gate, &socket, now);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(an_address_has_so_many_connections_and_no_more),
         TEST(an_ipv6_network_counts_as_one),
+        TEST(connections_for_pages_count_apart_and_six_to_one),
         TEST(an_address_that_connects_too_often_waits),
         TEST(a_dry_run_counts_and_lets_in),
         TEST(accepting_pauses_for_as_long_as_the_rate_says),

@@ -1,0 +1,468 @@
+/*
+ * page.c: one request for a page, from its head to the end of its response. Both bodies pass through as they come: each
+ * side is read only while the other has taken what it was given, so a request holds at most one piece of each (U-013).
+ */
+#include "pages_internal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+enum {
+    TRIES_MAX = 8,
+    REPEATS_MAX = 2, /* A GET that kills its process is sent again so often. */
+    WAITING_LOOK_US = 50000,
+    ABANDONED_US = 60000000,    /* The node's answer is awaited so long after the client has left (U-022). */
+    ORPHAN_US = 15000000,       /* A node that is not watched any more may be quiet so long, */
+    ORPHAN_REPEAT_US = 1000000, /* or so long if another node can be asked. */
+    STATUS_CLIENT_LEFT = 499
+};
+
+struct page {
+    struct page_app *app;
+    struct list of_all, waiting;
+    handle_t exchange;
+    struct upstream *upstream;      /* It is NULL while the request waits. */
+    const struct page_node *failed; /* This is only compared: the node may have gone. */
+    struct page_head head;
+    struct buf first; /* This piece of the body goes with the head, and is kept for a repeat. */
+    struct http_reply reply;
+    uint64_t client; /* This stands for the client's address. */
+    uint64_t begun_us, wait_until_us;
+    uint64_t sent_before; /* The connection had sent so many bytes before this request. */
+    uint64_t bytes;       /* The response's body has had so many. */
+    unsigned status;      /* It is 0 until the client has got a final head. */
+    uint8_t tries, repeats;
+    bool reads_only; /* The method is GET or HEAD. */
+    bool has_certificate;
+    bool head_sent;
+    bool body_ended;
+    bool committed; /* Some of the body or of an answer has passed through, so the request cannot be repeated. */
+    bool paused;    /* The client has yet to take what it was given. */
+    bool abandoned; /* The client has left. */
+    char peer[IP_TEXT_MAX];
+};
+
+static void dispatch(struct page *p);
+
+static struct pages *part_of(const struct page *p)
+{
+    return p->app->all;
+}
+
+/* ---- the end ---- */
+
+static void note_status(struct page *p, unsigned status)
+{
+    static const enum metric counters[] = {METRIC_PAGES_2XX, METRIC_PAGES_3XX, METRIC_PAGES_4XX, METRIC_PAGES_5XX};
+    const struct pages_options *o = &part_of(p)->o;
+    p->status = status;
+    metric_inc(o->metrics, counters[status < 600 ? status / 100 - 2 : 3]);
+    histogram_add(&o->metrics->time[TIME_PAGE], o->timers->now_us - p->begun_us);
+}
+
+static void log_access(const struct page *p)
+{
+    struct slice method = page_head_method(&p->head);
+    log_info("pages", "page", "peer=%s method=%.*s path=%s status=%u bytes=%llu duration_ms=%llu node=%s", p->peer,
+             (int)method.len, method.ptr, log_long_text(page_head_path(&p->head)),
+             p->status ? p->status : STATUS_CLIENT_LEFT, (unsigned long long)p->bytes,
+             (unsigned long long)(part_of(p)->o.timers->now_us - p->begun_us) / 1000,
+             p->upstream ? p->upstream->node->name : "none");
+}
+
+/* A response that is not complete breaks off. */
+static void finish(struct page *p, enum upstream_end end)
+{
+    struct pages *all = part_of(p);
+    if (is_on(p->app->set->access_log))
+        log_access(p);
+    http_exchange_close(all->edge.http, p->exchange);
+    if (p->upstream)
+        pool_release(p->upstream, end);
+    list_remove(&p->of_all);
+    list_remove(&p->waiting);
+    lasting_give(&all->shares, p->client, 1);
+    metric_dec(all->o.metrics, METRIC_PAGES_IN_FLIGHT);
+    buf_fini(&p->head.text);
+    buf_fini(&p->first);
+    free(p);
+}
+
+static void answer(struct pages *all, handle_t exchange, unsigned status)
+{
+#define PLAIN "content-type: text/plain; charset=utf-8\r\ncache-control: no-store\r\n"
+    const char *text = status == 403   ? "This site needs a client certificate.\n"
+                       : status == 429 ? "Too many requests. Please try again in a moment.\n"
+                       : status == 502 ? "The application did not answer. Please try again.\n"
+                                       : "The application is not available. Please try again in a moment.\n";
+    const struct http_exchange_head head = {
+        .status = status,
+        .headers = status == 429 || status == 503 ? SLICE_LIT(PLAIN "retry-after: 5\r\n") : SLICE_LIT(PLAIN),
+        .length = (int64_t)strlen(text)};
+    http_exchange_respond(all->edge.http, exchange, &head, slice_str(text), true);
+#undef PLAIN
+}
+
+static void refuse(struct page *p, unsigned status)
+{
+    note_status(p, status);
+    answer(part_of(p), p->exchange, status);
+    finish(p, UPSTREAM_CLOSE);
+}
+
+static void fail(struct page *p, unsigned status, const char *why)
+{
+    metric_inc(part_of(p)->o.metrics, METRIC_PAGE_FAILURES);
+    log_limited(LOG_WARNING, "pages", p->status ? "a response broke off" : "a page got no answer",
+                "path=%s node=%s reason=\"%s\"", log_text(page_head_path(&p->head)),
+                p->upstream ? p->upstream->node->name : "none", why);
+    if (p->status)
+        finish(p, UPSTREAM_CLOSE);
+    else
+        refuse(p, status);
+}
+
+void page_end_all(struct pages *all)
+{
+    while (!list_empty(&all->requests))
+        finish(container_of(list_pop(&all->requests), struct page, of_all), UPSTREAM_CLOSE);
+}
+
+void page_end_event_streams(struct timer *t)
+{
+    struct list *it, *next;
+    list_each_safe (it, next, &container_of(t, struct pages, drain)->requests) {
+        struct page *p = container_of(it, struct page, of_all);
+        if (p->reads_only && p->status && p->reply.is_event_stream)
+            finish(p, UPSTREAM_CLOSE);
+    }
+}
+
+/* ---- repeats (U-011) ---- */
+
+static bool is_written(const struct page *p)
+{
+    return p->head_sent && p->upstream->conn->sent > p->sent_before;
+}
+
+static bool may_repeat(const struct page *p)
+{
+    return !p->committed && p->tries < TRIES_MAX && (!is_written(p) || (p->reads_only && p->repeats < REPEATS_MAX));
+}
+
+static void lose_connection(struct page *p)
+{
+    if (!may_repeat(p)) {
+        fail(p, 502, p->upstream->conn->failure == CONN_LATE ? "the node is silent" : "the node closed the connection");
+        return;
+    }
+    metric_inc(part_of(p)->o.metrics, METRIC_PAGE_REPEATS);
+    p->repeats = (uint8_t)(p->repeats + is_written(p));
+    p->failed = p->upstream->node;
+    pool_release(p->upstream, UPSTREAM_CLOSE);
+    p->upstream = NULL;
+    p->head_sent = false;
+    dispatch(p);
+}
+
+void page_orphaned(struct page *p)
+{
+    struct conn *c = p->upstream->conn;
+    if (p->paused)
+        conn_arrived(c);
+    else
+        conn_deadline(c, part_of(p)->o.timers->now_us + (may_repeat(p) ? ORPHAN_REPEAT_US : ORPHAN_US), LIMIT_COUNT);
+}
+
+/* ---- the request ---- */
+
+/* Returns what has come of the body, as the node gets it. The result may point into `room`. */
+static struct slice take_body(struct page *p, struct buf *room)
+{
+    struct slice piece;
+    p->body_ended = http_exchange_read(part_of(p)->edge.http, p->exchange, &piece);
+    if (!p->head.chunked)
+        return piece;
+    buf_reset(room);
+    if (piece.len) {
+        buf_printf(room, "%zx\r\n", piece.len);
+        buf_add_slice(room, piece);
+        buf_puts(room, "\r\n");
+    }
+    buf_puts(room, p->body_ended ? "0\r\n\r\n" : "");
+    return buf_slice(room);
+}
+
+static void send_request(struct page *p)
+{
+    struct pages *all = part_of(p);
+    struct conn *c = p->upstream->conn;
+    struct slice bytes = SLICE_NONE;
+    buf_reset(&all->text);
+    buf_reset(&all->room);
+    if (!p->head_sent) {
+        if (!p->body_ended && !p->first.len)
+            buf_add_slice(&p->first, take_body(p, &all->room));
+        page_head_put(&p->head, p->upstream->node->secret, &all->text);
+        buf_add_slice(&all->text, buf_slice(&p->first));
+        bytes = buf_slice(&all->text);
+        p->head_sent = true;
+        p->sent_before = c->sent;
+    } else if (!p->body_ended && !conn_unsent(c) && !c->failure) {
+        bytes = take_body(p, &all->room);
+        p->committed = p->committed || bytes.len;
+    }
+    if (!buf_ok(&all->text) || !buf_ok(&all->room) || !buf_ok(&p->first)) {
+        p->committed = true;
+        conn_abort(c);
+    } else if (bytes.len) {
+        conn_write(c, bytes);
+    }
+    if (p->first.len && !may_repeat(p))
+        buf_fini(&p->first);
+}
+
+/* ---- the response ---- */
+
+/* Passes on what *in holds of the response. Returns BG_OK at its end, BG_EMORE, or an error. */
+static int pass_response(struct page *p, struct slice *in, bool closed)
+{
+    struct pages *all = part_of(p);
+    struct http_exchange_head head = {0};
+    struct slice data;
+    while (!p->status && head.status < 200) {
+        buf_reset(&all->text);
+        int rc = http_reply_head(&p->reply, in, slice_is(page_head_method(&p->head), "HEAD"), &all->text);
+        if (rc != BG_OK)
+            return rc;
+        head = (struct http_exchange_head){p->reply.status, p->reply.reason, buf_slice(&all->text), p->reply.length};
+        if (head.status < 200)
+            p->paused = !http_exchange_inform(all->edge.http, p->exchange, &head);
+    }
+    int rc = http_reply_body(&p->reply, in, &all->room, &data);
+    if (closed && p->reply.framing == HTTP_REPLY_UNTIL_CLOSE)
+        rc = BG_OK;
+    p->bytes += data.len;
+    if (head.status) {
+        note_status(p, head.status);
+        p->paused = !http_exchange_respond(all->edge.http, p->exchange, &head, data, rc == BG_OK);
+    } else if (data.len || rc == BG_OK) {
+        p->paused = !http_exchange_write(all->edge.http, p->exchange, data, rc == BG_OK);
+    }
+    return rc;
+}
+
+/* The node does not say that the connection is free after a GET or HEAD that has succeeded (U-031). */
+static enum upstream_end end_of(const struct page *p)
+{
+    if (!p->reply.keep_alive || !p->body_ended)
+        return UPSTREAM_CLOSE;
+    return p->reads_only && p->status < 400 ? UPSTREAM_KEEP : UPSTREAM_SETTLE;
+}
+
+/* A node that answers before it has read the body may reset the connection. Its answer can still be read. */
+static void read_after_reset(struct conn *c)
+{
+    uint8_t *room = buf_reserve(&c->in, CONN_READ_MAX);
+    ssize_t n = room ? recv(c->fd, room, CONN_READ_MAX, 0) : 0;
+    c->in.len += n > 0 ? (size_t)n : 0;
+}
+
+static void adjust_reading(struct page *p)
+{
+    conn_want(p->upstream->conn, p->paused ? 0 : HTTP_REPLY_HEAD_MAX);
+    if (p->upstream->orphan)
+        page_orphaned(p);
+}
+
+void page_progress(struct page *p)
+{
+    struct conn *c = p->upstream->conn;
+    if (c->failure && p->head_sent)
+        read_after_reset(c);
+    struct slice in = buf_slice(&c->in);
+    if (p->abandoned) {
+        if (in.len || c->eof || c->failure)
+            finish(p, UPSTREAM_CLOSE);
+        return;
+    }
+    p->committed = p->committed || in.len;
+    int rc = in.len && !p->head_sent ? BG_EINVAL : pass_response(p, &in, c->eof && !c->failure);
+    conn_consume(c, c->in.len - in.len);
+    if (rc == BG_OK) {
+        finish(p, end_of(p));
+    } else if (rc != BG_EMORE) {
+        fail(p, 502, rc == BG_ENOMEM ? "no memory" : "the response is malformed");
+    } else if (c->eof || c->failure || (p->upstream->orphan && !p->head_sent)) {
+        lose_connection(p);
+    } else {
+        send_request(p);
+        adjust_reading(p);
+    }
+}
+
+/* ---- the client ---- */
+
+static void on_readable(void *ctx)
+{
+    struct page *p = ctx;
+    if (p->head_sent)
+        send_request(p);
+}
+
+static void on_writable(void *ctx)
+{
+    struct page *p = ctx;
+    p->paused = false;
+    if (p->upstream)
+        adjust_reading(p);
+}
+
+/* A request that the node works on stays in its address's share, or a client could start any number of them. */
+static void on_gone(void *ctx)
+{
+    struct page *p = ctx;
+    if (p->status || !p->head_sent) {
+        finish(p, UPSTREAM_CLOSE);
+        return;
+    }
+    struct conn *c = p->upstream->conn;
+    p->abandoned = true;
+    p->paused = false;
+    conn_shutdown(c);
+    conn_want(c, CONN_READ_MAX);
+    conn_deadline(c, part_of(p)->o.timers->now_us + ABANDONED_US, LIMIT_COUNT);
+}
+
+static const struct http_exchange_events client_events = {on_readable, on_writable, on_gone};
+
+/* ---- the choice of a node ---- */
+
+static bool is_own_lack(int error)
+{
+    return error == EMFILE || error == ENFILE || error == ENOMEM || error == ENOBUFS || error == EADDRNOTAVAIL;
+}
+
+/* Returns false if no node is ready. Otherwise p may have ended. The sockets are looked at again, because they are not
+ * known before the first node is. */
+static bool try_nodes(struct page *p, bool waited)
+{
+    struct page_node *n;
+    while ((n = page_node_choose(p->app, p->failed))) {
+        list_remove(&p->waiting);
+        if (waited && pages_is_socket(p->app, page_head_path(&p->head))) {
+            refuse(p, 503);
+        } else if (!p->has_certificate && app_node_info(n->hosted).demands_certificate) { /* */
+            log_limited(LOG_WARNING, "pages", "the endpoint demands a client certificate, refusing",
+                        "node=%s hint=\"set listen.tls_client_ca\"", n->name);
+            refuse(p, 403);
+        } else if ((p->upstream = pool_take(n, p, p->tries > 0, !p->reads_only))) {
+            p->tries++;
+            if (!p->upstream->connecting)
+                send_request(p);
+        } else if (is_own_lack(errno)) {
+            fail(p, 503, strerror(errno));
+        } else {
+            page_node_reached(n, strerror(errno));
+            continue;
+        }
+        return true;
+    }
+    return false;
+}
+
+static void wait_for_node(struct page *p)
+{
+    const struct pages_options *o = &part_of(p)->o;
+    struct page_app *app = p->app;
+    if (!p->wait_until_us)
+        p->wait_until_us = o->timers->now_us + (uint64_t)app->set->wait_ms * 1000;
+    if (o->timers->now_us >= p->wait_until_us ||
+        (!timer_armed(&app->retry) && timer_arm_in(o->timers, &app->retry, WAITING_LOOK_US) != BG_OK))
+        fail(p, 503, "no node is ready");
+    else
+        list_append(&app->waiting, &p->waiting);
+}
+
+static void dispatch(struct page *p)
+{
+    struct page_app *app = p->app;
+    if (try_nodes(p, false))
+        return;
+    hosted_hasten(app->all->o.hosted, app->index);
+    wait_for_node(p);
+}
+
+void page_retry_waiting(struct timer *t)
+{
+    enum { BATCH = 128 };
+    struct page_app *app = container_of(t, struct page_app, retry);
+    struct timers *timers = app->all->o.timers;
+    unsigned done = 0;
+    for (; done < BATCH && !list_empty(&app->waiting); done++) {
+        struct page *p = container_of(app->waiting.next, struct page, waiting);
+        if (try_nodes(p, true))
+            continue;
+        if (timers->now_us < p->wait_until_us) {
+            if (!list_linked(&p->waiting))
+                list_append(&app->waiting, &p->waiting);
+            hosted_hasten(app->all->o.hosted, app->index);
+            break;
+        }
+        fail(p, 503, "no node is ready");
+    }
+    if (!list_empty(&app->waiting))
+        timer_arm_in(timers, t, done == BATCH ? 0 : WAITING_LOOK_US);
+}
+
+/* ---- the beginning ---- */
+
+static void ignore(void *ctx)
+{
+    (void)ctx;
+}
+
+static bool take_share(struct pages *all, uint64_t client, const struct client_source *from)
+{
+    if (lasting_held(&all->shares, client) >= all->o.limits->value[LIMIT_ADDRESS_REQUESTS] &&
+        limit_refuse(all->o.limits, LIMIT_ADDRESS_REQUESTS, 0, slice_str(from->text)))
+        return false;
+    if (lasting_take(&all->shares, client, 1))
+        return true;
+    log_limited(LOG_WARNING, "pages", "an address has its share of all pages in flight, refusing",
+                "peer=%s hint=\"raise limits.max_connections\"", from->text);
+    return false;
+}
+
+void page_begin(void *pages, const struct http_head *h, const struct client_source *from)
+{
+    static const struct http_exchange_events no_events = {ignore, ignore, ignore};
+    struct pages *all = pages;
+    uint64_t client = gate_asker(from->at)->id;
+    if (!take_share(all, client, from)) {
+        metric_inc(all->o.metrics, METRIC_PAGES_4XX);
+        answer(all, http_exchange_open(all->edge.http, &no_events, NULL), 429);
+        return;
+    }
+    struct page *p = calloc(1, sizeof(*p));
+    if (p && page_head_make(&p->head, h, from, all->o.client_address_header))
+        p->exchange = http_exchange_open(all->edge.http, &client_events, p);
+    if (!p || p->exchange == HANDLE_NONE) {
+        lasting_give(&all->shares, client, 1);
+        if (p)
+            buf_fini(&p->head.text);
+        free(p);
+        return;
+    }
+    p->app = pages_application(all, h, from->local_port);
+    p->client = client;
+    p->begun_us = all->o.timers->now_us;
+    p->reads_only = slice_is(h->method, "GET") || slice_is(h->method, "HEAD");
+    p->has_certificate = from->certificate.len > 0;
+    p->body_ended = !p->head.has_body;
+    memcpy(p->peer, from->text, sizeof(p->peer));
+    list_init(&p->waiting);
+    list_append(&all->requests, &p->of_all);
+    metric_inc(all->o.metrics, METRIC_PAGES_IN_FLIGHT);
+    dispatch(p);
+}

@@ -1,0 +1,112 @@
+/* page_head.c: see page_head.h. erl_src/node/beamgate_pages.erl reads the header that describes the client. */
+#include "page_head.h"
+
+#include <openssl/evp.h>
+
+#include "base/text.h"
+#include "codec/http_reply.h"
+
+#define CLIENT_HEADER "beamgate-client"
+
+static bool is_forwarding_header(struct slice name, const char *address_header)
+{
+    static const struct slice prefix = SLICE_LIT("x-forwarded-");
+    return (name.len > prefix.len && slice_eq_nocase(slice_make(name.ptr, prefix.len), prefix)) ||
+           slice_eq_nocase(name, SLICE_LIT("forwarded")) || slice_eq_nocase(name, SLICE_LIT("x-real-ip")) ||
+           slice_eq_nocase(name, SLICE_LIT("x-client-ip")) || slice_eq_nocase(name, slice_str(address_header));
+}
+
+static bool list_names(struct slice list, struct slice name)
+{
+    while (list.len)
+        if (slice_eq_nocase(http_trim(slice_split(&list, ',')), name))
+            return true;
+    return false;
+}
+
+/* The host and the length are never dropped, whatever Connection names. Only its beginning is searched, so that a long
+ * one costs little. */
+static void put_headers(struct buf *out, const struct http_head *h, bool trusted, const char *address_header)
+{
+    enum { CONNECTION_MAX = 256 };
+    struct slice hops = SLICE_NONE;
+    uint32_t pos = 0;
+    if (http_header_next(h, "connection", &pos, &hops) && hops.len > CONNECTION_MAX)
+        hops.len = CONNECTION_MAX;
+    if (h->authority.len)
+        buf_printf(out, "host: %.*s\r\n", (int)h->authority.len, h->authority.ptr);
+    for (const struct http_header *it = h->headers; it < h->headers + h->headers_count; it++) {
+        bool is_host = slice_eq_nocase(it->name, SLICE_LIT("host"));
+        bool needed = is_host || slice_eq_nocase(it->name, SLICE_LIT("content-length"));
+        if (needed ? is_host && h->authority.len
+                   : http_is_hop_header(it->name) || list_names(hops, it->name) ||
+                         slice_eq_nocase(it->name, SLICE_LIT(CLIENT_HEADER)) ||
+                         (!trusted && is_forwarding_header(it->name, address_header)))
+            continue;
+        buf_add_slice(out, it->name);
+        buf_puts(out, ": ");
+        buf_add_slice(out, it->value);
+        buf_puts(out, "\r\n");
+    }
+}
+
+static void put_client(struct buf *out, const struct client_source *from)
+{
+    struct slice der = from->certificate;
+    buf_printf(out, " %s %u %s %u", from->text, from->port, from->tls ? "https" : "http", from->local_port);
+    uint8_t *room = der.len ? buf_reserve(out, der.len / 3 * 4 + 6) : NULL;
+    if (room) {
+        room[0] = ' ';
+        out->len += 1 + (size_t)EVP_EncodeBlock(room + 1, (const unsigned char *)der.ptr, (int)der.len);
+    }
+    buf_puts(out, "\r\n");
+}
+
+bool page_head_make(struct page_head *out, const struct http_head *h, const struct client_source *from,
+                    const char *address_header)
+{
+    enum { USUAL_BYTES = 1024 };
+    struct buf *text = &out->text;
+    size_t length;
+    *out = (struct page_head){.method_len = (uint32_t)h->method.len, .path_len = (uint32_t)h->path.len};
+    out->chunked = http_body_length(h, &length) == BG_EMORE;
+    out->has_body = out->chunked || length > 0;
+    if (!buf_reserve(text, USUAL_BYTES))
+        return false;
+    buf_add_slice(text, h->method);
+    buf_putc(text, ' ');
+    buf_add_slice(text, h->path);
+    buf_puts(text, h->query.len ? "?" : "");
+    buf_add_slice(text, h->query);
+    buf_puts(text, h->minor ? " HTTP/1.1\r\n" : " HTTP/1.0\r\n");
+    put_headers(text, h, from->forwarded, address_header);
+    buf_puts(text, out->chunked ? "transfer-encoding: chunked\r\n" : "");
+    out->client_at = (uint32_t)text->len;
+    put_client(text, from);
+    out->forwarded_at = (uint32_t)text->len;
+    if (!from->forwarded) {
+        buf_puts(text, "x-forwarded-for: ");
+        buf_puts(text, from->text);
+        buf_puts(text, from->tls ? "\r\nx-forwarded-proto: https\r\n" : "\r\nx-forwarded-proto: http\r\n");
+    }
+    return buf_ok(text);
+}
+
+void page_head_put(const struct page_head *head, const char *secret, struct buf *out)
+{
+    const uint8_t *text = head->text.data;
+    buf_add(out, text, head->client_at);
+    if (secret[0]) {
+        buf_puts(out, CLIENT_HEADER ": ");
+        buf_puts(out, secret);
+        buf_add(out, text + head->client_at, head->forwarded_at - head->client_at);
+    } else {
+        buf_add(out, text + head->forwarded_at, head->text.len - head->forwarded_at);
+    }
+    buf_puts(out, "\r\n");
+}
+
+void page_head_put_check(const char *secret, struct buf *out)
+{
+    buf_printf(out, "GET / HTTP/1.1\r\nhost: beamgate\r\n" CLIENT_HEADER ": %s\r\n\r\n", secret);
+}

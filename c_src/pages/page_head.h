@@ -1,0 +1,37 @@
+/* page_head.h: writes the head of a client's request anew for a node, so that both read the same request (U-008). */
+#ifndef BEAMGATE_PAGE_HEAD_H
+#define BEAMGATE_PAGE_HEAD_H
+
+#include "net/client_source.h"
+
+enum { PAGE_SECRET_MAX = 64 };
+
+/* All of a head that does not depend on the node. */
+struct page_head {
+    struct buf text;
+    uint32_t method_len, path_len;
+    uint32_t client_at, forwarded_at; /* What follows the common lines there describes the client in two ways. */
+    bool chunked;                     /* The body is sent in chunks. */
+    bool has_body;
+};
+
+/* Fills *out, whose text the caller frees in any case. address_header is listen.client_address_header. h must have a
+ * valid length. Returns false without memory. */
+bool page_head_make(struct page_head *out, const struct http_head *h, const struct client_source *from,
+                    const char *address_header) MUST_CHECK;
+/* Appends the whole head for the listener with that secret, or for the endpoint's own port if the secret is empty. */
+void page_head_put(const struct page_head *head, const char *secret, struct buf *out);
+/* Appends the request that a listener answers with 204 if the secret is its own. */
+void page_head_put_check(const char *secret, struct buf *out);
+
+static inline struct slice page_head_method(const struct page_head *head)
+{
+    return slice_make(head->text.data, head->method_len);
+}
+
+static inline struct slice page_head_path(const struct page_head *head)
+{
+    return slice_make(head->text.data + head->method_len + 1, head->path_len);
+}
+
+#endif

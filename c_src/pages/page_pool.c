@@ -1,0 +1,238 @@
+/*
+ * page_pool.c: the connections to a node's listener. One is busy with a request, settles, or is idle. The check of the
+ * port also counts as settling, since it has no request and may become idle.
+ */
+#include "pages_internal.h"
+
+#include <errno.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    IDLE_MAX = 256,
+    IDLE_US = 30000000, /* The node waits twice as long (U-011). */
+    SETTLE_US = 1000000,
+    CONNECT_US = 4000000
+};
+
+static struct pages *part_of(const struct upstream *u)
+{
+    return u->node->app->all;
+}
+
+static void enter(struct upstream *u, struct list *list, conn_fn *changed, uint64_t timeout_us)
+{
+    list_remove(&u->link);
+    list_append(list, &u->link);
+    u->conn->changed = changed;
+    conn_want(u->conn, CONN_READ_MAX);
+    if (timeout_us)
+        conn_deadline(u->conn, part_of(u)->o.timers->now_us + timeout_us, LIMIT_COUNT);
+    else
+        conn_arrived(u->conn);
+}
+
+static void close_upstream(struct upstream *u)
+{
+    metric_dec(part_of(u)->o.metrics, METRIC_PAGE_CONNECTIONS);
+    list_remove(&u->link);
+    conn_close(u->conn);
+    free(u);
+}
+
+static int connect_to(const struct page_node *n)
+{
+    static const int on = 1;
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } to;
+    bool v4 = uv_ip4_addr(n->address, n->port, &to.v4) == 0;
+    errno = EINVAL;
+    if (!v4 && uv_ip6_addr(n->address, n->port, &to.v6) != 0)
+        return -1;
+    int fd = socket(to.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return -1;
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    if (connect(fd, &to.any, v4 ? sizeof(to.v4) : sizeof(to.v6)) == 0 || errno == EINPROGRESS)
+        return fd;
+    int why = errno;
+    close(fd);
+    errno = why;
+    return -1;
+}
+
+static struct upstream *open_upstream(struct page_node *n, struct list *list, conn_fn *changed)
+{
+    int fd = connect_to(n);
+    struct conn *c = fd >= 0 ? conn_new(n->app->all->edge.conns, fd, &(struct client_source){0}) : NULL;
+    struct upstream *u = c ? malloc(sizeof(*u)) : NULL;
+    if (!u) {
+        if (c)
+            conn_close(c);
+        errno = fd >= 0 ? ENOMEM : errno;
+        return NULL;
+    }
+    *u = (struct upstream){.conn = c, .node = n, .connecting = true};
+    c->owner = u;
+    list_init(&u->link);
+    metric_inc(part_of(u)->o.metrics, METRIC_PAGE_CONNECTIONS);
+    enter(u, list, changed, CONNECT_US);
+    conn_wake(c);
+    return u;
+}
+
+static const char *failure_text(const struct conn *c)
+{
+    int error = 0;
+    socklen_t size = sizeof(error);
+    if (c->failure == CONN_LATE)
+        return "no answer in time";
+    return getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &size) == 0 && error ? strerror(error)
+                                                                                : "the connection was closed";
+}
+
+static bool has_ended(const struct conn *c)
+{
+    return c->failure || c->eof || c->hung_up;
+}
+
+/* ---- idle connections ---- */
+
+static void close_idle(struct upstream *u)
+{
+    u->node->idle_count--;
+    close_upstream(u);
+}
+
+static void on_idle(struct conn *c)
+{
+    if (c->in.len || has_ended(c))
+        close_idle(c->owner);
+}
+
+static void make_idle(struct upstream *u)
+{
+    struct page_node *n = u->node;
+    if (u->conn->in.len || has_ended(u->conn)) {
+        close_upstream(u);
+        return;
+    }
+    enter(u, &n->idle, on_idle, IDLE_US);
+    if (++n->idle_count > IDLE_MAX)
+        close_idle(container_of(n->idle.next, struct upstream, link));
+}
+
+static void on_settling(struct conn *c)
+{
+    if (!c->in.len && !has_ended(c))
+        return;
+    conn_consume(c, c->in.len && c->in.data[0] == '\n');
+    make_idle(c->owner);
+}
+
+void pool_close_idle(struct page_node *n)
+{
+    while (!list_empty(&n->idle))
+        close_idle(container_of(list_pop(&n->idle), struct upstream, link));
+    while (!list_empty(&n->settling))
+        close_upstream(container_of(list_pop(&n->settling), struct upstream, link));
+}
+
+/* ---- busy connections ---- */
+
+static void on_busy(struct conn *c)
+{
+    struct upstream *u = c->owner;
+    if (u->connecting && c->failure)
+        page_node_reached(u->node, failure_text(c));
+    else if (u->connecting)
+        conn_arrived(c);
+    u->connecting = false;
+    page_progress(u->page);
+}
+
+static bool is_quiet(const struct conn *c)
+{
+    char byte;
+    return recv(c->fd, &byte, 1, MSG_PEEK) < 0 && errno == EAGAIN;
+}
+
+static struct upstream *take_idle(struct page_node *n, bool verify)
+{
+    while (!list_empty(&n->idle)) {
+        struct upstream *u = container_of(n->idle.prev, struct upstream, link);
+        if (!verify || is_quiet(u->conn)) {
+            n->idle_count--;
+            enter(u, &n->busy, on_busy, 0);
+            return u;
+        }
+        close_idle(u);
+    }
+    return NULL;
+}
+
+struct upstream *pool_take(struct page_node *n, struct page *p, bool fresh, bool verify)
+{
+    struct upstream *u = fresh ? NULL : take_idle(n, verify);
+    if (!u && !(u = open_upstream(n, &n->busy, on_busy)))
+        return NULL;
+    u->page = p;
+    n->busy_count++;
+    return u;
+}
+
+void pool_release(struct upstream *u, enum upstream_end end)
+{
+    struct page_node *n = u->node;
+    u->page = NULL;
+    if (end == UPSTREAM_CLOSE || u->orphan || n->state != LISTENER_READY || conn_unsent(u->conn)) {
+        close_upstream(u);
+    } else if (end == UPSTREAM_KEEP || !n->secret[0]) {
+        make_idle(u);
+    } else {
+        enter(u, &n->settling, on_settling, SETTLE_US);
+        on_settling(u->conn);
+    }
+    if (--n->busy_count == 0)
+        page_node_drained(n);
+}
+
+/* ---- the check of a port ---- */
+
+/* Only the listener that has the secret answers with 204, so clients' requests never go to another server by mistake.
+ * The endpoint's own port only has to accept. */
+static void on_checking(struct conn *c)
+{
+    struct upstream *u = c->owner;
+    struct page_node *n = u->node;
+    struct buf *text = &part_of(u)->text;
+    struct slice in = buf_slice(&c->in);
+    struct http_reply reply;
+    buf_reset(text);
+    if (u->connecting && !c->failure && n->secret[0]) {
+        u->connecting = false;
+        page_head_put_check(n->secret, text);
+        conn_write(c, buf_slice(text));
+        return;
+    }
+    int rc = http_reply_head(&reply, &in, false, text);
+    const char *why = NULL;
+    if (rc != BG_EMORE)
+        why = rc == BG_OK && reply.status == 204 ? NULL : "another server answers there";
+    else if (has_ended(c))
+        why = failure_text(c);
+    else if (n->secret[0])
+        return;
+    close_upstream(u);
+    page_node_reached(n, why);
+}
+
+void pool_check(struct page_node *n)
+{
+    if (!open_upstream(n, &n->settling, on_checking))
+        page_node_reached(n, strerror(errno));
+}

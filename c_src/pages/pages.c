@@ -1,0 +1,118 @@
+/* pages.c: see pages.h, and pages_internal.h for the files beside it. */
+#include "pages_internal.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+struct page_app *pages_application(struct pages *all, const struct http_head *h, uint16_t port)
+{
+    int index = hosted_application_for(all->o.hosted, h, port);
+    return index < 0 ? NULL : &all->apps[index];
+}
+
+/* A router decodes each part as URI.decode/1 does, which leaves a malformed escape as it is. An escaped slash stays
+ * within its part, and so is not decoded here. */
+static void decode_path(struct slice path, struct buf *out)
+{
+    buf_reset(out);
+    for (size_t i = 0; i < path.len; i++) {
+        int byte = '/';
+        if (path.ptr[i] == '%' && i + 2 < path.len && isxdigit((unsigned char)path.ptr[i + 1]) &&
+            isxdigit((unsigned char)path.ptr[i + 2]))
+            byte = (int)strtol((const char[]){path.ptr[i + 1], path.ptr[i + 2], '\0'}, NULL, 16);
+        buf_putc(out, byte == '/' ? path.ptr[i] : byte);
+        i += byte == '/' ? 0 : 2;
+    }
+}
+
+bool pages_is_socket(const struct page_app *app, struct slice path)
+{
+    struct pages *all = app->all;
+    if (hosted_is_socket_route(all->o.hosted, app->index, path))
+        return true;
+    if (!memchr(path.ptr, '%', path.len))
+        return false;
+    decode_path(path, &all->text);
+    return !buf_ok(&all->text) || hosted_is_socket_route(all->o.hosted, app->index, buf_slice(&all->text));
+}
+
+static bool takes(void *pages, const struct http_head *h, uint16_t port)
+{
+    const struct page_app *app = pages_application(pages, h, port);
+    return app && !pages_is_socket(app, h->path);
+}
+
+bool pages_are_lacking(const struct pages *all, uint32_t application)
+{
+    if (!all || !is_on(all->apps[application].set->pages))
+        return false;
+    list_each (n, struct page_node, of_app, &all->apps[application].nodes)
+        if (page_node_is_ready(n))
+            return false;
+    return true;
+}
+
+bool pages_next_trouble(const struct pages *all, size_t *pos, struct pages_trouble *to)
+{
+    size_t skip = (*pos)++;
+    for (uint32_t i = 0; all && i < all->o.applications_count; i++) {
+        list_each (n, struct page_node, of_app, &all->apps[i].nodes) {
+            if (!n->trouble.reason[0] || !n->hosted || !app_node_takes_clients(n->hosted) || skip-- > 0)
+                continue;
+            *to = (struct pages_trouble){slice_str(n->name), n->address, n->port, n->trouble.reason};
+            return true;
+        }
+    }
+    return false;
+}
+
+struct pages *pages_new(const struct pages_options *o)
+{
+    struct pages *all = calloc(1, sizeof(*all));
+    struct page_app *apps = calloc(o->applications_count, sizeof(*apps));
+    if (!all || !apps) {
+        free(all);
+        free(apps);
+        return NULL;
+    }
+    *all = (struct pages){.o = *o, .ops = {.ctx = all, .takes = takes, .begin = page_begin}, .apps = apps};
+    list_init(&all->requests);
+    lasting_init(&all->shares, o->limits->value[LIMIT_CONNECTIONS]);
+    for (uint32_t i = 0; i < o->applications_count; i++) {
+        apps[i] =
+            (struct page_app){.all = all, .set = &o->applications[i], .index = i, .retry = {.fn = page_retry_waiting}};
+        list_init(&apps[i].nodes);
+        list_init(&apps[i].waiting);
+    }
+    all->edge = edge_set_pages(o->edge, &all->ops);
+    hosted_watch(o->hosted, &(struct hosted_watcher){.ctx = all, .event = page_nodes_event});
+    return all;
+}
+
+void pages_drain(struct pages *all, uint32_t after_ms)
+{
+    if (!all)
+        return;
+    all->drain.fn = page_end_event_streams;
+    timer_arm_in(all->o.timers, &all->drain, (uint64_t)after_ms * 1000);
+}
+
+void pages_free(struct pages *all)
+{
+    if (!all)
+        return;
+    hosted_watch(all->o.hosted, NULL);
+    edge_set_pages(all->o.edge, NULL);
+    page_end_all(all);
+    timer_disarm(all->o.timers, &all->drain);
+    for (uint32_t i = 0; i < all->o.applications_count; i++) {
+        timer_disarm(all->o.timers, &all->apps[i].retry);
+        while (!list_empty(&all->apps[i].nodes))
+            page_node_free(container_of(list_pop(&all->apps[i].nodes), struct page_node, of_app));
+    }
+    lasting_fini(&all->shares);
+    buf_fini(&all->text);
+    buf_fini(&all->room);
+    free(all->apps);
+    free(all);
+}

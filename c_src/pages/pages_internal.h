@@ -1,0 +1,125 @@
+/*
+ * pages_internal.h: what the files of this folder share.
+ *
+ *   pages.c        the start and the end of the part, and which requests it takes
+ *   page_node.c    a node's listener: its start, the check of its port, its leaving, and the choice among nodes
+ *   page_pool.c    the connections to a listener
+ *   page.c         one request and its response
+ *   page_head.c    the head of a request as the node gets it
+ */
+#ifndef BEAMGATE_PAGES_INTERNAL_H
+#define BEAMGATE_PAGES_INTERNAL_H
+
+#include "codec/http_reply.h"
+#include "edge/page_ops.h"
+#include "hosted/hosted_nodes.h"
+#include "page_head.h"
+#include "pages/pages.h"
+
+struct pages {
+    struct pages_options o;
+    struct page_ops ops;
+    struct page_means edge;
+    struct page_app *apps; /* They have the indexes of the configuration. */
+    struct list requests;
+    struct lasting shares; /* This counts the requests by address. */
+    struct timer drain;
+    struct buf text, room; /* These are scratch space. */
+};
+
+struct page_app {
+    struct pages *all;
+    const struct application_settings *set;
+    uint32_t index;
+    struct list nodes;   /* The one that was chosen last is at the end. */
+    struct list waiting; /* These requests wait for a node, oldest first. */
+    struct timer retry;
+};
+
+/* ---- pages.c ---- */
+
+/* Returns the application that gets the request's pages, or NULL. */
+struct page_app *pages_application(struct pages *all, const struct http_head *h, uint16_t port);
+/* Tells whether the path names a socket of the application, as it is or once it is decoded. */
+bool pages_is_socket(const struct page_app *app, struct slice path);
+
+/* ---- page_node.c ---- */
+
+enum listener_state {
+    LISTENER_NONE,
+    LISTENER_STARTING,
+    LISTENER_UNCHECKED, /* Its port is known, but has not answered since its start or the last failure. */
+    LISTENER_READY,
+    LISTENER_LEAVING
+};
+
+struct page_node {
+    struct page_app *app;
+    struct list of_app;
+    struct app_node *hosted; /* It is NULL once the node has gone; the record then ends with its last request. */
+    enum listener_state state;
+    handle_t pid; /* The listener's warden sends to this process, and ends with it. */
+    handle_t call;
+    struct timer retry;
+    char address[IP_TEXT_MAX];
+    uint16_t port;
+    char secret[PAGE_SECRET_MAX + 1]; /* It is empty if the port is the endpoint's own. */
+    struct list busy, settling, idle; /* These are its connections; see page_pool.c. */
+    uint32_t busy_count, idle_count;
+    struct log_repeat trouble; /* Its reason is empty while there is none. */
+    char name[NODE_NAME_MAX + 1];
+};
+
+/* This is hosted_watcher.event. */
+void page_nodes_event(void *pages, struct app_node *hosted, enum hosted_node_event event);
+bool page_node_is_ready(const struct page_node *n);
+/* Returns the ready node with the fewest requests, or NULL. A slow node, and the one to avoid, come last. */
+struct page_node *page_node_choose(struct page_app *app, const struct page_node *avoid);
+/* Takes the result of a check of its port, or of a connect that has failed. why is NULL for success. */
+void page_node_reached(struct page_node *n, const char *why);
+/* Its last busy connection has been released. n may have been freed when this returns. */
+void page_node_drained(struct page_node *n);
+/* It must have no request. */
+void page_node_free(struct page_node *n);
+
+/* ---- page_pool.c ---- */
+
+struct page;
+
+struct upstream {
+    struct conn *conn;
+    struct page_node *node;
+    struct list link;  /* It is in one of the node's three lists. */
+    struct page *page; /* It is NULL unless the connection is busy. */
+    bool connecting;
+    bool orphan; /* Its listener is not watched any more. */
+};
+
+/* Returns a busy connection for the request, which may still be connecting: a kept one unless `fresh`. With `verify`
+ * the kernel is asked whether a kept one is still open. NULL means that no connection can be opened, as errno says. */
+struct upstream *pool_take(struct page_node *n, struct page *p, bool fresh, bool verify) MUST_CHECK;
+/* What becomes of a connection after a request. It settles until the node has said that it is free (U-031). */
+enum upstream_end { UPSTREAM_CLOSE, UPSTREAM_SETTLE, UPSTREAM_KEEP };
+/* Takes the connection from its request. It and its node may have been freed when this returns. */
+void pool_release(struct upstream *u, enum upstream_end end);
+/* Tries the node's port. page_node_reached() follows, perhaps at once, unless pool_close_idle() comes first. */
+void pool_check(struct page_node *n);
+/* Closes all connections that have no request. */
+void pool_close_idle(struct page_node *n);
+
+/* ---- page.c ---- */
+
+/* This is page_ops.begin. */
+void page_begin(void *pages, const struct http_head *h, const struct client_source *from);
+/* Something has happened on the request's connection, which is established or has failed. */
+void page_progress(struct page *p);
+/* The request's connection has become an orphan, so its node may hang. */
+void page_orphaned(struct page *p);
+/* This is the function of app->retry: it gives the waiting requests to nodes, or refuses those that are overdue. */
+void page_retry_waiting(struct timer *t);
+/* This is the function of all->drain. */
+void page_end_event_streams(struct timer *t);
+/* Ends every request without an answer. */
+void page_end_all(struct pages *all);
+
+#endif

@@ -1,0 +1,211 @@
+%% A second Bandit listener for an endpoint, to which one gateway passes its clients' requests for pages (U-002).
+%%
+%% The listener belongs to a warden, a temporary child of the endpoint. It is younger than the endpoint's own children,
+%% so it is stopped before them, and it holds them up until the gateway has no request left here (U-009).
+-module(beamgate_pages).
+
+%% The gateway calls this.
+-export([start/3]).
+%% OTP calls these.
+-export([start_link/3, warden/4]).
+%% Bandit calls these: they are a plug.
+-export([init/1, call/2]).
+-export_type([to_gateway/0]).
+
+%% The gateway's process ends when it has no request left, and the warden ends with it. An empty secret means that the
+%% port is the endpoint's own.
+-type to_gateway() :: {listening, Warden :: pid(), inet:port_number(), Secret :: binary()} | leaving.
+%% `address` is the node's as the gateway sees it. The ports are {0, 0} for any.
+-type options() :: #{address := binary(), ports := {inet:port_number(), inet:port_number()}}.
+-type plug() :: {SecretHash :: binary(), module(), term()}.
+
+-define(HEADER, <<"beamgate-client">>).
+-define(SHUTDOWN_MS, 15000).
+-define(RELOAD_PLUG, 'Elixir.Phoenix.Endpoint.SyncCodeReloadPlug').
+
+-spec start(pid(), module(), options()) -> ok | stopping | {error, binary()}.
+start(Gateway, Endpoint, Options) ->
+    Child = #{id => {?MODULE, Gateway}, start => {?MODULE, start_link, [Gateway, Endpoint, Options]},
+              restart => temporary, shutdown => infinity},
+    try supervisor:start_child(Endpoint, Child) of
+        {ok, _} -> ok;
+        {error, {Reason, _}} -> {error, explain(Reason)}
+    catch exit:_ -> stopping
+    end.
+
+explain({shutdown, {failed_to_start_child, listener, eaddrinuse}}) -> <<"every port of pages_ports is in use">>;
+explain(no_port) -> <<"it runs neither Bandit nor a listener for plain HTTP">>;
+explain(Reason) -> unicode:characters_to_binary(io_lib:format("its listener does not start: ~0tP", [Reason, 12])).
+
+%%% The warden
+
+-spec start_link(pid(), module(), options()) -> {ok, pid()} | {error, term()}.
+start_link(Gateway, Endpoint, Options) ->
+    proc_lib:start_link(?MODULE, warden, [self(), Gateway, Endpoint, Options]).
+
+-spec warden(pid(), pid(), module(), options()) -> term().
+warden(Parent, Gateway, Endpoint, Options) ->
+    process_flag(trap_exit, true),
+    try listen(Endpoint, node(Gateway), Options) of
+        {Listener, Port, Secret} ->
+            put(beamgate_pages_warden, true),
+            proc_lib:init_ack({ok, self()}),
+            Monitor = monitor(process, Gateway),
+            tell(Gateway, {listening, self(), Port, Secret}),
+            Ms = option(shutdown_timeout, option(thousand_island_options, own_options(Endpoint), []), ?SHUTDOWN_MS),
+            watch(Parent, Gateway, Monitor, Listener, Ms),
+            exit(shutdown)
+    catch _:Reason -> proc_lib:init_ack({error, Reason})
+    end.
+
+watch(Parent, Gateway, Monitor, Listener, Ms) ->
+    receive
+        {'EXIT', Parent, _} ->
+            [Warden ! beamgate_pages_leave || Warden <- wardens(Parent)],
+            leave(Gateway, Monitor, Listener, deadline(Ms));
+        beamgate_pages_leave -> leave(Gateway, Monitor, Listener, deadline(Ms));
+        {'DOWN', Monitor, _, _, _} -> stop(Listener, deadline(Ms));
+        {'EXIT', Listener, _} -> ok;
+        _ -> watch(Parent, Gateway, Monitor, Listener, Ms)
+    end.
+
+%% A supervisor stops one child after another, so the wardens of all gateways are told at once, and share one wait.
+wardens(Supervisor) ->
+    [Pid || {links, Links} <- [process_info(Supervisor, links)], Pid <- Links, is_pid(Pid), node(Pid) =:= node(),
+            {dictionary, Keys} <- [process_info(Pid, dictionary)], lists:keymember(beamgate_pages_warden, 1, Keys)].
+
+deadline(infinity) -> make_ref();
+deadline(brutal_kill) -> deadline(0);
+deadline(Ms) -> erlang:start_timer(Ms, self(), []).
+
+leave(Gateway, Monitor, Listener, Deadline) ->
+    tell(Gateway, leaving),
+    receive
+        {'DOWN', Monitor, _, _, _} -> stop(Listener, Deadline);
+        {timeout, Deadline, _} -> ok
+    end.
+
+%% A request may go on after its response, or after its client has left.
+stop(none, _) ->
+    ok;
+stop(Listener, Deadline) ->
+    exit(Listener, shutdown),
+    receive
+        {'EXIT', Listener, _} -> ok;
+        {timeout, Deadline, _} -> ok
+    end.
+
+%% A link that is busy must not suspend the warden, or the endpoint could not stop.
+-spec tell(pid(), to_gateway()) -> term().
+tell(Gateway, Message) ->
+    erlang:send(Gateway, Message, [nosuspend, noconnect]) =:= nosuspend
+        andalso spawn(erlang, send, [Gateway, Message, [noconnect]]).
+
+%%% The listener
+
+listen(Endpoint, Node, Options) ->
+    case Endpoint:config(adapter) of
+        'Elixir.Bandit.PhoenixAdapter' ->
+            Secret = binary:encode_hex(crypto:strong_rand_bytes(16)),
+            case 'Elixir.Bandit':start_link(bandit_options(Endpoint, Secret, Node, Options)) of
+                {ok, Listener} ->
+                    {ok, {_, Port}} = 'Elixir.ThousandIsland':listener_info(Listener),
+                    {Listener, Port, Secret};
+                {error, Reason} ->
+                    error(Reason)
+            end;
+        _ ->
+            {none, own_port(Endpoint), <<>>}
+    end.
+
+%% Phoenix before 1.7.9 cannot be asked for the port.
+own_port(Endpoint) ->
+    try Endpoint:server_info(http) of
+        {ok, {_, Port}} when is_integer(Port) -> Port;
+        _ -> configured_port(Endpoint:config(http))
+    catch _:_ -> configured_port(Endpoint:config(http))
+    end.
+
+configured_port(Options) when is_list(Options) ->
+    case option(port, Options, 4000) of
+        Port when is_integer(Port) -> Port;
+        Text when is_binary(Text) -> binary_to_integer(Text);
+        {system, Name} -> list_to_integer(os:getenv(binary_to_list(Name)))
+    end;
+configured_port(_) ->
+    error(no_port).
+
+own_options(Endpoint) -> hd([Options || Key <- [http, https], Options <- [Endpoint:config(Key)], is_list(Options)] ++ [[]]).
+
+%% The gateway closes idle connections before read_timeout does (U-011).
+bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}}) ->
+    Own = own_options(Endpoint),
+    Http1 = option(http_1_options, Own, []),
+    Island = option(thousand_island_options, Own, []),
+    Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {beamgate_last_port, Last}
+                 | only([send_timeout], option(transport_options, Island, []))],
+    [{plug, {?MODULE, {crypto:hash(sha256, Secret), Endpoint}}}, {port, First}, {startup_log, false},
+     {http_1_options, [{max_header_count, option(max_header_count, Http1, 50) + 1}
+                       | [Option || {Key, _} = Option <- Http1, Key =/= max_header_count, Key =/= enabled]]},
+     {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
+     {thousand_island_options,
+      [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8}, {read_timeout, 60000}
+       | only([shutdown_timeout, genserver_options, silent_terminate_on_error], Island)]}
+     | only([http_options], Own)].
+
+%% The socket of a link with TLS cannot be reached from here.
+link_address(Node, Seen) ->
+    case [inet:sockname(Socket) || {Name, Socket} <- erlang:system_info(dist_ctrl), Name =:= Node, is_port(Socket)] of
+        [{ok, {{0, 0, 0, 0, 0, 16#ffff, _, _} = Mapped, _}}] -> inet:ipv4_mapped_ipv6_address(Mapped);
+        [{ok, {Address, _}}] -> Address;
+        _ -> address(Seen)
+    end.
+
+address(Text) ->
+    {ok, Address} = inet:parse_strict_address(binary_to_list(Text)),
+    Address.
+
+option(Key, Options, Default) -> proplists:get_value(Key, Options, Default).
+
+only(Keys, Options) -> [Option || {Key, _} = Option <- Options, lists:member(Key, Keys)].
+
+%%% The plug
+
+-spec init({binary(), module()}) -> plug().
+init({Hash, Endpoint}) ->
+    Reloads = not lists:member(Endpoint:config(code_reloader), [nil, false]),
+    case Reloads andalso code:ensure_loaded(?RELOAD_PLUG) of
+        {module, _} -> {Hash, ?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
+        _ -> {Hash, Endpoint, Endpoint:init([])}
+    end.
+
+%% Comparing hashes takes a time that tells nothing about the secret. The secret alone is the gateway's check of the port.
+-spec call(map(), plug()) -> map().
+call(#{req_headers := Headers} = Conn, {Hash, Plug, Options}) ->
+    case lists:keytake(?HEADER, 1, Headers) of
+        {value, {_, Value}, Others} ->
+            [Secret | Client] = binary:split(Value, <<" ">>, [global]),
+            case crypto:hash(sha256, Secret) of
+                Hash when Client =:= [] -> 'Elixir.Plug.Conn':send_resp(Conn, 204, <<>>);
+                Hash -> serve(Conn#{req_headers := Others}, Client, Plug, Options);
+                _ -> 'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
+            end;
+        false ->
+            'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
+    end.
+
+serve(#{method := Method} = Conn, [Text, Port, Scheme, GatewayPort | Certificate], Plug, Options) ->
+    Address = address(Text),
+    beamgate_pages_tcp:set_client({Address, binary_to_integer(Port), binary_to_integer(GatewayPort), Certificate}),
+    try Plug:call(with_scheme(Scheme, Conn#{remote_ip := Address}), Options) of
+        #{status := Status} = Done when Status < 400, (Method =:= <<"GET">> orelse Method =:= <<"HEAD">>) -> Done;
+        Done -> beamgate_pages_tcp:announce_idle(), Done
+    after beamgate_pages_tcp:set_client(undefined)
+    end.
+
+%% Bandit has taken the default port of http where the Host header names none.
+with_scheme(<<"http">>, Conn) ->
+    Conn;
+with_scheme(<<"https">>, #{port := Port, req_headers := Headers} = Conn) ->
+    Named = Port =/= 80 orelse binary:longest_common_suffix([option(<<"host">>, Headers, <<>>), <<":80">>]) =:= 3,
+    Conn#{scheme := https, port := case Named of true -> Port; false -> 443 end}.

@@ -1,0 +1,46 @@
+/*
+ * pages.h: passes the HTTP requests that are for no socket and no route of the gateway to the nodes of an application,
+ * and their responses back (U-). They travel as HTTP to a second listener there, never over the distribution.
+ */
+#ifndef BEAMGATE_PAGES_H
+#define BEAMGATE_PAGES_H
+
+#include "hosted/hosted.h"
+
+struct pages;
+
+struct pages_options {
+    struct edge *edge;
+    struct hosted *hosted;
+    struct process_table *processes;
+    struct remote_calls *calls;
+    struct timers *timers;
+    struct metrics *metrics;
+    struct client_limits *limits;
+    const struct application_settings *applications;
+    uint32_t applications_count;
+    const char *client_address_header;
+};
+
+/* The options are copied, and what they point to is borrowed. Returns NULL without memory. */
+struct pages *pages_new(const struct pages_options *o) MUST_CHECK;
+/* Ends all requests. It is called before edge_free() and hosted_free(). NULL is allowed, here and below. */
+void pages_free(struct pages *all);
+/* The gateway stops. After so long, the responses to GET that are server-sent events break off: they may never end, and
+ * their clients connect again by themselves. */
+void pages_drain(struct pages *all, uint32_t after_ms);
+/* Tells whether the application with this index has `pages`, and no node that takes them. */
+bool pages_are_lacking(const struct pages *all, uint32_t application);
+
+/* A node that takes sockets but no pages. The texts are valid until the loop turns. */
+struct pages_trouble {
+    struct slice node;
+    const char *address; /* The gateway cannot reach this address and port, if the port is not 0. */
+    uint16_t port;
+    const char *reason;
+};
+
+/* Walks those nodes: start with *pos = 0. Returns false at the end. */
+bool pages_next_trouble(const struct pages *all, size_t *pos, struct pages_trouble *to);
+
+#endif

@@ -1,0 +1,294 @@
+// Pages through one gateway and one node: who can forge what, routing, limits, slow clients, and what fails.
+// endpoint_table.test.js compares ordinary requests with the application's own port.
+"use strict";
+const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const http = require("node:http");
+const net = require("node:net");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { WebSocket } = require("ws");
+const { BINARY, eventually, freePort, httpGet } = require("../harness");
+const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
+const { LARGE_BYTES, ask, begin, head, openStream, raw, seen, statuses } = require("../../hosted/table/page_rows");
+
+const POST = { method: "POST", body: "x" };
+const OTHER = { Host: "other.test" };
+let run, node, gateway, port, pagesPort, own;
+
+const times = (count, fn) => Promise.all(Array.from({ length: count }, (_, i) => fn(i)));
+const noted = async (name) => (await ask(port, `/noted/${name}`)).body;
+const inFlight = (count) =>
+  eventually(async () => (await gateway.gauge("pages_in_flight")) === count, `${count} pages are in flight`);
+
+before(async () => {
+  run = await startRun();
+  pagesPort = await freePort();
+  node = await startNode(run, "app");
+  gateway = await startGateway(
+    run,
+    `listen: {port: @PORT@, trusted_proxies: [127.0.0.3]}
+sockets: [{path: /socket, long_poll: false, auth: [{type: param, param: user}], channels: [{topic: "api:*"}]}]
+http_api: {path: /api}
+drain: {timeout_ms: 6000}
+mcp: {path: /mcp, functions: ["a/*"], resource: "https://shop.test/mcp", authorization_servers: ["https://id.test"]}
+applications:
+  - {nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, paths: [/live], pages: true, pages_ports: "${pagesPort}",
+     access_log: true}
+  - {nodes: [app@127.0.0.1], endpoint: Pages.SecureEndpoint, hosts: [other.test], pages: true, wait_ms: 100}
+`,
+  );
+  port = gateway.port;
+  await gateway.waitLine(/ready for pages/, 120000);
+});
+
+after(() => {
+  own?.close();
+  return run?.stop();
+});
+
+it("the node listens on the link's address and pages_ports, and only to the secret (U-002, U-007)", async () => {
+  const listening = `for p <- Port.list(), {:ok, {a, ${pagesPort}}} <- [:inet.sockname(p)], uniq: true, do: a`;
+  assert.equal(await node.run(listening), "[{127, 0, 0, 1}]");
+  for (const value of [undefined, "", "0".repeat(32), `${"0".repeat(32)} 10.0.0.1 1 https 443`]) {
+    const headers = value === undefined ? {} : { "beamgate-client": value };
+    assert.equal((await ask(pagesPort, "/seen", { headers })).status, 403);
+  }
+});
+
+it("a client cannot forge its address, and a trusted proxy names it (U-008)", async () => {
+  const headers = {
+    "Beamgate-Client": "x 10.0.0.1 1 https 443",
+    "X-Forwarded-For": "10.0.0.2",
+    "X-Forwarded-Proto": "https",
+  };
+  const told = async (localAddress) =>
+    (await seen(port, "/seen", { headers, localAddress })).filter((line) => /^(url|remote_ip|> [bx])/.test(line));
+  assert.deepEqual(await told("127.0.0.2"), ["url: http://shop.test:80/seen?", "remote_ip: 127.0.0.2"]);
+  assert.deepEqual(await told("127.0.0.3"), [
+    "url: https://shop.test:443/seen?",
+    "remote_ip: 10.0.0.2",
+    "> x-forwarded-for: 10.0.0.2",
+    "> x-forwarded-proto: https",
+  ]);
+});
+
+it("a request with two lengths reaches no node (U-008)", async () => {
+  for (const lengths of ["Transfer-Encoding: chunked\r\nContent-Length: 5", "Content-Length: 5\r\nContent-Length: 0"])
+    assert.deepEqual(statuses(await raw(port, `${head("POST /order/two", `${lengths}\r\n`)}0\r\n\r\n`)), [400]);
+  assert.equal(await noted("two"), "");
+});
+
+it("no spelling reaches a socket as a page (U-030)", async () => {
+  const paths = ["/private/longpoll", "//private//longpoll/", "/%70rivate/longpoll", "/private/longpoll#a"];
+  paths.push("http://shop.test/private/longpoll", "/private/websocket", "/%6Cive/longpoll", "/socket/longpoll");
+  const before = await gateway.gauge("page_duration_seconds_count");
+  for (const target of paths) {
+    const [status] = statuses(await raw(port, head(`GET ${target}`, "Connection: close\r\n")));
+    assert.ok(status === 404 || status === 400, `${target}: ${status}`);
+  }
+  const upgrade = new WebSocket(`ws://127.0.0.1:${port}/private/websocket`);
+  assert.match((await once(upgrade, "error"))[0].message, /404/);
+  assert.equal(await gateway.gauge("page_duration_seconds_count"), before);
+});
+
+it("sockets, polls, the HTTP API and MCP keep their paths, and the probes are on the admin port (U-015)", async () => {
+  const before = await gateway.gauge("page_duration_seconds_count");
+  for (const target of ["/live/websocket", "/socket/websocket?user=a"]) {
+    const ws = new WebSocket(`ws://127.0.0.1:${port}${target}`);
+    await once(ws, "open");
+    ws.terminate();
+  }
+  assert.equal((await ask(port, "/live/longpoll", { method: "OPTIONS" })).headers["access-control-max-age"], "3600");
+  for (const target of ["/api/a/b", "/mcp", "/.well-known/oauth-protected-resource"])
+    assert.notEqual((await ask(port, target)).body, "no such page", target);
+  assert.equal(await gateway.gauge("page_duration_seconds_count"), before);
+  assert.equal((await ask(port, "/.well-known/security.txt")).body, "no such page");
+  assert.equal((await ask(port, "/health")).body, "my health");
+  assert.equal((await gateway.admin("/health")).body, '{"status":"ok"}');
+  assert.equal((await gateway.admin("/seen")).status, 404);
+});
+
+it("pages are counted by status, and logged without their query", async () => {
+  const counts = () => times(4, (i) => gateway.gauge(`pages_total{status="${i + 2}xx"}`));
+  const before = await counts();
+  for (const status of [204, 304, 304, 418, 500]) await ask(port, `/status/${status}?token=s3cret`);
+  assert.deepEqual(
+    (await counts()).map((count, i) => count - before[i]),
+    [1, 2, 1, 1],
+  );
+  const line = await gateway.waitLine(/path="\/status\/418"/);
+  assert.match(line, /peer=127.0.0.2 method=GET .* status=418 bytes=0 duration_ms=\d+ node=app@127.0.0.1/);
+  assert.equal(gateway.count(/s3cret/), 0);
+});
+
+it("a page with 300 assets passes the default limits five times, on few connections to the node (U-014)", async () => {
+  const agent = new http.Agent({ keepAlive: true, maxSockets: 6 });
+  const before = await gateway.gauge("page_connections");
+  const answers = await times(1500, () => ask(port, "/status/200", { agent, localAddress: "127.0.0.4" }));
+  agent.destroy();
+  assert.deepEqual(new Set(answers.map((answer) => answer.status)), new Set([200]));
+  const kept = await gateway.gauge("page_connections");
+  assert.ok(kept >= 1 && kept <= before + 6, `${kept} connections`);
+});
+
+it("200 users of one address, with six connections and a socket each, pass the default limits (U-014)", async () => {
+  const localAddress = "127.0.0.5";
+  const agents = Array.from({ length: 1200 }, () => new http.Agent({ keepAlive: true }));
+  const sockets = [];
+  try {
+    for (let user = 0; user < 200; user += 20) {
+      const answers = await times(120, (i) => ask(port, "/status/200", { agent: agents[6 * user + i], localAddress }));
+      assert.deepEqual(new Set(answers.map((answer) => answer.status)), new Set([200]));
+      await times(20, () => {
+        sockets.push(new WebSocket(`ws://127.0.0.1:${port}/live/websocket`, { localAddress }));
+        return once(sockets.at(-1), "open");
+      });
+    }
+  } finally {
+    for (const agent of agents) agent.destroy();
+    for (const socket of sockets) socket.terminate();
+  }
+});
+
+it("a client that does not read holds up nobody, and 200 MB pass in little memory (U-013)", async () => {
+  const before = gateway.rss();
+  const response = await begin(port, "/file/large").end().answered;
+  await times(20, async () => assert.equal((await ask(port, "/text")).status, 200));
+  assert.equal(await gateway.gauge("pages_in_flight"), 1);
+  let [bytes, most] = [0, 0];
+  for await (const chunk of response) {
+    if ((bytes + chunk.length) >> 22 > bytes >> 22) most = Math.max(most, gateway.rss());
+    bytes += chunk.length;
+  }
+  assert.equal(bytes, LARGE_BYTES);
+  // A sanitizer keeps what has been freed.
+  if (!process.env.E2E_SLOW) assert.ok(most - before < 8000, `it grew by ${most - before} KB`);
+});
+
+it("an upload that the node does not read stops its client (U-013)", async () => {
+  const request = begin(port, "/wait/unread", { method: "POST", headers: { "Content-Length": LARGE_BYTES } });
+  const piece = Buffer.alloc(1e6);
+  let taken = 0;
+  const write = () => request.write(piece, (error) => !error && ++taken < 200 && write());
+  write();
+  await waiting(node, "unread");
+  for (let last = -1; last !== taken; ) {
+    last = taken;
+    for (let i = 0; i < 20; i++) await ask(port, "/status/200");
+  }
+  assert.ok(taken < 50, `${taken} MB were taken`);
+  request.destroy();
+  await release(node, "unread");
+  await inFlight(0);
+});
+
+it("a connection is used again only when the node is done with it (U-031)", async () => {
+  assert.equal((await ask(port, "/linger/on", POST)).body, "at once");
+  await waiting(node, "on");
+  for (let i = 0; i < 10; i++) {
+    assert.equal((await ask(port, "/raise")).status, 500);
+    assert.equal((await ask(port, "/order/after", POST)).status, 200);
+  }
+  await release(node, "on");
+  const before = await gateway.gauge("page_connections");
+  for (let i = 0; i < 20; i++) await ask(port, "/order/after", POST);
+  assert.ok(Math.abs((await gateway.gauge("page_connections")) - before) < 10, "POSTs share connections");
+});
+
+it("a GET without an answer is repeated, and a POST is not (U-011)", async () => {
+  const post = await ask(port, "/die/post", POST);
+  assert.deepEqual([post.status, post.headers["content-type"]], [502, "text/plain; charset=utf-8"]);
+  assert.equal((await ask(port, "/die/get")).status, 502);
+  assert.deepEqual([await noted("post"), await noted("get")], ["ran", "ran ran ran"]);
+});
+
+it("an address has its share of pages in flight, also after its clients have left (U-014, U-022)", async () => {
+  fs.appendFileSync(gateway.file, "limits: {max_requests_per_address: 3}\n");
+  assert.equal((await gateway.ctl("reload")).code, 0);
+  await gateway.waitLine(/configuration reloaded/);
+  const clients = await times(3, () => net.connect({ host: "127.0.0.1", port, localAddress: "127.0.0.6" }));
+  for (const client of clients) client.write(head("GET /wait/share"));
+  await waiting(node, "share", 3);
+  for (const client of clients) client.resetAndDestroy();
+  assert.equal((await ask(port, "/text")).status, 200);
+  const refused = await ask(port, "/text", { localAddress: "127.0.0.6" });
+  assert.deepEqual([refused.status, refused.headers["retry-after"]], [429, "5"]);
+  await release(node, "share");
+  await inFlight(0);
+  assert.equal((await ask(port, "/text", { localAddress: "127.0.0.6" })).status, 200);
+  await gateway.waitLine(/path="\/wait\/share" status=499/);
+});
+
+it("health names a port that cannot be reached, and its pages get a plain error (U-007, U-011)", async () => {
+  await gateway.waitLine(new RegExp(`cannot reach a node's port for pages.* port=${run.ownPort} .*refused`));
+  assert.match((await gateway.ctl("health")).out, new RegExp(`app@127.0.0.1 at port ${run.ownPort} .*firewall`));
+  const { status, headers, body } = await ask(port, "/", { headers: OTHER });
+  assert.deepEqual([status, headers["cache-control"]], [503, "no-store"]);
+  assert.match(body, /^The application is not available/);
+});
+
+it("without Bandit pages go to the own port, with forwarding headers and a warning (U-007)", async () => {
+  own = net.createServer((socket) => {
+    socket.on("error", () => {});
+    socket.on("data", (request) => {
+      const answer = /\?(\S+)/.exec(request)?.[1];
+      socket.end(answer ? decodeURIComponent(answer) : `HTTP/1.1 200 OK\r\n\r\n${request}`);
+    });
+  });
+  own.listen(run.ownPort, "127.0.0.1");
+  await gateway.waitLine(/does not use Bandit/);
+  const { body } = await ask(port, "/", { headers: { ...OTHER, "X-Forwarded-For": "10.0.0.1" } });
+  const forwarding = "x-forwarded-for: 127.0.0.2\r\nx-forwarded-proto: http\r\n";
+  assert.equal(body, `GET / HTTP/1.1\r\nHost: other.test\r\n${forwarding}\r\n`);
+  assert.doesNotMatch((await gateway.ctl("health")).out, /firewall/);
+  assert.equal((await httpGet(port, "/node")).body, "app@127.0.0.1");
+});
+
+it("a malformed response becomes 502, and one that is cut short breaks off", async () => {
+  const answered = (text) => ask(port, `/?${encodeURIComponent(text)}`, { headers: OTHER });
+  for (const text of ["hello\r\n", "HTTP/1.1 200 OK\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nab", "HTTP/1.1 2"])
+    assert.equal((await answered(text)).status, 502);
+  for (const rest of ["content-length: 5\r\n\r\nab", "transfer-encoding: chunked\r\n\r\n1\r\na\r\nzz"])
+    await assert.rejects(answered(`HTTP/1.1 200 OK\r\n${rest}`), /aborted/);
+});
+
+it("Bandit reports the request to the application's telemetry (U-017)", async (t) => {
+  if (!process.env.PHOENIX_APP) return t.skip("it needs the real Bandit: make phoenix");
+  assert.equal((await ask(port, "/events")).status, 201);
+  await eventually(async () => (await noted("events")).includes("stop:201"), "the event");
+});
+
+it("--check refuses pages beside links with TLS, and ports that are none (U-007)", () => {
+  const check = (node, more) => {
+    const file = path.join(run.dir, "check.yml");
+    fs.writeFileSync(
+      file,
+      `node: {name: a@b, cookie: c${node}}\nlisten: {port: 1}\napplications: [{nodes: [c@d], pages: true${more}}]\n`,
+    );
+    return spawnSync(BINARY, ["--check", file], { encoding: "utf8" }).stderr;
+  };
+  const tls = ", tls_certificate: /c.pem, tls_key: /k.pem";
+  assert.match(check(tls, ""), /:3: .*without TLS.*pages_plain/);
+  assert.doesNotMatch(check(tls, ", pages_plain: true"), /pages_plain/);
+  for (const ports of ["0", "5-4", "1-65536", "1-"])
+    assert.match(check("", `, pages_ports: "${ports}"`), /neither a port nor a range/);
+});
+
+it("a stopping gateway finishes a POST and ends an event stream, and its listener ends (U-032)", async () => {
+  const { response } = await openStream(port);
+  const broken = once(response, "error");
+  const post = ask(port, "/wait/last", POST);
+  await waiting(node, "last");
+  const stopped = gateway.stop();
+  await gateway.waitLine(/closing clients/);
+  await release(node, "last");
+  assert.equal((await post).status, 200);
+  await Promise.all([broken, stopped]);
+  const refused = () => ask(pagesPort, "/").then(Boolean, (e) => e.code);
+  await eventually(async () => (await refused()) === "ECONNREFUSED", "the port is closed");
+  const children = `for {{m, _}, _, _, _} <- Supervisor.which_children(Pages.Endpoint), "#{m}" =~ "pages_", do: m`;
+  await eventually(async () => (await node.run(children)) === "[]", "the warden has ended");
+});

@@ -1,0 +1,165 @@
+# The pages of the table, and of tests/e2e/pages. PAGES_DIR has the files that they send.
+
+defmodule Pages.Routes do
+  import Plug.Conn
+
+  def call(%{path_info: ["seen" | _]} = conn), do: seen(conn)
+  def call(%{request_path: "*"} = conn), do: seen(conn)
+  def call(%{path_info: [probe]} = conn) when probe in ["health", "ready"], do: send_resp(conn, 200, "my #{probe}")
+  def call(%{path_info: ["live", "dashboard"]} = conn), do: send_resp(conn, 200, "a page below a socket")
+  def call(%{path_info: ["upgrade"]} = conn), do: WebSockAdapter.upgrade(conn, Pages.Echo, nil, [])
+  def call(%{path_info: ["text"]} = conn), do: send_resp(conn, 200, String.duplicate("a line of text\n", 300))
+  def call(%{path_info: ["status", code]} = conn), do: send_resp(conn, String.to_integer(code), "")
+  def call(%{path_info: ["file", name]} = conn), do: send_file(conn, 200, file(name))
+  def call(%{path_info: ["node"]} = conn), do: send_resp(conn, 200, "#{node()}")
+  def call(%{path_info: ["raise"]}), do: raise("an intended crash")
+  def call(%{path_info: ["too_large"]} = conn), do: send_resp(conn, 413, "too large")
+
+  def call(%{path_info: ["cookies"]} = conn),
+    do: conn |> put_resp_cookie("a", "1") |> put_resp_cookie("b", "2") |> send_resp(200, "")
+
+  def call(%{path_info: ["asset.js"]} = conn),
+    do: conn |> put_resp_header("content-encoding", "gzip") |> send_file(200, file("asset.js.gz"))
+
+  def call(%{path_info: ["range"]} = conn) do
+    ["bytes=" <> range] = get_req_header(conn, "range")
+    [first, last] = range |> String.split("-") |> Enum.map(&String.to_integer/1)
+
+    conn
+    |> put_resp_header("content-range", "bytes #{range}/*")
+    |> send_file(206, file("asset.js"), first, last - first + 1)
+  end
+
+  def call(%{path_info: ["hints"]} = conn),
+    do: conn |> inform(103, [{"link", "</app.css>; rel=preload"}]) |> send_resp(200, "after hints")
+
+  def call(%{path_info: ["upload"]} = conn), do: upload(conn, 0, :erlang.md5_init())
+
+  # Each piece waits for a request to /go, so a client that gets one has got it before the next was written.
+  def call(%{path_info: ["stream", name]} = conn) do
+    :yes = :global.register_name(name, self())
+    conn = conn |> put_resp_header("content-type", URI.decode(conn.query_string)) |> send_chunked(200)
+    stream(conn, name)
+  end
+
+  def call(%{path_info: ["go", name, what]} = conn) do
+    send(:global.whereis_name(name), {:go, what})
+    send_resp(conn, 200, "")
+  end
+
+  def call(%{path_info: ["noted", name]} = conn), do: send_resp(conn, 200, Enum.join(noted(name), " "))
+
+  # These note that they have run. The first answers when it is told to, the second at once but goes on afterwards.
+  def call(%{path_info: ["wait", name]} = conn), do: send_resp(conn, 200, wait(name))
+  def call(%{path_info: ["linger", name]} = conn), do: tap(send_resp(conn, 200, "at once"), fn _ -> wait(name) end)
+
+  def call(%{path_info: ["die", name]}) do
+    note(name, "ran")
+    Process.exit(self(), :kill)
+  end
+
+  def call(%{path_info: ["order", name]} = conn) do
+    {:ok, body, conn} = read_body(conn)
+    Process.sleep(5)
+    note(name, body)
+    send_resp(conn, 200, "#{node()}")
+  end
+
+  def call(%{path_info: ["events"]} = conn) do
+    self = self()
+    handler = fn [_, _, event], _, %{conn: c}, _ -> if self() == self, do: note("events", "#{event}:#{c.status}") end
+    :ok = :telemetry.attach_many(make_ref(), [[:bandit, :request, :stop]], handler, nil)
+    send_resp(conn, 201, "")
+  end
+
+  def call(conn), do: send_resp(conn, 404, "no such page")
+
+  def noted(name), do: for({_, value} <- :ets.lookup(:noted, name), do: value)
+  defp note(name, value), do: :ets.insert(:noted, {name, value})
+  defp file(name), do: Path.join(System.fetch_env!("PAGES_DIR"), name)
+
+  defp wait(name) do
+    :pg.join(:waiting, name, self())
+    note(name, "waits")
+    receive do: (:go -> :pg.leave(:waiting, name, self()))
+    "#{node()}"
+  end
+
+  def release(name), do: for(pid <- :pg.get_local_members(:waiting, name), do: send(pid, :go))
+
+  defp seen(conn) do
+    peer = get_peer_data(conn)
+
+    lines =
+      [method: conn.method, url: "#{conn.scheme}://#{conn.host}:#{conn.port}#{conn.request_path}?#{conn.query_string}"] ++
+        [remote_ip: :inet.ntoa(conn.remote_ip), peer: :inet.ntoa(peer.address), peer_port: peer.port] ++
+        [certificate: Base.encode64(peer.ssl_cert || "")] ++
+        for({name, value} <- conn.req_headers, do: {"> #{name}", value})
+
+    send_resp(conn, 200, Enum.map_join(lines, "\n", fn {name, value} -> "#{name}: #{value}" end))
+  end
+
+  defp upload(conn, size, md5) do
+    {tag, data, conn} = read_body(conn, length: 1_000_000)
+    {size, md5} = {size + byte_size(data), :erlang.md5_update(md5, data)}
+    digest = fn -> Base.encode16(:erlang.md5_final(md5), case: :lower) end
+    if tag == :more, do: upload(conn, size, md5), else: send_resp(conn, 200, "#{size} bytes, MD5 #{digest.()}")
+  end
+
+  defp stream(conn, name) do
+    receive do
+      {:go, "end"} -> tap(conn, fn _ -> :global.unregister_name(name) end)
+      {:go, "die"} -> Process.exit(self(), :kill)
+      {:go, "on"} -> tap(conn, fn _ -> note(name, write_on(conn)) end)
+      {:go, piece} -> conn |> chunk("data: #{piece}\n\n") |> elem(1) |> stream(name)
+    end
+  end
+
+  defp write_on(conn) do
+    Process.sleep(5)
+    with {:ok, conn} <- chunk(conn, "more"), do: write_on(conn), else: ({:error, _} -> "failed")
+  end
+end
+
+defmodule Pages.Echo do
+  def child_spec(_), do: %{id: __MODULE__, start: {Task, :start_link, [fn -> :ok end]}, restart: :transient}
+  def connect(_), do: {:ok, nil}
+  def init(state), do: {:ok, state}
+  def handle_in({data, opcode: opcode}, state), do: {:reply, :ok, {opcode, data}, state}
+  def handle_info(_, state), do: {:ok, state}
+  def terminate(_, _), do: :ok
+end
+
+defmodule Pages.ErrorView do
+  def render(template, _assigns), do: template
+end
+
+defmodule Pages.Endpoint do
+  use Phoenix.Endpoint, otp_app: :table
+
+  socket("/live", Pages.Echo, longpoll: true)
+  socket("/private", Pages.Echo, longpoll: true)
+
+  plug(:page)
+  defp page(conn, _), do: Pages.Routes.call(conn)
+end
+
+# It has force_ssl without rewrite_on, and no socket.
+defmodule Pages.SecureEndpoint do
+  use Phoenix.Endpoint, otp_app: :table
+
+  plug(:page)
+  defp page(conn, _), do: Pages.Routes.call(conn)
+end
+
+defmodule Pages do
+  @doc "Starts the application of pages_node.exs."
+  def start(_, _), do: Supervisor.start_link([Pages.SecureEndpoint, Pages.Endpoint], strategy: :one_for_one)
+  def stop(_), do: :ok
+
+  @doc "Starts what the routes need beside an endpoint."
+  def start do
+    {:ok, _} = :pg.start(:waiting)
+    {:ok, _} = Agent.start(fn -> :ets.new(:noted, [:named_table, :public, :duplicate_bag]) end)
+  end
+end
