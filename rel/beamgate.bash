@@ -53,7 +53,7 @@ _beamgate() {
     --log-level) mapfile -t COMPREPLY < <(compgen -W "debug info warning error" -- "$2") && return ;;
     --name | --application | --endpoint | --service* | --auth | --topic | --*address | --*port | --pages-ports | --trusted-proxy) return ;;
     esac
-    local words="-c --config --application --endpoint --port --check --cookie-file --name --log-level --version --help"
+    local words="-c --config --application --endpoint --port --check --import --cookie-file --name --log-level --version --help"
     words+=" --service --service-arg --service-node --auth --topic --address --trusted-proxy --admin-address --admin-port --workers"
     words+=" --pages --pages-ports --access-log"
     [ "$COMP_CWORD" -eq 1 ] && words="ctl $words"

@@ -42,6 +42,8 @@ services:
 requests:
   # {:error, :not_found} reaches the client as the code not_found, and by HTTP as 404.
   typed_errors: true
+  # An exception in a function is logged on its node like any crash, where your error tracker sees it.
+  report_exceptions: true
   # OpenAPI and TypeScript describe structs and the items of streams, and give types their names.
   named_types: true
   # Functions with request_info are told these facts about their caller, and these claims of the token.

@@ -129,6 +129,20 @@ int flags_check(const struct flags *f, bool has_file, struct err *e)
     return BG_OK;
 }
 
+int flags_check_import(const struct flags *f, struct err *e)
+{
+    for (unsigned i = 0; i < f->count; i++) {
+        enum flag kind = f->given[i].kind;
+        if (kind != FLAG_AUTH && kind != FLAG_TOPIC && kind != FLAG_ADDRESS && kind != FLAG_PORT &&
+            kind != FLAG_TRUSTED_PROXY)
+            return err_set(e, BG_EINVAL, 0, "--%s does not go with --import; add %s to the file", kinds[kind].name,
+                           kinds[kind].option);
+        if (check_value(kind, f->given[i].value, e) != BG_OK)
+            return BG_EINVAL;
+    }
+    return BG_OK;
+}
+
 /* ---- writing ------------------------------------------------------------------------------------------- */
 
 /* Writes a value and a comma so that neither YAML nor the replacing of variables changes the value. */

@@ -188,7 +188,7 @@ void channel_join_decided(void *socket, const struct channel_config *config, con
     struct channel *ch = channel_find(s, f->topic);
     struct buf person;
     buf_init(&person, 0);
-    bool fits = client_take_assigns(s, v->assigns, &person);
+    bool fits = client_take_assigns(s, v->assigns, config->join_roles_path, &person);
     if (v->accepted && fits) {
         accept_join(s, ch, config, f, v->response, buf_slice(&person));
     } else {

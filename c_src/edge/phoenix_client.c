@@ -124,10 +124,10 @@ static void put_person(struct buf *out, const struct phoenix_socket *s, const st
     buf_add_slice(out, assigns);
 }
 
-bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, struct buf *out)
+bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, const char *roles_path, struct buf *out)
 {
-    static const struct auth_method paths = {
-        .user_id_path = "user_id", .roles_path = "roles", .device_id_path = "device_id"};
+    const struct auth_method paths = {
+        .user_id_path = "user_id", .roles_path = roles_path ? roles_path : "roles", .device_id_path = "device_id"};
     struct identity who;
     identity_init(&who);
     const char *why = assigns.len ? identity_take_assigns(&paths, assigns, &who) : NULL;

@@ -124,8 +124,8 @@ bool client_has_role(const struct phoenix_socket *s, char *const *roles, uint32_
 /* What connecting has left, for join functions: a map term, or empty. */
 struct slice client_assigns(const struct phoenix_socket *s);
 /* Appends to out what a channel keeps of who is behind it, if the assigns of its join make somebody else of the
- * socket's client. False: they are not acceptable. */
-bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, struct buf *out);
+ * socket's client. False: they are not acceptable. roles_path may be NULL for "roles". */
+bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, const char *roles_path, struct buf *out);
 /* A phx_reply. join_ref, ref, topic and response are raw JSON. */
 void client_reply(struct phoenix_socket *s, struct slice join_ref, struct slice ref, struct slice topic,
                   const char *status, struct slice response);

@@ -35,6 +35,8 @@ static int configure(struct server *s, const struct server_config *c)
     bool whole = discovery_configure(s->discovery, &sources) == BG_OK;
     whole = node_set_replace(s->listed_gateways, c->node.gateways, c->node.gateways_count) == BG_OK && whole;
     whole = node_set_replace(s->pubsub_nodes, c->pubsub.nodes, c->pubsub.nodes_count) == BG_OK && whole;
+    whole = node_set_replace(s->code_nodes, c->requests.code_nodes, c->requests.code_nodes_count) == BG_OK && whole;
+    fun_config_accept_local(c->requests.code_nodes_count > 0);
     return whole ? BG_OK : BG_ENOMEM;
 }
 

@@ -16,6 +16,7 @@
 #include "cluster/dist/node_identity.h"
 #include "config/config_files.h"
 #include "config/flag_config.h"
+#include "import.h"
 #include "ops/ctl/ctl.h"
 #include "workers/parent.h"
 #include "process_setup.h"
@@ -28,6 +29,7 @@ static const char usage[] =
     "Usage: beamgate [options] [FILE]\n"
     "       beamgate --application NODE [options]\n"
     "       beamgate --service NAME=MODULE.FUNCTION --service-node NODE --auth METHOD [options]\n"
+    "       beamgate --import NODE --auth METHOD   print a file for the PhoenixGenApi gateway that runs on NODE\n"
     "       beamgate ctl COMMAND ...      ask a running gateway; beamgate ctl --help\n"
     "A gateway that joins an Erlang cluster and serves Phoenix-channel clients.\n"
     "\n"
@@ -79,6 +81,7 @@ static const char usage[] =
 struct command {
     const char *file; /* NULL: not named yet */
     bool check;
+    const char *import; /* This is the node of --import, or NULL. */
     struct flags flags;
     bool without_file; /* the flags are the configuration, and file is their name in messages */
     struct config_overrides with;
@@ -89,11 +92,12 @@ struct command {
 };
 
 /* OPT_FLAG plus an enum flag is that flag's number. */
-enum { OPT_CHECK = 1000, OPT_COOKIE_FILE, OPT_NAME, OPT_LOG_LEVEL, OPT_VERSION, OPT_FLAG };
+enum { OPT_CHECK = 1000, OPT_IMPORT, OPT_COOKIE_FILE, OPT_NAME, OPT_LOG_LEVEL, OPT_VERSION, OPT_FLAG };
 
 static const struct option common_options[] = {
     {"config", required_argument, NULL, 'c'},
     {"check", optional_argument, NULL, OPT_CHECK},
+    {"import", required_argument, NULL, OPT_IMPORT},
     {"cookie-file", required_argument, NULL, OPT_COOKIE_FILE},
     {"name", required_argument, NULL, OPT_NAME},
     {"log-level", required_argument, NULL, OPT_LOG_LEVEL},
@@ -141,6 +145,7 @@ static int take_option(struct command *cmd, int opt)
     switch (opt) {
     case OPT_CHECK: cmd->file = optarg ? optarg : cmd->file; return -1;
     case 'c': cmd->file = optarg; return -1;
+    case OPT_IMPORT: cmd->import = optarg; return -1;
     case OPT_COOKIE_FILE: cmd->with.cookie_file = optarg; return -1;
     case OPT_NAME: cmd->with.name = optarg; return -1;
     case OPT_LOG_LEVEL: cmd->with.log_level = optarg; return -1;
@@ -175,6 +180,10 @@ static int take_options(struct command *cmd, int argc, char **argv)
                 log_text(slice_str(argv[optind])));
         return EXIT_USAGE;
     }
+    if (cmd->import && cmd->check)
+        return wrong_usage("--check does not go with --import; check the file that it prints");
+    if (cmd->import)
+        return flags_check_import(&cmd->flags, &e) == BG_OK ? -1 : wrong_usage(e.text);
     if (flags_check(&cmd->flags, cmd->file != NULL, &e) != BG_OK)
         return wrong_usage(e.text);
     cmd->without_file = flags_source(&cmd->flags) != NULL;
@@ -219,9 +228,10 @@ static void take_environment(struct command *cmd, struct environment *e)
  * or the package's file, if one of them exists. */
 static void find_default_cookie(struct command *cmd)
 {
-    const char *folder = getenv(cmd->without_file ? "HOME" : "CREDENTIALS_DIRECTORY");
+    bool of_user = cmd->without_file || cmd->import;
+    const char *folder = getenv(of_user ? "HOME" : "CREDENTIALS_DIRECTORY");
     if (folder)
-        snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, cmd->without_file ? ".erlang." : "");
+        snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, of_user ? ".erlang." : "");
     if (folder && (cmd->without_file || file_access(cmd->cookie_path, F_OK) == 0))
         cmd->with.default_cookie_file = cmd->cookie_path;
     else if (file_access(DEFAULT_COOKIE_FILE, F_OK) == 0)
@@ -342,6 +352,20 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     return rc;
 }
 
+static int run_import(struct command *cmd)
+{
+    struct environment environment;
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    take_environment(cmd, &environment);
+    find_default_cookie(cmd);
+    int rc = import_run(&(struct import_request){cmd->import, &cmd->flags, &cmd->with, cmd->file});
+    explicit_bzero(&environment, sizeof(environment));
+    cmd->with = (struct config_overrides){0};
+    return rc;
+}
+
 /* SIGHUP and SIGUSR1 would end the process before the loop has them; they wait until it does: start_signals().
  * Only the parent of workers takes SIGUSR2. */
 static void hold_signals(void)
@@ -373,6 +397,8 @@ int main(int argc, char **argv)
     int rc = take_options(&cmd, argc, argv);
     if (rc != -1)
         return rc;
+    if (cmd.import)
+        return run_import(&cmd);
     if ((rc = worker_attach(&worker, &e)) < 0) {
         log_error("server", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;

@@ -21,6 +21,7 @@
 #include "functions/services/function_check.h"
 #include "functions/services/function_docs.h"
 #include "offload.h"
+#include "cluster/otp/node_loader.h"
 #include "ops/admin/admin.h"
 #include "ops/admin/otlp.h"
 #include "ops/ctl/ctl.h"
@@ -207,8 +208,10 @@ static int start_configs(struct server *s, struct err *e)
     s->failed = config_failed_new(FAILED_CONFIGS_MAX);
     const struct call_ops call = remote_calls_ops(s->calls, call_way(s));
     s->exports = node_exports_new(&call, &s->timers);
-    const struct function_check_options checks = {s->exports, s->db, &s->timers, slice_optional(c->requests.hook_node)};
-    s->checks = s->db && s->exports ? function_checks_new(&checks) : NULL;
+    s->code_nodes = node_set_of(&s->nodes, "requests.code_nodes", NULL, 0, NULL);
+    const struct function_check_options checks = {s->exports, s->db, &s->timers, slice_optional(c->requests.hook_node),
+                                                  s->code_nodes};
+    s->checks = s->code_nodes && s->db && s->exports ? function_checks_new(&checks) : NULL;
     const struct docs_options described = {is_on(s->config->requests.named_types), is_on(s->config->requests.typed_errors)};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     s->offers = (struct offer_store){call, s->db, s->failed, &s->metrics, &s->access.rules, &s->telemetry, s->checks};
@@ -394,6 +397,23 @@ static int start_spans(struct server *s, struct span_ops *ops, struct err *e)
 }
 
 /* The gateway needs the edge's way to the clients and the edge the gateway: the edge comes first, without it. */
+static void on_reported(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    (void)owner;
+    (void)tag;
+    (void)value;
+    if (outcome != CALL_RETURN && outcome != CALL_NODEDOWN)
+        log_limited(LOG_WARNING, "request", "a node has not reported an exception", "");
+}
+
+static void report_exception(void *server, struct slice node, struct slice args)
+{
+    extern const struct node_script beamgate_report_crash;
+    enum { REPORT_US = 30 * 1000 * 1000 };
+    struct server *s = server;
+    (void)node_script_call(s->calls, node, &beamgate_report_crash, args, REPORT_US, on_reported, s, 0);
+}
+
 static int start_gateway(struct server *s, struct err *e)
 {
     const struct requests_settings *r = &s->config->requests;
@@ -438,6 +458,10 @@ static int start_gateway(struct server *s, struct err *e)
     o.service_node = server_service_node;
     o.service_ctx = s;
     o.hook_node = r->hook_node ? slice_str(r->hook_node) : SLICE_NONE;
+    o.code_nodes = s->code_nodes;
+    o.before_hook_ok = is_on(r->before_hook_ok);
+    o.report_exception = is_on(r->report_exceptions) ? report_exception : NULL;
+    o.report_ctx = s;
     o.retry_on_error = is_on(r->retry_on_error);
     o.detail_error = is_on(r->detail_error);
     o.pass_error_reason = is_on(r->pass_error_reason);

@@ -138,6 +138,7 @@ struct server {
     struct discovery *discovery;
     struct node_set *listed_gateways;
     struct node_set *pubsub_nodes;
+    struct node_set *code_nodes;
     struct gateways *gateways; /* the others */
     struct siblings *siblings;
     struct rpc_sync *rpc_sync;

@@ -80,6 +80,7 @@ static int ask_join(struct server *s, const struct channel_settings *from, struc
         return BG_OK;
     to->join = (struct remote_function){
         .module = from->join_module, .function = from->join_function, .timeout_ms = from->join_timeout_ms};
+    to->join_roles_path = from->join_roles_path;
     return ask_at(s, from->join_nodes, from->join_nodes_count, &to->join, e);
 }
 

@@ -48,6 +48,9 @@ const char *flags_source(const struct flags *f);
  * the user. */
 int flags_check(const struct flags *f, bool has_file, struct err *e) MUST_CHECK;
 
+/* The same for the flags beside --import. */
+int flags_check_import(const struct flags *f, struct err *e) MUST_CHECK;
+
 /* Returns the configuration for flags that have passed flags_check() and have a source, or NULL with the problems in
  * the report. It reads RELEASE_COOKIE, DNS_CLUSTER_QUERY and SECRET_KEY_BASE. has_name says that --name was given.
  * The caller frees the result with config_free(). */

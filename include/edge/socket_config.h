@@ -24,6 +24,7 @@ struct channel_config {
     char *const *roles; /* The client needs one of these, if there are any. */
     uint32_t roles_count;
     struct remote_function join; /* It is asked last, unless its module is NULL. */
+    const char *join_roles_path; /* Its assigns have the roles there. NULL stands for "roles". */
     bool broadcasts;             /* Its clients receive the broadcasts on their topic. */
     const char *relay_group;     /* Its clients join this group, if it is set. It may hold {topic_rest}. */
     const char *relay_create;    /* A missing group is created with this type; NULL refuses the join. */

@@ -11,7 +11,7 @@ sockets:
       - {topic: "news:*", broadcasts: true, history: {size: 100, ttl_s: 300}}
       - {topic: "room:*"}
       - {topic: "chat:*", event: chat, require_user: true, relay: {group: "{topic_rest}", create: public}}
-requests: {typed_errors: true, named_types: true, request_info: [roles, assigns, ip_address]}
+requests: {typed_errors: true, named_types: true, report_exceptions: true, request_info: [roles, assigns, ip_address]}
 functions:
   - {match: "demo/get_*", read_only: true}
   - {match: "demo/list_*", read_only: true}

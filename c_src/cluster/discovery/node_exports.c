@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/map.h"
+#include "cluster/discovery/node_set.h"
 #include "codec/term.h"
 
 enum {
@@ -347,6 +348,27 @@ bool node_exports_may_call(struct node_exports *x, struct slice node, struct sli
 uint64_t node_exports_mark(const struct node_exports *x)
 {
     return x->serial + 1;
+}
+
+enum export_state node_exports_find_among(struct node_exports *x, const struct node_set *set, struct export_query *q)
+{
+    static const int rank[] = {[EXPORT_PRESENT] = 3, [EXPORT_PENDING] = 2, [EXPORT_UNKNOWN] = 1};
+    enum export_state best = EXPORT_NO_MODULE;
+    struct export_query one = *q;
+    for (uint32_t i = 0; i < set->count; i++) {
+        one.node = set->nodes[i];
+        enum export_state state = node_exports_find(x, &one);
+        bool decides = state == EXPORT_PRESENT && call_node_ready(&x->call, one.node);
+        if (decides || rank[state] > rank[best]) {
+            best = state;
+            *q = one;
+        }
+        if (decides)
+            break;
+    }
+    if (best != EXPORT_PENDING && q->waiter)
+        export_waiter_cancel(q->waiter);
+    return best;
 }
 
 void export_waiter_cancel(struct export_waiter *waiter)

@@ -21,6 +21,7 @@
 #include "request_backlog.h"
 #include "request_call.h"
 #include "request_caller.h"
+#include "request_code.h"
 #include "request_hook.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
@@ -235,6 +236,8 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
         found = CONFIG_FOUND;
     if (found == CONFIG_FOUND && gw->replacing && nodes_being_replaced(gw, fc) && link_wait(r))
         return STEP_AGAIN;
+    if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r))
+        return STEP_AGAIN;
     if (found == CONFIG_FOUND)
         r->fc = fun_config_ref(fc);
     if (gw->traces_on && r->fc)
@@ -305,7 +308,7 @@ static enum step stage_nodes(struct request *r, struct asked *a, struct failure 
 {
     if (r->fc->is_native && !native_asks(r->fc))
         return STEP_NEXT;
-    enum step step = r->fc->nodes_kind == NODES_MFA ? nodes_resolve(r, f) : STEP_NEXT;
+    enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
     if (step == STEP_NEXT && r->candidate_count == 0)
         r->candidate_count = choose_nodes(r, a);
     return step;

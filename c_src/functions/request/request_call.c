@@ -205,6 +205,8 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
     struct failure f = outcomes[outcome];
     f.reason = value;
     f.node = call_node_now(r);
+    if (outcome == CALL_EXIT && may_have_run(r, outcome, value))
+        exception_report(r, value);
     if (outcome == CALL_UNREAD)
         finish_detailed(r, &f, value, DETAIL_CALL); /* another node would answer the same */
     else if (!may_have_run(r, outcome, value) || r->gw->o.fallback_on_exit)
@@ -221,6 +223,8 @@ static void call_ended(struct request *r, enum error_origin origin, struct slice
     const struct failure retried = {.what = "function returned an error", .reason = value};
     struct typed_error error;
     enum error_form form = error_read(r, origin, value, on_error_known, &error);
+    if (origin == ERROR_RAISED && form != ERROR_WAITS && form != ERROR_UNTYPED && !error_is_refusal(&error.type))
+        exception_report(r, value);
     if (form == ERROR_WAITS)
         answer_hold(r, (uint8_t)origin, value);
     else if (form == ERROR_UNTYPED && origin == ERROR_RETURNED)

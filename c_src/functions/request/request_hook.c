@@ -12,6 +12,7 @@
 #include "functions/rules/permission.h"
 #include "cluster/discovery/node_exports.h"
 #include "hook_view.h"
+#include "request_code.h"
 #include "request_link.h"
 #include "request_report.h"
 #include "request_terms.h"
@@ -46,11 +47,12 @@ static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uin
 struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
-    if (r->gw->o.hook_node.len == 0)
+    struct slice node = r->gw->o.hook_node.len ? r->gw->o.hook_node : code_node_for(r->gw, hook, own);
+    if (node.len == 0)
         return ask_begin(r, hook, own, why);
-    if (!may_call(r, r->gw->o.hook_node, hook->module, why))
+    if (!may_call(r, node, hook->module, why))
         return NULL;
-    return call->ask(call->ctx, r->gw->o.hook_node, hook->module, hook->function, own + hook->args_count, why);
+    return call->ask(call->ctx, node, hook->module, hook->function, own + hook->args_count, why);
 }
 
 const char *hook_words(enum call_outcome outcome)
@@ -270,6 +272,8 @@ static const char *take_answer(struct request *r, struct slice value)
     struct term_reader t = term_reader(value);
     struct slice request, config;
     uint32_t arity;
+    if (r->gw->o.before_hook_ok && term_is_atom(value, "ok"))
+        return NULL;
     if (term_read_tagged(&t, "ok", &arity) != BG_OK || arity != 3 || term_skip(&t, &request) != BG_OK ||
         term_skip(&t, &config) != BG_OK)
         return no_answer;
@@ -393,11 +397,27 @@ static void put_question(const struct request *r, const struct asked *a, struct 
     put_args(out, a, lim);
 }
 
+/* The library runs a callback on the node of the call, so a code node is asked only if that node lacks it (E-048). */
+static struct buf *callback_begin(const struct request *r, const struct mfa *callback, uint32_t own, enum call_outcome *why)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    struct slice code = code_node_for(r->gw, callback, own);
+    if (code.len == 0 || r->candidate_count == 0)
+        return ask_begin(r, callback, own, why);
+    struct export_query q = {.node = call_node_name(r, 0), .module = callback->module, .function = callback->function,
+                             .arity = (int)(own + callback->args_count)};
+    enum export_state state = node_exports_find(r->gw->exports, &q);
+    if (state == EXPORT_PRESENT || state == EXPORT_UNKNOWN)
+        return ask_begin(r, callback, own, why);
+    *why = CALL_CONNECTING;
+    return state == EXPORT_PENDING ? NULL : call->ask(call->ctx, code, q.module, q.function, (uint32_t)q.arity, why);
+}
+
 static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why)
 {
     const struct mfa *callback = &r->fc->permission_callback;
     uint32_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
-    struct buf *out = ask_begin(r, callback, r->fc->callback_of_args ? 2 : 1, why);
+    struct buf *out = callback_begin(r, callback, r->fc->callback_of_args ? 2 : 1, why);
     if (!out)
         return false;
     *why = CALL_BUSY; /* if it cannot be sent */

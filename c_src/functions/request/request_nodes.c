@@ -1,10 +1,10 @@
 /*
  * request_nodes.c: functions whose nodes are not a list but a question, {M, F, A} (E-160). The library evaluates it on
- * the gateway for each request; here it is asked by rpc, first on the node that delivered the config, then on the others
- * of its service, and the answer holds for nodes_cache_ms, or until none of its nodes is usable.
+ * the gateway for each request; here it is asked by rpc, on a code node that has it, then on the node that delivered the
+ * config, then on the others of its service. The answer holds for nodes_cache_ms, or until none of its nodes is usable.
  * When nobody answers, the last answer goes on holding.
  * Requests that need the same answer at the same time ask once.
- * {erlang, nodes, []} and {'Elixir.Node', list, []} are what we are connected to.
+ * {erlang, nodes, []} and {'Elixir.Node', list, []} are what we are connected to, and `local` stands for the code nodes.
  *
  * The cache is bounded; over the bound the whole of it is forgotten, which costs questions and nothing else.
  */
@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 
+#include "request_code.h"
 #include "request_link.h"
 
 enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000, UNUSABLE_US = 100000 };
@@ -202,10 +203,10 @@ void node_questions_forget(struct gateway *gw)
 static bool node_to_ask(const struct nodes_question *q, uint32_t i, struct slice *node)
 {
     const struct gateway_options *o = &q->gw->o;
-    *node = q->fc->origin;
-    if (i == 0)
+    *node = i == 0 ? code_node_for(q->gw, &q->fc->nodes_mfa, 0) : q->fc->origin;
+    if (i < 2)
         return true;
-    if (!o->service_node || !o->service_node(o->service_ctx, q->fc->service, i - 1, node))
+    if (!o->service_node || !o->service_node(o->service_ctx, q->fc->service, i - 2, node))
         return false;
     if (slice_eq(*node, q->fc->origin))
         *node = SLICE_NONE;
@@ -327,18 +328,30 @@ static enum step ask_nodes(struct request *r, struct failure *f)
     return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, nobody);
 }
 
-/* The list of what we are connected to, as a term, so that it takes the way of an answer. */
-static struct node_list *connected_nodes(struct gateway *gw, const struct fun_config *fc)
+static bool is_own_list(const struct fun_config *fc)
 {
-    struct buf names, list;
-    buf_init(&names, 0);
-    buf_init(&list, 0);
-    uint32_t n = gw->o.call.nodes(gw->o.call.ctx, &names);
-    term_put_list(&list, n);
-    buf_add_slice(&list, buf_slice(&names));
-    if (n > 0)
-        term_put_nil(&list);
-    struct node_list *l = buf_ok(&list) ? keep_list(gw, fc, buf_slice(&list)) : NULL;
+    return fc->nodes_kind == NODES_LOCAL || fun_config_names_connected(fc);
+}
+
+/* Makes the list of the code nodes, or of the other nodes that we are connected to, as a term, so that it takes the way of
+ * an answer. The old gateway was not in its own Node.list(). */
+static struct node_list *own_list(struct gateway *gw, const struct fun_config *fc)
+{
+    const struct node_set *code = has_code_nodes(gw) ? gw->o.code_nodes : NULL;
+    struct buf names = {0}, list = {0};
+    struct slice name;
+    uint32_t n = fc->nodes_kind == NODES_LOCAL ? 0 : gw->o.call.nodes(gw->o.call.ctx, &names);
+    struct term_list_mark mark = term_list_open(&list);
+    for (struct term_reader t = term_reader(buf_slice(&names)); n > 0 && buf_ok(&names) && read_name(&t, &name); n--) {
+        if (is_code_node(gw, name))
+            continue;
+        term_put_binary(&list, name);
+        mark.count++;
+    }
+    for (; code && fc->nodes_kind == NODES_LOCAL && mark.count < code->count; mark.count++)
+        term_put_binary(&list, code->nodes[mark.count]);
+    term_list_close(&list, &mark);
+    struct node_list *l = buf_ok(&names) && buf_ok(&list) ? keep_list(gw, fc, buf_slice(&list)) : NULL;
     buf_fini(&names);
     buf_fini(&list);
     return l;
@@ -350,10 +363,11 @@ enum step nodes_resolve(struct request *r, struct failure *f)
     if (r->nodes)
         return STEP_NEXT;
     struct node_list *l = find_list(gw, r->fc);
-    if (!l && fun_config_names_connected(r->fc))
-        l = connected_nodes(gw, r->fc);
+    bool is_local = r->fc->nodes_kind == NODES_LOCAL;
+    if ((!l || (is_local && l->count == 0)) && is_own_list(r->fc))
+        l = own_list(gw, r->fc);
     if (!l)
-        return ask_nodes(r, f);
+        return is_local ? STEP_NEXT : ask_nodes(r, f);
     use_list(r, l);
     return STEP_NEXT;
 }
@@ -368,11 +382,11 @@ const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_con
 {
     const struct node_list *l = NULL;
     *count = fc->nodes_count;
-    if (fc->nodes_kind != NODES_MFA)
+    if (fc->nodes_kind == NODES_LIST || (fc->is_native && fc->nodes_kind == NODES_LOCAL))
         return fc->nodes;
     l = find_list(gw, fc);
-    if (!l && fun_config_names_connected(fc))
-        l = connected_nodes(gw, fc);
+    if (!l && is_own_list(fc))
+        l = own_list(gw, fc);
     *count = l ? l->count : 0;
     return l ? l->name : NULL;
 }

@@ -19,6 +19,11 @@ void request_log_ended(const struct request *r);
 /* Returns a raw JSON string without its quotes and with its escapes as they are, and anything else as it is. */
 struct slice json_unquoted(struct slice raw);
 
+/* request_exception.c adds the name and the top frame of an exception to the line, if the reason holds one. */
+void exception_log(struct log_line *line, struct slice reason);
+/* Has the node of the call report the reason with which it has exited, if the options ask for that and the rate allows it. */
+void exception_report(const struct request *r, struct slice reason);
+
 /* request_trace.c is called only when there is somebody to tell. */
 /* Returns a bit for each trace that wants it: of the traces of functions once it has its config, else of the others. */
 uint32_t trace_match(const struct request *r, const struct asked *a);

@@ -2,6 +2,7 @@
 #include "request_result.h"
 
 #include "request_answer.h"
+#include "request_code.h"
 #include "request_nodes.h"
 
 /* {tag, Inner} */
@@ -33,12 +34,12 @@ static void on_encoder_done(void *owner, uint64_t tag, enum call_outcome outcome
     }
 }
 
-/* Asks the node that ran the function. False when it cannot be asked. */
+/* Asks a code node that has it, or else the node that ran the function. False when it cannot be asked. */
 static bool encode_result(struct request *r, struct slice value)
 {
     const struct call_ops *call = &r->gw->o.call;
     const struct mfa *mfa = &r->fc->result_encoder;
-    struct slice node = call_node_now(r);
+    struct slice code = code_node_for(r->gw, mfa, 1), node = code.len ? code : call_node_now(r);
     enum call_outcome why;
     struct buf *out =
         node.len ? call->ask(call->ctx, node, mfa->module, mfa->function, 1 + mfa->args_count, &why) : NULL;

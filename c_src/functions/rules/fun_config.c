@@ -418,13 +418,21 @@ static bool is_native(struct slice mfa)
            (slice_is(module, "Elixir.PhoenixGenApi.Relay") && slice_is(function, "handle_relay"));
 }
 
-/* F-003. `local` is valid there, and refused here with a reason of its own (E-180 want): nothing else runs on this node. */
+static bool accepts_local;
+
+void fun_config_accept_local(bool accept)
+{
+    accepts_local = accept;
+}
+
+/* F-003. Without code nodes, `local` is refused with a reason of its own (E-180 want): nothing else runs on this node. */
 static enum verdict rule_nodes(struct compiler *c, struct slice v)
 {
     struct fun_config *fc = c->fc;
     if (term_is_atom(v, "local")) {
         fc->nodes_kind = NODES_LOCAL;
-        return is_native(c->field[FIELD_MFA]) ? RULE_KEPT : refuse(c, "nodes :local cannot run on a native gateway");
+        bool runs = accepts_local || is_native(c->field[FIELD_MFA]);
+        return runs ? RULE_KEPT : refuse(c, "nodes :local cannot run on a native gateway");
     }
     if (read_mfa(c, v, false, &fc->nodes_mfa)) {
         fc->nodes_kind = NODES_MFA;

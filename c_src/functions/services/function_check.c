@@ -10,6 +10,7 @@
 
 #include "base/list.h"
 #include "base/log.h"
+#include "cluster/discovery/node_set.h"
 #include "functions/rules/args.h"
 
 enum { CHECKS_MAX = 1024, FINDINGS_MAX = 64 /* of one field */, TRIES = 5, CONFIGS_PER_TURN = 1000 };
@@ -168,6 +169,29 @@ static bool may_run_elsewhere(const struct check *k, const struct fun_config *fc
     return k->pass.origin_lacks_module && (field == MFA || (fc->nodes_kind == NODES_MFA && field != NODES && !on_hook_node));
 }
 
+static bool may_be_on_code_node(const struct check *k, const struct fun_config *fc)
+{
+    enum field field = k->pass.field;
+    bool on_hook_node = k->checks->o.hook_node.len > 0 && (field == BEFORE || field == AFTER);
+    return k->checks->o.code_nodes && !on_hook_node && (field != MFA || fc->nodes_kind == NODES_LOCAL);
+}
+
+/* A function that no code node has is looked for on its service's node, unless it is local. A code node that is away
+ * gets all tries but the last to come back. */
+static enum export_state find_function(struct check *k, const struct fun_config *fc, struct export_query *q)
+{
+    const struct function_check_options *o = &k->checks->o;
+    struct export_query code = *q;
+    enum export_state state = may_be_on_code_node(k, fc) ? node_exports_find_among(o->exports, o->code_nodes, &code)
+                                                         : EXPORT_NO_MODULE;
+    if (state == EXPORT_PRESENT || state == EXPORT_PENDING || (state == EXPORT_UNKNOWN && k->tries + 1 < TRIES))
+        return state;
+    if (fc->nodes_kind != NODES_LOCAL || fc->is_native || !may_be_on_code_node(k, fc) || o->code_nodes->count == 0)
+        return node_exports_find(o->exports, q);
+    q->node = o->code_nodes->nodes[0];
+    return state == EXPORT_UNKNOWN ? state : EXPORT_NO_FUNCTION;
+}
+
 /* Looks for the function in the field at hand. Returns false if the pass has to wait. */
 static bool check_field(struct check *k, const struct fun_config *fc)
 {
@@ -176,7 +200,7 @@ static bool check_field(struct check *k, const struct fun_config *fc)
     if (!need_of(k, fc, p->field, &q))
         return true;
     q.waiter = &k->waiter;
-    enum export_state state = node_exports_find(k->checks->o.exports, &q);
+    enum export_state state = find_function(k, fc, &q);
     if (p->field == MFA)
         p->origin_lacks_module = state == EXPORT_NO_MODULE;
     if (state == EXPORT_UNKNOWN)

@@ -1,10 +1,55 @@
 /* pull_ask.c: asks a service's nodes in turn for its version and its FunConfigs, until one answers well (S-055). */
 #include "config_pull.h"
 
+/* A push cannot name the ConfigDb of an old gateway (E-049). */
+static bool is_config_db(const struct pulled_service *s, struct slice module, struct slice function)
+{
+    return s->config.start != PULL_PUSHED && slice_is(module, "Elixir.PhoenixGenApi.ConfigDb") &&
+           slice_is(function, "get_all_functions");
+}
+
+/* Appends a clause of a match specification that gives the FunConfigs of one service. */
+static void put_match(struct buf *b, struct slice service, bool as_atom)
+{
+    term_put_tuple(b, 3);
+    term_put_tuple(b, 2);
+    term_put_tuple(b, 3);
+    (as_atom ? term_put_atom_slice : term_put_binary)(b, service);
+    term_put_atom(b, "_");
+    term_put_atom(b, "_");
+    term_put_atom(b, "$1");
+    term_put_nil(b);
+    term_put_list(b, 1);
+    term_put_atom(b, "$1");
+    term_put_nil(b);
+}
+
+/* The library has no function that returns the FunConfigs of a service, so its table is read. In a match specification
+ * the atoms _ and $N stand for anything. */
+static handle_t read_config_db(struct pulled_service *s, struct slice node, call_done_fn *done, enum call_outcome *why)
+{
+    const struct call_ops *call = &s->o->store->call;
+    const struct slice service = s->config.service;
+    bool may_be_atom = !strchr("_$", service.ptr[0]) && service.len <= UINT8_MAX;
+    struct buf *b = call->begin(call->ctx, node, SLICE_LIT("ets"), SLICE_LIT("select"), 2, why);
+    if (!b)
+        return HANDLE_NONE;
+    *why = CALL_BUSY;
+    term_put_atom_slice(b, s->config.module);
+    term_put_list(b, 1 + may_be_atom);
+    put_match(b, service, false);
+    if (may_be_atom)
+        put_match(b, service, true);
+    term_put_nil(b);
+    return call->commit(call->ctx, (uint64_t)s->o->pull_timeout_ms * 1000, done, s, 0);
+}
+
 handle_t pull_send(struct pulled_service *s, struct slice node, struct slice module, struct slice function,
                    const struct call_args *args, call_done_fn *done, enum call_outcome *why)
 {
     const struct call_ops *call = &s->o->store->call;
+    if (is_config_db(s, module, function))
+        return read_config_db(s, node, done, why);
     struct buf *b = call->begin(call->ctx, node, module, function, args->count + args->named, why);
     if (!b)
         return HANDLE_NONE;
@@ -110,8 +155,10 @@ static bool ok_list(struct slice value, struct slice *list)
 
 bool pull_accept_list(struct pulled_service *s, struct slice value)
 {
-    struct slice list;
-    if (!ok_list(value, &list)) {
+    struct slice list = value;
+    /* A ConfigDb gives a bare list. It is empty until its application has started, which must remove nothing (E-049). */
+    bool is_bare = is_config_db(s, s->config.module, s->config.function) && term_kind(value) == TERM_LIST;
+    if (!is_bare && !ok_list(value, &list)) {
         pull_set_error(s, "unexpected result: ", CALL_RETURN, value);
         return false;
     }

@@ -190,4 +190,6 @@ void holdings_each(struct server *s, holding_fn *fn, struct holdings *h)
     list_applications(&w);
     if (s->pubsub_nodes && s->pubsub_nodes->count + s->pubsub_nodes->patterns_count > 0)
         list_nodes(&w, SLICE_LIT("pubsub.nodes"), s->pubsub_nodes);
+    if (s->code_nodes && s->code_nodes->count + s->code_nodes->patterns_count > 0)
+        list_nodes(&w, SLICE_LIT("requests.code_nodes"), s->code_nodes);
 }

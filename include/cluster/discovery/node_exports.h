@@ -12,6 +12,7 @@
 #include "base/timers.h"
 
 struct node_exports;
+struct node_set;
 
 enum export_state {
     EXPORT_PRESENT,
@@ -59,6 +60,9 @@ uint64_t node_exports_mark(const struct node_exports *x);
 /* Looks for a module or function. Without q->after, an answer is renewed in the background: after a minute if it is
  * EXPORT_PRESENT, and else after 1 to 10 s. One of the latter that is older than 15 s is not used. */
 enum export_state node_exports_find(struct node_exports *x, struct export_query *q);
+/* Looks on the nodes of the set, and leaves q as for the node that decides: one that has the function, preferably a
+ * ready one; else one that is being asked; else one that cannot be asked. An empty set gives EXPORT_NO_MODULE. */
+enum export_state node_exports_find_among(struct node_exports *x, const struct node_set *set, struct export_query *q);
 /* Ends the waiting. It is harmless if the waiter does not wait. */
 void export_waiter_cancel(struct export_waiter *waiter);
 

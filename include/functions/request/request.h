@@ -27,6 +27,7 @@ struct breakers;
 struct function_times;
 struct mfa_rules;
 struct node_selector;
+struct node_set;
 struct telemetry;
 
 /* Who asks. Filled by the edge from the authenticated socket, never from the payload. */
@@ -164,6 +165,11 @@ struct gateway_options {
     bool (*service_node)(void *ctx, struct slice service, uint32_t i, struct slice *node);
     void *service_ctx;
     struct slice hook_node;        /* hooks run there and nowhere else (E-046); empty: on the node of the call */
+    const struct node_set *code_nodes; /* These have the old gateway's code (E-048). It may be NULL. */
+    bool before_hook_ok;               /* A before hook may return ok (E-042). */
+    /* Has the node evaluate beamgate_report:crash with these terms as arguments (E-209). It may be NULL. */
+    void (*report_exception)(void *ctx, struct slice node, struct slice args);
+    void *report_ctx;
     struct trace_ops trace; /* event NULL: nobody is told */
     struct telemetry *telemetry; /* NULL: no events are made */
     struct span_ops span;        /* for distributed traces */

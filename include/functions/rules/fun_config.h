@@ -100,6 +100,7 @@ struct fun_config {
 
     /* What requests have learned. */
     struct log_limit log_limit; /* of lines about its requests */
+    struct log_limit report_limit; /* of reports of its exceptions */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
     uint64_t lacked_since_us; /* when all its nodes first said that they do not have it; 0: one has */
     uint64_t before_lacked_since_us, callback_lacked_since_us; /* the same for before_execute and permission_callback */
@@ -129,6 +130,8 @@ void fun_config_reason(struct fun_config_reasons *why, const char *fmt, ...) PRI
  */
 struct fun_config *fun_config_from_term(struct slice term, struct slice service,
                                         struct fun_config_reasons *why) MUST_CHECK;
+/* Says whether nodes: :local is accepted from here on, because the process has code nodes (E-180). At first it is not. */
+void fun_config_accept_local(bool accept);
 /* One more reference; returns fc. */
 struct fun_config *fun_config_ref(struct fun_config *fc);
 /* Remembers the node that delivered it, copied. BG_ENOMEM. */

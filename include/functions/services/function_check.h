@@ -9,12 +9,14 @@
 #include "functions/rules/config_db.h"
 
 struct function_checks;
+struct node_set;
 
 struct function_check_options {
     struct node_exports *exports;
     const struct config_db *db;
     struct timers *timers;
     struct slice hook_node; /* E-046; empty: none */
+    const struct node_set *code_nodes; /* It may be NULL (E-048). */
 };
 
 /* A function that FunConfigs name and that a node lacks. */

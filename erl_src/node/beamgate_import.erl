@@ -1,0 +1,382 @@
+%% `beamgate --import` evaluates this on a running PhoenixGenApi gateway. It only reads, and returns the configuration
+%% file with notes on what the file lacks (N-075).
+-module(beamgate_import).
+
+-export([run/1]).
+-scripts([run/1]).
+
+-include("beamgate_import_yaml.hrl").
+-include("beamgate_import_channels.hrl").
+
+-define(DB, 'Elixir.PhoenixGenApi.ConfigDb').
+-define(PULLER, 'Elixir.PhoenixGenApi.ConfigPuller').
+-define(RECEIVER, 'Elixir.PhoenixGenApi.ConfigReceiver').
+-define(LIMITER, 'Elixir.PhoenixGenApi.RateLimiter').
+-define(JOIN_FUNCTION, <<"gateway_join">>).
+
+-type flags() :: [{atom(), binary()}].
+
+%% A failure is reported without its values, since they may be secrets.
+-spec run(flags()) -> {ok, Yaml :: binary(), Notes :: binary()} | {error, binary()}.
+run(Flags) ->
+    try whereis(?DB) =/= undefined andalso document(Flags) of
+        false ->
+            {error, <<"it runs no PhoenixGenApi gateway; name the gateway's node, not a service's">>};
+        Document ->
+            Notes = [iolist_to_binary(["- ", Note, "\n"]) || {note, Note} <- entries(Document)],
+            Repeated = Notes -- lists:usort(Notes),
+            {ok, iolist_to_binary(lines(Document, [])), iolist_to_binary(lists:reverse(lists:reverse(Notes) -- Repeated))}
+    catch _:Reason ->
+        Kind = [R || R <- if is_tuple(Reason) -> [element(1, Reason)]; true -> [Reason] end, is_atom(R)],
+        {error, iolist_to_binary(["its settings cannot be read " | [quoted(R) || R <- Kind]])}
+    end.
+
+-spec document(flags()) -> [entry()].
+document(Flags) ->
+    Configs = [Config || {_, Config} <- ets:tab2list(?DB)],
+    Pushed = maps:keys(?RECEIVER:get_all_pushed_services()),
+    {Endpoint, Sockets} = sockets(Flags),
+    Served = Sockets ++ services(Configs, Pushed),
+    Needs = code_needs(Configs),
+    Old = lists:usort([old || {Key, Nodes} <- entries(Served) ++ Needs, Key =/= note, is_list(Nodes), old <- Nodes]),
+    [{comment, ["beamgate --import wrote this file from ", quoted(node()), ". See docs/moving.md."]},
+     {node, {map, own_node(Flags, Old)}},
+     {listen, {map, listen(Endpoint, Flags)}}
+     | Served]
+    ++ [{pubsub, {map, [E || Name <- setting(Endpoint, pubsub_server), E <- [{names, [name(Name)]}, {nodes, Old}]]}},
+        {pull, {map, option(timeout_ms, [gen_api, pull_timeout]) ++ option(interval_ms, [gen_api, pull_interval])
+                     ++ [{node_allowlist, [text(N) || N <- Nodes]} || Nodes <- env([pull_node_allowlist])]}},
+        {push, {map, push(Pushed, Flags)}},
+        {security, {map, security(Configs, Pushed, entries(Sockets))}},
+        {rate_limiter, {map, rate_limiter()}},
+        {requests, {map, [{code_nodes, Old} | requests()]}}]
+    ++ [Note || {note, _} = Note <- Needs] ++ other_notes(Configs, Old).
+
+%%% The application's environment
+
+%% Returns the value at the path as a list of one, or [].
+-spec env([atom()]) -> [term()].
+env(Path) -> find(Path, application:get_all_env(phoenix_gen_api)).
+
+-spec find([atom()], term()) -> [term()].
+find(_, nil) -> [];
+find([], Value) -> [Value];
+find(Path, Map) when is_map(Map) -> find(Path, maps:to_list(Map));
+find([Key | Path], List) when is_list(List) -> find(Path, proplists:get_value(Key, List, nil));
+find(_, _) -> [].
+
+-spec option(atom(), [atom()]) -> [entry()].
+option(Key, Path) -> [{Key, Value} || Value <- env(Path), is_integer(Value) orelse is_boolean(Value)].
+
+-spec setting([module()], atom()) -> [term()].
+setting(Endpoint, Key) -> [Value || Module <- Endpoint, Value <- [Module:config(Key)], Value =/= nil, Value =/= false].
+
+-spec flag(atom(), flags()) -> [binary()].
+flag(Name, Flags) -> proplists:get_all_values(Name, Flags).
+
+-spec first([T], T) -> T.
+first(Values, Default) -> hd(Values ++ [Default]).
+
+%%% The node and its port
+
+-spec own_node(flags(), [old]) -> [entry()].
+own_node(Flags, Old) ->
+    [_, Host] = binary:split(text(node()), <<"@">>),
+    [{comment, "The name needs the host on which beamgate runs."},
+     {name, first(flag(name, Flags), <<"beamgate@", Host/binary>>)}]
+    ++ [{cookie_file, File} || File <- flag(cookie_file, Flags)]
+    ++ [{cookie, {verbatim, ["${", Variable, "}"]}} || Variable <- flag(cookie_variable, Flags)]
+    ++ [{connect_services, true} || length(nodes() ++ Old) > 1, init:get_argument(connect_all) =/= {ok, [["false"]]}].
+
+-spec listen([module()], flags()) -> [entry()].
+listen(Endpoint, Flags) ->
+    Http = setting(Endpoint, http) ++ setting(Endpoint, https),
+    Addresses = [list_to_binary(inet:ntoa(Ip)) || Options <- Http, Ip <- find([ip], Options), tuple_size(Ip) >= 4],
+    Port = case [text(P) || Options <- Http, P <- find([port], Options)] of [<<"4001">> | _] -> 4002; _ -> 4001 end,
+    [{address, first(lists:reverse(flag(address, Flags)) ++ Addresses ++ [<<"0.0.0.0">> || _ <- Http], <<"127.0.0.1">>)},
+     {port, first(lists:reverse(flag(port, Flags)), Port)},
+     {trusted_proxies, flag('trusted-proxy', Flags)}]
+    ++ [{note, "The endpoint serves HTTPS. Set listen.tls_certificate and listen.tls_key."} || _ <- setting(Endpoint, https)]
+    ++ [{note, "Behind a load balancer, set listen.trusted_proxies, or all clients share the limits of one address."}
+        || flag('trusted-proxy', Flags) =:= []].
+
+%%% Sockets
+
+-spec endpoints() -> [module()].
+endpoints() -> [Name || Name <- lists:sort(registered()), erlang:function_exported(Name, '__sockets__', 0)].
+
+%% Returns the first endpoint that has a channel of the library, as a list of one, and the entries for its sockets.
+-spec sockets(flags()) -> {[module()], [entry()]}.
+sockets(Flags) ->
+    All = [{Endpoint, Path, Module, Options, topics(Module, flag(topic, Flags))}
+           || Endpoint <- endpoints(), {Path, Module, Options} <- lists:reverse(Endpoint:'__sockets__'())],
+    Ours = [Socket || {_, _, _, _, Topics} = Socket <- All, [T || {T, #{event := [_]}, true} <- Topics] =/= []],
+    Endpoint = lists:sublist([E || {E, _, _, _, _} <- Ours], 1),
+    Taken = [Socket || {E, _, _, _, _} = Socket <- Ours, [E] =:= Endpoint],
+    Unknown = [[{path, <<"/socket">>} | auth(Flags)]
+               ++ [{channels, {maps, [[{topic, blank}, {in_order, true}]]}},
+                   {note, "No channel with `use PhoenixGenApi` was found. Fill in sockets[0], or name a topic with --topic."}]
+               || Taken =:= []],
+    {Endpoint,
+     [{sockets, {maps, [socket(Socket, Flags) || Socket <- Taken] ++ Unknown}}
+      | [{note, ["The socket ", quoted(Path), " of ", quoted(name(E)), " is not carried over. Leave it with the old "
+                 "application, or list it in `applications`."]} || {E, Path, _, _, _} <- All -- Taken]]}.
+
+-spec socket(tuple(), flags()) -> [entry()].
+socket({Endpoint, Path, Module, Options, Topics}, Flags) ->
+    Socket = #{'__struct__' => 'Elixir.Phoenix.Socket', assigns => #{user_id => <<"{user_id}">>}},
+    Id = try Module:id(Socket) catch _:_ -> unknown end,
+    HasId = is_binary(Id) andalso binary:match(Id, <<"{user_id}">>) =/= nomatch,
+    WebSocket = fun(Key) -> find([websocket, Key], Options) end,
+    Origins = WebSocket(check_origin) ++ find([longpoll, check_origin], Options) ++ [Endpoint:config(check_origin)],
+    Odd = [Key || Transport <- [websocket, longpoll], Key <- [path, serializer, subprotocols, error_handler],
+                  _ <- find([Transport, Key], Options)] ++ [websocket || [false] <- [find([websocket], Options)]],
+    [{path, <<"/", (string:trim(Path, both, "/"))/binary>>} | auth(Flags)]
+    ++ [{id, Id} || HasId]
+    ++ origins(hd(Origins), first([H || Url <- setting([Endpoint], url), H <- find([host], Url)], <<"localhost">>))
+    ++ [{long_poll, first(find([longpoll], Options), false) =/= false}]
+    ++ [{long_poll_ms, max(500, min(Ms, 15000))} || Ms <- find([longpoll, window_ms], Options)]
+    ++ [{timeout_ms, max(1000, min(Ms, 86400000))} || Ms <- WebSocket(timeout)]
+    ++ [{max_frame_bytes, max(1024, min(Bytes, 1 bsl 30))} || Bytes <- WebSocket(max_frame_size)]
+    ++ [{compress, true} || true <- WebSocket(compress)]
+    ++ [{channels, {maps, [channel_entry(Topic, Topics) || Topic <- Topics]}}]
+    ++ [{note, ["id/1 of ", quoted(name(Module)), " is not carried over. Set the socket's `id`."]} || Id =/= nil, not HasId]
+    ++ [{note, ["The option ", quoted(Key), " of the socket ", quoted(Path), " is not carried over. See `sockets` in "
+                "docs/configuration.md."]} || Key <- Odd].
+
+-spec auth(flags()) -> [entry()].
+auth(Flags) ->
+    Method = fun(<<"token:", Salt/binary>>) ->
+                     [{type, <<"phoenix_token">>}, {secret, {verbatim, "${SECRET_KEY_BASE}"}}, {salt, Salt},
+                      {note, "Set SECRET_KEY_BASE to the endpoint's secret_key_base. Compare max_age_s, user_id_path and "
+                             "roles_path with your connect/3, which is not carried over."}];
+                (<<"param:", Name/binary>>) -> [{type, <<"param">>}, {param, Name}];
+                (<<"remote:", Function/binary>>) ->
+                     [Module, Name] = string:split(Function, ".", trailing),
+                     Nodes = [text(N) || N <- lists:sort(nodes()), has(N, existing(Module), existing(<<":", Name/binary>>))],
+                     [{type, <<"remote">>}, {module, Module}, {function, Name}, {nodes, first([Nodes || Nodes =/= []], [old])}]
+             end,
+    case flag(auth, Flags) of
+        [] -> [{comment, "Say who may connect, as in [{type: phoenix_token, ...}]; see docs/authentication.md."},
+               {auth, blank},
+               {note, "The file is refused until it says who may connect. Give --auth, or fill in `auth`."}];
+        Methods -> [{auth, {maps, lists:map(Method, Methods)}}]
+    end.
+
+%% Returns the atom that a name of the file stands for, if the node knows it.
+-spec existing(binary()) -> atom().
+existing(Name) ->
+    Text = case Name of
+               <<":", Rest/binary>> -> Rest;
+               <<C, _/binary>> when C >= $A, C =< $Z -> <<"Elixir.", Name/binary>>;
+               _ -> Name
+           end,
+    try binary_to_existing_atom(Text, utf8) catch error:badarg -> nil end.
+
+-spec origins(term(), Host :: term()) -> [entry()].
+origins(false, _) -> [{check_origin, false}];
+origins(conn, _) -> [{check_origin, <<"conn">>}];
+origins({Module, Function, Args}, _) ->
+    [{check_origin, <<"remote">>}, {origin_nodes, [old]} | function("origin_", {Module, Function, Args})];
+origins([_ | _] = Origins, _) -> [{origins, [string:trim(Origin, trailing, "/") || Origin <- Origins]}];
+origins(_, Host) when is_binary(Host) -> [{origins, [<<"//", Host/binary>>]}];
+origins(_, _) -> [{origins, blank}, {note, "The endpoint's host is not known. Fill in `origins`."}].
+
+%% A topic that cannot be served is left out. If a wildcard after it would match, it gets a join function instead.
+-spec channel_entry({binary(), map(), boolean()}, [{binary(), map(), boolean()}]) -> [entry()].
+channel_entry({Topic, #{module := Module, event := Event, plain := Plain, intercepts := Intercepts} = C, Joins}, All) ->
+    Name = quoted(name(Module)),
+    Covered = [T || {T, #{event := [_]}, true} <- All, T =/= Topic, binary:last(T) =:= $*,
+                    string:prefix(Topic, binary:part(T, 0, byte_size(T) - 1)) =/= nomatch] =/= [],
+    Served = Event =/= [] andalso Joins,
+    Entry = [{topic, Topic} | [{event, E} || E <- Event]]
+        ++ [{in_order, true}, {broadcasts, Intercepts =:= []}]
+        ++ [{override_user_id, false} || Served, not map_get(overrides, C)]
+        ++ [{require_verified_user_id, false} || Served, not map_get(verifies, C)]
+        ++ [E || not (Plain andalso Served),
+                 E <- [{join_module, name(Module)}, {join_function, ?JOIN_FUNCTION}, {join_nodes, [old]},
+                       {join_roles_path, <<"user_roles">>}]],
+    [E || Served orelse Covered, E <- Entry]
+    ++ [{note, ["The channel ", Name, " does not use PhoenixGenApi, and is not carried over. Give its topics a socket of "
+                "their own, and list that in `applications`."]} || Event =:= []]
+    ++ [{note, ["join/3 of ", Name, " has rules of its own. Its topics refuse all joins until that module has ",
+                ?JOIN_FUNCTION, "/3; see docs/moving.md."]} || Served, not Plain]
+    ++ [{note, [Name, " intercepts broadcasts, so `broadcasts` is off for its topics. Switch it on if every client may "
+                "see them unchanged."]} || Served, Intercepts =/= []]
+    ++ [{note, [Name, " handles the event ", quoted(E), " itself, which beamgate cannot. Make a FunConfig of it."]}
+        || Served, E <- map_get(own_events, C)].
+
+%%% Services
+
+%% The file holds plain arguments only, and none that is a known secret.
+-spec function(Prefix :: string(), {module(), atom(), list() | nil}) -> [entry()].
+function(Prefix, {Module, Function, Args}) ->
+    Key = fun(Name) -> list_to_atom(Prefix ++ Name) end,
+    Secrets = [text(erlang:get_cookie()) | env([push_token])] ++ setting(endpoints(), secret_key_base),
+    Argument = fun(A) when is_integer(A), abs(A) < 1 bsl 63; is_float(A); is_boolean(A); A =:= nil -> [{verbatim, text(A)}];
+                  (A) when is_atom(A) -> [<<":", (text(A))/binary>> || is_name(A), not lists:member(text(A), Secrets)];
+                  (<<":", _/binary>> = A) -> [<<":", A/binary>>];
+                  (A) when is_binary(A) -> [A || unicode:characters_to_binary(A) =:= A, not lists:member(A, Secrets),
+                                                 binary:match(A, <<0>>) =:= nomatch];
+                  (_) -> []
+               end,
+    Written = [Argument(A) || is_list(Args), A <- Args],
+    case is_name(Module) andalso is_name(Function) andalso not lists:member([], Written) of
+        true -> [{Key("module"), name(Module)}, {Key("function"), name(Function)}, {Key("args"), lists:append(Written)}];
+        false -> [{Key("module"), blank},
+                  {note, ["The name or an argument of ", function_name(Module, Function), " cannot stand in the file. "
+                          "Write a function that calls it, and fill in `", Prefix, "module` and `", Prefix, "function`."]}]
+    end.
+
+-spec function_name(module(), atom()) -> iodata().
+function_name(Module, Function) -> quoted(<<(name(Module))/binary, ".", (text(Function))/binary>>).
+
+%% A service that a push has made known is pulled after its push here too. What the gateway has registered itself is
+%% pulled from its ConfigDb.
+-spec services([map()], Pushed :: [term()]) -> [entry()].
+services(Configs, Pushed) ->
+    Listed = [text(S) || Services <- env([gen_api, service_configs]), Service <- Services, S <- find([service], Service)],
+    Pulled = [Service || {Name, Service} <- lists:sort(maps:to_list(?PULLER:get_services())),
+                         lists:member(text(Name), Listed) orelse not lists:member(Name, Pushed)],
+    Offered = [{text(S), ?PULLER:get_api_list(S)} || #{service := S} <- Pulled]
+        ++ [{text(S), [T || #{request_type := T} <- map_get(fun_configs, ?RECEIVER:get_pushed_config(S))]} || S <- Pushed],
+    Own = lists:usort([text(S) || #{service := S} <- Configs]) -- [S || {S, _} <- Offered],
+    Added = lists:usort([{text(S), Type} || #{service := S, request_type := Type} <- Configs])
+        -- [{S, Type} || {S, Types} <- Offered, is_list(Types), Type <- Types],
+    Seeds = [text(N) || #{nodes := {_, _, _} = Nodes} <- Pulled, N <- resolve(Nodes), N =/= node()],
+    [{discovery, {map, [{nodes, lists:usort(Seeds)}]}},
+     {services, {maps, lists:map(fun service/1, Pulled)
+                       ++ [[{service, S}, {comment, "The old gateway registers these functions itself."}, {nodes, [old]},
+                            {module, name(?DB)}, {function, <<"get_all_functions">>}] || S <- Own]}}
+     | [{note, ["The gateway has ", quoted(Type), " of the service ", quoted(S), ", which that service does not offer. "
+                "If you need it, add it to the service's supporter."]} || {S, Type} <- Added, not lists:member(S, Own)]].
+
+-spec service(map()) -> [entry()].
+service(#{service := Name, nodes := Nodes, module := Module, function := Function, args := Args} = Service) ->
+    Where = case Nodes of
+                {M, F, _} -> [{nodes, [old || not all_have(resolve(Nodes), M, F)]} | function("nodes_", Nodes)];
+                _ -> [{nodes, [if N =:= node() -> old; true -> text(N) end || N <- resolve(Nodes)]}]
+            end,
+    [{service, text(Name)} | Where] ++ function("", {Module, Function, Args})
+    ++ [E || #{version_module := M, version_function := F, version_args := A} <- [Service], M =/= nil, F =/= nil,
+             E <- function("version_", {M, F, A})].
+
+-spec resolve(term()) -> [node()].
+resolve({Module, Function, Args}) -> try [N || N <- apply(Module, Function, Args), is_atom(N)] catch _:_ -> [] end;
+resolve(Nodes) when is_list(Nodes) -> [if is_binary(N) -> binary_to_atom(N, utf8); true -> N end || N <- Nodes];
+resolve(_) -> [node()].
+
+%% Only nodes that are connected already are asked.
+-spec has(node(), module(), atom()) -> boolean().
+has(Node, Module, Function) ->
+    Exports = lists:member(Node, nodes([this, connected])) andalso rpc:call(Node, Module, module_info, [exports], 5000),
+    is_list(Exports) andalso lists:keymember(Function, 1, Exports).
+
+-spec all_have([node()], module(), atom()) -> boolean().
+all_have(Nodes, Module, Function) ->
+    Up = [Node || Node <- Nodes, lists:member(Node, nodes(connected))],
+    Up =/= [] andalso lists:all(fun(Node) -> has(Node, Module, Function) end, Up).
+
+%% Returns the hooks, callbacks, encoders and nodes functions of the FunConfigs, each with the nodes of its FunConfig.
+-spec helpers([map()]) -> [{module(), atom(), term()}].
+helpers(Configs) ->
+    lists:usort([{element(1, Named), element(2, Named), Nodes}
+                 || #{nodes := Nodes} = Config <- Configs,
+                    Key <- [before_execute, after_execute, permission_callback, result_encoder, nodes],
+                    Named <- [maps:get(Key, Config, nil)], is_tuple(Named), tuple_size(Named) >= 2,
+                    not lists:member(element(1, Named), [erlang, 'Elixir.Node'])]).
+
+-spec code_needs([map()]) -> [entry()].
+code_needs(Configs) ->
+    Lacking = lists:usort([{M, F} || {M, F, Nodes} <- helpers(Configs), not all_have(resolve(Nodes), M, F)]),
+    Local = lists:usort([{M, F} || #{nodes := local, mfa := {M, F, _}} <- Configs, M =/= 'Elixir.PhoenixGenApi.Relay']),
+    {Here, Nowhere} = lists:partition(fun({M, F}) -> has(node(), M, F) end, lists:usort(Lacking ++ Local)),
+    [E || Here =/= [],
+          E <- [{code_nodes, [old]},
+                {note, ["These run in the old gateway's application: ",
+                        lists:join(", ", [function_name(M, F) || {M, F} <- Here]), "."]}]]
+    ++ [{note, [function_name(M, F), " is on neither the gateway nor all nodes of its service. Add it to the service."]}
+        || {M, F} <- Nowhere].
+
+%%% Settings
+
+-spec push([term()], flags()) -> [entry()].
+push(Pushed, Flags) ->
+    {ok, Version} = application:get_key(phoenix_gen_api, vsn),
+    Checks = [element(1, string:to_integer(Part)) || Part <- string:lexemes(Version, ".")] >= [2, 25],
+    Refuses = Checks andalso Pushed =:= [] andalso not lists:member(push_config, first(env([admin_actions]), [])),
+    [{enabled, false} || Refuses] ++ option(reject_downgrades, [reject_config_downgrades])
+    ++ [E || _ <- env([push_token]), E <- [{token, {verbatim, "${BEAMGATE_PUSH_TOKEN}"}},
+                                           {note, "Set BEAMGATE_PUSH_TOKEN to the gateway's push_token."}]]
+    ++ [E || Pushed =/= [],
+             E <- [{comment, "This keeps pushes across restarts. Under systemd, use /var/lib/beamgate/pushed."},
+                   {snapshot_file, filename:join(first(flag(directory, Flags), <<"/var/lib/beamgate">>), "pushed")},
+                   {note, ["These services push: ", lists:join(", ", [quoted(S) || S <- lists:sort(Pushed)]),
+                           ". Copy their pushes, and give beamgate the name ", quoted(node()), " at the switch."]}]].
+
+%% The library's allowlist may leave out hooks, the supporters of pushes and the sockets' functions. Ours covers them.
+-spec security([map()], Pushed :: [term()], Sockets :: [entry()]) -> [entry()].
+security(Configs, Pushed, Sockets) ->
+    Rule = fun({M, F}) -> <<(name(M))/binary, ":", (text(F))/binary>>; (M) -> name(M) end,
+    Functions = [{M, F} || {M, F, _} <- helpers(Configs ++ maps:values(?PULLER:get_services()))]
+        ++ [{M, F} || #{module := Module, function := Function} = Push <- [?RECEIVER:get_pushed_config(S) || S <- Pushed],
+                      {M, F} <- [{Module, Function}, {maps:get(version_module, Push, nil), maps:get(version_function, Push, nil)}],
+                      M =/= nil],
+    Called = [<<M/binary, ":", F/binary>> || {{Key, M}, {_, F}} <- lists:zip([none | Sockets], Sockets ++ [none]),
+                                             lists:member(Key, [module, join_module, origin_module]), M =/= blank],
+    Actions = [change_detail_error, update_rate_limit_config, enable_tracing, disable_tracing],
+    [{mfa_allowlist, first([Rules || Rules =/= []], blank)}
+     || List <- env([mfa_allowlist]), Rules <- [lists:usort(lists:map(Rule, List ++ Functions) ++ Called)]]
+    ++ [{admin_actions, [text(A) || A <- Given, lists:member(A, Actions)]} || Given <- env([admin_actions])].
+
+-spec rate_limiter() -> [entry()].
+rate_limiter() ->
+    #{global := Global, api := Api} = ?LIMITER:get_configured_limits(),
+    option(enabled, [rate_limiter, enabled]) ++ option(fail_open, [rate_limiter, fail_open])
+    ++ [{global_limits, {maps, lists:map(fun limit/1, Global)}}, {api_limits, {maps, lists:map(fun limit/1, Api)}}].
+
+-spec limit(map()) -> [entry()].
+limit(#{key := Key} = Limit) when Key =:= user_id; Key =:= device_id; Key =:= ip_address; is_binary(Key) ->
+    [{Name, text(Value)} || Name <- [service, request_type], Value <- find([Name], Limit)]
+    ++ [{key, if is_binary(Key) -> <<"args.", Key/binary>>; true -> text(Key) end},
+        {max_requests, map_get(max_requests, Limit)}, {window_ms, map_get(window_ms, Limit)}]
+    ++ [E || Key =:= ip_address,
+             E <- [{dry_run, true}, {note, "The library does not enforce limits by ip_address. To do so, remove `dry_run`."}]];
+limit(#{key := Key}) ->
+    [{note, ["The rate limit by ", quoted(Key), " has no effect in the library, and is left out."]}].
+
+-spec requests() -> [entry()].
+requests() ->
+    [{comment, "The next three make beamgate behave as the library does."},
+     {fallback_on_exit, true}, {retry_on_error, true}, {before_hook_ok, true}, {report_exceptions, true}]
+    ++ lists:append([option(Key, Path) || {Key, Path} <- request_options()]).
+
+-spec request_options() -> [{atom(), [atom()]}].
+request_options() ->
+    [{detail_error, [detail_error]}, {allow_client_version, [allow_client_version]},
+     {max_function_versions, [max_configs_per_service]}, {max_payload_bytes, [request, max_payload_bytes]},
+     {async_limit, [worker_pool, async_pool_size]}, {async_queue, [worker_pool, max_queue_size]}
+     | [{Key, [argument_handler, Key]} || Key <- [string_max_bytes, list_max_items, map_max_items]]].
+
+-spec other_notes([map()], [old]) -> [entry()].
+other_notes(Configs, Old) ->
+    Carried = [[client_mode], [push_token], [admin_actions], [mfa_allowlist], [pull_node_allowlist],
+               [reject_config_downgrades] | [Path || {_, Path} <- request_options()]]
+        ++ [[gen_api, Key] || Key <- [service_configs, pull_timeout, pull_interval]]
+        ++ [[rate_limiter, Key] || Key <- [enabled, fail_open, global_limits, api_limits]],
+    Paths = lists:append([case Value of
+                              [{_, _} | _] when Key =/= mfa_allowlist -> [[Key, K] || {K, _} <- Value, is_atom(K)];
+                              _ -> [[Key] || Value =/= []]
+                          end || {Key, Value} <- lists:sort(application:get_all_env(phoenix_gen_api))]),
+    Encoders = try {consolidated, All} = 'Elixir.Nestru.Encoder':'__protocol__'(impls), All catch _:_ -> [] end,
+    [{note, "Keep the old gateway's application running as a node. If it gets another name, put that in OLD_GATEWAY."}
+     || Old =/= []]
+    ++ [{note, ["The setting ", lists:join(" ", lists:map(fun quoted/1, Path)), " is not carried over. See "
+                "docs/configuration.md if you need it."]} || Path <- Paths -- Carried]
+    ++ [{note, "Functions check roles, and beamgate ignores user_roles in requests. Give the roles in the token "
+               "(roles_path), or by a connect or join function."} || #{check_permission := {role, _}} <- Configs]
+    ++ [{note, ["Only the gateway has the Nestru.Encoder of ", quoted(name(Struct)), ". Move it to the service."]}
+        || nodes() =/= [], Struct <- Encoders, Module <- [existing(<<"Nestru.Encoder.", (name(Struct))/binary>>)],
+           not lists:any(fun(Node) -> has(Node, Module, '__impl__') end, nodes())]
+    ++ [{note, "beamgate has no ClusterHelper role. A service that finds the gateway by its role must use its name."}
+        || {ok, [_ | _]} <- [application:get_env(cluster_helper, roles)]].

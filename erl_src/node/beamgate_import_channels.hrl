@@ -1,0 +1,122 @@
+%% This part of beamgate_import.erl finds the topics and events of a socket. They exist only as the heads of function
+%% clauses, and a release keeps no debug information, so they are read from the bytecode.
+
+%% Returns the instructions of each function, or none if the module's file cannot be read.
+-spec bytecode(module()) -> #{{atom(), arity()} => [term()]}.
+bytecode(Module) ->
+    try
+        {Module, File, _} = code:get_object_code(Module),
+        Unpacked = case File of <<31, 139, _/binary>> -> zlib:gunzip(File); _ -> File end,
+        maps:from_list([{{F, A}, Code} || {function, F, A, _, Code} <- element(6, beam_disasm:file(Unpacked))])
+    catch _:_ -> #{}
+    end.
+
+-spec strings(term()) -> [binary()].
+strings({literal, Text}) when is_binary(Text) -> [Text];
+strings(Tuple) when is_tuple(Tuple) -> strings(tuple_to_list(Tuple));
+strings([First | Rest]) -> strings(First) ++ strings(Rest);
+strings(_) -> [].
+
+%% Returns the strings and prefixes with which a function compares its first argument.
+-spec heads([term()]) -> [binary()].
+heads(Code) ->
+    Entry = lists:dropwhile(fun(I) -> operation(I) =/= func_info end, Code),
+    lists:usort([Head || Entry =/= [], Head <- walk(tl(Entry), #{read => <<>>}, Code), is_binary(Head), Head =/= <<>>]).
+
+-spec operation(term()) -> atom().
+operation(I) when element(1, I) =:= test -> element(2, I);
+operation(I) when is_tuple(I) -> element(1, I);
+operation(I) -> I.
+
+%% Follows both branches of each comparison. The state has the bits that were matched, the width of the integer that was
+%% read last, and the positions that registers hold.
+-spec walk([term()], map(), [term()]) -> [bitstring()].
+walk([I | Next], #{read := Read} = State, Code) ->
+    At = fun({f, Label}, With) -> walk(lists:dropwhile(fun(J) -> J =/= {label, Label} end, Code), With, Code) end,
+    Add = fun({integer, N}) when is_map_key(width, State) ->
+                  maps:remove(width, State#{read := <<Read/bits, N:(map_get(width, State))>>});
+             ({_, Bits}) when is_bitstring(Bits) -> State#{read := <<Read/bits, Bits/bits>>};
+             (_) -> State
+          end,
+    Register = fun({tr, R, _}) -> R; (R) -> R end,
+    case I of
+        {func_info, _, _, _} -> [];
+        {jump, Label} -> At(Label, State);
+        {bs_get_position, _, To, _} -> walk(Next, State#{Register(To) => Read}, Code);
+        {bs_set_position, _, From} -> walk(Next, State#{read := maps:get(Register(From), State, <<>>)}, Code);
+        {select_val, _, Else, {list, Cases}} ->
+            Pairs = lists:zip(lists:droplast(Cases), tl(Cases)),
+            lists:append([At(Else, State) | [At(Label, Add(Value)) || {Value, {f, _} = Label} <- Pairs]]);
+        {bs_match, Else, _, {commands, Commands}} ->
+            Step = fun({'=:=', _, Size, N}, #{read := Bits} = S) -> S#{read := <<Bits/bits, N:Size>>};
+                      ({integer, _, _, Size, Unit, _}, S) -> S#{width => Size * Unit};
+                      (_, S) -> S
+                   end,
+            walk(Next, lists:foldl(Step, State, Commands), Code) ++ At(Else, State);
+        {test, bs_match_string, Else, [_, _, Text]} ->
+            walk(Next, Add(if is_tuple(Text) -> Text; true -> {string, Text} end), Code) ++ At(Else, State);
+        {test, is_eq_exact, Else, [What, Value]} when element(1, Value) =:= integer; Read =:= <<>> ->
+            Matched = case Register(What) =:= {x, 0} orelse is_map_key(width, State) of
+                          true -> Add(Value);
+                          false -> State
+                      end,
+            walk(Next, Matched, Code) ++ At(Else, State);
+        {test, bs_get_integer2, Else, Operands} ->
+            walk(Next, State#{width => hd([Size || {integer, Size} <- Operands] ++ [0])}, Code) ++ At(Else, State);
+        {test, bs_get_integer2, Else, _, Operands, _} ->
+            walk(Next, State#{width => hd([Size || {integer, Size} <- Operands] ++ [0])}, Code) ++ At(Else, State);
+        {test, _, Else, _} -> [Read || Read =/= <<>>] ++ [H || Read =:= <<>>, H <- walk(Next, State, Code)] ++ At(Else, State);
+        _ ->
+            case lists:member(operation(I), [label, line, bs_start_match3, bs_start_match4, bs_get_tail]) of
+                true -> walk(Next, State, Code);
+                false -> [Read]
+            end
+    end;
+walk([], _, _) -> [].
+
+%% Returns whether join/3 does nothing but look at the topic and return {:ok, socket}.
+-spec join_is_plain([term()]) -> boolean().
+join_is_plain(Code) ->
+    Matching = [line, label, func_info, jump, return, test_heap, select_val, bs_match, bs_match_string, bs_test_unit,
+                bs_test_tail2, bs_start_match3, bs_start_match4, bs_get_integer2, bs_get_position, bs_set_position,
+                bs_get_tail],
+    Plain = fun({put_tuple2, {x, 0}, {list, [{atom, ok}, {x, 2}]}}) -> true;
+               ({test, is_eq_exact, _, [What, _]}) -> What =/= {x, 1} andalso What =/= {x, 2};
+               (I) -> lists:member(operation(I), Matching)
+            end,
+    Code =/= [] andalso lists:all(Plain, Code).
+
+%% Describes a channel module. `use PhoenixGenApi` gives it a clause of handle_in/3 for the event that handle_info/2
+%% pushes. What its options switch off is not in the bytecode.
+-spec channel(module()) -> map().
+channel(Module) ->
+    Code = bytecode(Module),
+    [In, Info, Join] = [maps:get(Function, Code, []) || Function <- [{handle_in, 3}, {handle_info, 2}, {join, 3}]],
+    Executes = [I || Is <- maps:values(Code), {_, _, {extfunc, 'Elixir.PhoenixGenApi.Executor', _, _}} = I <- Is] =/= [],
+    Events = heads(In),
+    Event = lists:sublist([E || Executes, E <- Events, lists:member(E, strings(Info))], 1),
+    #{module => Module, event => Event, own_events => Events -- Event, topics => heads(Join),
+      plain => join_is_plain(Join), intercepts => try Module:'__intercepts__'() catch _:_ -> [] end,
+      overrides => lists:member(<<"user_id">>, strings(In)),
+      verifies => lists:member(<<"Authentication required">>, strings(In))}.
+
+%% Returns the socket's topics in the order in which they must be tried, each with its channel and whether clients may
+%% join it. The bytecode only suggests them; the socket and plain joins are asked about each.
+-spec topics(module(), [binary()]) -> [{binary(), map(), boolean()}].
+topics(Socket, Given) ->
+    Route = fun(Topic) -> try element(1, Socket:'__channel__'(Topic)) catch _:_ -> nil end end,
+    Own = [<<>> | heads(maps:get({'__channel__', 1}, bytecode(Socket), []))]
+        ++ [string:trim(T, trailing, "*") || T <- Given],
+    Channels = maps:from_list([{M, channel(M)} || M <- lists:usort([Route(T) || T <- Own]), M =/= nil]),
+    Heads = lists:usort(Own ++ [T || #{plain := true, topics := Topics} <- maps:values(Channels), T <- Topics]),
+    Ask = fun(Topic) ->
+                  case maps:find(Route(Topic), Channels) of
+                      {ok, #{plain := true, module := M} = C} ->
+                          {C, try M:join(Topic, #{}, nil) =:= {ok, nil} catch _:_ -> false end};
+                      {ok, C} -> {C, true};
+                      error -> none
+                  end
+          end,
+    [{Topic, C, Joins} || Head <- lists:reverse(Heads), Longer <- [Ask(<<Head/binary, 0>>)],
+                          {Topic, {C, Joins}} <- [{Head, Ask(Head)} || Head =/= <<>>, Ask(Head) =/= Longer]
+                                                 ++ [{<<Head/binary, "*">>, Longer}]].
