@@ -27,6 +27,7 @@ struct key_watch {
     uint64_t loaded_us;
     bool reading;
     bool again;
+    bool failed; /* The last reading has brought no keys. */
     bool open;
 };
 
@@ -60,6 +61,7 @@ static void on_read(uv_work_t *work, int status)
         free_if_closed(w);
         return;
     }
+    w->failed = status == 0 && !w->loaded;
     if (status == 0 && w->loaded) {
         jwt_keys_free(w->to->jwt_keys);
         w->to->jwt_keys = w->loaded;
@@ -89,6 +91,11 @@ void key_watch_now(struct key_watch *w)
 bool key_watch_is_reading(const struct key_watch *w)
 {
     return w->reading;
+}
+
+const char *key_watch_failed_file(const struct key_watch *w)
+{
+    return w->failed ? auth_keys_file(w->from) : NULL;
 }
 
 struct slice key_watch_files(const struct key_watch *w, uint64_t *loaded_us)

@@ -133,6 +133,7 @@ function showFunctions() {
     f.service === "_OTHER" ? "unknown or other" : named(f.service, f.request_type), round(sum(f.count)),
     share(f, REFUSED, "warn"), share(f, FAILED, "bad"),
     sum(f.count) ? duration((sum(f.sum) / sum(f.count)) * 1000) : null]);
+  tables.functions.hidden = rows.length + page.functionCount() === 0;
   tables.functions.fill(rows, rows.length ? "" : `${page.functionCount()} loaded, none called yet`);
 }
 

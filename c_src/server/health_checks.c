@@ -9,13 +9,13 @@
 #include "certificates.h"
 #include "codec/tls.h"
 #include "config/key_fetch.h"
+#include "config/key_watch.h"
 #include "functions/rules/breaker.h"
 #include "ops/facts/health.h"
 #include "server_state.h"
 #include "service_health.h"
 #include "workers/holdings.h"
 #include "workers/worker.h"
-#include "workers/worker_changes.h"
 
 #define SILENT_US UINT64_C(4000000)
 
@@ -26,7 +26,10 @@ static void check_keys(const struct server *s, struct health *h)
     for (uint32_t i = 0; i < s->auth_count; i++) {
         const struct auth_method *m = &s->auth[i];
         const char *why = m->key_source ? key_fetch_problem(m) : NULL, *url = why ? m->key_source->url : NULL;
-        if (why && m->jwt_keys && jwt_keys_count(m->jwt_keys))
+        const char *file = s->key_watches[i] ? key_watch_failed_file(s->key_watches[i]) : NULL;
+        if (file)
+            health_warning(h, slice_str(file), "%s has no usable JWT key, so the old keys stay. Correct it.", file);
+        else if (why && m->jwt_keys && jwt_keys_count(m->jwt_keys))
             health_warning(h, slice_str(url), "The JWT keys from %s cannot be renewed (%s). Check the issuer.", url,
                            why);
         else if (why)
@@ -260,18 +263,13 @@ static void check_worker_links(const struct server *s, struct health *h)
 
 static void check_worker_state(const struct server *s, struct health *h)
 {
-    const struct worker *w = s->worker;
-    if (!w || !w->holdings)
-        return;
-    holdings_report(w->holdings, h);
-    if (!worker_changes_caught_up(w->changes))
-        health_error(h, slice_make(&w->slot, sizeof(w->slot)),
-                     "Worker %u has not applied a change that the others have. Run `beamgate ctl upgrade`.",
-                     w->slot + 1);
+    if (s->worker && s->worker->holdings)
+        holdings_report(s->worker->holdings, h);
 }
 
 /* ---- failures that keep coming ------------------------------------------------------------------------- */
 
+/* Among many requests a few always fail, so theirs count from one in a hundred. */
 static void check_counters(const struct server *s, struct health *h)
 {
     static const struct {
@@ -290,9 +288,12 @@ static void check_counters(const struct server *s, struct health *h)
         {METRIC_BROADCASTS_DROPPED, "Broadcasts come faster than they can be sent. Add workers, or send fewer."},
     };
     (void)s;
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
-        if (health_counter_grows(h, rows[i].counter))
-            health_error(h, slice_str(metric_name[rows[i].counter]), "%s", rows[i].text);
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        enum metric counter = rows[i].counter;
+        bool of_requests = counter == METRIC_REQUESTS_UNAVAILABLE || counter == METRIC_REQUESTS_TIMEOUT;
+        if (health_counter_grows(h, counter, of_requests ? METRIC_REQUESTS : counter))
+            health_error(h, slice_str(metric_name[counter]), "%s", rows[i].text);
+    }
 }
 
 /* ---- the table ----------------------------------------------------------------------------------------- */
@@ -318,7 +319,7 @@ static const struct {
     {"pages", AT_ONCE, check_pages},
     {"epmd", SETTLED, check_epmd},
     {"pattern", SETTLED, check_patterns},
-    {"gateway_link", SETTLED, check_gateways},
+    {"gateway_link", AFTER_RESTART, check_gateways},
     {"node", AFTER_RESTART, check_nodes},
     {"breaker", AT_ONCE, check_breakers},
     {"worker_silent", AT_ONCE, check_silent_workers},

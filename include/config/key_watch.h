@@ -18,6 +18,8 @@ struct key_watch *key_watch_new(uv_loop_t *loop, struct metrics *m, const struct
 /* Reads the file now, changed or not. */
 void key_watch_now(struct key_watch *w);
 bool key_watch_is_reading(const struct key_watch *w);
+/* Returns the path of the file if its last reading has brought no keys, and otherwise NULL. */
+const char *key_watch_failed_file(const struct key_watch *w);
 /* Returns the file from which the keys were last read again, as the files of a struct file_set. *loaded_us says when, and
  * is 0 if they never were. */
 struct slice key_watch_files(const struct key_watch *w, uint64_t *loaded_us);

@@ -23,7 +23,7 @@ struct health {
     uint64_t after_us;
     uint32_t check_reports;
     struct {
-        uint64_t value, recent_until_us;
+        uint64_t value, of, recent_until_us;
     } counters[METRIC_COUNT];
     uint32_t count;
     struct report reports[FINDINGS_MAX];
@@ -134,13 +134,15 @@ void health_begin(struct health *h, const char *check, uint32_t after_s)
     h->check_reports = 0;
 }
 
-bool health_counter_grows(struct health *h, enum metric counter)
+bool health_counter_grows(struct health *h, enum metric counter, enum metric of)
 {
-    uint64_t now_us = h->o.timers->now_us;
-    if (h->counters[counter].value != h->o.metrics->value[counter])
-        h->counters[counter].recent_until_us = now_us + GROWTH_US;
-    h->counters[counter].value = h->o.metrics->value[counter];
-    return h->counters[counter].recent_until_us > now_us;
+    const uint64_t *now = h->o.metrics->value;
+    uint64_t growth = now[counter] - h->counters[counter].value;
+    if (growth > 0 && growth * 100 >= now[of] - h->counters[counter].of)
+        h->counters[counter].recent_until_us = h->o.timers->now_us + GROWTH_US;
+    h->counters[counter].value = now[counter];
+    h->counters[counter].of = now[of];
+    return h->counters[counter].recent_until_us > h->o.timers->now_us;
 }
 
 static void run_checks(struct health *h)

@@ -30,6 +30,7 @@ static const char health[] =
     "Node: {node}\n"
     "Status: {status:s}\n"
     "Checked at: {checked_at_ms:t}\n"
+    "{#checks.beamgate.findings}  {severity}: {text}\n{/}"
     "\n--- VM ---\n{>checks.vm}"
     "  Status:      {status:s}\n"
     "  Processes:   {process_count} / {process_limit}\n"

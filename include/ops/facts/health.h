@@ -64,8 +64,9 @@ void health_begin(struct health *h, const char *check, uint32_t after_s);
 void health_error(struct health *h, struct slice subject, const char *format, ...) PRINTF_LIKE(3, 4);
 /* Reports in the same way something that fails no client. */
 void health_warning(struct health *h, struct slice subject, const char *format, ...) PRINTF_LIKE(3, 4);
-/* Tells whether the counter has grown in the last ten seconds. A check that uses it must ask each time it runs. */
-bool health_counter_grows(struct health *h, enum metric counter);
+/* Tells whether, at some run in the last ten seconds, the counter had grown by at least a hundredth of what `of` had.
+ * They may be the same. A check that uses it must ask each time it runs. */
+bool health_counter_grows(struct health *h, enum metric counter, enum metric of);
 
 /* The arguments for "%.*s". */
 #define SLICE_ARGS(s) (int)(s).len, (s).ptr

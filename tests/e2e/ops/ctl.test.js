@@ -57,7 +57,7 @@ async function table(args) {
 describe("what is shown", () => {
   it("health: a tree for people, the library's map for programs, exit code by the status", async () => {
     const health = await ctl(["health"]);
-    assert.match(health.out, /^status: +\S+$/m);
+    assert.match(health.out, /^status: serving, with \d findings?$[^]*^ {2}error: The gateway has refused 1 /m);
     assert.ok(health.out.split("\n").length < 12, health.out);
     assert.match((await ctl(["health", "--all"])).out, /process_count/);
     const value = JSON.parse((await ctl(["--json", "health"])).out);

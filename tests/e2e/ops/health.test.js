@@ -58,6 +58,8 @@ const gaugeIs = (gateway, severity, count) =>
     return (await gateway.admin("/metrics?metrics=beamgate_health_findings")).includes(`"${severity}"} ${count}\n`);
   }, `the gauge counts ${count}`);
 
+const someKeys = async () => (await httpGet(new URL((await rig.startIssuer()).url).port, "/keys")).body;
+
 function install(pair, live) {
   for (const file of ["crt", "key"]) fs.copyFileSync(pair[file], live[file]);
 }
@@ -74,6 +76,20 @@ const OFFER = `defmodule Offer do
     end
   end
 end`;
+
+// Replaces one node by another, and watches for longer than the checks of services and applications wait.
+async function assertQuietDeploy(gateway, from, to) {
+  for (const node of [from, to]) {
+    await node.run(`Node.connect(:"${gateway.node}")`);
+    const isReady = async () => new RegExp(`${node.node} +ready`).test((await gateway.ctl("applications")).out);
+    await eventually(isReady, `${node.name} is ready`);
+  }
+  await eventually(async () => (await gateway.ctl("health", "--strict")).code === 0, "all is well");
+  await from.run("System.stop()").catch(() => {});
+  for (const end = Date.now() + 12000; Date.now() < end; )
+    assert.deepEqual(await sleep(500).then(gateway.findings), []);
+  await gateway.stop();
+}
 
 describe("a health check", { concurrency: true }, () => {
   for (const workers of ["", "workers: 2"]) {
@@ -130,8 +146,18 @@ describe("a health check", { concurrency: true }, () => {
     await shows(gateway, "keys");
   });
 
+  it("finds a file of keys that has become unusable", async () => {
+    const [file, keys] = [`${run.dir}/keys.json`, await someKeys()];
+    fs.writeFileSync(file, keys);
+    const gateway = await start("keyfile", { sockets: rig.jwtSocket("jwt", `jwks_file: "${file}"`) });
+    for (const [text, ...wanted] of [["{", /^warning: .*keys\.json has no usable JWT key/], [keys]]) {
+      fs.writeFileSync(file, text);
+      await shows(gateway, "keys", ...wanted);
+    }
+  });
+
   it("finds a worker that lacks the keys of its sibling, whichever worker is asked", async () => {
-    const keys = (await httpGet(new URL((await rig.startIssuer()).url).port, "/keys")).body;
+    const keys = await someKeys();
     let allowed = 1;
     const server = http.createServer((_, response) => response.writeHead(allowed-- > 0 ? 200 : 503).end(keys));
     await new Promise((resolve) => server.unref().listen(0, "127.0.0.1", resolve));
@@ -209,24 +235,28 @@ describe("a health check", { concurrency: true }, () => {
     await conn.close();
   });
 
-  it("finds what is wrong with services and applications, but not at the start", async () => {
-    const more = `applications: [{nodes: [late@127.0.0.1]}]
+  it("finds what is wrong with services and applications, but nothing at the start or in a deploy", async () => {
+    const more = `applications: [{nodes: ["lat*@127.0.0.1"]}]
 requests: {breaker_threshold: 1, breaker_cooldown_ms: 200}
 services:\n${service("shop", "lat*@127.0.0.1")}`;
     const began = Date.now();
     const gateway = await start("waiting", { more });
     const early = await gateway.findings();
     assert.ok(early.length === 0 || Date.now() - began >= 10000, JSON.stringify(early));
+    const main = `${OFFER}\nCode.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()`;
+    const [late, old] = await Promise.all(["late", "lately"].map((name) => run.beam(name, { main })));
+    await assertQuietDeploy(await start("deploying", { more }), old, late);
     await shows(gateway, "pull", /^error: The service shop has never been loaded/);
     await shows(gateway, "application", /^error: No node of applications\[0\] is ready/);
     await shows(gateway, "pattern", /^error: No connected node matches lat\*@127\.0\.0\.1/);
-    const main = `${OFFER}\nCode.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()`;
-    const late = await run.beam("late", { main });
+    await late.run(`Node.connect(:"${gateway.node}")`);
     for (const check of ["pull", "application", "pattern"]) await shows(gateway, check);
 
     const offer = (how) => late.run(`:persistent_term.put(:offer, :${how})`).then(() => gateway.ctl("pull"));
     await offer("bad");
     await shows(gateway, "refused_config", /^error: The gateway has refused 1 of the FunConfigs of shop/);
+    const print = `:rpc.call(:"${gateway.node}", PhoenixGenApi, :health_print, [])`;
+    await late.run(print).then(() => late.waitLine(/^ {2}error: The gateway has refused 1/));
     await offer("good");
     await shows(gateway, "refused_config");
     await offer("error");

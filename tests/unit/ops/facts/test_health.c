@@ -136,11 +136,14 @@ static void findings_are_bounded_in_number_and_length(void **state)
 
 static void a_counter_grows_for_ten_seconds(void **state)
 {
+    struct health *h = world.workers[0];
     (void)state;
-    assert_false(health_counter_grows(world.workers[0], METRIC_JOIN_FAILURES));
-    metric_inc(&world.metrics, METRIC_JOIN_FAILURES);
-    for (int second = 0; second < 12; second++, pass(1))
-        assert_int_equal(health_counter_grows(world.workers[0], METRIC_JOIN_FAILURES), second < 10);
+    assert_false(health_counter_grows(h, METRIC_REQUESTS_TIMEOUT, METRIC_REQUESTS));
+    for (int second = 0; second < 12; second++, pass(1)) {
+        metric_inc(&world.metrics, METRIC_REQUESTS_TIMEOUT);
+        metric_add(&world.metrics, METRIC_REQUESTS, second == 0 ? 100 : 101);
+        assert_int_equal(health_counter_grows(h, METRIC_REQUESTS_TIMEOUT, METRIC_REQUESTS), second < 10);
+    }
 }
 
 static void the_history_has_the_last_quarter_of_an_hour(void **state)
