@@ -156,7 +156,8 @@ static bool ok_list(struct slice value, struct slice *list)
 bool pull_accept_list(struct pulled_service *s, struct slice value)
 {
     struct slice list = value;
-    /* A ConfigDb gives a bare list. It is empty until its application has started, which must remove nothing (E-049). */
+    /* A ConfigDb gives a bare list. It is empty until its application has started, which must remove nothing (E-049).
+     */
     bool is_bare = is_config_db(s, s->config.module, s->config.function) && term_kind(value) == TERM_LIST;
     if (!is_bare && !ok_list(value, &list)) {
         pull_set_error(s, "unexpected result: ", CALL_RETURN, value);

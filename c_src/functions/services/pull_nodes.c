@@ -180,8 +180,8 @@ struct pull_nodes *pull_nodes_new(const struct config_puller_options *o, const s
     slice_cstr(config->added_by, p->node, sizeof(p->node));
     p->service = arena_copy(&p->memory, config->service);
     struct slice term = arena_copy(&p->memory, config->nodes_function);
-    if (p->hosts && node_set_replace(p->hosts, hosts, count) == BG_OK && p->service.ptr && term.ptr && mfa_read(term, &p->memory, &p->mfa) &&
-        timer_arm_in(o->timers, &p->timer, 0) == BG_OK)
+    if (p->hosts && node_set_replace(p->hosts, hosts, count) == BG_OK && p->service.ptr && term.ptr &&
+        mfa_read(term, &p->memory, &p->mfa) && timer_arm_in(o->timers, &p->timer, 0) == BG_OK)
         return p;
     pull_nodes_free(p);
     return NULL;

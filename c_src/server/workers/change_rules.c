@@ -111,8 +111,8 @@ void change_settle(struct shared_journal *j, const struct shared_memory *m, enum
     if (kind == CHANGE_PASSING || kind == CHANGE_COUNTING || answer.len == 0 || change_is_refusal(answer))
         shared_journal_remove(j, number);
     else if (kind == CHANGE_PUSH)
-        settle_push(j, m, number, fun_config_field_text(call->argv[0], "service"),
-                    call->caller_node, change_is_skip(answer));
+        settle_push(j, m, number, fun_config_field_text(call->argv[0], "service"), call->caller_node,
+                    change_is_skip(answer));
     else if (kind == CHANGE_UNPUSH && term_text(call->argv[0], &service))
         settle_push(j, m, number, service, SLICE_NONE, false);
     else

@@ -8,14 +8,16 @@ const { Run, eventually } = require("../harness");
 const { Conn } = require("../client");
 const { startWorkers } = require("../support/workers_rig");
 
-const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, connect_services: false}
+const SETTINGS = `node:
+  {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, connect_services: false}
 listen: {address: 127.0.0.1, port: @PORT@}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 pull: {node_allowlist: ["a@*", "b@*", "c@*"]}
 push: {reject_downgrades: false}
 requests: {allow_client_version: false, max_function_versions: 2}
 services:
-  - {service: chat, module: Chat, function: configs, nodes_module: Roles, nodes_function: get_nodes, nodes_args: [":chat"]}
+  - {service: chat, module: Chat, function: configs,
+     nodes_module: Roles, nodes_function: get_nodes, nodes_args: [":chat"]}
 `;
 // Roles knows only the nodes that its own one is connected to, as ClusterHelper does.
 const SERVICE = `defmodule Roles do
