@@ -137,7 +137,12 @@ function showFunctions() {
   tables.functions.fill(rows, rows.length ? "" : `${page.functionCount()} loaded, none called yet`);
 }
 
-function showNodes(nodes) {
+// The states are those of all workers, and the reasons those of the one that has answered.
+function showNodes(known) {
+  const byName = new Map(known.map((row) => [row.node, row]));
+  for (const { labels: { node }, value } of looks.at(-1).link_up ?? [])
+    byName.set(node, { ...byName.get(node), node, up: value > 0 });
+  const nodes = [...byName.values()].sort((a, b) => a.up - b.up || a.node.localeCompare(b.node));
   const traffic = ["receive", "transmit"].map((way) => rates(`link_${way}_bytes_total`));
   const calls = rates("call_duration_seconds_bucket");
   const rows = nodes.map(({ node, up, reason }) => {
@@ -172,7 +177,7 @@ function showHosted(name, rows, columns) {
     column === "state" ? pill(value, ["ready", "joined"].includes(value) ? "good" : "warn") : value;
   tables[name].hidden = rows.length === 0;
   tables[name].fill(rows.map((row) => columns.map((column) => cell(row[column], column))),
-    isPart ? `This is a part of the clients; beamgate ctl ${name} shows all.` : "");
+    isPart ? `This shows only some of the clients; beamgate ctl ${name} shows all.` : "");
 }
 
 async function get(path) {

@@ -121,9 +121,9 @@ static void check_applications(const struct server *s, struct health *h)
         const char *endpoint = s->config->applications[i].endpoint;
         if (!hosted_is_available(s->hosted, i))
             health_error(h, slice_make(&i, sizeof(i)),
-                         "No node of applications[%u]%s%s is ready, so its clients get 503. `beamgate ctl "
+                         "No node of applications[%u]%s%s%s is ready, so its clients get 503. `beamgate ctl "
                          "applications` shows the nodes, and the log says why.",
-                         i, endpoint ? ", " : "", endpoint ? endpoint : "");
+                         i, endpoint ? " (" : "", endpoint ? endpoint : "", endpoint ? ")" : "");
     }
 }
 
