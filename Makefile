@@ -255,7 +255,7 @@ phoenix bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
 phoenix bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
 phoenix: all erl_src ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
 	$(Q)cd tests/hosted/phoenix_app && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
-	$(Q)PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual
+	$(Q)PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual phoenix_guide
 	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api)
 
 # PhoenixGenApi needs Elixir 1.18 or later.

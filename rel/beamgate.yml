@@ -71,9 +71,10 @@ push:
 #   tool_names: portable
 #   strict: true
 
-# The gateway can also hold the sockets of a Phoenix application.
+# The gateway can also be the front of a Phoenix application, for its sockets and its pages.
 # applications:
 #   - nodes: [my_app@127.0.0.1]
+#     pages: true
 
 # The admin port serves /metrics and a console for calling functions. Set token_file before you use another address.
 admin:

@@ -2,7 +2,7 @@
 # release's name in --application, the image and the range of your ingress, then:
 #   kubectl create secret generic myapp --from-literal=cookie=THE-RELEASE_COOKIE-OF-THE-APPLICATION
 #   kubectl apply -f kubernetes.yml
-# Route the socket paths (/live/, /socket/) to the service beamgate. See "Containers" in docs/deploy.md.
+# Route all paths of your ingress to the service beamgate. See "Containers" in docs/deploy.md.
 
 # The addresses of the application's pods. If the application uses dns_cluster, it has such a service already.
 apiVersion: v1
@@ -44,6 +44,7 @@ spec:
           command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
           args:
             - --application=myapp*@*
+            - --pages
             - --name=beamgate@$(POD_IP)
             # The pod's own address serves IPv4 and IPv6 clusters alike.
             - --address=$(POD_IP)

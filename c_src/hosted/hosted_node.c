@@ -126,9 +126,9 @@ static void tell_ready(const struct app_node *n)
     buf_init(&paths, 1024);
     node_put_paths(n, &paths);
     log_info("hosted", "the application is ready for clients",
-             "node=%s endpoint=%.*s sockets=%s page=ws://localhost:%u%s", n->at.name, (int)n->learnt->endpoint.len,
-             n->learnt->endpoint.ptr, log_text(buf_slice(&paths)),
-             set->port ? set->port : edge_port(options_of(n)->edge, 0), n->app->hosts->path);
+             "node=%s endpoint=%.*s sockets=%s page=%s://localhost:%u%s", n->at.name, (int)n->learnt->endpoint.len,
+             n->learnt->endpoint.ptr, log_text(buf_slice(&paths)), n->app->router ? "http" : "ws",
+             set->port ? set->port : edge_port(options_of(n)->edge, 0), n->app->router ? "/" : n->app->hosts->path);
     buf_fini(&paths);
 }
 

@@ -11,7 +11,7 @@ void node_put_paths(const struct app_node *n, struct buf *out)
 {
     const char *before = "";
     for (const struct hosted_path *host = n->app->hosts; n->learnt && host; host = host->next) {
-        if (!host_is_on(host, n))
+        if (host == n->app->router || !host_is_on(host, n))
             continue;
         buf_printf(out, "%s%s", before, host->path);
         before = " ";

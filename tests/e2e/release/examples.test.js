@@ -121,7 +121,7 @@ describe("the examples for containers", { skip }, () => {
   it("rel/fly.toml: the release's gateway serves nodes that have IPv6 and the image in their names", async () => {
     const text = example("fly.toml");
     const command = /^gateway = """([^]*?)"""/m.exec(text)[1].replace(/\\\n\s*/g, "").replaceAll("/app/", "/run/app/");
-    const [, port, route] = /^\[\[services\]\][^]*internal_port = (\d+)[^]*^path = "(.*)"/m.exec(text);
+    const [, port] = /^internal_port = (\d+)/m.exec(text);
     const DNS_CLUSTER_QUERY = /^DNS_CLUSTER_QUERY = "(.*)"/m.exec(text)[1];
     assert.equal(DNS_CLUSTER_QUERY, SERVICE);
     const node = await platform.node("fly", { main: STANDIN, release: "01JABC" });
@@ -130,7 +130,7 @@ describe("the examples for containers", { skip }, () => {
     const env = { DNS_CLUSTER_QUERY, FLY_PRIVATE_IP: host.ipv6, RELEASE_COOKIE: platform.run.cookie };
     const gateway = container(host, ["sh", "-c", `exec ${command}`], env);
     const near = await publish(host.ipv4, Number(port));
-    await passes(gateway, near, route);
+    await passes(gateway, await publish(host.ipv6, 9568), "/ready");
     await joinsRoom(near);
     assert.equal((await gateway.exec(["beamgate", "ctl", "applications"])).code, 0);
     await gateway.stop();

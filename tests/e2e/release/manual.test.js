@@ -4,7 +4,6 @@
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const fs = require("node:fs");
-const http = require("node:http");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
@@ -12,12 +11,10 @@ const { Presence, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
-const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, httpGet, linesOf, within } = require("../harness");
+const { BINARY, ROOT, Run, atLast, eventually, freePort, httpGet, linesOf, within } = require("../harness");
 const { phoenixToken, post } = require("../support/http_client");
-const { block, blocks, fill, read } = require("../support/manual");
-const { PollConn } = require("../support/poller");
+const { block, blocks, fill, output, read, start, write } = require("../support/manual");
 const { demoEnv } = require("../support/demo");
-const { lacking, startNginx } = require("../support/servers");
 
 const REAL = Boolean(process.env.PHOENIX_APP);
 const PRODUCTION = {
@@ -26,26 +23,6 @@ const PRODUCTION = {
   RELEASE_COOKIE: "c",
   SECRET_KEY_BASE: "s".repeat(64),
 };
-
-function write(dir, name, text) {
-  const file = path.join(dir, name);
-  fs.mkdirSync(path.dirname(file), { recursive: true });
-  fs.writeFileSync(file, text, { mode: 0o600 });
-  return file;
-}
-
-// Starts a command line as a shell does, with the program under test on the PATH.
-function start(run, line, { cwd = run.dir, env = {} } = {}) {
-  const options = { cwd, env: { ...run.env, PATH: `${path.dirname(BINARY)}:${run.env.PATH}`, ...env } };
-  return run.add(new Child(line.split(" ")[0], "sh", ["-c", `exec ${line}`], options));
-}
-
-// Returns the output of a child that must end with code 0.
-async function output(child, ms = 60000) {
-  const exit = await within(atLast(ms), child.exited, () => `the end of ${child.name}\n${child.log()}`);
-  assert.equal(exit.code, 0, child.log());
-  return child.lines.join("\n");
-}
 
 // Runs a JavaScript block of a page with these variables in scope.
 const evaluate = (code, scope) => new Function(...Object.keys(scope), code)(...Object.values(scope));
@@ -230,60 +207,6 @@ describe("clients of make demo", () => {
 
   it("the recovery example loads everything at its first join", { timeout: atLast(0) }, async () => {
     await new Promise((loadEverything) => evaluate(block("broadcasts.md", "js"), { socket, loadEverything }));
-  });
-});
-
-describe(`the first Phoenix application, with ${REAL ? "Phoenix" : "the stand-in"}`, () => {
-  let run, appPort;
-
-  async function echoes(conn) {
-    conn.send(["1", "1", "room:1", "phx_join", {}]);
-    assert.equal(JSON.parse(await conn.inbox.take())[4].status, "ok");
-    conn.send(["1", "2", "room:1", "echo", { text: "hello" }]);
-    assert.deepEqual(JSON.parse(await conn.inbox.take())[4], { status: "ok", response: { text: "hello" } });
-    conn.terminate();
-  }
-
-  before(async () => {
-    run = await Run.start();
-    appPort = await freePort();
-    const line = linesOf("docs/phoenix.md", "elixir --name");
-    const real = `${line} --no-deps-check --no-compile`;
-    const standIn = fill(line, { "-S mix phx.server": `-r ${ROOT}/tests/hosted/standin.exs --no-halt` });
-    const env = { PORT: `${appPort}`, LOG_LEVEL: "warning" };
-    start(run, REAL ? real : standIn, { cwd: path.join(ROOT, "tests/hosted/phoenix_app"), env });
-  });
-  after(() => run?.stop());
-
-  it("is served by one command", async () => {
-    const port = await freePort();
-    const gateway = start(run, fill(linesOf("docs/phoenix.md", "beamgate --application"), { 4001: port }));
-    await gateway.waitLine(/the application is ready for clients/);
-    await echoes(await Conn.open({ port }, "user=ann&vsn=2.0.0"));
-    assert.equal((await gateway.kill("SIGTERM")).code, 0);
-  });
-
-  it("is served by the file for production, behind the nginx file", { skip: lacking("nginx") }, async (t) => {
-    const settings = fill(block("phoenix.md", "yaml"), {
-      "/etc/beamgate/cookie": "@COOKIE_FILE@",
-      ", myapp@10.0.0.6": "",
-      4001: "@PORT@",
-    });
-    const gateway = await run.gateway(settings.replace(/10\.0\.0\.\d/g, "127.0.0.1"));
-    const pages = http.createServer((request, response) => response.end(`page ${request.url}`));
-    await new Promise((resolve) => pages.listen(0, "127.0.0.1", resolve));
-    t.after(() => pages.close());
-    const nginx = { port: await freePort() };
-    const text = fill(block("proxies.md", "nginx", "upstream phoenix"), {
-      "10.0.0.5:4000": `127.0.0.1:${pages.address().port}`,
-      "10.0.0.4:4001": `127.0.0.1:${gateway.port}`,
-      "listen 80": `listen 127.0.0.1:${nginx.port}`,
-    });
-    startNginx(run, text);
-    const page = await eventually(() => httpGet(nginx.port, "/live/users"), "nginx answers");
-    assert.equal(page.body, "page /live/users");
-    await echoes(await Conn.open(nginx, "user=ann&vsn=2.0.0"));
-    await echoes(await PollConn.open(nginx, "user=ann&vsn=2.0.0"));
   });
 });
 

@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
-const { ROOT } = require("../harness");
+const { BINARY, Child, ROOT, atLast, within } = require("../harness");
 
 const read = (page) => fs.readFileSync(path.join(ROOT, "docs", page), "utf8");
 
@@ -28,4 +28,24 @@ function fill(text, values) {
   return text;
 }
 
-module.exports = { block, blocks, fill, read };
+function write(dir, name, text) {
+  const file = path.join(dir, name);
+  fs.mkdirSync(path.dirname(file), { recursive: true });
+  fs.writeFileSync(file, text, { mode: 0o600 });
+  return file;
+}
+
+// Starts a command line as a shell does, with the program under test on the PATH.
+function start(run, line, { cwd = run.dir, env = {} } = {}) {
+  const options = { cwd, env: { ...run.env, PATH: `${path.dirname(BINARY)}:${run.env.PATH}`, ...env } };
+  return run.add(new Child(line.split(" ")[0], "sh", ["-c", `exec ${line}`], options));
+}
+
+// Returns the output of a child that must end with code 0.
+async function output(child, ms = 60000) {
+  const exit = await within(atLast(ms), child.exited, () => `the end of ${child.name}\n${child.log()}`);
+  assert.equal(exit.code, 0, child.log());
+  return child.lines.join("\n");
+}
+
+module.exports = { block, blocks, fill, output, read, start, write };
