@@ -1,4 +1,4 @@
-/* http2.c: an HTTP/2 connection: its limits (U-022), its turns, and how it closes. See http2.h. */
+/* http2.c: an HTTP/2 connection: its limits (U-033), its turns, and how it closes. See http2.h. */
 #include "http_wire.h"
 
 #include <nghttp2/nghttp2.h>
@@ -275,6 +275,7 @@ void http2_begin(struct http_connection *c)
     list_init(&h2->ended);
     list_init(&h2->turn);
     h2->failed = !greet(h2->session, own->server->o.limits);
+    own->conn->borrows = true;
     conn_arrived(own->conn);
     conn_want(own->conn, CONN_READ_MAX);
     if (own->server->keep_none)

@@ -4,7 +4,7 @@
  * writes one form (U-019).
  *
  * Callbacks of the library only note what has happened. Exchanges go on when it has returned, so a request that is
- * reset in the same read never starts (U-022).
+ * reset in the same read never starts (U-033).
  */
 #ifndef BEAMGATE_HTTP2_H
 #define BEAMGATE_HTTP2_H

@@ -20,7 +20,19 @@
 #include "codec/http_chunks.h"
 #include "net/http_exchange.h"
 
-enum http_state { READING, READING_BODY, HELD, STREAMING, OPEN, ABANDONED, WRITING, MULTIPLEXED, LINGERING, KEPT, GONE };
+enum http_state {
+    READING,
+    READING_BODY,
+    HELD,
+    STREAMING,
+    OPEN,
+    ABANDONED,
+    WRITING,
+    MULTIPLEXED,
+    LINGERING,
+    KEPT,
+    GONE
+};
 
 enum { HTTP_USUAL_HEAD = 16 * 1024 }; /* Input up to this size counts against nobody's share. */
 
@@ -102,15 +114,15 @@ struct http_server {
     uint32_t count;
     struct slots held;
     struct http_exchange *asking; /* whose request() is running */
-    struct buf scratch;         /* what is about to be written */
-    struct deflater *deflater;  /* NULL without gzip */
-    struct buf packed;          /* the piece that has just been compressed */
-    struct buf piece;           /* what http_exchange_read() has last returned */
-    struct buf frames;          /* of HTTP/2, about to be written */
+    struct buf scratch;           /* what is about to be written */
+    struct deflater *deflater;    /* NULL without gzip */
+    struct buf packed;            /* the piece that has just been compressed */
+    struct buf piece;             /* what http_exchange_read() has last returned */
+    struct buf frames;            /* of HTTP/2, about to be written */
     struct deferred compressing;
     struct deferred multiplexing; /* HTTP/2 connections that have something to do */
-    uint64_t packed_turn_us; /* the turn of the loop in which */
-    size_t packed_bytes;     /* so much has been compressed without waiting */
+    uint64_t packed_turn_us;      /* the turn of the loop in which */
+    size_t packed_bytes;          /* so much has been compressed without waiting */
     time_t date_s;
     char date[40];
     bool draining;

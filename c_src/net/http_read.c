@@ -73,9 +73,8 @@ static bool route_explains(struct http_exchange *x)
     struct err e;
     size_t used;
     x->may_keep = false;
-    x->too_long = o->strict && o->handlers.explains &&
-                    http_head_parse(buf_slice(&x->head), &h, &used, &e) == BG_OK &&
-                    o->handlers.explains(o->handlers.ctx, &h);
+    x->too_long = o->strict && o->handlers.explains && http_head_parse(buf_slice(&x->head), &h, &used, &e) == BG_OK &&
+                  o->handlers.explains(o->handlers.ctx, &h);
     buf_fini(&x->body);
     return x->too_long;
 }

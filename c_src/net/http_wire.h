@@ -1,6 +1,6 @@
 /*
- * http_wire.h: the input, output and deadline of an exchange, which are those of its connection with HTTP/1 and those of
- * its stream with HTTP/2. Each function is like its namesake in conn.h, and none frees the exchange.
+ * http_wire.h: the input, output and deadline of an exchange, which are those of its connection with HTTP/1 and those
+ * of its stream with HTTP/2. Each function is like its namesake in conn.h, and none frees the exchange.
  */
 #ifndef BEAMGATE_HTTP_WIRE_H
 #define BEAMGATE_HTTP_WIRE_H

@@ -193,7 +193,7 @@ static void put_head(struct http_exchange *x, const struct http_response *res)
     x->keep = res->keep && x->may_keep && !x->server->keep_none;
     bool varies = is_compressible(x->server, res);
     x->compressed = varies && x->accepts_gzip && !x->head_only && !has_no_body(res->status) &&
-                      (x->streamed || body_of(res).len >= GZIP_FROM);
+                    (x->streamed || body_of(res).len >= GZIP_FROM);
     x->chunks_out = x->streamed && !x->old && !x->stream;
     if (x->stream && !res->keep && x->server->draining)
         http2_go_away(x->connection->http2);

@@ -15,7 +15,7 @@
     for (uint64_t end = clock_now_us() + unit_patience_us(0); !(condition); turn())                                    \
     assert_true(clock_now_us() < end)
 
-enum { ROOM = 64 * 1024 * 1024, PIECE = 64 * 1024, SECOND = 1000000, PAGES_MAX = 400 };
+enum { ROOM = 64 * 1024 * 1024, PIECE = 64 * 1024, SECOND = 1000000, PAGES_MAX = 1000 };
 
 struct page {
     handle_t exchange;
@@ -109,7 +109,7 @@ static bool on_request(void *ctx, const struct http_head *h, const struct client
 static void turn(void)
 {
     static char bytes[PIECE];
-    timers_run(&w.timers, w.timers.now_us, 0);
+    timers_run(&w.timers, w.timers.now_us + 1, 0);
     uv_run(&w.loop, UV_RUN_NOWAIT);
     ssize_t n = w.reads ? read(w.client, bytes, sizeof(bytes)) : -1;
     if (n > 0)
@@ -215,7 +215,7 @@ static bool respond(unsigned page, unsigned status, int64_t length, const char *
 }
 
 /* Writes until the server says to pause, and returns how much that was. */
-static size_t write_until_paused(unsigned page)
+static inline size_t write_until_paused(unsigned page)
 {
     static const char zeros[PIECE];
     size_t sent = PIECE;

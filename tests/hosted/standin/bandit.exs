@@ -66,7 +66,7 @@ end
 defmodule Bandit.Adapter do
   def serve(socket, server) do
     Process.flag(:trap_exit, true)
-    server.transport.setopts(socket, packet: :http_bin, active: :once)
+    server.transport.setopts(socket, packet: :http_bin, buffer: 10_000, active: :once)
 
     receive do
       {:http, _, {:http_request, method, target, version}} ->
@@ -97,7 +97,7 @@ defmodule Bandit.Adapter do
   end
 
   defp read_headers(socket) do
-    :inet.setopts(socket, packet: :httph_bin, buffer: 10_000)
+    :inet.setopts(socket, packet: :httph_bin)
 
     case :gen_tcp.recv(socket, 0) do
       {:ok, {:http_header, _, _, name, value}} -> [{String.downcase(name), value} | read_headers(socket)]
