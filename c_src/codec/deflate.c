@@ -4,15 +4,18 @@
 #include "codec/deflate.h"
 
 #include <stdlib.h>
-#include <strings.h>
 #define ZLIB_CONST
 #include <zlib.h>
 
+#include "base/text.h"
+#include "codec/gzip.h"
 #include "codec/http_head.h"
 
 enum {
     RAW_WINDOW = -15,  /* The window has 32 KiB, and the data has no zlib header. */
     SMALL_WINDOW = -9, /* zlib then looks back 250 bytes at most, which fits a reader's window of 8 bits. */
+    GZIP_WINDOW = 16 + 15, /* The data has the header and the trailer of gzip. */
+    FREE_BLOCKS = 4096, /* Any input may have so many, and earns more by its content. */
     LEVEL = 1,         /* Higher levels save a tenth more for up to three times the work (W-017). */
     MEMORY_LEVEL = 8,
     INFLATE_STEP = 8 * 1024,
@@ -24,15 +27,6 @@ static const uint8_t flush_tail[] = {0, 0, 0xff, 0xff};
 
 /* --- offers ------------------------------------------------------------------------------------------------------- */
 
-static struct slice trimmed(struct slice s)
-{
-    while (s.len && (s.ptr[0] == ' ' || s.ptr[0] == '\t'))
-        s = slice_make(s.ptr + 1, s.len - 1);
-    while (s.len && (s.ptr[s.len - 1] == ' ' || s.ptr[s.len - 1] == '\t'))
-        s.len--;
-    return s;
-}
-
 /* Removes the text up to the next separator outside quotes from rest, and returns it. */
 static struct slice next_item(struct slice *rest, char separator)
 {
@@ -41,19 +35,19 @@ static struct slice next_item(struct slice *rest, char separator)
         quoted ^= rest->ptr[n] == '"';
     struct slice item = slice_make(rest->ptr, n);
     *rest = n < rest->len ? slice_make(rest->ptr + n + 1, rest->len - n - 1) : SLICE_LIT("");
-    return trimmed(item);
+    return http_trim(item);
 }
 
 static bool is_word(struct slice s, const char *word)
 {
-    return s.len == strlen(word) && strncasecmp(s.ptr, word, s.len) == 0;
+    return slice_eq_nocase(s, slice_str(word));
 }
 
 /* Returns 8 to 15, or 0 if the value is no size of a window. */
 static int window_bits(struct slice value)
 {
     static const char *const sizes[] = {"8", "9", "10", "11", "12", "13", "14", "15"};
-    value = trimmed(value);
+    value = http_trim(value);
     if (value.len >= 2 && value.ptr[0] == '"' && value.ptr[value.len - 1] == '"')
         value = slice_make(value.ptr + 1, value.len - 2);
     for (size_t i = 0; i < ARRAY_SIZE(sizes); i++)
@@ -181,15 +175,29 @@ struct inflater {
     z_stream stream;
     bool in_stream; /* Data has come since the start of the message, or since a final block. */
     bool in_block;
+    bool is_gzip;
+    size_t blocks;
 };
+
+static struct inflater *inflater_of(int window)
+{
+    struct inflater *z = calloc(1, sizeof(*z));
+    if (z && inflateInit2(&z->stream, window) == Z_OK) {
+        z->is_gzip = window == GZIP_WINDOW;
+        return z;
+    }
+    free(z);
+    return NULL;
+}
 
 struct inflater *inflater_new(void)
 {
-    struct inflater *z = calloc(1, sizeof(*z));
-    if (z && inflateInit2(&z->stream, RAW_WINDOW) == Z_OK)
-        return z;
-    free(z);
-    return NULL;
+    return inflater_of(RAW_WINDOW);
+}
+
+size_t inflater_blocks(const struct inflater *z)
+{
+    return z->blocks;
 }
 
 void inflater_free(struct inflater *z)
@@ -202,23 +210,26 @@ void inflater_free(struct inflater *z)
 void inflater_reset(struct inflater *z)
 {
     inflateReset(&z->stream);
+    z->blocks = 0;
     z->in_stream = z->in_block = false;
 }
 
-/* Output passes through a small buffer, so that out grows only by what there is, and never beyond max_len. */
+/* Output passes through a small buffer, so that out grows only by what there is, and never beyond max_len. A block
+ * may cost microseconds although it is empty. Those of a message count against the rates, so it may have more. */
 static int inflate_all(struct inflater *z, struct buf *out, size_t max_len, struct slice data)
 {
     uint8_t step[INFLATE_STEP];
     z_stream *s = &z->stream;
     s->next_in = (const Bytef *)data.ptr;
     s->avail_in = (uInt)data.len;
-    do {
+    for (bool more = true; more;) {
         s->next_out = step;
         s->avail_out = sizeof(step);
-        int rc = inflate(s, Z_SYNC_FLUSH);
-        if (rc == Z_BUF_ERROR) /* Nothing was left to do. */
+        int rc = inflate(s, Z_BLOCK);
+        bool block_ends = s->data_type & AT_BLOCK_END;
+        if (rc == Z_BUF_ERROR && !block_ends) /* Nothing was left to do. */
             return BG_OK;
-        if (rc != Z_OK && rc != Z_STREAM_END)
+        if (rc != Z_OK && rc != Z_STREAM_END && rc != Z_BUF_ERROR)
             return rc == Z_MEM_ERROR ? BG_ENOMEM : BG_EINVAL;
         size_t len = sizeof(step) - s->avail_out;
         if (out->len + len > max_len)
@@ -226,13 +237,17 @@ static int inflate_all(struct inflater *z, struct buf *out, size_t max_len, stru
         buf_add(out, step, len);
         if (!buf_ok(out))
             return BG_ENOMEM;
-        z->in_stream = true;
-        z->in_block = !(s->data_type & AT_BLOCK_END);
-        if (rc == Z_STREAM_END) { /* More blocks may follow a final one, in the same window (RFC 7692 7.2.3.4). */
+        z->blocks += block_ends;
+        if (z->blocks > FREE_BLOCKS + out->len / (z->is_gzip ? 256 : 4))
+            return BG_EINVAL;
+        z->in_stream = rc != Z_STREAM_END;
+        z->in_block = z->in_stream && !block_ends;
+        more = s->avail_in > 0 || s->avail_out == 0 || block_ends;
+        if (rc == Z_STREAM_END && z->is_gzip) /* A body may have several members. */
+            inflateReset(s);
+        else if (rc == Z_STREAM_END) /* More blocks may follow a final one, in the same window (RFC 7692 7.2.3.4). */
             inflateResetKeep(s);
-            z->in_stream = z->in_block = false;
-        }
-    } while (s->avail_in > 0 || s->avail_out == 0);
+    }
     return BG_OK;
 }
 
@@ -243,4 +258,14 @@ int inflater_take(struct inflater *z, struct buf *out, size_t max_len, struct sl
         return rc;
     rc = inflate_all(z, out, max_len, slice_make(flush_tail, sizeof(flush_tail)));
     return rc == BG_OK && z->in_block ? BG_EINVAL : rc;
+}
+
+int gzip_inflate(struct slice body, struct buf *out, size_t max_len)
+{
+    struct inflater *z = inflater_of(GZIP_WINDOW);
+    int rc = z ? inflate_all(z, out, max_len, body) : BG_ENOMEM;
+    if (rc == BG_OK && (z->in_stream || !z->blocks))
+        rc = BG_EINVAL;
+    inflater_free(z);
+    return rc;
 }

@@ -1,4 +1,5 @@
-/* gzip.c: see gzip.h. The parts of a body are compressed independently, so one deflater serves all connections. */
+/* gzip.c: see gzip.h. The parts of a body are compressed independently, so one deflater serves all connections.
+ * gzip_inflate() is in deflate.c, with the inflater. */
 #include "codec/gzip.h"
 
 #define ZLIB_CONST
@@ -6,13 +7,6 @@
 
 #include "base/text.h"
 #include "codec/http_head.h"
-
-enum {
-    GZIP_WINDOW = 16 + 15, /* The window has 32 KiB, and the data has the header and the trailer of gzip. */
-    INFLATE_STEP = 16 * 1024,
-    FREE_STEPS = 4096, /* Each block takes a step, and may cost microseconds although it is empty. */
-    BYTES_A_STEP = 256 /* So much content earns a further one. */
-};
 
 static bool is_gzip(struct slice name)
 {
@@ -81,38 +75,4 @@ void gzip_put(struct gzip_writer *w, struct deflater *d, struct buf *out, struct
     buf_add(out, final_block, sizeof(final_block));
     put_le32(out, w->crc);
     put_le32(out, w->length);
-}
-
-/* Output passes through a small buffer, so that out grows only by what there is. A body may have several members. */
-static int inflate_members(z_stream *s, struct buf *out, size_t max_len)
-{
-    uint8_t step[INFLATE_STEP];
-    for (size_t steps = 0; steps < FREE_STEPS + out->len / BYTES_A_STEP; steps++) {
-        s->next_out = step;
-        s->avail_out = sizeof(step);
-        int rc = inflate(s, Z_BLOCK);
-        if (rc != Z_OK && rc != Z_STREAM_END)
-            return rc == Z_MEM_ERROR ? BG_ENOMEM : BG_EINVAL;
-        size_t len = sizeof(step) - s->avail_out;
-        if (out->len + len > max_len)
-            return BG_ELIMIT;
-        buf_add(out, step, len);
-        if (!buf_ok(out))
-            return BG_ENOMEM;
-        if (rc == Z_STREAM_END && s->avail_in == 0)
-            return BG_OK;
-        if (rc == Z_STREAM_END)
-            inflateReset(s);
-    }
-    return BG_EINVAL;
-}
-
-int gzip_inflate(struct slice body, struct buf *out, size_t max_len)
-{
-    z_stream s = {.next_in = (const Bytef *)body.ptr, .avail_in = (uInt)body.len};
-    if (inflateInit2(&s, GZIP_WINDOW) != Z_OK)
-        return BG_ENOMEM;
-    int rc = inflate_members(&s, out, max_len);
-    inflateEnd(&s);
-    return rc;
 }

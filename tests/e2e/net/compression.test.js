@@ -175,6 +175,21 @@ describeBoth("compressed frames", (hasTls) => {
     raw.destroy();
   });
 
+  // Each empty block has no content, and counts as 256 bytes.
+  const behindEmptyBlocks = (count) =>
+    Buffer.concat([Buffer.alloc(5 * count, Buffer.from([0, 0, 0, 255, 255])), deflated(beat(""))]);
+
+  it("with many empty blocks count against the rate (W-021)", async () => {
+    const raw = await offer();
+    const from = Date.now();
+    for (let i = 0; i < 12; i++) {
+      raw.send({ rsv: RSV1, payload: behindEmptyBlocks(4000) }); // These are 240 KB, which count as 12 MB.
+      assert.equal((await raw.recv()).kind, "text");
+    }
+    assert.ok(Date.now() - from > 500, "it was slowed down");
+    raw.destroy();
+  });
+
   function acrossFinalBlock() {
     const first = Buffer.from(" ".repeat(40) + "\t".repeat(40));
     const flushed = { dictionary: first, finishFlush: zlib.constants.Z_SYNC_FLUSH };
@@ -186,6 +201,7 @@ describeBoth("compressed frames", (hasTls) => {
     ["that inflate to a byte more", [{ rsv: RSV1, payload: deflated(beat("").padEnd(100001)) }], 1009, "/small"],
     ["with a final block", [{ rsv: RSV1, payload: Buffer.concat([zlib.deflateRawSync(beat("")), Buffer.alloc(1)]) }]],
     ["with a block that refers to text before a final one", [{ rsv: RSV1, payload: acrossFinalBlock() }]],
+    ["with 88,000 empty blocks", [{ rsv: RSV1, payload: behindEmptyBlocks(88000) }], 1007],
     ["with invalid data", [{ rsv: RSV1, payload: Buffer.alloc(20, 0xff) }], 1007],
     // This stored block promises 100 bytes. A block with codes, cut anywhere, may happen to end with the appended tail.
     ["that end too early", [{ rsv: RSV1, payload: Buffer.from([0, 100, 0, 155, 255, 91]) }], 1007],
