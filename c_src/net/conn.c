@@ -253,6 +253,7 @@ static void receive(struct conn *c)
     size_t room = c->want - c->in.len;
     room = room < READ_MIN ? READ_MIN : room > CONN_READ_MAX ? CONN_READ_MAX : room;
     ssize_t n = recv(c->fd, c->all->received, room, 0);
+    c->received += n > 0 ? (size_t)n : 0;
     if (n < 0 && errno != EAGAIN && errno != EINTR)
         c->failure = CONN_BROKEN;
     else if (n == 0)

@@ -3,7 +3,9 @@
  */
 #include "ws_contexts.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -13,6 +15,8 @@
 enum {
     RANGE_MIN = 512,
     RANGE_PART = 32, /* Higher ranges grow, so that all tables together take a bounded amount for each client. */
+    TX_PACKET = 1 << 24, /* One send() may take more than any chunk, so that each is one call. */
+    SLOT = WS_READ_LARGE + 20,
     SPARE_FDS = 8    /* A context opens up to three descriptors, and other threads may open some meanwhile. */
 };
 
@@ -56,6 +60,61 @@ const char *ws_extension_line(enum deflate_offer offer)
     return offer == DEFLATE_WINDOW_NAMED ? DEFLATE_LINE "; server_max_window_bits=15\r\n" : DEFLATE_LINE "\r\n";
 }
 
+/* --- large reads (W-044) ------------------------------------------------------------------------------------------ */
+
+/* The library reads as much as its buffer for each client holds, but writes only control frames into it. So that buffer
+ * is the descriptor's slot in a mapping, whose pages take no memory until they are touched. The allocator is global. */
+static struct {
+    uint8_t *base, *next;
+    size_t slots;
+} lazy;
+
+static void *reallocate(void *p, size_t size, const char *reason)
+{
+    size_t slot = ((uintptr_t)p - (uintptr_t)lazy.base) / SLOT;
+    (void)reason;
+    if (!p && lazy.next && size >= WS_READ_LARGE && size <= SLOT) {
+        p = lazy.next;
+        lazy.next = NULL;
+        return p;
+    }
+    if (slot >= lazy.slots && size)
+        return realloc(p, size);
+    if (slot >= lazy.slots)
+        free(p);
+    else if (!size && slot >= RANGE_MIN) /* The lowest descriptors are soon used again. */
+        madvise(p, SLOT, MADV_DONTNEED);
+    return size && size <= SLOT ? p : NULL;
+}
+
+/* Untouched pages count against these limits, and where the kernel does not overcommit. */
+static bool is_space_free(void)
+{
+    struct rlimit space, data;
+    char mode = '2';
+    int fd = open("/proc/sys/vm/overcommit_memory", O_RDONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)!read(fd, &mode, 1);
+        close(fd);
+    }
+    return mode != '2' && !getrlimit(RLIMIT_AS, &space) && !getrlimit(RLIMIT_DATA, &data) &&
+           space.rlim_cur == RLIM_INFINITY && data.rlim_cur == RLIM_INFINITY;
+}
+
+static void map_slots(rlim_t files)
+{
+    if (lazy.base || files > SIZE_MAX / SLOT / 1024 || !is_space_free())
+        return;
+    void *base = mmap(NULL, files * SLOT, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    if (base == MAP_FAILED)
+        return;
+    madvise(base, files * SLOT, MADV_NOHUGEPAGE);
+    madvise(base, files * SLOT, MADV_DONTDUMP);
+    lazy.base = base;
+    lazy.slots = files;
+    lws_set_allocator(reallocate);
+}
+
 /* --- contexts ----------------------------------------------------------------------------------------------------- */
 
 /* Returns the number of the range with this descriptor, and sets *end to the first descriptor beyond it. */
@@ -87,17 +146,20 @@ static void context_free(struct ws_context *x)
     free(x);
 }
 
-static void context_start(struct ws_context *x, const struct lws_protocols *protocols)
+static void context_start(struct ws_context *x, struct ws_contexts *all)
 {
     static const lws_retry_bo_t no_keepalive; /* The library sends no pings of its own. */
-    const struct lws_context_creation_info info = {
+    for (int large = 0; large < 2; large++)
+        all->protocols[large][0] = (struct lws_protocols){.name = "", .callback = all->callback,
+            .rx_buffer_size = large ? WS_READ_LARGE : WS_READ_SMALL, .tx_packet_size = TX_PACKET};
+    struct lws_context_creation_info info = {
         .port = CONTEXT_PORT_NO_LISTEN_SERVER,
-        .protocols = protocols,
+        .protocols = all->protocols[0],
         .extensions = extensions,
         .options = LWS_SERVER_OPTION_EXPLICIT_VHOSTS,
         .alpn = "http/1.1",
         .max_http_header_data = 1024,
-        .pt_serv_buf_size = WS_READ,
+        .pt_serv_buf_size = lazy.base ? SLOT : WS_HEADERS_MAX + 2048, /* It reads, and writes a 101, in this buffer. */
         .retry_and_idle_policy = &no_keepalive,
         .vhost_name = "beamgate",
         .gid = (gid_t)-1,
@@ -106,39 +168,47 @@ static void context_start(struct ws_context *x, const struct lws_protocols *prot
     };
     lws_set_log_level(0, NULL);
     x->lws = lws_create_context(&info);
-    if (x->lws)
-        x->vhost = lws_create_vhost(x->lws, &info);
+    x->small = x->lws ? lws_create_vhost(x->lws, &info) : NULL;
+    info.protocols = all->protocols[1];
+    info.vhost_name = "large";
+    x->large = x->small && lazy.base ? lws_create_vhost(x->lws, &info) : NULL;
 }
 
 /* The library sizes its tables by the limit of open files, and walks through one of them at each close. So it gets to
  * see a limit that just covers the range. */
-static struct ws_context *context_new(const struct ws_contexts *all, rlim_t end)
+static struct ws_context *context_new(struct ws_contexts *all, rlim_t end)
 {
     struct rlimit real;
     rlim_t room = limit_with_room();
     struct ws_context *x = room && getrlimit(RLIMIT_NOFILE, &real) == 0 ? calloc(1, sizeof(*x)) : NULL;
     if (!x)
         return NULL;
+    if (end == RANGE_MIN)
+        map_slots(real.rlim_cur);
     struct rlimit shown = {.rlim_cur = end > room ? end : room, .rlim_max = real.rlim_max};
     if (shown.rlim_cur < real.rlim_cur)
         setrlimit(RLIMIT_NOFILE, &shown);
     x->owner = all->owner;
-    context_start(x, all->protocols);
+    context_start(x, all);
     setrlimit(RLIMIT_NOFILE, &real);
-    if (x->vhost)
+    if (x->small)
         return x;
     context_free(x);
     return NULL;
 }
 
-struct ws_context *ws_context_for(struct ws_contexts *all, int fd)
+struct lws_vhost *ws_vhost_for(struct ws_contexts *all, int fd, bool large)
 {
     rlim_t end;
     size_t range = range_of(fd, &end);
     assert_always(range < WS_CONTEXTS_MAX);
+    lazy.next = NULL;
     if (!all->of_range[range])
         all->of_range[range] = context_new(all, end);
-    return all->of_range[range];
+    const struct ws_context *x = all->of_range[range];
+    if (x && x->large && large && (size_t)fd < lazy.slots)
+        lazy.next = lazy.base + (size_t)fd * SLOT;
+    return !x ? NULL : lazy.next ? x->large : x->small;
 }
 
 void ws_contexts_fini(struct ws_contexts *all)

@@ -15,20 +15,22 @@
 struct ws_context {
     void *owner;
     struct lws_context *lws;
-    struct lws_vhost *vhost;
+    struct lws_vhost *small, *large; /* by the size of their reads; large is NULL where address space is limited */
 };
 
 enum { WS_CONTEXTS_MAX = 512 }; /* So many cover every descriptor that there can be. */
 
-/* The caller sets protocols and owner, and zeroes the rest. */
+/* The caller sets callback and owner, and zeroes the rest. */
 struct ws_contexts {
-    const struct lws_protocols *protocols;
+    lws_callback_function *callback;
+    struct lws_protocols protocols[2][2];
     void *owner;
     struct ws_context *of_range[WS_CONTEXTS_MAX];
 };
 
-/* Returns the context for this descriptor, or NULL if there is no memory or no descriptor to make it with. */
-struct ws_context *ws_context_for(struct ws_contexts *all, int fd) MUST_CHECK;
+/* Returns the vhost that is to adopt this descriptor next, or NULL if there is no memory or no descriptor to make its
+ * context with. It reads in large pieces, if that is wanted and can be had. */
+struct lws_vhost *ws_vhost_for(struct ws_contexts *all, int fd, bool large) MUST_CHECK;
 /* Closes all connections, with their callbacks, and frees the contexts. */
 void ws_contexts_fini(struct ws_contexts *all);
 /* Returns the header line that makes libwebsockets accept this offer in its 101, or NULL if the offer is DEFLATE_NONE

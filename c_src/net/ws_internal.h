@@ -22,6 +22,7 @@ struct ws_conn {
     struct inflater *inflater; /* only while that message is a compressed one */
     struct timer timer;    /* idle, while held the end of that, and once closing the deadline of the close */
     uint64_t last_rx_us;
+    uint64_t seen; /* the bytes from the socket that lws has shown or that have been counted otherwise */
     uint32_t max_message_bytes;
     struct ws_wire_limits wire;
     uint32_t wire_bytes; /* the payloads of the present message's frames, if there are such limits */
@@ -34,6 +35,7 @@ struct ws_conn {
     bool lws_closes : 1;  /* lws has begun to close it */
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
+    uint8_t reads; /* by lws, modulo 256 */
     uint8_t pongs; /* that were written since the kernel last took everything */
 };
 enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1 };
@@ -48,7 +50,9 @@ struct ws_codec {
     bool small_window; /* The caller sets it while it writes to a client of DEFLATE_SMALL_WINDOW. */
 };
 
-enum { WS_READ = WS_HEADERS_MAX + 2048 }; /* The 101 is written in the buffer that lws reads into. */
+/* lws reads so much at once. The small size is for clients whose input may inflate a thousand times, and for all where
+ * address space is limited; with the 20 bytes that lws adds, it fits malloc's 1,040-byte class. */
+enum { WS_READ_SMALL = 1008, WS_READ_LARGE = 68 * 1024 - 20 };
 
 /* Looks at a piece, and keeps it in c->in, inflated if need be, unless it is a whole plain message. Returns 0, or the
  * code to close with. */

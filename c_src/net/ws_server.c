@@ -34,8 +34,6 @@
 #include "ws_contexts.h"
 
 enum {
-    RX_BUFFER = 1008,    /* per connection, allocated by lws with 20 bytes more: it fits malloc's 1,040-byte class */
-    TX_PACKET = 1 << 24, /* most bytes of one send(): more than any chunk, so that each is one call */
     WRITE_AT_ONCE = 1024 * 1024, /* to a client that reads as fast as it is written to */
     READ_AT_ONCE = 128 * 1024,   /* of one client in one turn, counted after inflating */
     BLOCK_COST = 256,            /* what a deflate block counts against the rates, since even an empty one takes time */
@@ -90,7 +88,10 @@ static int on_tcp(const struct transport *t)
 static size_t on_unread(const struct transport *t)
 {
     const struct ws_conn *c = container_of(t, const struct ws_conn, t);
-    return tcp_unread_bytes(on_tcp(t)) + (c->conn ? c->conn->in.len : 0);
+    if (c->conn)
+        return tcp_unread_bytes(c->conn->fd) + c->conn->in.len;
+    uint64_t received = tcp_bytes(on_tcp(t)).received;
+    return received > c->seen ? (size_t)(received - c->seen) : 0;
 }
 
 /* --- polling ------------------------------------------------------------------------------------------------------ */
@@ -574,7 +575,7 @@ static void read_own(struct ws_conn *c)
     struct buf *in = &c->conn->in;
     struct deferred *later = &c->server->later;
     struct ws_piece p;
-    size_t at = 0, most = c->deflate ? RX_BUFFER : SIZE_MAX;
+    size_t at = 0, most = c->deflate ? WS_READ_SMALL : SIZE_MAX;
     c->server->received = 0;
     if (in->len && !c->mid_frame && in->data[0] == (0x80 | FRAME_CLOSE) && deferred_is_crowded(later) && !c->stopped)
         put_off(c, true);
@@ -626,7 +627,24 @@ static void on_lws_piece(struct ws_conn *c, struct lws *wsi, unsigned control, s
         .first = lws_is_first_fragment(wsi) != 0,
         .final = lws_is_final_fragment(wsi) != 0,
     };
+    size_t size = bytes.len + p.rest;
+    c->seen += bytes.len + (c->mid_frame ? 0 : size < 126 ? 6 : size < 65536 ? 8 : 14);
     on_piece(c, &p);
+    if (control != FRAME_CLOSE && must_stop(c) && !c->stopped) {
+        c->stopped = true;
+        lws_rx_flow_control(wsi, 0); /* lws keeps the rest of what it has read. */
+    }
+}
+
+/* lws shows neither pings nor empty pongs, of which a read may hold thousands. So now and then the kernel is asked how
+ * much lws has taken, and what has not been seen counts against the rates. */
+static void count_unseen(struct ws_conn *c)
+{
+    size_t unseen = on_unread(&c->t), waiting = tcp_unread_bytes(on_tcp(&c->t)) + (c->stopped ? WS_READ_LARGE + 20 : 0);
+    if (unseen <= waiting)
+        return;
+    c->seen += unseen - waiting;
+    on_control(c, unseen - waiting, false, false);
 }
 
 /* Lets lws send one thing: its partial write, a pong or its close frame. Returns false if it had nothing. */
@@ -643,7 +661,7 @@ static void let_answer(struct ws_conn *c, struct ws_server *ws)
     if (!c->wsi || lws_partial_buffered(c->wsi) || !let_write(c, ws) || !c->wsi)
         return;
     if (!c->lws_closes)
-        on_control(c, RX_BUFFER, true, false); /* lws shows one ping of a read, so the whole read counts. */
+        on_control(c, 0, true, false);
     else if (!lws_partial_buffered(c->wsi))
         finish_close(c);
 }
@@ -653,10 +671,15 @@ static void when_readable(struct ws_conn *c, struct ws_server *ws)
 {
     size_t before;
     ws->received = 0;
+    if (c->stopped)
+        lws_rx_flow_control(c->wsi, 1);
+    c->stopped = false;
     do {
         before = ws->received;
         serve(c, POLLIN);
-    } while (c->wsi && c->mid_frame && ws->received - before > PIECE_COST + RX_BUFFER / 2 && may_read(c));
+        if (c->wsi && ++c->reads % 32 == 0)
+            count_unseen(c);
+    } while (c->wsi && c->mid_frame && ws->received - before > PIECE_COST + WS_READ_SMALL / 2 && may_read(c));
     let_answer(c, ws);
 }
 
@@ -801,11 +824,6 @@ static int on_lws(struct lws *wsi, enum lws_callback_reasons reason, void *user,
     }
 }
 
-static const struct lws_protocols protocols[] = {
-    {.name = "", .callback = on_lws, .rx_buffer_size = RX_BUFFER, .tx_packet_size = TX_PACKET},
-    {.name = NULL},
-};
-
 /* Returns what is agreed with a client that makes this offer. */
 static enum deflate_offer accept_offer(struct ws_server *ws, enum deflate_offer offer)
 {
@@ -840,13 +858,13 @@ void ws_drop(struct transport *t)
 /* Has lws answer the request on fd, which it takes. Returns its connection, or NULL. */
 static struct lws *shake_hands(struct ws_server *ws, struct ws_conn *c, int fd, struct slice request)
 {
-    const struct ws_context *context = ws_context_for(&ws->contexts, fd);
-    if (!context) {
+    struct lws_vhost *vhost = ws_vhost_for(&ws->contexts, fd, !c->conn && !c->deflate);
+    if (!vhost) {
         close(fd);
         return NULL;
     }
     ws->adopting = c;
-    struct lws *wsi = lws_adopt_socket_vhost_readbuf(context->vhost, fd, request.ptr, request.len);
+    struct lws *wsi = lws_adopt_socket_vhost_readbuf(vhost, fd, request.ptr, request.len);
     bool opened = ws->adopting == NULL;
     ws->adopting = NULL;
     if (!opened && wsi) /* stuck half-way: it must not keep a pointer to c */
@@ -895,6 +913,7 @@ int ws_adopt(struct ws_server *ws, struct transport *t, struct conn *conn, struc
     struct buf request = {0};
     bool is_sane = ws_put_request(&request, key, ws_extension_line(c->deflate)) && buf_ok(&request);
     c->conn = !is_sane || conn->tls || conn->in.len || conn_unsent(conn) ? conn : NULL;
+    c->seen = conn->received;
     ws->headers = headers;
     bool opened = is_sane && (c->conn ? shake_hands_for_conn(ws, c, buf_slice(&request))
                                       : shake_hands(ws, c, conn_detach(conn), buf_slice(&request)) != NULL);
@@ -925,10 +944,10 @@ struct ws_server *ws_server_new(const struct ws_options *o, struct err *e)
     }
     ws->o = *o;
     ws->pair[0] = ws->pair[1] = ws->spare = -1;
-    ws->contexts.protocols = protocols;
+    ws->contexts.callback = on_lws;
     ws->contexts.owner = ws;
     deferred_init(&ws->later, o->transports->o.timers, on_its_turn);
-    if (!ws_context_for(&ws->contexts, 0) || !has_spare(ws)) {
+    if (!ws_vhost_for(&ws->contexts, 0, false) || !has_spare(ws)) {
         err_set(e, BG_ESYS, 0, "libwebsockets did not start");
         ws_server_free(ws);
         return NULL;

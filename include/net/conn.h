@@ -60,7 +60,7 @@ struct conn {
     struct conns *all;
     int fd;
     enum conn_failure failure; /* unless it is CONN_FINE, the owner has to close */
-    uint64_t sent;             /* bytes that the kernel has taken */
+    uint64_t sent, received;   /* bytes that the kernel has taken, and given */
     struct tls_session *tls;   /* NULL without TLS */
     bool shaking;              /* the TLS handshake is not done */
     bool eof;                  /* nothing follows what `in` holds */

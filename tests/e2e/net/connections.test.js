@@ -9,7 +9,7 @@ const path = require("node:path");
 const tls = require("node:tls");
 const { after, before, describe, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { ROOT, Run, atLast, eventually, freePort, within } = require("../harness");
+const { BINARY, ROOT, Run, atLast, eventually, freePort, within } = require("../harness");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
 const { Poller } = require("../support/poller");
@@ -96,6 +96,26 @@ describe("HTTP", () => {
     assert.doesNotMatch(`${answer}`, /connection: close/);
     await within(40000, once(socket, "close"), "the end");
     assert.ok(Date.now() - began >= 900);
+  });
+});
+
+describe("large reads (W-044)", () => {
+  const skip = /-san\b/.test(BINARY) && "sanitizers need unlimited address space: make e2e T=connections";
+
+  it("reserve address space only where that is not limited", { skip }, async () => {
+    const settings = `${NODE}listen: {port: @PORT@}\nsockets: [{path: /socket, channels: [{topic: a}]}]\n`;
+    const files = ["prlimit", "--nofile=4000:4000"];
+    const free = await run.gateway(settings, { name: "free", via: files });
+    const capped = await run.gateway(settings, { name: "capped", via: [...files, `--as=${2 ** 33}`] });
+    for (const server of [free, capped]) {
+      const conn = await Conn.open(server);
+      conn.send([null, "1", "phoenix", "heartbeat", { data: "x".repeat(500000) }]);
+      assert.equal((await conn.recvJson())[4].status, "ok");
+      await conn.close();
+    }
+    const reserves = ({ process: { pid } }) => /^VmFlags:.* nr .*dd nh/m.test(fs.readFileSync(`/proc/${pid}/smaps`, "utf8"));
+    const overcommits = fs.readFileSync("/proc/sys/vm/overcommit_memory", "utf8").trim() !== "2";
+    assert.deepEqual([reserves(free), reserves(capped)], [overcommits, false]);
   });
 });
 

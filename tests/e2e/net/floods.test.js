@@ -51,6 +51,7 @@ describe("a client above its rates", { concurrency: true }, () => {
     ["small messages", { payload: beat(10) }],
     ["messages of 300 bytes", { payload: beat(300) }],
     ["pongs", { op: 10, payload: "x".repeat(60) }],
+    ["empty pongs", { op: 10 }],
     ["fragments of one byte", { op: 0, fin: 0, payload: " " }, { fin: 0, payload: "[" }],
   ]))
     it(`is closed with 1008 when it floods with ${what} (${way})`, async (t) => {
