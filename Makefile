@@ -108,7 +108,7 @@ $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 
 # This test counts how often a head is parsed.
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
-$(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=uv_poll_start
+$(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=epoll_ctl
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 

@@ -72,9 +72,15 @@ static bool is_heartbeat(const struct channel_frame *f)
     return slice_is(f->topic, "\"phoenix\"") && slice_is(f->event, "\"heartbeat\"");
 }
 
-/* Rare enough to ask the kernel each time. */
+/* Asking the kernel costs a system call, so the first heartbeats of each tenth of a second stand for all. */
 static void measure_rtt(const struct phoenix_socket *s)
 {
+    static uint64_t tenth, asked;
+    uint64_t now = s->px->timers->now_us / 100000;
+    asked = now == tenth ? asked + 1 : 0;
+    tenth = now;
+    if (asked >= 10)
+        return;
     uint32_t rtt_us = tcp_rtt_us(s->transport->ops->tcp(s->transport));
     if (rtt_us)
         histogram_add(&s->px->metrics->time[TIME_CLIENT_RTT], rtt_us);

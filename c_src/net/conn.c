@@ -1,7 +1,7 @@
 /*
  * conn.c: see conn.h.
  *
- * A change of what is watched costs two system calls. So a connection stays watched for reading until input piles up,
+ * A change of what is watched costs a system call. So a connection stays watched for reading until input piles up,
  * and is watched for writing only while output waits: a request and its response cost one recv() and one send().
  *
  * Output is encrypted only as fast as the socket takes it, so a large message is spread over many turns of the loop.
@@ -22,7 +22,6 @@ enum {
     OWED_MAX = 2 * SEAL_MAX /* While more ciphertext waits, input is not read, since TLS may have to answer it. */
 };
 
-static void on_poll(uv_poll_t *poll, int status, int events);
 static void on_its_turn(struct list *node);
 
 void conns_init(struct conns *all, uv_loop_t *loop, struct timers *ts, struct client_limits *limits, struct gate *gate)
@@ -54,20 +53,12 @@ static void watch(struct conn *c)
 {
     if (c->fd < 0 || c->calling)
         return;
-    int events = c->woken || c->failure || conn_unsent(c) ? UV_WRITABLE : 0;
+    unsigned events = c->woken || c->failure || conn_unsent(c) ? EPOLLOUT : 0;
     if (reads(c))
-        events |= UV_READABLE;
+        events |= EPOLLIN;
     if (!c->hung_up && !(c->end_seen && reads(c)))
-        events |= UV_DISCONNECT;
-    if (list_linked(&c->leaving))
-        events = 0;
-    if (events == c->events)
-        return;
-    c->events = events;
-    if (events)
-        uv_poll_start(&c->poll, events, on_poll);
-    else
-        uv_poll_stop(&c->poll);
+        events |= EPOLLRDHUP;
+    watch_set(c->all->loop, &c->watch, list_linked(&c->leaving) ? 0 : events);
 }
 
 static void tell_owner(struct conn *c)
@@ -264,18 +255,18 @@ static void receive(struct conn *c)
         keep(c, &c->in, slice_make(c->all->received, (size_t)n), 0);
 }
 
-static void serve(struct conn *c, int events)
+static void serve(struct conn *c, unsigned events)
 {
     if (c->reset && !c->failure)
         c->failure = CONN_BROKEN;
-    if (events & UV_DISCONNECT && !reads(c))
+    if (events & EPOLLRDHUP && !reads(c))
         c->hung_up = true;
-    if (events & UV_WRITABLE && !c->failure)
+    if (events & EPOLLOUT && !c->failure)
         flush(c);
     c->has_borrowed = c->borrows && !c->in.data;
     if (c->has_borrowed)
         c->in = c->all->input;
-    if (events & UV_READABLE && !c->failure && reads(c))
+    if (events & EPOLLIN && !c->failure && reads(c))
         receive(c);
     tell_owner(c);
     if (!c->has_borrowed)
@@ -290,18 +281,29 @@ static void serve(struct conn *c, int events)
 
 static void on_its_turn(struct list *node)
 {
-    serve(container_of(node, struct conn, leaving), UV_READABLE | UV_WRITABLE | UV_DISCONNECT);
+    serve(container_of(node, struct conn, leaving), EPOLLIN | EPOLLOUT | EPOLLRDHUP);
 }
 
-/* A client that leaves in a crowd waits for its turn (W-013). After an error, libuv has stopped the poll. */
-static void on_poll(uv_poll_t *poll, int status, int events)
+static void conn_free(struct conn *c)
 {
-    struct conn *c = poll->data;
-    if (status < 0) {
-        c->reset = true;
-        c->events = 0;
+    buf_fini(&c->in);
+    buf_fini(&c->out);
+    buf_fini(&c->wire);
+    buf_fini(&c->certificate);
+    tls_session_free(c->tls);
+    free(c);
+}
+
+/* A client that leaves in a crowd waits for its turn (W-013). */
+static void on_events(struct watch *w, unsigned events)
+{
+    struct conn *c = container_of(w, struct conn, watch);
+    if (events == WATCH_CLOSED) {
+        conn_free(c);
+        return;
     }
-    if (!c->end_seen && (status < 0 || events & UV_DISCONNECT)) {
+    c->reset = c->reset || events == EPOLLERR;
+    if (!c->end_seen && events & (EPOLLERR | EPOLLRDHUP)) {
         c->end_seen = true;
         if (deferred_is_crowded(&c->all->leaving)) {
             deferred_add(&c->all->leaving, &c->leaving);
@@ -411,7 +413,7 @@ void conn_queue_drop(struct conn_queue *q)
 struct conn *conn_new(struct conns *all, int fd, const struct client_source *from)
 {
     struct conn *c = calloc(1, sizeof(*c));
-    if (!c || uv_poll_init(all->loop, &c->poll, fd) != 0) {
+    if (!c || !watch_open(all->loop, &c->watch, fd, on_events)) {
         struct client_source gone = *from;
         gate_leave(all->gate, &gone, all->timers->now_us);
         close(fd);
@@ -421,21 +423,9 @@ struct conn *conn_new(struct conns *all, int fd, const struct client_source *fro
     c->all = all;
     c->fd = fd;
     c->from = *from;
-    c->poll.data = c;
     c->deadline.fn = on_deadline;
     list_init(&c->leaving);
     return c;
-}
-
-static void on_closed(uv_handle_t *handle)
-{
-    struct conn *c = handle->data;
-    buf_fini(&c->in);
-    buf_fini(&c->out);
-    buf_fini(&c->wire);
-    buf_fini(&c->certificate);
-    tls_session_free(c->tls);
-    free(c);
 }
 
 int conn_detach(struct conn *c)
@@ -444,7 +434,7 @@ int conn_detach(struct conn *c)
     list_remove(&c->leaving);
     conn_arrived(c);
     gate_leave(c->all->gate, &c->from, c->all->timers->now_us);
-    uv_close((uv_handle_t *)&c->poll, on_closed);
+    watch_close(c->all->loop, &c->watch);
     c->fd = -1;
     return fd;
 }

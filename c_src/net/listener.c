@@ -32,6 +32,7 @@ struct listener {
     int fd;
     int spare_fd;
     bool stopped;
+    bool was_empty; /* its queue, since it got TCP_NODELAY: whoever comes from then on inherits that */
     bool poll_open; /* its close callback has not run yet */
     bool released;  /* by its owner: the close callback frees it */
     uint16_t port;
@@ -90,7 +91,8 @@ static void starve(struct listener *l)
 static void take(struct listener *l, int fd, const struct sockaddr_storage *peer)
 {
     static const int on = 1;
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    if (!l->was_empty)
+        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     l->o.accepted(l->o.ctx, fd, (const struct sockaddr *)peer);
 }
 
@@ -110,8 +112,10 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         int fd = accept4(l->fd, (struct sockaddr *)&peer, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0 && (errno == EINTR || errno == ECONNABORTED))
             continue;
-        if (fd < 0 && errno == EAGAIN)
+        if (fd < 0 && errno == EAGAIN) {
+            l->was_empty = true;
             return;
+        }
         if (fd < 0) {
             starve(l);
             return;
@@ -260,6 +264,7 @@ static int start(struct listener *l, struct err *e)
     if (getsockname(l->fd, (struct sockaddr *)&ss, &len) != 0)
         return err_set(e, BG_ESYS, 0, "cannot listen on %s port %u: %s", l->o.address, l->o.port, strerror(errno));
     l->port = port_of(&ss);
+    setsockopt(l->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     if (uv_poll_init(l->o.loop, &l->poll, l->fd) != 0)
         return err_set(e, BG_ESYS, 0, "cannot watch the listening socket");
     l->poll.data = l;

@@ -15,7 +15,7 @@ struct ws_conn {
     void *wsi;         /* struct lws, as long as lws reads the client */
     struct conn *conn; /* or its connection, as long as `reader` does */
     struct ws_reader reader;
-    uv_poll_t poll;
+    struct watch watch;
     struct list waiting; /* among those with work for a later slice of the loop's time */
     struct throttle throttle;
     struct client_buf *in; /* a message that came in pieces; NULL between messages */
@@ -27,7 +27,6 @@ struct ws_conn {
     struct ws_wire_limits wire;
     uint32_t wire_bytes; /* the payloads of the present message's frames, if there are such limits */
     uint32_t idle_timeout_ms : 28;
-    unsigned events : 3; /* what poll waits for */
     unsigned deflate : 2; /* enum deflate_offer: what was agreed */
     bool held : 1;        /* it has sent too much, and is not read from */
     bool waits : 1;       /* for its turn to be read: it has had its share of this one, or leaves in a crowd */

@@ -96,8 +96,6 @@ static size_t on_unread(const struct transport *t)
 
 /* --- polling ------------------------------------------------------------------------------------------------------ */
 
-static void on_poll(uv_poll_t *poll, int status, int events);
-
 /* The kernel has not taken all that was written, so nothing more is. */
 static bool is_blocked(const struct ws_conn *c)
 {
@@ -134,16 +132,10 @@ static void watch(struct ws_conn *c)
         conn_want(c->conn, may_read(c) ? CONN_READ_MAX : 0);
     if (!c->wsi)
         return;
-    unsigned events = may_read(c) ? UV_READABLE | UV_DISCONNECT : 0;
+    unsigned events = may_read(c) ? EPOLLIN | EPOLLRDHUP : 0;
     if (!c->waits && lws_partial_buffered(c->wsi))
-        events |= UV_WRITABLE;
-    if (events == c->events)
-        return;
-    c->events = events & (UV_READABLE | UV_WRITABLE | UV_DISCONNECT);
-    if (events)
-        uv_poll_start(&c->poll, (int)events, on_poll);
-    else
-        uv_poll_stop(&c->poll);
+        events |= EPOLLOUT;
+    watch_set(c->server->o.loop, &c->watch, events);
 }
 
 /* --- holding back ------------------------------------------------------------------------------------------------- */
@@ -374,12 +366,7 @@ static void on_lws_closes(struct ws_conn *c, struct lws *wsi)
     lws_close_reason(wsi, (enum lws_close_status)code, NULL, 0);
 }
 
-static void on_poll_closed(uv_handle_t *poll)
-{
-    free(container_of(poll, struct ws_conn, poll));
-}
-
-/* Its socket is closed next, by lws or by the caller. The record lives until the end of libuv's turn. */
+/* Its socket is closed next, by lws or by the caller. The record lives until the end of the loop's turn. */
 static void conn_gone(struct ws_conn *c)
 {
     c->wsi = c->conn = NULL;
@@ -389,7 +376,7 @@ static void conn_gone(struct ws_conn *c)
     list_remove(&c->waiting);
     ws_message_drop(c);
     transport_gone(&c->t);
-    uv_close((uv_handle_t *)&c->poll, on_poll_closed);
+    watch_close(c->server->o.loop, &c->watch);
 }
 
 /* When data last came in, also such that lws keeps to itself (pings): asked only when the messages look idle. */
@@ -694,33 +681,34 @@ static void when_writable(struct ws_conn *c, struct ws_server *ws)
 
 /* Whether the client has ended the stream, or a close frame is the next thing to be read. Looking for that costs a
  * system call, so it is done only while a crowd leaves. */
-static bool is_leaving(const struct ws_conn *c, int status, int events)
+static bool is_leaving(const struct ws_conn *c, unsigned events)
 {
     uint8_t first;
-    if (status < 0 || (events & UV_DISCONNECT))
+    if (events & (EPOLLERR | EPOLLRDHUP))
         return true;
-    return (events & UV_READABLE) && !c->mid_frame &&
+    return (events & EPOLLIN) && !c->mid_frame &&
            recv(lws_get_socket_fd(c->wsi), &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 && first == (0x80 | FRAME_CLOSE);
 }
 
-/* After an error, libuv has stopped the poll. */
-static void on_poll(uv_poll_t *poll, int status, int events)
+static void on_events(struct watch *w, unsigned events)
 {
-    struct ws_conn *c = container_of(poll, struct ws_conn, poll);
+    struct ws_conn *c = container_of(w, struct ws_conn, watch);
     struct ws_server *ws = c->server;
-    if (status < 0)
-        c->events = 0;
-    if (deferred_is_crowded(&ws->later) && is_leaving(c, status, events)) {
+    if (events == WATCH_CLOSED) {
+        free(c);
+        return;
+    }
+    if (deferred_is_crowded(&ws->later) && is_leaving(c, events)) {
         put_off(c, true);
-    } else if (status < 0) {
+    } else if (events == EPOLLERR) {
         hang_up(c);
     } else {
-        if (events & UV_WRITABLE)
+        if (events & EPOLLOUT)
             when_writable(c, ws);
-        if (c->wsi && (events & (UV_READABLE | UV_DISCONNECT)) && may_read(c))
+        if (c->wsi && (events & (EPOLLIN | EPOLLRDHUP)) && may_read(c))
             when_readable(c, ws);
     }
-    if (!c->wsi || (events & UV_DISCONNECT))
+    if (!c->wsi || (events & EPOLLRDHUP))
         deferred_count_end(&ws->later);
     watch(c);
 }
@@ -746,7 +734,7 @@ static void on_its_turn(struct list *node)
 static int on_established(struct ws_conn *c, struct lws *wsi)
 {
     struct ws_server *ws = server_of(wsi);
-    if (!c->conn && uv_poll_init(ws->o.loop, &c->poll, lws_get_socket_fd(wsi)) != 0)
+    if (!c->conn && !watch_open(ws->o.loop, &c->watch, lws_get_socket_fd(wsi), on_events))
         return -1;
     ws->adopting = NULL;
     if (c->conn)
@@ -904,7 +892,7 @@ static bool shake_hands_for_conn(struct ws_server *ws, struct ws_conn *c, struct
     else
         close_pair(ws);
     has_spare(ws);
-    return n > 0 && uv_idle_init(ws->o.loop, (uv_idle_t *)&c->poll) == 0;
+    return n > 0 && watch_open(ws->o.loop, &c->watch, -1, on_events);
 }
 
 int ws_adopt(struct ws_server *ws, struct transport *t, struct conn *conn, struct slice key, struct slice headers)

@@ -2,15 +2,15 @@
  * loop.c: the event loop, and the signals that it handles.
  *
  * One turn runs the due timers, writes out what the turn before has produced for nodes and clients, waits, reads the
- * clock, and runs libuv's callbacks. So a request costs no system call of its own, and every callback sees the present
- * time. libuv has no hook between its wait and its callbacks, so the wait is here and libuv itself never waits.
+ * clock, and runs the callbacks of clients and of libuv. So a request costs no system call of its own, and every callback
+ * sees the present time. The wait is that of poller.h, and libuv itself never waits.
  */
 #define _GNU_SOURCE
 #include "server_state.h"
 
-#include <poll.h>
 #include <signal.h>
 
+#include "net/poller.h"
 #include "ops/diagnostics/diagnostics.h"
 #include "workers/worker.h"
 
@@ -85,11 +85,7 @@ static void wait_for_events(struct server *s)
     uint64_t wait_us = ours < theirs ? ours : theirs;
     if (ours > GATHER_TURN_MAX_US)
         let_gather(s, now);
-    if (wait_us > 0) {
-        struct pollfd fd = {.fd = uv_backend_fd(&s->loop), .events = POLLIN};
-        struct timespec ts = {(time_t)(wait_us / 1000000), (long)(wait_us % 1000000) * 1000};
-        ppoll(&fd, 1, wait_us == UINT64_MAX ? NULL : &ts, NULL);
-    }
+    poller_wait(&s->loop, wait_us);
     s->timers.now_us = clock_now_us();
     loop_meter_begin(&s->loop_meter, s->timers.now_us, next);
 }
@@ -115,7 +111,7 @@ static void turn(struct server *s)
     cluster_flush(s->cluster);
     edge_flush(s->edge);
     wait_for_events(s);
-    uv_run(&s->loop, UV_RUN_NOWAIT);
+    poller_serve(&s->loop);
 }
 
 int server_run(struct server *s)

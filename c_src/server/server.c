@@ -22,6 +22,7 @@
 #include "functions/services/function_docs.h"
 #include "offload.h"
 #include "cluster/otp/node_loader.h"
+#include "net/poller.h"
 #include "ops/admin/admin.h"
 #include "ops/admin/otlp.h"
 #include "ops/ctl/ctl.h"
@@ -720,7 +721,7 @@ static struct server *make_server(const struct server_config *config, const char
 {
     uint64_t now = clock_now_us();
     struct server *s = calloc(1, sizeof(*s));
-    if (!s || uv_loop_init(&s->loop) != 0) {
+    if (!s || uv_loop_init(&s->loop) != 0 || !poller_lead(&s->loop)) {
         free(s);
         err_set(e, BG_ENOMEM, 0, "no memory for the loop");
         return NULL;
@@ -800,6 +801,7 @@ static void leave_cluster(struct server *s)
  * the loop this long is a leak of ours. */
 static void close_loop(struct server *s)
 {
+    poller_resign(&s->loop);
     for (int i = 0; uv_run(&s->loop, UV_RUN_NOWAIT) != 0 && (s->loop.active_reqs.count > 0 || i++ < 100);)
         uv_sleep(1);
     if (uv_loop_close(&s->loop) != 0)

@@ -8,13 +8,12 @@
 #ifndef BEAMGATE_CONN_H
 #define BEAMGATE_CONN_H
 
-#include <uv.h>
-
 #include "base/list.h"
 #include "base/timers.h"
 #include "codec/tls.h"
 #include "net/deferred.h"
 #include "net/gate.h"
+#include "net/poller.h"
 
 enum { CONN_READ_MAX = 64 * 1024 };
 
@@ -70,7 +69,6 @@ struct conn {
     bool ending, woken, calling, extended, has_borrowed;
     bool end_seen, reset; /* what the poll has said of the client's end */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */
-    int events;
     enum limit deadline_limit;
     size_t want;
     struct buf out; /* plaintext that waits, from out_at on */
@@ -80,7 +78,7 @@ struct conn {
     struct conn_queue *queue;
     struct list node;
     struct timer deadline;
-    uv_poll_t poll;
+    struct watch watch;
 };
 
 /* Everything is borrowed. */

@@ -174,6 +174,7 @@ static void each_heartbeat_measures_the_round_trip(void **state)
     rig_init(&r);
     rig_start(&r);
     int fd = ws_open(&r, V2);
+    r.skew_us = 100000; /* The heartbeats of earlier tests lie in another tenth of a second. */
     const struct histogram *rtt = &r.metrics.time[TIME_CLIENT_RTT];
     assert_int_equal(histogram_count(rtt), 0);
     expect_heartbeat(&r, fd, false);

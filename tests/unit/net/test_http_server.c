@@ -37,10 +37,10 @@ static struct world {
 /* The linker sends the server's system calls through these. */
 ssize_t real_recv(int fd, void *p, size_t n, int flags) __asm__("__real_recv");
 ssize_t real_send(int fd, const void *p, size_t n, int flags) __asm__("__real_send");
-int real_poll_start(uv_poll_t *poll, int events, uv_poll_cb fn) __asm__("__real_uv_poll_start");
+int real_epoll_ctl(int set, int change, int fd, struct epoll_event *event) __asm__("__real_epoll_ctl");
 ssize_t counted_recv(int fd, void *p, size_t n, int flags) __asm__("__wrap_recv");
 ssize_t counted_send(int fd, const void *p, size_t n, int flags) __asm__("__wrap_send");
-int counted_poll_start(uv_poll_t *poll, int events, uv_poll_cb fn) __asm__("__wrap_uv_poll_start");
+int counted_epoll_ctl(int set, int change, int fd, struct epoll_event *event) __asm__("__wrap_epoll_ctl");
 
 ssize_t counted_recv(int fd, void *p, size_t n, int flags)
 {
@@ -54,10 +54,10 @@ ssize_t counted_send(int fd, const void *p, size_t n, int flags)
     return real_send(fd, p, n, flags);
 }
 
-int counted_poll_start(uv_poll_t *poll, int events, uv_poll_cb fn)
+int counted_epoll_ctl(int set, int change, int fd, struct epoll_event *event)
 {
     w.calls++;
-    return real_poll_start(poll, events, fn);
+    return real_epoll_ctl(set, change, fd, event);
 }
 
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)

@@ -1,0 +1,42 @@
+/*
+ * poller.h: watches the sockets of clients, in an epoll set beside that of libuv (W-045).
+ *
+ * A loop has one poller, in its data, as long as anything uses it. libuv watches the set, so uv_run() serves it, unless
+ * poller_lead() has turned that around: then one system call waits for everything and brings the clients' events.
+ */
+#ifndef BEAMGATE_POLLER_H
+#define BEAMGATE_POLLER_H
+
+#include <sys/epoll.h>
+#include <uv.h>
+
+#include "base/base.h"
+
+enum { WATCH_CLOSED = 1 << 20 };
+
+/* It is embedded in the record of a connection. fn gets EPOLLIN, EPOLLOUT and EPOLLRDHUP as far as they are wanted, or
+ * EPOLLERR alone. Its last call, with WATCH_CLOSED, frees the record. */
+struct watch {
+    void (*fn)(struct watch *w, unsigned events);
+    struct watch *next_closed;
+    int fd;
+    unsigned events;
+};
+
+/* Begins to use the poller, and wants no events yet. fd may be -1. Returns false without memory or a descriptor. */
+bool watch_open(uv_loop_t *loop, struct watch *w, int fd, void (*fn)(struct watch *w, unsigned events)) MUST_CHECK;
+/* Sets the events that are wanted. Only a change costs a system call. */
+void watch_set(uv_loop_t *loop, struct watch *w, unsigned events);
+/* Ends the events, before the socket is closed. The last call comes after this turn of the loop. */
+void watch_close(uv_loop_t *loop, struct watch *w);
+
+/* Makes the caller turn the loop by poller_wait() and poller_serve(), until poller_resign(). It must come before any
+ * watch. Returns false as watch_open() does. */
+bool poller_lead(uv_loop_t *loop) MUST_CHECK;
+void poller_resign(uv_loop_t *loop);
+/* Waits until a socket or libuv has an event, for wait_us at most; UINT64_MAX means for ever. */
+void poller_wait(uv_loop_t *loop, uint64_t wait_us);
+/* Calls the watches that have events, and then libuv's callbacks if there are any. */
+void poller_serve(uv_loop_t *loop);
+
+#endif
