@@ -1,60 +1,77 @@
 // `make bench ONLY=gen_api`: beamgate beside the Elixir gateway of PhoenixGenApi, which runs as a production release
 // without busy waiting. Both take turns with the same load generator and the same service node. The argument is the
-// release's start script. ROUNDS=5
+// release's start script. It prints rows for docs/performance.md, and draws that page's chart. ROUNDS=5
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
-const { Child, Run, eventually, freePort } = require("../e2e/harness");
+const { Certs } = require("../e2e/certs");
+const { Child, ROOT, Run, eventually, freePort } = require("../e2e/harness");
+const { chart } = require("./chart");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const ROUNDS = Number(process.env.ROUNDS || 5);
-const IDLE_CLIENTS = 10000;
-const ELIXIR = ':"elixir@127.0.0.1"';
+const IDLE_CLIENTS = Number(process.env.CLIENTS || 5000);
+const CHART = path.join(ROOT, "docs", "images", "call-cost.svg");
+
+const LOADS = [
+  ["64 busy clients", []],
+  ["64 busy clients, TLS", ["--tls"]],
+  ["500 calls a second", ["--rate", "500"]],
+  ["500 calls a second, TLS", ["--rate", "500", "--tls"]],
+];
+const MAPS = ["64 busy clients, a result of 50 maps", ["--payload-template", "list_users"]];
 
 function load(server, ...args) {
-  const where = ["--port", `${server.port}`, "--pid", `server=${server.process.pid}`, "--service", "bench_service"];
-  return JSON.parse(execFileSync(LOADGEN, ["--json", ...where, ...args], { encoding: "utf8" }));
+  const port = args.includes("--tls") ? server.securePort : server.port;
+  const where = ["--port", `${port}`, "--pid", `gateway=${server.process.pid}`, "--service", "bench_service"];
+  return JSON.parse(execFileSync(LOADGEN, ["--json", "--setup", "120", ...where, ...args], { encoding: "utf8" }));
 }
 
-function callCost(server, template, expected) {
-  const window = ["--seconds", "1", "--warmup", "0.3"];
-  const result = load(server, ...window, "--payload-template", template, "--expect", expected);
-  if (result.wrong > 0 || result.completed === 0) throw new Error(`${server.name}: ${JSON.stringify(result)}`);
-  return result.server.us_per_request;
+// Returns the CPU time for a call of each server's gateway and node. The load generator fails on a wrong answer.
+function callCosts(servers, service, args) {
+  const once = (s) => load(s, "--seconds", "1", "--warmup", "0.3", "--pid", `node=${service.process.pid}`, ...args);
+  const rounds = Array.from({ length: ROUNDS }, () => servers.map(once));
+  const of = (i, part) => median(rounds.map((round) => round[i][part].us_per_request));
+  return ["beamgate", "Elixir gateway"].map((name, i) => ({ name, gateway: of(i, "gateway"), node: of(i, "node") }));
 }
 
 const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
 
-async function startBeamgate(run) {
+async function startBeamgate(run, pair, name) {
+  const securePort = await freePort();
   const text = fs
     .readFileSync(path.join(__dirname, "beamgate-bench.yml"), "utf8")
     .replace("@DIR@/cookie", "@COOKIE_FILE@")
-    .replace("@CALL_WAY@", "erpc")
+    .replace("beamgate_bench@127.0.0.1", "@NAME@")
+    .replace("  call_way: @CALL_WAY@\n", "")
     .replace("@NODES@", "bench_service@127.0.0.1")
     .replace("@FUNCTIONS@", "3")
     .replace("level: warning", "level: info");
-  return run.gateway(text);
+  const listeners = `listeners: [{port: ${securePort}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
+  return Object.assign(await run.gateway(text + listeners, { name }), { securePort });
 }
 
-async function startElixir(run, service, script) {
+async function startElixir(run, service, pair, name) {
+  const elixir = `:"${name}@127.0.0.1"`;
   const env = {
     ...run.env,
-    RELEASE_NODE: "elixir@127.0.0.1",
+    RELEASE_NODE: `${name}@127.0.0.1`,
     RELEASE_DISTRIBUTION: "name",
     RELEASE_COOKIE: run.cookie,
     RELEASE_TMP: run.dir,
     ERL_FLAGS: "-start_epmd false +sbwt none +sbwtdcpu none +sbwtdio none",
     BENCH_SERVICE_NODE: service.node,
   };
-  const node = run.add(new Child("elixir", script, ["start"], { env, cwd: run.dir }));
-  node.port = await freePort();
-  const find = `:rpc.call(${ELIXIR}, PhoenixGenApi.ConfigDb, :get, ["bench_service", "list_users"])`;
+  const node = run.add(new Child(name, process.argv[2], ["start"], { env, cwd: run.dir }));
+  [node.port, node.securePort] = [await freePort(), await freePort()];
+  const find = `:rpc.call(${elixir}, PhoenixGenApi.ConfigDb, :get, ["bench_service", "list_users"])`;
   const has = async () => (await service.run(find)).startsWith("{:ok");
   await eventually(has, "the Elixir gateway has the functions", 60000).catch((e) => {
     throw new Error(`${e.message}\n${node.log()}`);
   });
-  await service.run(`:erpc.call(${ELIXIR}, Compatibility.Gateway, :listen, [${node.port}])`);
+  const https = `[https: [ip: {127, 0, 0, 1}, port: ${node.securePort}, certfile: "${pair.crt}", keyfile: "${pair.key}"]]`;
+  await service.run(`:erpc.call(${elixir}, Compatibility.Gateway, :listen, [${node.port}, ${https}])`);
   return node;
 }
 
@@ -62,23 +79,43 @@ async function main(run) {
   const service = await run.beam("bench_service");
   await service.run(`{:ok, m, code} = :compile.file(~c"${__dirname}/bench_service.erl", [:binary])
     :code.load_binary(m, ~c"bench_service", code); spawn(m, :main, [])`);
-  const servers = [await startBeamgate(run), await startElixir(run, service, process.argv[2])];
-  const line = (what, unit, [ours, theirs], ratio = theirs / ours) =>
-    console.log(`  ${what}: ${ours.toFixed(1)} and ${theirs.toFixed(1)} ${unit}, ${ratio.toFixed(1)} times`);
-  console.log(`gen_api: beamgate and the Elixir gateway as a release (medians of ${ROUNDS})`);
-  const idle = servers.map((s) => load(s, "--mode", "idle", "--connections", `${IDLE_CLIENTS}`, "--sources", "10"));
-  const ofIdle = (key, unit) => idle.map((result) => result[key] / unit);
-  line("memory at rest", "MB", ofIdle("rss_before_kb", 1024));
-  line("memory of an idle client", "KB", ofIdle("bytes_per_connection", 1024));
-  line("CPU to connect and join", "us", ofIdle("us_per_join", 1));
-  for (const [what, template, expected] of [
-    ["CPU for a call, 64 connections", "echo", '"success":true'],
-    ["the same with a result of 50 maps", "list_users", "user50@example.com"],
-  ]) {
-    const rounds = Array.from({ length: ROUNDS }, () => servers.map((s) => callCost(s, template, expected)));
-    const medians = [0, 1].map((i) => median(rounds.map((round) => round[i])));
-    line(what, "us", medians, median(rounds.map(([ours, theirs]) => theirs / ours)));
-  }
+  const certs = new Certs(run);
+  const pair = certs.leaf("bench", certs.authority());
+  const start = async (n) => [await startBeamgate(run, pair, `ours${n}`), await startElixir(run, service, pair, `e${n}`)];
+  // Idle clients with TLS get fresh servers, which have no freed memory to use again.
+  const [servers, fresh] = [await start(1), await start(2)];
+  const idle = (s, ...args) =>
+    load(s, "--mode", "idle", "--connections", `${IDLE_CLIENTS}`, "--sources", "10", "--seconds", "1", ...args);
+  const [plain, secure] = [servers.map((s) => idle(s)), fresh.map((s) => idle(s, "--tls"))];
+  await Promise.all([fresh[0].stop(), fresh[1].kill()]);
+
+  const row = (...cells) => console.log(`| ${cells.join(" | ")} |`);
+  const both = ([ours, theirs], unit) => [
+    ...[ours, theirs].map((value) => `${value.toFixed(value < 10 ? 1 : 0)} ${unit}`),
+    (theirs / ours).toFixed(1),
+  ];
+  console.log(`gen_api: beamgate and the Elixir gateway as a release, medians of ${ROUNDS} rounds in turns\n`);
+  row("CPU for a call", "beamgate", "Elixir", "ratio", "beamgate and node", "Elixir and node", "ratio");
+  row("---", ...Array(6).fill("---:"));
+  const groups = [...LOADS, MAPS].map(([what, args]) => {
+    const bars = callCosts(servers, service, args);
+    const [alone, whole] = [bars.map((bar) => bar.gateway), bars.map((bar) => bar.gateway + bar.node)];
+    row(what, ...both(alone, "µs"), ...both(whole, "µs"));
+    return { load: what, bars };
+  });
+  fs.writeFileSync(CHART, chart(groups.slice(0, LOADS.length)));
+  console.log();
+  row("", "beamgate", "Elixir", "ratio");
+  row("---", ...Array(3).fill("---:"));
+  for (const [what, results, key, divisor, unit] of [
+    ["memory at rest", plain, "rss_before_kb", 1024, "MB"],
+    ["memory of an idle client", plain, "bytes_per_connection", 1024, "KB"],
+    ["the same with TLS", secure, "bytes_per_connection", 1024, "KB"],
+    ["CPU to connect and join", plain, "us_per_join", 1, "µs"],
+    ["the same with TLS", secure, "us_per_join", 1, "µs"],
+  ])
+    row(what, ...both(results.map((result) => result[key] / divisor), unit));
+  console.log(`\nThe chart is ${CHART}.`);
 }
 
 Run.start()

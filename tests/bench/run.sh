@@ -10,6 +10,7 @@
 #   BASELINE=path/to/beamgate   another program, which the cases compare and edge measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds edge large workers micro http gen_api phoenix
+#   PEER=program  with ONLY=peer: another server to compare with (docs/performance.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
@@ -501,6 +502,12 @@ fi
 if wants large && [ -n "${ONLY:-}" ]; then
     echo
     BEAMGATE="$build/beamgate" node "$here/large.js" || die "case large failed"
+fi
+if wants peer; then
+    [ -x "${PEER:-}" ] || die "ONLY=peer needs PEER=program"
+    echo
+    ulimit -n "$(ulimit -Hn)"
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/peer.js" || die "case peer failed"
 fi
 if wants workers; then echo && workers_case; fi
 if wants micro; then echo && "$build/bench/micro"; fi

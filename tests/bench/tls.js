@@ -48,7 +48,7 @@ async function main(run) {
     await svc.run("Process.exit(Process.whereis(:speaker), :kill)");
     return us;
   };
-  const cases = [["a call, 64 clients", 2, call], [`a broadcast, for each of ${HEARERS}`, 1.4, broadcast]];
+  const cases = [["a call, 64 clients", 1.6, call], [`a broadcast, for each of ${HEARERS}`, 1.4, broadcast]];
   console.log("tls: CPU time of the gateway, TLS 1.3 with ECDSA");
   for (const [what, budget, once] of cases) {
     const took = { plain: [], tls: [] };
@@ -65,9 +65,12 @@ async function main(run) {
   }
 }
 
-Run.start()
-  .then((run) => main(run).finally(() => run.stop()))
-  .catch((e) => {
-    console.error(e);
-    process.exit(1);
-  });
+if (require.main === module)
+  Run.start()
+    .then((run) => main(run).finally(() => run.stop()))
+    .catch((e) => {
+      console.error(e);
+      process.exit(1);
+    });
+
+module.exports = { settings };

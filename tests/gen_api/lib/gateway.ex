@@ -53,14 +53,15 @@ defmodule Compatibility.Gateway do
     listen(port)
   end
 
-  def listen(port) do
-    Application.put_env(:compatibility, Compatibility.Endpoint,
+  def listen(port, more \\ []) do
+    settings = [
       adapter: Bandit.PhoenixAdapter,
       http: [ip: {127, 0, 0, 1}, port: port],
       server: true,
       pubsub_server: Compatibility.PubSub
-    )
+    ]
 
+    Application.put_env(:compatibility, Compatibility.Endpoint, settings ++ more)
     {:ok, _} = Application.ensure_all_started(:compatibility)
     children = [{Phoenix.PubSub, name: Compatibility.PubSub}, Compatibility.Endpoint]
     {:ok, supervisor} = Supervisor.start_link(children, strategy: :one_for_one)
