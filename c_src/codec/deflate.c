@@ -12,11 +12,11 @@
 #include "codec/http_head.h"
 
 enum {
-    RAW_WINDOW = -15,  /* The window has 32 KiB, and the data has no zlib header. */
-    SMALL_WINDOW = -9, /* zlib then looks back 250 bytes at most, which fits a reader's window of 8 bits. */
+    RAW_WINDOW = -15,      /* The window has 32 KiB, and the data has no zlib header. */
+    SMALL_WINDOW = -9,     /* zlib then looks back 250 bytes at most, which fits a reader's window of 8 bits. */
     GZIP_WINDOW = 16 + 15, /* The data has the header and the trailer of gzip. */
-    FREE_BLOCKS = 4096, /* Any input may have so many, and earns more by its content. */
-    LEVEL = 1,         /* Higher levels save a tenth more for up to three times the work (W-017). */
+    FREE_BLOCKS = 4096,    /* Any input may have so many, and earns more by its content. */
+    LEVEL = 1,             /* Higher levels save a tenth more for up to three times the work (W-017). */
     MEMORY_LEVEL = 8,
     INFLATE_STEP = 8 * 1024,
     AT_BLOCK_END = 128 /* This is a bit of z_stream.data_type. */

@@ -37,10 +37,10 @@ struct edge {
     struct origin_checks *origins;
     struct guests guests;
     const struct page_ops *pages; /* This is NULL unless an application has `pages`. */
-    struct upgrade upgrade;  /* It lasts from a request to on_upgrade(), which follows at once. */
-    enum origin_word origin; /* This is the verdict on the request that is being resumed. */
-    struct upgrade *decided; /* This is the caller that is being resumed after its connect function, */
-    bool accepted;           /* and what that has said. */
+    struct upgrade upgrade;       /* It lasts from a request to on_upgrade(), which follows at once. */
+    enum origin_word origin;      /* This is the verdict on the request that is being resumed. */
+    struct upgrade *decided;      /* This is the caller that is being resumed after its connect function, */
+    bool accepted;                /* and what that has said. */
     const struct caller_watch *caller_watch;
     struct yes_cache verified; /* These tokens of callers were right a moment ago. */
     struct timer drain;

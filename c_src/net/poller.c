@@ -29,7 +29,8 @@ void poller_wait(uv_loop_t *loop, uint64_t wait_us)
     free_closed(p);
     if (wait_us > 0 && wait_us < 1000)
         ppoll(&(struct pollfd){.fd = p->fd, .events = POLLIN}, 1, &(struct timespec){0, (long)wait_us * 1000}, NULL);
-    p->count = epoll_wait(p->fd, p->ready, ARRAY_SIZE(p->ready), wait_us / 1000 > INT32_MAX ? -1 : (int)(wait_us / 1000));
+    p->count =
+        epoll_wait(p->fd, p->ready, ARRAY_SIZE(p->ready), wait_us / 1000 > INT32_MAX ? -1 : (int)(wait_us / 1000));
 }
 
 /* Returns whether libuv has events too. */
@@ -77,7 +78,8 @@ static bool use(uv_loop_t *loop, bool leads)
             uv_poll_start(&p->nested, UV_READABLE, on_nested);
     }
     p->users++;
-    return !leads || epoll_ctl(p->fd, EPOLL_CTL_ADD, uv_backend_fd(loop), &(struct epoll_event){.events = EPOLLIN}) == 0;
+    return !leads ||
+           epoll_ctl(p->fd, EPOLL_CTL_ADD, uv_backend_fd(loop), &(struct epoll_event){.events = EPOLLIN}) == 0;
 }
 
 bool poller_lead(uv_loop_t *loop)
@@ -117,7 +119,8 @@ void watch_set(uv_loop_t *loop, struct watch *w, unsigned events)
     if (epoll_ctl(p->fd, change, w->fd, &(struct epoll_event){.events = events, .data.ptr = w}) == 0 || !events)
         w->events = events;
     else
-        log_limited(LOG_ERROR, "edge", "a client cannot be watched and will time out", "hint=fs.epoll.max_user_watches");
+        log_limited(LOG_ERROR, "edge", "a client cannot be watched and will time out",
+                    "hint=fs.epoll.max_user_watches");
 }
 
 void watch_close(uv_loop_t *loop, struct watch *w)

@@ -14,10 +14,10 @@
 
 enum {
     RANGE_MIN = 512,
-    RANGE_PART = 32, /* Higher ranges grow, so that all tables together take a bounded amount for each client. */
+    RANGE_PART = 32,     /* Higher ranges grow, so that all tables together take a bounded amount for each client. */
     TX_PACKET = 1 << 24, /* One send() may take more than any chunk, so that each is one call. */
     SLOT = WS_READ_LARGE + 20,
-    SPARE_FDS = 8    /* A context opens up to three descriptors, and other threads may open some meanwhile. */
+    SPARE_FDS = 8 /* A context opens up to three descriptors, and other threads may open some meanwhile. */
 };
 
 /* --- permessage-deflate ------------------------------------------------------------------------------------------- */
@@ -150,8 +150,10 @@ static void context_start(struct ws_context *x, struct ws_contexts *all)
 {
     static const lws_retry_bo_t no_keepalive; /* The library sends no pings of its own. */
     for (int large = 0; large < 2; large++)
-        all->protocols[large][0] = (struct lws_protocols){.name = "", .callback = all->callback,
-            .rx_buffer_size = large ? WS_READ_LARGE : WS_READ_SMALL, .tx_packet_size = TX_PACKET};
+        all->protocols[large][0] = (struct lws_protocols){.name = "",
+                                                          .callback = all->callback,
+                                                          .rx_buffer_size = large ? WS_READ_LARGE : WS_READ_SMALL,
+                                                          .tx_packet_size = TX_PACKET};
     struct lws_context_creation_info info = {
         .port = CONTEXT_PORT_NO_LISTEN_SERVER,
         .protocols = all->protocols[0],
@@ -161,7 +163,7 @@ static void context_start(struct ws_context *x, struct ws_contexts *all)
         .max_http_header_data = 1024,
         .pt_serv_buf_size = lazy.base ? SLOT : WS_HEADERS_MAX + 2048, /* It reads, and writes a 101, in this buffer. */
         .retry_and_idle_policy = &no_keepalive,
-        .vhost_name = "beamgate",
+        .vhost_name = "small",
         .gid = (gid_t)-1,
         .uid = (uid_t)-1,
         .user = x,

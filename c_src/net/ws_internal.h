@@ -58,8 +58,8 @@ enum { WS_READ_SMALL = 1008, WS_READ_LARGE = 68 * 1024 - 20 };
 int ws_message_take(struct ws_conn *c, struct ws_codec *codec, const struct ws_piece *p) MUST_CHECK;
 /* Forgets the message that is kept, if there is one. */
 void ws_message_drop(struct ws_conn *c);
-/* Appends the request that libwebsockets gets to see, with a further header line unless that is NULL. Its answer, the
- * 101, goes to the client. False: the client's key cannot be one. */
+/* Appends the request that libwebsockets gets to see, up to its Host, with a further header line unless that is NULL.
+ * Its answer, the 101, goes to the client. False: the client's key cannot be one. */
 bool ws_put_request(struct buf *out, struct slice key, const char *line) MUST_CHECK;
 /* What a peer's close frame with this body is answered with. */
 enum close_code ws_close_answer(struct slice body);

@@ -183,12 +183,11 @@ bool ws_put_request(struct buf *out, struct slice key, const char *line)
 {
     if (!key_is_sane(key))
         return false;
-    buf_puts(out, "GET / HTTP/1.1\r\nHost: beamgate\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+    buf_puts(out, "GET / HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
                   "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ");
     buf_add_slice(out, key);
     buf_puts(out, "\r\n");
     buf_puts(out, line ? line : "");
-    buf_puts(out, "\r\n");
     return true;
 }
 

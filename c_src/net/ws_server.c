@@ -844,15 +844,17 @@ void ws_drop(struct transport *t)
 }
 
 /* Has lws answer the request on fd, which it takes. Returns its connection, or NULL. */
-static struct lws *shake_hands(struct ws_server *ws, struct ws_conn *c, int fd, struct slice request)
+static struct lws *shake_hands(struct ws_server *ws, struct ws_conn *c, int fd, struct buf *request)
 {
     struct lws_vhost *vhost = ws_vhost_for(&ws->contexts, fd, !c->conn && !c->deflate);
-    if (!vhost) {
+    if (vhost) /* lws chooses the vhost again, by this header. */
+        buf_printf(request, "Host: %s\r\n\r\n", lws_get_vhost_name(vhost));
+    if (!vhost || !buf_ok(request)) {
         close(fd);
         return NULL;
     }
     ws->adopting = c;
-    struct lws *wsi = lws_adopt_socket_vhost_readbuf(vhost, fd, request.ptr, request.len);
+    struct lws *wsi = lws_adopt_socket_vhost_readbuf(vhost, fd, (const char *)request->data, request->len);
     bool opened = ws->adopting == NULL;
     ws->adopting = NULL;
     if (!opened && wsi) /* stuck half-way: it must not keep a pointer to c */
@@ -875,7 +877,7 @@ static bool has_spare(struct ws_server *ws)
 }
 
 /* lws writes the 101 to a pair of sockets that all clients share. After a hangup it closes without shutdown(). */
-static bool shake_hands_for_conn(struct ws_server *ws, struct ws_conn *c, struct slice request)
+static bool shake_hands_for_conn(struct ws_server *ws, struct ws_conn *c, struct buf *request)
 {
     uint8_t *answer = c->conn->all->received;
     struct lws_pollfd hangup = {.events = LWS_POLLHUP, .revents = LWS_POLLHUP};
@@ -899,12 +901,12 @@ int ws_adopt(struct ws_server *ws, struct transport *t, struct conn *conn, struc
 {
     struct ws_conn *c = conn_of(t);
     struct buf request = {0};
-    bool is_sane = ws_put_request(&request, key, ws_extension_line(c->deflate)) && buf_ok(&request);
+    bool is_sane = ws_put_request(&request, key, ws_extension_line(c->deflate));
     c->conn = !is_sane || conn->tls || conn->in.len || conn_unsent(conn) ? conn : NULL;
     c->seen = conn->received;
     ws->headers = headers;
-    bool opened = is_sane && (c->conn ? shake_hands_for_conn(ws, c, buf_slice(&request))
-                                      : shake_hands(ws, c, conn_detach(conn), buf_slice(&request)) != NULL);
+    bool opened = is_sane && (c->conn ? shake_hands_for_conn(ws, c, &request)
+                                      : shake_hands(ws, c, conn_detach(conn), &request) != NULL);
     buf_fini(&request);
     if (!opened && c->conn)
         conn_close(conn);

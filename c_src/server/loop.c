@@ -2,8 +2,8 @@
  * loop.c: the event loop, and the signals that it handles.
  *
  * One turn runs the due timers, writes out what the turn before has produced for nodes and clients, waits, reads the
- * clock, and runs the callbacks of clients and of libuv. So a request costs no system call of its own, and every callback
- * sees the present time. The wait is that of poller.h, and libuv itself never waits.
+ * clock, and runs the callbacks of clients and of libuv. So a request costs no system call of its own, and every
+ * callback sees the present time. The wait is that of poller.h, and libuv itself never waits.
  */
 #define _GNU_SOURCE
 #include "server_state.h"

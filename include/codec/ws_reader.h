@@ -1,6 +1,6 @@
 /*
- * ws_reader.h: reads the frames of a WebSocket client (RFC 6455 section 5) where libwebsockets cannot, because they do not
- * come straight from a socket. It does no I/O and keeps no bytes.
+ * ws_reader.h: reads the frames of a WebSocket client (RFC 6455 section 5) where libwebsockets cannot, because they do
+ * not come straight from a socket. It does no I/O and keeps no bytes.
  */
 #ifndef BEAMGATE_WS_READER_H
 #define BEAMGATE_WS_READER_H
@@ -28,9 +28,9 @@ struct ws_reader {
     bool in_message, binary;
 };
 
-/* Reads the next piece from the front of len bytes, and unmasks it where it lies. A piece is empty only if its frame is.
- * Returns how many bytes it has used; 0 if it needs more, which is never so with 131 bytes; or BG_EINVAL if the frame
- * breaks the protocol (P-077). The RSV bits of a message are left to the caller, who knows the extensions. */
+/* Reads the next piece from the front of len bytes, and unmasks it where it lies. A piece is empty only if its frame
+ * is. Returns how many bytes it has used; 0 if it needs more, which is never so with 131 bytes; or BG_EINVAL if the
+ * frame breaks the protocol (P-077). The RSV bits of a message are left to the caller, who knows the extensions. */
 long ws_reader_next(struct ws_reader *r, uint8_t *data, size_t len, struct ws_piece *piece) MUST_CHECK;
 
 #endif

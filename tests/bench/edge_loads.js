@@ -42,7 +42,7 @@ async function connectMany(target, count, options) {
   const sockets = [];
   while (sockets.length < count) {
     const one = (i) => connect(target, { ...options, from: `127.0.0.${2 + (i % 16)}` });
-    sockets.push(...(await Promise.all(range(Math.min(250, count - sockets.length)).map(one))));
+    sockets.push(...(await Promise.all(range(Math.min(target.tls ? 20 : 250, count - sockets.length)).map(one))));
   }
   return sockets;
 }

@@ -11,7 +11,7 @@ const { chart } = require("./chart");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const ROUNDS = Number(process.env.ROUNDS || 5);
-const IDLE_CLIENTS = Number(process.env.CLIENTS || 5000);
+const IDLE_CLIENTS = Number(process.env.CLIENTS || 3000);
 const CHART = path.join(ROOT, "docs", "images", "call-cost.svg");
 
 const LOADS = [
@@ -70,7 +70,8 @@ async function startElixir(run, service, pair, name) {
   await eventually(has, "the Elixir gateway has the functions", 60000).catch((e) => {
     throw new Error(`${e.message}\n${node.log()}`);
   });
-  const https = `[https: [ip: {127, 0, 0, 1}, port: ${node.securePort}, certfile: "${pair.crt}", keyfile: "${pair.key}"]]`;
+  const files = `certfile: "${pair.crt}", keyfile: "${pair.key}"`;
+  const https = `[https: [ip: {127, 0, 0, 1}, port: ${node.securePort}, ${files}]]`;
   await service.run(`:erpc.call(${elixir}, Compatibility.Gateway, :listen, [${node.port}, ${https}])`);
   return node;
 }
@@ -81,7 +82,7 @@ async function main(run) {
     :code.load_binary(m, ~c"bench_service", code); spawn(m, :main, [])`);
   const certs = new Certs(run);
   const pair = certs.leaf("bench", certs.authority());
-  const start = async (n) => [await startBeamgate(run, pair, `ours${n}`), await startElixir(run, service, pair, `e${n}`)];
+  const start = async (n) => [await startBeamgate(run, pair, `b${n}`), await startElixir(run, service, pair, `e${n}`)];
   // Idle clients with TLS get fresh servers, which have no freed memory to use again.
   const [servers, fresh] = [await start(1), await start(2)];
   const idle = (s, ...args) =>

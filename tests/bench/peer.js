@@ -52,7 +52,7 @@ async function idle(target, way) {
   const before = files(target);
   target.hearers = await loads.connectMany(target, CLIENTS, { topic: `news:${way}` });
   const descriptors = (files(target) - before) / CLIENTS;
-  const clients = `${CLIENTS * (target.tls ? 4 : 10)}`;
+  const clients = `${CLIENTS * (target.tls ? 2 : 10)}`;
   const result = await loadgen(target, "--mode", "idle", "--connections", clients, "--sources", "10");
   return { descriptors, kilobytes: result.bytes_per_connection / 1024 };
 }

@@ -1,7 +1,7 @@
 /* fuzz_ws_reader.c: any bytes as the frames of a client. The first byte says in pieces of what size they arrive.
  *
- * Properties: where they are cut makes no difference, a piece lies within the bytes that it has used, and the pieces of a
- * frame and of a message follow each other as they have announced. */
+ * Properties: where they are cut makes no difference, a piece lies within the bytes that it has used, and the pieces of
+ * a frame and of a message follow each other as they have announced. */
 #include "fuzz.h"
 
 #include "base/buf.h"
@@ -15,7 +15,8 @@ struct account {
 
 static void note(struct account *a, const struct ws_piece *p)
 {
-    assert_always(!a->rest || (!p->control && p->bytes.len && (a->rest > UINT32_MAX || a->rest == p->bytes.len + p->rest)));
+    assert_always(!a->rest ||
+                  (!p->control && p->bytes.len && (a->rest > UINT32_MAX || a->rest == p->bytes.len + p->rest)));
     assert_always(p->control ? p->bytes.len <= 125 && !p->reserved && !p->rest : p->first != a->in_message);
     if (!a->rest)
         buf_printf(&a->text, "<%u %u %d>", p->control, p->reserved, p->binary);

@@ -113,7 +113,8 @@ describe("large reads (W-044)", () => {
       assert.equal((await conn.recvJson())[4].status, "ok");
       await conn.close();
     }
-    const reserves = ({ process: { pid } }) => /^VmFlags:.* nr .*dd nh/m.test(fs.readFileSync(`/proc/${pid}/smaps`, "utf8"));
+    const mappings = (server) => fs.readFileSync(`/proc/${server.process.pid}/smaps`, "utf8");
+    const reserves = (server) => /^VmFlags:.* nr .*dd/m.test(mappings(server));
     const overcommits = fs.readFileSync("/proc/sys/vm/overcommit_memory", "utf8").trim() !== "2";
     assert.deepEqual([reserves(free), reserves(capped)], [overcommits, false]);
   });

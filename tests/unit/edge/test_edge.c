@@ -674,7 +674,7 @@ static void idle_joined_connection_fits_its_budget(void **state)
 {
     (void)state;
     /* Real processes take 80 bytes more than those of this rig. libwebsockets 4.3 has larger records than 4.1. */
-    enum { CLIENTS = 2000, BUDGET = 3400 - 80 + (LWS_LIBRARY_VERSION_NUMBER >= 4003000 ? 550 : 0) };
+    enum { CLIENTS = 2000, BUDGET = 2457 - 80 + (LWS_LIBRARY_VERSION_NUMBER >= 4003000 ? 550 : 0) };
     static int fd[CLIENTS];
     static const enum limit raised[] = {LIMIT_ADDRESS_CONNECTIONS, LIMIT_ADDRESS_CONNECTS, LIMIT_USER_CONNECTIONS};
     struct rig r;

@@ -616,7 +616,7 @@ static void bytes_are_counted_by_address_too(void **state)
     set(&r, LIMIT_ADDRESS_BYTES, 1024);
     start(&r);
     int first = ws_open(&r, V2);
-    beats(&r, first, 30);
+    beats(&r, first, 31); /* Each counts as 68 bytes, and the burst is 2,048. */
     WAIT_FOR(&r, count(&r, LIMIT_ADDRESS_BYTES) == 1);
     close(first);
     WAIT_FOR(&r, (r.skew_us += 1000, edge_connections(r.edge) == 0));

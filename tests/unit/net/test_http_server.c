@@ -129,6 +129,7 @@ static void connect_client(void)
     assert_always(listener >= 0 && w.client >= 0 && bind(listener, address, len) == 0 && listen(listener, 1) == 0);
     assert_always(getsockname(listener, address, &len) == 0 && connect(w.client, address, len) == 0);
     w.served = accept(listener, address, &len);
+    assert_always(fcntl(w.served, F_SETFL, O_NONBLOCK) == 0);
     close(listener);
     assert_always(w.served >= 0 && fcntl(w.client, F_SETFL, O_NONBLOCK) == 0);
     setsockopt(w.client, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));

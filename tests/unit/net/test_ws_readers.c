@@ -226,7 +226,8 @@ static const char *buf_text(struct buf *b)
 static void drop_pong(struct buf *sent)
 {
     uint8_t *frames = (uint8_t *)strstr(buf_text(sent), "\r\n\r\n") + 4;
-    size_t left = sent->len - (size_t)(frames - sent->data), len = left && frames[0] == (FIN | FRAME_PONG) ? 2U + frames[1] : 0;
+    size_t left = sent->len - (size_t)(frames - sent->data),
+           len = left && frames[0] == (FIN | FRAME_PONG) ? 2U + frames[1] : 0;
     if (len && len < left) {
         memmove(frames, frames + len, left - len);
         sent->len -= len;
@@ -253,7 +254,8 @@ static bool check_sequence(unsigned seed)
     for (size_t cut = 0; cut < stream.len;) {
         for (int own = 0; own < 2; own++)
             if (!agree(compared(own, compress, buf_slice(&stream), cut), &wanted))
-                fail_msg("SEED=%u, cut at %zu of %zu: %s differs", seed, cut, stream.len, own ? "the own reader" : "lws");
+                fail_msg("SEED=%u, cut at %zu of %zu: %s differs", seed, cut, stream.len,
+                         own ? "the own reader" : "lws");
         bool skips = stream.len > CUT_EVERYWHERE && cut > 20 && cut + 20 < stream.len;
         cut += skips ? 1 + below((unsigned)(stream.len - cut - 20)) : 1;
     }
