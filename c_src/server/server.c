@@ -66,6 +66,8 @@ static void on_link_up(void *ctx, struct dist_link *l)
     gateway_node_up(s->gateway, dist_link_node(l));
     server_watch_replacing(s);
     mesh_wake(s->mesh);
+    if (is_on(s->live->node.connect_services) && !dist_link_is_hidden(l))
+        (void)call_node_ready(&s->offers.call, dist_link_node(l)); /* Its status is known when a function names it. */
 }
 
 /* Requests that wait for a connection go on: to a node that is there, or to their answer. */

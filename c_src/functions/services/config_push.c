@@ -198,7 +198,8 @@ static void refuse(struct push *p, const char *reason, bool answered)
     if (!answered)
         push_put_pair(&p->answer, "error", reason);
     metric_inc(p->r->o.store->metrics, METRIC_PUSHES_REFUSED);
-    telemetry_tell_config_error(p->r->o.store->telemetry, TELEMETRY_PUSH_REJECTED, p->config.service, "invalid_request", reason);
+    telemetry_tell_config_error(p->r->o.store->telemetry, TELEMETRY_PUSH_REJECTED, p->config.service, "invalid_request",
+                                reason);
     log_limited(LOG_WARNING, "config", "push refused", "service=%s node=%s reason=%s first=%s first_reason=%s",
                 log_text(p->config.service), log_text(p->node), reason, log_text(slice_str(p->offer.first_type)),
                 log_text(slice_str(p->offer.first_reason)));

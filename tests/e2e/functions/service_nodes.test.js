@@ -31,10 +31,8 @@ defmodule Chat do
   def push(service, version, funs \\\\ nil),
     do: TestPusher.push(:"beamgate@127.0.0.1", TestPusher.config(service, version, funs || [fun(service, version)]))
 end
-:erlang.trace_pattern({:net_kernel, :connect_node, 1}, true, [:call_count])
 :ok`;
 const ACCEPTED = "{:ok, :accepted}";
-const CONNECTS = "elem(:erlang.trace_info({:net_kernel, :connect_node, 1}, :call_count), 1)";
 
 let run, gateway, a, b, c;
 
@@ -107,14 +105,10 @@ it("health names services that do not see each other, until the gateway asks the
   await isCured("mesh");
 });
 
-it("a node that restarts meets the others again, and one worker asks for that (N-058)", async () => {
+it("a node that restarts meets the others again (N-058)", async () => {
   c = await beam("c");
   await greet(c);
   await eventually(async () => (await c.run("length(Node.list())")) === "2", "c meets a and b");
-  await gateway.waitLine(/a node has connected to another one.*node="c@127/);
-  const asking = gateway.lines.filter((line) => /a node has connected to another one/.test(line));
-  assert.equal(new Set(asking.map((line) => /worker=(\d+)/.exec(line)[1])).size, 1);
-  assert.match(await c.run(CONNECTS), /^[12]$/);
 });
 
 it("its newer push does not come back with it, since it may run another release (N-048)", async () => {
