@@ -173,5 +173,5 @@ void remote_put_connect_info(struct buf *out, const struct http_head *h, const s
 struct slice remote_host(const struct http_head *h, const struct client_source *from, int64_t *port)
 {
     *port = from->tls ? 443 : 80;
-    return split_host(first_value(h, "host"), port);
+    return split_host(h->authority.len ? h->authority : first_value(h, "host"), port);
 }

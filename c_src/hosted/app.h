@@ -47,7 +47,7 @@ struct app {
     char url_host[256];
     struct hosted_path *hosts;
     struct hosted_path *router; /* With `pages`, this one of them takes the WebSockets on all other paths. */
-    struct list waiting; /* These exchanges wait for a node with room. */
+    struct list waiting;        /* These exchanges wait for a node with room. */
     struct timer give;
     struct list lost;    /* These clients have lost their node, and wait for their turn to move. */
     struct list closing; /* These have lost it, and are about to be closed. */

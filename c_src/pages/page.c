@@ -11,6 +11,7 @@ enum {
     TRIES_MAX = 8,
     REPEATS_MAX = 2, /* A GET that kills its process is sent again so often. */
     WAITING_LOOK_US = 50000,
+    LONG_US = 20000000,
     ABANDONED_US = 60000000,    /* The node's answer is awaited so long after the client has left (U-022). */
     ORPHAN_US = 15000000,       /* A node that is not watched any more may be quiet so long, */
     ORPHAN_REPEAT_US = 1000000, /* or so long if another node can be asked. */
@@ -252,10 +253,11 @@ static int pass_response(struct page *p, struct slice *in, bool closed)
     return rc;
 }
 
-/* The node does not say that the connection is free after a GET or HEAD that has succeeded (U-031). */
+/* The node does not say that the connection is free after a GET or HEAD that has succeeded (U-031). After a long
+ * response it may have been idle for long, while a slow client took the last bytes. */
 static enum upstream_end end_of(const struct page *p)
 {
-    if (!p->reply.keep_alive || !p->body_ended)
+    if (!p->reply.keep_alive || !p->body_ended || part_of(p)->o.timers->now_us - p->begun_us > LONG_US)
         return UPSTREAM_CLOSE;
     return p->reads_only && p->status < 400 ? UPSTREAM_KEEP : UPSTREAM_SETTLE;
 }

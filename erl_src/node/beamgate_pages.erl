@@ -135,15 +135,16 @@ configured_port(Options) when is_list(Options) ->
 configured_port(_) ->
     error(no_port).
 
-own_options(Endpoint) -> hd([Options || Key <- [http, https], Options <- [Endpoint:config(Key)], is_list(Options)] ++ [[]]).
+own_options(Endpoint) ->
+    hd([Options || Key <- [http, https], Options <- [Endpoint:config(Key)], is_list(Options)] ++ [[]]).
 
-%% The gateway closes idle connections before read_timeout does (U-011).
+%% The gateway closes idle connections before read_timeout does (U-011). It also drops clients that do not read, which
+%% send_timeout cannot tell from slow ones behind the large buffers of a fast network.
 bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}}) ->
     Own = own_options(Endpoint),
     Http1 = option(http_1_options, Own, []),
     Island = option(thousand_island_options, Own, []),
-    Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {beamgate_last_port, Last}
-                 | only([send_timeout], option(transport_options, Island, []))],
+    Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {send_timeout, infinity}, {beamgate_last_port, Last}],
     [{plug, {?MODULE, {crypto:hash(sha256, Secret), Endpoint}}}, {port, First}, {startup_log, false},
      {http_1_options, [{max_header_count, option(max_header_count, Http1, 50) + 1}
                        | [Option || {Key, _} = Option <- Http1, Key =/= max_header_count, Key =/= enabled]]},
@@ -179,7 +180,7 @@ init({Hash, Endpoint}) ->
         _ -> {Hash, Endpoint, Endpoint:init([])}
     end.
 
-%% Comparing hashes takes a time that tells nothing about the secret. The secret alone is the gateway's check of the port.
+%% Comparing hashes takes a time that tells nothing about the secret. The secret alone checks the port.
 -spec call(map(), plug()) -> map().
 call(#{req_headers := Headers} = Conn, {Hash, Plug, Options}) ->
     case lists:keytake(?HEADER, 1, Headers) of

@@ -25,8 +25,8 @@ enum poll_wish { POLL_NOTHING, POLL_OPEN, POLL_FETCH, POLL_SEND };
 
 /* The state of one request on its way through the checks. The caller sets tls, admin and origin. */
 struct upgrade {
-    bool tls;   /* The client speaks TLS, to us or to a proxy. */
-    bool admin; /* The request came to a port for operators. */
+    bool tls;         /* The client speaks TLS, to us or to a proxy. */
+    bool admin;       /* The request came to a port for operators. */
     bool may_be_page; /* An application has `pages`, and no route of the gateway keeps the path. */
     enum origin_word origin;
     bool polls; /* The client uses long polling. */

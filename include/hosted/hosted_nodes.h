@@ -26,8 +26,8 @@ void hosted_watch(struct hosted *h, const struct hosted_watcher *watcher);
 struct app_node_info {
     uint32_t application; /* This is its index in the configuration. */
     struct slice name;
-    struct slice endpoint;  /* This is the text of an atom, or empty. */
-    struct dist_link *link; /* It is NULL once the link has closed. */
+    struct slice endpoint;    /* This is the text of an atom, or empty. */
+    struct dist_link *link;   /* It is NULL once the link has closed. */
     bool demands_certificate; /* Its own listener refuses clients without one. */
 };
 

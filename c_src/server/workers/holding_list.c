@@ -1,12 +1,12 @@
 /* holding_list.c: lists what a worker gets from outside after its start. See holdings.h. */
 #include <stdio.h>
 
+#include "../server_state.h"
 #include "base/text.h"
 #include "config/auth_setup.h"
-#include "holdings.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
-#include "../server_state.h"
+#include "holdings.h"
 #include "worker.h"
 
 struct walk {

@@ -48,7 +48,9 @@ before(async () => {
   fs.writeFileSync(path.join(certs.dir, "refusal.txt"), "from a file\n");
 
   own = { main: await freePort(), ssl: await freePort(), device: await freePort(), strict: await freePort() };
-  const pagePorts = async () => ({ pages: await freePort(), pagesRedirect: await freePort(), pagesTls: await freePort() });
+  const pagePorts = async () => {
+    return { pages: await freePort(), pagesRedirect: await freePort(), pagesTls: await freePort() };
+  };
   Object.assign(own, await pagePorts());
   pages.writeFiles(certs.dir);
   Object.assign(run.env, { TABLE_DIR: certs.dir, PAGES_DIR: certs.dir, TABLE_PORTS: Object.values(own).join(" ") });
@@ -60,7 +62,8 @@ before(async () => {
   const secure = `tls_certificate: ${server.crt}, tls_key: ${server.key}, tls_client_ca: ${ca.crt}`;
   const gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
-listeners: [{port: ${port}, ${secure}}, {port: ${front.pages}}, {port: ${front.pagesRedirect}}, {port: ${front.pagesTls}, ${secure}}]
+listeners: [{port: ${port}, ${secure}}, {port: ${front.pages}}, {port: ${front.pagesRedirect}},
+            {port: ${front.pagesTls}, ${secure}}]
 applications:
   - {nodes: [app@127.0.0.1], endpoint: Table.Endpoint}
   - {nodes: [app@127.0.0.1], endpoint: Table.SslEndpoint}
@@ -69,9 +72,11 @@ applications:
   - {nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, port: ${front.pages}, pages: true}
   - {nodes: [app@127.0.0.1], endpoint: Pages.SecureEndpoint, port: ${front.pagesRedirect}, pages: true}
   - {nodes: [app@127.0.0.1], endpoint: Pages.SecureEndpoint, port: ${front.pagesTls}, pages: true}
+  - {nodes: [app@127.0.0.1], endpoint: Table.DeviceEndpoint, hosts: [device.test], pages: true}
 `, { wait: false });
   const count = (text) => gateway.lines.filter((line) => line.includes(text)).length;
-  await eventually(() => count("ready for clients") === 7 && count("ready for pages") === 3, "all are ready", 120000);
+  const ready = () => count("ready for clients") === 8 && count("ready for pages") === (COWBOY ? 3 : 4);
+  await eventually(ready, "all endpoints take clients", 120000);
   hosted = { main: gateway.port, device: port, ...front };
 });
 
@@ -101,3 +106,10 @@ for (const [name, row] of Object.entries(rows))
     if (NEWEST) assert.deepEqual(wanted, recorded[name], "the own endpoint answers as recorded");
     assert.deepEqual(await play(row, hosted), DIFFERENT[name] ?? wanted);
   });
+
+const NO_GATEWAY = (RECORD || COWBOY) && "it needs the gateway and Bandit";
+
+it("a client without the certificate that an endpoint demands gets no page (A-073)", { skip: NO_GATEWAY }, async () => {
+  const { status, body } = await pages.ask(hosted.main, "/", { headers: { Host: "device.test" } });
+  assert.deepEqual([status, body], [403, "This site needs a client certificate.\n"]);
+});

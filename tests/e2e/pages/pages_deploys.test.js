@@ -1,8 +1,10 @@
 // Pages while nodes start, stop and die, and while the gateway's two workers are replaced (U-009 to U-011).
 "use strict";
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
 const http = require("node:http");
 const { after, before, it } = require("node:test");
+const { Certs, distFlags } = require("../certs");
 const { eventually } = require("../harness");
 const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { ask, openStream, unique } = require("../../hosted/table/page_rows");
@@ -77,6 +79,25 @@ it("six restarts of an application lose no POST, and run none twice", async () =
   assert.deepEqual([ran.length, new Set(ran).size], [load.answers.length, load.answers.length]);
 });
 
+it("a cordoned node gets no pages, and they wait while all are", async () => {
+  await gateway.ctl("cordon", a.node);
+  for (let i = 0; i < 10; i++) assert.equal((await ask(port, "/node")).body, b.node);
+  await gateway.ctl("cordon", b.node);
+  const page = ask(port, "/node");
+  await eventually(async () => (await gateway.gauge("pages_in_flight")) === 1, "it waits");
+  await gateway.ctl("uncordon", a.node);
+  assert.equal((await page).body, a.node);
+  await gateway.ctl("uncordon", b.node);
+});
+
+it("the GETs of a node that hangs go to the other", async () => {
+  const before = readyCount(a);
+  await a.freeze();
+  const answers = await Promise.all(Array.from({ length: 12 }, () => ask(port, "/node"))).finally(() => a.thaw());
+  assert.deepEqual(new Set(answers.map((answer) => answer.body)), new Set([b.node]));
+  await eventually(() => readyCount(a) === before + 2, "both workers have the node again");
+});
+
 it("an upgrade of the workers loses no page, and ends their listeners", async () => {
   const agent = new http.Agent({ keepAlive: false });
   const statuses = new Set();
@@ -114,12 +135,17 @@ it("after SIGTERM a node finishes its POST, and no other is lost", async () => {
 });
 
 it("a stream that never ends holds up a stopping endpoint only for its shutdown_timeout", async () => {
+  const restart = async () => {
+    const before = readyCount(b);
+    await b.run("{Application.stop(:table), Application.start(:table)}");
+    await eventually(() => readyCount(b) === before + 2, "both workers have the node again");
+  };
+  await b.run(`config = Application.get_env(:table, Pages.Endpoint)
+    config = put_in(config[:http][:thousand_island_options][:shutdown_timeout], 300)
+    Application.put_env(:table, Pages.Endpoint, config)`);
+  await restart();
   const { response } = await openStream(port);
-  const ended = new Promise((resolve) => response.on("close", resolve).on("error", resolve));
-  const before = readyCount(b);
-  await b.run("{Application.stop(:table), Application.start(:table)}");
-  await ended;
-  await eventually(() => readyCount(b) === before + 2, "both workers have the node again");
+  await Promise.all([once(response, "error"), restart()]);
 });
 
 it("when a node is killed, its GET goes to the next one and its POST gets 502", async () => {
@@ -131,4 +157,17 @@ it("when a node is killed, its GET goes to the next one and its POST gets 502", 
   await waiting(a, "killed");
   await release(a, "killed");
   assert.equal((await get).body, a.node);
+});
+
+it("with pages_plain, pages reach a node whose link uses TLS (U-007)", async () => {
+  const certs = new Certs(run);
+  const ca = certs.authority();
+  const pair = certs.leaf("both", ca, { names: "DNS:127.0.0.1,IP:127.0.0.1" });
+  const node = await startNode(run, "secure", distFlags(run, "secure", pair, ca));
+  const config = `listen: {port: @PORT@}
+applications: [{nodes: [${node.node}], endpoint: Pages.Endpoint, pages: true, pages_plain: true, wait_ms: 120000}]
+`;
+  const tls = `, tls_certificate: ${pair.crt}, tls_key: ${pair.key}, tls_ca: ${ca.crt}`;
+  const second = await startGateway(run, config, { name: "second", node: tls });
+  assert.equal((await ask(second.port, "/node")).body, node.node);
 });

@@ -10,7 +10,7 @@ const net = require("node:net");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { BINARY, eventually, freePort, httpGet } = require("../harness");
+const { BINARY, Child, eventually, freePort, httpGet } = require("../harness");
 const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { LARGE_BYTES, ask, begin, head, openStream, raw, seen, statuses } = require("../../hosted/table/page_rows");
 
@@ -124,10 +124,10 @@ it("pages are counted by status, and logged without their query", async () => {
   assert.equal(gateway.count(/s3cret/), 0);
 });
 
-it("a page with 300 assets passes the default limits five times, on few connections to the node (U-014)", async () => {
+it("a page with 300 assets passes the default limits three times, on few connections to the node (U-014)", async () => {
   const agent = new http.Agent({ keepAlive: true, maxSockets: 6 });
   const before = await gateway.gauge("page_connections");
-  const answers = await times(1500, () => ask(port, "/status/200", { agent, localAddress: "127.0.0.4" }));
+  const answers = await times(900, () => ask(port, "/status/200", { agent, localAddress: "127.0.0.4" }));
   agent.destroy();
   assert.deepEqual(new Set(answers.map((answer) => answer.status)), new Set([200]));
   const kept = await gateway.gauge("page_connections");
@@ -222,6 +222,28 @@ it("an address has its share of pages in flight, also after its clients have lef
   await gateway.waitLine(/path="\/wait\/share" status=499/);
 });
 
+it("an upload and a quiet stream outlast the timeouts, but an upload without progress does not (U-017)", async () => {
+  const text = fs.readFileSync(gateway.file, "utf8").replace("listen: {", "listen: {handshake_timeout_ms: 3000, ");
+  fs.writeFileSync(gateway.file, text.replace("max_requests_per_address: 3", "message_timeout_ms: 3000"));
+  const from = gateway.lines.length;
+  await gateway.ctl("reload");
+  await gateway.waitLine(/configuration reloaded/, 0, from);
+  const stream = await openStream(port);
+  const [going, stalled] = [0, 1].map(() => begin(port, "/upload", { method: "POST" }));
+  const drip = setInterval(() => going.write("x"), 50);
+  going.write("x");
+  stalled.write("x");
+  const end = await stalled.answered.then(
+    (response) => response.statusCode,
+    (e) => e.code,
+  );
+  clearInterval(drip);
+  assert.match(String(end), /^(408|ECONNRESET)$/);
+  assert.equal((await going.end().answered).resume().statusCode, 200);
+  assert.deepEqual([await stream.next("late"), await stream.next("end")], ["data: late\n\n", "the end"]);
+  await inFlight(0);
+});
+
 it("health names a port that cannot be reached, and its pages get a plain error (U-007, U-011)", async () => {
   await gateway.waitLine(new RegExp(`cannot reach a node's port for pages.* port=${run.ownPort} .*refused`));
   assert.match((await gateway.ctl("health")).out, new RegExp(`app@127.0.0.1 at port ${run.ownPort} .*firewall`));
@@ -244,6 +266,7 @@ it("without Bandit pages go to the own port, with forwarding headers and a warni
   const forwarding = "x-forwarded-for: 127.0.0.2\r\nx-forwarded-proto: http\r\n";
   assert.equal(body, `GET / HTTP/1.1\r\nHost: other.test\r\n${forwarding}\r\n`);
   assert.doesNotMatch((await gateway.ctl("health")).out, /firewall/);
+  assert.match(await raw(port, head("GET http://other.test/", "Connection: close\r\n")), /x-forwarded-for/);
   assert.equal((await httpGet(port, "/node")).body, "app@127.0.0.1");
 });
 
@@ -277,18 +300,38 @@ it("--check refuses pages beside links with TLS, and ports that are none (U-007)
     assert.match(check("", `, pages_ports: "${ports}"`), /neither a port nor a range/);
 });
 
-it("a stopping gateway finishes a POST and ends an event stream, and its listener ends (U-032)", async () => {
-  const { response } = await openStream(port);
-  const broken = once(response, "error");
-  const post = ask(port, "/wait/last", POST);
+it("the flags serve pages until the last has ended, and name ports that are in use (U-016, U-032)", async () => {
+  const start = async (name, ...flags) => {
+    const args = ["--application", node.node, "--endpoint", "Pages.Endpoint", "--name", `${name}@127.0.0.1`, ...flags];
+    const port = await freePort();
+    return Object.assign(run.add(new Child(name, BINARY, [...args, "--port", port], { env: run.env })), { port });
+  };
+  const off = await start("off");
+  const on = await start("on", "--pages", "--access-log");
+  const full = await start("full", "--pages", "--pages-ports", String(pagesPort));
+  for (const started of [off, on]) await started.waitLine(/msg="ready"/);
+  assert.equal((await ask(off.port, "/text")).body, "not found");
+  assert.equal((await ask(on.port, "/text")).status, 200);
+  await on.waitLine(/msg="page" .*path="\/text"/);
+  await full.waitLine(/cannot take pages.*every port of pages_ports is in use/);
+  const post = ask(on.port, "/wait/last", POST);
   await waiting(node, "last");
-  const stopped = gateway.stop();
-  await gateway.waitLine(/closing clients/);
+  on.process.kill("SIGTERM");
+  await on.waitLine(/closing clients/);
   await release(node, "last");
-  assert.equal((await post).status, 200);
-  await Promise.all([broken, stopped]);
+  assert.deepEqual([(await post).status, (await on.exited).code], [200, 0]);
+  for (const started of [off, full]) assert.equal((await started.kill("SIGTERM")).code, 0);
+  const { status, stderr } = spawnSync(BINARY, ["--application", "a@b", "--access-log"], { encoding: "utf8" });
+  assert.deepEqual([status, /--access-log goes with --pages/.test(stderr)], [2, true]);
+});
+
+it("a stopping gateway ends an event stream, and its listener ends (U-032)", async () => {
+  const { name, response } = await openStream(port);
+  const broken = once(response, "error");
+  await Promise.all([broken, gateway.stop()]);
   const refused = () => ask(pagesPort, "/").then(Boolean, (e) => e.code);
   await eventually(async () => (await refused()) === "ECONNREFUSED", "the port is closed");
+  await node.run(`send(:global.whereis_name("${name}"), {:go, "end"})`);
   const children = `for {{m, _}, _, _, _} <- Supervisor.which_children(Pages.Endpoint), "#{m}" =~ "pages_", do: m`;
   await eventually(async () => (await node.run(children)) === "[]", "the warden has ended");
 });

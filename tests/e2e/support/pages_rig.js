@@ -15,12 +15,12 @@ async function startRun() {
 }
 
 const main = `Code.require_file("${ROOT}/tests/hosted/table/pages_node.exs"); TestNode.main()`;
-const startNode = (run, name) => run.beam(name, { main, ms: 120000 });
+const startNode = (run, name, flags) => run.beam(name, { main, flags, ms: 120000 });
 
-// Starts a gateway with an admin port. It does not wait for nodes.
-async function startGateway(run, config, name = "beamgate") {
+// Starts a gateway with an admin port. `node` is added to the section of that name. It does not wait for nodes.
+async function startGateway(run, config, { name = "beamgate", node = "" } = {}) {
   const [adminPort, socket] = [await freePort(), path.join(run.dir, `${name}.sock`)];
-  const common = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+  const common = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"${node}}
 admin: {port: ${adminPort}}
 control: {socket: ${socket}}
 `;

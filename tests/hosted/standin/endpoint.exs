@@ -318,10 +318,15 @@ defmodule Phoenix.Endpoint do
   def force_ssl(conn, nil), do: conn
 
   def force_ssl(conn, options) do
-    forwarded = :x_forwarded_proto in (options[:rewrite_on] || []) and get_req_header(conn, "x-forwarded-proto") == ["https"]
+    forwarded =
+      :x_forwarded_proto in (options[:rewrite_on] || []) and get_req_header(conn, "x-forwarded-proto") == ["https"]
 
     if forwarded or conn.scheme == :https do
-      put_resp_header(%{conn | scheme: :https, port: if(forwarded, do: 443, else: conn.port)}, "strict-transport-security", "max-age=31536000")
+      put_resp_header(
+        %{conn | scheme: :https, port: if(forwarded, do: 443, else: conn.port)},
+        "strict-transport-security",
+        "max-age=31536000"
+      )
     else
       target = String.trim_trailing("https://#{options[:host]}#{conn.request_path}?#{conn.query_string}", "?")
       conn |> put_resp_header("location", target) |> send_resp(301, "") |> halt()

@@ -5,7 +5,7 @@ common =
   [url: [host: "shop.test"], check_origin: false, pubsub_server: nil, secret_key_base: String.duplicate("pages", 13)] ++
     [render_errors: [view: Pages.ErrorView, accepts: ["html"]]]
 
-own = [ip: {127, 0, 0, 1}, port: 0, thousand_island_options: [num_acceptors: 1, shutdown_timeout: 3000]]
+own = [ip: {127, 0, 0, 1}, port: 0, thousand_island_options: [num_acceptors: 1, shutdown_timeout: 120_000]]
 other = [port: System.fetch_env!("PAGES_OWN_PORT")]
 Application.put_env(:table, Pages.Endpoint, [adapter: Bandit.PhoenixAdapter, server: true, http: own] ++ common)
 Application.put_env(:table, Pages.SecureEndpoint, [adapter: Phoenix.Endpoint.Cowboy2Adapter, http: other] ++ common)
