@@ -58,7 +58,7 @@ static void on_link_up(void *ctx, struct dist_link *l)
 {
     struct server *s = ctx;
     dist_dispatch_link_up(s->dispatch, l);
-    link_timeout_set(s->cluster, s->calls, s->self.name, l);
+    link_timeout_set(s->calls, s->self.name, l);
     observer_link_up(s->observer, l);
     node_registry_notify(&s->nodes, dist_link_node(l), true, l);
     gateways_link_up(s->gateways, l);

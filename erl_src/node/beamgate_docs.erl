@@ -3,7 +3,7 @@
 -requires('Elixir.Kernel').
 
 -export([encode/2]).
--import(beamgate_schema, [scope/2, budgeted/1, choices/3, schema/2, union/1, fields/1, struct_of/1]).
+-import(beamgate_docs_schema, [scope/2, budgeted/1, choices/3, schema/2, union/1, fields/1, struct_of/1]).
 
 -define(MAX_DOC_CHARACTERS, 4000).
 -define(MAX_SCHEMA_BYTES, 32000).
@@ -21,8 +21,8 @@ encode(docs, {Module, Named}) ->
         Key = <<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>,
         All#{Key => maps:merge(maps:get(Key, All, #{}), Part)}
     end,
-    Members = lists:foldl(Add, beamgate_schema:definitions(), docs(Module) ++ Typed),
-    iolist_to_binary(beamgate_plain_json:encode(Members)).
+    Members = lists:foldl(Add, beamgate_docs_schema:definitions(), docs(Module) ++ Typed),
+    iolist_to_binary(beamgate_json_plain:encode(Members)).
 
 docs(Module) ->
     [{{Name, Arity - Omitted}, #{doc => 'Elixir.String':slice('Elixir.String':trim(Text), 0, ?MAX_DOC_CHARACTERS)}}
@@ -41,7 +41,7 @@ parts(Name, Clauses, Scope, MaxBytes) ->
     Errors = budgeted(fun() -> lists:flatmap(fun failure/1, Returned(false)) end),
     Item = budgeted(fun() -> item(Name, Results, Scope) end),
     maps:filter(fun(_, Part) ->
-                    Part =/= #{} andalso Part =/= [] andalso iolist_size(beamgate_plain_json:encode(Part)) =< MaxBytes
+                    Part =/= #{} andalso Part =/= [] andalso iolist_size(beamgate_json_plain:encode(Part)) =< MaxBytes
                 end, #{result => union(Results), item => Item, errors => lists:uniq(Errors)}).
 
 returned({type, _, 'fun', [_, Type]}, Scope, MayName) -> choices(Type, Scope, MayName);
@@ -55,13 +55,13 @@ success({{type, _, tuple, [Tag, Type]}, Scope}) ->
     [schema(Type, Scope) || lists:any(MayBeOk, choices(Tag, Scope, false))];
 success({{type, _, tuple, Elements}, _}) when is_list(Elements) -> [];
 success({{type, _, Name, []}, _}) when Name =:= no_return; Name =:= none -> [];
-success({Type, Scope}) -> [beamgate_schema:leaf(Type, Scope)].
+success({Type, Scope}) -> [beamgate_docs_schema:leaf(Type, Scope)].
 
 %% The first item of a stream is what its function returns. The type FUNCTION_item describes the others.
 item(_, _, #{detail := plain}) -> #{};
 item(Function, Results, #{module := Module} = Scope) ->
     Wanted = atom_to_list(Function) ++ "_item",
-    case [Name || {_, {Name, _, []}} <- beamgate_schema:types(Module), atom_to_list(Name) =:= Wanted] of
+    case [Name || {_, {Name, _, []}} <- beamgate_docs_schema:types(Module), atom_to_list(Name) =:= Wanted] of
         [Name] -> union(Results ++ [schema({user_type, 0, Name, []}, Scope)]);
         _ -> #{}
     end.

@@ -11,6 +11,8 @@
 -type headers() :: beamgate_host:headers().
 -define(TEST, 'Elixir.Plug.Test').
 
+-include("beamgate_lock.hrl").
+
 %% WebSockAdapter accepts adapters by name. This module borrows the name that Bandit gave up in 1.4 (A-079). Beside an
 %% older Bandit it takes Plug's test adapter, or Cowboy's name where WebSockAdapter is too old for that one (A-005).
 -spec adapter() -> atom().
@@ -47,9 +49,9 @@ borrow(Name) ->
             Source = [io_lib:format("-module(~w).", [Name]), "beamgate() -> true."
                       | [Forward(Function, Arity) || {Function, Arity} <- Callbacks]],
             Forms = [element(2, erl_parse:parse_form(element(2, erl_scan:string(lists:flatten(F))))) || F <- Source],
-            {ok, Name, Code} = compile:forms(Forms, [export_all]),
-            _ = code:atomic_load([{Name, "beamgate", Code}]), % Another request may have loaded it meanwhile.
-            ok
+            Load = fun() -> code:atomic_load([{Name, "", element(3, compile:noenv_forms(Forms, [export_all]))}]) end,
+            {_, Monitor} = spawn_monitor(fun() -> lock(), erlang:module_loaded(Name) orelse Load() end),
+            receive {'DOWN', Monitor, _, _, _} -> ok end
     end,
     erlang:function_exported(Name, beamgate, 0).
 

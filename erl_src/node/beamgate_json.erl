@@ -29,9 +29,9 @@ written(Struct) ->
 
 item({key, Key}, Libraries) -> json(to_string(Key), Libraries);
 item({error, #{'__struct__' := 'Elixir.Ecto.Changeset'} = Changeset}, _) ->
-    beamgate_plain_json:encode('Elixir.Ecto.Changeset':traverse_errors(Changeset, fun message/1));
+    beamgate_json_plain:encode('Elixir.Ecto.Changeset':traverse_errors(Changeset, fun message/1));
 item({error, Exception}, _) ->
-    beamgate_plain_json:encode(case available('Elixir.Plug.Exception') of
+    beamgate_json_plain:encode(case available('Elixir.Plug.Exception') of
         true -> 'Elixir.Plug.Exception':status(Exception);
         false -> maps:get(plug_status, Exception, nil)
     end);

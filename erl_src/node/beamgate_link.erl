@@ -41,7 +41,7 @@ abort(Gateway) ->
     exit(Owner, shutdown).
 
 %% Only its stack tells such an attempt from the handshake of a gateway that comes back. These are the names of private
-%% functions, so tests/node/link_check.erl checks them on each release of OTP.
+%% functions, so tests/node/link_test.exs checks them on each release of OTP.
 -spec is_dialling(pid()) -> boolean().
 is_dialling(Owner) ->
     {backtrace, Stack} = process_info(Owner, backtrace),

@@ -2,8 +2,10 @@
 %% answer says which code to bring. Nothing here ends a process or replaces a module (A-003).
 -module(beamgate_loader).
 
--export([load/4]).
--scripts([load/4]).
+-export([load/4, list/0]).
+-scripts([load/4, list/0]).
+
+-include("beamgate_lock.hrl").
 
 %% Required has the modules without which the set is useless. The bytecode was compiled by the OTP release BuiltWith.
 %% The calling process must end afterwards, which releases the lock.
@@ -26,15 +28,6 @@ wanted(Required, BuiltWith) ->
         [Module | _] -> {error, {missing, Module}}
     end.
 
-%% The workers of all gateways take turns, so that only the first one does the work.
-lock() ->
-    try
-        register(beamgate_loader, self())
-    catch error:badarg ->
-        Monitor = monitor(process, beamgate_loader),
-        receive {'DOWN', Monitor, _, _, _} -> lock() end
-    end.
-
 install({Kind, Code}) ->
     Missing = [{Module, "", bytecode(Kind, Bytes)} || {Module, Bytes} <- Code, not erlang:module_loaded(Module)],
     %% A module that somebody has deleted has left its old code behind.
@@ -50,3 +43,11 @@ bytecode(bytecode, Bytes) -> Bytes;
 bytecode(source, Forms) ->
     {ok, _, Bytes} = compile:noenv_forms(binary_to_term(Forms), [return_errors]),
     Bytes.
+
+%% Returns the loaded modules of all gateways, also those of 0.2.0. A module stands for its helpers, whose names have
+%% more words. erl_eval would take long to look at thousands of names, so a regular expression does that.
+-spec list() -> [binary()].
+list() ->
+    Pattern = "beamgate_[a-z]+_[0-9a-f]{8}|Elixir\\.Beamgate\\.Node(?:Json|Docs)\\.V[0-9a-f]{16}",
+    Found = re:run(term_to_binary(erlang:loaded()), Pattern, [global, {capture, first, binary}]),
+    lists:usort([Name || {match, Matches} <- [Found], [Name] <- Matches, erlang:module_loaded(binary_to_atom(Name))]).

@@ -99,7 +99,8 @@ defmodule Host do
     for {source, file} <- Enum.zip(sources, files), do: File.write!(file, rename.(File.read!(source)))
 
     for file <- files, Path.extname(file) == ".erl" do
-      {:ok, module, code} = :compile.file(to_charlist(file), [:binary, :report, :warnings_as_errors])
+      options = [:binary, :report, :warnings_as_errors, i: to_charlist(Path.dirname(hd(sources)))]
+      {:ok, module, code} = :compile.file(to_charlist(file), options)
       :ok = :code.atomic_load([{module, ~c"beamgate", code}])
     end
   end

@@ -20,6 +20,7 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
         callee->since_us = rc->timers->now_us;
         list_init(&callee->calls);
         callee->code.calls = rc;
+        buf_init(&callee->code.modules, 0);
         list_init(&callee->code.waiting);
     }
     return callee;
@@ -28,6 +29,7 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
 static void callee_free(struct remote_calls *rc, struct callee *callee)
 {
     timer_disarm(rc->timers, &callee->status_timer);
+    buf_fini(&callee->code.modules);
     free(callee->user);
     free(callee);
 }

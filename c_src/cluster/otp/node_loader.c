@@ -8,11 +8,12 @@
 #include "base/log.h"
 #include "remote_call_internal.h"
 
-extern const struct node_script beamgate_loader_load;
+extern const struct node_script beamgate_loader_load, beamgate_loader_list;
 
 /* A node that has compiled in vain is spared for so long. */
 #define COMPILE_PAUSE_US (UINT64_C(60) * 1000 * 1000)
 
+enum { LIST_BYTES_MAX = 16 * 1024 };
 enum step { STEP_ASK, STEP_BYTECODE, STEP_SOURCE, STEPS };
 
 void node_code_warn(const struct dist_link *l, const char *message, struct slice reason, const char *lost)
@@ -117,9 +118,9 @@ static bool send_step(struct callee *callee, const struct dist_link *l, const st
         term_put_atom(&args, "none");
     else
         put_code(&args, m, step);
-    bool sent = buf_ok(&args) &&
-                node_script_call(callee->code.calls, dist_link_node(l), &beamgate_loader_load, buf_slice(&args),
-                                 NODE_CODE_PATIENCE_US, on_step, callee, (uint64_t)m->index * STEPS + step) != HANDLE_NONE;
+    bool sent = buf_ok(&args) && node_script_call(callee->code.calls, dist_link_node(l), &beamgate_loader_load,
+                                                  buf_slice(&args), NODE_CODE_PATIENCE_US, on_step, callee,
+                                                  (uint64_t)m->index * STEPS + step) != HANDLE_NONE;
     buf_fini(&args);
     return sent;
 }
@@ -214,4 +215,46 @@ handle_t node_load(struct remote_calls *rc, struct slice node, const struct node
     rc->uncounted++;
     list_append(&callee->code.waiting, &waiter->by_link);
     return waiter->self;
+}
+
+/* ---- what a node has ---- */
+
+void node_code_note_process(struct remote_calls *rc, handle_t link, enum node_process process)
+{
+    struct callee *callee = peer_get(&rc->callees, link);
+    if (callee)
+        callee->code.runs[process] = true;
+}
+
+handle_t node_code_ask(struct remote_calls *rc, const struct dist_link *l, uint64_t timeout_us, call_done_fn *done,
+                       void *owner)
+{
+    return node_script_call(rc, dist_link_node(l), &beamgate_loader_list, SLICE_LIT(""), timeout_us, done, owner,
+                            dist_link_handle(l));
+}
+
+void node_code_keep(struct remote_calls *rc, handle_t link, struct slice value)
+{
+    struct callee *callee = peer_get(&rc->callees, link);
+    if (!callee || !value.len || value.len > LIST_BYTES_MAX)
+        return;
+    buf_reset(&callee->code.modules);
+    buf_add_slice(&callee->code.modules, value);
+}
+
+uint32_t node_code_names(const struct remote_calls *rc, handle_t link, struct slice *names, uint32_t max)
+{
+    static const char *const processes[] = {[NODE_LINK_GUARD] = "link_guard", [NODE_PUBSUB_WATCHER] = "pubsub_watcher"};
+    const struct callee *callee = peer_get(&rc->callees, link);
+    uint32_t n = 0, count;
+    if (!callee)
+        return 0;
+    for (unsigned i = 0; i < NODE_PROCESSES && n < max; i++)
+        if (callee->code.runs[i])
+            names[n++] = slice_str(processes[i]);
+    struct term_reader r = term_reader(buf_slice(&callee->code.modules));
+    if (callee->code.modules.len && term_read_list(&r, &count) == BG_OK)
+        for (; count > 0 && n < max && term_read_binary(&r, &names[n]) == BG_OK; count--)
+            n++;
+    return n;
 }

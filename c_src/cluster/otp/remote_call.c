@@ -18,7 +18,6 @@
 #include <stdlib.h>
 
 #include "cluster/dist/dist_send.h"
-#include "cluster/otp/node_loader.h"
 
 extern const struct node_script beamgate_call_run, beamgate_call_run_and_send;
 

@@ -13,7 +13,7 @@
 #include "base/list.h"
 #include "base/slots.h"
 #include "cluster/dist/peer_table.h"
-#include "cluster/otp/remote_call.h"
+#include "cluster/otp/node_loader.h"
 
 #define DFLAG_SEQ_TRACE_LABELS (UINT64_C(1) << 20)
 #define DFLAG_SPAWN (UINT64_C(1) << 32)
@@ -76,6 +76,8 @@ struct callee_code {
     uint64_t loading;    /* It has a bit for each module with a step in flight. */
     uint64_t compile_after_us;
     bool bytecode_refused;
+    bool runs[NODE_PROCESSES];
+    struct buf modules; /* This is the last answer to node_code_ask(). */
 };
 
 /* The node at the other end of a link, as far as it is called. */

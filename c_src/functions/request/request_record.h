@@ -254,7 +254,7 @@ struct gateway {
     struct node_overrides overrides[256];
     uint32_t overrides_count;
     struct log_limit log_limit; /* of lines about requests that were refused */
-    uint32_t reports; /* So many exceptions were reported in the second that ends at reports_until_us. */
+    uint32_t reports;           /* So many exceptions were reported in the second that ends at reports_until_us. */
     uint64_t reports_until_us;
     /* Texts of the request being decoded, escapes resolved, and the text of its error. */
     struct buf service;

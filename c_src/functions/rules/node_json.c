@@ -19,8 +19,9 @@ handle_t node_json_ask(const struct call_ops *ops, struct slice node, const stru
         [NODE_JSON_PAYLOAD] = "payload", [NODE_JSON_RESULT] = "result", [NODE_JSON_DOCS] = "docs"};
     const struct node_module *m = call->kind == NODE_JSON_DOCS ? &beamgate_docs : &beamgate_json;
     enum call_outcome why;
-    struct buf *out =
-        *step == NODE_JSON_LOADING ? NULL : ops->begin(ops->ctx, node, slice_str(m->name), SLICE_LIT("encode"), 2, &why);
+    struct buf *out = *step == NODE_JSON_LOADING
+                          ? NULL
+                          : ops->begin(ops->ctx, node, slice_str(m->name), SLICE_LIT("encode"), 2, &why);
     /* A function that was undefined a moment ago cannot be called, so a refusal also leads to the loader. */
     if (!out && *step != NODE_JSON_LOADED) {
         *step = NODE_JSON_LOADING;

@@ -17,7 +17,9 @@ static void on_spawned(void *owner, uint64_t link, enum call_outcome outcome, st
 {
     const struct member_watch *w = owner;
     const struct dist_link *l = cluster_link_by_handle(w->cluster, link);
-    if (l && outcome != CALL_RETURN && value.len)
+    if (outcome == CALL_RETURN)
+        node_code_note_process(w->calls, link, NODE_PUBSUB_WATCHER);
+    else if (l && value.len)
         warn(l, value);
 }
 
@@ -27,8 +29,9 @@ static bool spawn_watcher(struct member_watch *w, const struct dist_link *l)
     buf_init(&args, 0);
     node_put_pid(w->self, &args, w->receiver);
     term_put_atom(&args, w->scope);
-    bool sent = buf_ok(&args) && node_script_spawn(w->calls, dist_link_node(l), &beamgate_members_watch, buf_slice(&args),
-                                                   NODE_CODE_PATIENCE_US, on_spawned, w, dist_link_handle(l)) != HANDLE_NONE;
+    bool sent =
+        buf_ok(&args) && node_script_spawn(w->calls, dist_link_node(l), &beamgate_members_watch, buf_slice(&args),
+                                           NODE_CODE_PATIENCE_US, on_spawned, w, dist_link_handle(l)) != HANDLE_NONE;
     buf_fini(&args);
     return sent;
 }

@@ -13,6 +13,7 @@
 
 #include "base/log.h"
 #include "base/text.h"
+#include "cluster/otp/node_loader.h"
 #include "cluster/otp/rpc_server.h"
 #include "codec/json.h"
 #include "codec/term.h"
@@ -77,6 +78,35 @@ static enum ctl_step step_table(struct ctl_job *job, struct buf *out)
         return CTL_FAILED;
     }
     return fact_table_read(s.table, job->o->facts, &job->pos, CTL_ROWS_A_STEP, put_row, &s) ? CTL_MORE : CTL_DONE;
+}
+
+static void on_node_code(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
+{
+    struct ctl_job *job = owner;
+    (void)outcome;
+    node_code_keep(job->o->facts->calls, link, value);
+    if (--job->asked > 0)
+        return;
+    job->waits = false;
+    ctl_tell(job);
+}
+
+static void end_nodes(struct ctl_job *job)
+{
+    if (job->asked > 0)
+        remote_calls_forget(job->o->facts->calls, job);
+}
+
+/* Each node is first asked for its code, which other workers and gateways load too. */
+static enum ctl_step step_nodes(struct ctl_job *job, struct buf *out)
+{
+    enum { ANSWER_US = 1000000 };
+    const struct facts *f = job->o->facts;
+    const struct dist_link *l;
+    for (uint32_t pos = 0; !job->end && f->calls && f->cluster && (l = cluster_next_link(f->cluster, &pos));)
+        job->asked += !dist_link_is_gateway(l) && node_code_ask(f->calls, l, ANSWER_US, on_node_code, job) != HANDLE_NONE;
+    job->end = end_nodes;
+    return job->asked > 0 ? CTL_WAIT : step_table(job, out);
 }
 
 /* ---- Diagnostics --------------------------------------------------------------------------------------- */
@@ -389,7 +419,9 @@ const struct ctl_command ctl_commands[] = {
      0, 0, NULL, VIEW_TREE, step_cluster, "cluster_view", false},
     {"nodes", "", "which nodes are up or down, and why",
      "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer, and FOUND BY\n"
-     "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.", 0, 0, NULL, TABLE},
+     "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.\n"
+     "Under a node stand this gateway's processes there, and the modules of all gateways.",
+     0, 0, NULL, VIEW_TABLE, step_nodes, NULL, false},
     {"links", "", "traffic on the connections to other nodes", NULL, 0, 0, NULL, TABLE},
     {"services", "", "where functions come from: services pulled and pushed", NULL, 0, 0, NULL, TABLE},
     {"failed", OF_SERVICE, "FunConfigs that were refused, and why", "The newest first. They are kept for 24 hours.", 0, 1,

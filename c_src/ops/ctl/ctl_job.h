@@ -60,6 +60,7 @@ struct ctl_job {
     handle_t run;
     struct timer timer;
     uint32_t trace;
+    uint32_t asked; /* So many nodes have yet to answer. */
     uint64_t lost;
 };
 

@@ -283,7 +283,7 @@ void ctl_print_table(const struct fact_table *from, json_t *rows, bool by_key, s
     for (json_t **row = list; *row; row++) {
         for (unsigned i = 0; i < t.count; i++)
             put_padded(&t, i, cell_text(&t, *row, t.column[i]), out);
-        if (t.below) {
+        if (t.below && json_array_size(json_object_get(*row, t.below->name)) > 0) {
             buf_puts(out, "    ");
             buf_add_slice(out, cell_text(&t, *row, t.below));
             buf_putc(out, '\n');

@@ -7,6 +7,7 @@
 #include "ops/facts/fact_tables.h"
 
 #include "cluster/discovery/seen_nodes.h"
+#include "cluster/otp/node_loader.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
 #include "functions/rules/node_selector.h"
@@ -223,6 +224,7 @@ static const struct fact_column node_columns[] = {
     {"node", FACT_ATOM, "NODE"},        {"up", FACT_FLAG, "UP"},   {"since_ms", FACT_DURATION_MS, "SINCE"},
     {"address", FACT_TEXT, "ADDRESS"},  {"opened_by", FACT_ATOM, "OPENED BY"}, {"tls", FACT_FLAG, "TLS"},
     {"calls", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "LAST ERROR"}, {"found_by", FACT_ATOM, "FOUND BY"},
+    {"code", FACT_TEXTS, ""},
 };
 
 /* N-054. They are neither up nor down, so they are in no metric. */
@@ -232,7 +234,8 @@ static bool step_unfit(struct fact_walk *w)
     const struct seen_node *n = seen_nodes_next_unfit(w->f->seen, &w->pos.then);
     if (n && !cluster_link(w->f->cluster, slice_str(n->name)))
         GIVE(w, node_columns, WORD(n->name), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD(n->address),
-             TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD("fits no pattern"), WORD(n->source));
+             TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD("fits no pattern"), WORD(n->source),
+             TEXTS(NULL, 0));
     return n != NULL;
 }
 
@@ -252,7 +255,7 @@ static bool step_missing(struct fact_walk *w)
     GIVE(w, node_columns, TEXT(m.node), NUMBER(0), NUMBER(m.down_us ? age_ms(w->f, m.down_us) : FACT_UNKNOWN),
          TEXT(SLICE_NONE), TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(0),
          WORD(m.doubts_cookie ? "closed by peer, which likely has another cookie" : m.reason),
-         TEXT(found_by(w->f, m.node)));
+         TEXT(found_by(w->f, m.node)), TEXTS(NULL, 0));
     return true;
 }
 
@@ -262,11 +265,13 @@ static bool step_nodes(struct fact_walk *w)
     const struct dist_link *l = w->pos.at || w->pos.counter ? NULL : cluster_next_link(w->f->cluster, &w->pos.id);
     if (!l)
         return step_missing(w);
+    struct slice code[64];
+    uint32_t count = w->f->calls ? node_code_names(w->f->calls, dist_link_handle(l), code, ARRAY_SIZE(code)) : 0;
     dist_link_stats(l, &s);
     GIVE(w, node_columns, TEXT(dist_link_node(l)), NUMBER(1), NUMBER(age_ms(w->f, s.up_since_us)), WORD(s.address),
          WORD(s.outgoing ? "us" : "them"), NUMBER(w->f->config && w->f->config->node.tls_certificate),
          NUMBER(w->f->calls ? remote_calls_on(w->f->calls, dist_link_handle(l)) : 0), WORD(""),
-         TEXT(found_by(w->f, dist_link_node(l))));
+         TEXT(found_by(w->f, dist_link_node(l))), TEXTS(code, count));
     return true;
 }
 

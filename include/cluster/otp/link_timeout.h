@@ -14,6 +14,6 @@
 
 /* Sets the timeout on the node's side of a link that has come up, and logs a warning if the node refuses. self is this
  * node's name. Gateways are not asked, nor are hidden nodes that have connected to us, such as remote shells. */
-void link_timeout_set(struct cluster *c, struct remote_calls *rc, const char *self, const struct dist_link *l);
+void link_timeout_set(struct remote_calls *rc, const char *self, const struct dist_link *l);
 
 #endif

@@ -28,6 +28,19 @@ handle_t node_script_call(struct remote_calls *rc, struct slice node, const stru
 handle_t node_script_spawn(struct remote_calls *rc, struct slice node, const struct node_script *script,
                            struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag);
 
+enum node_process { NODE_LINK_GUARD, NODE_PUBSUB_WATCHER, NODE_PROCESSES };
+
+/* Notes that a script runs on the link's node for as long as the link lasts. */
+void node_code_note_process(struct remote_calls *rc, handle_t link, enum node_process process);
+/* Asks the node which modules of gateways it has. done gets the link as its tag, and passes it to node_code_keep() with
+ * the value, whatever the outcome. */
+handle_t node_code_ask(struct remote_calls *rc, const struct dist_link *l, uint64_t timeout_us, call_done_fn *done,
+                       void *owner);
+void node_code_keep(struct remote_calls *rc, handle_t link, struct slice value);
+/* Fills names with this gateway's processes there and the modules of the last answer, at most max, and returns how
+ * many. They are valid until the loop turns. */
+uint32_t node_code_names(const struct remote_calls *rc, handle_t link, struct slice *names, uint32_t max);
+
 /* Logs that code does not run on the link's node, and what is lost by that. reason is a term, or empty when there was
  * no room for the call. */
 void node_code_warn(const struct dist_link *l, const char *message, struct slice reason, const char *lost);

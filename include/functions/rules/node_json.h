@@ -29,8 +29,8 @@ struct node_json_call {
     uint64_t tag;
 };
 
-/* Calls the node. *step is NODE_JSON_FIRST for the first call about these terms; the caller keeps it until the answer and
- * passes it to node_json_read(). Returns the call's handle, or HANDLE_NONE when the node cannot be called. */
+/* Calls the node. *step is NODE_JSON_FIRST for the first call about these terms; the caller keeps it until the answer
+ * and passes it to node_json_read(). Returns the call's handle, or HANDLE_NONE when the node cannot be called. */
 handle_t node_json_ask(const struct call_ops *ops, struct slice node, const struct node_json_call *call,
                        enum node_json_step *step) MUST_CHECK;
 

@@ -8,6 +8,7 @@ const { after, before, describe, it } = require("node:test");
 const { ROOT, Run, config, eventually, patience } = require("../harness");
 const { Certs, distFlags } = require("../certs");
 const { Conn } = require("../client");
+const { passesNodeTests } = require("../support/node_tests");
 
 const ROUNDS = Number(process.env.ROUNDS || 10);
 const GW = ':"beamgate@127.0.0.1"';
@@ -33,6 +34,23 @@ pubsub: {names: [MyApp.PubSub]}\n`;
 
     it(`is OTP ${release}`, async () => {
       assert.equal(await svc.run("System.otp_release()"), `"${release}"`);
+    });
+
+    it("passes the tests of the gateway's code for nodes (D-27)", () => passesNodeTests(run, elixir));
+
+    it("runs the build's bytecode, or else compiles the source (E-231)", async (t) => {
+      await svc.run(`Code.require_file("${ROOT}/tests/gen_api/standins.exs")
+        defmodule Row, do: (@derive Jason.Encoder; defstruct id: 1)
+        defmodule Rows, do: def(one, do: {:ok, struct(Row)})`);
+      const fun = 'TestPusher.fun("rows", "one", :one, [], mfa: {Rows, :one, []})';
+      await svc.run(`TestPusher.push(${GW}, TestPusher.config("rows", "1", [${fun}]), [])`);
+      const conn = await (await Conn.open(gateway)).join();
+      assert.deepEqual((await conn.call("one", {}, { service: "rows" })).push.result, { id: 1 }, gateway.log());
+      // OTP promises that bytecode loads on two later releases.
+      const built = /built_with_otp=(\d+)/.exec(gateway.log(1000))?.[1];
+      assert.ok(!built || release < built || release - built > 2, gateway.log());
+      t.diagnostic(built ? "compiled" : "bytecode");
+      await conn.close();
     });
 
     it("serves functions: sync, async, none, errors, timeouts (E-135..E-137, E-201)", async () => {

@@ -1,5 +1,5 @@
 %% Turns Elixir's types into the JSON Schema of what the gateway writes for them. The schema #{} allows any value.
--module(beamgate_schema).
+-module(beamgate_docs_schema).
 
 -export([scope/2, budgeted/1, choices/3, schema/2, leaf/2, union/1, definitions/0, types/1, fields/1, struct_of/1,
          sample/1, exports/3]).
@@ -156,7 +156,7 @@ leaf({type, _, map, Fields} = Type, #{detail := Detail} = Scope) ->
         false -> object([{Key, Kind, Value} || {type, _, Kind, [{atom, _, Key}, Value]} <- Fields],
                         [Value || {type, _, _, [Key, Value]} <- Fields, element(1, Key) =/= atom], Scope);
         {struct, Module} when Module =/= nil, Detail =/= plain ->
-            beamgate_struct_schema:schema(Module, fields(Type), Scope);
+            beamgate_docs_struct:schema(Module, fields(Type), Scope);
         {struct, _} -> #{}
     end;
 leaf({type, _, Name, _}, _) -> union([Schema || {Schema, _} <- [scalar(Name)]]);

@@ -1,5 +1,5 @@
 %% Writes maps, lists and scalars as JSON, without a library. Keys are sorted, so that all nodes give the same text.
--module(beamgate_plain_json).
+-module(beamgate_json_plain).
 
 -export([encode/1]).
 

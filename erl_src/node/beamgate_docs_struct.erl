@@ -1,19 +1,19 @@
 %% Finds the JSON Schema of a struct. Only its encoder knows what becomes of it. So the encoder is given a struct whose
 %% fields are markers, and a field has its type wherever its marker comes out. What the encoder computes has no type,
 %% and what it hides is not named.
--module(beamgate_struct_schema).
+-module(beamgate_docs_struct).
 
 -export([schema/3]).
--import(beamgate_schema, [budgeted/1, choices/3, union/1, exports/3, sample/1]).
+-import(beamgate_docs_schema, [budgeted/1, choices/3, union/1, exports/3, sample/1]).
 
 -define(MARKER, <<"beamgate_field">>).
 -define(TERM, {type, 0, term, []}).
 
--spec schema(module(), Fields :: [{atom(), beamgate_schema:type()}], beamgate_schema:scope()) -> map().
+-spec schema(module(), Fields :: [{atom(), beamgate_docs_schema:type()}], beamgate_docs_schema:scope()) -> map().
 schema(Module, Fields, #{open := Open} = Scope) ->
     Typed = [Field || {Key, Type} = Field <- Fields, Key =/= '__struct__', not is_term(Type)],
     case Typed =:= [] andalso not lists:member({Module, t, 0}, Open) of
-        true -> beamgate_schema:schema(remote(Module), Scope);
+        true -> beamgate_docs_schema:schema(remote(Module), Scope);
         false -> union([probed(Module, Typed, Scope) || exports(Module, '__struct__', 0)])
     end.
 
@@ -53,7 +53,7 @@ marked(Blank, Markers, Choices) ->
 
 %% A key is required if it is also there when every field that may be nil is nil.
 shape(#{?MARKER := Name} = Full, _, Types, Scope) when map_size(Full) =:= 1 ->
-    union([beamgate_schema:schema(Type, Scope) || {Key, Type} <- Types, atom_to_binary(Key) =:= Name]);
+    union([beamgate_docs_schema:schema(Type, Scope) || {Key, Type} <- Types, atom_to_binary(Key) =:= Name]);
 shape(Full, Sparse, Types, Scope) when map_size(Full) > 0, is_map(Sparse) ->
     Shown = lists:sort(maps:to_list(maps:remove(?MARKER, Full))),
     Properties = [{Key, shape(Value, maps:get(Key, Sparse, nil), Types, Scope#{chain := []})} || {Key, Value} <- Shown],
