@@ -96,24 +96,14 @@ static void leave_list(struct pending_join *p)
 
 /* ---- the answer ---- */
 
-/* A reply as JSON. False when the term cannot be one. */
-static bool put_response(struct slice term, struct buf *out)
-{
-    struct err e;
-    if (term_to_json(term, out, NULL, &e) == BG_OK)
-        return true;
-    log_limited(LOG_WARNING, "edge", "the reply of a join function cannot be sent", "reason=%s", log_text(slice_str(e.text)));
-    return false;
-}
-
 static bool is_map(struct slice term)
 {
     struct term_reader r = term_reader(term);
     return term_peek(&r) == TERM_MAP;
 }
 
-/* {ok, Assigns} | {ok, Reply, Assigns} | {error, Reason}. False: something else. */
-static bool read_verdict(struct slice value, struct buf *response, struct join_verdict *v)
+/* {ok, Assigns} | {ok, Reply, Assigns} | {error, Reason}. False: something else, or, with a text in *e, no JSON. */
+static bool read_verdict(struct slice value, struct buf *response, struct join_verdict *v, struct err *e)
 {
     struct term_reader r = term_reader(value);
     struct slice first, second = SLICE_NONE;
@@ -130,7 +120,7 @@ static bool read_verdict(struct slice value, struct buf *response, struct join_v
         return false;
     if (ok && arity == 2)
         buf_puts(response, "{}"); /* P-046 */
-    else if (!put_response(first, response))
+    else if (term_to_json(first, response, NULL, e) != BG_OK)
         return false;
     v->response = buf_slice(response);
     return true;
@@ -139,11 +129,16 @@ static bool read_verdict(struct slice value, struct buf *response, struct join_v
 static void judge(struct pending_join *p, enum call_outcome outcome, struct slice value, struct buf *response,
                   struct join_verdict *v)
 {
-    if (outcome == CALL_RETURN && read_verdict(value, response, v))
+    struct err e = {0};
+    if (outcome == CALL_RETURN && read_verdict(value, response, v, &e))
         return;
     metric_inc(p->joins->o.metrics, METRIC_JOIN_FAILURES);
-    log_limited(LOG_WARNING, "edge", "a join function gave no answer, refusing", "topic=%s reason=\"it %s\"",
-                log_text(topic_of(p)), remote_outcome_text(outcome));
+    if (e.text[0])
+        log_limited(LOG_WARNING, "edge", "the reply of a join function cannot be sent", "topic=%s reason=%s",
+                    log_text(topic_of(p)), log_text(slice_str(e.text)));
+    else
+        log_limited(LOG_WARNING, "edge", "a join function gave no answer, refusing", "topic=%s reason=\"it %s\"",
+                    log_text(topic_of(p)), remote_outcome_text(outcome));
     *v = (struct join_verdict){.response = crashed};
 }
 

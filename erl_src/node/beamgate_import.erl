@@ -296,7 +296,10 @@ code_needs(Configs) ->
                 {note, ["These run in the old gateway's application: ",
                         lists:join(", ", [function_name(M, F) || {M, F} <- Here]), "."]}]]
     ++ [{note, [function_name(M, F), " is on neither the gateway nor all nodes of its service. Add it to the service."]}
-        || {M, F} <- Nowhere].
+        || {M, F} <- Nowhere]
+    ++ [{note, "Hooks will run on their service's node, which has them too. If they need the gateway's processes or "
+               "settings, keep its application running, and name it in requests.code_nodes."}
+        || Here =:= [], Config <- Configs, Key <- [before_execute, after_execute], is_tuple(maps:get(Key, Config, nil))].
 
 %%% Settings
 
@@ -324,7 +327,7 @@ security(Configs, Pushed, Sockets) ->
                       M =/= nil],
     Called = [<<M/binary, ":", F/binary>> || {{Key, M}, {_, F}} <- lists:zip([none | Sockets], Sockets ++ [none]),
                                              lists:member(Key, [module, join_module, origin_module]), M =/= blank],
-    Actions = [change_detail_error, update_rate_limit_config, enable_tracing, disable_tracing],
+    Actions = [push_config, change_detail_error, update_rate_limit_config, enable_tracing, disable_tracing],
     [{mfa_allowlist, first([Rules || Rules =/= []], blank)}
      || List <- env([mfa_allowlist]), Rules <- [lists:usort(lists:map(Rule, List ++ Functions) ++ Called)]]
     ++ [{admin_actions, [text(A) || A <- Given, lists:member(A, Actions)]} || Given <- env([admin_actions])].

@@ -220,17 +220,35 @@ static bool read_response(struct slice value, struct response *resp)
     return true;
 }
 
+/* E-044: returns the JSON of an error that is a map or a list, or else an empty slice. */
+static struct slice error_as_json(const struct request *r, struct slice response, struct buf *json)
+{
+    struct slice error;
+    struct err e;
+    if (!term_map_get(response, "error", &error) || (term_kind(error) != TERM_MAP && term_kind(error) != TERM_LIST))
+        return SLICE_NONE;
+    if (term_to_json(error, json, NULL, &e) == BG_OK && buf_ok(json))
+        return buf_slice(json);
+    request_log(r, &(struct failure){.what = "the error of after_execute cannot be sent", .words = "it is no plain JSON, "
+                                     "or larger than 64 KiB"}, NULL);
+    return SLICE_NONE;
+}
+
 static void on_after_done(struct request *r, enum call_outcome outcome, struct slice value)
 {
     struct response resp;
+    struct buf json = {.limit = ERROR_DETAILS_MAX};
     if (outcome == CALL_RETURN && read_response(value, &resp)) {
         const struct failure made = {.kind = resp.can_retry ? FAILURE_UNAVAILABLE : FAILURE_INTERNAL,
                                      .what = "after_execute made an error of the result"};
         if (resp.error.ptr && r->held.data[0] == HELD_RESULT)
             log_failed(r, &made);
         resp.failure = (uint8_t)(r->held.data[0] == HELD_RESULT ? made.kind : r->held.data[0] / HELD_KINDS);
+        if (resp.error.ptr)
+            resp.error_json = error_as_json(r, value, &json);
         answer_forget(r);
         finish_response(r, &resp);
+        buf_fini(&json);
         return;
     }
     send_held(r, NULL);

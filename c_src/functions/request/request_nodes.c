@@ -99,6 +99,8 @@ bool nodes_being_replaced(struct gateway *gw, const struct fun_config *fc)
     uint32_t count;
     if (!gw->replacing(gw->replacing_ctx, fc->service))
         return false;
+    if (fc->nodes_kind == NODES_MFA && !fun_config_names_connected(fc) && !find_list(gw, fc))
+        return true;
     const struct slice *nodes = gateway_known_nodes(gw, fc, &count);
     return !any_usable(gw, nodes, count);
 }
@@ -387,6 +389,8 @@ const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_con
     l = find_list(gw, fc);
     if (!l && is_own_list(fc))
         l = own_list(gw, fc);
+    if (!l)
+        l = last_list(gw, fc);
     *count = l ? l->count : 0;
     return l ? l->name : NULL;
 }

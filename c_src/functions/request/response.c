@@ -33,7 +33,9 @@ static void put_head(struct buf *out, const struct response *resp)
         return;
     }
     buf_puts(out, "{\"error\":");
-    if (resp->error.ptr)
+    if (resp->error_json.len)
+        buf_add_slice(out, resp->error_json);
+    else if (resp->error.ptr)
         json_put_text(out, resp->error);
     else
         buf_puts(out, "null");

@@ -67,10 +67,7 @@ static void offer_done(struct pulled_service *s)
         slice_cstr(pull_node(s), s->delivered_by, sizeof(s->delivered_by));
     if (o->stored > 0)
         slice_cstr(pull_node(s), s->source, sizeof(s->source));
-    if (all_loaded(s))
-        pull_keep_version(s);
-    else
-        buf_reset(&s->version);
+    pull_keep_version(s);
     offer_store_end(s->o->store, o, changed || s->forced);
     pull_succeed(s, o->stored);
 }

@@ -201,7 +201,10 @@ static void put_api_list(const struct config_api *a, const struct config_puller_
 static void put_version(const struct config_api *a, const struct config_puller_status *status, struct buf *out)
 {
     (void)a;
-    term_put_raw(out, status->version);
+    if (status->version.len)
+        term_put_raw(out, status->version);
+    else if (status->stored_at_us)
+        term_put_atom(out, "nil");
 }
 
 /* Of the service that the call names; nil when there is none. */

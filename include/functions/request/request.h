@@ -296,8 +296,8 @@ struct stream_view {
 bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_view *v);
 uint32_t gateway_in_flight(const struct gateway *gw);
 
-/* The nodes that requests of this config may go to now, for showing them: its list, or the last answer of its {M, F, A}
- * while that holds. NULL and 0 when they are not known. Valid until the loop turns. */
+/* The nodes that requests of this config may go to now, for showing them: its list, or the last answer of its {M, F, A},
+ * however old. NULL and 0 when they are not known. Valid until the loop turns. */
 const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_config *fc, uint32_t *count);
 
 /* The two kinds of requests that run beside their channel: async and none, or stream. They share their places (E-210).

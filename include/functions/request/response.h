@@ -13,6 +13,7 @@ struct term_structs;
 /* What a Response says beside its request_id. All zero: success with result null. */
 struct response {
     struct slice error;       /* ptr NULL: success */
+    struct slice error_json;  /* A channel gets this raw JSON in place of the text, unless it is empty (E-044). */
     struct slice result_json; /* raw JSON; used when result_term is empty */
     struct slice result_term; /* an encoded term */
     struct slice nested_term; /* beside result_json, which is then a whole Response: the result in that one (E-146) */

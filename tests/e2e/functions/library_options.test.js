@@ -14,7 +14,9 @@ sockets:
     auth: [{type: remote, module: Shop, function: connect, nodes: [svc@127.0.0.1], roles_path: user_roles}]
     channels:
       - {topic: "api:*", event: api, join_module: Shop, join_function: join, join_nodes: [svc@127.0.0.1], join_roles_path: user_roles}
-services: [{service: shop, nodes: [svc@127.0.0.1], module: Shop, function: configs}]
+services:
+  - {service: shop, nodes: [svc@127.0.0.1], module: Shop, function: configs}
+  - {service: partly, nodes: [svc@127.0.0.1], module: Shop, function: partly, version_module: Shop, version_function: version}
 pull: {interval_ms: 1000}
 requests: {${requests}}
 ${more}`;
@@ -25,8 +27,13 @@ const SHARED = `defmodule Shared do
 end; :ok`;
 const SERVICE = `defmodule Shop do
   def connect(params, _info), do: {:ok, %{user_id: "u1", user_roles: List.wrap(params["role"])}}
+  def join("api:odd", _payload, _client), do: {:error, %{reason: {:no, :json}}}
   def join(_topic, payload, _client), do: {:ok, %{user_roles: List.wrap(payload["role"])}}
   def get, do: "item"
+  def here, do: [node()]
+  def version, do: "v1"
+  def partly, do: {:ok, for(module <- [Shop, Absent], do: %{hd(elem(configs(), 1)) | request_type: "#{module}", mfa: {module, :get, []}})}
+  def explain(_request, _config, response, error), do: %{response | success: false, error: error}
   def ok(_request, _config), do: :ok
   def other(_request, _config), do: false
   def raises, do: raise("card 4111")
@@ -42,6 +49,8 @@ const SERVICE = `defmodule Shop do
     all = crashes ++ [often: [mfa: {Shop, :raises, []}], logged: [before_execute: {Shop, :ok}],
       denied: [before_execute: {Shop, :other}], admin: [check_permission: {:role, ["admin"]}],
       stamped: [after_execute: {Shared, :stamp}, permission_callback: {Shared, :allow, []}],
+      explained: [after_execute: {Shop, :explain, [%{name: ["is taken"]}]}], placed: [nodes: {Shop, :here, []}],
+      unexplained: [after_execute: {Shop, :explain, [%{name: {:no, :json}}]}],
       local: [nodes: :local, mfa: {Shared, :where, []}],
       any: [nodes: {Node, :list, []}, mfa: {Shared, :where, []}, choose_node_mode: :round_robin]]
     base = %PhoenixGenApi.Structs.FunConfig{service: "shop", nodes: [node()], mfa: {Shop, :get, []}, response_type: :sync,
@@ -75,7 +84,7 @@ before(async () => {
   svc = await run.beam("svc");
   await svc.run(SHARED);
   await svc.run(SERVICE);
-  [plain, moved] = await Promise.all([run.gateway(settings(""), { name: "plain" }),
+  [plain, moved] = await Promise.all([run.gateway(settings("nodes_cache_ms: 1"), { name: "plain" }),
     run.gateway(settings("report_exceptions: true, before_hook_ok: true"), { name: "moved" })]);
 });
 after(() => run?.stop());
@@ -90,6 +99,28 @@ it("connect and join functions may call the roles user_roles", async () => {
   assert.equal(await call(moved, "admin"), "Permission denied");
   assert.equal(await call(moved, "admin", { query: "&role=admin" }), "item");
   assert.equal(await call(moved, "admin", { payload: { role: "admin" } }), "item");
+});
+
+it("an after hook's error may be a map (E-044)", async () => {
+  assert.deepEqual(await call(plain, "explained"), { name: ["is taken"] });
+  assert.equal(await call(plain, "unexplained"), "Internal Server Error");
+  await plain.waitLine(/the error of after_execute cannot be sent/);
+});
+
+it("a join function's reason that is no JSON is logged as that", async () => {
+  const conn = await Conn.open(plain);
+  conn.send(["1", "1", "api:odd", "phx_join", {}]);
+  assert.equal((await conn.recvJson())[4].response.reason, "join crashed");
+  await plain.waitLine(/the reply of a join function cannot be sent.*api:odd/);
+  assert.doesNotMatch(plain.log(1000), /something else/);
+  await conn.close();
+});
+
+it("get_all_versions has every pulled service, and call_flow the nodes that a function has named", async () => {
+  const rpc = (module, name, args) => `:rpc.call(:"${plain.node}", PhoenixGenApi.${module}, :${name}, [${args}])`;
+  assert.equal(await svc.run(rpc("ConfigPuller", "get_all_versions", "")), '%{"partly" => "v1", "shop" => nil}');
+  assert.equal(await call(plain, "placed"), "item");
+  assert.equal(await svc.run(`${rpc("Diagnostics", "call_flow", '"shop", "placed"')}.nodes`), `[:"${svc.node}"]`);
 });
 
 it("the gateway's log names the exception and its top frame, and hides the message", async () => {
