@@ -25,7 +25,8 @@ run(Flags) ->
         Document ->
             Notes = [iolist_to_binary(["- ", Note, "\n"]) || {note, Note} <- entries(Document)],
             Repeated = Notes -- lists:usort(Notes),
-            {ok, iolist_to_binary(lines(Document, [])), iolist_to_binary(lists:reverse(lists:reverse(Notes) -- Repeated))}
+            {ok, iolist_to_binary(lines(Document, [])),
+             iolist_to_binary(lists:reverse(lists:reverse(Notes) -- Repeated))}
     catch _:Reason ->
         Kind = [R || R <- if is_tuple(Reason) -> [element(1, Reason)]; true -> [Reason] end, is_atom(R)],
         {error, iolist_to_binary(["its settings cannot be read " | [quoted(R) || R <- Kind]])}
@@ -93,10 +94,12 @@ listen(Endpoint, Flags) ->
     Http = setting(Endpoint, http) ++ setting(Endpoint, https),
     Addresses = [list_to_binary(inet:ntoa(Ip)) || Options <- Http, Ip <- find([ip], Options), tuple_size(Ip) >= 4],
     Port = case [text(P) || Options <- Http, P <- find([port], Options)] of [<<"4001">> | _] -> 4002; _ -> 4001 end,
-    [{address, first(lists:reverse(flag(address, Flags)) ++ Addresses ++ [<<"0.0.0.0">> || _ <- Http], <<"127.0.0.1">>)},
+    Default = first(Addresses ++ [<<"0.0.0.0">> || _ <- Http], <<"127.0.0.1">>),
+    [{address, first(lists:reverse(flag(address, Flags)), Default)},
      {port, first(lists:reverse(flag(port, Flags)), Port)},
      {trusted_proxies, flag('trusted-proxy', Flags)}]
-    ++ [{note, "The endpoint serves HTTPS. Set listen.tls_certificate and listen.tls_key."} || _ <- setting(Endpoint, https)]
+    ++ [{note, "The endpoint serves HTTPS. Set listen.tls_certificate and listen.tls_key."}
+        || _ <- setting(Endpoint, https)]
     ++ [{note, "Behind a load balancer, set listen.trusted_proxies, or all clients share the limits of one address."}
         || flag('trusted-proxy', Flags) =:= []].
 
@@ -115,7 +118,8 @@ sockets(Flags) ->
     Taken = [Socket || {E, _, _, _, _} = Socket <- Ours, [E] =:= Endpoint],
     Unknown = [[{path, <<"/socket">>} | auth(Flags)]
                ++ [{channels, {maps, [[{topic, blank}, {in_order, true}]]}},
-                   {note, "No channel with `use PhoenixGenApi` was found. Fill in sockets[0], or name a topic with --topic."}]
+                   {note, "No channel with `use PhoenixGenApi` was found. Fill in sockets[0], or name a topic with "
+                          "--topic."}]
                || Taken =:= []],
     {Endpoint,
      [{sockets, {maps, [socket(Socket, Flags) || Socket <- Taken] ++ Unknown}}
@@ -140,7 +144,8 @@ socket({Endpoint, Path, Module, Options, Topics}, Flags) ->
     ++ [{max_frame_bytes, max(1024, min(Bytes, 1 bsl 30))} || Bytes <- WebSocket(max_frame_size)]
     ++ [{compress, true} || true <- WebSocket(compress)]
     ++ [{channels, {maps, [channel_entry(Topic, Topics) || Topic <- Topics]}}]
-    ++ [{note, ["id/1 of ", quoted(name(Module)), " is not carried over. Set the socket's `id`."]} || Id =/= nil, not HasId]
+    ++ [{note, ["id/1 of ", quoted(name(Module)), " is not carried over. Set the socket's `id`."]}
+        || Id =/= nil, not HasId]
     ++ [{note, ["The option ", quoted(Key), " of the socket ", quoted(Path), " is not carried over. See `sockets` in "
                 "docs/configuration.md."]} || Key <- Odd].
 
@@ -148,13 +153,16 @@ socket({Endpoint, Path, Module, Options, Topics}, Flags) ->
 auth(Flags) ->
     Method = fun(<<"token:", Salt/binary>>) ->
                      [{type, <<"phoenix_token">>}, {secret, {verbatim, "${SECRET_KEY_BASE}"}}, {salt, Salt},
-                      {note, "Set SECRET_KEY_BASE to the endpoint's secret_key_base. Compare max_age_s, user_id_path and "
+                      {note, "Set SECRET_KEY_BASE to the endpoint's secret_key_base. Compare max_age_s, user_id_path "
+                             "and "
                              "roles_path with your connect/3, which is not carried over."}];
                 (<<"param:", Name/binary>>) -> [{type, <<"param">>}, {param, Name}];
                 (<<"remote:", Function/binary>>) ->
                      [Module, Name] = string:split(Function, ".", trailing),
-                     Nodes = [text(N) || N <- lists:sort(nodes()), has(N, existing(Module), existing(<<":", Name/binary>>))],
-                     [{type, <<"remote">>}, {module, Module}, {function, Name}, {nodes, first([Nodes || Nodes =/= []], [old])}]
+                     Nodes = [text(N) || N <- lists:sort(nodes()),
+                                         has(N, existing(Module), existing(<<":", Name/binary>>))],
+                     [{type, <<"remote">>}, {module, Module}, {function, Name},
+                      {nodes, first([Nodes || Nodes =/= []], [old])}]
              end,
     case flag(auth, Flags) of
         [] -> [{comment, "Say who may connect, as in [{type: phoenix_token, ...}]; see docs/authentication.md."},
@@ -197,8 +205,8 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
                  E <- [{join_module, name(Module)}, {join_function, ?JOIN_FUNCTION}, {join_nodes, [old]},
                        {join_roles_path, <<"user_roles">>}]],
     [E || Served orelse Covered, E <- Entry]
-    ++ [{note, ["The channel ", Name, " does not use PhoenixGenApi, and is not carried over. Give its topics a socket of "
-                "their own, and list that in `applications`."]} || Event =:= []]
+    ++ [{note, ["The channel ", Name, " does not use PhoenixGenApi, and is not carried over. Give its topics a "
+                "socket of their own, and list that in `applications`."]} || Event =:= []]
     ++ [{note, ["join/3 of ", Name, " has rules of its own. Its topics refuse all joins until that module has ",
                 ?JOIN_FUNCTION, "/3; see docs/moving.md."]} || Served, not Plain]
     ++ [{note, [Name, " intercepts broadcasts, so `broadcasts` is off for its topics. Switch it on if every client may "
@@ -213,7 +221,8 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
 function(Prefix, {Module, Function, Args}) ->
     Key = fun(Name) -> list_to_atom(Prefix ++ Name) end,
     Secrets = [text(erlang:get_cookie()) | env([push_token])] ++ setting(endpoints(), secret_key_base),
-    Argument = fun(A) when is_integer(A), abs(A) < 1 bsl 63; is_float(A); is_boolean(A); A =:= nil -> [{verbatim, text(A)}];
+    Argument = fun(A) when is_integer(A), abs(A) < 1 bsl 63; is_float(A); is_boolean(A); A =:= nil ->
+                       [{verbatim, text(A)}];
                   (A) when is_atom(A) -> [<<":", (text(A))/binary>> || is_name(A), not lists:member(text(A), Secrets)];
                   (<<":", _/binary>> = A) -> [<<":", A/binary>>];
                   (A) when is_binary(A) -> [A || unicode:characters_to_binary(A) =:= A, not lists:member(A, Secrets),
@@ -222,10 +231,12 @@ function(Prefix, {Module, Function, Args}) ->
                end,
     Written = [Argument(A) || is_list(Args), A <- Args],
     case is_name(Module) andalso is_name(Function) andalso not lists:member([], Written) of
-        true -> [{Key("module"), name(Module)}, {Key("function"), name(Function)}, {Key("args"), lists:append(Written)}];
+        true -> [{Key("module"), name(Module)}, {Key("function"), name(Function)},
+                 {Key("args"), lists:append(Written)}];
         false -> [{Key("module"), blank},
                   {note, ["The name or an argument of ", function_name(Module, Function), " cannot stand in the file. "
-                          "Write a function that calls it, and fill in `", Prefix, "module` and `", Prefix, "function`."]}]
+                          "Write a function that calls it, and fill in `", Prefix, "module` and `", Prefix,
+                          "function`."]}]
     end.
 
 -spec function_name(module(), atom()) -> iodata().
@@ -235,21 +246,25 @@ function_name(Module, Function) -> quoted(<<(name(Module))/binary, ".", (text(Fu
 %% pulled from its ConfigDb.
 -spec services([map()], Pushed :: [term()]) -> [entry()].
 services(Configs, Pushed) ->
-    Listed = [text(S) || Services <- env([gen_api, service_configs]), Service <- Services, S <- find([service], Service)],
+    Listed = [text(S) || Services <- env([gen_api, service_configs]), Service <- Services,
+                         S <- find([service], Service)],
     Pulled = [Service || {Name, Service} <- lists:sort(maps:to_list(?PULLER:get_services())),
                          lists:member(text(Name), Listed) orelse not lists:member(Name, Pushed)],
     Offered = [{text(S), ?PULLER:get_api_list(S)} || #{service := S} <- Pulled]
-        ++ [{text(S), [T || #{request_type := T} <- map_get(fun_configs, ?RECEIVER:get_pushed_config(S))]} || S <- Pushed],
+        ++ [{text(S), [T || #{request_type := T} <- map_get(fun_configs, ?RECEIVER:get_pushed_config(S))]}
+            || S <- Pushed],
     Own = lists:usort([text(S) || #{service := S} <- Configs]) -- [S || {S, _} <- Offered],
     Added = lists:usort([{text(S), Type} || #{service := S, request_type := Type} <- Configs])
         -- [{S, Type} || {S, Types} <- Offered, is_list(Types), Type <- Types],
     Seeds = [text(N) || #{nodes := {_, _, _} = Nodes} <- Pulled, N <- resolve(Nodes), N =/= node()],
     [{discovery, {map, [{nodes, lists:usort(Seeds)}]}},
      {services, {maps, lists:map(fun service/1, Pulled)
-                       ++ [[{service, S}, {comment, "The old gateway registers these functions itself."}, {nodes, [old]},
+                       ++ [[{service, S}, {comment, "The old gateway registers these functions itself."},
+                            {nodes, [old]},
                             {module, name(?DB)}, {function, <<"get_all_functions">>}] || S <- Own]}}
      | [{note, ["The gateway has ", quoted(Type), " of the service ", quoted(S), ", which that service does not offer. "
-                "If you need it, add it to the service's supporter."]} || {S, Type} <- Added, not lists:member(S, Own)]].
+                "If you need it, add it to the service's supporter."]}
+        || {S, Type} <- Added, not lists:member(S, Own)]].
 
 -spec service(map()) -> [entry()].
 service(#{service := Name, nodes := Nodes, module := Module, function := Function, args := Args} = Service) ->
@@ -299,7 +314,8 @@ code_needs(Configs) ->
         || {M, F} <- Nowhere]
     ++ [{note, "Hooks will run on their service's node, which has them too. If they need the gateway's processes or "
                "settings, keep its application running, and name it in requests.code_nodes."}
-        || Here =:= [], Config <- Configs, Key <- [before_execute, after_execute], is_tuple(maps:get(Key, Config, nil))].
+        || Here =:= [], Config <- Configs, Key <- [before_execute, after_execute],
+           is_tuple(maps:get(Key, Config, nil))].
 
 %%% Settings
 
@@ -322,9 +338,10 @@ push(Pushed, Flags) ->
 security(Configs, Pushed, Sockets) ->
     Rule = fun({M, F}) -> <<(name(M))/binary, ":", (text(F))/binary>>; (M) -> name(M) end,
     Functions = [{M, F} || {M, F, _} <- helpers(Configs ++ maps:values(?PULLER:get_services()))]
-        ++ [{M, F} || #{module := Module, function := Function} = Push <- [?RECEIVER:get_pushed_config(S) || S <- Pushed],
-                      {M, F} <- [{Module, Function}, {maps:get(version_module, Push, nil), maps:get(version_function, Push, nil)}],
-                      M =/= nil],
+        ++ [{M, maps:get(Function, Push)}
+            || Service <- Pushed, Push <- [?RECEIVER:get_pushed_config(Service)],
+               {Module, Function} <- [{module, function}, {version_module, version_function}],
+               M <- find([Module], Push)],
     Called = [<<M/binary, ":", F/binary>> || {{Key, M}, {_, F}} <- lists:zip([none | Sockets], Sockets ++ [none]),
                                              lists:member(Key, [module, join_module, origin_module]), M =/= blank],
     Actions = [push_config, change_detail_error, update_rate_limit_config, enable_tracing, disable_tracing],
@@ -344,7 +361,8 @@ limit(#{key := Key} = Limit) when Key =:= user_id; Key =:= device_id; Key =:= ip
     ++ [{key, if is_binary(Key) -> <<"args.", Key/binary>>; true -> text(Key) end},
         {max_requests, map_get(max_requests, Limit)}, {window_ms, map_get(window_ms, Limit)}]
     ++ [E || Key =:= ip_address,
-             E <- [{dry_run, true}, {note, "The library does not enforce limits by ip_address. To do so, remove `dry_run`."}]];
+             E <- [{dry_run, true},
+                   {note, "The library does not enforce limits by ip_address. To do so, remove `dry_run`."}]];
 limit(#{key := Key}) ->
     [{note, ["The rate limit by ", quoted(Key), " has no effect in the library, and is left out."]}].
 

@@ -65,7 +65,8 @@ walk([I | Next], #{read := Read} = State, Code) ->
             walk(Next, State#{width => hd([Size || {integer, Size} <- Operands] ++ [0])}, Code) ++ At(Else, State);
         {test, bs_get_integer2, Else, _, Operands, _} ->
             walk(Next, State#{width => hd([Size || {integer, Size} <- Operands] ++ [0])}, Code) ++ At(Else, State);
-        {test, _, Else, _} -> [Read || Read =/= <<>>] ++ [H || Read =:= <<>>, H <- walk(Next, State, Code)] ++ At(Else, State);
+        {test, _, Else, _} when Read =:= <<>> -> walk(Next, State, Code) ++ At(Else, State);
+        {test, _, Else, _} -> [Read | At(Else, State)];
         _ ->
             case lists:member(operation(I), [label, line, bs_start_match3, bs_start_match4, bs_get_tail]) of
                 true -> walk(Next, State, Code);
@@ -92,7 +93,8 @@ join_is_plain(Code) ->
 channel(Module) ->
     Code = bytecode(Module),
     [In, Info, Join] = [maps:get(Function, Code, []) || Function <- [{handle_in, 3}, {handle_info, 2}, {join, 3}]],
-    Executes = [I || Is <- maps:values(Code), {_, _, {extfunc, 'Elixir.PhoenixGenApi.Executor', _, _}} = I <- Is] =/= [],
+    Executes = [I || Is <- maps:values(Code),
+                     {_, _, {extfunc, 'Elixir.PhoenixGenApi.Executor', _, _}} = I <- Is] =/= [],
     Events = heads(In),
     Event = lists:sublist([E || Executes, E <- Events, lists:member(E, strings(Info))], 1),
     #{module => Module, event => Event, own_events => Events -- Event, topics => heads(Join),

@@ -7,16 +7,19 @@ const { after, before, it } = require("node:test");
 const { Run, eventually } = require("../harness");
 const { Conn } = require("../client");
 
-const settings = (requests, more = "") => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+const settings = (requests, more = "") => `
+node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 sockets:
   - path: /socket
     auth: [{type: remote, module: Shop, function: connect, nodes: [svc@127.0.0.1], roles_path: user_roles}]
     channels:
-      - {topic: "api:*", event: api, join_module: Shop, join_function: join, join_nodes: [svc@127.0.0.1], join_roles_path: user_roles}
+      - {topic: "api:*", event: api, join_module: Shop, join_function: join, join_nodes: [svc@127.0.0.1],
+         join_roles_path: user_roles}
 services:
   - {service: shop, nodes: [svc@127.0.0.1], module: Shop, function: configs}
-  - {service: partly, nodes: [svc@127.0.0.1], module: Shop, function: partly, version_module: Shop, version_function: version}
+  - {service: partly, nodes: [svc@127.0.0.1], module: Shop, function: partly,
+     version_module: Shop, version_function: version}
 pull: {interval_ms: 1000}
 requests: {${requests}}
 ${more}`;
@@ -32,7 +35,8 @@ const SERVICE = `defmodule Shop do
   def get, do: "item"
   def here, do: [node()]
   def version, do: "v1"
-  def partly, do: {:ok, for(module <- [Shop, Absent], do: %{hd(elem(configs(), 1)) | request_type: "#{module}", mfa: {module, :get, []}})}
+  def partly, do: {:ok, for(module <- [Shop, Absent], do: of(module, hd(elem(configs(), 1))))}
+  def of(module, config), do: %{config | request_type: "#{module}", mfa: {module, :get, []}}
   def explain(_request, _config, response, error), do: %{response | success: false, error: error}
   def ok(_request, _config), do: :ok
   def other(_request, _config), do: false
@@ -53,7 +57,8 @@ const SERVICE = `defmodule Shop do
       unexplained: [after_execute: {Shop, :explain, [%{name: {:no, :json}}]}],
       local: [nodes: :local, mfa: {Shared, :where, []}],
       any: [nodes: {Node, :list, []}, mfa: {Shared, :where, []}, choose_node_mode: :round_robin]]
-    base = %PhoenixGenApi.Structs.FunConfig{service: "shop", nodes: [node()], mfa: {Shop, :get, []}, response_type: :sync,
+    base = %PhoenixGenApi.Structs.FunConfig{service: "shop", nodes: [node()], mfa: {Shop, :get, []},
+      response_type: :sync,
       timeout: 30_000, choose_node_mode: :random}
     {:ok, for({name, fields} <- all, do: struct!(base, [request_type: "#{name}"] ++ fields))}
   end
@@ -160,12 +165,15 @@ it("a function that always raises is reported at a bounded rate, and hides no ot
 it("a reload gives workers code nodes by pattern, where hooks run; callbacks stay with the service", async () => {
   const code = await run.beam("code1");
   await code.run(SHARED);
-  const gateway = await run.gateway(settings("nodes_cache_ms: 1", "workers: 2\ndiscovery: {nodes: [code1@127.0.0.1]}"), { name: "two" });
+  const text = settings("nodes_cache_ms: 1", "workers: 2\ndiscovery: {nodes: [code1@127.0.0.1]}");
+  const gateway = await run.gateway(text, { name: "two" });
   assert.equal(await call(gateway, "stamped"), svc.node);
   assert.match(await call(gateway, "local"), /^unsupported function/);
-  fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("requests: {", 'requests: {code_nodes: ["code*@*"], '));
+  fs.writeFileSync(gateway.file,
+    fs.readFileSync(gateway.file, "utf8").replace("requests: {", 'requests: {code_nodes: ["code*@*"], '));
   gateway.process.kill("SIGHUP");
   for (const worker of [1, 2]) await gateway.waitLine(new RegExp(`configuration reloaded.* worker=${worker}$`));
   await eventually(async () => (await call(gateway, "local")) === code.node, "the local function is pulled");
-  for (let i = 0; i < 6; i++) assert.deepEqual([await call(gateway, "stamped"), await call(gateway, "any")], [code.node, svc.node]);
+  for (let i = 0; i < 6; i++)
+    assert.deepEqual([await call(gateway, "stamped"), await call(gateway, "any")], [code.node, svc.node]);
 });

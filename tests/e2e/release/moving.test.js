@@ -123,7 +123,8 @@ before(async () => {
   fs.mkdirSync(path.join(run.dir, "bin"));
   fs.mkdirSync(path.join(run.dir, "old"));
   fs.symlinkSync(BINARY, path.join(run.dir, "bin", "beamgate"));
-  env = { ...run.env, PATH: `${run.dir}/bin:${run.env.PATH}`, RELEASE_COOKIE: run.cookie, BEAMGATE_PUSH_TOKEN: PUSH_TOKEN };
+  env = { ...run.env, PATH: `${run.dir}/bin:${run.env.PATH}`, RELEASE_COOKIE: run.cookie,
+    BEAMGATE_PUSH_TOKEN: PUSH_TOKEN };
   const source = fs.readFileSync(path.join(ROOT, "tests/e2e/support/old_gateway.exs"), "utf8")
     .replace("# GATEWAY_JOIN", block("moving.md", "elixir"));
   // The files are stripped, as in a release. They are compiled on a node that then forgets them.
@@ -145,37 +146,45 @@ it("the page has at most 1,000 words", () => {
 });
 
 it("the import prints a file that passes the check, shows no secret and changes nothing", async () => {
-  const STATE = `{Application.get_all_env(:phoenix_gen_api), Enum.sort(:ets.tab2list(PhoenixGenApi.ConfigDb)), Node.list(),
+  const STATE = `{Application.get_all_env(:phoenix_gen_api), Enum.sort(:ets.tab2list(PhoenixGenApi.ConfigDb)),
+    Node.list(),
     (for {module, _} <- :code.all_loaded(), to_string(module) =~ "beamgate", do: module)}`;
   const state = await old.run(STATE);
   const result = await shell(command("--import"));
   assert.deepEqual([result.code, result.stdout], [0, "beamgate.yml: good\n"], result.stderr);
   file = fs.readFileSync(path.join(run.dir, "beamgate.yml"), "utf8");
   notes = result.stderr;
-  for (const secret of [SECRET, PUSH_TOKEN, run.cookie, "hidden-value", "\u001b"]) assert.ok(!(file + notes).includes(secret), secret);
+  for (const secret of [SECRET, PUSH_TOKEN, run.cookie, "hidden-value", "\u001b"])
+    assert.ok(!(file + notes).includes(secret), secret);
   assert.equal(await old.run(STATE), state);
   await eventually(async () => (await old.run("Node.list(:hidden)")) === "[]", "the import has left");
 });
 
 it("it finds topics, events and the channels' options in stripped bytecode", () => {
   const channels = file.split("    channels:\n")[1].split(/^\w/m)[0].split("      - ").slice(1);
-  const brief = channels.map((text) => text.replace(/ +(in_order|join_(function|nodes|roles_path)): .*\n/g, "").trim().split(/\n +/));
+  const brief = channels.map((text) =>
+    text.replace(/ +(in_order|join_(function|nodes|roles_path)): .*\n/g, "").trim().split(/\n +/));
   assert.deepEqual(brief, [
     ['topic: "user:*"', "event: phoenix_gen_api", "broadcasts: true", "join_module: Old.UserChannel"],
     ['topic: "public:secret*"', "broadcasts: true", "join_module: Old.RoomChannel"],
-    ['topic: "public:*"', 'event: "it\'s \\"$${HOME}\\""', "broadcasts: false", "override_user_id: false", "require_verified_user_id: false"],
+    ['topic: "public:*"', 'event: "it\'s \\"$${HOME}\\""', "broadcasts: false", "override_user_id: false",
+      "require_verified_user_id: false"],
     ['topic: "api:shop:*"', "event: api", "broadcasts: true"],
     ['topic: "api:lobby"', "event: api", "broadcasts: true"],
   ]);
 });
 
 it("it carries the settings over, and lists what it cannot", () => {
-  for (const line of ['id: "users_socket:{user_id}"', "long_poll: false", "timeout_ms: 45000", "names: [Shop.PubSub]", "port: 4001",
-    "version_function: version", "admin_actions: [push_config, enable_tracing]", "max_payload_bytes: 500000", "connect_services: true",
+  for (const line of ['id: "users_socket:{user_id}"', "long_poll: false", "timeout_ms: 45000", "names: [Shop.PubSub]",
+    "port: 4001",
+    "version_function: version", "admin_actions: [push_config, enable_tracing]", "max_payload_bytes: 500000",
+      "connect_services: true",
     "fallback_on_exit: true", "retry_on_error: true", "report_exceptions: true"])
     assert.ok(file.includes(` ${line}\n`), line);
-  for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not use/, /event "message:new"/, /"Old.PublicChannel" intercepts/,
-    /join\/3 of "Old.UserChannel"/, /setting "unheard_of"/, /limits by ip_address/, /services push: "users"/, /"Old.Code.mask"/])
+  for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not use/, /event "message:new"/,
+    /"Old.PublicChannel" intercepts/,
+    /join\/3 of "Old.UserChannel"/, /setting "unheard_of"/, /limits by ip_address/, /services push: "users"/,
+      /"Old.Code.mask"/])
     assert.match(notes, note);
 });
 
@@ -189,7 +198,8 @@ it("an argument that the file cannot hold, or that is a secret, is left to the u
   for (const argument of ["%{a: 1}", `"${PUSH_TOKEN}"`, `"${SECRET}"`, ':"an atom"']) {
     await old.run(`Application.put_env(:phoenix_gen_api, :gen_api, service_configs:
       [%{service: "s", nodes: ["a@127.0.0.1"], module: A, function: :b, args: [${argument}]}])`);
-    const result = await shell("beamgate --import gateway@127.0.0.1 --auth param:id > odd.yml; cat odd.yml; beamgate --check odd.yml");
+    const result = await shell(`beamgate --import gateway@127.0.0.1 --auth param:id > odd.yml
+      cat odd.yml; beamgate --check odd.yml`);
     assert.equal(result.code, 78);
     assert.match(result.stderr, /an argument of "A.b" cannot stand in the file/);
     assert.ok(![PUSH_TOKEN, SECRET].some((secret) => (result.stdout + result.stderr).includes(secret)));
@@ -257,7 +267,8 @@ it("after the switch beamgate has the old name, keeps the pushes and takes new o
 
 it("while the code node is down, its before hook refuses", async () => {
   await code.kill();
-  await eventually(async () => /^hook rejected/.test((await answers("ada", [["shop", "hooked"]]))[0]), "the hook refuses");
+  await eventually(async () => /^hook rejected/.test((await answers("ada", [["shop", "hooked"]]))[0]),
+    "the hook refuses");
 });
 
 it("going back frees the name for the old gateway", async () => {

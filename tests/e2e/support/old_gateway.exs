@@ -27,7 +27,9 @@ defmodule PhoenixGenApi.ConfigReceiver do
     {:ok, :accepted}
   end
 
-  def get_all_pushed_services, do: Map.new(Agent.get(__MODULE__, & &1), fn {name, push} -> {name, push.config_version} end)
+  def get_all_pushed_services,
+    do: Map.new(Agent.get(__MODULE__, & &1), fn {name, push} -> {name, push.config_version} end)
+
   def get_pushed_config(service), do: Agent.get(__MODULE__, & &1[service])
 end
 
@@ -77,7 +79,10 @@ end
 
 defmodule Old.UserChannel do
   use Old.Channel
-  def join("user:" <> id, _payload, socket), do: if(id == socket.assigns.user_id, do: {:ok, socket}, else: {:error, %{}})
+
+  def join("user:" <> id, _payload, socket),
+    do: if(id == socket.assigns.user_id, do: {:ok, socket}, else: {:error, %{}})
+
   # GATEWAY_JOIN
 end
 
@@ -104,8 +109,13 @@ defmodule Old.Endpoint do
   def __sockets__, do: [{"/socket", Old.Socket, websocket: [timeout: 45_000]}, {"/live", Old.LiveSocket, []}]
 
   def config(key) do
-    %{url: [host: "shop.example"], http: [ip: {127, 0, 0, 1}, port: 4000], check_origin: true, pubsub_server: Shop.PubSub,
-      secret_key_base: System.get_env("SECRET_KEY_BASE")}[key]
+    %{
+      url: [host: "shop.example"],
+      http: [ip: {127, 0, 0, 1}, port: 4000],
+      check_origin: true,
+      pubsub_server: Shop.PubSub,
+      secret_key_base: System.get_env("SECRET_KEY_BASE")
+    }[key]
   end
 end
 
@@ -132,7 +142,14 @@ defmodule Old do
     {:ok, _} = Agent.start(fn -> %{} end, name: PhoenixGenApi.ConfigReceiver)
     {:ok, _} = Agent.start(fn -> nil end, name: Code.ensure_loaded!(Old.Endpoint))
 
-    PhoenixGenApi.ConfigDb.add(%PhoenixGenApi.Structs.FunConfig{service: :status, request_type: "where", nodes: :local,
-      mfa: {Old.Code, :where, []}, response_type: :sync, timeout: 30_000, choose_node_mode: :random})
+    PhoenixGenApi.ConfigDb.add(%PhoenixGenApi.Structs.FunConfig{
+      service: :status,
+      request_type: "where",
+      nodes: :local,
+      mfa: {Old.Code, :where, []},
+      response_type: :sync,
+      timeout: 30_000,
+      choose_node_mode: :random
+    })
   end
 end
