@@ -11,7 +11,10 @@
 
 #include "http_internal.h"
 
-enum { HTTP2_STREAMS_MAX = 100, HTTP2_BATCH = 64 * 1024 };
+enum {
+    HTTP2_STREAMS_MAX = 100,
+    HTTP2_BATCH = 5 * TLS_RECORD_MAX /* One write takes a whole read from a node, with the heads of its frames. */
+};
 
 struct nghttp2_session;
 struct nghttp2_session_callbacks;
