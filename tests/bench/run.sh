@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare and edge measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers micro http gen_api phoenix
+#                start broadcast tls crowds edge large workers micro http gen_api phoenix pages
 #   PEER=program  with ONLY=peer: another server to compare with (docs/performance.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -26,7 +26,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http gen_api phoenix}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http gen_api phoenix pages}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -537,4 +537,11 @@ if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     phoenix_case || die "case phoenix failed"
 elif wants phoenix; then
     echo "phoenix: not measured, since \`make phoenix\` has not built the application"
+fi
+if wants pages && [ -d "$MIX_BUILD_PATH" ] && command -v h2load >/dev/null &&
+    node -e 'process.exit(+!require(process.argv[1]).server("nginx"))' "$here/../e2e/support/servers"; then
+    echo
+    (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/pages.js") || die "case pages failed"
+elif wants pages; then
+    echo "pages: not measured; it needs \`make phoenix\`, nginx, and h2load (nghttp2-client)"
 fi

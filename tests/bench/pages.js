@@ -1,0 +1,323 @@
+// `make bench ONLY=pages` measures the pages of a real Phoenix application behind beamgate, behind nginx and, if it is
+// installed, behind Caddy. `make phoenix` builds the application, and h2load makes the load. ROUNDS=5 sets the rounds,
+// BROWSERS=10000 the open pages, as far as descriptors allow, and PART=page runs only the parts that match.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile, spawn } = require("node:child_process");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const http = require("node:http");
+const os = require("node:os");
+const path = require("node:path");
+const tls = require("node:tls");
+const { promisify } = require("node:util");
+const { WebSocket } = require("ws");
+const { Certs } = require("../e2e/certs");
+const { Conn } = require("../e2e/client");
+const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../e2e/harness");
+const { server, startNginx, startServer } = require("../e2e/support/servers");
+
+const ROUNDS = Number(process.env.ROUNDS || 5);
+const FILES = Number(/open files\s+(\d+)/.exec(fs.readFileSync("/proc/self/limits", "utf8"))[1]);
+const BROWSERS = Math.min(Number(process.env.BROWSERS || 10000), Math.floor((FILES - 500) / 3)); // nginx takes three.
+const PART = new RegExp(process.env.PART || "");
+const SHARE = process.env.QUICK ? 0.1 : 1; // of the requests of a round
+const QUIET = "+sbwt none +sbwtdcpu none +sbwtdio none"; // Busy waiting would count as work.
+const PAGE = "/about?as=ann";
+const FILE_MB = 20;
+const HIBERNATED_MS = 17000; // A LiveView hibernates after 15 s.
+const OTHERS = ["nginx", "caddy"].filter(server);
+
+const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
+const verdict = (value, budget) => `${value.toFixed(2)} (budget ${budget}${value > budget ? ": MISSED" : ""})`;
+const proc = (child, file) => fs.readFileSync(`/proc/${child.process.pid}/${file}`, "utf8");
+const resident = (child) => 1024 * Number(/VmRSS:\s+(\d+)/.exec(proc(child, "status"))[1]);
+
+function cpuUs(child) {
+  const threads = fs.readdirSync(`/proc/${child.process.pid}/task`);
+  return threads.reduce((sum, id) => sum + parseInt(proc(child, `task/${id}/schedstat`)) / 1000, 0);
+}
+
+// ---- the application and its fronts ----
+
+// Each front has a plain port, and one with TLS and HTTP/2. None buffers a body or writes an access log.
+const FRONTS = {
+  beamgate: ({ run, pair }, port, secure) =>
+    run.gateway(
+      `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+listen: {port: ${port}}
+listeners: [{port: ${secure}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]
+applications: [{nodes: [app@127.0.0.1], pages: true}]
+limits: {connects_per_s_per_address: 1000000, max_connections_per_address: 100000, max_connections_per_user: 100000}
+`,
+      { wait: false, name: `beamgate${port}` },
+    ),
+  nginx: ({ run, pair, own }, port, secure) =>
+    startNginx(
+      run,
+      `events { worker_connections ${Math.min(FILES, 4 * BROWSERS + 3000)}; }
+http { upstream app { server 127.0.0.1:${own.port}; keepalive 64; keepalive_requests 1000000; }
+  map $http_upgrade $connection_upgrade { default upgrade; "" ""; }
+  server { listen 127.0.0.1:${port}; listen 127.0.0.1:${secure} ssl http2; ssl_protocols TLSv1.3;
+    ssl_certificate ${pair.crt}; ssl_certificate_key ${pair.key}; keepalive_requests 1000000; client_max_body_size 0;
+    proxy_http_version 1.1; proxy_set_header Host $host; proxy_set_header X-Forwarded-For $remote_addr;
+    proxy_set_header X-Forwarded-Proto $scheme; proxy_set_header Upgrade $http_upgrade;
+    proxy_set_header Connection $connection_upgrade; proxy_buffering off; proxy_request_buffering off;
+    proxy_read_timeout 600s;
+    location /live { proxy_pass http://app; }
+    location / { proxy_pass http://app; proxy_buffer_size 64k; proxy_buffers 4 64k; client_body_buffer_size 64k; } } }`,
+    ),
+  caddy({ run, pair, own }, port, secure) {
+    const file = path.join(run.dir, "Caddyfile");
+    const common = `bind 127.0.0.1\nreverse_proxy 127.0.0.1:${own.port} {\ntransport http {\ncompression off\n}\n}`;
+    const global = `admin off\npersist_config off\nauto_https off\nstorage file_system ${run.dir}/caddy`;
+    fs.writeFileSync(
+      file,
+      `{\n${global}\nservers {\nprotocols h1 h2\n}\n}\nhttp://:${port} {\n${common}\n}
+https://:${secure} {\ntls ${pair.crt} ${pair.key}\n${common}\n}\n`,
+    );
+    return startServer(run, "caddy", ["run", "--adapter", "caddyfile", "--config", file]);
+  },
+};
+
+const serves = (port) =>
+  eventually(async () => (await httpGet(port, PAGE).catch(() => ({}))).status === 200, `a page on port ${port}`);
+
+async function startFront(world, name) {
+  const [port, secure] = [await freePort(), await freePort()];
+  const child = await FRONTS[name](world, port, secure);
+  await serves(port);
+  return { name, child, port, secure };
+}
+
+// Runs the work with a fresh node and fresh fronts.
+async function withWorld(names, work) {
+  const run = await Run.start();
+  try {
+    const certs = new Certs(run);
+    const [ca, port, file] = [certs.authority(), await freePort(), path.join(run.dir, "large")];
+    fs.writeFileSync(file, Buffer.alloc(FILE_MB * 1e6, "x"));
+    const env = { ...run.env, PORT: `${port}`, CHECK_ORIGIN: "false", LOG_LEVEL: "warning", LARGE_FILE: file };
+    const node = ["--name", "app@127.0.0.1", "--erl", `-start_epmd false +Q 200000 ${QUIET}`];
+    const mix = ["-S", "mix", "run", "--no-deps-check", "--no-compile", "--no-halt"];
+    const cwd = path.join(ROOT, "tests/hosted/phoenix_app");
+    const app = run.add(new Child("app", "elixir", [...node, ...mix], { env, cwd }));
+    const other = await run.beam("other", { flags: QUIET });
+    const call = (mfa) => other.run(`:erpc.call(:"app@127.0.0.1", ${mfa})`, 60000);
+    const world = { run, app, call, file, ca: ca.pem, pair: certs.leaf("live", ca), own: { port }, fronts: [] };
+    await serves(port);
+    for (const name of names) world.fronts.push(await startFront(world, name));
+    return await work(world);
+  } finally {
+    await run.stop();
+  }
+}
+
+// ---- CPU ----
+
+const PAGES = { target: PAGE, requests: 1500, clients: 10, units: 1, budgets: { nginx: 1.2, caddy: 0.3 } };
+const BYTES = { target: "/large", requests: 10, clients: 1, units: FILE_MB, budgets: { nginx: 1.4, caddy: 1.15 } };
+const CASES = [
+  { what: "a page", ...PAGES, withNode: true },
+  { what: "a page, TLS", ...PAGES, secure: true },
+  { what: "a page, HTTP/2", ...PAGES, secure: true, http2: true },
+  { what: "a downloaded MB", ...BYTES },
+  { what: "a downloaded MB, HTTP/2", ...BYTES, secure: true, http2: true },
+  { what: "an uploaded MB", ...BYTES, uploads: true },
+  { what: "an uploaded MB, HTTP/2", ...BYTES, uploads: true, secure: true, http2: true },
+];
+
+// Returns the microseconds that the front and the node take for each unit.
+async function cost(world, to, { target, requests, clients, units, secure, http2, uploads }, share = SHARE) {
+  const count = Math.max(clients, Math.round(requests * share));
+  const url = secure ? `https://127.0.0.1:${to.secure}${target}` : `http://127.0.0.1:${to.port}${target}`;
+  const options = [...(http2 ? [] : ["--h1"]), ...(uploads ? ["-d", world.file] : [])];
+  const used = () => [to.child ? cpuUs(to.child) : 0, cpuUs(world.app)];
+  const before = used();
+  const { stdout } = await promisify(execFile)("h2load", ["-n", `${count}`, "-c", `${clients}`, ...options, url]);
+  const [front, node] = used().map((us, i) => (us - before[i]) / count / units);
+  assert.match(stdout, new RegExp(`status codes: ${count} 2xx`), `${to.name} ${url}`);
+  assert.match(stdout, http2 ? /protocol: h2/ : /protocol: http\/1.1/);
+  return { front, node };
+}
+
+async function cpu(world) {
+  for (const each of CASES.filter(({ what }) => PART.test(what))) {
+    const targets = [...world.fronts, ...(each.withNode ? [{ name: "own", ...world.own }] : [])];
+    const rounds = [];
+    for (const to of targets) await cost(world, to, each, SHARE / 10);
+    while (rounds.length < ROUNDS) {
+      rounds.push({});
+      for (const to of targets) rounds.at(-1)[to.name] = await cost(world, to, each);
+    }
+    const of = (pick) => median(rounds.map(pick));
+    const times = world.fronts.map(({ name }) => `${name} ${of((r) => r[name].front).toFixed(0)} us`);
+    const ratio = (name) => of((r) => r.beamgate.front / r[name].front);
+    console.log(`  ${each.what}: ${times.join(", ")}`);
+    console.log(`    ${OTHERS.map((name) => `to ${name} ${verdict(ratio(name), each.budgets[name])}`).join(", ")}`);
+    const onNode = each.withNode && of((r) => r.beamgate.node / r.own.node);
+    if (onNode) console.log(`    on the node, to its own port ${verdict(onNode, 1.2)}`);
+  }
+}
+
+// ---- channels beside transfers, and deploys ----
+
+// Four downloads take 200 Mbit/s in all.
+async function roundTripMs({ port }) {
+  const urls = Array.from({ length: 9 }, () => `http://127.0.0.1:${port}/large`);
+  const args = ["-s", "--noproxy", "*", "--limit-rate", "6250000", ...urls];
+  const transfers = Array.from({ length: 4 }, () => spawn("curl", args, { stdio: "ignore" }));
+  const conn = await Conn.open({ port }, "vsn=2.0.0");
+  const times = [];
+  try {
+    conn.send(["1", "1", "lobby", "phx_join", {}]);
+    await conn.recvJson(30000);
+    for (; times.length < 200 * SHARE; await sleep(5)) {
+      const began = performance.now();
+      conn.send(["1", "2", "lobby", "echo", {}]);
+      await conn.recvJson(30000);
+      times.push(performance.now() - began);
+    }
+  } finally {
+    conn.terminate();
+    for (const transfer of transfers) transfer.kill();
+  }
+  return median(times);
+}
+
+async function roundTrip({ own, fronts: [gateway] }) {
+  const [direct, ours] = [await roundTripMs(own), await roundTripMs(gateway)];
+  console.log(`  a round trip beside four transfers: own ${direct.toFixed(2)} ms, beamgate ${ours.toFixed(2)} ms`);
+  console.log(`    to own ${verdict(ours / direct, 2)}`);
+}
+
+async function deploys({ call, fronts: [{ port }] }) {
+  const agent = new http.Agent({ keepAlive: true });
+  let [going, sent, lost] = [true, 0, 0];
+  const post = () =>
+    new Promise((resolve) => {
+      const answered = (response) => resolve(response.resume().statusCode);
+      const options = { host: "127.0.0.1", port, path: "/large", method: "POST", agent };
+      http.request(options, answered).on("error", resolve).end("x");
+    });
+  const clients = Array.from({ length: 6 }, async () => {
+    for (; going; sent++) if ((await post()) !== 200) lost++;
+  });
+  const count = 20 * SHARE;
+  for (let i = 0; i < count; i++) {
+    await call("Application, :stop, [:demo]");
+    await call("Application, :start, [:demo]");
+    const from = sent;
+    await eventually(() => sent > from + 50, "the application answers again");
+  }
+  going = false;
+  await Promise.all(clients);
+  agent.destroy();
+  console.log(`  POSTs lost in ${count} restarts: ${lost} of ${sent} (budget 0${lost ? ": MISSED" : ""})`);
+}
+
+// ---- memory ----
+
+function frame(type, flags, stream, payload = Buffer.alloc(0)) {
+  const head = Buffer.from([0, payload.length >> 8, payload.length & 255, type, flags, 0, 0, 0, stream]);
+  return Buffer.concat([head, payload]);
+}
+
+// Gets the page by HTTP/2, and like a browser keeps the connection until the server ends it. It is written by hand,
+// since 10,000 sessions of node:http2 would take a gigabyte.
+function visit(secureContext, port) {
+  const socket = tls.connect({ host: "127.0.0.1", port, secureContext, ALPNProtocols: ["h2"] });
+  const literal = (index, text) => [index, text.length, ...Buffer.from(text)];
+  const fields = Buffer.from([0x82, 0x87, ...literal(4, PAGE), ...literal(1, "localhost")]);
+  const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+  socket.write(Buffer.concat([preface, frame(4, 0, 0), frame(1, 5, 1, fields)]));
+  let rest = Buffer.alloc(0);
+  return new Promise((resolve, reject) =>
+    socket.on("error", reject).on("data", (bytes) => {
+      rest = Buffer.concat([rest, bytes]);
+      for (let end; rest.length >= 9 && rest.length >= (end = 9 + rest.readUIntBE(0, 3)); rest = rest.subarray(end)) {
+        const [type, isLast] = [rest[3], rest[4] & 1];
+        if (type === 4 && !isLast) socket.write(frame(4, 1, 0));
+        if (type === 6 && !isLast) socket.write(frame(6, 1, 0, rest.subarray(9, end)));
+        if (type === 0 && isLast) resolve(socket);
+      }
+    }),
+  );
+}
+
+async function many(count, open) {
+  const all = [];
+  while (all.length < count)
+    all.push(...(await Promise.all(Array.from({ length: Math.min(25, count - all.length) }, open))));
+  return all;
+}
+
+async function idleConnections({ ca, fronts }) {
+  const context = tls.createSecureContext({ ca });
+  const count = 1000 * SHARE;
+  const bytes = {};
+  for (const { name, child, secure } of fronts) {
+    const first = await many(25, () => visit(context, secure));
+    const before = resident(child);
+    const sockets = await many(count, () => visit(context, secure));
+    bytes[name] = (resident(child) - before) / count;
+    for (const socket of [...first, ...sockets]) socket.destroy();
+  }
+  const sizes = fronts.map(({ name }) => `${name} ${(bytes[name] / 1000).toFixed(1)} KB`);
+  console.log(`  an idle HTTP/2 connection: ${sizes.join(", ")}`);
+  if (bytes.caddy) console.log(`    to caddy ${verdict(bytes.beamgate / bytes.caddy, 1)}`);
+}
+
+// Returns what the open pages add to the node's memory in use and to the front's resident memory.
+async function openPages({ ca, call, fronts: [front] }) {
+  const secureContext = tls.createSecureContext({ ca });
+  const { body, headers } = await httpGet(front.port, PAGE);
+  const read = (pattern) => pattern.exec(body)[1];
+  const token = read(/name="csrf-token" content="([^"]+)"/);
+  const [session, fixed] = [read(/data-phx-session="([^"]+)"/), read(/data-phx-static="([^"]*)"/)];
+  const params = { url: `https://localhost${PAGE}`, params: { _csrf_token: token }, session, static: fixed };
+  const join = JSON.stringify(["1", "1", `lv:${read(/id="(phx-[^"]+)"/)}`, "phx_join", params]);
+  const url = `wss://127.0.0.1:${front.secure}/live/websocket?_csrf_token=${token}&vsn=2.0.0`;
+  const cookie = headers["set-cookie"][0].split(";")[0];
+  const options = { secureContext, perMessageDeflate: false, headers: { cookie } };
+  const browse = async () => {
+    const page = await visit(secureContext, front.secure);
+    const ws = new WebSocket(url, options);
+    await once(ws, "open");
+    ws.send(join);
+    assert.equal(JSON.parse((await once(ws, "message"))[0])[4].status, "ok");
+    const heartbeat = setInterval(() => ws.send('[null,"2","phoenix","heartbeat",{}]'), 30000).unref();
+    return { page, ws: ws.on("close", () => clearInterval(heartbeat)) };
+  };
+  const memory = async () => [Number(await call(":erlang, :memory, [:total]")), resident(front.child)];
+  const browsers = [await browse()]; // The first makes the node load code.
+  const before = await memory();
+  browsers.push(...(await many(BROWSERS, browse)));
+  await sleep(HIBERNATED_MS);
+  const [node, own] = (await memory()).map((bytes, i) => (bytes - before[i]) / 1e6);
+  const idle = browsers.slice(1).filter(({ page }) => !page.destroyed).length;
+  assert.equal(browsers.filter(({ ws }) => ws.readyState !== WebSocket.OPEN).length, 0, "pages have lost their socket");
+  const each = `${(((node + own) * 1000) / BROWSERS).toFixed(1)} KB each`;
+  console.log(`    node ${node.toFixed(0)} MB, ${front.name} ${own.toFixed(0)} MB, ${each}; ${idle} idle connections`);
+  for (const { page, ws } of browsers) (page.destroy(), ws.terminate());
+  return node + own;
+}
+
+async function main() {
+  console.log(`pages: beside ${OTHERS.join(" and ")}, on ${os.cpus().length} processors (CPU: medians of ${ROUNDS})`);
+  await withWorld(["beamgate", ...OTHERS], async (world) => {
+    if (PART.test("an idle connection")) await idleConnections(world); // It is first, while the heaps are small.
+    await cpu(world);
+    if (PART.test("a round trip")) await roundTrip(world);
+    if (PART.test("deploys")) await deploys(world);
+  });
+  if (!PART.test("LiveViews")) return;
+  console.log(`  ${BROWSERS} open LiveView pages with TLS, ${HIBERNATED_MS / 1000} s after the last has opened:`);
+  const [ours, theirs] = [await withWorld(["beamgate"], openPages), await withWorld(["nginx"], openPages)];
+  console.log(`    together, to the node behind nginx ${verdict(ours / theirs, 0.5)}`);
+}
+
+main().catch((e) => {
+  console.error(e);
+  process.exit(1);
+});
