@@ -165,10 +165,14 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(EPMD_REGISTRATIONS, "epmd_registrations_total", "times the node name was registered")             \
     X(PULL_ROUNDS, "pull_rounds_total", "pulls of one service begun")                                   \
     X(SERVICES_MISSING, "services_missing", "services of the configuration that were never loaded", "", MERGE_LARGEST) \
-    X(APPLICATIONS_UNAVAILABLE, "applications_unavailable", "applications without a node that takes clients", "", MERGE_LARGEST) \
-    X(PATTERNS_UNMATCHED, "node_patterns_unmatched", "patterns in lists of nodes that no connected node matches", "", MERGE_LARGEST) \
-    X(HEALTH_ERRORS, "health_errors", "findings of the health checks", "health_findings{severity=\"error\"}", MERGE_LARGEST) \
-    X(HEALTH_WARNINGS, "health_warnings", "findings that fail no client", "health_findings{severity=\"warning\"}", MERGE_LARGEST) \
+    X(APPLICATIONS_UNAVAILABLE, "applications_unavailable", "applications without a node that takes clients", \
+      "", MERGE_LARGEST) \
+    X(PATTERNS_UNMATCHED, "node_patterns_unmatched", "patterns in lists of nodes that no connected node matches", \
+      "", MERGE_LARGEST) \
+    X(HEALTH_ERRORS, "health_errors", "findings of the health checks", "health_findings{severity=\"error\"}", \
+      MERGE_LARGEST) \
+    X(HEALTH_WARNINGS, "health_warnings", "findings that fail no client", "health_findings{severity=\"warning\"}", \
+      MERGE_LARGEST) \
     X(PULL_FAILURES, "pull_failures_total", "pulls of one service that failed")                         \
     X(PUSHES, "pushes_total", "pushes of a service's functions accepted")                               \
     X(PUSHES_SKIPPED, "pushes_skipped_total", "pushes of a version that is here already")               \
