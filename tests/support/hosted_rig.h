@@ -32,7 +32,9 @@ static struct rig {
     struct hosted *h;
     const struct guest_ops *ops;
     struct buf arguments;
-    call_done_fn *done; /* It is set while a question waits. */
+    call_done_fn *done;    /* It is set while a question waits. */
+    call_done_fn *started; /* It is set while the loading or the collector's start waits, beside that question. */
+    bool starts;           /* The call that is being written starts the collector. */
     void *owner;
     uint64_t tag;
     bool draining;
@@ -46,7 +48,8 @@ static struct rig {
 struct buf *remote_call_begin(struct remote_calls *rc, struct slice node, enum call_way way, struct slice module,
                               struct slice function, uint32_t nargs, enum call_outcome *why)
 {
-    (void)rc, (void)node, (void)way, (void)module, (void)function, (void)nargs;
+    (void)rc, (void)node, (void)way, (void)module, (void)nargs;
+    rig.starts = slice_is(function, "start");
     *why = CALL_BUSY;
     buf_reset(&rig.arguments);
     return &rig.arguments;
@@ -55,24 +58,26 @@ struct buf *remote_call_begin(struct remote_calls *rc, struct slice node, enum c
 handle_t remote_call_commit(struct remote_calls *rc, uint64_t timeout_us, call_done_fn *fn, void *owner, uint64_t tag)
 {
     (void)rc, (void)timeout_us;
-    assert_always(!rig.done && buf_ok(&rig.arguments));
-    rig.done = fn;
+    call_done_fn **done = rig.starts ? &rig.started : &rig.done;
+    assert_always(!*done && buf_ok(&rig.arguments));
+    *done = fn;
     rig.owner = owner;
     rig.tag = tag;
-    return handle_make(0, 1);
+    return handle_make(rig.starts, 1);
 }
 
 void remote_call_cancel(struct remote_calls *rc, handle_t call)
 {
     (void)rc;
     if (call != HANDLE_NONE)
-        rig.done = NULL;
+        *(call == handle_make(1, 1) ? &rig.started : &rig.done) = NULL;
 }
 
 handle_t node_load(struct remote_calls *rc, struct slice node, const struct node_module *m, uint64_t timeout_us,
                    call_done_fn *done, void *owner, uint64_t tag)
 {
     (void)node, (void)m;
+    rig.starts = true;
     return remote_call_commit(rc, timeout_us, done, owner, tag);
 }
 
@@ -255,8 +260,8 @@ static inline void rig_turn(uint64_t us)
 
 static inline void rig_answer(enum call_outcome outcome, struct slice value)
 {
-    call_done_fn *done = rig.done;
-    rig.done = NULL;
+    call_done_fn **waiting = rig.started ? &rig.started : &rig.done, *done = *waiting;
+    *waiting = NULL;
     if (done)
         done(rig.owner, rig.tag, outcome, value);
 }
@@ -306,7 +311,7 @@ static inline void rig_make_ready(struct dist_link *l)
     for (int i = 0; i < 8 && rig_node()->state != NODE_READY; i++) {
         rig_turn(rig.done || rig_node()->collector.creation ? 1 : 250000);
         rig_answer_probe(l);
-        while (rig_node()->starting != HANDLE_NONE)
+        while (rig.started)
             rig_answer(CALL_RETURN, buf_slice(&collector));
         rig_answer(CALL_RETURN, buf_slice(&description));
     }

@@ -175,6 +175,18 @@ static void nobody_waits_for_a_node_without_phoenix(void **state)
     assert_false(expects_node());
 }
 
+static void a_collector_is_replaced_while_a_description_is_due(void **state)
+{
+    (void)state;
+    pass_seconds(7, 0);
+    assert_non_null(rig.done);
+    tell(1, "nonsense");
+    rig_turn(250000);
+    assert_non_null(rig.started);
+    rig_make_ready(wire);
+    assert_int_equal(rig_node()->state, NODE_READY);
+}
+
 /* */
 static void a_request_goes_as_it_came_with_names_in_lower_case(void **state)
 {
@@ -539,6 +551,7 @@ int main(void)
         TEST(requests_wait_for_a_moment_after_a_loss),
         TEST(requests_wait_while_a_node_is_prepared),
         TEST(nobody_waits_for_a_node_without_phoenix),
+        TEST(a_collector_is_replaced_while_a_description_is_due),
         TEST(a_request_goes_as_it_came_with_names_in_lower_case),
         TEST(a_late_upgrade_is_ended_and_its_frames_are_numbered),
         TEST(frames_of_the_node_that_a_client_has_left_are_dropped),
