@@ -81,7 +81,7 @@ static void measure_rtt(const struct phoenix_socket *s)
     tenth = now;
     if (asked >= 10)
         return;
-    uint32_t rtt_us = tcp_rtt_us(s->transport->ops->tcp(s->transport));
+    uint32_t rtt_us = tcp_bytes(s->transport->ops->tcp(s->transport)).rtt_us;
     if (rtt_us)
         histogram_add(&s->px->metrics->time[TIME_CLIENT_RTT], rtt_us);
 }

@@ -61,7 +61,7 @@ static void on_nested(uv_poll_t *nested, int status, int events)
     call_watches(p);
 }
 
-static bool use(uv_loop_t *loop, bool leads)
+bool poller_use(uv_loop_t *loop, bool leads)
 {
     struct poller *p = loop->data;
     if (!p) {
@@ -80,11 +80,6 @@ static bool use(uv_loop_t *loop, bool leads)
     p->users++;
     return !leads ||
            epoll_ctl(p->fd, EPOLL_CTL_ADD, uv_backend_fd(loop), &(struct epoll_event){.events = EPOLLIN}) == 0;
-}
-
-bool poller_lead(uv_loop_t *loop)
-{
-    return use(loop, true);
 }
 
 static void on_unused(uv_handle_t *nested)
@@ -107,7 +102,7 @@ void poller_resign(uv_loop_t *loop)
 bool watch_open(uv_loop_t *loop, struct watch *w, int fd, void (*fn)(struct watch *w, unsigned events))
 {
     *w = (struct watch){.fn = fn, .fd = fd};
-    return use(loop, false);
+    return poller_use(loop, false);
 }
 
 void watch_set(uv_loop_t *loop, struct watch *w, unsigned events)

@@ -14,7 +14,7 @@ struct tcp_bytes tcp_bytes(int fd)
     socklen_t n = sizeof(info);
     if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) != 0)
         return (struct tcp_bytes){0};
-    return (struct tcp_bytes){.received = info.tcpi_bytes_received, .acknowledged = info.tcpi_bytes_acked};
+    return (struct tcp_bytes){info.tcpi_bytes_received, info.tcpi_bytes_acked, info.tcpi_rtt};
 }
 
 __attribute__((weak)) uint64_t tcp_silent_us(int fd)
@@ -28,11 +28,4 @@ size_t tcp_unread_bytes(int fd)
 {
     int n = 0;
     return ioctl(fd, FIONREAD, &n) == 0 && n > 0 ? (size_t)n : 0;
-}
-
-uint32_t tcp_rtt_us(int fd)
-{
-    struct tcp_info info = {0};
-    socklen_t n = sizeof(info);
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) == 0 ? info.tcpi_rtt : 0;
 }

@@ -141,22 +141,21 @@ static rlim_t limit_with_room(void)
 
 static void context_free(struct ws_context *x)
 {
-    if (x && x->lws)
+    if (x->lws)
         lws_context_destroy(x->lws);
-    free(x);
+    *x = (struct ws_context){0};
 }
 
 static void context_start(struct ws_context *x, struct ws_contexts *all)
 {
     static const lws_retry_bo_t no_keepalive; /* The library sends no pings of its own. */
-    for (int large = 0; large < 2; large++)
-        all->protocols[large][0] = (struct lws_protocols){.name = "",
-                                                          .callback = all->callback,
-                                                          .rx_buffer_size = large ? WS_READ_LARGE : WS_READ_SMALL,
-                                                          .tx_packet_size = TX_PACKET};
+    struct lws_protocols *small = all->protocols[0], *large = all->protocols[1];
+    *small = *large = (struct lws_protocols){.name = "", .callback = all->callback, .tx_packet_size = TX_PACKET};
+    small->rx_buffer_size = WS_READ_SMALL;
+    large->rx_buffer_size = WS_READ_LARGE;
     struct lws_context_creation_info info = {
         .port = CONTEXT_PORT_NO_LISTEN_SERVER,
-        .protocols = all->protocols[0],
+        .protocols = small,
         .extensions = extensions,
         .options = LWS_SERVER_OPTION_EXPLICIT_VHOSTS,
         .alpn = "http/1.1",
@@ -166,37 +165,33 @@ static void context_start(struct ws_context *x, struct ws_contexts *all)
         .vhost_name = "small",
         .gid = (gid_t)-1,
         .uid = (uid_t)-1,
-        .user = x,
+        .user = all->owner,
     };
     lws_set_log_level(0, NULL);
     x->lws = lws_create_context(&info);
     x->small = x->lws ? lws_create_vhost(x->lws, &info) : NULL;
-    info.protocols = all->protocols[1];
+    info.protocols = large;
     info.vhost_name = "large";
     x->large = x->small && lazy.base ? lws_create_vhost(x->lws, &info) : NULL;
 }
 
 /* The library sizes its tables by the limit of open files, and walks through one of them at each close. So it gets to
  * see a limit that just covers the range. */
-static struct ws_context *context_new(struct ws_contexts *all, rlim_t end)
+static void context_init(struct ws_context *x, struct ws_contexts *all, rlim_t end)
 {
     struct rlimit real;
     rlim_t room = limit_with_room();
-    struct ws_context *x = room && getrlimit(RLIMIT_NOFILE, &real) == 0 ? calloc(1, sizeof(*x)) : NULL;
-    if (!x)
-        return NULL;
+    if (!room || getrlimit(RLIMIT_NOFILE, &real) != 0)
+        return;
     if (end == RANGE_MIN)
         map_slots(real.rlim_cur);
     struct rlimit shown = {.rlim_cur = end > room ? end : room, .rlim_max = real.rlim_max};
     if (shown.rlim_cur < real.rlim_cur)
         setrlimit(RLIMIT_NOFILE, &shown);
-    x->owner = all->owner;
     context_start(x, all);
     setrlimit(RLIMIT_NOFILE, &real);
-    if (x->small)
-        return x;
-    context_free(x);
-    return NULL;
+    if (!x->small)
+        context_free(x);
 }
 
 struct lws_vhost *ws_vhost_for(struct ws_contexts *all, int fd, bool large)
@@ -204,19 +199,17 @@ struct lws_vhost *ws_vhost_for(struct ws_contexts *all, int fd, bool large)
     rlim_t end;
     size_t range = range_of(fd, &end);
     assert_always(range < WS_CONTEXTS_MAX);
+    struct ws_context *x = &all->of_range[range];
     lazy.next = NULL;
-    if (!all->of_range[range])
-        all->of_range[range] = context_new(all, end);
-    const struct ws_context *x = all->of_range[range];
-    if (x && x->large && large && (size_t)fd < lazy.slots)
+    if (!x->lws)
+        context_init(x, all, end);
+    if (x->large && large && (size_t)fd < lazy.slots)
         lazy.next = lazy.base + (size_t)fd * SLOT;
-    return !x ? NULL : lazy.next ? x->large : x->small;
+    return lazy.next ? x->large : x->small;
 }
 
 void ws_contexts_fini(struct ws_contexts *all)
 {
-    for (size_t i = 0; i < WS_CONTEXTS_MAX; i++) {
-        context_free(all->of_range[i]);
-        all->of_range[i] = NULL;
-    }
+    for (size_t i = 0; i < WS_CONTEXTS_MAX; i++)
+        context_free(&all->of_range[i]);
 }

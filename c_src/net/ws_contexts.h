@@ -11,9 +11,7 @@
 
 #include "codec/deflate.h"
 
-/* It is the user of its lws_context. */
 struct ws_context {
-    void *owner;
     struct lws_context *lws;
     struct lws_vhost *small, *large; /* by the size of their reads; large is NULL where address space is limited */
 };
@@ -24,8 +22,8 @@ enum { WS_CONTEXTS_MAX = 512 }; /* So many cover every descriptor that there can
 struct ws_contexts {
     lws_callback_function *callback;
     struct lws_protocols protocols[2][2];
-    void *owner;
-    struct ws_context *of_range[WS_CONTEXTS_MAX];
+    void *owner; /* It is the user of each lws_context. */
+    struct ws_context of_range[WS_CONTEXTS_MAX];
 };
 
 /* Returns the vhost that is to adopt this descriptor next, or NULL if there is no memory or no descriptor to make its

@@ -58,24 +58,14 @@ static struct ws_conn *conn_of(struct transport *t)
     return container_of(t, struct ws_conn, t);
 }
 
-static struct ws_context *context_of(struct lws *wsi)
-{
-    return lws_context_user(lws_get_context(wsi));
-}
-
 static struct ws_server *server_of(struct lws *wsi)
 {
-    return context_of(wsi)->owner;
+    return lws_context_user(lws_get_context(wsi));
 }
 
 static struct timers *timers_of(const struct ws_conn *c)
 {
     return c->t.shared->o.timers;
-}
-
-static bool is_gone(const struct ws_conn *c)
-{
-    return !c->wsi && !c->conn;
 }
 
 /* It knows how far the client has come. */
@@ -126,7 +116,7 @@ static void put_off(struct ws_conn *c, bool waits)
 /* Brings what the socket is polled for up to date. That costs system calls only if it changes. */
 static void watch(struct ws_conn *c)
 {
-    if (!is_gone(c) && c->stopped && may_read(c))
+    if ((c->wsi || c->conn) && c->stopped && may_read(c))
         put_off(c, true);
     if (c->conn)
         conn_want(c->conn, may_read(c) ? CONN_READ_MAX : 0);
@@ -309,19 +299,6 @@ static void on_close(struct transport *t, enum close_code code)
     on_close_with(t, code, SLICE_NONE);
 }
 
-static void on_close_if_idle(struct transport *t);
-
-static const struct transport_ops ws_transport = {
-    .name = "websocket",
-    .flush = on_flush,
-    .close = on_close,
-    .tcp = on_tcp,
-    .unread = on_unread,
-    .close_with = on_close_with,
-    .pause = on_pause,
-    .close_if_idle = on_close_if_idle,
-};
-
 /* The peer closes, and is answered at once. The close of the socket that follows brings the FIN. */
 static void on_peer_close(struct ws_conn *c, struct slice body, bool reserved)
 {
@@ -420,6 +397,17 @@ static void on_close_if_idle(struct transport *t)
     if (t->state == TRANSPORT_OPEN && !c->held && c->idle_timeout_ms)
         check_idle(c, false);
 }
+
+static const struct transport_ops ws_transport = {
+    .name = "websocket",
+    .flush = on_flush,
+    .close = on_close,
+    .tcp = on_tcp,
+    .unread = on_unread,
+    .close_with = on_close_with,
+    .pause = on_pause,
+    .close_if_idle = on_close_if_idle,
+};
 
 /* Tells lws of events on the socket. If it begins to close but holds a partial write, it tells nobody. */
 static void serve(struct ws_conn *c, short events)
@@ -579,9 +567,9 @@ static void read_own(struct ws_conn *c)
 }
 
 /* A client that has closed or ended its stream is still sent what is queued. */
-static void serve_own(struct ws_conn *c)
+static void serve_own(struct conn *conn)
 {
-    struct conn *conn = c->conn;
+    struct ws_conn *c = conn->owner;
     if (!conn->failure)
         read_own(c);
     bool ended = conn->eof && !c->stopped;
@@ -594,11 +582,6 @@ static void serve_own(struct ws_conn *c)
         end_own(c, conn_close);
     }
     watch(c);
-}
-
-static void on_conn(struct conn *conn)
-{
-    serve_own(conn->owner);
 }
 
 /* --- reading by libwebsockets ------------------------------------------------------------------------------------- */
@@ -722,11 +705,11 @@ static void on_its_turn(struct list *node)
     if (c->wsi && waited && may_read(c))
         when_readable(c, c->server);
     if (c->conn)
-        serve_own(c);
-    if (!is_gone(c))
+        serve_own(c->conn);
+    if (c->wsi || c->conn)
         conn_flush(c);
     if (c->conn && c->t.state != TRANSPORT_OPEN)
-        serve_own(c);
+        serve_own(c->conn);
 }
 
 /* --- libwebsockets ------------------------------------------------------------------------------------------------ */
@@ -913,7 +896,7 @@ int ws_adopt(struct ws_server *ws, struct transport *t, struct conn *conn, struc
     if (!opened)
         return is_sane ? BG_ESYS : BG_EINVAL;
     if (c->conn) {
-        conn->changed = on_conn;
+        conn->changed = serve_own;
         conn->owner = c;
         conn->borrows = true;
         conn_arrived(conn);

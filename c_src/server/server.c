@@ -723,7 +723,7 @@ static struct server *make_server(const struct server_config *config, const char
 {
     uint64_t now = clock_now_us();
     struct server *s = calloc(1, sizeof(*s));
-    if (!s || uv_loop_init(&s->loop) != 0 || !poller_lead(&s->loop)) {
+    if (!s || uv_loop_init(&s->loop) != 0 || !poller_use(&s->loop, true)) {
         free(s);
         err_set(e, BG_ENOMEM, 0, "no memory for the loop");
         return NULL;

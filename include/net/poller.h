@@ -2,7 +2,7 @@
  * poller.h: watches the sockets of clients, in an epoll set beside that of libuv (W-045).
  *
  * A loop has one poller, in its data, as long as anything uses it. libuv watches the set, so uv_run() serves it, unless
- * poller_lead() has turned that around: then one system call waits for everything and brings the clients' events.
+ * its first user has turned that around: then one system call waits for everything and brings the clients' events.
  */
 #ifndef BEAMGATE_POLLER_H
 #define BEAMGATE_POLLER_H
@@ -30,9 +30,9 @@ void watch_set(uv_loop_t *loop, struct watch *w, unsigned events);
 /* Ends the events, before the socket is closed. The last call comes after this turn of the loop. */
 void watch_close(uv_loop_t *loop, struct watch *w);
 
-/* Makes the caller turn the loop by poller_wait() and poller_serve(), until poller_resign(). It must come before any
- * watch. Returns false as watch_open() does. */
-bool poller_lead(uv_loop_t *loop) MUST_CHECK;
+/* Keeps the poller until poller_resign(). With leads, which must come before any watch, the caller turns the loop by
+ * poller_wait() and poller_serve(). Returns false as watch_open() does. */
+bool poller_use(uv_loop_t *loop, bool leads) MUST_CHECK;
 void poller_resign(uv_loop_t *loop);
 /* Waits until a socket or libuv has an event, for wait_us at most; UINT64_MAX means for ever. */
 void poller_wait(uv_loop_t *loop, uint64_t wait_us);

@@ -12,6 +12,7 @@
 struct tcp_bytes {
     uint64_t received;
     uint64_t acknowledged;
+    uint32_t rtt_us; /* how long a round trip to the other side takes, as the kernel smooths it */
 };
 struct tcp_bytes tcp_bytes(int fd);
 
@@ -21,8 +22,5 @@ uint64_t tcp_silent_us(int fd);
 
 /* Bytes that have arrived on fd and wait to be read; 0 where the kernel does not say. */
 size_t tcp_unread_bytes(int fd);
-
-/* How long a round trip to the other side takes, in microseconds, as the kernel smooths it; 0 where it does not say. */
-uint32_t tcp_rtt_us(int fd);
 
 #endif

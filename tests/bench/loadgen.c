@@ -96,7 +96,7 @@ static bool connect_all(struct run *r)
 {
     uint64_t deadline = after_seconds(r->opt.setup_seconds);
     while (r->ready < r->opt.connections && !broken(r) && now_ns() < deadline) {
-        while (r->next < r->opt.connections && r->connecting < CONNECT_WINDOW)
+        while (r->next < r->opt.connections && r->connecting < (r->opt.tls ? CONNECT_WINDOW / 16 : CONNECT_WINDOW)) /* A handshake blocks. */
             conn_open(r, &r->conns[r->next++]);
         turn(r, deadline);
     }
