@@ -237,6 +237,8 @@ static void conn_flush(struct ws_conn *c)
             return;
         }
     }
+    if (out && client_buf_left(out) && !out->unwritten && is_blocked(c))
+        out->unwritten = 1; /* A pong or the 101 is in the way. */
     if (out && client_buf_unsent(out) == 0) {
         client_buf_put(&c->t.shared->bufs, &c->t.out);
     } else if (out) {

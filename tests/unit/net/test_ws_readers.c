@@ -8,7 +8,7 @@
 #include "net/tcp_bytes.h"
 #include "net/ws_server.h"
 
-enum { SEEDS = 150, MESSAGE_MAX = 70000, CUT_EVERYWHERE = 400, FIN = 0x80 };
+enum { SEEDS = 150, MESSAGE_MAX = 70000, CUT_EVERYWHERE = 400, UNREAD_US = 5000000, FIN = 0x80 };
 enum flaw { NO_FLAW, UNMASKED, LONG_LENGTH };
 
 static struct {
@@ -71,6 +71,7 @@ static int start(void **state)
         .limits = &w.limits,
         .max_buffered_bytes = 1 << 20,
         .max_held_bytes = 1 << 26,
+        .max_unread_us = UNREAD_US,
         .handlers = {.message = on_message, .pong = on_pong, .ended = on_ended, .release = on_release},
     };
     transports_init(&w.transports, &o);
@@ -101,19 +102,25 @@ static void turn(int fd, struct buf *sent)
         buf_add(sent, bytes, (size_t)n);
 }
 
-/* Sends the stream in two parts, and ends it. Input that has come with the request takes a client to the own reader. */
-static struct outcome run(bool own, bool compress, struct slice stream, size_t cut)
+/* The client gets fd[1]. Input that has come with the request takes it to the own reader. */
+static void open_client(bool own, bool compress, int fd[2], struct buf *told)
 {
-    struct outcome o = {0};
-    int fd[2];
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fd), 0);
     struct conn *conn = conn_new(&w.conns, fd[0], &(struct client_source){0});
-    w.told = &o.told;
+    w.told = told;
     w.t = ws_new(w.ws, &(struct ws_client){.max_message_bytes = MESSAGE_MAX, .deflate = compress});
     assert_always(conn && w.t);
     if (own)
         buf_puts(&conn->in, "\x8a\x80mask");
     assert_int_equal(ws_adopt(w.ws, w.t, conn, SLICE_LIT("AAAAAAAAAAAAAAAAAAAAAA=="), SLICE_LIT("X: y\r\n")), BG_OK);
+}
+
+/* Sends the stream in two parts, and ends it. */
+static struct outcome run(bool own, bool compress, struct slice stream, size_t cut)
+{
+    struct outcome o = {0};
+    int fd[2];
+    open_client(own, compress, fd, &o.told);
     for (size_t at = 0; at < stream.len && w.t; turn(fd[1], &o.sent)) {
         ssize_t n = send(fd[1], stream.ptr + at, (at < cut ? cut : stream.len) - at, MSG_NOSIGNAL);
         at += n > 0 ? (size_t)n : 0;
@@ -310,11 +317,51 @@ static void only_libwebsockets_departs_from_rfc_6455(void **state)
     buf_fini(&stream);
 }
 
+/* --- a full socket ------------------------------------------------------------------------------------------------ */
+
+/* Returns whether a frame arrives that is queued while a pong waits for room, if the client reads again or not. */
+static bool arrives_behind_pong(bool own, bool reads)
+{
+    struct outcome o = {0};
+    int fd[2];
+    open_client(own, false, fd, &o.told);
+    while (send(fd[0], "x", 1, 0) == 1)
+        continue;
+    assert_int_equal(send(fd[1], "\x89\x80mask", 6, 0), 6);
+    for (int i = 0; i < 3; i++)
+        turn(-1, NULL);
+    buf_puts(transport_frame_begin(w.t), "last");
+    transport_frame_end(w.t, FRAME_TEXT);
+    turn(-1, NULL);
+    timers_run(&w.timers, w.timers.now_us + (reads ? 0 : UNREAD_US + 1), 0);
+    for (int i = 0; i < 4; i++)
+        turn(fd[1], &o.sent);
+    bool arrived = !memcmp(o.sent.data + o.sent.len - 8, "\x8a\x00\x81\x04last", 8);
+    assert_int_equal(w.metrics.value[METRIC_CLIENT_SLOW_CLOSED], !reads);
+    w.metrics.value[METRIC_CLIENT_SLOW_CLOSED] = 0;
+    close(fd[1]);
+    for (int turns = 0; w.t; turn(-1, NULL))
+        assert_true(++turns < 100);
+    buf_fini(&o.told);
+    buf_fini(&o.sent);
+    return arrived;
+}
+
+static void a_frame_behind_a_waiting_pong_is_sent_or_times_out(void **state)
+{
+    (void)state;
+    for (int own = 1; own >= 0; own--) {
+        assert_true(arrives_behind_pong(own, true));
+        assert_false(arrives_behind_pong(own, false));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(both_readers_come_to_the_same_outcome),
         cmocka_unit_test(only_libwebsockets_departs_from_rfc_6455),
+        cmocka_unit_test(a_frame_behind_a_waiting_pong_is_sent_or_times_out),
     };
     return cmocka_run_group_tests(tests, start, stop);
 }
