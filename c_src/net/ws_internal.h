@@ -34,8 +34,8 @@ struct ws_conn {
     bool lws_closes : 1;  /* lws has begun to close it */
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
-    uint8_t reads; /* by lws, modulo 256 */
-    uint8_t pongs; /* that were written since the kernel last took everything */
+    uint8_t pongs;    /* that were written since the kernel last took everything */
+    uint16_t read_us; /* what lws has spent on reading since `seen` was last compared with the kernel's count */
 };
 enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1 };
 

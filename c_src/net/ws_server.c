@@ -37,6 +37,7 @@ enum {
     WRITE_AT_ONCE = 1024 * 1024, /* to a client that reads as fast as it is written to */
     READ_AT_ONCE = 128 * 1024,   /* of one client in one turn, counted after inflating */
     BLOCK_COST = 256,            /* what a deflate block counts against the rates, since even an empty one takes time */
+    UNCOUNTED_US = 500,          /* lws may read a client for so long before hidden frames are counted */
     PIECE_COST = 1024            /* what each piece counts beside its bytes */
 };
 #define CLOSE_TIMEOUT_US UINT64_C(3000000)
@@ -608,10 +609,18 @@ static void on_lws_piece(struct ws_conn *c, struct lws *wsi, unsigned control, s
     }
 }
 
-/* lws shows neither pings nor empty pongs, of which a read may hold thousands. So now and then the kernel is asked how
- * much lws has taken, and what has not been seen counts against the rates. */
-static void count_unseen(struct ws_conn *c)
+/* lws shows neither pings nor empty pongs, of which a read may hold thousands. So whenever reading has taken
+ * UNCOUNTED_US, the kernel is asked how much lws has taken, and what has not been seen counts against the rates. They do
+ * not hold back a client that is being closed, so that one waits for its turn. */
+static void count_unseen(struct ws_conn *c, uint64_t took_us)
 {
+    if (c->read_us + took_us < UNCOUNTED_US) {
+        c->read_us += (uint16_t)took_us;
+        return;
+    }
+    c->read_us = 0;
+    if (c->t.state != TRANSPORT_OPEN)
+        put_off(c, true);
     size_t unseen = on_unread(&c->t), waiting = tcp_unread_bytes(on_tcp(&c->t)) + (c->stopped ? WS_READ_LARGE + 20 : 0);
     if (unseen <= waiting)
         return;
@@ -648,9 +657,10 @@ static void when_readable(struct ws_conn *c, struct ws_server *ws)
     c->stopped = false;
     do {
         before = ws->received;
+        uint64_t from_us = clock_now_us();
         serve(c, POLLIN);
-        if (c->wsi && ++c->reads % 32 == 0)
-            count_unseen(c);
+        if (c->wsi)
+            count_unseen(c, clock_now_us() - from_us);
     } while (c->wsi && c->mid_frame && ws->received - before > PIECE_COST + WS_READ_SMALL / 2 && may_read(c));
     let_answer(c, ws);
 }

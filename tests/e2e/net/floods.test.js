@@ -69,3 +69,17 @@ describe("a client above its rates", { concurrency: true }, () => {
       assert.equal(await within(atLast(10000), closed(), "the close"), 1008);
     });
 });
+
+// Otherwise each new connection could send that much for nothing.
+it("a megabyte of pings or empty pongs counts against the rate, though libwebsockets hides them (W-044)", async () => {
+  const settings = SETTINGS.replace(/limits: .*/, "limits: {bytes_per_s: 450000}");
+  const gateway = await run.gateway(settings, { name: "bytes" });
+  for (const op of [9, 10]) {
+    const counted = await gateway.metric("limit_bytes_total");
+    const conn = await RawConn.open(gateway);
+    conn.socket.write(Buffer.concat([Buffer.alloc(1200000, frame({ op })), frame({ payload: beat(10) })]));
+    while ((await conn.recv()).kind === "pong");
+    conn.destroy();
+    assert.ok((await gateway.metric("limit_bytes_total")) > counted, `opcode ${op}`);
+  }
+});
