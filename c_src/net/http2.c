@@ -150,19 +150,26 @@ static bool may_start(const struct http2 *h2)
     return !list_empty(&h2->waiting) && h2->running < HTTP2_STREAMS_MAX;
 }
 
-/* A stream that is woken again meanwhile waits for the next turn. */
-static void serve_streams(struct http2 *h2)
+static void finish_delivered(struct http2 *h2)
 {
-    for (uint32_t most = h2->live; most && !list_empty(&h2->woken); most--)
-        http_changed(&pop(&h2->woken)->x);
-    while (may_start(h2))
-        http2_stream_start(pop(&h2->waiting));
-    http2_flush(h2);
     while (!list_empty(&h2->ended) && !conn_unsent(h2->own->conn) && !h2->own->conn->failure) {
         struct http2_stream *st = pop(&h2->ended);
         st->delivered = true;
         http_changed(&st->x);
     }
+}
+
+/* A stream that is woken again meanwhile waits for the next turn. Beside a download, the connection's buffer may be
+ * empty only before the flush. */
+static void serve_streams(struct http2 *h2)
+{
+    finish_delivered(h2);
+    for (uint32_t most = h2->live; most && !list_empty(&h2->woken); most--)
+        http_changed(&pop(&h2->woken)->x);
+    while (may_start(h2))
+        http2_stream_start(pop(&h2->waiting));
+    http2_flush(h2);
+    finish_delivered(h2);
 }
 
 static bool is_over(struct http2 *h2)

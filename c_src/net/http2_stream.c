@@ -55,11 +55,12 @@ void http2_stream_deadline(struct http2_stream *st, uint64_t at_us, enum limit w
 
 /* --- the request -------------------------------------------------------------------------------------------------- */
 
+/* The library accepts streams until the last GOAWAY has left, although that tells the client to repeat them. */
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
 {
     struct http2 *h2 = ctx;
     struct http_exchange *own = h2->own;
-    if (frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+    if (frame->headers.cat != NGHTTP2_HCAT_REQUEST || h2->phase == HTTP2_CLOSING)
         return 0;
     struct http2_stream *st = malloc(sizeof(*st));
     if (!st)
@@ -106,6 +107,13 @@ static void take_field(struct http2_stream *st, struct slice name, struct slice 
     }
 }
 
+static void check_share(struct http2_stream *st)
+{
+    http_count(&st->x);
+    if (!buf_ok(&st->in) || !http_fits(&st->x))
+        http2_stream_fail(st);
+}
+
 /* Trailers are dropped, as with HTTP/1.1. */
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name, size_t name_len,
                      const uint8_t *value, size_t value_len, uint8_t flags, void *ctx)
@@ -118,18 +126,14 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
         (void)http_refused(h2->own, LIMIT_HEAD_BYTES);
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
-    if (!st || frame->headers.cat != NGHTTP2_HCAT_REQUEST || st->x.head.len + st->cookie.len > HTTP_HEAD_MAX)
+    if (!st || st->failed || frame->headers.cat != NGHTTP2_HCAT_REQUEST || http_head_bytes(&st->x) > HTTP_HEAD_MAX)
         return 0;
     take_field(st, slice_make(name, name_len), slice_make(value, value_len));
-    http_count(&st->x);
+    if (http_head_bytes(&st->x) > HTTP_USUAL_HEAD)
+        check_share(st);
+    else
+        http_count(&st->x);
     return 0;
-}
-
-static void check_share(struct http2_stream *st)
-{
-    http_count(&st->x);
-    if (!buf_ok(&st->in) || !http_fits(&st->x))
-        http2_stream_fail(st);
 }
 
 void http2_stream_received(struct http2 *h2, int32_t id, bool is_head, bool is_last)

@@ -43,7 +43,7 @@ static struct slice answer_of(const struct http_exchange *x)
 
 void http_count(struct http_exchange *x)
 {
-    size_t input = x->head.len + x->in->len;
+    size_t input = http_head_bytes(x) + x->in->len;
     if (!x->stream)
         input = input > HTTP_USUAL_HEAD ? input - HTTP_USUAL_HEAD : 0;
     count_as(x, input + x->body.len + answer_of(x).len + http_unsent(x));

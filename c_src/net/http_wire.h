@@ -21,6 +21,13 @@ static inline size_t http_unsent(const struct http_exchange *x)
     return x->stream ? x->stream->out.len - x->stream->out_at : conn_unsent(x->conn);
 }
 
+/* Until a stream starts, parts of its head are kept apart. */
+static inline size_t http_head_bytes(const struct http_exchange *x)
+{
+    const struct http2_stream *st = x->stream;
+    return x->head.len + (st ? st->method.len + st->path.len + st->authority.len + st->cookie.len : 0);
+}
+
 static inline bool http_has_failed(const struct http_exchange *x)
 {
     return x->stream ? x->stream->failed : x->conn->failure != CONN_FINE;

@@ -33,7 +33,7 @@ static struct world {
     struct conns conns;
     struct gate *gate;
     struct http_server *http;
-    int client;
+    int client, served; /* the two ends of the connection */
     bool reads, closed, paused;
     struct page pages[PAGES_MAX];
     unsigned count;
@@ -146,6 +146,7 @@ static void connect_client(void)
     client_source_init(&from, address, w.timers.now_us);
     from.http2 = true;
     assert_true(gate_enter(w.gate, &from, w.timers.now_us));
+    w.served = served;
     struct conn *conn = conn_new(&w.conns, served, &from);
     assert_non_null(conn);
     http_server_adopt(w.http, conn);

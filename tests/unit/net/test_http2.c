@@ -209,6 +209,23 @@ static void a_head_is_measured_after_decoding(void **state)
     assert_int_equal(w.count, 1);
 }
 
+static void an_unfinished_head_keeps_to_the_share_of_its_address(void **state)
+{
+    static uint8_t block[FRAME_MAX] = {0x40 | 32, 0x7f, 0x80 | (4000 - 127) % 128, (4000 - 127) / 128}; /* a cookie */
+    (void)state;
+    w.messages.total = 200000;
+    memset(block + 4, 'v', 4000);
+    memset(block + 4004, 0x80 | 62, 100);
+    request(1, END, "GET", "/", "");
+    frame(NGHTTP2_CONTINUATION, 0, 1, block, 4104);
+    flush();
+    WAIT_FOR(heard(NGHTTP2_RST_STREAM, 1).count);
+    frame(NGHTTP2_CONTINUATION, WHOLE, 1, block + 4004, 1);
+    get(3);
+    flush();
+    assert_slice_is(buf_slice(&w.head), "GET /|host=x");
+}
+
 static void window_is_given_only_for_what_the_handler_has_taken(void **state)
 {
     static const char zeros[FRAME_MAX];
@@ -248,6 +265,30 @@ static void a_stream_without_window_holds_up_no_other_and_is_dropped(void **stat
     assert_true(w.pages[0].gone && heard(NGHTTP2_RST_STREAM, 1).count == 1 && !w.pages[1].gone);
 }
 
+static void requests_go_on_beside_a_download_that_keeps_the_socket_full(void **state)
+{
+    static const char download[ROOM / 4];
+    static const int small = 16384;
+    (void)state;
+    setsockopt(w.served, SOL_SOCKET, SO_SNDBUF, &small, sizeof(small));
+    get(1);
+    number_frame(NGHTTP2_WINDOW_UPDATE, 0, ROOM);
+    number_frame(NGHTTP2_WINDOW_UPDATE, 1, ROOM);
+    flush();
+    respond(0, 200, -1, "", false);
+    http_exchange_write(w.http, w.pages[0].exchange, slice_make(download, sizeof(download)), false);
+    for (uint32_t id = 3; id < 220; id += 2) {
+        get(id);
+        send_all(buf_slice(&out));
+        buf_fini(&out);
+        WAIT_FOR(w.count == id / 2 + 1);
+        respond(id / 2, 200, 2, "ab", true);
+        if (id % 20 == 1)
+            WAIT_FOR(heard(NGHTTP2_DATA, id).count);
+    }
+    assert_true(heard(NGHTTP2_DATA, 1).bytes < sizeof(download) / 2);
+}
+
 static void a_response_that_breaks_off_is_reset_behind_its_data(void **state)
 {
     (void)state;
@@ -276,6 +317,20 @@ static void a_request_that_crosses_the_first_goaway_is_served(void **state)
     assert_true(heard(NGHTTP2_DATA, 1).bytes == 2 && heard(NGHTTP2_DATA, 1).flags == END);
 }
 
+/* The client is told that it may repeat such a request elsewhere. */
+static void a_request_that_the_last_goaway_refuses_never_starts(void **state)
+{
+    (void)state;
+    http_server_keep_none(w.http);
+    WAIT_FOR(heard(NGHTTP2_PING, 0).count);
+    frame(NGHTTP2_PING, NGHTTP2_FLAG_ACK, 0, heard(NGHTTP2_PING, 0).last, 8);
+    request(1, END | WHOLE, "POST", "/", "");
+    flush();
+    WAIT_FOR(w.closed);
+    assert_int_equal(get_be32(heard(NGHTTP2_GOAWAY, 0).last), 0);
+    assert_int_equal(w.count, 0);
+}
+
 static void an_idle_connection_is_closed_early_in_spite_of_pings(void **state)
 {
     (void)state;
@@ -300,10 +355,13 @@ int main(void)
         CASE(more_than_a_hundred_streams_end_the_connection),
         CASE(continuations_are_bounded),
         CASE(a_head_is_measured_after_decoding),
+        CASE(an_unfinished_head_keeps_to_the_share_of_its_address),
         CASE(window_is_given_only_for_what_the_handler_has_taken),
         CASE(a_stream_without_window_holds_up_no_other_and_is_dropped),
+        CASE(requests_go_on_beside_a_download_that_keeps_the_socket_full),
         CASE(a_response_that_breaks_off_is_reset_behind_its_data),
         CASE(a_request_that_crosses_the_first_goaway_is_served),
+        CASE(a_request_that_the_last_goaway_refuses_never_starts),
         CASE(an_idle_connection_is_closed_early_in_spite_of_pings),
     };
     return cmocka_run_group_tests_name("http2", tests, NULL, NULL);
