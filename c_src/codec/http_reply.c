@@ -63,12 +63,11 @@ static bool read_header(struct http_reply *r, struct slice line, struct buf *lin
     struct http_header h;
     if (!http_header_parse(line, &h))
         return false;
-    bool framed = r->length >= 0 || r->framing == HTTP_REPLY_CHUNKED;
     if (slice_eq_nocase(h.name, SLICE_LIT("content-length")))
-        return !framed && read_number(h.value, &r->length);
+        return r->length < 0 && r->framing != HTTP_REPLY_CHUNKED && read_number(h.value, &r->length);
     if (slice_eq_nocase(h.name, SLICE_LIT("transfer-encoding"))) {
-        r->framing = HTTP_REPLY_CHUNKED;
-        return !framed && slice_eq_nocase(h.value, SLICE_LIT("chunked"));
+        r->framing = HTTP_REPLY_CHUNKED; /* Bandit repeats this line if the application has set it too. */
+        return r->length < 0 && slice_eq_nocase(h.value, SLICE_LIT("chunked"));
     }
     if (slice_eq_nocase(h.name, SLICE_LIT("content-type")))
         r->is_event_stream = slice_begins(h.value, SLICE_LIT("text/event-stream"));

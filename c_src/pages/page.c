@@ -202,7 +202,7 @@ static void send_request(struct page *p)
     buf_reset(&all->text);
     buf_reset(&all->room);
     if (!p->head_sent) {
-        if (!p->body_ended && !p->first.len)
+        if (!p->body_ended)
             buf_add_slice(&p->first, take_body(p, &all->room));
         page_head_put(&p->head, p->upstream->node->secret, &all->text);
         buf_add_slice(&all->text, buf_slice(&p->first));
@@ -253,11 +253,13 @@ static int pass_response(struct page *p, struct slice *in, bool closed)
     return rc;
 }
 
-/* The node does not say that the connection is free after a GET or HEAD that has succeeded (U-031). After a long
- * response it may have been idle for long, while a slow client took the last bytes. */
+/* The node does not say that the connection is free after a GET or HEAD that has succeeded, so it might still wait for
+ * the body of one. The process of an event stream keeps subscriptions that are not the next client's (U-031). After a
+ * long response the node may have been idle for long, while a slow client took the last bytes. */
 static enum upstream_end end_of(const struct page *p)
 {
-    if (!p->reply.keep_alive || !p->body_ended || part_of(p)->o.timers->now_us - p->begun_us > LONG_US)
+    if (!p->reply.keep_alive || !p->body_ended || (p->reads_only && p->head.has_body) || p->reply.is_event_stream ||
+        part_of(p)->o.timers->now_us - p->begun_us > LONG_US)
         return UPSTREAM_CLOSE;
     return p->reads_only && p->status < 400 ? UPSTREAM_KEEP : UPSTREAM_SETTLE;
 }

@@ -11,7 +11,8 @@
 
 enum {
     IDLE_MAX = 256,
-    IDLE_US = 30000000, /* The node waits twice as long (U-011). */
+    IDLE_US = 30000000,         /* The node waits twice as long (U-011). */
+    OWN_PORT_IDLE_US = 4000000, /* Cowboy waits 5 s. */
     SETTLE_US = 1000000,
     CONNECT_US = 4000000
 };
@@ -121,7 +122,7 @@ static void make_idle(struct upstream *u)
         close_upstream(u);
         return;
     }
-    enter(u, &n->idle, on_idle, IDLE_US);
+    enter(u, &n->idle, on_idle, n->secret[0] ? IDLE_US : OWN_PORT_IDLE_US);
     if (++n->idle_count > IDLE_MAX)
         close_idle(container_of(n->idle.next, struct upstream, link));
 }

@@ -102,6 +102,7 @@ static uint32_t limit_files(const struct server_config *c)
     struct rlimit r;
     rlim_t clients = c->limits.max_connections, files = clients, want = files + FILES_BESIDE_CLIENTS;
     rlim_t for_discovery = c->discovery.dns_count ? HOST_EACH_MAX : 0; /* a connection to each address */
+    rlim_t for_pages = config_has_pages(c) ? clients : 0;               /* a connection to a node for each page */
     if (getrlimit(RLIMIT_NOFILE, &r) < 0)
         return (uint32_t)files;
     if (r.rlim_max != RLIM_INFINITY && r.rlim_max < want) {
@@ -114,7 +115,7 @@ static uint32_t limit_files(const struct server_config *c)
                   (unsigned long long)(files < clients ? files : clients), (unsigned long long)want,
                   "raise LimitNOFILE in the systemd unit, or ulimit -n");
     }
-    r.rlim_cur = want + for_discovery < r.rlim_max ? want + for_discovery : r.rlim_max;
+    r.rlim_cur = want + for_discovery + for_pages < r.rlim_max ? want + for_discovery + for_pages : r.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &r) < 0)
         log_warning("server", "cannot set the limit of open files", "wanted=%llu", (unsigned long long)want);
     return (uint32_t)files;

@@ -7,7 +7,7 @@ const { after, before, it } = require("node:test");
 const { Certs, distFlags } = require("../certs");
 const { eventually } = require("../harness");
 const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
-const { ask, openStream, unique } = require("../../hosted/table/page_rows");
+const { ask, begin, bodyOf, openStream, unique } = require("../../hosted/table/page_rows");
 
 let run, gateway, port, a, b;
 
@@ -146,6 +146,20 @@ it("a stream that never ends holds up a stopping endpoint only for its shutdown_
   await restart();
   const { response } = await openStream(port);
   await Promise.all([once(response, "error"), restart()]);
+});
+
+it("a repeated request gets the part of its body that came while it waited", async () => {
+  const repeats = await gateway.gauge("page_repeats_total");
+  const request = begin(port, "/upload", { headers: { "Content-Length": 2 } });
+  request.write("a");
+  await eventually(async () => (await gateway.gauge("pages_in_flight")) === 1, "the node has it");
+  const before = readyCount(b);
+  await b.run("Application.stop(:table)");
+  await eventually(async () => (await gateway.gauge("page_repeats_total")) > repeats, "it waits");
+  request.end("b");
+  await b.run("Application.start(:table)");
+  assert.match(String(await bodyOf(await request.answered)), /^2 bytes/);
+  await eventually(() => readyCount(b) === before + 2, "both workers have the node again");
 });
 
 it("when a node is killed, its GET goes to the next one and its POST gets 502", async () => {

@@ -198,6 +198,15 @@ it("a connection is used again only when the node is done with it (U-031)", asyn
   assert.ok(Math.abs((await gateway.gauge("page_connections")) - before) < 10, "POSTs share connections");
 });
 
+it("no request follows a GET with a body, or an event stream, on its connection (U-031)", async () => {
+  const request = begin(port, "/stale", { headers: { Expect: "100-continue", "Content-Length": 9 } });
+  await once(request, "continue");
+  await once((await request.end("123456789").answered).resume(), "end");
+  assert.equal((await ask(port, "/order/next", POST)).status, 200);
+  const processOf = async (type) => (await ask(port, `/process?${type}`)).body;
+  assert.notEqual(await processOf("text/event-stream"), await processOf("text/plain"));
+});
+
 it("a GET without an answer is repeated, and a POST is not (U-011)", async () => {
   const post = await ask(port, "/die/post", POST);
   assert.deepEqual([post.status, post.headers["content-type"]], [502, "text/plain; charset=utf-8"]);
@@ -257,6 +266,7 @@ it("without Bandit pages go to the own port, with forwarding headers and a warni
     socket.on("error", () => {});
     socket.on("data", (request) => {
       const answer = /\?(\S+)/.exec(request)?.[1];
+      if (request.includes("/kept")) return socket.write("HTTP/1.1 204 \r\n\r\n");
       socket.end(answer ? decodeURIComponent(answer) : `HTTP/1.1 200 OK\r\n\r\n${request}`);
     });
   });
@@ -268,6 +278,22 @@ it("without Bandit pages go to the own port, with forwarding headers and a warni
   assert.doesNotMatch((await gateway.ctl("health")).out, /firewall/);
   assert.match(await raw(port, head("GET http://other.test/", "Connection: close\r\n")), /x-forwarded-for/);
   assert.equal((await httpGet(port, "/node")).body, "app@127.0.0.1");
+});
+
+it("an idle connection to the own port is closed early, since Cowboy closes it after 5 s (U-011)", async () => {
+  const [[socket]] = await Promise.all([once(own, "connection"), ask(port, "/kept", { headers: OTHER })]);
+  const began = Date.now();
+  if (!socket.closed) await once(socket, "close");
+  assert.ok(Date.now() - began < 25000);
+});
+
+it("the limit of open files has room for a connection to a node beside each client", async () => {
+  const limits = "limits: {max_connections: 1500}";
+  const config = `listen: {port: @PORT@}\n${limits}\napplications: [{nodes: [none@127.0.0.1], pages: true}]\n`;
+  const other = await startGateway(run, config, { name: "files" });
+  const [, soft, hard] = /open files +(\d+) +(\w+)/.exec(fs.readFileSync(`/proc/${other.process.pid}/limits`, "utf8"));
+  await other.stop();
+  assert.ok(soft > 3000 || soft === hard, soft);
 });
 
 it("a malformed response becomes 502, and one that is cut short breaks off", async () => {

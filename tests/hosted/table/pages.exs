@@ -35,6 +35,12 @@ defmodule Pages.Routes do
 
   def call(%{path_info: ["upload"]} = conn), do: upload(conn, 0, :erlang.md5_init())
 
+  # It drops the conn that has read the body, so Bandit reads that many bytes again.
+  def call(%{path_info: ["stale"]} = conn), do: send_resp(conn, 200, elem(read_body(conn), 1))
+
+  def call(%{path_info: ["process"]} = conn),
+    do: conn |> put_resp_header("content-type", conn.query_string) |> send_resp(200, inspect(self()))
+
   # Each piece waits for a request to /go, so a client that gets one has got it before the next was written.
   def call(%{path_info: ["stream", name]} = conn) do
     :yes = :global.register_name(name, self())

@@ -26,6 +26,7 @@ static void a_response_ends_where_its_head_says(void **state)
         {OK "content-length: 3\r\n\r\nhi", "hi", "", BG_EMORE, false, true},
         {OK "content-length: 2\r\n\r\nhi", "", "hi", BG_OK, true, true},
         {OK CHUNKED "1\r\na\r\n2\r\nbc\r\n1\r\nd\r\n0\r\n\r\nnext", "abcd", "next", BG_OK, false, true},
+        {OK "transfer-encoding: chunked\r\n" CHUNKED "1\r\na\r\n0\r\n\r\n", "a", "", BG_OK, false, true},
         {OK CHUNKED "1\r\na\r\nx", "a", NULL, BG_EINVAL, false, true},
         {OK CHUNKED "0\r\n\r\n", "", "0\r\n\r\n", BG_OK, true, true},
         {OK "\r\nall the rest", "all the rest", "", BG_EMORE, false, false},
@@ -84,7 +85,6 @@ static void what_another_reader_could_take_otherwise_is_refused(void **state)
         OK "content-length: 9999999999999999999\r\n",
         OK "content-length: 1\r\n" CHUNKED,
         OK "transfer-encoding: chunked\r\ncontent-length: 1\r\n",
-        OK "transfer-encoding: chunked\r\n" CHUNKED,
         OK "transfer-encoding: gzip, chunked\r\n",
     };
     struct http_reply r;
