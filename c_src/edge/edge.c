@@ -250,3 +250,11 @@ uint16_t edge_port(const struct edge *ed, uint32_t i)
 {
     return entrance_port(ed->entrance, i);
 }
+
+bool edge_port_has_tls(const struct edge *ed, uint16_t port)
+{
+    for (uint32_t i = 0; i < ed->o.listeners_count; i++)
+        if (edge_port(ed, i) == port)
+            return ed->o.listeners[i].tls != NULL;
+    return false;
+}

@@ -121,14 +121,15 @@ static void tell_closed(struct app_node *n, const char *why)
 
 static void tell_ready(const struct app_node *n)
 {
-    const struct application_settings *set = n->app->set;
+    const struct edge *edge = options_of(n)->edge;
+    uint16_t port = n->app->set->port ? (uint16_t)n->app->set->port : edge_port(edge, 0);
     struct buf paths;
     buf_init(&paths, 1024);
     node_put_paths(n, &paths);
     log_info("hosted", "the application is ready for clients",
-             "node=%s endpoint=%.*s sockets=%s page=%s://localhost:%u%s", n->at.name, (int)n->learnt->endpoint.len,
+             "node=%s endpoint=%.*s sockets=%s page=%s%s://localhost:%u%s", n->at.name, (int)n->learnt->endpoint.len,
              n->learnt->endpoint.ptr, log_text(buf_slice(&paths)), n->app->router ? "http" : "ws",
-             set->port ? set->port : edge_port(options_of(n)->edge, 0), n->app->router ? "/" : n->app->hosts->path);
+             edge_port_has_tls(edge, port) ? "s" : "", port, n->app->router ? "/" : n->app->hosts->path);
     buf_fini(&paths);
 }
 

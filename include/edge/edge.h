@@ -141,5 +141,7 @@ uint32_t edge_connections(const struct edge *ed);
 struct http_routes *edge_routes(struct edge *ed);
 /* The port of listener i. */
 uint16_t edge_port(const struct edge *ed, uint32_t i);
+/* Tells whether the listener on that port uses TLS. */
+bool edge_port_has_tls(const struct edge *ed, uint16_t port);
 
 #endif

@@ -204,3 +204,11 @@ it("without pages it is an option, also without TLS", async (t) => {
   t.after(() => session.destroy());
   assert.equal((await add(session)).status, 200);
 });
+
+it("the log names the page of a port with TLS as https", async () => {
+  const config = `listen: {port: @PORT@, tls_certificate: ${live.crt}, tls_key: ${live.key}}
+applications: [{nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, pages: true}]
+`;
+  const secure = await startGateway(run, config, { name: "secure" });
+  assert.match(await secure.waitLine(/ready for clients/), new RegExp(`page=https://localhost:${secure.port}/`));
+});
