@@ -335,6 +335,15 @@ static void call_again(struct request *r, const struct failure *last)
     call_next(r, last);
 }
 
+/* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the module. */
+static bool awaits_own_node(const struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    enum choose_node_mode mode = r->fc->choose_node_mode;
+    return mode != CHOOSE_RANDOM && mode != CHOOSE_ROUND_ROBIN && r->candidate_next == 1 && !r->ran &&
+           call->node_up(call->ctx, call_node_name(r, 0));
+}
+
 /* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
  * none in this round. */
 static void call_next(struct request *r, const struct failure *last)
@@ -343,10 +352,14 @@ static void call_next(struct request *r, const struct failure *last)
                                           .what = "no service node took the call",
                                           .words = "is the service node up, and its name in the FunConfig right?"};
     bool coming = false;
+    r->go_on = call_again;
     while (r->candidate_next < r->candidate_count) {
         bool again = r->candidate_next > 0;
-        if (!call_node(r, call_node_name(r, r->candidate_next++), &coming))
+        if (!call_node(r, call_node_name(r, r->candidate_next++), &coming)) {
+            if (coming && awaits_own_node(r) && link_wait(r))
+                return;
             continue;
+        }
         if (again)
             metric_inc(r->gw->o.metrics, METRIC_CALLS_FALLOVER);
         if (last)
@@ -354,7 +367,6 @@ static void call_next(struct request *r, const struct failure *last)
         forget_arguments(r);
         return;
     }
-    r->go_on = call_again;
     if (!coming || r->ran || !link_wait(r))
         round_failed(r, last ? last : r->lacking ? &outcomes[CALL_ABSENT] : &nobody);
     else if (last)

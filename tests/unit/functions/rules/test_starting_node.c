@@ -116,6 +116,47 @@ static void another_node_is_called_meanwhile(void **state)
         assert_string_equal(w->call[i].node, strcmp(w->call[i].function, "Elixir.M:f") == 0 ? "old@h" : "new@h");
 }
 
+/* Returns the node that got the call of the function, or NULL. */
+static const char *called_node(const struct fake_world *w, uint32_t from)
+{
+    for (uint32_t i = from; i < w->calls; i++)
+        if (strcmp(w->call[i].function, "Elixir.M:f") == 0)
+            return w->call[i].node;
+    return NULL;
+}
+
+static void a_call_that_belongs_to_a_node_waits_for_its_answer(void **state)
+{
+    static const char *const modes[] = {":hash", "{:hash, \"k\"}", "{:sticky, \"k\"}"};
+    static const char ask[] = "{\"service\":\"svc\",\"request_type\":\"f\",\"request_id\":\"r\",\"args\":{\"k\":\"v\"}}";
+    struct fake_world *w = *state;
+    char text[200];
+    w->up[1] = "old@h";
+    for (uint32_t i = 0; i < ARRAY_SIZE(modes); i++) {
+        char own[32];
+        snprintf(text, sizeof(text),
+                 ", nodes: [:new@h, :old@h], arg_types: %%{\"k\" => :string}, choose_node_mode: %s", modes[i]);
+        fake_function(w, "f", text);
+        pass_ms(w, 61000);
+        uint32_t from = w->calls;
+        fake_request(w, "1", ask);
+        snprintf(own, sizeof(own), "%s", called_node(w, from));
+        for (int answers = 0; answers < 2; answers++) {
+            gateway_node_up(w->gw, slice_str(own));
+            from = w->calls;
+            fake_request(w, "1", ask);
+            assert_null(called_node(w, from));
+            if (answers)
+                fake_answer(w, from, CALL_RETURN, "{:module, M}");
+            else
+                pass_ms(w, 2000);
+            assert_non_null(called_node(w, from));
+            assert_int_equal(strcmp(called_node(w, from), own) == 0, answers);
+        }
+        gateway_channel_closed(w->gw, &w->waiting);
+    }
+}
+
 /* After its first minute, after a question that it could not answer, and when it is no BEAM, it is called as any other. */
 static void a_node_is_not_doubted_for_ever(void **state)
 {
@@ -154,6 +195,7 @@ int main(void)
         TEST(a_module_that_the_node_lacks_is_not_called),
         TEST(a_node_that_searches_slowly_gets_longer_pauses),
         TEST(another_node_is_called_meanwhile),
+        TEST(a_call_that_belongs_to_a_node_waits_for_its_answer),
         TEST(a_node_is_not_doubted_for_ever),
         TEST(a_node_that_goes_takes_its_questions_along),
     };
