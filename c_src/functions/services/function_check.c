@@ -2,7 +2,8 @@
  * function_check.c: looks for the functions that a service's FunConfigs name. A pass walks over the FunConfigs as they
  * were at its beginning, and pauses whenever the cache of exports has to ask a node.
  *
- * Invariant: a check is in a pass, or its timer is armed. It lives as long as it has findings or tries left.
+ * Invariant: a check is in a pass, or its timer is armed. It lives as long as it has tries left, or until what
+ * it has found missing is known to be there.
  */
 #include "functions/services/function_check.h"
 
@@ -35,7 +36,8 @@ struct pass {
     struct finding *findings;
     uint32_t found[FIELDS];
     bool origin_lacks_module; /* of the function of the FunConfig at hand */
-    bool incomplete;
+    bool incomplete;          /* A node could not be asked for a hook or the like, */
+    bool unanswered;          /* or for anything. */
 };
 
 /* One service. */
@@ -47,6 +49,7 @@ struct check {
     struct slice service;
     struct finding *findings; /* of the last pass that has ended */
     uint32_t tries;           /* passes in a row that could not ask some node */
+    bool was_missing;         /* Something was missing when its nodes last answered. */
     struct pass pass;
     char text[];
 };
@@ -203,6 +206,7 @@ static bool check_field(struct check *k, const struct fun_config *fc)
     enum export_state state = find_function(k, fc, &q);
     if (p->field == MFA)
         p->origin_lacks_module = state == EXPORT_NO_MODULE;
+    p->unanswered |= state == EXPORT_UNKNOWN;
     if (state == EXPORT_UNKNOWN)
         p->incomplete |= p->field != MFA;
     else if ((state == EXPORT_NO_FUNCTION || state == EXPORT_NO_MODULE) && !may_run_elsewhere(k, fc))
@@ -238,8 +242,9 @@ static void end_pass(struct check *k)
     log_news(k, k->pass.findings);
     k->findings = k->pass.findings;
     k->pass.findings = earlier;
+    k->was_missing = k->findings || (k->was_missing && k->pass.unanswered);
     drop_pass(k);
-    if (!(retries || k->findings) || timer_arm_in(k->checks->o.timers, &k->timer, retries ? RETRY_US : RECHECK_US) != BG_OK)
+    if (!(retries || k->was_missing) || timer_arm_in(k->checks->o.timers, &k->timer, retries ? RETRY_US : RECHECK_US) != BG_OK)
         check_free(k);
 }
 
