@@ -24,10 +24,11 @@ static bool is_first_responsive(const struct server *s)
 /* One worker counts the findings of all, because a parent of any release adds up the gauges that it does not know. */
 void server_update_health(struct server *s)
 {
-    health_update(s->facts.health);
     s->metrics.value[METRIC_HEALTH_ERRORS] = s->metrics.value[METRIC_HEALTH_WARNINGS] = 0;
     if (is_first_responsive(s))
         health_each(s->facts.health, count_finding, &s->metrics);
+    else
+        health_update(s->facts.health);
 }
 
 /* The timer keeps to whole seconds, so that each step of the activity gets as many samples. */

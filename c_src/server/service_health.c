@@ -4,7 +4,10 @@
  */
 #include "service_health.h"
 
+#include "base/map.h"
 #include "workers/worker.h"
+
+#define MINUTE_US UINT64_C(60000000)
 
 static bool asks_for_nodes(const struct fun_config *fc)
 {
@@ -40,10 +43,27 @@ static bool has_nobody_to_ask(const struct server *s, const struct fun_config *f
     return false;
 }
 
+/* It changes when a function changes or a node is lost, and once a minute for the nodes of services. */
+static uint64_t version_of_nodes(const struct server *s)
+{
+    struct missing_node m;
+    uint64_t version =
+        1 + config_db_generation(s->db) + s->metrics.value[METRIC_LINK_DOWNS] + s->timers.now_us / MINUTE_US;
+    for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
+        version += hash_bytes(m.node.ptr, m.node.len);
+    return version;
+}
+
+/* A walk over 50,000 functions holds up the loop for milliseconds, so one that found nothing is not repeated in vain.
+ */
 void check_function_nodes(const struct server *s, struct health *h)
 {
+    static uint64_t sound_version;
     struct node_check c = {.s = s};
     struct slice reported = SLICE_NONE;
+    uint64_t version = version_of_nodes(s);
+    if (version == sound_version)
+        return;
     for (size_t pos = 0; (c.fc = config_db_next(s->db, &pos)) != NULL;) {
         const struct fun_config *fc = c.fc;
         bool asks = asks_for_nodes(fc);
@@ -56,6 +76,7 @@ void check_function_nodes(const struct server *s, struct health *h)
                      config_receiver_nodes(s->receiver, fc->service) ? "let a running node push the service"
                                                                      : "correct the FunConfig's nodes");
     }
+    sound_version = reported.ptr ? 0 : version;
 }
 
 /* ---- the mesh ------------------------------------------------------------------------------------------ */

@@ -1,4 +1,4 @@
-/* health.c: keeps and merges the findings of the health checks. See health.h. */
+/* health.c: keeps and merges the findings of the health checks. */
 #include "ops/facts/health.h"
 
 #include <stdarg.h>
@@ -145,7 +145,7 @@ bool health_counter_grows(struct health *h, enum metric counter, enum metric of)
     return h->counters[counter].recent_until_us > h->o.timers->now_us;
 }
 
-static void run_checks(struct health *h)
+void health_update(struct health *h)
 {
     uint32_t kept = 0;
     h->o.run(h->o.ctx, h);
@@ -156,11 +156,6 @@ static void run_checks(struct health *h)
         memmove(&h->reports[kept++], &h->reports[i], sizeof(h->reports[i]));
     }
     h->count = kept;
-}
-
-void health_update(struct health *h)
-{
-    run_checks(h);
     publish(h);
 }
 
@@ -189,7 +184,7 @@ void health_each(struct health *h, finding_fn *fn, void *ctx)
 {
     if (!h)
         return;
-    run_checks(h);
+    health_update(h);
     each_of_severity(h, true, fn, ctx);
     each_of_severity(h, false, fn, ctx);
 }

@@ -52,7 +52,7 @@ void health_free(struct health *h);
 void health_update(struct health *h);
 
 typedef void finding_fn(void *ctx, const struct finding *f);
-/* Runs the checks, and passes each finding of any worker to fn once, errors first. With h NULL there are none. */
+/* Updates, and passes each finding of any worker to fn once, errors first. With h NULL there are none. */
 void health_each(struct health *h, finding_fn *fn, void *ctx);
 
 /* The rest is for the checks. */
