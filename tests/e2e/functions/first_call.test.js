@@ -10,7 +10,7 @@ const SETTINGS = `node:
   {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, connect_services: true}
 listen: {address: 127.0.0.1, port: @PORT@}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
-workers: 1
+workers: 2
 pull: {timeout_ms: 60000}
 discovery: {nodes: [b@127.0.0.1]}
 services:
@@ -26,7 +26,12 @@ const SERVICE = `defmodule Chat do
     mfa: {Chat, :where, []}, nodes: {Chat, :both, []}, choose_node_mode: {:hash, "key"})]}
 end
 :ok`;
-const STATUS_CALLS = "elem(:erlang.trace_info({:init, :get_status, 0}, :call_count), 1)";
+const TRACE = `Process.register(spawn(fn -> Process.sleep(:infinity) end), :tracer)
+:erlang.trace(Process.whereis(:rex), true, [:receive, {:tracer, Process.whereis(:tracer)}])`;
+// This counts the workers that have asked twice, and so have had an answer.
+const INFORMED = `{:messages, traced} = Process.info(Process.whereis(:tracer), :messages)
+asking = for {_, _, _, {_, {pid, _}, {:call, :init, :get_status, _, _}}} <- traced, do: node(pid)
+Enum.count(Enum.frequencies(asking), &(elem(&1, 1) >= 2))`;
 const KEY_OF_B = "a";
 
 let run, gateway, b;
@@ -36,7 +41,7 @@ async function beam(name) {
   const node = await run.beam(name, { main: "System.no_halt(true); spawn(&TestNode.main/0)" });
   await node.run(SERVICE);
   await eventually(async () => (await node.run(":init.get_status()")) === "{:started, :started}", "it has started");
-  await node.run(":erlang.trace_pattern({:init, :get_status, 0}, true, [:call_count])");
+  await node.run(TRACE);
   return node;
 }
 
@@ -48,15 +53,17 @@ before(async () => {
 after(() => run?.stop());
 
 it("/ready waits for a service's nodes function, although another service is loaded", async () => {
-  const [, functions, ms] = /functions=(\d+) ready_ms=(\d+)/.exec(await gateway.waitLine(/msg="ready"/));
+  const [, functions, ms] = /functions=(\d+) ready_ms=(\d+)/.exec(await gateway.waitLine(/msg="ready" functions=/));
   assert.ok(functions === "2" || ms >= 10000, `it is ready after ${ms} ms without the service`);
 });
 
-it("a node that has never been called is asked for its status, and gets the first call that hashes to it", async () => {
-  await eventually(async () => Number(await b.run(STATUS_CALLS)) >= 2, "the gateway has had the status of b");
-  await gateway.waitLine(/functions pulled.*service="chat"/);
-  const conn = await (await Conn.open(gateway)).join();
-  const { push } = await conn.call("where", { key: KEY_OF_B }, { service: "chat" });
-  assert.equal(push.result, b.node);
-  await conn.close();
+it("all workers know the status of a node before its first call, so it gets the calls that hash to it", async () => {
+  await eventually(async () => (await b.run(INFORMED)) === "2", "both workers have had the status of b");
+  for (const n of [1, 2]) await gateway.waitLine(new RegExp(`functions pulled.*service="chat".* worker=${n}$`));
+  for (let i = 0; i < 10; i++) {
+    const conn = await (await Conn.open(gateway)).join();
+    const { push } = await conn.call("where", { key: KEY_OF_B }, { service: "chat" });
+    assert.equal(push.result, b.node);
+    await conn.close();
+  }
 });
