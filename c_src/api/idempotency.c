@@ -1,7 +1,7 @@
 /*
- * idempotency.c: see idempotency.h. A key is a record whose queue is the code and the answer. An owner is a record
- * whose queue has a charge for each of its answered keys, the oldest first. Running keys are not charged: the limits on
- * requests in flight bound them.
+ * idempotency.c: keeps the answers of Idempotency-Keys in the shared table. A key is a record whose queue is the code
+ * and the answer. An owner is a record whose queue has a charge for each of its answered keys, the oldest first.
+ * Running keys are not charged: the limits on requests in flight bound them.
  */
 #include "idempotency.h"
 

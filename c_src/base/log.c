@@ -1,6 +1,6 @@
 /*
- * log.c: see log.h. The level and the descriptor are the process's, not a server's: two servers in
- * one test process share one stderr anyway.
+ * log.c: builds log lines from their fields, and writes them. The level and the descriptor are the process's, not a
+ * server's: two servers in one test process share one stderr anyway.
  *
  * Invariant: no write waits. Standard error may be a pipe or a terminal that nobody reads; what finds no room there is
  * lost, and counted.

@@ -1,4 +1,4 @@
-/* recent_failures.c: rings of failures with one writer and no lock. See recent_failures.h. */
+/* recent_failures.c: keeps the last failures in rings with one writer and no lock. */
 #include "base/recent_failures.h"
 
 #include <stdatomic.h>

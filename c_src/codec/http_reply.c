@@ -1,4 +1,4 @@
-/* http_reply.c: see http_reply.h. */
+/* http_reply.c: parses the head of a node's HTTP response, and finds where its body ends. */
 #include "codec/http_reply.h"
 
 #include "base/text.h"

@@ -1,4 +1,4 @@
-/* ws_reader.c: see ws_reader.h. */
+/* ws_reader.c: parses and unmasks the frames of a WebSocket client. */
 #include "codec/ws_reader.h"
 
 #include "base/buf.h"

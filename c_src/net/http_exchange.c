@@ -1,4 +1,4 @@
-/* http_exchange.c: streamed exchanges, see http_exchange.h. */
+/* http_exchange.c: lets a handler read a request's body and write its response in pieces. */
 #include "http_wire.h"
 
 enum { HALF_CLOSE_US = 1000000 }; /* A client that closes only its sending side does so right behind its request. */

@@ -1,5 +1,5 @@
 /*
- * http_server.c: see http_server.h. The life of an exchange: its states, its hold, and its place at the gate.
+ * http_server.c: follows the life of an exchange: its states, its hold, and its place at the gate.
  *
  * Invariants: a client is on `kept` between two requests, else on `busy`. It has a deadline, except while its holder has
  * one of his own or it keeps up with a stream. It keeps its place at the gate until it ends or becomes a WebSocket, which

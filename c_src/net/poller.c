@@ -1,4 +1,4 @@
-/* poller.c: see poller.h. */
+/* poller.c: keeps the epoll set of clients' sockets, and hands out its events. */
 #define _GNU_SOURCE 1 /* ppoll */
 #include "net/poller.h"
 

@@ -1,5 +1,5 @@
 /*
- * ws_server.c: see ws_server.h. Only this file and ws_contexts.c know libwebsockets.
+ * ws_server.c: serves WebSocket clients. Only this file and ws_contexts.c know libwebsockets.
  *
  * lws makes every handshake, and reads every client that it can read from a socket. It cannot take decrypted bytes, nor
  * those that have come behind the request. Such a client keeps its struct conn, and ws_reader.c reads its frames. Both

@@ -1,4 +1,4 @@
-/* page_head.c: see page_head.h. erl_src/node/beamgate_pages.erl reads the header that describes the client. */
+/* page_head.c: writes a request's head for a node. beamgate_pages.erl reads the header that describes the client. */
 #include "page_head.h"
 
 #include <openssl/evp.h>

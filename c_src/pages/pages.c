@@ -1,4 +1,4 @@
-/* pages.c: see pages.h, and pages_internal.h for the files beside it. */
+/* pages.c: says which requests are pages, and starts and ends that part. pages_internal.h lists the other files. */
 #include "pages_internal.h"
 
 #include <ctype.h>

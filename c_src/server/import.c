@@ -1,6 +1,6 @@
 /*
- * import.c: see import.h. The process is a hidden node for one call of erl_src/node/beamgate_import.erl, which does the
- * work.
+ * import.c: runs `beamgate --import`. The process is a hidden node for one call of erl_src/node/beamgate_import.erl,
+ * which does the work.
  */
 #include "import.h"
 

@@ -1,4 +1,4 @@
-/* request_code.c: see request_code.h. */
+/* request_code.c: finds the code node that has a hook, callback, encoder or nodes function. */
 #include "request_code.h"
 
 #include "cluster/discovery/node_exports.h"

@@ -1,4 +1,4 @@
-/* activity.c: samples a worker's counters, and merges the pages of all workers. See activity.h. */
+/* activity.c: samples a worker's counters, and merges the pages of all workers. */
 #include "ops/facts/activity.h"
 
 #include <inttypes.h>
