@@ -32,6 +32,11 @@ command -v "$escript" >/dev/null || missing="$missing escript"
 for library in libwebsockets libuv jansson zlib libcurl libnghttp2 libssl yaml-0.1; do
     pkg-config --exists "$library" 2>/dev/null || missing="$missing $library"
 done
+# Before 1.44.2, uv_backend_timeout() does not tell that a descriptor waits to be watched, and the loop would hang.
+if pkg-config --exists 'libuv < 1.44.2' 2>/dev/null; then
+    echo "This libuv is too old. Install 1.44.2 or later." >&2
+    exit 1
+fi
 # Distributions add the guards against floods of resets and of CONTINUATION frames to old versions, so look for them.
 if nghttp2=$(pkg-config --variable=includedir libnghttp2 2>/dev/null) && [ -e "$nghttp2/nghttp2/nghttp2.h" ]; then
     for guard in stream_reset_rate_limit max_continuations; do
