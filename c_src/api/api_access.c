@@ -202,10 +202,10 @@ static bool admit_bytes(const struct api_visit *v, size_t bytes)
 static bool inflate_body(struct api_visit *v)
 {
     struct api *api = v->endpoint->api;
-    size_t max = api_max_body(v->endpoint);
+    size_t max = api_max_body(v->endpoint), surcharge;
     bool dry_run = api->o.limits->dry_run[LIMIT_MESSAGE_BYTES];
-    int rc = gzip_inflate(v->body, &api->body, dry_run ? DRY_RUN_TIMES * max : max);
-    if (!admit_bytes(v, api->body.len > v->body.len ? api->body.len - v->body.len : 0))
+    int rc = gzip_inflate(v->body, &api->body, dry_run ? DRY_RUN_TIMES * max : max, &surcharge);
+    if (!admit_bytes(v, surcharge + (api->body.len > v->body.len ? api->body.len - v->body.len : 0)))
         return false;
     v->body = buf_slice(&api->body);
     bool too_long = rc == BG_ELIMIT || v->body.len > max;

@@ -195,9 +195,10 @@ struct inflater *inflater_new(void)
     return inflater_of(RAW_WINDOW);
 }
 
-size_t inflater_blocks(const struct inflater *z)
+size_t inflater_surcharge(const struct inflater *z)
 {
-    return z->blocks;
+    enum { USUAL_BLOCKS = 3, BLOCK_COST = 256 }; /* A block may take as long as so many bytes of JSON. */
+    return z->blocks > USUAL_BLOCKS ? (z->blocks - USUAL_BLOCKS) * BLOCK_COST : 0;
 }
 
 void inflater_free(struct inflater *z)
@@ -215,7 +216,7 @@ void inflater_reset(struct inflater *z)
 }
 
 /* Output passes through a small buffer, so that out grows only by what there is, and never beyond max_len. A block
- * may cost microseconds although it is empty. Those of a message count against the rates, so it may have more. */
+ * may cost microseconds although it is empty. The caller counts the blocks against the rates. */
 static int inflate_all(struct inflater *z, struct buf *out, size_t max_len, struct slice data)
 {
     uint8_t step[INFLATE_STEP];
@@ -260,12 +261,13 @@ int inflater_take(struct inflater *z, struct buf *out, size_t max_len, struct sl
     return rc == BG_OK && z->in_block ? BG_EINVAL : rc;
 }
 
-int gzip_inflate(struct slice body, struct buf *out, size_t max_len)
+int gzip_inflate(struct slice body, struct buf *out, size_t max_len, size_t *surcharge)
 {
     struct inflater *z = inflater_of(GZIP_WINDOW);
     int rc = z ? inflate_all(z, out, max_len, body) : BG_ENOMEM;
     if (rc == BG_OK && (z->in_stream || !z->blocks))
         rc = BG_EINVAL;
+    *surcharge = z ? inflater_surcharge(z) : 0;
     inflater_free(z);
     return rc;
 }

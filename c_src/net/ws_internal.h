@@ -44,7 +44,7 @@ struct ws_codec {
     struct deflater *deflater, *small_deflater;
     struct inflater *inflater; /* a spare one, or NULL */
     struct buf payload, frames;
-    size_t blocks; /* of compressed input, since the caller cleared it; the first few of each message are left out */
+    size_t surcharge; /* for the blocks of compressed input, since the caller cleared it */
     size_t work; /* bytes that were compressed since the caller cleared it */
     bool small_window; /* The caller sets it while it writes to a client of DEFLATE_SMALL_WINDOW. */
 };

@@ -9,7 +9,6 @@
 
 #include "codec/json.h"
 
-enum { USUAL_BLOCKS = 3 };          /* a message may have so many deflate blocks without paying for them */
 enum { MESSAGE_CEILING = 1 << 30 }; /* the largest max_frame_bytes that can be configured */
 
 /* --- what is kept ------------------------------------------------------------------------------------------------- */
@@ -104,9 +103,9 @@ static int keep_inflated(struct ws_conn *c, struct ws_codec *codec, const struct
     struct client_buf *in = c->in;
     size_t most = inflated_max(c, p->final);
     in->b.limit = all->o.limits->dry_run[LIMIT_MESSAGE_BYTES] ? MESSAGE_CEILING : most;
-    size_t counted = inflater_blocks(c->inflater) > USUAL_BLOCKS ? inflater_blocks(c->inflater) : USUAL_BLOCKS;
+    size_t counted = inflater_surcharge(c->inflater);
     int rc = inflater_take(c->inflater, &in->b, in->b.limit, p->bytes, p->final);
-    codec->blocks += inflater_blocks(c->inflater) > counted ? inflater_blocks(c->inflater) - counted : 0;
+    codec->surcharge += inflater_surcharge(c->inflater) - counted;
     if ((rc == BG_ELIMIT || in->b.len > most) && (refuse_long(c, in->b.len) || rc == BG_ELIMIT)) {
         c->t.end = TRANSPORT_INFLATES_TOO_MUCH;
         return CLOSE_TOO_BIG;

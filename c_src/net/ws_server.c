@@ -36,7 +36,6 @@
 enum {
     WRITE_AT_ONCE = 1024 * 1024, /* to a client that reads as fast as it is written to */
     READ_AT_ONCE = 128 * 1024,   /* of one client in one turn, counted after inflating */
-    BLOCK_COST = 256,            /* what a deflate block counts against the rates, since even an empty one takes time */
     UNCOUNTED_US = 500,          /* lws may read a client for so long before hidden frames are counted */
     PIECE_COST = 1024            /* what each piece counts beside its bytes */
 };
@@ -505,10 +504,10 @@ static void on_message_piece(struct ws_conn *c, const struct ws_piece *p)
     if (!c->mid_frame)
         throttle_note_frame(&c->throttle, bytes.len + p->rest);
     size_t had = c->in ? c->in->b.len : 0;
-    ws->codec.blocks = 0;
+    ws->codec.surcharge = 0;
     int code = ws_message_take(c, &ws->codec, p);
     size_t len = c->in && c->in->b.len - had > bytes.len ? c->in->b.len - had : bytes.len;
-    len += ws->codec.blocks * BLOCK_COST;
+    len += ws->codec.surcharge;
     ws->received += len + PIECE_COST;
     if (!count_input(c, len, p->final) && code == 0)
         code = CLOSE_POLICY;

@@ -45,8 +45,9 @@ struct inflater *inflater_new(void) MUST_CHECK;
 void inflater_free(struct inflater *z);
 /* Forgets the message that was being read. */
 void inflater_reset(struct inflater *z);
-/* Returns how many blocks of that message have been read. Each may cost as much time as 256 bytes of JSON. */
-size_t inflater_blocks(const struct inflater *z);
+/* Returns how many bytes the blocks that have been read of that message count as, since even an empty one takes time.
+ * The first few are free (W-021). */
+size_t inflater_surcharge(const struct inflater *z);
 /* Appends what the next piece of a message, of less than 1 GiB, inflates to; last says that the message ends with it.
  * Returns BG_OK; BG_ELIMIT as soon as out would be longer than max_len; BG_EINVAL if the data is invalid, ends too
  * early or has far more blocks than its content needs; or BG_ENOMEM. After the last piece and after an error, the

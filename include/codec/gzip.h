@@ -22,7 +22,7 @@ struct gzip_writer {
 void gzip_put(struct gzip_writer *w, struct deflater *d, struct buf *out, struct slice part, bool last);
 /* Appends what a whole body, of at most 1 GiB, inflates to. Returns BG_OK; BG_ELIMIT as soon as out would be longer
  * than max_len; BG_EINVAL if the data is invalid, ends too early or has far more blocks than its content needs; or
- * BG_ENOMEM. */
-int gzip_inflate(struct slice body, struct buf *out, size_t max_len) MUST_CHECK;
+ * BG_ENOMEM. It always sets the surcharge, which is that of inflater_surcharge(). */
+int gzip_inflate(struct slice body, struct buf *out, size_t max_len, size_t *surcharge) MUST_CHECK;
 
 #endif

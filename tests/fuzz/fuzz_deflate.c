@@ -61,11 +61,12 @@ static void check_gzip(struct deflater *d, struct slice in)
     assert_always(in.len || (!gzip_is_accepted(&h) && gzip_coding_of(&h) == CODING_NONE));
     assert_always(!gzip_is_accepted(&h) || memchr(in.ptr, '*', in.len) || in.len >= strlen("gzip"));
     assert_always(gzip_coding_of(&h) != CODING_GZIP || in.len >= strlen("gzip"));
-    assert_always(gzip_inflate(in, &back, MAX_LEN) != BG_ENOMEM && back.len <= MAX_LEN);
+    assert_always(gzip_inflate(in, &back, MAX_LEN, &(size_t){0}) != BG_ENOMEM && back.len <= MAX_LEN);
     buf_reset(&back);
     gzip_put(&w, d, &packed, slice_make(in.ptr, in.len / 2), false);
     gzip_put(&w, d, &packed, slice_make(in.ptr + in.len / 2, in.len - in.len / 2), true);
-    assert_always(gzip_inflate(buf_slice(&packed), &back, in.len) == BG_OK && slice_eq(buf_slice(&back), in));
+    assert_always(gzip_inflate(buf_slice(&packed), &back, in.len, &(size_t){0}) == BG_OK);
+    assert_always(slice_eq(buf_slice(&back), in));
     buf_fini(&packed);
     buf_fini(&back);
 }

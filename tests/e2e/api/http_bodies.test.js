@@ -51,6 +51,18 @@ before(async () => {
 });
 after(() => run?.stop());
 
+it("the empty blocks of a gzip body count against the address's rate (W-021)", async () => {
+  const text = settings("http_api: {path: /api}\nlimits: {bytes_per_s_per_address: 100000}");
+  const listen = "listen: {port: @PORT@, gzip: true}\n";
+  const gateway = await run.gateway(text.replace(/^listen: .*\n/m, listen), { name: "blocks" });
+  await pulled(gateway);
+  const [empty, body] = [Buffer.from([0, 0, 0, 255, 255]), zlib.gzipSync("{}")];
+  const padded = Buffer.concat([body.subarray(0, 10), Buffer.alloc(5 * 4000, empty), body.subarray(10)]);
+  const statuses = [];
+  for (const sent of [body, padded, padded]) statuses.push((await post(gateway, "/api/web/table", sent, GZIP)).status);
+  assert.deepEqual([statuses[0], statuses[2]], [200, 429]);
+});
+
 describe("with the options", () => {
   let gateway;
   const call = (name, ...more) => post(gateway, `/api/${name}`, ...more);

@@ -35,7 +35,7 @@ static void headers_are_read(void **state)
 static int inflated(struct slice body, size_t max, size_t *len)
 {
     struct buf out = {0};
-    int rc = gzip_inflate(body, &out, max);
+    int rc = gzip_inflate(body, &out, max, &(size_t){0});
     *len = out.len;
     buf_fini(&out);
     return rc;
