@@ -64,6 +64,7 @@ static void on_link_up(void *ctx, struct dist_link *l)
     gateways_link_up(s->gateways, l);
     pubsub_link_up(s->pubsub, l);
     gateway_node_up(s->gateway, dist_link_node(l));
+    function_checks_node_up(s->checks, dist_link_node(l));
     server_watch_replacing(s);
     mesh_wake(s->mesh);
     if (is_on(s->live->node.connect_services) && !dist_link_is_hidden(l))

@@ -323,6 +323,22 @@ void function_check(struct function_checks *c, struct slice service)
     on_timer(&k->timer);
 }
 
+/* The minute lets the node finish its start. */
+void function_checks_node_up(struct function_checks *c, struct slice node)
+{
+    const struct fun_config *fc;
+    struct check *k = NULL;
+    for (size_t pos = 0; c && (fc = config_db_next(c->o.db, &pos));) {
+        if (!slice_eq(fc->origin, node) || (k && slice_eq(k->service, fc->service)))
+            continue;
+        k = check_of(c, fc->service);
+        if (k && !k->pass.configs && !timer_armed(&k->timer) && timer_arm_in(c->o.timers, &k->timer, RECHECK_US) != BG_OK) {
+            check_free(k);
+            return;
+        }
+    }
+}
+
 const struct missing_function *function_checks_missing(const struct function_checks *c, size_t index)
 {
     for (const struct list *it = c->all.next; it != &c->all; it = it->next)

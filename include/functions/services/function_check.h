@@ -37,6 +37,8 @@ void function_checks_free(struct function_checks *c);
  * what is missing, and which timeouts are infinite. A function's own module may be absent, since the function may run on
  * other nodes. service is copied. c NULL: nothing happens. */
 void function_check(struct function_checks *c, struct slice service);
+/* Checks the services of a node again a minute after it has connected, since it may run other code. c may be NULL. */
+void function_checks_node_up(struct function_checks *c, struct slice node);
 /* Returns what is missing, from index 0 on, and NULL at the end. It is valid until the loop runs again. */
 const struct missing_function *function_checks_missing(const struct function_checks *c, size_t index);
 

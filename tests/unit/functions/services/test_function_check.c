@@ -75,11 +75,24 @@ static void a_service_that_has_never_answered_is_given_up(void **state)
     assert_int_equal(timers_next(&world.timers), UINT64_MAX);
 }
 
+static void a_hook_that_a_restart_has_removed_is_found(void **state)
+{
+    fake_function(*state, "f", ", before_execute: {M, :check}");
+    function_check(checks, SLICE_LIT("svc"));
+    pass_s(1, "[f: 0, check: 2]");
+    function_checks_node_up(checks, SLICE_LIT("other@localhost"));
+    assert_int_equal(timers_next(&world.timers), UINT64_MAX);
+    function_checks_node_up(checks, SLICE_LIT(NODE));
+    pass_s(61, "[f: 0]");
+    assert_string_equal(function_checks_missing(checks, 0)->field, "before_execute");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(what_a_node_still_lacks_after_an_outage_is_found_again),
+        TEST(a_hook_that_a_restart_has_removed_is_found),
         TEST(a_service_that_has_never_answered_is_given_up),
     };
     return cmocka_run_group_tests_name("function_check", tests, NULL, NULL);
