@@ -299,6 +299,12 @@ uint16_t edge_port(const struct edge *ed, uint32_t i)
     return (uint16_t)i;
 }
 
+bool edge_port_has_tls(const struct edge *ed, uint16_t port)
+{
+    (void)ed, (void)port;
+    return false;
+}
+
 /* A client keeps its serializer for the whole run, since the application looks it up there. */
 void visitor_come(struct hosting *w, struct visitor *v)
 {

@@ -235,6 +235,12 @@ uint16_t edge_port(const struct edge *ed, uint32_t i)
     return (uint16_t)i;
 }
 
+bool edge_port_has_tls(const struct edge *ed, uint16_t port)
+{
+    (void)ed, (void)port;
+    return false;
+}
+
 void socket_config_default(struct socket_config *c)
 {
     *c = (struct socket_config){0};

@@ -277,14 +277,15 @@ static void requests_go_on_beside_a_download_that_keeps_the_socket_full(void **s
     flush();
     respond(0, 200, -1, "", false);
     http_exchange_write(w.http, w.pages[0].exchange, slice_make(download, sizeof(download)), false);
-    for (uint32_t id = 3; id < 220; id += 2) {
-        get(id);
+    for (uint32_t first = 1; first < 120; first += 60) {
+        for (uint32_t i = first; i < first + 60; i++)
+            get(2 * i + 1);
         send_all(buf_slice(&out));
         buf_fini(&out);
-        WAIT_FOR(w.count == id / 2 + 1);
-        respond(id / 2, 200, 2, "ab", true);
-        if (id % 20 == 1)
-            WAIT_FOR(heard(NGHTTP2_DATA, id).count);
+        WAIT_FOR(w.count == first + 60);
+        for (uint32_t i = first; i < first + 60; i++)
+            respond(i, 200, 2, "ab", true);
+        WAIT_FOR(heard(NGHTTP2_DATA, 2 * (first + 59) + 1).count);
     }
     assert_true(heard(NGHTTP2_DATA, 1).bytes < sizeof(download) / 2);
 }
