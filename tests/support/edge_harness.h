@@ -220,6 +220,8 @@ struct rig {
 
 static inline void rig_turn(struct rig *r)
 {
+    if (r->frozen_us && timers_next(&r->timers) == r->timers.now_us + 1)
+        r->frozen_us++; /* Work whose slice of real time has run out goes on a microsecond later. */
     timers_run(&r->timers, (r->frozen_us ? r->frozen_us : clock_now_us()) + r->skew_us, 0);
     edge_flush(r->edge);
     uv_run(&r->loop, UV_RUN_NOWAIT);
