@@ -302,13 +302,13 @@ static void on_close(struct transport *t, enum close_code code)
 }
 
 /* The peer closes, and is answered at once. The close of the socket that follows brings the FIN. */
-static void on_peer_close(struct ws_conn *c, struct slice body, bool reserved)
+static void on_peer_close(struct ws_conn *c, struct slice body)
 {
     if (c->t.state != TRANSPORT_OPEN)
         return;
     c->t.end = TRANSPORT_CLOSED_BY_PEER;
     c->half_closed = true;
-    on_close(&c->t, reserved ? CLOSE_PROTOCOL : ws_close_answer(body));
+    on_close(&c->t, ws_close_answer(body));
     conn_flush(c); /* tells ended() too */
 }
 
@@ -471,7 +471,7 @@ static void refuse(struct ws_conn *c, enum close_code code)
     transport_close(&c->t, code);
 }
 
-/* A ping or a pong came, which counts as len bytes and perhaps as a message. */
+/* A ping or a pong counts as len bytes and perhaps as a message. No control frame may have reserved bits. */
 static void on_control(struct ws_conn *c, size_t len, bool is_message, bool reserved)
 {
     c->server->received += PIECE_COST;
@@ -532,8 +532,8 @@ static void on_piece(struct ws_conn *c, const struct ws_piece *p)
         return;
     if (!p->control)
         on_message_piece(c, p);
-    else if (p->control == FRAME_CLOSE)
-        on_peer_close(c, p->bytes, p->reserved);
+    else if (p->control == FRAME_CLOSE && !p->reserved)
+        on_peer_close(c, p->bytes);
     else
         on_control(c, p->bytes.len, p->bytes.len || p->control == FRAME_PING, p->reserved);
     if (c->t.state == TRANSPORT_OPEN && p->control == FRAME_PING)

@@ -283,6 +283,28 @@ static void both_readers_come_to_the_same_outcome(void **state)
     assert_true(one || arrived > SEEDS / 2);
 }
 
+/* Chance leaves some of these out. */
+static void both_agree_on_every_first_byte_in_and_between_messages(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 4 * 256; i++) {
+        unsigned first = i % 256;
+        bool in_message = i & 256, compress = i & 512;
+        struct buf stream = {0};
+        if (compress && (first & 0xcf) == (FIN | 0x40 | FRAME_PING))
+            continue;
+        if (in_message)
+            put_frame(&stream, FRAME_TEXT, SLICE_LIT("a"), NO_FLAW);
+        put_frame(&stream, first, SLICE_LIT("\x03\xe8"), NO_FLAW);
+        struct outcome wanted = run(false, compress, buf_slice(&stream), 0);
+        if (!agree(run(true, compress, buf_slice(&stream), 0), &wanted))
+            fail_msg("they differ on %#x, in_message=%d, compress=%d", first, in_message, compress);
+        buf_fini(&wanted.told);
+        buf_fini(&wanted.sent);
+        buf_fini(&stream);
+    }
+}
+
 /* --- the departures ----------------------------------------------------------------------------------------------- */
 
 static void expect(bool own, struct buf *stream, const char *told, struct slice frames)
@@ -360,6 +382,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(both_readers_come_to_the_same_outcome),
+        cmocka_unit_test(both_agree_on_every_first_byte_in_and_between_messages),
         cmocka_unit_test(only_libwebsockets_departs_from_rfc_6455),
         cmocka_unit_test(a_frame_behind_a_waiting_pong_is_sent_or_times_out),
     };
