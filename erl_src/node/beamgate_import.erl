@@ -87,12 +87,18 @@ own_node(Flags, Old) ->
      {name, first(flag(name, Flags), <<"beamgate@", Host/binary>>)}]
     ++ [{cookie_file, File} || File <- flag(cookie_file, Flags)]
     ++ [{cookie, {verbatim, ["${", Variable, "}"]}} || Variable <- flag(cookie_variable, Flags)]
-    ++ [{connect_services, true} || length(nodes() ++ Old) > 1, init:get_argument(connect_all) =/= {ok, [["false"]]}].
+    ++ [{connect_services, true} || length(nodes() ++ Old) > 1, init:get_argument(connect_all) =/= {ok, [["false"]]}]
+    ++ [{note, "The nodes use TLS. Add node.tls_certificate and the other options of docs/tls.md to the file."}
+        || {ok, Protocols} <- [init:get_argument(proto_dist)], string:find(Protocols, "tls") =/= nomatch].
 
 -spec listen([module()], flags()) -> [entry()].
 listen(Endpoint, Flags) ->
     Http = setting(Endpoint, http) ++ setting(Endpoint, https),
-    Addresses = [list_to_binary(inet:ntoa(Ip)) || Options <- Http, Ip <- find([ip], Options), tuple_size(Ip) >= 4],
+    Listener = fun(Key) -> [Value || Options <- Http, Path <- [[], [thousand_island_options, transport_options]],
+                                     Value <- find(Path ++ [Key], Options)]
+               end,
+    Addresses = [if tuple_size(Ip) >= 4 -> list_to_binary(inet:ntoa(Ip)); true -> <<"127.0.0.1">> end
+                 || Ip <- Listener(ip), Ip =/= any],
     Port = case [text(P) || Options <- Http, P <- find([port], Options)] of [<<"4001">> | _] -> 4002; _ -> 4001 end,
     Default = first(Addresses ++ [<<"0.0.0.0">> || _ <- Http], <<"127.0.0.1">>),
     [{address, first(lists:reverse(flag(address, Flags)), Default)},
@@ -100,6 +106,7 @@ listen(Endpoint, Flags) ->
      {trusted_proxies, flag('trusted-proxy', Flags)}]
     ++ [{note, "The endpoint serves HTTPS. Set listen.tls_certificate and listen.tls_key."}
         || _ <- setting(Endpoint, https)]
+    ++ [{note, "The endpoint checks client certificates. Set listen.tls_client_ca."} || verify_peer <- Listener(verify)]
     ++ [{note, "Behind a load balancer, set listen.trusted_proxies, or all clients share the limits of one address."}
         || flag('trusted-proxy', Flags) =:= []].
 
@@ -121,24 +128,35 @@ sockets(Flags) ->
                    {note, "No channel with `use PhoenixGenApi` was found. Fill in sockets[0], or name a topic with "
                           "--topic."}]
                || Taken =:= []],
+    %% --auth describes one connect/3, and another may let fewer in.
+    Auth = fun({_, _, Module, _, _}) when Module =:= element(3, hd(Taken)) -> auth(Flags);
+              ({_, Path, _, _, _}) ->
+                   [{note, ["The socket ", quoted(Path), " has another connect/3 than ", quoted(element(2, hd(Taken))),
+                            ", to which --auth applies. Fill in its `auth`."]} | auth([])]
+           end,
     {Endpoint,
-     [{sockets, {maps, [socket(Socket, Flags) || Socket <- Taken] ++ Unknown}}
+     [{sockets, {maps, [socket(Socket, Auth(Socket)) || Socket <- Taken] ++ Unknown}}
       | [{note, ["The socket ", quoted(Path), " of ", quoted(name(E)), " is not carried over. Leave it with the old "
                  "application, or list it in `applications`."]} || {E, Path, _, _, _} <- All -- Taken]]}.
 
--spec socket(tuple(), flags()) -> [entry()].
-socket({Endpoint, Path, Module, Options, Topics}, Flags) ->
+-spec socket(tuple(), Auth :: [entry()]) -> [entry()].
+socket({Endpoint, Path, Module, Options, Topics}, Auth) ->
     Socket = #{'__struct__' => 'Elixir.Phoenix.Socket', assigns => #{user_id => <<"{user_id}">>}},
     Id = try Module:id(Socket) catch _:_ -> unknown end,
     HasId = is_binary(Id) andalso binary:match(Id, <<"{user_id}">>) =/= nomatch,
     WebSocket = fun(Key) -> find([websocket, Key], Options) end,
-    Origins = WebSocket(check_origin) ++ find([longpoll, check_origin], Options) ++ [Endpoint:config(check_origin)],
+    LongPoll = first(find([longpoll], Options), false) =/= false,
+    Origins = [first(find([Transport, check_origin], Options), Endpoint:config(check_origin))
+               || Transport <- [websocket | [longpoll || LongPoll]]],
+    Host = first([H || Url <- setting([Endpoint], url), H <- find([host], Url)], <<"localhost">>),
     Odd = [Key || Transport <- [websocket, longpoll], Key <- [path, serializer, subprotocols, error_handler],
                   _ <- find([Transport, Key], Options)] ++ [websocket || [false] <- [find([websocket], Options)]],
-    [{path, <<"/", (string:trim(Path, both, "/"))/binary>>} | auth(Flags)]
+    [{path, <<"/", (string:trim(Path, both, "/"))/binary>>} | Auth]
     ++ [{id, Id} || HasId]
-    ++ origins(hd(Origins), first([H || Url <- setting([Endpoint], url), H <- find([host], Url)], <<"localhost">>))
-    ++ [{long_poll, first(find([longpoll], Options), false) =/= false}]
+    ++ origins(first([O || O <- Origins, O =/= false], false), Host)
+    ++ [{note, ["The transports of the socket ", quoted(Path), " allow different Origins. Check its `origins`, which "
+                "hold for both."]} || length(lists:usort(Origins)) > 1]
+    ++ [{long_poll, LongPoll}]
     ++ [{long_poll_ms, max(500, min(Ms, 15000))} || Ms <- find([longpoll, window_ms], Options)]
     ++ [{timeout_ms, max(1000, min(Ms, 86400000))} || Ms <- WebSocket(timeout)]
     ++ [{max_frame_bytes, max(1024, min(Bytes, 1 bsl 30))} || Bytes <- WebSocket(max_frame_size)]
@@ -154,8 +172,7 @@ auth(Flags) ->
     Method = fun(<<"token:", Salt/binary>>) ->
                      [{type, <<"phoenix_token">>}, {secret, {verbatim, "${SECRET_KEY_BASE}"}}, {salt, Salt},
                       {note, "Set SECRET_KEY_BASE to the endpoint's secret_key_base. Compare max_age_s, user_id_path "
-                             "and "
-                             "roles_path with your connect/3, which is not carried over."}];
+                             "and roles_path with your connect/3, which is not carried over."}];
                 (<<"param:", Name/binary>>) -> [{type, <<"param">>}, {param, Name}];
                 (<<"remote:", Function/binary>>) ->
                      [Module, Name] = string:split(Function, ".", trailing),
@@ -166,8 +183,10 @@ auth(Flags) ->
              end,
     case flag(auth, Flags) of
         [] -> [{comment, "Say who may connect, as in [{type: phoenix_token, ...}]; see docs/authentication.md."},
+               {comment, "Without this key, anyone may connect."},
                {auth, blank},
-               {note, "The file is refused until it says who may connect. Give --auth, or fill in `auth`."}];
+               {note, "The file is refused until it says who may connect. Fill in `auth`; --auth does that for the "
+                      "first socket."}];
         Methods -> [{auth, {maps, lists:map(Method, Methods)}}]
     end.
 
@@ -209,6 +228,12 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
                 "socket of their own, and list that in `applications`."]} || Event =:= []]
     ++ [{note, ["join/3 of ", Name, " has rules of its own. Its topics refuse all joins until that module has ",
                 ?JOIN_FUNCTION, "/3; see docs/moving.md."]} || Served, not Plain]
+    ++ [{note, ["handle_in/3 of ", Name, " seems to check requests before the library gets them. Make a before hook "
+                "of such checks."]} || Served, map_get(checks, C)]
+    ++ [{note, [Name, " seems to let clients name their own user_id. If it does not, remove `override_user_id`."]}
+        || Served, not map_get(overrides, C)]
+    ++ [{note, [Name, " seems to serve clients without a user. If it does not, remove `require_verified_user_id`."]}
+        || Served, not map_get(verifies, C)]
     ++ [{note, [Name, " intercepts broadcasts, so `broadcasts` is off for its topics. Switch it on if every client may "
                 "see them unchanged."]} || Served, Intercepts =/= []]
     ++ [{note, [Name, " handles the event ", quoted(E), " itself, which beamgate cannot. Make a FunConfig of it."]}
@@ -216,17 +241,26 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
 
 %%% Services
 
-%% The file holds plain arguments only, and none that is a known secret.
+%% Returns whether the text holds a secret of the gateway, or the value of a variable that is named like one. A short
+%% secret may be part of a word by chance.
+-spec has_secret(binary()) -> boolean().
+has_secret(Text) ->
+    Variables = [unicode:characters_to_binary(Value)
+                 || {Name, Value} <- os:env(), length(Value) >= 8,
+                    re:run(Name, "SECRET|TOKEN|KEY|PASS|COOKIE|_URL$", [unicode, caseless]) =/= nomatch],
+    Secrets = [text(erlang:get_cookie()) | env([push_token])] ++ setting(endpoints(), secret_key_base) ++ Variables,
+    lists:member(Text, Secrets) orelse [S || S <- Secrets, byte_size(S) >= 8, binary:match(Text, S) =/= nomatch] =/= [].
+
+%% The file holds plain arguments only, and none with a known secret.
 -spec function(Prefix :: string(), {module(), atom(), list() | nil}) -> [entry()].
 function(Prefix, {Module, Function, Args}) ->
     Key = fun(Name) -> list_to_atom(Prefix ++ Name) end,
-    Secrets = [text(erlang:get_cookie()) | env([push_token])] ++ setting(endpoints(), secret_key_base),
     Argument = fun(A) when is_integer(A), abs(A) < 1 bsl 63; is_float(A); is_boolean(A); A =:= nil ->
                        [{verbatim, text(A)}];
-                  (A) when is_atom(A) -> [<<":", (text(A))/binary>> || is_name(A), not lists:member(text(A), Secrets)];
-                  (<<":", _/binary>> = A) -> [<<":", A/binary>>];
-                  (A) when is_binary(A) -> [A || unicode:characters_to_binary(A) =:= A, not lists:member(A, Secrets),
-                                                 binary:match(A, <<0>>) =:= nomatch];
+                  (A) when is_atom(A) -> [<<":", (text(A))/binary>> || is_name(A), not has_secret(text(A))];
+                  (A) when is_binary(A) ->
+                       [case A of <<":", _/binary>> -> <<":", A/binary>>; _ -> A end
+                        || unicode:characters_to_binary(A) =:= A, binary:match(A, <<0>>) =:= nomatch, not has_secret(A)];
                   (_) -> []
                end,
     Written = [Argument(A) || is_list(Args), A <- Args],
@@ -394,6 +428,9 @@ other_notes(Configs, Old) ->
      || Old =/= []]
     ++ [{note, ["The setting ", lists:join(" ", lists:map(fun quoted/1, Path)), " is not carried over. See "
                 "docs/configuration.md if you need it."]} || Path <- Paths -- Carried]
+    ++ [{note, [quoted(Type), " of the service ", quoted(S), " is disabled. If its service does not say so, call "
+                "ConfigDb.disable/3 on beamgate; see docs/rpc.md."]}
+        || #{disabled := true, service := S, request_type := Type} <- Configs]
     ++ [{note, "Functions check roles, and beamgate ignores user_roles in requests. Give the roles in the token "
                "(roles_path), or by a connect or join function."} || #{check_permission := {role, _}} <- Configs]
     ++ [{note, ["Only the gateway has the Nestru.Encoder of ", quoted(name(Struct)), ". Move it to the service."]}

@@ -19,9 +19,15 @@ strings(_) -> [].
 
 %% Returns the strings and prefixes with which a function compares its first argument.
 -spec heads([term()]) -> [binary()].
-heads(Code) ->
-    Entry = lists:dropwhile(fun(I) -> operation(I) =/= func_info end, Code),
-    lists:usort([Head || Entry =/= [], Head <- walk(tl(Entry), #{read => <<>>}, Code), is_binary(Head), Head =/= <<>>]).
+heads(Code) -> lists:usort([Head || Head <- clauses(Code), is_binary(Head), Head =/= <<>>]).
+
+%% Returns those strings, and {tests, Head} wherever a clause looks at its other arguments.
+-spec clauses([term()]) -> [bitstring() | {tests, bitstring()}].
+clauses(Code) ->
+    case lists:dropwhile(fun(I) -> operation(I) =/= func_info end, Code) of
+        [_ | Body] -> walk(Body, #{read => <<>>}, Code);
+        [] -> []
+    end.
 
 -spec operation(term()) -> atom().
 operation(I) when element(1, I) =:= test -> element(2, I);
@@ -30,7 +36,7 @@ operation(I) -> I.
 
 %% Follows both branches of each comparison. The state has the bits that were matched, the width of the integer that was
 %% read last, and the positions that registers hold.
--spec walk([term()], map(), [term()]) -> [bitstring()].
+-spec walk([term()], map(), [term()]) -> [bitstring() | {tests, bitstring()}].
 walk([I | Next], #{read := Read} = State, Code) ->
     At = fun({f, Label}, With) -> walk(lists:dropwhile(fun(J) -> J =/= {label, Label} end, Code), With, Code) end,
     Add = fun({integer, N}) when is_map_key(width, State) ->
@@ -39,7 +45,12 @@ walk([I | Next], #{read := Read} = State, Code) ->
              (_) -> State
           end,
     Register = fun({tr, R, _}) -> R; (R) -> R end,
-    case I of
+    Tested = case I of
+                 {test, _, _, [First | _]} -> Register(First);
+                 {bif, _, _, [_ | _] = Arguments, _} -> Register(lists:last(Arguments));
+                 _ -> none
+             end,
+    [{tests, Read} || Tested =:= {x, 1} orelse Tested =:= {x, 2}] ++ case I of
         {func_info, _, _, _} -> [];
         {jump, Label} -> At(Label, State);
         {bs_get_position, _, To, _} -> walk(Next, State#{Register(To) => Read}, Code);
@@ -65,7 +76,7 @@ walk([I | Next], #{read := Read} = State, Code) ->
             walk(Next, State#{width => hd([Size || {integer, Size} <- Operands] ++ [0])}, Code) ++ At(Else, State);
         {test, bs_get_integer2, Else, _, Operands, _} ->
             walk(Next, State#{width => hd([Size || {integer, Size} <- Operands] ++ [0])}, Code) ++ At(Else, State);
-        {test, _, Else, _} when Read =:= <<>> -> walk(Next, State, Code) ++ At(Else, State);
+        {test, Test, Else, _} when Read =:= <<>>; Test =:= bs_test_tail2 -> walk(Next, State, Code) ++ At(Else, State);
         {test, _, Else, _} -> [Read | At(Else, State)];
         _ ->
             case lists:member(operation(I), [label, line, bs_start_match3, bs_start_match4, bs_get_tail]) of
@@ -99,6 +110,7 @@ channel(Module) ->
     Event = lists:sublist([E || Executes, E <- Events, lists:member(E, strings(Info))], 1),
     #{module => Module, event => Event, own_events => Events -- Event, topics => heads(Join),
       plain => join_is_plain(Join), intercepts => try Module:'__intercepts__'() catch _:_ -> [] end,
+      checks => [Head || {tests, Head} <- clauses(In), lists:member(Head, [<<>> | Event])] =/= [],
       overrides => lists:member(<<"user_id">>, strings(In)),
       verifies => lists:member(<<"Authentication required">>, strings(In))}.
 

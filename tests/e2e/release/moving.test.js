@@ -119,7 +119,7 @@ async function checkCalls(codeNode) {
 before(async () => {
   run = await Run.start();
   port = await freePort();
-  Object.assign(run.env, { SECRET_KEY_BASE: SECRET });
+  Object.assign(run.env, { SECRET_KEY_BASE: SECRET, SHOP_API_KEY: "key-of-the-shop" });
   fs.mkdirSync(path.join(run.dir, "bin"));
   fs.mkdirSync(path.join(run.dir, "old"));
   fs.symlinkSync(BINARY, path.join(run.dir, "bin", "beamgate"));
@@ -188,6 +188,50 @@ it("it carries the settings over, and lists what it cannot", () => {
     assert.match(notes, note);
 });
 
+// Imports from a gateway whose endpoint has these settings.
+async function importWith(settings) {
+  await old.run(`Application.put_all_env(old: ${settings})`);
+  const result = await shell("beamgate --import gateway@127.0.0.1 --auth param:id | tee x.yml; beamgate --check x.yml");
+  await old.run(`for {key, _} <- ${settings}, do: Application.delete_env(:old, key)`);
+  return result;
+}
+
+it("--auth opens one socket, and checks in handle_in/3 are named", async () => {
+  const result = await importWith('[sockets: [{"/admin", Old.AdminSocket, []}, {"/socket", Old.Socket, []}]]');
+  assert.equal(result.code, 78);
+  assert.equal(result.stdout.match(/type: param/g).length, 1);
+  assert.match(result.stderr, /socket "\/admin" has another connect\/3[^]*sockets\[1\].auth/);
+  assert.deepEqual(result.stderr.match(/handle_in\/3 of \S+/g), ['handle_in/3 of "Old.AdminChannel"']);
+  assert.deepEqual(result.stderr.match(/\S+ seems to let clients name/g),
+    ['"Old.PublicChannel" seems to let clients name']);
+});
+
+it("the endpoint's guards are kept or named", async () => {
+  const socket = (options) => `[sockets: [{"/socket", Old.Socket, [${options}]}]]`;
+  for (const [settings, ...expected] of [
+    ["[http: [ip: :loopback]]", /address: "127.0.0.1"/],
+    ['[http: [ip: {:local, "/run/old.sock"}]]', /address: "127.0.0.1"/],
+    ["[http: [thousand_island_options: [transport_options: [ip: {127, 0, 0, 2}]]]]", /address: "127.0.0.2"/],
+    ["[http: [ip: :any]]", /address: "0.0.0.0"/],
+    ["[https: [thousand_island_options: [transport_options: [verify: :verify_peer]]]]", /listen.tls_client_ca/],
+    [socket("longpoll: [check_origin: false]"), /origins: \[\/\/shop.example\]/, /different Origins/],
+    [socket("websocket: [check_origin: false], longpoll: true"), /origins: \[\/\/shop.example\]/],
+    [socket("websocket: [check_origin: false]"), /check_origin: false/],
+  ]) {
+    const result = await importWith(settings);
+    for (const text of expected) assert.match(result.stdout + result.stderr, text, settings);
+  }
+});
+
+it("a disabled function is named", async () => {
+  const disable = (value) => old.run(`for {{"shop", "limited", _}, config} <- :ets.tab2list(PhoenixGenApi.ConfigDb),
+    do: PhoenixGenApi.ConfigDb.add(Map.put(config, :disabled, ${value}))`);
+  await disable(true);
+  const result = await importWith("[]");
+  await disable(false);
+  assert.match(result.stderr, /"limited" of the service "shop" is disabled/);
+});
+
 it("without --auth the file is refused", async () => {
   const result = await shell("beamgate --import gateway@127.0.0.1 > open.yml; beamgate --check open.yml");
   assert.equal(result.code, 78);
@@ -195,7 +239,8 @@ it("without --auth the file is refused", async () => {
 });
 
 it("an argument that the file cannot hold, or that is a secret, is left to the user", async () => {
-  for (const argument of ["%{a: 1}", `"${PUSH_TOKEN}"`, `"${SECRET}"`, ':"an atom"']) {
+  for (const argument of ["%{a: 1}", `"${PUSH_TOKEN}"`, `"${SECRET}"`, ':"an atom"', `"Bearer ${PUSH_TOKEN}"`,
+    `":${SECRET}"`, 'System.get_env("SHOP_API_KEY")']) {
     await old.run(`Application.put_env(:phoenix_gen_api, :gen_api, service_configs:
       [%{service: "s", nodes: ["a@127.0.0.1"], module: A, function: :b, args: [${argument}]}])`);
     const result = await shell(`beamgate --import gateway@127.0.0.1 --auth param:id > odd.yml

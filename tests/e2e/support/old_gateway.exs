@@ -54,6 +54,7 @@ defmodule Old.Channel do
       @verify Keyword.get(options, :require_verified_user_id, true)
 
       def handle_in(@event, payload, socket) do
+        :logger.debug("incoming request")
         payload = if @override, do: Map.put(payload, "user_id", socket.assigns.user_id), else: payload
         if @verify, do: socket.assigns.user_id || Old.Channel.push(socket, @event, "Authentication required")
         Old.Channel.push(socket, @event, PhoenixGenApi.Executor.execute!(payload))
@@ -90,6 +91,19 @@ defmodule Old.RoomChannel do
   def join(_topic, _payload, socket), do: {:ok, socket}
 end
 
+defmodule Old.AdminChannel do
+  def handle_in("api", %{"service" => "payroll"}, socket), do: {:reply, :error, socket}
+  use Old.Channel, event: "api"
+  def handle_in("ping", _payload, socket), do: {:reply, :ok, socket}
+  def join(_topic, _payload, socket), do: {:ok, socket}
+end
+
+defmodule Old.AdminSocket do
+  def __channel__("admin"), do: {Old.AdminChannel, []}
+  def __channel__(_), do: nil
+  def id(_socket), do: nil
+end
+
 defmodule Old.Socket do
   def __channel__("api:" <> _), do: {Old.ApiChannel, []}
   def __channel__("public:secret" <> _), do: {Old.RoomChannel, []}
@@ -106,16 +120,19 @@ defmodule Old.LiveSocket do
 end
 
 defmodule Old.Endpoint do
-  def __sockets__, do: [{"/socket", Old.Socket, websocket: [timeout: 45_000]}, {"/live", Old.LiveSocket, []}]
+  def __sockets__,
+    do: config(:sockets) || [{"/socket", Old.Socket, websocket: [timeout: 45_000]}, {"/live", Old.LiveSocket, []}]
 
   def config(key) do
-    %{
+    defaults = %{
       url: [host: "shop.example"],
       http: [ip: {127, 0, 0, 1}, port: 4000],
       check_origin: true,
       pubsub_server: Shop.PubSub,
       secret_key_base: System.get_env("SECRET_KEY_BASE")
-    }[key]
+    }
+
+    Application.get_env(:old, key, defaults[key])
   end
 end
 
