@@ -115,6 +115,19 @@ static void check_missing_hooks(const struct server *s, struct health *h)
                          SLICE_ARGS(m->name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
 }
 
+static void check_code_nodes(const struct server *s, struct health *h)
+{
+    const struct node_set *set = s->code_nodes;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (cluster_link(s->cluster, set->nodes[i]))
+            return;
+    if (set->count)
+        health_error(h, SLICE_NONE,
+                     "No node of requests.code_nodes is connected, so the hooks and functions there cannot run. Start "
+                     "%.*s.",
+                     SLICE_ARGS(set->nodes[0]));
+}
+
 static void check_applications(const struct server *s, struct health *h)
 {
     for (uint32_t i = 0; s->hosted && i < s->config->applications_count; i++) {
@@ -313,6 +326,7 @@ static const struct {
     {"refused_config", AT_ONCE, check_refused_configs},
     {"missing_hook", AT_ONCE, check_missing_hooks},
     {"function_node", SETTLED, check_function_nodes},
+    {"code_node", SETTLED, check_code_nodes},
     {"mesh", SETTLED, check_mesh},
     {"application", SETTLED, check_applications},
     {"cordon", AT_ONCE, check_cordons},

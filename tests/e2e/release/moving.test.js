@@ -310,10 +310,14 @@ it("after the switch beamgate has the old name, keeps the pushes and takes new o
   assert.deepEqual(await answers("ada", [["users", "find", { id: "1" }]]), ["Ada"]);
 });
 
-it("while the code node is down, its before hook refuses", async () => {
+it("while the code node is down, its before hook refuses, and health says so", async () => {
   await code.kill();
   await eventually(async () => /^hook rejected/.test((await answers("ada", [["shop", "hooked"]]))[0]),
     "the hook refuses");
+  const health = async () => (await shell("beamgate ctl health")).stdout;
+  await eventually(async () => /error: No node of requests.code_nodes/.test(await health()), "health has an error");
+  code = await startOld("code");
+  await eventually(async () => !/code_nodes/.test(await health()), "it is cured");
 });
 
 it("going back frees the name for the old gateway", async () => {
