@@ -23,6 +23,7 @@ static struct {
     struct transport *t;
     struct buf *told;
     unsigned seed;
+    bool pauses; /* Each message pauses the client until the next turn, as a hosted socket with a full window does. */
 } w;
 
 struct outcome {
@@ -35,6 +36,7 @@ static void on_message(struct phoenix_socket *s, bool binary, struct slice messa
     (void)s;
     buf_printf(w.told, "%s %zu ", binary ? "binary" : "text", message.len);
     buf_add_slice(w.told, message);
+    transport_pause(w.t, w.pauses);
 }
 
 static void on_pong(struct phoenix_socket *s, struct slice payload)
@@ -95,6 +97,8 @@ static int stop(void **state)
 static void turn(int fd, struct buf *sent)
 {
     char bytes[4096];
+    if (w.t)
+        transport_pause(w.t, false);
     uv_run(&w.loop, UV_RUN_NOWAIT);
     timers_run(&w.timers, w.timers.now_us + 1, 0);
     transports_flush(&w.transports);
@@ -305,6 +309,28 @@ static void both_agree_on_every_first_byte_in_and_between_messages(void **state)
     }
 }
 
+static void a_client_that_is_paused_loses_nothing_before_its_end(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 4; i++) {
+        struct buf stream = {0};
+        bool compress = i & 1;
+        for (unsigned n = 0; n < 500; n++)
+            put_frame(&stream, FIN | FRAME_TEXT, some_text(n % 100 ? below(200) : 66000), NO_FLAW);
+        if (i & 2)
+            put_frame(&stream, FIN | FRAME_CLOSE, SLICE_LIT(""), NO_FLAW);
+        struct outcome wanted = run(false, compress, buf_slice(&stream), 0);
+        assert_true(wanted.told.len > 5 * 66000);
+        w.pauses = true;
+        for (int own = 0; own < 2; own++)
+            assert_true(agree(run(own, compress, buf_slice(&stream), 0), &wanted));
+        w.pauses = false;
+        buf_fini(&wanted.told);
+        buf_fini(&wanted.sent);
+        buf_fini(&stream);
+    }
+}
+
 /* --- the departures ----------------------------------------------------------------------------------------------- */
 
 static void expect(bool own, struct buf *stream, const char *told, struct slice frames)
@@ -383,6 +409,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(both_readers_come_to_the_same_outcome),
         cmocka_unit_test(both_agree_on_every_first_byte_in_and_between_messages),
+        cmocka_unit_test(a_client_that_is_paused_loses_nothing_before_its_end),
         cmocka_unit_test(only_libwebsockets_departs_from_rfc_6455),
         cmocka_unit_test(a_frame_behind_a_waiting_pong_is_sent_or_times_out),
     };
