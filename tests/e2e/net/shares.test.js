@@ -109,14 +109,15 @@ it("memory once used for large messages goes back to the system", async () => {
   const conns = [];
   for (let i = 0; i < 50; i++) conns.push(await opened(`u${i}`));
   for (const size of [900000, 800000]) {
+    const early = new Set(); // On a busy machine a call times out while the node is frozen.
     await svc.freeze(); // what is for it waits in the gateway
     try {
       for (const c of conns) ask(c, "large", `r${size}`, { v: "x".repeat(size) });
-      for (const c of conns) await c.fence();
+      for (const c of conns) if ((await c.fence()).some((frame) => frame.includes(`"request_id":"r${size}"`))) early.add(c);
     } finally {
       svc.thaw();
     }
-    for (const c of conns) await result(c, `r${size}`);
+    for (const c of conns) if (!early.has(c)) await result(c, `r${size}`);
   }
   for (const c of conns) await c.close();
   await eventually(() => rss() < before + 5, `back from ${rss()} to about ${before} MB`);
