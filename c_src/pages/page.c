@@ -2,6 +2,7 @@
  * page.c: one request for a page, from its head to the end of its response. Both bodies pass through as they come: each
  * side is read only while the other has taken what it was given, so a request holds at most one piece of each (U-013).
  */
+#include "base/recent_failures.h"
 #include "pages_internal.h"
 
 #include <errno.h>
@@ -51,6 +52,18 @@ static struct pages *part_of(const struct page *p)
 }
 
 /* ---- the end ---- */
+
+/* The console lists it. */
+static void note_failure(const struct page *p, const char *class, const char *reason)
+{
+    struct recent_failures *all = part_of(p)->o.metrics->failures;
+    const struct failure_texts texts = {.class = slice_str(class),
+                                        .function = page_head_path(&p->head),
+                                        .node = slice_str(p->upstream ? p->upstream->node->name : ""),
+                                        .reason = slice_str(reason)};
+    if (all)
+        failure_ring_add(&all->failed, &texts);
+}
 
 static void note_status(struct page *p, unsigned status)
 {
@@ -114,6 +127,7 @@ static void refuse(struct page *p, unsigned status)
 static void fail(struct page *p, unsigned status, const char *why)
 {
     metric_inc(part_of(p)->o.metrics, METRIC_PAGE_FAILURES);
+    note_failure(p, "unavailable", why);
     log_limited(LOG_WARNING, "pages", p->status ? "a response broke off" : "a page got no answer",
                 "path=%s node=%s reason=\"%s\"", log_text(page_head_path(&p->head)),
                 p->upstream ? p->upstream->node->name : "none", why);
@@ -246,6 +260,8 @@ static int pass_response(struct page *p, struct slice *in, bool closed)
     p->bytes += data.len;
     if (head.status) {
         note_status(p, head.status);
+        if (head.status >= 500)
+            note_failure(p, "internal", "the application answered with a status of 500 or more");
         p->paused = !http_exchange_respond(all->edge.http, p->exchange, &head, data, rc == BG_OK);
     } else if (data.len || rc == BG_OK) {
         p->paused = !http_exchange_write(all->edge.http, p->exchange, data, rc == BG_OK);
@@ -254,12 +270,12 @@ static int pass_response(struct page *p, struct slice *in, bool closed)
 }
 
 /* The node does not say that the connection is free after a GET or HEAD that has succeeded, so it might still wait for
- * the body of one. The process of an event stream keeps subscriptions that are not the next client's (U-031). After a
+ * the body of one. The process of a stream may keep subscriptions that are not the next client's (U-031). After a
  * long response the node may have been idle for long, while a slow client took the last bytes. */
 static enum upstream_end end_of(const struct page *p)
 {
     if (!p->reply.keep_alive || !p->body_ended || (p->reads_only && p->head.has_body) || p->reply.is_event_stream ||
-        part_of(p)->o.timers->now_us - p->begun_us > LONG_US)
+        p->reply.framing != HTTP_REPLY_COUNTED || part_of(p)->o.timers->now_us - p->begun_us > LONG_US)
         return UPSTREAM_CLOSE;
     return p->reads_only && p->status < 400 ? UPSTREAM_KEEP : UPSTREAM_SETTLE;
 }

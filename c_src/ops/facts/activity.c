@@ -20,6 +20,11 @@ static struct activity_sample read_totals(const struct facts *f)
                                     v[METRIC_REQUESTS_RATE_LIMITED] + v[METRIC_API_REFUSED];
     t.counters[ACTIVITY_FAILURES] =
         v[METRIC_REQUESTS_UNAVAILABLE] + v[METRIC_REQUESTS_TIMEOUT] + v[METRIC_REQUESTS_INTERNAL];
+    t.counters[ACTIVITY_REQUESTS] +=
+        v[METRIC_PAGES_2XX] + v[METRIC_PAGES_3XX] + v[METRIC_PAGES_4XX] + v[METRIC_PAGES_5XX];
+    t.counters[ACTIVITY_REFUSALS] += v[METRIC_PAGES_4XX];
+    t.counters[ACTIVITY_FAILURES] += v[METRIC_PAGES_5XX];
+    t.latency = f->metrics->time[TIME_PAGE];
     for (size_t pos = 0; f->gateway && (fn = function_times_next(gateway_times(f->gateway), &pos));)
         if (fn->ended[RESULT_OK])
             histogram_merge(&t.latency, fn->ended[RESULT_OK]);

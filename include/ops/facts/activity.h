@@ -18,7 +18,7 @@ struct activity_sample {
     uint64_t step; /* It is the time of clock_now_us() in steps, plus one. */
     uint64_t clients;
     uint64_t counters[ACTIVITY_COUNTERS];
-    struct histogram latency; /* Only requests that have succeeded are in it. */
+    struct histogram latency; /* Pages are in it, and calls that have succeeded. */
 };
 
 /* All zero is empty. Releases share it during an upgrade: see LAYOUT in shared_memory.c. */

@@ -198,13 +198,14 @@ it("a connection is used again only when the node is done with it (U-031)", asyn
   assert.ok(Math.abs((await gateway.gauge("page_connections")) - before) < 10, "POSTs share connections");
 });
 
-it("no request follows a GET with a body, or an event stream, on its connection (U-031)", async () => {
+it("no request follows a GET with a body, or a stream, on its connection (U-031)", async () => {
   const request = begin(port, "/stale", { headers: { Expect: "100-continue", "Content-Length": 9 } });
   await once(request, "continue");
   await once((await request.end("123456789").answered).resume(), "end");
   assert.equal((await ask(port, "/order/next", POST)).status, 200);
   const processOf = async (type) => (await ask(port, `/process?${type}`)).body;
   assert.notEqual(await processOf("text/event-stream"), await processOf("text/plain"));
+  assert.notEqual(await processOf("chunks"), await processOf("text/plain"));
 });
 
 it("a GET without an answer is repeated, and a POST is not (U-011)", async () => {
@@ -259,6 +260,16 @@ it("health names a port that cannot be reached, and its pages get a plain error 
   const { status, headers, body } = await ask(port, "/", { headers: OTHER });
   assert.deepEqual([status, headers["cache-control"]], [503, "no-store"]);
   assert.match(body, /^The application is not available/);
+});
+
+it("the console's charts and list have pages (O-161)", async () => {
+  const shown = async (page) => JSON.parse((await gateway.admin(page)).body);
+  await ask(port, "/status/502?token=s3cret");
+  const { failed } = await shown("/failures.json");
+  assert.deepEqual([failed[0].class, failed[0].function, failed[0].node], ["internal", "/status/502", "app@127.0.0.1"]);
+  assert.ok(failed.some((failure) => failure.class === "unavailable" && failure.function === "/"));
+  const sum = async (key) => (await shown("/history.json")).samples.reduce((n, sample) => n + (sample?.[key] ?? 0), 0);
+  await eventually(async () => (await sum("requests")) > 900 && (await sum("failures")) >= 2, "the pages so far");
 });
 
 it("without Bandit pages go to the own port, with forwarding headers and a warning (U-007)", async () => {

@@ -38,6 +38,9 @@ defmodule Pages.Routes do
   # It drops the conn that has read the body, so Bandit reads that many bytes again.
   def call(%{path_info: ["stale"]} = conn), do: send_resp(conn, 200, elem(read_body(conn), 1))
 
+  def call(%{path_info: ["process"], query_string: "chunks"} = conn),
+    do: conn |> send_chunked(200) |> chunk(inspect(self())) |> elem(1)
+
   def call(%{path_info: ["process"]} = conn),
     do: conn |> put_resp_header("content-type", conn.query_string) |> send_resp(200, inspect(self()))
 
