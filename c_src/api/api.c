@@ -1,4 +1,4 @@
-/* api.c: see api.h. It finds the socket and the channel of each endpoint, and owns what they share. */
+/* api.c: finds the socket and the channel of each endpoint, and owns what they share. */
 #include "api_internal.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /*
- * deflate.c: see deflate.h. zlib works on streams, so a large message is compressed and inflated a piece at a time.
+ * deflate.c: compresses and inflates messages. zlib works on streams, so a large one is done a piece at a time.
  */
 #include "codec/deflate.h"
 

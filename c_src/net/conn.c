@@ -1,5 +1,5 @@
 /*
- * conn.c: see conn.h.
+ * conn.c: buffers a TCP connection, with or without TLS, for one owner at a time.
  *
  * A change of what is watched costs a system call. So a connection stays watched for reading until input piles up,
  * and is watched for writing only while output waits: a request and its response cost one recv() and one send().

@@ -1,5 +1,5 @@
 /*
- * ws_contexts.c: see ws_contexts.h.
+ * ws_contexts.c: keeps the contexts of libwebsockets, and the memory into which they read.
  */
 #include "ws_contexts.h"
 

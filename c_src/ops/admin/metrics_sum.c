@@ -1,4 +1,4 @@
-/* metrics_sum.c: see metrics_sum.h. It reads the pages as text, so it also sums the metrics of a later release. */
+/* metrics_sum.c: merges the workers' pages of metrics. It reads them as text, so those of a later release work too. */
 #define _GNU_SOURCE /* memmem, memrchr */
 #include "ops/admin/metrics_sum.h"
 

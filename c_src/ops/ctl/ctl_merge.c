@@ -1,4 +1,4 @@
-/* ctl_merge.c: see ctl_merge.h. Where workers differ about the state of something, the worst state is shown. */
+/* ctl_merge.c: merges the workers' answers to a command. Where they differ about a state, the worst state is shown. */
 #include "ctl_merge.h"
 
 #include <stdlib.h>
