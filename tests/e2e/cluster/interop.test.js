@@ -50,6 +50,7 @@ pubsub: {names: [MyApp.PubSub]}\n`;
       const built = /built_with_otp=(\d+)/.exec(gateway.log(1000))?.[1];
       assert.ok(!built || release < built || release - built > 2, gateway.log());
       t.diagnostic(built ? "compiled" : "bytecode");
+      await svc.run(`:rpc.call(${GW}, PhoenixGenApi.ConfigReceiver, :delete_pushed_service, ["rows"])`);
       await conn.close();
     });
 

@@ -63,7 +63,7 @@ describe("beamgate as a Mix dependency", () => {
       "steps:": "include_erts: false, steps:", // packing the runtime would take most of the time
     });
     write(path.join(project, "mix.exs"), `defmodule MyApp.MixProject do\nuse Mix.Project\n${settings}\nend\n`);
-    write(path.join(project, "lib/users.ex"), block("services.md", "elixir", "MyApp.Supporter"));
+    write(path.join(project, "lib/users.ex"), block("functions.md", "elixir", "MyApp.Supporter"));
     fs.copyFileSync(path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex"), path.join(project, "lib/stand_in.ex"));
     await finish(start("mix", ["deps.get"]));
   });
