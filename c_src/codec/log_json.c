@@ -22,9 +22,9 @@ static void put_quoted(const struct log_field *f, struct buf *out)
     char text[LOG_LINE_MAX];
     size_t n = 0;
     for (const char *p = f->value.ptr + 1, *end = slice_end(f->value); p < end && !(*p == '"' && p + 1 == end); p++) {
-        if (!f->escaped || *p != '\\' || p + 1 == end) {
-            text[n++] = *p;
-        } else if (*++p == 'x' && p + 2 < end) {
+        bool is_escape = f->escaped && *p == '\\' && p + 1 < end;
+        p += is_escape;
+        if (is_escape && *p == 'x' && p + 2 < end) {
             text[n++] = (char)strtoul((const char[]){p[1], p[2], '\0'}, NULL, 16);
             p += 2;
         } else {

@@ -1,6 +1,6 @@
 /*
- * sim_host.c: see sim_hosted.h. This speaks the messages of erl_src/node/beamgate_host.erl, and judges those of the gateway:
- * a client's messages come once and in order, and both sides keep to their credit.
+ * sim_host.c: see sim_hosted.h. This speaks the messages of erl_src/node/beamgate_host.erl, and judges those of the
+ * gateway: a client's messages come once and in order, and both sides keep to their credit.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -21,7 +21,8 @@ struct slice json_unquoted(struct slice raw);
 
 /* request_exception.c adds the name and the top frame of an exception to the line, if the reason holds one. */
 void exception_log(struct log_line *line, struct slice reason);
-/* Has the node of the call report the reason with which it has exited, if the options ask for that and the rate allows it. */
+/* Has the node of the call report the reason with which it has exited, if the options ask for that and the rate allows
+ * it. */
 void exception_report(const struct request *r, struct slice reason);
 
 /* request_trace.c is called only when there is somebody to tell. */

@@ -14,12 +14,12 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "../ports.h"
+#include "../server_state.h"
 #include "codec/log_json.h"
 #include "codec/tls.h"
 #include "net/listener.h"
 #include "parent_state.h"
-#include "../ports.h"
-#include "../server_state.h"
 #include "worker.h"
 
 /* A worker makes keys of its own after TLS_TICKET_KEYS_S, so the parent is a minute ahead of that. */

@@ -5,9 +5,9 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
+#include "../server_state.h"
 #include "cluster/discovery/gateways.h"
 #include "cluster/discovery/siblings.h"
-#include "../server_state.h"
 #include "worker.h"
 
 enum {
