@@ -20,7 +20,8 @@ const SERVICE = `defmodule Large do
     {:ok, all} = TestService.Supporter.get_config(service)
     big = Enum.find(all, &(&1.request_type == "big"))
     rows = %{big | request_type: "rows", mfa: {Large, :result, []}, timeout: 60_000}
-    {:ok, [big, rows, %{rows | request_type: "feed", mfa: {Large, :feed, []}, response_type: :stream, request_info: true}]}
+    feed = %{rows | request_type: "feed", mfa: {Large, :feed, []}, response_type: :stream, request_info: true}
+    {:ok, [big, rows, feed]}
   end
 end`.replaceAll("\n", "; ").replaceAll("do; ", "do ");
 

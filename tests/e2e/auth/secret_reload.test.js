@@ -14,7 +14,9 @@ const signed = (text, key) => `${text}.${crypto.createHmac("sha256", key).update
 
 const jwt = (secret) => signed(`${base64('{"alg":"HS256"}')}.${base64('{"sub":"u","exp":4000000000}')}`, secret);
 
-for (const [method, token] of [["phoenix_token, salt: s", (key) => phoenixToken(key, "s")], ["jwt, algorithm: HS256", jwt]])
+const salted = (secret) => phoenixToken(secret, "s");
+
+for (const [method, token] of [["phoenix_token, salt: s", salted], ["jwt, algorithm: HS256", jwt]])
   it(`a changed secret_file is in force after a reload: ${method}`, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());

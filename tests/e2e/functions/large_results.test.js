@@ -230,7 +230,8 @@ it("lets a large item wait for a slow reader, and forgets it when the reader lea
 it("repeats a large answer for its Idempotency-Key", async () => {
   const call = () => http("/api/user_service/rows", { n: 9 * N }, { "idempotency-key": "large" });
   const [first, second] = [await call(), await call()];
-  assert.deepEqual([first.json, second.json, second.headers["idempotent-replayed"]], [rows(9 * N), rows(9 * N), "true"]);
+  assert.deepEqual([first.json, second.json], [rows(9 * N), rows(9 * N)]);
+  assert.equal(second.headers["idempotent-replayed"], "true");
 });
 
 it("passes large answers to polls that come through another gateway (L-058)", async () => {
