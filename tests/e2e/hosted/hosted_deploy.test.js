@@ -116,7 +116,7 @@ it("a cordoned node keeps its clients and gets no new ones, on all workers and a
   assert.deepEqual(await states(), ["ready", "cordoned"]);
   await gateway.json("uncordon", B);
   await eventually(async () => (await places()).includes(B), "the node gets clients");
-  assert.deepEqual(await findings(), []);
+  await eventually(async () => (await findings()).length === 0, "each worker has renewed its findings");
   await gateway.replaceAll();
   await eventually(async () => `${await states()}` === "ready,ready", "later workers know that too");
 });
