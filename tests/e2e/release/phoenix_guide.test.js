@@ -73,6 +73,7 @@ describe("the guide for a Phoenix application", () => {
   });
 
   it("steps 2 to 4 put a release behind a gateway with TLS", async () => {
+    await output(next("MIX_ENV=prod mix compile"));
     await output(next("MIX_ENV=prod mix assets.deploy"));
     await output(next("MIX_ENV=prod mix release"), 180000);
     const env = { RELEASE_COOKIE: run.cookie };
