@@ -1,25 +1,26 @@
 // `make bench ONLY=pages` measures the pages of a real Phoenix application behind beamgate, behind nginx and, if it is
 // installed, behind Caddy. `make phoenix` builds the application, and h2load makes the load. ROUNDS=5 sets the rounds,
-// BROWSERS=10000 the open pages, as far as descriptors allow, and PART=page runs only the parts that match.
+// BROWSERS=10000 the open pages, and PART=page runs only the parts that match.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile, spawn } = require("node:child_process");
-const { once } = require("node:events");
 const fs = require("node:fs");
 const http = require("node:http");
 const os = require("node:os");
 const path = require("node:path");
 const tls = require("node:tls");
 const { promisify } = require("node:util");
-const { WebSocket } = require("ws");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../e2e/harness");
 const { server, startNginx, startServer } = require("../e2e/support/servers");
+const { Browsers, many, visit } = require("./browsers");
 
 const ROUNDS = Number(process.env.ROUNDS || 5);
 const FILES = Number(/open files\s+(\d+)/.exec(fs.readFileSync("/proc/self/limits", "utf8"))[1]);
-const BROWSERS = Math.min(Number(process.env.BROWSERS || 10000), Math.floor((FILES - 500) / 3)); // nginx takes three.
+const BROWSERS = Number(process.env.BROWSERS || 10000);
+// nginx takes three descriptors for a page, so it runs once for each group of browsers that fits the limit.
+const GROUPS = Math.ceil((3 * BROWSERS) / (FILES - 3000));
 const PART = new RegExp(process.env.PART || "");
 const SHARE = process.env.QUICK ? 0.1 : 1; // of the requests of a round
 const QUIET = "+sbwt none +sbwtdcpu none +sbwtdio none"; // Busy waiting would count as work.
@@ -218,48 +219,14 @@ async function deploys({ call, fronts: [{ port }] }) {
 
 // ---- memory ----
 
-function frame(type, flags, stream, payload = Buffer.alloc(0)) {
-  const head = Buffer.from([0, payload.length >> 8, payload.length & 255, type, flags, 0, 0, 0, stream]);
-  return Buffer.concat([head, payload]);
-}
-
-// Gets the page by HTTP/2, and like a browser keeps the connection until the server ends it. It is written by hand,
-// since 10,000 sessions of node:http2 would take a gigabyte.
-function visit(secureContext, port) {
-  const socket = tls.connect({ host: "127.0.0.1", port, secureContext, ALPNProtocols: ["h2"] });
-  const literal = (index, text) => [index, text.length, ...Buffer.from(text)];
-  const fields = Buffer.from([0x82, 0x87, ...literal(4, PAGE), ...literal(1, "localhost")]);
-  const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-  socket.write(Buffer.concat([preface, frame(4, 0, 0), frame(1, 5, 1, fields)]));
-  let rest = Buffer.alloc(0);
-  return new Promise((resolve, reject) =>
-    socket.on("error", reject).on("data", (bytes) => {
-      rest = Buffer.concat([rest, bytes]);
-      for (let end; rest.length >= 9 && rest.length >= (end = 9 + rest.readUIntBE(0, 3)); rest = rest.subarray(end)) {
-        const [type, isLast] = [rest[3], rest[4] & 1];
-        if (type === 4 && !isLast) socket.write(frame(4, 1, 0));
-        if (type === 6 && !isLast) socket.write(frame(6, 1, 0, rest.subarray(9, end)));
-        if (type === 0 && isLast) resolve(socket);
-      }
-    }),
-  );
-}
-
-async function many(count, open) {
-  const all = [];
-  while (all.length < count)
-    all.push(...(await Promise.all(Array.from({ length: Math.min(25, count - all.length) }, open))));
-  return all;
-}
-
 async function idleConnections({ ca, fronts }) {
   const context = tls.createSecureContext({ ca });
   const count = 1000 * SHARE;
   const bytes = {};
   for (const { name, child, secure } of fronts) {
-    const first = await many(25, () => visit(context, secure));
+    const first = await many(25, () => visit(context, secure, PAGE));
     const before = resident(child);
-    const sockets = await many(count, () => visit(context, secure));
+    const sockets = await many(count, () => visit(context, secure, PAGE));
     bytes[name] = (resident(child) - before) / count;
     for (const socket of [...first, ...sockets]) socket.destroy();
   }
@@ -268,39 +235,28 @@ async function idleConnections({ ca, fronts }) {
   if (bytes.caddy) console.log(`    to caddy ${verdict(bytes.beamgate / bytes.caddy, 1)}`);
 }
 
-// Returns what the open pages add to the node's memory in use and to the front's resident memory.
-async function openPages({ ca, call, fronts: [front] }) {
-  const secureContext = tls.createSecureContext({ ca });
-  const { body, headers } = await httpGet(front.port, PAGE);
-  const read = (pattern) => pattern.exec(body)[1];
-  const token = read(/name="csrf-token" content="([^"]+)"/);
-  const [session, fixed] = [read(/data-phx-session="([^"]+)"/), read(/data-phx-static="([^"]*)"/)];
-  const params = { url: `https://localhost${PAGE}`, params: { _csrf_token: token }, session, static: fixed };
-  const join = JSON.stringify(["1", "1", `lv:${read(/id="(phx-[^"]+)"/)}`, "phx_join", params]);
-  const url = `wss://127.0.0.1:${front.secure}/live/websocket?_csrf_token=${token}&vsn=2.0.0`;
-  const cookie = headers["set-cookie"][0].split(";")[0];
-  const options = { secureContext, perMessageDeflate: false, headers: { cookie } };
-  const browse = async () => {
-    const page = await visit(secureContext, front.secure);
-    const ws = new WebSocket(url, options);
-    await once(ws, "open");
-    ws.send(join);
-    assert.equal(JSON.parse((await once(ws, "message"))[0])[4].status, "ok");
-    const heartbeat = setInterval(() => ws.send('[null,"2","phoenix","heartbeat",{}]'), 30000).unref();
-    return { page, ws: ws.on("close", () => clearInterval(heartbeat)) };
-  };
-  const memory = async () => [Number(await call(":erlang, :memory, [:total]")), resident(front.child)];
-  const browsers = [await browse()]; // The first makes the node load code.
-  const before = await memory();
-  browsers.push(...(await many(BROWSERS, browse)));
-  await sleep(HIBERNATED_MS);
-  const [node, own] = (await memory()).map((bytes, i) => (bytes - before[i]) / 1e6);
-  const idle = browsers.slice(1).filter(({ page }) => !page.destroyed).length;
-  assert.equal(browsers.filter(({ ws }) => ws.readyState !== WebSocket.OPEN).length, 0, "pages have lost their socket");
-  const each = `${(((node + own) * 1000) / BROWSERS).toFixed(1)} KB each`;
-  console.log(`    node ${node.toFixed(0)} MB, ${front.name} ${own.toFixed(0)} MB, ${each}; ${idle} idle connections`);
-  for (const { page, ws } of browsers) (page.destroy(), ws.terminate());
-  return node + own;
+// Returns what the open pages add to the node's memory in use and to the fronts' resident memory. The groups of
+// browsers take the fronts in turn.
+async function openPages({ ca, call, fronts }) {
+  const page = await httpGet(fronts[0].port, PAGE);
+  const ports = Array.from({ length: GROUPS }, (_, i) => fronts[i % fronts.length].secure);
+  const groups = ports.map((port) => new Browsers(ca, port, PAGE, page));
+  const inFronts = () => fronts.reduce((sum, { child }) => sum + resident(child), 0);
+  const memory = async () => [Number(await call(":erlang, :memory, [:total]")), inFronts()];
+  try {
+    for (const group of groups) await group.open(1); // The first makes the node load code.
+    const before = await memory();
+    for (const group of groups) await group.open(BROWSERS / GROUPS);
+    await sleep(HIBERNATED_MS);
+    const [node, own] = (await memory()).map((bytes, i) => (bytes - before[i]) / 1e6);
+    let idle = 0;
+    for (const group of groups) idle += await group.open(0);
+    const sizes = `node ${node.toFixed(0)} MB, ${fronts[0].name} ${own.toFixed(0)} MB`;
+    console.log(`    ${sizes}, ${(((node + own) * 1000) / BROWSERS).toFixed(1)} KB each; ${idle} idle connections`);
+    return node + own;
+  } finally {
+    for (const group of groups) group.close();
+  }
 }
 
 async function main() {
@@ -309,11 +265,13 @@ async function main() {
     if (PART.test("an idle connection")) await idleConnections(world); // It is first, while the heaps are small.
     await cpu(world);
     if (PART.test("a round trip")) await roundTrip(world);
-    if (PART.test("deploys")) await deploys(world);
   });
+  // Caddy may keep a connection on which it has sent nothing, and Bandit waits 15 s for each of those when it stops.
+  if (PART.test("deploys")) await withWorld(["beamgate"], deploys);
   if (!PART.test("LiveViews")) return;
   console.log(`  ${BROWSERS} open LiveView pages with TLS, ${HIBERNATED_MS / 1000} s after the last has opened:`);
-  const [ours, theirs] = [await withWorld(["beamgate"], openPages), await withWorld(["nginx"], openPages)];
+  const ours = await withWorld(["beamgate"], openPages);
+  const theirs = await withWorld(Array(GROUPS).fill("nginx"), openPages);
   console.log(`    together, to the node behind nginx ${verdict(ours / theirs, 0.5)}`);
 }
 
