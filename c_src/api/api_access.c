@@ -46,8 +46,7 @@ void api_count_refusal(const struct api *api, const struct api_visit *v, enum ap
         texts.function = v->tool.len ? v->tool : v->req->head->path;
         texts.request_id = v->id;
     }
-    if (api->o.metrics->failures)
-        failure_ring_add(&api->o.metrics->failures->refused, &texts);
+    recent_refusal_add(api->o.metrics->failures, &texts);
 }
 
 bool api_refuse(const struct api_visit *v, enum api_code code, const char *message)

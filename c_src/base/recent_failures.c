@@ -3,7 +3,7 @@
 
 #include <stdatomic.h>
 
-void failure_ring_add(struct failure_ring *ring, const struct failure_texts *texts)
+static void add(struct failure_ring *ring, const struct failure_texts *texts)
 {
     size_t i = ring->count % RECENT_FAILURES;
     ring->entries[i].at_us = 0;
@@ -13,6 +13,18 @@ void failure_ring_add(struct failure_ring *ring, const struct failure_texts *tex
 #undef X
     ring->entries[i].at_us = clock_now_us();
     ring->count++;
+}
+
+void recent_failure_add(struct recent_failures *all, const struct failure_texts *texts)
+{
+    if (all)
+        add(&all->failed, texts);
+}
+
+void recent_refusal_add(struct recent_failures *all, const struct failure_texts *texts)
+{
+    if (all)
+        add(&all->refused, texts);
 }
 
 uint64_t failure_ring_read(const struct failure_ring *ring, uint64_t number, struct recent_failure *to)

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "base/log.h"
+#include "base/recent_failures.h"
 #include "base/text.h"
 #include "codec/base64.h"
 #include "codec/json.h"
@@ -52,9 +53,19 @@ static bool origin_fits(const struct socket_config *config, const struct http_he
                                                      : origin_same_host(o, &host);
 }
 
+static void list_refused(const struct socket_config *config, struct metrics *m, const char *class, const char *reason)
+{
+    const struct failure_texts texts = {
+        .class = slice_str(class), .function = slice_str(config->path), .reason = slice_str(reason)};
+    recent_refusal_add(m->failures, &texts);
+}
+
 static void tell_refused(const struct socket_config *config, struct metrics *m, struct slice origin, struct slice other,
                          const char *reason)
 {
+    char text[sizeof(((struct recent_failure *)0)->reason)];
+    snprintf(text, sizeof(text), "%.*s: %s", (int)(origin.len < 128 ? origin.len : 128), origin.ptr, reason);
+    list_refused(config, m, "origin", text);
     metric_inc(m, METRIC_CLIENT_ORIGIN_REFUSED);
     log_limited(LOG_WARNING, "edge", "Origin is not allowed, refusing", "path=%s origin=%s compared_with=%s reason=\"%s\"",
                 config->path, log_text(origin), other.ptr ? log_text(other) : NULL, reason);
@@ -541,6 +552,7 @@ void identity_take_trace(const struct http_head *h, struct identity *who)
 
 void edge_refused(const struct socket_config *config, struct metrics *m, const char *reason)
 {
+    list_refused(config, m, "authentication", reason);
     metric_inc(m, METRIC_CLIENT_AUTH_REFUSED);
     log_limited(LOG_INFO, "edge", "authentication failed, refusing", "path=%s reason=%s", config->path,
                 log_text(slice_str(reason)));

@@ -4,6 +4,8 @@
  */
 #include "phoenix_internal.h"
 
+#include "base/recent_failures.h"
+#include "codec/json_skim.h"
 #include "codec/topic.h"
 
 static const struct slice json_null = SLICE_LIT("null");
@@ -107,11 +109,21 @@ static bool may_join(const struct phoenix_socket *s, const struct channel_frame 
 
 /* --- answers ------------------------------------------------------------------------------------------------------ */
 
+/* The console lists it with `reason`, which must hold nothing that a join function has answered. */
+static void refuse_for(struct phoenix_socket *s, struct slice join_ref, const struct channel_frame *f,
+                       struct slice response, struct slice reason)
+{
+    const struct failure_texts texts = {
+        .class = SLICE_LIT("join"), .function = json_unquoted(f->topic), .reason = reason};
+    recent_refusal_add(s->px->metrics->failures, &texts);
+    metric_inc(s->px->metrics, METRIC_CHANNEL_JOIN_ERRORS);
+    client_reply_error(s, join_ref, f, response);
+}
+
 static void refuse(struct phoenix_socket *s, struct slice join_ref, const struct channel_frame *f,
                    struct slice response)
 {
-    metric_inc(s->px->metrics, METRIC_CHANNEL_JOIN_ERRORS);
-    client_reply_error(s, join_ref, f, response);
+    refuse_for(s, join_ref, f, response, json_unquoted(json_skim(response, SLICE_LIT("reason"))));
 }
 
 static void tell_joined(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f, struct slice response)
@@ -192,7 +204,8 @@ void channel_join_decided(void *socket, const struct channel_config *config, con
     if (v->accepted && fits) {
         accept_join(s, ch, config, f, v->response, buf_slice(&person));
     } else {
-        refuse(s, f->join_ref, f, v->accepted ? join_crashed : v->response);
+        refuse_for(s, f->join_ref, f, v->accepted ? join_crashed : v->response,
+                   SLICE_LIT("the join function has refused it, or has failed"));
         if (ch)
             channel_end(ch, EXIT_DUPLICATE); /* Phoenix has stopped it before it asked */
     }

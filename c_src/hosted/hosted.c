@@ -61,7 +61,7 @@ static handle_t on_request(void *ctx, const struct guest_request *req, bool *wai
     else
         asked = req->wish == GUEST_FORWARD ? forward_request(h, req, waits) : admit_request(h, req);
     if (asked == HANDLE_NONE)
-        metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
+        admit_note_refusal(h, req->host->path, 503);
     return asked;
 }
 

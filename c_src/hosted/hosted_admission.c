@@ -1,6 +1,10 @@
 /* hosted_admission.c: asks a node to admit a client, and applies the answer and the socket's options. */
 #include "polling.h"
 
+#include <stdio.h>
+
+#include "base/recent_failures.h"
+
 enum {
     TIMEOUT_MS = 60000,
     FRAME_BYTES = 10000000,
@@ -57,10 +61,21 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_ad
 
 /* The gateway never invents the refusal of a join: a client that no node takes is closed, and connects again (A-057).
  */
+void admit_note_refusal(const struct hosted *h, const char *path, unsigned status)
+{
+    char reason[80];
+    snprintf(reason, sizeof(reason), "the application has answered with status %u; its log says why", status);
+    const struct failure_texts texts = {.class = slice_str(status == 503 ? "unavailable" : "connect"),
+                                        .function = slice_str(path),
+                                        .reason = slice_str(status == 503 ? "no node has taken the client" : reason)};
+    metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
+    (status >= 500 ? recent_failure_add : recent_refusal_add)(h->o.metrics->failures, &texts);
+}
+
 void admit_unanswered(struct hosted_client *c, unsigned status)
 {
     struct hosted *h = client_part(c);
-    metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
+    admit_note_refusal(h, c->x.host->path, status);
     if (c->transport) {
         transport_close(c->transport, CLOSE_RESTART);
         return;
@@ -77,7 +92,7 @@ void admit_refused(struct hosted_client *c, const struct item *response)
                     c->x.host->path);
     if (!c->transport)
         forward_response(client_part(c), take_ticket(c), response, c->off_route);
-    admit_unanswered(c, 503); /* The ticket is used, so this only counts and ends it. */
+    admit_unanswered(c, (unsigned)response->number); /* The ticket is used, so this only counts and ends it. */
 }
 
 static uint32_t bounded(uint32_t value, uint32_t most)

@@ -285,7 +285,7 @@ static void on_response(struct forward *f, struct app_node *n, const struct item
         forward_response(h, f->ticket, it, f->off_route);
     }
     if (f->x.admits && (it->number >= 300 || reply.status == 403))
-        metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
+        admit_note_refusal(h, f->x.host->path, it->number >= 300 ? (unsigned)it->number : 403);
     forward_free(f);
     if (!s || !s->client || !polled)
         return;

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "base/recent_failures.h"
 #include "codec/json_skim.h"
 #include "codec/topic.h"
 
@@ -356,6 +357,10 @@ static bool on_join_reply(struct hosted_channel *ch, bool ok)
     bool again = ch->state == TOPIC_REJOINING;
     metric_inc(m, ok ? METRIC_HOSTED_JOINS : METRIC_HOSTED_JOIN_REFUSALS);
     metric_inc(m, ok ? METRIC_CHANNEL_JOINS : METRIC_CHANNEL_JOIN_ERRORS);
+    if (!ok)
+        recent_refusal_add(m->failures, &(struct failure_texts){.class = SLICE_LIT("join"),
+                                                                .function = json_unquoted(channel_topic(ch)),
+                                                                .reason = SLICE_LIT("the application has refused it")});
     if (ok) {
         channel_enter(ch, TOPIC_JOINED);
         if (!is_rejoined_by_gateway(ch))

@@ -56,13 +56,11 @@ static struct pages *part_of(const struct page *p)
 /* The console lists it. */
 static void note_failure(const struct page *p, const char *class, const char *reason)
 {
-    struct recent_failures *all = part_of(p)->o.metrics->failures;
     const struct failure_texts texts = {.class = slice_str(class),
                                         .function = page_head_path(&p->head),
                                         .node = slice_str(p->upstream ? p->upstream->node->name : ""),
                                         .reason = slice_str(reason)};
-    if (all)
-        failure_ring_add(&all->failed, &texts);
+    recent_failure_add(part_of(p)->o.metrics->failures, &texts);
 }
 
 static void note_status(struct page *p, unsigned status)

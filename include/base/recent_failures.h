@@ -1,6 +1,6 @@
 /*
- * recent_failures.h: the last calls that failed or were refused, for the console (O-161). Each worker writes to its own
- * two rings, so that a flood of refusals does not push the failures out, and any worker may read all rings.
+ * recent_failures.h: what has last failed or was refused, for the console (O-161). Each worker writes to its own two
+ * rings, so that a flood of refusals does not push the failures out, and any worker may read all rings.
  */
 #ifndef BEAMGATE_RECENT_FAILURES_H
 #define BEAMGATE_RECENT_FAILURES_H
@@ -37,8 +37,9 @@ struct recent_failures {
     struct failure_ring failed, refused;
 };
 
-/* Adds an entry in place of the oldest, and cuts its texts. */
-void failure_ring_add(struct failure_ring *ring, const struct failure_texts *texts);
+/* These add an entry in place of the oldest, and cut its texts. They do nothing if `all` is NULL. */
+void recent_failure_add(struct recent_failures *all, const struct failure_texts *texts);
+void recent_refusal_add(struct recent_failures *all, const struct failure_texts *texts);
 /* Copies the entry that was added as this number, counted from 1, and returns its time by clock_now_us(). Returns 0 if
  * there is none, or if it has been overwritten. With to NULL it only returns the time. */
 uint64_t failure_ring_read(const struct failure_ring *ring, uint64_t number, struct recent_failure *to);

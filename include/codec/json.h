@@ -117,6 +117,12 @@ bool json_string_plain(struct slice raw, struct slice *text);
  * text is empty and room has failed. */
 enum { JSON_ROOM_KEEP = 4096 };
 struct slice json_string_in(struct slice raw, struct buf *room);
+
+/* Returns a raw JSON string without its quotes and with its escapes as they are, and anything else as it is. */
+static inline struct slice json_unquoted(struct slice raw)
+{
+    return raw.len >= 2 && raw.ptr[0] == '"' ? slice_make(raw.ptr + 1, raw.len - 2) : raw;
+}
 /* Appends the text of a raw, checked string (with quotes), escapes resolved. */
 void json_string_text(struct slice raw, struct buf *out);
 /* The same to dst, which has room for end - p bytes; p..end is the text without quotes. Returns the length. */

@@ -14,12 +14,6 @@
 
 enum { SHAPE_MAX = 600 };
 
-struct slice json_unquoted(struct slice raw)
-{
-    bool quoted = raw.len >= 2 && raw.ptr[0] == '"';
-    return quoted ? slice_make(raw.ptr + 1, raw.len - 2) : raw;
-}
-
 /* Each function has lines of its own, so that one that always fails does not silence the others; nor can clients, by
  * what is refused to them, silence what is wrong with a function. */
 static bool may_write(const struct request *r, const struct failure *f, uint64_t *suppressed)
@@ -109,13 +103,13 @@ void request_keep_failure(const struct request *r, const struct failure *f)
     buf_add_slice(&text, detail.len && !has_reason ? detail : slice_str(f->what ? f->what : failure_rows[f->kind].text));
     buf_puts(&text, has_reason ? ": " : "");
     put_shown_reason(f, &text);
-    failure_ring_add(is_refusal ? &all->refused : &all->failed,
-                     &(struct failure_texts){.class = slice_str(request_result_name[class]),
-                                             .service = r->fc ? r->fc->service : f->service,
-                                             .function = json_unquoted(request_text(r, r->request_type)),
-                                             .node = node_of(r, f),
-                                             .request_id = json_unquoted(request_text(r, r->request_id)),
-                                             .reason = buf_slice(&text)});
+    const struct failure_texts texts = {.class = slice_str(request_result_name[class]),
+                                        .service = r->fc ? r->fc->service : f->service,
+                                        .function = json_unquoted(request_text(r, r->request_type)),
+                                        .node = node_of(r, f),
+                                        .request_id = json_unquoted(request_text(r, r->request_id)),
+                                        .reason = buf_slice(&text)};
+    (is_refusal ? recent_refusal_add : recent_failure_add)(all, &texts);
     buf_fini(&text);
 }
 

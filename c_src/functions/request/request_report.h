@@ -16,8 +16,6 @@ void after_hook_log(struct fun_config *fc, const struct request *r, const char *
 void request_log_facts(struct log_line *line, const struct request *r, struct slice node);
 /* It has ended, and took log_requests_from_us or more. */
 void request_log_ended(const struct request *r);
-/* Returns a raw JSON string without its quotes and with its escapes as they are, and anything else as it is. */
-struct slice json_unquoted(struct slice raw);
 
 /* request_exception.c adds the name and the top frame of an exception to the line, if the reason holds one. */
 void exception_log(struct log_line *line, struct slice reason);

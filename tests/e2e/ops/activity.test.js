@@ -3,7 +3,8 @@
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { Run, eventually, httpGet, sleep } = require("../harness");
+const { ROOT, Run, eventually, httpGet, sleep } = require("../harness");
+const { startGateway } = require("../support/pages_rig");
 const rig = require("../support/workers_rig");
 
 const SECRET = "hunter2";
@@ -86,6 +87,38 @@ it("the figures add up all workers, and they and the failures outlast an upgrade
   assert.ok(total("mean_us") > 0 && total("p99_us") > 0);
   assert.deepEqual([samples.length * step_s, samples[0]], [15 * 60, null]);
   assert.equal((await read("failures")).failed.length, 2);
+});
+
+it("refused connects and joins are listed, also those of an application", async () => {
+  await run.beam("app", { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
+  const both = await startGateway(
+    run,
+    `listen: {port: @PORT@}
+sockets: [{path: /own, auth: [{type: param, param: user}], channels: [{topic: "user:{user_id}"}]}]
+applications: [{nodes: [app@127.0.0.1]}]\n`,
+    { name: "both" },
+  );
+  await both.waitLine(/ready for clients/);
+  const open = (path, query, more) => Conn.open(both, `vsn=2.0.0&${query}`, { path: `${path}/websocket`, ...more });
+  await assert.rejects(open("/own", "user=ann", { origin: "https://other.test" }), { status: 403 });
+  await assert.rejects(open("/own", `token=${SECRET}`), { status: 403 });
+  await assert.rejects(open("/socket", `reject=${SECRET}`), { status: 403 });
+  for (const [path, topic] of [["/own", "user:bob"], ["/own", "nothing"], ["/socket", "room:deny"]]) {
+    const conn = await open(path, "user=ann");
+    conn.send(["1", "1", topic, "phx_join", { key: SECRET }]);
+    assert.equal((await conn.recvJson())[4].status, "error");
+    conn.terminate();
+  }
+  const { refused } = JSON.parse((await both.admin("/failures.json")).body);
+  const rows = refused.reverse().map((f) => `${f.class} ${f.function}: ${f.reason}`);
+  assert.match(rows.shift(), /^origin \/own: https:\/\/other.test: .*sockets\[\].origins/);
+  assert.deepEqual(rows, [
+    "authentication /own: no token (see param)",
+    "connect /socket: the application has answered with status 403; its log says why",
+    "join user:bob: unauthorized",
+    "join nothing: unmatched topic",
+    "join room:deny: the application has refused it",
+  ]);
 });
 
 it("the port for clients serves none of it", async () => {

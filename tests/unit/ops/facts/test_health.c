@@ -180,7 +180,7 @@ static void a_failure_with_any_bytes_is_cut_and_stays_json(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(bytes); i++)
         bytes[i] = (char)(i % 255 + 1);
-    failure_ring_add(&world.activity[1].failures.failed, &(struct failure_texts){.reason = {bytes, sizeof(bytes)}});
+    recent_failure_add(&world.activity[1].failures, &(struct failure_texts){.reason = {bytes, sizeof(bytes)}});
     activity_put_failures(&a, clock_now_us(), &out);
     struct json_reader reader = json_reader(buf_slice(&out));
     struct slice value;
