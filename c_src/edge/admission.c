@@ -424,7 +424,7 @@ struct page_means edge_set_pages(struct edge *ed, const struct page_ops *ops)
 {
     ed->pages = ops;
     entrance_expect_pages(ed->entrance);
-    return (struct page_means){ed->http, &ed->conns};
+    return (struct page_means){ed->http, &ed->conns, ed->entrance};
 }
 
 bool admission_start(struct edge *ed)

@@ -95,11 +95,17 @@ static uint32_t clients(const struct entrance *en)
     return entrance_count(en) + http_server_count(en->o.http) + en->o.others(en->o.ctx);
 }
 
+bool entrance_has_descriptor(const struct entrance *en)
+{
+    uint32_t most = en->o.limits->descriptors;
+    return !most || clients(en) + en->o.metrics->value[METRIC_PAGE_CONNECTIONS] < most;
+}
+
 static bool is_full(const struct way *w)
 {
     const struct entrance *en = w->entrance;
     uint32_t room = en->o.limits->value[LIMIT_CONNECTIONS] + (w->config->admin ? ADMIN_ROOM : 0);
-    return clients(en) >= room;
+    return clients(en) >= room || (!w->config->admin && !entrance_has_descriptor(en));
 }
 
 static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)

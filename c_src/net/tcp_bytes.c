@@ -5,6 +5,7 @@
 
 #include <linux/tcp.h>
 #include <netinet/in.h>
+#include <stdbool.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
@@ -28,4 +29,16 @@ size_t tcp_unread_bytes(int fd)
 {
     int n = 0;
     return ioctl(fd, FIONREAD, &n) == 0 && n > 0 ? (size_t)n : 0;
+}
+
+/* The kernel's tries are at least 200 ms apart, and that time doubles. */
+enum tcp_delivery tcp_delivery(int fd)
+{
+    enum { TRIES = 4, UNANSWERED_MS = 3000 };
+    struct tcp_info info = {0};
+    socklen_t n = sizeof(info);
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) != 0 || (!info.tcpi_unacked && !info.tcpi_notsent_bytes))
+        return TCP_DELIVERED;
+    bool has_tried = info.tcpi_retransmits >= TRIES || info.tcpi_probes >= TRIES;
+    return has_tried && info.tcpi_last_ack_recv >= UNANSWERED_MS ? TCP_STALLED : TCP_UNDER_WAY;
 }

@@ -16,6 +16,7 @@ enum {
     ABANDONED_US = 60000000,    /* The node's answer is awaited so long after the client has left (U-022). */
     ORPHAN_US = 15000000,       /* A node that is not watched any more may be quiet so long, */
     ORPHAN_REPEAT_US = 1000000, /* or so long if another node can be asked. */
+    STALLED_S = 15,             /* A request that cannot be repeated waits so long for lost packets. */
     STATUS_CLIENT_LEFT = 499
 };
 
@@ -163,10 +164,17 @@ static bool may_repeat(const struct page *p)
     return !p->committed && p->tries < TRIES_MAX && (!is_written(p) || (p->reads_only && p->repeats < REPEATS_MAX));
 }
 
+static const char *why_lost(const struct upstream *u)
+{
+    if (u->conn->failure == CONN_LATE || u->stalled_s)
+        return "the node is silent";
+    return u->conn->failure ? "the connection to the node broke" : "the node closed the connection";
+}
+
 static void lose_connection(struct page *p)
 {
     if (!may_repeat(p)) {
-        fail(p, 502, p->upstream->conn->failure == CONN_LATE ? "the node is silent" : "the node closed the connection");
+        fail(p, 502, why_lost(p->upstream));
         return;
     }
     metric_inc(part_of(p)->o.metrics, METRIC_PAGE_REPEATS);
@@ -185,6 +193,13 @@ void page_orphaned(struct page *p)
         conn_arrived(c);
     else
         conn_deadline(c, part_of(p)->o.timers->now_us + (may_repeat(p) ? ORPHAN_REPEAT_US : ORPHAN_US), LIMIT_COUNT);
+}
+
+/* The reset keeps the kernel from delivering the request after its client has been told of a failure. */
+void page_stalled(struct page *p)
+{
+    if (may_repeat(p) || p->upstream->stalled_s >= STALLED_S)
+        conn_abort(p->upstream->conn);
 }
 
 /* ---- the request ---- */
@@ -379,7 +394,7 @@ static bool try_nodes(struct page *p, bool waited)
             if (!p->upstream->connecting)
                 send_request(p);
         } else if (is_own_lack(errno)) {
-            fail(p, 503, strerror(errno));
+            fail(p, 503, errno == EMFILE ? "no file descriptor is free" : strerror(errno));
         } else {
             page_node_reached(n, strerror(errno));
             continue;
@@ -447,6 +462,7 @@ static bool take_share(struct pages *all, uint64_t client, const struct client_s
         return false;
     if (lasting_take(&all->shares, client, 1))
         return true;
+    metric_inc(all->o.metrics, METRIC_LIMIT_CONNECTIONS);
     log_limited(LOG_WARNING, "pages", "an address has its share of all pages in flight, refusing",
                 "peer=%s hint=\"raise limits.max_connections\"", from->text);
     return false;

@@ -9,12 +9,16 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "edge/entrance.h"
+#include "net/tcp_bytes.h"
+
 enum {
     IDLE_MAX = 256,
     IDLE_US = 30000000,         /* The node waits twice as long (U-011). */
     OWN_PORT_IDLE_US = 4000000, /* Cowboy waits 5 s. */
     SETTLE_US = 1000000,
-    CONNECT_US = 4000000
+    CONNECT_US = 4000000,
+    SECOND_US = 1000000
 };
 
 static struct pages *part_of(const struct upstream *u)
@@ -42,9 +46,19 @@ static void close_upstream(struct upstream *u)
     free(u);
 }
 
+/* A connection on which the gateway only waits breaks 19 s after the node's last packet (U-034). */
+static void set_options(int fd)
+{
+    static const int on = 1, idle_s = 10, interval_s = 3, probes = 3;
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof(idle_s));
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof(interval_s));
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
+    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+}
+
 static int connect_to(const struct page_node *n)
 {
-    static const int on = 1;
     union {
         struct sockaddr any;
         struct sockaddr_in v4;
@@ -57,7 +71,7 @@ static int connect_to(const struct page_node *n)
     int fd = socket(to.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -1;
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    set_options(fd);
     if (connect(fd, &to.any, v4 ? sizeof(to.v4) : sizeof(to.v6)) == 0 || errno == EINPROGRESS)
         return fd;
     int why = errno;
@@ -176,11 +190,33 @@ static struct upstream *take_idle(struct page_node *n, bool verify)
     return NULL;
 }
 
+/* An idle connection to any listener gives way to a request (U-035). */
+static bool find_descriptor(struct pages *all)
+{
+    if (entrance_has_descriptor(all->edge.entrance))
+        return true;
+    for (uint32_t i = 0; i < all->o.applications_count; i++) {
+        list_each (n, struct page_node, of_app, &all->apps[i].nodes) {
+            if (list_empty(&n->idle))
+                continue;
+            close_idle(container_of(n->idle.next, struct upstream, link));
+            return true;
+        }
+    }
+    metric_inc(all->o.metrics, METRIC_LIMIT_CONNECTIONS);
+    errno = EMFILE;
+    return false;
+}
+
 struct upstream *pool_take(struct page_node *n, struct page *p, bool fresh, bool verify)
 {
+    struct pages *all = n->app->all;
     struct upstream *u = fresh ? NULL : take_idle(n, verify);
-    if (!u && !(u = open_upstream(n, &n->busy, on_busy)))
+    if (!u && (!find_descriptor(all) || !(u = open_upstream(n, &n->busy, on_busy))))
         return NULL;
+    if (!timer_armed(&all->stalls))
+        timer_arm_in(all->o.timers, &all->stalls, SECOND_US);
+    u->stalled_s = 0;
     u->page = p;
     n->busy_count++;
     return u;
@@ -200,6 +236,34 @@ void pool_release(struct upstream *u, enum upstream_end end)
     }
     if (--n->busy_count == 0)
         page_node_drained(n);
+}
+
+/* ---- connections whose packets are lost (U-034) ---- */
+
+/* TCP_USER_TIMEOUT cannot do this: it also ends an upload that the application is slow to read. */
+static void look_for_stall(struct upstream *u)
+{
+    if (u->connecting || u->delivered == u->conn->sent)
+        return;
+    enum tcp_delivery delivery = tcp_delivery(u->conn->fd);
+    if (delivery == TCP_DELIVERED)
+        u->delivered = u->conn->sent;
+    u->stalled_s = delivery == TCP_STALLED ? u->stalled_s + 1 : 0;
+    if (u->stalled_s == 1 && !u->orphan && u->node->state == LISTENER_READY)
+        page_node_reached(u->node, "no answer in time");
+    if (u->stalled_s)
+        page_stalled(u->page);
+}
+
+void pool_find_stalls(struct timer *t)
+{
+    struct pages *all = container_of(t, struct pages, stalls);
+    for (uint32_t i = 0; i < all->o.applications_count; i++)
+        list_each (n, struct page_node, of_app, &all->apps[i].nodes)
+            list_each (u, struct upstream, link, &n->busy)
+                look_for_stall(u);
+    if (!list_empty(&all->requests))
+        timer_arm_in(all->o.timers, t, SECOND_US);
 }
 
 /* ---- the check of a port ---- */

@@ -76,6 +76,7 @@ struct pages *pages_new(const struct pages_options *o)
         return NULL;
     }
     *all = (struct pages){.o = *o, .ops = {.ctx = all, .takes = takes, .begin = page_begin}, .apps = apps};
+    all->stalls.fn = pool_find_stalls;
     list_init(&all->requests);
     lasting_init(&all->shares, o->limits->value[LIMIT_CONNECTIONS]);
     for (uint32_t i = 0; i < o->applications_count; i++) {
@@ -105,6 +106,7 @@ void pages_free(struct pages *all)
     edge_set_pages(all->o.edge, NULL);
     page_end_all(all);
     timer_disarm(all->o.timers, &all->drain);
+    timer_disarm(all->o.timers, &all->stalls);
     for (uint32_t i = 0; i < all->o.applications_count; i++) {
         timer_disarm(all->o.timers, &all->apps[i].retry);
         while (!list_empty(&all->apps[i].nodes))

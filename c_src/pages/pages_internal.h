@@ -24,6 +24,7 @@ struct pages {
     struct list requests;
     struct lasting shares; /* This counts the requests by address. */
     struct timer drain;
+    struct timer stalls; /* It runs while there are requests. */
     struct buf text, room; /* These are scratch space. */
 };
 
@@ -91,6 +92,8 @@ struct upstream {
     struct page_node *node;
     struct list link;  /* It is in one of the node's three lists. */
     struct page *page; /* It is NULL unless the connection is busy. */
+    uint64_t delivered; /* The node has acknowledged at least so many bytes. */
+    uint32_t stalled_s; /* For so long it has been seen to acknowledge nothing (U-034). */
     bool connecting;
     bool orphan; /* Its listener is not watched any more. */
 };
@@ -106,6 +109,8 @@ void pool_release(struct upstream *u, enum upstream_end end);
 void pool_check(struct page_node *n);
 /* Closes all connections that have no request. */
 void pool_close_idle(struct page_node *n);
+/* This is the function of all->stalls. */
+void pool_find_stalls(struct timer *t);
 
 /* ---- page.c ---- */
 
@@ -115,6 +120,8 @@ void page_begin(void *pages, const struct http_head *h, const struct client_sour
 void page_progress(struct page *p);
 /* The request's connection has become an orphan, so its node may hang. */
 void page_orphaned(struct page *p);
+/* The request's connection has stalled for another second. Nothing is freed before this returns. */
+void page_stalled(struct page *p);
 /* This is the function of app->retry: it gives the waiting requests to nodes, or refuses those that are overdue. */
 void page_retry_waiting(struct timer *t);
 /* This is the function of all->drain. */

@@ -122,6 +122,16 @@ static uint32_t limit_files(const struct server_config *c)
     return (uint32_t)files;
 }
 
+/* Returns how many descriptors clients and their pages may hold. The rest is for links, operators and files (U-035). */
+static uint32_t files_with_pages(void)
+{
+    enum { RESERVE = FILES_BESIDE_CLIENTS / 2 };
+    struct rlimit r;
+    if (getrlimit(RLIMIT_NOFILE, &r) < 0 || r.rlim_cur > UINT32_MAX)
+        return 0;
+    return (uint32_t)(r.rlim_cur - (r.rlim_cur / 4 < RESERVE ? r.rlim_cur / 4 : RESERVE));
+}
+
 /* Each start_x() fills one part of *s and leaves it NULL when it fails: server_free() takes any prefix apart. */
 static int start_cluster(struct server *s, const char *cookie, struct err *e)
 {
@@ -742,6 +752,7 @@ static struct server *make_server(const struct server_config *config, const char
     signal(SIGPIPE, SIG_IGN); /* a peer that goes away is an error code, not the end */
     s->facts.max_connections = limit_files(config);
     limit_init(&s->limits, &s->metrics);
+    s->limits.descriptors = config_has_pages(config) ? files_with_pages() : 0;
     server_apply_limits(s, config);
     if (handle_signals)
         server_start_signals(s);

@@ -65,6 +65,7 @@ struct client_limits {
     struct shared_clients *shared;       /* what the other workers count; NULL without workers */
     uint32_t value[LIMIT_COUNT];         /* 0 where somebody else keeps it */
     struct token_rate rate[LIMIT_COUNT]; /* of those that are rates: limit_ready() */
+    uint32_t descriptors;                /* Clients and their pages may hold so many together; 0 means any number. */
     bool dry_run[LIMIT_COUNT];
     struct log_limit log[LIMIT_COUNT];
 };

@@ -41,6 +41,8 @@ bool entrance_identify(struct entrance *en, const struct http_head *h, struct cl
                        bool is_page) MUST_CHECK;
 /* Has new connections count as those for pages until they ask for something else (U-014). */
 void entrance_expect_pages(struct entrance *en);
+/* Tells whether clients and the connections for their pages may take one more descriptor (U-035). */
+bool entrance_has_descriptor(const struct entrance *en);
 /* Clients on their way to HTTP. */
 uint32_t entrance_count(const struct entrance *en);
 /* The port of listener i. */

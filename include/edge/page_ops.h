@@ -5,6 +5,7 @@
 #include "net/http_exchange.h"
 
 struct edge;
+struct entrance;
 
 struct page_ops {
     void *ctx;
@@ -18,6 +19,7 @@ struct page_ops {
 struct page_means {
     struct http_server *http;
     struct conns *conns;
+    const struct entrance *entrance;
 };
 
 /* ops is borrowed until the next call. NULL removes it. */

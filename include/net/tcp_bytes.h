@@ -23,4 +23,9 @@ uint64_t tcp_silent_us(int fd);
 /* Bytes that have arrived on fd and wait to be read; 0 where the kernel does not say. */
 size_t tcp_unread_bytes(int fd);
 
+/* What has become of the bytes that were written to fd. TCP_STALLED means that the other side's kernel has answered
+ * nothing for about three seconds; a peer that merely does not read is TCP_UNDER_WAY. */
+enum tcp_delivery { TCP_DELIVERED, TCP_UNDER_WAY, TCP_STALLED };
+enum tcp_delivery tcp_delivery(int fd);
+
 #endif

@@ -18,13 +18,13 @@ const main = `Code.require_file("${ROOT}/tests/hosted/table/pages_node.exs"); Te
 const startNode = (run, name, flags) => run.beam(name, { main, flags, ms: 120000 });
 
 // Starts a gateway with an admin port. `node` is added to the section of that name. It does not wait for nodes.
-async function startGateway(run, config, { name = "beamgate", node = "" } = {}) {
+async function startGateway(run, config, { name = "beamgate", node = "", via } = {}) {
   const [adminPort, socket] = [await freePort(), path.join(run.dir, `${name}.sock`)];
   const common = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"${node}}
 admin: {port: ${adminPort}}
 control: {socket: ${socket}}
 `;
-  const gateway = await run.gateway(common + config, { name, wait: false });
+  const gateway = await run.gateway(common + config, { name, via, wait: false });
   gateway.admin = (target) => httpGet(adminPort, target);
   gateway.gauge = async (metric) => {
     const line = (await gateway.admin("/metrics")).body.split("\n").find((l) => l.startsWith(`beamgate_${metric} `));
