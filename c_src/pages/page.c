@@ -17,6 +17,7 @@ enum {
     ORPHAN_US = 15000000,       /* A node that is not watched any more may be quiet so long, */
     ORPHAN_REPEAT_US = 1000000, /* or so long if another node can be asked. */
     STALLED_S = 15,             /* A request that cannot be repeated waits so long for lost packets. */
+    OWN_PORT_SKIPS = 1000000,   /* Cowboy closes unannounced if more of a body is left unread (U-031). */
     STATUS_CLIENT_LEFT = 499
 };
 
@@ -290,6 +291,8 @@ static enum upstream_end end_of(const struct page *p)
     if (!p->reply.keep_alive || !p->body_ended || (p->reads_only && p->head.has_body) || p->reply.is_event_stream ||
         p->reply.framing != HTTP_REPLY_COUNTED || part_of(p)->o.timers->now_us - p->begun_us > LONG_US)
         return UPSTREAM_CLOSE;
+    if (!p->upstream->node->secret[0])
+        return p->upstream->conn->sent - p->sent_before > OWN_PORT_SKIPS ? UPSTREAM_SETTLE : UPSTREAM_KEEP;
     return p->reads_only && p->status < 400 ? UPSTREAM_KEEP : UPSTREAM_SETTLE;
 }
 

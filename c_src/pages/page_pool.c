@@ -228,7 +228,7 @@ void pool_release(struct upstream *u, enum upstream_end end)
     u->page = NULL;
     if (end == UPSTREAM_CLOSE || u->orphan || n->state != LISTENER_READY || conn_unsent(u->conn)) {
         close_upstream(u);
-    } else if (end == UPSTREAM_KEEP || !n->secret[0]) {
+    } else if (end == UPSTREAM_KEEP) {
         make_idle(u);
     } else {
         enter(u, &n->settling, on_settling, SETTLE_US);

@@ -24,7 +24,7 @@ struct pages {
     struct list requests;
     struct lasting shares; /* This counts the requests by address. */
     struct timer drain;
-    struct timer stalls; /* It runs while there are requests. */
+    struct timer stalls;   /* It runs while there are requests. */
     struct buf text, room; /* These are scratch space. */
 };
 
@@ -90,8 +90,8 @@ struct page;
 struct upstream {
     struct conn *conn;
     struct page_node *node;
-    struct list link;  /* It is in one of the node's three lists. */
-    struct page *page; /* It is NULL unless the connection is busy. */
+    struct list link;   /* It is in one of the node's three lists. */
+    struct page *page;  /* It is NULL unless the connection is busy. */
     uint64_t delivered; /* The node has acknowledged at least so many bytes. */
     uint32_t stalled_s; /* For so long it has been seen to acknowledge nothing (U-034). */
     bool connecting;

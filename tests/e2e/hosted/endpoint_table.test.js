@@ -96,7 +96,12 @@ async function play(row, ports) {
 }
 
 // These rows are about Bandit's limits and reasons, which an application on Cowboy does not get.
-const skip = (name) => COWBOY && (name.includes("(A-087)") || name in pages.rows) && "it needs Bandit";
+// It sees the gateway's address and scheme (U-003), ends a process whose client has left, and parses in its own way.
+const NEEDS_BANDIT = new RegExp(
+  "\\(A-087\\)|^pages: (the address|https|force_ssl adds|an empty upload|the host of|a WebSocket that|" +
+    "chunk/2|a client that has closed|5. headers)",
+);
+const skip = (name) => COWBOY && NEEDS_BANDIT.test(name) && "it needs Bandit";
 
 for (const [name, row] of Object.entries(rows))
   it(name, { skip: skip(name) }, async () => {

@@ -6,7 +6,7 @@ const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { Certs, distFlags } = require("../certs");
 const { eventually } = require("../harness");
-const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
+const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { ask, begin, bodyOf, openStream, unique } = require("../../hosted/table/page_rows");
 
 let run, gateway, port, a, b;
@@ -140,9 +140,10 @@ it("a stream that never ends holds up a stopping endpoint only for its shutdown_
     await b.run("{Application.stop(:table), Application.start(:table)}");
     await eventually(() => readyCount(b) === before + 2, "both workers have the node again");
   };
-  await b.run(`config = Application.get_env(:table, Pages.Endpoint)
-    config = put_in(config[:http][:thousand_island_options][:shutdown_timeout], 300)
-    Application.put_env(:table, Pages.Endpoint, config)`);
+  if (!COWBOY)
+    await b.run(`config = Application.get_env(:table, Pages.Endpoint)
+      config = put_in(config[:http][:thousand_island_options][:shutdown_timeout], 300)
+      Application.put_env(:table, Pages.Endpoint, config)`);
   await restart();
   const { response } = await openStream(port);
   await Promise.all([once(response, "error"), restart()]);

@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const http2 = require("node:http2");
 const { after, before, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { eventually, freePort } = require("../harness");
+const { eventually } = require("../harness");
 const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { ask, begin, bodyOf, openStream } = require("../../hosted/table/page_rows");
 
@@ -33,11 +33,10 @@ async function fillPool(name, count) {
 
 before(async () => {
   run = await startRun();
-  pagesPort = await freePort();
   node = await startNode(run, "app");
-  gateway = await startGateway(run, config(`pages_ports: "${pagesPort}"`));
+  gateway = await startGateway(run, config(""));
   port = gateway.port;
-  await gateway.waitLine(/ready for pages/, 120000);
+  pagesPort = /port=(\d+)/.exec(await gateway.waitLine(/ready for pages/, 120000))[1];
 });
 
 after(() => run?.stop());

@@ -11,11 +11,12 @@ const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { WebSocket } = require("ws");
 const { BINARY, Child, eventually, freePort, httpGet } = require("../harness");
-const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
+const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { LARGE_BYTES, ask, begin, head, openStream, raw, seen, statuses } = require("../../hosted/table/page_rows");
 
 const POST = { method: "POST", body: "x" };
 const OTHER = { Host: "other.test" };
+const BANDIT = { skip: COWBOY && "it needs Bandit" };
 let run, node, gateway, port, pagesPort, own;
 
 const times = (count, fn) => Promise.all(Array.from({ length: count }, (_, i) => fn(i)));
@@ -49,7 +50,7 @@ after(() => {
   return run?.stop();
 });
 
-it("the node listens on the link's address and pages_ports, and only to the secret (U-002, U-007)", async () => {
+it("the node listens on the link's address and pages_ports, only to the secret (U-002, U-007)", BANDIT, async () => {
   const listening = `for p <- Port.list(), {:ok, {a, ${pagesPort}}} <- [:inet.sockname(p)], uniq: true, do: a`;
   assert.equal(await node.run(listening), "[{127, 0, 0, 1}]");
   for (const value of [undefined, "", "0".repeat(32), `${"0".repeat(32)} 10.0.0.1 1 https 443`]) {
@@ -58,7 +59,7 @@ it("the node listens on the link's address and pages_ports, and only to the secr
   }
 });
 
-it("a client cannot forge its address, and a trusted proxy names it (U-008)", async () => {
+it("a client cannot forge its address, and a trusted proxy names it (U-008)", BANDIT, async () => {
   const headers = {
     "Beamgate-Client": "x 10.0.0.1 1 https 443",
     "X-Forwarded-For": "10.0.0.2",
@@ -185,7 +186,7 @@ it("an upload that the node does not read stops its client (U-013)", async () =>
   await inFlight(0);
 });
 
-it("a connection is used again only when the node is done with it (U-031)", async () => {
+it("a connection is used again only when the node is done with it (U-031)", BANDIT, async () => {
   assert.equal((await ask(port, "/linger/on", POST)).body, "at once");
   await waiting(node, "on");
   for (let i = 0; i < 10; i++) {
@@ -208,14 +209,14 @@ it("no request follows a GET with a body, or a stream, on its connection (U-031)
   assert.notEqual(await processOf("chunks"), await processOf("text/plain"));
 });
 
-it("a GET without an answer is repeated, and a POST is not (U-011)", async () => {
+it("a GET without an answer is repeated, and a POST is not (U-011)", BANDIT, async () => {
   const post = await ask(port, "/die/post", POST);
   assert.deepEqual([post.status, post.headers["content-type"]], [502, "text/plain; charset=utf-8"]);
   assert.equal((await ask(port, "/die/get")).status, 502);
   assert.deepEqual([await noted("post"), await noted("get")], ["ran", "ran ran ran"]);
 });
 
-it("an address has its share of pages in flight, also after its clients have left (U-014, U-022)", async () => {
+it("an address has its share of pages in flight, also after its clients have left (U-014, U-022)", BANDIT, async () => {
   fs.appendFileSync(gateway.file, "limits: {max_requests_per_address: 3}\n");
   assert.equal((await gateway.ctl("reload")).code, 0);
   await gateway.waitLine(/configuration reloaded/);
@@ -234,7 +235,7 @@ it("an address has its share of pages in flight, also after its clients have lef
 
 it("an upload and a quiet stream outlast the timeouts, but an upload without progress does not (U-017)", async () => {
   const text = fs.readFileSync(gateway.file, "utf8").replace("listen: {", "listen: {handshake_timeout_ms: 3000, ");
-  fs.writeFileSync(gateway.file, text.replace("max_requests_per_address: 3", "message_timeout_ms: 3000"));
+  fs.writeFileSync(gateway.file, `${text.replace(/^limits:.*\n/m, "")}limits: {message_timeout_ms: 3000}\n`);
   const from = gateway.lines.length;
   await gateway.ctl("reload");
   await gateway.waitLine(/configuration reloaded/, 0, from);
@@ -272,16 +273,25 @@ it("the console's charts and list have pages (O-161)", async () => {
   await eventually(async () => (await sum("requests")) > 900 && (await sum("failures")) >= 2, "the pages so far");
 });
 
+// Cowboy closes a connection unannounced after its answer, if the application has left much of the body unread.
+function takeLarge(socket, piece) {
+  if (socket.large === "answered") return socket.destroy();
+  socket.large = piece.includes("!") ? "answered" : "reading";
+  if (socket.large === "answered") socket.write("HTTP/1.1 204 \r\n\r\n");
+}
+
 it("without Bandit pages go to the own port, with forwarding headers and a warning (U-007)", async () => {
   own = net.createServer((socket) => {
     socket.on("error", () => {});
     socket.on("data", (request) => {
+      if (request.includes("/large") || socket.large) return takeLarge(socket, request);
       const answer = /\?(\S+)/.exec(request)?.[1];
       if (request.includes("/kept")) return socket.write("HTTP/1.1 204 \r\n\r\n");
       socket.end(answer ? decodeURIComponent(answer) : `HTTP/1.1 200 OK\r\n\r\n${request}`);
     });
   });
   own.listen(run.ownPort, "127.0.0.1");
+  await gateway.waitLine(new RegExp(`ready for pages.* port=${run.ownPort}`));
   await gateway.waitLine(/does not use Bandit/);
   const { body } = await ask(port, "/", { headers: { ...OTHER, "X-Forwarded-For": "10.0.0.1" } });
   const forwarding = "x-forwarded-for: 127.0.0.2\r\nx-forwarded-proto: http\r\n";
@@ -296,6 +306,11 @@ it("an idle connection to the own port is closed early, since Cowboy closes it a
   const began = Date.now();
   if (!socket.closed) await once(socket, "close");
   assert.ok(Date.now() - began < 25000);
+});
+
+it("no request follows a large body on a connection to the own port (U-031)", async () => {
+  const post = async (target, body) => (await ask(port, target, { method: "POST", headers: OTHER, body })).status;
+  assert.deepEqual([await post("/large", `${"x".repeat(1.1e6)}!`), await post("/kept", "x")], [204, 204]);
 });
 
 it("the limit of open files has room for a connection to a node beside each client", async () => {
@@ -315,7 +330,7 @@ it("a malformed response becomes 502, and one that is cut short breaks off", asy
     await assert.rejects(answered(`HTTP/1.1 200 OK\r\n${rest}`), /aborted/);
 });
 
-it("Bandit reports the request to the application's telemetry (U-017)", async (t) => {
+it("Bandit reports the request to the application's telemetry (U-017)", BANDIT, async (t) => {
   if (!process.env.PHOENIX_APP) return t.skip("it needs the real Bandit: make phoenix");
   assert.equal((await ask(port, "/events")).status, 201);
   await eventually(async () => (await noted("events")).includes("stop:201"), "the event");
@@ -350,7 +365,7 @@ it("the flags serve pages until the last has ended, and name ports that are in u
   assert.equal((await ask(off.port, "/text")).body, "not found");
   assert.equal((await ask(on.port, "/text")).status, 200);
   await on.waitLine(/msg="page" .*path="\/text"/);
-  await full.waitLine(/cannot take pages.*every port of pages_ports is in use/);
+  if (!COWBOY) await full.waitLine(/cannot take pages.*every port of pages_ports is in use/);
   const post = ask(on.port, "/wait/last", POST);
   await waiting(node, "last");
   on.process.kill("SIGTERM");
@@ -362,7 +377,7 @@ it("the flags serve pages until the last has ended, and name ports that are in u
   assert.deepEqual([status, /--access-log goes with --pages/.test(stderr)], [2, true]);
 });
 
-it("a stopping gateway ends an event stream, and its listener ends (U-032)", async () => {
+it("a stopping gateway ends an event stream, and its listener ends (U-032)", BANDIT, async () => {
   const { name, response } = await openStream(port);
   const broken = once(response, "error");
   await Promise.all([broken, gateway.stop()]);

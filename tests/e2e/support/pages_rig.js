@@ -15,7 +15,13 @@ async function startRun() {
 }
 
 const main = `Code.require_file("${ROOT}/tests/hosted/table/pages_node.exs"); TestNode.main()`;
-const startNode = (run, name, flags) => run.beam(name, { main, flags, ms: 120000 });
+// Phoenix 1.5 and 1.6 run on Cowboy, and cannot be asked for the port that they have got.
+const COWBOY = Boolean(process.env.PHOENIX_APP) && process.env.PHOENIX < "1.7";
+
+async function startNode(run, name, flags = "") {
+  const port = COWBOY ? `-env PAGES_COWBOY_PORT ${await freePort()}` : "";
+  return run.beam(name, { main, flags: `${port} ${flags}`, ms: 120000 });
+}
 
 // Starts a gateway with an admin port. `node` is added to the section of that name. It does not wait for nodes.
 async function startGateway(run, config, { name = "beamgate", node = "", via } = {}) {
@@ -49,4 +55,4 @@ const waiting = (node, name, count = 1) =>
 
 const release = (node, name) => node.run(`Pages.Routes.release("${name}")`);
 
-module.exports = { release, startGateway, startNode, startRun, waiting };
+module.exports = { COWBOY, release, startGateway, startNode, startRun, waiting };

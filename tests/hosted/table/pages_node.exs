@@ -7,13 +7,21 @@ common =
 
 own = [ip: {127, 0, 0, 1}, port: 0, thousand_island_options: [num_acceptors: 1, shutdown_timeout: 120_000]]
 other = [port: System.fetch_env!("PAGES_OWN_PORT")]
-Application.put_env(:table, Pages.Endpoint, [adapter: Bandit.PhoenixAdapter, server: true, http: own] ++ common)
+cowboy = Code.ensure_loaded?(Plug.Cowboy)
+
+first =
+  if cowboy,
+    do: [http: [ip: {127, 0, 0, 1}, port: System.fetch_env!("PAGES_COWBOY_PORT")]],
+    else: [adapter: Bandit.PhoenixAdapter, http: own]
+
+Application.put_env(:table, Pages.Endpoint, [server: true] ++ first ++ common)
 Application.put_env(:table, Pages.SecureEndpoint, [adapter: Phoenix.Endpoint.Cowboy2Adapter, http: other] ++ common)
 Logger.configure(level: :warning)
 
 if Code.ensure_loaded?(Phoenix.Token) do
   Application.put_env(:phoenix, :json_library, Jason)
-  for name <- [:phoenix, :bandit], do: {:ok, _} = Application.ensure_all_started(name)
+  server = if cowboy, do: :plug_cowboy, else: :bandit
+  for name <- [:phoenix, server], do: {:ok, _} = Application.ensure_all_started(name)
   Code.require_file("pages.exs", __DIR__)
 else
   Code.require_file("../standin/load.exs", __DIR__)
