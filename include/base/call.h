@@ -49,7 +49,7 @@ struct call_ops {
     void (*abort)(void *ctx);
     /* Forgets the call: done is not called. Harmless on a stale handle. */
     void (*cancel)(void *ctx, handle_t call);
-    /* Appends the names of the connected nodes as atoms; returns how many. */
+    /* Appends the names of the connected nodes, other than gateways, as atoms; returns how many. */
     uint32_t (*nodes)(void *ctx, struct buf *out);
     /* The next call that begins bears this text as the label of a seq_trace token, where its node and way allow it. NULL:
      * calls have none. */

@@ -467,8 +467,12 @@ static uint32_t op_nodes(void *ctx, struct buf *out)
     const struct way_ctx *w = ctx;
     uint32_t n = 0;
     struct dist_link *l;
-    for (uint32_t pos = 0; (l = cluster_next_link(w->calls->cluster, &pos)) != NULL; n++)
+    for (uint32_t pos = 0; (l = cluster_next_link(w->calls->cluster, &pos)) != NULL;) {
+        if (dist_link_is_gateway(l))
+            continue;
         term_put_atom_slice(out, dist_link_node(l));
+        n++;
+    }
     return n;
 }
 

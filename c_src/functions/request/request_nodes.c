@@ -354,6 +354,8 @@ static struct node_list *own_list(struct gateway *gw, const struct fun_config *f
         term_put_binary(&list, code->nodes[mark.count]);
     term_list_close(&list, &mark);
     struct node_list *l = buf_ok(&names) && buf_ok(&list) ? keep_list(gw, fc, buf_slice(&list)) : NULL;
+    if (l) /* Making it asks no node, so it follows the links closely. */
+        l->expires_us = l->unusable_until_us;
     buf_fini(&names);
     buf_fini(&list);
     return l;
@@ -366,7 +368,7 @@ enum step nodes_resolve(struct request *r, struct failure *f)
         return STEP_NEXT;
     struct node_list *l = find_list(gw, r->fc);
     bool is_local = r->fc->nodes_kind == NODES_LOCAL;
-    if ((!l || (is_local && l->count == 0)) && is_own_list(r->fc))
+    if ((!l || l->count == 0) && is_own_list(r->fc))
         l = own_list(gw, r->fc);
     if (!l)
         return is_local ? STEP_NEXT : ask_nodes(r, f);

@@ -72,6 +72,14 @@ describe("three workers", () => {
     await closeAll(conns);
   });
 
+  it("do not count each other among the nodes of {:erlang, :nodes, []} (E-160)", async () => {
+    const fallovers = async () => (await gateway.scrape()).get("beamgate_calls_fallover_total");
+    const [before, conn] = [await fallovers(), await open("u1")];
+    for (let i = 0; i < 30; i++) assert.equal((await conn.call("dyn_connected", { msg: "x" })).push.result, svc.node);
+    assert.equal((await fallovers()) - before, 0);
+    await closeAll([conn]);
+  });
+
   it("serve /metrics as OpenMetrics, and only the chosen ones", async () => {
     const headers = { accept: "application/openmetrics-text" };
     const page = await httpGet(gateway.adminPort, "/metrics?metrics=worker_restarts_total", { headers });

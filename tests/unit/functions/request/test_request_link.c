@@ -200,6 +200,22 @@ static void the_nodes_that_we_see_are_asked_of_nobody(void **state)
     }
 }
 
+/* E-160: a deploy's new node must not wait for nodes_cache_ms. */
+static void a_node_that_we_come_to_see_is_soon_called(void **state)
+{
+    struct fake_world *w = *state;
+    fake_function(w, "f", ", nodes: {Node, :list, []}, choose_node_mode: :round_robin");
+    fake_request(w, "1", ASK("f"));
+    fake_answer(w, 0, CALL_RETURN, "1");
+    w->up[1] = "new@h";
+    w->timers.now_us += 100000;
+    for (uint32_t i = 1; i <= 2; i++) {
+        fake_request(w, "1", ASK("f"));
+        fake_answer(w, i, CALL_RETURN, "1");
+    }
+    assert_string_not_equal(w->call[1].node, w->call[2].node);
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -212,6 +228,7 @@ int main(void)
         T(an_answer_that_has_run_out_is_asked_for_once),
         T(the_first_answer_is_asked_for_once),
         T(the_nodes_that_we_see_are_asked_of_nobody),
+        T(a_node_that_we_come_to_see_is_soon_called),
     };
     return cmocka_run_group_tests_name("request_link", tests, NULL, NULL);
 }
