@@ -164,6 +164,7 @@ static void on_looked_up(void *ctx, bool fails)
 {
     struct discovery *d = ctx;
     d->seen.dns_fails = fails;
+    d->seen.dns_answers = !fails;
     for (struct list *it = d->seen.all.next; it != &d->seen.all; it = it->next) {
         struct seen_node *n = container_of(it, struct seen_node, item);
         if (n->fits && n->ip[0])

@@ -33,7 +33,8 @@ struct seen_nodes {
     const struct node_registry *registry;
     struct map by_name;
     struct list all;
-    bool dns_fails; /* The last answer for some name of discovery.dns had no address. */
+    bool dns_fails;   /* The last answer for some name of discovery.dns had no address. */
+    bool dns_answers; /* It had one for every name. */
 };
 
 /* Makes an empty table. The registry is borrowed. */

@@ -389,6 +389,8 @@ describe("discovery", { skip }, () => {
       assert.ok(JSON.parse((await gateway.get("/ready")).body).reason.endsWith(unmatched));
     };
     await names("a name of discovery.dns cannot be looked up");
+    platform.dns.add(SERVICE, "127.0.0.9");
+    await names("no node answers at the addresses of discovery.dns");
     const stranger = await startNode("kubernetes", { flags: "-setcookie another" });
     await names(`${stranger.node} has another cookie`);
     await startNode("kubernetes");
