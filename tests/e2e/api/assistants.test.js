@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const mcp = require("@modelcontextprotocol/client");
-const { Run, eventually, httpGet } = require("../harness");
+const { Child, ROOT, Run, eventually, httpGet } = require("../harness");
 const { bearer, jwt, post, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
@@ -83,9 +83,9 @@ it("lists the other tools while a service that a reload has added is away", asyn
 
 it("runs the manual's client", async () => {
   const code = manual.fill(manual.block("mcp.md", "js"), { 4000: gateway.port });
-  const AsyncFunction = (async () => {}).constructor;
-  const example = new AsyncFunction("require", "token", `${code}await client.close(); return structuredContent;`);
-  assert.equal((await example(require, jwt("u1"))).name, "User Number 7");
+  const script = `const token = "${jwt("u1")}";\n${code}await client.close(); console.log(structuredContent.name);`;
+  const example = run.add(new Child("example", process.execPath, ["--input-type=module", "-e", script], { cwd: ROOT }));
+  assert.match(await manual.output(example), /^User Number 7$/m);
 });
 
 for (const revision of [MODERN, "2025-11-25"])

@@ -30,7 +30,7 @@ const evaluate = (code, scope) => new Function(...Object.keys(scope), code)(...O
 describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, () => {
   const page = "functions.md";
   const command = (begin) => linesOf(`docs/${page}`, begin);
-  let run, gateway, dir, env, ports;
+  let run, app, gateway, dir, env, ports;
 
   // The page's dependency comes from hex or from DEPS_DIR. The stand-in is compiled as a part of the project.
   function dependencies() {
@@ -55,7 +55,7 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     if (!REAL) fs.copyFileSync(standIn, path.join(dir, "lib/stand_in.ex"));
     if (REAL && !process.env.DEPS_DIR) await output(start(run, "mix deps.get", { cwd: dir, env }), 300000);
     await output(start(run, "mix compile", { cwd: dir, env }), 600000);
-    start(run, command("elixir --name"), { cwd: dir, env });
+    app = start(run, command("elixir --name"), { cwd: dir, env });
     const port = await freePort();
     ports = { 4000: port, 9568: await freePort() };
     write(dir, "beamgate.yml", fill(block(page, "yaml"), ports));
@@ -109,19 +109,24 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
   });
 
   it("runs with the settings for production, and takes only a token", async () => {
-    await gateway.kill("SIGTERM");
+    await Promise.all([gateway.kill("SIGTERM"), app.kill()]);
     const here = { " 0.0.0.0": " 127.0.0.1", 4000: ports[4000], auto: 2 };
-    const file = fill(block(page, "yaml"), { ...ports, "app@127.0.0.1": '"app*@*"' })
+    const file = fill(block(page, "yaml"), { ...ports, "app@127.0.0.1": '"my_app*@*"' })
+      .replace(/origins:.*/, `origins: [${/your website, such as `(.*?)`/.exec(read(page))[1]}]`)
       .replace(/user_id_param.*\n/, block(page, "yaml", "auth:"))
       .replace(/^node:.*\nlisten:.*\n/, fill(block(page, "yaml", "discovery:"), here));
     write(dir, "beamgate.yml", file);
     const RELEASE_COOKIE = fs.readFileSync(path.join(run.env.HOME, ".erlang.cookie"), "utf8").trim();
     const options = { cwd: dir, env: { ...PRODUCTION, RELEASE_COOKIE } };
+    const inProject = { cwd: dir, env: { ...env, MIX_BUILD_PATH: undefined } };
+    await output(start(run, `env ${command("MIX_ENV=prod mix release")}`, inProject), 600000);
+    start(run, `env ${command("RELEASE_DISTRIBUTION")}`, options);
     await output(start(run, command("beamgate --check"), options));
-    start(run, "beamgate beamgate.yml", options);
+    start(run, command("beamgate beamgate.yml"), options);
     const TOKEN = phoenixToken(PRODUCTION.SECRET_KEY_BASE, "user socket");
     await eventually(async () => (await httpGet(ports[4000], "/ready").catch(() => ({}))).status === 200, "ready");
     await eventually(async () => /Ada/.test(await curl(command("curl http"), { TOKEN })), "Ada's record");
+    assert.match(await curl(`${command("curl http")} -H 'Origin: https://app.example.com'`, { TOKEN }), /Ada/);
     assert.match(await curl(`${command("curl '")} -i`), /^HTTP\/1.1 401/);
     await eventually(async () => (await start(run, command("beamgate ctl health"), options).exited).code === 0, "ok");
   });
