@@ -19,6 +19,8 @@ const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
 static void on_signal(uv_signal_t *h, int signum)
 {
     struct server *s = h->data;
+    if (s->ending) /* The loop turns while the node leaves the cluster, but most parts are gone. */
+        return;
     if (signum == SIGUSR1) {
         diagnostics_log_state(&s->facts);
     } else if (signum == SIGHUP) {

@@ -107,6 +107,15 @@ describe("a second gateway of the same name", () => {
     assert.ok(!second.lines.some((l) => l.includes("link up")), second.log());
     assert.equal(await gateway.metric("link_downs_total"), before);
   });
+
+  for (const signal of ["SIGTERM", "SIGHUP", "SIGUSR1"])
+    it(`ends in the same way if it gets ${signal} meanwhile`, async () => {
+      const second = await run.gateway(config(), { wait: false });
+      second.stopping = true;
+      await second.waitLine(/node name is taken/);
+      second.process.kill(signal);
+      assert.equal((await second.exited).code, 1, second.log());
+    });
 });
 
 describe("a node with an IPv6 address for a name", () => {
