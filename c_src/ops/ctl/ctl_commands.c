@@ -282,10 +282,18 @@ static enum ctl_step step_disconnect(struct ctl_job *job, struct buf *out)
 /* The rpc function writes the workers' journal, from which later workers learn it. */
 static enum ctl_step step_cordon(struct ctl_job *job, struct buf *out)
 {
-    if (hosted_knows_node(job->o->facts->hosted, job->request.args[0]))
-        return run_function(job, "Elixir.Beamgate", out);
-    err_set(&job->error, BG_EINVAL, 0, "no application has this node; `applications` shows them");
-    return CTL_FAILED;
+    const struct hosted *hosted = job->o->facts->hosted;
+    if (!hosted_knows_node(hosted, job->request.args[0])) {
+        err_set(&job->error, BG_EINVAL, 0, "no application has this node; `applications` shows them");
+        return CTL_FAILED;
+    }
+    size_t start = out->len;
+    enum ctl_step how = run_function(job, "Elixir.Beamgate", out);
+    if (how == CTL_DONE && hosted_unavailable(hosted) > 0) {
+        out->len = start;
+        buf_puts(out, "{\"value\":\"ok, but an application has no ready node, so its clients get 503\"}\n");
+    }
+    return how;
 }
 
 /* ---- pulling ------------------------------------------------------------------------------------------- */

@@ -80,9 +80,9 @@ it("six restarts of an application lose no POST, and run none twice", async () =
 });
 
 it("a cordoned node gets no pages, and they wait while all are", async () => {
-  await gateway.ctl("cordon", a.node);
+  assert.equal((await gateway.ctl("cordon", a.node)).out, "ok\n");
   for (let i = 0; i < 10; i++) assert.equal((await ask(port, "/node")).body, b.node);
-  await gateway.ctl("cordon", b.node);
+  assert.match((await gateway.ctl("cordon", b.node)).out, /^ok, but an application has no ready node/);
   const page = ask(port, "/node");
   await eventually(async () => (await gateway.gauge("pages_in_flight")) === 1, "it waits");
   await gateway.ctl("uncordon", a.node);
