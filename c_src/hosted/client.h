@@ -71,7 +71,7 @@ void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct it
 /* Node n has admitted it, for the first time or after a move. c may have ended when this returns. */
 void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_admission *a);
 /* The application has answered its admission with that response instead. c has ended when this returns. */
-void admit_refused(struct hosted_client *c, const struct item *response);
+void admit_refused(struct hosted_client *c, struct app_node *n, const struct item *response);
 /* Counts a client that was not admitted at this path, and lists it for the console. */
 void admit_note_refusal(const struct hosted *h, const char *path, unsigned status);
 /* No node has answered its admission. c has ended when this returns. */

@@ -7,7 +7,7 @@
 /* A client's request, kept so that another node can get it. It is one allocation, for free(). */
 struct saved_request {
     uint32_t pairs_len, headers_len, query_len, headers_count;
-    bool has_origin;
+    uint32_t origin_at, origin_len; /* The value of the Origin header lies there in bytes. */
     char bytes[];
 };
 

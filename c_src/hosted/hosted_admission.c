@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/recent_failures.h"
+#include "codec/origin.h"
 
 enum {
     TIMEOUT_MS = 60000,
@@ -48,6 +49,7 @@ static uint64_t take_ticket(struct hosted_client *c)
 void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_admission *a)
 {
     bool moves = c->state == CLIENT_MOVING;
+    n->admits_browsers = n->admits_browsers || (c->request->origin_len && !c->bridge);
     client_settle(c, n);
     if (!moves) {
         a->guest = c;
@@ -59,8 +61,6 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_ad
     }
 }
 
-/* The gateway never invents the refusal of a join: a client that no node takes is closed, and connects again (A-057).
- */
 void admit_note_refusal(const struct hosted *h, const char *path, unsigned status)
 {
     char reason[80];
@@ -72,6 +72,8 @@ void admit_note_refusal(const struct hosted *h, const char *path, unsigned statu
     (status >= 500 ? recent_failure_add : recent_refusal_add)(h->o.metrics->failures, &texts);
 }
 
+/* The gateway never invents the refusal of a join: a client that no node takes is closed, and connects again (A-057).
+ */
 void admit_unanswered(struct hosted_client *c, unsigned status)
 {
     struct hosted *h = client_part(c);
@@ -84,12 +86,33 @@ void admit_unanswered(struct hosted_client *c, unsigned status)
     client_end(c);
 }
 
-void admit_refused(struct hosted_client *c, const struct item *response)
+/* Only the application knows why it has refused. The Origin is suspected if the socket's list lacks its host, and the
+ * node has admitted no browser (H-095). */
+static void note_origin(const struct hosted_client *c, struct app_node *n)
 {
-    if (response->number == 403 && c->request->has_origin)
-        log_limited(LOG_INFO, "hosted", "the application has refused a client",
-                    "path=%s hint=\"its log says why; check_origin and url of the endpoint decide about the Origin\"",
-                    c->x.host->path);
+    struct slice text = slice_make(c->request->bytes + c->request->origin_at, c->request->origin_len);
+    const struct node_socket *socket = n->learnt ? node_socket(n, c->x.host) : NULL;
+    struct origin origin;
+    char host[sizeof(n->refused.host)], allowed[sizeof(n->refused.allowed)];
+    log_limited(
+        LOG_INFO, "hosted", "the application has refused a client",
+        "path=%s origin=%s hint=\"its log says why; check_origin and url of the endpoint decide about the Origin\"",
+        c->x.host->path, log_text(text));
+    if (n->admits_browsers || !socket || origin_parse(text, &origin) != BG_OK)
+        return;
+    slice_cstr(origin.host, host, sizeof(host));
+    slice_cstr(item_text(socket->term, "origins"), allowed, sizeof(allowed));
+    if (strcmp(allowed, "any") == 0 || strstr(allowed, host))
+        return;
+    memcpy(n->refused.host, host, sizeof(host));
+    memcpy(n->refused.allowed, allowed, sizeof(allowed));
+    n->refused.at_us = client_part(c)->o.timers->now_us;
+}
+
+void admit_refused(struct hosted_client *c, struct app_node *n, const struct item *response)
+{
+    if (response->number == 403 && c->request->origin_len)
+        note_origin(c, n);
     if (!c->transport)
         forward_response(client_part(c), take_ticket(c), response, c->off_route);
     admit_unanswered(c, (unsigned)response->number); /* The ticket is used, so this only counts and ends it. */

@@ -184,7 +184,7 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
     if (it->kind != ITEM_RESPONSE) {
         admit_unanswered(c, it->kind == ITEM_LEAVING ? 503 : 500);
     } else if (it->number != 200 || !poll_reply_read(it->bytes, &reply) || reply.status != 410 || !reply.token.len) {
-        admit_refused(c, it);
+        admit_refused(c, n, it);
     } else {
         b->token = slice_dup(reply.token);
         if (!b->token) {

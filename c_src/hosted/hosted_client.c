@@ -86,7 +86,7 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
         client_lose_node(c);
         node_closes(n, "it is stopping");
     } else if (it->kind == ITEM_RESPONSE) {
-        admit_refused(c, it);
+        admit_refused(c, n, it);
     } else {
         admit_unanswered(c, it->kind == ITEM_CLOSE ? 500 : 503);
     }

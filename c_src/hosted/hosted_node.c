@@ -123,13 +123,14 @@ static void tell_ready(const struct app_node *n)
 {
     const struct edge *edge = options_of(n)->edge;
     uint16_t port = n->app->set->port ? (uint16_t)n->app->set->port : edge_port(edge, 0);
+    const char *host = n->app->router && n->app->url_host[0] ? n->app->url_host : "localhost";
     struct buf paths;
     buf_init(&paths, 1024);
     node_put_paths(n, &paths);
-    log_info("hosted", "the application is ready for clients",
-             "node=%s endpoint=%.*s sockets=%s page=%s%s://localhost:%u%s", n->at.name, (int)n->learnt->endpoint.len,
-             n->learnt->endpoint.ptr, log_text(buf_slice(&paths)), n->app->router ? "http" : "ws",
-             edge_port_has_tls(edge, port) ? "s" : "", port, n->app->router ? "/" : n->app->hosts->path);
+    log_info("hosted", "the application is ready for clients", "node=%s endpoint=%.*s sockets=%s page=%s%s://%s:%u%s",
+             n->at.name, (int)n->learnt->endpoint.len, n->learnt->endpoint.ptr, log_text(buf_slice(&paths)),
+             n->app->router ? "http" : "ws", edge_port_has_tls(edge, port) ? "s" : "", host, port,
+             n->app->router ? "/" : n->app->hosts->path);
     buf_fini(&paths);
 }
 
@@ -473,7 +474,8 @@ static void forget_link(struct app_node *n)
     stop_collector(n, NODE_AWAY);
     free(n->learnt);
     n->learnt = NULL;
-    n->learnt_us = 0;
+    n->learnt_us = n->refused.at_us = 0;
+    n->admits_browsers = false;
 }
 
 void node_link_down(struct app_node *n)

@@ -48,9 +48,8 @@ static bool is_of_polling(struct slice name)
     return false;
 }
 
-static uint32_t put_headers(struct buf *out, const struct guest_request *req)
+static void put_headers(struct buf *out, const struct guest_request *req, struct saved_request *head)
 {
-    uint32_t count = 0;
     for (uint32_t i = 0; i < req->head->headers_count; i++) {
         const struct http_header *header = &req->head->headers[i];
         if (req->wish == GUEST_POLLING && is_of_polling(header->name))
@@ -60,9 +59,12 @@ static uint32_t put_headers(struct buf *out, const struct guest_request *req)
         for (size_t k = 1; buf_ok(out) && k <= header->name.len; k++)
             out->data[out->len - k] = (uint8_t)tolower(out->data[out->len - k]);
         term_put_binary(out, header->value);
-        count++;
+        head->headers_count++;
+        if (header->name.len == 6 && strncasecmp(header->name.ptr, "origin", 6) == 0) {
+            head->origin_len = (uint32_t)header->value.len;
+            head->origin_at = (uint32_t)out->len - head->origin_len;
+        }
     }
-    return count;
 }
 
 uint64_t request_address(const struct guest_request *req)
@@ -74,14 +76,11 @@ struct saved_request *request_save(const struct guest_request *req)
 {
     struct buf *bytes = &req->host->app->h->text;
     struct saved_request head = {.query_len = (uint32_t)req->head->query.len};
-    struct slice origin;
-    uint32_t pos = 0;
     buf_reset(bytes);
     put_pairs(bytes, req->head, req->from);
     head.pairs_len = (uint32_t)bytes->len;
-    head.headers_count = put_headers(bytes, req);
+    put_headers(bytes, req, &head);
     head.headers_len = (uint32_t)bytes->len - head.pairs_len;
-    head.has_origin = http_header_next(req->head, "origin", &pos, &origin);
     buf_add_slice(bytes, req->head->query);
     struct saved_request *saved = buf_ok(bytes) ? malloc(sizeof(*saved) + bytes->len) : NULL;
     if (saved) {

@@ -5,6 +5,8 @@
 
 #include "cluster/otp/process_state.h"
 
+enum { REFUSAL_US = 600000000 };
+
 /* ---- nodes ---- */
 
 void node_put_paths(const struct app_node *n, struct buf *out)
@@ -36,9 +38,13 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
     const struct app_node *n = node_at(h, *pos);
     if (!n)
         return false;
+    bool refuses = !n->admits_browsers && n->refused.at_us && h->o.timers->now_us - n->refused.at_us < REFUSAL_US;
     buf_reset(&h->text);
     node_put_paths(n, &h->text);
-    *to = (struct hosted_node){.name = slice_str(n->at.name),
+    *to = (struct hosted_node){.application = (uint32_t)(n->app - h->apps),
+                               .trouble = node_is_linked(n) && n->trouble.reason[0] ? n->trouble.reason : NULL,
+                               .refused = refuses ? &n->refused : NULL,
+                               .name = slice_str(n->at.name),
                                .state = !n->member ? "removed" : n->cordoned ? "cordoned" : states[n->state],
                                .cordoned = n->cordoned,
                                .endpoint = n->learnt ? n->learnt->endpoint : SLICE_NONE,

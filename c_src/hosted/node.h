@@ -77,6 +77,8 @@ struct app_node {
     uint64_t quiet_until_us; /* Until then, the log does not say that it has closed. */
     bool stopping;           /* It has said so on this link (N-049). */
     bool bystander;          /* It fits a pattern, but has not shown that it serves clients (N-046). */
+    bool admits_browsers;    /* It has admitted a WebSocket with an Origin on this link. */
+    struct refused_origin refused;
     struct log_repeat trouble;
 };
 

@@ -128,16 +128,52 @@ static void check_code_nodes(const struct server *s, struct health *h)
                      SLICE_ARGS(set->nodes[0]));
 }
 
+static const char *why_missing(const struct missing_node *m)
+{
+    return m->doubts_cookie ? "it likely has another cookie" : m->reason[0] ? m->reason : "no answer";
+}
+
+/* Writes what is wrong with the application's first node of which that is known. */
+static void put_node_trouble(const struct server *s, uint32_t application, char *text, size_t size)
+{
+    struct hosted_node n;
+    struct missing_node m;
+    snprintf(text, size, "The log says why");
+    for (size_t pos = 0; hosted_next_node(s->hosted, &pos, &n);) {
+        const char *why = n.cordoned ? "it is out of service" : n.trouble;
+        for (size_t at = 0; !why && n.application == application && cluster_next_missing(s->cluster, &at, &m);)
+            why = slice_eq(m.node, n.name) ? why_missing(&m) : NULL;
+        if (why && n.application == application) {
+            snprintf(text, size, "%.*s: %s", SLICE_ARGS(n.name), why);
+            return;
+        }
+    }
+}
+
 static void check_applications(const struct server *s, struct health *h)
 {
+    char trouble[FINDING_TEXT_BYTES / 2];
     for (uint32_t i = 0; s->hosted && i < s->config->applications_count; i++) {
         const char *endpoint = s->config->applications[i].endpoint;
-        if (!hosted_is_available(s->hosted, i))
-            health_error(h, slice_make(&i, sizeof(i)),
-                         "No node of applications[%u]%s%s%s is ready, so its clients get 503. `beamgate ctl "
-                         "applications` shows the nodes, and the log says why.",
-                         i, endpoint ? " (" : "", endpoint ? endpoint : "", endpoint ? ")" : "");
+        if (hosted_is_available(s->hosted, i))
+            continue;
+        put_node_trouble(s, i, trouble, sizeof(trouble));
+        health_error(h, slice_make(&i, sizeof(i)),
+                     "No node of applications[%u]%s%s%s is ready, so its clients get 503. %s. `beamgate ctl "
+                     "applications` shows the nodes.",
+                     i, endpoint ? " (" : "", endpoint ? endpoint : "", endpoint ? ")" : "", trouble);
     }
+}
+
+static void check_origins(const struct server *s, struct health *h)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
+        if (n.refused)
+            health_error(h, n.name,
+                         "%.*s has refused the WebSocket of a page on %s, and has admitted none. It allows %s. Check "
+                         "the endpoint's url (PHX_HOST) and check_origin.",
+                         SLICE_ARGS(n.name), n.refused->host, n.refused->allowed);
 }
 
 static void check_cordons(const struct server *s, struct health *h)
@@ -194,11 +230,6 @@ static void check_patterns(const struct server *s, struct health *h)
     node_registry_unmatched(&s->nodes, report_pattern, &c);
 }
 
-static const char *why_missing(const struct missing_node *m)
-{
-    return m->doubts_cookie ? "it likely has another cookie" : m->reason[0] ? m->reason : "no answer";
-}
-
 static bool is_sibling(const struct server *s, struct slice node)
 {
     for (uint32_t i = 0; s->worker && i <= s->worker->board->count; i++)
@@ -223,8 +254,8 @@ static void check_nodes(const struct server *s, struct health *h)
     struct missing_node m;
     for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
         if (gateways_listing(s->gateways, m.node) == LISTING_UNKNOWN && node_registry_configures(&s->nodes, m.node))
-            health_warning(h, m.node, "The node %.*s is not connected (%s). Start it, or take it out of the options.",
-                           SLICE_ARGS(m.node), why_missing(&m));
+            health_warning(h, m.node, "The node %.*s is not connected (%s). %s", SLICE_ARGS(m.node), why_missing(&m),
+                           m.doubts_cookie ? "Give both the same cookie." : "Start it, or correct the options.");
 }
 
 static void check_breakers(const struct server *s, struct health *h)
@@ -329,6 +360,7 @@ static const struct {
     {"code_node", SETTLED, check_code_nodes},
     {"mesh", SETTLED, check_mesh},
     {"application", SETTLED, check_applications},
+    {"origin", AT_ONCE, check_origins},
     {"cordon", AT_ONCE, check_cordons},
     {"pages", AT_ONCE, check_pages},
     {"epmd", SETTLED, check_epmd},

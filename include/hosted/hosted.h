@@ -50,8 +50,17 @@ struct rpc_group rpc_hosted(struct hosted *h);
 
 /* For people. Texts are valid until the next call of any of these. */
 
+/* The host of the last Origin for which a node seems to have refused a browser, and what its socket allows. */
+struct refused_origin {
+    char host[128], allowed[128];
+    uint64_t at_us; /* It is 0 if there was none. */
+};
+
 /* A node of an application. */
 struct hosted_node {
+    uint32_t application; /* This is an index of the configuration. */
+    const char *trouble;  /* This says why a connected node takes no clients, or is NULL. */
+    const struct refused_origin *refused; /* It is NULL unless the node has lately refused one, and admitted none. */
     struct slice name;
     const char *state;
     struct slice endpoint; /* an atom's text; empty: not known yet */

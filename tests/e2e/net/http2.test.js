@@ -210,5 +210,5 @@ it("the log names the page of a port with TLS as https", async () => {
 applications: [{nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, pages: true}]
 `;
   const secure = await startGateway(run, config, { name: "secure" });
-  assert.match(await secure.waitLine(/ready for clients/), new RegExp(`page=https://localhost:${secure.port}/`));
+  assert.match(await secure.waitLine(/ready for clients/), new RegExp(`page=https://shop.test:${secure.port}/`));
 });

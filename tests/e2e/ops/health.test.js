@@ -235,6 +235,15 @@ describe("a health check", { concurrency: true }, () => {
     await conn.close();
   });
 
+  it("says why an application has no node", async () => {
+    const stranger = await run.beam("stranger", { flags: "-setcookie another" });
+    const gateway = await start("cookie", { more: `applications: [{nodes: [${stranger.node}]}]` });
+    await shows(gateway, "application", /503\. stranger@127\.0\.0\.1: it likely has another cookie\./);
+    await shows(gateway, "node", /Give both the same cookie/);
+    await stranger.run(`Node.set_cookie(:"${run.cookie}")`);
+    await shows(gateway, "application", /503\. stranger@127\.0\.0\.1: no endpoint runs there\./);
+  });
+
   it("finds what is wrong with services and applications, but nothing at the start or in a deploy", async () => {
     const more = `applications: [{nodes: ["lat*@127.0.0.1"]}]
 requests: {breaker_threshold: 1, breaker_cooldown_ms: 200}

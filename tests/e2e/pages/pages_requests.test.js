@@ -10,6 +10,7 @@ const net = require("node:net");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { WebSocket } = require("ws");
+const { Conn } = require("../client");
 const { BINARY, Child, eventually, freePort, httpGet } = require("../harness");
 const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { LARGE_BYTES, ask, begin, head, openStream, raw, seen, statuses } = require("../../hosted/table/page_rows");
@@ -36,8 +37,8 @@ http_api: {path: /api}
 drain: {timeout_ms: 6000}
 mcp: {path: /mcp, functions: ["a/*"], resource: "https://shop.test/mcp", authorization_servers: ["https://id.test"]}
 applications:
-  - {nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, paths: [/live], pages: true, pages_ports: "${pagesPort}",
-     access_log: true}
+  - {nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, paths: [/live, /checked], pages: true,
+     pages_ports: "${pagesPort}", access_log: true}
   - {nodes: [app@127.0.0.1], endpoint: Pages.SecureEndpoint, hosts: [other.test], pages: true, wait_ms: 100}
 `,
   );
@@ -57,6 +58,17 @@ it("the node listens on the link's address and pages_ports, only to the secret (
     const headers = value === undefined ? {} : { "beamgate-client": value };
     assert.equal((await ask(pagesPort, "/seen", { headers })).status, 403);
   }
+});
+
+it("health names an endpoint whose url is not that of its pages, until a browser gets in (H-095)", async () => {
+  const open = (origin) => Conn.open(gateway, "vsn=2.0.0", { path: "/checked/websocket", origin });
+  const health = async () => (await gateway.ctl("health")).out;
+  assert.match(await gateway.waitLine(/ready for clients/), /page=http:\/\/shop\.test:/);
+  await assert.rejects(open("https://www.test"), { status: 403 });
+  assert.match(await health(), /error: app@127\.0\.0\.1 has refused .* on www\.test.* allows shop\.test\. .*PHX_HOST/s);
+  (await open("https://shop.test")).terminate();
+  await assert.rejects(open("https://www.test"), { status: 403 });
+  assert.doesNotMatch(await health(), /has refused/);
 });
 
 it("a client cannot forge its address, and a trusted proxy names it (U-008)", BANDIT, async () => {

@@ -148,6 +148,7 @@ defmodule Pages.Endpoint do
 
   socket("/live", Pages.Echo, longpoll: true)
   socket("/private", Pages.Echo, longpoll: true)
+  socket("/checked", Pages.Echo, websocket: [check_origin: true])
 
   plug(:page)
   defp page(conn, _), do: Pages.Routes.call(conn)
