@@ -111,6 +111,10 @@ static bool admit_method(const struct api_visit *v)
     bool takes_get = v->endpoint->takes_get && v->endpoint->takes_get(v->endpoint, h);
     const char *methods = takes_get ? "GET, HEAD, POST" : "POST";
     buf_printf(&v->res->headers, "allow: %s, OPTIONS\r\n", methods);
+    struct slice rest = h->path;
+    if (slice_is(h->method, "GET") && v->endpoint->takes_get && http_path_take(&rest, v->endpoint->path) &&
+        http_path_take(&rest, "/openapi.json") && !rest.len)
+        return api_refuse(v, API_METHOD, "this document is on the admin port, unless http_api.openapi.public is set");
     if (!slice_is(h->method, "OPTIONS"))
         return api_refuse(v, API_METHOD, takes_get ? "use GET or POST" : "use POST");
     struct slice wanted = api_header(h, "access-control-request-headers");

@@ -123,6 +123,7 @@ describe("the OpenAPI document", () => {
     const paths = async () => Object.keys(JSON.parse((await httpGet(port, "/v1/openapi.json")).body).paths);
     const outside = await closed.get("/v1/openapi.json");
     assert.ok(outside.status >= 400 && !outside.body.includes("user_service"));
+    assert.match(outside.body, /on the admin port/);
     assert.deepEqual(await paths(), ["/v1/user_service/add"]);
     fs.writeFileSync(closed.file, fs.readFileSync(closed.file, "utf8").replace("*/add", "*/echo"));
     closed.process.kill("SIGHUP");
