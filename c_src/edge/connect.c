@@ -140,11 +140,14 @@ static void answer(struct connects *cs, struct client_question *base, enum call_
     if (outcome == CALL_RETURN) {
         accepted = judge(cs, q, value);
     } else {
-        char reason[96];
+        struct buf why = {0};
         q->up.undecided = true;
         metric_inc(cs->o.metrics, METRIC_CONNECT_FAILURES);
-        snprintf(reason, sizeof(reason), "the connect function %s", remote_outcome_text(outcome));
-        refuse(cs, &q->up, reason);
+        buf_puts(&why, "the connect function ");
+        remote_put_failure(&why, &q->up.who.ask->remote, outcome, value);
+        buf_putc(&why, '\0');
+        refuse(cs, &q->up, buf_ok(&why) ? (const char *)why.data : "the connect function has failed");
+        buf_fini(&why);
     }
     cs->o.done(cs->o.ctx, base->client, &q->up, accepted);
     if (accepted)

@@ -132,13 +132,16 @@ static void judge(struct pending_join *p, enum call_outcome outcome, struct slic
     struct err e = {0};
     if (outcome == CALL_RETURN && read_verdict(value, response, v, &e))
         return;
+    struct buf why = {0};
     metric_inc(p->joins->o.metrics, METRIC_JOIN_FAILURES);
+    remote_put_failure(&why, &p->config->join, outcome, value);
     if (e.text[0])
         log_limited(LOG_WARNING, "edge", "the reply of a join function cannot be sent", "topic=%s reason=%s",
                     log_text(topic_of(p)), log_text(slice_str(e.text)));
     else
-        log_limited(LOG_WARNING, "edge", "a join function gave no answer, refusing", "topic=%s reason=\"it %s\"",
-                    log_text(topic_of(p)), remote_outcome_text(outcome));
+        log_limited(LOG_WARNING, "edge", "a join function gave no answer, refusing", "topic=%s reason=%s",
+                    log_text(topic_of(p)), log_long_text(buf_slice(&why)));
+    buf_fini(&why);
     *v = (struct join_verdict){.response = crashed};
 }
 

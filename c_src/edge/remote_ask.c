@@ -2,6 +2,7 @@
 #include "edge/remote_ask.h"
 
 #include "cluster/discovery/node_set.h"
+#include "codec/term.h"
 
 /* A join may bring megabytes; one that is refused in its node's first minute can be made again. */
 enum { KEEP_MAX = 64 * 1024 };
@@ -81,9 +82,20 @@ const char *remote_outcome_text(enum call_outcome outcome)
     static const char *const text[] = {
         [CALL_RETURN] = "returned something else",    [CALL_EXIT] = "raised or exited",
         [CALL_BADRPC] = "cannot be called",           [CALL_TIMEOUT] = "did not answer in time",
-        [CALL_NODEDOWN] = "none of its nodes is up", [CALL_BUSY] = "its nodes have too much to do",
-        [CALL_UNREAD] = "returned too much",          [CALL_CONNECTING] = "its nodes are not connected yet",
+        [CALL_NODEDOWN] = "has no node that is up",   [CALL_BUSY] = "has only nodes that are too busy",
+        [CALL_UNREAD] = "returned too much",          [CALL_CONNECTING] = "has no connected node yet",
         [CALL_ABSENT] = "is not there: its node has just come up",
     };
     return text[outcome];
+}
+
+void remote_put_failure(struct buf *out, const struct remote_function *fn, enum call_outcome outcome, struct slice value)
+{
+    enum { REASON_MAX = 240 };
+    const char *module = strncmp(fn->module, "Elixir.", 7) == 0 ? fn->module + 7 : fn->module;
+    buf_printf(out, "%s.%s %s", module, fn->function, remote_outcome_text(outcome));
+    if (outcome == CALL_EXIT && value.len) {
+        buf_puts(out, ": ");
+        term_inspect_as(TERM_SHOWN_SHAPE, value, out, REASON_MAX);
+    }
 }

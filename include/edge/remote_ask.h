@@ -27,5 +27,7 @@ handle_t remote_ask_again(const struct call_ops *call, const struct remote_funct
 void remote_ask_fini(struct remote_ask *ask);
 /* For log lines: how a question ended that gave no answer. */
 const char *remote_outcome_text(enum call_outcome outcome);
+/* Appends that text after the function's name, and then the reason of an exit without its values. */
+void remote_put_failure(struct buf *out, const struct remote_function *fn, enum call_outcome outcome, struct slice value);
 
 #endif

@@ -315,6 +315,7 @@ describe("a join", () => {
     assert.deepEqual(await reply(conn, "room:open"), { status: "ok", response: {} });
     assert.deepEqual(await reply(conn, "room:else"), { status: "error", response: { reason: "not here" } });
     assert.deepEqual(await reply(conn, "room:raise"), { status: "error", response: { reason: "join crashed" } });
+    assert.match(await gateway.waitLine(/join function gave no answer/), /\.join raised or exited: .*RuntimeError/);
     assert.deepEqual(await reply(conn, "room:x", { as: "other" }), { status: "ok", response: { was: "9" } });
     conn.send(["9", "10", "room:x", "api", { service: "user_service", request_type: "whoami", request_id: "r", args: {} }]);
     assert.equal((await conn.recvJson())[4].result.user_id, "other", "on this channel only");
