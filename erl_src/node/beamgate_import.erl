@@ -171,8 +171,10 @@ socket({Endpoint, Path, Module, Options, Topics}, Auth) ->
 auth(Flags) ->
     Method = fun(<<"token:", Salt/binary>>) ->
                      [{type, <<"phoenix_token">>}, {secret, {verbatim, "${SECRET_KEY_BASE}"}}, {salt, Salt},
-                      {note, "Set SECRET_KEY_BASE to the endpoint's secret_key_base. Compare max_age_s, user_id_path "
-                             "and roles_path with your connect/3, which is not carried over."}];
+                      {max_age_s, 0},
+                      {note, "Set SECRET_KEY_BASE to the endpoint's secret_key_base. If your connect/3 gives verify a "
+                             "max_age, write it as max_age_s; 0 takes the token's own. If the token holds more than "
+                             "the user's id, set user_id_path and roles_path."}];
                 (<<"param:", Name/binary>>) -> [{type, <<"param">>}, {param, Name}];
                 (<<"remote:", Function/binary>>) ->
                      [Module, Name] = string:split(Function, ".", trailing),
@@ -227,7 +229,7 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
     ++ [{note, ["The channel ", Name, " does not use PhoenixGenApi, and is not carried over. Give its topics a "
                 "socket of their own, and list that in `applications`."]} || Event =:= []]
     ++ [{note, ["join/3 of ", Name, " has rules of its own. Its topics refuse all joins until that module has ",
-                ?JOIN_FUNCTION, "/3; see docs/moving.md."]} || Served, not Plain]
+                ?JOIN_FUNCTION, "/3 for each of them; see docs/moving.md."]} || Served, not Plain]
     ++ [{note, ["handle_in/3 of ", Name, " seems to check requests before the library gets them. Make a before hook "
                 "of such checks."]} || Served, map_get(checks, C)]
     ++ [{note, [Name, " seems to let clients name their own user_id. If it does not, remove `override_user_id`."]}
@@ -433,7 +435,7 @@ other_notes(Configs, Old) ->
         || #{disabled := true, service := S, request_type := Type} <- Configs]
     ++ [{note, "Functions check roles, and beamgate ignores user_roles in requests. Give the roles in the token "
                "(roles_path), or by a connect or join function."} || #{check_permission := {role, _}} <- Configs]
-    ++ [{note, ["Only the gateway has the Nestru.Encoder of ", quoted(name(Struct)), ". Move it to the service."]}
+    ++ [{note, ["Only the gateway has the Nestru.Encoder of ", quoted(name(Struct)), ". Copy it to the service."]}
         || nodes() =/= [], Struct <- Encoders, Module <- [existing(<<"Nestru.Encoder.", (name(Struct))/binary>>)],
            not lists:any(fun(Node) -> has(Node, Module, '__impl__') end, nodes())]
     ++ [{note, "beamgate has no ClusterHelper role. A service that finds the gateway by its role must use its name."}

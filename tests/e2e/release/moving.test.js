@@ -176,7 +176,7 @@ it("it finds topics, events and the channels' options in stripped bytecode", () 
 
 it("it carries the settings over, and lists what it cannot", () => {
   for (const line of ['id: "users_socket:{user_id}"', "long_poll: false", "timeout_ms: 45000", "names: [Shop.PubSub]",
-    "port: 4001",
+    "port: 4001", "max_age_s: 0",
     "version_function: version", "admin_actions: [push_config, enable_tracing]", "max_payload_bytes: 500000",
       "connect_services: true",
     "fallback_on_exit: true", "retry_on_error: true", "report_exceptions: true"])
