@@ -84,7 +84,7 @@ const char *remote_outcome_text(enum call_outcome outcome)
         [CALL_BADRPC] = "cannot be called",           [CALL_TIMEOUT] = "did not answer in time",
         [CALL_NODEDOWN] = "has no node that is up",   [CALL_BUSY] = "has only nodes that are too busy",
         [CALL_UNREAD] = "returned too much",          [CALL_CONNECTING] = "has no connected node yet",
-        [CALL_ABSENT] = "is not there: its node has just come up",
+        [CALL_ABSENT] = "is not on its node, which may still be starting",
     };
     return text[outcome];
 }

@@ -1,7 +1,7 @@
 /*
  * health_checks.c: the one table of health checks (O-160). To add a check, write a function that reports what is wrong
  * at this moment by health_error() or health_warning(), and give it a row. All checks run each second and for each
- * reader, so they only read what the parts know already.
+ * reader, so they only read what the parts know already, or ask a cache.
  */
 #include <stdio.h>
 #include <time.h>
@@ -357,6 +357,7 @@ static const struct {
     {"refused_config", AT_ONCE, check_refused_configs},
     {"missing_hook", AT_ONCE, check_missing_hooks},
     {"function_node", SETTLED, check_function_nodes},
+    {"socket_function", SETTLED, check_socket_functions},
     {"code_node", SETTLED, check_code_nodes},
     {"mesh", SETTLED, check_mesh},
     {"application", SETTLED, check_applications},

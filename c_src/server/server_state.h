@@ -210,6 +210,9 @@ void access_fini(struct access *a);
 /* sockets.c: fills s->sockets. What it has made is freed by the other, also when it failed. */
 int server_make_sockets(struct server *s, struct err *e) MUST_CHECK;
 void server_free_sockets(struct server *s);
+/* This health check reports the connect, join and Origin functions that no connected node has. */
+struct health;
+void check_socket_functions(const struct server *s, struct health *h);
 
 /* applications.c: those of the configuration, whose channels are served here. */
 int server_start_applications(struct server *s, struct err *e) MUST_CHECK;

@@ -3,6 +3,7 @@
  * sockets, channels and ways to tell who a client is. Built once at start; texts stay the configuration's, which
  * outlives the server. Only keys and lists of nodes change later.
  */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -11,6 +12,7 @@
 #include "config/auth_setup.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
+#include "ops/facts/health.h"
 #include "reload.h"
 
 /* ---- functions that are asked -------------------------------------------------------------------------- */
@@ -37,6 +39,44 @@ static int ask_at(struct server *s, char *const *nodes, uint32_t count, struct r
     if (mfa_rules_allow(&s->access.rules, slice_str(fn->module), slice_str(fn->function)))
         return BG_OK;
     return err_set(e, BG_EINVAL, 0, "sockets: %s:%s is not among the functions that may be called", fn->module, fn->function);
+}
+
+/* Returns whether a connected node has the function, or may have it. Else *lacking is a connected one, if there is any. */
+static bool may_be_asked(const struct server *s, const struct function_nodes *f, struct slice *lacking)
+{
+    for (uint32_t i = 0; i < f->listed->count; i++) {
+        struct export_query q = {
+            .node = f->listed->nodes[i], .module = f->module, .function = f->function, .arity = EXPORT_ANY_ARITY};
+        if (!cluster_link(s->cluster, q.node))
+            continue;
+        enum export_state state = node_exports_find(s->exports, &q);
+        if (state != EXPORT_NO_MODULE && state != EXPORT_NO_FUNCTION)
+            return true;
+        *lacking = q.node;
+    }
+    return false;
+}
+
+/* A pattern without a node has a finding of its own. */
+void check_socket_functions(const struct server *s, struct health *h)
+{
+    for (const struct asked_function *f = s->asked; f; f = f->next) {
+        struct slice lacking = SLICE_NONE, module = f->at.module;
+        char name[2 * 256];
+        if (f->at.listed->count == 0 || may_be_asked(s, &f->at, &lacking))
+            continue;
+        if (strncmp(module.ptr, "Elixir.", 7) == 0)
+            module = slice_drop(module, 7);
+        snprintf(name, sizeof(name), "%.*s.%.*s", SLICE_ARGS(module), SLICE_ARGS(f->at.function));
+        if (lacking.ptr)
+            health_error(h, slice_str(name),
+                         "%s is missing on %.*s, so the connects or joins that it decides are refused. Deploy it there.",
+                         name, SLICE_ARGS(lacking));
+        else
+            health_error(h, slice_str(name),
+                         "No node of %s is connected, so the connects or joins that it decides are refused. Start %.*s.",
+                         name, SLICE_ARGS(f->at.listed->nodes[0]));
+    }
 }
 
 /* The list as the configuration made it, without head and tail. */
