@@ -346,6 +346,11 @@ code_needs(Configs) ->
           E <- [{code_nodes, [old]},
                 {note, ["These run in the old gateway's application: ",
                         lists:join(", ", [function_name(M, F) || {M, F} <- Here]), "."]}]]
+    ++ [{note, ["PhoenixGenApi 2.22 calls the permission callback ", function_name(M, F), " on its service, which "
+                "lacks it, and so denies every call. beamgate will run it, so check whom it lets in."]}
+        || {M, F} <- lists:usort([{M, F} || #{permission_callback := {M, F, _}, nodes := Nodes} <- Configs,
+                                            Nodes =/= local]),
+           lists:member({M, F}, Here)]
     ++ [{note, [function_name(M, F), " is on neither the gateway nor all nodes of its service. Add it to the service."]}
         || {M, F} <- Nowhere]
     ++ [{note, "Hooks will run on their service's node, which has them too. If they need the gateway's processes or "

@@ -184,7 +184,7 @@ it("it carries the settings over, and lists what it cannot", () => {
   for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not use/, /event "message:new"/,
     /"Old.PublicChannel" intercepts/,
     /join\/3 of "Old.UserChannel"/, /setting "unheard_of"/, /limits by ip_address/, /services push: "users"/,
-      /"Old.Code.mask"/])
+      /"Old.Code.mask"/, /permission callback "Old.Code.allow" on its service/])
     assert.match(notes, note);
 });
 
