@@ -42,6 +42,12 @@ handle_t dist_link_handle(const struct dist_link *l)
     return handle_make(1, 1);
 }
 
+bool dist_link_is_gateway(const struct dist_link *l)
+{
+    (void)l;
+    return false;
+}
+
 uint64_t dist_link_position(const struct dist_link *l)
 {
     (void)l;

@@ -42,6 +42,12 @@ bool dist_link_is_otp_29(const struct dist_link *l)
     return false;
 }
 
+bool dist_link_is_gateway(const struct dist_link *l)
+{
+    (void)l;
+    return false;
+}
+
 bool dist_link_is_hidden(const struct dist_link *l)
 {
     (void)l;

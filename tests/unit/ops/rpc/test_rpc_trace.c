@@ -2,8 +2,8 @@
  * see diagnostics.test.js. */
 #include "fake_world.h"
 
-#include "rpc_rig.h"
 #include "ops/rpc/tracer.h"
+#include "rpc_rig.h"
 
 static struct server_config settings;
 static struct node_identity self;
