@@ -17,15 +17,15 @@ const LOGS = path.join(ROOT, "build", "test-logs");
 const SAN = "SANITIZE=address,undefined";
 const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 
-// These end-to-end files need servers or namespaces, build the gateway again, or run other releases.
+// These end-to-end files need servers or namespaces, build the gateway again, run other releases, or take much CPU.
 const E2E_MORE = ["interop", "mix_dependency", "discovery", "compat", "upgrade_from_release", "workers_seeded", "soak",
   "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "phoenix_guide",
-  "fuzz", "pages_deploys", "pages_network"];
+  "fuzz", "pages_deploys", "pages_network", "moving", "service_nodes", "node_code", "openapi"];
 // These have cases that need root or nginx, which `make test` skips without them.
 const E2E_AGAIN = ["nodes", "ctl", "ports"];
 // These take the longest, so they begin first.
 const E2E_LONG = ["recovery", "deploys", "hosted", "nodes", "presence", "link_timeout", "observer", "long_poll",
-  "pubsub", "transcripts", "hosted_traffic", "tls", "gaps", "large_results", "openapi", "browser", "crowd_leaves",
+  "pubsub", "transcripts", "hosted_traffic", "tls", "gaps", "large_results", "browser", "crowd_leaves",
   "workers_acknowledged", "manual", "workers", "workers_upgrade"];
 const E2E_USUAL = [...E2E_LONG, ...allFiles().map(nameOf)].filter((name) => !E2E_MORE.includes(name));
 
