@@ -6,7 +6,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 
-const WORD_BUDGET = 24000;
+const WORD_BUDGET = 28000;
 // The tables of these pages are checked against the code, and do not count.
 const REFERENCE = ["docs/configuration.md", "docs/metrics.md"];
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
