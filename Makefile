@@ -4,7 +4,7 @@
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 #            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
-VERSION := 0.3.0
+VERSION := 0.4.0
 # All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
 ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
 MAKEFLAGS += -j$(shell nproc 2>/dev/null || echo 1)
@@ -342,7 +342,7 @@ uninstall: ## remove what install has put there
 		$(DESTDIR)$(UNITDIR)/beamgate.socket \
 		$(addprefix $(DESTDIR)$(PREFIX)/share/doc/beamgate/,beamgate.yml kubernetes.yml fly.toml compose.yml alerts.yml grafana.json)
 
-# A package fits the release that built it, so its version names that: 0.3.0+debian12.
+# A package fits the release that built it, so its version names that: 0.4.0+debian12.
 DEB_VERSION = $(VERSION)+$(shell . /etc/os-release && echo "$$ID$${VERSION_ID:-}" | tr -cd a-z0-9.)
 DEB = build/beamgate_$(DEB_VERSION)_$(shell dpkg --print-architecture).deb
 deb: $(BUILD)/beamgate ## a Debian package for this machine's release and architecture, in build/

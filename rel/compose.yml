@@ -14,7 +14,7 @@ services:
     deploy: {replicas: 2}
 
   beamgate:
-    image: beamgate:0.3.0
+    image: beamgate:0.4.0
     command:
       - --service=users=MyApp.Supporter.get_config
       - --service-node=myapp*@*
