@@ -41,7 +41,7 @@ LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
 LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functions/rules functions/request \
           functions/services edge api messaging/pubsub messaging/presence messaging/relay hosted pages config \
-          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin server server/workers
+          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import server server/workers health
 # Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request,c_src/$(l)/*.c)) \
         c_src/cluster/discovery/node_exports.c \

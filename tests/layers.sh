@@ -22,6 +22,8 @@ FNR == 1 {
     from[++edges] = FILENAME
     # The workers are a part of the server, so these two folders include each other.
     if (own == "server" && header ~ /^workers\// || own == "server/workers" && header ~ /^\.\.\/[^\/]*$/) next
+    # The health checks read the state of the whole server.
+    if (own == "health" && header ~ /^\.\.\/server\//) next
     to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
     # The settings in config.h are plain data, which every layer may read.
     if (header !~ /\// || header == "config/config.h") next

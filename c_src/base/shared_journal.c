@@ -40,7 +40,7 @@ _Atomic uint64_t *shared_journal_progress(const struct shared_journal *j, uint32
     return &j->positions->progress[reader];
 }
 
-uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool lasting)
+uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool persistent)
 {
     uint64_t now_us = clock_now_us();
     size_t cost = shared_table_cost(NULL, entry.len);
@@ -54,7 +54,7 @@ uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool l
         assert_always(r && shared_table_append(j->table, r, entry));
         atomic_signal_fence(memory_order_seq_cst);
         r->state[LENGTH] = entry.len;
-        r->expires_us = lasting ? UINT64_MAX : now_us + PASSING_US;
+        r->expires_us = persistent ? UINT64_MAX : now_us + PASSING_US;
     }
     shared_table_unlock(j->table);
     return number;

@@ -8,7 +8,7 @@
 
 /* Counts the socket against its user, if it has one, or else against the id that its application has given it. Returns
  * false if that user has too many sockets. */
-static bool seat_user(struct edge *ed, const struct upgrade *up, struct phoenix_socket *s, struct client_source *from)
+static bool admit_user(struct edge *ed, const struct upgrade *up, struct phoenix_socket *s, struct client_source *from)
 {
     struct slice id = buf_slice(&up->who.user_id);
     if (!id.len && up->admission && up->admission->id.len <= UINT16_MAX)
@@ -18,20 +18,20 @@ static bool seat_user(struct edge *ed, const struct upgrade *up, struct phoenix_
     return user || !id.len;
 }
 
-static bool seat_guest(const struct upgrade *up, struct phoenix_socket *s)
+static bool attach_hosted(const struct upgrade *up, struct phoenix_socket *s)
 {
     return !up->admission || phoenix_socket_host(s, &up->admission->guest, up->admission->id) == BG_OK;
 }
 
-bool admission_seat_session(struct edge *ed, struct transport *t, const struct upgrade *up,
-                            const struct client_source *from)
+bool admission_attach_session(struct edge *ed, struct transport *t, const struct upgrade *up,
+                              const struct client_source *from)
 {
-    struct client_source seat = *from;
-    seat.at = NULL;
+    struct client_source source = *from;
+    source.at = NULL;
     if (phoenix_socket_init(&ed->phoenix, t, up->config, up->serializer, &up->who, slice_str(from->text)) != BG_OK)
         return false;
-    if (gate_return(ed->gate, &seat, ed->o.timers->now_us) && seat_user(ed, up, t->socket, &seat) &&
-        seat_guest(up, t->socket))
+    if (gate_return(ed->gate, &source, ed->o.timers->now_us) && admit_user(ed, up, t->socket, &source) &&
+        attach_hosted(up, t->socket))
         return true;
     phoenix_socket_fini(t->socket);
     return false;
@@ -44,7 +44,7 @@ static void open_poller(struct edge *ed, const struct client_source *from, struc
     struct upgrade *up = &ed->upgrade;
     struct slice ip = slice_str(from->text);
     struct transport *t = long_poll_new(ed->polls, up->config, phoenix_socket_size(up->config, &up->who, ip));
-    if (!t || !admission_seat_session(ed, t, up, from)) {
+    if (!t || !admission_attach_session(ed, t, up, from)) {
         long_poll_drop(t);
         http_poll_answer(res, 500);
     } else {
@@ -184,17 +184,17 @@ static const struct socket_config *polled_socket(const struct edge *ed, const st
     return config && poll_token_of(h, &token) && long_poll_lives(ed->polls, config, &token) ? config : NULL;
 }
 
-static enum guest_poll polls_application(const struct edge *ed, const struct http_head *h)
+static enum app_poll polls_application(const struct edge *ed, const struct http_head *h)
 {
     const struct guest_ops *guests = ed->paths.guests;
-    return guests && !poll_socket(&ed->paths, h->path) ? guests->polls(guests->ctx, h) : GUEST_POLL_NONE;
+    return guests && !poll_socket(&ed->paths, h->path) ? guests->polls(guests->ctx, h) : APP_POLL_NONE;
 }
 
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
 {
     const struct edge *ed = ctx;
     bool known = streamed || http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) ||
-                 polls_application(ed, h) == GUEST_POLL_SESSION;
+                 polls_application(ed, h) == APP_POLL_SESSION;
     return entrance_identify(ed->entrance, h, from, known, streamed) ? 0 : 429;
 }
 
@@ -219,7 +219,7 @@ static size_t on_body(void *ctx, const struct http_head *h)
         return 0;
     const struct socket_config *config = polled_socket(ctx, h);
     if (!config)
-        return polls_application(ctx, h) == GUEST_POLL_NONE ? 0 : LINES_BYTES;
+        return polls_application(ctx, h) == APP_POLL_NONE ? 0 : LINES_BYTES;
     uint32_t one = config->max_frame_bytes;
     return has_lines(h) && one < LINES_BYTES ? LINES_BYTES : one;
 }
@@ -246,7 +246,7 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     if (upgrade && ed->upgrade.who.ask)
         upgrade = ask_service(ed, h, from, res);
     if (upgrade && ed->upgrade.host && !ed->upgrade.ask_origin.len) {
-        guests_ask(ed, h, from, res);
+        edge_ask_app(ed, h, from, res);
         upgrade = false;
     }
     if (!upgrade)
@@ -282,7 +282,7 @@ static enum route_result answer_unknown(struct edge *ed, const struct http_head 
 {
     if (!may_be_unknown_socket(ed, h))
         return ROUTE_NEXT;
-    if (guests_delay(ed, h, NULL))
+    if (edge_delay_for_app(ed, h, NULL))
         return ROUTE_ANSWERED;
     res->status = 503;
     res->content_type = "text/plain; charset=utf-8";
@@ -365,10 +365,10 @@ static unsigned on_upgrade(void *ctx, struct conn *conn, const struct http_head 
         if (conn)
             conn_close(conn);
         refused = conn ? 0 : 400;
-    } else if (!seat_user(ed, up, t->socket, from)) {
+    } else if (!admit_user(ed, up, t->socket, from)) {
         drop_client(t);
         refused = 429;
-    } else if (!seat_guest(up, t->socket)) {
+    } else if (!attach_hosted(up, t->socket)) {
         drop_client(t);
         refused = 503;
     } else if (ws_adopt(ed->ws, t, conn, up->key, upgrade_headers(up)) != BG_OK) {

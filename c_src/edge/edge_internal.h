@@ -59,16 +59,16 @@ bool admission_start(struct edge *ed) MUST_CHECK;
 void admission_let_in(struct edge *ed, handle_t client);
 /* Starts the socket of t, a session that outlives connections, and counts it against the connection limits. After false
  * the caller frees t. */
-bool admission_seat_session(struct edge *ed, struct transport *t, const struct upgrade *up,
-                            const struct client_source *from) MUST_CHECK;
+bool admission_attach_session(struct edge *ed, struct transport *t, const struct upgrade *up,
+                              const struct client_source *from) MUST_CHECK;
 
 void guests_init(struct guests *gs);
 void guests_fini(struct edge *ed);
 /* Holds the client if a node for its path, or for NULL an unknown one, is about to be ready. Returns whether it has. */
-bool guests_delay(struct edge *ed, const struct http_head *h, const struct hosted_path *host);
+bool edge_delay_for_app(struct edge *ed, const struct http_head *h, const struct hosted_path *host);
 /* Forwards the request of ed->upgrade to its application and holds the client. If that fails, res is the answer. */
-void guests_ask(struct edge *ed, const struct http_head *h, const struct client_source *from,
-                struct http_response *res);
+void edge_ask_app(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                  struct http_response *res);
 
 /* These tell the Origin function or the connect function that the client with this tag has gone. ctx is the edge. */
 http_gone_fn admission_origin_gone, admission_connect_gone;

@@ -7,7 +7,7 @@
 
 enum { WAITING_MAX = 1 << 20, RESUMED_AT_ONCE = 256 };
 
-struct guest_waiting {
+struct app_waiting {
     struct upgrade up;
     char key[64]; /* up.key points here, because the request head is not kept. */
     handle_t client;
@@ -40,11 +40,11 @@ void edge_resume_delayed(struct edge *ed)
 }
 
 /* The request is routed again afterwards, because only a node can say which paths are sockets. */
-bool guests_delay(struct edge *ed, const struct http_head *h, const struct hosted_path *host)
+bool edge_delay_for_app(struct edge *ed, const struct http_head *h, const struct hosted_path *host)
 {
     struct guests *gs = &ed->guests;
     if (ed->drain.fn || !slice_is(h->method, "GET") || !gs->ops->expects_node(gs->ops->ctx, host) ||
-        gs->ops->polls(gs->ops->ctx, h) != GUEST_POLL_NONE || gs->delayed.len >= WAITING_MAX * sizeof(handle_t) ||
+        gs->ops->polls(gs->ops->ctx, h) != APP_POLL_NONE || gs->delayed.len >= WAITING_MAX * sizeof(handle_t) ||
         !buf_reserve(&gs->delayed, sizeof(handle_t)))
         return false;
     handle_t client = http_server_hold(ed->http, NULL, NULL, 0);
@@ -58,7 +58,7 @@ void guests_init(struct guests *gs)
     slots_init(&gs->waiting, WAITING_MAX);
 }
 
-static void waiting_free(struct guest_waiting *w)
+static void waiting_free(struct app_waiting *w)
 {
     if (w)
         identity_fini(&w->up.who);
@@ -69,7 +69,7 @@ void guests_fini(struct edge *ed)
 {
     struct guests *gs = &ed->guests;
     uint32_t pos = 0;
-    struct guest_waiting *w;
+    struct app_waiting *w;
     while ((w = slots_next(&gs->waiting, &pos, NULL)) != NULL)
         waiting_free(w);
     slots_fini(&gs->waiting);
@@ -85,29 +85,30 @@ void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
 static void on_gone(void *ctx, uint64_t ticket, struct slice unsent)
 {
     struct guests *gs = ctx;
-    struct guest_waiting *w = slots_remove(&gs->waiting, ticket);
+    struct app_waiting *w = slots_remove(&gs->waiting, ticket);
     (void)unsent;
     if (w)
         gs->ops->forget(gs->ops->ctx, w->asked);
     waiting_free(w);
 }
 
-static enum guest_wish wish_of(const struct upgrade *up)
+static enum app_request_kind wish_of(const struct upgrade *up)
 {
     if (up->polls)
-        return GUEST_POLLING;
-    return up->key.len ? GUEST_WEBSOCKET : GUEST_FORWARD;
+        return APP_POLLING;
+    return up->key.len ? APP_WEBSOCKET : APP_FORWARD;
 }
 
-void guests_ask(struct edge *ed, const struct http_head *h, const struct client_source *from, struct http_response *res)
+void edge_ask_app(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                  struct http_response *res)
 {
     struct guests *gs = &ed->guests;
     struct upgrade *up = &ed->upgrade;
-    if (guests_delay(ed, h, up->host))
+    if (edge_delay_for_app(ed, h, up->host))
         return;
-    struct guest_waiting *w = up->key.len <= sizeof(w->key) ? calloc(1, sizeof(*w)) : NULL;
+    struct app_waiting *w = up->key.len <= sizeof(w->key) ? calloc(1, sizeof(*w)) : NULL;
     uint64_t ticket = w ? slots_add(&gs->waiting, w) : HANDLE_NONE;
-    const struct guest_request req = {up->host, wish_of(up), h, from, http_server_body(ed->http), ticket};
+    const struct app_request req = {up->host, wish_of(up), h, from, http_server_body(ed->http), ticket};
     bool waits = false;
     res->status = up->key.len <= sizeof(w->key) ? 503 : 400;
     if (ticket != HANDLE_NONE)
@@ -132,16 +133,16 @@ void guests_ask(struct edge *ed, const struct http_head *h, const struct client_
 
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
 {
-    struct guest_waiting *w = slots_remove(&ed->guests.waiting, ticket);
+    struct app_waiting *w = slots_remove(&ed->guests.waiting, ticket);
     if (w)
         http_server_release(ed->http, w->client, res);
     waiting_free(w);
 }
 
-void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *a)
+void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
 {
-    struct guest_waiting *w = slots_remove(&ed->guests.waiting, ticket);
-    struct guest_admission rest = *a;
+    struct app_waiting *w = slots_remove(&ed->guests.waiting, ticket);
+    struct app_admission rest = *a;
     if (w) {
         ed->upgrade = w->up;
         ed->upgrade.admission = &rest;
@@ -157,12 +158,12 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *
     waiting_free(w);
 }
 
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
+struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
                                      const struct transport_ops *ops)
 {
-    const struct guest_waiting *w = slots_get(&ed->guests.waiting, ticket);
+    const struct app_waiting *w = slots_get(&ed->guests.waiting, ticket);
     const struct client_source *from = w && !ed->drain.fn ? http_server_source(ed->http, w->client) : NULL;
-    struct guest_admission rest = *a;
+    struct app_admission rest = *a;
     struct transport *t = NULL;
     if (from)
         t = calloc(1, sizeof(*t) + phoenix_socket_size(w->up.config, &w->up.who, slice_str(from->text)));
@@ -171,7 +172,7 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
         up.admission = &rest;
         transport_init(t, &ed->transports, ops);
         t->socket = (struct phoenix_socket *)(t + 1);
-        if (admission_seat_session(ed, t, &up, from)) {
+        if (admission_attach_session(ed, t, &up, from)) {
             transport_opened(t);
             return t;
         }
@@ -182,7 +183,7 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
     return NULL;
 }
 
-void edge_guest_answered(const struct transport *t)
+void edge_app_answered(const struct transport *t)
 {
     handover_answered(t->socket->extra->handover);
 }
@@ -192,7 +193,7 @@ bool edge_is_draining(const struct edge *ed)
     return ed->drain.fn != NULL;
 }
 
-int edge_set_guest_id(struct transport *t, struct slice id)
+int edge_set_socket_id(struct transport *t, struct slice id)
 {
     struct phoenix_socket *s = t->socket;
     if (id.len)

@@ -39,7 +39,7 @@ struct app {
     uint32_t nodes_count;
     struct timer sweep;  /* It frees former members. */
     struct timer hasten; /* See app_hasten(). */
-    bool learnt;         /* A node has told its paths. */
+    bool described;      /* A node has told its paths. */
     bool has_pubsub;
     bool delays;               /* The edge holds requests until it has a node. */
     uint64_t grace_until_us;   /* Until then, a successor of the node that it has lost last may be on its way. */

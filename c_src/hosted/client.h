@@ -65,11 +65,11 @@ void client_settle(struct hosted_client *c, struct app_node *n);
 void client_leave_node(struct hosted_client *c);
 
 /* Starts the admission of a WebSocket, or of a session of the gateway's long polling. See guest_ops.request. */
-handle_t admit_request(struct hosted *h, const struct guest_request *req);
+handle_t admit_request(struct hosted *h, const struct app_request *req);
 /* Node n has upgraded its request. c may have ended when this returns. */
 void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct item *it);
 /* Node n has admitted it, for the first time or after a move. c may have ended when this returns. */
-void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_admission *a);
+void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admission *a);
 /* The application has answered its admission with that response instead. c has ended when this returns. */
 void admit_refused(struct hosted_client *c, struct app_node *n, const struct item *response);
 /* Counts a client that was not admitted at this path, and lists it for the console. */

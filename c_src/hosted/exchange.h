@@ -17,9 +17,9 @@ struct request_extra {
 };
 
 /* Returns the number that stands for the client's address in quotas. */
-uint64_t request_address(const struct guest_request *req);
+uint64_t request_address(const struct app_request *req);
 /* Returns NULL without memory. */
-struct saved_request *request_save(const struct guest_request *req) MUST_CHECK;
+struct saved_request *request_save(const struct app_request *req) MUST_CHECK;
 /* Appends the map that the module makes a Plug.Conn of. */
 void request_put(struct buf *out, const struct saved_request *saved, const struct request_extra *extra);
 

@@ -13,7 +13,7 @@ static bool may_be_ours(void *ctx)
     struct hosted *h = ctx;
     bool unknown = false;
     for (uint32_t i = 0; i < h->o.applications_count; i++) {
-        if (h->apps[i].learnt || h->apps[i].set->paths_count > 0)
+        if (h->apps[i].described || h->apps[i].set->paths_count > 0)
             continue;
         app_hasten(&h->apps[i]);
         unknown = true;
@@ -26,7 +26,7 @@ static bool expects_node(void *ctx, const struct hosted_path *host)
     struct hosted *h = ctx;
     bool any = false;
     for (struct app *app = h->apps; app < h->apps + h->o.applications_count; app++) {
-        if ((host ? host->app != app : app->learnt) || !app_expects_node(app))
+        if ((host ? host->app != app : app->described) || !app_expects_node(app))
             continue;
         app->delays = any = true;
         app_hasten(app);
@@ -34,7 +34,7 @@ static bool expects_node(void *ctx, const struct hosted_path *host)
     return any;
 }
 
-static bool lacks_certificate(const struct guest_request *req)
+static bool lacks_certificate(const struct app_request *req)
 {
     const struct app *app = req->host->app;
     for (uint32_t i = 0; !req->from->certificate.len && i < app->nodes_count; i++)
@@ -44,12 +44,12 @@ static bool lacks_certificate(const struct guest_request *req)
 }
 
 /* A session goes on with its node also when that takes no new clients. */
-static bool is_of_session(struct hosted *h, const struct guest_request *req)
+static bool is_of_session(struct hosted *h, const struct app_request *req)
 {
-    return req->wish == GUEST_FORWARD && forward_polls(h, req->head) != GUEST_POLL_NONE;
+    return req->wish == APP_FORWARD && forward_polls(h, req->head) != APP_POLL_NONE;
 }
 
-static handle_t on_request(void *ctx, const struct guest_request *req, bool *waits)
+static handle_t on_request(void *ctx, const struct app_request *req, bool *waits)
 {
     struct hosted *h = ctx;
     handle_t asked = HANDLE_NONE;
@@ -59,7 +59,7 @@ static handle_t on_request(void *ctx, const struct guest_request *req, bool *wai
     else if (!app_is_available(req->host->app) && !is_of_session(h, req))
         app_hasten(req->host->app);
     else
-        asked = req->wish == GUEST_FORWARD ? forward_request(h, req, waits) : admit_request(h, req);
+        asked = req->wish == APP_FORWARD ? forward_request(h, req, waits) : admit_request(h, req);
     if (asked == HANDLE_NONE)
         admit_note_refusal(h, req->host->path, 503);
     return asked;

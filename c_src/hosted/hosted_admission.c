@@ -21,7 +21,7 @@ static bool asks_for_quick_rejoin(struct hosted *h, struct slice query)
     return http_query_get(query, "quick_rejoin", &h->text) == BG_OK && slice_is(buf_slice(&h->text), "true");
 }
 
-handle_t admit_request(struct hosted *h, const struct guest_request *req)
+handle_t admit_request(struct hosted *h, const struct app_request *req)
 {
     struct hosted_client *c = client_new(req->host, request_address(req));
     if (!c)
@@ -31,7 +31,7 @@ handle_t admit_request(struct hosted *h, const struct guest_request *req)
     c->off_route = !req->host->app->router && !host_has_route(req->host, req->head->path);
     c->request = request_save(req);
     c->asked = slots_add(&h->asked, &c->x);
-    if (!c->request || c->asked == HANDLE_NONE || (req->wish == GUEST_POLLING && !bridge_init(c))) {
+    if (!c->request || c->asked == HANDLE_NONE || (req->wish == APP_POLLING && !bridge_init(c))) {
         client_end(c);
         return HANDLE_NONE;
     }
@@ -46,7 +46,7 @@ static uint64_t take_ticket(struct hosted_client *c)
     return c->ticket;
 }
 
-void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_admission *a)
+void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admission *a)
 {
     bool moves = c->state == CLIENT_MOVING;
     n->admits_browsers = n->admits_browsers || (c->request->origin_len && !c->bridge);
@@ -54,7 +54,7 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct guest_ad
     if (!moves) {
         a->guest = c;
         edge_admit(client_part(c)->o.edge, take_ticket(c), a);
-    } else if (edge_set_guest_id(c->transport, a->id) == BG_OK) {
+    } else if (edge_set_socket_id(c->transport, a->id) == BG_OK) {
         client_moved(c);
     } else {
         transport_close(c->transport, CLOSE_RESTART);
@@ -131,7 +131,7 @@ static uint32_t size_limit(struct slice options, const char *key, uint32_t fallb
 
 /* Cowboy applies max_frame_size to the whole message. Bandit, which is known by its code for idle clients, applies it
  * to each frame with its header, and has limits of their own for fragments and for inflating (A-087). */
-static void take_limits(struct slice options, struct guest_admission *a)
+static void take_limits(struct slice options, struct app_admission *a)
 {
     bool bandit = item_number(options, "timeout_code", CLOSE_PROTOCOL) == CLOSE_PROTOCOL;
     uint32_t frame = size_limit(options, "max_frame_size", bandit ? BANDIT_FRAME_BYTES : FRAME_BYTES);
@@ -159,7 +159,7 @@ void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct it
 {
     enum serializer v = serializer_of(it->options);
     bool changed = c->transport && v != c->told_serializer;
-    struct guest_admission a = {
+    struct app_admission a = {
         .id = item_text(it->options, "id"),
         .timeout_ms = bounded(item_number(it->options, "timeout", TIMEOUT_MS), TIMEOUT_MAX_MS),
         .own_serializer = v == SERIALIZER_OWN && item_text(it->options, "serializer").len > 0,

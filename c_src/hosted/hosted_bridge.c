@@ -193,7 +193,7 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
         }
         struct buf id = b->id; /* The client may end while this is read. */
         buf_init(&b->id, 0);
-        admit_accepted(c, n, &(struct guest_admission){.id = buf_slice(&id)});
+        admit_accepted(c, n, &(struct app_admission){.id = buf_slice(&id)});
         buf_fini(&id);
     }
 }

@@ -244,7 +244,7 @@ static bool session_open(const struct forward *f, struct app_node *n, struct sli
     metric_inc(h->o.metrics, METRIC_CLIENT_POLLING);
     if (map_put(&h->sessions, slice_keep(&at, token), s) != BG_OK) {
         client_end(c);
-    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct guest_admission){.guest = c, .id = buf_slice(&f->id)},
+    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct app_admission){.guest = c, .id = buf_slice(&f->id)},
                                   &session_ops)) {
         watch_server(s, n, f->server);
         return true;
@@ -341,16 +341,16 @@ static struct slice token_of(struct hosted *h, const struct http_head *head)
     return http_query_get(head->query, "token", &h->text) == BG_OK ? buf_slice(&h->text) : SLICE_NONE;
 }
 
-enum guest_poll forward_polls(void *hosted, const struct http_head *head)
+enum app_poll forward_polls(void *hosted, const struct http_head *head)
 {
     struct hosted *h = hosted;
     if (!any_host_has_route(h, head->path) || http_header_has(head, "upgrade", "websocket"))
-        return GUEST_POLL_NONE;
+        return APP_POLL_NONE;
     struct slice token = token_of(h, head);
     const struct poll_session *s = token.len ? map_get(&h->sessions, token) : NULL;
     if (s && s->client)
-        return GUEST_POLL_SESSION;
-    return token.len ? GUEST_POLL_UNKNOWN_TOKEN : GUEST_POLL_NONE;
+        return APP_POLL_SESSION;
+    return token.len ? APP_POLL_UNKNOWN_TOKEN : APP_POLL_NONE;
 }
 
 /* A body is one message, or one on each line, of which the binary ones are in base64 and never joins. */
@@ -368,7 +368,7 @@ static void follow_body(struct hosted_client *c, struct slice body)
     }
 }
 
-static struct forward *forward_new(struct hosted *h, const struct guest_request *req)
+static struct forward *forward_new(struct hosted *h, const struct app_request *req)
 {
     struct slice method = req->head->method;
     struct forward *f = calloc(1, sizeof(*f) + method.len + 1);
@@ -411,7 +411,7 @@ static struct app_node *node_of_token(const struct hosted_path *host, struct sli
     return n && n->state == NODE_READY && host_is_on(host, n) ? n : NULL;
 }
 
-handle_t forward_request(struct hosted *h, const struct guest_request *req, bool *waits)
+handle_t forward_request(struct hosted *h, const struct app_request *req, bool *waits)
 {
     struct forward *f = forward_new(h, req);
     if (!f)

@@ -39,7 +39,7 @@ static uint32_t open_list(struct slice map, const char *key, struct term_reader 
     return term_read_list(r, &count) == BG_OK ? count : 0;
 }
 
-static const char *take_sockets(struct app *app, struct learnt *l)
+static const char *take_sockets(struct app *app, struct node_description *l)
 {
     struct term_reader r;
     uint32_t count = open_list(l->term, "sockets", &r);
@@ -59,7 +59,7 @@ static const char *take_sockets(struct app *app, struct learnt *l)
     return any ? NULL : "its endpoint has no socket";
 }
 
-static void warn(const struct app_node *n, const struct learnt *l)
+static void warn(const struct app_node *n, const struct node_description *l)
 {
     struct term_reader r;
     struct slice text;
@@ -103,8 +103,8 @@ static const char *take_description(struct app_node *n, struct slice map)
     uint32_t count = open_list(map, "sockets", &r);
     if (count > SOCKETS_MAX || map.len > DESCRIPTION_MAX)
         return "it has too many sockets";
-    size_t size = sizeof(struct learnt) + count * sizeof(struct node_socket);
-    struct learnt *l = calloc(1, size + map.len);
+    size_t size = sizeof(struct node_description) + count * sizeof(struct node_socket);
+    struct node_description *l = calloc(1, size + map.len);
     if (!l)
         return "no memory";
     char *at = (char *)l + size;
@@ -121,7 +121,7 @@ static const char *take_description(struct app_node *n, struct slice map)
     }
     free(n->learnt);
     n->learnt = l;
-    n->app->learnt = true;
+    n->app->described = true;
     n->app->has_pubsub = item_text(map, "pubsub").len > 0;
     slice_cstr(item_text(map, "host"), n->app->url_host, sizeof(n->app->url_host));
     join_pubsub(n->app, item_text(map, "pubsub"));

@@ -232,7 +232,7 @@ static void not_ready(struct app_node *n, const char *why)
     tell_closed(n, why);
     if (n->state != NODE_AWAY || n->learnt)
         enter(n, NODE_CLOSED);
-    n->learnt_us = n->expected_until_us = 0;
+    n->described_us = n->expected_until_us = 0;
     look_in(n, idle ? o->round_ms : LOOK_MS);
 }
 
@@ -290,7 +290,7 @@ static void on_started(void *owner, uint64_t tag, enum call_outcome outcome, str
     if (outcome == CALL_RETURN && term_read_pid(&r, &pid) == BG_OK && slice_is(pid.node, n->at.name) && node_link(n) &&
         process_monitor(options_of(n)->processes, n->pid, node_link(n), value) != HANDLE_NONE) {
         n->collector = (struct remote_pid){pid.id, pid.serial, pid.creation};
-        n->learnt_us = 0;
+        n->described_us = 0;
         look_in(n, 0);
         return;
     }
@@ -367,7 +367,7 @@ static void on_description(void *owner, uint64_t tag, enum call_outcome outcome,
         not_ready_because(n, "the gateway's module has failed there", value);
     } else {
         const char *why = learn_take(n, value);
-        n->learnt_us = options_of(n)->timers->now_us;
+        n->described_us = options_of(n)->timers->now_us;
         look_in(n, 0);
         if (why)
             not_ready(n, why);
@@ -401,7 +401,7 @@ void node_probed(struct app_node *n, bool ready)
         return;
     n->probing = false;
     set_slow(n, options_of(n)->timers->now_us - n->asked_us >= SLOW_US);
-    if (!n->learnt_us) /* Its description is due, or does not let it serve. */
+    if (!n->described_us) /* Its description is due, or does not let it serve. */
         return;
     if (n->stopping || !ready) {
         not_ready(n, n->stopping ? "it is stopping" : "its endpoint does not run");
@@ -446,7 +446,7 @@ static void on_look(struct timer *t)
     } else if (n->probing) {
         await_answer(n, now_us);
     } else {
-        if (!n->learnt_us || now_us - n->learnt_us >= DESCRIBE_US)
+        if (!n->described_us || now_us - n->described_us >= DESCRIBE_US)
             describe(n);
         if (n->learnt)
             probe(n);
@@ -474,7 +474,7 @@ static void forget_link(struct app_node *n)
     stop_collector(n, NODE_AWAY);
     free(n->learnt);
     n->learnt = NULL;
-    n->learnt_us = n->refused.at_us = 0;
+    n->described_us = n->refused.at_us = 0;
     n->admits_browsers = false;
 }
 

@@ -82,7 +82,7 @@ static bool has_route(const struct node_socket *s, struct slice path)
 static bool app_has_route(const struct app *app, const struct hosted_path *host, struct slice path)
 {
     for (uint32_t i = 0; i < app->nodes_count; i++) {
-        const struct learnt *l = app->nodes[i]->learnt;
+        const struct node_description *l = app->nodes[i]->learnt;
         for (uint32_t k = 0; l && k < l->sockets_count; k++)
             if (l->sockets[k].host == host && has_route(&l->sockets[k], path))
                 return true;
@@ -233,7 +233,7 @@ void host_check_taken(struct hosted_path *host)
     const struct hosted *h = host->app->h;
     for (uint32_t i = 0; !host->warned && i < h->o.applications_count; i++) {
         const struct app *other = &h->apps[i];
-        if (other == host->app || !other->learnt || !host_named(other, slice_str(host->path)) ||
+        if (other == host->app || !other->described || !host_named(other, slice_str(host->path)) ||
             are_told_apart(other, host->app))
             continue;
         host->warned = true;

@@ -48,11 +48,11 @@ static bool is_of_polling(struct slice name)
     return false;
 }
 
-static void put_headers(struct buf *out, const struct guest_request *req, struct saved_request *head)
+static void put_headers(struct buf *out, const struct app_request *req, struct saved_request *head)
 {
     for (uint32_t i = 0; i < req->head->headers_count; i++) {
         const struct http_header *header = &req->head->headers[i];
-        if (req->wish == GUEST_POLLING && is_of_polling(header->name))
+        if (req->wish == APP_POLLING && is_of_polling(header->name))
             continue;
         term_put_tuple(out, 2);
         term_put_binary(out, header->name);
@@ -67,12 +67,12 @@ static void put_headers(struct buf *out, const struct guest_request *req, struct
     }
 }
 
-uint64_t request_address(const struct guest_request *req)
+uint64_t request_address(const struct app_request *req)
 {
     return req->from->at ? gate_asker(req->from->at)->id : 0;
 }
 
-struct saved_request *request_save(const struct guest_request *req)
+struct saved_request *request_save(const struct app_request *req)
 {
     struct buf *bytes = &req->host->app->h->text;
     struct saved_request head = {.query_len = (uint32_t)req->head->query.len};

@@ -390,7 +390,7 @@ bool topics_watch(struct hosted_client *c, bool binary, struct slice frame)
         if (ch->push_ref == hash_ref(f.ref))
             set_push_ref(ch, 0);
         if (!c->replies_due)
-            edge_guest_answered(c->transport);
+            edge_app_answered(c->transport);
     }
     if (reply)
         return !is_pending(ch) || !slice_eq(f.ref, channel_ref(ch)) ||

@@ -15,7 +15,7 @@ struct node_socket {
 };
 
 /* A node's description of its endpoint. The slices point into term. */
-struct learnt {
+struct node_description {
     struct slice term;
     struct slice endpoint, phoenix, plug;
     bool demands_certificate;
@@ -55,8 +55,8 @@ struct app_node {
     struct remote_pid collector;
     handle_t starting; /* This call loads the modules, or starts the collector. */
     struct known_frames *known;
-    struct learnt *learnt;
-    uint64_t learnt_us;
+    struct node_description *learnt;
+    uint64_t described_us;
     struct list exchanges; /* These have had no answer yet. */
     struct list clients;
     uint32_t clients_count;

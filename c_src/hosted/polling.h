@@ -6,9 +6,9 @@
 #include "client.h"
 
 /* Forwards a request that is no WebSocket handshake. See guest_ops.request. */
-handle_t forward_request(struct hosted *h, const struct guest_request *req, bool *waits);
+handle_t forward_request(struct hosted *h, const struct app_request *req, bool *waits);
 /* This is guest_ops.polls. */
-enum guest_poll forward_polls(void *hosted, const struct http_head *h);
+enum app_poll forward_polls(void *hosted, const struct http_head *h);
 /* Gives the application's response to the client of a ticket. With off_route a page becomes 404. */
 void forward_response(struct hosted *h, uint64_t ticket, const struct item *response, bool off_route);
 /* Answers with a status and no body. */

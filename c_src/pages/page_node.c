@@ -51,7 +51,7 @@ struct page_node *page_node_choose(struct page_app *app, const struct page_node 
 
 /* ---- the end of a listener ---- */
 
-/* The warden ends with the process. Requests that are under way may still be answered. */
+/* The owner ends with the process. Requests that are under way may still be answered. */
 static void stop_listener(struct page_node *n)
 {
     const struct pages_options *o = options_of(n);
@@ -128,7 +128,7 @@ void page_node_reached(struct page_node *n, const char *why)
     }
 }
 
-/* ---- its warden ---- */
+/* ---- its owner ---- */
 
 static void fail_start(struct page_node *n, struct slice reason)
 {
@@ -142,15 +142,15 @@ static void fail_start(struct page_node *n, struct slice reason)
 
 static bool take_listener(struct page_node *n, struct dist_link *link, struct term_reader r)
 {
-    struct slice warden, secret;
+    struct slice owner, secret;
     int64_t port;
-    if (term_skip(&r, &warden) != BG_OK || term_read_int(&r, &port) != BG_OK || port < 1 || port > UINT16_MAX ||
+    if (term_skip(&r, &owner) != BG_OK || term_read_int(&r, &port) != BG_OK || port < 1 || port > UINT16_MAX ||
         term_read_binary(&r, &secret) != BG_OK || secret.len > PAGE_SECRET_MAX)
         return false;
     slice_cstr(secret, n->secret, sizeof(n->secret));
     n->port = (uint16_t)port;
     return strspn(n->secret, "0123456789ABCDEF") == secret.len &&
-           process_monitor(options_of(n)->processes, n->pid, link, warden) != HANDLE_NONE;
+           process_monitor(options_of(n)->processes, n->pid, link, owner) != HANDLE_NONE;
 }
 
 static void on_message(void *owner, handle_t self, struct dist_link *from, struct slice msg)
@@ -179,10 +179,10 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
     stop_listener(owner);
 }
 
-static const struct process_ops warden_ops = {
+static const struct process_ops owner_ops = {
     .kind = "pages", .exit = process_stay, .message = on_message, .down = on_down};
 
-/* Success is told by the warden itself, so that `leaving` cannot overtake it. */
+/* Success is told by the owner itself, so that `leaving` cannot overtake it. */
 static void on_started(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct page_node *n = owner;
@@ -241,7 +241,7 @@ static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, stru
         return;
     }
     n->call = HANDLE_NONE;
-    n->pid = info.link ? process_start(o->processes, &warden_ops, n) : HANDLE_NONE;
+    n->pid = info.link ? process_start(o->processes, &owner_ops, n) : HANDLE_NONE;
     struct buf *out = n->pid == HANDLE_NONE
                           ? NULL
                           : remote_call_begin(o->calls, info.name, CALL_REX, slice_str(beamgate_pages.name),

@@ -59,7 +59,7 @@ struct page_node {
     struct list of_app;
     struct app_node *hosted; /* It is NULL once the node has gone; the record then ends with its last request. */
     enum listener_state state;
-    handle_t pid; /* The listener's warden sends to this process, and ends with it. */
+    handle_t pid; /* The listener's owner sends to this process, and ends with it. */
     handle_t call;
     struct timer retry;
     char address[IP_TEXT_MAX];

@@ -16,7 +16,7 @@
 #include "cluster/dist/node_identity.h"
 #include "config/config_files.h"
 #include "config/flag_config.h"
-#include "import.h"
+#include "ops/import/import.h"
 #include "ops/ctl/ctl.h"
 #include "workers/parent.h"
 #include "process_setup.h"

@@ -16,7 +16,7 @@ static void count_finding(void *metrics, const struct finding *f)
 static bool is_first_responsive(const struct server *s)
 {
     for (uint32_t i = 0; s->worker && i < s->worker->slot; i++)
-        if (worker_is_responsive(&s->worker->board->seats[i], s->timers.now_us, 2 * SECOND_US))
+        if (worker_is_responsive(&s->worker->board->entries[i], s->timers.now_us, 2 * SECOND_US))
             return false;
     return true;
 }

@@ -5,7 +5,7 @@
  * headers; nothing is decided here but order.
  */
 #include "server_state.h"
-#include "service_health.h"
+#include "functions/services/snapshot_file.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -189,6 +189,33 @@ static int start_processes(struct server *s, struct err *e)
     return rc == BG_OK ? BG_OK : err_set(e, rc, 0, "no room for the gateway's own processes");
 }
 
+static void on_pushes_changed(void *server)
+{
+    snapshot_file_changed(((struct server *)server)->snapshot);
+}
+
+/* All workers have the same pushes. One that starts finds in the journal those that its predecessor has not written. */
+static bool writes_snapshot(void *server)
+{
+    const struct server *s = server;
+    return !s->worker || worker_is_first(s->worker);
+}
+
+static int start_snapshot(struct server *s, struct err *e)
+{
+    struct snapshot_file_options o = {
+        .path = s->config->push.snapshot_file,
+        .slot = s->worker ? s->worker->slot : 0,
+        .loop = &s->loop,
+        .timers = &s->timers,
+        .receiver = s->receiver,
+        .is_writer = writes_snapshot,
+        .ctx = s,
+    };
+    s->snapshot = o.path ? snapshot_file_open(&o) : NULL;
+    return s->snapshot || !o.path ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the snapshot");
+}
+
 static int start_receiver(struct server *s, struct err *e)
 {
     const struct push_settings *p = &s->config->push;
@@ -204,7 +231,7 @@ static int start_receiver(struct server *s, struct err *e)
         .max_services = p->max_services,
         .timers = &s->timers,
         .nodes = &s->nodes,
-        .changed = server_pushes_changed,
+        .changed = on_pushes_changed,
         .ctx = s,
     };
     s->receiver = config_receiver_new(&o);
@@ -667,7 +694,7 @@ static int (*const parts[])(struct server *s, struct err *e) = {
     start_processes, start_configs,      start_edge,          server_start_limiter,
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
-    server_start_snapshot, server_start_deploys, server_start_status, start_api, start_functions,
+    start_snapshot, server_start_deploys, server_start_status, start_api, start_functions,
     server_start_monitoring,
 };
 
@@ -842,7 +869,8 @@ static void free_senders(struct server *s)
 /* Upper parts first: each may still speak to the ones it was built on. */
 static void free_parts(struct server *s)
 {
-    server_end_snapshot(s);
+    snapshot_file_close(s->snapshot);
+    s->snapshot = NULL;
     executor_free(s->executor);
     tracer_free(s->tracer);
     gateway_free(s->gateway);

@@ -11,6 +11,7 @@
 #include "functions/services/config_receiver.h"
 #include "cluster/otp/dist_dispatch.h"
 #include "cluster/otp/link_timeout.h"
+#include "cluster/discovery/mesh.h"
 #include "api/api.h"
 #include "base/list.h"
 #include "messaging/pubsub/broadcasts.h"
@@ -229,11 +230,6 @@ void server_watch_replacing(struct server *s);
 /* Sets the gauges of missing nodes, and drops the metrics of nodes that are forgotten (N-051, N-054). */
 void server_count_nodes(struct server *s);
 
-/* snapshot_file.c: pushed functions over a restart. A file that cannot be used is no error. BG_ENOMEM. */
-int server_start_snapshot(struct server *s, struct err *e);
-void server_end_snapshot(struct server *s); /* before the receiver goes */
-void server_pushes_changed(void *server);
-
 /* shared_counters.c */
 /* Makes the limits of this worker hold for all that share the memory file fd, which is borrowed. It is called before the
  * parts start. */
@@ -257,8 +253,10 @@ int server_start_monitoring(struct server *s, struct err *e) MUST_CHECK;
 void server_stop_monitoring(struct server *s);
 /* Runs the health checks now, for the gauge and the other workers. */
 void server_update_health(struct server *s);
-/* health_checks.c: runs them, as struct health_options asks. */
+/* health/health_checks.c: runs them, as struct health_options asks. */
 void server_run_checks(void *server, struct health *h);
+/* health/service_health.c: tells the mesh what to do. Of several workers, only the first has a task. */
+enum mesh_task server_mesh_task(void *server);
 
 /* readiness.c */
 /* Each turn of the loop: tells the log and systemd, once, that the server has started and that it is ready. */

@@ -10,7 +10,7 @@
 
 -export([start/2, describe/1, collect/2]).
 -export_type([to_collector/0, to_client/0, to_gateway/0, request/0, last/0, headers/0]).
--import(beamgate_host_warden, [dismiss/2]).
+-import(beamgate_host_owner, [dismiss/2]).
 -include("beamgate_host.hrl").
 
 %% The gateway chooses a new Id for each request. Header names are in lower case (A-072).
@@ -126,7 +126,7 @@ take({probe, Endpoint}, #link{servers = Servers} = L) -> % The collector waits f
             end;
         _ ->
             Collector = self(),
-            spawn_link(fun() -> Collector ! {probed, beamgate_host_warden:first_probe(Endpoint, Collector)} end),
+            spawn_link(fun() -> Collector ! {probed, beamgate_host_owner:first_probe(Endpoint, Collector)} end),
             L
     end;
 take({probed, Answer}, L) ->
@@ -151,7 +151,7 @@ take(_, L) ->
 %% The gateway loads its code again when the collector ends, so the collector ends if somebody has removed a module.
 check_code() ->
     Modules = [?MODULE, beamgate_host_conn, beamgate_host_endpoint, beamgate_host_request, beamgate_host_socket,
-               beamgate_host_warden],
+               beamgate_host_owner],
     lists:all(fun erlang:module_loaded/1, Modules) orelse exit({shutdown, code_removed}).
 
 forget(L) -> add(forget, 0, L#link{known = #{}, known_bytes = 0, newest = undefined}).

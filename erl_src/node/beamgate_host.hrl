@@ -1,4 +1,4 @@
 %% The records that the modules beamgate_host* share.
--record(server, {warden, sentinel, adapter}).
--record(client, {collector, id, pid, max_bytes, server, warden, sentinel, handler, state, handled_at, taken = 0,
+-record(server, {owner, sentinel, adapter}).
+-record(client, {collector, id, pid, max_bytes, server, owner, sentinel, handler, state, handled_at, taken = 0,
                  unwritten = 0}).

@@ -11,15 +11,15 @@ serve(Client, {Endpoint, Known}, Request) ->
     C = Client#client{pid = self()},
     try
         false = beamgate_host_endpoint:stopping(),
-        Server = beamgate_host_warden:server(Endpoint, Known, C#client.collector),
-        {group_leader, Leader} = process_info(Server#server.warden, group_leader),
+        Server = beamgate_host_owner:server(Endpoint, Known, C#client.collector),
+        {group_leader, Leader} = process_info(Server#server.owner, group_leader),
         group_leader(Leader, self()), % What the request spawns belongs to the endpoint's application.
         Server
-    of #server{warden = Warden, sentinel = Sentinel, adapter = Adapter} ->
+    of #server{owner = Owner, sentinel = Sentinel, adapter = Adapter} ->
         case answer(Endpoint, conn(Adapter, Request, C), C) of
             {upgrade, Headers, Upgrade} ->
                 beamgate_host_socket:run(Endpoint, Request, Headers, Upgrade,
-                                         C#client{warden = Warden, sentinel = Sentinel});
+                                         C#client{owner = Owner, sentinel = Sentinel});
             _ ->
                 ok
         end

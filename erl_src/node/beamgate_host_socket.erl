@@ -19,7 +19,7 @@
           no_return().
 run(Endpoint, #{scheme := Scheme}, Headers, {Handler, State, Options}, Client) ->
     C = Client#client{server = web_server(Endpoint), handler = Handler, state = State},
-    link(C#client.warden),
+    link(C#client.owner),
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
     try
         Told = options(C#client.server, Options, listener_options(Endpoint, Scheme)),
@@ -94,7 +94,7 @@ handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when 
         false ->
             {noreply, taken(Data, C)}
     end;
-handle_info({'EXIT', Warden, _}, #client{warden = Warden} = C) ->
+handle_info({'EXIT', Owner, _}, #client{owner = Owner} = C) ->
     finish(shutdown, leaving, C);
 handle_info({plug_conn, sent}, C) ->
     {noreply, C};
@@ -137,11 +137,11 @@ send_frames(Frames, C) when is_list(Frames) ->
     lists:foldl(fun send_frames/2, C, Frames);
 send_frames(_, #client{unwritten = closed} = C) ->
     C;
-send_frames(Frame, #client{collector = Collector, warden = Warden, unwritten = U} = C) when U >= ?OUT_WINDOW ->
+send_frames(Frame, #client{collector = Collector, owner = Owner, unwritten = U} = C) when U >= ?OUT_WINDOW ->
     receive
         {beamgate, written, Bytes} -> send_frames(Frame, C#client{unwritten = U - Bytes});
         {beamgate, gone, _} = End -> self() ! End, C#client{unwritten = closed};
-        {'EXIT', Pid, _} = End when Pid =:= Collector; Pid =:= Warden -> self() ! End, C#client{unwritten = closed}
+        {'EXIT', Pid, _} = End when Pid =:= Collector; Pid =:= Owner -> self() ! End, C#client{unwritten = closed}
     end;
 send_frames({Opcode, Data}, #client{collector = Collector, id = Id, max_bytes = Max, unwritten = U} = C)
   when Opcode =:= text; Opcode =:= binary; Opcode =:= ping; Opcode =:= pong ->

@@ -1,20 +1,20 @@
 %% A second Bandit listener for an endpoint, to which one gateway passes its clients' requests for pages (U-002).
 %%
-%% The listener belongs to a warden, a temporary child of the endpoint. It is younger than the endpoint's own children,
+%% The listener belongs to an owner, a temporary child of the endpoint. It is younger than the endpoint's own children,
 %% so it is stopped before them, and it holds them up until the gateway has no request left here (U-009).
 -module(beamgate_pages).
 
 %% The gateway calls this.
 -export([start/3]).
 %% OTP calls these.
--export([start_link/3, warden/4]).
+-export([start_link/3, owner/4]).
 %% Bandit calls these: they are a plug.
 -export([init/1, call/2]).
 -export_type([to_gateway/0]).
 
-%% The gateway's process ends when it has no request left, and the warden ends with it. An empty secret means that the
+%% The gateway's process ends when it has no request left, and the owner ends with it. An empty secret means that the
 %% port is the endpoint's own.
--type to_gateway() :: {listening, Warden :: pid(), inet:port_number(), Secret :: binary()} | leaving.
+-type to_gateway() :: {listening, Owner :: pid(), inet:port_number(), Secret :: binary()} | leaving.
 %% `address` is the node's as the gateway sees it. The ports are {0, 0} for any.
 -type options() :: #{address := binary(), ports := {inet:port_number(), inet:port_number()}}.
 -type plug() :: {SecretHash :: binary(), module(), term()}.
@@ -37,14 +37,14 @@ explain({shutdown, {failed_to_start_child, listener, eaddrinuse}}) -> <<"every p
 explain(no_port) -> <<"it runs neither Bandit nor a listener for plain HTTP">>;
 explain(Reason) -> unicode:characters_to_binary(io_lib:format("its listener does not start: ~0tP", [Reason, 12])).
 
-%%% The warden
+%%% The owner
 
 -spec start_link(pid(), module(), options()) -> {ok, pid()} | {error, term()}.
 start_link(Gateway, Endpoint, Options) ->
-    proc_lib:start_link(?MODULE, warden, [self(), Gateway, Endpoint, Options]).
+    proc_lib:start_link(?MODULE, owner, [self(), Gateway, Endpoint, Options]).
 
--spec warden(pid(), pid(), module(), options()) -> term().
-warden(Parent, Gateway, Endpoint, Options) ->
+-spec owner(pid(), pid(), module(), options()) -> term().
+owner(Parent, Gateway, Endpoint, Options) ->
     process_flag(trap_exit, true),
     try listen(Endpoint, node(Gateway), Options) of
         {Listener, Port, Secret} ->
@@ -61,7 +61,7 @@ warden(Parent, Gateway, Endpoint, Options) ->
 watch(Parent, Gateway, Monitor, Listener, Ms) ->
     receive
         {'EXIT', Parent, _} ->
-            [Warden ! beamgate_pages_leave || Warden <- wardens(Parent)],
+            [Owner ! beamgate_pages_leave || Owner <- owners(Parent)],
             leave(Gateway, Monitor, Listener, deadline(Ms));
         beamgate_pages_leave -> leave(Gateway, Monitor, Listener, deadline(Ms));
         {'DOWN', Monitor, _, _, _} -> stop(Listener, deadline(Ms));
@@ -69,8 +69,8 @@ watch(Parent, Gateway, Monitor, Listener, Ms) ->
         _ -> watch(Parent, Gateway, Monitor, Listener, Ms)
     end.
 
-%% A supervisor stops one child after another, so the wardens of all gateways are told at once, and share one wait.
-wardens(Supervisor) ->
+%% A supervisor stops one child after another, so the owners of all gateways are told at once, and share one wait.
+owners(Supervisor) ->
     [Pid || {links, Links} <- [process_info(Supervisor, links)], Pid <- Links, is_pid(Pid), node(Pid) =:= node(),
             {dictionary, Keys} <- [process_info(Pid, dictionary)], lists:keymember(beamgate_pages_warden, 1, Keys)].
 
@@ -95,7 +95,7 @@ stop(Listener, Deadline) ->
         {timeout, Deadline, _} -> ok
     end.
 
-%% A link that is busy must not suspend the warden, or the endpoint could not stop.
+%% A link that is busy must not suspend the owner, or the endpoint could not stop.
 -spec tell(pid(), to_gateway()) -> term().
 tell(Gateway, Message) ->
     erlang:send(Gateway, Message, [nosuspend, noconnect]) =:= nosuspend

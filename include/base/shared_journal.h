@@ -21,9 +21,9 @@ void shared_journal_close(struct shared_journal *j);
 
 /* The number of the newest entry, or 0. It takes no lock. */
 uint64_t shared_journal_last(const struct shared_journal *j);
-/* Adds an entry and returns its number, or 0 if there is no room or no lock. An entry that is not lasting is removed
+/* Adds an entry and returns its number, or 0 if there is no room or no lock. An entry that is not persistent is removed
  * after a minute at the earliest. */
-uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool lasting) MUST_CHECK;
+uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool persistent) MUST_CHECK;
 /* Finds the first entry from *number up to last, sets *number to it, and appends it to out. Returns BG_OK; BG_EGONE if
  * there is none; or BG_EMORE to be called again later, with *number moved past what is missing. */
 int shared_journal_read(struct shared_journal *j, uint64_t *number, uint64_t last, struct buf *out) MUST_CHECK;

@@ -15,15 +15,15 @@ struct hosted_client; /* This is a client as that part sees it. */
 struct hosted_path;   /* This is a socket path of an application. */
 struct process_state;
 
-enum guest_wish {
-    GUEST_FORWARD,   /* The request is no WebSocket handshake, and gets the application's response. */
-    GUEST_WEBSOCKET, /* The client becomes a WebSocket if the application upgrades. */
-    GUEST_POLLING    /* The client gets a long-polling session of the gateway if the application opens one. */
+enum app_request_kind {
+    APP_FORWARD,   /* The request is no WebSocket handshake, and gets the application's response. */
+    APP_WEBSOCKET, /* The client becomes a WebSocket if the application upgrades. */
+    APP_POLLING    /* The client gets a long-polling session of the gateway if the application opens one. */
 };
 
-struct guest_request {
+struct app_request {
     struct hosted_path *host;
-    enum guest_wish wish;
+    enum app_request_kind wish;
     const struct http_head *head;
     const struct client_source *from;
     struct slice body;
@@ -31,7 +31,7 @@ struct guest_request {
 };
 
 /* What a request has to do with an application's own long polling. */
-enum guest_poll { GUEST_POLL_NONE, GUEST_POLL_UNKNOWN_TOKEN, GUEST_POLL_SESSION };
+enum app_poll { APP_POLL_NONE, APP_POLL_UNKNOWN_TOKEN, APP_POLL_SESSION };
 
 struct guest_ops {
     void *ctx;
@@ -46,10 +46,10 @@ struct guest_ops {
     /* Tells whether the path's application has no node, but will probably have one in a moment. NULL stands for the
      * paths that are not known yet. After true, edge_resume_delayed() follows within seconds. */
     bool (*expects_node)(void *ctx, const struct hosted_path *host);
-    enum guest_poll (*polls)(void *ctx, const struct http_head *h);
+    enum app_poll (*polls)(void *ctx, const struct http_head *h);
     /* Forwards a request. edge_admit() or edge_respond() follows, never before this returns. Returns the handle for
      * forget(), or HANDLE_NONE if the answer is 503. *waits is set if the response may take any time. */
-    handle_t (*request)(void *ctx, const struct guest_request *req, bool *waits);
+    handle_t (*request)(void *ctx, const struct app_request *req, bool *waits);
     /* The client has left before the answer. */
     void (*forget)(void *ctx, handle_t asked);
     /* The guest may use t until end(). v is SERIALIZER_OWN unless the gateway has channels on that socket too. */
@@ -75,7 +75,7 @@ struct guest_ops {
 };
 
 /* An application's yes. The slices are read before the call returns. */
-struct guest_admission {
+struct app_admission {
     struct hosted_client *guest;
     struct slice id;      /* edge_disconnect() and the limit for each user know the socket by it. It may be empty. */
     struct slice headers; /* These lines go into the 101. */
@@ -87,21 +87,21 @@ struct guest_admission {
 };
 
 /* Lets the client of a request in. Takes over a->guest, which may have ended when this returns. */
-void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *a);
+void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a);
 /* Answers the client of a request. The buffers of res stay the caller's. It is harmless on a stale ticket. */
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res);
 /* Counts the sender of a forwarded request as a client, whose long-polling session is on the node. Returns an open
  * transport with these ops, which the caller frees after transport_gone(). Returns NULL if a limit refuses the client,
  * or without memory. Takes over a->guest in either case. The request still needs edge_respond(). */
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
+struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
                                      const struct transport_ops *ops);
 /* Routes the requests again that wait because of expects_node(), from the next turn of the loop on. */
 void edge_resume_delayed(struct edge *ed);
 /* Tells whether the gateway stops, and waits for its clients to leave. */
 bool edge_is_draining(const struct edge *ed);
 /* Gives the socket of t another id, which may be empty. Returns BG_OK or BG_ENOMEM. */
-int edge_set_guest_id(struct transport *t, struct slice id) MUST_CHECK;
+int edge_set_socket_id(struct transport *t, struct slice id) MUST_CHECK;
 /* The application has replied to all of the client's pushes, so that the client may be moved now (P-085). */
-void edge_guest_answered(const struct transport *t);
+void edge_app_answered(const struct transport *t);
 
 #endif

@@ -8,7 +8,7 @@
 #include "edge/authenticate.h"
 #include "edge/http_routes.h"
 
-struct guest_admission;
+struct app_admission;
 struct hosted_path;
 
 /* The sockets that clients can reach. */
@@ -39,12 +39,11 @@ struct upgrade {
     struct slice key; /* It points into the request head. */
     enum deflate_offer deflate;
     struct identity who;
-    struct hosted_path *host; /* If this is set, that application decides last, and has the channels. */
-    bool forwards;            /* The path is only an application's, so none of the gateway's checks apply. */
-    struct guest_admission
-        *admission;                /* The application has admitted the client. Its guest is NULL once it is taken. */
-    const struct refusal *refusal; /* A client that a service refuses gets this answer, or else 403. */
-    bool undecided;                /* The client is refused because no service has answered. */
+    struct hosted_path *host;        /* If this is set, that application decides last, and has the channels. */
+    bool forwards;                   /* The path is only an application's, so none of the gateway's checks apply. */
+    struct app_admission *admission; /* The application has admitted the client. Its guest is NULL once it is taken. */
+    const struct refusal *refusal;   /* A client that a service refuses gets this answer, or else 403. */
+    bool undecided;                  /* The client is refused because no service has answered. */
 };
 
 /* These two return the configured socket whose WebSocket, or whose long polling, has this path, or NULL. */

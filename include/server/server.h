@@ -5,19 +5,11 @@
 #ifndef BEAMGATE_SERVER_H
 #define BEAMGATE_SERVER_H
 
+#include "base/exit_code.h"
 #include "config/config.h"
 
 struct server;
 struct worker;
-
-/* What the process exits with; rel/beamgate.1 and docs/cli.md list them. */
-enum exit_code {
-    EXIT_STOPPED = 0, /* asked to stop, all was closed in order; --check: the file is good */
-    EXIT_FAILED = 1,  /* could not start, or cannot go on: a port or the node name is taken, ... */
-    EXIT_USAGE = 2,   /* the command line */
-    EXIT_FORCED = 4,  /* stopped before all was closed: a second signal, or drain.timeout_ms was over */
-    EXIT_BADCONF = 78 /* EX_CONFIG of sysexits.h */
-};
 
 /* Those that mean something to the gateway. */
 enum { SERVER_SIGNALS = 4 };

@@ -27,13 +27,13 @@ static void link_up(void)
 static void request(unsigned i, unsigned kind)
 {
     static const struct {
-        enum guest_wish wish;
+        enum app_request_kind wish;
         const char *head, *body;
     } kinds[] = {
-        {GUEST_WEBSOCKET, "GET /socket/websocket?quick_rejoin=true HTTP/1.1\r\nHost: h\r\nOrigin: o\r\n\r\n", ""},
-        {GUEST_POLLING, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", ""},
-        {GUEST_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", ""},
-        {GUEST_FORWARD, "POST /socket/longpoll?token=t HTTP/1.1\r\nHost: h\r\n\r\n",
+        {APP_WEBSOCKET, "GET /socket/websocket?quick_rejoin=true HTTP/1.1\r\nHost: h\r\nOrigin: o\r\n\r\n", ""},
+        {APP_POLLING, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", ""},
+        {APP_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", ""},
+        {APP_FORWARD, "POST /socket/longpoll?token=t HTTP/1.1\r\nHost: h\r\n\r\n",
          "[\"1\",\"1\",\"a\",\"phx_join\",{}]"},
     };
     if (!rig.clients[i].transport && rig.clients[i].asked == HANDLE_NONE)

@@ -232,7 +232,7 @@ static struct visitor *holder_of(struct hosting *w, uint64_t ticket)
     return v->asked != HANDLE_NONE && v->visit == ticket / VISITORS ? v : NULL;
 }
 
-void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *a)
+void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
 {
     struct hosting *w = container_of(ed, struct hosting, edge);
     struct visitor *v = holder_of(w, ticket);
@@ -258,7 +258,7 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
 }
 
 /* No client of this world polls. */
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
+struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
                                      const struct transport_ops *ops)
 {
     (void)ticket;
@@ -278,12 +278,12 @@ bool edge_is_draining(const struct edge *ed)
     return false;
 }
 
-int edge_set_guest_id(struct transport *t, struct slice id)
+int edge_set_socket_id(struct transport *t, struct slice id)
 {
     return socket_id_set(t->socket, id);
 }
 
-void edge_guest_answered(const struct transport *t)
+void edge_app_answered(const struct transport *t)
 {
     (void)t;
 }
@@ -329,8 +329,8 @@ void visitor_come(struct hosting *w, struct visitor *v)
         let_in(w, v, NULL, SLICE_NONE);
         return;
     }
-    const struct guest_request req = {host,     GUEST_WEBSOCKET, &head,
-                                      &v->from, SLICE_NONE,      (uint64_t)v->visit * VISITORS + index};
+    const struct app_request req = {host,     APP_WEBSOCKET, &head,
+                                    &v->from, SLICE_NONE,    (uint64_t)v->visit * VISITORS + index};
     v->alone = v->v == SERIALIZER_OWN || sim_chance(w->s, 20) ? config : NULL;
     v->asked = host ? ops->request(ops->ctx, &req, &waits) : HANDLE_NONE;
     if (v->asked == HANDLE_NONE)

@@ -154,7 +154,8 @@ static inline void rig_release(struct phoenix_socket *s)
     ((struct rig_client *)s)->transport = NULL;
 }
 
-static inline struct transport *rig_seat(struct rig_client *c, struct hosted_client *g, const struct transport_ops *ops)
+static inline struct transport *rig_attach(struct rig_client *c, struct hosted_client *g,
+                                           const struct transport_ops *ops)
 {
     c->transport = calloc(1, sizeof(*c->transport));
     assert_always(c->transport);
@@ -166,7 +167,7 @@ static inline struct transport *rig_seat(struct rig_client *c, struct hosted_cli
     return c->transport;
 }
 
-void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *a)
+void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
 {
     static const struct transport_ops ops = {
         .name = "websocket", .flush = rig_flush, .close = rig_close, .tcp = rig_tcp, .close_with = rig_close_with};
@@ -175,15 +176,15 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct guest_admission *
     assert_always(c->asked != HANDLE_NONE && !c->transport);
     c->asked = HANDLE_NONE;
     c->status = 101;
-    (void)rig_seat(c, a->guest, &ops);
+    (void)rig_attach(c, a->guest, &ops);
 }
 
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct guest_admission *a,
+struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
                                      const struct transport_ops *ops)
 {
     (void)ed, (void)ticket;
     if (!rig.session.transport)
-        return rig_seat(&rig.session, a->guest, ops);
+        return rig_attach(&rig.session, a->guest, ops);
     rig.ops->end(a->guest);
     return NULL;
 }
@@ -212,13 +213,13 @@ bool edge_is_draining(const struct edge *ed)
     return rig.draining;
 }
 
-int edge_set_guest_id(struct transport *t, struct slice id)
+int edge_set_socket_id(struct transport *t, struct slice id)
 {
     (void)t, (void)id;
     return BG_OK;
 }
 
-void edge_guest_answered(const struct transport *t)
+void edge_app_answered(const struct transport *t)
 {
     (void)t;
 }
@@ -326,7 +327,7 @@ static inline void rig_make_ready(struct dist_link *l)
 }
 
 /* Sends a request of client i, which must neither be in nor wait. Its status stays 0 until there is an answer. */
-static inline void rig_request(unsigned i, enum guest_wish wish, const char *head_text, struct slice body)
+static inline void rig_request(unsigned i, enum app_request_kind wish, const char *head_text, struct slice body)
 {
     struct rig_client *c = &rig.clients[i];
     const struct client_source from = {.text = "127.0.0.1"};
@@ -339,8 +340,7 @@ static inline void rig_request(unsigned i, enum guest_wish wish, const char *hea
     c->close_code = 0;
     buf_reset(&c->heard);
     if (host)
-        c->asked =
-            rig.ops->request(rig.ops->ctx, &(struct guest_request){host, wish, &head, &from, body, i + 1}, &waits);
+        c->asked = rig.ops->request(rig.ops->ctx, &(struct app_request){host, wish, &head, &from, body, i + 1}, &waits);
     c->status = !host ? 404 : c->asked == HANDLE_NONE ? 503 : 0;
 }
 

@@ -8,11 +8,11 @@
 
 enum change_kind {
     CHANGE_NONE,
-    CHANGE_PASSING,  /* Only the workers that run now apply it. */
-    CHANGE_COUNTING, /* The same, and the answer is the sum of theirs. */
-    CHANGE_LASTING,  /* It holds until the same call comes again. */
-    CHANGE_SETTING,  /* It holds until the same function is called again. */
-    CHANGE_DISABLE,  /* It holds until its function is enabled, and waits for a function that is not pulled yet. */
+    CHANGE_PASSING,    /* Only the workers that run now apply it. */
+    CHANGE_COUNTING,   /* The same, and the answer is the sum of theirs. */
+    CHANGE_PERSISTENT, /* It holds until the same call comes again. */
+    CHANGE_SETTING,    /* It holds until the same function is called again. */
+    CHANGE_DISABLE,    /* It holds until its function is enabled, and waits for a function that is not pulled yet. */
     CHANGE_ENABLE,
     CHANGE_CORDON,  /* It holds until the next one for the same node, also if it comes from `beamgate ctl`. */
     CHANGE_LIMITS,  /* It holds until a reload. */

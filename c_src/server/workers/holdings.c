@@ -157,11 +157,11 @@ static bool has_bit(const struct shared_record *r, uint32_t slot)
 
 static bool has(const struct holdings *h, uint32_t slot, const struct holding *it, const struct shared_record *r)
 {
-    const struct worker_seat *seat = &h->s->worker->board->seats[slot];
+    const struct worker_entry *entry = &h->s->worker->board->entries[slot];
     char reason[WORKER_TEXT_BYTES] = "";
-    if (strcmp(seat->version, "0.2.0") != 0)
+    if (strcmp(entry->version, "0.2.0") != 0)
         return has_bit(r, slot);
-    memcpy(reason, seat->reason, sizeof(reason) - 1);
+    memcpy(reason, entry->reason, sizeof(reason) - 1);
     enum holding_guess guess = it->kind->guess ? it->kind->guess(h->s, it->name, reason) : HOLDING_UNKNOWN;
     return guess == HOLDING_HELD || (guess == HOLDING_UNKNOWN && facts_patient(&h->s->facts));
 }
@@ -175,7 +175,7 @@ static bool is_needed(const struct holdings *h, const struct holding *it, const 
     if (w->slot < w->board->count && !has_bit(r, w->slot) && !facts_patient(&h->s->facts))
         return false;
     for (uint32_t i = 0; i <= w->board->count; i++) {
-        if (i == w->slot || w->board->seats[i].state != WORKER_READY)
+        if (i == w->slot || w->board->entries[i].state != WORKER_READY)
             continue;
         if (!has(h, i, it, r))
             return false;
@@ -203,7 +203,8 @@ static bool notes_are_current(const struct holdings *h)
 {
     const struct worker_board *board = h->s->worker->board;
     for (uint32_t i = 0; i <= board->count && facts_patient(&h->s->facts); i++)
-        if (board->seats[i].state == WORKER_READY && board->seats[i].beat_us < h->s->facts.started_us + WORKER_BEAT_US)
+        if (board->entries[i].state == WORKER_READY &&
+            board->entries[i].beat_us < h->s->facts.started_us + WORKER_BEAT_US)
             return false;
     return true;
 }
@@ -243,7 +244,7 @@ static void report(struct holdings *h, const struct holding *it)
         return;
     const struct shared_record *r = find(h, it);
     for (uint32_t i = 0; i <= w->board->count; i++)
-        others_have_it |= i != w->slot && w->board->seats[i].state == WORKER_READY && has_bit(r, i);
+        others_have_it |= i != w->slot && w->board->entries[i].state == WORKER_READY && has_bit(r, i);
     shared_table_unlock(h->table);
     if (others_have_it)
         (w->was_ready ? health_error : health_warning)(

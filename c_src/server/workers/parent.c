@@ -40,7 +40,7 @@ void parent_stop(struct parent *p)
     p->board->stopping = true;
     upgrade_fail(p, "the gateway stops");
     for (uint32_t i = 0; i <= p->board->count; i++) {
-        uint64_t ms = (uint64_t)p->board->seats[i].drain_delay_ms + p->board->seats[i].drain_timeout_ms;
+        uint64_t ms = (uint64_t)p->board->entries[i].drain_delay_ms + p->board->entries[i].drain_timeout_ms;
         longest_ms = ms > longest_ms ? ms : longest_ms;
     }
     snprintf(text, sizeof(text), "EXTEND_TIMEOUT_USEC=%llu", (unsigned long long)(longest_ms + LEAVING_MS) * 1000);
@@ -70,7 +70,7 @@ static void close_ports(struct parent *p)
 static bool closes_clients(const struct parent *p)
 {
     for (uint32_t i = 0; i <= p->board->count; i++)
-        if (p->board->seats[i].state == WORKER_CLOSING && !p->children[i].retiring)
+        if (p->board->entries[i].state == WORKER_CLOSING && !p->children[i].retiring)
             return true;
     return children_count(p, WORKER_STARTING, WORKER_CLOSING) == 0;
 }
@@ -103,7 +103,7 @@ static void watch_start(struct parent *p)
 {
     uint32_t named = 0, count = p->board->count;
     for (uint32_t i = 0; i < count; i++)
-        named += p->board->seats[i].has_name;
+        named += p->board->entries[i].has_name;
     if (!p->started_told && named == count)
         p->started_told = server_notify("READY=1");
     if (!p->board->started && children_count(p, WORKER_READY, WORKER_READY) >= count) {
@@ -119,7 +119,7 @@ static void tell_status(struct parent *p)
     const char *reason = "";
     for (uint32_t i = 0; i <= p->board->count && !reason[0]; i++)
         if (!p->children[i].retiring)
-            reason = p->board->seats[i].reason;
+            reason = p->board->entries[i].reason;
     if (getenv("WATCHDOG_USEC"))
         server_notify("WATCHDOG=1");
     snprintf(text, sizeof(text), "STATUS=workers ready: %u of %u%s%s%.200s",

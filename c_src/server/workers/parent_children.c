@@ -121,7 +121,7 @@ uint32_t children_count(const struct parent *p, enum worker_state first, enum wo
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i <= p->board->count; i++) {
-        uint32_t state = p->board->seats[i].state;
+        uint32_t state = p->board->entries[i].state;
         n += p->children[i].pid && state >= first && state <= last;
     }
     return n;
@@ -143,7 +143,7 @@ static _Noreturn void become_worker(const struct child *c, const struct release 
     char files[16];
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
         _exit(EXIT_FAILED);
-    pass_on(child_seat(c)->channel_fd);
+    pass_on(child_entry(c)->channel_fd);
     pass_on(p->files_fd);
     pass_on(r->start_config_fd);
     pass_on(r->live_config_fd);
@@ -185,15 +185,15 @@ static void clear(struct child *c)
 {
     uv_close((uv_handle_t *)c->poll, on_poll_closed);
     close(c->channel);
-    child_seat(c)->state = WORKER_ABSENT;
-    memset(child_seat(c), 0, sizeof(struct worker_seat));
+    child_entry(c)->state = WORKER_ABSENT;
+    memset(child_entry(c), 0, sizeof(struct worker_entry));
     *c = (struct child){.parent = c->parent, .slot = c->slot, .failures = c->failures, .restarts = c->restarts};
 }
 
 bool child_start(struct child *c, const struct release *r)
 {
     struct parent *p = c->parent;
-    struct worker_seat *seat = child_seat(c);
+    struct worker_entry *entry = child_entry(c);
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) != 0)
         return false;
@@ -209,11 +209,11 @@ bool child_start(struct child *c, const struct release *r)
     c->release = r->number;
     c->reloads = r->reloads;
     c->started_us = p->timers.now_us;
-    seat->generation = ++p->generations;
-    seat->channel_fd = pair[1];
-    seat->start_config_fd = r->start_config_fd;
-    seat->live_config_fd = r->live_config_fd;
-    seat->state = WORKER_STARTING;
+    entry->generation = ++p->generations;
+    entry->channel_fd = pair[1];
+    entry->start_config_fd = r->start_config_fd;
+    entry->live_config_fd = r->live_config_fd;
+    entry->state = WORKER_STARTING;
     c->pid = spawn(c, r);
     close(pair[1]);
     if (c->pid < 0) {
@@ -290,7 +290,7 @@ void children_reap(struct parent *p)
 void children_watch(struct parent *p)
 {
     for (struct child *c = p->children; c <= p->children + p->board->count; c++) {
-        uint64_t beat_us = child_seat(c)->beat_us;
+        uint64_t beat_us = child_entry(c)->beat_us;
         c->silent_ticks = !c->pid || beat_us != c->seen_beat_us ? 0 : c->silent_ticks + 1;
         c->seen_beat_us = beat_us;
         if (c->killed || c->silent_ticks < (beat_us ? HANG_TICKS : START_TICKS))

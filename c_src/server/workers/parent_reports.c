@@ -32,7 +32,7 @@ static void put_own_page(const struct parent *p, struct buf *out)
         char label[32];
         snprintf(label, sizeof(label), "worker=\"%u\"", i + 1);
         if (p->children[i].pid)
-            exposition_number(&x, connections, slice_str(label), p->board->seats[i].connections);
+            exposition_number(&x, connections, slice_str(label), p->board->entries[i].connections);
         sum += p->children[i].restarts;
     }
     exposition_family(&x, EXPOSED_COUNTER, restarts, "workers that ended or hung, and were replaced");
@@ -79,7 +79,7 @@ void reports_want_metrics(struct child *c)
     if (timer_armed(&p->metrics_timer) || timer_arm_in(&p->timers, &p->metrics_timer, SILENT_US) != BG_OK)
         return;
     for (struct child *each = p->children; each <= p->children + p->board->count; each++)
-        each->owes_metrics = each->pid && worker_is_responsive(child_seat(each), p->timers.now_us, SILENT_US) &&
+        each->owes_metrics = each->pid && worker_is_responsive(child_entry(each), p->timers.now_us, SILENT_US) &&
                              worker_send(each->channel, WORKER_MAKE_METRICS, -1);
 }
 
@@ -106,7 +106,7 @@ void reports_take_last_stats(struct child *c, int fd)
 {
     struct buf text = {0};
     if (c->parent->ctl && worker_read_text(fd, &text))
-        ctl_workers_keep_metrics(&c->parent->ctl_workers, c->slot, child_seat(c)->generation, buf_slice(&text));
+        ctl_workers_keep_metrics(&c->parent->ctl_workers, c->slot, child_entry(c)->generation, buf_slice(&text));
     buf_fini(&text);
 }
 
@@ -117,20 +117,20 @@ static bool show_worker(void *ctx, uint32_t slot, struct ctl_worker *w)
         [WORKER_READY] = "ready",    [WORKER_DRAINING] = "draining", [WORKER_CLOSING] = "draining"};
     const struct parent *p = ctx;
     const struct child *c = &p->children[slot];
-    const struct worker_seat *seat = child_seat(c);
-    uint32_t state = seat->state;
-    bool runs = state >= WORKER_UNREADY, answers = worker_is_responsive(seat, p->timers.now_us, SILENT_US);
+    const struct worker_entry *entry = child_entry(c);
+    uint32_t state = entry->state;
+    bool runs = state >= WORKER_UNREADY, answers = worker_is_responsive(entry, p->timers.now_us, SILENT_US);
     *w = (struct ctl_worker){
         .pid = c->pid,
-        .generation = seat->generation,
-        .node = runs ? seat->node : "",
-        .version = runs ? seat->version : "",
+        .generation = entry->generation,
+        .node = runs ? entry->node : "",
+        .version = runs ? entry->version : "",
         .state = runs && !answers ? "silent" : states[state],
         .answers = answers,
         .ready = answers && state == WORKER_READY,
         .leaves = !p->board->stopping && (c->retiring || state >= WORKER_DRAINING),
-        .connections = seat->connections,
-        .drain_timeout_ms = seat->drain_timeout_ms,
+        .connections = entry->connections,
+        .drain_timeout_ms = entry->drain_timeout_ms,
         .restarts = c->restarts,
         .uptime_ms = c->pid ? (p->timers.now_us - c->started_us) / 1000 : 0,
     };

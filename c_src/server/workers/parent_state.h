@@ -85,9 +85,9 @@ struct parent {
     int exit_code;
 };
 
-static inline struct worker_seat *child_seat(const struct child *c)
+static inline struct worker_entry *child_entry(const struct child *c)
 {
-    return &c->parent->board->seats[c->slot];
+    return &c->parent->board->entries[c->slot];
 }
 
 /* parent.c */

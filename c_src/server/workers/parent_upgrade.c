@@ -56,9 +56,9 @@ void upgrade_take_needs_restart(struct parent *p, int fd)
 
 static bool is_serving(const struct child *c)
 {
-    const struct worker_seat *seat = child_seat(c);
-    return seat->state == WORKER_READY ||
-           (!c->parent->upgrade.needs_ready && seat->state == WORKER_UNREADY && seat->has_name);
+    const struct worker_entry *entry = child_entry(c);
+    return entry->state == WORKER_READY ||
+           (!c->parent->upgrade.needs_ready && entry->state == WORKER_UNREADY && entry->has_name);
 }
 
 static void swap_releases(struct parent *p)
@@ -102,7 +102,7 @@ static void wait_for_spare(struct parent *p)
         char reason[sizeof(u->outcome.text)];
         snprintf(reason, sizeof(reason),
                  "the spare worker was not ready within a minute; the old workers go on (%.120s)",
-                 child_seat(spare_of(p))->reason);
+                 child_entry(spare_of(p))->reason);
         upgrade_fail(p, reason);
     }
 }
@@ -144,5 +144,5 @@ void upgrade_go_on(struct parent *p)
         return;
     u->step = UPGRADE_NONE;
     parent_renew_tickets(p);
-    log_info("workers", "upgrade finished", "version=%.31s", p->board->seats[0].version);
+    log_info("workers", "upgrade finished", "version=%.31s", p->board->entries[0].version);
 }

@@ -47,10 +47,10 @@ int worker_attach(struct worker *w, struct err *e)
     if (!w->board)
         return err_set(e, BG_EINVAL, 0, WORKER_VARIABLE " is set, but not by a parent; unset it");
     w->slot = slot;
-    w->seat = &w->board->seats[slot];
-    w->generation = w->seat->generation;
+    w->entry = &w->board->entries[slot];
+    w->generation = w->entry->generation;
     w->counters_fd = w->board->counters_fd;
-    w->next_files_fd = w->seat->start_config_fd;
+    w->next_files_fd = w->entry->start_config_fd;
     bool has_files = slice_decimal(slice_optional(getenv(WORKER_FILES_VARIABLE)), UINT16_MAX, &fd);
     if ((has_files && !worker_read_text((int)fd, &w->parent_files)) || !worker_begin_reading(w))
         return err_set(e, BG_EINVAL, 0, "the configuration that the parent keeps cannot be read");
@@ -87,13 +87,13 @@ void worker_prepare(struct server *s)
 static void send_metrics(void *ctx, struct slice page)
 {
     const struct worker *w = ctx;
-    worker_send_text(w->seat->channel_fd, WORKER_METRICS, page);
+    worker_send_text(w->entry->channel_fd, WORKER_METRICS, page);
 }
 
 static bool want_metrics(void *ctx)
 {
     const struct worker *w = ctx;
-    return worker_send(w->seat->channel_fd, WORKER_WANT_METRICS, -1);
+    return worker_send(w->entry->channel_fd, WORKER_WANT_METRICS, -1);
 }
 
 static void take_metrics(struct server *s, int fd)
@@ -146,7 +146,7 @@ static void on_channel(uv_poll_t *poll, int status, int events)
     int message, fd;
     (void)status;
     (void)events;
-    while ((message = worker_receive(w->seat->channel_fd, &fd)) >= 0) {
+    while ((message = worker_receive(w->entry->channel_fd, &fd)) >= 0) {
         obey(w, message, &fd);
         if (fd >= 0)
             close(fd);
@@ -175,10 +175,10 @@ static void on_beat(struct timer *t)
     char reason[WORKER_TEXT_BYTES];
     (void)server_is_ready(s, reason, sizeof(reason) - 1);
     const char *missing = holdings_missing(w->holdings);
-    slice_cstr(slice_str(missing[0] ? missing : reason), w->seat->reason, sizeof(w->seat->reason));
+    slice_cstr(slice_str(missing[0] ? missing : reason), w->entry->reason, sizeof(w->entry->reason));
     holdings_publish(w->holdings);
-    w->seat->drain_delay_ms = s->live->drain.delay_ms;
-    w->seat->drain_timeout_ms = s->live->drain.timeout_ms;
+    w->entry->drain_delay_ms = s->live->drain.delay_ms;
+    w->entry->drain_timeout_ms = s->live->drain.timeout_ms;
     worker_meet_siblings(w);
     if (timer_arm_in(&s->timers, t, WORKER_BEAT_US) != BG_OK)
         server_finish(s, EXIT_FAILED);
@@ -220,22 +220,22 @@ static void publish_changes(struct worker *w)
 void worker_turn(struct server *s)
 {
     struct worker *w = s->worker;
-    struct worker_seat *seat = w->seat;
+    struct worker_entry *entry = w->entry;
     worker_changes_turn(w->changes);
     if (w->applied != worker_changes_applied(w->changes))
         publish_changes(w);
     enum worker_state state = state_of(w);
-    atomic_store_explicit(&seat->beat_us, s->timers.now_us, memory_order_relaxed);
-    atomic_store_explicit(&seat->connections, edge_connections(s->edge), memory_order_relaxed);
+    atomic_store_explicit(&entry->beat_us, s->timers.now_us, memory_order_relaxed);
+    atomic_store_explicit(&entry->connections, edge_connections(s->edge), memory_order_relaxed);
     if (w->ticket_epoch != w->board->ticket_epoch)
         take_ticket_keys(w);
     if (w->log_level != log_level_now())
         w->board->log_level = w->log_level = log_level_now();
-    if (state == seat->state && seat->has_name == s->started_told)
+    if (state == entry->state && entry->has_name == s->started_told)
         return;
-    seat->state = state;
-    seat->has_name = s->started_told;
-    worker_send(seat->channel_fd, WORKER_CHANGED, -1);
+    entry->state = state;
+    entry->has_name = s->started_told;
+    worker_send(entry->channel_fd, WORKER_CHANGED, -1);
 }
 
 /* Only ready workers accept while there is one, so one is enough once all have started. */
@@ -246,7 +246,8 @@ bool worker_gateway_ready(void *server, char *reason, size_t size)
     bool own = server_is_ready(s, reason, size);
     uint32_t ready = 0;
     for (uint32_t i = 0; i <= b->count; i++)
-        ready += b->seats[i].state == WORKER_READY && worker_is_responsive(&b->seats[i], s->timers.now_us, SILENT_US);
+        ready +=
+            b->entries[i].state == WORKER_READY && worker_is_responsive(&b->entries[i], s->timers.now_us, SILENT_US);
     bool all = !b->stopping && ready >= (b->started ? 1 : b->count);
     if (all != own)
         snprintf(reason, size, "%s", all ? "" : b->stopping ? "draining" : "not all workers are ready yet");
@@ -256,16 +257,16 @@ bool worker_gateway_ready(void *server, char *reason, size_t size)
 /* ---- start and end ------------------------------------------------------------------------------------- */
 
 /* The other workers reach this one on the machine itself, whatever the host in its name resolves to. */
-static void fill_seat(const struct server *s, struct worker_seat *seat)
+static void fill_entry(const struct server *s, struct worker_entry *entry)
 {
     const char *ip = s->config->node.listen_address;
     if (!ip || strcmp(ip, "0.0.0.0") == 0)
         ip = "127.0.0.1";
-    slice_cstr(slice_str(strcmp(ip, "::") == 0 ? "::1" : ip), seat->node_ip, sizeof(seat->node_ip));
-    slice_cstr(slice_str(s->self.name), seat->node, sizeof(seat->node));
-    slice_cstr(SLICE_LIT(BEAMGATE_VERSION), seat->version, sizeof(seat->version));
-    seat->node_port = cluster_port(s->cluster);
-    seat->creation = s->self.creation;
+    slice_cstr(slice_str(strcmp(ip, "::") == 0 ? "::1" : ip), entry->node_ip, sizeof(entry->node_ip));
+    slice_cstr(slice_str(s->self.name), entry->node, sizeof(entry->node));
+    slice_cstr(SLICE_LIT(BEAMGATE_VERSION), entry->version, sizeof(entry->version));
+    entry->node_port = cluster_port(s->cluster);
+    entry->creation = s->self.creation;
 }
 
 int worker_start(struct server *s, struct err *e)
@@ -278,14 +279,14 @@ int worker_start(struct server *s, struct err *e)
     w->holdings = w->changes ? holdings_new(s, e) : NULL;
     if (!w->holdings)
         return BG_ENOMEM;
-    if (uv_poll_init(&s->loop, &w->channel, w->seat->channel_fd) != 0)
+    if (uv_poll_init(&s->loop, &w->channel, w->entry->channel_fd) != 0)
         return err_set(e, BG_ESYS, 0, "cannot hear the parent");
     w->server = s;
     w->channel.data = w;
     uv_poll_start(&w->channel, UV_READABLE, on_channel);
     if (s->admin)
         admin_share_metrics(s->admin, &(struct admin_sharing){want_metrics, send_metrics, w});
-    fill_seat(s, w->seat);
+    fill_entry(s, w->entry);
     worker_end_reading(w, WORKER_START_CONFIG, true);
     w->beat.fn = on_beat;
     return timer_arm_in(&s->timers, &w->beat, 0) == BG_OK ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for a timer");
@@ -295,10 +296,10 @@ int worker_start(struct server *s, struct err *e)
 void worker_catch_up(struct server *s)
 {
     struct worker *w = s->worker;
-    bool has_newest = w->seat->start_config_fd < 0;
-    if (w->seat->live_config_fd >= 0) {
+    bool has_newest = w->entry->start_config_fd < 0;
+    if (w->entry->live_config_fd >= 0) {
         struct reload_report report;
-        w->next_files_fd = w->seat->live_config_fd;
+        w->next_files_fd = w->entry->live_config_fd;
         reload_report_init(&report);
         (void)server_reload(s, &report); /* It logs its outcome itself. */
         reload_report_fini(&report);
@@ -326,7 +327,7 @@ static void send_last_stats(const struct server *s)
         buf_printf(&text, "%s\"%s\":%" PRId64, i ? "," : "", metric_name[i], (int64_t)s->metrics.value[i]);
     buf_putc(&text, '}');
     if (buf_ok(&text))
-        worker_send_text(s->worker->seat->channel_fd, WORKER_LAST_STATS, buf_slice(&text));
+        worker_send_text(s->worker->entry->channel_fd, WORKER_LAST_STATS, buf_slice(&text));
     buf_fini(&text);
 }
 
@@ -336,7 +337,7 @@ void worker_end(struct server *s)
     holdings_free(w->holdings);
     if (!w->server)
         return;
-    w->seat->state = WORKER_CLOSING;
+    w->entry->state = WORKER_CLOSING;
     if (s->admin)
         admin_make_metrics(s->admin, true);
     send_last_stats(s);

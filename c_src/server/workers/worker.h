@@ -24,7 +24,7 @@ struct worker {
     int counters_fd;     /* A file in memory that all workers have. The parent neither sizes nor touches it. */
     /* The rest is private to worker*.c. */
     struct worker_board *board;
-    struct worker_seat *seat;
+    struct worker_entry *entry;
     struct server *server;
     struct worker_changes *changes;
     uv_poll_t channel;

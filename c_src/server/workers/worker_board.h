@@ -41,9 +41,9 @@ enum worker_state {
     WORKER_CLOSING
 };
 
-/* The parent fills a seat before it starts the worker, and clears it when the worker is gone. In between only the
+/* The parent fills an entry before it starts the worker, and clears it when the worker is gone. In between only the
  * worker writes to it. */
-struct worker_seat {
+struct worker_entry {
     _Alignas(64) _Atomic uint32_t state;
     _Atomic uint32_t connections;
     _Atomic uint64_t beat_us;  /* CLOCK_MONOTONIC when its loop last turned */
@@ -84,7 +84,7 @@ struct worker_board {
     _Atomic uint32_t log_json;
     _Alignas(64) _Atomic uint32_t last_client_id;
     struct worker_socket sockets[WORKER_SOCKETS];
-    struct worker_seat seats[WORKER_SLOTS];
+    struct worker_entry entries[WORKER_SLOTS];
 };
 
 /* A message is one of these bytes, and some bring a descriptor. */
@@ -120,9 +120,9 @@ int worker_receive(int channel, int *fd) MUST_CHECK;
 bool worker_read_text(int fd, struct buf *out) MUST_CHECK;
 
 /* Tells whether the worker's loop has turned within the last within_us. */
-static inline bool worker_is_responsive(const struct worker_seat *seat, uint64_t now_us, uint64_t within_us)
+static inline bool worker_is_responsive(const struct worker_entry *entry, uint64_t now_us, uint64_t within_us)
 {
-    return seat->state >= WORKER_UNREADY && seat->beat_us + within_us >= now_us;
+    return entry->state >= WORKER_UNREADY && entry->beat_us + within_us >= now_us;
 }
 
 #endif

@@ -254,7 +254,7 @@ static bool all_have_applied(const struct worker_changes *c, uint64_t number)
 {
     const struct worker_board *b = c->s->worker->board;
     for (uint32_t i = 0; i <= b->count; i++)
-        if (b->seats[i].state >= WORKER_UNREADY && *shared_journal_progress(c->journal, i) < number)
+        if (b->entries[i].state >= WORKER_UNREADY && *shared_journal_progress(c->journal, i) < number)
             return false;
     return true;
 }
@@ -349,8 +349,8 @@ static enum rpc_outcome through_journal(void *ctx, const struct rpc_call *call, 
         return rpc_put_error(out, "workers_unavailable");
     list_append(&c->own, &o->all);
     put_entry(&o->text, call);
-    bool lasting = original->kind != CHANGE_PASSING && original->kind != CHANGE_COUNTING;
-    o->number = buf_ok(&o->text) ? shared_journal_add(c->journal, buf_slice(&o->text), lasting) : 0;
+    bool persistent = original->kind != CHANGE_PASSING && original->kind != CHANGE_COUNTING;
+    o->number = buf_ok(&o->text) ? shared_journal_add(c->journal, buf_slice(&o->text), persistent) : 0;
     if (o->number == 0) {
         own_free(o);
         log_limited(LOG_ERROR, "workers", "a change is refused: the journal is full, or a worker hangs in it",
@@ -384,7 +384,7 @@ uint64_t worker_changes_applied(const struct worker_changes *c)
 /* A worker that starts repeats the last reload of the others, which is older than what the journal holds. */
 void worker_changes_limits_reloaded(struct worker_changes *c)
 {
-    if (c && c->s->worker->seat->state >= WORKER_UNREADY)
+    if (c && c->s->worker->entry->state >= WORKER_UNREADY)
         change_forget_limits(c->journal);
 }
 

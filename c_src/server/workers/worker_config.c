@@ -30,7 +30,7 @@ bool worker_begin_reading(struct worker *w)
 
 static void hand_over(const struct worker *w, enum worker_message message, const struct buf *text)
 {
-    if (!buf_ok(text) || !worker_send_text(w->seat->channel_fd, message, buf_slice(text)))
+    if (!buf_ok(text) || !worker_send_text(w->entry->channel_fd, message, buf_slice(text)))
         log_warning("workers", "cannot hand the configuration to the parent", "");
 }
 
@@ -40,7 +40,7 @@ void worker_end_reading(struct worker *w, enum worker_message message, bool in_f
     bool is_start = message == WORKER_START_CONFIG;
     if (in_force && (is_start ? w->files.files.len > w->files_given : w->files_given == 0))
         hand_over(w, message, &w->files.files);
-    if (is_start && w->seat->start_config_fd < 0 && w->needs_restart.len)
+    if (is_start && w->entry->start_config_fd < 0 && w->needs_restart.len)
         hand_over(w, WORKER_NEEDS_RESTART, &w->needs_restart);
     file_use_set(NULL);
     file_wipe(&w->files.files);
@@ -101,7 +101,7 @@ static struct slice parent_option(const struct worker *w, const char *option)
 static void tell_kept(struct worker *w, const char *option)
 {
     buf_printf(&w->needs_restart, "%s%s", w->needs_restart.len ? ", " : "", option);
-    if (w->seat->start_config_fd < 0)
+    if (w->entry->start_config_fd < 0)
         log_warning("config", "option changed in the file only", "option=%s hint=\"takes effect at a restart\"",
                     option);
 }

@@ -20,13 +20,13 @@ enum {
 /* ---- connecting ---------------------------------------------------------------------------------------- */
 
 /* Of two workers the younger dials. */
-static void meet(struct worker *w, struct sibling *known, const struct worker_seat *seat)
+static void meet(struct worker *w, struct sibling *known, const struct worker_entry *entry)
 {
     struct server *s = w->server;
-    struct node_place place = {.port = seat->node_port, .creation = seat->creation};
+    struct node_place place = {.port = entry->node_port, .creation = entry->creation};
     struct slice node = slice_str(known->node);
-    memcpy(place.ip, seat->node_ip, sizeof(place.ip) - 1);
-    if (siblings_add(s->siblings, node, seat->node_port) != BG_OK ||
+    memcpy(place.ip, entry->node_ip, sizeof(place.ip) - 1);
+    if (siblings_add(s->siblings, node, entry->node_port) != BG_OK ||
         (known->generation < w->generation && cluster_found(s->cluster, node, &place) != BG_OK))
         log_limited(LOG_WARNING, "workers", "no room for another worker", "node=%s", log_text(node));
 }
@@ -35,9 +35,9 @@ void worker_meet_siblings(struct worker *w)
 {
     struct server *s = w->server;
     for (uint32_t i = 0; i <= w->board->count; i++) {
-        const struct worker_seat *seat = &w->board->seats[i];
+        const struct worker_entry *entry = &w->board->entries[i];
         struct sibling *known = &w->siblings[i];
-        uint32_t generation = i != w->slot && seat->state >= WORKER_UNREADY ? seat->generation : 0;
+        uint32_t generation = i != w->slot && entry->state >= WORKER_UNREADY ? entry->generation : 0;
         if (known->generation && known->generation != generation) {
             if (!generation && cluster_link(s->cluster, slice_str(known->node)))
                 continue; /* A gateway can be forgotten only when its link is down. */
@@ -48,17 +48,18 @@ void worker_meet_siblings(struct worker *w)
         bool is_new = generation && !known->generation;
         if (is_new) {
             known->generation = generation;
-            memcpy(known->node, seat->node, sizeof(known->node) - 1);
+            memcpy(known->node, entry->node, sizeof(known->node) - 1);
         }
-        if (is_new || (generation && seat->state < WORKER_CLOSING && !cluster_link(s->cluster, slice_str(known->node))))
-            meet(w, known, seat);
+        if (is_new ||
+            (generation && entry->state < WORKER_CLOSING && !cluster_link(s->cluster, slice_str(known->node))))
+            meet(w, known, entry);
     }
 }
 
 bool worker_is_first(const struct worker *w)
 {
     for (uint32_t i = 0; i < w->slot; i++)
-        if (w->board->seats[i].state >= WORKER_UNREADY)
+        if (w->board->entries[i].state >= WORKER_UNREADY)
             return false;
     return true;
 }
@@ -68,8 +69,8 @@ bool worker_has_met_siblings(const struct worker *w)
 {
     const struct server *s = w->server;
     for (uint32_t i = 0; i <= w->board->count; i++) {
-        const struct worker_seat *seat = &w->board->seats[i];
-        bool serves = seat->state < WORKER_CLOSING && worker_is_responsive(seat, s->timers.now_us, 10 * SILENT_US);
+        const struct worker_entry *entry = &w->board->entries[i];
+        bool serves = entry->state < WORKER_CLOSING && worker_is_responsive(entry, s->timers.now_us, 10 * SILENT_US);
         bool awaited = serves || (!w->board->started && i < w->board->count);
         if (i != w->slot && awaited &&
             !(w->siblings[i].generation && gateways_has(s->gateways, slice_str(w->siblings[i].node), "edge")))
@@ -97,12 +98,12 @@ bool worker_may_accept(void *worker, int fd)
     if (!s || s->ending) /* The loop also turns while a server is taken apart. */
         return false;
     uint32_t own = edge_connections(s->edge), fewest = UINT32_MAX;
-    atomic_store_explicit(&w->seat->connections, own, memory_order_relaxed);
+    atomic_store_explicit(&w->entry->connections, own, memory_order_relaxed);
     for (uint32_t i = 0; i <= w->board->count; i++) {
-        const struct worker_seat *seat = &w->board->seats[i];
-        uint32_t connections = seat->connections;
-        if (i != w->slot && seat->state == WORKER_READY && connections < fewest &&
-            worker_is_responsive(seat, s->timers.now_us, w->was_ready ? SILENT_US : 10 * SILENT_US))
+        const struct worker_entry *entry = &w->board->entries[i];
+        uint32_t connections = entry->connections;
+        if (i != w->slot && entry->state == WORKER_READY && connections < fewest &&
+            worker_is_responsive(entry, s->timers.now_us, w->was_ready ? SILENT_US : 10 * SILENT_US))
             fewest = connections;
     }
     if (fewest == UINT32_MAX)

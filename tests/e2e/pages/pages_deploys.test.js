@@ -110,8 +110,8 @@ it("an upgrade of the workers loses no page, and ends their listeners", async ()
   going = false;
   await clients;
   assert.deepEqual([code, ...statuses], [0, 200]);
-  const wardens = `Enum.count(Supervisor.which_children(Pages.Endpoint), &(inspect(elem(&1, 0)) =~ "beamgate_pages"))`;
-  for (const node of [a, b]) await eventually(async () => (await node.run(wardens)) === "2", "two listeners are left");
+  const owners = `Enum.count(Supervisor.which_children(Pages.Endpoint), &(inspect(elem(&1, 0)) =~ "beamgate_pages"))`;
+  for (const node of [a, b]) await eventually(async () => (await node.run(owners)) === "2", "two listeners are left");
 });
 
 it("after SIGTERM a node finishes its POST, and no other is lost", async () => {

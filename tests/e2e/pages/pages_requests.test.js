@@ -397,5 +397,5 @@ it("a stopping gateway ends an event stream, and its listener ends (U-032)", BAN
   await eventually(async () => (await refused()) === "ECONNREFUSED", "the port is closed");
   await node.run(`send(:global.whereis_name("${name}"), {:go, "end"})`);
   const children = `for {{m, _}, _, _, _} <- Supervisor.which_children(Pages.Endpoint), "#{m}" =~ "pages_", do: m`;
-  await eventually(async () => (await node.run(children)) === "[]", "the warden has ended");
+  await eventually(async () => (await node.run(children)) === "[]", "the owner has ended");
 });

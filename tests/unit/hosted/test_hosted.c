@@ -67,7 +67,7 @@ static void expect_heard(struct rig_client *c, const char *text)
 
 static handle_t connect_client(unsigned i)
 {
-    rig_request(i, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig_request(i, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
     handle_t id = newest_id();
     tell(id, UPGRADED);
     assert_int_equal(rig.clients[i].status, 101);
@@ -191,7 +191,7 @@ static void a_collector_is_replaced_while_a_description_is_due(void **state)
 static void a_request_goes_as_it_came_with_names_in_lower_case(void **state)
 {
     (void)state;
-    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig_request(0, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
     char *packet = fake_sent(wire);
     assert_non_null(strstr(packet, "{<<\"origin\">>,<<\"HTTP://X\">>}"));
     assert_non_null(strstr(packet, "query_string=><<\"a=100%\">>"));
@@ -204,7 +204,7 @@ static void a_late_upgrade_is_ended_and_its_frames_are_numbered(void **state)
 {
     (void)state;
     handle_t id = connect_client(0);
-    rig_request(1, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig_request(1, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
     handle_t late = newest_id();
     rig_leave(bob);
     tell(late, UPGRADED);
@@ -366,11 +366,11 @@ static void a_client_with_more_topics_than_are_followed_is_served_but_does_not_m
 static void a_response_keeps_its_headers_unless_one_would_split_it(void **state)
 {
     (void)state;
-    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig_request(0, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
     tell(newest_id(), "{response,301,[{<<\"Location\">>,<<\"/x\">>},{<<\"Content-Length\">>,<<\"9\">>}],<<\"go\">>}");
     assert_int_equal(ann->status, 301);
     expect_heard(ann, "Location: /x\r\ngo");
-    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig_request(0, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
     tell(newest_id(), "{response,301,[{<<\"a\">>,<<\"b\r\nc: d\">>}],<<\"\">>}");
     assert_int_equal(ann->status, 500);
 }
@@ -379,7 +379,7 @@ static void a_response_keeps_its_headers_unless_one_would_split_it(void **state)
 static void an_upgrade_without_a_handshake_is_refused(void **state)
 {
     (void)state;
-    rig_request(0, GUEST_FORWARD, UPGRADE, SLICE_NONE);
+    rig_request(0, APP_FORWARD, UPGRADE, SLICE_NONE);
     tell(newest_id(), UPGRADED);
     assert_int_equal(ann->status, 400);
     assert_int_equal(sent("{beamgate,gone,"), 1);
@@ -389,7 +389,7 @@ static void an_upgrade_without_a_handshake_is_refused(void **state)
 static void an_admission_without_an_answer_gets_503(void **state)
 {
     (void)state;
-    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig_request(0, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
     pass_seconds(8, 0);
     assert_int_equal(rig_node()->busy, 1);
     pass_seconds(2, 0);
@@ -404,7 +404,7 @@ static void an_admission_without_an_answer_gets_503(void **state)
 static void a_drain_does_not_wait_long_for_an_admission(void **state)
 {
     (void)state;
-    rig_request(0, GUEST_WEBSOCKET, UPGRADE, SLICE_NONE);
+    rig_request(0, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
     rig.draining = true;
     pass_seconds(8, 0);
     assert_int_equal(ann->status, 0);
@@ -417,7 +417,7 @@ static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **st
 {
     static const char poll[] = "GET /socket/longpoll?token=t HTTP/1.1\r\nHost: h\r\n\r\n";
     (void)state;
-    rig_request(0, GUEST_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", SLICE_NONE);
+    rig_request(0, APP_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", SLICE_NONE);
     handle_t id = newest_id();
     tell(id, "{session,<svc@h:8.0>,nil}");
     struct buf batch = {0};
@@ -433,14 +433,14 @@ static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **st
     buf_fini(&batch);
     pass_seconds(60, 0);
     assert_non_null(rig.session.guest);
-    rig_request(0, GUEST_FORWARD, poll, SLICE_NONE);
+    rig_request(0, APP_FORWARD, poll, SLICE_NONE);
     assert_int_equal(ann->status, 0);
     node_closes(rig_node(), "it is stopping");
     assert_int_equal(ann->status, 503);
     rig_turn(250000);
     assert_null(rig.session.guest);
     rig_make_ready(wire);
-    rig_request(0, GUEST_FORWARD, poll, SLICE_NONE);
+    rig_request(0, APP_FORWARD, poll, SLICE_NONE);
     assert_int_equal(rig_node()->state, NODE_READY);
     assert_int_equal(ann->status, 503);
 }

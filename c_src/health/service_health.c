@@ -4,8 +4,8 @@
  */
 #include "service_health.h"
 
+#include "../server/workers/worker.h"
 #include "base/map.h"
-#include "workers/worker.h"
 
 #define MINUTE_US UINT64_C(60000000)
 

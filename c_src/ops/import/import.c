@@ -2,17 +2,17 @@
  * import.c: runs `beamgate --import`. The process is a hidden node for one call of erl_src/node/beamgate_import.erl,
  * which does the work.
  */
-#include "import.h"
+#include "ops/import/import.h"
 
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/exit_code.h"
 #include "cluster/otp/dist_dispatch.h"
 #include "cluster/otp/node_loader.h"
 #include "config/tls_setup.h"
-#include "server/server.h"
 
 extern const struct node_script beamgate_import_run;
 

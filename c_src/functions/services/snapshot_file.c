@@ -7,7 +7,7 @@
  *
  * A gateway that cannot write serves all the same: it is said in the log, and tried again until it is written.
  */
-#include "server_state.h"
+#include "functions/services/snapshot_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,17 +19,14 @@
 #include "base/file.h"
 #include "base/log.h"
 #include "functions/services/push_snapshot.h"
-#include "workers/worker.h"
 
 enum { DEBOUNCE_US = 1000000, RETRY_US = 5000000 };
 
 struct snapshot {
-    struct server *s;
-    const char *path; /* the configuration's */
+    struct snapshot_file_options o;
     struct timer timer;
     struct buf body;
     struct buf nodes; /* of the service that is gathered */
-    uint32_t slot;   /* of the worker: two may write for a moment, and must not share the temporary file */
     size_t pos;      /* in the receiver's services */
     bool gathering;
     bool changed;    /* since what is being gathered or written was begun */
@@ -87,8 +84,8 @@ static void write_snapshot(struct snapshot *n)
 {
     char temporary[1100];
     n->error.text[0] = '\0';
-    snprintf(temporary, sizeof(temporary), "%s.tmp%.0u", n->path, n->slot);
-    if (!write_file(temporary, n->path, buf_slice(&n->body)))
+    snprintf(temporary, sizeof(temporary), "%s.tmp%.0u", n->o.path, n->o.slot);
+    if (!write_file(temporary, n->o.path, buf_slice(&n->body)))
         err_set(&n->error, BG_ESYS, 0, "%s", strerror(errno));
 }
 
@@ -102,7 +99,7 @@ static void on_work(uv_work_t *w)
 
 static void arm(struct snapshot *n, uint64_t us)
 {
-    if (timer_arm_in(&n->s->timers, &n->timer, us) != BG_OK)
+    if (timer_arm_in(n->o.timers, &n->timer, us) != BG_OK)
         log_error("config", "no memory for a timer: pushed functions are not written", "");
 }
 
@@ -110,9 +107,9 @@ static void say(const struct snapshot *n)
 {
     if (n->error.text[0])
         log_limited(LOG_WARNING, "config", "pushed functions not written", "file=%s reason=\"%s\"",
-                    log_text(slice_str(n->path)), n->error.text);
+                    log_text(slice_str(n->o.path)), n->error.text);
     else
-        log_debug("config", "pushed functions written", "file=%s bytes=%zu", log_text(slice_str(n->path)), n->body.len);
+        log_debug("config", "pushed functions written", "file=%s bytes=%zu", log_text(slice_str(n->o.path)), n->body.len);
 }
 
 /* What could not be written is as new as before, and the disk may have room later. */
@@ -157,7 +154,7 @@ static bool gather(struct snapshot *n, struct buf *body)
 {
     struct slice term;
     buf_reset(&n->nodes);
-    if (!config_receiver_next_stored(n->s->receiver, &n->pos, &n->nodes, &term))
+    if (!config_receiver_next_stored(n->o.receiver, &n->pos, &n->nodes, &term))
         return false;
     snapshot_put(body, buf_slice(&n->nodes), term);
     return true;
@@ -171,17 +168,11 @@ static void begin_gathering(struct snapshot *n)
     n->changed = false;
 }
 
-/* All workers have the same pushes. One that starts finds in the journal those that its predecessor has not written. */
-static bool is_writer(const struct server *s)
-{
-    return !s->worker || worker_is_first(s->worker);
-}
-
 /* What changes during the gathering makes it begin anew: positions may have moved. */
 static void on_timer(struct timer *t)
 {
     struct snapshot *n = container_of(t, struct snapshot, timer);
-    if (!is_writer(n->s)) {
+    if (!n->o.is_writer(n->o.ctx)) {
         n->gathering = n->changed = false;
         return;
     }
@@ -197,7 +188,7 @@ static void on_timer(struct timer *t)
         end_write(n);
         return;
     }
-    n->writing = uv_queue_work(&n->s->loop, &n->work, on_work, on_written) == 0;
+    n->writing = uv_queue_work(n->o.loop, &n->work, on_work, on_written) == 0;
     if (!n->writing) {
         err_set(&n->error, BG_ESYS, 0, "no thread takes it");
         end_write(n);
@@ -205,9 +196,8 @@ static void on_timer(struct timer *t)
 }
 
 /* The second runs from the first change: pushes that never pause must not put the writing off for ever. */
-void server_pushes_changed(void *server)
+void snapshot_file_changed(struct snapshot *n)
 {
-    struct snapshot *n = ((struct server *)server)->snapshot;
     if (!n)
         return;
     n->changed = true;
@@ -218,7 +208,7 @@ void server_pushes_changed(void *server)
 /* ---- reading ------------------------------------------------------------------------------------------- */
 
 struct restored {
-    struct server *s;
+    struct config_receiver *receiver;
     unsigned refused;
 };
 
@@ -226,63 +216,55 @@ struct restored {
 static void restore(void *ctx, struct slice nodes, struct slice term)
 {
     struct restored *r = ctx;
-    if (!config_receiver_restore(r->s->receiver, term, nodes, false))
+    if (!config_receiver_restore(r->receiver, term, nodes, false))
         r->refused++;
 }
 
 /* A file that cannot be used is said and left: the start goes on, and the next push replaces it. */
 static void read_snapshot(struct snapshot *n)
 {
-    struct restored r = {.s = n->s};
+    struct restored r = {.receiver = n->o.receiver};
     struct err e = {.text = ""};
     struct buf file = {0};
-    int rc = file_read_disk(n->path, SNAPSHOT_HEAD + SNAPSHOT_BODY_MAX, &file, NULL, &e);
+    int rc = file_read_disk(n->o.path, SNAPSHOT_HEAD + SNAPSHOT_BODY_MAX, &file, NULL, &e);
     if (rc == BG_OK)
         rc = snapshot_read(buf_slice(&file), restore, &r, &e);
     buf_fini(&file);
     if (rc != BG_OK && rc != BG_EGONE)
         log_error("config", "pushed functions not read", "file=%s reason=\"%s\" hint=\"services must push again\"",
-                  log_text(slice_str(n->path)), e.text);
+                  log_text(slice_str(n->o.path)), e.text);
     struct config_receiver_status status;
     uint32_t services = 0; /* a service has a record for each node that has pushed it */
-    for (size_t pos = 0; config_receiver_next(n->s->receiver, &pos, &status);)
+    for (size_t pos = 0; config_receiver_next(n->o.receiver, &pos, &status);)
         services++;
     if (services || r.refused)
-        log_info("config", "pushed functions read", "file=%s services=%u refused=%u", log_text(slice_str(n->path)),
+        log_info("config", "pushed functions read", "file=%s services=%u refused=%u", log_text(slice_str(n->o.path)),
                  services, r.refused);
 }
 
 /* ---- life ---------------------------------------------------------------------------------------------- */
 
-int server_start_snapshot(struct server *s, struct err *e)
+struct snapshot *snapshot_file_open(const struct snapshot_file_options *o)
 {
-    const char *path = s->config->push.snapshot_file;
-    if (!path)
-        return BG_OK;
     struct snapshot *n = calloc(1, sizeof(*n));
     if (!n)
-        return err_set(e, BG_ENOMEM, 0, "no memory for the snapshot");
-    n->s = s;
-    n->path = path;
-    n->slot = s->worker ? s->worker->slot : 0;
+        return NULL;
+    n->o = *o;
     n->timer.fn = on_timer;
     buf_init(&n->body, SNAPSHOT_BODY_MAX);
     buf_init(&n->nodes, 0);
     read_snapshot(n); /* before the server knows it: what is read needs not be written */
-    s->snapshot = n;
-    return BG_OK;
+    return n;
 }
 
 /* What has not been written yet is written now, or after the write under way. The receiver must still be there. */
-void server_end_snapshot(struct server *s)
+void snapshot_file_close(struct snapshot *n)
 {
-    struct snapshot *n = s->snapshot;
     if (!n)
         return;
-    timer_disarm(&s->timers, &n->timer);
-    s->snapshot = NULL;
+    timer_disarm(n->o.timers, &n->timer);
     n->ended = true;
-    n->changed = (n->changed || n->gathering) && is_writer(s);
+    n->changed = (n->changed || n->gathering) && n->o.is_writer(n->o.ctx);
     n->pos = 0;
     buf_init(&n->last, SNAPSHOT_BODY_MAX);
     while ((n->changed || n->writing) && gather(n, &n->last))

@@ -6,16 +6,16 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "certificates.h"
+#include "../server/certificates.h"
+#include "../server/server_state.h"
+#include "../server/workers/holdings.h"
+#include "../server/workers/worker.h"
 #include "codec/tls.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
 #include "functions/rules/breaker.h"
 #include "ops/facts/health.h"
-#include "server_state.h"
 #include "service_health.h"
-#include "workers/holdings.h"
-#include "workers/worker.h"
 
 #define SILENT_US UINT64_C(4000000)
 
@@ -275,8 +275,8 @@ static void check_silent_workers(const struct server *s, struct health *h)
 {
     const struct worker *w = s->worker;
     for (uint32_t i = 0; w && i <= w->board->count; i++) {
-        const struct worker_seat *seat = &w->board->seats[i];
-        if (i != w->slot && seat->state == WORKER_READY && !worker_is_responsive(seat, s->timers.now_us, SILENT_US))
+        const struct worker_entry *entry = &w->board->entries[i];
+        if (i != w->slot && entry->state == WORKER_READY && !worker_is_responsive(entry, s->timers.now_us, SILENT_US))
             health_error(h, slice_make(&i, sizeof(i)),
                          "Worker %u does not answer, and is replaced if that lasts. Check the machine's load.", i + 1);
     }
@@ -286,7 +286,7 @@ static void check_absent_workers(const struct server *s, struct health *h)
 {
     const struct worker *w = s->worker;
     for (uint32_t i = 0; w && !w->board->stopping && i < w->board->count; i++)
-        if (w->board->seats[i].state < WORKER_UNREADY || !w->board->seats[i].has_name)
+        if (w->board->entries[i].state < WORKER_UNREADY || !w->board->entries[i].has_name)
             health_warning(h, slice_make(&i, sizeof(i)), "Worker %u does not start. The log says why.", i + 1);
 }
 
@@ -294,9 +294,9 @@ static void check_worker_links(const struct server *s, struct health *h)
 {
     const struct worker *w = s->worker;
     for (uint32_t i = 0; w && i < w->slot; i++) {
-        const struct worker_seat *seat = &w->board->seats[i];
+        const struct worker_entry *entry = &w->board->entries[i];
         const uint32_t pair[] = {i, w->slot};
-        if (seat->state == WORKER_READY && worker_is_responsive(seat, s->timers.now_us, SILENT_US) &&
+        if (entry->state == WORKER_READY && worker_is_responsive(entry, s->timers.now_us, SILENT_US) &&
             !cluster_link(s->cluster, slice_str(w->siblings[i].node)))
             health_error(h, slice_make(pair, sizeof(pair)),
                          "Workers %u and %u are not connected, so their clients miss each other's messages. Check "

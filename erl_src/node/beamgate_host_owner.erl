@@ -1,10 +1,10 @@
 %% Ties the clients' processes to the endpoint's supervision tree.
 %%
-%% The warden is a temporary child beside the web server's connections, so the endpoint outlives its sockets (A-075).
-%% The sentinel is a warden without clients. As the endpoint's youngest child, it is the first to be stopped (A-086).
--module(beamgate_host_warden).
+%% The owner is a temporary child beside the web server's connections, so the endpoint outlives its sockets (A-075).
+%% The sentinel is an owner without clients. As the endpoint's youngest child, it is the first to be stopped (A-086).
+-module(beamgate_host_owner).
 
--export([first_probe/2, server/3, start_warden/1, dismiss/2]).
+-export([first_probe/2, server/3, start_owner/1, dismiss/2]).
 -include("beamgate_host.hrl").
 
 -define(SHUTDOWN_MS, 15000).
@@ -22,8 +22,8 @@ first_probe(Endpoint, Collector) ->
 
 %% Returns the endpoint's two children and the adapter for its requests, which the collector remembers.
 -spec server(module(), #server{} | none, pid()) -> #server{}.
-server(Endpoint, #server{warden = Warden, sentinel = Sentinel} = Known, Collector) ->
-    case {is_process_alive(Warden), is_process_alive(Sentinel)} of
+server(Endpoint, #server{owner = Owner, sentinel = Sentinel} = Known, Collector) ->
+    case {is_process_alive(Owner), is_process_alive(Sentinel)} of
         {true, true} -> Known;
         {true, false} -> error(stopping);
         {false, _} -> server(Endpoint, none, Collector)
@@ -31,24 +31,24 @@ server(Endpoint, #server{warden = Warden, sentinel = Sentinel} = Known, Collecto
 server(Endpoint, none, Collector) ->
     Servers = [Pid || {{Tag, _}, Pid, supervisor, _} <- supervisor:which_children(Endpoint), is_pid(Pid),
                       lists:member(Tag, [Endpoint, ranch_listener_sup, ranch_embedded_sup])],
-    Warden = add_warden(hd(Servers ++ [Endpoint]), warden, Collector),
-    Sentinel = add_warden(Endpoint, sentinel, Collector),
+    Owner = add_owner(hd(Servers ++ [Endpoint]), owner, Collector),
+    Sentinel = add_owner(Endpoint, sentinel, Collector),
     Adapter = beamgate_host_conn:adapter(),
     _ = Adapter =:= test andalso application:set_env(plug, validate_header_keys_during_test, false),
-    Server = #server{warden = Warden, sentinel = Sentinel, adapter = Adapter},
+    Server = #server{owner = Owner, sentinel = Sentinel, adapter = Adapter},
     Collector ! {server, Endpoint, Server},
     Server.
 
-add_warden(Supervisor, Role, Collector) ->
-    Child = #{id => {?MODULE, {Role, Collector}}, start => {?MODULE, start_warden, [Collector]}, restart => temporary,
+add_owner(Supervisor, Role, Collector) ->
+    Child = #{id => {?MODULE, {Role, Collector}}, start => {?MODULE, start_owner, [Collector]}, restart => temporary,
               shutdown => ?SHUTDOWN_MS + 1000},
     case supervisor:start_child(Supervisor, Child) of
         {ok, Pid} -> Pid;
         {error, {already_started, Pid}} -> Pid
     end.
 
--spec start_warden(pid()) -> {ok, pid()}.
-start_warden(Collector) ->
+-spec start_owner(pid()) -> {ok, pid()}.
+start_owner(Collector) ->
     Parent = self(),
     {ok, proc_lib:spawn_link(fun() -> process_flag(trap_exit, true), watch(Parent, monitor(process, Collector)) end)}.
 

@@ -2,15 +2,12 @@
 #ifndef BEAMGATE_SERVICE_HEALTH_H
 #define BEAMGATE_SERVICE_HEALTH_H
 
-#include "cluster/discovery/mesh.h"
+#include "../server/server_state.h"
 #include "ops/facts/health.h"
-#include "server_state.h"
 
 /* Reports each service with a function whose nodes are all away. */
 void check_function_nodes(const struct server *s, struct health *h);
 /* Reports nodes that should be connected to each other and are not. */
 void check_mesh(const struct server *s, struct health *h);
-/* Tells the mesh what to do. Of several workers, only the first has a task. */
-enum mesh_task server_mesh_task(void *server);
 
 #endif
