@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "c_src/server/server_state.h"
+#include "functions/services/snapshot_file.h"
 #include "term_text.h"
 
 /* A configuration that listens on a port of the kernel's choice, or on the given one. more: further lines of it. */
@@ -323,7 +324,7 @@ static void on_file_watch(struct timer *t)
     enum { EVERY_US = 200 * 1000, CHANGES_MAX = 20 };
     struct file_watch *w = container_of(t, struct file_watch, timer);
     bool there = access(w->path, F_OK) == 0;
-    server_pushes_changed(w->server);
+    snapshot_file_changed(w->server->snapshot);
     if (there || ++w->changes == CHANGES_MAX)
         server_stop(w->server);
     else
