@@ -51,9 +51,9 @@ _beamgate() {
     case $3 in
     -c | --config | --check | --cookie-file) mapfile -t COMPREPLY < <(compgen -f -- "$2") && return ;;
     --log-level) mapfile -t COMPREPLY < <(compgen -W "debug info warning error" -- "$2") && return ;;
-    --name | --application | --endpoint | --service* | --auth | --topic | --*address | --*port | --pages-ports | --trusted-proxy) return ;;
+    --defaults | --name | --application | --endpoint | --service* | --auth | --topic | --*address | --*port | --pages-ports | --trusted-proxy) return ;;
     esac
-    local words="-c --config --application --endpoint --port --check --import --cookie-file --name --log-level --version --help"
+    local words="-c --config --application --endpoint --port --check --import --cookie-file --name --log-level --defaults --version --help"
     words+=" --service --service-arg --service-node --auth --topic --address --trusted-proxy --admin-address --admin-port --workers"
     words+=" --pages --pages-ports --access-log"
     [ "$COMP_CWORD" -eq 1 ] && words="ctl $words"

@@ -43,6 +43,9 @@ expect "--check tells what is missing too" 78 'the key "sockets" is missing' "$b
 expect "--check without a cookie is a warning" 0 'warning: names no cookie' "$bin" --check "$tmp/no_cookie.yml"
 expect "--check without a name is a warning" 0 'warning: no node name' "$bin" --check "$tmp/no_name.yml"
 expect "--check sees a bad --name" 78 '--name: "x" is not a node name' "$bin" --check "$tmp/good.yml" --name x
+expect "--defaults goes with a file" 0 'good' "$bin" --check "$tmp/good.yml" --defaults 0.4
+expect "an unknown --defaults names the known ones" 78 '--defaults: "0.10" is not a release.*0.4' \
+    "$bin" --check "$tmp/good.yml" --defaults 0.10
 expect "--check sees a bad --log-level" 78 '--log-level: "loud" is not a level' \
     "$bin" --check "$tmp/good.yml" --log-level loud
 expect "a readable cookie file is a warning" 0 'warning: others can read this cookie file; run: chmod 600' \

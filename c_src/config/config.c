@@ -559,9 +559,14 @@ static void warn_of_open_pushes(const struct whole *w)
 
 /* ---- parse, read, free --------------------------------------------------------------------------------- */
 
-struct server_config *config_parse(const char *name, struct slice text, struct config_report *report)
+struct server_config *config_parse_with(const char *name, struct slice text, const char *defaults,
+                                        struct config_report *report)
 {
-    struct config_source source = {.name = name, .report = report};
+    struct config_source source = {.name = name, .defaults = defaults, .report = report};
+    if (defaults && config_check_defaults(defaults)) {
+        config_error(report, "--defaults", 0, "%s %s", log_text(slice_str(defaults)), config_check_defaults(defaults));
+        return NULL;
+    }
     struct server_config *c = calloc(1, sizeof(*c));
     unsigned before = report->errors;
     assert_always(c);
@@ -588,7 +593,17 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
     return NULL;
 }
 
+struct server_config *config_parse(const char *name, struct slice text, struct config_report *report)
+{
+    return config_parse_with(name, text, NULL, report);
+}
+
 struct server_config *config_load(const char *path, struct config_report *report)
+{
+    return config_load_with(path, NULL, report);
+}
+
+struct server_config *config_load_with(const char *path, const char *defaults, struct config_report *report)
 {
     struct server_config *c = NULL;
     struct err e;
@@ -599,7 +614,7 @@ struct server_config *config_load(const char *path, struct config_report *report
     else if (rc != BG_OK)
         config_error(report, path, 0, "cannot be read: %s", e.text);
     else
-        c = config_parse(path, buf_slice(&text), report);
+        c = config_parse_with(path, buf_slice(&text), defaults, report);
     buf_fini(&text);
     return c;
 }
@@ -832,13 +847,16 @@ static void describe(const struct option *o, struct config_option *out)
     out->max = o->max;
     out->required = o->required;
     out->live = o->live;
+    out->words = o->words;
+    out->since = o->since;
+    out->since_value = o->since_value;
     if (o->kind == OPT_NUMBER && !o->required)
         snprintf(out->fallback, sizeof(out->fallback), "%llu", (unsigned long long)o->fallback);
     else if (o->kind == OPT_SWITCH)
         snprintf(out->fallback, sizeof(out->fallback), "%s",
                  o->fallback == TOGGLE_ON ? "true" : o->fallback == TOGGLE_OFF ? "false" : "");
     else if (o->kind == OPT_WORD)
-        snprintf(out->fallback, sizeof(out->fallback), "%s", config_call_way[0]);
+        snprintf(out->fallback, sizeof(out->fallback), "%s", o->words[0]);
     else
         snprintf(out->fallback, sizeof(out->fallback), "%s", o->text_fallback ? o->text_fallback : "");
 }

@@ -21,9 +21,10 @@ enum { OPTIONS_MAX = 64, VALUE_BYTES_MAX = 65536, ITEM_BYTES_MAX = 1024, NAME_BY
 
 struct reader {
     struct config_source *source;
-    char path[96];      /* This is the option that is being read, as in sockets[0].path. */
-    struct buf value;   /* This holds the current scalar, with its variables replaced. */
-    bool from_variable; /* The environment has supplied a part of that scalar. */
+    char path[96];      /* the option that is being read, as in sockets[0].path */
+    struct buf value;   /* the current scalar, with its variables replaced */
+    bool from_variable; /* whether the environment has supplied a part of that scalar */
+    unsigned release;   /* config_release_rank() of `defaults` */
     char shown[80];
 };
 
@@ -202,6 +203,20 @@ static void store_number(const struct option *o, void *member, uint64_t value)
         *(uint32_t *)member = (uint32_t)value;
 }
 
+static uint64_t read_word(struct reader *r, const struct option *o, const struct config_node *n, char *text)
+{
+    const char *word = unquote_atom(text) ? text + 1 : text;
+    char known[256] = "";
+    for (size_t i = 0; o->words[i]; i++) {
+        if (strcmp(word, o->words[i]) == 0)
+            return i;
+        const char *joint = i == 0 ? "" : o->words[i + 1] ? ", " : " or ";
+        snprintf(known + strlen(known), sizeof(known) - strlen(known), "%s%s", joint, o->words[i]);
+    }
+    PROBLEM(r, n->line, "\"%s\" is not known; use %s", shown(r, slice_str(text)), known);
+    return 0;
+}
+
 static void read_scalar(struct reader *r, const struct option *o, const struct config_node *n, void *member)
 {
     char *text = (char *)r->value.data;
@@ -215,12 +230,7 @@ static void read_scalar(struct reader *r, const struct option *o, const struct c
         if (!word)
             PROBLEM(r, n->line, "\"%s\" is neither true nor false", shown(r, slice_str(text)));
     } else if (o->kind == OPT_WORD) {
-        word = unquote_atom(text) ? text + 1 : text;
-        while (v < CONFIG_CALL_WAYS && strcmp(word, config_call_way[v]) != 0)
-            v++;
-        if (v == CONFIG_CALL_WAYS)
-            PROBLEM(r, n->line, "\"%s\" is not known; use %s, %s or %s", shown(r, slice_str(text)), config_call_way[0],
-                    config_call_way[1], config_call_way[2]);
+        v = read_word(r, o, n, text);
     } else if (!parse_number(text, &v)) {
         PROBLEM(r, n->line, "\"%s\" is not a whole number; allowed are %llu to %llu", shown(r, slice_str(text)), min,
                 max);
@@ -338,15 +348,20 @@ static void report_unknown(struct reader *r, const struct section *s, const stru
     config_error(r->source->report, r->source->name, key->line, "unknown key \"%s\" in %s; %s", text, where(r), advice);
 }
 
-static void set_defaults(const struct section *s, char *object)
+static bool read_option(struct reader *r, const struct option *o, const struct config_node *n, char *object);
+
+static void set_defaults(struct reader *r, const struct section *s, char *object)
 {
     for (const struct option *o = s->options; o < s->options + s->count; o++) {
         if (o->kind == OPT_SECTION)
-            set_defaults(o->child, object + o->offset);
+            set_defaults(r, o->child, object + o->offset);
         else if (o->kind == OPT_TEXT)
             config_replace_text((char **)(object + o->offset), o->text_fallback);
         else if (o->kind == OPT_NUMBER || o->kind == OPT_SWITCH)
             store_number(o, object + o->offset, o->fallback);
+        assert_always(!o->since || config_release_rank(o->since));
+        if (o->since && config_release_rank(o->since) <= r->release)
+            read_option(r, o, &(struct config_node){.kind = NODE_SCALAR, .text = slice_str(o->since_value)}, object);
     }
 }
 
@@ -366,7 +381,7 @@ static void read_list(struct reader *r, const struct option *o, const struct con
     for (const struct config_node *item = n->first; item; item = item->next, at += o->size) {
         snprintf(r->path + outer, sizeof(r->path) - outer, "[%u]", (*count)++);
         if (o->child) {
-            set_defaults(o->child, at);
+            set_defaults(r, o->child, at);
             read_section(r, o->child, item, at);
         } else if (expand(r, item, "a string")) {
             read_text(r, o, ITEM_BYTES_MAX, item, (char **)at);
@@ -391,7 +406,7 @@ static bool read_option(struct reader *r, const struct option *o, const struct c
     void *member = object + o->offset;
     bool is_list = o->kind == OPT_SECTIONS || o->kind == OPT_TEXTS, null = config_node_is_null(n);
     if (null || (is_list && n->kind == NODE_LIST && !n->count)) {
-        if (o->required || config_is_guard(o->key))
+        if (o->required || o->guard)
             PROBLEM(r, n->line, "%s; it must be %s%s", null ? "has no value" : "is an empty list",
                     null ? wanted : "filled", o->required ? "" : " (leave the key out to do without it)");
         return o->required;
@@ -454,13 +469,34 @@ static void read_section(struct reader *r, const struct section *s, const struct
             PROBLEM(r, n->line, "the key \"%s\" is missing", s->options[i].key);
 }
 
+/* Looks ahead for `defaults`, which may stand anywhere in the file. read_section() reports what is wrong with it. */
+static unsigned stated_release(struct reader *r, const struct config_node *root)
+{
+    struct config_report ignored, *report = r->source->report;
+    unsigned release = 0;
+    config_report_init(&ignored);
+    r->source->report = &ignored;
+    for (const struct config_node *key = root && root->kind == NODE_MAPPING ? root->first : NULL; key;
+         key = key->next->next) {
+        struct server_config only = {0};
+        if (slice_is(key->text, "defaults") &&
+            read_option(r, option_named(&config_section, key->text), key->next, (char *)&only))
+            release = config_release_rank(only.defaults);
+        free(only.defaults);
+    }
+    r->source->report = report;
+    config_report_fini(&ignored);
+    return release;
+}
+
 void config_read(struct config_source *source, struct slice text, struct server_config *c)
 {
     struct config_document document = config_document_parse(source->name, text, source->report);
     const struct config_node *root = document.root;
     struct reader r = {.source = source};
     buf_init(&r.value, VALUE_BYTES_MAX);
-    set_defaults(&config_section, (char *)c);
+    r.release = source->defaults ? config_release_rank(source->defaults) : stated_release(&r, root);
+    set_defaults(&r, &config_section, (char *)c);
     if (root && root->kind == NODE_SCALAR)
         config_error(source->report, source->name, root->line, "the file must hold keys like \"listen:\"");
     else if (root)
@@ -468,6 +504,8 @@ void config_read(struct config_source *source, struct slice text, struct server_
     if (root && (root->kind == NODE_MAPPING || (root->kind == NODE_LIST && !root->count)) &&
         !config_line_of(source, "sockets") && !config_line_of(source, "applications"))
         PROBLEM(&r, root->line, "the key \"sockets\" is missing, or \"applications\"");
+    if (source->defaults)
+        config_replace_text(&c->defaults, source->defaults);
     buf_fini(&r.value);
     config_document_fini(&document);
 }

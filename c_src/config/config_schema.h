@@ -34,7 +34,10 @@ struct option {
     uint64_t fallback;
     const char *text_fallback;
     option_check_fn *check;
+    const char *const *words;        /* of OPT_WORD, up to NULL */
+    const char *since, *since_value; /* SINCE in options.def; NULL: `defaults` does not change it */
     const struct section *child;
+    bool guard; /* an empty value is an error, not the default */
     bool required;
     bool single; /* One text may stand for a list of one. */
     bool live; /* a reload can change it; for a list: and everything inside */
@@ -48,12 +51,8 @@ struct section {
 
 extern const struct section config_section; /* the whole file */
 
-/* The words of OPT_WORD (call_way is the only one), by their value. */
-extern const char *const config_call_way[];
-enum { CONFIG_CALL_WAYS = 3 };
-
-/* Returns whether the option keeps somebody out, so that an empty value must not stand for its default (N-062). */
-bool config_is_guard(const char *key);
+/* Returns the position of a release among those that `defaults` knows, from 1. Returns 0 for NULL and any other text. */
+unsigned config_release_rank(const char *release);
 
 /* Where the file states an option. */
 struct config_place {
@@ -64,6 +63,7 @@ struct config_place {
 /* A file that is being read. */
 struct config_source {
     const char *name; /* for messages */
+    const char *defaults; /* a known release, which wins over the file's `defaults`; may be NULL */
     struct config_report *report;
     struct map places; /* from a path such as sockets[0].path to its struct config_place, which the map owns */
 };
@@ -81,6 +81,7 @@ void config_error(struct config_report *r, const char *name, size_t line, const 
 void config_warning(struct config_report *r, const char *name, size_t line, const char *fmt, ...) PRINTF_LIKE(4, 5);
 
 /* The checks of the table that others use too. */
+const char *config_check_defaults(const char *text);
 const char *config_check_node(const char *text);
 const char *config_check_level(const char *text);
 const char *config_check_endpoint(const char *text);

@@ -9,6 +9,7 @@
 struct show {
     config_value_fn *fn;
     void *ctx;
+    unsigned release; /* config_release_rank() of `defaults` */
     struct buf path;
     struct buf value;
 };
@@ -63,8 +64,8 @@ static bool put_value(const struct option *o, const char *object, struct buf *ou
         if (*(const enum toggle *)at != TOGGLE_UNSET)
             buf_puts(out, is_on(*(const enum toggle *)at) ? "true" : "false");
         return *(const enum toggle *)at == (enum toggle)o->fallback;
-    case OPT_WORD: buf_puts(out, config_call_way[*(const enum call_way_setting *)at]);
-        return *(const enum call_way_setting *)at == 0;
+    case OPT_WORD: buf_puts(out, o->words[number_at(o, object)]);
+        return number_at(o, object) == 0;
     case OPT_TERMS:
     case OPT_PAIRS:
         if (term->len)
@@ -100,6 +101,8 @@ static void show_option(struct show *s, const struct option *o, const char *star
     } else {
         buf_reset(&s->value);
         bool usual = put_value(o, from, &s->value);
+        if (o->since && config_release_rank(o->since) <= s->release)
+            usual = slice_is(buf_slice(&s->value), o->since_value);
         s->fn(s->ctx, buf_slice(&s->path), buf_slice(&s->value), usual);
     }
     buf_truncate(&s->path, outer);
@@ -116,7 +119,7 @@ bool config_next_values(const struct server_config *start, const struct server_c
                         config_value_fn *fn, void *ctx)
 {
     const struct option *o = &config_section.options[*at];
-    struct show s = {.fn = fn, .ctx = ctx};
+    struct show s = {.fn = fn, .ctx = ctx, .release = config_release_rank(start->defaults)};
     if (*at == config_section.count)
         return false;
     buf_init(&s.path, 0);

@@ -1,4 +1,4 @@
-/* flag_config.c: see flag_config.h. The flags are written as YAML, so the schema checks them like a file. */
+/* flag_config.c: turns flags into a configuration. They are written as YAML, so the schema checks them like a file. */
 #include "config/flag_config.h"
 
 #include <arpa/inet.h>
@@ -30,6 +30,7 @@ static const struct {
     [FLAG_ADMIN_ADDRESS] = {"admin-address", "admin.address", false},
     [FLAG_ADMIN_PORT] = {"admin-port", "admin.port", false},
     [FLAG_WORKERS] = {"workers", "workers", false},
+    [FLAG_DEFAULTS] = {"defaults", "defaults", false},
 };
 
 const char *flag_name(enum flag kind)
@@ -74,6 +75,11 @@ const char *flags_source(const struct flags *f)
     return has(f, FLAG_APPLICATION) ? "--application" : has(f, FLAG_SERVICE) ? "--service" : NULL;
 }
 
+const char *flags_defaults(const struct flags *f)
+{
+    return value_of(f, FLAG_DEFAULTS, NULL);
+}
+
 /* ---- checking ------------------------------------------------------------------------------------------ */
 
 static bool is_function(const char *text)
@@ -111,7 +117,7 @@ int flags_check(const struct flags *f, bool has_file, struct err *e)
         if ((kind == FLAG_PAGES_PORTS || kind == FLAG_ACCESS_LOG) && !has(f, FLAG_PAGES))
             return err_set(e, BG_EINVAL, 0, "--%s goes with --pages; in a file it is %s", kinds[kind].name,
                            kinds[kind].option);
-        if (!source || (kinds[kind].needs_service && !has(f, FLAG_SERVICE)))
+        if ((!source && kind != FLAG_DEFAULTS) || (kinds[kind].needs_service && !has(f, FLAG_SERVICE)))
             return err_set(e, BG_EINVAL, 0, "--%s goes with %s--service; in a file it is %s", kinds[kind].name,
                            kinds[kind].needs_service ? "" : "--application or ", kinds[kind].option);
         service_seen = service_seen || kind == FLAG_SERVICE;
@@ -381,7 +387,7 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
         put_services(&yaml, f);
     struct server_config *c = NULL;
     if (buf_ok(&yaml))
-        c = config_parse(flags_source(f), buf_slice(&yaml), report);
+        c = config_parse_with(flags_source(f), buf_slice(&yaml), flags_defaults(f), report);
     else
         config_note(report, true, flags_source(f), "there is no memory for the configuration");
     buf_fini(&yaml);

@@ -35,6 +35,7 @@ static const char usage[] =
     "\n"
     "  [-c, --config] FILE      the configuration (" DEFAULT_FILE ")\n"
     "      --check              check FILE and the files that it names, then exit\n"
+    "      --defaults RELEASE   use the defaults of that release, as in 0.4\n"
     "      --cookie-file FILE   the file that holds the cluster's cookie\n"
     "      --name NAME          the node's name, as in beamgate@127.0.0.1\n"
     "      --log-level LEVEL    debug, info, warning or error\n"
@@ -257,7 +258,7 @@ static struct server_config *load(const struct command *cmd, struct config_repor
 {
     if (cmd->without_file)
         return flags_config(&cmd->flags, cmd->with.name != NULL, r);
-    return config_load(cmd->file, r);
+    return config_load_with(cmd->file, flags_defaults(&cmd->flags), r);
 }
 
 /* Everything that must be right before a start. A file may be checked on another machine than it is for, so there a

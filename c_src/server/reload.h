@@ -1,7 +1,7 @@
 /*
  * reload.h: the seam between a changed configuration and the parts that can take it while they run.
  *
- * A part that can: begin its options' rows in config_schema.c with LIVE_, and add a row to parts[] in reload.c. Read
+ * A part that can: mark its options' rows in options.def LIVE, and add a row to parts[] in reload.c. Read
  * such an option from s->live, which is the newest configuration; all others from s->config, which is the one of the
  * start and so what the gateway runs with.
  */

@@ -21,6 +21,7 @@ enum flag {
     FLAG_ADMIN_ADDRESS,
     FLAG_ADMIN_PORT,
     FLAG_WORKERS,
+    FLAG_DEFAULTS,
     FLAG_KINDS
 };
 
@@ -43,6 +44,9 @@ bool flag_is_switch(enum flag kind);
 /* Returns "--application" or "--service", which messages use in place of a file's name. Returns NULL if neither was
  * given, so that a file is needed. */
 const char *flags_source(const struct flags *f);
+
+/* Returns the value of --defaults, or NULL. This flag also goes with a file. */
+const char *flags_defaults(const struct flags *f);
 
 /* Checks that the flags go with each other, and with a file if has_file. Returns BG_OK, or BG_EINVAL with a text for
  * the user. */

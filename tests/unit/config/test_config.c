@@ -821,8 +821,8 @@ static void table_row(const struct config_option *o, char *out, size_t size)
     if (strcmp(o->kind, "number") == 0)
         n += (size_t)snprintf(out + n, size - n, ", %llu to %llu", (unsigned long long)o->min,
                               (unsigned long long)o->max);
-    if (strcmp(o->kind, "one of") == 0)
-        n += (size_t)snprintf(out + n, size - n, " `erpc`, `rex`, `spawn`");
+    for (size_t i = 0; o->words && o->words[i]; i++)
+        n += (size_t)snprintf(out + n, size - n, "%s `%s`", i ? "," : "", o->words[i]);
     snprintf(out + n, size - n, " | %s%s%s |", o->required ? "required" : o->fallback[0] ? "`" : "none",
              o->fallback[0] ? o->fallback : "", !o->required && o->fallback[0] ? "`" : "");
 }
