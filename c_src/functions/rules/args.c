@@ -231,14 +231,40 @@ static bool is_canonical_uuid(struct slice s)
            all_are(p + 9, 4, HEX) && all_are(p + 14, 4, HEX) && all_are(p + 19, 4, HEX) && all_are(p + 24, 12, HEX);
 }
 
+/* Any 16 bytes and any 22 letters would pass for a UUID, so these forms must have a known version and variant. */
+static bool is_raw_uuid(const uint8_t *bytes)
+{
+    static const uint8_t nil[16];
+    unsigned version = bytes[6] >> 4;
+    if (version == 6 || version == 7)
+        return bytes[8] >> 6 == 2;
+    return version == 1 || (version >= 3 && version <= 5) || memcmp(bytes, nil, sizeof(nil)) == 0;
+}
+
+/* The four bits that are left over in the last character do not count, as in Elixir's Base. */
+static bool is_slug_uuid(struct slice s)
+{
+    static const char alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    uint8_t bytes[16];
+    unsigned bits = 0;
+    if (s.len != 22 || !all_are(s.ptr, 22, BASE64URL))
+        return false;
+    for (size_t i = 0, n = 0; i < s.len; i++) {
+        bits = bits << 6 | (unsigned)(strchr(alphabet, s.ptr[i]) - alphabet);
+        if (i % 4)
+            bytes[n++] = (uint8_t)(bits >> (6 - i % 4 * 2));
+    }
+    return is_raw_uuid(bytes);
+}
+
 /* E-113: canonical, 32 hex digits, urn:uuid:…, 22-character slug, or 16 raw bytes. */
 static bool is_uuid(struct slice s)
 {
     static const char urn[] = "urn:uuid:";
     if (s.len > sizeof(urn) - 1 && memcmp(s.ptr, urn, sizeof(urn) - 1) == 0)
         return is_canonical_uuid(slice_make(s.ptr + sizeof(urn) - 1, s.len - (sizeof(urn) - 1)));
-    return is_canonical_uuid(s) || (s.len == 32 && all_are(s.ptr, 32, HEX)) ||
-           (s.len == 22 && all_are(s.ptr, 22, BASE64URL)) || s.len == 16;
+    return is_canonical_uuid(s) || (s.len == 32 && all_are(s.ptr, 32, HEX)) || is_slug_uuid(s) ||
+           (s.len == 16 && is_raw_uuid((const uint8_t *)s.ptr));
 }
 
 static bool raw_is_uuid(const struct build *b, struct slice raw)

@@ -201,6 +201,38 @@ static void maps(void **state)
     check_rows(rows, ARRAY_SIZE(rows));
 }
 
+/* E-113: the verdicts are those of Uniq.UUID.valid?/1, which the library asks. */
+static void a_short_uuid_needs_a_version_and_a_variant(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *text;
+        bool valid;
+    } texts[] = {
+        {"jane@example.com", false},       {"../../etc/passwd", false},       {"not-a-valid-uuid-value", false},
+        {"aaaaaa aaaaaaaaa", false},       {"aaaaaa0aaaaaaaaa", true},        {"aaaaaaPaaaaaaaaa", true},
+        {"AAAAAAAAAAAAAAAAAAAAAA", true},  {"AAAAAAAAAAAAAAAAAAAAAQ", false}, {"-B1Prn3sEdCnZQCgyR5r9g", true},
+        {"AAAAAAAAcACAAAAAAAAAAA", true},  {"AAAAAAAAcADAAAAAAAAAAA", false}, {"AAAAAAAAYACAAAAAAAAAAA", true},
+        {"AAAAAAAAYAAAAAAAAAAAAA", false}, {"AAAAAAAAgACAAAAAAAAAAA", false}, {"______________________", false},
+    };
+    struct fun_config *one = config("%{\"v\" => :uuid}", "[\"v\"]"), *list = config("%{\"l\" => :list_uuid}", "[\"l\"]");
+    for (size_t i = 0; i < ARRAY_SIZE(texts) * 2; i++) {
+        struct buf out, message;
+        uint32_t count;
+        char args[80];
+        buf_init(&out, 0);
+        buf_init(&message, 0);
+        int n = snprintf(args, sizeof(args), i % 2 ? "{\"l\":[\"%s\"]}" : "{\"v\":\"%s\"}", texts[i / 2].text);
+        int rc = args_build(i % 2 ? list : one, slice_make(args, n), &limits, &out, &count, &message);
+        if ((rc == BG_OK) != texts[i / 2].valid)
+            fail_msg("%s is %s", args, rc == BG_OK ? "accepted" : "refused");
+        buf_fini(&out);
+        buf_fini(&message);
+    }
+    fun_config_unref(one);
+    fun_config_unref(list);
+}
+
 /* E-113: any character at any place of the four forms that are told by their characters. */
 static void each_character_of_a_uuid_is_judged(void **state)
 {
@@ -212,7 +244,7 @@ static void each_character_of_a_uuid_is_judged(void **state)
         {"7b9d6b2c-1a0e-4c55-9a3e-0f2f3b7a1c11", ""},
         {"urn:uuid:7b9d6b2c-1a0e-4c55-9a3e-0f2f3b7a1c11", ""},
         {"7b9d6b2c1a0e4c559a3e0f2f3b7a1c11", ""},
-        {"0123456789abcdefABCDEF", "ghijklmnopqrstuvwxyzGHIJKLMNOPQRSTUVWXYZ-_"},
+        {"01234567Q9abcdefABCDEF", "ghijklmnopqrstuvwxyzGHIJKLMNOPQRSTUVWXYZ-_"},
     };
     struct fun_config *fc = config("%{\"v\" => :uuid}", "[\"v\"]");
     struct buf out, message;
@@ -223,7 +255,7 @@ static void each_character_of_a_uuid_is_judged(void **state)
         for (size_t at = 0; at < strlen(forms[i].text); at++)
             for (char c = ' '; c < 127; c++) {
                 char args[80], good = forms[i].text[at];
-                if (c == '"' || c == '\\')
+                if (c == '"' || c == '\\' || (i == 3 && at == 8)) /* That character holds the slug's version. */
                     continue;
                 int n = snprintf(args, sizeof(args), "{\"v\":\"%s\"}", forms[i].text);
                 args[6 + at] = c;
@@ -290,6 +322,7 @@ int main(void)
         cmocka_unit_test(test_all_errors),
         cmocka_unit_test(names_and_order), cmocka_unit_test(scalar_types), cmocka_unit_test(dates),
         cmocka_unit_test(lists),           cmocka_unit_test(maps),
+        cmocka_unit_test(a_short_uuid_needs_a_version_and_a_variant),
         cmocka_unit_test(each_character_of_a_uuid_is_judged),
         cmocka_unit_test(any_number_of_names_is_found),
     };
