@@ -39,6 +39,8 @@ static enum route_result try_route(const struct http_route_entry *e, const struc
 bool http_routes_answer(const struct http_routes *r, const struct http_request *req, struct http_response *res)
 {
     enum route_result result = ROUTE_NEXT;
+    if (req->from->admin && r->admits_operator && !r->admits_operator(r->admits_ctx, req->head, res))
+        return false;
     for (uint32_t i = 0; i < r->count && result == ROUTE_NEXT; i++)
         result = try_route(&r->entries[i], req, res);
     if (result == ROUTE_NEXT && req->too_long) {

@@ -362,7 +362,6 @@ static void explain_readiness(void *server, char *reason, size_t size)
     facts_add_cause(&((const struct server *)server)->facts, reason, size);
 }
 
-/* The admin pages come first: on their port, their token guards all routes that follow but the probes. */
 static int start_routes(struct server *s, struct err *e)
 {
     const struct server_config *c = s->config;

@@ -40,6 +40,9 @@ struct http_routes {
         bool admin_only;
     } entries[HTTP_ROUTES_MAX];
     uint32_t count;
+    /* The check of every request on a port for operators, before any route, or NULL. It fills in a refusal. */
+    bool (*admits_operator)(void *ctx, const struct http_head *h, struct http_response *res);
+    void *admits_ctx;
 };
 
 /* Appends a route, whose functions are called with ctx. With admin_only it is served only on ports for operators. */

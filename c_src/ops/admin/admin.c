@@ -88,11 +88,15 @@ static bool may_read(const struct admin *a, const struct http_head *h)
     return !a->token.len || (http_header_next(h, "authorization", &pos, &credentials) && is_token(a, credentials));
 }
 
-static void refuse(const struct admin *a, struct http_response *res)
+static bool admits(void *ctx, const struct http_head *h, struct http_response *res)
 {
+    const struct admin *a = ctx;
+    if (slice_is(h->path, "/health") || slice_is(h->path, "/ready") || may_read(a, h))
+        return true;
     metric_inc(a->metrics, METRIC_ADMIN_REFUSED);
     res->status = 401;
     buf_puts(&res->headers, "www-authenticate: Basic realm=\"beamgate\"\r\n");
+    return false;
 }
 
 /* ---- /metrics ------------------------------------------------------------------------------------------ */
@@ -305,12 +309,6 @@ static enum route_result handle(void *ctx, const struct http_request *req, struc
 {
     struct admin *a = ctx;
     const struct http_head *h = req->head;
-    if (slice_is(h->path, "/health") || slice_is(h->path, "/ready"))
-        return ROUTE_NEXT;
-    if (!may_read(a, h)) {
-        refuse(a, res);
-        return ROUTE_ANSWERED;
-    }
     bool metrics = slice_is(h->path, "/metrics");
     const struct fact_table *table = table_at(h->path);
     if (!metrics && !table && !is_report(h->path))
@@ -356,6 +354,8 @@ struct admin *admin_new(const struct admin_settings *s, const struct facts *f, s
         buf_init(&a->readers[i].chosen, 0);
     }
     if (!s->token_file || read_token(a, s->token_file, e) == BG_OK) {
+        routes->admits_operator = admits;
+        routes->admits_ctx = a;
         http_routes_add(routes, (struct http_route){.handle = handle}, a, true);
         return a;
     }

@@ -2,6 +2,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
+const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
@@ -181,5 +182,24 @@ describe("the console of a gateway with only applications", () => {
     await at("tab-calls").click();
     assert.match(await at("none").innerText(), /no socket for functions\. Live shows its applications/);
     await conn.close();
+  });
+});
+
+describe("the console behind admin.token_file", () => {
+  it("shows Live and calls a function once the browser has the token", async () => {
+    const [admin, file] = [await freePort(), `${run.dir}/admin_token`];
+    fs.writeFileSync(file, "open sesame", { mode: 0o600 });
+    if (!run.epmdNames().includes("svc")) await run.beam("svc");
+    await run.gateway(`${config()}admin: {port: ${admin}, token_file: ${file}}\n`, { name: "guarded" });
+    page = await browser.newPage({ httpCredentials: { username: "me", password: "open sesame" } });
+    page.setDefaultTimeout(atLast(15000));
+    await page.goto(`http://127.0.0.1:${admin}/`);
+    await at("live").waitFor();
+    await at("tab-calls").click();
+    await at("list").getByRole("button", { name: "echo", exact: true }).click();
+    await at("arg-msg").fill("guarded");
+    await at("send").click();
+    assert.match(await at("cards").locator("article[data-state=ok]").innerText(), /guarded/);
+    await picture("guarded");
   });
 });

@@ -97,9 +97,19 @@ describe("the port for operators", () => {
     assert.match((await get("/", basic)).body, /beamgate console/);
     assert.equal((await gateway.get("/")).status, 404);
     assert.equal((await gateway.get("/metrics")).status, 404);
-    const conn = await Conn.open({ port: admin }, undefined, { origin: `http://127.0.0.1:${admin}` });
+    const conn = await Conn.open({ port: admin }, undefined, { origin: `http://127.0.0.1:${admin}`, headers: basic });
     await (await conn.join()).close();
-    await assert.rejects(Conn.open({ port: admin }, undefined, { origin: "http://evil.example" }), { status: 403 });
+    const foreign = { origin: "http://evil.example", headers: basic };
+    await assert.rejects(Conn.open({ port: admin }, undefined, foreign), { status: 403 });
+  });
+
+  it("opens no socket without the token, and tells of none", async () => {
+    const rebound = { origin: `http://other.example:${admin}`, headers: { host: `other.example:${admin}` } };
+    for (const options of [{}, rebound, { headers: { authorization: "Bearer wrong" } }])
+      await assert.rejects(Conn.open({ port: admin }, undefined, options), { status: 401 });
+    for (const page of ["/socket/websocket", "/socket/longpoll?user_id=a", "/nothing/websocket"])
+      assert.equal((await get(page)).status, 401, page);
+    assert.equal((await httpGet(admin, "/metrics", { method: "POST", body: "a body" })).status, 401);
   });
 });
 
