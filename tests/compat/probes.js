@@ -10,6 +10,7 @@ const { Client, StreamableHTTPClientTransport } = require("@modelcontextprotocol
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, atLast, eventually, freePort, httpGet } = require("../e2e/harness");
+const { health, importing, page } = require("./own_gateways");
 
 const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
 const SERVICE = "svc@127.0.0.1";
@@ -172,6 +173,10 @@ const ECHO = { service: "user_service", request_type: "echo", request_id: "r", a
 const REQUEST = ["1", "2", "api:lobby", "api", ECHO];
 
 const OBSERVERS = {
+  page,
+  import: importing,
+  health: (s, flags) => health(s, flags, fields),
+
   // Options as JSON, which are added to the smallest file.
   async options(s, json) {
     const file = s.write(`check-${s.checks++}.yml`, JSON.stringify(merged(SMALLEST, JSON.parse(json))));

@@ -26,6 +26,7 @@ const COMMAND_LINES = [
   "--application app@127.0.0.1 --port @PORT@ --name trial@127.0.0.1",
   "--application app@127.0.0.1 --endpoint DemoWeb.Endpoint --port @PORT@ --address 127.0.0.1 --trusted-proxy 127.0.0.1",
   "--application app@127.0.0.1 --port @PORT@ --admin-port 0 --admin-address 127.0.0.1 --workers 2",
+  "--application app@127.0.0.1 --port @PORT@ --pages --pages-ports 4100-4199 --access-log",
   "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
   "ctl -s @DIR@/ctl.sock stats",
   "ctl --help",
@@ -35,6 +36,7 @@ const COMMAND_LINES = [
 // What stands for the arguments and flags of ctl commands.
 const CTL_VALUES = {
   SERVICE: "user_service", TYPE: "echo", JSON: '{"msg":"m"}', ID: "users:nobody", LEVEL: "info",
+  NODE: "app@127.0.0.1",
   "--all": "", "--wait": "", "--by": "errors", "--seconds": "1", "--version": "0.0.0", "--value": "ann",
   "--user": "ann", "--client": "1", "--conn": "999", "--topic": "api:lobby", "--node": "app@127.0.0.1",
   "--roles": "a,b", "--timeout": "5000", "--service": "user_service", "--type": "echo", "--request-id": "r1",
@@ -62,6 +64,22 @@ const MCP_PROBES = ["2025-11-25", "2026-07-28"].flatMap((revision) =>
   ["listTools {}", tool("echo", { msg: "m" }), tool("add", { a: 1, b: 2 }), tool("echo", {}), tool("stream", { n: 2 }),
     tool("fail_error", {}), tool("nothing", {})].map((call) => `mcp ${revision} ${call}`));
 
+// These are for releases that have --pages, --import and `ctl health --strict`.
+const PAGE_PROBES = [
+  "GET /seen/a%20b?c=d Cookie:a=1", "GET /seen X-Forwarded-For:10.1.1.1 X-Forwarded-Proto:https", "POST /upload",
+  "DELETE /seen", "GET /text", "HEAD /text", "GET /cookies", "GET /hints", "GET /status/204", "GET /status/302",
+  "GET /nothing", "GET /raise", "GET /die/a", "GET /range Range:bytes=2-9", "GET /file/asset.js", "GET /health",
+  "GET /live/dashboard",
+].map((line) => `page ${line}`);
+const IMPORT_PROBES = [
+  "--auth token:salt", "--auth remote:Old.Code.allow --topic api:* --cookie-file @DIR@/cookie",
+  "--auth param:id --port 4010 --address 127.0.0.2 --trusted-proxy 10.0.0.0/8 --name new@127.0.0.1", "--port 4010",
+].map((flags) => `import ${flags}`);
+const HEALTH_PROBES = [
+  "--service a=A.f --service-node nobody@127.0.0.1 --auth param:u", "--application nobody@127.0.0.1",
+  "--service a=Absent.f --service-node svc@127.0.0.1 --auth param:u",
+].map((flags) => `health ${flags}`);
+
 // The gateway that the probes are observed on. A line that ends with "# needs OPTION" is for releases that have it.
 const gatewayConfig = (options) =>
   fs.readFileSync(path.join(__dirname, "gateway.yml"), "utf8")
@@ -86,9 +104,10 @@ async function runProbes(subject) {
   const flags = (text) => text.match(/(?<![\w:-])--?[a-z][a-z-]*/g) ?? [];
   const help = (await subject.exec(["--help"])).out + (await subject.exec(["ctl", "--help"])).out.split("\n\n")[1];
   const lines = COMMAND_LINES.filter((line) => flags(line).every((flag) => flags(help).includes(flag)));
-  const missing = flags(help).filter((flag) => !flags(`${lines} --json --socket`).includes(flag));
+  const missing = flags(help).filter((flag) => !flags(`${lines} --json --socket --import`).includes(flag));
   if (missing.length) throw new Error(`no command line has ${missing}: see COMMAND_LINES in ${__filename}`);
-  return lines.map((line) => `run ${line}`);
+  const own = flags(help).includes("--import") ? [...PAGE_PROBES, ...IMPORT_PROBES, ...HEALTH_PROBES] : [];
+  return [...lines.map((line) => `run ${line}`), ...own];
 }
 
 // The paths that the sources name, on each port that answers them.

@@ -21,8 +21,11 @@ const KINDS = {
   http: "its HTTP API gives the same answers",
   mcp: "its MCP endpoint gives the same answers",
   workers: "its ctl commands and routes work with workers",
+  page: "its pages are passed on alike",
+  import: "its import writes the same settings",
+  health: "its findings are reported alike",
 };
-const SINCE_0_2 = ["http", "mcp", "workers"];
+const SINCE = { http: "0.2", mcp: "0.2", workers: "0.2", page: "0.3", import: "0.3", health: "0.3" };
 
 // Something of each kind that no release has offered.
 const INVENTED = parseRecord(`example
@@ -49,6 +52,12 @@ http POST echo {"msg":"m"}
   status 201
 mcp 2025-11-25 listTools {}
   .tools.0.name = "invented"
+page GET /text
+  status 201
+import --auth param:invented
+  invented: true
+health --application invented@127.0.0.1
+  error of invented
 workers ctl --json workers
   [].invented
 `);
@@ -79,7 +88,7 @@ for (const release of releases) {
     const record = parseRecord(fs.readFileSync(path.join(dir, "offers.txt"), "utf8"));
     const allowed = exceptions.filter((exception) => exception.release === release);
     const covers = (exception, { probe, result }) => exception.probe.test(probe) && exception.result.test(result);
-    const has = (kind) => !release.startsWith("0.1.") || !SINCE_0_2.includes(kind);
+    const has = (kind) => release >= (SINCE[kind] ?? "");
     const toInvent = [...INVENTED].filter(([probe]) => has(kindOf({ probe })));
     const needsWorkers = ([probe]) => kindOf({ probe }) === "workers";
     let subject, found, invented;

@@ -7,13 +7,13 @@ const crypto = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { BINARY, Child, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { BINARY, Child, Run, eventually, freePort, httpGet } = require("../harness");
 const { Conn } = require("../client");
 const { block, read } = require("../support/manual");
+const { compileOld, elixirText, startOld } = require("../support/old_gateway");
 
 const SECRET = "s".repeat(64), PUSH_TOKEN = "push-secret";
 const ODD = 'a "b"\n# c: ${HOME} \u001b[2J é 😀';
-const elixirText = (text) => `Base.decode64!("${Buffer.from(text).toString("base64")}")`;
 const SETTINGS = `[
   gen_api: [pull_interval: 1000, service_configs: [%{service: "shop", nodes: [:"svc@127.0.0.1"], module: Shop,
     function: :configs, args: [${elixirText(ODD)}, ":colon", "5", "true", :"odd-atom?", Shop, 7, nil],
@@ -68,12 +68,6 @@ const shell = (script, more = {}) =>
       resolve({ code: error?.code ?? 0, stdout, stderr }));
   });
 
-async function startOld(name) {
-  const node = await run.beam(name, { flags: `-pa ${run.dir}/old` });
-  await node.run(`Old.start(${SETTINGS})`);
-  return node;
-}
-
 async function startBeamgate(line) {
   beamgate = run.add(new Child("beamgate", "sh", ["-c", `exec env ${line}`], { env, cwd: run.dir }));
   await beamgate.waitLine(/msg="functions pulled".*service="shop"/);
@@ -121,21 +115,13 @@ before(async () => {
   port = await freePort();
   Object.assign(run.env, { SECRET_KEY_BASE: SECRET, SHOP_API_KEY: "key-of-the-shop" });
   fs.mkdirSync(path.join(run.dir, "bin"));
-  fs.mkdirSync(path.join(run.dir, "old"));
   fs.symlinkSync(BINARY, path.join(run.dir, "bin", "beamgate"));
   env = { ...run.env, PATH: `${run.dir}/bin:${run.env.PATH}`, RELEASE_COOKIE: run.cookie,
     BEAMGATE_PUSH_TOKEN: PUSH_TOKEN };
-  const source = fs.readFileSync(path.join(ROOT, "tests/e2e/support/old_gateway.exs"), "utf8")
-    .replace("# GATEWAY_JOIN", block("moving.md", "elixir"));
-  // The files are stripped, as in a release. They are compiled on a node that then forgets them.
   svc = await run.beam("svc");
-  await svc.run(`for {module, bytecode} <- Code.compile_string(${elixirText(source)}) do
-    {:ok, {_, stripped}} = :beam_lib.strip(bytecode)
-    File.write!("old/#{module}.beam", stripped)
-    module == Old.Shared || (:code.delete(module) && :code.purge(module))
-  end; :ok`);
+  await compileOld(run, svc);
   await svc.run(SERVICE);
-  old = await startOld("gateway");
+  old = await startOld(run, "gateway", SETTINGS);
   await old.run('Enum.each(:erpc.call(:"svc@127.0.0.1", Shop, :configs, []), &PhoenixGenApi.ConfigDb.add/1)');
   assert.equal(await svc.run('Shop.push("1", ["get"])'), "{:ok, :accepted}");
 });
@@ -301,7 +287,7 @@ it("tokens, Origins, joins and rate limits guard what they guarded", async () =>
 });
 
 it("after the switch beamgate has the old name, keeps the pushes and takes new ones", async () => {
-  code = await startOld("code");
+  code = await startOld(run, "code", SETTINGS);
   await stopBeamgate();
   await old.kill();
   await startBeamgate(command("OLD_GATEWAY="));
@@ -316,12 +302,12 @@ it("while the code node is down, its before hook refuses, and health says so", a
     "the hook refuses");
   const health = async () => (await shell("beamgate ctl health")).stdout;
   await eventually(async () => /error: No node of requests.code_nodes/.test(await health()), "health has an error");
-  code = await startOld("code");
+  code = await startOld(run, "code", SETTINGS);
   await eventually(async () => !/code_nodes/.test(await health()), "it is cured");
 });
 
 it("going back frees the name for the old gateway", async () => {
   await stopBeamgate();
-  old = await startOld("gateway");
+  old = await startOld(run, "gateway", SETTINGS);
   assert.equal(await svc.run('Shop.push("2", ["get"])'), "{:ok, :accepted}");
 });
