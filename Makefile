@@ -236,12 +236,11 @@ test-more: ## the rest of CI: linters, sanitizers, fuzzers, simulator, soak, oth
 	$(Q)sh tests/setup.sh test
 	$(Q)node tests/run_all.js more
 
-# The last release, from the history of this clone, for the test of upgrades.
-RELEASED := db14daa
-export BEAMGATE_RELEASE ?= $(wildcard $(CURDIR)/build/released/beamgate)
-released: build/released/beamgate
-build/released/beamgate:
-	$(Q)mkdir -p $(@D) && git archive $(RELEASED) | tar -x -C $(@D)
+# The earlier releases, from the history of this clone, for the tests of upgrades and of calls that they answered.
+RELEASED := f8d4e60 8d92644 db14daa fbce4b81
+released: $(RELEASED:%=build/released/%/beamgate)
+build/released/%/beamgate:
+	$(Q)mkdir -p $(@D) && git archive $* | tar -x -C $(@D)
 	$(Q)$(MAKE) -s -C $(@D) BUILD=out CFLAGS="-O0 -U_FORTIFY_SOURCE" SANITIZE= WERROR= >/dev/null && cp $(@D)/out/beamgate $@
 
 e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=calls for a file, T=functions for a folder; CASE=text for some cases)

@@ -1,4 +1,4 @@
-// `ctl upgrade` from the real program of 0.2.0, whose parent goes on to supervise this release's workers (W-057).
+// `ctl upgrade` from the real programs of earlier releases, whose parent then supervises this release's workers (W-057).
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -8,10 +8,9 @@ const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
 const { BINARY, ROOT, Run, eventually, httpGet } = require("../harness");
+const { RELEASES } = require("../support/releases");
 const rig = require("../support/workers_rig");
 
-const RELEASE = process.env.BEAMGATE_RELEASE && path.resolve(ROOT, process.env.BEAMGATE_RELEASE);
-const skip = !RELEASE && "needs a build of 0.2.0: make test-more";
 const [FIRST, SECOND] = ["a", "b"].map((letter) => letter.repeat(32));
 const ABSENT = "  - {service: absent, nodes: [nobody@127.0.0.1], module: Absent, function: get}\n";
 const MORE = `http_api: {path: /api}
@@ -19,7 +18,7 @@ applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]
 rate_limiter:
   api_limits: [{service: user_service, request_type: slow, key: user_id, max_requests: 1, window_ms: 600000}]\n`;
 
-describe("an upgrade from 0.2.0", () => {
+function upgradesFrom({ version, program: RELEASE, skip }) {
   let run, svc, issuer, gateway, program, secret;
 
   before(async () => {
@@ -62,11 +61,11 @@ describe("an upgrade from 0.2.0", () => {
     await conn.close();
   }
 
-  it("waits for the keys of the old workers, and keeps clients, pushes, limits and counters", { skip }, async () => {
+  it("keeps keys, clients, pushes, limits and counters", { skip }, async () => {
     const fun = 'TestPusher.fun(:pushed, "echo", :echo, [{"msg", :string}], [])';
     await svc.run(`TestPusher.push(:"${gateway.node}", TestPusher.config(:pushed, "1", [${fun}], []), [])`);
     await assertServes();
-    assert.deepEqual(await versions(), ["0.2.0", "0.2.0"]);
+    assert.deepEqual(await versions(), [version, version]);
     const metrics = await gateway.scrape();
     const crowd = new rig.Crowd(gateway, 10, 100);
     try {
@@ -74,11 +73,14 @@ describe("an upgrade from 0.2.0", () => {
       issuer.down = true;
       rig.install(BINARY, program);
       const upgraded = gateway.ctl("upgrade");
-      await gateway.waitLine(/msg="ready" .* worker=3$/);
-      await gateway.waitLine(/JWT keys not fetched.* worker=3$/);
-      await gateway.json("stats");
-      assert.deepEqual((await gateway.json("workers")).map((w) => w.state), ["ready", "ready", "not ready"]);
-      issuer.down = false;
+      // Keys cannot be copied from workers of 0.2.0, so their successor waits for the issuer.
+      if (version === "0.2.0") {
+        await gateway.waitLine(/msg="ready" .* worker=3$/);
+        await gateway.waitLine(/JWT keys not fetched.* worker=3$/);
+        await gateway.json("stats");
+        assert.deepEqual((await gateway.json("workers")).map((w) => w.state), ["ready", "ready", "not ready"]);
+        issuer.down = false;
+      }
       const { code, err } = await upgraded;
       assert.equal(code, 0, err + gateway.log());
       await crowd.served();
@@ -111,8 +113,8 @@ describe("an upgrade from 0.2.0", () => {
       return errors.filter((f) => /service absent has never/.test(f.text)).length === 1 && gauge === errors.length;
     }, "the finding and its gauge");
     assert.equal((await gateway.ctl("health", "--strict")).code, 6);
-    const { stdout } = await promisify(execFile)(RELEASE, ["ctl", "-s", gateway.socket, "health"]);
-    assert.match(stdout, /^status: ok/);
+    const old = await promisify(execFile)(RELEASE, ["ctl", "-s", gateway.socket, "health"]).catch((error) => error);
+    assert.match(old.stdout, version === "0.2.0" ? /^status: ok/ : /service absent has never/);
   });
 
   it("can be followed by another, and taken back", { skip }, async () => {
@@ -124,22 +126,25 @@ describe("an upgrade from 0.2.0", () => {
     const from = gateway.lines.length;
     rig.install(RELEASE, program);
     await gateway.json("upgrade");
-    assert.deepEqual(await versions(), ["0.2.0", "0.2.0"]);
+    assert.deepEqual(await versions(), [version, version]);
     await eventually(async () => (await rig.login(gateway, "url", issuer.token)) === 101, "it has its keys");
     for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`), 0, from);
     await assertServes();
   });
 
-  it("works the other way round: this release's parent supervises workers of 0.2.0", { skip }, async () => {
+  it("works the other way round: this release's parent supervises its workers", { skip }, async () => {
     await gateway.stop();
     rig.install(BINARY, program);
     gateway = await rig.startWorkers(run, 1, { binary: program, name: "newer" });
     rig.install(RELEASE, program);
     await gateway.json("upgrade");
     await gateway.replaceAll();
-    assert.deepEqual(await versions(), ["0.2.0"]);
+    assert.deepEqual(await versions(), [version]);
     rig.install(BINARY, program);
     await gateway.json("upgrade");
-    assert.notDeepEqual(await versions(), ["0.2.0"]);
+    assert.notDeepEqual(await versions(), [version]);
   });
-});
+}
+
+for (const release of RELEASES.filter(({ version }) => version >= "0.2"))
+  describe(`an upgrade from ${release.version}`, () => upgradesFrom(release));

@@ -1,0 +1,15 @@
+// The real programs of the earlier releases, which `make released` builds from the history of the clone.
+"use strict";
+const fs = require("node:fs");
+const path = require("node:path");
+const { ROOT } = require("../harness");
+
+const COMMITS = { f8d4e60: "0.1.0", "8d92644": "0.1.0", db14daa: "0.2.0", fbce4b81: "0.3.0" };
+
+// skip is the reason to skip a test that needs the program, or false.
+const RELEASES = Object.entries(COMMITS).map(([commit, version]) => {
+  const program = path.join(ROOT, "build/released", commit, "beamgate");
+  return { commit, version, program, skip: !fs.existsSync(program) && `needs a build of ${commit}: make released` };
+});
+
+module.exports = { RELEASES };
