@@ -9,14 +9,21 @@ static struct slice member(const struct api_outcome *error, const char *name)
     return json_kind(error->json) == JSON_OBJECT ? json_member(error->json, slice_str(name)) : SLICE_NONE;
 }
 
+/* Only a channel gets the library's text for a crash, which may hold the message of an exception (E-043). */
+static struct slice text_of(const struct response *resp)
+{
+    bool crashed = resp->failure == FAILURE_HOOK_CRASHED || resp->failure == FAILURE_CALLBACK_CRASHED;
+    return crashed ? slice_str(failure_rows[FAILURE_INTERNAL].text) : resp->error;
+}
+
 enum api_code api_take_error(const struct response *resp, struct buf *json)
 {
     if (resp->code == API_OK) {
-        json_put_text(json, resp->error);
+        json_put_text(json, text_of(resp));
         return api_code_of(resp->failure);
     }
     buf_printf(json, "{\"status\":%u,\"message\":", resp->status ? resp->status : api_status(resp->code));
-    json_put_text(json, resp->error);
+    json_put_text(json, text_of(resp));
     response_put_type(json, resp);
     buf_putc(json, '}');
     return resp->status ? API_INTERNAL : resp->code;

@@ -15,9 +15,13 @@
 #include "config/key_watch.h"
 #include "functions/rules/breaker.h"
 #include "ops/facts/health.h"
+#include "outcome_health.h"
 #include "service_health.h"
 
 #define SILENT_US UINT64_C(4000000)
+
+/* A finding is shown when it has lasted so many seconds, which an orderly start, deploy or upgrade does not reach. */
+enum { AT_ONCE = 0, SETTLED = 10, SUSTAINED = 20, AFTER_RESTART = 30 };
 
 /* ---- keys, certificates and options -------------------------------------------------------------------- */
 
@@ -170,10 +174,10 @@ static void check_origins(const struct server *s, struct health *h)
     struct hosted_node n;
     for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
         if (n.refused)
-            health_error(h, n.name,
-                         "%.*s has refused the WebSocket of a page on %s, and has admitted none. It allows %s. Check "
-                         "the endpoint's url (PHX_HOST) and check_origin.",
-                         SLICE_ARGS(n.name), n.refused->host, n.refused->allowed);
+            health_warning(h, n.name,
+                           "%.*s has refused the WebSocket of a page on %s, and has admitted none. It allows %s. Check "
+                           "the endpoint's url (PHX_HOST) and check_origin.",
+                           SLICE_ARGS(n.name), n.refused->host, n.refused->allowed);
 }
 
 static void check_cordons(const struct server *s, struct health *h)
@@ -313,37 +317,29 @@ static void check_worker_state(const struct server *s, struct health *h)
 
 /* ---- failures that keep coming ------------------------------------------------------------------------- */
 
-/* Among many requests a few always fail, so theirs count from one in a hundred. */
-static void check_counters(const struct server *s, struct health *h)
+/* The counters are of troubles that end no client's attempt, or that hit a part of all attempts. */
+static void check_failures_and_counters(const struct server *s, struct health *h)
 {
     static const struct {
         enum metric counter;
+        bool is_error;
         const char *text;
     } rows[] = {
-        {METRIC_REQUESTS_UNAVAILABLE, "Requests keep finding no node or no free slot. The log says which."},
-        {METRIC_PAGE_FAILURES, "Pages keep getting no answer, or break off. The log says why."},
-        {METRIC_REQUESTS_TIMEOUT, "Requests keep timing out. `beamgate ctl top --by=errors` shows the functions."},
-        {METRIC_CONNECT_FAILURES, "A connect function keeps failing, so clients are refused. The log says why."},
-        {METRIC_JOIN_FAILURES, "A join function keeps failing, so joins are refused. The log says why."},
-        {METRIC_ORIGIN_FAILURES, "An Origin function keeps failing, so clients are refused. The log says why."},
-        {METRIC_AFTER_HOOKS_DROPPED, "Answers keep going out without their after hook. The log says why."},
-        {METRIC_LIMIT_CONNECTIONS, "The gateway is full. Raise limits.max_connections, and LimitNOFILE with it."},
-        {METRIC_BROADCASTS_REFUSED, "Broadcasts keep being refused as too large or not JSON. The log names them."},
-        {METRIC_BROADCASTS_DROPPED, "Broadcasts come faster than they can be sent. Add workers, or send fewer."},
+        {METRIC_AFTER_HOOKS_DROPPED, false, "Answers keep going out without their after hook. The log says why."},
+        {METRIC_LIMIT_CONNECTIONS, true, "The gateway is full. Raise limits.max_connections, and LimitNOFILE with it."},
+        {METRIC_BROADCASTS_REFUSED, true,
+         "Broadcasts keep being refused as too large or not JSON. The log names them."},
+        {METRIC_BROADCASTS_DROPPED, true, "Broadcasts come faster than they can be sent. Add workers, or send fewer."},
     };
-    (void)s;
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        enum metric counter = rows[i].counter;
-        bool of_requests = counter == METRIC_REQUESTS_UNAVAILABLE || counter == METRIC_REQUESTS_TIMEOUT;
-        if (health_counter_grows(h, counter, of_requests ? METRIC_REQUESTS : counter))
-            health_error(h, slice_str(metric_name[counter]), "%s", rows[i].text);
-    }
+    check_failures(s, h);
+    health_begin(h, "failures", SUSTAINED);
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+        if (health_counter_grows(h, rows[i].counter))
+            (rows[i].is_error ? health_error : health_warning)(h, slice_str(metric_name[rows[i].counter]), "%s",
+                                                               rows[i].text);
 }
 
 /* ---- the table ----------------------------------------------------------------------------------------- */
-
-/* A finding is shown when it has lasted so many seconds, which an orderly start, deploy or upgrade does not reach. */
-enum { AT_ONCE = 0, SETTLED = 10, SUSTAINED = 20, AFTER_RESTART = 30 };
 
 static const struct {
     const char *name;
@@ -373,7 +369,8 @@ static const struct {
     {"worker_absent", SETTLED, check_absent_workers},
     {"worker_link", SETTLED, check_worker_links},
     {"worker_state", SETTLED, check_worker_state},
-    {"failures", SUSTAINED, check_counters},
+    {"failures", AT_ONCE, check_failures_and_counters},
+    {"refusals", AT_ONCE, check_refusals},
 };
 
 void server_run_checks(void *server, struct health *h)

@@ -1,4 +1,5 @@
 /* monitoring.c: runs the health checks and samples the activity each second, in memory that all workers share. */
+#include <stdlib.h>
 #include <sys/mman.h>
 
 #include "base/log.h"
@@ -49,12 +50,21 @@ static void leave_empty(void *region, size_t size)
     (void)size;
 }
 
-static void *map_pages(struct server *s, size_t *size, struct err *e)
+static void *map_pages(struct server *s, enum shared_region region, size_t *size, struct err *e)
 {
     if (s->worker)
-        return shared_memory_map(&s->counters.memory, SHARED_MONITORING, size, leave_empty, e);
+        return shared_memory_map(&s->counters.memory, region, size, leave_empty, e);
     void *pages = mmap(NULL, *size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     return pages == MAP_FAILED ? NULL : pages;
+}
+
+/* Tests shorten the window of the outcomes, and the checks' delays with it. */
+static uint64_t step_us(void)
+{
+    enum { STEP_MIN_MS = 100 };
+    const char *text = getenv("BEAMGATE_TEST_HEALTH_STEP_MS");
+    uint64_t ms = text ? strtoull(text, NULL, 10) : 0;
+    return ms >= STEP_MIN_MS && ms < OUTCOME_STEP_US / 1000 ? ms * 1000 : OUTCOME_STEP_US;
 }
 
 int server_start_monitoring(struct server *s, struct err *e)
@@ -63,9 +73,13 @@ int server_start_monitoring(struct server *s, struct err *e)
     uint32_t count = s->worker ? s->worker->board->count + 1 : 1, own = s->worker ? s->worker->slot : 0;
     err_set(e, BG_ENOMEM, 0, "no memory for the health checks");
     m->size = count * (sizeof(struct health_page) + sizeof(struct activity_page));
-    m->pages = map_pages(s, &m->size, e);
-    if (!m->pages)
+    m->pages = map_pages(s, SHARED_MONITORING, &m->size, e);
+    m->outcomes_size = outcome_pages_size(count);
+    m->outcomes = (struct outcomes){&s->timers, step_us(), NULL, count, own};
+    m->outcomes.pages = m->pages ? map_pages(s, SHARED_OUTCOMES, &m->outcomes_size, e) : NULL;
+    if (!m->outcomes.pages)
         return BG_ENOMEM;
+    s->metrics.outcomes = &m->outcomes;
     _Static_assert((int)WORKER_SLOTS <= (int)ACTIVITY_PAGES_MAX, "each worker has a page");
     struct activity_page *pages = (void *)((struct health_page *)m->pages + count);
     m->activity = (struct activity){.pages = pages, .pages_count = count, .own = &pages[own]};
@@ -87,4 +101,7 @@ void server_stop_monitoring(struct server *s)
     s->facts.health = NULL;
     if (s->monitoring.pages)
         munmap(s->monitoring.pages, s->monitoring.size);
+    s->metrics.outcomes = NULL;
+    if (s->monitoring.outcomes.pages)
+        munmap(s->monitoring.outcomes.pages, s->monitoring.outcomes_size);
 }

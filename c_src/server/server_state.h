@@ -19,6 +19,7 @@
 #include "messaging/presence/presence.h"
 #include "base/gather.h"
 #include "base/loop_meter.h"
+#include "base/outcomes.h"
 #include "edge/console.h"
 #include "edge/edge.h"
 #include "edge/probes.h"
@@ -61,6 +62,8 @@ struct monitoring {
     void *pages; /* The workers share them. */
     size_t size;
     struct activity activity;
+    struct outcomes outcomes;
+    size_t outcomes_size;
 };
 
 struct server {

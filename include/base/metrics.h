@@ -227,6 +227,7 @@ struct metrics {
     uint64_t value[METRIC_COUNT];
     uint64_t in_dry_run[METRIC_COUNT]; /* how many of these a limit has counted without acting */
     struct histogram time[METRIC_TIME_COUNT];
+    const struct outcomes *outcomes;  /* NULL without health checks */
     struct recent_failures *failures; /* It is NULL if no admin port shows them. */
 };
 

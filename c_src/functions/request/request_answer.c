@@ -101,6 +101,7 @@ static void log_failed(struct request *r, const struct failure *f)
 {
     r->result = (uint8_t)failure_rows[f->kind].class;
     request_log(r, f, failure_class(f->kind));
+    request_count_failure(r, f);
     if (r->gw->o.metrics->failures)
         request_keep_failure(r, f);
 }

@@ -113,7 +113,8 @@ static void round_failed(struct request *r, const struct failure *last)
 /* E-190 want: an error that the function itself returned is retried only where the operator opted in. */
 static void returned_error(struct request *r, struct slice value, struct slice reason)
 {
-    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "function returned an error", .reason = value};
+    const struct failure f = {
+        .kind = FAILURE_INTERNAL, .answer = error_answer(value), .what = "function returned an error", .reason = value};
     if (!r->gw->o.retry_on_error)
         finish_detailed(r, &f, reason, DETAIL_RETURNED);
     else if (retry_later(r))

@@ -212,6 +212,14 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
     return error->type.code == API_OK ? ERROR_UNTYPED : ERROR_TYPED;
 }
 
+enum answer error_answer(struct slice value)
+{
+    const struct reason reason = reason_of(ERROR_RETURNED, value);
+    if (reason.code == API_OK)
+        return reason.is_exception ? ANSWER_NONE : ANSWER_UNKNOWN;
+    return api_status(reason.code) < 500 ? ANSWER_EXPECTED : ANSWER_NONE;
+}
+
 /* The function has run, so none of these kinds tells the client that it can retry. */
 static enum failure_kind kind_of(const struct error_type *type)
 {
@@ -227,6 +235,7 @@ static enum failure_kind kind_of(const struct error_type *type)
 void error_finish(struct request *r, const struct typed_error *error, struct slice value)
 {
     const struct failure f = {.kind = kind_of(&error->type),
+                              .answer = error_is_refusal(&error->type) ? ANSWER_EXPECTED : ANSWER_NONE,
                               .text = error->message,
                               .what = error_is_refusal(&error->type) ? NULL : "function returned an error",
                               .reason = value};

@@ -22,6 +22,8 @@ struct typed_error {
 /* Reads an error. Without typed_errors every error is untyped. *error is filled for ERROR_TYPED. */
 enum error_form error_read(struct request *r, enum error_origin origin, struct slice value, go_on_fn *go_on,
                            struct typed_error *error) MUST_CHECK;
+/* Tells what an untyped {:error, Reason} would mean as a typed one. */
+enum answer error_answer(struct slice value);
 /* Ends the request with an error that was read from this value. */
 void error_finish(struct request *r, const struct typed_error *error, struct slice value);
 

@@ -41,6 +41,17 @@ void exception_log(struct log_line *line, struct slice reason)
     buf_fini(&at);
 }
 
+bool exception_put(struct buf *out, struct slice reason)
+{
+    struct slice error, frame, name;
+    if (!read_raised(reason, &error, &frame) || !read_name(error, &name))
+        return false;
+    buf_add_slice(out, name);
+    buf_puts(out, " at ");
+    term_inspect_as(TERM_SHOWN_SHAPE, frame, out, FRAME_MAX);
+    return true;
+}
+
 /* Each function has a rate of its own, so that one that always raises does not hide the others. */
 static bool may_report(const struct request *r, uint64_t *suppressed)
 {

@@ -196,7 +196,7 @@ static struct failure hook_failure(const struct request *r, enum call_outcome ou
     else if (!put_thrown(value, text))
         put_raised(value, text);
     bool may_retry = is_undecided(outcome) && !lacks_for_good(r, &r->fc->before_lacked_since_us, outcome);
-    return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_REJECTED, .ending = ENDING_MORE,
+    return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_HOOK_CRASHED, .ending = ENDING_MORE,
                             .text = buf_slice(text), .what = "before_execute failed", .reason = value,
                             .words = hook_words(outcome), .hook = &r->fc->before_execute};
 }
@@ -311,6 +311,8 @@ static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome,
     r->call = HANDLE_NONE;
     if (r->told)
         tell_hook_end(r->gw->telemetry, r->fc, HOOK_BEFORE, r->step_us, outcome, value);
+    if (outcome == CALL_EXIT)
+        exception_report(r, value);
     if (outcome == CALL_RETURN) {
         r->fc->before_lacked_since_us = 0;
         go_on_with(r, value);
@@ -358,8 +360,9 @@ static bool ask_permission(struct request *r, const struct asked *a, enum call_o
 static struct failure callback_failure(const struct request *r, const char *what, enum call_outcome outcome, struct slice value)
 {
     bool may_retry = is_undecided(outcome) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
-    return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_DENIED, .ending = ENDING_DENIED, .what = what,
-                            .reason = value, .words = hook_words(outcome), .hook = &r->fc->permission_callback};
+    return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_CALLBACK_CRASHED, .ending = ENDING_DENIED,
+                            .what = what, .reason = value, .words = hook_words(outcome),
+                            .hook = &r->fc->permission_callback};
 }
 
 /* E-055: only exactly true allows. */
@@ -371,6 +374,8 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     if (!r)
         return;
     r->call = HANDLE_NONE;
+    if (outcome == CALL_EXIT)
+        exception_report(r, value);
     if (outcome == CALL_RETURN)
         r->fc->callback_lacked_since_us = 0;
     if (outcome == CALL_RETURN && term_is_atom(value, "true")) {

@@ -115,6 +115,7 @@ static void count_end(const struct request *r)
         metric_inc(gw->o.metrics, METRIC_REQUESTS_ERROR);
     uint64_t took_us = gw->o.timers->now_us - r->since_us;
     function_times_request(gw->times, r->fc, r->result, took_us);
+    request_count_end(r, took_us);
     if (took_us >= log_requests_from_us)
         request_log_ended(r);
 }

@@ -90,19 +90,25 @@ static void put_shown_reason(const struct failure *f, struct buf *out)
 }
 
 /* The text of an invalid request is the gateway's own, unless a function has given a reason. */
+void request_put_cause(const struct failure *f, bool brief, struct buf *out)
+{
+    struct slice detail = f->kind == FAILURE_ARGUMENTS   ? args_message_head(f->text)
+                          : f->kind == FAILURE_UNDECODED ? f->text
+                                                         : SLICE_NONE;
+    bool has_reason = f->reason.len || f->words;
+    buf_add_slice(out, detail.len && !has_reason ? detail : slice_str(f->what ? f->what : failure_rows[f->kind].text));
+    buf_puts(out, has_reason ? ": " : "");
+    if (!brief || !exception_put(out, f->reason))
+        put_shown_reason(f, out);
+}
+
 void request_keep_failure(const struct request *r, const struct failure *f)
 {
     struct recent_failures *all = r->gw->o.metrics->failures;
     enum request_result class = failure_rows[f->kind].class;
     bool is_refusal = class == RESULT_INVALID || class == RESULT_DENIED || class == RESULT_RATE_LIMITED;
     struct buf text = {0};
-    struct slice detail = f->kind == FAILURE_ARGUMENTS   ? args_message_head(f->text)
-                          : f->kind == FAILURE_UNDECODED ? f->text
-                                                         : SLICE_NONE;
-    bool has_reason = f->reason.len || f->words;
-    buf_add_slice(&text, detail.len && !has_reason ? detail : slice_str(f->what ? f->what : failure_rows[f->kind].text));
-    buf_puts(&text, has_reason ? ": " : "");
-    put_shown_reason(f, &text);
+    request_put_cause(f, false, &text);
     const struct failure_texts texts = {.class = slice_str(request_result_name[class]),
                                         .service = r->fc ? r->fc->service : f->service,
                                         .function = json_unquoted(request_text(r, r->request_type)),

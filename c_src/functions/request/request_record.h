@@ -67,10 +67,14 @@ enum ending {
     ENDING_DENIED   /* It is denied, or nobody could say. No hook changes that (E-044). */
 };
 
+/* Whether an error is the function's own answer, and whether it means that nothing is wrong with the service. */
+enum answer { ANSWER_NONE, ANSWER_EXPECTED, ANSWER_UNKNOWN };
+
 /* What went wrong with a request, or with one try of it. */
 struct failure {
     enum failure_kind kind;
     enum ending ending;
+    enum answer answer;
     struct slice text;      /* for the client */
     const char *what;       /* for the log, when there is more to say than the kind: somebody has to look at it */
     struct slice reason;    /* the term that another node gave for it, */

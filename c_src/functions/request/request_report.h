@@ -7,6 +7,8 @@
 /* request_log.c writes one line, found by the id that the client knows. It has the shape of a reason, at debug all of
  * it. class is that of the failure if the request fails of it, and NULL if it goes on. */
 void request_log(const struct request *r, const struct failure *f, const char *class);
+/* Appends why a request fails, and hides values as the log does above debug. `brief` leaves out most of a stack. */
+void request_put_cause(const struct failure *f, bool brief, struct buf *out);
 /* Adds a request that fails of f to metrics.failures, and hides values as the log does above debug. */
 void request_keep_failure(const struct request *r, const struct failure *f);
 /* Logs that an answer of fc goes out without its after hook, at a bounded rate. r is NULL if no request waits for the
@@ -17,8 +19,14 @@ void request_log_facts(struct log_line *line, const struct request *r, struct sl
 /* It has ended, and took log_requests_from_us or more. */
 void request_log_ended(const struct request *r);
 
+/* request_outcome.c counts a request that fails of f, and one that has ended in another way after took_us. */
+void request_count_failure(const struct request *r, const struct failure *f);
+void request_count_end(const struct request *r, uint64_t took_us);
+
 /* request_exception.c adds the name and the top frame of an exception to the line, if the reason holds one. */
 void exception_log(struct log_line *line, struct slice reason);
+/* Appends the same as "Name at frame". Returns false if the reason holds no exception. */
+bool exception_put(struct buf *out, struct slice reason);
 /* Has the node of the call report the reason with which it has exited, if the options ask for that and the rate allows
  * it. */
 void exception_report(const struct request *r, struct slice reason);

@@ -5,11 +5,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/outcomes.h"
 #include "codec/json.h"
 
 #define SECOND_US UINT64_C(1000000)
 #define PAGE_VALID_US (5 * SECOND_US)
-#define GROWTH_US (10 * SECOND_US)
+
+enum { GROWTH_S = 10 };
 
 struct report {
     struct finding finding;
@@ -21,9 +23,10 @@ struct health {
     struct health_options o;
     const char *check; /* This check is running. */
     uint64_t after_us;
+    uint64_t since_us; /* start of the next report's trouble, if health_since() was told one */
     uint32_t check_reports;
     struct {
-        uint64_t value, of, recent_until_us;
+        uint64_t value, recent_until_us;
     } counters[METRIC_COUNT];
     uint32_t count;
     struct report reports[FINDINGS_MAX];
@@ -39,15 +42,15 @@ static const struct finding_list *list_of(const struct health *h, uint32_t worke
     return worker != h->o.own && list->at_us + PAGE_VALID_US > h->o.timers->now_us ? list : NULL;
 }
 
-static bool is_shown_by_others(const struct health *h, uint64_t key, uint32_t workers)
+static const struct finding *shown_by_others(const struct health *h, uint64_t key, uint32_t workers)
 {
     for (uint32_t worker = 0; worker < workers; worker++) {
         const struct finding_list *list = list_of(h, worker);
         for (uint32_t i = 0; list && i < list->count && i < FINDINGS_MAX; i++)
             if (list->findings[i].key == key)
-                return true;
+                return &list->findings[i];
     }
-    return false;
+    return NULL;
 }
 
 static void publish(const struct health *h)
@@ -81,6 +84,36 @@ static struct report *find(struct health *h, uint64_t key)
     return NULL;
 }
 
+static uint64_t key_of_check(const struct health *h, bool is_error)
+{
+    return add_to_key(UINT64_C(0xcbf29ce484222325) + is_error, slice_str(h->check));
+}
+
+static uint64_t earlier(uint64_t us, const struct finding *f)
+{
+    return f && f->since_us < us ? f->since_us : us;
+}
+
+uint64_t health_since(struct health *h, struct slice subject, uint64_t since_us)
+{
+    for (int is_error = 0; is_error <= 1; is_error++) {
+        uint64_t key = add_to_key(key_of_check(h, is_error), subject);
+        const struct report *own = find(h, key);
+        since_us = earlier(earlier(since_us, own ? &own->finding : NULL), shown_by_others(h, key, h->o.pages_count));
+    }
+    return h->since_us = since_us;
+}
+
+/* The offset is kept until the wall clock is set, so that a time does not jitter. */
+int64_t health_wall_s(uint64_t at_us)
+{
+    static int64_t offset_ms;
+    int64_t now_ms = clock_wall_ms() - (int64_t)(clock_now_us() / 1000);
+    if (llabs(now_ms - offset_ms) > 1000)
+        offset_ms = now_ms;
+    return ((int64_t)(at_us / 1000) + offset_ms) / 1000;
+}
+
 static void report(struct health *h, bool is_error, struct slice subject, const char *format, va_list args)
     PRINTF_LIKE(4, 0);
 
@@ -88,12 +121,14 @@ static void report(struct health *h, bool is_error, struct slice subject, const 
 static void report(struct health *h, bool is_error, struct slice subject, const char *format, va_list args)
 {
     bool is_rest = h->check_reports >= FINDINGS_PER_CHECK;
-    uint64_t key = add_to_key(UINT64_C(0xcbf29ce484222325) + is_error, slice_str(h->check));
-    key = is_rest ? key : add_to_key(key, subject);
+    uint64_t key = is_rest ? key_of_check(h, is_error) : add_to_key(key_of_check(h, is_error), subject);
+    uint64_t since_us = h->since_us ? h->since_us : h->o.timers->now_us;
+    const struct finding *others = shown_by_others(h, key, h->o.pages_count);
+    h->since_us = 0;
     struct report *r = find(h, key);
     if (!r && h->count < FINDINGS_MAX) {
         r = &h->reports[h->count++];
-        *r = (struct report){.finding = {.key = key, .since_us = h->o.timers->now_us, .is_error = is_error}};
+        *r = (struct report){.finding = {.key = key, .since_us = since_us, .is_error = is_error}};
         slice_cstr(slice_str(h->check), r->finding.check, sizeof(r->finding.check));
     }
     if (!r || (r->repeated && !is_rest))
@@ -107,8 +142,8 @@ static void report(struct health *h, bool is_error, struct slice subject, const 
         vsnprintf(f->text, sizeof(f->text), format, args);
     f->text[utf8_valid_prefix(f->text, strlen(f->text))] = '\0';
     r->repeated = true;
-    r->shown =
-        r->shown || h->o.timers->now_us - f->since_us >= h->after_us || is_shown_by_others(h, key, h->o.pages_count);
+    f->since_us = earlier(f->since_us, others);
+    r->shown = r->shown || others || !h->after_us || h->o.timers->now_us >= f->since_us + h->after_us;
 }
 
 void health_error(struct health *h, struct slice subject, const char *format, ...)
@@ -127,21 +162,26 @@ void health_warning(struct health *h, struct slice subject, const char *format, 
     va_end(args);
 }
 
+/* The periods shrink with the window of the outcomes, which tests shorten. */
+static uint64_t seconds_us(const struct health *h, uint32_t seconds)
+{
+    const struct outcomes *outcomes = h->o.metrics->outcomes;
+    return seconds * SECOND_US * (outcomes ? outcomes->step_us : OUTCOME_STEP_US) / OUTCOME_STEP_US;
+}
+
 void health_begin(struct health *h, const char *check, uint32_t after_s)
 {
     h->check = check;
-    h->after_us = after_s * SECOND_US;
+    h->after_us = seconds_us(h, after_s);
     h->check_reports = 0;
 }
 
-bool health_counter_grows(struct health *h, enum metric counter, enum metric of)
+bool health_counter_grows(struct health *h, enum metric counter)
 {
-    const uint64_t *now = h->o.metrics->value;
-    uint64_t growth = now[counter] - h->counters[counter].value;
-    if (growth > 0 && growth * 100 >= now[of] - h->counters[counter].of)
-        h->counters[counter].recent_until_us = h->o.timers->now_us + GROWTH_US;
-    h->counters[counter].value = now[counter];
-    h->counters[counter].of = now[of];
+    uint64_t now = h->o.metrics->value[counter];
+    if (now > h->counters[counter].value)
+        h->counters[counter].recent_until_us = h->o.timers->now_us + seconds_us(h, GROWTH_S);
+    h->counters[counter].value = now;
     return h->counters[counter].recent_until_us > h->o.timers->now_us;
 }
 
@@ -171,7 +211,7 @@ static void each_of_severity(struct health *h, bool is_error, finding_fn *fn, vo
         for (uint32_t i = 0; list && i < list->count && i < FINDINGS_MAX; i++) {
             const struct report *own = find(h, list->findings[i].key);
             if (list->findings[i].is_error != is_error || (own && own->shown) ||
-                is_shown_by_others(h, list->findings[i].key, worker))
+                shown_by_others(h, list->findings[i].key, worker))
                 continue;
             struct finding copy = list->findings[i]; /* Its worker may be writing it. */
             copy.check[sizeof(copy.check) - 1] = copy.text[sizeof(copy.text) - 1] = '\0';

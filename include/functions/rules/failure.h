@@ -47,7 +47,9 @@ extern const char *const request_result_name[REQUEST_RESULT_COUNT];
     X(DENIED, DENIED, false, "Permission denied") \
     X(UNDECIDED, UNAVAILABLE, true, "Permission denied") /* nobody could say */ \
     X(REJECTED, DENIED, false, "hook rejected") \
-    X(HOOK_LOST, UNAVAILABLE, true, "hook rejected") /* likewise */
+    X(HOOK_LOST, UNAVAILABLE, true, "hook rejected") /* likewise */ \
+    X(CALLBACK_CRASHED, INTERNAL, false, "Permission denied") \
+    X(HOOK_CRASHED, INTERNAL, false, "hook rejected")
 
 enum failure_kind {
 #define X(id, class, can_retry, text) FAILURE_##id,

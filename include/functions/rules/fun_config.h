@@ -102,6 +102,7 @@ struct fun_config {
     struct log_limit log_limit; /* of lines about its requests */
     struct log_limit report_limit; /* of reports of its exceptions */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
+    uint64_t attempt_key;     /* its key in outcomes.h; 0: none yet */
     uint64_t lacked_since_us; /* when all its nodes first said that they do not have it; 0: one has */
     uint64_t before_lacked_since_us, callback_lacked_since_us; /* the same for before_execute and permission_callback */
 };

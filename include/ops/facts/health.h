@@ -55,6 +55,9 @@ typedef void finding_fn(void *ctx, const struct finding *f);
 /* Updates, and passes each finding of any worker to fn once, errors first. With h NULL there are none. */
 void health_each(struct health *h, finding_fn *fn, void *ctx);
 
+/* Converts a finding's since_us to seconds since 1970. */
+int64_t health_wall_s(uint64_t at_us);
+
 /* The rest is for the checks. */
 
 /* The reports that follow belong to this check, and are shown when they have lasted after_s seconds. */
@@ -64,9 +67,11 @@ void health_begin(struct health *h, const char *check, uint32_t after_s);
 void health_error(struct health *h, struct slice subject, const char *format, ...) PRINTF_LIKE(3, 4);
 /* Reports in the same way something that fails no client. */
 void health_warning(struct health *h, struct slice subject, const char *format, ...) PRINTF_LIKE(3, 4);
-/* Tells whether, at some run in the last ten seconds, the counter had grown by at least a hundredth of what `of` had.
- * They may be the same. A check that uses it must ask each time it runs. */
-bool health_counter_grows(struct health *h, enum metric counter, enum metric of);
+/* Tells that the trouble of the next report began at since_us. Returns the earliest start that any worker has for the
+ * subject, as an error or a warning, which becomes the report's. */
+uint64_t health_since(struct health *h, struct slice subject, uint64_t since_us);
+/* Tells whether the counter had grown at some run in the last ten seconds. A check must ask each time it runs. */
+bool health_counter_grows(struct health *h, enum metric counter);
 
 /* The arguments for "%.*s". */
 #define SLICE_ARGS(s) (int)(s).len, (s).ptr

@@ -226,7 +226,7 @@ describe("a health check", { concurrency: true }, () => {
     const conn = await (await Conn.open(gateway)).join();
     const request = { service: "away", request_type: "echo", request_id: "1" };
     const timer = setInterval(() => conn.send(["1", "2", "api:lobby", "api", request]), 500);
-    await shows(gateway, "failures", /^error: Requests keep finding no node/).finally(() => clearInterval(timer));
+    await shows(gateway, "failures", /^warning: 100 % of the requests fail/).finally(() => clearInterval(timer));
     await shows(gateway, "node", /^warning: The node away@127\.0\.0\.1 is not connected/);
     gateway.edit("away@127.0.0.1", "other@127.0.0.1");
     await gateway.ctl("reload");

@@ -120,6 +120,8 @@ static const struct {
     [FAILURE_UNDECIDED] = {"unavailable", true},
     [FAILURE_REJECTED] = {"permission_denied", false},
     [FAILURE_HOOK_LOST] = {"unavailable", true},
+    [FAILURE_CALLBACK_CRASHED] = {"internal", false},
+    [FAILURE_HOOK_CRASHED] = {"internal", false},
 };
 
 static const struct way {
@@ -159,9 +161,10 @@ static const struct way {
     {"no user", FAILURE_NO_USER, "", CALL_RETURN, .before = no_user},
     {"a role", FAILURE_DENIED, ", check_permission: {:role, [\"admin\"]}", CALL_RETURN, .value = NULL},
     {"a callback's no", FAILURE_DENIED, CALLBACK, CALL_RETURN, .value = "false"},
-    {"a callback that raises", FAILURE_DENIED, CALLBACK, CALL_EXIT, "1", .in_telemetry = true},
+    {"a callback that raises", FAILURE_CALLBACK_CRASHED, CALLBACK, CALL_EXIT, "1", .in_telemetry = true},
     {"a callback's silence", FAILURE_UNDECIDED, CALLBACK, CALL_TIMEOUT, .in_telemetry = true},
     {"a hook's no", FAILURE_REJECTED, ", before_execute: {H, :b}", CALL_RETURN, .value = "{:error, :no}"},
+    {"a hook that raises", FAILURE_HOOK_CRASHED, ", before_execute: {H, :b}", CALL_EXIT, .value = "{:boom, []}"},
     {"a hook's silence", FAILURE_HOOK_LOST, ", before_execute: {H, :b}", CALL_TIMEOUT, .value = NULL},
 };
 

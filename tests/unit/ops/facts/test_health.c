@@ -138,11 +138,10 @@ static void a_counter_grows_for_ten_seconds(void **state)
 {
     struct health *h = world.workers[0];
     (void)state;
-    assert_false(health_counter_grows(h, METRIC_REQUESTS_TIMEOUT, METRIC_REQUESTS));
+    assert_false(health_counter_grows(h, METRIC_REQUESTS_TIMEOUT));
     for (int second = 0; second < 12; second++, pass(1)) {
-        metric_inc(&world.metrics, METRIC_REQUESTS_TIMEOUT);
-        metric_add(&world.metrics, METRIC_REQUESTS, second == 0 ? 100 : 101);
-        assert_int_equal(health_counter_grows(h, METRIC_REQUESTS_TIMEOUT, METRIC_REQUESTS), second < 10);
+        metric_add(&world.metrics, METRIC_REQUESTS_TIMEOUT, second == 0);
+        assert_int_equal(health_counter_grows(h, METRIC_REQUESTS_TIMEOUT), second < 10);
     }
 }
 

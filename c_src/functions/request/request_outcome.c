@@ -1,0 +1,64 @@
+/* request_outcome.c: counts how requests end, for the rule of the health checks (O-162). */
+#include "request_report.h"
+
+#include "base/outcomes.h"
+
+/* A function keeps its key, because this runs for every request. */
+static void count(const struct request *r, enum outcome how, const char *reason)
+{
+    static uint64_t request_key;
+    const struct outcomes *all = r->gw->o.metrics->outcomes;
+    struct fun_config *fc = r->fc;
+    struct attempt a = {.kind = ATTEMPT_REQUEST, .key = request_key, .client = r->asker->id};
+    if (!a.key)
+        request_key = attempt_key(&a);
+    outcome_add(all, &a, fc ? OUTCOME_OK : how, reason);
+    if (!fc)
+        return;
+    a = (struct attempt){ATTEMPT_CALL, fc->request_type, fc->service, fc->attempt_key, a.client};
+    if (!a.key)
+        fc->attempt_key = attempt_key(&a);
+    outcome_add(all, &a, how, reason);
+    if (!r->sent)
+        return;
+    a = (struct attempt){.kind = ATTEMPT_CALL_ON_NODE, .name = call_node_now(r), .client = a.client};
+    if (a.name.len)
+        outcome_add(all, &a, how, reason);
+}
+
+/* Whatever has a `what` needs an operator, so it is no refusal. */
+static enum outcome outcome_of(const struct failure *f)
+{
+    enum request_result class = failure_rows[f->kind].class;
+    if (f->answer != ANSWER_NONE)
+        return f->answer == ANSWER_EXPECTED ? OUTCOME_OK : OUTCOME_REFUSED;
+    bool refuses = class == RESULT_INVALID || class == RESULT_DENIED || class == RESULT_RATE_LIMITED;
+    return refuses && !f->what ? OUTCOME_REFUSED : OUTCOME_FAILED;
+}
+
+void request_count_failure(const struct request *r, const struct failure *f)
+{
+    struct buf text = {0};
+    if (!r->gw->o.metrics->outcomes)
+        return;
+    enum outcome how = outcome_of(f);
+    if (how != OUTCOME_OK)
+        request_put_cause(f, true, &text);
+    if (!r->fc && f->service.len)
+        buf_printf(&text, " of the service %.*s", (int)f->service.len, f->service.ptr);
+    buf_putc(&text, '\0');
+    count(r, how, buf_ok(&text) ? (const char *)text.data : "no memory");
+    buf_fini(&text);
+}
+
+/* A client may leave a stream whenever it likes. */
+void request_count_end(const struct request *r, uint64_t took_us)
+{
+    const struct outcomes *all = r->gw->o.metrics->outcomes;
+    if (!all)
+        return;
+    if (r->result == RESULT_OK || (r->result == RESULT_DROPPED && r->streaming))
+        count(r, OUTCOME_OK, NULL);
+    else if (r->result == RESULT_DROPPED && !r->dispatched && took_us >= outcome_late_us(all))
+        count(r, OUTCOME_FAILED, "the client has left after a long wait for the answer");
+}
