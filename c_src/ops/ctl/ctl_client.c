@@ -77,10 +77,11 @@ static int print_help(void)
     struct buf b;
     buf_init(&b, 0);
     buf_puts(&b, head);
-    for (size_t i = 0; i < ctl_groups_count; i++) {
-        buf_printf(&b, "\n%s:\n", ctl_groups[i].title);
-        for (const char *const *name = ctl_groups[i].commands; *name; name++) {
-            const struct ctl_command *c = ctl_find(slice_str(*name));
+    for (enum ctl_group group = 0; group < CTL_GROUPS; group++) {
+        buf_printf(&b, "\n%s:\n", ctl_group_titles[group]);
+        for (const struct ctl_command *c = ctl_commands; c < ctl_commands + ctl_commands_count; c++) {
+            if (c->group != group)
+                continue;
             char left[64];
             snprintf(left, sizeof(left), "%s %s", c->name, c->usage);
             buf_printf(&b, "  %-24s %s\n", left, c->summary);
@@ -376,6 +377,18 @@ static bool is_healthy(const json_t *value)
     return status && strcmp(status, "ok") == 0;
 }
 
+/* ctl_print_table() appends the column WORKER. */
+static const struct fact_column workers_columns[] = {
+    {"node", FACT_TEXT, "NODE"},
+    {"state", FACT_TEXT, "STATE"},
+    {"pid", FACT_NUMBER, "PID"},
+    {"version", FACT_TEXT, "VERSION"},
+    {"connections", FACT_NUMBER, "CONNECTIONS"},
+    {"uptime_ms", FACT_DURATION_MS, "UPTIME"},
+    {"restarts", FACT_NUMBER, "RESTARTS"},
+};
+static const struct fact_table workers_table = {.columns = workers_columns, .columns_count = ARRAY_SIZE(workers_columns)};
+
 static void print_answer(struct answer *a)
 {
     const struct ctl_command *cmd = a->in->command;
@@ -390,6 +403,8 @@ static void print_answer(struct answer *a)
         put_json(a->value, JSON_INDENT(2), &out);
     else if (a->value && is_health)
         ctl_print_health(a->value, json_object_get(a->in->options, "all") != NULL, &out);
+    else if (a->value && cmd->view == VIEW_WORKERS && isatty(STDOUT_FILENO)) /* Scripts may read the tree. */
+        ctl_print_table(&workers_table, a->value, false, terminal_width(), &out);
     else if (a->value)
         ctl_print_tree(a->value, &out);
     else if (is_table && a->exit_code == CTL_EXIT_OK && a->in->json)

@@ -3,8 +3,8 @@
  * table of facts has its name (fact_tables.h); one that PhoenixGenApi.Diagnostics answers, too, is run by its name in
  * the rpc table. Tables are read in steps of CTL_ROWS_A_STEP, since there may be a hundred thousand rows.
  *
- * To add a command: a row in ctl_commands[], a step function unless it is one of these, its place in ctl_index.c,
- * docs/cli.md, rel/beamgate-ctl.1 and rel/beamgate.bash (test_ctl fails until all name it).
+ * To add a command: a row in ctl_commands[], and a step function unless it is one of these. test_ctl fails until
+ * docs/cli.md and rel/beamgate-ctl.1 name it. The completion reads --help.
  */
 #include "ctl_job.h"
 
@@ -249,6 +249,13 @@ static enum ctl_step step_drain(struct ctl_job *job, struct buf *out)
     return option(job, "wait").ptr ? CTL_WAIT : CTL_DONE;
 }
 
+static enum ctl_step step_needs_workers(struct ctl_job *job, struct buf *out)
+{
+    (void)out;
+    err_set(&job->error, BG_EINVAL, 0, "this gateway is one process; set `workers` and restart it");
+    return CTL_FAILED;
+}
+
 static enum ctl_step step_undrain(struct ctl_job *job, struct buf *out)
 {
     (void)out;
@@ -403,91 +410,144 @@ static const char *const health_options[] = {
 static const char *const client_option[] = {"client", "also print a typed client for phoenix.js", NULL};
 static const char *const wait_option[] = {"wait", "until the gateway has ended", NULL};
 
-#define TABLE VIEW_TABLE, step_table, NULL, false
-#define OF_SERVICE "[SERVICE]"
+/* The ways in which a gateway with workers answers. The argument whom is the end of a name of enum ctl_whom. */
+#define WAY_ANY_WORKER .whom = CTL_ASK_ONE /* only for what all workers know alike */
+#define WAY_EACH(whom_) .whom = CTL_ASK_##whom_ /* the rows of all, or the worst of their values */
+#define WAY_ROWS_BY_KEY(whom_, sums_) .whom = CTL_ASK_##whom_, .by_key = true, .sums = (sums_)
+#define WAY_SUMS(whom_, sums_, object_) .whom = CTL_ASK_##whom_, .sums = (sums_), .object = (object_)
+#define WAY_PARENT(step_) .parent = (step_)
 
+/* A row without a group or a way does not compile. */
+#define COMMAND(name_, usage_, group_, way, summary_, ...) \
+    {.name = (name_), .usage = (usage_), .group = CTL_GROUP_##group_, .workers = {WAY_##way}, .summary = (summary_), \
+     __VA_ARGS__}
+#define TABLE .view = VIEW_TABLE, .step = step_table
+
+/* In the order of --help. */
 const struct ctl_command ctl_commands[] = {
-    {"health", "", "what is wrong, and what to do about it",
-     "Exit code 6 when the gateway is not ready or lacks nodes or workers; with --strict also for any finding.\n"
-     "Keys are those of PhoenixGenApi.Diagnostics.health_check/0; docs/internals/diagnostics.md explains them.",
-     0, 0, health_options, VIEW_TREE, step_rpc, "health_check", false},
-    {"top", "", "the busiest functions: requests, errors, time",
-     "Counts for some seconds, then shows what has come meanwhile. MEAN and P99 are in microseconds, the latter as the bound\n"
-     "that 99 of 100 requests did not exceed. The rest behind the first 200 functions is _OTHER.", 0, 0, top_options,
-     VIEW_RANKING, ctl_step_top, NULL, false},
-    {"stats", "", "counts and sizes of all parts", NULL, 0, 0, NULL, VIEW_TREE, step_rpc, "statistics", false},
-    {"flows", OF_SERVICE, "the functions that clients may call", NULL, 0, 1, NULL, TABLE},
-    {"types", OF_SERVICE, "the functions as TypeScript types",
-     "Descriptions and result types come from @doc and @spec, where the nodes have them.", 0, 1, client_option, VIEW_TEXT,
-     ctl_step_types, NULL, false},
-    {"call-flow", "SERVICE TYPE", "what happens to a request of this function, step by step", NULL, 2, 2, version_option,
-     VIEW_TREE, step_rpc, "call_flow", false},
-    {"cluster", "", "asks each connected node for its services and registered processes",
-     "Each node is asked for its processes and services; one that does not answer in two seconds is listed without them.",
-     0, 0, NULL, VIEW_TREE, step_cluster, "cluster_view", false},
-    {"nodes", "", "which nodes are up or down, and why",
-     "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer, and FOUND BY\n"
-     "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.\n"
-     "Under a node stand this gateway's processes there, and the modules of all gateways.",
-     0, 0, NULL, VIEW_TABLE, step_nodes, NULL, false},
-    {"links", "", "traffic on the connections to other nodes", NULL, 0, 0, NULL, TABLE},
-    {"services", "", "where functions come from: services pulled and pushed", NULL, 0, 0, NULL, TABLE},
-    {"failed", OF_SERVICE, "FunConfigs that were refused, and why", "The newest first. They are kept for 24 hours.", 0, 1,
-     NULL, TABLE},
-    {"missing", OF_SERVICE, "functions and hooks that FunConfigs name and their nodes lack",
-     "TYPE is one of the CONFIGS that name it. What is missing is looked for again each minute.", 0, 1, NULL, TABLE},
-    {"limits", OF_SERVICE, "rate limits, and what each has refused", NULL, 0, 1, NULL, TABLE},
-    {"counters", OF_SERVICE, "counters of the rate limits of functions", NULL, 0, 1, value_option, TABLE},
-    {"global-counters", "", "counters of the global rate limits", NULL, 0, 0, value_option, TABLE},
-    {"clients", "", "connected clients",
-     "NODE is where a client's channels of a Phoenix application run; `channels` shows them one by one.", 0, 0, user_option,
-     TABLE},
-    {"groups", "", "relay groups, with members on all gateways", NULL, 0, 0, NULL, TABLE},
-    {"pools", "", "async requests and streams: running, waiting, ended", NULL, 0, 0, NULL, TABLE},
-    {"applications", "", "nodes of the Phoenix applications that are served here", NULL, 0, 0, NULL, TABLE},
-    {"sockets", "", "sockets of these applications, as their nodes have described them", NULL, 0, 0, NULL, TABLE},
-    {"channels", "", "topics that clients have joined in these applications",
-     "CLIENT is its number in `clients` and the log. Channels of functions run in the gateway itself; `clients` counts them.",
-     0, 0, channel_options, TABLE},
-    {"cordon", "NODE", "take a node of an application out of service",
-     "It keeps its clients and finishes its requests, but gets no new ones from this gateway. That holds for its name\n"
-     "until `uncordon`, or until the gateway is restarted.", 1, 1, NULL, VIEW_TREE, step_cordon, "cordon", true},
-    {"uncordon", "NODE", "put a node back into service", NULL, 1, 1, NULL, VIEW_TREE, step_cordon, "uncordon", true},
-    {"breakers", "", "circuit breakers of nodes that have not answered", NULL, 0, 0, NULL, TABLE},
-    {"sticky", "", "the nodes that sticky functions have chosen", "Services, types and values are kept as hashes only.",
-     0, 0, NULL, TABLE},
-    {"call", "SERVICE TYPE [JSON]", "run a request as a client would, and print the answer",
-     "JSON is the object of arguments. The request goes through the whole pipeline: permission, rate limits, arguments,\n"
-     "node, hooks. Results are printed as they come; an error goes to standard error and gives exit code 1.",
-     2, 3, call_options, VIEW_RESPONSES, ctl_step_call, NULL, true},
-    {"trace", "", "requests as they happen, until Ctrl-C",
-     "Without options all requests are shown, at most a thousand messages a second: who asks for what, where it goes and\n"
-     "how it ends, without arguments and results.",
-     0, 0, trace_options, VIEW_LINES, ctl_step_trace, NULL, false},
-    {"config", "", "the effective configuration, without secrets",
-     "DEFAULT says whether that is what holds when the file does not name the option.", 0, 0, NULL, TABLE},
-    {"pull", OF_SERVICE, "ask services for their functions now, and wait for the answer", NULL, 0, 1, NULL, VIEW_TREE,
-     step_pull, NULL, true},
-    {"reload", "", "read the configuration again, as SIGHUP does",
-     "Says which options were changed, which need a restart, and what is wrong with the file; a file that is wrong\n"
-     "changes nothing (exit code 1).",
-     0, 0, NULL, VIEW_TREE, step_reload, NULL, true},
-    {"disconnect", "[ID]", "close the sockets with this id, as a broadcast of \"disconnect\" does, or of this user",
-     "ID is what sockets[].id of the configuration makes of the user, as in users_socket:42. Clients may connect again.", 0,
-     1, whom_options, VIEW_TREE, step_disconnect, NULL, true},
-    {"drain", "", "close all clients with 1012 and stop, as SIGTERM does", NULL, 0, 0, wait_option, VIEW_LINES, step_drain,
-     NULL, true},
-    {"undrain", "", "cancel a drain that still waits for drain.delay_ms", NULL, 0, 0, NULL, VIEW_LINES, step_undrain, NULL,
-     true},
-    {"workers", "", "the worker processes, their states and connections", NULL, 0, 0, NULL, VIEW_TREE, ctl_step_workers, NULL,
-     false},
-    {"upgrade", "", "replace the workers one at a time, as SIGUSR2 does",
-     "The new workers run the program and the configuration that are on disk. No connection is refused meanwhile. The\n"
-     "command waits for the end; if the first new worker cannot start, the old ones go on (exit code 1).",
-     0, 0, NULL, VIEW_TREE, ctl_step_workers, NULL, true},
-    {"log-level", "[LEVEL]", "show or change the log level until the next start",
-     "LEVEL is debug, info, warning or error. A reload of a file whose log.level has changed sets it again.", 0, 1, NULL,
-     VIEW_TREE, step_log_level, NULL, true},
+    COMMAND("health", "", STATUS, EACH(STAYING),
+            "what is wrong, and what to do about it", .view = VIEW_TREE, .step = step_rpc, .function = "health_check",
+            .options = health_options,
+            .help = "Exit code 6 when the gateway is not ready or lacks nodes or workers; with --strict also for any "
+                    "finding.\n"
+                    "Keys are those of PhoenixGenApi.Diagnostics.health_check/0; docs/internals/diagnostics.md explains "
+                    "them."),
+    COMMAND("top", "", STATUS, ROWS_BY_KEY(RUNNING, "requests errors time_ms"),
+            "the busiest functions: requests, errors, time", .view = VIEW_RANKING, .step = ctl_step_top,
+            .options = top_options,
+            .help = "Counts for some seconds, then shows what has come meanwhile. MEAN and P99 are in microseconds, the "
+                    "latter as the bound\n"
+                    "that 99 of 100 requests did not exceed. The rest behind the first 200 functions is _OTHER."),
+    COMMAND("stats", "", STATUS, SUMS(RUNNING, "connections requests_in_flight calls_in_flight", "beamgate"),
+            "counts and sizes of all parts", .view = VIEW_TREE, .step = step_rpc, .function = "statistics"),
+    COMMAND("config", "", STATUS, ANY_WORKER,
+            "the effective configuration, without secrets", TABLE,
+            .help = "DEFAULT says whether that is what holds when the file does not name the option."),
+    COMMAND("workers", "", STATUS, PARENT(ctl_parent_workers),
+            "the worker processes, their states and connections", .view = VIEW_WORKERS, .step = step_needs_workers),
+    COMMAND("flows", "[SERVICE]", FUNCTIONS, ANY_WORKER,
+            "the functions that clients may call", TABLE, .max_args = 1),
+    COMMAND("call-flow", "SERVICE TYPE", FUNCTIONS, ANY_WORKER,
+            "what happens to a request of this function, step by step", .view = VIEW_TREE, .step = step_rpc,
+            .function = "call_flow", .min_args = 2, .max_args = 2, .options = version_option),
+    COMMAND("call", "SERVICE TYPE [JSON]", FUNCTIONS, ANY_WORKER,
+            "run a request as a client would, and print the answer", .view = VIEW_RESPONSES, .step = ctl_step_call,
+            .min_args = 2, .max_args = 3, .options = call_options, .changes = true,
+            .help = "JSON is the object of arguments. The request goes through the whole pipeline: permission, rate "
+                    "limits, arguments,\n"
+                    "node, hooks. Results are printed as they come; an error goes to standard error and gives exit code 1."),
+    COMMAND("trace", "", FUNCTIONS, EACH(RUNNING),
+            "requests as they happen, until Ctrl-C", .view = VIEW_LINES, .step = ctl_step_trace, .options = trace_options,
+            .help = "Without options all requests are shown, at most a thousand messages a second: who asks for what, "
+                    "where it goes and\n"
+                    "how it ends, without arguments and results."),
+    COMMAND("services", "", FUNCTIONS, ANY_WORKER,
+            "where functions come from: services pulled and pushed", TABLE),
+    COMMAND("failed", "[SERVICE]", FUNCTIONS, ANY_WORKER,
+            "FunConfigs that were refused, and why", TABLE, .max_args = 1,
+            .help = "The newest first. They are kept for 24 hours."),
+    COMMAND("missing", "[SERVICE]", FUNCTIONS, ANY_WORKER,
+            "functions and hooks that FunConfigs name and their nodes lack", TABLE, .max_args = 1,
+            .help = "TYPE is one of the CONFIGS that name it. What is missing is looked for again each minute."),
+    COMMAND("pools", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "running waiting free executed failed"),
+            "async requests and streams: running, waiting, ended", TABLE),
+    COMMAND("types", "[SERVICE]", FUNCTIONS, ANY_WORKER,
+            "the functions as TypeScript types", .view = VIEW_TEXT, .step = ctl_step_types, .max_args = 1,
+            .options = client_option,
+            .help = "Descriptions and result types come from @doc and @spec, where the nodes have them."),
+    COMMAND("clients", "", CLIENTS, EACH(RUNNING),
+            "connected clients", TABLE, .options = user_option,
+            .help = "NODE is where a client's channels of a Phoenix application run; `channels` shows them one by one."),
+    COMMAND("groups", "", CLIENTS, ANY_WORKER,
+            "relay groups, with members on all gateways", TABLE),
+    COMMAND("applications", "", APPLICATIONS, ROWS_BY_KEY(RUNNING, "clients asked"),
+            "nodes of the Phoenix applications that are served here", TABLE),
+    COMMAND("sockets", "", APPLICATIONS, ANY_WORKER,
+            "sockets of these applications, as their nodes have described them", TABLE),
+    COMMAND("channels", "", APPLICATIONS, EACH(RUNNING),
+            "topics that clients have joined in these applications", TABLE, .options = channel_options,
+            .help = "CLIENT is its number in `clients` and the log. Channels of functions run in the gateway itself; "
+                    "`clients` counts them."),
+    COMMAND("cordon", "NODE", APPLICATIONS, EACH(RUNNING),
+            "take a node of an application out of service", .view = VIEW_TREE, .step = step_cordon, .function = "cordon",
+            .min_args = 1, .max_args = 1, .changes = true,
+            .help = "It keeps its clients and finishes its requests, but gets no new ones from this gateway. That holds "
+                    "for its name\n"
+                    "until `uncordon`, or until the gateway is restarted."),
+    COMMAND("uncordon", "NODE", APPLICATIONS, EACH(RUNNING),
+            "put a node back into service", .view = VIEW_TREE, .step = step_cordon, .function = "uncordon", .min_args = 1,
+            .max_args = 1, .changes = true),
+    COMMAND("nodes", "", CLUSTER, ROWS_BY_KEY(STAYING, "calls"),
+            "which nodes are up or down, and why", .view = VIEW_TABLE, .step = step_nodes,
+            .help = "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer, and FOUND BY\n"
+                    "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.\n"
+                    "Under a node stand this gateway's processes there, and the modules of all gateways."),
+    COMMAND("links", "", CLUSTER, ROWS_BY_KEY(RUNNING, "bytes_in bytes_out unsent_bytes"),
+            "traffic on the connections to other nodes", TABLE),
+    COMMAND("cluster", "", CLUSTER, ANY_WORKER,
+            "asks each connected node for its services and registered processes", .view = VIEW_TREE, .step = step_cluster,
+            .function = "cluster_view",
+            .help = "Each node is asked for its processes and services; one that does not answer in two seconds is "
+                    "listed without them."),
+    COMMAND("breakers", "", CLUSTER, ROWS_BY_KEY(RUNNING, "failures"),
+            "circuit breakers of nodes that have not answered", TABLE),
+    COMMAND("sticky", "", CLUSTER, EACH(RUNNING),
+            "the nodes that sticky functions have chosen", TABLE,
+            .help = "Services, types and values are kept as hashes only."),
+    COMMAND("limits", "[SERVICE]", LIMITS, ROWS_BY_KEY(RUNNING, "values refused"),
+            "rate limits, and what each has refused", TABLE, .max_args = 1),
+    COMMAND("counters", "[SERVICE]", LIMITS, ROWS_BY_KEY(RUNNING, "requests"),
+            "counters of the rate limits of functions", TABLE, .max_args = 1, .options = value_option),
+    COMMAND("global-counters", "", LIMITS, ROWS_BY_KEY(RUNNING, "requests"),
+            "counters of the global rate limits", TABLE, .options = value_option),
+    COMMAND("reload", "", CONTROL, EACH(EVERYBODY),
+            "read the configuration again, as SIGHUP does", .view = VIEW_TREE, .step = step_reload, .changes = true,
+            .help = "Says which options were changed, which need a restart, and what is wrong with the file; a file "
+                    "that is wrong\n"
+                    "changes nothing (exit code 1)."),
+    COMMAND("upgrade", "", CONTROL, PARENT(ctl_parent_upgrade),
+            "replace the workers one at a time, as SIGUSR2 does", .view = VIEW_WORKERS, .step = step_needs_workers,
+            .changes = true,
+            .help = "The new workers run the program and the configuration that are on disk. No connection is refused "
+                    "meanwhile. The\n"
+                    "command waits for the end; if the first new worker cannot start, the old ones go on (exit code 1)."),
+    COMMAND("pull", "[SERVICE]", CONTROL, EACH(EVERYBODY),
+            "ask services for their functions now, and wait for the answer", .view = VIEW_TREE, .step = step_pull,
+            .max_args = 1, .changes = true),
+    COMMAND("disconnect", "[ID]", CONTROL, SUMS(EVERYBODY, "closed", NULL),
+            "close the sockets with this id, as a broadcast of \"disconnect\" does, or of this user", .view = VIEW_TREE,
+            .step = step_disconnect, .max_args = 1, .options = whom_options, .changes = true,
+            .help = "ID is what sockets[].id of the configuration makes of the user, as in users_socket:42. Clients may "
+                    "connect again."),
+    COMMAND("drain", "", CONTROL, PARENT(ctl_parent_drain),
+            "close all clients with 1012 and stop, as SIGTERM does", .view = VIEW_LINES, .step = step_drain,
+            .options = wait_option, .changes = true),
+    COMMAND("undrain", "", CONTROL, PARENT(ctl_parent_undrain),
+            "cancel a drain that still waits for drain.delay_ms", .view = VIEW_LINES, .step = step_undrain, .changes = true),
+    COMMAND("log-level", "[LEVEL]", CONTROL, EACH(EVERYBODY),
+            "show or change the log level until the next start", .view = VIEW_TREE, .step = step_log_level, .max_args = 1,
+            .changes = true,
+            .help = "LEVEL is debug, info, warning or error. A reload of a file whose log.level has changed sets it again."),
 };
 const size_t ctl_commands_count = ARRAY_SIZE(ctl_commands);
 

@@ -3,16 +3,12 @@
  */
 #include "ctl_table.h"
 
-const struct ctl_group ctl_groups[] = {
-    {"Status", {"health", "top", "stats", "config", "workers"}},
-    {"Functions", {"flows", "call-flow", "call", "trace", "services", "failed", "missing", "pools", "types"}},
-    {"Clients", {"clients", "groups"}},
-    {"Phoenix applications", {"applications", "sockets", "channels", "cordon", "uncordon"}},
-    {"Cluster", {"nodes", "links", "cluster", "breakers", "sticky"}},
-    {"Rate limits", {"limits", "counters", "global-counters"}},
-    {"Control", {"reload", "upgrade", "pull", "disconnect", "drain", "undrain", "log-level"}},
+const char *const ctl_group_titles[CTL_GROUPS] = {
+    [CTL_GROUP_STATUS] = "Status",   [CTL_GROUP_FUNCTIONS] = "Functions",
+    [CTL_GROUP_CLIENTS] = "Clients", [CTL_GROUP_APPLICATIONS] = "Phoenix applications",
+    [CTL_GROUP_CLUSTER] = "Cluster", [CTL_GROUP_LIMITS] = "Rate limits",
+    [CTL_GROUP_CONTROL] = "Control",
 };
-const size_t ctl_groups_count = ARRAY_SIZE(ctl_groups);
 
 /* Other tools have these names for what a command does. */
 static const struct {

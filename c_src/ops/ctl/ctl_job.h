@@ -74,6 +74,8 @@ ctl_step_fn ctl_step_top;   /* ctl_top.c */
 ctl_step_fn ctl_step_trace; /* ctl_trace.c */
 ctl_step_fn ctl_step_types; /* ctl_types.c */
 ctl_step_fn ctl_step_workers; /* ctl_workers.c; in the parent of workers it answers every command */
+/* The commands that the parent answers itself. */
+ctl_step_fn ctl_parent_workers, ctl_parent_upgrade, ctl_parent_drain, ctl_parent_undrain;
 
 /* Appends any checked term as JSON (ctl_json.c): atoms as strings, tuples and lists as arrays, what JSON cannot hold as
  * the text that inspect gives. */

@@ -7,39 +7,6 @@
 #include "base/text.h"
 #include "ops/facts/fact_tables.h"
 
-static const struct ctl_merge rules[] = {
-    {"health", CTL_ASK_STAYING, false, NULL, NULL},
-    {"stats", CTL_ASK_RUNNING, false, "connections requests_in_flight calls_in_flight", "beamgate"},
-    {"top", CTL_ASK_RUNNING, true, "requests errors time_ms", NULL},
-    {"nodes", CTL_ASK_STAYING, true, "calls", NULL},
-    {"links", CTL_ASK_RUNNING, true, "bytes_in bytes_out unsent_bytes", NULL},
-    {"limits", CTL_ASK_RUNNING, true, "values refused", NULL},
-    {"counters", CTL_ASK_RUNNING, true, "requests", NULL},
-    {"global-counters", CTL_ASK_RUNNING, true, "requests", NULL},
-    {"pools", CTL_ASK_RUNNING, true, "running waiting free executed failed", NULL},
-    {"applications", CTL_ASK_RUNNING, true, "clients asked", NULL},
-    {"breakers", CTL_ASK_RUNNING, true, "failures", NULL},
-    {"sticky", CTL_ASK_RUNNING, false, NULL, NULL},
-    {"clients", CTL_ASK_RUNNING, false, NULL, NULL},
-    {"channels", CTL_ASK_RUNNING, false, NULL, NULL},
-    {"trace", CTL_ASK_RUNNING, false, NULL, NULL},
-    {"disconnect", CTL_ASK_EVERYBODY, false, "closed", NULL},
-    {"cordon", CTL_ASK_RUNNING, false, NULL, NULL},
-    {"uncordon", CTL_ASK_RUNNING, false, NULL, NULL},
-    {"pull", CTL_ASK_EVERYBODY, false, NULL, NULL},
-    {"reload", CTL_ASK_EVERYBODY, false, NULL, NULL},
-    {"log-level", CTL_ASK_EVERYBODY, false, NULL, NULL},
-};
-
-const struct ctl_merge *ctl_merge_rule(const char *command)
-{
-    static const struct ctl_merge one = {"", CTL_ASK_ONE, false, NULL, NULL};
-    for (size_t i = 0; i < ARRAY_SIZE(rules); i++)
-        if (strcmp(command, rules[i].command) == 0)
-            return &rules[i];
-    return &one;
-}
-
 static json_int_t number_of(const json_t *object, const char *key)
 {
     return json_integer_value(json_object_get(object, key));
@@ -78,32 +45,32 @@ static void merge_times(json_t *into, const json_t *from)
         json_object_set(into, "p99_us", json_object_get(from, "p99_us"));
 }
 
-void ctl_merge_row(const struct ctl_merge *rule, json_t *rows, json_t *row)
+void ctl_merge_row(const struct ctl_command *command, json_t *rows, json_t *row)
 {
-    const struct fact_table *t = fact_table_find(slice_str(rule->command));
+    const struct fact_table *t = fact_table_find(slice_str(command->name));
     json_t *cells = json_array();
     for (uint32_t i = 0; i < t->keys; i++)
         json_array_append(cells, json_object_get(row, t->columns[i].name));
     char *key = json_dumps(cells, JSON_COMPACT);
     json_t *known = key ? json_object_get(rows, key) : NULL;
-    if (known && strcmp(rule->command, "top") == 0)
+    if (known && strcmp(command->name, "top") == 0)
         merge_times(known, row);
     if (number_of(row, "last_ms_ago") < number_of(known, "last_ms_ago"))
         json_object_set(known, "last_ms_ago", json_object_get(row, "last_ms_ago"));
     if (known && badness(row) <= badness(known)) {
-        add_sums(rule->sums, known, row);
+        add_sums(command->workers.sums, known, row);
     } else if (key) {
-        add_sums(rule->sums, row, known);
+        add_sums(command->workers.sums, row, known);
         json_object_set(rows, key, row);
     }
     free(key);
     json_decref(cells);
 }
 
-json_t *ctl_merge_list(const struct ctl_merge *rule, json_t *rows, struct slice by)
+json_t *ctl_merge_list(const struct ctl_command *command, json_t *rows, struct slice by)
 {
     const char *order = slice_is(by, "requests") ? "requests" : slice_is(by, "errors") ? "errors" : "time_ms", *key;
-    bool is_ranking = strcmp(rule->command, "top") == 0;
+    bool is_ranking = strcmp(command->name, "top") == 0;
     json_t *list = json_array(), *row;
     json_object_foreach(rows, key, row)
     {
@@ -130,16 +97,16 @@ void ctl_merge_metrics(json_t *into, json_t *from, bool only_counters)
     }
 }
 
-void ctl_merge_value(const struct ctl_merge *rule, json_t **all, json_t *value)
+void ctl_merge_value(const struct ctl_command *command, json_t **all, json_t *value)
 {
     if (!*all || badness(value) > badness(*all)) {
         json_decref(*all);
         *all = json_incref(value);
         return;
     }
-    json_t *into = rule->object ? json_object_get(*all, rule->object) : *all;
-    json_t *from = rule->object ? json_object_get(value, rule->object) : value;
-    add_sums(rule->sums, into, from);
-    if (rule->object)
+    json_t *into = command->workers.object ? json_object_get(*all, command->workers.object) : *all;
+    json_t *from = command->workers.object ? json_object_get(value, command->workers.object) : value;
+    add_sums(command->workers.sums, into, from);
+    if (command->workers.object)
         ctl_merge_metrics(json_object_get(into, "metrics"), json_object_get(from, "metrics"), false);
 }

@@ -26,9 +26,38 @@ enum ctl_view {
     VIEW_TREE,     /* one value, as indented keys and values */
     VIEW_TABLE,    /* the table of facts that has the command's name, by its key */
     VIEW_RANKING,  /* the same in the order in which it comes */
+    VIEW_WORKERS,  /* one value with the list of workers: a table on a terminal, else a tree */
     VIEW_LINES,    /* rows as they come, one a line */
     VIEW_TEXT,     /* rows have whole lines of text */
     VIEW_RESPONSES /* rows are Responses: results as they come, errors to standard error */
+};
+
+enum ctl_group {
+    CTL_GROUP_STATUS,
+    CTL_GROUP_FUNCTIONS,
+    CTL_GROUP_CLIENTS,
+    CTL_GROUP_APPLICATIONS,
+    CTL_GROUP_CLUSTER,
+    CTL_GROUP_LIMITS,
+    CTL_GROUP_CONTROL,
+    CTL_GROUPS
+};
+
+/* The workers that are asked. */
+enum ctl_whom {
+    CTL_ASK_ONE,      /* any one, a ready one if possible */
+    CTL_ASK_STAYING,  /* those that answer and are not being replaced */
+    CTL_ASK_RUNNING,  /* those that answer */
+    CTL_ASK_EVERYBODY /* also those that start or are silent */
+};
+
+/* How a gateway with workers answers a command; ctl_merge.h applies it. */
+struct ctl_way {
+    ctl_step_fn *parent; /* the parent's own answer; NULL: it asks workers */
+    enum ctl_whom whom;
+    bool by_key;        /* rows with the same key become one; else they are passed on as they come */
+    const char *sums;   /* the fields that are added up, with blanks between them, or NULL */
+    const char *object; /* the member of the value that has these fields; NULL: the value itself */
 };
 
 struct ctl_command {
@@ -36,6 +65,8 @@ struct ctl_command {
     const char *usage;   /* arguments, as in "SERVICE TYPE" */
     const char *summary; /* one line */
     const char *help;    /* more, or NULL */
+    enum ctl_group group; /* heading in --help */
+    struct ctl_way workers;
     unsigned min_args, max_args;
     const char *const *options; /* pairs: "version=V" or "all", then what it means; NULL ends. NULL: none */
     enum ctl_view view;
@@ -48,14 +79,7 @@ extern const struct ctl_command ctl_commands[];
 extern const size_t ctl_commands_count;
 const struct ctl_command *ctl_find(struct slice name);
 
-/* A heading of `beamgate ctl --help` and its commands, which NULL ends. Every command is in exactly one group. */
-struct ctl_group {
-    const char *title;
-    const char *commands[10];
-};
-
-extern const struct ctl_group ctl_groups[];
-extern const size_t ctl_groups_count;
+extern const char *const ctl_group_titles[CTL_GROUPS];
 
 /* The name of the command that somebody who typed this word probably meant, or NULL if none is near. */
 const char *ctl_suggest(const char *word);

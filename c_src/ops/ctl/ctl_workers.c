@@ -10,7 +10,7 @@
 
 enum { READ_CHUNK = 64 * 1024, LATER_FULL = 256 * 1024, LINE_MAX_BYTES = CTL_LATER_MAX / 2, LOOK_US = 10000 };
 
-/* The connection to one worker. It frees itself when its handle has closed. */
+/* The connection to one worker, which frees itself when its handle has closed. */
 struct question {
     uv_pipe_t pipe;
     uv_write_t write;
@@ -24,7 +24,6 @@ struct question {
 
 struct ctl_fanout {
     struct ctl_job *job;
-    const struct ctl_merge *rule;
     json_t *rows;
     json_t *value;
     uint32_t open;
@@ -88,8 +87,21 @@ static void look_at_upgrade(struct timer *t)
     ctl_end(job, rc == BG_OK ? NULL : rc == BG_EMORE ? "no memory; the upgrade goes on" : e.text);
 }
 
-static enum ctl_step step_upgrade(struct ctl_job *job)
+enum ctl_step ctl_parent_workers(struct ctl_job *job, struct buf *out)
 {
+    put_workers(job->o->workers, out);
+    return CTL_DONE;
+}
+
+enum ctl_step ctl_parent_undrain(struct ctl_job *job, struct buf *out)
+{
+    (void)out;
+    return job->o->workers->stay(job->o->workers->ctx, &job->error) == BG_OK ? CTL_DONE : CTL_FAILED;
+}
+
+enum ctl_step ctl_parent_upgrade(struct ctl_job *job, struct buf *out)
+{
+    (void)out;
     if (job->o->workers->upgrade(job->o->workers->ctx, &job->error) != BG_OK)
         return CTL_FAILED;
     job->timer.fn = look_at_upgrade;
@@ -98,7 +110,7 @@ static enum ctl_step step_upgrade(struct ctl_job *job)
     return CTL_WAIT;
 }
 
-static enum ctl_step step_drain(struct ctl_job *job, struct buf *out)
+enum ctl_step ctl_parent_drain(struct ctl_job *job, struct buf *out)
 {
     const struct ctl_workers *all = job->o->workers;
     uint32_t connections = 0, timeout_ms = 0;
@@ -203,7 +215,7 @@ static void close_question(struct question *q)
 static void finish(struct ctl_fanout *f)
 {
     struct ctl_job *job = f->job;
-    json_t *rows = ctl_merge_list(f->rule, f->rows, ctl_request_option(&job->request, "by")), *row;
+    json_t *rows = ctl_merge_list(f->job->command, f->rows, ctl_request_option(&job->request, "by")), *row;
     size_t i;
     json_array_foreach(rows, i, row) put_line(&job->later, "row", row);
     json_decref(rows);
@@ -230,7 +242,7 @@ static void on_answered(struct question *q, const char *error)
         f->value = NULL;
     }
     if (q->value)
-        ctl_merge_value(f->rule, &f->value, q->value);
+        ctl_merge_value(f->job->command, &f->value, q->value);
 }
 
 /* Returns false after the last line. */
@@ -239,12 +251,12 @@ static bool take_line(struct question *q, struct slice text)
     struct ctl_fanout *f = q->fanout;
     json_t *line = json_loadb(text.ptr, text.len, JSON_ALLOW_NUL, NULL);
     json_t *row = json_object_get(line, "row"), *value = json_object_get(line, "value");
-    bool passes = f->rule->whom == CTL_ASK_ONE && (!line || row || value);
-    if (passes) { /* It stays as it is, also with numbers that jansson cannot hold. */
+    bool passes = f->job->command->workers.whom == CTL_ASK_ONE && (!line || row || value);
+    if (passes) { /* The line stays as it is, also with numbers that jansson cannot hold. */
         buf_add_slice(&f->job->later, text);
         buf_putc(&f->job->later, '\n');
-    } else if (row && f->rule->by_key) {
-        ctl_merge_row(f->rule, f->rows, row);
+    } else if (row && f->job->command->workers.by_key) {
+        ctl_merge_row(f->job->command, f->rows, row);
     } else if (row) {
         json_object_set_new(row, "worker", json_integer(q->slot + 1));
         put_line(&f->job->later, "row", row);
@@ -351,7 +363,7 @@ static void ask(struct ctl_fanout *f, uint32_t slot, uint32_t generation)
 static void ask_workers(struct ctl_fanout *f)
 {
     const struct ctl_workers *all = f->job->o->workers;
-    enum ctl_whom whom = f->rule->whom;
+    enum ctl_whom whom = f->job->command->workers.whom;
     struct ctl_worker w;
     for (int round = (int)whom; round <= CTL_ASK_EVERYBODY && f->open == 0; round++) {
         for (uint32_t i = 0; i <= all->count && !(whom == CTL_ASK_ONE && f->open); i++) {
@@ -384,7 +396,6 @@ static enum ctl_step pass_on(struct ctl_job *job)
         return CTL_FAILED;
     }
     f->job = job;
-    f->rule = ctl_merge_rule(job->command->name);
     f->rows = json_object();
     job->fanout = f;
     job->end = end_fanout;
@@ -398,18 +409,6 @@ static enum ctl_step pass_on(struct ctl_job *job)
 
 enum ctl_step ctl_step_workers(struct ctl_job *job, struct buf *out)
 {
-    const struct ctl_workers *all = job->o->workers;
-    if (!all) {
-        err_set(&job->error, BG_EINVAL, 0, "this gateway is one process; set `workers` and restart it");
-        return CTL_FAILED;
-    }
-    if (is_command(job, "workers")) {
-        put_workers(all, out);
-        return CTL_DONE;
-    }
-    if (is_command(job, "undrain"))
-        return all->stay(all->ctx, &job->error) == BG_OK ? CTL_DONE : CTL_FAILED;
-    if (is_command(job, "drain"))
-        return step_drain(job, out);
-    return is_command(job, "upgrade") ? step_upgrade(job) : pass_on(job);
+    ctl_step_fn *own = job->command->workers.parent;
+    return own ? own(job, out) : pass_on(job);
 }

@@ -446,12 +446,18 @@ describe("who is not let in, and what is wrong", () => {
   it("bash completes services and functions", () => {
     const complete = (...words) => {
       const line = words.map((w) => `'${w}'`).join(" ");
-      const script = `. rel/beamgate.bash; COMP_WORDS=(${BINARY} ${line}); COMP_CWORD=${words.length}; _beamgate x "" ""; echo "\${COMPREPLY[*]}"`;
+      const script = `. rel/beamgate.bash; COMP_WORDS=(${BINARY} ${line}); COMP_CWORD=${words.length}; _beamgate x "" "\${COMP_WORDS[-2]}"; echo "\${COMPREPLY[*]}"`;
       return execFileSync("bash", ["-c", script], { cwd: ROOT, encoding: "utf8", env: { ...process.env, BEAMGATE_SOCKET: socket } });
     };
     assert.match(complete("ctl", "flows", ""), /\buser_service\b/);
     assert.match(complete("ctl", "call", "user_service", ""), /\becho\b.*\bget_user\b/);
-    assert.match(complete("ctl", ""), /\btop\b/);
+    assert.match(complete("ctl", ""), /\bhealth top\b.*\bglobal-counters\b.*\blog-level\b.*--socket/);
+    assert.equal(complete("ctl", "top", "").trim(), "--help --json --by=time --by=requests --by=errors --seconds");
+    assert.equal(complete("ctl", "log-level", "").trim(), "--help --json debug info warning error");
+    assert.equal(complete("ctl", "flows", "user_service", "").trim(), "--help --json");
+    assert.equal(complete("ctl", "nope", "").trim(), "--help --json");
+    assert.match(complete(""), /^ctl .*--defaults .*--workers /);
+    assert.doesNotMatch(complete("--port", ""), /--name/);
   });
 
   it("wrong usage: code 2, and the nearest command", async () => {

@@ -144,24 +144,6 @@ static void every_table_of_facts_is_a_command(void **state)
             fail_msg("no command shows %s", fact_tables[i].name);
 }
 
-static void every_command_is_in_one_group_of_the_help(void **state)
-{
-    size_t listed = 0;
-    (void)state;
-    for (size_t i = 0; i < ctl_commands_count; i++) {
-        unsigned times = 0;
-        listed = 0;
-        for (size_t g = 0; g < ctl_groups_count; g++) {
-            assert_null(ctl_groups[g].commands[ARRAY_SIZE(ctl_groups[g].commands) - 1]);
-            for (const char *const *name = ctl_groups[g].commands; *name; name++, listed++)
-                times += strcmp(*name, ctl_commands[i].name) == 0;
-        }
-        if (times != 1)
-            fail_msg("%s is in %u groups of ctl_index.c", ctl_commands[i].name, times);
-    }
-    assert_int_equal(listed, ctl_commands_count);
-}
-
 static void an_unknown_word_leads_to_the_nearest_command(void **state)
 {
     (void)state;
@@ -187,7 +169,7 @@ static void expect_in(const char *file, const char *text)
         fail_msg("%s lacks: %s", file, text);
 }
 
-static void every_command_and_option_is_in_page_manual_and_completion(void **state)
+static void every_command_and_option_is_in_the_page_and_the_manual(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ctl_commands_count; i++) {
@@ -197,13 +179,10 @@ static void every_command_and_option_is_in_page_manual_and_completion(void **sta
         expect_in("docs/cli.md", text);
         snprintf(text, sizeof(text), "\n.B %s\n", c->name);
         expect_in("rel/beamgate-ctl.1", text);
-        snprintf(text, sizeof(text), " %s ", c->name);
-        expect_in("rel/beamgate.bash", text);
         for (size_t k = 0; c->options && c->options[k]; k += 2) {
             snprintf(text, sizeof(text), "--%.*s", (int)strcspn(c->options[k], "="), c->options[k]);
             expect_in("docs/cli.md", text);
             expect_in("rel/beamgate-ctl.1", text);
-            expect_in("rel/beamgate.bash", text);
         }
     }
 }
@@ -220,9 +199,8 @@ int main(void)
         cmocka_unit_test(a_table_is_cut_to_the_width_where_it_may_be),
         cmocka_unit_test(a_tree_shows_keys_values_and_lists),
         cmocka_unit_test(every_table_of_facts_is_a_command),
-        cmocka_unit_test(every_command_is_in_one_group_of_the_help),
         cmocka_unit_test(an_unknown_word_leads_to_the_nearest_command),
-        cmocka_unit_test(every_command_and_option_is_in_page_manual_and_completion),
+        cmocka_unit_test(every_command_and_option_is_in_the_page_and_the_manual),
     };
     return cmocka_run_group_tests_name("ctl", tests, NULL, NULL);
 }

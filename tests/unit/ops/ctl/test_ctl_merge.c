@@ -19,15 +19,15 @@ static json_t *parse(const char *text)
 /* answers is a list of rows, or of values. */
 static void assert_merged(const char *command, const char *by, const char *answers, const char *want)
 {
-    const struct ctl_merge *rule = ctl_merge_rule(command);
+    const struct ctl_command *rule = ctl_find(slice_str(command));
     json_t *given = parse(answers), *wanted = parse(want), *rows = json_object(), *got = NULL;
     for (size_t i = 0; i < json_array_size(given); i++) {
-        if (rule->by_key)
+        if (rule->workers.by_key)
             ctl_merge_row(rule, rows, json_array_get(given, i));
         else
             ctl_merge_value(rule, &got, json_array_get(given, i));
     }
-    if (rule->by_key)
+    if (rule->workers.by_key)
         got = ctl_merge_list(rule, rows, slice_str(by));
     if (!json_equal(got, wanted))
         fail_msg("got %s", json_dumps(got, JSON_COMPACT));
