@@ -324,6 +324,8 @@ cli: $(BUILD)/beamgate ## the command line, exit codes, start and stop
 BINDIR ?= $(PREFIX)/bin
 MANDIR ?= $(PREFIX)/share/man/man1
 UNITDIR ?= $(PREFIX)/lib/systemd/system
+DOCDIR := $(DESTDIR)$(PREFIX)/share/doc/beamgate
+EXAMPLES := beamgate.yml kubernetes.yml fly.toml compose.yml alerts.yml grafana.json
 install: $(BUILD)/beamgate ## install program, manual, completion, unit and example (PREFIX=/usr/local DESTDIR=)
 	install -D -m 755 $(BUILD)/beamgate $(DESTDIR)$(BINDIR)/beamgate
 	install -D -m 644 rel/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate.1
@@ -332,14 +334,16 @@ install: $(BUILD)/beamgate ## install program, manual, completion, unit and exam
 	install -d $(DESTDIR)$(UNITDIR)
 	sed 's|/usr/bin/beamgate|$(BINDIR)/beamgate|' rel/beamgate.service >$(DESTDIR)$(UNITDIR)/beamgate.service
 	install -m 644 rel/beamgate.socket $(DESTDIR)$(UNITDIR)/beamgate.socket
-	install -d $(DESTDIR)$(PREFIX)/share/doc/beamgate
-	install -m 644 rel/beamgate.yml rel/kubernetes.yml rel/fly.toml rel/compose.yml rel/alerts.yml rel/grafana.json $(DESTDIR)$(PREFIX)/share/doc/beamgate/
+	install -D -m 644 -t $(DOCDIR) README.md CHANGELOG.md CONTRIBUTING.md $(addprefix rel/,$(EXAMPLES))
+	for d in $$(find docs -type d); do find $$d -maxdepth 1 -type f -exec install -D -m 644 -t $(DOCDIR)/$$d {} +; done
+	sed -i 's|](\.\./rel/|](../|g' $(DOCDIR)/docs/*.md
 
 uninstall: ## remove what install has put there
 	rm -f $(DESTDIR)$(BINDIR)/beamgate $(DESTDIR)$(MANDIR)/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate-ctl.1 \
 		$(DESTDIR)$(PREFIX)/share/bash-completion/completions/beamgate $(DESTDIR)$(UNITDIR)/beamgate.service \
 		$(DESTDIR)$(UNITDIR)/beamgate.socket \
-		$(addprefix $(DESTDIR)$(PREFIX)/share/doc/beamgate/,beamgate.yml kubernetes.yml fly.toml compose.yml alerts.yml grafana.json)
+		$(addprefix $(DOCDIR)/,README.md CHANGELOG.md CONTRIBUTING.md $(EXAMPLES))
+	rm -rf $(DOCDIR)/docs
 
 # A package fits the release that built it, so its version names that: 0.4.0+debian12.
 DEB_VERSION = $(VERSION)+$(shell . /etc/os-release && echo "$$ID$${VERSION_ID:-}" | tr -cd a-z0-9.)
