@@ -2,6 +2,9 @@
 # Check your changes with: beamgate --check FILE
 # A value can come from the environment: write ${NAME} or ${NAME:-default}.
 
+# The behaviour of this release, such as errors with codes. An upgrade changes no default until you raise this number.
+defaults: 0.4
+
 node:
   # The gateway's name in the cluster. Other nodes must be able to reach the host.
   name: beamgate@127.0.0.1
@@ -12,7 +15,6 @@ listen:
   # Use 0.0.0.0 to accept clients from other machines. Set up auth below before you do.
   address: 127.0.0.1
   port: 4000
-  strict_http: true
   # Turn this off if a response can hold both a secret and text that an attacker chooses.
   gzip: true
   # tls_certificate: /etc/beamgate/fullchain.pem
@@ -40,12 +42,6 @@ services:
     args: [demo]
 
 requests:
-  # {:error, :not_found} reaches the client as the code not_found, and by HTTP as 404.
-  typed_errors: true
-  # An exception in a function is logged on its node like any crash, where your error tracker sees it.
-  report_exceptions: true
-  # OpenAPI and TypeScript describe structs and the items of streams, and give types their names.
-  named_types: true
   # Functions with request_info are told these facts about their caller, and these claims of the token.
   request_info: [roles, assigns, ip_address]
   # claims: [tenant]
@@ -57,7 +53,6 @@ push:
 # Offers the same functions as POST /api/SERVICE/FUNCTION.
 # http_api:
 #   path: /api
-#   idempotency_by_value: true
 #   openapi: {public: true, title: My API}
 
 # Read-only functions answer GET too.
@@ -68,8 +63,6 @@ push:
 # mcp:
 #   path: /mcp
 #   functions: ["my_service/get_*"]
-#   tool_names: portable
-#   strict: true
 
 # The gateway can also be the front of a Phoenix application, for its sockets and its pages.
 # applications:

@@ -16,6 +16,7 @@ services:
   beamgate:
     image: beamgate:0.4.0
     command:
+      - --defaults=0.4
       - --service=users=MyApp.Supporter.get_config
       - --service-node=myapp*@*
       - --auth=token:user socket

@@ -43,6 +43,7 @@ spec:
           # epmd is optional, and lets nodes connect first. It ends with the container.
           command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
           args:
+            - --defaults=0.4
             - --application=myapp*@*
             - --pages
             - --name=beamgate@$(POD_IP)

@@ -1,6 +1,7 @@
 # The gateway of `make demo`, with the topics that the examples of the manual use. demo.js fills in the values in @.
+defaults: 0.4
 node: {name: beamgate@127.0.0.1, listen_address: 127.0.0.1}
-listen: {port: @PORT@, gzip: true, strict_http: true}
+listen: {port: @PORT@, gzip: true}
 admin: {port: @ADMIN_PORT@}
 console: {enabled: true, phoenix_js: "@PHOENIX_JS@"}
 sockets:
@@ -11,14 +12,14 @@ sockets:
       - {topic: "news:*", broadcasts: true, history: {size: 100, ttl_s: 300}}
       - {topic: "room:*"}
       - {topic: "chat:*", event: chat, require_user: true, relay: {group: "{topic_rest}", create: public}}
-requests: {typed_errors: true, named_types: true, report_exceptions: true, request_info: [roles, assigns, ip_address]}
+requests: {request_info: [roles, assigns, ip_address]}
 functions:
   - {match: "demo/get_*", read_only: true}
   - {match: "demo/list_*", read_only: true}
   - {match: demo/add, read_only: true}
   - {match: demo/countdown, read_only: true}
-http_api: {path: /api, idempotency_by_value: true, openapi: {public: true, title: Demo}}
-mcp: {path: /mcp, tool_names: portable, strict: true, functions: ["demo/get_*", demo/list_users, demo/add, demo/countdown]}
+http_api: {path: /api, openapi: {public: true, title: Demo}}
+mcp: {path: /mcp, functions: ["demo/get_*", demo/list_users, demo/add, demo/countdown]}
 presence:
   - {module: DemoService.Presence, pubsub: DemoService.PubSub, topics: ["room:*"], meta: {online_at: "{joined_at}"}}
 services:

@@ -1,4 +1,4 @@
-/* test_config_defaults.c: `defaults`, and what the number of each release stands for. */
+/* test_config_defaults.c: `defaults`, and what the number of each release stands for (N-071). */
 #include "unit.h"
 
 #include <stdio.h>
