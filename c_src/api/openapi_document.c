@@ -22,7 +22,7 @@ static const struct {
     {"Api-Version", STRING, "Calls this version instead of the latest, which is the one described here."},
     {"Connect-Timeout-Ms", "{\"type\":\"integer\",\"minimum\":1}", "Shortens the function's timeout."},
     {"Idempotency-Key", STRING, "A repeated request with this key gets the first one's answer."},
-    {"Prefer", "{\"const\":\"respond-async\",\"type\":\"string\"}", "Answers with 202 instead of the result."},
+    {"Prefer", "{\"type\":\"string\",\"enum\":[\"respond-async\"]}", "Answers with 202 instead of the result."},
 };
 
 static const char *const parameters[] = {

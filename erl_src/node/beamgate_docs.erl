@@ -3,51 +3,49 @@
 -requires('Elixir.Kernel').
 
 -export([encode/2]).
--import(beamgate_docs_schema, [scope/2, budgeted/1, choices/3, schema/2, union/1, fields/1, struct_of/1]).
+-import(beamgate_docs_schema, [scope/2, bind/2, budgeted/1, choices/3, schema/2, union/1, fields/1, struct_of/1]).
 
 -define(MAX_DOC_CHARACTERS, 4000).
 -define(MAX_SCHEMA_BYTES, 32000).
 %% With named schemas, a result is also written out for MCP, as long as that is short.
 -define(MAX_INLINE_BYTES, 8000).
 
-%% Returns a JSON object with a member `name/arity` for each function that has a `doc`, a `result` or `errors`. With
-%% Named, structs and the `item` of a stream are described too, and `named` has the same types with references. Each
-%% schema that they lead to is a member under its name. The process must be a new one, since its dictionary is used.
+%% Returns a JSON object with a member `name/arity` for each function that has a `doc` or a `spec`, from which come
+%% `result` and `errors`. With Named, structs and the `item` of a stream are described too, and `named` has the same
+%% types with references. Each schema that they lead to is a member under its name. `$lack` says why the module has no
+%% specs. The process must be a new one, since its dictionary is used.
 -spec encode(docs, {module(), Named :: boolean()}) -> binary().
 encode(docs, {Module, Named}) ->
-    Typed = [{Function, signature(Name, Clauses, Module, Named)}
-             || {ok, Specs} <- ['Elixir.Code.Typespec':fetch_specs(Module)], {{Name, _} = Function, Clauses} <- Specs],
-    Add = fun({{Name, Arity}, Part}, All) ->
-        Key = <<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>,
-        All#{Key => maps:merge(maps:get(Key, All, #{}), Part)}
+    Functions = [{Key, maps:merge(doc(Function), signature({Module, Name}, Function, Named))}
+                 || {{Name, _} = Key, Function} <- lists:sort(maps:to_list(beamgate_docs_code:functions(Module)))],
+    json(Module, Functions, beamgate_docs_schema:definitions()).
+
+json(Module, Functions, Others) ->
+    Members = [{<<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>, Member}
+               || {{Name, Arity}, Member} <- Functions],
+    Lack = [{<<"$lack">>, atom_to_binary(Why)} || Why <- [beamgate_docs_code:lack(Module)], Why =/= none],
+    iolist_to_binary(beamgate_json_plain:encode(maps:merge(Others, maps:from_list(Lack ++ Members)))).
+
+doc(#{doc := Text}) -> #{doc => 'Elixir.String':slice('Elixir.String':trim(Text), 0, ?MAX_DOC_CHARACTERS)};
+doc(_) -> #{}.
+
+signature(Offered, #{spec := Spec}, false) -> (parts(Offered, Spec, plain, ?MAX_SCHEMA_BYTES))#{spec => true};
+signature(Offered, #{spec := Spec}, true) ->
+    Inline = parts(Offered, Spec, structs, ?MAX_INLINE_BYTES),
+    Inline#{spec => true, named => parts(Offered, Spec, named, ?MAX_SCHEMA_BYTES)};
+signature(_, _, _) -> #{}.
+
+parts(Offered, {Module, Name, Clauses}, Detail, MaxBytes) ->
+    Scope = scope(Module, Detail),
+    Returned = fun(MayName) ->
+        lists:append([choices(Type, bind(Constraints, Scope), MayName) || {_, Type, Constraints} <- Clauses])
     end,
-    Members = lists:foldl(Add, beamgate_docs_schema:definitions(), docs(Module) ++ Typed),
-    iolist_to_binary(beamgate_json_plain:encode(Members)).
-
-docs(Module) ->
-    [{{Name, Arity - Omitted}, #{doc => 'Elixir.String':slice('Elixir.String':trim(Text), 0, ?MAX_DOC_CHARACTERS)}}
-     || {docs_v1, _, _, _, _, _, Entries} <- ['Elixir.Code':fetch_docs(Module)],
-        {{function, Name, Arity}, _, _, #{<<"en">> := Text}, Meta} <- Entries,
-        is_binary(Text), 'Elixir.String':'valid?'(Text), Omitted <- lists:seq(0, maps:get(defaults, Meta, 0))].
-
-signature(Name, Clauses, Module, false) -> parts(Name, Clauses, scope(Module, plain), ?MAX_SCHEMA_BYTES);
-signature(Name, Clauses, Module, true) ->
-    Inline = parts(Name, Clauses, scope(Module, structs), ?MAX_INLINE_BYTES),
-    Inline#{named => parts(Name, Clauses, scope(Module, named), ?MAX_SCHEMA_BYTES)}.
-
-parts(Name, Clauses, Scope, MaxBytes) ->
-    Returned = fun(MayName) -> lists:append([returned(Clause, Scope, MayName) || Clause <- Clauses]) end,
     Results = budgeted(fun() -> lists:flatmap(fun success/1, Returned(true)) end),
     Errors = budgeted(fun() -> lists:flatmap(fun failure/1, Returned(false)) end),
-    Item = budgeted(fun() -> item(Name, Results, Scope) end),
+    Item = budgeted(fun() -> item([Offered, {Module, Name}], Results, Detail) end),
     maps:filter(fun(_, Part) ->
                     Part =/= #{} andalso Part =/= [] andalso iolist_size(beamgate_json_plain:encode(Part)) =< MaxBytes
                 end, #{result => union(Results), item => Item, errors => lists:uniq(Errors)}).
-
-returned({type, _, 'fun', [_, Type]}, Scope, MayName) -> choices(Type, Scope, MayName);
-returned({type, _, bounded_fun, [Function, Constraints]}, Scope, MayName) ->
-    Bound = [{Name, {Type, Scope}} || {type, _, constraint, [_, [{var, _, Name}, Type]]} <- Constraints],
-    returned(Function, Scope#{variables := maps:from_list(Bound)}, MayName).
 
 %% The result is X of {:ok, X}, or a value that is no tuple. Every other tuple is a failure.
 success({{type, _, tuple, [Tag, Type]}, Scope}) ->
@@ -58,12 +56,12 @@ success({{type, _, Name, []}, _}) when Name =:= no_return; Name =:= none -> [];
 success({Type, Scope}) -> [beamgate_docs_schema:leaf(Type, Scope)].
 
 %% The first item of a stream is what its function returns. The type FUNCTION_item describes the others.
-item(_, _, #{detail := plain}) -> #{};
-item(Function, Results, #{module := Module} = Scope) ->
-    Wanted = atom_to_list(Function) ++ "_item",
-    case [Name || {_, {Name, _, []}} <- beamgate_docs_schema:types(Module), atom_to_list(Name) =:= Wanted] of
-        [Name] -> union(Results ++ [schema({user_type, 0, Name, []}, Scope)]);
-        _ -> #{}
+item(_, _, plain) -> #{};
+item(Functions, Results, Detail) ->
+    case [{Module, Name} || {Module, Function} <- Functions, {_, {Name, _, []}} <- beamgate_docs_code:types(Module),
+                            atom_to_list(Name) =:= atom_to_list(Function) ++ "_item"] of
+        [{Module, Name} | _] -> union(Results ++ [schema({user_type, 0, Name, []}, scope(Module, Detail))]);
+        [] -> #{}
     end.
 
 %% These are the forms of E-205. The gateway knows which reasons are codes.

@@ -1,7 +1,7 @@
 %% Turns Elixir's types into the JSON Schema of what the gateway writes for them. The schema #{} allows any value.
 -module(beamgate_docs_schema).
 
--export([scope/2, budgeted/1, choices/3, schema/2, leaf/2, union/1, definitions/0, types/1, fields/1, struct_of/1,
+-export([scope/2, bind/2, budgeted/1, choices/3, schema/2, leaf/2, union/1, definitions/0, fields/1, struct_of/1,
          sample/1, exports/3]).
 -export_type([type/0, scope/0]).
 
@@ -19,6 +19,10 @@
 -spec scope(module(), plain | structs | named) -> scope().
 scope(Module, Detail) -> #{module => Module, detail => Detail, variables => #{}, depth => 0, open => [], chain => []}.
 
+%% Gives the variables of a spec the types that its `when` names.
+-spec bind([{atom(), type()}], scope()) -> scope().
+bind(Constraints, Scope) -> Scope#{variables := maps:from_list([{Name, {Type, Scope}} || {Name, Type} <- Constraints])}.
+
 %% Types can be expanded only inside of Work, which gets a quota of its own.
 -spec budgeted(Work :: fun(() -> Result)) -> Result.
 budgeted(Work) ->
@@ -29,18 +33,9 @@ budgeted(Work) ->
 
 %%% Reading types
 
--spec types(module()) -> [{atom(), {atom(), type(), [type()]}}].
-types(Module) ->
-    case get({types, Module}) of
-        undefined ->
-            put({types, Module}, [Type || {ok, Types} <- ['Elixir.Code.Typespec':fetch_types(Module)], Type <- Types]),
-            types(Module);
-        Types -> Types
-    end.
-
 %% A struct without a type `t` is described as if it had `@type t :: %__MODULE__{}`.
 type(Module, Name, Arity) ->
-    case [{Type, Vars} || {_, {N, Type, Vars}} <- types(Module), N =:= Name, length(Vars) =:= Arity] of
+    case [{Type, Vars} || {_, {N, Type, Vars}} <- beamgate_docs_code:types(Module), N =:= Name, length(Vars) =:= Arity] of
         [] -> [{struct_type(Module), []} || {Name, Arity} =:= {t, 0}, exports(Module, '__struct__', 0)];
         Found -> Found
     end.
@@ -132,9 +127,17 @@ schema(Type, Scope) -> leaves(choices(Type, Scope, true), Scope).
 
 leaves(Choices, #{depth := Depth}) -> union([leaf(Choice, Inner#{depth := Depth + 1}) || {Choice, Inner} <- Choices]).
 
+%% Some generators accept only the first constant of an anyOf, so constants of one kind become one alternative.
 -spec union([map()]) -> map().
 union(Schemas) ->
-    case lists:member(#{}, Schemas) orelse lists:uniq(Schemas) of
+    Flat = lists:flatmap(fun(Schema) -> maps:get(anyOf, Schema, [Schema]) end, Schemas),
+    Words = lists:uniq([Word || #{enum := Some} <- Flat, Word <- Some]),
+    Both = length(lists:usort([Value || #{const := Value} <- Flat])) =:= 2,
+    Merged = fun(#{enum := _} = Schema) -> Schema#{enum := Words};
+                (#{const := _} = Schema) when Both -> maps:remove(const, Schema);
+                (Schema) -> Schema
+             end,
+    case lists:member(#{}, Flat) orelse lists:uniq(lists:map(Merged, Flat)) of
         [Schema] -> Schema;
         [_ | _] = Several -> #{anyOf => Several};
         _ -> #{}
@@ -146,7 +149,7 @@ leaf({schema, Schema}, _) -> Schema;
 leaf({form, Module}, _) -> element(1, form(Module));
 leaf({atom, _, nil}, _) -> #{type => <<"null">>};
 leaf({atom, _, Value}, _) when is_boolean(Value) -> #{type => <<"boolean">>, const => Value};
-leaf({atom, _, Name}, _) -> #{type => <<"string">>, const => atom_to_binary(Name)};
+leaf({atom, _, Name}, _) -> #{type => <<"string">>, enum => [atom_to_binary(Name)]};
 leaf({integer, _, _}, _) -> #{type => <<"integer">>};
 leaf({type, _, Name, Items}, Scope) when Name =:= nil; Name =:= list; Name =:= nonempty_list ->
     #{type => <<"array">>, items => union([schema(Item, Scope) || Item <- Items])};

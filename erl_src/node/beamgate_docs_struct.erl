@@ -1,12 +1,14 @@
 %% Finds the JSON Schema of a struct. Only its encoder knows what becomes of it. So the encoder is given a struct whose
 %% fields are markers, and a field has its type wherever its marker comes out. What the encoder computes has no type,
-%% and what it hides is not named.
+%% and what it hides is not named. An encoder that was written by hand may branch, so it promises no key, and is also
+%% tried with each kind of value in each field.
 -module(beamgate_docs_struct).
 
 -export([schema/3]).
 -import(beamgate_docs_schema, [budgeted/1, choices/3, union/1, exports/3, sample/1]).
 
 -define(MARKER, <<"beamgate_field">>).
+-define(MAX_TRIALS, 200).
 -define(TERM, {type, 0, term, []}).
 
 -spec schema(module(), Fields :: [{atom(), beamgate_docs_schema:type()}], beamgate_docs_schema:scope()) -> map().
@@ -29,12 +31,43 @@ probed(Module, Typed, Scope) ->
     Choices = [{Key, Choice} || {Key, Type} <- Types,
                                 {Choice, _} <- budgeted(fun() -> choices(Type, Scope, false) end)],
     Marked = marked(Blank, [{Key, #{?MARKER => atom_to_binary(Key)}} || {Key, _} <- Types], Choices),
-    Nullable = [Key || {Key, {atom, _, nil}} <- Choices] ++ [Key || {Key, Choice} <- Choices, is_term(Choice)],
-    case {written(Marked), written(maps:merge(Marked, maps:from_keys(Nullable, nil)))} of
-        {{ok, Full}, {ok, Sparse}} -> shape(Full, Sparse, Types, Scope);
-        {{ok, Full}, error} -> shape(Full, Full, Types, Scope);
+    case {written(Marked), is_derived(Module)} of
+        {{ok, Full}, true} -> shape(Full, derived, Types, Scope);
+        {{ok, Full}, false} -> shape(Full, trials(Blank, Marked, Choices), Types, Scope);
         {error, _} -> #{}
     end.
+
+%% Code that `@derive` has made is marked with the protocol's module, from which it was quoted.
+is_derived(Module) ->
+    Protocols = [<<(atom_to_binary(Library))/binary, ".Encoder">>
+                 || Library <- ['Elixir.Nestru' | beamgate_json:libraries()]],
+    Name = 'Elixir.String':replace_prefix(atom_to_binary(Module), <<"Elixir.">>, <<>>),
+    Found = [is_quoted_from([Protocol, <<Protocol/binary, ".Any">>], Beam)
+             || Protocol <- Protocols, byte_size(Protocol) + byte_size(Name) < 255,
+                {_, Beam, _} <- [code:get_object_code(binary_to_atom(<<Protocol/binary, ".", Name/binary>>))]],
+    lists:usort(Found) =:= [true].
+
+is_quoted_from(Modules, Beam) ->
+    case beam_lib:chunks(Beam, [debug_info]) of
+        {ok, {_, [{_, {debug_info_v1, _, {elixir_v1, #{definitions := Definitions}, _}}}]}} ->
+            Contexts = [atom_to_binary(proplists:get_value(context, Meta, nil))
+                        || {{Name, 2}, def, Meta, _} <- Definitions,
+                           Name =:= encode orelse Name =:= gather_fields_from_struct],
+            Contexts =/= [] andalso lists:usort(Contexts) -- Modules =:= [];
+        _ -> false
+    end.
+
+%% Returns what the encoder writes when one field has a value of its type, or an association is not loaded. Each result
+%% comes with the name of that field and its value as JSON.
+trials(Blank, Marked, Choices) ->
+    Values = [{Key, Value} || {Key, Choice} <- Choices, Value <- values(Choice)]
+        ++ [Field || {_, #{'__struct__' := 'Elixir.Ecto.Association.NotLoaded'}} = Field <- maps:to_list(Blank)],
+    [{atom_to_binary(Key), written(Value), Result}
+     || {Key, Value} <- lists:sublist(lists:uniq(Values), ?MAX_TRIALS), {ok, Result} <- [written(Marked#{Key := Value})]].
+
+values({atom, _, nil}) -> [nil];
+values({type, _, Name, _}) when Name =:= boolean; Name =:= term -> [true, false] ++ [nil || Name =:= term];
+values(Type) -> sample(Type).
 
 written(Struct) -> try {ok, beamgate_json:written(Struct)} catch _:_ -> error end.
 
@@ -51,16 +84,25 @@ marked(Blank, Markers, Choices) ->
             lists:foldl(Mark, maps:merge(Blank, maps:from_list(Samples)), Markers)
     end.
 
-%% A key is required if it is also there when every field that may be nil is nil.
-shape(#{?MARKER := Name} = Full, _, Types, Scope) when map_size(Full) =:= 1 ->
-    union([beamgate_docs_schema:schema(Type, Scope) || {Key, Type} <- Types, atom_to_binary(Key) =:= Name]);
-shape(Full, Sparse, Types, Scope) when map_size(Full) > 0, is_map(Sparse) ->
-    Shown = lists:sort(maps:to_list(maps:remove(?MARKER, Full))),
-    Properties = [{Key, shape(Value, maps:get(Key, Sparse, nil), Types, Scope#{chain := []})} || {Key, Value} <- Shown],
-    Object = #{type => <<"object">>, properties => maps:from_list(Properties),
-               required => [Key || {Key, _} <- Shown, is_map_key(Key, Sparse)]},
-    if is_map_key(?MARKER, Full) -> Object#{additionalProperties => true}; true -> Object end;
+%% A field keeps its type where each trial shows the field's own value or null.
+shape(#{?MARKER := Name} = Full, Trials, Types, Scope) when map_size(Full) =:= 1 ->
+    Others = [Seen || is_list(Trials), {Varied, Value, Seen} <- Trials,
+                      Seen =/= Full, {Varied, Value} =/= {Name, {ok, Seen}}],
+    union([beamgate_docs_schema:schema(Type, Scope) || {Key, Type} <- Types, atom_to_binary(Key) =:= Name]
+          ++ [if Seen =:= nil -> #{type => <<"null">>}; true -> #{} end || Seen <- Others]);
+shape(Full, derived, Types, Scope) when map_size(Full) > 0 ->
+    (object(Full, fun(_) -> derived end, Types, Scope))#{required => lists:sort(maps:keys(Full)) -- [?MARKER]};
+shape(Full, Trials, Types, Scope) when map_size(Full) > 0 ->
+    Under = fun(Key) -> [{Varied, Value, Seen} || {Varied, Value, #{Key := Seen}} <- Trials] end,
+    union([object(Full, Under, Types, Scope)
+           | [if Seen =:= nil -> #{type => <<"null">>}; true -> #{} end || {_, _, Seen} <- Trials, not is_map(Seen)]]);
 shape(_Computed, _, _, _) -> #{}.
+
+object(Full, TrialsUnder, Types, Scope) ->
+    Properties = [{Key, shape(Value, TrialsUnder(Key), Types, Scope#{chain := []})}
+                  || {Key, Value} <- lists:sort(maps:to_list(maps:remove(?MARKER, Full)))],
+    Object = #{type => <<"object">>, properties => maps:from_list(Properties)},
+    if is_map_key(?MARKER, Full) -> Object#{additionalProperties => true}; true -> Object end.
 
 %% An Ecto schema knows the types that its `t` leaves open.
 ecto_field(Module, Key) ->
@@ -70,7 +112,8 @@ ecto_field(Module, Key) ->
             #{related := Related, cardinality := many} -> {type, 0, list, [remote(Related)]};
             #{related := Related} -> or_nil(remote(Related));
             Type ->
-                case lists:member(Key, Module:'__schema__'(primary_key)) of
+                %% An embedded schema has no source, and no id before its parent is stored.
+                case lists:member(Key, Module:'__schema__'(primary_key)) andalso Module:'__schema__'(source) =/= nil of
                     true -> ecto_type(Type);
                     false -> or_nil(ecto_type(Type))
                 end

@@ -2,7 +2,7 @@
 -module(beamgate_json).
 -requires('Elixir.Kernel').
 
--export([encode/2, written/1]).
+-export([encode/2, written/1, libraries/0]).
 -import('Elixir.Kernel', [inspect/1]).
 -import('Elixir.String.Chars', [to_string/1]).
 
@@ -22,7 +22,7 @@ encode(Kind, Value) ->
     end.
 
 %% Returns what a client decodes of a struct in a result. It raises or throws if the struct cannot be encoded.
--spec written(map()) -> term().
+-spec written(term()) -> term().
 written(Struct) ->
     [Library | _] = Libraries = libraries(),
     Library:'decode!'(iolist_to_binary(item(Struct, Libraries))).
@@ -85,6 +85,7 @@ fields(Module, Struct) ->
 %%% JSON libraries
 
 %% The configured library, else the default of Phoenix, else those that the node has (E-2312).
+-spec libraries() -> [module()].
 libraries() ->
     case application:get_env(phoenix, json_library, nil) of
         Library when Library =/= nil, Library =/= false -> [Library];

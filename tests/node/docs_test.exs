@@ -15,6 +15,37 @@ defmodule DocsTest do
     @spec rows() :: {:ok, [role]}
     def rows, do: nil
   end
+
+  defmodule Described.Context do
+    defdelegate find(id), to: Described
+    @doc "Its own."
+    defdelegate all, to: Described, as: :rows
+  end
+
+  defmodule Described.Post do
+    defstruct [:id, :state, :title, author: %{__struct__: Ecto.Association.NotLoaded}, tags: []]
+    @type t :: %__MODULE__{id: integer, state: :open | :hidden, title: binary, author: binary, tags: [binary]}
+    @spec get() :: t
+    def get, do: nil
+
+    defimpl Jason.Encoder do
+      def encode(post, protocol) do
+        author = if is_struct(post.author), do: nil, else: post.author
+        shown = %{id: post.id, author: author, title: if(post.state == :hidden, do: 0, else: post.title)}
+        StandIn.json(if(post.tags == [], do: shown, else: Map.put(shown, :tags, post.tags)), protocol)
+      end
+    end
+  end
+
+  defmodule Described.Embed do
+    @derive Jason.Encoder
+    defstruct [:id]
+    def __schema__(:source), do: nil
+    def __schema__(:primary_key), do: [:id]
+    def __schema__(what, :id), do: if(what == :type, do: :binary_id)
+    @spec get() :: %__MODULE__{}
+    def get, do: nil
+  end
   """
 
   # Types and documentation are read from the module's file.
@@ -36,10 +67,36 @@ defmodule DocsTest do
 
   test "a function has its documentation at each arity, and its errors" do
     functions = described(Described, false)
-    assert functions["find/1"] == %{"doc" => "Finds one."}
+    assert functions["find/2"]["doc"] == "Finds one."
+    assert functions["find/1"] == functions["find/2"]
     assert [%{"reason" => "not_found"}, %{"reason" => "late", "details" => details}] = functions["find/2"]["errors"]
     assert details["properties"] == %{"ms" => %{"type" => "integer"}}
-    assert Map.keys(functions["find/2"]) == ["doc", "errors"]
+    assert Map.keys(functions["find/2"]) == ["doc", "errors", "spec"]
+  end
+
+  test "a delegate has the types of its target, and its text unless it has one" do
+    {context, target} = {described(Described.Context, true), described(Described, true)}
+    assert context["find/1"] == target["find/2"]
+    assert context["all/0"] == Map.put(target["rows/0"], "doc", "Its own.")
+  end
+
+  test "a hand-written encoder promises no key, and no type that one of its branches breaks" do
+    {string, null} = {%{"type" => "string"}, %{"type" => "null"}}
+
+    assert described(Described.Post, true)["Described.Post"] == %{
+             "type" => "object",
+             "properties" => %{
+               "id" => %{"type" => "integer"},
+               "author" => %{"anyOf" => [string, null]},
+               "title" => %{},
+               "tags" => %{"type" => "array", "items" => string}
+             }
+           }
+  end
+
+  test "the id of an embedded schema may be null" do
+    assert %{"required" => ["id"], "properties" => %{"id" => %{"anyOf" => [_, %{"type" => "null"}]}}} =
+             described(Described.Embed, true)["get/0"]["result"]
   end
 
   test "a struct has only the fields that its encoder shows, and may refer to itself" do
@@ -57,11 +114,18 @@ defmodule DocsTest do
 
   test "a union is any value if one of its parts is" do
     role = {:user_type, 0, :role, []}
-    assert schema(role) == %{anyOf: [%{type: "string", const: "admin"}, %{type: "string", const: "guest"}]}
+    assert schema(role) == %{type: "string", enum: ["admin", "guest"]}
     assert schema({:type, 0, :union, [role, {:type, 0, :pid, []}]}) == %{}
   end
 
+  test "constants of one kind are one alternative" do
+    atoms = for name <- [:a, nil, true, :b, false], do: {:atom, 0, name}
+
+    assert schema({:type, 0, :union, atoms}) ==
+             %{anyOf: [%{type: "string", enum: ["a", "b"]}, %{type: "null"}, %{type: "boolean"}]}
+  end
+
   test "a module that does not exist has no functions" do
-    assert described(No.Such, true) == %{}
+    assert described(No.Such, true) == %{"$lack" => "absent"}
   end
 end

@@ -57,7 +57,6 @@ it("describes each struct as its encoder writes it, and no hidden field", async 
   assert.deepEqual(schemas["Shop.Order"], {
     type: "object",
     properties: { note: orNull(STRING), orderId: INTEGER, weekday: {} },
-    required: ["orderId", "weekday"],
   });
   const rows = { type: "array", items: ref("Shop.Row") };
   assert.deepEqual(schemas["Shop.Row"].properties, { id: INTEGER, rows, title: orNull(STRING) });
@@ -66,7 +65,7 @@ it("describes each struct as its encoder writes it, and no hidden field", async 
 });
 
 it("describes the items of a stream, and the errors of a spec", () => {
-  const item = { anyOf: [{ type: "string", const: "started" }, ref("Shop.feed_item")] };
+  const item = { anyOf: [{ type: "string", enum: ["started"] }, ref("Shop.feed_item")] };
   assert.deepEqual(schemaOf(responses("shop/feed")[200], "text/event-stream"), item);
   assert.deepEqual(schemaOf(responses("shop/feed")[200], "application/x-ndjson").properties.result, item);
   assert.deepEqual(Object.keys(responses("shop/user")), ["200", "400", "404", "409", "422", "default"]);

@@ -77,7 +77,7 @@ describe("the OpenAPI document", () => {
   it("has descriptions from @doc and results from @spec", async () => {
     const find = await operation("docs/find");
     assert.equal(find.description, "Finds people.\n\nThe second paragraph has ünïcode.");
-    const role = { anyOf: ["admin", "guest"].map((word) => ({ type: "string", const: word })) };
+    const role = { type: "string", enum: ["admin", "guest"] };
     const item = { type: "object", properties: { born: { type: "string", format: "date" }, role }, required: ["role"] };
     assert.deepEqual(resultOf(find).properties, {
       items: { type: "array", items: item },

@@ -38,6 +38,7 @@ defmodule Shop.Row do
   @moduledoc false
   @derive {Jason.Encoder, only: [:id, :title, :rows]}
   defstruct [:id, :title, :rows, :secret]
+  def __schema__(:source), do: "rows"
   def __schema__(:primary_key), do: [:id]
   def __schema__(:type, key), do: %{id: :id, title: :string, secret: :string}[key]
   def __schema__(:association, :rows), do: %{related: __MODULE__, cardinality: :many}

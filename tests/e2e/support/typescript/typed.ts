@@ -25,7 +25,7 @@ export async function byChannel(channel: Channel, id: number): Promise<string | 
 export async function orders(channel: Channel): Promise<number[]> {
   const ids = [];
   for await (const item of createClient<Functions>(channel, { event: "api" }).stream("shop/feed", {}))
-    if (item !== "started") ids.push(item.orderId);
+    if (item !== "started") ids.push(item.orderId ?? 0);
   return ids;
 }
 
