@@ -237,7 +237,7 @@ bool mcp_tools_put(const struct api_call *c, struct buf *out)
     size_t n = 0;
     buf_puts(out, "\"tools\":[");
     for (; n < count && n < PAGE_TOOLS && (n == 0 || out->len < PAGE_BYTES); n++) {
-        if (function_docs_find(c->endpoint->api->o.docs, page[n].fc).pending)
+        if (function_docs_state(c->endpoint->api->o.docs, page[n].fc) != DOCS_KNOWN)
             return false;
         buf_puts(out, n ? "," : "");
         put_tool(c, &page[n], out);

@@ -26,6 +26,7 @@ struct document {
     uint64_t key;  /* This stands for all that it was made from. */
     uint64_t hash; /* It depends only on the text, so that all gateways give the same ETag. */
     size_t paths;
+    enum docs_state docs; /* the worst among its functions */
     char version[VERSION_BYTES];
 };
 
@@ -179,6 +180,10 @@ static void add_function(void *ctx, const struct fun_config *fc, bool latest)
     struct document *d = &api->next;
     if (!latest || !buf_ok(&d->text) || !openapi_offers(api, fc))
         return;
+    enum docs_state docs = function_docs_state(api->o.docs, fc);
+    d->docs = docs > d->docs ? docs : d->docs;
+    if (d->docs != DOCS_KNOWN)
+        return;
     size_t start = d->text.len;
     buf_puts(&d->text, d->paths++ ? ",\n" : "\n");
     openapi_put_path(&d->text, &api->o, fc, &api->named);
@@ -222,36 +227,23 @@ static bool is_being_made(const struct openapi *api)
     return api->next.text.limit > 0;
 }
 
-/* Does a piece of the work towards a current document. Returns true when there is one. */
-static bool update_document(struct openapi *api)
+static void abandon_document(struct openapi *api)
 {
-    if (!is_being_made(api)) {
-        if (api->current.text.len && api->current.key == current_key(api))
-            return true;
-        begin_document(api);
-    }
-    if (config_walk_step(&api->walk, add_function, api))
-        return false;
-    end_document(api);
-    return true;
+    config_walk_end(&api->walk);
+    named_schemas_fini(&api->named);
+    buf_fini(&api->next.text);
+    api->next = (struct document){0};
 }
 
-static void on_docs(struct docs_waiter *w)
-{
-    struct openapi *api = container_of(w, struct openapi, docs_waiter);
-    api->docs_asked = true;
-    schedule(api);
-}
-
-/* The document is not made while a node is late with its types. Those who have waited for too long are refused. */
-static void await_late_docs(struct openapi *api)
+/* No document is given out without a function's types. Readers wait for a while if these may still come. */
+static void await_docs(struct openapi *api, enum docs_state docs)
 {
     struct http_response res = {.keep = true};
     put_cors(&api->o, &res);
     refuse_for_now(&res, "a node has not given the documentation of its functions yet");
     while (!list_empty(&api->waiting)) {
         struct reader *r = container_of(api->waiting.next, struct reader, link);
-        if (api->o.timers->now_us - r->since_us < LATE_US)
+        if (docs == DOCS_LATE && api->o.timers->now_us - r->since_us < LATE_US)
             break;
         list_pop(&api->waiting);
         http_server_release(r->server, r->held, &res);
@@ -264,13 +256,37 @@ static void await_late_docs(struct openapi *api)
         timer_arm_in(api->o.timers, &api->work, LOOK_US);
 }
 
+/* Does a piece of the work towards a current document. Returns true when there is one. */
+static bool update_document(struct openapi *api)
+{
+    if (!is_being_made(api)) {
+        if (api->current.text.len && api->current.key == current_key(api))
+            return true;
+        begin_document(api);
+    }
+    bool more = config_walk_step(&api->walk, add_function, api);
+    enum docs_state docs = api->next.docs;
+    if (docs != DOCS_KNOWN) {
+        abandon_document(api);
+        await_docs(api, docs);
+    } else if (!more) {
+        end_document(api);
+    }
+    return docs == DOCS_KNOWN && !more;
+}
+
+static void on_docs(struct docs_waiter *w)
+{
+    struct openapi *api = container_of(w, struct openapi, docs_waiter);
+    api->docs_asked = true;
+    schedule(api);
+}
+
 static void on_work(struct timer *t)
 {
     struct openapi *api = container_of(t, struct openapi, work);
     if (!api->docs_asked && !list_empty(&api->waiting))
         api->docs_asked = function_docs_refresh(api->o.docs, &api->docs_waiter);
-    if (api->docs_asked && !is_being_made(api) && function_docs_is_late(api->o.docs))
-        await_late_docs(api);
     if (api->docs_asked && update_document(api)) {
         api->docs_asked = false;
         list_append_all(&api->ready, &api->waiting);
@@ -359,9 +375,7 @@ void openapi_free(struct openapi *api)
     timer_disarm(api->o.timers, &api->work);
     timer_disarm(api->o.timers, &api->expiry);
     function_docs_cancel(&api->docs_waiter);
-    config_walk_end(&api->walk);
+    abandon_document(api);
     buf_fini(&api->current.text);
-    buf_fini(&api->next.text);
-    named_schemas_fini(&api->named);
     free(api);
 }

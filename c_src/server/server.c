@@ -254,7 +254,9 @@ static int start_configs(struct server *s, struct err *e)
     const struct function_check_options checks = {s->exports, s->db, &s->timers, slice_optional(c->requests.hook_node),
                                                   s->code_nodes};
     s->checks = s->code_nodes && s->db && s->exports ? function_checks_new(&checks) : NULL;
-    const struct docs_options described = {is_on(s->config->requests.named_types), is_on(s->config->requests.typed_errors)};
+    const struct docs_options described = {.named_types = is_on(c->requests.named_types),
+                                           .typed_errors = is_on(c->requests.typed_errors),
+                                           .ahead = c->http_api.path || c->mcp.path};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     s->offers = (struct offer_store){call, s->db, s->failed, &s->metrics, &s->access.rules, &s->telemetry, s->checks};
     struct config_puller_options o = {

@@ -15,6 +15,7 @@ enum {
     FRESH_US = 3000000,
     WAIT_US = 5000000,
     CALL_US = 5000000,
+    AHEAD_US = 1000000,
     CALLS_MAX = 8,
     FIRST_TRIES = 3,
     CONFIGS_A_TURN = 1000,
@@ -33,6 +34,7 @@ struct module {
     struct buf json;           /* This is the node's answer. */
     struct map index;          /* It leads from "name/arity" to the start of that member's value in json. */
     unsigned tries_left;       /* While it is above 0, the first answer is still expected. */
+    bool answered;
     size_t bytes;
     size_t key_len;
     char key[];
@@ -42,6 +44,7 @@ struct question {
     struct module *module; /* It is NULL while the place is free. */
     handle_t call;
     enum node_json_step json_step;
+    bool by_proxy; /* whether the node is only the one that delivered the function */
 };
 
 struct function_docs {
@@ -56,6 +59,7 @@ struct function_docs {
     struct question questions[CALLS_MAX];
     struct timer step;
     struct timer deadline; /* Nobody waits longer than this. It is armed only during a round. */
+    struct timer ahead;
     bool running;
     size_t pos;
     uint64_t round;
@@ -120,11 +124,15 @@ static void take_answer(struct function_docs *d, struct module *m, struct slice 
 
 /* ---- asking ---- */
 
-static struct slice node_for(const struct function_docs *d, const struct fun_config *fc)
+static struct slice node_for(const struct function_docs *d, const struct fun_config *fc, bool *by_proxy)
 {
+    *by_proxy = false;
     for (uint32_t i = 0; has_listed_nodes(fc) && i < fc->nodes_count; i++)
         if (d->call.node_up(d->call.ctx, fc->nodes[i]))
             return fc->nodes[i];
+    *by_proxy = has_listed_nodes(fc);
+    for (uint32_t i = 0; has_listed_nodes(fc) && i < fc->nodes_count; i++)
+        *by_proxy = *by_proxy && !slice_eq(fc->nodes[i], fc->origin);
     return fc->origin;
 }
 
@@ -139,7 +147,7 @@ static call_done_fn on_answer;
 
 static void ask(struct function_docs *d, struct question *q)
 {
-    struct slice node = node_for(d, q->module->sample);
+    struct slice node = node_for(d, q->module->sample, &q->by_proxy);
     struct buf name;
     buf_init(&name, 0);
     term_put_tuple(&name, 2);
@@ -154,9 +162,16 @@ static void ask(struct function_docs *d, struct question *q)
     q->call = node.len && buf_ok(&name) ? node_json_ask(&d->call, node, &call, &q->json_step) : HANDLE_NONE;
     buf_fini(&name);
     if (q->call == HANDLE_NONE) {
+        q->module->answered |= !node.len && !has_listed_nodes(q->module->sample); /* There is nobody to ask. */
         q->module->tries_left = 0;
         end_question(q);
     }
+}
+
+/* A node that lacks the module may be starting, or may not be one that runs the function. */
+static bool says_nothing_new(const struct question *q, struct slice json)
+{
+    return (q->by_proxy || q->module->answered) && slice_is(json_member(json, SLICE_LIT("$lack")), "\"absent\"");
 }
 
 static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -168,9 +183,12 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     int rc = node_json_read(outcome, value, &q->json_step, &json, &why);
     if (rc != BG_EMORE && q->module->tries_left)
         q->module->tries_left = outcome == CALL_TIMEOUT ? q->module->tries_left - 1 : 0;
-    if (rc == BG_OK)
+    /* A node that cannot run the gateway's module will say the same the next time. */
+    bool is_final = rc == BG_OK ? !says_nothing_new(q, json) : rc != BG_EMORE && node_json_was_answered(outcome);
+    q->module->answered |= is_final;
+    if (rc == BG_OK && is_final)
         take_answer(d, q->module, json);
-    else if (rc != BG_EMORE)
+    else if (rc != BG_OK && rc != BG_EMORE)
         log_limited(LOG_INFO, "config", "a node has not given the documentation of a module", "module=%s reason=%s",
                     log_text(q->module->sample->mfa.module), log_text(slice_str(why.text)));
     if (rc == BG_EMORE)
@@ -283,13 +301,13 @@ bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
     return false;
 }
 
-bool function_docs_is_late(const struct function_docs *d)
+/* What is fetched while a node is up describes its functions while it is down. */
+static void on_ahead(struct timer *t)
 {
-    const struct module *m;
-    for (size_t pos = 0; (m = map_next(&d->modules, &pos, NULL));)
-        if (m->tries_left && m->round == d->round)
-            return true;
-    return false;
+    struct function_docs *d = container_of(t, struct function_docs, ahead);
+    (void)timer_arm_in(d->timers, t, AHEAD_US); /* It takes the place that it has just left. */
+    if (!d->running && d->db_generation != config_db_generation(d->db))
+        begin_round(d);
 }
 
 void function_docs_cancel(struct docs_waiter *w)
@@ -326,6 +344,15 @@ static struct function_types types_in(struct slice member, const struct fun_conf
     return types;
 }
 
+enum docs_state function_docs_state(const struct function_docs *d, const struct fun_config *fc)
+{
+    char key[KEY_BYTES];
+    const struct module *m = map_get(&d->modules, module_key(fc, key));
+    if (fc->is_native || (m && m->answered))
+        return DOCS_KNOWN;
+    return !m || m->tries_left ? DOCS_LATE : DOCS_UNREACHABLE;
+}
+
 struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc)
 {
     char key[KEY_BYTES];
@@ -335,7 +362,6 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
     struct slice member = indexed(m, slice_str(name));
     doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
-    doc.pending = m && m->tries_left;
     doc.plain = types_in(member, fc);
     doc.named = types_in(member_of_kind(member, SLICE_LIT("named"), JSON_OBJECT), fc);
     doc.result = fc->response_type == RESPONSE_STREAM ? SLICE_NONE : doc.plain.result;
@@ -374,6 +400,11 @@ struct function_docs *function_docs_new(const struct call_ops *call, const struc
     map_init(&d->modules);
     list_init(&d->waiters);
     list_init(&d->queue);
+    d->ahead.fn = on_ahead;
+    if (o.ahead && timer_arm_in(timers, &d->ahead, AHEAD_US) != BG_OK) {
+        function_docs_free(d);
+        return NULL;
+    }
     return d;
 }
 
@@ -382,6 +413,7 @@ void function_docs_free(struct function_docs *d)
     if (!d)
         return;
     timer_disarm(d->timers, &d->step);
+    timer_disarm(d->timers, &d->ahead);
     timer_disarm(d->timers, &d->deadline);
     for (struct question *q = d->questions; q < d->questions + CALLS_MAX; q++)
         if (q->module)

@@ -40,4 +40,10 @@ handle_t node_json_ask(const struct call_ops *ops, struct slice node, const stru
 int node_json_read(enum call_outcome outcome, struct slice value, enum node_json_step *step, struct slice *json,
                    struct err *e) MUST_CHECK;
 
+/* Tells whether the outcome is the node's own word, so that asking again would give the same. */
+static inline bool node_json_was_answered(enum call_outcome outcome)
+{
+    return outcome != CALL_TIMEOUT && outcome != CALL_NODEDOWN && outcome != CALL_BUSY;
+}
+
 #endif

@@ -1,7 +1,7 @@
 /*
- * function_docs.h: the `@doc` and the result type from the `@spec` of each function, as its node has them. Nodes are
- * asked only when somebody wants a description. Their answers are cached by module and by the nodes that run it, and
- * expire when the store changes or after a few seconds, since a node may load new code at any time.
+ * function_docs.h: the `@doc` and the types from the `@spec` of each function, as its node has them. Answers are cached
+ * by module and by the nodes that run it, and expire when the store changes or after a few seconds, since a node may
+ * load new code at any time. An expired answer is still used while no node gives a new one.
  */
 #ifndef BEAMGATE_FUNCTION_DOCS_H
 #define BEAMGATE_FUNCTION_DOCS_H
@@ -13,10 +13,17 @@
 
 struct function_docs;
 
-/* These are the options requests.named_types and requests.typed_errors, which change how functions are described. */
 struct docs_options {
-    bool named_types;
-    bool typed_errors;
+    bool named_types;  /* requests.named_types */
+    bool typed_errors; /* requests.typed_errors */
+    bool ahead;        /* whether nodes are asked after each change of the store, before anybody wants a description */
+};
+
+/* Whether a function can be described. No description may be given out unless it is DOCS_KNOWN. */
+enum docs_state {
+    DOCS_KNOWN,
+    DOCS_LATE,       /* The first answer is still expected. */
+    DOCS_UNREACHABLE /* No node has ever answered, and none does now. */
 };
 
 /* Each member is checked JSON, or empty. */
@@ -31,7 +38,6 @@ struct function_doc {
     struct slice result;         /* This is the JSON Schema of a successful result, without references. */
     struct function_types plain; /* These have no references. */
     struct function_types named; /* These are empty without named_types. */
-    bool pending;                /* The node is slow with its first answer, so the slices are empty for now. */
 };
 
 /* The caller embeds this in its own record, zeroed but for ready. */
@@ -49,11 +55,11 @@ void function_docs_free(struct function_docs *d);
 /* Returns true if the cache can be used now. Otherwise it asks the nodes and calls w->ready once, in a later turn of
  * the loop and within five seconds. Without w it only starts asking. */
 bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w);
-/* Tells whether function_docs_find() says `pending` of some function. */
-bool function_docs_is_late(const struct function_docs *d);
 /* Takes a waiter back. It is harmless if w does not wait. */
 void function_docs_cancel(struct docs_waiter *w);
 
+/* Tells whether the cache has an answer about the function's module. */
+enum docs_state function_docs_state(const struct function_docs *d, const struct fun_config *fc);
 /* Returns what the cache has for a function. */
 struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc);
 /* Returns the schema that the types of a function know by this name, or an empty slice. */

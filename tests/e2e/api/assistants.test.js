@@ -138,8 +138,13 @@ describe("with OAuth scopes", () => {
   const refusal = (answer) => [answer.status, answer.headers["www-authenticate"]];
 
   it("gives 503, and no bare list, while the node is slow with its documentation", async (t) => {
-    t.after(() => svc.thaw());
-    await svc.freeze();
+    t.after(() => svc.run(":persistent_term.erase(:slow)"));
+    await svc.run(`[{_, beam}] = Code.compile_string("defmodule Slow do @on_load :wait
+        def wait, do: if(:persistent_term.get(:slow, false), do: Process.sleep(20) && wait(), else: :ok) end")
+      File.write!("Elixir.Slow.beam", beam); Code.prepend_path("."); :code.delete(Slow)
+      :persistent_term.put(:slow, true)
+      slow = HttpService.fun("slow", :wait, [], service: "shop", mfa: {Slow, :wait, []})
+      {:ok, _} = TestPusher.push(:"${guarded.node}", TestPusher.config("shop", "2", [slow | Shop.get_config()]))`);
     assert.equal((await list(guarded, bearer(token()))).status, 503);
   });
 
