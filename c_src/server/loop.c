@@ -12,6 +12,7 @@
 
 #include "net/poller.h"
 #include "ops/diagnostics/diagnostics.h"
+#include "process_setup.h"
 #include "workers/worker.h"
 
 const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
@@ -28,7 +29,7 @@ static void on_signal(uv_signal_t *h, int signum)
         reload_report_init(&report);
         (void)server_reload(s, &report); /* It logs its outcome itself. */
         reload_report_fini(&report);
-    } else {
+    } else if (s->worker || !process_signal_repeats()) {
         server_stop(s);
     }
 }
@@ -48,10 +49,13 @@ void server_start_signals(struct server *s)
     s->has_signals = true;
 }
 
+/* libuv restores the default action, by which a late signal would change the exit code. */
 void server_stop_signals(struct server *s)
 {
-    for (unsigned i = 0; s->has_signals && i < SERVER_SIGNALS; i++)
+    for (unsigned i = 0; s->has_signals && i < SERVER_SIGNALS; i++) {
         uv_close((uv_handle_t *)&s->signals[i], NULL);
+        (void)signal(server_signals[i], SIG_IGN);
+    }
     s->has_signals = false;
 }
 

@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include "base/text.h"
+#include "base/timers.h"
 
 enum { POOL_THREADS = 4, POOL_THREADS_MAX = 1024, POOL_STACK_BYTES = 8 << 20, FIXED_STACKS_SINCE = 0x012d00 };
 
@@ -19,6 +20,16 @@ void process_prepare(void)
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", fd == STDERR_FILENO ? O_WRONLY : O_RDONLY) < 0)
             break;
     (void)signal(SIGXFSZ, SIG_IGN);
+}
+
+bool process_signal_repeats(void)
+{
+    enum { REPEAT_US = 1000000 };
+    static uint64_t first_us;
+    uint64_t now = clock_now_us();
+    bool repeats = first_us && now - first_us < REPEAT_US;
+    first_us = first_us ? first_us : now;
+    return repeats;
 }
 
 static void idle_thread(void *unused)

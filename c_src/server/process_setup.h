@@ -10,5 +10,8 @@ void process_prepare(void);
 /* Under a limit on address space, starts libuv's pool of threads, which would abort the process if it found no room
  * later. Returns BG_OK, or BG_ESYS with a text. */
 int process_start_threads(struct err *e) MUST_CHECK;
+/* Notes a SIGTERM or SIGINT. Returns true if it only repeats the first one, within a second: a start script passes on
+ * the signal that a platform sends to all processes. */
+bool process_signal_repeats(void);
 
 #endif

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "../ports.h"
+#include "../process_setup.h"
 #include "../server_state.h"
 #include "codec/log_json.h"
 #include "codec/tls.h"
@@ -89,6 +90,8 @@ static void on_signal(uv_signal_t *h, int signum)
         for (uint32_t i = 0; i <= p->board->count; i++)
             if (p->children[i].pid)
                 kill(p->children[i].pid, signum);
+    } else if (process_signal_repeats()) {
+        return;
     } else if (!p->board->stopping) {
         parent_stop(p);
     } else {
@@ -289,8 +292,10 @@ static void end(struct parent *p)
 {
     reports_end(p);
     uv_close((uv_handle_t *)&p->wake, NULL);
-    for (unsigned i = 0; i < PARENT_SIGNALS; i++)
+    for (unsigned i = 0; i < PARENT_SIGNALS; i++) {
         uv_close((uv_handle_t *)&p->signals[i], NULL);
+        (void)signal(parent_signals[i], SIG_IGN); /* A late signal must not change the exit code. */
+    }
     uv_run(&p->loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&p->loop);
     timers_fini(&p->timers);

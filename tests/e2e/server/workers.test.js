@@ -231,6 +231,7 @@ describe("the parent", () => {
     other.stopping = true;
     other.process.kill("SIGTERM");
     await other.waitLine(/stopping: \/ready answers 503/);
+    await sleep(1100); // Within a second, it would count as the same signal.
     assert.equal((await other.kill("SIGTERM")).code, 4);
   });
 
