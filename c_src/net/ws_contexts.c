@@ -67,11 +67,12 @@ const char *ws_extension_line(enum deflate_offer offer)
 static struct {
     uint8_t *base, *next;
     size_t slots;
-} lazy;
+    size_t stride; /* SLOT in whole pages, since madvise() erases whole ones */
+} lazy = {.stride = SLOT};
 
 static void *reallocate(void *p, size_t size, const char *reason)
 {
-    size_t slot = ((uintptr_t)p - (uintptr_t)lazy.base) / SLOT;
+    size_t slot = ((uintptr_t)p - (uintptr_t)lazy.base) / lazy.stride;
     (void)reason;
     if (!p && lazy.next && size >= WS_READ_LARGE && size <= SLOT) {
         p = lazy.next;
@@ -83,7 +84,7 @@ static void *reallocate(void *p, size_t size, const char *reason)
     if (slot >= lazy.slots)
         free(p);
     else if (!size && slot >= RANGE_MIN) /* The lowest descriptors are soon used again. */
-        madvise(p, SLOT, MADV_DONTNEED);
+        madvise(p, lazy.stride, MADV_DONTNEED);
     return size && size <= SLOT ? p : NULL;
 }
 
@@ -103,15 +104,17 @@ static bool is_space_free(void)
 
 static void map_slots(rlim_t files)
 {
-    if (lazy.base || files > SIZE_MAX / SLOT / 1024 || !is_space_free())
+    size_t page = (size_t)sysconf(_SC_PAGESIZE), stride = (SLOT + page - 1) / page * page;
+    if (lazy.base || files > SIZE_MAX / stride / 1024 || !is_space_free())
         return;
-    void *base = mmap(NULL, files * SLOT, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    void *base = mmap(NULL, files * stride, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (base == MAP_FAILED)
         return;
-    madvise(base, files * SLOT, MADV_NOHUGEPAGE);
-    madvise(base, files * SLOT, MADV_DONTDUMP);
+    madvise(base, files * stride, MADV_NOHUGEPAGE);
+    madvise(base, files * stride, MADV_DONTDUMP);
     lazy.base = base;
     lazy.slots = files;
+    lazy.stride = stride;
     lws_set_allocator(reallocate);
 }
 
@@ -204,7 +207,7 @@ struct lws_vhost *ws_vhost_for(struct ws_contexts *all, int fd, bool large)
     if (!x->lws)
         context_init(x, all, end);
     if (x->large && large && (size_t)fd < lazy.slots)
-        lazy.next = lazy.base + (size_t)fd * SLOT;
+        lazy.next = lazy.base + (size_t)fd * lazy.stride;
     return lazy.next ? x->large : x->small;
 }
 

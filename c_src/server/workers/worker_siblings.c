@@ -2,6 +2,7 @@
  * worker_siblings.c: a worker among the others. It connects to them as to any gateway, and leaves a new connection to
  * the one that has the fewest.
  */
+#define _GNU_SOURCE /* struct tcp_info in musl */
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
