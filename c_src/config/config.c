@@ -35,7 +35,8 @@ void config_report_fini(struct config_report *r)
 static void PRINTF_LIKE(5, 0) add_line(struct config_report *r, const char *name, size_t line, const char *word,
                                        const char *fmt, va_list ap)
 {
-    if (line && strncmp(name, "--", 2) != 0) /* Flags become a text that the user never sees. */
+    /* Flags become a text that the user never sees. */
+    if (line && strncmp(name, "--", 2) != 0 && strcmp(name, CONFIG_RUN_NAME) != 0)
         buf_printf(&r->text, "%s:%zu: %s", name, line, word);
     else
         buf_printf(&r->text, "%s: %s", name, word);
@@ -559,10 +560,29 @@ static void warn_of_open_pushes(const struct whole *w)
 
 /* ---- parse, read, free --------------------------------------------------------------------------------- */
 
-struct server_config *config_parse_with(const char *name, struct slice text, const char *defaults,
-                                        struct config_report *report)
+/* Replaces the word among the trusted proxies by the ranges that are not routed on the internet. */
+static void expand_private_ranges(struct listen_settings *l)
 {
-    struct config_source source = {.name = name, .defaults = defaults, .report = report};
+    static const char *const ranges[] = {"10.0.0.0/8",     "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10",
+                                         "169.254.0.0/16", "127.0.0.0/8",   "fc00::/7",       "::1"};
+    for (uint32_t i = 0; i < l->trusted_proxies_count; i++) {
+        if (strcmp(l->trusted_proxies[i], "private") != 0)
+            continue;
+        char **grown = realloc(l->trusted_proxies, (l->trusted_proxies_count + ARRAY_SIZE(ranges)) * sizeof(char *));
+        assert_always(grown);
+        l->trusted_proxies = grown;
+        config_replace_text(&grown[i], ranges[0]);
+        for (size_t k = 1; k < ARRAY_SIZE(ranges); k++) {
+            grown[l->trusted_proxies_count] = NULL;
+            config_replace_text(&grown[l->trusted_proxies_count++], ranges[k]);
+        }
+    }
+}
+
+static struct server_config *parse(struct config_source source, struct slice text)
+{
+    const char *name = source.name, *defaults = source.defaults;
+    struct config_report *report = source.report;
     if (defaults && config_check_defaults(defaults)) {
         config_error(report, "--defaults", 0, "%s %s", log_text(slice_str(defaults)), config_check_defaults(defaults));
         return NULL;
@@ -575,6 +595,7 @@ struct server_config *config_parse_with(const char *name, struct slice text, con
     if (report->errors == before) {
         const struct whole whole = {name, c, report, &source};
         resolve_names(c);
+        expand_private_ranges(&c->listen);
         apply_deprecated_limits(c, &whole);
         warn_of_application_options(&whole);
         check_pages(&whole);
@@ -593,6 +614,12 @@ struct server_config *config_parse_with(const char *name, struct slice text, con
     return NULL;
 }
 
+struct server_config *config_parse_with(const char *name, struct slice text, const char *defaults,
+                                        struct config_report *report)
+{
+    return parse((struct config_source){.name = name, .defaults = defaults, .report = report}, text);
+}
+
 struct server_config *config_parse(const char *name, struct slice text, struct config_report *report)
 {
     return config_parse_with(name, text, NULL, report);
@@ -605,16 +632,26 @@ struct server_config *config_load(const char *path, struct config_report *report
 
 struct server_config *config_load_with(const char *path, const char *defaults, struct config_report *report)
 {
+    return config_load_between(path, SLICE_NONE, SLICE_NONE, defaults, report);
+}
+
+struct server_config *config_load_between(const char *path, struct slice below, struct slice above, const char *defaults,
+                                          struct config_report *report)
+{
+    const struct config_source source = {
+        .name = path ? path : CONFIG_RUN_NAME, .below = below, .above = above, .defaults = defaults, .report = report};
     struct server_config *c = NULL;
     struct err e;
     struct buf text = {0};
+    if (!path)
+        return parse(source, SLICE_LIT("{}"));
     int rc = file_read(path, FILE_MAX_BYTES, &text, NULL, &e);
     if (rc == BG_ELIMIT)
         config_error(report, path, 0, "is larger than %d MiB", FILE_MAX_BYTES / 1024 / 1024);
     else if (rc != BG_OK)
         config_error(report, path, 0, "cannot be read: %s", e.text);
     else
-        c = config_parse_with(path, buf_slice(&text), defaults, report);
+        c = parse(source, buf_slice(&text));
     buf_fini(&text);
     return c;
 }

@@ -281,6 +281,82 @@ struct config_document config_document_parse(const char *name, struct slice text
     return b.document;
 }
 
+static const struct config_node *value_of(const struct config_node *mapping, struct slice key)
+{
+    for (const struct config_node *k = mapping->first; k; k = k->next->next)
+        if (slice_eq(k->text, key))
+            return k->next;
+    return NULL;
+}
+
+static struct config_node *lay(struct builder *b, const struct config_node *upper, const struct config_node *lower,
+                               bool by_entry);
+
+static void lay_keys(struct builder *b, struct open_node *to, const struct config_node *upper,
+                     const struct config_node *lower)
+{
+    for (const struct config_node *key = upper->first; key; key = key->next->next) {
+        append(to, copy_node(b, key, 0));
+        append(to, lay(b, key->next, value_of(lower, key->text), slice_is(key->text, "applications")));
+    }
+    for (const struct config_node *key = lower->first; key; key = key->next->next) {
+        if (!value_of(upper, key->text)) {
+            append(to, copy_node(b, key, 0));
+            append(to, copy_node(b, key->next, 0));
+        }
+    }
+}
+
+/* The last entry of the shorter list stands for those that it lacks. */
+static void lay_entries(struct builder *b, struct open_node *to, const struct config_node *upper,
+                        const struct config_node *lower)
+{
+    for (append(to, lay(b, upper, lower, false)); upper->next || lower->next; append(to, lay(b, upper, lower, false))) {
+        upper = upper->next ? upper->next : upper;
+        lower = lower->next ? lower->next : lower;
+    }
+}
+
+/* Aliases share nodes, so the result is new. One side is always our own text, which bounds the recursion. */
+static struct config_node *lay(struct builder *b, const struct config_node *upper, const struct config_node *lower,
+                               bool by_entry)
+{
+    b->copied = 0;
+    if (lower && (config_node_is_null(upper) || (upper->kind == NODE_LIST && !upper->count)))
+        return copy_node(b, lower, 0);
+    if (!lower || upper->kind != lower->kind || (upper->kind != NODE_MAPPING && !(by_entry && lower->count)))
+        return copy_node(b, upper, 0);
+    struct config_node *n = new_node(b, upper->kind, upper->line, SLICE_LIT(""));
+    struct open_node to = {.node = n, .tail = &n->first};
+    if (upper->kind == NODE_MAPPING)
+        lay_keys(b, &to, upper, lower);
+    else
+        lay_entries(b, &to, upper->first, lower->first);
+    return n;
+}
+
+/* Returns the root, whose nodes now belong to the builder. */
+static const struct config_node *adopt(struct builder *b, struct slice text)
+{
+    struct config_document other = config_document_parse(b->name, text, b->report);
+    struct config_node **end = &other.allocated;
+    while (*end)
+        end = &(*end)->allocated;
+    *end = b->document.allocated;
+    b->document.allocated = other.allocated;
+    return other.root;
+}
+
+void config_document_lay_between(struct config_document *document, struct slice below, struct slice above,
+                                 struct config_report *report)
+{
+    struct builder b = {.name = CONFIG_RUN_NAME, .report = report, .document = *document};
+    const struct config_node *lower = adopt(&b, below), *upper = adopt(&b, above);
+    if (lower && upper && document->root && document->root->kind == NODE_MAPPING)
+        b.document.root = lay(&b, upper, lay(&b, document->root, lower, false), false);
+    *document = b.document;
+}
+
 void config_document_fini(struct config_document *document)
 {
     while (document->allocated) {

@@ -33,6 +33,11 @@ bool config_node_is_null(const struct config_node *node);
  * with config_document_fini() in either case. */
 struct config_document config_document_parse(const char *name, struct slice text, struct config_report *report);
 
+/* Puts the document between two texts of our own. Groups of keys are merged, and so are the entries of `applications`;
+ * otherwise the higher value wins unless it is empty. */
+void config_document_lay_between(struct config_document *document, struct slice below, struct slice above,
+                                 struct config_report *report);
+
 /* Frees all nodes. */
 void config_document_fini(struct config_document *document);
 

@@ -492,6 +492,8 @@ static unsigned stated_release(struct reader *r, const struct config_node *root)
 void config_read(struct config_source *source, struct slice text, struct server_config *c)
 {
     struct config_document document = config_document_parse(source->name, text, source->report);
+    if (source->below.len)
+        config_document_lay_between(&document, source->below, source->above, source->report);
     const struct config_node *root = document.root;
     struct reader r = {.source = source};
     buf_init(&r.value, VALUE_BYTES_MAX);

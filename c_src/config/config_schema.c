@@ -73,7 +73,7 @@ static const char *check_address(const char *text)
 static const char *check_range(const char *text)
 {
     struct ip_range r;
-    return ip_range_parse(slice_str(text), &r) == BG_OK
+    return strcmp(text, "private") == 0 || ip_range_parse(slice_str(text), &r) == BG_OK
                ? NULL
                : "is not an address or range; write 10.0.0.1 or 10.0.0.0/8, with nothing behind the prefix";
 }

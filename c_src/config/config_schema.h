@@ -63,6 +63,7 @@ struct config_place {
 /* A file that is being read. */
 struct config_source {
     const char *name; /* for messages */
+    struct slice below, above; /* texts for config_document_lay_between(), or none */
     const char *defaults; /* a known release, which wins over the file's `defaults`; may be NULL */
     struct config_report *report;
     struct map places; /* from a path such as sockets[0].path to its struct config_place, which the map owns */

@@ -27,6 +27,8 @@ static const struct {
     [FLAG_ADDRESS] = {"address", "listen.address", false},
     [FLAG_PORT] = {"port", "listen.port", false},
     [FLAG_TRUSTED_PROXY] = {"trusted-proxy", "listen.trusted_proxies", false},
+    [FLAG_CLIENT_ADDRESS_HEADER] = {"client-address-header", "listen.client_address_header", false},
+    [FLAG_DRAIN_TIMEOUT_MS] = {"drain-timeout-ms", "drain.timeout_ms", false},
     [FLAG_ADMIN_ADDRESS] = {"admin-address", "admin.address", false},
     [FLAG_ADMIN_PORT] = {"admin-port", "admin.port", false},
     [FLAG_WORKERS] = {"workers", "workers", false},
@@ -173,12 +175,28 @@ static void put_pair(struct buf *yaml, const char *key, const char *value)
     put_value(yaml, slice_str(value));
 }
 
+/* As Erlang does, this asks the resolver for a name without a domain, and /etc/hosts may say "localhost". The answer is
+ * kept, so that a reload does not block. */
+static const char *own_host(void)
+{
+    static char host[NODE_NAME_MAX + 1];
+    const struct addrinfo wanted = {.ai_family = AF_INET, .ai_flags = AI_CANONNAME};
+    struct addrinfo *found;
+    if (host[0] || gethostname(host, sizeof(host) - 1) != 0 || strchr(host, '.') ||
+        getaddrinfo(host, NULL, &wanted, &found) != 0)
+        return host;
+    if (found->ai_canonname && found->ai_canonname[0])
+        slice_cstr(slice_str(found->ai_canonname), host, sizeof(host));
+    freeaddrinfo(found);
+    return host;
+}
+
 /* Completes a name without a host as --sname does, with this machine's name up to the first dot. Returns any other text
  * as it is. */
 static const char *whole_name(const char *text, char *room, size_t size)
 {
-    char host[NODE_NAME_MAX + 1] = "";
-    if (strpbrk(text, "@*") || gethostname(host, sizeof(host) - 1) != 0)
+    const char *host = strpbrk(text, "@*") ? "" : own_host();
+    if (!host[0])
         return text;
     int length = snprintf(room, size, "%s@%.*s", text, (int)strcspn(host, "."), host);
     return length > 0 && (size_t)length < size ? room : text;
@@ -270,16 +288,35 @@ static void put_services(struct buf *yaml, const struct flags *f)
     buf_puts(yaml, "]}]\n");
 }
 
-static void put_ports(struct buf *yaml, const struct flags *f)
+/* Writes what concerns the whole gateway. */
+static void put_common(struct buf *yaml, const struct flags *f, const char *default_port)
 {
+    if (has(f, FLAG_WORKERS)) {
+        buf_puts(yaml, "workers: ");
+        put_value(yaml, slice_str(value_of(f, FLAG_WORKERS, "")));
+        buf_truncate(yaml, buf_ok(yaml) ? yaml->len - strlen(", ") : 0);
+        buf_putc(yaml, '\n');
+    }
+    buf_puts(yaml, "drain: {");
+    put_pair(yaml, "timeout_ms", value_of(f, FLAG_DRAIN_TIMEOUT_MS, NULL));
+    buf_puts(yaml, "}\n");
     buf_puts(yaml, "listen: {");
-    put_pair(yaml, "port", value_of(f, FLAG_PORT, "4001"));
+    put_pair(yaml, "port", value_of(f, FLAG_PORT, default_port));
     put_pair(yaml, "address", value_of(f, FLAG_ADDRESS, NULL));
+    put_pair(yaml, "client_address_header", value_of(f, FLAG_CLIENT_ADDRESS_HEADER, NULL));
     put_list(yaml, "trusted_proxies", f, FLAG_TRUSTED_PROXY);
     buf_puts(yaml, "}\nadmin: {");
     put_pair(yaml, "port", value_of(f, FLAG_ADMIN_PORT, NULL));
     put_pair(yaml, "address", value_of(f, FLAG_ADMIN_ADDRESS, NULL));
     buf_puts(yaml, "}\n");
+}
+
+static void put_application_options(struct buf *yaml, const struct flags *f)
+{
+    put_pair(yaml, "endpoint", value_of(f, FLAG_ENDPOINT, NULL));
+    put_pair(yaml, "pages_ports", value_of(f, FLAG_PAGES_PORTS, NULL));
+    buf_puts(yaml, has(f, FLAG_PAGES) ? "pages: true, " : "");
+    buf_puts(yaml, has(f, FLAG_ACCESS_LOG) ? "access_log: true, " : "");
 }
 
 /* ---- the gateway's own node ---------------------------------------------------------------------------- */
@@ -364,23 +401,14 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
     if (!read_nodes(f, &nodes, report))
         return NULL;
     buf_init(&yaml, 0);
-    if (has(f, FLAG_WORKERS)) {
-        buf_puts(&yaml, "workers: ");
-        put_value(&yaml, slice_str(value_of(f, FLAG_WORKERS, "")));
-        buf_truncate(&yaml, buf_ok(&yaml) ? yaml.len - strlen(", ") : 0);
-        buf_putc(&yaml, '\n');
-    }
-    put_ports(&yaml, f);
+    put_common(&yaml, f, "4001");
     put_node(&yaml, nodes.first_host, has_name);
     if (nodes.has_pattern && has_variable("DNS_CLUSTER_QUERY"))
         buf_puts(&yaml, "discovery: {dns: ['${DNS_CLUSTER_QUERY}']}\n");
     if (has(f, FLAG_APPLICATION)) {
         buf_puts(&yaml, "applications: [{");
         put_list(&yaml, "nodes", f, FLAG_APPLICATION);
-        put_pair(&yaml, "endpoint", value_of(f, FLAG_ENDPOINT, NULL));
-        put_pair(&yaml, "pages_ports", value_of(f, FLAG_PAGES_PORTS, NULL));
-        buf_puts(&yaml, has(f, FLAG_PAGES) ? "pages: true, " : "");
-        buf_puts(&yaml, has(f, FLAG_ACCESS_LOG) ? "access_log: true, " : "");
+        put_application_options(&yaml, f);
         buf_puts(&yaml, "}]\n");
     }
     if (has(f, FLAG_SERVICE))
@@ -392,4 +420,92 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
         config_note(report, true, flags_source(f), "there is no memory for the configuration");
     buf_fini(&yaml);
     return c;
+}
+
+/* ---- beamgate run -------------------------------------------------------------------------------------- */
+
+static const char *child_node(void)
+{
+    const char *node = getenv("BEAMGATE_NODE");
+    return node ? node : RUN_NODE_UNKNOWN;
+}
+
+/* Returns the flags with the two that `run` implies. */
+static struct flags with_child(const struct flags *f)
+{
+    struct flags all = *f;
+    all.given[all.count].kind = FLAG_APPLICATION;
+    all.given[all.count++].value = child_node();
+    all.given[all.count].kind = FLAG_PAGES;
+    all.given[all.count++].value = "true";
+    return all;
+}
+
+int flags_check_run(const struct flags *f, struct err *e)
+{
+    if (has(f, FLAG_APPLICATION))
+        return err_set(e, BG_EINVAL, 0, "run serves the node of its command; leave out --application");
+    if (f->count + 2 > FLAGS_MAX)
+        return err_set(e, BG_EINVAL, 0, "there are too many flags; use a file");
+    const struct flags all = with_child(f);
+    return flags_check(&all, false, e);
+}
+
+static const char *any_address(void)
+{
+    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return "0.0.0.0";
+    close(fd);
+    return "::";
+}
+
+/* Docker allows ten seconds. After the drain, the gateway and the VM need up to a second each. */
+static void put_run_defaults(struct buf *yaml)
+{
+    buf_printf(yaml,
+               "defaults: 0.4\ndrain: {timeout_ms: 7000}\n"
+               "listen: {port: '${PORT:-4000}', address: '${BEAMGATE_RUN_ADDRESS:-%s}'}\n"
+               "node: {name: '${BEAMGATE_RUN_NAME:-beamgate@127.0.0.1}', ",
+               any_address());
+    put_pair(yaml, "listen_address", getenv("BEAMGATE_RUN_NODE_ADDRESS"));
+    buf_puts(yaml, "}\napplications: [{pages: true, ");
+    put_pair(yaml, "endpoint", getenv("BEAMGATE_RUN_ENDPOINT"));
+    buf_puts(yaml, "nodes: [");
+    put_value(yaml, slice_str(child_node()));
+    buf_puts(yaml, "]}]\n");
+}
+
+static bool serves_only_child(const struct server_config *c)
+{
+    for (uint32_t i = 0; i < c->applications_count; i++)
+        if (c->applications[i].nodes_count != 1 || strcmp(c->applications[i].nodes[0], child_node()) != 0)
+            return false;
+    return true;
+}
+
+struct server_config *flags_run_config(const struct flags *f, const char *file, struct config_report *report)
+{
+    const struct flags all = with_child(f);
+    struct buf below = {0}, above = {0};
+    struct server_config *c = NULL;
+    put_run_defaults(&below);
+    put_common(&above, f, NULL);
+    buf_puts(&above, "applications: [{");
+    put_application_options(&above, f);
+    buf_puts(&above, "}]\n");
+    if (has(f, FLAG_SERVICE))
+        put_services(&above, &all);
+    if (buf_ok(&below) && buf_ok(&above))
+        c = config_load_between(file, buf_slice(&below), buf_slice(&above), flags_defaults(f), report);
+    else
+        config_note(report, true, CONFIG_RUN_NAME, "there is no memory for the configuration");
+    buf_fini(&below);
+    buf_fini(&above);
+    if (!c || serves_only_child(c))
+        return c;
+    config_note(report, true, file ? file : CONFIG_RUN_NAME,
+                "run serves the node of its command; leave out applications[].nodes");
+    config_free(c);
+    return NULL;
 }

@@ -26,12 +26,14 @@ enum {
 };
 #define STARVED_PAUSE_US UINT64_C(100000)
 #define YIELD_US UINT64_C(1000)
+#define DEFERRED_US UINT64_C(10000)
 
 struct listener {
     struct listener_options o;
     int fd;
     int spare_fd;
     bool stopped;
+    bool deferred;  /* its socket is only bound, and retry is armed */
     bool was_empty; /* its queue, since it got TCP_NODELAY: whoever comes from then on inherits that */
     bool poll_open; /* its close callback has not run yet */
     bool released;  /* by its owner: the close callback frees it */
@@ -43,7 +45,28 @@ struct listener {
 
 static const struct listener_sharing *sharing; /* NULL: the sockets are this process's own */
 
+static struct {
+    bool is_on;
+    uint16_t except_port;
+} deferral;
+
 static void on_readable(uv_poll_t *poll, int status, int events);
+
+void listener_defer(uint16_t except_port)
+{
+    deferral.is_on = true;
+    deferral.except_port = except_port;
+}
+
+void listener_end_deferral(void)
+{
+    deferral.is_on = false;
+}
+
+static bool is_deferred(uint16_t port)
+{
+    return deferral.is_on && (port == 0 || port != deferral.except_port);
+}
 
 void listener_share(const struct listener_sharing *s)
 {
@@ -55,9 +78,26 @@ static int spare_open(void)
     return open("/dev/null", O_RDONLY | O_CLOEXEC);
 }
 
+/* Another program may have begun to listen on the port since it was bound. */
+static bool open_deferred(struct listener *l)
+{
+    if (deferral.is_on)
+        return false;
+    l->deferred = listen(l->fd, BACKLOG) != 0;
+    if (l->deferred)
+        log_limited(LOG_ERROR, "edge", "cannot open the port", "port=%u reason=\"%s\"", l->port, strerror(errno));
+    else
+        log_info("edge", "the port is open", "address=%s port=%u", l->o.address, l->port);
+    return !l->deferred;
+}
+
 static void on_retry(struct timer *t)
 {
     struct listener *l = container_of(t, struct listener, retry);
+    if (l->deferred && !open_deferred(l)) {
+        listener_pause(l, DEFERRED_US);
+        return;
+    }
     if (l->spare_fd < 0)
         l->spare_fd = spare_open();
     if (!l->stopped)
@@ -234,7 +274,8 @@ void listener_tell_unused(void)
 static int open_socket(const struct listener_options *o, const struct sockaddr_storage *ss, socklen_t len)
 {
     int fd = socket(ss->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0 || (set_options(o, fd) == 0 && bind(fd, (const struct sockaddr *)ss, len) == 0 && listen(fd, BACKLOG) == 0))
+    if (fd < 0 || (set_options(o, fd) == 0 && bind(fd, (const struct sockaddr *)ss, len) == 0 &&
+                   (is_deferred(o->port) || listen(fd, BACKLOG) == 0)))
         return fd;
     int why = errno;
     close(fd);
@@ -269,7 +310,11 @@ static int start(struct listener *l, struct err *e)
         return err_set(e, BG_ESYS, 0, "cannot watch the listening socket");
     l->poll.data = l;
     l->poll_open = true;
-    uv_poll_start(&l->poll, UV_READABLE, on_readable);
+    l->deferred = is_deferred(l->o.port);
+    if (l->deferred && timer_arm_in(l->o.timers, &l->retry, DEFERRED_US) != BG_OK)
+        return err_set(e, BG_ENOMEM, 0, "no memory for a timer");
+    if (!l->deferred)
+        uv_poll_start(&l->poll, UV_READABLE, on_readable);
     return BG_OK;
 }
 

@@ -7,6 +7,7 @@
 #include "server/server.h"
 
 #include <getopt.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +19,8 @@
 #include "config/flag_config.h"
 #include "ops/import/import.h"
 #include "ops/ctl/ctl.h"
+#include "net/listener.h"
+#include "run.h"
 #include "workers/parent.h"
 #include "process_setup.h"
 #include "workers/worker.h"
@@ -27,6 +30,7 @@
 
 static const char usage[] =
     "Usage: beamgate [options] [FILE]\n"
+    "       beamgate run [options] -- COMMAND...   start a Phoenix application, and be its front on PORT\n"
     "       beamgate --application NODE [options]\n"
     "       beamgate --service NAME=MODULE.FUNCTION --service-node NODE --auth METHOD [options]\n"
     "       beamgate --import NODE --auth METHOD   print a file for the PhoenixGenApi gateway that runs on NODE\n"
@@ -42,7 +46,7 @@ static const char usage[] =
     "      --version            print the version\n"
     "  -h, --help               print this\n"
     "\n"
-    "Without a file (+ may be repeated):\n"
+    "Without a file, or with run (+ may be repeated):\n"
     "    + --application NODE   serve the sockets of the Phoenix application on that node\n"
     "      --endpoint MODULE    its endpoint, if the node runs several\n"
     "      --pages              pass on its pages and assets too\n"
@@ -56,7 +60,10 @@ static const char usage[] =
     "    + --topic TOPIC        where they are called (api:*)\n"
     "      --address IP         the address for clients (127.0.0.1)\n"
     "      --port N             the port for clients (4001)\n"
-    "    + --trusted-proxy IP   the address or range of a proxy in front\n"
+    "    + --trusted-proxy IP   the address or range of a proxy in front, or private for all private ranges\n"
+    "      --client-address-header NAME\n"
+    "                           the header in which that proxy names the client (X-Forwarded-For)\n"
+    "      --drain-timeout-ms N the time for running requests at a stop (25000; with run 7000)\n"
     "      --admin-port N       the port for /metrics and the console (none)\n"
     "      --admin-address IP   its address (127.0.0.1)\n"
     "      --workers N          the number of worker processes, or auto for one on each core (a single process)\n"
@@ -64,6 +71,7 @@ static const char usage[] =
     "may also come from RELEASE_COOKIE, else from ~/.erlang.cookie. token: checks a Phoenix.Token with SECRET_KEY_BASE.\n"
     "\n"
     "Examples:\n"
+    "  beamgate run -- /app/bin/server           run a release, with the gateway in front of it\n"
     "  beamgate --application my_app@127.0.0.1   serve that application's sockets on port 4001\n"
     "  beamgate --check beamgate.yml             check a configuration file\n"
     "  beamgate beamgate.yml                     start with it\n"
@@ -73,16 +81,20 @@ static const char usage[] =
     "BEAMGATE_PUSH_TOKEN the token that services need to push functions. Values in FILE may use ${NAME} and\n"
     "${NAME:-default}.\n"
     "\n"
-    "Signals: SIGTERM and SIGINT close all clients with 1012 and leave the cluster (a second one stops at once),\n"
-    "SIGHUP reads the configuration again, SIGUSR1 writes the state to the log, SIGUSR2 upgrades the workers.\n"
+    "Signals: SIGTERM and SIGINT close all clients with 1012 and leave the cluster (another, a second later, stops\n"
+    "at once), SIGHUP reads the configuration again, SIGUSR1 writes the state to the log, SIGUSR2 upgrades the workers.\n"
     "\n"
     "Exit codes: 0 stopped as asked, or the checked file is good; 1 cannot start or go on; 2 wrong usage; 4 stopped\n"
-    "before everything was closed; 78 the configuration or the cookie is not usable.\n";
+    "before everything was closed; 78 the configuration or the cookie is not usable. run ends with COMMAND's code.\n"
+    "\n"
+    "The manual, whose pages messages name as docs/NAME.md, is installed in /usr/share/doc/beamgate, or under /usr/local.\n";
 
 struct command {
     const char *file; /* NULL: not named yet */
     bool check;
     const char *import; /* This is the node of --import, or NULL. */
+    char **run;         /* the command of `beamgate run`, or NULL */
+    const char *run_file; /* its configuration file, or NULL */
     struct flags flags;
     bool without_file; /* the flags are the configuration, and file is their name in messages */
     struct config_overrides with;
@@ -156,12 +168,42 @@ static int take_option(struct command *cmd, int opt)
     }
 }
 
+/* Returns the number of arguments that are the gateway's own. A file named "run" is still a configuration. */
+static int find_run_command(struct command *cmd, int argc, char **argv)
+{
+    int dashes = 2;
+    if (argc < 2 || strcmp(argv[1], "run") != 0)
+        return argc;
+    while (dashes < argc && strcmp(argv[dashes], "--") != 0)
+        dashes++;
+    if (dashes + 1 >= argc && access("run", F_OK) == 0)
+        return argc;
+    cmd->run = argv + (dashes < argc ? dashes + 1 : argc);
+    optind = 2;
+    return dashes;
+}
+
+static int take_run_options(struct command *cmd)
+{
+    struct err e = {0};
+    if (cmd->import)
+        return wrong_usage("--import does not go with run");
+    if (flags_check_run(&cmd->flags, &e) != BG_OK)
+        return wrong_usage(e.text);
+    if (!getenv(WORKER_VARIABLE))
+        setenv("BEAMGATE_NODE", RUN_NODE_UNKNOWN, 1);
+    cmd->run_file = cmd->file;
+    cmd->file = cmd->file ? cmd->file : CONFIG_RUN_NAME;
+    return -1;
+}
+
 /* -1 when all is understood, else what to exit with. */
 static int take_options(struct command *cmd, int argc, char **argv)
 {
     struct option options[FLAG_KINDS + sizeof(common_options) / sizeof(common_options[0])];
     struct err e = {0};
     int opt, rc;
+    argc = find_run_command(cmd, argc, argv);
     for (int i = 1; i < argc; i++)
         if (gives_cookie(argv[i]))
             return wrong_usage("other users could read a cookie on the command line; "
@@ -174,6 +216,8 @@ static int take_options(struct command *cmd, int argc, char **argv)
     while ((opt = getopt_long(argc, argv, "c:h", options, NULL)) != -1)
         if ((rc = take_option(cmd, opt)) != -1)
             return rc;
+    if (cmd->run && !cmd->run[0])
+        return wrong_usage("run needs a command after --, as in beamgate run -- /app/bin/server");
     if (optind < argc && !cmd->file)
         cmd->file = argv[optind++];
     if (optind < argc) {
@@ -181,6 +225,8 @@ static int take_options(struct command *cmd, int argc, char **argv)
                 log_text(slice_str(argv[optind])));
         return EXIT_USAGE;
     }
+    if (cmd->run)
+        return take_run_options(cmd);
     if (cmd->import && cmd->check)
         return wrong_usage("--check does not go with --import; check the file that it prints");
     if (cmd->import)
@@ -221,11 +267,25 @@ static const char *read_variable(const char *name)
 static void take_environment(struct command *cmd, struct environment *e)
 {
     cmd->with.cookie = take_variable("BEAMGATE_COOKIE", e->cookie, sizeof(e->cookie));
+    if (cmd->run && !cmd->with.cookie)
+        cmd->with.cookie = "the child will tell it";
     cmd->with.otel.get = read_variable;
     cmd->with.push_token = take_variable("BEAMGATE_PUSH_TOKEN", e->push_token, sizeof(e->push_token));
 }
 
-/* Without a file the default is the file of the user's Erlang nodes. Otherwise it is systemd's credential "cookie"
+/* As bin/beamgate of a release, the program lies beside releases/COOKIE. */
+static void find_release_cookie(char *path, size_t size)
+{
+    char program[PATH_MAX] = "", found[PATH_MAX + 32];
+    char *slash = readlink("/proc/self/exe", program, sizeof(program) - 1) > 0 ? strrchr(program, '/') : NULL;
+    if (!slash || slash - program < 4 || strncmp(slash - 4, "/bin", 4) != 0)
+        return;
+    int len = snprintf(found, sizeof(found), "%.*s/releases/COOKIE", (int)(slash - 4 - program), program);
+    if ((size_t)len < size && file_access(found, F_OK) == 0)
+        memcpy(path, found, (size_t)len + 1);
+}
+
+/* Without a file the default is the file of the user's Erlang nodes, or else the release's. Otherwise it is systemd's credential "cookie"
  * or the package's file, if one of them exists. */
 static void find_default_cookie(struct command *cmd)
 {
@@ -233,7 +293,9 @@ static void find_default_cookie(struct command *cmd)
     const char *folder = getenv(of_user ? "HOME" : "CREDENTIALS_DIRECTORY");
     if (folder)
         snprintf(cmd->cookie_path, sizeof(cmd->cookie_path), "%s/%scookie", folder, of_user ? ".erlang." : "");
-    if (folder && (cmd->without_file || file_access(cmd->cookie_path, F_OK) == 0))
+    if (cmd->without_file && file_access(cmd->cookie_path, F_OK) != 0)
+        find_release_cookie(cmd->cookie_path, sizeof(cmd->cookie_path));
+    if (cmd->cookie_path[0] && (cmd->without_file || file_access(cmd->cookie_path, F_OK) == 0))
         cmd->with.default_cookie_file = cmd->cookie_path;
     else if (file_access(DEFAULT_COOKIE_FILE, F_OK) == 0)
         cmd->with.default_cookie_file = DEFAULT_COOKIE_FILE;
@@ -256,6 +318,8 @@ static int take_cookie(const struct server_config *c, const struct command *cmd,
 
 static struct server_config *load(const struct command *cmd, struct config_report *r)
 {
+    if (cmd->run)
+        return flags_run_config(&cmd->flags, cmd->run_file, r);
     if (cmd->without_file)
         return flags_config(&cmd->flags, cmd->with.name != NULL, r);
     return config_load_with(cmd->file, flags_defaults(&cmd->flags), r);
@@ -338,6 +402,8 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     server_apply_log(NULL, &c->log);
     if (!names_cookie(c, cmd) && !cmd->worker)
         log_info("server", "using the default cookie file", "path=%s", log_text(slice_str(cmd->with.default_cookie_file)));
+    if (cmd->run)
+        listener_defer(c->admin.port);
     if (c->workers && !cmd->worker)
         return parent_run(c, cmd->files, cmd->argv);
     struct server *s = process_start_threads(&e) == BG_OK ? server_new_process(c, cookie, cmd->worker, &e) : NULL;
@@ -347,6 +413,8 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
         log_error("server", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;
     }
+    if (cmd->run)
+        run_pin_node(s);
     server_set_source(s, &(struct settings_source){load_again, &again});
     int rc = server_run(s);
     server_free(s);
@@ -364,6 +432,26 @@ static int run_import(struct command *cmd)
     int rc = import_run(&(struct import_request){cmd->import, &cmd->flags, &cmd->with, cmd->file});
     explicit_bzero(&environment, sizeof(environment));
     cmd->with = (struct config_overrides){0};
+    return rc;
+}
+
+/* Checks the configuration before the application starts. The gateway will show the warnings. */
+static int supervise(struct command *cmd, struct environment *environment)
+{
+    char cookie[NODE_COOKIE_MAX + 1] = "";
+    struct config_report report;
+    config_report_init(&report);
+    take_environment(cmd, environment);
+    struct server_config *c = prepare(cmd, cookie, sizeof(cookie), &report);
+    bool good = c && config_check_files(c, &report) == BG_OK;
+    if (good)
+        server_apply_log(NULL, &c->log);
+    else
+        print_report(&report);
+    config_report_fini(&report);
+    explicit_bzero(cookie, sizeof(cookie));
+    int rc = good ? run_supervise(cmd->run, c) : EXIT_BADCONF;
+    config_free(c);
     return rc;
 }
 
@@ -407,6 +495,8 @@ int main(int argc, char **argv)
     cmd.worker = rc ? &worker : NULL;
     if (!cmd.worker)
         file_use_set(&files);
+    if (cmd.run && !cmd.worker && !cmd.check && (rc = supervise(&cmd, &environment)) != RUN_BE_GATEWAY)
+        return rc;
     take_environment(&cmd, &environment);
     find_default_cookie(&cmd);
     config_report_init(&report);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "net/listener.h"
 
 enum { REASON_MAX = 160 };
 #define STATUS_US UINT64_C(1000000)
@@ -62,6 +63,8 @@ void server_watch_start(struct server *s)
         s->started_told = server_notify("READY=1");
     if (!s->facts.ready && facts_ready(&s->facts, NULL, 0))
         tell_ready(s);
+    if (s->facts.ready && !s->facts.draining && !pages_are_lacking(s->pages, 0))
+        listener_end_deferral();
 }
 
 /* systemd restarts a gateway that is silent for the unit's WatchdogSec: its loop stands still. */

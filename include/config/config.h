@@ -71,6 +71,11 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
 struct server_config *config_load_with(const char *path, const char *defaults, struct config_report *report) MUST_CHECK;
 struct server_config *config_parse_with(const char *name, struct slice text, const char *defaults,
                                         struct config_report *report) MUST_CHECK;
+/* The same for a file whose values win over the YAML below and lose to that above. Without a path there are only
+ * those two, and messages name CONFIG_RUN_NAME. */
+struct server_config *config_load_between(const char *path, struct slice below, struct slice above, const char *defaults,
+                                          struct config_report *report) MUST_CHECK;
+#define CONFIG_RUN_NAME "beamgate run"
 void config_free(struct server_config *c);
 
 /* OpenTelemetry's variables OTEL_...; NULL or empty: not set. They count where the file leaves an option at its default. */

@@ -18,6 +18,8 @@ enum flag {
     FLAG_ADDRESS,
     FLAG_PORT,
     FLAG_TRUSTED_PROXY,
+    FLAG_CLIENT_ADDRESS_HEADER,
+    FLAG_DRAIN_TIMEOUT_MS,
     FLAG_ADMIN_ADDRESS,
     FLAG_ADMIN_PORT,
     FLAG_WORKERS,
@@ -26,6 +28,9 @@ enum flag {
 };
 
 enum { FLAGS_MAX = 256 };
+
+/* The value of BEAMGATE_NODE until the child of `beamgate run` has told its name. */
+#define RUN_NODE_UNKNOWN "application@127.0.0.1"
 
 /* The flags in the order of the command line. The values are borrowed. */
 struct flags {
@@ -54,6 +59,14 @@ int flags_check(const struct flags *f, bool has_file, struct err *e) MUST_CHECK;
 
 /* The same for the flags beside --import. */
 int flags_check_import(const struct flags *f, struct err *e) MUST_CHECK;
+
+/* The same for those of `beamgate run`, which all go with a file. */
+int flags_check_run(const struct flags *f, struct err *e) MUST_CHECK;
+
+/* Returns the configuration of `beamgate run`: the flags win over the file, which may be NULL, and that over what the
+ * environment says about PORT and the child (erl_src/node/beamgate_run.erl).
+ * Otherwise like flags_config(). */
+struct server_config *flags_run_config(const struct flags *f, const char *file, struct config_report *report);
 
 /* Returns the configuration for flags that have passed flags_check() and have a source, or NULL with the problems in
  * the report. It reads RELEASE_COOKIE, DNS_CLUSTER_QUERY and SECRET_KEY_BASE. has_name says that --name was given.

@@ -56,6 +56,8 @@ struct cluster {
     uint32_t on_demand; /* of them */
     bool doubted;       /* the operator has been told about 127.0.0.1 */
     uint16_t default_port;
+    const char *pinned; /* the node of cluster_pin(), or NULL */
+    struct node_place pinned_place;
     dial_filter_fn *filter;
     void *filter_ctx;
     struct list probes;

@@ -183,16 +183,19 @@ void peers_may_begin(void *cluster)
             schedule(p, 0);
 }
 
-static bool is_dialled_at_place(const struct peer *p)
+/* Returns NULL if the node is dialled by its name. */
+static const struct node_place *place_to_dial(const struct peer *p)
 {
-    return p->on_demand && p->place.port;
+    if (p->c->pinned && strcmp(p->c->pinned, p->name) == 0)
+        return &p->c->pinned_place;
+    return p->on_demand && p->place.port ? &p->place : NULL;
 }
 
 /* Returns 0 if epmd has to be asked. */
 static uint16_t port_to_dial(const struct peer *p)
 {
-    if (is_dialled_at_place(p))
-        return p->place.port;
+    if (place_to_dial(p))
+        return place_to_dial(p)->port;
     return p->port ? p->port : p->c->default_port;
 }
 
@@ -219,7 +222,7 @@ static void attempt_begin(struct peer *p)
                             "set discovery.port to the port of all nodes");
         return;
     }
-    struct slice host = is_dialled_at_place(p) ? slice_str(p->place.ip) : p->host;
+    struct slice host = place_to_dial(p) ? slice_str(place_to_dial(p)->ip) : p->host;
     p->dial = dist_dial_new(c->o.loop, c->hosts, p->alive, host, port_to_dial(p), on_address, p);
     p->hurried = p->dial && dist_dial_has_spare(p->dial);
     if (!p->dial || timer_arm_in(c->o.timers, &p->timer, p->hurried ? SPARE_US : cluster_patience_us(c)) != BG_OK)
@@ -416,6 +419,12 @@ int cluster_found(struct cluster *c, struct slice node, const struct node_place 
     if (is_new || p->is_filtered)
         dial_anew(p);
     return BG_OK;
+}
+
+void cluster_pin(struct cluster *c, const char *node, const struct node_place *place)
+{
+    c->pinned = node;
+    c->pinned_place = *place;
 }
 
 void cluster_forget(struct cluster *c, struct slice node)

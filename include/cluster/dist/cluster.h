@@ -94,7 +94,9 @@ struct node_place {
  * name while no place was given or cluster_add_peer() names it (N-042). The pause between attempts begins anew when the
  * node has restarted. Returns BG_OK, BG_EINVAL, BG_ELIMIT or BG_ENOMEM. */
 int cluster_found(struct cluster *c, struct slice node, const struct node_place *place) MUST_CHECK;
-/* Ends that, unless something else wants the node (N-051). A link stays up. */
+/* Has this one node always dialled at the place, wherever the host in its name leads. node is borrowed. */
+void cluster_pin(struct cluster *c, const char *node, const struct node_place *place);
+/* Ends cluster_found(), unless something else wants the node (N-051). A link stays up. */
 void cluster_forget(struct cluster *c, struct slice node);
 enum dial_verdict {
     DIAL_ALLOWED,

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { execFileSync, spawn, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Run, eventually, httpGet } = require("../harness");
+const { BINARY, Run, eventually, httpGet, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { Crowd, FULL, assertNotBackwards, isRunning, startWorkers } = require("../support/workers_rig");
 

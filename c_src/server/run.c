@@ -1,0 +1,270 @@
+/*
+ * run.c: the supervisor of `beamgate run`, which is process 1 of a container. It serves nobody, and has two children:
+ * the application, and the gateway once the application serves.
+ *
+ * Invariant: the application is told to stop only when no gateway runs.
+ */
+#include "run.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/timers.h"
+#include "codec/term.h"
+#include "run_child.h"
+#include "server_state.h"
+
+enum { TICK_MS = 100, SIGNAL_EXIT_BASE = 128 };
+#define SILENCE_US UINT64_C(30000000)  /* until a warning that no endpoint serves */
+#define FAREWELL_US UINT64_C(1500000)  /* for the gateway to close its clients when the VM is gone */
+#define LAST_STOP_US UINT64_C(30000000) /* for the application after a failure, when no platform's deadline runs */
+
+/* A deadline is 0 while it is not set. */
+struct supervisor {
+    struct run_child child;
+    pid_t vm;      /* the child itself, or its descendant; 0 if none is known to run */
+    pid_t gateway; /* 0 if none runs */
+    int signals;
+    struct buf variables; /* the node's report, until a gateway is started for it */
+    bool channel_closed;
+    bool stopping;
+    bool child_told;
+    int child_code;
+    int failure_code; /* exit code in place of the child's, if not 0 */
+    uint64_t silence_deadline_us;
+    uint64_t gateway_deadline_us;
+    uint64_t child_deadline_us;
+};
+
+static void send_signal(pid_t pid, int signum)
+{
+    if (pid > 0)
+        (void)kill(pid, signum);
+}
+
+static void stop(struct supervisor *s)
+{
+    if (!s->stopping)
+        send_signal(s->gateway, SIGTERM);
+    s->stopping = true;
+}
+
+static void fail(struct supervisor *s, int exit_code)
+{
+    s->failure_code = exit_code;
+    s->child_deadline_us = clock_now_us() + LAST_STOP_US;
+    stop(s);
+}
+
+/* ---- events -------------------------------------------------------------------------------------------- */
+
+/* The gateway decides whether a further SIGTERM is a repeat of the first. */
+static void read_signals(struct supervisor *s)
+{
+    struct signalfd_siginfo info;
+    while (read(s->signals, &info, sizeof(info)) == sizeof(info)) {
+        int signum = (int)info.ssi_signo;
+        if (signum != SIGCHLD)
+            send_signal(s->gateway, signum);
+        if (signum == SIGTERM || signum == SIGINT)
+            s->stopping = true;
+    }
+}
+
+/* A second report comes from a node that has restarted, and listens elsewhere. */
+static void take_report(struct supervisor *s, struct slice variables)
+{
+    if (!s->stopping && !s->variables.len)
+        send_signal(s->gateway, SIGTERM);
+    file_wipe(&s->variables);
+    buf_add_slice(&s->variables, variables);
+    s->silence_deadline_us = 0;
+}
+
+static void on_message(void *ctx, struct slice message)
+{
+    struct supervisor *s = ctx;
+    struct slice value;
+    int64_t pid;
+    if (term_is_atom(message, "sigterm")) {
+        stop(s);
+    } else if (term_as_pair(message, "started", &value) && term_as_int(value, &pid) && pid > 1 && pid <= INT32_MAX) {
+        s->vm = (pid_t)pid;
+    } else if (term_as_pair(message, "serves", &value)) {
+        take_report(s, value);
+    } else if (term_as_pair(message, "warning", &value) && term_as_binary(value, &value)) {
+        log_warning("run", "the port stays closed until the application serves", "reason=%s", log_long_text(value));
+    } else if (term_as_pair(message, "error", &value) && term_as_binary(value, &value)) {
+        log_error("run", "cannot serve the application", "reason=%s", log_long_text(value));
+        fail(s, EXIT_BADCONF);
+    }
+}
+
+static void on_gateway_ended(struct supervisor *s, int code)
+{
+    s->gateway = 0;
+    s->gateway_deadline_us = 0;
+    if (s->stopping || s->variables.len)
+        return;
+    if (code != EXIT_STOPPED && code != EXIT_FORCED) {
+        log_error("run", "the gateway has failed, so the application is stopped", "exit_code=%d", code);
+        fail(s, code);
+    }
+    stop(s);
+}
+
+/* Orphans are reaped too. A VM that has outlived its start script is one of them, and its exit code counts. */
+static void reap(struct supervisor *s)
+{
+    int status;
+    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
+        int code = WIFEXITED(status) ? WEXITSTATUS(status) : SIGNAL_EXIT_BASE + WTERMSIG(status);
+        if (pid == s->gateway) {
+            on_gateway_ended(s, code);
+        } else if (pid == s->child.pid || pid == s->vm) {
+            s->child.pid = pid == s->child.pid ? 0 : s->child.pid;
+            s->child_code = code;
+            stop(s);
+        }
+    }
+    if (s->vm && kill(s->vm, 0) != 0 && errno == ESRCH)
+        s->vm = 0;
+}
+
+/* ---- what is due --------------------------------------------------------------------------------------- */
+
+static bool is_over(uint64_t *deadline_us)
+{
+    if (!*deadline_us || clock_now_us() < *deadline_us)
+        return false;
+    *deadline_us = 0;
+    return true;
+}
+
+/* The agent stops its VM at the end of its input. */
+static void tell_child(struct supervisor *s)
+{
+    log_info("run", "stopping the application", "");
+    (void)shutdown(s->child.channel, SHUT_WR);
+    if (s->child.pid != s->vm)
+        send_signal(s->child.pid, SIGTERM);
+    s->child_told = true;
+}
+
+static void watch_deadlines(struct supervisor *s)
+{
+    if (s->stopping && s->gateway && !s->vm && !s->gateway_deadline_us)
+        s->gateway_deadline_us = clock_now_us() + FAREWELL_US;
+    if (is_over(&s->gateway_deadline_us))
+        send_signal(s->gateway, SIGKILL);
+    if (is_over(&s->child_deadline_us)) {
+        log_error("run", "the application does not stop, and is killed", "");
+        send_signal(s->vm, SIGKILL);
+        send_signal(s->child.pid, SIGKILL);
+    }
+    if (is_over(&s->silence_deadline_us))
+        log_warning("run", "the port stays closed until the application serves", "reason=\"%s\"",
+                    s->vm ? "no Phoenix endpoint with a server has started"
+                          : "no VM has finished booting; the command must pass on ERL_ZFLAGS and open descriptors");
+}
+
+static void export_variables(struct slice list)
+{
+    struct term_reader r = term_reader(list);
+    struct slice name, value;
+    char name_text[64], value_text[1024];
+    uint32_t count = 0;
+    if (term_read_list(&r, &count) != BG_OK)
+        return;
+    while (count-- && term_read_tuple_of(&r, 2) && term_read_binary(&r, &name) == BG_OK &&
+           term_read_binary(&r, &value) == BG_OK)
+        setenv(slice_cstr(name, name_text, sizeof(name_text)), slice_cstr(value, value_text, sizeof(value_text)), 1);
+    explicit_bzero(value_text, sizeof(value_text));
+}
+
+/* Returns true in the new process. */
+static bool fork_gateway(struct supervisor *s)
+{
+    pid_t parent = getpid(), pid = fork();
+    if (pid == 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent))
+        _exit(EXIT_FAILED);
+    if (pid == 0)
+        export_variables(buf_slice(&s->variables));
+    if (pid < 0) {
+        log_error("run", "cannot start the gateway", "reason=\"%s\"", strerror(errno));
+        fail(s, EXIT_FAILED);
+    }
+    s->gateway = pid > 0 ? pid : 0;
+    file_wipe(&s->variables);
+    return pid == 0;
+}
+
+/* Signals are read before children are reaped: a gateway that got the same signal as we did has not failed. */
+static int supervise(struct supervisor *s)
+{
+    while (s->child.pid || s->vm || s->gateway) {
+        struct pollfd fds[] = {{s->signals, POLLIN, 0}, {s->channel_closed ? -1 : s->child.channel, POLLIN, 0}};
+        (void)poll(fds, ARRAY_SIZE(fds), s->stopping || s->silence_deadline_us ? TICK_MS : -1);
+        read_signals(s);
+        s->channel_closed = !run_child_read(&s->child, on_message, s);
+        reap(s);
+        watch_deadlines(s);
+        if (!s->stopping && !s->gateway && s->variables.len && fork_gateway(s))
+            return RUN_BE_GATEWAY;
+        if (s->stopping && !s->gateway && !s->child_told && (s->child.pid || s->vm))
+            tell_child(s);
+    }
+    log_write(s->child_code ? LOG_WARNING : LOG_INFO, "run", "application ended", "exit_code=%d", s->child_code);
+    return s->failure_code ? s->failure_code : s->child_code;
+}
+
+/* An ignored SIGCHLD, which a process can inherit, would hide the exit codes. */
+static int open_signals(struct supervisor *s, struct err *e)
+{
+    sigset_t taken;
+    sigemptyset(&taken);
+    sigaddset(&taken, SIGCHLD);
+    sigaddset(&taken, SIGUSR2);
+    for (size_t i = 0; i < SERVER_SIGNALS; i++)
+        sigaddset(&taken, server_signals[i]);
+    (void)signal(SIGCHLD, SIG_DFL);
+    sigprocmask(SIG_BLOCK, &taken, NULL);
+    s->signals = signalfd(-1, &taken, SFD_NONBLOCK | SFD_CLOEXEC);
+    return s->signals >= 0 ? BG_OK : err_set(e, BG_ESYS, 0, "cannot receive signals: %s", strerror(errno));
+}
+
+int run_supervise(char **command, const struct server_config *c)
+{
+    struct supervisor s = {.silence_deadline_us = clock_now_us() + SILENCE_US};
+    struct err e = {0};
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    if (open_signals(&s, &e) != BG_OK || run_child_start(&s.child, command, c, &e) != BG_OK) {
+        log_error("run", "cannot start", "reason=\"%s\"", e.text);
+        return EXIT_FAILED;
+    }
+    int rc = supervise(&s);
+    run_child_close(&s.child);
+    close(s.signals);
+    file_wipe(&s.variables);
+    return rc;
+}
+
+/* ---- in the gateway ------------------------------------------------------------------------------------ */
+
+void run_pin_node(struct server *s)
+{
+    struct node_place place = {0};
+    unsigned port = 0;
+    slice_cstr(slice_optional(getenv("BEAMGATE_RUN_NODE_IP")), place.ip, sizeof(place.ip));
+    if (slice_decimal(slice_optional(getenv("BEAMGATE_RUN_NODE_PORT")), UINT16_MAX, &port))
+        place.port = (uint16_t)port;
+    cluster_pin(s->cluster, s->config->applications[0].nodes[0], &place);
+}

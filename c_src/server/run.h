@@ -1,0 +1,19 @@
+/* run.h: `beamgate run`: one process that supervises an application and the gateway in front of it. */
+#ifndef BEAMGATE_RUN_H
+#define BEAMGATE_RUN_H
+
+#include "config/config.h"
+
+enum { RUN_BE_GATEWAY = -1 };
+
+/* Runs the command until it has ended, and returns the exit code. When the application serves, this also returns
+ * RUN_BE_GATEWAY in a new process, whose environment describes the node for flags_run_config() and holds the cookie.
+ * c is the configuration that the gateway will have, but for that node. server_signals must be blocked. */
+int run_supervise(char **command, const struct server_config *c);
+
+struct server;
+
+/* Has the gateway dial the child's node where that listens, since its name may lead to another container. */
+void run_pin_node(struct server *s);
+
+#endif

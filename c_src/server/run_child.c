@@ -1,0 +1,151 @@
+/*
+ * run_child.c: starts the command of `beamgate run`. Its environment makes a VM evaluate erl_src/node/beamgate_run.erl,
+ * which talks to us over an inherited socket. So nothing is guessed from the release's files, and no stranger can
+ * pose as the child.
+ */
+#include "run_child.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <openssl/evp.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <zlib.h>
+
+#include "base/node_code.h"
+#include "codec/term.h"
+
+extern const struct node_script beamgate_run_boot;
+
+enum {
+    CHANNEL_FD_MIN = 100, /* above the descriptors that shell scripts use by number */
+    SCRIPT_MAX = 8192,    /* bytes of the compressed script */
+    MESSAGE_MAX = 8192,
+    TERM_VERSION_BYTE = 131,
+    TERM_COMPRESSED_BYTE = 80,
+    EXIT_NOT_EXECUTABLE = 126,
+    EXIT_NOT_FOUND = 127
+};
+
+#define EVALUATE "-eval 'catch erl_eval:exprs(binary_to_term(base64:decode(os:getenv(\"BEAMGATE_RUN_SCRIPT\"))),[])'"
+
+/* Sockets with SO_REUSEADDR share a port as long as only one of them listens. Returns the port, or 0. */
+static uint16_t reserve_port(struct run_child *child)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET};
+    socklen_t len = sizeof(at);
+    child->port_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (child->port_fd < 0 || bind(child->port_fd, (struct sockaddr *)&at, len) != 0 ||
+        setsockopt(child->port_fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
+        getsockname(child->port_fd, (struct sockaddr *)&at, &len) != 0)
+        return 0;
+    return ntohs(at.sin_port);
+}
+
+/* The script is a compressed term, since every process of the application inherits it. */
+static bool export_script(void)
+{
+    enum { HEAD = 6 };
+    struct slice script = beamgate_run_boot.expressions;
+    uint8_t term[HEAD + SCRIPT_MAX] = {TERM_VERSION_BYTE, TERM_COMPRESSED_BYTE}, text[sizeof(term) * 2];
+    uint32_t size = htonl((uint32_t)script.len);
+    uLongf len = SCRIPT_MAX;
+    memcpy(term + 2, &size, sizeof(size));
+    if (compress(term + HEAD, &len, (const Bytef *)script.ptr, script.len) != Z_OK)
+        return false;
+    EVP_EncodeBlock(text, term, (int)(HEAD + len));
+    return setenv("BEAMGATE_RUN_SCRIPT", (const char *)text, 1) == 0;
+}
+
+static bool add_evaluation(const char *variable)
+{
+    const char *before = getenv(variable);
+    struct buf flags = {0};
+    buf_printf(&flags, "%s %s", before ? before : "", EVALUATE);
+    buf_putc(&flags, '\0');
+    bool ok = buf_ok(&flags) && setenv(variable, (const char *)flags.data, 1) == 0;
+    buf_fini(&flags);
+    return ok;
+}
+
+/* Mix never gets to ERL_ZFLAGS, and a release's env.sh often replaces ERL_AFLAGS. The script runs only once. */
+static bool export_agent(int channel, const struct server_config *c)
+{
+    char text[96];
+    struct stat st;
+    int fd = fcntl(channel, F_DUPFD, CHANNEL_FD_MIN);
+    if (fd < 0 || fstat(fd, &st) != 0)
+        return false;
+    snprintf(text, sizeof(text), "%d socket:[%llu] %u %s", fd, (unsigned long long)st.st_ino, c->listen.port,
+             c->node.tls_certificate ? "tls" : "plain");
+    return setenv("BEAMGATE_RUN", text, 1) == 0 && export_script() && add_evaluation("ERL_AFLAGS") &&
+           add_evaluation("ERL_ZFLAGS");
+}
+
+static _Noreturn void become_child(char **command, const struct server_config *c, int channel, uint16_t port)
+{
+    char number[8];
+    sigset_t none;
+    sigemptyset(&none);
+    (void)signal(SIGXFSZ, SIG_DFL);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    snprintf(number, sizeof(number), "%u", port);
+    unsetenv("BEAMGATE_NODE");
+    if (setenv("PORT", number, 1) == 0 && export_agent(channel, c))
+        execvp(command[0], command);
+    int why = errno;
+    log_error("run", "cannot run the command", "command=%s reason=\"%s\"", log_text(slice_str(command[0])),
+              strerror(why));
+    _exit(why == ENOENT ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE);
+}
+
+int run_child_start(struct run_child *child, char **command, const struct server_config *c, struct err *e)
+{
+    int pair[2];
+    pid_t parent = getpid();
+    *child = (struct run_child){.channel = -1};
+    uint16_t port = reserve_port(child);
+    if (!port || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
+        return err_set(e, BG_ESYS, 0, "no sockets for the child: %s", strerror(errno));
+    child->channel = pair[0];
+    child->pid = fork();
+    if (child->pid == 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent))
+        _exit(EXIT_FAILURE);
+    if (child->pid == 0)
+        become_child(command, c, pair[1], port);
+    int rc = child->pid > 0 ? BG_OK : err_set(e, BG_ESYS, 0, "no process for the child: %s", strerror(errno));
+    close(pair[1]);
+    if (rc == BG_OK)
+        log_info("run", "application started", "command=%s pid=%d its_port=%u", log_text(slice_str(command[0])),
+                 (int)child->pid, port);
+    return rc;
+}
+
+void run_child_close(struct run_child *child)
+{
+    close(child->channel);
+    close(child->port_fd);
+    child->channel = child->port_fd = -1;
+}
+
+/* The VM may write several messages at once. */
+bool run_child_read(const struct run_child *child, void (*fn)(void *ctx, struct slice message), void *ctx)
+{
+    char data[MESSAGE_MAX];
+    struct err e;
+    ssize_t got;
+    while ((got = recv(child->channel, data, sizeof(data), MSG_DONTWAIT)) > 0) {
+        size_t len = (size_t)got, used = 0;
+        for (size_t at = 1; at < len && term_check(data + at, len - at, TERM_DEPTH_DEFAULT, &used, &e) == BG_OK;
+             at += used + 1)
+            fn(ctx, slice_make(data + at, used));
+        explicit_bzero(data, len);
+    }
+    return got < 0 && errno == EAGAIN;
+}

@@ -1,0 +1,25 @@
+/* run_child.h: the command that `beamgate run` starts, and the messages of the agent in its VM. */
+#ifndef BEAMGATE_RUN_CHILD_H
+#define BEAMGATE_RUN_CHILD_H
+
+#include <sys/types.h>
+
+#include "config/config.h"
+
+struct run_child {
+    pid_t pid;   /* 0 once it is reaped */
+    int channel; /* our end of the agent's socket */
+    int port_fd; /* a bound socket that keeps the child's PORT from being given away */
+};
+
+/* Starts the command, for a gateway with this configuration. The child is killed when this process dies. A command
+ * that cannot be executed ends with 126 or 127, as in a shell. Returns BG_OK, or BG_ESYS with a text. */
+int run_child_start(struct run_child *child, char **command, const struct server_config *c, struct err *e) MUST_CHECK;
+/* Closes the descriptors. */
+void run_child_close(struct run_child *child);
+
+/* Reads what the agent has sent, and calls fn with each checked term, which is valid during the call. Returns false
+ * when no process has the other end any more. */
+bool run_child_read(const struct run_child *child, void (*fn)(void *ctx, struct slice message), void *ctx);
+
+#endif
