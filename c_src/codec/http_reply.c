@@ -47,8 +47,8 @@ static bool read_status_line(struct http_reply *r, struct slice line)
 {
     struct slice version = slice_split(&line, ' '), code = slice_split(&line, ' ');
     int64_t status;
-    r->keep_alive = slice_is(version, "HTTP/1.1");
-    if (!(r->keep_alive || slice_is(version, "HTTP/1.0")) || code.len != 3 || !read_number(code, &status))
+    bool is_known = slice_is(version, "HTTP/1.1") || slice_is(version, "HTTP/1.0");
+    if (!is_known || code.len != 3 || !read_number(code, &status))
         return false;
     for (size_t i = 0; i < line.len; i++)
         if (((unsigned char)line.ptr[i] < ' ' && line.ptr[i] != '\t') || line.ptr[i] == 0x7f)
@@ -71,27 +71,20 @@ static bool read_header(struct http_reply *r, struct slice line, struct buf *lin
     }
     if (slice_eq_nocase(h.name, SLICE_LIT("content-type")))
         r->is_event_stream = slice_begins(h.value, SLICE_LIT("text/event-stream"));
-    if (slice_eq_nocase(h.name, SLICE_LIT("connection"))) {
-        while (h.value.len)
-            if (slice_eq_nocase(http_trim(slice_split(&h.value, ',')), SLICE_LIT("close")))
-                r->keep_alive = false;
-    } else if (!http_is_hop_header(h.name)) {
+    if (!http_is_hop_header(h.name))
         buf_add(lines, line.ptr, line.len + 2);
-    }
     return true;
 }
 
 /* See RFC 9112 section 6.3. */
 static void choose_framing(struct http_reply *r, bool to_head)
 {
-    if (to_head || r->status < 200 || r->status == 204 || r->status == 304) {
+    if (to_head || r->status < 200 || r->status == 204 || r->status == 304)
         r->framing = HTTP_REPLY_COUNTED;
-    } else if (r->length >= 0) {
+    else if (r->length >= 0)
         r->left = (uint64_t)r->length;
-    } else if (r->framing != HTTP_REPLY_CHUNKED) {
+    else if (r->framing != HTTP_REPLY_CHUNKED)
         r->framing = HTTP_REPLY_UNTIL_CLOSE;
-        r->keep_alive = false;
-    }
 }
 
 int http_reply_head(struct http_reply *r, struct slice *in, bool to_head, struct buf *lines)

@@ -12,12 +12,10 @@ enum {
     TRIES_MAX = 8,
     REPEATS_MAX = 2, /* A GET that kills its process is sent again so often. */
     WAITING_LOOK_US = 50000,
-    LONG_US = 20000000,
     ABANDONED_US = 60000000,    /* The node's answer is awaited so long after the client has left (U-022). */
     ORPHAN_US = 15000000,       /* A node that is not watched any more may be quiet so long, */
     ORPHAN_REPEAT_US = 1000000, /* or so long if another node can be asked. */
     STALLED_S = 15,             /* A request that cannot be repeated waits so long for lost packets. */
-    OWN_PORT_SKIPS = 1000000,   /* Cowboy closes unannounced if more of a body is left unread (U-031). */
     STATUS_CLIENT_LEFT = 499
 };
 
@@ -283,17 +281,10 @@ static int pass_response(struct page *p, struct slice *in, bool closed)
     return rc;
 }
 
-/* The node does not say that the connection is free after a GET or HEAD that has succeeded, so it might still wait for
- * the body of one. The process of a stream may keep subscriptions that are not the next client's (U-031). After a
- * long response the node may have been idle for long, while a slow client took the last bytes. */
+/* Cowboy ends a request's process with its connection, and a reset drops what is under way of a body (U-031). */
 static enum upstream_end end_of(const struct page *p)
 {
-    if (!p->reply.keep_alive || !p->body_ended || (p->reads_only && p->head.has_body) || p->reply.is_event_stream ||
-        p->reply.framing != HTTP_REPLY_COUNTED || part_of(p)->o.timers->now_us - p->begun_us > LONG_US)
-        return UPSTREAM_CLOSE;
-    if (!p->upstream->node->secret[0])
-        return p->upstream->conn->sent - p->sent_before > OWN_PORT_SKIPS ? UPSTREAM_SETTLE : UPSTREAM_KEEP;
-    return p->reads_only && p->status < 400 ? UPSTREAM_KEEP : UPSTREAM_SETTLE;
+    return !p->upstream->node->secret[0] || (p->head.has_body && p->body_ended) ? UPSTREAM_SETTLE : UPSTREAM_CLOSE;
 }
 
 /* A node that answers before it has read the body may reset the connection. Its answer can still be read. */
@@ -354,18 +345,21 @@ static void on_writable(void *ctx)
         adjust_reading(p);
 }
 
-/* A request that the node works on stays in its address's share, or a client could start any number of them. */
+/* A request that the node works on stays in its address's share, or a client could start any number of them. Cowboy
+ * ends the work when it reads a reset. Whoever sends the first FIN keeps a port in TIME_WAIT, so the gateway sends one
+ * only to a node that may wait for a body (U-022). */
 static void on_gone(void *ctx)
 {
     struct page *p = ctx;
-    if (p->status || !p->head_sent) {
+    if (p->status || !p->head_sent || (!p->upstream->node->secret[0] && !p->head.has_body)) {
         finish(p, UPSTREAM_CLOSE);
         return;
     }
     struct conn *c = p->upstream->conn;
     p->abandoned = true;
     p->paused = false;
-    conn_shutdown(c);
+    if (!p->body_ended || !p->upstream->node->secret[0])
+        conn_shutdown(c);
     conn_want(c, CONN_READ_MAX);
     conn_deadline(c, part_of(p)->o.timers->now_us + ABANDONED_US, LIMIT_COUNT);
 }

@@ -102,6 +102,7 @@ void page_head_put(const struct page_head *head, const char *secret, struct buf 
         buf_add(out, text + head->client_at, head->forwarded_at - head->client_at);
     } else {
         buf_add(out, text + head->forwarded_at, head->text.len - head->forwarded_at);
+        buf_puts(out, "connection: close\r\n");
     }
     buf_puts(out, "\r\n");
 }

@@ -1,6 +1,6 @@
 /*
  * page_pool.c: the connections to a node's listener. One is busy with a request, settles, or is idle. The check of the
- * port also counts as settling, since it has no request and may become idle.
+ * port also counts as settling, since it has no request.
  */
 #include "pages_internal.h"
 
@@ -14,9 +14,9 @@
 
 enum {
     IDLE_MAX = 256,
-    IDLE_US = 30000000,         /* The node waits twice as long (U-011). */
-    OWN_PORT_IDLE_US = 4000000, /* Cowboy waits 5 s. */
-    SETTLE_US = 1000000,
+    IDLE_US = 30000000,
+    SETTLING_MAX = 1024,
+    SETTLE_US = 60000000,
     CONNECT_US = 4000000,
     SECOND_US = 1000000
 };
@@ -38,11 +38,12 @@ static void enter(struct upstream *u, struct list *list, conn_fn *changed, uint6
         conn_arrived(u->conn);
 }
 
+/* A reset leaves no port in TIME_WAIT, on either side (U-036). */
 static void close_upstream(struct upstream *u)
 {
     metric_dec(part_of(u)->o.metrics, METRIC_PAGE_CONNECTIONS);
     list_remove(&u->link);
-    conn_close(u->conn);
+    conn_reset(u->conn);
     free(u);
 }
 
@@ -132,21 +133,35 @@ static void on_idle(struct conn *c)
 static void make_idle(struct upstream *u)
 {
     struct page_node *n = u->node;
-    if (u->conn->in.len || has_ended(u->conn)) {
+    if (u->conn->in.len || conn_unsent(u->conn) || has_ended(u->conn)) {
         close_upstream(u);
         return;
     }
-    enter(u, &n->idle, on_idle, n->secret[0] ? IDLE_US : OWN_PORT_IDLE_US);
+    enter(u, &n->idle, on_idle, IDLE_US);
     if (++n->idle_count > IDLE_MAX)
         close_idle(container_of(n->idle.next, struct upstream, link));
 }
 
+static void close_settling(struct upstream *u)
+{
+    u->node->settling_count--;
+    close_upstream(u);
+}
+
 static void on_settling(struct conn *c)
 {
-    if (!c->in.len && !has_ended(c))
-        return;
-    conn_consume(c, c->in.len && c->in.data[0] == '\n');
-    make_idle(c->owner);
+    conn_consume(c, c->in.len);
+    if (has_ended(c))
+        close_settling(c->owner);
+}
+
+static void settle(struct upstream *u)
+{
+    struct page_node *n = u->node;
+    enter(u, &n->settling, on_settling, SETTLE_US);
+    if (++n->settling_count > SETTLING_MAX)
+        close_settling(container_of(n->settling.next, struct upstream, link));
+    on_settling(u->conn);
 }
 
 void pool_close_idle(struct page_node *n)
@@ -154,7 +169,7 @@ void pool_close_idle(struct page_node *n)
     while (!list_empty(&n->idle))
         close_idle(container_of(list_pop(&n->idle), struct upstream, link));
     while (!list_empty(&n->settling))
-        close_upstream(container_of(list_pop(&n->settling), struct upstream, link));
+        close_settling(container_of(list_pop(&n->settling), struct upstream, link));
 }
 
 /* ---- busy connections ---- */
@@ -226,14 +241,12 @@ void pool_release(struct upstream *u, enum upstream_end end)
 {
     struct page_node *n = u->node;
     u->page = NULL;
-    if (end == UPSTREAM_CLOSE || u->orphan || n->state != LISTENER_READY || conn_unsent(u->conn)) {
+    if (end == UPSTREAM_CLOSE || u->orphan || n->state != LISTENER_READY)
         close_upstream(u);
-    } else if (end == UPSTREAM_KEEP) {
+    else if (end == UPSTREAM_KEEP)
         make_idle(u);
-    } else {
-        enter(u, &n->settling, on_settling, SETTLE_US);
-        on_settling(u->conn);
-    }
+    else
+        settle(u);
     if (--n->busy_count == 0)
         page_node_drained(n);
 }
@@ -292,12 +305,14 @@ static void on_checking(struct conn *c)
         why = failure_text(c);
     else if (n->secret[0])
         return;
-    close_upstream(u);
+    close_settling(u);
     page_node_reached(n, why);
 }
 
 void pool_check(struct page_node *n)
 {
-    if (!open_upstream(n, &n->settling, on_checking))
+    if (open_upstream(n, &n->settling, on_checking))
+        n->settling_count++;
+    else
         page_node_reached(n, strerror(errno));
 }

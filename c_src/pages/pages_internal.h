@@ -66,7 +66,7 @@ struct page_node {
     uint16_t port;
     char secret[PAGE_SECRET_MAX + 1]; /* It is empty if the port is the endpoint's own. */
     struct list busy, settling, idle; /* These are its connections; see page_pool.c. */
-    uint32_t busy_count, idle_count;
+    uint32_t busy_count, settling_count, idle_count;
     struct log_repeat trouble; /* Its reason is empty while there is none. */
     char name[NODE_NAME_MAX + 1];
 };
@@ -101,7 +101,7 @@ struct upstream {
 /* Returns a busy connection for the request, which may still be connecting: a kept one unless `fresh`. With `verify`
  * the kernel is asked whether a kept one is still open. NULL means that no connection can be opened, as errno says. */
 struct upstream *pool_take(struct page_node *n, struct page *p, bool fresh, bool verify) MUST_CHECK;
-/* What becomes of a connection after a request. It settles until the node has said that it is free (U-031). */
+/* What becomes of a connection after a request. One that settles is closed when the node has closed it (U-031). */
 enum upstream_end { UPSTREAM_CLOSE, UPSTREAM_SETTLE, UPSTREAM_KEEP };
 /* Takes the connection from its request. It and its node may have been freed when this returns. */
 void pool_release(struct upstream *u, enum upstream_end end);

@@ -138,16 +138,17 @@ configured_port(_) ->
 own_options(Endpoint) ->
     hd([Options || Key <- [http, https], Options <- [Endpoint:config(Key)], is_list(Options)] ++ [[]]).
 
-%% The gateway closes idle connections before read_timeout does (U-011). It also drops clients that do not read, which
-%% send_timeout cannot tell from slow ones behind the large buffers of a fast network.
+%% A process serves one request (U-031). The gateway drops clients that do not read, which send_timeout cannot tell from
+%% slow ones behind the large buffers of a fast network.
 bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}}) ->
     Own = own_options(Endpoint),
     Http1 = option(http_1_options, Own, []),
     Island = option(thousand_island_options, Own, []),
-    Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {send_timeout, infinity}, {beamgate_last_port, Last}],
+    Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {send_timeout, infinity}, {keepalive, true},
+                 {exit_on_close, false}, {beamgate_last_port, Last}],
     [{plug, {?MODULE, {crypto:hash(sha256, Secret), Endpoint}}}, {port, First}, {startup_log, false},
-     {http_1_options, [{max_header_count, option(max_header_count, Http1, 50) + 1}
-                       | [Option || {Key, _} = Option <- Http1, Key =/= max_header_count, Key =/= enabled]]},
+     {http_1_options, [{max_header_count, option(max_header_count, Http1, 50) + 1}, {max_requests, 1}
+                       | without([max_header_count, max_requests, enabled], Http1)]},
      {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
      {thousand_island_options,
       [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8}, {read_timeout, 60000}
@@ -169,6 +170,8 @@ address(Text) ->
 option(Key, Options, Default) -> proplists:get_value(Key, Options, Default).
 
 only(Keys, Options) -> [Option || {Key, _} = Option <- Options, lists:member(Key, Keys)].
+
+without(Keys, Options) -> Options -- only(Keys, Options).
 
 %%% The plug
 
@@ -195,14 +198,10 @@ call(#{req_headers := Headers} = Conn, {Hash, Plug, Options}) ->
             'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
     end.
 
-serve(#{method := Method} = Conn, [Text, Port, Scheme, GatewayPort | Certificate], Plug, Options) ->
+serve(Conn, [Text, Port, Scheme, GatewayPort | Certificate], Plug, Options) ->
     Address = address(Text),
     beamgate_pages_tcp:set_client({Address, binary_to_integer(Port), binary_to_integer(GatewayPort), Certificate}),
-    try Plug:call(with_scheme(Scheme, Conn#{remote_ip := Address}), Options) of
-        #{status := Status} = Done when Status < 400, (Method =:= <<"GET">> orelse Method =:= <<"HEAD">>) -> Done;
-        Done -> beamgate_pages_tcp:announce_idle(), Done
-    after beamgate_pages_tcp:set_client(undefined)
-    end.
+    Plug:call(with_scheme(Scheme, Conn#{remote_ip := Address}), Options).
 
 %% Bandit has taken the default port of http where the Host header names none.
 with_scheme(<<"http">>, Conn) ->

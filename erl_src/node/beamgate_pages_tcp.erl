@@ -1,8 +1,7 @@
-%% The transport of the listener for pages: Thousand Island's TCP, whose peer is the gateway's client for as long as
-%% the endpoint handles a request (U-006).
+%% The transport of the listener for pages: Thousand Island's TCP, whose peer is the gateway's client (U-006).
 -module(beamgate_pages_tcp).
 
--export([set_client/1, announce_idle/0]).
+-export([set_client/1]).
 %% Thousand Island calls these: they are a ThousandIsland.Transport.
 -export([listen/2, accept/1, handshake/1, upgrade/2, controlling_process/2, recv/3, send/2, sendfile/4, getopts/2,
          setopts/2, shutdown/2, close/1, sockname/1, peername/1, peercert/1, 'secure?'/0, getstat/1,
@@ -14,17 +13,22 @@
 
 -define(TCP, 'Elixir.ThousandIsland.Transports.TCP').
 
--spec set_client(client() | undefined) -> term().
+-spec set_client(client()) -> term().
 set_client(Client) -> put(beamgate_client, Client).
 
-%% Has a line feed sent when this process next waits for a request (U-031). Bandit clears the process dictionary before.
--spec announce_idle() -> term().
-announce_idle() -> self() ! beamgate_announce_idle.
+%% The gateway resets the connection when it has the whole response. To close before that could drop the response's end,
+%% and to answer the gateway's FIN with another would leave it a port in TIME_WAIT (U-036).
+-spec close(socket()) -> term().
+close(Socket) ->
+    _ = discard(Socket, 0) =:= timeout andalso ?TCP:shutdown(Socket, write) =:= ok andalso discard(Socket, infinity),
+    _ = ?TCP:setopts(Socket, [{linger, {true, 0}}]),
+    ?TCP:close(Socket).
 
--spec setopts(socket(), list()) -> ok | {error, term()}.
-setopts(Socket, Options) ->
-    _ = receive beamgate_announce_idle -> ?TCP:send(Socket, <<"\n">>) after 0 -> ok end,
-    ?TCP:setopts(Socket, Options).
+discard(Socket, Timeout) ->
+    case ?TCP:recv(Socket, 0, Timeout) of
+        {ok, _} -> discard(Socket, Timeout);
+        {error, Reason} -> Reason
+    end.
 
 %% Takes the first free port from Port to beamgate_last_port.
 -spec listen(inet:port_number(), list()) -> {ok, socket()} | {error, term()}.
@@ -74,8 +78,8 @@ sendfile(Socket, File, Offset, Length) -> ?TCP:sendfile(Socket, File, Offset, Le
 getopts(Socket, Options) -> ?TCP:getopts(Socket, Options).
 -spec shutdown(socket(), atom()) -> term().
 shutdown(Socket, Way) -> ?TCP:shutdown(Socket, Way).
--spec close(socket()) -> term().
-close(Socket) -> ?TCP:close(Socket).
+-spec setopts(socket(), list()) -> term().
+setopts(Socket, Options) -> ?TCP:setopts(Socket, Options).
 -spec getstat(socket()) -> term().
 getstat(Socket) -> ?TCP:getstat(Socket).
 -spec negotiated_protocol(socket()) -> term().

@@ -16,7 +16,6 @@ struct http_reply {
     unsigned status;     /* It is 100, or 102 to 999. */
     struct slice reason; /* It points into the input, and may be empty. */
     int64_t length;      /* This is the content-length, or -1 without one. */
-    bool keep_alive;     /* The connection may carry another request. */
     bool is_event_stream;
     enum http_reply_framing framing;
     /* The rest is private. */

@@ -69,7 +69,10 @@ it("six restarts of an application lose no POST, and run none twice", async () =
   try {
     for (const node of [a, b, a, b, a, b]) {
       await load.reaches(node);
+      const readies = () => gateway.count(new RegExp(`ready for (pages|clients).* node=${node.node}`));
+      const before = readies();
       await node.run("{Application.stop(:table), Application.start(:table)}");
+      await eventually(() => readies() >= before + 4, "both workers have the node again");
       await load.reaches(node);
     }
   } finally {

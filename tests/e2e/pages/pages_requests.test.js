@@ -137,14 +137,14 @@ it("pages are counted by status, and logged without their query", async () => {
   assert.equal(gateway.count(/s3cret/), 0);
 });
 
-it("a page with 300 assets passes the default limits three times, on few connections to the node (U-014)", async () => {
+it("a page with 300 assets passes the default limits three times (U-014)", async () => {
   const agent = new http.Agent({ keepAlive: true, maxSockets: 6 });
   const before = await gateway.gauge("page_connections");
   const answers = await times(900, () => ask(port, "/status/200", { agent, localAddress: "127.0.0.4" }));
   agent.destroy();
   assert.deepEqual(new Set(answers.map((answer) => answer.status)), new Set([200]));
   const kept = await gateway.gauge("page_connections");
-  assert.ok(kept >= 1 && kept <= before + 6, `${kept} connections`);
+  assert.ok(kept <= before + 6, `${kept} connections`);
 });
 
 it("200 users of one address, with six connections and a socket each, pass the default limits (U-014)", async () => {
@@ -196,19 +196,6 @@ it("an upload that the node does not read stops its client (U-013)", async () =>
   request.destroy();
   await release(node, "unread");
   await inFlight(0);
-});
-
-it("a connection is used again only when the node is done with it (U-031)", BANDIT, async () => {
-  assert.equal((await ask(port, "/linger/on", POST)).body, "at once");
-  await waiting(node, "on");
-  for (let i = 0; i < 10; i++) {
-    assert.equal((await ask(port, "/raise")).status, 500);
-    assert.equal((await ask(port, "/order/after", POST)).status, 200);
-  }
-  await release(node, "on");
-  const before = await gateway.gauge("page_connections");
-  for (let i = 0; i < 20; i++) await ask(port, "/order/after", POST);
-  assert.ok(Math.abs((await gateway.gauge("page_connections")) - before) < 10, "POSTs share connections");
 });
 
 it("no request follows a GET with a body, or a stream, on its connection (U-031)", async () => {
@@ -285,18 +272,10 @@ it("the console's charts and list have pages (O-161)", async () => {
   await eventually(async () => (await sum("requests")) > 900 && (await sum("failures")) >= 2, "the pages so far");
 });
 
-// Cowboy closes a connection unannounced after its answer, if the application has left much of the body unread.
-function takeLarge(socket, piece) {
-  if (socket.large === "answered") return socket.destroy();
-  socket.large = piece.includes("!") ? "answered" : "reading";
-  if (socket.large === "answered") socket.write("HTTP/1.1 204 \r\n\r\n");
-}
-
 it("without Bandit pages go to the own port, with forwarding headers and a warning (U-007)", async () => {
   own = net.createServer((socket) => {
     socket.on("error", () => {});
     socket.on("data", (request) => {
-      if (request.includes("/large") || socket.large) return takeLarge(socket, request);
       const answer = /\?(\S+)/.exec(request)?.[1];
       if (request.includes("/kept")) return socket.write("HTTP/1.1 204 \r\n\r\n");
       socket.end(answer ? decodeURIComponent(answer) : `HTTP/1.1 200 OK\r\n\r\n${request}`);
@@ -306,23 +285,21 @@ it("without Bandit pages go to the own port, with forwarding headers and a warni
   await gateway.waitLine(new RegExp(`ready for pages.* port=${run.ownPort}`));
   await gateway.waitLine(/does not use Bandit/);
   const { body } = await ask(port, "/", { headers: { ...OTHER, "X-Forwarded-For": "10.0.0.1" } });
-  const forwarding = "x-forwarded-for: 127.0.0.2\r\nx-forwarded-proto: http\r\n";
+  const forwarding = "x-forwarded-for: 127.0.0.2\r\nx-forwarded-proto: http\r\nconnection: close\r\n";
   assert.equal(body, `GET / HTTP/1.1\r\nHost: other.test\r\n${forwarding}\r\n`);
   assert.doesNotMatch((await gateway.ctl("health")).out, /firewall/);
   assert.match(await raw(port, head("GET http://other.test/", "Connection: close\r\n")), /x-forwarded-for/);
   assert.equal((await httpGet(port, "/node")).body, "app@127.0.0.1");
 });
 
-it("an idle connection to the own port is closed early, since Cowboy closes it after 5 s (U-011)", async () => {
-  const [[socket]] = await Promise.all([once(own, "connection"), ask(port, "/kept", { headers: OTHER })]);
-  const began = Date.now();
-  if (!socket.closed) await once(socket, "close");
-  assert.ok(Date.now() - began < 25000);
-});
-
-it("no request follows a large body on a connection to the own port (U-031)", async () => {
-  const post = async (target, body) => (await ask(port, target, { method: "POST", headers: OTHER, body })).status;
-  assert.deepEqual([await post("/large", `${"x".repeat(1.1e6)}!`), await post("/kept", "x")], [204, 204]);
+it("a connection to the own port has one request, and stays until the node closes it (U-031)", async () => {
+  const sockets = [];
+  own.on("connection", (socket) => sockets.push(socket));
+  for (let i = 0; i < 3; i++) assert.equal((await ask(port, "/kept", { headers: OTHER })).status, 204);
+  const open = await gateway.gauge("page_connections");
+  assert.equal(sockets.filter((socket) => !socket.closed).length, 3);
+  for (const socket of sockets) socket.end();
+  await eventually(async () => (await gateway.gauge("page_connections")) <= open - 3, "they are closed");
 });
 
 it("the limit of open files has room for a connection to a node beside each client", async () => {

@@ -1,12 +1,20 @@
 # What the listener for pages needs of Bandit and Thousand Island: HTTP/1 over a transport module, with their limits and
-# their habits. A connection's process runs its requests, and closes it without a word when the plug raises.
+# their habits. One process runs all requests of a connection, and closes it without a word when the plug raises.
 
 defmodule ThousandIsland.Transports.TCP do
   def listen(port, options),
     do: :gen_tcp.listen(port, [mode: :binary, active: false, nodelay: true, reuseaddr: true] ++ options)
 
   def peercert(_), do: {:error, :not_secure}
+  def handshake(socket), do: {:ok, socket}
+
+  def sendfile(socket, path, offset, length),
+    do: File.open!(path, [:read, :raw], &:file.sendfile(&1, socket, offset, length, []))
+
   defdelegate accept(socket), to: :gen_tcp
+  defdelegate controlling_process(socket, pid), to: :gen_tcp
+  defdelegate shutdown(socket, way), to: :gen_tcp
+  defdelegate close(socket), to: :gen_tcp
   defdelegate recv(socket, length, timeout), to: :gen_tcp
   defdelegate send(socket, data), to: :gen_tcp
   defdelegate setopts(socket, options), to: :inet
@@ -43,11 +51,11 @@ defmodule Bandit do
   end
 
   @impl true
-  def handle_call(:info, _, state), do: {:reply, :inet.sockname(state.socket), state}
+  def handle_call(:info, _, state), do: {:reply, state.server.transport.sockname(state.socket), state}
 
   @impl true
   def terminate(_, state) do
-    :gen_tcp.close(state.socket)
+    state.server.transport.close(state.socket)
     Supervisor.stop(state.connections)
   end
 
@@ -56,7 +64,7 @@ defmodule Bandit do
       shutdown = server.options[:thousand_island_options][:shutdown_timeout] || 15_000
       start = fn -> receive(do: (:owner -> Bandit.Adapter.serve(socket, server))) end
       {:ok, pid} = Task.Supervisor.start_child(connections, start, shutdown: shutdown)
-      :gen_tcp.controlling_process(socket, pid)
+      server.transport.controlling_process(socket, pid)
       send(pid, :owner)
       accept(listener, connections, server)
     end
@@ -64,67 +72,95 @@ defmodule Bandit do
 end
 
 defmodule Bandit.Adapter do
-  def serve(socket, server) do
+  def serve(socket, %{transport: transport} = server) do
     Process.flag(:trap_exit, true)
-    server.transport.setopts(socket, packet: :http_bin, buffer: 10_000, active: :once)
+    {:ok, socket} = transport.handshake(socket)
+    with {:ok, data} <- transport.recv(socket, 3, 60_000), do: serve(socket, server, data, 1)
+    transport.close(socket)
+  end
 
-    receive do
-      {:http, _, {:http_request, method, target, version}} ->
-        if run(conn(socket, server, "#{method}", target, version), server), do: serve(socket, server)
+  defp serve(socket, server, data, count) do
+    limits = server.options[:http_1_options]
+    state = %{socket: socket, transport: server.transport, buffer: data, version: {1, 1}}
 
-      _ ->
-        :closed
+    if run(state, limits, server.plug, count != limits[:max_requests]) do
+      for key <- Process.get_keys(), key not in [:"$ancestors", :"$initial_call"], do: Process.delete(key)
+      server.transport.setopts(socket, active: :once)
+      with {:ok, data} <- await(socket), do: serve(socket, server, data, count + 1)
     end
   end
 
-  defp conn(socket, server, method, target, version) do
-    headers = read_headers(socket)
-    :inet.setopts(socket, packet: :raw)
+  defp await(socket) do
+    receive do
+      {:tcp, ^socket, data} -> {:ok, data}
+      {:tcp_closed, ^socket} -> :closed
+      {:EXIT, _, reason} when reason != :normal -> :closed
+      _ -> await(socket)
+    end
+  end
+
+  # Returns whether the connection is kept.
+  defp run(state, limits, {plug, argument}, may_keep) do
+    conn = plug.call(conn(state, limits), argument)
+    %{adapter: {_, state}} = conn = if conn.state == :set, do: Plug.Conn.send_resp(conn), else: conn
+    if conn.state == :chunked, do: chunk(state, "")
+    may_keep and state.version == {1, 1} and discard_body(state)
+  catch
+    :throw, {:refuse, status} -> send_head(state, status, [{"connection", "close"}]) && false
+    _, _ -> false
+  end
+
+  defp conn(state, limits) do
+    {{:http_request, method, target, version}, state} =
+      packet(state, :http_bin, limits[:max_request_line_length] || 10_000, 414)
+
+    {headers, state} = read_headers(state, limits[:max_header_length] || 10_000, [])
+    if length(headers) > (limits[:max_header_count] || 50), do: throw({:refuse, 431})
     header = &List.first(for({^&1, value} <- headers, do: value))
     [path | query] = with({:abs_path, path} <- target, do: path) |> to_string() |> String.split("?", parts: 2)
     %URI{host: host, port: port} = URI.parse("http://#{header.("host")}")
-    {:ok, {address, _}} = server.transport.peername(socket)
+    {:ok, {address, _}} = state.transport.peername(state.socket)
     unread = if header.("transfer-encoding"), do: :chunked, else: String.to_integer(header.("content-length") || "0")
 
-    state = %{socket: socket, transport: server.transport, method: method, version: version, unread: unread}
+    state = Map.merge(state, %{method: "#{method}", version: version, unread: unread})
     state = Map.merge(state, %{expects: header.("expect"), gzip: (header.("accept-encoding") || "") =~ "gzip"})
 
     struct(
-      %Plug.Conn{adapter: {__MODULE__, state}, owner: self(), remote_ip: address, method: method, host: host},
+      %Plug.Conn{adapter: {__MODULE__, state}, owner: self(), remote_ip: address, method: state.method, host: host},
       [port: port, request_path: path, path_info: String.split(path, "/", trim: true)] ++
         [query_string: Enum.join(query), req_headers: headers]
     )
   end
 
-  defp read_headers(socket) do
-    :inet.setopts(socket, packet: :httph_bin)
-
-    case :gen_tcp.recv(socket, 0) do
-      {:ok, {:http_header, _, _, name, value}} -> [{String.downcase(name), value} | read_headers(socket)]
-      {:ok, :http_eoh} -> []
-      _ -> exit(:normal)
+  defp read_headers(state, limit, headers) do
+    case packet(state, :httph_bin, limit, 431) do
+      {{:http_header, _, _, name, value}, state} -> read_headers(state, limit, [{String.downcase(name), value} | headers])
+      {:http_eoh, state} -> {Enum.reverse(headers), state}
     end
   end
 
-  # Returns whether the connection is kept.
-  defp run(%{adapter: {_, state}} = conn, %{plug: {plug, argument}, options: options}) do
-    if length(conn.req_headers) > (options[:http_1_options][:max_header_count] || 50) do
-      send_head(state, 431, [{"connection", "close"}])
-      false
-    else
-      conn = plug.call(conn, argument)
-      if conn.state == :chunked, do: chunk(state, "")
-      discard_body(elem(conn.adapter, 1))
-      flush() and state.version == {1, 1}
+  defp packet(state, type, limit, status) do
+    case :erlang.decode_packet(type, state.buffer, packet_size: limit) do
+      {:ok, packet, rest} -> {packet, %{state | buffer: rest}}
+      {:more, _} -> packet(recv(state, 0), type, limit, status)
+      {:error, _} -> throw({:refuse, status})
     end
-  catch
-    _, _ -> false
   end
 
-  defp flush, do: receive(do: ({:plug_conn, :sent} -> flush()), after: (0 -> true))
+  defp take(%{buffer: buffer} = state, length) do
+    state = if length > byte_size(buffer), do: recv(state, length - byte_size(buffer)), else: state
+    {data, rest} = :erlang.split_binary(state.buffer, length)
+    {data, %{state | buffer: rest}}
+  end
+
+  defp recv(state, length) do
+    {:ok, data} = state.transport.recv(state.socket, length, 15_000)
+    %{state | buffer: state.buffer <> data}
+  end
 
   defp discard_body(state) do
-    with {:more, _, state} <- read_req_body(%{state | expects: nil}, []), do: discard_body(state)
+    {tag, _, state} = read_req_body(%{state | expects: nil}, [])
+    tag == :ok or discard_body(state)
   end
 
   def read_req_body(%{unread: 0} = state, _), do: {:ok, "", state}
@@ -134,50 +170,46 @@ defmodule Bandit.Adapter do
     read_req_body(%{state | expects: nil}, options)
   end
 
-  def read_req_body(%{unread: :chunked, socket: socket} = state, _) do
-    :inet.setopts(socket, packet: :line)
-    size = state |> recv(0) |> String.trim() |> String.to_integer(16)
-    :inet.setopts(socket, packet: :raw)
-    data = binary_part(recv(state, size + 2), 0, size)
-    if size == 0, do: {:ok, "", %{state | unread: 0}}, else: {:more, data, state}
+  def read_req_body(%{unread: :chunked} = state, _) do
+    {line, state} = packet(state, :line, 0, 400)
+    size = line |> String.trim() |> String.to_integer(16)
+    {data, state} = take(state, size + 2)
+    if size == 0, do: {:ok, "", %{state | unread: 0}}, else: {:more, binary_part(data, 0, size), state}
   end
 
   def read_req_body(state, options) do
-    data = recv(state, min(state.unread, options[:length] || 1_000_000))
+    {data, state} = take(state, min(state.unread, options[:length] || 1_000_000))
     unread = state.unread - byte_size(data)
     {if(unread == 0, do: :ok, else: :more), data, %{state | unread: unread}}
-  end
-
-  defp recv(state, length) do
-    {:ok, data} = state.transport.recv(state.socket, length, 15_000)
-    data
   end
 
   def send_resp(state, status, headers, body) do
     packs = state.gzip and body != ""
     body = if packs, do: :zlib.gzip(body), else: body
     headers = if packs, do: [{"content-encoding", "gzip"} | headers], else: headers
-    send_whole(state, status, headers, IO.iodata_length(body), [body])
+    sent = if has_body?(state, status), do: body, else: ""
+    :ok = send_head(state, status, with_length(headers, status, IO.iodata_length(body)), sent)
+    {:ok, nil, state}
   end
 
   def send_file(state, status, headers, path, offset, length) do
     length = if length == :all, do: File.stat!(path).size - offset, else: length
-    {:ok, file} = :file.open(path, [:raw, :binary])
-    pieces = Stream.map(0..(length - 1)//65_536, &elem(:file.pread(file, offset + &1, min(65_536, length - &1)), 1))
-    send_whole(state, status, headers, length, pieces)
-  end
-
-  defp send_whole(state, status, headers, length, pieces) do
-    empty = status in [204, 304]
-    send_head(state, status, if(empty, do: headers, else: [{"content-length", "#{length}"} | headers]))
-    unless empty or state.method == "HEAD", do: Enum.each(pieces, &(:ok = state.transport.send(state.socket, &1)))
+    :ok = send_head(state, status, with_length(headers, status, length))
+    if has_body?(state, status), do: {:ok, _} = state.transport.sendfile(state.socket, path, offset, length)
     {:ok, nil, state}
   end
+
+  defp has_body?(state, status), do: status not in [204, 304] and state.method != "HEAD"
+
+  defp with_length(headers, status, _) when status in [204, 304], do: headers
+  defp with_length(headers, _, length), do: [{"content-length", "#{length}"} | headers]
 
   def send_chunked(state, status, headers) do
-    send_head(state, status, [{"transfer-encoding", "chunked"} | headers])
+    :ok = send_head(state, status, [{"transfer-encoding", "chunked"} | headers])
     {:ok, nil, state}
   end
+
+  def chunk(%{method: "HEAD"} = state, _), do: {:ok, nil, state}
 
   def chunk(state, data) do
     size = Integer.to_string(IO.iodata_length(data), 16)
@@ -186,10 +218,10 @@ defmodule Bandit.Adapter do
 
   def inform(state, status, headers), do: send_head(state, status, headers)
 
-  defp send_head(%{version: {1, minor}} = state, status, headers) do
+  defp send_head(%{version: {1, minor}} = state, status, headers, body \\ "") do
     if status >= 200, do: send(self(), {:plug_conn, :sent})
     lines = for {name, value} <- headers, do: [to_string(name), ": ", value, "\r\n"]
-    state.transport.send(state.socket, ["HTTP/1.#{minor} #{status} \r\n", lines, "\r\n"])
+    state.transport.send(state.socket, ["HTTP/1.#{minor} #{status} \r\n", lines, "\r\n", body])
   end
 
   def get_peer_data(%{transport: transport, socket: socket}) do

@@ -41,10 +41,13 @@ defmodule Plug.Conn do
   def resp(conn, status, body), do: %{conn | state: :set, status: status, resp_body: body}
   def send_resp(conn, status, body), do: conn |> resp(status, body) |> send_resp()
   def send_resp(%{state: :set} = conn), do: answer(conn, :sent, :send_resp, [conn.resp_body])
-  def send_chunked(conn, status), do: answer(%{conn | status: status}, :chunked, :send_chunked, [])
+  def register_before_send(conn, fun), do: put_private(conn, :before_send, [fun | conn.private[:before_send] || []])
+
+  def send_chunked(conn, status),
+    do: answer(%{conn | status: status, state: :set_chunked}, :chunked, :send_chunked, [])
 
   def send_file(conn, status, path, offset \\ 0, length \\ :all),
-    do: answer(%{conn | status: status}, :file, :send_file, [path, offset, length])
+    do: answer(%{conn | status: status, state: :set_file}, :file, :send_file, [path, offset, length])
 
   def put_resp_cookie(conn, name, value) do
     secure = if conn.scheme == :https, do: "; secure", else: ""
@@ -86,6 +89,7 @@ defmodule Plug.Conn do
   end
 
   defp answer(conn, state, function, arguments) do
+    conn = Enum.reduce(conn.private[:before_send] || [], conn, & &1.(&2))
     {:ok, body, payload} = ask(conn, function, [conn.status, conn.resp_headers | arguments])
     %{keep(conn, payload) | state: state, resp_body: body}
   end

@@ -4,6 +4,7 @@ defmodule Pages.Routes do
   import Plug.Conn
 
   def call(%{path_info: ["seen" | _]} = conn), do: seen(conn)
+  def call(%{path_info: ["stranger" | _]} = conn), do: Strangers.call(conn)
   def call(%{request_path: "*"} = conn), do: seen(conn)
   def call(%{path_info: [probe]} = conn) when probe in ["health", "ready"], do: send_resp(conn, 200, "my #{probe}")
   def call(%{path_info: ["live", "dashboard"]} = conn), do: send_resp(conn, 200, "a page below a socket")

@@ -22,10 +22,10 @@ if Code.ensure_loaded?(Phoenix.Token) do
   Application.put_env(:phoenix, :json_library, Jason)
   server = if cowboy, do: :plug_cowboy, else: :bandit
   for name <- [:phoenix, server], do: {:ok, _} = Application.ensure_all_started(name)
-  Code.require_file("pages.exs", __DIR__)
+  for file <- ~w(strangers.exs pages.exs), do: Code.require_file(file, __DIR__)
 else
   Code.require_file("../standin/load.exs", __DIR__)
-  StandIn.load([Path.join(__DIR__, "pages.exs")])
+  StandIn.load(for file <- ~w(strangers.exs pages.exs), do: Path.join(__DIR__, file))
 end
 
 Pages.start()

@@ -41,11 +41,11 @@ pubsub =
     for name <- [:phoenix, if(cowboy, do: :plug_cowboy, else: :bandit)],
         do: {:ok, _} = Application.ensure_all_started(name)
 
-    for file <- ~w(app.exs pages.exs), do: Code.require_file(file, __DIR__)
+    for file <- ~w(app.exs strangers.exs pages.exs), do: Code.require_file(file, __DIR__)
     [{Phoenix.PubSub, name: :table_pubsub}]
   else
     Code.require_file("../standin/load.exs", __DIR__)
-    StandIn.load(for file <- ~w(app.exs pages.exs), do: Path.join(__DIR__, file))
+    StandIn.load(for file <- ~w(app.exs strangers.exs pages.exs), do: Path.join(__DIR__, file))
     StandIn.PubSub.start(:table_pubsub)
     []
   end

@@ -20,21 +20,21 @@ static void a_response_ends_where_its_head_says(void **state)
     static const struct {
         const char *text, *body, *rest;
         int rc;
-        bool to_head, keep_alive;
+        bool to_head;
     } rows[] = {
-        {OK "Content-Length: 2\r\n\r\nhi\n", "hi", "\n", BG_OK, false, true},
-        {OK "content-length: 3\r\n\r\nhi", "hi", "", BG_EMORE, false, true},
-        {OK "content-length: 2\r\n\r\nhi", "", "hi", BG_OK, true, true},
-        {OK CHUNKED "1\r\na\r\n2\r\nbc\r\n1\r\nd\r\n0\r\n\r\nnext", "abcd", "next", BG_OK, false, true},
-        {OK "transfer-encoding: chunked\r\n" CHUNKED "1\r\na\r\n0\r\n\r\n", "a", "", BG_OK, false, true},
-        {OK CHUNKED "1\r\na\r\nx", "a", NULL, BG_EINVAL, false, true},
-        {OK CHUNKED "0\r\n\r\n", "", "0\r\n\r\n", BG_OK, true, true},
-        {OK "\r\nall the rest", "all the rest", "", BG_EMORE, false, false},
-        {OK "connection: a, Close\r\ncontent-length: 0\r\n\r\n", "", "", BG_OK, false, false},
-        {"HTTP/1.0 200 OK\r\n" CHUNKED "1\r\na\r\n0\r\n\r\n", "a", "", BG_OK, false, false},
-        {"HTTP/1.1 204 \r\n\r\nnext", "", "next", BG_OK, false, true},
-        {"HTTP/1.1 304\r\ncontent-length: 4\r\n\r\nnext", "", "next", BG_OK, false, true},
-        {"HTTP/1.1 103 Early Hints\r\n\r\nnext", "", "next", BG_OK, false, true},
+        {OK "Content-Length: 2\r\n\r\nhi\n", "hi", "\n", BG_OK, false},
+        {OK "content-length: 3\r\n\r\nhi", "hi", "", BG_EMORE, false},
+        {OK "content-length: 2\r\n\r\nhi", "", "hi", BG_OK, true},
+        {OK CHUNKED "1\r\na\r\n2\r\nbc\r\n1\r\nd\r\n0\r\n\r\nnext", "abcd", "next", BG_OK, false},
+        {OK "transfer-encoding: chunked\r\n" CHUNKED "1\r\na\r\n0\r\n\r\n", "a", "", BG_OK, false},
+        {OK CHUNKED "1\r\na\r\nx", "a", NULL, BG_EINVAL, false},
+        {OK CHUNKED "0\r\n\r\n", "", "0\r\n\r\n", BG_OK, true},
+        {OK "\r\nall the rest", "all the rest", "", BG_EMORE, false},
+        {OK "connection: a, Close\r\ncontent-length: 0\r\n\r\n", "", "", BG_OK, false},
+        {"HTTP/1.0 200 OK\r\n" CHUNKED "1\r\na\r\n0\r\n\r\n", "a", "", BG_OK, false},
+        {"HTTP/1.1 204 \r\n\r\nnext", "", "next", BG_OK, false},
+        {"HTTP/1.1 304\r\ncontent-length: 4\r\n\r\nnext", "", "next", BG_OK, false},
+        {"HTTP/1.1 103 Early Hints\r\n\r\nnext", "", "next", BG_OK, false},
     };
     (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -42,7 +42,6 @@ static void a_response_ends_where_its_head_says(void **state)
         struct buf lines = {0}, room = {0};
         struct http_reply r;
         assert_int_equal(http_reply_head(&r, &in, rows[i].to_head, &lines), BG_OK);
-        assert_int_equal(r.keep_alive, rows[i].keep_alive);
         assert_int_equal(http_reply_body(&r, &in, &room, &data), rows[i].rc);
         assert_true(slice_is(data, rows[i].body));
         assert_true(!rows[i].rest || slice_is(in, rows[i].rest));

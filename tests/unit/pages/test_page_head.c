@@ -50,7 +50,7 @@ static void a_trusted_proxy_keeps_its_headers_but_not_the_gateways(void **state)
     (void)state;
     from.forwarded = true;
     check(GET FORWARDING "beamgate-client: x\r\n\r\n", &from, "AB", GET FORWARDING CLIENT);
-    check(GET FORWARDING "\r\n", &from, "", GET FORWARDING "\r\n");
+    check(GET FORWARDING "\r\n", &from, "", GET FORWARDING "connection: close\r\n\r\n");
 }
 
 static void the_client_is_described_to_each_kind_of_listener(void **state)
@@ -59,7 +59,8 @@ static void the_client_is_described_to_each_kind_of_listener(void **state)
         .text = "2001:db8::1", .tls = true, .local_port = 443, .certificate = SLICE_LIT("\0\1\2\3")};
     (void)state;
     check(GET "\r\n", &from, "AB", GET "beamgate-client: AB 2001:db8::1 0 https 443 AAECAw==\r\n\r\n");
-    check(GET FORWARDING "\r\n", &from, "", GET "x-forwarded-for: 2001:db8::1\r\nx-forwarded-proto: https\r\n\r\n");
+    check(GET FORWARDING "\r\n", &from, "",
+          GET "x-forwarded-for: 2001:db8::1\r\nx-forwarded-proto: https\r\nconnection: close\r\n\r\n");
 }
 
 int main(void)

@@ -1,0 +1,43 @@
+// Nobody gets another visitor's data, whatever the application does (U-031). SEED=n repeats the choices, and
+// STRANGERS_PAGES sets their number.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
+const { BALANCER, visitAsStrangers } = require("../support/strangers");
+const { ask } = require("../../hosted/table/page_rows");
+
+const SEED = Number(process.env.SEED || Date.now() % 1e6);
+const PAGES = Number(process.env.STRANGERS_PAGES || 1200);
+let run, node, port;
+
+before(async () => {
+  run = await startRun();
+  node = await startNode(run, "app");
+  await node.run("Logger.configure(level: :critical)");
+  const gateway = await startGateway(
+    run,
+    `listen: {port: @PORT@, http2: true, trusted_proxies: [${BALANCER}]}
+applications: [{nodes: [app@127.0.0.1], endpoint: Pages.Endpoint, pages: true}]
+`,
+  );
+  port = gateway.port;
+  await gateway.waitLine(/ready for pages/, 120000);
+});
+
+after(() => run?.stop());
+
+it(`each of 24 strangers gets only its own status, cookies, body and messages, SEED=${SEED}`, async () => {
+  const { answers, wrong } = await visitAsStrangers(port, SEED, 24, (answers) => answers >= PAGES);
+  assert.deepEqual(wrong.slice(0, 8), [], `${wrong.length} of ${answers}: ${JSON.stringify(wrong.slice(0, 8))}`);
+});
+
+it("work after a response holds up nobody, and is not cut short", async () => {
+  for (const method of ["GET", "HEAD", "POST"]) {
+    assert.equal((await ask(port, `/linger/${method}`, { method })).status, 200);
+    await waiting(node, method);
+    for (let i = 0; i < 30; i++) assert.equal((await ask(port, "/status/200")).status, 200);
+    assert.equal(await node.run(`length(:pg.get_local_members(:waiting, "${method}"))`), "1");
+    await release(node, method);
+  }
+});
