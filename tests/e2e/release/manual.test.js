@@ -115,7 +115,7 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     const file = fill(block(page, "yaml"), { ...ports, "app@127.0.0.1": '"my_app*@*"' })
       .replace(/origins:.*/, `origins: [${/your website, such as `(.*?)`/.exec(read(page))[1]}]`)
       .replace(/user_id_param.*\n/, block(page, "yaml", "auth:"))
-      .replace(/^node:.*\nlisten:.*\n/, fill(block(page, "yaml", "discovery:"), here));
+      .replace(/^node:.*\nlisten:.*\n/m, fill(block(page, "yaml", "discovery:"), here));
     write(dir, "beamgate.yml", file);
     const RELEASE_COOKIE = fs.readFileSync(path.join(run.env.HOME, ".erlang.cookie"), "utf8").trim();
     const options = { cwd: dir, env: { ...PRODUCTION, RELEASE_COOKIE } };
