@@ -158,7 +158,8 @@ void pull_fail(struct pulled_service *s)
     s->failures++;
     s->refused_since_us = !s->answered ? 0 : s->refused_since_us ? s->refused_since_us : s->o->timers->now_us;
     metric_inc(s->o->store->metrics, METRIC_PULL_FAILURES);
-    memcpy(s->last_error, s->error, sizeof(s->last_error));
+    memcpy(s->last_error, s->logged_error, sizeof(s->last_error));
+    memcpy(s->last_error_in_full, s->error, sizeof(s->last_error_in_full));
     telemetry_tell_config_error(s->o->store->telemetry, TELEMETRY_PULL_ERROR, s->config.service, "unavailable", s->error);
     bool is_expected = s->o->closing && *s->o->closing;
     enum log_level level = !is_expected && (s->failures & (s->failures - 1)) == 0 ? LOG_WARNING : LOG_DEBUG;
@@ -176,7 +177,7 @@ void pull_succeed(struct pulled_service *s, uint32_t stored)
 {
     tell_ended(s, stored, false);
     s->failures = 0;
-    s->last_error[0] = '\0';
+    s->last_error[0] = s->last_error_in_full[0] = '\0';
     s->pulled_at_us = s->o->timers->now_us;
     if (!s->newcomer[0])
         s->young = 0;

@@ -93,6 +93,7 @@ struct pulled_service {
     uint64_t pulled_at_us;
     uint64_t stored_at_us;
     char last_error[PULL_ERROR_MAX];
+    char last_error_in_full[PULL_ERROR_MAX];
     bool tried_once;
     uint64_t refused_since_us; /* since when the nodes answer, but with no functions; 0: they do not */
     bool again; /* another round was asked for during this one */

@@ -322,6 +322,7 @@ bool config_puller_next(const struct config_puller *p, size_t *pos, struct confi
         .node = s->delivered_by[0] ? slice_str(s->delivered_by) : SLICE_NONE,
         .failures = s->failures,
         .last_error = s->last_error,
+        .last_error_in_full = s->last_error_in_full,
         .stored = s->stored,
         .refused = s->refused,
         .pulled_at_us = s->pulled_at_us,

@@ -322,7 +322,7 @@ static void put_pulled(struct ctl_job *job)
         json_put_text(&job->later, s.config->service);
         buf_putc(&job->later, ':');
         if (s.last_error[0])
-            json_put_text(&job->later, slice_str(s.last_error));
+            json_put_text(&job->later, slice_str(s.last_error_in_full));
         else
             buf_printf(&job->later, "\"%zu functions\"", config_db_source_count(job->o->facts->db, s.config->service));
         if (s.last_error[0])

@@ -165,7 +165,7 @@ static bool step_services(struct fact_walk *w)
     GIVE(w, service_columns, TEXT(p.config->service), WORD(from[p.config->start]),
          NUMBER(config_db_source_count(w->f->db, p.config->service)), NUMBER(p.refused), NUMBER(p.failures),
          NUMBER(p.pulled_at_us ? age_ms(w->f, p.pulled_at_us) : FACT_UNKNOWN), TEXT(p.node.len ? p.node : SLICE_NONE),
-         WORD(p.last_error), TEXTS(p.nodes->nodes, p.nodes->count), TEXT(SLICE_NONE));
+         WORD(p.last_error_in_full), TEXTS(p.nodes->nodes, p.nodes->count), TEXT(SLICE_NONE));
     return true;
 }
 

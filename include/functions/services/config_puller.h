@@ -74,7 +74,8 @@ struct config_puller_status {
     struct slice version;   /* the term its version function gave; empty: none stored */
     struct slice node;      /* that delivered last; empty: none yet */
     uint32_t failures;      /* failed rounds in a row */
-    const char *last_error; /* "" when the last round was good */
+    const char *last_error; /* as in the log, without values; "" when the last round was good */
+    const char *last_error_in_full; /* the same with values, which may be secrets */
     uint32_t stored;        /* functions stored by the last full pull */
     uint32_t refused;       /* functions refused by it */
     uint64_t pulled_at_us;  /* timers' clock; 0: never */

@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
-const { Run, config } = require("../harness");
+const { Run, config, eventually, freePort, httpGet } = require("../harness");
 const { Conn } = require("../client");
 
 const SECRET = "hunter2";
@@ -67,13 +67,14 @@ const sockets = `  - path: /leaky
 `;
 
 describe("a secret that clients and services send", () => {
-  let run, svc, gateway, conn;
+  let run, svc, gateway, conn, admin;
 
   before(async () => {
     run = await Run.start();
     svc = await run.beam("svc");
     await svc.run(CODE);
-    gateway = await run.gateway(config().replace("services:\n", `services:\n${services}`).replace("sockets:\n", `sockets:\n${sockets}`));
+    admin = await freePort();
+    gateway = await run.gateway(`${config()}admin: {port: ${admin}}\n`.replace("services:\n", `services:\n${services}`).replace("sockets:\n", `sockets:\n${sockets}`));
     conn = await (await Conn.open(gateway)).join();
   });
   after(() => run?.stop());
@@ -113,6 +114,13 @@ describe("a secret that clients and services send", () => {
   it("is not in the lines about functions that cannot be fetched", async () => {
     for (const how of ["error", "text", "raise", "match", "exit", "throw", "tuple", "version"])
       await gateway.waitLine(new RegExp(`functions not pulled.*service="leaky_${how}"`));
+  });
+
+  it("is in no finding, and nowhere else on the admin port", async () => {
+    const page = async (name) => (await httpGet(admin, name)).body;
+    await eventually(async () => /leaky_/.test(await page("/findings.json")), "the findings about pulls");
+    for (const name of ["/findings.json", "/failures.json", "/failed.json", "/nodes.json", "/ready", "/metrics"])
+      assert.doesNotMatch(await page(name), new RegExp(SECRET), name);
   });
 
   it("is in no other line either", () => assert.deepEqual(gateway.lines.filter((l) => l.includes(SECRET)), []));

@@ -394,7 +394,7 @@ static void failed_rounds_back_off_and_keep_the_functions(void **state)
         expect_no_call(f);
         run_ms(f, 1);
         end_call(f, "a@h", CONFIGS, rounds[i].outcome, rounds[i].value);
-        assert_string_equal(status(f).last_error, rounds[i].error);
+        assert_string_equal(status(f).last_error_in_full, rounds[i].error);
         assert_int_equal(status(f).failures, i + 1);
         assert_int_equal(f->metrics.value[METRIC_PULL_FAILURES], i + 1);
         assert_true(known(f, "user", "get"));
