@@ -296,7 +296,11 @@ const handedOn = [
   handsOn("hook_gives_too_long", "{:string, 1}", "<<255, 0>>"),
   handsOn("hook_gives_atom_for_number", ":num", ":one"),
   handsOn("hook_gives_numbers_for_strings", ":list_string", "[7, 8]"),
-  handsOn("hook_gives_atom_in_checked_map", "[type: :map, max_items: 5]", "%{role: :admin}"),
+  handsOn("hook_gives_atom_in_checked_map", "[type: :map, max_items: 5]", "%{role: :admin}", {
+    does: "inspect(v)",
+    differs: "A hook's value that does not fit its type is converted through JSON; the library refuses it (E-042).",
+    beamgate: succeeds('%{"role" => "admin"}'),
+  }),
   handsOn("hook_gives_tuple_in_checked_map", "[type: :map, max_items: 5]", "%{a: [{1}]}"),
   handsOn("hook_gives_rejected_key", '[type: :map, accept: ["a"]]', "%{1 => 1}"),
   handsOn("hook_gives_datetime", ":datetime", "~U[2026-03-01 10:00:00Z]", refusedType(true)),

@@ -383,8 +383,9 @@ static void keep_wrong_args(struct request *r, const struct asked *a, const stru
     buf_fini(&details);
 }
 
-/* E-131: the MFA's own arguments, the client's, request_info. On BG_EINVAL the text for the client is in gw->message. */
-static int build_args(struct request *r, const struct asked *a)
+/* E-131: the MFA's own arguments, the client's, request_info. On BG_EINVAL the text for the client is in gw->message,
+ * and *wrong may name the argument. */
+static int build_args(struct request *r, const struct asked *a, struct slice *wrong)
 {
     struct gateway *gw = r->gw;
     const struct fun_config *fc = r->fc;
@@ -394,6 +395,8 @@ static int build_args(struct request *r, const struct asked *a)
     buf_reset(&gw->message);
     int rc = a->hooked.len ? args_build_from_term(fc, hooked_field(a, "args"), &lim, &r->args, &count, &gw->message)
                            : args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
+    if (rc == BG_EINVAL && count > 0)
+        *wrong = fc->args[count - 1].name;
     if (rc == BG_EINVAL && gw->o.typed_errors)
         keep_wrong_args(r, a, &lim);
     if (rc != BG_OK)
@@ -407,13 +410,15 @@ static int build_args(struct request *r, const struct asked *a)
 /* Bad arguments: sync tells in the reply (E-008), the others in a push after the acknowledgement (E-140 want). */
 static enum step stage_arguments(struct request *r, struct asked *a, struct failure *f)
 {
-    int rc = build_args(r, a);
+    struct slice wrong = SLICE_NONE;
+    int rc = build_args(r, a, &wrong);
     if (rc == BG_OK)
         return STEP_NEXT;
     struct slice text = rc == BG_EINVAL ? buf_slice(&r->gw->message) : SLICE_LIT("the arguments are too large");
+    const struct failure bad = {.kind = FAILURE_ARGUMENTS, .text = text, .argument = wrong};
     if (r->fc->response_type != RESPONSE_SYNC)
-        return step_failed(f, (struct failure){.kind = FAILURE_ARGUMENTS, .text = text});
-    finish_not_run(r, FAILURE_ARGUMENTS, text);
+        return step_failed(f, bad);
+    finish_not_run(r, bad);
     return STEP_LEFT;
 }
 
@@ -541,17 +546,17 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
     struct gateway *gw = r->gw;
     struct slice user = a->overridden ? a->who->user_id : SLICE_NONE;
     if (rules->require_verified_user_id && a->who->user_id.len == 0) {
-        finish_not_run(r, FAILURE_NO_USER, slice_str(failure_rows[FAILURE_NO_USER].text));
+        finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
     if (a->payload.ptr ? json_kind(a->payload) != JSON_OBJECT : a->payload.len == 0) {
-        finish_not_run(r, FAILURE_UNDECODED, SLICE_LIT("the payload must be a JSON object"));
+        finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
         return true;
     }
     if (request_size_check(a->payload, &a->f, user, gw->o.max_payload_bytes, &gw->o.json, &gw->message) == BG_OK &&
         (rules->decoded || request_fields_check(&a->f, &gw->message) == BG_OK))
         return false;
-    finish_not_run(r, FAILURE_UNDECODED, buf_slice(&gw->message));
+    finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = buf_slice(&gw->message)});
     return true;
 }
 

@@ -291,9 +291,10 @@ static void put_text(struct buf *out, enum failure_kind why, struct slice more)
     buf_add_slice(out, more);
 }
 
-void finish_not_run(struct request *r, enum failure_kind why, struct slice reason)
+void finish_not_run(struct request *r, struct failure f)
 {
-    const struct failure f = {.kind = why, .text = reason};
+    const enum failure_kind why = f.kind;
+    const struct slice reason = f.text;
     struct buf text;
     buf_init(&text, 0);
     if (why == FAILURE_UNDECODED) {

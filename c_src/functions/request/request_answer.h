@@ -33,7 +33,7 @@ void finish_failure(struct request *r, const struct failure *f);
 /* The same, with as much of the reason as the operator allows the client to know (E-201, E-204). */
 void finish_detailed(struct request *r, const struct failure *f, struct slice reason, enum detail from);
 /* Answers a request that was not run at all: an error push, and a reply with status error (E-003, E-007, E-008). */
-void finish_not_run(struct request *r, enum failure_kind why, struct slice reason);
+void finish_not_run(struct request *r, struct failure f);
 
 /* After none has been dispatched nobody listens (E-137). */
 static inline bool answer_is_heard(const struct request *r)

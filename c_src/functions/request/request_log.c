@@ -60,6 +60,8 @@ static void write_line(const struct request *r, const struct failure *f, enum lo
     log_begin(&line, level, "request", f->what ? f->what : failure_rows[f->kind].text);
     log_add(&line, "class=%s", class);
     request_log_facts(&line, r, node_of(r, f));
+    if (f->argument.len)
+        log_add(&line, "argument=%s", log_text(f->argument));
     exception_log(&line, f->reason);
     end_with_reason(&line, f->hook, reason, suppressed);
 }

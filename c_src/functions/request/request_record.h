@@ -82,6 +82,7 @@ struct failure {
     const struct mfa *hook; /* the hook or callback that has failed; NULL: none */
     struct slice node;      /* where, unless it is the node of the last call */
     struct slice service;   /* what was asked for, if no function was found */
+    struct slice argument;  /* the name of the declared argument that is wrong */
 };
 
 /* What a stage returns. The state machine acts on it: it keeps a request that waits, and answers a failure. */

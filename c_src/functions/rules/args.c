@@ -563,6 +563,12 @@ static bool arg_of_key(const struct build *b, struct slice args, struct slice ke
     return true;
 }
 
+/* A hook may give a struct as args. */
+static bool is_struct_key(const struct build *b, struct slice key)
+{
+    return b->terms && (term_is_atom(key, "__struct__") || term_is_atom(key, "__meta__"));
+}
+
 static int fail_extra(const struct build *b, struct slice args)
 {
     struct arg_items it;
@@ -575,7 +581,7 @@ static int fail_extra(const struct build *b, struct slice args)
     (void)buf_reserve(&room, args.len);
     arg_items_init(&it, b->terms, args);
     while (arg_items_next(&it, &key, &value)) {
-        if (!arg_of_key(b, args, key, &index))
+        if (!is_struct_key(b, key) && !arg_of_key(b, args, key, &index))
             add_name(b, &extra, key, &room);
     }
     fail_named(b, "extra arguments for ", b->fc->request_type, ", extra: ");
@@ -593,11 +599,51 @@ static int collect(const struct build *b, struct slice args, struct given *g)
     memset(g, 0, sizeof(g->value[0]) * b->fc->args_count);
     arg_items_init(&it, b->terms, args);
     while (arg_items_next(&it, &key, &value)) {
+        if (is_struct_key(b, key))
+            continue;
         if (!arg_of_key(b, args, key, &index))
             return fail_extra(b, args);
         if (!g->value[index].ptr)
             g->value[index] = value;
     }
+    return BG_OK;
+}
+
+/* Returns how many pairs of a map have a place in its JSON. */
+static uint64_t count_fields(const struct build *b, struct slice map)
+{
+    struct slice value;
+    bool is_struct = term_map_get(map, "__struct__", &value);
+    return count_items(b, map) - is_struct - (is_struct && term_map_get(map, "__meta__", &value));
+}
+
+/* E-042: a hook's term that does not fit its type is tried as its JSON. If that fails too, the first message stands. */
+static int put_converted(const struct build *b, const struct arg_spec *spec, struct slice term, size_t start)
+{
+    static const struct term_to_json_options open = {.open = true};
+    struct buf json = {0}, unsaid = {0};
+    const struct build as_json = {.fc = b->fc, .lim = b->lim, .out = b->out, .message = &unsaid};
+    int rc = BG_EINVAL;
+    buf_truncate(b->out, start);
+    if (term_to_json(term, &json, &open, NULL) == BG_OK && buf_ok(&json))
+        rc = check_type[spec->type](&as_json, spec, buf_slice(&json));
+    /* Of two keys with one name, the function might get another than a permission has seen. */
+    if (rc == BG_OK && spec->type == ARG_MAP && buf_ok(b->out) &&
+        count_items(b, slice_make(b->out->data + start, b->out->len - start)) < count_fields(b, term))
+        rc = BG_EINVAL;
+    buf_fini(&json);
+    buf_fini(&unsaid);
+    return rc;
+}
+
+static int put_checked(const struct build *b, const struct arg_spec *spec, struct slice raw)
+{
+    size_t start = b->out->len, said = b->message->len;
+    int rc = check_type[spec->type](b, spec, raw);
+    if (rc != BG_EINVAL || !b->terms || !buf_ok(b->out) || !buf_ok(b->message) ||
+        put_converted(b, spec, raw, start) != BG_OK)
+        return rc;
+    buf_truncate(b->message, said);
     return BG_OK;
 }
 
@@ -609,7 +655,7 @@ static int put_arg(const struct build *b, const struct arg_spec *spec, struct sl
         return BG_OK;
     }
     if (raw.ptr && arg_kind(b->terms, raw) != JSON_NULL)
-        return check_type[spec->type](b, spec, raw);
+        return put_checked(b, spec, raw);
     if (!spec->allow_nil)
         return fail_in_request(b, "missing or nil argument ", spec->name, " in ");
     term_put_atom(b->out, "nil");
@@ -644,6 +690,7 @@ static int put_list(const struct build *b, const struct given *g, uint32_t *coun
     size_t at[ARGS_MAX + 1], start = b->out->len;
     for (uint32_t i = 0; i < fc->args_count; i++) {
         at[i] = b->out->len;
+        *count = i + 1;
         int rc = put_arg(b, &fc->args[i], g->value[i]);
         if (rc != BG_OK)
             return rc;
@@ -659,6 +706,7 @@ static int put_map_argument(const struct build *b, const struct given *g, uint32
     term_put_map(b->out, fc->args_count);
     for (uint32_t i = 0; i < fc->args_count; i++) {
         term_put_binary(b->out, fc->args[i].name);
+        *count = i + 1;
         int rc = put_arg(b, &fc->args[i], g->value[i]);
         if (rc != BG_OK)
             return rc;
@@ -744,6 +792,8 @@ void args_put_errors(const struct fun_config *fc, struct slice args, bool is_ter
     out->failed |= !buf_reserve(&room, args.len);
     arg_items_init(&it, is_term, args);
     while (buf_ok(out) && arg_items_next(&it, &key, &value)) {
+        if (is_struct_key(&b, key))
+            continue;
         if (!arg_of_key(&b, args, key, &index))
             add_name(&b, &extra, key, &room);
         else if (!g.value[index].ptr)

@@ -18,11 +18,12 @@ struct args_limits {
 /* Appends to out the client's part of the argument list, one term after another, and its length to *count.
  * args: the raw, checked JSON of the request's args; an empty slice or null counts as {} (E-023).
  * Returns 0; BG_EINVAL with the text for the client in message when an argument is not acceptable (out then
- * holds a part: truncate it); BG_ELIMIT or BG_ENOMEM when out failed. */
+ * holds a part: truncate it, and *count is that argument's place in fc->args from 1, or 0); BG_ELIMIT
+ * or BG_ENOMEM when out failed. */
 int args_build(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                uint32_t *count, struct buf *message) MUST_CHECK;
 /* The same for args that are a checked term, as a before hook returns them (E-042). Values are checked by the same
- * rules, and are appended unchanged. */
+ * rules, and are appended unchanged. One that does not fit its type is tried as its JSON. */
 int args_build_from_term(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                          uint32_t *count, struct buf *message) MUST_CHECK;
 /* Appends a JSON object with a list of one message for each argument that is wrong, missing or unknown (E-208), as many

@@ -10,6 +10,7 @@ const { BeamNode, ROOT, Run, eventually, freePort, patience, sleep } = require("
 const { Conn } = require("../client");
 const { TOPIC, summarize } = require("../../gen_api/frames");
 const { byChannel, byHttp, fitsHttp } = require("../../gen_api/http");
+const { payloadsOf, serviceSource } = require("../../gen_api/service");
 const table = require("../../gen_api/table");
 
 const PROJECT = path.join(ROOT, "tests", "gen_api");
@@ -27,30 +28,10 @@ limits: {connects_per_s_per_address: 10000}
 `;
 
 const rows = Object.values(table).flat();
-const payloadsOf = (row) =>
-  row.payloads ??
-  (row.send ?? [{}]).map((more, i) => ({ service: "table", request_type: row.name, request_id: `r${i + 1}`, ...more }));
 const isCalled = (row) => payloadsOf(row).length > 0;
 
 let run, svc, beamgate, httpGateway, library, expected;
 const ourFrames = new Map();
-
-function serviceSource() {
-  const functions = rows
-    .filter((row) => row.does)
-    .map((row) => `def ${row.name}(${row.params ?? ""}) do ${row.does} end`);
-  const configs = rows.flatMap((row) =>
-    [row.config ?? ""].flat().map((fields) => `config("${row.name}", :${row.name}, [${fields}])`),
-  );
-  return `defmodule Table do
-    import Shop.Service
-    import PhoenixGenApi.Structs.StreamHelper
-    alias PhoenixGenApi.Structs.Response
-    ${functions.join("\n")}
-    def configs, do: {:ok, [${configs.join(",\n")}]}
-  end
-  Shop.Service.start()`;
-}
 
 async function realNode(name) {
   const main = ["-r", path.join(ROOT, "tests/support/elixir/test_node.ex"), "-e", "TestNode.main()"];
@@ -67,7 +48,7 @@ async function startService() {
   const clientMode = "Application.put_env(:phoenix_gen_api, :client_mode, true)";
   const setup = MODE ? [clientMode, "{:ok, _} = Application.ensure_all_started(:phoenix_gen_api)"] : files;
   await svc.run(`${setup.join("\n")}\n:ok`);
-  await svc.run(serviceSource());
+  await svc.run(serviceSource(rows));
 }
 
 async function startLibrary() {
@@ -155,6 +136,9 @@ for (const [title, group] of Object.entries(table))
       t.diagnostic(`${fitting.length} rows`);
     });
   });
+
+it("the log names the argument that a hook has made wrong", () =>
+  beamgate.waitLine(/request_type="\w+" .* argument="v"/));
 
 const skip = !MODE && "needs the real Phoenix and PhoenixGenApi: make phoenix";
 
