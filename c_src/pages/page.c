@@ -3,6 +3,7 @@
  * side is read only while the other has taken what it was given, so a request holds at most one piece of each (U-013).
  */
 #include "base/recent_failures.h"
+#include "base/text.h"
 #include "pages_internal.h"
 
 #include <errno.h>
@@ -31,6 +32,7 @@ struct page {
     uint64_t client; /* This stands for the client's address. */
     uint64_t begun_us, wait_until_us;
     uint64_t sent_before; /* The connection had sent so many bytes before this request. */
+    uint64_t ends_at;     /* The count of received bytes at which the node's output ends, or 0 (U-031). */
     uint64_t bytes;       /* The response's body has had so many. */
     unsigned status;      /* It is 0 until the client has got a final head. */
     uint8_t tries, repeats;
@@ -251,15 +253,38 @@ static void send_request(struct page *p)
 
 /* ---- the response ---- */
 
+/* Before a status line the listener may put a zero, and the number of bytes that the request's process has yet to write.
+ * What the gateway sends after these goes to a fresh process (U-031). */
+static int take_notice(struct page *p, struct slice *in)
+{
+    enum { NOTICE_BYTES = 9 };
+    if (!in->len || in->ptr[0] || p->ends_at || !p->upstream->node->secret[0])
+        return BG_OK;
+    if (in->len < NOTICE_BYTES)
+        return BG_EMORE;
+    uint64_t left = get_be64((const uint8_t *)in->ptr + 1);
+    *in = slice_drop(*in, NOTICE_BYTES);
+    p->ends_at = p->upstream->conn->received - in->len + left;
+    return BG_OK;
+}
+
+static bool has_all_output(const struct page *p)
+{
+    const struct conn *c = p->upstream->conn;
+    return !c->failure && (c->eof || (p->ends_at && c->received >= p->ends_at));
+}
+
 /* Passes on what *in holds of the response. Returns BG_OK at its end, BG_EMORE, or an error. */
-static int pass_response(struct page *p, struct slice *in, bool closed)
+static int pass_response(struct page *p, struct slice *in)
 {
     struct pages *all = part_of(p);
     struct http_exchange_head head = {0};
     struct slice data;
     while (!p->status && head.status < 200) {
         buf_reset(&all->text);
-        int rc = http_reply_head(&p->reply, in, slice_is(page_head_method(&p->head), "HEAD"), &all->text);
+        int rc = take_notice(p, in);
+        if (rc == BG_OK)
+            rc = http_reply_head(&p->reply, in, slice_is(page_head_method(&p->head), "HEAD"), &all->text);
         if (rc != BG_OK)
             return rc;
         head = (struct http_exchange_head){p->reply.status, p->reply.reason, buf_slice(&all->text), p->reply.length};
@@ -267,7 +292,7 @@ static int pass_response(struct page *p, struct slice *in, bool closed)
             p->paused = !http_exchange_inform(all->edge.http, p->exchange, &head);
     }
     int rc = http_reply_body(&p->reply, in, &all->room, &data);
-    if (closed && p->reply.framing == HTTP_REPLY_UNTIL_CLOSE)
+    if (has_all_output(p) && p->reply.framing == HTTP_REPLY_UNTIL_CLOSE)
         rc = BG_OK;
     p->bytes += data.len;
     if (head.status) {
@@ -284,6 +309,8 @@ static int pass_response(struct page *p, struct slice *in, bool closed)
 /* Cowboy ends a request's process with its connection, and a reset drops what is under way of a body (U-031). */
 static enum upstream_end end_of(const struct page *p)
 {
+    if (p->ends_at == p->upstream->conn->received)
+        return UPSTREAM_KEEP;
     return !p->upstream->node->secret[0] || (p->head.has_body && p->body_ended) ? UPSTREAM_SETTLE : UPSTREAM_CLOSE;
 }
 
@@ -314,13 +341,13 @@ void page_progress(struct page *p)
         return;
     }
     p->committed = p->committed || in.len;
-    int rc = in.len && !p->head_sent ? BG_EINVAL : pass_response(p, &in, c->eof && !c->failure);
+    int rc = in.len && !p->head_sent ? BG_EINVAL : pass_response(p, &in);
     conn_consume(c, c->in.len - in.len);
     if (rc == BG_OK) {
         finish(p, end_of(p));
     } else if (rc != BG_EMORE) {
         fail(p, 502, rc == BG_ENOMEM ? "no memory" : "the response is malformed");
-    } else if (c->eof || c->failure || (p->upstream->orphan && !p->head_sent)) {
+    } else if (has_all_output(p) || c->failure || (p->upstream->orphan && !p->head_sent)) {
         lose_connection(p);
     } else {
         send_request(p);
