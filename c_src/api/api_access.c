@@ -219,7 +219,7 @@ static bool inflate_body(struct api_visit *v)
     return rc == BG_OK || api_refuse(v, API_INVALID, "the body is not valid gzip");
 }
 
-/* It comes last, so that nothing is inflated for a client without credentials. */
+/* The body comes last, so that nothing is inflated for a client without credentials. */
 static bool admit_body(struct api_visit *v)
 {
     struct api *api = v->endpoint->api;

@@ -162,7 +162,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
             c->state = CALL_BAD_ARGUMENTS;
         return BG_OK;
     }
-    if (resp->async && c->state == CALL_RESPONDED) { /* This is the acknowledgement (E-136, E-145). */
+    if (resp->async && c->state == CALL_RESPONDED) { /* the acknowledgement (E-136, E-145) */
         c->is_stream = resp->has_more;
         return BG_OK;
     }

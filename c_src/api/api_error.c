@@ -1,4 +1,4 @@
-/* api_error.c: see api_error.h. */
+/* api_error.c: turns the end of a call by HTTP or MCP into what its client reads. */
 #include "api_error.h"
 
 #include "api_internal.h"

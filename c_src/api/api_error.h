@@ -10,7 +10,7 @@
 struct api_outcome {
     enum api_code code;
     bool can_retry;
-    /* This is the result, the message of an error as a JSON string, or the object of a typed error. */
+    /* the result, an error's message as a JSON string, or the object of a typed error */
     struct slice json;
 };
 

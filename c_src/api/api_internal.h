@@ -22,9 +22,9 @@ struct api_endpoint {
     const struct channel_config *channel;
     struct channel_rules rules;
     struct token_policy tokens;
-    bool oauth_errors;     /* A challenge says what is wrong with the token; see mcp_oauth.c. */
-    bool roles_are_scopes; /* And it names a role that is lacking as a scope to ask for. */
-    struct buf challenge;  /* This is the header line of a 401. */
+    bool oauth_errors;     /* whether a challenge says what is wrong with the token; see mcp_oauth.c */
+    bool roles_are_scopes; /* whether a challenge names a missing role as a scope to ask for */
+    struct buf challenge;  /* header line of a 401 */
     enum metric calls;
     /* Tells whether the request's path takes GET too. It may be NULL. */
     bool (*takes_get)(const struct api_endpoint *endpoint, const struct http_head *h);
@@ -33,25 +33,25 @@ struct api_endpoint {
 struct api {
     struct api_options o;
     struct api_endpoint http, mcp;
-    struct http_server *server; /* It is known from the first request on. */
+    struct http_server *server; /* known from the first request on */
     struct gate *gate;
     struct caller_watch watch;
     struct idempotency keys;
     struct list calls; /* All are here, */
-    struct list ready; /* and here those that have something to send. */
+    struct list ready; /* calls that have something to send */
     struct timer flush;
-    struct lasting collected; /* These are the bytes of streams that become one result. */
-    struct list listeners;    /* These calls are subscriptions; see mcp_tools.c. */
-    struct api_job *job;      /* It formats a large value on another thread, or is NULL. */
-    struct list unformatted;  /* These calls wait for that thread. */
+    struct lasting collected; /* bytes of streams that become one result */
+    struct list listeners;    /* calls that are subscriptions; see mcp_tools.c */
+    struct api_job *job;      /* formatting of a large value on another thread, or NULL */
+    struct list unformatted;  /* calls that wait for that thread */
     struct timer tools_timer;
     uint64_t tools_inputs, tools_hash;
-    bool told_undescribed; /* The log has said that tools lack a description. */
+    bool told_undescribed; /* whether the log has said that tools lack a description */
     uint64_t id_base, id_count;
-    struct buf service, function, version, payload, scratch; /* They belong to the request that is being read. */
-    struct identity who;                                     /* So does this. */
-    struct buf body;               /* So does this: its inflated body, or its query as JSON. */
-    struct http_response response; /* It keeps its memory from one answer to the next. */
+    struct buf service, function, version, payload, scratch; /* parts of the request that is being read */
+    struct identity who;                                     /* the caller of that request */
+    struct buf body;                                         /* that request's inflated body, or its query as JSON */
+    struct http_response response;                           /* reused from one answer to the next, for its memory */
     bool draining;
 };
 
@@ -61,13 +61,13 @@ struct api {
 struct api_visit {
     struct api_endpoint *endpoint;
     const struct http_request *req;
-    struct http_response *res; /* Its headers go into every answer, also into a later one. */
-    struct slice id;           /* This is the request_id, in characters that need no escape in JSON or a header. */
-    struct session who;        /* The roles are not filled in: see role_texts. */
-    struct slice role_texts;   /* Each role is followed by a zero byte. */
-    struct slice body;         /* It is inflated. */
-    struct slice tool;         /* An MCP request calls this tool. */
-    bool is_get;               /* The method is GET or HEAD. */
+    struct http_response *res; /* with the headers for every answer, also for a later one */
+    struct slice id;           /* the request_id, in characters that need no escape in JSON or a header */
+    struct session who;        /* without roles; see role_texts */
+    struct slice role_texts;   /* the roles, each followed by a zero byte */
+    struct slice body;         /* already inflated */
+    struct slice tool;         /* the tool that an MCP request calls */
+    bool is_get;               /* GET or HEAD */
     char id_room[32];
 };
 
@@ -100,7 +100,7 @@ bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, 
 /* What the section `functions` of the file says about one function. */
 struct api_marks {
     bool read_only;
-    const char *description; /* It is NULL if there is none. */
+    const char *description; /* NULL if there is none */
 };
 /* Returns that for SERVICE/FUNCTION. The description lasts as long as the configuration. */
 struct api_marks api_marks_of(const struct server_config *c, struct slice service, struct slice function);
@@ -126,66 +126,66 @@ struct api_format {
     void (*result)(const struct api_call *c, const struct api_outcome *outcome, struct buf *out);
     /* Releases what the call's context refers to. It may be NULL. */
     void (*release)(struct api_call *c);
-    bool endless;  /* The stream goes on until its client leaves or the gateway drains. */
-    bool tagged;   /* A result has an ETag: answer() finds the hash of its JSON in the call. */
-    bool events;   /* Items are server-sent events, or else lines of JSON. */
-    bool collects; /* The result of a stream is the array of its items. */
+    bool endless;  /* a stream that lasts until its client leaves or the gateway drains */
+    bool tagged;   /* results with an ETag: answer() finds the hash of the JSON in the call */
+    bool events;   /* items as server-sent events; else as lines of JSON */
+    bool collects; /* a stream's result as the array of its items */
 };
 
 /* What a route wants to have run. The slices are copied. */
 struct api_order {
     const struct api_format *format;
     struct slice service, function;
-    struct slice version;              /* With ptr NULL it is the latest. */
-    const struct fun_config *fc;       /* It is NULL if the store has no such function. */
-    struct slice args;                 /* This is a checked object, or empty. */
-    void *context;                     /* It is NULL or from malloc(), and passes to the call. */
-    uint32_t timeout_ms;               /* With 0 only the function's own timeout holds. */
-    bool may_detach;                   /* An async function is answered with 202. */
-    const struct idempotency_key *key; /* It is entered as running, or NULL. */
+    struct slice version;              /* ptr NULL: the latest */
+    const struct fun_config *fc;       /* NULL if the store has no such function */
+    struct slice args;                 /* a checked object, or empty */
+    void *context;                     /* NULL or from malloc(); passes to the call */
+    uint32_t timeout_ms;               /* 0: only the function's own timeout */
+    bool may_detach;                   /* whether an async function is answered with 202 */
+    const struct idempotency_key *key; /* a key that is entered as running, or NULL */
 };
 
 enum api_call_state {
     CALL_STARTED,
-    CALL_RESPONDED,     /* The pipeline has given a Response that is no outcome, and its reply follows. */
-    CALL_REPLAYING,     /* A large kept answer is being read. */
-    CALL_RUNNING,       /* The reply has come, and the client waits for items or the outcome. */
-    CALL_DETACHED,      /* The reply has come, and the client gets 202 while the function runs on. */
-    CALL_ENDED,         /* From here on there is an outcome. */
-    CALL_BAD_ARGUMENTS, /* The reply may still say what is wrong with them. */
-    CALL_COLLECTING,    /* A stream has ended well, and its result is made when its last item is formatted. */
-    CALL_FORMATTED,     /* The large result has gone to api_large_format(). */
+    CALL_RESPONDED,     /* after a Response that is no outcome, before its reply */
+    CALL_REPLAYING,     /* reading a large stored answer */
+    CALL_RUNNING,       /* after the reply; the client waits for items or the outcome */
+    CALL_DETACHED,      /* after the reply; the client gets 202 while the function runs on */
+    CALL_ENDED,         /* the first of the states with an outcome */
+    CALL_BAD_ARGUMENTS, /* before the reply, which may still say what is wrong with them */
+    CALL_COLLECTING,    /* a stream that has ended well; the result is made once its last item is formatted */
+    CALL_FORMATTED,     /* large result handed to api_large_format() */
 };
 
 struct api_call {
     struct api_endpoint *endpoint;
     const struct api_format *format;
-    void *context; /* Only the format knows what it is. */
+    void *context; /* private to the format */
     enum api_call_state state;
     struct list all, ready, unformatted;
-    handle_t client; /* It is HANDLE_NONE when the response is complete, or its client has gone. */
-    handle_t run;    /* It is HANDLE_NONE when the pipeline has finished. */
+    handle_t client; /* HANDLE_NONE once the response is complete or its client has gone */
+    handle_t run;    /* HANDLE_NONE once the pipeline has finished */
     struct asker *asker;
-    struct timer timer;         /* It is due at the deadline, or for the next sign of life. */
-    struct timer step;          /* It has the call looked at again in a later turn of the loop. */
-    uint64_t deadline_us;       /* It is 0 without a deadline. */
-    struct api_outcome outcome; /* Its text is in result. */
+    struct timer timer;         /* for the deadline, or for the next sign of life */
+    struct timer step;          /* for another look at the call in a later turn of the loop */
+    uint64_t deadline_us;       /* 0: none */
+    struct api_outcome outcome; /* with its text in result */
     struct buf result;
-    struct blob *large;   /* Unless it is NULL, it has the JSON of the result in place of that. */
-    struct buf collected; /* The items so far, as an array without its end. */
-    size_t quota;         /* So many bytes of api->collected are taken for them. */
-    struct buf out;       /* These items have not been given to the HTTP server. */
-    struct blob *item;    /* This large item has not been formatted. */
-    struct blob *text;    /* This is the formatted form of a large item or result. */
-    size_t done;          /* So many bytes of text have been sent, or of the result are in hash. */
+    struct blob *large;   /* the JSON of a large result, in place of result; or NULL */
+    struct buf collected; /* the items so far, as an array without its end */
+    size_t quota;         /* bytes that they take of api->collected */
+    struct buf out;       /* items that the HTTP server has not got yet */
+    struct blob *item;    /* a large item that is not formatted yet */
+    struct blob *text;    /* a large item or result, formatted */
+    size_t done;          /* bytes of text that are sent, or of the result that are in hash */
     uint64_t hash;
     uint32_t items;
     bool may_detach, is_stream;
-    bool is_open;               /* The head of a streamed response has been sent. */
-    struct idempotency_key key; /* Its name is 0 unless it is entered as running, or is being replayed. */
+    bool is_open;               /* whether the head of a streamed response has been sent */
+    struct idempotency_key key; /* name 0 unless entered as running or being replayed */
     struct slice id, headers;
     struct session who;
-    struct slice roles[]; /* The texts follow. */
+    struct slice roles[]; /* followed by their texts */
 };
 
 static inline bool api_call_has_ended(const struct api_call *c)
@@ -230,9 +230,9 @@ struct mcp_call {
     struct api_call *call;
     struct slice id, progress_token, cursor;
     bool modern;
-    struct docs_waiter docs; /* A list of tools waits for their descriptions. */
+    struct docs_waiter docs; /* a list of tools that waits for their descriptions */
     struct list listens;     /* A subscription is in api->listeners, */
-    struct gate_user *user;  /* and counts as a socket of this user. */
+    struct gate_user *user;  /* the user among whose sockets a subscription counts */
 };
 
 /* Returns the function that a tool's name stands for, or NULL. */
@@ -265,7 +265,7 @@ struct slice mcp_scope_for(const struct api_endpoint *endpoint, const struct fun
 
 /* ---- the routes ---- */
 
-/* These add the routes of api->http and api->mcp. */
+/* Add the routes of api->http and api->mcp. */
 void http_api_start(struct api *api);
 void mcp_start(struct api *api);
 

@@ -12,7 +12,7 @@
 struct api_job {
     uv_work_t work;
     uv_sem_t finished;
-    struct api_call *call; /* It is NULL when the API has been freed. */
+    struct api_call *call; /* NULL once the API has been freed */
     bool ends_stream;
     struct buf out;
 };

@@ -1,4 +1,4 @@
-/* api_query.c: see api_query.h. */
+/* api_query.c: turns the query of a GET into a function's arguments, by their types. */
 #include "api_query.h"
 
 #include "api_request.h"
@@ -12,17 +12,17 @@ struct query {
     const struct socket_config *socket;
     struct buf *out;
     struct err *e;
-    struct buf text; /* It holds the name and the value of the parameter that was read last, if they have escapes. */
+    struct buf text; /* name and value of the last parameter, if they have escapes */
     bool seen[FUN_CONFIG_ARGS_MAX];
 };
 
 struct parameter {
     struct slice name;
-    struct slice value;         /* Its ptr is NULL if there is no equals sign. */
-    const struct arg_spec *arg; /* It is NULL if the name is not that of an argument. */
+    struct slice value;         /* ptr NULL if there is no equals sign */
+    const struct arg_spec *arg; /* NULL if the name is not that of an argument */
     uint32_t index;
     bool reserved;
-    bool is_item; /* The name ends in [], as Plug and axios write lists. */
+    bool is_item; /* name ending in [], as Plug and axios write lists */
 };
 
 enum query_form api_query_form(enum arg_type type)

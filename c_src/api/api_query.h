@@ -10,10 +10,10 @@
 
 /* How the value of an argument is written in a query. */
 enum query_form {
-    QUERY_TEXT,     /* It is the text itself. */
-    QUERY_LITERAL,  /* It is a number, true, false or null. */
-    QUERY_TEXTS,    /* The name is repeated for each text. */
-    QUERY_LITERALS, /* The name is repeated for each number. */
+    QUERY_TEXT,     /* the text itself */
+    QUERY_LITERAL,  /* a number, true, false or null */
+    QUERY_TEXTS,    /* one parameter of that name for each text */
+    QUERY_LITERALS, /* one parameter of that name for each number */
     QUERY_JSON
 };
 

@@ -1,4 +1,4 @@
-/* api_request.c: see api_request.h. */
+/* api_request.c: parses the head of a request to the HTTP API. */
 #include "api_request.h"
 
 #include "base/text.h"

@@ -7,11 +7,11 @@
 
 /* The slices point into the head. */
 struct api_request {
-    struct slice key;    /* This is the Idempotency-Key without quotes; its ptr is NULL without one. */
-    uint32_t timeout_ms; /* It is 0 without a Connect-Timeout-Ms. */
+    struct slice key;    /* the Idempotency-Key without quotes; ptr NULL without one */
+    uint32_t timeout_ms; /* 0 without a Connect-Timeout-Ms */
     bool has_version;
-    bool events;   /* Accept names text/event-stream. */
-    bool detached; /* Prefer has respond-async. */
+    bool events;   /* text/event-stream in Accept */
+    bool detached; /* respond-async in Prefer */
 };
 
 /* Returns the value of the first header with that name, or SLICE_NONE. */

@@ -5,7 +5,7 @@
 #include "api_request.h"
 #include "base/text.h"
 
-/* This is the id of the last event of a stream by GET. */
+/* The id of the last event of a stream by GET. */
 #define LAST_ID "end"
 
 static void put_answer(const struct api_call *c, const struct api_outcome *outcome, struct http_response *res)

@@ -13,7 +13,7 @@
 enum { REQUEST, ANSWERED, LENGTH }; /* the state of a key */
 enum { HELD };                      /* the state of an owner: the sum of its charges, in bytes */
 
-enum { PIECE = 1024 * 1024 }; /* So much of an answer is copied at a time. It is a number of whole words. */
+enum { PIECE = 1024 * 1024 }; /* bytes of an answer that are copied at a time; a number of whole words */
 
 /* A charge is one word: the millisecond at which it ends, and below it a number of units. */
 enum { UNIT_BYTES = 64, UNIT_BITS = 24 };

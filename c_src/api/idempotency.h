@@ -13,35 +13,36 @@
 struct idempotency {
     struct shared_table *table;
     uint64_t ttl_us;
-    bool by_value; /* Bodies are compared as JSON values too, and not only byte by byte. */
+    bool by_value; /* whether bodies are also compared as JSON values */
 };
 
-/* These are hashes under the table's secret. */
+/* Hashes under the table's secret. */
 struct idempotency_key {
     uint64_t owner;
-    uint64_t name;       /* This covers the owner too, */
-    uint64_t request;    /* and this covers both, independently: an answer is found by 128 bits. */
-    uint64_t value;      /* This is like request, but the same for each spelling of the body; 0 without by_value. */
-    uint64_t expires_us; /* It tells the answer that is being read from a later one. */
+    uint64_t name;       /* of the key and its owner */
+    uint64_t request;    /* of both and the request, independent of name: an answer is found by 128 bits */
+    uint64_t value;      /* like request, but the same for each spelling of the body; 0 without by_value */
+    uint64_t expires_us; /* expiry of the answer that is being read, which tells it from a later one */
 };
 
 enum idempotency_state {
-    IDEMPOTENCY_NEW,     /* The caller runs the request, and then calls idempotency_finish() or idempotency_forget(). */
-    IDEMPOTENCY_RUNNING, /* The first request with this key has no answer yet. */
-    IDEMPOTENCY_ABANDONED, /* Its worker has ended before the answer, so the outcome is unknown. */
-    IDEMPOTENCY_MISMATCH,  /* The key was used for another request. */
-    IDEMPOTENCY_FULL,      /* The owner has its share of the memory, or the table cannot be locked. */
-    IDEMPOTENCY_ANSWERED,  /* The whole answer is in the buffer. */
-    IDEMPOTENCY_MORE,      /* A part of it is, and idempotency_read_on() adds the next. */
-    IDEMPOTENCY_NOT_KEPT   /* The request has run, but its answer found no room. */
+    /* unknown key: the caller runs the request, then calls idempotency_finish() or idempotency_forget() */
+    IDEMPOTENCY_NEW,
+    IDEMPOTENCY_RUNNING,   /* no answer yet to the first request with this key */
+    IDEMPOTENCY_ABANDONED, /* outcome unknown: the worker ended before the answer */
+    IDEMPOTENCY_MISMATCH,  /* key used for another request */
+    IDEMPOTENCY_FULL,      /* no room in the owner's share of the memory, or no lock on the table */
+    IDEMPOTENCY_ANSWERED,  /* the whole answer in the buffer */
+    IDEMPOTENCY_MORE,      /* a part of it; idempotency_read_on() adds the next */
+    IDEMPOTENCY_NOT_KEPT   /* a request that has run, but whose answer found no room */
 };
 
 /* What a key is made of. */
 struct idempotency_texts {
-    bool is_user; /* Otherwise the owner is an address. */
+    bool is_user; /* false: the owner is an address */
     struct slice owner;
     struct slice service, function, key;
-    struct slice version, args; /* The latter is checked JSON. */
+    struct slice version, args; /* args: checked JSON */
 };
 
 /* Returns the key for these texts, which is the same in every worker. */

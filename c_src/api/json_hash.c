@@ -1,12 +1,15 @@
-/* json_hash.c: see json_hash.h. Tokens are chained in their order, but an object counts as the sum of its members. */
+/*
+ * json_hash.c: hashes the meaning of a JSON text. Tokens are chained in their order, but an object counts as the sum of
+ * its members.
+ */
 #include "json_hash.h"
 
 #include "base/map.h"
 #include "codec/json.h"
 
 struct container {
-    uint64_t before; /* This is the hash up to the beginning of an object, */
-    uint64_t sum;    /* and this is the sum of its members so far. */
+    uint64_t before; /* hash up to the beginning of an object */
+    uint64_t sum;    /* sum of its members so far */
     bool is_object;
 };
 

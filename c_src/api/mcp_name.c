@@ -1,5 +1,7 @@
-/* mcp_name.c: see mcp_name.h. A name with a hash has a hyphen after its first underscore, or no underscore at all, so
- * it never equals a name without one. Clients keep these names, so the rules must not change. */
+/*
+ * mcp_name.c: makes the names of tools. A name with a hash has a hyphen after its first underscore, or no underscore at
+ * all, so it never equals a name without one. Clients keep these names, so the rules must not change.
+ */
 #include "mcp_name.h"
 
 #include "base/text.h"
@@ -44,7 +46,7 @@ static void append(struct mcp_name *name, struct slice text, char other, size_t 
         name->text[name->len++] = (char)(is_alphanumeric(text.ptr[i]) ? text.ptr[i] : other);
 }
 
-/* This is FNV-1a, because hash_bytes() differs from process to process. No UTF-8 has the byte that ends the text. */
+/* FNV-1a, because hash_bytes() differs from process to process. No UTF-8 has the byte that ends the text. */
 static uint64_t hash_on(uint64_t hash, struct slice text)
 {
     for (size_t i = 0; i <= text.len; i++)

@@ -1,4 +1,6 @@
-/* mcp_request.c: see mcp_request.h. Proxies route and authorize by the headers, so these must say what the body says.
+/*
+ * mcp_request.c: parses one MCP message. Proxies route and authorize by the headers, so these must say what the body
+ * says.
  */
 #include "mcp_request.h"
 

@@ -25,15 +25,15 @@ enum mcp_method { MCP_NOTIFICATION, MCP_INITIALIZE, MCP_PING, MCP_DISCOVER, MCP_
 struct mcp_request {
     enum mcp_method method;
     bool modern;
-    struct slice id;      /* It is null where the message has none that can be answered. */
-    struct slice version; /* This is the text of the revision that the client asks for. */
-    struct slice name;    /* This is the text of a tool's name, or of a cursor. */
+    struct slice id;      /* null where the message has none that can be answered */
+    struct slice version; /* the revision that the client asks for */
+    struct slice name;    /* a tool's name or a cursor, as text */
     struct slice arguments;
     struct slice progress_token;
-    struct slice traceparent; /* This is a text. */
+    struct slice traceparent; /* as text */
     bool wants_tool_changes;
-    bool lacks_meta;     /* The error is that _meta lacks what the modern revision requires. */
-    const char *message; /* It explains an error, and needs no escapes in JSON. */
+    bool lacks_meta;     /* whether the error is that _meta lacks what the modern revision requires */
+    const char *message; /* explanation of an error, which needs no escapes in JSON */
 };
 
 /* Fills *r from a checked JSON value, as far as it is right. Texts with escapes are resolved into room. With

@@ -277,7 +277,7 @@ static void on_watch(struct timer *t)
     struct api *api = container_of(t, struct api, tools_timer);
     if (list_empty(&api->listeners))
         return;
-    (void)timer_arm_in(api->o.timers, t, WATCH_US); /* It takes the place that it has just left. */
+    (void)timer_arm_in(api->o.timers, t, WATCH_US); /* The timer has just left the heap, so there is room. */
     if (!tools_have_changed(api))
         return;
     for (struct list *at = api->listeners.next; at != &api->listeners; at = at->next) {

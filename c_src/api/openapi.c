@@ -1,4 +1,7 @@
-/* openapi.c: see openapi.h. Every client is held until the document is current, and is then sent it in pieces. */
+/*
+ * openapi.c: builds, caches and serves the OpenAPI document. Every client is held until the document is current, and is
+ * then sent it in pieces.
+ */
 #include "api/openapi.h"
 
 #include <inttypes.h>
@@ -14,8 +17,8 @@ enum {
     DOCUMENT_BYTES_MAX = 128 * 1024 * 1024,
     PIECE_BYTES = 64 * 1024,
     CLIENTS_A_TURN = 8,
-    KEEP_US = 60000000, /* A document that nobody asks for is freed after this time. */
-    LATE_US = 20000000, /* A reader waits so long for documentation that has never come. */
+    KEEP_US = 60000000, /* lifetime of a document that nobody asks for */
+    LATE_US = 20000000, /* a reader's longest wait for documentation that has never come */
     LOOK_US = 250000,
     CONDITION_BYTES = 256,
     VERSION_BYTES = 17
@@ -23,8 +26,8 @@ enum {
 
 struct document {
     struct buf text;
-    uint64_t key;  /* This stands for all that it was made from. */
-    uint64_t hash; /* It depends only on the text, so that all gateways give the same ETag. */
+    uint64_t key;  /* stamp of all that the document was made from */
+    uint64_t hash; /* of the text alone, so that all gateways give the same ETag */
     size_t paths;
     enum docs_state docs; /* the worst among its functions */
     char version[VERSION_BYTES];
@@ -46,12 +49,12 @@ struct openapi {
     struct document current;
     struct document next;
     struct config_walk walk;
-    struct named_schemas named; /* The next document uses these. */
+    struct named_schemas named; /* for the next document */
     struct docs_waiter docs_waiter;
     bool docs_asked;
-    struct list waiting; /* These readers wait for a current document. */
-    struct list ready;   /* These can be answered, or sent their next piece. */
-    struct list blocked; /* These have not yet taken their last piece. */
+    struct list waiting; /* readers that wait for a current document */
+    struct list ready;   /* readers that can get their answer or their next piece */
+    struct list blocked; /* readers that have not yet taken their last piece */
     struct timer work;
     struct timer expiry;
 };

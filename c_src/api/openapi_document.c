@@ -1,4 +1,4 @@
-/* openapi_document.c: see openapi_document.h. */
+/* openapi_document.c: writes the head, the paths and the tail of the OpenAPI document. */
 #include "openapi_document.h"
 
 #include <ctype.h>

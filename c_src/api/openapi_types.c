@@ -1,4 +1,4 @@
-/* openapi_types.c: see openapi_types.h. */
+/* openapi_types.c: writes the parts of the OpenAPI document that come from the types of functions. */
 #include "openapi_types.h"
 
 #include "functions/rules/api_code.h"

@@ -1,4 +1,4 @@
-/* blob.c: see blob.h. */
+/* blob.c: immutable bytes with a reference count. */
 #include "base/blob.h"
 
 #include <stdlib.h>

@@ -52,7 +52,7 @@ int file_read_disk(const char *path, size_t max, struct buf *out, struct stat *s
 struct head {
     uint32_t name_bytes;
     uint32_t content_bytes;
-    uint32_t mode; /* It is 0 if the file was only found accessible. */
+    uint32_t mode; /* 0 if the file was only found accessible */
     uint32_t uid;
     uint32_t gid;
 };

@@ -1,5 +1,5 @@
 /*
- * shared_clients.c: see shared_clients.h.
+ * shared_clients.c: counts and rates for each user and address, in the workers' shared memory.
  *
  * The record of a count has a word for each worker: its member number in the high half and its count in the low half.
  * A word of 0 is free. The record is removed with its last count. The record of a rate has its bucket in state[0], and
@@ -162,7 +162,7 @@ static bool is_empty(const struct shared_clients *c, const struct shared_record 
     return true;
 }
 
-/* It also removes a part of the records that dead workers have left. */
+/* Also removes some of the records that dead workers have left. */
 void shared_clients_retry(struct shared_clients *c)
 {
     uint32_t alive[ALIVE_CACHE] = {0};

@@ -1,5 +1,5 @@
 /*
- * shared_journal.c: see shared_journal.h.
+ * shared_journal.c: the workers' journal of changes.
  *
  * An entry is a record whose key is its number; state[LENGTH] is written last, so an entry that a killed worker has
  * left half written counts as missing. A subject is a record with the numbers of its entries, oldest first. The counter

@@ -1,4 +1,7 @@
-/* shared_memory.c: see shared_memory.h. The lock on byte 0 guards the header, and that on byte N shows member N. */
+/*
+ * shared_memory.c: maps the workers' shared file, and tracks which of them live. The lock on byte 0 guards the header,
+ * and that on byte N shows member N.
+ */
 #include "base/shared_memory.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /*
- * shared_table.c: see shared_table.h.
+ * shared_table.c: a hash table in shared memory that survives a kill at any instruction.
  *
  * The region has a header, the buckets, and blocks of 64 bytes. A block is a record, a piece of a queue, or free.
  * Blocks are named by their index, since each process maps the region at another address; 0 means none. Blocks above

@@ -12,14 +12,14 @@
 #include "codec/http_head.h"
 
 enum {
-    RAW_WINDOW = -15,      /* The window has 32 KiB, and the data has no zlib header. */
-    SMALL_WINDOW = -9,     /* zlib then looks back 250 bytes at most, which fits a reader's window of 8 bits. */
-    GZIP_WINDOW = 16 + 15, /* The data has the header and the trailer of gzip. */
-    FREE_BLOCKS = 4096,    /* Any input may have so many, and earns more by its content. */
-    LEVEL = 1,             /* Higher levels save a tenth more for up to three times the work (W-017). */
+    RAW_WINDOW = -15,      /* a window of 32 KiB, without a zlib header */
+    SMALL_WINDOW = -9,     /* a look back of 250 bytes at most, which fits a reader's window of 8 bits */
+    GZIP_WINDOW = 16 + 15, /* with the header and the trailer of gzip */
+    FREE_BLOCKS = 4096,    /* blocks that any input may have; its content earns it more */
+    LEVEL = 1,             /* the fastest: higher levels save a tenth more for up to three times the work (W-017) */
     MEMORY_LEVEL = 8,
     INFLATE_STEP = 8 * 1024,
-    AT_BLOCK_END = 128 /* This is a bit of z_stream.data_type. */
+    AT_BLOCK_END = 128 /* a bit of z_stream.data_type */
 };
 
 /* A flush ends with these bytes. The sender leaves them out at the end of a message (RFC 7692 7.2.1). */
@@ -173,7 +173,7 @@ void deflater_put(struct deflater *d, struct buf *out, struct slice part, bool l
 
 struct inflater {
     z_stream stream;
-    bool in_stream; /* Data has come since the start of the message, or since a final block. */
+    bool in_stream; /* whether data has come since the start of the message, or since a final block */
     bool in_block;
     bool is_gzip;
     size_t blocks;
@@ -197,7 +197,7 @@ struct inflater *inflater_new(void)
 
 size_t inflater_surcharge(const struct inflater *z)
 {
-    enum { USUAL_BLOCKS = 3, BLOCK_COST = 256 }; /* A block may take as long as so many bytes of JSON. */
+    enum { USUAL_BLOCKS = 3, BLOCK_COST = 256 }; /* the most that a block costs, in bytes of JSON */
     return z->blocks > USUAL_BLOCKS ? (z->blocks - USUAL_BLOCKS) * BLOCK_COST : 0;
 }
 

@@ -1,5 +1,7 @@
-/* gzip.c: see gzip.h. The parts of a body are compressed independently, so one deflater serves all connections.
- * gzip_inflate() is in deflate.c, with the inflater. */
+/*
+ * gzip.c: compresses HTTP bodies. The parts of a body are compressed independently, so one deflater serves all
+ * connections. gzip_inflate() is in deflate.c, with the inflater.
+ */
 #include "codec/gzip.h"
 
 #define ZLIB_CONST

@@ -1,4 +1,4 @@
-/* http_chunks.c: see http_chunks.h. Every line ends in CRLF and has no other control character than a tab. */
+/* http_chunks.c: parses a chunked body. Every line ends in CRLF and has no other control character than a tab. */
 #include "codec/http_chunks.h"
 
 enum state {

@@ -1,5 +1,6 @@
 /*
- * json_skim.c: see json_skim.h. One pass that counts brackets; it converts no number and validates no text.
+ * json_skim.c: finds one member of a very long JSON object. One pass that counts brackets; it converts no number and
+ * validates no text.
  */
 #include "codec/json_skim.h"
 

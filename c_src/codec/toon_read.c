@@ -3,14 +3,14 @@
 
 #include "base/text.h"
 
-enum { CELL = 1 }; /* This byte stands for a value in the JSON of a table's row. JSON has no raw control characters. */
+enum { CELL = 1 }; /* placeholder for a value in the JSON of a table's row; JSON has no raw control characters */
 
-/* This is an object or a list whose lines are being read. */
+/* An object or a list whose lines are being read. */
 struct scope {
-    unsigned indent; /* Its lines are indented so many times. */
+    unsigned indent; /* indentation level of its lines */
     bool is_list;
     size_t count;
-    size_t declared; /* A list must have so many items. */
+    size_t declared; /* number of items that a list must have */
 };
 
 struct header {
@@ -23,7 +23,7 @@ struct reader {
     struct slice rest;
     size_t line;
     struct buf *out;
-    struct buf row; /* This is the JSON of the current table's row, with CELL for each value. */
+    struct buf row; /* JSON of the current table's row, with CELL for each value */
     struct err *e;
     unsigned max_depth;
     unsigned depth;

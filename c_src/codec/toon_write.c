@@ -7,17 +7,17 @@
 #include "base/text.h"
 
 struct container {
-    uint32_t count;   /* It has so many elements or members. */
-    uint32_t nested;  /* So many containers are inside it, at any depth. */
-    uint32_t scalars; /* So many scalars are inside it, at any depth. */
-    bool is_row;      /* It is an object without arrays and empty objects at any depth. */
-    bool is_table;    /* Its values are rows with the same keys in the same order. */
+    uint32_t count;   /* elements or members */
+    uint32_t nested;  /* containers inside, at any depth */
+    uint32_t scalars; /* scalars inside, at any depth */
+    bool is_row;      /* an object without arrays and empty objects at any depth */
+    bool is_table;    /* with values that are rows with the same keys in the same order */
 };
 
 struct scanner {
     const char *p;
     const char *end;
-    struct slice key; /* This is the raw key of the last token, or empty. */
+    struct slice key; /* raw key of the last token, or empty */
 };
 
 /* Returns the next scalar or bracket; it is empty at the end. */
@@ -122,7 +122,7 @@ static int survey(struct slice json, struct buf *facts)
 struct writer {
     struct scanner s;
     struct buf *out;
-    struct buf room; /* It holds a string whose escapes have been resolved. */
+    struct buf room; /* for a string whose escapes have been resolved */
     const uint8_t *facts;
 };
 
@@ -364,7 +364,7 @@ static bool open_container(struct writer *w, bool is_object, enum place place, u
 static void put_document(struct writer *w)
 {
     unsigned depth = 0;
-    unsigned flat = 0;            /* This is 1 under an object at the root, whose members are not indented. */
+    unsigned flat = 0;            /* 1 under an object at the root, whose members are not indented */
     const char *same_line = NULL; /* The first member of some objects begins no line, but follows this text. */
     for (struct slice token; buf_ok(w->out) && (token = next_token(&w->s)).len;) {
         if (closes(token)) {

@@ -1,14 +1,14 @@
-/* typescript.c: see typescript.h. */
+/* typescript.c: writes TypeScript literals, comments and types from JSON. */
 #include "codec/typescript.h"
 
 #include "base/text.h"
 
 enum { DEPTH_MAX = 48 };
 
-/* This is a type whose parts are still being written. */
+/* A type whose parts are still being written. */
 struct open_type {
-    struct json_iter parts; /* It walks alternatives or properties. */
-    struct slice only;      /* This is the one part of an array or a record, until it is written. */
+    struct json_iter parts; /* over alternatives or properties */
+    struct slice only;      /* the one part of an array or a record, until it is written */
     struct slice required;
     const char *separator;
     const char *closing;

@@ -1,4 +1,4 @@
-/* url_encode.c: see url_encode.h. */
+/* url_encode.c: percent-encodes names. */
 #include "codec/url_encode.h"
 
 void url_encode(struct slice s, struct buf *out)

@@ -3,8 +3,8 @@
 
 #include "base/buf.h"
 
-enum { FIN = 0x80, RESERVED = 0x70, CONTROL = 0x08, OPCODE = 0x0f, BINARY = 2 }; /* These are in the first byte. */
-enum { MASKED = 0x80, LENGTH = 0x7f, LENGTH_16 = 126, LENGTH_64 = 127 };         /* These are in the second. */
+enum { FIN = 0x80, RESERVED = 0x70, CONTROL = 0x08, OPCODE = 0x0f, BINARY = 2 }; /* in the first byte */
+enum { MASKED = 0x80, LENGTH = 0x7f, LENGTH_16 = 126, LENGTH_64 = 127 };         /* in the second byte */
 
 /* Leaves the mask turned for the bytes that follow. */
 static void unmask(uint8_t *p, size_t len, uint8_t mask[4])

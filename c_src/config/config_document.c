@@ -34,8 +34,8 @@ struct builder {
     struct open_node open[DEPTH_MAX];
     unsigned depth;
     size_t document_line;
-    size_t copied; /* Aliases and merge keys have added this many bytes. */
-    bool repaired; /* Bytes that are not UTF-8 have been replaced. */
+    size_t copied; /* bytes that aliases and merge keys have added */
+    bool repaired; /* whether bytes that are not UTF-8 have been replaced */
     bool failed;
 };
 

@@ -10,19 +10,19 @@ enum node_kind { NODE_SCALAR, NODE_LIST, NODE_MAPPING };
 
 struct config_node {
     enum node_kind kind;
-    bool plain; /* The scalar has no quotes and no tag that makes it a text. */
-    bool block; /* The scalar is written with | or >. */
+    bool plain; /* a scalar without quotes, and without a tag that makes it a text */
+    bool block; /* a scalar written with | or > */
     size_t line;
-    struct slice text;             /* The text of a scalar is followed by a zero byte. */
-    struct config_node *first;     /* The children of a mapping are keys and values in turn. */
-    struct config_node *next;      /* This is the next child of the same parent. */
-    size_t count;                  /* This is the number of children. */
-    size_t size;                   /* A copy of the node and its children counts this much towards the limit. */
-    struct config_node *allocated; /* All nodes of a document form one chain. */
+    struct slice text;             /* of a scalar; followed by a zero byte */
+    struct config_node *first;     /* first child; in a mapping, keys and values alternate */
+    struct config_node *next;      /* next child of the same parent */
+    size_t count;                  /* number of children */
+    size_t size;                   /* cost of a copy of the node and its children, towards the limit */
+    struct config_node *allocated; /* chain of all nodes of the document */
 };
 
 struct config_document {
-    const struct config_node *root; /* The root is NULL if the text is empty or cannot be parsed. */
+    const struct config_node *root; /* NULL if the text is empty or cannot be parsed */
     struct config_node *allocated;
 };
 

@@ -1,5 +1,5 @@
 /*
- * key_fetch.c: see key_fetch.h.
+ * key_fetch.c: fetches JWT keys by HTTP.
  *
  * Every well-formed set replaces the keys, because leaving a key out is how an issuer withdraws it. Without jwks_url a
  * fetch begins with the issuer's metadata. Fetches start at least SPACING_US apart, whatever clients send. A client
@@ -25,18 +25,18 @@ struct key_fetch {
     const struct auth_settings *from;
     struct auth_method *to;
     struct http_client *client;
-    struct timer next; /* It is not armed during a fetch. */
+    struct timer next; /* not armed during a fetch */
     bool fetching;
     enum document asked;
-    struct buf url;   /* The last request went there. It ends with a zero byte. */
-    char *discovered; /* The metadata has named this URL of the keys; it is NULL until then. */
+    struct buf url;   /* target of the last request, with a final zero byte */
+    char *discovered; /* URL of the keys from the metadata; NULL until known */
     uint64_t started_us;
     uint64_t not_before_us;
-    uint32_t failures; /* So many fetches in a row have failed. */
-    char problem[200]; /* The last of them has failed for this reason. */
-    struct buf text;   /* The keys in use come from this answer. */
+    uint32_t failures; /* failed fetches in a row */
+    char problem[200]; /* reason of the last failure */
+    struct buf text;   /* the answer from which the keys in use come */
     struct log_repeat failing, discovery_failing;
-    uint64_t fetched_us; /* It is 0 until this process has fetched a usable answer. */
+    uint64_t fetched_us; /* 0 until this process has fetched a usable answer */
 };
 
 static void schedule(struct key_fetch *f, uint64_t delay_us)

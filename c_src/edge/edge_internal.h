@@ -14,10 +14,10 @@
 #include "net/ws_server.h"
 
 struct guests {
-    const struct guest_ops *ops; /* This is NULL if no application is hosted. */
-    struct slots waiting;        /* These clients wait for an application's answer. */
-    struct buf delayed;          /* These are the handles of clients that wait for a node. */
-    size_t due;                  /* So many bytes at its front are to be resumed. */
+    const struct guest_ops *ops; /* NULL if no application is hosted */
+    struct slots waiting;        /* clients that wait for an application's answer */
+    struct buf delayed;          /* handles of clients that wait for a node */
+    size_t due;                  /* bytes at the front of delayed that are to be resumed */
     struct timer resume;
 };
 
@@ -36,13 +36,13 @@ struct edge {
     struct connects *connects;
     struct origin_checks *origins;
     struct guests guests;
-    const struct page_ops *pages; /* This is NULL unless an application has `pages`. */
-    struct upgrade upgrade;       /* It lasts from a request to on_upgrade(), which follows at once. */
-    enum origin_word origin;      /* This is the verdict on the request that is being resumed. */
-    struct upgrade *decided;      /* This is the caller that is being resumed after its connect function, */
-    bool accepted;                /* and what that has said. */
+    const struct page_ops *pages; /* NULL unless an application has `pages` */
+    struct upgrade upgrade;       /* valid from a request to on_upgrade(), which follows at once */
+    enum origin_word origin;      /* verdict on the request that is being resumed */
+    struct upgrade *decided;      /* the caller that is being resumed after its connect function */
+    bool accepted;                /* that function's answer */
     const struct caller_watch *caller_watch;
-    struct yes_cache verified; /* These tokens of callers were right a moment ago. */
+    struct yes_cache verified; /* callers' tokens that were valid a moment ago */
     struct timer drain;
     uint32_t drain_batch;
     uint32_t drain_interval_ms;
@@ -70,7 +70,7 @@ bool edge_delay_for_app(struct edge *ed, const struct http_head *h, const struct
 void edge_ask_app(struct edge *ed, const struct http_head *h, const struct client_source *from,
                   struct http_response *res);
 
-/* These tell the Origin function or the connect function that the client with this tag has gone. ctx is the edge. */
+/* Tell the Origin function or the connect function that the client with this tag has gone. ctx is the edge. */
 http_gone_fn admission_origin_gone, admission_connect_gone;
 /* caller.c: resumes the request of a caller about whom a connect function has decided. */
 void caller_decided(struct edge *ed, handle_t client, struct upgrade *up, bool accepted);

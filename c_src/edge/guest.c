@@ -9,7 +9,7 @@ enum { WAITING_MAX = 1 << 20, RESUMED_AT_ONCE = 256 };
 
 struct app_waiting {
     struct upgrade up;
-    char key[64]; /* up.key points here, because the request head is not kept. */
+    char key[64]; /* storage for up.key, because the request head is not kept */
     handle_t client;
     handle_t asked;
 };
@@ -22,7 +22,7 @@ static void resume_delayed(struct timer *t)
     for (handle_t client; at < gs->due && at < RESUMED_AT_ONCE * sizeof(client); at += sizeof(client)) {
         memcpy(&client, gs->delayed.data + at, sizeof(client));
         ed->origin = ORIGIN_NOT_ASKED;
-        http_server_resume(ed->http, client); /* This may delay it again. */
+        http_server_resume(ed->http, client); /* may delay the client again */
     }
     buf_consume(&gs->delayed, at);
     gs->due -= at;
@@ -154,7 +154,7 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
         identity_fini(&ed->upgrade.who);
     }
     if (rest.guest)
-        ed->guests.ops->end(rest.guest); /* Its client has left, or has found no room. */
+        ed->guests.ops->end(rest.guest); /* The client has left, or has found no room. */
     waiting_free(w);
 }
 

@@ -1,5 +1,5 @@
 /*
- * history_copy.c: see history_copy.h.
+ * history_copy.c: encodes and decodes the pages in which one gateway copies another's histories.
  *
  *   {fetch, Cursor, Members, GapAge}
  *   early | {page, Next, Now, [Clock], [Topic]}     Next is 0 after the last page
@@ -152,7 +152,7 @@ struct page {
     struct topics *ts;
     uint64_t now, asked; /* our numbers */
     uint64_t theirs;     /* their number, at some time between the two */
-    /* The topic at hand. */
+    /* the current topic */
     struct slice name, messages;
     uint64_t start_age;
     bool invalid;

@@ -5,7 +5,7 @@
 
 #include "client.h"
 
-/* These two are guest_ops.message and .idle. */
+/* Implement guest_ops.message and .idle. */
 void frames_from_client(struct hosted_client *c, enum frame_type type, struct slice payload);
 bool frames_idle(struct hosted_client *c, uint32_t timeout_ms);
 /* Sends a message of the client to its node. Returns false if c has ended. */

@@ -10,7 +10,7 @@
 
 enum {
     KNOWN_MAX = 1024,
-    KNOWN_BYTES_MAX = 16 * 1024 * 1024, /* One more frame may follow so many bytes. */
+    KNOWN_BYTES_MAX = 16 * 1024 * 1024, /* limit, which one last frame may exceed */
     KEEP_BYTES = 256 * 1024,
     SHARED_FROM = 1024,
     CONTROL_MAX = 125
@@ -18,10 +18,10 @@ enum {
 
 struct known_frame {
     size_t at, len;
-    struct shared_frames *shared; /* It is NULL while no client has them. */
+    struct shared_frames *shared; /* NULL while no client has them */
     enum frame_type type;
     bool may_end;
-    bool held; /* This batch has a reference to shared. */
+    bool held; /* whether this batch has a reference to shared */
 };
 
 struct known_frames {

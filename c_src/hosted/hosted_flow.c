@@ -7,11 +7,11 @@
 enum {
     IN_WINDOW = 64 * 1024,
     IN_FRAME_COST = 2048,
-    OUT_CREDIT = 256 * 1024, /* The node's window is four times as large. */
+    OUT_CREDIT = 256 * 1024, /* a quarter of the node's window */
     OUT_FRAME_COST = 64,
     HELD_MAX = 16 * 1024 * 1024,
     HELD_HEAD = 5,
-    BACKOFF_MAX = 7 /* A client that does not read is looked at every 2^7 ms. */
+    BACKOFF_MAX = 7 /* at most 2^7 ms between looks at a client that does not read */
 };
 
 static void check_window(struct hosted_client *c)

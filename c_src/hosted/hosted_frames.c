@@ -62,11 +62,12 @@ void frames_from_client(struct hosted_client *c, enum frame_type type, struct sl
         return;
     }
     if (data && topics_read_head(c, type == FRAME_BINARY, payload, &f)) {
-        if (c->restarts && slice_is(f.event, "\"phx_join\"")) /* It joins again on the next connection (P-085). */
+        /* The client joins again on the next connection (P-085). */
+        if (c->restarts && slice_is(f.event, "\"phx_join\""))
             return;
         topics_note(c, &f, payload);
     }
-    if (!c->session) /* Its messages travel in its own requests. */
+    if (!c->session) /* A long-polling client's messages travel in its own requests. */
         (void)frames_send(c, type, payload);
 }
 

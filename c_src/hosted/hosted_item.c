@@ -1,4 +1,4 @@
-/* hosted_item.c: see hosted_item.h. */
+/* hosted_item.c: parses the items of a node's batch. */
 #include "hosted_item.h"
 
 #include <ctype.h>

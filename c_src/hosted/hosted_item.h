@@ -6,29 +6,29 @@
 #include "net/client_buf.h"
 
 enum item_kind {
-    ITEM_FORGET,      /* The numbers of frames begin at 0 again. */
-    ITEM_PROBED,      /* It answers a probe. number is 1 if the endpoint is ready, and else 0. */
-    ITEM_FRAME,       /* It has type and bytes, and gets the next number. */
-    ITEM_REPEAT,      /* It has the number of an earlier frame. */
-    ITEM_CREDIT,      /* The client's process has taken so many bytes. */
-    ITEM_IDLE,        /* The client's process has handled no frame for the timeout. */
-    ITEM_UPGRADED,    /* It has pid, headers and options. */
-    ITEM_SESSION,     /* It has the pid of a long-polling session, and the socket's id in bytes. */
-    ITEM_RESPONSE,    /* It has the status in number, headers, and the body in bytes. It ends its request. */
-    ITEM_UNAVAILABLE, /* Nothing has run, so another node may be asked. It ends its request. */
-    ITEM_CLOSE,       /* It has the code in number and the reason in bytes. It ends its request. */
-    ITEM_LEAVING      /* The endpoint stops. It ends its request. */
+    ITEM_FORGET,      /* restart of the frame numbers at 0 */
+    ITEM_PROBED,      /* answer to a probe; number is 1 if the endpoint is ready, else 0 */
+    ITEM_FRAME,       /* a frame with type and bytes, which gets the next number */
+    ITEM_REPEAT,      /* an earlier frame again, by its number */
+    ITEM_CREDIT,      /* the number of bytes that the client's process has taken */
+    ITEM_IDLE,        /* no frame handled by the client's process within the timeout */
+    ITEM_UPGRADED,    /* with pid, headers and options */
+    ITEM_SESSION,     /* with the pid of a long-polling session, and the socket's id in bytes */
+    ITEM_RESPONSE,    /* with the status in number, headers, and the body in bytes; ends its request */
+    ITEM_UNAVAILABLE, /* nothing has run, so another node may be asked; ends its request */
+    ITEM_CLOSE,       /* with the code in number and the reason in bytes; ends its request */
+    ITEM_LEAVING      /* the endpoint stops; ends its request */
 };
 
 /* One element of a batch. Its slices point into the batch. */
 struct item {
     enum item_kind kind;
     handle_t id;
-    int64_t number; /* It is never negative. */
+    int64_t number; /* never negative */
     enum frame_type type;
     struct slice bytes;
     struct term_pid pid;
-    struct slice headers, options; /* These are terms. */
+    struct slice headers, options; /* terms */
 };
 
 /* Reads the next element from checked terms. Returns false if it is none of the above. */
@@ -44,8 +44,8 @@ struct slice item_text(struct slice map, const char *key);
 /* The JSON body with which Phoenix answers a poll. */
 struct poll_reply {
     unsigned status;
-    struct slice token;    /* It is safe in a URL, or empty. */
-    struct slice messages; /* This is a checked JSON array, or empty. */
+    struct slice token;    /* safe in a URL, or empty */
+    struct slice messages; /* a checked JSON array, or empty */
 };
 
 /* Returns false if the body is no such answer. */

@@ -7,7 +7,7 @@
 
 /* Forwards a request that is no WebSocket handshake. See guest_ops.request. */
 handle_t forward_request(struct hosted *h, const struct app_request *req, bool *waits);
-/* This is guest_ops.polls. */
+/* Implements guest_ops.polls. */
 enum app_poll forward_polls(void *hosted, const struct http_head *h);
 /* Gives the application's response to the client of a ticket. With off_route a page becomes 404. */
 void forward_response(struct hosted *h, uint64_t ticket, const struct item *response, bool off_route);
@@ -15,7 +15,7 @@ void forward_response(struct hosted *h, uint64_t ticket, const struct item *resp
 void forward_status(struct hosted *h, uint64_t ticket, unsigned status);
 /* Ends a long-polling session of Phoenix on its node. It does nothing if pid is none. */
 void session_disconnect(const struct app_node *n, struct remote_pid pid);
-/* This is guest_ops.release. */
+/* Implements guest_ops.release. */
 bool session_release(struct hosted_client *c);
 /* The client of a session has ended. */
 void session_end(struct poll_session *s);

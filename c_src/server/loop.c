@@ -27,7 +27,7 @@ static void on_signal(uv_signal_t *h, int signum)
     } else if (signum == SIGHUP) {
         struct reload_report report;
         reload_report_init(&report);
-        (void)server_reload(s, &report); /* It logs its outcome itself. */
+        (void)server_reload(s, &report); /* logs its own outcome */
         reload_report_fini(&report);
     } else if (s->worker || !process_signal_repeats()) {
         server_stop(s);

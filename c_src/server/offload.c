@@ -1,4 +1,4 @@
-/* offload.c: see offload.h. */
+/* offload.c: runs the conversions of large results on libuv's thread pool. */
 #include "offload.h"
 
 #include "server_state.h"

@@ -1,4 +1,4 @@
-/* process_setup.c: see process_setup.h. */
+/* process_setup.c: corrects inherited settings that could end the process without a reason. */
 #include "process_setup.h"
 
 #include <fcntl.h>

@@ -14,15 +14,15 @@ struct uv_loop_s;
 
 /* Everything is borrowed until api_free(). */
 struct api_options {
-    const struct server_config *config;      /* This is the configuration of the start, */
-    const struct server_config *const *live; /* and this is where the newest one is found. */
-    const struct socket_config *sockets;     /* There is one for each of config->sockets. */
+    const struct server_config *config;      /* the configuration of the start */
+    const struct server_config *const *live; /* where the newest one is found */
+    const struct socket_config *sockets;     /* one for each of config->sockets */
     struct edge *edge;
     struct executor *executor;
     const struct config_db *db;
     const struct config_puller *puller;
     struct function_docs *docs;
-    const struct shared_memory *memory; /* The HTTP API keeps its idempotency keys there. */
+    const struct shared_memory *memory; /* for the idempotency keys of the HTTP API */
     struct uv_loop_s *loop;
     struct timers *timers;
     struct metrics *metrics;

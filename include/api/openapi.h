@@ -16,11 +16,11 @@ struct socket_config;
 
 /* What the members point to is borrowed. */
 struct openapi_options {
-    const char *path;                   /* This is http_api.path. */
-    bool admin_only;                    /* The document is served only on ports for operators. */
-    bool is_public;                     /* Pages of any origin may read it. */
-    bool compressed;                    /* The server may compress it, so its ETag is weak. */
-    const struct socket_config *socket; /* Its credentials are no arguments of a GET. */
+    const char *path;                   /* http_api.path */
+    bool admin_only;                    /* served only on ports for operators */
+    bool is_public;                     /* readable by pages of any origin */
+    bool compressed;                    /* whether the server may compress it, which makes its ETag weak */
+    const struct socket_config *socket; /* the socket whose credentials are no arguments of a GET */
     /* Tells whether the first functions have yet to come. */
     bool (*is_loading)(void *ctx);
     void *ctx;
@@ -28,7 +28,7 @@ struct openapi_options {
     struct function_docs *docs;
     struct timers *timers;
     struct args_limits limits;
-    const struct server_config *const *live; /* The newest configuration is found here. */
+    const struct server_config *const *live; /* where the newest configuration is found */
 };
 
 /* Registers PATH/openapi.json, which must happen before the API registers its own route. Returns NULL without memory.

@@ -19,8 +19,8 @@ int file_access(const char *path, int mode) MUST_CHECK;
 /* Files as they were when they were first read. The bytes of `files` may be handed to another process, also of another
  * release, which then reads the same whatever is on disk. They hold secrets, so they are freed with file_wipe(). */
 struct file_set {
-    struct buf files;     /* It has failed if a file is missing for lack of memory. */
-    struct slice earlier; /* The files of another set. A pipe that has run dry gives what it gave then. */
+    struct buf files;     /* failed if a file is missing for lack of memory */
+    struct slice earlier; /* files of another set, from which a drained pipe is read again */
 };
 /* From now on this thread reads a file from the set, and adds it if it is not there yet. NULL ends that. */
 void file_use_set(struct file_set *set);

@@ -12,18 +12,18 @@
 enum { NODE_MODULES_MAX = 64 };
 
 struct node_module {
-    const char *name;                     /* The name on nodes ends with a hash of the sources of the set. */
-    unsigned index;                       /* This is its place in node_modules. */
-    const struct node_module *const *set; /* The module and all that it calls, up to a NULL. */
-    struct slice required;                /* A list term of the modules that -requires names. */
+    const char *name;                     /* name on nodes, ending with a hash of the sources of the set */
+    unsigned index;                       /* place in node_modules */
+    const struct node_module *const *set; /* the module and all that it calls, up to a NULL */
+    struct slice required;                /* list term of the modules that -requires names */
     struct slice bytecode;
-    struct slice source; /* The preprocessed forms, as term_to_binary/1 writes them. */
+    struct slice source; /* the preprocessed forms, as term_to_binary/1 writes them */
 };
 
 /* A script is a function that erl_eval runs, so it needs no compiler and loads nothing. */
 struct node_script {
     unsigned arity;
-    struct slice expressions; /* A list term. The arguments are the variables '1', '2' and so on. */
+    struct slice expressions; /* a list term, whose arguments are the variables '1', '2' and so on */
 };
 
 /* All modules, up to a NULL. */

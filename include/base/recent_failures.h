@@ -26,9 +26,9 @@ struct recent_failure {
 
 /* All zero is empty. Releases share it during an upgrade: see LAYOUT in shared_memory.c. */
 struct failure_ring {
-    _Atomic uint64_t count; /* So many were ever added. */
+    _Atomic uint64_t count; /* entries ever added */
     struct {
-        _Atomic uint64_t at_us; /* It is 0 while the entry is written. */
+        _Atomic uint64_t at_us; /* 0 while the entry is being written */
         struct recent_failure failure;
     } entries[RECENT_FAILURES];
 };
@@ -37,7 +37,7 @@ struct recent_failures {
     struct failure_ring failed, refused;
 };
 
-/* These add an entry in place of the oldest, and cut its texts. They do nothing if `all` is NULL. */
+/* Add an entry in place of the oldest, and cut its texts. Do nothing if `all` is NULL. */
 void recent_failure_add(struct recent_failures *all, const struct failure_texts *texts);
 void recent_refusal_add(struct recent_failures *all, const struct failure_texts *texts);
 /* Copies the entry that was added as this number, counted from 1, and returns its time by clock_now_us(). Returns 0 if

@@ -20,7 +20,7 @@ struct shared_record {
     uint32_t skip;
     uint32_t length; /* words in the queue; read only */
     uint64_t key;    /* read only */
-    /* The caller writes these. A process that is killed has written each word whole or not at all. */
+    /* The caller's members. A process that is killed has written each word whole or not at all. */
     uint64_t expires_us;
     uint64_t state[3];
 };

@@ -15,8 +15,8 @@ struct http_head;
 enum deflate_offer {
     DEFLATE_NONE,
     DEFLATE_OFFERED,
-    DEFLATE_WINDOW_NAMED, /* The offer has server_max_window_bits=15, which the answer must repeat. */
-    DEFLATE_SMALL_WINDOW  /* It asks for less. The answer names the smallest window, of 256 bytes. */
+    DEFLATE_WINDOW_NAMED, /* with server_max_window_bits=15, which the answer must repeat */
+    DEFLATE_SMALL_WINDOW  /* with a smaller window; the answer names the smallest, of 256 bytes */
 };
 
 /* Returns the first acceptable offer of the request. An offer is passed over if it has an unknown, repeated or invalid
@@ -37,7 +37,7 @@ void deflater_put(struct deflater *d, struct buf *out, struct slice part, bool l
 
 struct inflater;
 
-enum { INFLATER_BYTES = 40 * 1024 }; /* An inflater takes so much memory. */
+enum { INFLATER_BYTES = 40 * 1024 }; /* memory of one inflater */
 
 /* Returns NULL if out of memory. An inflater reads one message at a time. */
 struct inflater *inflater_new(void) MUST_CHECK;

@@ -12,7 +12,7 @@ enum { HTTP_CHUNKS_EXTRA_MAX = 16 * 1024 }; /* bytes of all extensions and trail
 /* All zero at the beginning of a body. */
 struct http_chunks {
     uint64_t announced; /* the sum of the sizes of all chunks that have begun */
-    /* The rest is private. */
+    /* private from here on */
     uint64_t left;
     uint32_t extra;
     uint8_t digits;

@@ -13,12 +13,12 @@ enum { HTTP_REPLY_HEAD_MAX = 256 * 1024 };
 enum http_reply_framing { HTTP_REPLY_COUNTED, HTTP_REPLY_CHUNKED, HTTP_REPLY_UNTIL_CLOSE };
 
 struct http_reply {
-    unsigned status;     /* It is 100, or 102 to 999. */
-    struct slice reason; /* It points into the input, and may be empty. */
-    int64_t length;      /* This is the content-length, or -1 without one. */
+    unsigned status;     /* 100, or 102 to 999 */
+    struct slice reason; /* part of the input, possibly empty */
+    int64_t length;      /* the content-length, or -1 without one */
     bool is_event_stream;
     enum http_reply_framing framing;
-    /* The rest is private. */
+    /* private from here on */
     uint64_t left;
     struct http_chunks chunks;
 };

@@ -12,19 +12,19 @@ enum { WS_RSV1 = 0x40 };
 /* A piece of a message, or a whole control frame. libwebsockets hands up the same. */
 struct ws_piece {
     struct slice bytes;
-    size_t rest;       /* So many bytes of its frame are yet to come. */
-    unsigned control;  /* This is the opcode of a close, a ping or a pong, and 0 for a piece of a message. */
-    unsigned reserved; /* These are the RSV bits of its frame, where they stand in the first byte. */
+    size_t rest;       /* bytes of the frame that are yet to come */
+    unsigned control;  /* opcode of a close, a ping or a pong; 0 for a piece of a message */
+    unsigned reserved; /* RSV bits of the frame, at their place in the first byte */
     bool binary;
-    bool first; /* It is the first piece of its message. */
-    bool final; /* The message is complete with it. */
+    bool first; /* first piece of its message */
+    bool final; /* last piece of its message */
 };
 
-/* It begins as all zero. */
+/* All zero at the start. */
 struct ws_reader {
     uint64_t rest;
-    uint8_t mask[4]; /* The first of these bytes belongs to the next byte of the payload. */
-    uint8_t head;    /* This is the first byte of the present frame. */
+    uint8_t mask[4]; /* rotated, so that mask[0] belongs to the next byte of the payload */
+    uint8_t head;    /* first byte of the current frame */
     bool in_message, binary;
 };
 

@@ -7,18 +7,18 @@
 
 /* The console makes its curl lines from this. */
 struct console_http_api {
-    const char *path;   /* It is NULL if there is no HTTP API. */
-    const char *socket; /* Callers are authenticated as on this socket; NULL stands for the first. */
+    const char *path;   /* NULL if there is no HTTP API */
+    const char *socket; /* socket whose authentication applies to callers; NULL: the first */
     uint16_t port;      /* Clients use this port, */
-    bool tls;           /* and this says how. */
+    bool tls;           /* whether that port has TLS */
     bool (*offers)(const void *ctx, const struct fun_config *fc);
     const void *ctx;
 };
 
 /* The caller fills in all members but script. They are borrowed. */
 struct console {
-    bool admin_only;        /* The console is served only on ports for operators. */
-    const char *phoenix_js; /* The page loads this file. If it is NULL, a small built-in client takes its place. */
+    bool admin_only;        /* served only on ports for operators */
+    const char *phoenix_js; /* file that the page loads; NULL: a small built-in client */
     struct config_db *db;
     const struct socket_config *sockets;
     uint32_t sockets_count;

@@ -11,14 +11,14 @@
 #include "edge/upgrade.h"
 #include "net/ws_server.h"
 
-struct hosted_client; /* This is a client as that part sees it. */
-struct hosted_path;   /* This is a socket path of an application. */
+struct hosted_client; /* a client as that part sees it */
+struct hosted_path;   /* a socket path of an application */
 struct process_state;
 
 enum app_request_kind {
-    APP_FORWARD,   /* The request is no WebSocket handshake, and gets the application's response. */
-    APP_WEBSOCKET, /* The client becomes a WebSocket if the application upgrades. */
-    APP_POLLING    /* The client gets a long-polling session of the gateway if the application opens one. */
+    APP_FORWARD,   /* no WebSocket handshake: gets the application's response */
+    APP_WEBSOCKET, /* a WebSocket, if the application upgrades */
+    APP_POLLING    /* a long-polling session of the gateway, if the application opens one */
 };
 
 struct app_request {
@@ -27,7 +27,7 @@ struct app_request {
     const struct http_head *head;
     const struct client_source *from;
     struct slice body;
-    uint64_t ticket; /* The answer names it. */
+    uint64_t ticket; /* the request's name in the answer */
 };
 
 /* What a request has to do with an application's own long polling. */
@@ -56,17 +56,17 @@ struct guest_ops {
     void (*begin)(struct hosted_client *g, struct transport *t, enum serializer v);
     /* Takes a message, a ping or a pong of the client. Text is not checked for UTF-8. */
     void (*message)(struct hosted_client *g, enum frame_type type, struct slice payload);
-    /* This is transport_handlers.idle. */
+    /* Serves transport_handlers.idle. */
     bool (*idle)(struct hosted_client *g, uint32_t timeout_ms);
-    /* These two add to what people see of the client. */
+    /* show() and state() add to what people see of the client. */
     void (*show)(const struct hosted_client *g, struct edge_client *to);
     void (*state)(const struct hosted_client *g, struct process_state *st);
-    /* This is the last call for each guest that was admitted, also for one that never began. */
+    /* The last call for each client that was admitted, also for one that never began. */
     void (*end)(struct hosted_client *g);
     /* Tells whether the application has a PubSub, on which its sockets hear "disconnect" by themselves. */
     bool (*has_pubsub)(const struct hosted_client *g);
-    /* These three serve the move to another worker (P-085). The first ends a guest whose session can go on without this
-     * worker, and then returns true. */
+    /* The last three serve the move to another worker (P-085). release() ends a client whose session can go on without
+     * this worker, and then returns true. */
     bool (*release)(struct hosted_client *g);
     /* Tells whether the application owes the client a reply that is worth waiting for. */
     bool (*awaits_reply)(const struct hosted_client *g);
@@ -77,13 +77,13 @@ struct guest_ops {
 /* An application's yes. The slices are read before the call returns. */
 struct app_admission {
     struct hosted_client *guest;
-    struct slice id;      /* edge_disconnect() and the limit for each user know the socket by it. It may be empty. */
-    struct slice headers; /* These lines go into the 101. */
-    uint32_t timeout_ms;  /* This and the next two are ignored where the path is also in the configuration. */
+    struct slice id;      /* the socket's id for edge_disconnect() and the limit for each user; may be empty */
+    struct slice headers; /* lines for the 101 */
+    uint32_t timeout_ms;  /* ignored, like the next two, where the path is also in the configuration */
     uint32_t max_message_bytes;
     struct ws_wire_limits wire;
     bool compress;
-    bool own_serializer; /* Its frames cannot be read here, so it gets no channels of the gateway (H-057). */
+    bool own_serializer; /* frames that cannot be read here, so no channels of the gateway (H-057) */
 };
 
 /* Lets the client of a request in. Takes over a->guest, which may have ended when this returns. */

@@ -7,9 +7,9 @@
 struct http_request {
     const struct http_head *head;
     const struct client_source *from;
-    bool again;                 /* The request was held, and http_server_resume() has been called. */
-    struct http_server *server; /* A route that answers later calls http_server_hold() on it. */
-    bool too_long;              /* Its body has not been read. Only routes with is_call see it, and refuse it. */
+    bool again;                 /* second look at a held request, after http_server_resume() */
+    struct http_server *server; /* for http_server_hold(), if a route answers later */
+    bool too_long;              /* body not read; seen only by routes with is_call, which refuse it */
 };
 
 /* ROUTE_NEXT leaves the request to later routes. ROUTE_ANSWERED means that the response is filled in, or that the

@@ -11,11 +11,11 @@ struct page_ops {
     void *ctx;
     /* Tells whether an application takes this request, which came to the listener with that port. */
     bool (*takes)(void *ctx, const struct http_head *h, uint16_t port);
-    /* This is http_handlers.streamed for such a request. */
+    /* Serves http_handlers.streamed for such a request. */
     void (*begin)(void *ctx, const struct http_head *h, const struct client_source *from);
 };
 
-/* These parts of the edge are valid until edge_free(). */
+/* Parts of the edge, valid until edge_free(). */
 struct page_means {
     struct http_server *http;
     struct conns *conns;

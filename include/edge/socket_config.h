@@ -10,105 +10,105 @@
 struct remote_function {
     const char *module;
     const char *function;
-    const struct node_set *nodes; /* The connected ones are tried in turn. Without one the client is refused. */
+    const struct node_set *nodes; /* connected ones are tried in turn; without one the client is refused */
     uint32_t timeout_ms;
-    uint32_t cache_ms; /* An approval of the same arguments is cached for so long; 0 turns that off. */
+    uint32_t cache_ms; /* lifetime of an approval of the same arguments; 0: no cache */
 };
 
 struct channel_config {
-    const char *topic; /* The first channel whose pattern matches is taken (P-050). */
-    const char *event; /* The default is phoenix_gen_api. */
+    const char *topic; /* a pattern; the first channel that matches is taken (P-050) */
+    const char *event; /* phoenix_gen_api by default */
     struct channel_rules rules;
-    /* The next members say who may join. Each refuses with unauthorized. */
+    /* Who may join. Each of these checks refuses with unauthorized. */
     bool require_user;
-    char *const *roles; /* The client needs one of these, if there are any. */
+    char *const *roles; /* roles of which the client needs one, if there are any */
     uint32_t roles_count;
-    struct remote_function join; /* It is asked last, unless its module is NULL. */
-    const char *join_roles_path; /* Its assigns have the roles there. NULL stands for "roles". */
-    bool broadcasts;             /* Its clients receive the broadcasts on their topic. */
-    const char *relay_group;     /* Its clients join this group, if it is set. It may hold {topic_rest}. */
-    const char *relay_create;    /* A missing group is created with this type; NULL refuses the join. */
-    uint32_t history_size;       /* So many messages are kept for clients that reconnect (B-200). */
-    uint32_t history_ttl_s;      /* They are kept for so long. */
-    bool history_last_only;      /* A client needs only the last of them (B-209). */
+    struct remote_function join; /* the last check; none if its module is NULL */
+    const char *join_roles_path; /* path of the roles in its assigns; NULL: "roles" */
+    bool broadcasts;             /* whether clients receive the broadcasts on their topic */
+    const char *relay_group;     /* group that clients join, possibly with {topic_rest}; or NULL */
+    const char *relay_create;    /* type with which a missing group is created; NULL: the join is refused */
+    uint32_t history_size;       /* messages kept for clients that reconnect (B-200) */
+    uint32_t history_ttl_s;      /* their lifetime */
+    bool history_last_only;      /* whether a client needs only the last of them (B-209) */
 };
 
 /* The answer to a client whose connect function returned {error, Reason} with this reason (P-007). */
 struct refusal {
-    const char *reason; /* It is the text of an atom or a string. */
+    const char *reason; /* text of an atom or a string */
     uint32_t status;
-    const char *body; /* It may be NULL. */
+    const char *body; /* NULL: none */
 };
 
 enum auth_type {
-    AUTH_PHOENIX_TOKEN,     /* A Phoenix application has signed the token. */
-    AUTH_PHOENIX_ENCRYPTED, /* A Phoenix application has encrypted the token. */
+    AUTH_PHOENIX_TOKEN,     /* a token that a Phoenix application has signed */
+    AUTH_PHOENIX_ENCRYPTED, /* a token that a Phoenix application has encrypted */
     AUTH_JWT,
-    AUTH_REMOTE, /* A function of the services decides, as UserSocket.connect/3 does. */
-    AUTH_PARAM,  /* A connect parameter names the user; a proxy in front has checked it. */
-    AUTH_NONE    /* The client is anonymous. */
+    AUTH_REMOTE, /* a function of the services, like UserSocket.connect/3 */
+    AUTH_PARAM,  /* a connect parameter with the user, which a proxy in front has checked */
+    AUTH_NONE    /* an anonymous client */
 };
 
 /* The issuer from which a jwt method's keys are fetched. */
 struct key_source {
     void (*refresh)(struct key_source *source); /* Has the keys fetched as soon as that is allowed. */
-    bool awaited;                               /* A fetch is due or under way, and clients should wait for it. */
-    const char *url;                            /* This is jwks_url, or else the issuer. */
+    bool awaited;                               /* whether a fetch is due or under way, for which clients should wait */
+    const char *url;                            /* jwks_url, or else the issuer */
 };
 
 /* One way to identify a client. Its files have been read and its keys derived. */
 struct auth_method {
     enum auth_type type;
-    const char *param;          /* This parameter, if any, has the token, or for AUTH_PARAM the user. */
-    const char *user_id_path;   /* token_find() finds the user here; NULL takes the data itself. */
-    const char *roles_path;     /* A role or a list of roles is here; with NULL there are none. */
-    const char *device_id_path; /* The device is here; with NULL each request names it. */
+    const char *param;          /* parameter with the token, or for AUTH_PARAM the user; may be NULL */
+    const char *user_id_path;   /* path of the user for token_find(); NULL: the data itself */
+    const char *roles_path;     /* path of a role or a list of roles; NULL: none */
+    const char *device_id_path; /* path of the device; NULL: each request names it */
     uint32_t max_age_s;
     struct phoenix_key key;
-    struct jwt_keys *jwt_keys;     /* The server owns them, and may replace them between turns of the loop. */
-    struct key_source *key_source; /* It is NULL unless the keys come from a URL. */
+    struct jwt_keys *jwt_keys;     /* owned by the server, which may replace them between turns of the loop */
+    struct key_source *key_source; /* NULL unless the keys come from a URL */
     struct jwt_rules jwt_rules;
     struct remote_function remote;
 };
 
 /* How the Origin is checked (P-009). The first way is the default. */
 enum origin_check {
-    ORIGIN_SAME_HOST,  /* Its host is socket_config.host, or without that the request's Host. */
-    ORIGIN_LIST,       /* It is one of socket_config.origins. */
-    ORIGIN_CONNECTION, /* It has the scheme, host and port of the request. */
-    ORIGIN_FUNCTION,   /* socket_config.origin_function returns true for it. */
+    ORIGIN_SAME_HOST,  /* the host of socket_config.host, or without that of the request's Host */
+    ORIGIN_LIST,       /* one of socket_config.origins */
+    ORIGIN_CONNECTION, /* the scheme, host and port of the request */
+    ORIGIN_FUNCTION,   /* one for which socket_config.origin_function returns true */
     ORIGIN_ANY
 };
 
 struct socket_config {
-    const char *path;               /* The path /socket serves /socket/websocket (P-002). */
-    const char *user_id_param;      /* Without auth, this parameter names the user. It may be NULL. */
-    const struct auth_method *auth; /* The methods are tried in this order. */
+    const char *path;               /* /socket for /socket/websocket (P-002) */
+    const char *user_id_param;      /* without auth: the parameter with the user, or NULL */
+    const struct auth_method *auth; /* methods, in the order in which they are tried */
     uint32_t auth_count;
-    const struct refusal *refusals; /* Any other reason gets 403 without a body. */
+    const struct refusal *refusals; /* answers by reason; any other gets 403 without a body */
     uint32_t refusals_count;
-    uint32_t timeout_ms;      /* An idle client is closed after this time (P-043). */
-    uint32_t poll_ms;         /* A poll waits for so long (L-041); 0 turns long polling off. */
-    bool toon;                /* Text frames are the TOON of V2 frames. */
-    uint32_t max_channels;    /* A client may join so many channels (P-012). */
-    uint32_t max_frame_bytes; /* A message may be so long (P-075). */
-    uint32_t max_topic_bytes; /* A topic may be so long (P-151). */
-    const char *id;           /* The id of a user's sockets is made from this template, if it is set (P-010). */
-    bool compress;            /* A client that offers permessage-deflate gets it (W-018). */
+    uint32_t timeout_ms;      /* idle time after which a client is closed (P-043) */
+    uint32_t poll_ms;         /* longest wait of a poll (L-041); 0: no long polling */
+    bool toon;                /* text frames as the TOON of V2 frames */
+    uint32_t max_channels;    /* for each client (P-012) */
+    uint32_t max_frame_bytes; /* for a whole message (P-075) */
+    uint32_t max_topic_bytes; /* P-151 */
+    const char *id;           /* template for the id of a user's sockets, or NULL (P-010) */
+    bool compress;            /* permessage-deflate for clients that offer it (W-018) */
     bool keeps_claims;        /* Functions are told the claims of a client's token, */
-    bool keeps_assigns;       /* and the assigns of its connect and join functions (E-1321). */
+    bool keeps_assigns;       /* whether a socket keeps the assigns of its connect and join functions (E-1321) */
     enum origin_check origin_check;
-    const char *host;     /* Clients know the gateway by this name; NULL trusts their Host header. */
-    char *const *origins; /* They are patterns for origin_parse_pattern(). */
+    const char *host;     /* the gateway's name for clients; NULL: their Host header */
+    char *const *origins; /* patterns for origin_parse_pattern() */
     uint32_t origins_count;
     struct remote_function origin_function;
-    struct slice origin_args; /* These terms follow the URI as arguments. */
+    struct slice origin_args; /* terms that follow the URI as arguments */
     uint32_t origin_args_count;
     const struct channel_config *channels;
     uint32_t channels_count;
 };
 
-/* These two fill in the defaults (P-150). */
+/* Fill in the defaults (P-150). */
 void socket_config_default(struct socket_config *c);
 void channel_config_default(struct channel_config *c);
 

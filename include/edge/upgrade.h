@@ -14,7 +14,7 @@ struct hosted_path;
 /* The sockets that clients can reach. */
 struct socket_paths {
     const struct edge_options *options;
-    const struct guest_ops *guests; /* This is NULL if no application is hosted; see guest.h. */
+    const struct guest_ops *guests; /* NULL if no application is hosted; see guest.h */
 };
 
 /* The verdict of an Origin function. ORIGIN_UNDECIDED is a refusal because no service has answered. */
@@ -25,28 +25,28 @@ enum poll_wish { POLL_NOTHING, POLL_OPEN, POLL_FETCH, POLL_SEND };
 
 /* The state of one request on its way through the checks. The caller sets tls, admin and origin. */
 struct upgrade {
-    bool tls;         /* The client speaks TLS, to us or to a proxy. */
-    bool admin;       /* The request came to a port for operators. */
-    bool may_be_page; /* An application has `pages`, and no route of the gateway keeps the path. */
+    bool tls;         /* whether the client speaks TLS, to us or to a proxy */
+    bool admin;       /* on a port for operators */
+    bool may_be_page; /* whether an application has `pages`, and no route of the gateway keeps the path */
     enum origin_word origin;
-    bool polls; /* The client uses long polling. */
-    bool calls; /* The request is a call, and wants no socket (caller.h). */
+    bool polls; /* long polling */
+    bool calls; /* a call, which wants no socket (caller.h) */
     enum poll_wish wish;
     struct poll_token session;
-    struct slice ask_origin; /* If this is set, a function must allow this Origin before the other checks run. */
+    struct slice ask_origin; /* an Origin that a function must allow before the other checks run, if set */
     const struct socket_config *config;
     enum serializer serializer;
-    struct slice key; /* It points into the request head. */
+    struct slice key; /* part of the request head */
     enum deflate_offer deflate;
     struct identity who;
-    struct hosted_path *host;        /* If this is set, that application decides last, and has the channels. */
-    bool forwards;                   /* The path is only an application's, so none of the gateway's checks apply. */
-    struct app_admission *admission; /* The application has admitted the client. Its guest is NULL once it is taken. */
-    const struct refusal *refusal;   /* A client that a service refuses gets this answer, or else 403. */
-    bool undecided;                  /* The client is refused because no service has answered. */
+    struct hosted_path *host;        /* the application that decides last and has the channels, or NULL */
+    bool forwards;                   /* a path of an application alone, so without the gateway's checks */
+    struct app_admission *admission; /* the application's approval; its guest is NULL once taken */
+    const struct refusal *refusal;   /* answer to a client that a service refuses; NULL: 403 */
+    bool undecided;                  /* refused because no service has answered */
 };
 
-/* These two return the configured socket whose WebSocket, or whose long polling, has this path, or NULL. */
+/* Return the configured socket whose WebSocket, or whose long polling, has this path, or NULL. */
 const struct socket_config *upgrade_socket(const struct socket_paths *r, struct slice path);
 const struct socket_config *poll_socket(const struct socket_paths *r, struct slice path);
 /* Tells whether the path is one of those two, also where long polling is off. */
@@ -56,8 +56,8 @@ bool is_socket_path(const struct socket_paths *r, struct slice path);
 void upgrade_find_host(const struct socket_paths *r, const struct http_head *h, uint16_t port, struct upgrade *up);
 /* Returns the last part of a path. */
 struct slice http_path_last(struct slice path);
-/* These two check a request for up->config; false means that res is the answer. After true the caller asks about
- * up->ask_origin, if that is set, and checks again; or about up->who.ask, if that is set. The caller frees up->who. */
+/* Check a request for up->config; false means that res is the answer. After true the caller asks about up->ask_origin,
+ * if that is set, and checks again; or about up->who.ask, if that is set. The caller frees up->who. */
 bool upgrade_check(const struct socket_paths *r, const struct http_head *h, struct http_response *res,
                    struct upgrade *up);
 bool poll_check(const struct socket_paths *r, const struct http_head *h, struct http_response *res, struct upgrade *up);

@@ -1,7 +1,7 @@
 /*
- * address_scan.c: see address_scan.h. A target is an address with a port, at which either an epmd or a node listens.
- * Each has its own connection and timeout, so that none waits for another. Targets are only queued to spread the cost
- * of opening a thousand connections over several turns of the loop.
+ * address_scan.c: finds nodes at the addresses of DNS names. A target is an address with a port, at which either an
+ * epmd or a node listens. Each has its own connection and timeout, so that none waits for another. Targets are only
+ * queued to spread the cost of opening a thousand connections over several turns of the loop.
  */
 #include "cluster/discovery/address_scan.h"
 
@@ -37,7 +37,7 @@ struct dns_name {
     struct host_lookup lookup;
     bool is_asked;
     bool has_address; /* in the answer to the last question */
-    bool has_failed;  /* The last answer that has come had no address. */
+    bool has_failed;  /* whether the last answer had no address */
     uint64_t asked_us;
     uint64_t valid_us; /* when the last question was asked that a name server has answered; 0: none has */
     struct log_repeat failing;

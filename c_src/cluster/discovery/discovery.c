@@ -1,5 +1,6 @@
 /*
- * discovery.c: see discovery.h. DNS names are left to address_scan.c; seeds and connected nodes are asked here.
+ * discovery.c: looks for nodes that fit the patterns, and forgets those that are gone. DNS names are left to
+ * address_scan.c; seeds and connected nodes are asked here.
  *
  * Invariant: the cluster holds a node as found only while it has a record here that fits.
  */
@@ -31,11 +32,11 @@ struct discovery {
     struct slots questions; /* the records of the nodes that are being asked */
     uint64_t interval_us;
     uint64_t round_us; /* when the last round began */
-    /* What a source has last listed before its time here, it has dropped. */
+    /* for each source, the time before which its listings count as dropped */
     uint64_t dns_valid_us;
     uint64_t lists_valid_us;
-    bool has_listers; /* There are seeds, or the last round has found a node to ask. */
-    /* These are the hashes of the names that were forgotten last. Old FunConfigs and pushes may still have them. */
+    bool has_listers; /* whether there are seeds, or the last round has found a node to ask */
+    /* hashes of the names that were forgotten last, which old FunConfigs and pushes may still have */
     uint64_t dropped[DROPPED_MAX];
     uint32_t dropped_count;
     struct timer round;

@@ -21,7 +21,7 @@ enum {
     EXPIRY_US = 15 * SECOND_US,
     EXPORTS_MAX = 65536,
     REASON_MAX = 4096,
-    NODE_BYTES_MAX = 4 * 1024 * 1024, /* Above this, a node's answers are dropped. */
+    NODE_BYTES_MAX = 4 * 1024 * 1024, /* size above which a node's answers are dropped */
     ARITY_BITS = 8
 };
 
@@ -32,12 +32,12 @@ struct module {
     struct node *node;
     struct slice name;
     enum module_state state;
-    bool called; /* A client's call has needed it. */
+    bool called; /* needed by a client's call */
     struct list waiters;
     handle_t question;
     uint64_t sent_us;
 
-    /* These describe the last question that has ended. */
+    /* the last question that has ended */
     uint64_t serial;
     uint64_t answered_us;
     uint64_t pause_us;
@@ -245,7 +245,7 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     m->node->bytes += m->answer.len;
     list_init(&waiters);
     list_append_all(&waiters, &m->waiters);
-    wake(&waiters); /* This may free m. */
+    wake(&waiters); /* may free m */
     if (x->answered)
         x->answered(x->ctx);
 }
@@ -320,7 +320,8 @@ enum export_state node_exports_find(struct node_exports *x, struct export_query 
     q->was_sent = false;
     q->reason = SLICE_NONE;
     enum export_state state = m ? find_in(m, q) : EXPORT_UNKNOWN;
-    if (is_new && state == EXPORT_UNKNOWN) /* It may not be connected, and then nobody would tell that it is down. */
+    /* The node may not be connected, and then nobody would tell that it is down. */
+    if (is_new && state == EXPORT_UNKNOWN)
         node_exports_node_down(x, q->node);
     return state;
 }

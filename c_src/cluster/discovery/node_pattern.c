@@ -1,6 +1,4 @@
-/*
- * node_pattern.c: see node_pattern.h.
- */
+/* node_pattern.c: checks and matches patterns for node names. */
 #include "cluster/discovery/node_pattern.h"
 
 #include <ctype.h>

@@ -1,6 +1,4 @@
-/*
- * seen_nodes.c: see seen_nodes.h.
- */
+/* seen_nodes.c: remembers the node names that discovery has seen lately. */
 #include "cluster/discovery/seen_nodes.h"
 
 #include <stdlib.h>

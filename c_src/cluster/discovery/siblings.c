@@ -1,6 +1,6 @@
 /*
- * siblings.c: see siblings.h. The parts called "siblings" send each other one message, [{Node, Port}], when they meet
- * and whenever the list changes. The port is 0 if epmd knows it.
+ * siblings.c: introduces the workers of this gateway to other gateways. The parts called "siblings" send each other one
+ * message, [{Node, Port}], when they meet and whenever the list changes. The port is 0 if epmd knows it.
  */
 #include "cluster/discovery/siblings.h"
 
@@ -13,10 +13,10 @@
 
 enum {
     LIST_BYTES_MAX = 64 * 1024,
-    RENEW_US = 10 * 1000 * 1000 /* The cluster forgets a node that nobody has wanted for a while. */
+    RENEW_US = 10 * 1000 * 1000 /* interval of renewal, as the cluster forgets a node that nobody wants */
 };
 
-/* This is a sibling of ours with its port, or another gateway with the last list that it has sent. */
+/* A sibling of ours with its port, or another gateway with the last list that it has sent. */
 struct named_gateway {
     struct list item;
     uint16_t port;
@@ -177,7 +177,7 @@ static void on_renew(struct timer *t)
     for (struct list *it = s->others.next; it != &s->others; it = it->next)
         connect_to_listed(s, container_of(it, struct named_gateway, item));
     if (!list_empty(&s->others))
-        (void)timer_arm_in(s->o.timers, t, RENEW_US); /* It has just left the heap, so there is room. */
+        (void)timer_arm_in(s->o.timers, t, RENEW_US); /* The timer has just left the heap, so there is room. */
 }
 
 static void on_list(void *ctx, struct slice node, struct slice msg)

@@ -1,6 +1,7 @@
 /*
- * node_probe.c: see node_probe.h. cluster.c passes on the events of every link that belongs to a probe. Such a link has
- * no node name, so TLS checks the certificate's authority but not its host; the attempt that follows checks both.
+ * node_probe.c: learns a node's name from the start of a handshake. cluster.c passes on the events of every link that
+ * belongs to a probe. Such a link has no node name, so TLS checks the certificate's authority but not its host; the
+ * attempt that follows checks both.
  */
 #include "cluster/dist/node_probe.h"
 

@@ -1,4 +1,4 @@
-/* state_reply.c: see state_reply.h. */
+/* state_reply.c: answers sys:get_state in the form that the caller's release of OTP expects. */
 #include "state_reply.h"
 
 #include <stdlib.h>

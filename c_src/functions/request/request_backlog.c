@@ -34,7 +34,7 @@ struct block {
     size_t written;
     size_t read;
     struct blob *blob;  /* Unless it is NULL, bytes is empty, size is that of the blob, */
-    struct slice large; /* and this is the one message. */
+    struct slice large; /* the one message in that blob */
     uint8_t bytes[];
 };
 
@@ -269,7 +269,7 @@ static const char *make_room(struct backlog *b, size_t bytes)
     return NULL;
 }
 
-/* Both return NULL, or why the message cannot be kept. */
+/* The two add functions return NULL, or why the message cannot be kept. */
 static const char *add_copy(struct backlog *b, struct slice msg)
 {
     const char *why = make_room(b, LENGTH_BYTES + msg.len);

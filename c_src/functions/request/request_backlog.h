@@ -7,18 +7,18 @@
 /* Whom a backlog calls. Both may end the request. */
 struct backlog_ops {
     void (*pass_on)(struct request *r, struct slice msg);
-    go_on_fn *done; /* All has been passed on, or it cannot be. */
+    go_on_fn *done; /* called when all has been passed on, or cannot be */
 };
 
 /* The JSON of the structs in the first messages of a backlog, which the node has encoded together with an earlier
  * piece's. request_structs.c fills and reads it. */
 struct encoded_ahead {
-    struct buf counts;     /* For each of these messages a uint32_t says how many structs it has. */
-    size_t passed;         /* So many bytes of counts belong to messages that have left. */
-    struct buf json;       /* This is the node's array, */
-    struct json_iter next; /* and this stands at the next message's first struct. */
-    bool asked;            /* The call that brings the array is under way. */
-    bool one_by_one;       /* Such a call has failed, so each piece of this backlog gets its own. */
+    struct buf counts;     /* a uint32_t for each of these messages: the number of its structs */
+    size_t passed;         /* bytes of counts that belong to messages that have left */
+    struct buf json;       /* the node's array */
+    struct json_iter next; /* position of the next message's first struct in it */
+    bool asked;            /* whether the call that brings the array is under way */
+    bool one_by_one;       /* one call for each piece of this backlog, since such a call has failed */
 };
 
 /* A walk over the messages that wait, which begins all zero. The backlog must not change meanwhile. */
@@ -40,7 +40,7 @@ bool backlog_has_room(const struct request *r, size_t bytes);
 bool backlog_has_end(const struct request *r);
 /* Steps to the next message that waits. Returns false at the end, and at a large one. There must be a backlog. */
 bool backlog_peek(const struct request *r, struct backlog_walk *w, struct slice *msg);
-/* There must be a backlog, which owns the result. */
+/* The request must have a backlog, which owns the result. */
 struct encoded_ahead *backlog_ahead(const struct request *r);
 /* Passes on some of what waits, and the rest later. The request may have ended afterwards. */
 void backlog_send(struct request *r);

@@ -1,4 +1,7 @@
-/* request_caller.c: see request_caller.h. All of it comes from the session, and nothing from the payload. */
+/*
+ * request_caller.c: writes the keys of request_info that describe the caller. All of it comes from the session, and
+ * nothing from the payload.
+ */
 #include "request_caller.h"
 
 #include "auth/token.h"

@@ -1,6 +1,7 @@
 /*
- * request_error.c: see request_error.h. The gateway reads codes, messages and details by itself. Only the node knows
- * the status of an exception and the messages of a changeset, so it is asked as about the structs of a result.
+ * request_error.c: reads typed errors from a function's result. The gateway reads codes, messages and details by
+ * itself. Only the node knows the status of an exception and the messages of a changeset, so it is asked as about the
+ * structs of a result.
  */
 #include "request_error.h"
 
@@ -10,12 +11,12 @@
 
 enum { PARTS_MAX = 3, STATUS_DIGITS = 3, FIELDS_DEPTH_MAX = 16 };
 
-/* These are the parts of a reason. */
+/* The parts of an error's reason. */
 struct reason {
     enum api_code code;
     struct slice message;
-    struct slice details; /* This is a term, or empty. */
-    bool is_exception;    /* The details are an exception, of which only the status counts. */
+    struct slice details; /* a term, or empty */
+    bool is_exception;    /* whether the details are an exception, of which only the status counts */
 };
 
 static const char invalid_fields[] = "Validation failed";

@@ -11,12 +11,12 @@ enum error_origin { ERROR_RETURNED, ERROR_RAISED };
 enum error_form {
     ERROR_UNTYPED,
     ERROR_TYPED,
-    ERROR_WAITS /* The node is asked. The caller holds the value, and reads it again when go_on is called. */
+    ERROR_WAITS /* a question to the node; the caller holds the value, and reads it again at go_on */
 };
 
 struct typed_error {
     struct error_type type;
-    struct slice message; /* It points into the value, or is a constant. */
+    struct slice message; /* part of the value, or a constant */
 };
 
 /* Reads an error. Without typed_errors every error is untyped. *error is filled for ERROR_TYPED. */

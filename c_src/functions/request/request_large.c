@@ -1,6 +1,6 @@
 /*
- * request_large.c: see request_large.h. A conversion takes some milliseconds for each megabyte, and is a pure function
- * of bytes that nobody changes. So it is a job for another thread, which also builds the frames.
+ * request_large.c: converts large results on another thread. A conversion takes some milliseconds for each megabyte,
+ * and is a pure function of bytes that nobody changes. So it is a job for another thread, which also builds the frames.
  *
  * One job runs at a time, which bounds the memory of outputs. The values that wait count in the shares of their askers,
  * who are served in turn.
@@ -19,7 +19,7 @@
 struct large {
     struct blob *blob;
     struct slice value;
-    struct conversion *job; /* It is NULL unless one is queued or running. */
+    struct conversion *job; /* NULL unless one is queued or running */
 };
 
 /* What the other thread reads and writes. */
@@ -28,8 +28,8 @@ struct work {
     struct buf request_id;
     struct push_form form;
     struct term_structs structs;
-    unsigned overrides;   /* This is the answer of structs.overridden, */
-    bool overrides_asked; /* and whether it was needed. */
+    unsigned overrides;   /* answer of structs.overridden */
+    bool overrides_asked; /* whether that was needed */
     struct buf text;
     size_t json_bytes;
     void *frames;
@@ -40,11 +40,11 @@ struct work {
 struct conversion {
     struct offloaded offloaded;
     struct list queue;
-    struct gateway *gw;      /* It is NULL when that has been freed. */
-    struct request *request; /* It is NULL when that has ended. */
-    uint64_t round;          /* An asker has one job in each round. */
+    struct gateway *gw;      /* NULL once the gateway has been freed */
+    struct request *request; /* NULL once the request has ended */
+    uint64_t round;          /* round of its turn; an asker has one job in each */
     struct blob *value;
-    struct blob *texts; /* These are the texts of the structs, in the second pass. */
+    struct blob *texts; /* texts of the structs, in the second pass */
     bool finished;
     struct work work;
 };
@@ -136,7 +136,7 @@ static void on_converted(struct offloaded *offloaded)
     c->finished = true;
     if (c->request)
         c->request->go_on(c->request, NULL);
-    assert_always(!c->request); /* It has taken the output, or has ended. */
+    assert_always(!c->request); /* The request has taken the output, or has ended. */
     conversion_free(c);
     if (!gw)
         return;

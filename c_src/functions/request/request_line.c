@@ -71,7 +71,7 @@ uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, 
     line->waiting.asker = r->asker;
     for (; r; r = last_in_order(waiting)) {
         list_remove(&r->in_channel);
-        list_append(line->waiting.head.next, &r->in_channel); /* This puts it before the first. */
+        list_append(line->waiting.head.next, &r->in_channel); /* before the first */
         r->waiting = &line->waiting;
         line->waiting.count++;
         waiting->count--;

@@ -6,7 +6,7 @@
 
 /* E-012: the request takes its place behind the others of its channel. */
 enum step order_enter(struct request *r, const struct session *who, struct failure *f);
-/* It has had its reply, or ends: the next one goes on. Must be called while it is still in its channel's list. */
+/* Lets the next request go on, since r has had its reply or ends. r must still be in its channel's list. */
 void order_leave(struct request *r);
 /* A request of the line has finished and needs its asker no more. The last one frees the line. */
 void line_release(struct gateway *gw, struct line *line);

@@ -46,9 +46,9 @@ struct span {
 
 /* What a client reads of an error beside its text, with typed_errors. */
 struct error_type {
-    uint32_t details_at; /* The details are raw JSON in the request's text. */
+    uint32_t details_at; /* place of the details, as raw JSON, in the request's text */
     unsigned details_len : 17;
-    unsigned status : 10; /* This and the code are 0 unless the function has chosen them. */
+    unsigned status : 10; /* 0, like the code, unless the function has chosen it */
     unsigned code : 5;
 };
 
@@ -60,11 +60,11 @@ static inline bool error_is_refusal(const struct error_type *type)
 
 /* How the client is told of a failure. */
 enum ending {
-    ENDING_PLAIN,   /* It reads failure.text, or else the text of the kind. */
-    ENDING_MORE,    /* It reads the text of the kind, and failure.text behind it. */
-    ENDING_OPAQUE,  /* It reads the text of the kind, as a failed call without a reason (E-201). */
-    ENDING_REFUSED, /* Nothing has run, and another try can help (E-138, E-185). The kind is ignored. */
-    ENDING_DENIED   /* It is denied, or nobody could say. No hook changes that (E-044). */
+    ENDING_PLAIN,   /* failure.text, or else the text of the kind */
+    ENDING_MORE,    /* the text of the kind, then failure.text */
+    ENDING_OPAQUE,  /* the text of the kind, as for a failed call without a reason (E-201) */
+    ENDING_REFUSED, /* nothing has run, and another try can help (E-138, E-185); the kind is ignored */
+    ENDING_DENIED   /* denied, or nobody could say; no hook changes that (E-044) */
 };
 
 /* Whether an error is the function's own answer, and whether it means that nothing is wrong with the service. */
@@ -88,10 +88,10 @@ struct failure {
 /* What a stage returns. The state machine acts on it: it keeps a request that waits, and answers a failure. */
 enum step {
     STEP_NEXT,
-    STEP_WAITS,  /* The stage will call request.go_on, and the next stage runs then. */
-    STEP_AGAIN,  /* The same, but this stage runs once more. */
-    STEP_FAILED, /* The stage has filled in the failure, whose texts last until the next stage runs. */
-    STEP_LEFT    /* Only in request.c: the request has been handed on, and its record may be another's. */
+    STEP_WAITS,  /* wait for request.go_on, then the next stage */
+    STEP_AGAIN,  /* wait for request.go_on, then this stage again */
+    STEP_FAILED, /* with the failure filled in, whose texts last until the next stage runs */
+    STEP_LEFT    /* only in request.c: handed on, so the record may be another request's */
 };
 
 struct request;
@@ -113,16 +113,16 @@ struct waiting {
 
 /* How far a request has got with the structs of its result: see request_structs.c. */
 struct structs_state {
-    uint8_t overrides : TERM_STRUCT_FORMS; /* What term_structs.overridden returns, once it is known. */
+    uint8_t overrides : TERM_STRUCT_FORMS; /* result of term_structs.overridden, once known */
     bool overrides_known : 1;
-    bool overrides_wanted : 1; /* The node must be asked for them before the result can be written. */
-    enum node_json_step step;  /* This belongs to node_json_ask(). */
+    bool overrides_wanted : 1; /* whether the node must be asked for them before the result can be written */
+    enum node_json_step step;  /* private to node_json_ask() */
 };
 
 /* The struct forms for which a node implements Nestru.Encoder. */
 struct node_overrides {
-    uint64_t node;       /* The hash of its name. */
-    uint64_t expires_us; /* It is 0 after the node has been down. */
+    uint64_t node;       /* hash of the node's name */
+    uint64_t expires_us; /* 0 after the node has been down */
     uint8_t forms;
 };
 
@@ -210,7 +210,7 @@ struct line {
     handle_t successor; /* the first request of the channel that was joined in its place */
     size_t bytes;
     struct session who;
-    struct slice roles[]; /* The texts of the session follow. */
+    struct slice roles[]; /* followed by the texts of the session */
 };
 
 struct gateway {
@@ -255,13 +255,13 @@ struct gateway {
     struct term_structs structs; /* of the result that is being written */
     struct slice structs_json;   /* what structs.text goes through */
     handle_t structs_failed;     /* The request whose structs its node has just failed to encode, */
-    struct err structs_error;    /* and the reason. */
+    struct err structs_error;    /* the reason for that */
     struct node_overrides overrides[256];
     uint32_t overrides_count;
     struct log_limit log_limit; /* of lines about requests that were refused */
-    uint32_t reports;           /* So many exceptions were reported in the second that ends at reports_until_us. */
+    uint32_t reports;           /* exceptions reported in the second that ends at reports_until_us */
     uint64_t reports_until_us;
-    /* Texts of the request being decoded, escapes resolved, and the text of its error. */
+    /* texts of the request that is being decoded, with escapes resolved, and the text of its error */
     struct buf service;
     struct buf type;
     struct buf version;
@@ -276,7 +276,7 @@ struct gateway {
 struct asked {
     struct request_fields f;
     struct slice payload;
-    struct slice hooked; /* Unless it is empty, this term is the request, and payload only shows it to the rules. */
+    struct slice hooked; /* if not empty, the request as a term; payload then only shows it to the rules */
     const struct session *who;
     bool overridden; /* E-002: the session's user id takes the place of the payload's */
 };

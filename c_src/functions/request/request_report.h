@@ -16,7 +16,7 @@ void request_keep_failure(const struct request *r, const struct failure *f);
 void after_hook_log(struct fun_config *fc, const struct request *r, const char *words, struct slice reason);
 /* Adds the fields that say whose request it is, for which function, on which node, and how long it has taken. */
 void request_log_facts(struct log_line *line, const struct request *r, struct slice node);
-/* It has ended, and took log_requests_from_us or more. */
+/* Logs a request that has ended and took log_requests_from_us or more. */
 void request_log_ended(const struct request *r);
 
 /* request_outcome.c counts a request that fails of f, and one that has ended in another way after took_us. */
@@ -34,9 +34,9 @@ void exception_report(const struct request *r, struct slice reason);
 /* request_trace.c is called only when there is somebody to tell. */
 /* Returns a bit for each trace that wants it: of the traces of functions once it has its config, else of the others. */
 uint32_t trace_match(const struct request *r, const struct asked *a);
-/* It is called on node, with the arguments in r->args. */
+/* Traces the call on node, with the arguments in r->args. */
 void trace_call(const struct request *r, struct slice node);
-/* That call has ended, with value if there is one. */
+/* Traces the end of that call, with value if there is one. */
 void trace_result(const struct request *r, struct slice node, enum call_outcome outcome, struct slice value);
 /* A Response of so many bytes goes to the client. */
 void trace_send(const struct request *r, const struct response *resp, size_t bytes);
@@ -55,17 +55,17 @@ void span_returned(const struct request *r, const char *error);
 void span_end(const struct request *r);
 
 /* request_telemetry.c is called only for requests that are told of (r->told), but for the first and the last. */
-/* It cannot be decoded, and why. */
+/* Reports that the request cannot be decoded, and why. */
 void tell_undecoded(const struct request *r, struct slice reason);
 /* A request that can be read: the first event. */
 void tell_start(const struct request *r);
-/* It has its Response, as the library's executor means it: a result, an acknowledgement or an error. */
+/* Reports the Response, as the library's executor means it: a result, an acknowledgement or an error. */
 void tell_stop(const struct request *r);
-/* It was not run because of its arguments, which raises in the library. */
+/* Reports that the request did not run because of its arguments, which raises in the library. */
 void tell_exception(const struct request *r, struct slice reason);
 /* A stream has had its last word; or, with text, has failed. */
 void tell_stream_end(const struct request *r, struct slice text, enum failure_kind why);
-/* Its user may not; or, when f says more, nobody could say whether he may. */
+/* Reports that the user lacks permission or, when f says more, that nobody could decide. */
 void tell_denied(const struct request *r, const struct failure *f);
 /* Another round begins in so many ms; r->round is that of the one that failed. */
 void tell_retry(const struct request *r, uint64_t backoff_ms);
@@ -79,7 +79,7 @@ enum hook_kind { HOOK_BEFORE, HOOK_AFTER };
 void tell_hook_start(const struct request *r, enum hook_kind kind);
 void tell_hook_end(struct telemetry *t, const struct fun_config *fc, enum hook_kind kind, uint64_t since_us,
                    enum call_outcome outcome, struct slice value);
-/* It has got a place of those beside the channel, and gives it back. */
+/* Report that an async request has got one of the limited places, and that it gives the place back. */
 void tell_task_start(const struct request *r);
 void tell_task_end(const struct request *r);
 /* The breaker of the node has opened, or is closed again. */

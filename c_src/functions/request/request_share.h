@@ -7,7 +7,7 @@
 /* Whether the asker may have one more in flight, with a payload of so many bytes. */
 bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
                     size_t bytes);
-/* It is in flight, in its channel's list, and no longer. Both may be called twice. */
+/* Count the request as in flight, in its channel's list, and take it out again. Each may be called twice. */
 void share_enter(struct request *r);
 void share_leave(struct request *r);
 /* After what it keeps has changed, while it is in flight. */
@@ -16,7 +16,7 @@ void share_weigh(struct request *r);
 bool share_reserve(struct request *r) MUST_CHECK;
 /* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. */
 void share_start(struct request *r, go_on_fn *go_on);
-/* It goes on without its place: that may start others. */
+/* Gives up the request's place while it goes on, which may start other requests. */
 void share_place_free(struct request *r);
 /* Gives back whatever a request that ends still has, and tells the end of its task: the last to tell of it. */
 void share_release(struct request *r);

@@ -1,4 +1,4 @@
-/* api_code.c: see api_code.h. */
+/* api_code.c: the names and HTTP statuses of error codes. */
 #include "functions/rules/api_code.h"
 
 static const struct {

@@ -1,4 +1,4 @@
-/* config_walk.c: see config_walk.h. This is a heapsort that can pause. */
+/* config_walk.c: visits the functions in order, a few in each turn. This is a heapsort that can pause. */
 #include "functions/rules/config_walk.h"
 
 #include <stdlib.h>

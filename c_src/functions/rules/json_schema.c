@@ -1,4 +1,7 @@
-/* json_schema.c: see json_schema.h. The schemas follow the checks of args.c (E-110..E-127). */
+/*
+ * json_schema.c: writes the JSON Schemas of a function's arguments and errors. The schemas follow the checks of args.c
+ * (E-110..E-127).
+ */
 #include "functions/rules/json_schema.h"
 
 #include <inttypes.h>

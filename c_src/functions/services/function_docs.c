@@ -21,19 +21,19 @@ enum {
     CONFIGS_A_TURN = 1000,
     MODULE_BYTES_MAX = 1024 * 1024,
     CACHE_BYTES_MAX = 32 * 1024 * 1024,
-    MEMBER_BYTES = 128, /* The index costs about so much for each function. */
+    MEMBER_BYTES = 128, /* rough cost of the index for each function */
     NAME_BYTES = 4 * 255,
     KEY_BYTES = 8 + NAME_BYTES
 };
 
-/* This is one module as a set of nodes runs it. */
+/* One module as a set of nodes runs it. */
 struct module {
     struct list queued;
-    struct fun_config *sample; /* While the module is queued or asked, this config names its nodes. */
-    uint64_t round;            /* This is the last round that has met it. */
-    struct buf json;           /* This is the node's answer. */
-    struct map index;          /* It leads from "name/arity" to the start of that member's value in json. */
-    unsigned tries_left;       /* While it is above 0, the first answer is still expected. */
+    struct fun_config *sample; /* a config that names the module's nodes, while it is queued or asked */
+    uint64_t round;            /* last round that has met the module */
+    struct buf json;           /* the node's answer */
+    struct map index;          /* from "name/arity" to the start of that member's value in json */
+    unsigned tries_left;       /* above 0 while the first answer is still expected */
     bool answered;
     size_t bytes;
     size_t key_len;
@@ -41,7 +41,7 @@ struct module {
 };
 
 struct question {
-    struct module *module; /* It is NULL while the place is free. */
+    struct module *module; /* NULL while the place is free */
     handle_t call;
     enum node_json_step json_step;
     bool by_proxy; /* whether the node is only the one that delivered the function */
@@ -58,12 +58,12 @@ struct function_docs {
     struct list queue;
     struct question questions[CALLS_MAX];
     struct timer step;
-    struct timer deadline; /* Nobody waits longer than this. It is armed only during a round. */
+    struct timer deadline; /* end of all waiting; armed only during a round */
     struct timer ahead;
     bool running;
     size_t pos;
     uint64_t round;
-    uint64_t db_generation; /* The last round began with this state of the store. */
+    uint64_t db_generation; /* state of the store at the start of the last round */
     uint64_t fresh_until_us;
     struct docs_options o;
 };
@@ -162,7 +162,7 @@ static void ask(struct function_docs *d, struct question *q)
     q->call = node.len && buf_ok(&name) ? node_json_ask(&d->call, node, &call, &q->json_step) : HANDLE_NONE;
     buf_fini(&name);
     if (q->call == HANDLE_NONE) {
-        q->module->answered |= !node.len && !has_listed_nodes(q->module->sample); /* There is nobody to ask. */
+        q->module->answered |= !node.len && !has_listed_nodes(q->module->sample); /* no node to ask */
         q->module->tries_left = 0;
         end_question(q);
     }
@@ -305,7 +305,7 @@ bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
 static void on_ahead(struct timer *t)
 {
     struct function_docs *d = container_of(t, struct function_docs, ahead);
-    (void)timer_arm_in(d->timers, t, AHEAD_US); /* It takes the place that it has just left. */
+    (void)timer_arm_in(d->timers, t, AHEAD_US); /* The timer has just left the heap, so there is room. */
     if (!d->running && d->db_generation != config_db_generation(d->db))
         begin_round(d);
 }

@@ -1,4 +1,4 @@
-/* named_schemas.c: see named_schemas.h. */
+/* named_schemas.c: collects the named schemas that one document uses. */
 #define _GNU_SOURCE /* memmem */
 #include "functions/services/named_schemas.h"
 
@@ -11,8 +11,8 @@
 /* All schemas are written in one turn of the loop. */
 enum { BYTES_MAX = 2 * 1024 * 1024 };
 
-/* This follows the references of one function. Only what a client can get is named, since a result_encoder may be there
- * to hide a struct. */
+/* A search along the references of one function. Only what a client can get is named, since a result_encoder may be
+ * there to hide a struct. */
 struct search {
     struct named_schemas *all;
     const struct function_docs *docs;

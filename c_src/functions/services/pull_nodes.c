@@ -19,7 +19,7 @@ struct pull_nodes {
     handle_t call;
     struct export_waiter waiter;
     struct node_set *hosts;
-    uint64_t due_us;       /* Until then the answer holds, if one of its nodes is up. */
+    uint64_t due_us;       /* expiry of the answer, which holds only while one of its nodes is up */
     uint32_t turn;         /* counts the nodes that were tried */
     char node[NAME_BYTES]; /* the one to ask; empty: the next connected one */
 };

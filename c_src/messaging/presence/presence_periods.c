@@ -1,6 +1,6 @@
 /*
- * presence_periods.c: see presence_periods.h. A shard is started with its options as the last argument:
- * {ok, #{start := {Module, Function, [Tracker, Argument, Options]}}}.
+ * presence_periods.c: reads a Phoenix.Tracker's periods from its options. A shard is started with its options as the
+ * last argument: {ok, #{start := {Module, Function, [Tracker, Argument, Options]}}}.
  */
 #include "presence_periods.h"
 

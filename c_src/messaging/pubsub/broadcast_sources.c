@@ -1,5 +1,5 @@
 /*
- * broadcast_sources.c: see broadcast_sources.h.
+ * broadcast_sources.c: tracks the sources of broadcasts, and the gaps that their changes cause.
  *
  * A node that becomes a member is a gap, which lasts until it sends to us. One that we only know from others counts as
  * lost. One that leaves while it is connected has sent everything, so that is no gap.
@@ -96,7 +96,7 @@ static void on_timer(struct timer *t)
     update(s);
 }
 
-/* Its connection has ended, or another member lists it although we have none. src may be NULL. */
+/* The source's connection has ended, or another member lists it although we have none. src may be NULL. */
 static void on_lost(struct broadcast_sources *s, struct source *src)
 {
     if (src ? src->state != LOST : s->incomplete)

@@ -1,6 +1,7 @@
 /*
- * history_fetch.c: see history_fetch.h. One question is under way at a time. A copy fills the time before our last gap,
- * so it begins again if a new gap comes up meanwhile, as when another node is met.
+ * history_fetch.c: fetches another gateway's histories at the start, and serves our own. One question is under way at a
+ * time. A copy fills the time before our last gap, so it begins again if a new gap comes up meanwhile, as when another
+ * node is met.
  */
 #include "messaging/pubsub/history_fetch.h"
 

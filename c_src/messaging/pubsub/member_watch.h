@@ -10,14 +10,14 @@
 struct member_watch {
     const struct node_identity *self;
     const char *scope;
-    handle_t receiver; /* This process gets the reports. The watchers end with it. */
+    handle_t receiver; /* our process that gets the reports, and with which the watchers end */
     struct cluster *cluster;
     struct remote_calls *calls;
-    struct buf links; /* These are the handles of the links that have a watcher. */
+    struct buf links; /* handles of the links that have a watcher */
 };
 
 void member_watch_init(struct member_watch *w, struct cluster *cluster, struct remote_calls *calls);
-/* This forgets the calls that are under way. */
+/* Forgets the calls that are under way. */
 void member_watch_fini(struct member_watch *w);
 /* Starts a watcher on the link's node, unless the link has one. A failure is logged. */
 void member_watch_start(struct member_watch *w, const struct dist_link *l);

@@ -15,13 +15,13 @@ enum { GROWTH_S = 10 };
 
 struct report {
     struct finding finding;
-    bool repeated; /* The run that is under way has reported it. */
+    bool repeated; /* reported by the run that is under way */
     bool shown;
 };
 
 struct health {
     struct health_options o;
-    const char *check; /* This check is running. */
+    const char *check; /* the running check */
     uint64_t after_us;
     uint64_t since_us; /* start of the next report's trouble, if health_since() was told one */
     uint32_t check_reports;
@@ -213,7 +213,7 @@ static void each_of_severity(struct health *h, bool is_error, finding_fn *fn, vo
             if (list->findings[i].is_error != is_error || (own && own->shown) ||
                 shown_by_others(h, list->findings[i].key, worker))
                 continue;
-            struct finding copy = list->findings[i]; /* Its worker may be writing it. */
+            struct finding copy = list->findings[i]; /* The finding's worker may be writing it. */
             copy.check[sizeof(copy.check) - 1] = copy.text[sizeof(copy.text) - 1] = '\0';
             fn(ctx, &copy);
         }

@@ -20,12 +20,12 @@ enum { ANSWER_S = 60, PROCESSES_MAX = 64, CALLS_MAX = 16 };
 
 struct import {
     struct node_address peer;
-    struct buf flags; /* This is the script's argument. */
+    struct buf flags; /* the script's argument */
     uv_loop_t loop;
     struct timers timers;
     struct metrics metrics;
     struct node_identity self;
-    struct rpc_table rpc; /* It is empty. */
+    struct rpc_table rpc; /* empty */
     struct tls_context *tls;
     struct cluster *cluster;
     struct process_table *processes;

@@ -1,18 +1,19 @@
 /*
- * rpc_sync.c: see rpc_sync.h. A call that cannot wait, or for which there is no room, runs and is answered at once.
+ * rpc_sync.c: holds and confirms rpc calls that the other workers must know of. A call that cannot wait, or for which
+ * there is no room, runs and is answered at once.
  */
 #include "ops/rpc/rpc_sync.h"
 
 #include <stdlib.h>
 
-#define RELAY "Elixir.PhoenixGenApi.Relay" /* The name of RelayServer begins the same. */
+#define RELAY "Elixir.PhoenixGenApi.Relay" /* also the start of RelayServer's name */
 
 enum {
     ARGS_MAX = 4,
     HELD_BYTES_MAX = 16 * 1024 * 1024,
     LOOK_US = 5000,
-    HOLD_US = 2000000,   /* Callers usually wait for five seconds. */
-    CHANGE_US = 2500000, /* A sibling that stands still for longer catches up when it wakes. */
+    HOLD_US = 2000000,   /* below the five seconds that callers usually wait */
+    CHANGE_US = 2500000, /* longest wait for a sibling, which otherwise catches up when it wakes */
     MESSAGE_US = 250000
 };
 
@@ -36,7 +37,7 @@ static const struct rule {
     {"Elixir.Beamgate", "broadcast", 0},
 };
 
-/* This is a function of the table as it was before. */
+/* A function of the table as it was before. */
 struct original {
     struct rpc_sync *sync;
     uint64_t confirm_us;
@@ -45,7 +46,7 @@ struct original {
 };
 
 struct pending_call {
-    struct list item; /* It is in held or in confirming. */
+    struct list item; /* in held or in confirming */
     const struct original *original;
     handle_t waiter;
     uint32_t pings;
@@ -54,7 +55,7 @@ struct pending_call {
     unsigned argc;
     struct slice argv[ARGS_MAX];
     struct slice caller_node;
-    char bytes[]; /* These hold the slices of a held call. */
+    char bytes[]; /* storage for the slices of a held call */
 };
 
 struct rpc_sync {
@@ -63,7 +64,7 @@ struct rpc_sync {
     struct list confirming;
     size_t held_bytes;
     struct timer look;
-    uint64_t hold_until_us; /* It is 0 until the first call. */
+    uint64_t hold_until_us; /* 0 until the first call */
     bool has_started;
     struct original originals[];
 };
@@ -150,7 +151,7 @@ static void run_held(struct rpc_sync *s)
     s->held_bytes = 0;
 }
 
-/* This also answers the calls that have no sibling to wait for, which their own function must not do. */
+/* Also answers the calls that have no sibling to wait for, which their own function must not do. */
 static void on_look(struct timer *t)
 {
     struct rpc_sync *s = container_of(t, struct rpc_sync, look);
@@ -185,7 +186,7 @@ static bool hold(const struct original *original, const struct rpc_call *call)
     return true;
 }
 
-/* This takes the place of each function of the rules. Calls run in the order of their arrival. */
+/* Takes the place of each function of the rules. Calls run in the order of their arrival. */
 static enum rpc_outcome in_step(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct original *original = ctx;

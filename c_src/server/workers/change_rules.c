@@ -1,4 +1,4 @@
-/* change_rules.c: see change_rules.h. */
+/* change_rules.c: the table of rpc functions that change a gateway. */
 #include "change_rules.h"
 
 #include "functions/rules/fun_config.h"

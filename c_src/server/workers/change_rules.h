@@ -8,15 +8,15 @@
 
 enum change_kind {
     CHANGE_NONE,
-    CHANGE_PASSING,    /* Only the workers that run now apply it. */
-    CHANGE_COUNTING,   /* The same, and the answer is the sum of theirs. */
-    CHANGE_PERSISTENT, /* It holds until the same call comes again. */
-    CHANGE_SETTING,    /* It holds until the same function is called again. */
-    CHANGE_DISABLE,    /* It holds until its function is enabled, and waits for a function that is not pulled yet. */
+    CHANGE_PASSING,    /* only for the workers that run now */
+    CHANGE_COUNTING,   /* the same, with the sum of their answers */
+    CHANGE_PERSISTENT, /* kept until the same call comes again */
+    CHANGE_SETTING,    /* kept until the same function is called again */
+    CHANGE_DISABLE,    /* kept until its function is enabled; waits for a function that is not pulled yet */
     CHANGE_ENABLE,
-    CHANGE_CORDON,  /* It holds until the next one for the same node, also if it comes from `beamgate ctl`. */
-    CHANGE_LIMITS,  /* It holds until a reload. */
-    CHANGE_HANDLER, /* It needs a connection to the caller's node. */
+    CHANGE_CORDON,  /* kept until the next one for the same node, also from `beamgate ctl` */
+    CHANGE_LIMITS,  /* kept until a reload */
+    CHANGE_HANDLER, /* in need of a connection to the caller's node */
     CHANGE_PUSH,
     CHANGE_UNPUSH,
 };

@@ -1,4 +1,4 @@
-/* cpu_count.c: see cpu_count.h. It knows both versions of control groups. */
+/* cpu_count.c: counts the cores that the process may use, under either version of control groups. */
 #define _GNU_SOURCE /* sched_getaffinity */
 #include "cpu_count.h"
 

@@ -32,7 +32,7 @@ static void restore_keys(struct server *s, size_t index, struct slice saved, uin
         key_fetch_restore(&s->auth[index], saved, obtained_us);
 }
 
-/* It does not say whether it has keys, and a wrong no would lock every client out. */
+/* An old worker does not say whether it has keys, and a wrong no would lock every client out. */
 static enum holding_guess guess_keys(const struct server *s, struct slice name, const char *reason)
 {
     (void)s;
@@ -115,7 +115,7 @@ static void restore_functions(struct server *s, size_t index, struct slice saved
     config_puller_restore(s->puller, index, saved, is_spare);
 }
 
-/* Its reason has a part such as "; missing: a, b", and is cut where it is too long. */
+/* An old worker's reason has a part such as "; missing: a, b", and is cut where it is too long. */
 static enum holding_guess guess_functions(const struct server *s, struct slice name, const char *reason)
 {
     static const char label[] = "missing:";

@@ -1,6 +1,6 @@
 /*
- * holdings.c: see holdings.h. A holding has one record in a shared table. Its state has a bit for each worker that
- * has it, and its queue is a struct head followed by the newest copy.
+ * holdings.c: makes a new worker wait for, or copy, what the other workers have. A holding has one record in a shared
+ * table. Its state has a bit for each worker that has it, and its queue is a struct head followed by the newest copy.
  */
 #include "holdings.h"
 
@@ -14,7 +14,7 @@
 #include "worker.h"
 
 enum { TABLE_BYTES = 64 << 20, WORD_BITS = 64 };
-#define KEPT_US UINT64_C(60000000) /* So long a record outlasts the last worker that had the holding. */
+#define KEPT_US UINT64_C(60000000) /* how long a record outlasts the last worker that had the holding */
 
 /* Both words are written after the copy, so a writer that is killed leaves none. */
 struct head {
@@ -25,7 +25,7 @@ struct head {
 struct holdings {
     struct server *s;
     struct shared_table *table;
-    struct health *health; /* It is set during holdings_report(). */
+    struct health *health; /* set during holdings_report() */
     bool has_copied;
     bool has_warned;
     char missing[WORKER_TEXT_BYTES];
@@ -213,7 +213,7 @@ bool holdings_catch_up(struct holdings *h)
 {
     const struct worker *w = h->s->worker;
     if (w->generation <= w->board->count)
-        return true; /* It is one of the first workers. */
+        return true; /* one of the first workers */
     if (!notes_are_current(h))
         return false;
     holdings_each(h->s, take_copy, h);

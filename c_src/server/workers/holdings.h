@@ -18,9 +18,9 @@ struct server;
 enum holding_guess { HOLDING_LACKED, HOLDING_UNKNOWN, HOLDING_HELD };
 
 struct holding_kind {
-    /* Words such as "the keys of". With the name they identify a holding, also between releases. */
+    /* words such as "the keys of", which with the name identify a holding, also between releases */
     const char *what;
-    /* These two are NULL if there is nothing to copy. restore may refuse the copy. */
+    /* save and restore are NULL if there is nothing to copy. restore may refuse the copy. */
     void (*save)(struct server *s, size_t index, struct buf *out);
     void (*restore)(struct server *s, size_t index, struct slice saved, uint64_t obtained_us);
     /* reason is what a worker of 0.2.0 says that it lacks. NULL stands for HOLDING_UNKNOWN. */

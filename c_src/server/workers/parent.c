@@ -154,7 +154,8 @@ static void log_next_state(struct parent *p)
 static void on_tick(struct timer *t)
 {
     struct parent *p = container_of(t, struct parent, tick);
-    assert_always(timer_arm_in(&p->timers, t, WORKER_BEAT_US) == BG_OK); /* It has just left its place in the heap. */
+    /* The timer has just left the heap, so there is room. */
+    assert_always(timer_arm_in(&p->timers, t, WORKER_BEAT_US) == BG_OK);
     log_set_level((enum log_level)p->board->log_level);
     log_set_form(p->board->log_json ? log_json : NULL);
     children_watch(p);

@@ -16,7 +16,7 @@
 enum { HANG_TICKS = 10000000 / WORKER_BEAT_US, START_TICKS = 6 * HANG_TICKS };
 #define BACKOFF_MIN_US UINT64_C(100000)
 #define BACKOFF_MAX_US UINT64_C(10000000)
-#define STEADY_US UINT64_C(10000000) /* A worker that has lived so long is replaced at once. */
+#define STEADY_US UINT64_C(10000000) /* age from which a worker is replaced at once */
 
 /* ---- releases ------------------------------------------------------------------------------------------ */
 

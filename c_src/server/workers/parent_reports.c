@@ -7,7 +7,7 @@
 #include "ops/facts/usage.h"
 #include "parent_state.h"
 
-#define SILENT_US UINT64_C(2000000) /* A worker that is silent for so long is not waited for. */
+#define SILENT_US UINT64_C(2000000) /* silence after which a worker is not waited for */
 
 /* ---- metrics ------------------------------------------------------------------------------------------- */
 

@@ -46,7 +46,7 @@ struct upgrade {
     enum upgrade_step step;
     struct release other; /* the new one during UPGRADE_SPARE, the old one during UPGRADE_WORKERS */
     uint64_t deadline_us;
-    bool needs_ready; /* A worker was ready at the beginning, so the new ones must become so. */
+    bool needs_ready; /* whether the new workers must become ready, because one was at the beginning */
     struct err outcome;
     char needs_restart[WORKER_TEXT_BYTES]; /* the options that it does not apply */
 };
@@ -64,7 +64,7 @@ struct parent {
     struct timer tick;
     struct worker_board *board;
     int board_fd;
-    int files_fd; /* See WORKER_FILES_VARIABLE. */
+    int files_fd; /* see WORKER_FILES_VARIABLE */
     struct child children[WORKER_SLOTS];
     struct release release;
     uint32_t releases;
@@ -73,7 +73,7 @@ struct parent {
     struct ctl_workers ctl_workers;
     struct ctl_server *ctl;
     struct metrics_sum *metrics;
-    struct timer metrics_timer; /* It is armed while pages are awaited. */
+    struct timer metrics_timer; /* armed while pages are awaited */
     uint64_t started_wall_ms;
     uint64_t tickets_us;
     uint64_t status_us;

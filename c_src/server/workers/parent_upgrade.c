@@ -7,7 +7,7 @@
 
 #include "parent_state.h"
 
-#define READY_US UINT64_C(60000000) /* So long a new worker may take. */
+#define READY_US UINT64_C(60000000) /* time limit for a new worker */
 enum { ATTEMPTS = 3 };
 
 static struct child *spare_of(struct parent *p)

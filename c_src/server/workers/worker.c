@@ -301,7 +301,7 @@ void worker_catch_up(struct server *s)
         struct reload_report report;
         w->next_files_fd = w->entry->live_config_fd;
         reload_report_init(&report);
-        (void)server_reload(s, &report); /* It logs its outcome itself. */
+        (void)server_reload(s, &report); /* logs its own outcome */
         reload_report_fini(&report);
     }
     for (uint32_t i = 0; w->generation > w->board->count && i < s->auth_count; i++)

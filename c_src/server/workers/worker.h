@@ -19,10 +19,10 @@ struct sibling {
 };
 
 struct worker {
-    uint32_t slot;       /* No other living worker has it. It is 0 for the worker with the configured node name. */
-    uint32_t generation; /* No earlier worker of this parent had it, and later ones have a larger one. It is not 0. */
-    int counters_fd;     /* A file in memory that all workers have. The parent neither sizes nor touches it. */
-    /* The rest is private to worker*.c. */
+    uint32_t slot;       /* unique among living workers; 0 for the one with the configured node name */
+    uint32_t generation; /* start number under this parent, growing and never 0 */
+    int counters_fd;     /* a memory file of all workers, which the parent neither sizes nor touches */
+    /* private to worker*.c from here on */
     struct worker_board *board;
     struct worker_entry *entry;
     struct server *server;
@@ -34,14 +34,14 @@ struct worker {
     struct sibling siblings[WORKER_SLOTS];
     struct holdings *holdings;
     struct file_set files;    /* of the start or the reload that is under way */
-    size_t files_given;       /* So many bytes of them have come from the parent. */
-    int next_files_fd;        /* The next files are taken from it; -1 says to read the disk. */
-    struct buf parent_files;  /* It is empty under a parent of 0.2.0. */
+    size_t files_given;       /* bytes of them that have come from the parent */
+    int next_files_fd;        /* source of the next files; -1: the disk */
+    struct buf parent_files;  /* empty under a parent of 0.2.0 */
     struct buf needs_restart; /* the options that keep the value of the parent's start, with commas between them */
     uint32_t ticket_epoch;
     enum log_level log_level;
     bool was_ready;
-    /* These three were read after the last entry of the journal. */
+    /* three values that were read after the last entry of the journal */
     uint64_t applied;
     uint64_t db_generation;
     uint64_t db_losses;
@@ -68,7 +68,7 @@ uint32_t worker_count(const struct server_config *c);
 /* Frees what worker_attach() and the functions above have made. */
 void worker_detach(struct worker *w);
 
-/* These are for a server whose member `worker` is set. */
+/* The functions below are for a server whose member `worker` is set. */
 /* Makes the listeners use the parent's sockets. It is called before they are made. */
 void worker_prepare(struct server *s);
 /* Begins to hear the parent. It is called when all parts have started. Returns BG_OK, or a negative code with a text.

@@ -18,14 +18,14 @@
 /* The variable that makes a process a worker. It holds WORKER_PROTOCOL and the descriptor of the board, as in "1:7",
  * followed by ":SLOT". */
 #define WORKER_VARIABLE "BEAMGATE_WORKER"
-/* It holds the descriptor of the files that the parent has read (struct file_set). Among them are the parent's own
- * options, each under WORKER_OPTION and its name. A parent of 0.2.0 does not set it. */
+/* The variable with the descriptor of the files that the parent has read (struct file_set). Among them are the
+ * parent's own options, each under WORKER_OPTION and its name. A parent of 0.2.0 does not set it. */
 #define WORKER_FILES_VARIABLE "BEAMGATE_PARENT_FILES"
 #define WORKER_OPTION "option "
 
 enum {
     WORKER_PROTOCOL = 1,
-    WORKER_SLOTS = 129, /* The slot behind the last worker is that of the spare. */
+    WORKER_SLOTS = 129, /* the workers' slots, then one for the spare */
     WORKER_SOCKETS = 66,
     WORKER_TICKET_BYTES = 80,
     WORKER_TEXT_BYTES = 256,
@@ -34,10 +34,10 @@ enum {
 
 enum worker_state {
     WORKER_ABSENT,
-    WORKER_STARTING, /* Its loop does not turn yet. */
+    WORKER_STARTING, /* before its loop turns */
     WORKER_UNREADY,
     WORKER_READY,
-    WORKER_DRAINING, /* It waits for drain.delay_ms. */
+    WORKER_DRAINING, /* waiting for drain.delay_ms */
     WORKER_CLOSING
 };
 
@@ -47,21 +47,21 @@ struct worker_entry {
     _Alignas(64) _Atomic uint32_t state;
     _Atomic uint32_t connections;
     _Atomic uint64_t beat_us;  /* CLOCK_MONOTONIC when its loop last turned */
-    _Atomic uint32_t has_name; /* It is registered with epmd, or does without. */
+    _Atomic uint32_t has_name; /* registered with epmd, or in no need of that */
     _Atomic uint32_t drain_delay_ms;
     _Atomic uint32_t drain_timeout_ms;
     uint32_t generation;
     int32_t channel_fd;
-    /* The parent passes these on from a worker of the same release, whatever their form. */
-    int32_t start_config_fd; /* The configuration's files at the last start or upgrade; -1 says to read the disk. */
-    int32_t live_config_fd;  /* The files at the last reload, or -1. */
-    /* These are valid from WORKER_UNREADY on. */
+    /* two descriptors that the parent passes on from a worker of the same release, whatever their form */
+    int32_t start_config_fd; /* the configuration's files at the last start or upgrade; -1: the disk */
+    int32_t live_config_fd;  /* the files at the last reload, or -1 */
+    /* valid from WORKER_UNREADY on, like the members below */
     uint32_t creation;
     uint16_t node_port;
     char node_ip[INET6_ADDRSTRLEN];
     char node[WORKER_TEXT_BYTES];
     char version[32];
-    char reason[WORKER_TEXT_BYTES]; /* What it lacks. A reader may see a mixture of two texts. */
+    char reason[WORKER_TEXT_BYTES]; /* what the worker lacks; a reader may see a mixture of two texts */
 };
 
 /* A listening socket. The descriptor has the same number in every process. */
@@ -76,10 +76,10 @@ struct worker_board {
     uint32_t count; /* of workers, without the spare */
     int32_t counters_fd;
     uint32_t sockets_count;
-    _Atomic uint32_t started;      /* All workers have been ready once. */
-    _Atomic uint32_t stopping;     /* The whole gateway drains. */
-    _Atomic uint32_t ticket_epoch; /* It grows after new ticket keys have been written. */
-    /* Any worker writes these. */
+    _Atomic uint32_t started;      /* whether all workers have been ready once */
+    _Atomic uint32_t stopping;     /* whether the whole gateway drains */
+    _Atomic uint32_t ticket_epoch; /* counter that grows after new ticket keys have been written */
+    /* three members that any worker writes */
     _Atomic uint32_t log_level;
     _Atomic uint32_t log_json;
     _Alignas(64) _Atomic uint32_t last_client_id;
@@ -93,16 +93,16 @@ enum worker_message {
     WORKER_STOP = 's',
     WORKER_STAY = 'y',
     WORKER_QUIT = 'q',
-    WORKER_RETIRE = 'r',       /* Drain without drain.delay_ms, because the others go on. */
+    WORKER_RETIRE = 'r',       /* drain without drain.delay_ms, because the others go on */
     WORKER_COMMAND = 'c',      /* with a connection that carries a command of `beamgate ctl` */
-    WORKER_MAKE_METRICS = 'm', /* The answer is WORKER_METRICS. */
+    WORKER_MAKE_METRICS = 'm', /* request for WORKER_METRICS */
     WORKER_ALL_METRICS = 'a',  /* with a file */
     /* From a worker. */
-    WORKER_CHANGED = 'C',       /* Its state has changed. */
+    WORKER_CHANGED = 'C',       /* a change of the worker's state */
     WORKER_START_CONFIG = 'S',  /* with a file */
     WORKER_LIVE_CONFIG = 'L',   /* with a file */
     WORKER_NEEDS_RESTART = 'R', /* with a file that names the options which an upgrade has not applied */
-    WORKER_WANT_METRICS = 'W',  /* The answer is WORKER_ALL_METRICS. */
+    WORKER_WANT_METRICS = 'W',  /* request for WORKER_ALL_METRICS */
     WORKER_METRICS = 'M',       /* with a file */
     WORKER_LAST_STATS = 'F'     /* with a file that holds the metrics of `ctl stats` as a JSON object */
 };

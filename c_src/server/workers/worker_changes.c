@@ -1,5 +1,5 @@
 /*
- * worker_changes.c: see worker_changes.h.
+ * worker_changes.c: writes changes by rpc into the journal, and applies those of other workers.
  *
  * An entry is the term {Module, Function, Node, GroupLeader, Arg1, ...}; the first four are binaries. Functions are
  * named, not numbered, since the workers of two releases share the journal during an upgrade.
@@ -23,7 +23,7 @@ enum {
     RETRIES_MAX = 10000,
     TURN_US = 2000,
     ANSWER_WITHIN_US =
-        3000000, /* A pusher waits five seconds. A worker that is later applies the entry when it wakes. */
+        3000000, /* below the five seconds that a pusher waits; a later worker applies the entry when it wakes */
     CONNECT_WITHIN_US = 10000000,
 };
 #define PART "changes"
@@ -72,10 +72,10 @@ struct worker_changes {
     uint32_t retries_count;
     struct timer timer;
     uint64_t applied;
-    uint64_t history; /* Entries up to this one were written before this worker started. */
+    uint64_t history; /* last entry that was written before this worker started */
     uint64_t retry_at_us;
     uint64_t db_generation; /* at the last retry */
-    bool pushing;           /* The entry behind `applied` is a push that takes several turns. */
+    bool pushing;           /* whether the entry after `applied` is a push that takes several turns */
 };
 
 /* -- entries --------------------------------------------------------------------------------------------- */

@@ -12,11 +12,11 @@
 #include "worker.h"
 
 enum {
-    SLACK = 32,      /* A worker may be ahead of another by this fraction of the other's connections. */
-    QUEUE_LONG = 512 /* From so many waiting connections on, every ready worker accepts. */
+    SLACK = 32,      /* divisor of another worker's connections, by which this one may be ahead */
+    QUEUE_LONG = 512 /* waiting connections from which every ready worker accepts */
 };
 #define GET_READY_US UINT64_C(5000000)
-#define SILENT_US (WORKER_BEAT_US * UINT64_C(3)) /* A worker that is silent for so long is left no connection. */
+#define SILENT_US (WORKER_BEAT_US * UINT64_C(3)) /* silence after which no connection is left to a worker */
 
 /* ---- connecting ---------------------------------------------------------------------------------------- */
 

@@ -16,10 +16,10 @@ struct node_set;
 
 enum export_state {
     EXPORT_PRESENT,
-    EXPORT_NO_FUNCTION, /* The node has the module, but not this function. */
+    EXPORT_NO_FUNCTION, /* the module, but not this function */
     EXPORT_NO_MODULE,
-    EXPORT_PENDING, /* A question is in flight. Look again when it is answered. */
-    EXPORT_UNKNOWN  /* The node could not be asked, or gave no usable answer. */
+    EXPORT_PENDING, /* a question in flight; look again when it is answered */
+    EXPORT_UNKNOWN  /* no way to ask the node, or no usable answer */
 };
 
 enum { EXPORT_ANY_ARITY = -1 };
@@ -33,16 +33,16 @@ struct export_waiter {
 struct export_query {
     struct slice node;
     struct slice module;
-    struct slice function;        /* If it is empty, only the module is looked for. */
+    struct slice function;        /* empty: only the module is looked for */
     int arity;                    /* or EXPORT_ANY_ARITY */
     uint64_t after;               /* 0, or a node_exports_mark(): then only a question sent after it counts */
     uint64_t timeout_us;          /* of a question that this lookup sends; 0 means 10 s */
     struct export_waiter *waiter; /* waits if the result is EXPORT_PENDING; may be NULL */
 
-    /* A result of EXPORT_UNKNOWN sets these. reason is a term or empty, and valid until the next lookup. */
+    /* Set with a result of EXPORT_UNKNOWN. reason is a term or empty, and valid until the next lookup. */
     enum call_outcome outcome;
     struct slice reason;
-    bool was_sent; /* It is false if no question could be sent. */
+    bool was_sent; /* false if no question could be sent */
 };
 
 /* Copies *call and borrows timers. Returns NULL without memory. */
@@ -51,7 +51,7 @@ struct node_exports *node_exports_new(const struct call_ops *call, struct timers
 void node_exports_free(struct node_exports *x);
 /* Calls fn after each answer, in place of the function that was set before. fn may be NULL. */
 void node_exports_watch(struct node_exports *x, void (*fn)(void *ctx), void *ctx);
-/* Both forget what is known of the node, and tell its waiters. */
+/* Forget what is known of the node, and tell its waiters. */
 void node_exports_node_up(struct node_exports *x, struct slice node);
 void node_exports_node_down(struct node_exports *x, struct slice node);
 

@@ -47,8 +47,8 @@ struct node_set {
     uint32_t count;
     char **patterns;
     uint32_t patterns_count;
-    bool of_gateways; /* Gateways fit its patterns. They fit those of no other set (N-056). */
-    bool is_pushed;   /* Its names come from a push, so they do not say that the nodes still belong to us (N-055). */
+    bool of_gateways; /* whether gateways fit its patterns; they fit no other set's (N-056) */
+    bool is_pushed;   /* names from a push, which do not prove that the nodes still belong to us (N-055) */
     struct node_registry *registry; /* NULL until node_set_start() */
     struct list link;
     node_event_fn *event;

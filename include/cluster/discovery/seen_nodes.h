@@ -10,9 +10,9 @@
 
 /* What the sources of a name say about it (N-055). The greatest value of all sources counts. */
 enum listing {
-    LISTING_UNKNOWN, /* They have never listed it. */
+    LISTING_UNKNOWN, /* never listed */
     LISTING_DROPPED,
-    LISTING_CURRENT /* They list it, or have not answered since they did. */
+    LISTING_CURRENT /* listed in the last answer that has come */
 };
 
 struct seen_node {
@@ -33,8 +33,8 @@ struct seen_nodes {
     const struct node_registry *registry;
     struct map by_name;
     struct list all;
-    bool dns_fails;   /* The last answer for some name of discovery.dns had no address. */
-    bool dns_answers; /* It had one for every name. */
+    bool dns_fails;   /* whether the last answer for some name of discovery.dns had no address */
+    bool dns_answers; /* whether the last answer for every name had one */
 };
 
 /* Makes an empty table. The registry is borrowed. */

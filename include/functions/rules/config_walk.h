@@ -7,14 +7,14 @@
 
 /* A walk that is all zero has ended. */
 struct config_walk {
-    struct fun_config **heap; /* It holds a reference to each function that is still to come. */
+    struct fun_config **heap; /* a reference to each function that is still to come */
     size_t count;
-    size_t unordered; /* So many places at its start are not yet part of the heap. */
+    size_t unordered; /* places at its start that are not yet part of the heap */
 };
 
 /* Begins a walk. Returns BG_OK or BG_ENOMEM. */
 int config_walk_begin(struct config_walk *w, const struct config_db *db) MUST_CHECK;
-/* This borrows fc. latest says that a request without a version gets it. */
+/* Borrows fc. latest says that a request without a version gets this config. */
 typedef void config_visit_fn(void *ctx, const struct fun_config *fc, bool latest);
 /* Calls visit for the next functions, for about a millisecond. Returns false after the last one. */
 bool config_walk_step(struct config_walk *w, config_visit_fn *visit, void *ctx);

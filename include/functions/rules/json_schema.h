@@ -22,7 +22,7 @@ void json_schema_put_args(struct buf *out, const struct fun_config *fc, const st
 /* Does the same without the user, and with anyOf in place of each array of types, which some models refuse. */
 void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits);
 
-/* This is the schema of the details of invalid_argument: messages by field, nested as a changeset is. */
+/* The schema of the details of invalid_argument: messages by field, nested as a changeset is. */
 extern const char json_schema_field_errors[];
 
 /* Returns the lowest HTTP status above `after` among a function's errors (function_types.errors), or 0. */

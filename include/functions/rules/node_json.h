@@ -11,9 +11,9 @@
 #include "base/call.h"
 
 enum node_json_kind {
-    NODE_JSON_PAYLOAD, /* One term, which the JSON library encodes. */
-    NODE_JSON_RESULT,  /* The terms that term_structs has found, or {error, Struct} (E-205). The JSON is an array. */
-    NODE_JSON_DOCS     /* {Module, WithNamedTypes}: the documentation of that module, which beamgate_docs.erl gives. */
+    NODE_JSON_PAYLOAD, /* one term, which the JSON library encodes */
+    NODE_JSON_RESULT,  /* the terms that term_structs has found, or {error, Struct} (E-205), as a JSON array */
+    NODE_JSON_DOCS     /* {Module, WithNamedTypes}: that module's documentation, from beamgate_docs.erl */
 };
 
 /* Each request has one, so it takes one byte. */
@@ -21,8 +21,8 @@ enum __attribute__((packed)) node_json_step { NODE_JSON_FIRST, NODE_JSON_LOADING
 
 struct node_json_call {
     enum node_json_kind kind;
-    struct slice terms; /* Encoded terms, one after another. */
-    uint32_t count;     /* The number of terms, for NODE_JSON_RESULT. */
+    struct slice terms; /* encoded terms, one after another */
+    uint32_t count;     /* number of terms, for NODE_JSON_RESULT */
     uint64_t timeout_us;
     call_done_fn *done;
     void *owner;

@@ -22,22 +22,22 @@ struct docs_options {
 /* Whether a function can be described. No description may be given out unless it is DOCS_KNOWN. */
 enum docs_state {
     DOCS_KNOWN,
-    DOCS_LATE,       /* The first answer is still expected. */
-    DOCS_UNREACHABLE /* No node has ever answered, and none does now. */
+    DOCS_LATE,       /* first answer still expected */
+    DOCS_UNREACHABLE /* no answer from any node, now or earlier */
 };
 
 /* Each member is checked JSON, or empty. */
 struct function_types {
-    struct slice result; /* This is the schema of a successful result, or of each item of a stream. */
-    struct slice errors; /* This array has {"reason": atom} for each error of the spec, perhaps with "details". */
+    struct slice result; /* schema of a successful result, or of each item of a stream */
+    struct slice errors; /* array of {"reason": atom} for each error of the spec, perhaps with "details" */
 };
 
 /* The slices are checked JSON, or empty if they are not known. They are valid until the loop turns. */
 struct function_doc {
-    struct slice description;    /* This is a string with its quotes. */
-    struct slice result;         /* This is the JSON Schema of a successful result, without references. */
-    struct function_types plain; /* These have no references. */
-    struct function_types named; /* These are empty without named_types. */
+    struct slice description;    /* a string with its quotes */
+    struct slice result;         /* JSON Schema of a successful result, without references */
+    struct function_types plain; /* without references */
+    struct function_types named; /* empty without named_types */
 };
 
 /* The caller embeds this in its own record, zeroed but for ready. */

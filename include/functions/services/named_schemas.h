@@ -7,14 +7,14 @@
 
 struct named_schema {
     struct named_schema *next;
-    struct named_schema *next_unread; /* These two belong to named_schemas_take(). */
+    struct named_schema *next_unread; /* private to named_schemas_take(), like the next member */
     uint64_t search;
     struct slice name;
-    struct slice schema; /* This is checked JSON. */
+    struct slice schema; /* checked JSON */
     char bytes[];
 };
 
-/* It is all zero at the start. The schemas are listed in the order in which they were first used. */
+/* Schemas in the order in which they were first used. All zero at the start. */
 struct named_schemas {
     struct named_schema *first, *last;
     struct map by_name;

@@ -21,9 +21,9 @@ struct offer_store {
     struct config_db *db;
     struct config_failed *failed;
     struct metrics *metrics;
-    const struct mfa_rules *rules;  /* NULL means the deny list alone. */
-    struct telemetry *telemetry;    /* NULL means that no events are made. */
-    struct function_checks *checks; /* NULL means that nobody looks whether the functions exist. */
+    const struct mfa_rules *rules;  /* NULL: the deny list alone */
+    struct telemetry *telemetry;    /* NULL: no events */
+    struct function_checks *checks; /* NULL: no check that the functions exist */
 };
 
 /* Begins an offer whose service, source and origin are set. config_offer_step() continues it. It returns what

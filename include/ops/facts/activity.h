@@ -15,10 +15,10 @@ enum { ACTIVITY_STEP_S = 5, ACTIVITY_STEPS = 180, ACTIVITY_SLOTS = ACTIVITY_STEP
 enum { ACTIVITY_REQUESTS, ACTIVITY_REFUSALS, ACTIVITY_FAILURES, ACTIVITY_COUNTERS };
 
 struct activity_sample {
-    uint64_t step; /* It is the time of clock_now_us() in steps, plus one. */
+    uint64_t step; /* clock_now_us() in steps, plus one */
     uint64_t clients;
     uint64_t counters[ACTIVITY_COUNTERS];
-    struct histogram latency; /* Pages are in it, and calls that have succeeded. */
+    struct histogram latency; /* of pages, and of calls that have succeeded */
 };
 
 /* All zero is empty. Releases share it during an upgrade: see LAYOUT in shared_memory.c. */
@@ -29,9 +29,9 @@ struct activity_page {
 
 struct activity {
     struct activity_page *pages;
-    uint32_t pages_count; /* It is at most ACTIVITY_PAGES_MAX. */
+    uint32_t pages_count; /* at most ACTIVITY_PAGES_MAX */
     struct activity_page *own;
-    struct activity_sample totals; /* This much has been sampled. It is all zero at first. */
+    struct activity_sample totals; /* what has been sampled so far; all zero at first */
 };
 
 /* Adds what has happened since the last call to the step in which at_us lies. It is called each second. */

@@ -14,9 +14,9 @@
 enum { FINDINGS_MAX = 128, FINDINGS_PER_CHECK = 20, FINDING_TEXT_BYTES = 600 };
 
 struct finding {
-    uint64_t key;      /* It is a hash of the check, the severity and the subject. */
-    uint64_t since_us; /* The check has reported it without a break since then. */
-    bool is_error;     /* It fails clients. Otherwise it is a warning. */
+    uint64_t key;      /* hash of the check, the severity and the subject */
+    uint64_t since_us; /* start of the time in which the check has reported it without a break */
+    bool is_error;     /* true: clients fail; false: a warning */
     char check[31];
     char text[FINDING_TEXT_BYTES];
 };
@@ -37,10 +37,10 @@ struct health;
 struct health_options {
     const struct timers *timers;
     const struct metrics *metrics;
-    struct health_page *pages; /* There is one for each worker, zeroed at first. */
+    struct health_page *pages; /* one for each worker, zeroed at first */
     uint32_t pages_count;
-    uint32_t own;                             /* This is the index of this worker's page. */
-    void (*run)(void *ctx, struct health *h); /* It calls health_begin() and then the check, for each check. */
+    uint32_t own;                             /* index of this worker's page */
+    void (*run)(void *ctx, struct health *h); /* Calls health_begin() and then the check, for each check. */
     void *ctx;
 };
 

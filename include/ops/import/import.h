@@ -6,10 +6,10 @@
 
 /* Everything is borrowed. */
 struct import_request {
-    const char *node; /* It is written as name@host or name@host:port. */
+    const char *node; /* name@host or name@host:port */
     const struct flags *flags;
     const struct config_overrides *with;
-    const char *file; /* This configuration supplies the cookie and the TLS between nodes. It may be NULL. */
+    const char *file; /* configuration with the cookie and the TLS between nodes, or NULL */
 };
 
 /* Prints the file on standard output, and notes or errors on standard error. Returns the exit code. */

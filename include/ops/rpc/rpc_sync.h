@@ -13,7 +13,7 @@
 struct rpc_sync;
 
 struct rpc_sync_options {
-    struct rpc_table *table; /* rpc_table_join() has made it. */
+    struct rpc_table *table; /* made by rpc_table_join() */
     struct rpc_later *later;
     struct timers *timers;
     struct remote_calls *calls;
