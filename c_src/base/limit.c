@@ -6,6 +6,11 @@
  */
 #include "base/limit.h"
 
+#include <stdio.h>
+
+#include "base/outcomes.h"
+#include "base/recent_failures.h"
+
 const struct limit_row limit_rows[LIMIT_COUNT] = {
 #define X(id, option, value, answer) {option, value, METRIC_LIMIT_##id, answer},
     LIMIT_ROWS(X)
@@ -50,12 +55,26 @@ enum limit limit_by_option(struct slice option)
     return (enum limit)i;
 }
 
+/* For the limits that answer with a status. Those of one address or user are one client's matter, so no client is told
+ * from another, and they raise no error. */
+static void count_refusal(const struct metrics *m, const struct limit_row *row, struct slice peer)
+{
+    char reason[96];
+    bool is_failure = row->answer[0] == '5';
+    snprintf(reason, sizeof(reason), "status %s, because %s is reached", row->answer, row->option);
+    const struct failure_texts texts = {.class = SLICE_LIT("limit"), .function = peer, .reason = slice_str(reason)};
+    (is_failure ? recent_failure_add : recent_refusal_add)(m->failures, &texts);
+    outcome_add(m->outcomes, &(struct attempt){.kind = ATTEMPT_CONNECTION}, is_failure ? OUTCOME_FAILED : OUTCOME_REFUSED, reason);
+}
+
 bool limit_refuse(struct client_limits *l, enum limit which, uint32_t conn, struct slice peer)
 {
     const struct limit_row *row = &limit_rows[which];
     uint64_t suppressed;
     metric_inc(l->metrics, row->counter);
     l->metrics->in_dry_run[row->counter] += l->dry_run[which];
+    if (!l->dry_run[which] && (row->answer[0] == '4' || row->answer[0] == '5'))
+        count_refusal(l->metrics, row, peer);
     if (log_enabled(LOG_INFO) && log_limit_pass(&l->log[which], &suppressed))
         log_write(LOG_INFO, "limits", "limit reached", "limit=\"%s\" dry_run=%s answer=\"%s\" conn=%u peer=%s suppressed=%llu",
                   row->option, l->dry_run[which] ? "true" : "false", row->answer, conn, log_text(peer),

@@ -15,6 +15,9 @@ static bool admit_user(struct edge *ed, const struct upgrade *up, struct phoenix
         id = up->admission->id;
     struct gate_user *user = id.len ? gate_user_enter(ed->gate, id, slice_str(from->text)) : NULL;
     phoenix_socket_seat(s, from, user);
+    if (!up->admission) /* An application's clients have been counted. */
+        edge_count(up->config, ed->o.metrics, &up->who, user || !id.len ? OUTCOME_OK : OUTCOME_REFUSED,
+                   "limits.max_connections_per_user is reached");
     return user || !id.len;
 }
 
@@ -231,6 +234,7 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     struct upgrade *up = &ed->upgrade;
     *up = (struct upgrade){.tls = from->tls, .admin = from->admin, .origin = origin};
     identity_init(&up->who);
+    up->who.network = client_source_network(from);
     up->may_be_page = ed->pages && !http_routes_keep(&ed->routes, h);
     up->config = up->admin ? NULL : poll_socket(&ed->paths, h->path);
     up->polls = up->config != NULL;

@@ -53,11 +53,12 @@ static bool origin_fits(const struct socket_config *config, const struct http_he
                                                      : origin_same_host(o, &host);
 }
 
-static void list_refused(const struct socket_config *config, struct metrics *m, const char *class, const char *reason)
+static void list_refused(const struct socket_config *config, struct metrics *m, enum outcome how, const char *class,
+                         const char *reason)
 {
     const struct failure_texts texts = {
         .class = slice_str(class), .function = slice_str(config->path), .reason = slice_str(reason)};
-    recent_refusal_add(m->failures, &texts);
+    (how == OUTCOME_FAILED ? recent_failure_add : recent_refusal_add)(m->failures, &texts);
 }
 
 static void tell_refused(const struct socket_config *config, struct metrics *m, struct slice origin, struct slice other,
@@ -65,7 +66,7 @@ static void tell_refused(const struct socket_config *config, struct metrics *m, 
 {
     char text[sizeof(((struct recent_failure *)0)->reason)];
     snprintf(text, sizeof(text), "%.*s: %s", (int)(origin.len < 128 ? origin.len : 128), origin.ptr, reason);
-    list_refused(config, m, "origin", text);
+    list_refused(config, m, OUTCOME_REFUSED, "origin", text);
     metric_inc(m, METRIC_CLIENT_ORIGIN_REFUSED);
     log_limited(LOG_WARNING, "edge", "Origin is not allowed, refusing", "path=%s origin=%s compared_with=%s reason=\"%s\"",
                 config->path, log_text(origin), other.ptr ? log_text(other) : NULL, reason);
@@ -550,9 +551,31 @@ void identity_take_trace(const struct http_head *h, struct identity *who)
     buf_fini(&param);
 }
 
-void edge_refused(const struct socket_config *config, struct metrics *m, const char *reason)
+void edge_count(const struct socket_config *config, const struct metrics *m, const struct identity *who,
+                enum outcome how, const char *reason)
 {
-    list_refused(config, m, "authentication", reason);
+    const struct attempt a = {
+        .kind = who->policy ? ATTEMPT_CALLER : ATTEMPT_CONNECT, .name = slice_str(config->path), .client = who->network};
+    outcome_add(m->outcomes, &a, how, reason);
+}
+
+void edge_count_origin(const struct socket_config *config, const struct metrics *m, const struct identity *who,
+                       enum outcome how, struct slice origin)
+{
+    char reason[OUTCOME_REASON_BYTES];
+    if (origin.len)
+        snprintf(reason, sizeof(reason), "the Origin %.*s is not allowed; see sockets[].origins and listen.host",
+                 (int)(origin.len < 128 ? origin.len : 128), origin.ptr);
+    else
+        snprintf(reason, sizeof(reason), "the Origin function %s", how == OUTCOME_FAILED ? "gives no answer" : "says no");
+    edge_count(config, m, who, how, reason);
+}
+
+void edge_refused(const struct socket_config *config, struct metrics *m, const struct identity *who, enum outcome how,
+                  const char *reason)
+{
+    edge_count(config, m, who, how, reason);
+    list_refused(config, m, how, "authentication", reason);
     metric_inc(m, METRIC_CLIENT_AUTH_REFUSED);
     log_limited(LOG_INFO, "edge", "authentication failed, refusing", "path=%s reason=%s", config->path,
                 log_long_text(slice_str(reason)));
@@ -571,6 +594,6 @@ int edge_authenticate(const struct socket_config *config, const struct http_head
     buf_fini(&q.scratch);
     identity_take_trace(h, who);
     if (rc == BG_EINVAL)
-        edge_refused(config, m, q.refusal ? q.refusal : "no token (see param)");
+        edge_refused(config, m, who, OUTCOME_REFUSED, q.refusal ? q.refusal : "no token (see param)");
     return rc;
 }

@@ -5,6 +5,16 @@
 
 enum { VERIFIED_US = 1000000, CREDENTIALS_MAX = 8192 };
 
+/* The policy tells edge_count() that it is a call. */
+static enum caller_verdict refuse_origin(const struct edge *ed, const struct socket_config *config,
+                                         const struct http_request *req, enum outcome how, struct slice origin)
+{
+    static const struct token_policy any;
+    const struct identity who = {.policy = &any, .network = client_source_network(req->from)};
+    edge_count_origin(config, ed->o.metrics, &who, how, origin);
+    return how == OUTCOME_FAILED ? CALLER_UNDECIDED : CALLER_REFUSED;
+}
+
 /* The checks run in order, so a request that comes back from its connect function has passed the Origin. */
 enum caller_verdict caller_check_origin(struct edge *ed, const struct socket_config *config,
                                         const struct http_request *req)
@@ -14,10 +24,11 @@ enum caller_verdict caller_check_origin(struct edge *ed, const struct socket_con
     if (req->again && (ed->decided || ed->origin == ORIGIN_ALLOWED))
         return CALLER_ACCEPTED;
     if (req->again)
-        return ed->origin == ORIGIN_UNDECIDED ? CALLER_UNDECIDED : CALLER_REFUSED;
+        return refuse_origin(ed, config, req, ed->origin == ORIGIN_UNDECIDED ? OUTCOME_FAILED : OUTCOME_REFUSED,
+                             SLICE_NONE);
     int rc = edge_origin_check(config, req->head, req->from->tls, ed->o.metrics, &origin);
     if (rc != BG_EMORE)
-        return rc == BG_OK ? CALLER_ACCEPTED : CALLER_REFUSED;
+        return rc == BG_OK ? CALLER_ACCEPTED : refuse_origin(ed, config, req, OUTCOME_REFUSED, origin);
     rc = origin_checks_ask(ed->origins, config, origin, &tag);
     if (rc != BG_EMORE)
         return rc == BG_OK ? CALLER_ACCEPTED : CALLER_UNDECIDED;
@@ -141,9 +152,8 @@ static enum caller_verdict refused(const struct identity *who)
     return who->verdict == TOKEN_KEYS_UNKNOWN ? CALLER_UNDECIDED : CALLER_REFUSED;
 }
 
-enum caller_verdict caller_authenticate(struct edge *ed, const struct socket_config *config,
-                                        const struct http_request *req, struct identity *who,
-                                        const struct refusal **refusal)
+static enum caller_verdict decide(struct edge *ed, const struct socket_config *config, const struct http_request *req,
+                                  struct identity *who, const struct refusal **refusal)
 {
     struct upgrade *up = req->again ? ed->decided : NULL;
     *refusal = up ? up->refusal : NULL;
@@ -161,6 +171,17 @@ enum caller_verdict caller_authenticate(struct edge *ed, const struct socket_con
     if (rc == BG_EMORE)
         return ask_function(ed, config, req, who);
     return rc == BG_OK ? CALLER_ACCEPTED : refused(who);
+}
+
+enum caller_verdict caller_authenticate(struct edge *ed, const struct socket_config *config,
+                                        const struct http_request *req, struct identity *who,
+                                        const struct refusal **refusal)
+{
+    who->network = client_source_network(req->from);
+    enum caller_verdict verdict = decide(ed, config, req, who, refusal);
+    if (verdict == CALLER_ACCEPTED)
+        edge_count(config, ed->o.metrics, who, OUTCOME_OK, NULL);
+    return verdict;
 }
 
 void caller_decided(struct edge *ed, handle_t client, struct upgrade *up, bool accepted)

@@ -4,6 +4,7 @@
  */
 #include "phoenix_internal.h"
 
+#include "base/outcomes.h"
 #include "base/recent_failures.h"
 #include "codec/json_skim.h"
 #include "codec/topic.h"
@@ -109,21 +110,37 @@ static bool may_join(const struct phoenix_socket *s, const struct channel_frame 
 
 /* --- answers ------------------------------------------------------------------------------------------------------ */
 
-/* The console lists it with `reason`, which must hold nothing that a join function has answered. */
-static void refuse_for(struct phoenix_socket *s, struct slice join_ref, const struct channel_frame *f,
-                       struct slice response, struct slice reason)
+/* Without a config, only the socket can be named (O-162). */
+static void count_join(const struct phoenix_socket *s, const struct channel_config *config, enum outcome how,
+                       const char *reason)
 {
-    const struct failure_texts texts = {
-        .class = SLICE_LIT("join"), .function = json_unquoted(f->topic), .reason = reason};
-    recent_refusal_add(s->px->metrics->failures, &texts);
-    metric_inc(s->px->metrics, METRIC_CHANNEL_JOIN_ERRORS);
-    client_reply_error(s, join_ref, f, response);
+    const struct asker *asker = s->transport->asker;
+    struct attempt a = {.kind = ATTEMPT_TOPIC, .name = slice_str(s->config->path), .client = asker ? asker->id : 0};
+    outcome_add(s->px->metrics->outcomes, &a, config ? OUTCOME_OK : how, reason);
+    if (!config)
+        return;
+    a = (struct attempt){.kind = ATTEMPT_JOIN, .name = slice_str(config->topic), .scope = a.name, .client = a.client};
+    outcome_add(s->px->metrics->outcomes, &a, how, reason);
 }
 
-static void refuse(struct phoenix_socket *s, struct slice join_ref, const struct channel_frame *f,
-                   struct slice response)
+/* The console lists it with `reason`, which must hold no value that a join function has answered. */
+static void note_refusal(const struct phoenix_socket *s, const struct channel_config *config,
+                         const struct channel_frame *f, enum outcome how, const char *reason)
 {
-    refuse_for(s, join_ref, f, response, json_unquoted(json_skim(response, SLICE_LIT("reason"))));
+    const struct failure_texts texts = {
+        .class = SLICE_LIT("join"), .function = json_unquoted(f->topic), .reason = slice_str(reason)};
+    (how == OUTCOME_FAILED ? recent_failure_add : recent_refusal_add)(s->px->metrics->failures, &texts);
+    metric_inc(s->px->metrics, METRIC_CHANNEL_JOIN_ERRORS);
+    count_join(s, config, how, reason);
+}
+
+static void refuse(struct phoenix_socket *s, const struct channel_config *config, struct slice join_ref,
+                   const struct channel_frame *f, struct slice response)
+{
+    char reason[OUTCOME_REASON_BYTES];
+    slice_cstr(json_unquoted(json_skim(response, SLICE_LIT("reason"))), reason, sizeof(reason));
+    note_refusal(s, config, f, slice_eq(response, join_crashed) ? OUTCOME_FAILED : OUTCOME_REFUSED, reason);
+    client_reply_error(s, join_ref, f, response);
 }
 
 static void tell_joined(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f, struct slice response)
@@ -147,18 +164,19 @@ static void accept_join(struct phoenix_socket *s, struct channel *old, const str
     struct channel *ch = channel_new(s, config, f, person);
     struct buf reason;
     if (!ch) {
-        refuse(s, f->join_ref, f, SLICE_LIT("{\"reason\":\"gateway is full\"}"));
+        refuse(s, config, f->join_ref, f, SLICE_LIT("{\"reason\":\"gateway is full\"}"));
         return;
     }
     buf_init(&reason, 0);
     buf_puts(&reason, "{\"reason\":");
     if (channel_may_join(ch, &reason)) {
         metric_inc(s->px->metrics, METRIC_CHANNEL_JOINS);
+        count_join(s, config, OUTCOME_OK, NULL);
         tell_joined(s, ch, f, response);
         channel_joined(ch);
     } else {
         buf_putc(&reason, '}');
-        refuse(s, f->join_ref, f, buf_ok(&reason) ? buf_slice(&reason) : unauthorized);
+        refuse(s, config, f->join_ref, f, buf_ok(&reason) ? buf_slice(&reason) : unauthorized);
         channel_end(ch, EXIT_TRANSPORT); /* without a word about it */
     }
     buf_fini(&reason);
@@ -186,11 +204,11 @@ void channel_join(struct phoenix_socket *s, struct channel *ch, const struct cha
     if (!refusal.ptr && config && !may_join(s, f, config, match))
         refusal = unauthorized;
     if (refusal.ptr)
-        refuse(s, join_ref, f, refusal);
+        refuse(s, config, join_ref, f, refusal);
     else if (!config->join.module)
         accept_join(s, ch, config, f, json_empty, SLICE_NONE);
     else if (ask(s, config, f) != BG_OK)
-        refuse(s, f->join_ref, f, join_crashed);
+        refuse(s, config, f->join_ref, f, join_crashed);
 }
 
 void channel_join_decided(void *socket, const struct channel_config *config, const struct channel_frame *f,
@@ -204,8 +222,10 @@ void channel_join_decided(void *socket, const struct channel_config *config, con
     if (v->accepted && fits) {
         accept_join(s, ch, config, f, v->response, buf_slice(&person));
     } else {
-        refuse_for(s, f->join_ref, f, v->accepted ? join_crashed : v->response,
-                   SLICE_LIT("the join function has refused it, or has failed"));
+        const char *failure = v->accepted ? "the assigns of the join function are not acceptable" : v->failure;
+        note_refusal(s, config, f, failure ? OUTCOME_FAILED : OUTCOME_REFUSED,
+                     failure ? failure : "the join function has refused it");
+        client_reply_error(s, f->join_ref, f, v->accepted ? join_crashed : v->response);
         if (ch)
             channel_end(ch, EXIT_DUPLICATE); /* Phoenix has stopped it before it asked */
     }

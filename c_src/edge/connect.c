@@ -60,7 +60,12 @@ static void question_free(struct client_question *base)
 
 static void refuse(const struct connects *cs, const struct upgrade *up, const char *reason)
 {
-    edge_refused(up->config, cs->o.metrics, reason);
+    edge_refused(up->config, cs->o.metrics, &up->who, OUTCOME_REFUSED, reason);
+}
+
+static void fail(const struct connects *cs, const struct upgrade *up, const char *reason)
+{
+    edge_refused(up->config, cs->o.metrics, &up->who, OUTCOME_FAILED, reason);
 }
 
 /* The answer that the configuration has for {error, Reason}; NULL where it has none. */
@@ -122,7 +127,7 @@ static bool judge(struct connects *cs, struct question *q, struct slice value)
         return false;
     }
     if (term_read_tagged(&r, "ok", &arity) != BG_OK || arity != 2 || term_skip(&r, &assigns) != BG_OK) {
-        refuse(cs, &q->up, "the connect function returned neither {:ok, assigns} nor an error");
+        fail(cs, &q->up, "the connect function returned neither {:ok, assigns} nor an error");
         return false;
     }
     const char *why = identity_take_assigns(q->up.who.ask, assigns, &q->up.who);
@@ -146,7 +151,7 @@ static void answer(struct connects *cs, struct client_question *base, enum call_
         buf_puts(&why, "the connect function ");
         remote_put_failure(&why, &q->up.who.ask->remote, outcome, value);
         buf_putc(&why, '\0');
-        refuse(cs, &q->up, buf_ok(&why) ? (const char *)why.data : "the connect function has failed");
+        fail(cs, &q->up, buf_ok(&why) ? (const char *)why.data : "the connect function has failed");
         buf_fini(&why);
     }
     cs->o.done(cs->o.ctx, base->client, &q->up, accepted);
@@ -270,7 +275,7 @@ int connects_ask(struct connects *cs, const struct http_head *h, const struct cl
         return BG_OK;
     metric_inc(cs->o.metrics, METRIC_CONNECT_FAILURES);
     snprintf(reason, sizeof(reason), "the connect function %s", why);
-    refuse(cs, q ? &q->up : up, reason);
+    fail(cs, q ? &q->up : up, reason);
     if (q)
         question_free(&q->base);
     return BG_EINVAL;

@@ -258,3 +258,8 @@ bool edge_port_has_tls(const struct edge *ed, uint16_t port)
             return ed->o.listeners[i].tls != NULL;
     return false;
 }
+
+const struct untrusted_proxy *edge_untrusted_proxy(const struct edge *ed)
+{
+    return entrance_untrusted_proxy(ed->entrance);
+}

@@ -14,6 +14,7 @@
 #include "net/listener.h"
 #include "net/preamble.h"
 
+enum { LOOK_US = 250000 }; /* between two looks for the header of a proxy that the log has named */
 enum { ADMIN_ROOM = 64 }; /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
 
 struct way {
@@ -28,6 +29,7 @@ struct entrance {
     struct preamble_step proxy;
     struct preamble_step tls;
     struct ip_address untrusted; /* the last that was told of, see tell_untrusted() */
+    struct untrusted_proxy proxy_seen;
     bool has_pages;
 };
 
@@ -49,7 +51,10 @@ static void to_http(void *ctx, struct conn *c)
 
 static void on_starved(void *ctx, int fd)
 {
-    refuse(ctx, fd, 503);
+    const struct way *w = ctx;
+    client_source_count(&(struct client_source){.admin = w->config->admin}, w->entrance->o.metrics, OUTCOME_FAILED,
+                        "no file descriptor is free; raise LimitNOFILE");
+    refuse(w, fd, 503);
 }
 
 /* Whoever is in already keeps his place; accepting only pauses, so nobody is turned away for the others' haste. */
@@ -87,6 +92,7 @@ static void refuse_stranger(struct way *w, int fd, const struct client_source *f
     metric_inc(w->entrance->o.metrics, METRIC_PROXY_REFUSED);
     log_limited(LOG_WARNING, "edge", "proxy refused",
                 "peer=%s reason=\"not a trusted proxy\" hint=\"see listen.trusted_proxies\"", from->text);
+    client_source_count(from, w->entrance->o.metrics, OUTCOME_REFUSED, "the proxy is not in listen.trusted_proxies");
     close(fd);
 }
 
@@ -222,13 +228,31 @@ static const char *address_header(const struct entrance_options *o)
     return o->client_address_header ? o->client_address_header : "X-Forwarded-For";
 }
 
+/* Any stranger can send a forwarding header, but not from such an address. */
+static bool ip_is_internal(const struct ip_address *ip)
+{
+    const uint8_t *b = ip->bytes, *v4 = b + 12;
+    if (!ip_is_v4(ip))
+        return (b[0] & 0xfe) == 0xfc || b[0] == 0;
+    return v4[0] == 10 || v4[0] == 127 || (v4[0] == 172 && (v4[1] & 0xf0) == 16) || (v4[0] == 192 && v4[1] == 168) ||
+           (v4[0] == 100 && (v4[1] & 0xc0) == 64);
+}
+
 /* A proxy that nobody has named: all its clients count as one, which shows only when they are many. Told once, until another
  * does the same. */
 static void tell_untrusted(struct entrance *en, const struct http_head *h, const struct client_source *from)
 {
     uint32_t pos = 0;
     struct slice says;
-    if (ip_same(&from->peer, &en->untrusted) || !http_header_next(h, address_header(&en->o), &pos, &says))
+    uint64_t now_us = en->o.timers->now_us;
+    bool is_told = ip_same(&from->peer, &en->untrusted);
+    if ((is_told && now_us - en->proxy_seen.at_us < LOOK_US) || !http_header_next(h, address_header(&en->o), &pos, &says))
+        return;
+    if (ip_is_internal(&from->peer)) {
+        en->proxy_seen.at_us = now_us;
+        ip_text(&from->peer, en->proxy_seen.address);
+    }
+    if (is_told)
         return;
     en->untrusted = from->peer;
     char message[160];
@@ -240,8 +264,7 @@ static void tell_untrusted(struct entrance *en, const struct http_head *h, const
                 from->text, log_text(says));
 }
 
-bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known,
-                       bool is_page)
+static bool identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known, bool is_page)
 {
     const struct entrance_options *o = &en->o;
     bool moves = from->browses != is_page;
@@ -257,6 +280,20 @@ bool entrance_identify(struct entrance *en, const struct http_head *h, struct cl
         client_source_forwarded(from, h, address_header(o), o->trusted, o->trusted_count);
     }
     return (known ? gate_return : gate_enter)(o->gate, from, o->timers->now_us);
+}
+
+bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known,
+                       bool is_page)
+{
+    bool admitted = identify(en, h, from, known, is_page);
+    if (admitted && (!from->kept || from->forwarded))
+        client_source_count(from, en->o.metrics, OUTCOME_OK, NULL);
+    return admitted;
+}
+
+const struct untrusted_proxy *entrance_untrusted_proxy(const struct entrance *en)
+{
+    return &en->proxy_seen;
 }
 
 void entrance_expect_pages(struct entrance *en)

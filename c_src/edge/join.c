@@ -127,22 +127,21 @@ static bool read_verdict(struct slice value, struct buf *response, struct join_v
 }
 
 static void judge(struct pending_join *p, enum call_outcome outcome, struct slice value, struct buf *response,
-                  struct join_verdict *v)
+                  struct buf *why, struct join_verdict *v)
 {
     struct err e = {0};
     if (outcome == CALL_RETURN && read_verdict(value, response, v, &e))
         return;
-    struct buf why = {0};
     metric_inc(p->joins->o.metrics, METRIC_JOIN_FAILURES);
-    remote_put_failure(&why, &p->config->join, outcome, value);
+    remote_put_failure(why, &p->config->join, outcome, value);
     if (e.text[0])
         log_limited(LOG_WARNING, "edge", "the reply of a join function cannot be sent", "topic=%s reason=%s",
                     log_text(topic_of(p)), log_text(slice_str(e.text)));
     else
         log_limited(LOG_WARNING, "edge", "a join function gave no answer, refusing", "topic=%s reason=%s",
-                    log_text(topic_of(p)), log_long_text(buf_slice(&why)));
-    buf_fini(&why);
-    *v = (struct join_verdict){.response = crashed};
+                    log_text(topic_of(p)), log_long_text(buf_slice(why)));
+    buf_putc(why, '\0');
+    *v = (struct join_verdict){.response = crashed, .failure = buf_ok(why) ? (const char *)why->data : "no memory"};
 }
 
 /* In the order in which they came; each may begin another join, which those behind it then wait for. */
@@ -171,13 +170,13 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     struct joins *j = owner;
     struct pending_join *p = slots_get(&j->pending, tag);
     struct join_verdict v = {.accepted = false};
-    struct buf response;
+    struct buf response, why = {0};
     if (!p || (outcome == CALL_ABSENT && ask_again(p)))
         return;
     slots_remove(&j->pending, tag);
     leave_list(p);
     buf_init(&response, RESPONSE_MAX);
-    judge(p, outcome, value, &response, &v);
+    judge(p, outcome, value, &response, &why, &v);
     const struct channel_frame f = {
         .topic = topic_of(p),
         .join_ref = slice_make(p->text + p->topic_len, p->join_ref_len),
@@ -187,6 +186,7 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     j->o.done(p->socket, p->config, &f, &v);
     replay(p);
     buf_fini(&response);
+    buf_fini(&why);
     pending_free(p);
 }
 

@@ -18,6 +18,7 @@
 
 #include <stdlib.h>
 
+#include "base/outcomes.h"
 #include "base/blob.h"
 #include "base/slots.h"
 #include "codec/base64.h"
@@ -413,6 +414,9 @@ void long_poll_fetch(struct long_polls *all, const struct socket_config *config,
     http_poll_answer(res, 500); /* unless the client is held */
     if (!s && poll_forward(all->forwards, POLL_FETCHES, slice_str(config->path), token, res))
         return;
+    outcome_add(all->o.transports->o.metrics->outcomes,
+                &(struct attempt){.kind = ATTEMPT_POLL, .name = slice_str(config->path)},
+                s ? OUTCOME_OK : OUTCOME_REFUSED, "no connected gateway has the session");
     handle_t client = s ? http_server_hold(http_of(s), on_fetch_gone, all, s->self) : HANDLE_NONE;
     if (client == HANDLE_NONE)
         return;

@@ -96,11 +96,16 @@ int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h
 {
     struct socket_config own = *up->config;
     struct slice origin;
+    if (up->origin == ORIGIN_REFUSED || up->origin == ORIGIN_UNDECIDED)
+        edge_count_origin(up->config, r->options->metrics, &up->who,
+                          up->origin == ORIGIN_REFUSED ? OUTCOME_REFUSED : OUTCOME_FAILED, SLICE_NONE);
     if (up->origin != ORIGIN_NOT_ASKED)
         return up->origin == ORIGIN_ALLOWED ? BG_OK : BG_EINVAL;
     if (up->admin)
         own.origin_check = ORIGIN_CONNECTION;
     int rc = edge_origin_check(up->admin ? &own : up->config, h, up->tls, r->options->metrics, &origin);
+    if (rc == BG_EINVAL)
+        edge_count_origin(up->config, r->options->metrics, &up->who, OUTCOME_REFUSED, origin);
     if (rc == BG_EMORE)
         up->ask_origin = origin;
     return rc;
@@ -108,8 +113,11 @@ int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h
 
 bool upgrade_check_client(const struct socket_paths *r, const struct http_head *h, struct upgrade *up)
 {
-    return choose_serializer(h->query, up) &&
-           edge_authenticate(up->config, h, (uint64_t)clock_wall_ms(), r->options->metrics, &up->who) != BG_EINVAL;
+    if (!choose_serializer(h->query, up)) {
+        edge_count(up->config, r->options->metrics, &up->who, OUTCOME_REFUSED, "the socket does not speak this vsn");
+        return false;
+    }
+    return edge_authenticate(up->config, h, (uint64_t)clock_wall_ms(), r->options->metrics, &up->who) != BG_EINVAL;
 }
 
 static void log_bad_handshake(const struct upgrade *up, const struct http_response *res)
@@ -144,6 +152,8 @@ bool upgrade_check(const struct socket_paths *r, const struct http_head *h, stru
     if (upgrade_headers_right(h, res, &up->key))
         return true;
     log_bad_handshake(up, res);
+    edge_count(up->config, r->options->metrics, &up->who, OUTCOME_REFUSED,
+               "the request is no WebSocket handshake; let the proxy pass Upgrade and Connection on");
     return false;
 }
 

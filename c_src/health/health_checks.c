@@ -10,6 +10,7 @@
 #include "../server/server_state.h"
 #include "../server/workers/holdings.h"
 #include "../server/workers/worker.h"
+#include "base/conditions.h"
 #include "codec/tls.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
@@ -19,6 +20,7 @@
 #include "service_health.h"
 
 #define SILENT_US UINT64_C(4000000)
+#define PUSH_SHOWN_US UINT64_C(3600000000)
 
 /* A finding is shown when it has lasted so many seconds, which an orderly start, deploy or upgrade does not reach. */
 enum { AT_ONCE = 0, SETTLED = 10, SUSTAINED = 20, AFTER_RESTART = 30 };
@@ -76,6 +78,36 @@ static void check_restart(const struct server *s, struct health *h)
     buf_fini(&list);
 }
 
+static void check_reload(const struct server *s, struct health *h)
+{
+    size_t pos = 0;
+    (void)s;
+    if (condition_next(CONDITION_RELOAD, &pos))
+        health_warning(h, SLICE_NONE,
+                       "The last reload was refused, so the next start may fail. `beamgate --check FILE` says what to "
+                       "correct; then run `beamgate ctl reload`.");
+}
+
+static void check_proxy(const struct server *s, struct health *h)
+{
+    const struct untrusted_proxy *p = edge_untrusted_proxy(s->edge);
+    if (p->at_us && s->timers.now_us - p->at_us < outcome_late_us(s->metrics.outcomes))
+        health_warning(h, SLICE_NONE,
+                       "%s sends forwarding headers but is not trusted, so its clients share the limits of one "
+                       "address. If it is your proxy, give --trusted-proxy or listen.trusted_proxies.",
+                       p->address);
+}
+
+static void check_collector(const struct server *s, struct health *h)
+{
+    size_t pos = 0;
+    const struct condition_state *c = condition_next(CONDITION_COLLECTOR, &pos);
+    (void)s;
+    if (c)
+        health_warning(h, SLICE_NONE, "The collector does not accept spans (%s). Check it, and opentelemetry.endpoint.",
+                       c->reason);
+}
+
 /* ---- services and applications ------------------------------------------------------------------------- */
 
 static void check_pulls(const struct server *s, struct health *h)
@@ -92,6 +124,40 @@ static void check_pulls(const struct server *s, struct health *h)
                            "and its supporter, then run `beamgate ctl pull`.",
                            SLICE_ARGS(name), p.last_error);
     }
+}
+
+static void check_empty_services(const struct server *s, struct health *h)
+{
+    struct config_puller_status p;
+    for (size_t pos = 0; config_puller_next(s->puller, &pos, &p);)
+        if (p.stored_at_us && !p.stored && !p.refused && !p.failures)
+            health_warning(h, p.config->service,
+                           "The service %.*s offers no function. Check what its supporter returns.",
+                           SLICE_ARGS(p.config->service));
+}
+
+/* A service that has been retired never pushes again, so a refusal is not shown for ever. */
+static void check_pushes(const struct server *s, struct health *h)
+{
+    const struct condition_state *c;
+    for (size_t pos = 0; (c = condition_next(CONDITION_PUSH, &pos));)
+        if (s->timers.now_us < c->at_us + PUSH_SHOWN_US)
+            health_warning(h, slice_str(c->subject),
+                           "The last push of the service %s was refused (%s). The log has the node; correct that and "
+                           "push again.",
+                           log_text(slice_str(c->subject)), c->reason);
+}
+
+static void check_snapshot(const struct server *s, struct health *h)
+{
+    size_t pos = 0;
+    const struct condition_state *c = condition_next(CONDITION_SNAPSHOT, &pos);
+    (void)s;
+    if (c)
+        health_warning(h, SLICE_NONE,
+                       "push.snapshot_file cannot be written (%s), so a restart would lose pushed functions. Check its "
+                       "disk and its folder.",
+                       c->reason);
 }
 
 static void check_refused_configs(const struct server *s, struct health *h)
@@ -167,6 +233,27 @@ static void check_applications(const struct server *s, struct health *h)
                      "applications` shows the nodes.",
                      i, endpoint ? " (" : "", endpoint ? endpoint : "", endpoint ? ")" : "", trouble);
     }
+}
+
+static void check_application_nodes(const struct server *s, struct health *h)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
+        if (n.is_out && hosted_is_available(s->hosted, n.application))
+            health_warning(h, n.name, "The node %.*s takes no clients (%s), so the others carry its load. Check it.",
+                           SLICE_ARGS(n.name), n.trouble ? n.trouble : n.state);
+}
+
+static void check_avoided(const struct server *s, struct health *h)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
+        if (n.avoided_percent)
+            health_warning(
+                h, n.name,
+                "The node %.*s is avoided, because %u %% of its attempts failed, far more than on the others. "
+                "It gets a trickle until it recovers. Check its log.",
+                SLICE_ARGS(n.name), n.avoided_percent);
 }
 
 static void check_origins(const struct server *s, struct health *h)
@@ -349,7 +436,13 @@ static const struct {
     {"keys", AT_ONCE, check_keys},
     {"certificate", AT_ONCE, check_certificates},
     {"restart", AT_ONCE, check_restart},
+    {"reload", AT_ONCE, check_reload},
+    {"untrusted_proxy", SETTLED, check_proxy},
+    {"collector", SETTLED, check_collector},
     {"pull", SETTLED, check_pulls},
+    {"empty_service", SETTLED, check_empty_services},
+    {"push", AT_ONCE, check_pushes},
+    {"snapshot", AT_ONCE, check_snapshot},
     {"refused_config", AT_ONCE, check_refused_configs},
     {"missing_hook", AT_ONCE, check_missing_hooks},
     {"function_node", SETTLED, check_function_nodes},
@@ -357,6 +450,8 @@ static const struct {
     {"code_node", SETTLED, check_code_nodes},
     {"mesh", SETTLED, check_mesh},
     {"application", SETTLED, check_applications},
+    {"application_node", SETTLED, check_application_nodes},
+    {"avoided", AT_ONCE, check_avoided},
     {"origin", AT_ONCE, check_origins},
     {"cordon", AT_ONCE, check_cordons},
     {"pages", AT_ONCE, check_pages},

@@ -3,6 +3,7 @@
 #define BEAMGATE_HOSTED_APP_H
 
 #include "base/log.h"
+#include "base/outliers.h"
 #include "edge/guest.h"
 #include "hosted/hosted_nodes.h"
 
@@ -16,16 +17,20 @@ struct hosted {
     struct slots topics;
     struct map sessions;    /* These are the applications' long-polling sessions, by their tokens. */
     struct map cordoned;    /* Its keys are the names of the nodes that an operator has taken out of service. */
+    struct buf joining;     /* handles of the channels whose join may have had no reply yet */
     struct buf text, names; /* These are scratch space. */
 };
+
+enum { TOPIC_PATTERNS_MAX = 16, TOPIC_PATTERN_BYTES = 40 };
 
 /* A socket path of an application. It stays, whatever nodes come and go. */
 struct hosted_path {
     struct socket_config config;
     struct app *app;
     struct hosted_path *next;
-    bool listed; /* applications[].paths has it. */
-    bool warned; /* The log has said that another application has it too. */
+    bool listed;                                            /* applications[].paths has it. */
+    bool warned;                                            /* The log has said that another application has it too. */
+    char patterns[TOPIC_PATTERNS_MAX][TOPIC_PATTERN_BYTES]; /* prefixes of the topics that it has accepted */
     char path[];
 };
 
@@ -37,6 +42,8 @@ struct app {
     struct node_set *members;
     struct app_node **nodes; /* The members come first, in their order, then former ones that are still in use. */
     uint32_t nodes_count;
+    struct outliers outliers;
+    char name[sizeof("applications[4294967295]")];
     struct timer sweep;  /* It frees former members. */
     struct timer hasten; /* See app_hasten(). */
     bool described;      /* A node has told its paths. */

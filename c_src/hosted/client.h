@@ -40,9 +40,10 @@ struct hosted_client {
     bool opaque : 1; /* Its topics are not known, so it cannot move. */
     bool quick : 1;  /* It has asked for the quick rejoin. */
     bool paused : 1;
-    bool restarts : 1;  /* It has been told that its worker is replaced. */
-    bool off_route : 1; /* Its path is no route of a socket. */
-    bool any_text : 1;  /* The application takes text that is not UTF-8. */
+    bool has_joined : 1; /* whether a join has been counted for its node */
+    bool restarts : 1;   /* It has been told that its worker is replaced. */
+    bool off_route : 1;  /* Its path is no route of a socket. */
+    bool any_text : 1;   /* The application takes text that is not UTF-8. */
 };
 
 static inline struct hosted *client_part(const struct hosted_client *c)
@@ -72,10 +73,11 @@ void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct it
 void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admission *a);
 /* The application has answered its admission with that response instead. c has ended when this returns. */
 void admit_refused(struct hosted_client *c, struct app_node *n, const struct item *response);
-/* Counts a client that was not admitted at this path, and lists it for the console. */
-void admit_note_refusal(const struct hosted *h, const char *path, unsigned status);
-/* No node has answered its admission. c has ended when this returns. */
-void admit_unanswered(struct hosted_client *c, unsigned status);
+/* Counts an admission that has ended with this status, and lists it for the console. n is its node, or NULL.
+ * Without a reason, the status is named. */
+void admit_note_refusal(struct exchange *x, struct app_node *n, unsigned status, const char *reason);
+/* Ends an admission that node n has not answered, or no node if n is NULL. c has ended when this returns. */
+void admit_unanswered(struct hosted_client *c, struct app_node *n, unsigned status);
 
 /* The client has lost its node. It is moved or closed in a later turn of the loop. */
 void client_lose_node(struct hosted_client *c);

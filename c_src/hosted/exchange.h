@@ -48,6 +48,7 @@ struct exchange {
     uint8_t tries, waited;
     bool admits;   /* It runs the socket's connect, and so needs one of the node's places. */
     bool placed;   /* It holds such a place. */
+    bool counted;  /* whether the admission's outcome has been counted */
     bool pinned;   /* No other node may be asked. */
     bool upgraded; /* It is the x of a client, and gets frames. */
 };
@@ -59,6 +60,8 @@ void exchange_admit(struct exchange *x);
 bool exchange_send(struct exchange *x, struct app_node *n) MUST_CHECK;
 /* Ends it without a callback; later items of its Id are dropped. It may be started again. */
 void exchange_end(struct exchange *x);
+/* Ends it because its client has left the edge before the answer. */
+void exchange_abandon(struct exchange *x);
 /* Takes an item that is no frame. x is NULL if the Id is not known. */
 void exchange_item(struct exchange *x, struct app_node *n, const struct item *it);
 /* Fails those that have no answer from the node yet; with polls_only, only those that are no admissions. */

@@ -3,6 +3,7 @@
 #include "polling.h"
 #include "topics.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { EXCHANGES_MAX = 1 << 22, TOPICS_MAX = 1 << 23 };
@@ -61,7 +62,7 @@ static handle_t on_request(void *ctx, const struct app_request *req, bool *waits
     else
         asked = req->wish == APP_FORWARD ? forward_request(h, req, waits) : admit_request(h, req);
     if (asked == HANDLE_NONE)
-        admit_note_refusal(h, req->host->path, 503);
+        admit_note_refusal(&(struct exchange){.host = req->host, .address = request_address(req)}, NULL, 503, NULL);
     return asked;
 }
 
@@ -70,7 +71,7 @@ static void on_forget(void *ctx, handle_t asked)
     struct hosted *h = ctx;
     struct exchange *x = slots_get(&h->asked, asked);
     if (x)
-        x->ops->forget(x);
+        exchange_abandon(x);
 }
 
 static bool has_pubsub(const struct hosted_client *c)
@@ -104,6 +105,8 @@ uint32_t hosted_unavailable(const struct hosted *h)
 static int app_init(struct app *app, struct hosted *h, const struct application_settings *set, struct err *e)
 {
     *app = (struct app){.h = h, .set = set, .give = {.fn = app_give_places}, .pace = {.fn = app_pace_moves}};
+    (void)snprintf(app->name, sizeof(app->name), "applications[%u]", (unsigned)(app - h->apps));
+    list_init(&app->outliers.nodes);
     list_init(&app->waiting);
     list_init(&app->lost);
     list_init(&app->closing);
@@ -198,6 +201,7 @@ void hosted_free(struct hosted *h)
     slots_fini(&h->exchanges);
     slots_fini(&h->asked);
     slots_fini(&h->topics);
+    buf_fini(&h->joining);
     buf_fini(&h->text);
     buf_fini(&h->names);
     free(h->apps);

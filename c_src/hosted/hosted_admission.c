@@ -1,4 +1,5 @@
 /* hosted_admission.c: asks a node to admit a client, and applies the answer and the socket's options. */
+#include "outcome.h"
 #include "polling.h"
 
 #include <stdio.h>
@@ -50,6 +51,8 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admi
 {
     bool moves = c->state == CLIENT_MOVING;
     n->admits_browsers = n->admits_browsers || (c->request->origin_len && !c->bridge);
+    count_connect(&c->x, n, 101, NULL);
+    c->has_joined = false;
     client_settle(c, n);
     if (!moves) {
         a->guest = c;
@@ -61,34 +64,44 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admi
     }
 }
 
-void admit_note_refusal(const struct hosted *h, const char *path, unsigned status)
+void admit_note_refusal(struct exchange *x, struct app_node *n, unsigned status, const char *reason)
 {
-    char reason[80];
-    snprintf(reason, sizeof(reason), "the application has answered with status %u; its log says why", status);
+    struct metrics *m = x->host->app->h->o.metrics;
+    char text[80];
+    snprintf(text, sizeof(text), "the application has answered with status %u; its log says why", status);
+    if (!reason)
+        reason = n ? text : "no node has taken the client";
     const struct failure_texts texts = {.class = slice_str(status == 503 ? "unavailable" : "connect"),
-                                        .function = slice_str(path),
-                                        .reason = slice_str(status == 503 ? "no node has taken the client" : reason)};
-    metric_inc(h->o.metrics, METRIC_HOSTED_REFUSALS);
-    (status >= 500 ? recent_failure_add : recent_refusal_add)(h->o.metrics->failures, &texts);
+                                        .function = slice_str(x->host->path),
+                                        .node = slice_str(n ? n->at.name : ""),
+                                        .reason = slice_str(reason)};
+    metric_inc(m, METRIC_HOSTED_REFUSALS);
+    count_connect(x, n, status, reason);
+    (status >= 500 ? recent_failure_add : recent_refusal_add)(m->failures, &texts);
 }
 
 /* The gateway never invents the refusal of a join: a client that no node takes is closed, and connects again (A-057).
  */
-void admit_unanswered(struct hosted_client *c, unsigned status)
+static void turn_away(struct hosted_client *c, unsigned status)
 {
-    struct hosted *h = client_part(c);
-    admit_note_refusal(h, c->x.host->path, status);
     if (c->transport) {
         transport_close(c->transport, CLOSE_RESTART);
         return;
     }
-    forward_status(h, take_ticket(c), status);
+    forward_status(client_part(c), take_ticket(c), status);
     client_end(c);
+}
+
+/* A node that is leaving has not failed. */
+void admit_unanswered(struct hosted_client *c, struct app_node *n, unsigned status)
+{
+    admit_note_refusal(&c->x, status == 503 ? NULL : n, status, NULL);
+    turn_away(c, status);
 }
 
 /* Only the application knows why it has refused. The Origin is suspected if the socket's list lacks its host, and the
  * node has admitted no browser (H-095). */
-static void note_origin(const struct hosted_client *c, struct app_node *n)
+static bool note_origin(const struct hosted_client *c, struct app_node *n)
 {
     struct slice text = slice_make(c->request->bytes + c->request->origin_at, c->request->origin_len);
     const struct node_socket *socket = n->learnt ? node_socket(n, c->x.host) : NULL;
@@ -99,23 +112,25 @@ static void note_origin(const struct hosted_client *c, struct app_node *n)
         "path=%s origin=%s hint=\"its log says why; check_origin and url of the endpoint decide about the Origin\"",
         c->x.host->path, log_text(text));
     if (n->admits_browsers || !socket || origin_parse(text, &origin) != BG_OK)
-        return;
+        return false;
     slice_cstr(origin.host, host, sizeof(host));
     slice_cstr(item_text(socket->term, "origins"), allowed, sizeof(allowed));
     if (strcmp(allowed, "any") == 0 || strstr(allowed, host))
-        return;
+        return false;
     memcpy(n->refused.host, host, sizeof(host));
     memcpy(n->refused.allowed, allowed, sizeof(allowed));
     n->refused.at_us = client_part(c)->o.timers->now_us;
+    return true;
 }
 
 void admit_refused(struct hosted_client *c, struct app_node *n, const struct item *response)
 {
-    if (response->number == 403 && c->request->origin_len)
-        note_origin(c, n);
+    static const char origin[] = "the Origin is not allowed; check the endpoint's url (PHX_HOST) and check_origin";
+    bool is_origin = response->number == 403 && c->request->origin_len && note_origin(c, n);
+    admit_note_refusal(&c->x, n, (unsigned)response->number, is_origin ? origin : NULL);
     if (!c->transport)
         forward_response(client_part(c), take_ticket(c), response, c->off_route);
-    admit_unanswered(c, (unsigned)response->number); /* The ticket is used, so this only counts and ends it. */
+    turn_away(c, (unsigned)response->number); /* The ticket is used, so this only ends it. */
 }
 
 static uint32_t bounded(uint32_t value, uint32_t most)
@@ -180,7 +195,7 @@ void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct it
         log_limited(LOG_WARNING, "hosted", "an upgrade cannot be passed on", "path=%s reason=\"%s\"", c->x.host->path,
                     changed ? "the next node has another serializer" : "its headers are not valid");
         client_settle(c, n); /* So its process hears of the end. */
-        admit_unanswered(c, 500);
+        admit_unanswered(c, n, 500);
     }
     buf_fini(&headers);
 }

@@ -182,13 +182,13 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
     struct poll_bridge *b = c->bridge;
     struct poll_reply reply;
     if (it->kind != ITEM_RESPONSE) {
-        admit_unanswered(c, it->kind == ITEM_LEAVING ? 503 : 500);
+        admit_unanswered(c, n, it->kind == ITEM_LEAVING ? 503 : 500);
     } else if (it->number != 200 || !poll_reply_read(it->bytes, &reply) || reply.status != 410 || !reply.token.len) {
         admit_refused(c, n, it);
     } else {
         b->token = slice_dup(reply.token);
         if (!b->token) {
-            admit_unanswered(c, 503);
+            admit_unanswered(c, n, 503);
             return;
         }
         struct buf id = b->id; /* The client may end while this is read. */
@@ -223,7 +223,7 @@ static void on_poll_failed(struct exchange *x)
     if (c->state == CLIENT_SETTLED)
         client_lose_node(c);
     else
-        admit_unanswered(c, 503);
+        admit_unanswered(c, NULL, 503);
 }
 
 static const struct exchange_ops poll_ops = {put_poll, on_poll_item, on_poll_failed, client_forget};

@@ -88,7 +88,7 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
     } else if (it->kind == ITEM_RESPONSE) {
         admit_refused(c, n, it);
     } else {
-        admit_unanswered(c, it->kind == ITEM_CLOSE ? 500 : 503);
+        admit_unanswered(c, n, it->kind == ITEM_CLOSE ? 500 : 503);
     }
 }
 
@@ -100,7 +100,7 @@ static void put_request(const struct exchange *x, struct buf *out)
 
 static void on_failed(struct exchange *x)
 {
-    admit_unanswered(container_of(x, struct hosted_client, x), 503);
+    admit_unanswered(container_of(x, struct hosted_client, x), NULL, 503);
 }
 
 void client_forget(struct exchange *x)

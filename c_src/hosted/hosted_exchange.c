@@ -2,13 +2,14 @@
  * hosted_exchange.c: one request on one node. An admission runs the application's connect/3, which takes as long as it
  * likes, so a node gets a bounded number at a time, and an address only its share of these (H-093).
  */
-#include "exchange.h"
+#include "outcome.h"
 
 enum {
     TRIES_MAX = 4,
-    WAIT_US = 1500000, /* An admission waits for so long while no node is ready or expected, */
-    PLACE_WAITS = 6,   /* so many times as long for a place or in it, */
-    ANSWER_WAITS = 40  /* and so many times as long in all, unless that holds a drain up. */
+    IMPATIENT_WAITS = 2, /* A client that leaves after so many waits counts as not answered in time. */
+    WAIT_US = 1500000,   /* An admission waits for so long while no node is ready or expected, */
+    PLACE_WAITS = 6,     /* so many times as long for a place or in it, */
+    ANSWER_WAITS = 40    /* and so many times as long in all, unless that holds a drain up. */
 };
 
 static struct hosted *part_of(const struct exchange *x)
@@ -90,10 +91,11 @@ static uint64_t load_of(void *exchange, uint32_t index)
     const struct app *app = x->host->app;
     const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL;
     bool usable = n && app_node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
-    return usable ? ((uint64_t)n->slow << 32) + n->clients_count + n->busy : NODE_UNUSABLE;
+    return usable ? ((uint64_t)(x->admits ? app_node_rank(n) : n->slow) << 32) + n->clients_count + n->busy
+                  : NODE_UNUSABLE;
 }
 
-/* Returns the node with the fewest clients, slow ones last (H-090), or NULL if none is ready and has room. */
+/* Returns the node with the fewest clients among those of the lowest rank, or NULL if none is ready and has room. */
 static struct app_node *choose(struct exchange *x)
 {
     const struct app *app = x->host->app;
@@ -103,6 +105,7 @@ static struct app_node *choose(struct exchange *x)
 
 static bool try_admit(struct exchange *x)
 {
+    hosted_rank_nodes(part_of(x), (uint32_t)(x->host->app - part_of(x)->apps));
     struct app_node *n = choose(x);
     if (!n || !lasting_take(&n->connects, x->address, 1))
         return false;
@@ -110,6 +113,7 @@ static bool try_admit(struct exchange *x)
         lasting_give(&n->connects, x->address, 1);
         return false;
     }
+    app_node_chosen(n);
     x->placed = true;
     n->busy++;
     metric_inc(part_of(x)->o.metrics, METRIC_HOSTED_CONNECTS);
@@ -140,6 +144,8 @@ static void on_waited(struct timer *t)
 {
     struct exchange *x = container_of(t, struct exchange, timer);
     bool late = ++x->waited >= PLACE_WAITS;
+    if (x->waited * (uint64_t)WAIT_US >= outcome_late_us(part_of(x)->o.metrics->outcomes))
+        count_late_connect(x);
     bool may_wait = x->node && x->waited < ANSWER_WAITS && !edge_is_draining(part_of(x)->o.edge);
     if (late ? !may_wait : !x->node && !app_is_available(x->host->app) && !app_expects_node(x->host->app)) {
         log_limited(LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s", x->host->path);
@@ -164,10 +170,17 @@ static void enqueue(struct exchange *x)
         app_hasten(app);
 }
 
+void exchange_abandon(struct exchange *x)
+{
+    if (x->admits && x->waited >= IMPATIENT_WAITS)
+        count_late_connect(x);
+    x->ops->forget(x);
+}
+
 void exchange_admit(struct exchange *x)
 {
     x->admits = true;
-    x->pinned = false;
+    x->pinned = x->counted = false;
     x->tries = x->waited = 0;
     x->timer.fn = on_waited;
     timer_arm_in(part_of(x)->o.timers, &x->timer, WAIT_US);

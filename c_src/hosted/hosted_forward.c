@@ -7,8 +7,8 @@
  * which makes phoenix.js connect again at once.
  */
 #include "frames.h"
+#include "outcome.h"
 #include "polling.h"
-#include "topics.h"
 
 #include <stdlib.h>
 
@@ -284,8 +284,12 @@ static void on_response(struct forward *f, struct app_node *n, const struct item
     } else {
         forward_response(h, f->ticket, it, f->off_route);
     }
-    if (f->x.admits && (it->number >= 300 || reply.status == 403))
-        admit_note_refusal(h, f->x.host->path, it->number >= 300 ? (unsigned)it->number : 403);
+    if (!f->x.admits)
+        count_poll(&f->x, (unsigned)(polled ? reply.status : it->number));
+    else if (it->number >= 300 || reply.status == 403)
+        admit_note_refusal(&f->x, n, it->number >= 300 ? (unsigned)it->number : 403, NULL);
+    else if (gone)
+        count_connect(&f->x, n, 101, NULL);
     forward_free(f);
     if (!s || !s->client || !polled)
         return;
@@ -293,6 +297,15 @@ static void on_response(struct forward *f, struct app_node *n, const struct item
     follow_messages(s->client, reply.messages);
     if (gone)
         session_forget(s);
+}
+
+static void fail_on_node(struct forward *f, struct app_node *n, unsigned status)
+{
+    if (f->x.admits)
+        count_connect(&f->x, status == 503 ? NULL : n, status, "no node has answered");
+    else
+        count_poll(&f->x, status);
+    forward_fail(f, status);
 }
 
 static void on_item(struct exchange *x, struct app_node *n, const struct item *it)
@@ -308,7 +321,7 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
         exchange_dismiss(n, it);
         forward_fail(f, 400);
     } else if (it->kind != ITEM_CREDIT) {
-        forward_fail(f, it->kind == ITEM_CLOSE ? 500 : 503);
+        fail_on_node(f, n, it->kind == ITEM_CLOSE ? 500 : 503);
     }
 }
 
@@ -320,7 +333,7 @@ static void put_request(const struct exchange *x, struct buf *out)
 
 static void on_failed(struct exchange *x)
 {
-    forward_fail(container_of(x, struct forward, x), 503);
+    fail_on_node(container_of(x, struct forward, x), NULL, 503);
 }
 
 static void on_forget(struct exchange *x)

@@ -48,11 +48,6 @@ bool app_node_takes_clients(const struct app_node *n)
     return n->member && !n->cordoned && n->state == NODE_READY;
 }
 
-bool app_node_is_slow(const struct app_node *n)
-{
-    return n->slow;
-}
-
 struct app_node_info app_node_info(const struct app_node *n)
 {
     return (struct app_node_info){(uint32_t)(n->app - n->app->h->apps), slice_str(n->at.name),
@@ -476,6 +471,7 @@ static void forget_link(struct app_node *n)
     n->learnt = NULL;
     n->described_us = n->refused.at_us = 0;
     n->admits_browsers = false;
+    outlier_reset(&n->outlier);
 }
 
 void node_link_down(struct app_node *n)
@@ -487,6 +483,7 @@ void node_link_down(struct app_node *n)
 void node_init(struct app_node *n, struct app *app)
 {
     *n = (struct app_node){.app = app, .probe = {.fn = on_look}};
+    list_append(&app->outliers.nodes, &n->outlier.link);
     list_init(&n->clients);
     list_init(&n->exchanges);
     lasting_init(&n->connects, NODE_BUSY_MAX);
@@ -495,5 +492,6 @@ void node_init(struct app_node *n, struct app *app)
 void node_fini(struct app_node *n)
 {
     forget_link(n);
+    list_remove(&n->outlier.link);
     lasting_fini(&n->connects);
 }

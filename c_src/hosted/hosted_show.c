@@ -39,13 +39,18 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
     if (!n)
         return false;
     bool refuses = !n->admits_browsers && n->refused.at_us && h->o.timers->now_us - n->refused.at_us < REFUSAL_US;
+    bool avoided = n->outlier.avoided && app_node_takes_clients(n);
     buf_reset(&h->text);
     node_put_paths(n, &h->text);
     *to = (struct hosted_node){.application = (uint32_t)(n->app - h->apps),
                                .trouble = node_is_linked(n) && n->trouble.reason[0] ? n->trouble.reason : NULL,
                                .refused = refuses ? &n->refused : NULL,
                                .name = slice_str(n->at.name),
-                               .state = !n->member ? "removed" : n->cordoned ? "cordoned" : states[n->state],
+                               .state = !n->member ? "removed" : n->cordoned ? "cordoned" : avoided ? "avoided" : states[n->state],
+                               .is_out = n->member && node_is_linked(n) && n->state != NODE_READY && !n->cordoned &&
+                                         !n->stopping && !n->bystander,
+                               .avoided_percent = avoided ? n->outlier.percent : 0,
+                               .traffic = &n->traffic,
                                .cordoned = n->cordoned,
                                .endpoint = n->learnt ? n->learnt->endpoint : SLICE_NONE,
                                .phoenix = n->learnt && n->learnt->phoenix.len ? n->learnt->phoenix : SLICE_NONE,

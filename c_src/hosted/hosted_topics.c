@@ -4,11 +4,10 @@
  * that it cannot follow becomes opaque, and is closed if it loses its node.
  */
 #define _GNU_SOURCE /* memmem */
-#include "topics.h"
+#include "outcome.h"
 
 #include <stdlib.h>
 
-#include "base/recent_failures.h"
 #include "codec/json_skim.h"
 #include "codec/topic.h"
 
@@ -112,6 +111,7 @@ void channel_forget(struct hosted_channel *ch)
     while (*at != ch)
         at = &(*at)->next;
     *at = ch->next;
+    count_event_survived(ch);
     drop_join(ch);
     set_push_ref(ch, 0);
     c->joins_pending -= is_pending(ch);
@@ -251,6 +251,7 @@ static void note_join(struct hosted_client *c, const struct channel_frame *f, st
         return;
     }
     ch->closes_due = closes_due;
+    count_join_begun(ch);
     if (!f->binary)
         keep_join(ch, message);
 }
@@ -261,6 +262,8 @@ static void note_push(struct hosted_client *c, const struct channel_frame *f)
     struct hosted_channel *ch = slice_eq(f->ref, json_null) ? NULL : channel_of(c, f->topic);
     if (!ch)
         return;
+    count_event_survived(ch);
+    ch->has_event = !is_pending(ch);
     set_push_ref(ch, hash_ref(f->ref));
     ch->push_ms = now_ms(c);
 }
@@ -341,26 +344,22 @@ static bool read_binary_reply(const struct hosted_client *c, struct slice frame,
     return channel_frame_normalize(f, &client_part(c)->names) == BG_OK;
 }
 
-static struct slice status_of(const struct channel_frame *f)
+static struct slice payload_member(const struct channel_frame *f, struct slice name)
 {
-    if (f->binary)
-        return f->event;
     struct slice payload = f->unread.ptr ? f->unread : f->payload;
     const char *begin = json_skip_space(payload.ptr, slice_end(payload));
-    return json_skim(slice_make(begin, (size_t)(slice_end(payload) - begin)), SLICE_LIT("status"));
+    return json_skim(slice_make(begin, (size_t)(slice_end(payload) - begin)), name);
 }
 
 /* The client never hears the reply to a join of the gateway; if that is refused, it hears of the loss (H-091). */
-static bool on_join_reply(struct hosted_channel *ch, bool ok)
+static bool on_join_reply(struct hosted_channel *ch, const struct channel_frame *f)
 {
+    bool ok = slice_is(f->binary ? f->event : payload_member(f, SLICE_LIT("status")), "\"ok\"");
     struct metrics *m = client_part(ch->client)->o.metrics;
     bool again = ch->state == TOPIC_REJOINING;
     metric_inc(m, ok ? METRIC_HOSTED_JOINS : METRIC_HOSTED_JOIN_REFUSALS);
     metric_inc(m, ok ? METRIC_CHANNEL_JOINS : METRIC_CHANNEL_JOIN_ERRORS);
-    if (!ok)
-        recent_refusal_add(m->failures, &(struct failure_texts){.class = SLICE_LIT("join"),
-                                                                .function = json_unquoted(channel_topic(ch)),
-                                                                .reason = SLICE_LIT("the application has refused it")});
+    count_join(ch, ok, ok || f->binary ? SLICE_NONE : payload_member(f, SLICE_LIT("response")));
     if (ok) {
         channel_enter(ch, TOPIC_JOINED);
         if (!is_rejoined_by_gateway(ch))
@@ -387,16 +386,19 @@ bool topics_watch(struct hosted_client *c, bool binary, struct slice frame)
         return true;
     if (reply && ch->push_ref && !is_pending(ch)) {
         ch->has_replied = true;
-        if (ch->push_ref == hash_ref(f.ref))
+        if (ch->push_ref == hash_ref(f.ref)) {
             set_push_ref(ch, 0);
+            count_event_survived(ch);
+        }
         if (!c->replies_due)
             edge_app_answered(c->transport);
     }
     if (reply)
-        return !is_pending(ch) || !slice_eq(f.ref, channel_ref(ch)) ||
-               on_join_reply(ch, slice_is(status_of(&f), "\"ok\""));
+        return !is_pending(ch) || !slice_eq(f.ref, channel_ref(ch)) || on_join_reply(ch, &f);
     if (!slice_eq(f.ref, channel_join_ref(ch))) /* An end has the join_ref as its ref, also in V1. */
         return true;
+    if (!closes && !ch->closes_due && ch->state == TOPIC_JOINED)
+        count_crash(ch);
     if (ch->closes_due)
         ch->closes_due--;
     else if (!is_pending(ch))

@@ -80,6 +80,9 @@ struct app_node {
     bool admits_browsers;    /* It has admitted a WebSocket with an Origin on this link. */
     struct refused_origin refused;
     struct log_repeat trouble;
+    struct outlier outlier;
+    bool told_avoided; /* what the log has said last */
+    struct node_traffic traffic;
 };
 
 enum { NODE_BUSY_MAX = 128 }; /* A node works on so many admissions at a time (H-093). */

@@ -16,10 +16,13 @@ struct hosted_channel {
     uint32_t push_ref; /* This is a hash of the ref of its last push, or 0 once that has its reply. */
     uint32_t push_ms;  /* This is the time of that push or of the join, and wraps around. */
     uint16_t topic_len, join_ref_len, ref_len;
-    uint8_t state;      /* enum topic_state */
-    uint8_t closes_due; /* So many phx_close are for earlier joins with the same join_ref. */
-    bool has_replied;   /* The application has replied to a push on it. */
-    char text[];        /* These are topic, join_ref and ref, as JSON. */
+    uint8_t state;        /* enum topic_state */
+    uint8_t closes_due;   /* So many phx_close are for earlier joins with the same join_ref. */
+    uint8_t pattern;      /* its place in the socket's patterns plus one, or 0 */
+    bool has_event : 1;   /* whether its last event has yet to be counted */
+    bool is_late : 1;     /* whether its join has been counted as late */
+    bool has_replied : 1; /* The application has replied to a push on it. */
+    char text[];          /* These are topic, join_ref and ref, as JSON. */
 };
 
 struct slice channel_topic(const struct hosted_channel *ch);

@@ -27,6 +27,21 @@ void client_source_set(struct client_source *from, const struct ip_address *addr
     ip_text(address, from->text);
 }
 
+uint64_t client_source_network(const struct client_source *from)
+{
+    uint64_t half;
+    memcpy(&half, from->address.bytes + (ip_is_v4(&from->address) ? sizeof(half) : 0), sizeof(half));
+    return half * UINT64_C(0x9e3779b97f4a7c15) + (half >> 32);
+}
+
+void client_source_count(const struct client_source *from, const struct metrics *m, enum outcome how,
+                         const char *reason)
+{
+    const struct attempt a = {.kind = ATTEMPT_CONNECTION, .client = client_source_network(from)};
+    if (!from->admin)
+        outcome_add(m->outcomes, &a, how, reason);
+}
+
 /* An address, as some proxies write it: also with a port, and then an IPv6 one in brackets. */
 static int parse_element(struct slice text, struct ip_address *a)
 {

@@ -47,6 +47,9 @@ static void on_proxy(struct conn *c)
     } else if (rc != BG_EMORE || c->failure || c->eof) {
         metric_inc(c->all->limits->metrics, METRIC_PROXY_REFUSED);
         log_limited(LOG_WARNING, "edge", "proxy refused", "peer=%s reason=\"%s\"", c->from.text, why_no_header(c, rc));
+        if (c->in.len) /* A load balancer's check may send nothing. */
+            client_source_count(&c->from, c->all->limits->metrics, OUTCOME_REFUSED,
+                                "no header of the PROXY protocol, which listen.proxy_protocol demands");
         conn_close(c);
     }
 }
@@ -62,6 +65,9 @@ static void on_handshake(struct conn *c)
     struct metrics *m = c->all->limits->metrics;
     if (c->failure == CONN_LATE || c->failure == CONN_BAD_TLS)
         metric_inc(m, METRIC_TLS_REFUSED);
+    if (c->failure == CONN_BAD_TLS)
+        client_source_count(&c->from, m, OUTCOME_REFUSED,
+                            "the TLS handshake fails; check the certificate, and that clients speak TLS");
     if (c->failure == CONN_LATE || c->failure == CONN_CROWDED) {
         conn_reset(c);
     } else if (c->failure || (c->shaking && c->eof)) {

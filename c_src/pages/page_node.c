@@ -33,16 +33,18 @@ struct page_node *page_node_choose(struct page_app *app, const struct page_node 
 {
     struct page_node *best = NULL;
     uint64_t least = UINT64_MAX;
+    hosted_rank_nodes(app->all->o.hosted, app->index);
     list_each (n, struct page_node, of_app, &app->nodes) {
         if (!page_node_is_ready(n))
             continue;
-        uint64_t load = (uint64_t)(2 * (n == avoid) + app_node_is_slow(n->hosted)) << 32 | n->busy_count;
+        uint64_t load = (uint64_t)(APP_NODE_RANKS * (n == avoid) + app_node_rank(n->hosted)) << 32 | n->busy_count;
         if (load < least) {
             least = load;
             best = n;
         }
     }
     if (best) {
+        app_node_chosen(best->hosted);
         list_remove(&best->of_app);
         list_append(&app->nodes, &best->of_app);
     }

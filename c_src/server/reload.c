@@ -9,6 +9,7 @@
  */
 #include "reload.h"
 
+#include "base/conditions.h"
 #include "base/log.h"
 #include "base/text.h"
 #include "certificates.h"
@@ -191,6 +192,10 @@ int server_reload(struct server *s, struct reload_report *r)
     int rc = !s->worker || worker_begin_reading(s->worker) ? reload(s, r) : refused(r, BG_ENOMEM);
     if (s->worker && rc != BG_OK)
         worker_reloaded(s, false);
+    if (rc == BG_OK)
+        condition_clear(CONDITION_RELOAD, SLICE_NONE);
+    else if (s->source.load)
+        condition_set(CONDITION_RELOAD, SLICE_NONE, SLICE_NONE);
     server_update_health(s);
     return rc;
 }

@@ -5,6 +5,7 @@
 #ifndef BEAMGATE_AUTHENTICATE_H
 #define BEAMGATE_AUTHENTICATE_H
 
+#include "base/outcomes.h"
 #include "codec/http_head.h"
 #include "codec/traceparent.h"
 #include "edge/edge.h"
@@ -29,6 +30,7 @@ struct identity {
     enum token_verdict verdict; /* After a refusal it says what was wrong with the token; TOKEN_OK if there was none. */
     struct buf token;        /* for that function: what came in Authorization or the subprotocol */
     char traceparent[TRACEPARENT_LEN + 1]; /* of its requests that bring none; empty: none */
+    uint64_t network;        /* client_source_network() of the client, which the caller sets */
     bool has_claims;         /* The assigns are the content of a token. */
     bool phoenix_subprotocol; /* to be answered with sec-websocket-protocol: phoenix (P-015) */
 };
@@ -69,7 +71,14 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
 const char *identity_take_assigns(const struct auth_method *method, struct slice assigns, struct identity *who);
 /* Takes the trace that the request names; edge_authenticate() does so too. */
 void identity_take_trace(const struct http_head *h, struct identity *who);
-/* Counts and logs a refusal. reason may hold what a service has said. */
-void edge_refused(const struct socket_config *config, struct metrics *m, const char *reason);
+/* Counts how a connect has ended, or with who->policy the admission of a call (O-162). */
+void edge_count(const struct socket_config *config, const struct metrics *m, const struct identity *who,
+                enum outcome how, const char *reason);
+/* The same for an Origin that is not allowed. An empty one stands for the word of the Origin function. */
+void edge_count_origin(const struct socket_config *config, const struct metrics *m, const struct identity *who,
+                       enum outcome how, struct slice origin);
+/* Counts and logs a client that is refused, or of which no service could tell. reason may hold what a service has said. */
+void edge_refused(const struct socket_config *config, struct metrics *m, const struct identity *who, enum outcome how,
+                  const char *reason);
 
 #endif

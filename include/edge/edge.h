@@ -137,6 +137,12 @@ struct topics *edge_topics(struct edge *ed);
 struct fanout *edge_fanout(struct edge *ed);
 /* Clients that hold a socket now: WebSockets, and HTTP requests in progress. */
 uint32_t edge_connections(const struct edge *ed);
+/* The last peer of a private network that has sent a forwarding header without being a trusted proxy. */
+struct untrusted_proxy {
+    uint64_t at_us; /* 0: there was none */
+    char address[IP_TEXT_MAX];
+};
+const struct untrusted_proxy *edge_untrusted_proxy(const struct edge *ed);
 /* Where parts register their HTTP routes. The route of the sockets is the first. */
 struct http_routes *edge_routes(struct edge *ed);
 /* The port of listener i. */

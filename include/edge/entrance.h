@@ -47,5 +47,7 @@ bool entrance_has_descriptor(const struct entrance *en);
 uint32_t entrance_count(const struct entrance *en);
 /* The port of listener i. */
 uint16_t entrance_port(const struct entrance *en, uint32_t i);
+/* See edge_untrusted_proxy(). */
+const struct untrusted_proxy *entrance_untrusted_proxy(const struct entrance *en);
 
 #endif

@@ -19,6 +19,7 @@ struct join_list {
 struct join_verdict {
     bool accepted;
     struct slice response; /* raw JSON for the reply */
+    const char *failure;   /* how the function has failed, without values; NULL: it has answered */
     struct slice assigns;  /* a map term; empty: there are none */
 };
 

@@ -45,6 +45,8 @@ bool hosted_is_available(const struct hosted *h, uint32_t index);
 uint32_t hosted_unavailable(const struct hosted *h);
 /* Tells whether an application has a node of that name, or the name is out of service. */
 bool hosted_knows_node(const struct hosted *h, struct slice node);
+/* Counts the joins that are late, and ends the avoidance of nodes that no longer holds. It is called each second. */
+void hosted_review(struct hosted *h);
 /* Returns Beamgate.cordon/1 and uncordon/1, which take a node out of service and put it back (H-094). */
 struct rpc_group rpc_hosted(struct hosted *h);
 
@@ -54,6 +56,13 @@ struct rpc_group rpc_hosted(struct hosted *h);
 struct refused_origin {
     char host[128], allowed[128];
     uint64_t at_us; /* It is 0 if there was none. */
+};
+
+/* What a node has been given since it became a member. */
+struct node_traffic {
+    struct histogram pages; /* times to the head of the response, or to the failure */
+    uint64_t page_failures;
+    uint64_t socket_attempts, socket_failures; /* connects and first joins */
 };
 
 /* A node of an application. */
@@ -68,6 +77,9 @@ struct hosted_node {
     struct slice phoenix, plug; /* their versions; empty: not known */
     uint32_t clients;
     bool cordoned;
+    bool is_out;              /* a connected member that should take clients, and does not */
+    uint32_t avoided_percent; /* share of failures for which it is avoided (H-096), or 0 */
+    const struct node_traffic *traffic;
     uint32_t asked; /* connects that it works on now */
 };
 /* Walks them: start with *pos = 0; false at the end. */

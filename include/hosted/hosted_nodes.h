@@ -2,6 +2,7 @@
 #ifndef BEAMGATE_HOSTED_NODES_H
 #define BEAMGATE_HOSTED_NODES_H
 
+#include "base/outcomes.h"
 #include "codec/http_head.h"
 #include "hosted/hosted.h"
 
@@ -34,8 +35,27 @@ struct app_node_info {
 struct app_node_info app_node_info(const struct app_node *n);
 /* Tells whether new clients and requests may go there: it is ready, a member, and in service. It is cheap. */
 bool app_node_takes_clients(const struct app_node *n);
-/* Tells whether it takes long to answer probes, so that other nodes are to be preferred (H-090). */
-bool app_node_is_slow(const struct app_node *n);
+
+enum { APP_NODE_RANKS = 4 };
+
+/* Ranks the application's nodes for one page or client. */
+void hosted_rank_nodes(struct hosted *h, uint32_t application);
+/* Returns its rank, below APP_NODE_RANKS. The lowest is preferred, and the load decides among equals. Nodes that are
+ * slow (H-090) or avoided (H-096) come last. */
+uint32_t app_node_rank(const struct app_node *n);
+/* Tells that the page or client goes to this node. */
+void app_node_chosen(struct app_node *n);
+
+struct attempt_end {
+    enum outcome how;
+    const char *reason; /* as for outcome_add() */
+    uint64_t client;
+    uint64_t took_us;
+    bool late; /* whether it has failed by having no end in time */
+};
+
+/* Counts the end of a page, for the application and for its node. n is NULL if no node has had it. */
+void hosted_count_page(struct hosted *h, uint32_t application, struct app_node *n, const struct attempt_end *end);
 
 /* Returns the index of the application that fits the request's host name and the port best, or -1 (H-011). Only those
  * with `pages` count. */

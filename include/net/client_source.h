@@ -4,6 +4,8 @@
 #ifndef BEAMGATE_CLIENT_SOURCE_H
 #define BEAMGATE_CLIENT_SOURCE_H
 
+#include "base/metrics.h"
+#include "base/outcomes.h"
 #include "codec/http_head.h"
 #include "codec/ip_address.h"
 
@@ -35,5 +37,10 @@ void client_source_set(struct client_source *from, const struct ip_address *addr
  * RFC 7239 says, and its proto goes first. No other header counts, because proxies pass on those that they do not set. */
 void client_source_forwarded(struct client_source *from, const struct http_head *h, const char *header,
                              const struct ip_range *trusted, uint32_t count);
+/* Returns a hash of the client's IPv4 address or IPv6 network, which is the same in all workers. */
+uint64_t client_source_network(const struct client_source *from);
+/* Counts whether a new connection, or a request of a trusted proxy, got as far as the routes (O-162). */
+void client_source_count(const struct client_source *from, const struct metrics *m, enum outcome how,
+                         const char *reason);
 
 #endif

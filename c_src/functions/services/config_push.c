@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 
+#include "base/conditions.h"
 #include "base/log.h"
 #include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/dist_link.h"
@@ -198,6 +199,7 @@ static void refuse(struct push *p, const char *reason, bool answered)
     if (!answered)
         push_put_pair(&p->answer, "error", reason);
     metric_inc(p->r->o.store->metrics, METRIC_PUSHES_REFUSED);
+    condition_set(CONDITION_PUSH, p->config.service, slice_str(reason));
     telemetry_tell_config_error(p->r->o.store->telemetry, TELEMETRY_PUSH_REJECTED, p->config.service, "invalid_request",
                                 reason);
     log_limited(LOG_WARNING, "config", "push refused", "service=%s node=%s reason=%s first=%s first_reason=%s",
@@ -315,6 +317,7 @@ static void accepted(struct push *p)
     config_push_ask_nodes(now);
     pushed_changed(r);
     metric_inc(r->o.store->metrics, p->replaces ? METRIC_PUSHES_SKIPPED : METRIC_PUSHES);
+    condition_clear(CONDITION_PUSH, p->config.service);
     log_accepted(p);
     offer_store_end(r->o.store, &p->offer, true);
     tell_accepted(p);
@@ -337,6 +340,7 @@ static void skip(struct push *p, struct pushed *old)
         pushed_changed(p->r);
     }
     metric_inc(p->r->o.store->metrics, METRIC_PUSHES_SKIPPED);
+    condition_clear(CONDITION_PUSH, p->config.service);
     put_skipped(&p->answer);
     p->accepted = true;
     p->state = PUSH_DONE;

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/conditions.h"
 #include "base/log.h"
 #include "functions/services/push_snapshot.h"
 
@@ -117,6 +118,10 @@ static void end_write(struct snapshot *n)
 {
     bool failed = n->error.text[0] != '\0';
     say(n);
+    if (failed)
+        condition_set(CONDITION_SNAPSHOT, SLICE_NONE, slice_str(n->error.text));
+    else
+        condition_clear(CONDITION_SNAPSHOT, SLICE_NONE);
     buf_shrink(&n->body, 0);
     if (n->changed || failed)
         arm(n, failed ? RETRY_US : DEBOUNCE_US);

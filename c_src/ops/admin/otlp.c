@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/backoff.h"
+#include "base/conditions.h"
 #include "base/log.h"
 #include "codec/baggage.h"
 #include "net/http_client.h"
@@ -73,6 +74,7 @@ static void try_at(struct otlp *t, uint64_t at_us)
 static void attempt_failed(struct otlp *t, const char *why, bool again)
 {
     const char *url = (const char *)t->url.data;
+    condition_set(CONDITION_COLLECTOR, SLICE_NONE, slice_str(why));
     if (log_repeat_pass(&t->failing, why))
         log_warning("otlp", "the collector does not accept spans", "endpoint=%.*s reason=%s", (int)strcspn(url, "?"), url,
                     log_long_text(slice_str(why)));
@@ -100,6 +102,7 @@ static void succeeded(struct otlp *t, struct slice answer)
                     log_long_text(buf_slice(&message)));
     buf_fini(&message);
     t->failing = (struct log_repeat){0};
+    condition_clear(CONDITION_COLLECTOR, SLICE_NONE);
     forget_body(t, t->sending.spans - rejected);
 }
 

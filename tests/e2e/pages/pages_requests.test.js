@@ -65,7 +65,7 @@ it("health names an endpoint whose url is not that of its pages, until a browser
   const health = async () => (await gateway.ctl("health")).out;
   assert.match(await gateway.waitLine(/ready for clients/), /page=http:\/\/shop\.test:/);
   await assert.rejects(open("https://www.test"), { status: 403 });
-  assert.match(await health(), /error: app@127\.0\.0\.1 has refused .* on www\.test.* allows shop\.test\. .*PHX_HOST/s);
+  assert.match(await health(), /warning: app@127\.0\.0\.1 has refused .* on www\.test.* allows shop\.test\. .*PHX_HOST/s);
   (await open("https://shop.test")).terminate();
   await assert.rejects(open("https://www.test"), { status: 403 });
   assert.doesNotMatch(await health(), /has refused/);

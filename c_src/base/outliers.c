@@ -1,0 +1,138 @@
+/* outliers.c: suspects, avoids and probes the nodes that fail. It does no I/O and reads no clock. */
+#include "base/outliers.h"
+
+enum {
+    SUSPECT_FAILURES = 3, /* of the last 16 attempts */
+    SUSPECT_US = 10000000,
+    MARGIN = 12, /* Equal nodes reach so many failures against none once in 2,000 suspicions. */
+    FACTOR = 4,
+    SHARE_MIN_PERCENT = 10,
+    OTHERS_ATTEMPTS_MIN = 4,
+    ATTEMPTS_MAX = 256,
+    TRICKLE_ONE_IN = 40,
+    TRICKLE_MIN_US = 1000000,
+    TRICKLE_MAX_US = 10000000,
+    RECOVERED_SUCCESSES = 12,
+    FORGOTTEN_US = 25000000 /* This exceeds the trickle's longest pause plus the time after which an attempt is late. */
+};
+
+struct census {
+    uint32_t ready, avoided, suspects;
+    uint64_t attempts, failures; /* of the nodes in use */
+};
+
+static bool is_suspect(const struct outlier *n, uint64_t now_us)
+{
+    return n->recent && __builtin_popcount(n->recent) >= SUSPECT_FAILURES && now_us - n->failed_us < SUSPECT_US;
+}
+
+static struct census census_of(const struct outliers *all, uint64_t now_us)
+{
+    struct census c = {0};
+    list_each (n, struct outlier, link, &all->nodes) {
+        c.ready += n->ready;
+        c.avoided += n->ready && n->avoided;
+        if (!n->ready || n->avoided)
+            continue;
+        c.suspects += is_suspect(n, now_us);
+        c.attempts += n->attempts;
+        c.failures += n->failures;
+    }
+    return c;
+}
+
+void outlier_reset(struct outlier *n)
+{
+    *n = (struct outlier){.link = n->link, .ready = n->ready, .rank = OUTLIER_USUAL};
+}
+
+static bool others_fail_too(const struct outlier *n, const struct census *c)
+{
+    return c->failures >= MARGIN && 200 * c->failures >= n->percent * c->attempts;
+}
+
+static struct census review(struct outliers *all, uint64_t now_us)
+{
+    struct census c = census_of(all, now_us);
+    list_each (n, struct outlier, link, &all->nodes) {
+        if (!n->avoided)
+            continue;
+        if ((n->ready && 2 * c.avoided > c.ready) || now_us - n->failed_us >= FORGOTTEN_US || others_fail_too(n, &c)) {
+            c.avoided -= n->ready;
+            outlier_reset(n);
+        }
+    }
+    return c;
+}
+
+void outliers_review(struct outliers *all, uint64_t now_us)
+{
+    (void)review(all, now_us);
+}
+
+static bool gets_trickle(const struct outlier *n, uint64_t now_us)
+{
+    uint64_t idle_us = now_us - n->tried_us;
+    return n->probe_due || idle_us >= TRICKLE_MAX_US || (idle_us >= TRICKLE_MIN_US && n->skipped >= TRICKLE_ONE_IN);
+}
+
+void outliers_rank(struct outliers *all, uint64_t now_us, uint64_t random)
+{
+    const struct census c = review(all, now_us);
+    uint32_t in_use = c.ready - c.avoided, place = 0;
+    bool draws = c.suspects > 0 && c.suspects < in_use, begins = draws && !all->draws;
+    all->draws = draws;
+    list_each (n, struct outlier, link, &all->nodes) {
+        if (n->avoided) {
+            n->rank = gets_trickle(n, now_us) ? OUTLIER_DRAWN : OUTLIER_AVOIDED;
+            continue;
+        }
+        if (begins) /* What was counted while the load decided is not comparable. */
+            n->attempts = n->failures = 0;
+        n->rank = draws && n->ready && place++ == random % in_use ? OUTLIER_DRAWN : OUTLIER_USUAL;
+    }
+}
+
+void outlier_chosen(struct outliers *all, struct outlier *n, uint64_t now_us)
+{
+    list_each (other, struct outlier, link, &all->nodes)
+        other->skipped += other->avoided;
+    n->skipped = 0;
+    n->tried_us = now_us;
+    n->probe_due = false;
+}
+
+static bool stands_out(const struct outliers *all, const struct outlier *n, uint64_t now_us)
+{
+    if (n->failures < MARGIN || 100 * n->failures < SHARE_MIN_PERCENT * n->attempts || !n->ready)
+        return false;
+    const struct census c = census_of(all, now_us);
+    uint64_t attempts = c.attempts - n->attempts, failures = c.failures - n->failures;
+    return 2 * (c.avoided + 1) <= c.ready && attempts >= OTHERS_ATTEMPTS_MIN &&
+           (n->failures - MARGIN) * attempts >= FACTOR * failures * n->attempts;
+}
+
+void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end, uint64_t now_us)
+{
+    bool failed = end != OUTLIER_SUCCESS;
+    n->failed_us = failed ? now_us : n->failed_us;
+    if (n->avoided) {
+        n->probe_due = !failed;
+        n->successes = failed ? 0 : (uint8_t)(n->successes + 1);
+        if (n->successes >= RECOVERED_SUCCESSES)
+            outlier_reset(n);
+        return;
+    }
+    n->recent = (uint16_t)(n->recent << 1 | (end == OUTLIER_FAILURE));
+    n->failures += failed;
+    if (++n->attempts >= ATTEMPTS_MAX) {
+        n->attempts /= 2;
+        n->failures /= 2;
+    }
+    if (!failed || !stands_out(all, n, now_us))
+        return;
+    n->avoided = true;
+    n->percent = (uint8_t)(100 * n->failures / n->attempts);
+    n->tried_us = now_us;
+    n->skipped = 0;
+}

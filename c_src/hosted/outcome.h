@@ -1,0 +1,23 @@
+/* outcome.h: counts how the attempts of an application's clients end, for health (O-162) and the choice of nodes. */
+#ifndef BEAMGATE_HOSTED_OUTCOME_H
+#define BEAMGATE_HOSTED_OUTCOME_H
+
+#include "topics.h"
+
+/* Counts an admission that has ended with this status, 101 for any success. n is the node that has answered, or NULL.
+ * One that was counted as late is not counted again. */
+void count_connect(struct exchange *x, struct app_node *n, unsigned status, const char *reason);
+/* Counts an admission that has had no answer in time. */
+void count_late_connect(struct exchange *x);
+/* Counts a request of a long-polling session. */
+void count_poll(const struct exchange *x, unsigned status);
+/* Starts the time in which a join must have its reply. */
+void count_join_begun(const struct hosted_channel *ch);
+/* Counts the reply to a join. response is the JSON of a refusal, or empty. */
+void count_join(struct hosted_channel *ch, bool ok, struct slice response);
+/* Counts the channel's last event as a success, if it has not been counted. */
+void count_event_survived(struct hosted_channel *ch);
+/* Counts the crash of a channel as the failure of its last event. */
+void count_crash(struct hosted_channel *ch);
+
+#endif

@@ -1,0 +1,52 @@
+/*
+ * outliers.h: finds the nodes of a group that fail far more often than the others, so that new work avoids them
+ * (H-096). Each worker decides by its own attempts, within seconds.
+ *
+ * A node that fails quickly always has the least load. So while some nodes are suspected and others are not, work is
+ * dealt out at random, which also makes their failures comparable. An avoided node gets a trickle until it recovers.
+ *
+ * Invariant: after outliers_rank(), at most half of the ready nodes are avoided.
+ */
+#ifndef BEAMGATE_OUTLIERS_H
+#define BEAMGATE_OUTLIERS_H
+
+#include "base/base.h"
+#include "base/list.h"
+
+/* The next attempt goes to a node of the lowest rank, and the load decides among those. */
+enum outlier_rank { OUTLIER_DRAWN, OUTLIER_USUAL, OUTLIER_AVOIDED };
+
+/* A node. All zero is a sound one. */
+struct outlier {
+    struct list link;
+    uint64_t failed_us, tried_us; /* times of the last failure, and of the last attempt while it is avoided */
+    uint32_t attempts, failures;  /* since the last suspicion began; halved when they grow large */
+    uint32_t skipped;             /* choices that have passed it over since tried_us */
+    uint16_t recent;              /* a bit for each of the last attempts, set for a quick failure */
+    uint8_t successes;            /* in a row */
+    uint8_t percent;              /* share of failures for which it is avoided */
+    enum outlier_rank rank;
+    bool ready; /* set by the owner before outliers_rank() and outlier_ended() */
+    bool avoided;
+    bool probe_due; /* its last attempt has succeeded, so the next one need not wait */
+};
+
+struct outliers {
+    struct list nodes;
+    bool draws; /* work is dealt out at random */
+};
+
+enum outlier_end { OUTLIER_SUCCESS, OUTLIER_FAILURE, OUTLIER_TIMEOUT };
+
+/* Sets the rank of each ready node for one attempt. `random` is any random number. */
+void outliers_rank(struct outliers *all, uint64_t now_us, uint64_t random);
+/* Tells that the attempt has gone to this node. */
+void outlier_chosen(struct outliers *all, struct outlier *n, uint64_t now_us);
+/* Counts the end of an attempt on a node, which may change n->avoided. */
+void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end, uint64_t now_us);
+/* Ends the avoidance that no longer holds. outliers_rank() does so too. */
+void outliers_review(struct outliers *all, uint64_t now_us);
+/* Forgets all about a node, which stays in its group. */
+void outlier_reset(struct outlier *n);
+
+#endif

@@ -1,0 +1,170 @@
+/* The avoidance of nodes that fail (H-096), in a model of a group whose least busy node gets the next page. */
+#include "unit.h"
+
+#include "base/outliers.h"
+
+#define SECOND_US UINT64_C(1000000)
+
+enum { NODES_MAX = 5, PAGE_TICKS = 10, TICK_US = 50000, TICKS_PER_S = 20, SEEDS = 20 };
+
+static struct {
+    struct outliers all;
+    struct outlier nodes[NODES_MAX];
+    uint32_t count, tick;
+    uint32_t fail_percent[NODES_MAX], got[NODES_MAX];
+    uint32_t running[PAGE_TICKS]; /* the node of the page that began in each recent tick, plus one */
+    uint64_t random;
+    bool route_fails; /* every second page fails on any node */
+} w;
+
+static uint64_t next_random(void)
+{
+    w.random = w.random * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
+    return w.random >> 33;
+}
+
+static void start(uint32_t count, uint64_t seed)
+{
+    memset(&w, 0, sizeof(w));
+    list_init(&w.all.nodes);
+    for (w.random = seed; w.count < count; w.count++) {
+        w.nodes[w.count].ready = true;
+        list_append(&w.all.nodes, &w.nodes[w.count].link);
+    }
+}
+
+static uint32_t load_of(uint32_t node)
+{
+    uint32_t load = (uint32_t)w.nodes[node].rank * 1000 + !w.nodes[node].ready * 10000;
+    for (int i = 0; i < PAGE_TICKS; i++)
+        load += w.running[i] == node + 1;
+    return load;
+}
+
+/* Twenty pages a second, which take 500 ms or fail at once. Returns how many have failed. */
+static uint32_t run(uint32_t seconds)
+{
+    uint32_t failed = 0;
+    memset(w.got, 0, sizeof(w.got));
+    for (uint32_t end = w.tick + seconds * TICKS_PER_S; w.tick < end; w.tick++) {
+        uint64_t now_us = SECOND_US + (uint64_t)w.tick * TICK_US;
+        uint32_t *slot = &w.running[w.tick % PAGE_TICKS], best = 0;
+        if (*slot)
+            outlier_ended(&w.all, &w.nodes[*slot - 1], OUTLIER_SUCCESS, now_us);
+        *slot = 0;
+        outliers_rank(&w.all, now_us, next_random());
+        for (uint32_t i = 1; i < w.count; i++)
+            best = load_of(i) < load_of(best) ? i : best;
+        outlier_chosen(&w.all, &w.nodes[best], now_us);
+        w.got[best]++;
+        if (next_random() % 100 < w.fail_percent[best] || (w.route_fails && w.tick % 2)) {
+            outlier_ended(&w.all, &w.nodes[best], OUTLIER_FAILURE, now_us);
+            failed++;
+        } else {
+            *slot = best + 1;
+        }
+    }
+    return failed;
+}
+
+static uint32_t avoided(void)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < w.count; i++)
+        count += w.nodes[i].avoided;
+    return count;
+}
+
+static void a_broken_node_gets_a_trickle_until_it_recovers(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        start(2, seed);
+        run(60);
+        w.fail_percent[1] = 100;
+        run(4);
+        assert_in_range(run(60), 6, 60 * TICKS_PER_S * 3 / 100);
+        assert_true(w.nodes[1].avoided);
+        w.fail_percent[1] = 0;
+        run(15);
+        assert_int_equal(avoided(), 0);
+        run(10);
+        assert_in_range(w.got[1], 80, 120);
+    }
+}
+
+static void a_node_that_still_serves_its_assets_is_avoided_too(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        start(3, seed);
+        w.fail_percent[0] = 40;
+        run(20);
+        assert_in_range(run(100), 1, 100 * TICKS_PER_S * 4 / 100);
+    }
+}
+
+static void a_route_that_fails_everywhere_changes_nothing(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        start(2 + seed % 2, seed);
+        w.route_fails = true;
+        for (int second = 0; second < 300; second++) {
+            run(1);
+            assert_int_equal(avoided(), 0);
+        }
+    }
+}
+
+static void half_of_the_ready_nodes_stay_in_use(void **state)
+{
+    (void)state;
+    start(5, 1);
+    for (uint32_t i = 0; i < 2; i++)
+        w.fail_percent[i] = 100;
+    run(20);
+    assert_int_equal(avoided(), 2);
+    w.fail_percent[2] = 100;
+    for (int second = 0; second < 60; second++) {
+        run(1);
+        assert_in_range(avoided(), 0, 2);
+    }
+    start(2, 1);
+    w.fail_percent[0] = 100;
+    run(5);
+    assert_int_equal(avoided(), 1);
+    w.nodes[1].ready = false;
+    run(1);
+    assert_int_equal(avoided(), 0);
+}
+
+static void the_avoidance_ends_when_the_others_fail_too_or_nobody_comes(void **state)
+{
+    (void)state;
+    start(2, 1);
+    w.fail_percent[0] = 100;
+    run(30);
+    w.fail_percent[1] = 100;
+    run(15);
+    assert_int_equal(avoided(), 0);
+    start(2, 1);
+    w.fail_percent[0] = 100;
+    run(5);
+    outliers_review(&w.all, 10 * SECOND_US);
+    assert_int_equal(avoided(), 1);
+    outliers_review(&w.all, 35 * SECOND_US);
+    assert_int_equal(avoided(), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_broken_node_gets_a_trickle_until_it_recovers),
+        cmocka_unit_test(a_node_that_still_serves_its_assets_is_avoided_too),
+        cmocka_unit_test(a_route_that_fails_everywhere_changes_nothing),
+        cmocka_unit_test(half_of_the_ready_nodes_stay_in_use),
+        cmocka_unit_test(the_avoidance_ends_when_the_others_fail_too_or_nobody_comes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
