@@ -18,7 +18,6 @@ enum {
 
 struct census {
     uint32_t ready, avoided, suspects;
-    uint64_t attempts, failures; /* of the nodes in use */
 };
 
 static bool is_suspect(const struct outlier *n, uint64_t now_us)
@@ -32,11 +31,7 @@ static struct census census_of(const struct outliers *all, uint64_t now_us)
     list_each (n, struct outlier, link, &all->nodes) {
         c.ready += n->ready;
         c.avoided += n->ready && n->avoided;
-        if (!n->ready || n->avoided)
-            continue;
-        c.suspects += is_suspect(n, now_us);
-        c.attempts += n->attempts;
-        c.failures += n->failures;
+        c.suspects += n->ready && !n->avoided && is_suspect(n, now_us);
     }
     return c;
 }
@@ -46,9 +41,17 @@ void outlier_reset(struct outlier *n)
     *n = (struct outlier){.link = n->link, .ready = n->ready, .rank = OUTLIER_USUAL};
 }
 
-static bool others_fail_too(const struct outlier *n, const struct census *c)
+static bool is_in_use(const struct outlier *n)
 {
-    return c->failures >= MARGIN && 200 * c->failures >= n->percent * c->attempts;
+    return n->ready && !n->avoided;
+}
+
+static bool others_fail_too(const struct outliers *all, const struct outlier *n)
+{
+    list_each (other, struct outlier, link, &all->nodes)
+        if (is_in_use(other) && (other->failures < MARGIN || 200 * other->failures < n->percent * other->attempts))
+            return false;
+    return true;
 }
 
 static struct census review(struct outliers *all, uint64_t now_us)
@@ -57,7 +60,7 @@ static struct census review(struct outliers *all, uint64_t now_us)
     list_each (n, struct outlier, link, &all->nodes) {
         if (!n->avoided)
             continue;
-        if ((n->ready && 2 * c.avoided > c.ready) || now_us - n->failed_us >= FORGOTTEN_US || others_fail_too(n, &c)) {
+        if ((n->ready && 2 * c.avoided > c.ready) || now_us - n->failed_us >= FORGOTTEN_US || others_fail_too(all, n)) {
             c.avoided -= n->ready;
             outlier_reset(n);
         }
@@ -80,7 +83,7 @@ void outliers_rank(struct outliers *all, uint64_t now_us, uint64_t random)
 {
     const struct census c = review(all, now_us);
     uint32_t in_use = c.ready - c.avoided, place = 0;
-    bool draws = c.suspects > 0 && c.suspects < in_use, begins = draws && !all->draws;
+    bool draws = c.suspects > 0 && in_use > 1, begins = draws && !all->draws;
     all->draws = draws;
     list_each (n, struct outlier, link, &all->nodes) {
         if (n->avoided) {
@@ -107,9 +110,11 @@ static bool stands_out(const struct outliers *all, const struct outlier *n, uint
     if (n->failures < MARGIN || 100 * n->failures < SHARE_MIN_PERCENT * n->attempts || !n->ready)
         return false;
     const struct census c = census_of(all, now_us);
-    uint64_t attempts = c.attempts - n->attempts, failures = c.failures - n->failures;
-    return 2 * (c.avoided + 1) <= c.ready && attempts >= OTHERS_ATTEMPTS_MIN &&
-           (n->failures - MARGIN) * attempts >= FACTOR * failures * n->attempts;
+    uint32_t sound = 0;
+    list_each (other, struct outlier, link, &all->nodes)
+        sound += is_in_use(other) && other->attempts >= OTHERS_ATTEMPTS_MIN &&
+                 (n->failures - MARGIN) * other->attempts >= FACTOR * other->failures * n->attempts;
+    return 2 * (c.avoided + 1) <= c.ready && 2 * sound + 1 >= c.ready;
 }
 
 void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end, uint64_t now_us)
@@ -129,7 +134,7 @@ void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end
         n->attempts /= 2;
         n->failures /= 2;
     }
-    if (!failed || !stands_out(all, n, now_us))
+    if (!failed || (end == OUTLIER_FAILURE && !all->draws) || !stands_out(all, n, now_us))
         return;
     n->avoided = true;
     n->percent = (uint8_t)(100 * n->failures / n->attempts);

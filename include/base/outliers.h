@@ -2,7 +2,7 @@
  * outliers.h: finds the nodes of a group that fail far more often than the others, so that new work avoids them
  * (H-096). Each worker decides by its own attempts, within seconds.
  *
- * A node that fails quickly always has the least load. So while some nodes are suspected and others are not, work is
+ * A node that fails quickly always has the least load. So while a node is suspected of that, work is
  * dealt out at random, which also makes their failures comparable. An avoided node gets a trickle until it recovers.
  *
  * Invariant: after outliers_rank(), at most half of the ready nodes are avoided.

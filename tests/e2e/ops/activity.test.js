@@ -117,7 +117,7 @@ applications: [{nodes: [app@127.0.0.1]}]\n`,
     "connect /socket: the application has answered with status 403; its log says why",
     "join user:bob: unauthorized",
     "join nothing: unmatched topic",
-    "join room:deny: the application has refused it",
+    "join room:deny: the application answers unauthorized",
   ]);
 });
 
