@@ -1,3 +1,4 @@
+# The Mix project by which an application builds and runs the gateway as a dependency.
 defmodule Beamgate.MixProject do
   use Mix.Project
 

@@ -21,9 +21,9 @@ const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 const E2E_MORE = ["interop", "mix_dependency", "discovery", "compat", "upgrade_from_release", "workers_seeded", "soak",
   "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "phoenix_guide",
   "fuzz", "pages_deploys", "pages_network", "moving", "service_nodes", "node_code", "openapi"];
-// These have cases that need root or nginx, which `make test` skips without them.
+// Files with cases that need root or nginx, which `make test` skips without them.
 const E2E_AGAIN = ["nodes", "ctl", "ports"];
-// These take the longest, so they begin first.
+// The files that take the longest, and so begin first.
 const E2E_LONG = ["recovery", "deploys", "hosted", "nodes", "presence", "link_timeout", "observer", "long_poll",
   "pubsub", "transcripts", "hosted_traffic", "tls", "gaps", "large_results", "browser", "crowd_leaves",
   "workers_acknowledged", "manual", "workers", "workers_upgrade"];

@@ -37,7 +37,7 @@ struct api {
     struct gate *gate;
     struct caller_watch watch;
     struct idempotency keys;
-    struct list calls; /* All are here, */
+    struct list calls; /* all calls */
     struct list ready; /* calls that have something to send */
     struct timer flush;
     struct lasting collected; /* bytes of streams that become one result */
@@ -231,7 +231,7 @@ struct mcp_call {
     struct slice id, progress_token, cursor;
     bool modern;
     struct docs_waiter docs; /* a list of tools that waits for their descriptions */
-    struct list listens;     /* A subscription is in api->listeners, */
+    struct list listens;     /* a subscription's place in api->listeners */
     struct gate_user *user;  /* the user among whose sockets a subscription counts */
 };
 

@@ -5,7 +5,7 @@
 -export([run/1, run_and_send/2]).
 -scripts([run/1, run_and_send/2]).
 
-%% This is for a node whose user process the gateway does not know.
+%% For a node whose user process the gateway does not know.
 -spec run(Arguments :: list()) -> term().
 run(Arguments) ->
     catch group_leader(whereis(user), self()),

@@ -21,7 +21,7 @@
                      peer := #{address := inet:ip_address(), port := inet:port_number(), ssl_cert := binary() | nil},
                      sock => #{address := inet:ip_address(), port := inet:port_number()}, ssl => list() | nil}.
 
-%% These go to the pid of `upgraded`.
+%% Messages to the pid of `upgraded`.
 -type to_client() :: {beamgate, opcode(), binary()}             % A frame from the client.
                    | {beamgate, written, pos_integer()}         % Credit for frames to the client (A-083).
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
@@ -78,7 +78,7 @@ collect(Gateway, MaxBytes) ->
 loop(#link{count = 0, known = Known} = L) ->
     process_flag(priority, normal),
     receive Message ->
-        _ = is_probe(Message) orelse erlang:yield(), % Those who are about to send get into this batch.
+        _ = is_probe(Message) orelse erlang:yield(), % Lets processes that are about to send get into this batch.
         process_flag(priority, high),
         loop(take(Message, L))
     after case map_size(Known) of 0 -> infinity; _ -> ?IDLE_MS end ->

@@ -84,7 +84,7 @@ upgrade_of(#{adapter := {_, #{upgrade := Upgrade}}}) ->
     Upgrade;
 upgrade_of(Conn) ->
     [{websocket, Upgrade}] = ?TEST:sent_upgrades(Conn),
-    _ = ?TEST:sent_informs(Conn), % They must not reach the handler.
+    _ = ?TEST:sent_informs(Conn), % Informational responses must not reach the handler.
     Upgrade.
 
 -spec send_resp(map(), 100..999, headers(), iodata()) -> {ok, nil, map()}.

@@ -9,7 +9,7 @@
 struct console_http_api {
     const char *path;   /* NULL if there is no HTTP API */
     const char *socket; /* socket whose authentication applies to callers; NULL: the first */
-    uint16_t port;      /* Clients use this port, */
+    uint16_t port;      /* the port that clients use */
     bool tls;           /* whether that port has TLS */
     bool (*offers)(const void *ctx, const struct fun_config *fc);
     const void *ctx;

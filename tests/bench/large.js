@@ -87,7 +87,7 @@ async function cases(svc) {
   const rows = Array.from({ length: count(2e6) }, row);
   const incoming = (message) => async (conn) => {
     conn.send(message);
-    await conn.recvJson(60000); // This fails if the message is refused with a close.
+    await conn.recvJson(60000); // Fails if the message is refused with a close.
   };
   all["incoming, 2 MB of rows"] = incoming(JSON.stringify([null, "9", "phoenix", "heartbeat", { rows }]));
   const call = { service: "user_service", request_type: "big", request_id: "r", args: { n: 1, rows } };

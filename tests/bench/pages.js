@@ -262,7 +262,7 @@ async function openPages({ ca, call, fronts }) {
 async function main() {
   console.log(`pages: beside ${OTHERS.join(" and ")}, on ${os.cpus().length} processors (CPU: medians of ${ROUNDS})`);
   await withWorld(["beamgate", ...OTHERS], async (world) => {
-    if (PART.test("an idle connection")) await idleConnections(world); // It is first, while the heaps are small.
+    if (PART.test("an idle connection")) await idleConnections(world); // First, while the heaps are small.
     await cpu(world);
     if (PART.test("a round trip")) await roundTrip(world);
   });

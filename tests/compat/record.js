@@ -64,7 +64,7 @@ const MCP_PROBES = ["2025-11-25", "2026-07-28"].flatMap((revision) =>
   ["listTools {}", tool("echo", { msg: "m" }), tool("add", { a: 1, b: 2 }), tool("echo", {}), tool("stream", { n: 2 }),
     tool("fail_error", {}), tool("nothing", {})].map((call) => `mcp ${revision} ${call}`));
 
-// These are for releases that have --pages, --import and `ctl health --strict`.
+// For releases that have --pages, --import and `ctl health --strict`.
 const PAGE_PROBES = [
   "GET /seen/a%20b?c=d Cookie:a=1", "GET /seen X-Forwarded-For:10.1.1.1 X-Forwarded-Proto:https", "POST /upload",
   "DELETE /seen", "GET /text", "HEAD /text", "GET /cookies", "GET /hints", "GET /status/204", "GET /status/302",

@@ -73,7 +73,7 @@ const placed = (option, value) =>
 // The first probe in which the release accepts the value, or undefined.
 async function accepted(subject, option, value) {
   const own = placed(option, value);
-  // Those that have the option's own section or list, such as sockets[].auth[].
+  // The surroundings that have the option's own section or list, such as sockets[].auth[].
   const parent = option.split(".").slice(0, -1).map((key) => `"${key.replace("[]", "")}":`);
   const near = SURROUNDINGS.filter((around) => parent.every((key) => JSON.stringify(around).includes(key)));
   for (const around of [{}, ...near]) {

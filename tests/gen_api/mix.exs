@@ -1,3 +1,4 @@
+# The project that runs the real PhoenixGenApi, for comparisons with the gateway.
 defmodule Compatibility.MixProject do
   use Mix.Project
 

@@ -1,3 +1,4 @@
+# Tests of beamgate_json.erl, which encodes structs with the node's own library.
 defmodule JsonTest.Product do
   @derive {Nestru.Encoder, only: [:name]}
   @derive Jason.Encoder

@@ -1,3 +1,4 @@
+# Tests of beamgate_link.erl, which ends a node's pending attempt to connect.
 defmodule LinkTest do
   use ExUnit.Case
 
@@ -14,7 +15,7 @@ defmodule LinkTest do
 
   defp connect(port), do: :gen_tcp.connect(@loopback, port, [:binary, active: false, packet: 2])
 
-  # These two fail when a release of OTP renames the private functions that the guard looks for.
+  # These two tests fail when a release of OTP renames the private functions that the guard looks for.
   test "knows the node's own attempt to connect (D-27)" do
     {:ok, listener} = :gen_tcp.listen(0, [:binary, ip: @loopback, active: false, packet: 2])
     {:ok, port} = :inet.port(listener)

@@ -1,3 +1,4 @@
+# Tests of the loader that brings the gateway's modules to a node.
 defmodule LoaderTest do
   use ExUnit.Case
 

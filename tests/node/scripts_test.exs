@@ -1,3 +1,4 @@
+# Tests of the small scripts and modules that the gateway runs on nodes.
 defmodule CallTest do
   use ExUnit.Case
 

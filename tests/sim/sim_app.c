@@ -1,20 +1,20 @@
 /*
- * sim_app.c: see sim_hosted.h. A socket answers as Phoenix does, and its channels push, broadcast, stall and crash by
- * chance. The application's own serializer writes V2 behind an exclamation mark.
+ * sim_app.c: simulates Phoenix's sockets and channels. A socket answers as Phoenix does, and its channels push,
+ * broadcast, stall and crash by chance. The application's own serializer writes V2 behind an exclamation mark.
  */
 #include <stdio.h>
 
 #include "sim_hosted.h"
 
-enum { FLOOD_FRAMES = 36 }; /* They are more than twice the window. */
+enum { FLOOD_FRAMES = 36 }; /* more than twice the window */
 
 struct app_frame {
-    uint32_t join_ref, ref; /* 0 stands for null. */
+    uint32_t join_ref, ref; /* 0: null */
     uint32_t topic;
     const char *event;
-    const char *status; /* Only a reply has one. */
+    const char *status; /* only of a reply */
     size_t padding;
-    uint32_t broadcast; /* A broadcast has a number, and is the same for all clients of a collector. */
+    uint32_t broadcast; /* number of a broadcast, which is the same for all clients of a collector */
 };
 
 static void put_ref(struct buf *out, const char *before, uint32_t ref)

@@ -1,6 +1,6 @@
 /*
- * sim_beam.c: see sim_hosted.h. A node exchanges real packets with the gateway. They keep their order on the link, but
- * calls and processes take their turns in any order.
+ * sim_beam.c: simulates the nodes and their links. A node exchanges real packets with the gateway. They keep their
+ * order on the link, but calls and processes take their turns in any order.
  */
 #include <stdlib.h>
 
@@ -8,7 +8,7 @@
 #include "sim_hosted.h"
 #include "term_text.h"
 
-enum { FIRST_WORKER = 20000 }; /* No process of the module has such a number. */
+enum { FIRST_WORKER = 20000 }; /* above the numbers of the module's processes */
 
 /* ---- mail ---- */
 

@@ -1,5 +1,5 @@
 /*
- * sim_heard.c: see sim_hosted.h. This judges what a client is told.
+ * sim_heard.c: judges what a client is told.
  *
  *   the application's frames   come unchanged, once and in order, and none of a socket that the client has left behind
  *   a message of the client    has one answer at most, and one while its channel and its socket live
@@ -119,7 +119,7 @@ static void heard_reply(struct hosting *w, struct visitor *v, const struct chann
     uint32_t number = number_after(f->ref, "\"");
     struct said *what = own(w, v, number);
     if (what->answers && what->kind == SAID_JOIN && what->over && v->joined_anew)
-        return; /* This answers the gateway's join of a channel that the client has given up. */
+        return; /* the answer to the gateway's join of a channel that the client has given up */
     sim_rule(w->s, what->answers++ == 0, "%u is answered twice", number);
     sim_rule(w->s, of_application || what->topic >= TOPICS, "the gateway answers %u for the application", number);
     if (what->kind != SAID_JOIN)

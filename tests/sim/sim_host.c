@@ -1,6 +1,6 @@
 /*
- * sim_host.c: see sim_hosted.h. This speaks the messages of erl_src/node/beamgate_host.erl, and judges those of the
- * gateway: a client's messages come once and in order, and both sides keep to their credit.
+ * sim_host.c: simulates erl_src/node/beamgate_host.erl, and judges the gateway's messages: a client's messages come
+ * once and in order, and both sides keep to their credit.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,8 @@
 #include "term_text.h"
 
 enum {
-    REJOINS_COST = TOPICS * (IN_FRAME_COST + 128), /* After a move the joins come on top of what was held. */
+    /* cost of the joins that come on top of what was held, after a move */
+    REJOINS_COST = TOPICS * (IN_FRAME_COST + 128),
     NO_FRAME = 5000,
     NOBODY = 999999
 };
@@ -141,7 +142,7 @@ void host_add_stray_item(struct proc *collector, bool readable)
     char text[32];
     (void)snprintf(text, sizeof(text), "stray %u", collector->beam->w->s->step);
     if (readable)
-        add_frame(collector, NOBODY, false, slice_str(text)); /* It has a number all the same. */
+        add_frame(collector, NOBODY, false, slice_str(text)); /* The frame gets a number all the same. */
     else
         term_put_uint(item_begin(collector, NOBODY, 2), NO_FRAME);
 }

@@ -1,6 +1,7 @@
 /*
- * sim_hosted.c: see sim_hosted.h. The real edge without its sockets, the request pipeline, relay groups, the process
- * table, remote_call.c, dist_dispatch.c and hosted/ run on links that only exist here.
+ * sim_hosted.c: runs the world of sim_hosted.h, and checks its end. The real edge without its sockets, the request
+ * pipeline, relay groups, the process table, remote_call.c, dist_dispatch.c and hosted/ run on links that only exist
+ * here.
  *
  * After the random events everything is mended. Each client must then have all that it is owed, and one socket. Then a
  * large broadcast must exist once, and one more node is lost, with nothing in the way of the table of on_node_loss.
@@ -18,7 +19,7 @@ enum { EVENTS = 400, QUIET_ROUNDS = 20000 };
 
 /* ---- links ---- */
 
-/* This and link_down() keep the server's order. */
+/* link_up() and link_down() keep the server's order. */
 static void link_up(struct beam *b)
 {
     struct hosting *w = b->w;
@@ -280,7 +281,7 @@ static void broadcast_to_slow_clients(struct hosting *w, struct beam *b)
     check_all(w);
 }
 
-/* This is the table of applications[].on_node_loss, for a client that another node would take. */
+/* The table of applications[].on_node_loss, for a client that another node would take. */
 static bool must_stay(const struct hosting *w, const struct visitor *v)
 {
     if (policy_is(w, "close") || v->v == SERIALIZER_OWN)
@@ -482,7 +483,7 @@ static void start(struct hosting *w)
     }
 }
 
-/* This keeps the server's order. */
+/* Ends the parts in the server's order. */
 static void end(struct hosting *w)
 {
     struct sim *s = w->s;

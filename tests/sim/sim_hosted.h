@@ -23,7 +23,7 @@
 
 enum { HOSTING = 3, VISITORS = 6, FEEDS = 2, APP_CLOSE_CODE = 4000, LARGE_BYTES = 3000 };
 
-/* These are the application's topics, and after them the gateway's. rejoin_topics may name the second. */
+/* The application's topics, and after them the gateway's. rejoin_topics may name the second. */
 enum { TOPIC_PLAIN, TOPIC_KEPT, TOPIC_LIVE_VIEW, TOPICS, TOPIC_FUNCTIONS = TOPICS, TOPIC_HEARTBEAT };
 
 /* The module's flow control. */
@@ -31,7 +31,7 @@ enum { IN_WINDOW = 65536, IN_FRAME_COST = 2048, OUT_WINDOW = 1048576, OUT_FRAME_
 
 struct letter {
     struct list link;
-    uint32_t number; /* Of a call this is its worker, and of a frame the join that it answers, or 0. */
+    uint32_t number; /* a call's worker, or the join that a frame answers, or 0 */
     bool binary;
     size_t len;
     char bytes[];
@@ -48,32 +48,33 @@ enum proc_kind { PROC_COLLECTOR, PROC_REQUEST, PROC_SOCKET };
 /* A process of the module on a node. Its record stays after its end. */
 struct proc {
     struct beam *beam;
-    uint32_t number; /* This is the id of its pid, which no other process of any node has. */
+    uint32_t number; /* id of the pid, unique among all nodes */
     enum proc_kind kind;
     bool alive;
     struct mail mail;
 
-    /* These belong to a collector. */
-    struct buf gateway; /* This is the pid that gets the batches. */
-    struct buf watcher; /* This pid and reference monitor the collector. It may be empty. */
+    /* members of a collector */
+    struct buf gateway; /* the pid that gets the batches */
+    struct buf watcher; /* pid and reference of a monitor on the collector, or empty */
     struct buf items;
     uint32_t items_count;
-    struct mail known; /* These are the frames since the last `forget`. */
-    bool torn;         /* Its last batches may never count: it has ended, or the gateway has given it up. */
+    struct mail known; /* frames since the last `forget` */
+    bool torn;         /* ended or given up by the gateway, so its last batches may never count */
 
-    /* These belong to a request, which becomes a socket. */
+    /* members of a request, which becomes a socket */
     struct proc *collector;
     int64_t id;
     uint32_t visitor, visit;
     uint64_t busy_until_us;
     uint32_t join[TOPICS];
-    uint32_t last_said;    /* The gateway has sent it no later message of the client. */
-    size_t unacked, taken; /* The gateway has had no credit for so much, and the process has taken so much of that. */
+    uint32_t last_said; /* the client's last message that the gateway has sent to it */
+    /* bytes for which the gateway has had no credit; the part of them that the process has taken */
+    size_t unacked, taken;
     size_t unwritten;
-    struct mail blocked; /* These frames wait for credit. */
-    struct mail owed;    /* These frames have gone to the collector, and the client has not heard them. */
-    unsigned close_code; /* The application has closed the socket with it, or it is 0. */
-    bool left;           /* It has said `leaving`. */
+    struct mail blocked; /* frames that wait for credit */
+    struct mail owed;    /* frames that have gone to the collector, but that the client has not heard */
+    unsigned close_code; /* code with which the application has closed the socket, or 0 */
+    bool left;           /* whether it has said `leaving` */
 };
 
 /* A node. The first HOSTING of them run the application. */
@@ -82,7 +83,7 @@ struct beam {
     struct dist_link *link;
     bool runs;
     bool hangs;
-    bool open; /* Its endpoint runs. */
+    bool open; /* whether the endpoint runs */
     uint32_t creation;
     struct mail in, out, calls;
 };
@@ -93,40 +94,40 @@ enum said_kind { SAID_JOIN, SAID_EVENT, SAID_LEAVE, SAID_REQUEST, SAID_HEARTBEAT
 struct said {
     enum said_kind kind;
     uint32_t visitor, visit, topic;
-    uint32_t join;                  /* This join has opened its channel. For a join it is its own number. */
-    const struct proc *sent_to;     /* The gateway has forwarded it there last. It may be NULL. */
-    uint32_t answers, results;      /* Only a request has a result. */
-    const struct proc *accepted_by; /* The client has heard this socket accept the join. It may be NULL. */
-    bool over;                      /* The join's channel has ended, or the client has given it up. */
-    bool told;                      /* The client has had phx_close or phx_error for the join. */
+    uint32_t join;                  /* the join that has opened its channel; for a join, its own number */
+    const struct proc *sent_to;     /* where the gateway has forwarded it last, or NULL */
+    uint32_t answers, results;      /* results only for a request */
+    const struct proc *accepted_by; /* the socket that the client has heard accept the join, or NULL */
+    bool over;                      /* whether the join's channel has ended, or the client has given it up */
+    bool told;                      /* whether the client has had phx_close or phx_error for the join */
 };
 
 struct visitor_conn {
     struct transport t;
     struct visitor *visitor;
-    struct buf message; /* These are the fragments so far. */
+    struct buf message; /* the fragments so far */
     bool binary;
 };
 
 struct visitor {
-    struct visitor_conn *conn; /* It is NULL unless the client is connected. */
-    handle_t asked;            /* It is HANDLE_NONE unless the client waits for the application's answer. */
-    uint32_t visit;            /* This counts its connections. */
+    struct visitor_conn *conn; /* NULL unless the client is connected */
+    handle_t asked;            /* HANDLE_NONE unless the client waits for the application's answer */
+    uint32_t visit;            /* number of connections so far */
     enum serializer v;
-    const struct socket_config *alone; /* It is set if the path has no channels of the gateway. */
+    const struct socket_config *alone; /* set if the path has no channels of the gateway */
     bool hosted;
-    bool quick; /* It asks for the quick rejoin. */
+    bool quick; /* quick rejoin requested */
     bool reads;
     uint32_t kept_joins;
-    bool joined_anew; /* It has joined TOPIC_KEPT twice, so it may hear the reply to a join of the gateway. */
+    bool joined_anew; /* joined TOPIC_KEPT twice, so it may hear the reply to a join of the gateway */
     unsigned close_code;
     struct client_source from;
-    uint32_t join[TOPICS + 1]; /* This is the number of its last join, or 0 if it does not want the topic. */
+    uint32_t join[TOPICS + 1]; /* number of the last join; 0 if it does not want the topic */
     uint32_t heartbeat;
-    uint32_t next[FEEDS]; /* These number the group's messages and the broadcasts of the gateway. */
-    struct proc *socket;  /* The application's last frame came from there. It may be NULL. */
-    uint32_t moves_told;  /* So many `moved` have come. */
-    uint32_t sockets;     /* The application has admitted it so many times. */
+    uint32_t next[FEEDS]; /* next numbers of the group's messages and of the gateway's broadcasts */
+    struct proc *socket;  /* source of the application's last frame, or NULL */
+    uint32_t moves_told;  /* `moved` messages so far */
+    uint32_t sockets;     /* admissions by the application so far */
 };
 
 struct hosting {
@@ -140,17 +141,17 @@ struct hosting {
     struct node_registry registry;
     struct relay_groups *groups;
     struct beam beam[SIM_NODES];
-    struct proc **proc; /* Number i is at i - 1. */
+    struct proc **proc; /* number i at index i - 1 */
     uint32_t procs;
     uint32_t workers;
-    uint32_t known_max; /* A collector forgets its frames when it has so many. */
+    uint32_t known_max; /* frames at which a collector forgets them */
     struct visitor visitor[VISITORS];
-    struct said *said; /* Number i is at i - 1. */
+    struct said *said; /* number i at index i - 1 */
     uint32_t says;
-    uint32_t fed[FEEDS]; /* These count the messages so far. */
+    uint32_t fed[FEEDS]; /* messages so far */
     uint32_t broadcasts;
-    bool tight; /* Clients may have very little unread. */
-    bool calm;  /* The application refuses nobody and answers at once, and memory does not end. */
+    bool tight; /* with a very small limit on what clients leave unread */
+    bool calm;  /* no refusals, no delays by the application, and no lack of memory */
 };
 
 static inline struct slice letter_bytes(const struct letter *letter)

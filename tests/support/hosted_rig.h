@@ -14,12 +14,12 @@
 enum { RIG_CLIENTS = 4, RIG_COLLECTOR = 5 };
 
 struct rig_client {
-    struct transport *transport; /* It is NULL unless the client is in. */
+    struct transport *transport; /* NULL unless the client is admitted */
     struct hosted_client *guest;
-    handle_t asked; /* It is set while the client waits for an answer. */
+    handle_t asked; /* set while the client waits for an answer */
     unsigned status, close_code;
-    bool deaf;        /* It reads nothing. */
-    struct buf heard; /* These are the payloads that it has got, each on a line. */
+    bool deaf;        /* not reading */
+    struct buf heard; /* the payloads that it has got, each on a line */
 };
 
 static struct rig {
@@ -32,15 +32,15 @@ static struct rig {
     struct hosted *h;
     const struct guest_ops *ops;
     struct buf arguments;
-    call_done_fn *done;    /* It is set while a question waits. */
-    call_done_fn *started; /* It is set while the loading or the collector's start waits, beside that question. */
-    bool starts;           /* The call that is being written starts the collector. */
+    call_done_fn *done;    /* set while a question waits */
+    call_done_fn *started; /* set while the loading or the collector's start waits, beside that question */
+    bool starts;           /* whether the call that is being written starts the collector */
     void *owner;
     uint64_t tag;
     bool draining;
-    unsigned resumed; /* The edge was told so often to resume the requests that wait for a node. */
+    unsigned resumed; /* how often the edge was told to resume the requests that wait for a node */
     struct rig_client clients[RIG_CLIENTS];
-    struct rig_client session; /* This is the newest session of the application's own long polling. */
+    struct rig_client session; /* the newest session of the application's own long polling */
 } rig;
 
 /* ---- calls to the node ---- */

@@ -33,7 +33,7 @@ struct block {
     size_t size;
     size_t written;
     size_t read;
-    struct blob *blob;  /* Unless it is NULL, bytes is empty, size is that of the blob, */
+    struct blob *blob;  /* a large message; if set, bytes is empty and size is that of the blob */
     struct slice large; /* the one message in that blob */
     uint8_t bytes[];
 };

@@ -22,7 +22,7 @@ const GZIP = { "content-encoding": "gzip" };
 const PAGE = { origin: "https://shop.example" };
 
 let run, svc;
-let plain; // It has no option that changes an answer.
+let plain; // a gateway without any option that changes an answer
 
 const tool = (name, args) => ({ jsonrpc: "2.0", id: 1, method: "tools/call", params: { name, arguments: args } });
 const pulled = (gateway) => eventually(async () => (await post(gateway, "/api/web/table")).status === 200, "a pull");

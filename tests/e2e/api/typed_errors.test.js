@@ -11,7 +11,7 @@ const MORE = `  - {service: typed, nodes: ["svc@127.0.0.1"], module: TypedServic
 mcp: {path: /mcp, functions: ["typed/*"]}
 limits: {connects_per_s_per_address: 10000}
 `;
-// This stands in for Ecto, of which the gateway calls one function.
+// A stand-in for Ecto, of which the gateway calls one function.
 const ECTO = `defmodule Ecto.Changeset do
   defstruct [:data, :params, errors: []]
   def traverse_errors(changeset, fun), do: Enum.group_by(changeset.errors, &elem(&1, 0), &fun.(elem(&1, 1)))

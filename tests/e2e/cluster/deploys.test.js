@@ -258,7 +258,7 @@ describe("an application", () => {
     await connect(two);
     await logged("ready for clients", "app-2");
     await stopSlowly(two);
-    await sleep(1500); // It has been asked again by then.
+    await sleep(1500); // The node has been asked again by then.
     for (let i = 0; i < 3; i++) await client();
     const clients = Object.entries(await nodes()).map(([name, n]) => `${name} ${n.clients}`);
     assert.deepEqual(clients.sort(), ["app-1 6", "app-2 0", "app-flame 0", "app-job 0"]);

@@ -28,7 +28,7 @@ end
 :ok`;
 const TRACE = `Process.register(spawn(fn -> Process.sleep(:infinity) end), :tracer)
 :erlang.trace(Process.whereis(:rex), true, [:receive, {:tracer, Process.whereis(:tracer)}])`;
-// This counts the workers that have asked twice, and so have had an answer.
+// Counts the workers that have asked twice, and so have had an answer.
 const INFORMED = `{:messages, traced} = Process.info(Process.whereis(:tracer), :messages)
 asking = for {_, _, _, {_, {pid, _}, {:call, :init, :get_status, _, _}}} <- traced, do: node(pid)
 Enum.count(Enum.frequencies(asking), &(elem(&1, 1) >= 2))`;

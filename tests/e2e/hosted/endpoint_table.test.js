@@ -27,7 +27,7 @@ const COWBOY = REAL && process.env.PHOENIX < "1.7";
 const AS_BANDIT = new Set([
   ...(process.env.PHOENIX === "1.6" ? ["an error handler leaves its response unsent"] : []), // 204; 1.5 has none.
   "a GET without an upgrade", // 426
-  "connect_info has the address, port, URI and headers of the request", // It joins the values of a repeated header.
+  "connect_info has the address, port, URI and headers of the request", // Cowboy joins the values of a repeated header.
   'a raw socket gets "close 4000"', // 1011: these versions know no close codes.
   "a raw socket's last frames precede its close frame",
   ...Object.keys(rows).filter((name) => name.includes("(A-085)")),

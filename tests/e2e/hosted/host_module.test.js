@@ -5,7 +5,7 @@ const path = require("node:path");
 const { it } = require("node:test");
 const { Child, ROOT, Run } = require("../harness");
 
-// Those tests need Bandit and WebSockAdapter. With an older Phoenix they run on the stand-in.
+// The module's tests need Bandit and WebSockAdapter. With an older Phoenix they run on the stand-in.
 const REAL = process.env.PHOENIX_APP && (process.env.PHOENIX || "1.8") >= "1.7";
 
 it("the module on the node passes its own tests", async (t) => {

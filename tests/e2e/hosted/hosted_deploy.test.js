@@ -51,7 +51,7 @@ it("clients that reconnect or move wait while the next node is being prepared (A
   assert.equal(await page.recv(), CLOSED);
 
   const again = Promise.all([joined(t, gateway), joined(t, gateway, { way: PollConn })]);
-  await Promise.race([again, sleep(2000)]); // This is longer than the wait after any loss.
+  await Promise.race([again, sleep(2000)]); // longer than the wait after any loss
   assert.equal((await gateway.get("/socket/page", { method: "POST" })).status, 503);
   await b.run(":sys.resume(:rex)");
   assert.deepEqual(await Promise.all((await again).map(where)), [B, B]);

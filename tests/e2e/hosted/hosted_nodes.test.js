@@ -33,7 +33,7 @@ before(async () => {
   const main = `Code.require_file("${ROOT}/tests/hosted/pair.exs"); TestNode.main()`;
   nodes = await Promise.all(["app1", "app2"].map((name) => run.beam(name, { main, ms: 120000 })));
   gateway = await start("single", 1);
-  slowConnect = Conn.open(gateway, "vsn=2.0.0&ms=11000"); // It runs beside the other cases.
+  slowConnect = Conn.open(gateway, "vsn=2.0.0&ms=11000"); // runs beside the other cases
   slowConnect.catch(() => {});
 });
 after(() => run?.stop());

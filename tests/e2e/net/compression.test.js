@@ -183,7 +183,7 @@ describeBoth("compressed frames", (hasTls) => {
     const raw = await offer();
     const from = Date.now();
     for (let i = 0; i < 12; i++) {
-      raw.send({ rsv: RSV1, payload: behindEmptyBlocks(4000) }); // These are 240 KB, which count as 12 MB.
+      raw.send({ rsv: RSV1, payload: behindEmptyBlocks(4000) }); // 240 KB, which count as 12 MB
       assert.equal((await raw.recv()).kind, "text");
     }
     assert.ok(Date.now() - from > 500, "it was slowed down");
@@ -224,7 +224,7 @@ describeBoth("compressed frames", (hasTls) => {
     });
 });
 
-// This runs in the browser. It reports what was agreed and whether each message came back whole.
+// Runs in the browser, and reports what was agreed and whether each message came back whole.
 async function visit(url) {
   const ws = new WebSocket(url);
   const next = (topic) =>

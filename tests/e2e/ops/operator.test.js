@@ -55,7 +55,8 @@ it("the orderly stop of another gateway is no warning", async () => {
   const second = await run.gateway(config(), { name: "second" });
   await second.waitLine(/found another gateway.*first@/);
   await second.waitLine(/link up.*first@/);
-  // Their groups meet without a line in the log. They have met when a later question on the same link is answered.
+  // The gateways' groups meet without a line in the log. They have met when a later question on the same link is
+  // answered.
   const view = `:rpc.call(:"${second.node}", PhoenixGenApi.Diagnostics, :cluster_view, [])`;
   const answered = `Map.has_key?(${view}.registered_processes, :"${first.node}")`;
   await eventually(async () => (await svc.run(answered)) === "true", "the first answers the second");

@@ -41,7 +41,7 @@ function jwt(sub, claims = {}) {
   return `${text}.${crypto.createHmac("sha256", SECRET).update(text).digest("base64url")}`;
 }
 
-// This is the term {"u", milliseconds, 86400}, as Phoenix.Token signs it.
+// A token for the term {"u", milliseconds, 86400}, as Phoenix.Token signs it.
 function phoenixToken(secret, salt) {
   const now = Buffer.alloc(6);
   now.writeUIntLE(Date.now(), 0, 6);

@@ -33,7 +33,7 @@ defmodule Shop.Unwritten do
   defstruct [:secret]
 end
 
-# This is what `use Ecto.Schema` defines.
+# What `use Ecto.Schema` defines.
 defmodule Shop.Row do
   @moduledoc false
   @derive {Jason.Encoder, only: [:id, :title, :rows]}

@@ -16,7 +16,7 @@ async function post(gateway, path, q, body, headers, signal) {
   return { status: response.status, text: await response.text() };
 }
 
-// Both return { result } or { error }. The result of a stream is the array of its items.
+// The two calls return { result } or { error }. The result of a stream is the array of its items.
 async function byApi(gateway, name, q, headers, signal) {
   const { status, text } = await post(gateway, `/api/soak/${name}`, q, q.args, headers, signal);
   if (status === 202 || status === RUNNING) return { accepted: true };

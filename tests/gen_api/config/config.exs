@@ -1,3 +1,4 @@
+# Settings of the real PhoenixGenApi gateway in the comparisons.
 import Config
 
 config :phoenix, :json_library, Compatibility.JSON

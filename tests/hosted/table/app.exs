@@ -241,7 +241,7 @@ defmodule Table.DeviceEndpoint do
   socket("/device", Table.Socket, websocket: [connect_info: [:peer_data]])
 end
 
-# Its listener has websocket_options.
+# An endpoint whose listener has websocket_options.
 defmodule Table.StrictEndpoint do
   use Phoenix.Endpoint, otp_app: :table
 

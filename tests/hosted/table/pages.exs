@@ -36,7 +36,7 @@ defmodule Pages.Routes do
 
   def call(%{path_info: ["upload"]} = conn), do: upload(conn, 0, :erlang.md5_init())
 
-  # It drops the conn that has read the body, so Bandit reads that many bytes again.
+  # Drops the conn that has read the body, so Bandit reads that many bytes again.
   def call(%{path_info: ["stale"]} = conn), do: send_resp(conn, 200, elem(read_body(conn), 1))
 
   def call(%{path_info: ["process"], query_string: "chunks"} = conn),
@@ -59,7 +59,8 @@ defmodule Pages.Routes do
 
   def call(%{path_info: ["noted", name]} = conn), do: send_resp(conn, 200, Enum.join(noted(name), " "))
 
-  # These note that they have run. The first answers when it is told to, the second at once but goes on afterwards.
+  # These two routes note that they have run. The first answers when it is told to, the second at once but goes on
+  # afterwards.
   def call(%{path_info: ["wait", name]} = conn), do: send_resp(conn, 200, wait(name))
   def call(%{path_info: ["linger", name]} = conn), do: tap(send_resp(conn, 200, "at once"), fn _ -> wait(name) end)
 
@@ -155,7 +156,7 @@ defmodule Pages.Endpoint do
   defp page(conn, _), do: Pages.Routes.call(conn)
 end
 
-# It has force_ssl without rewrite_on, and no socket.
+# An endpoint with force_ssl but without rewrite_on, and with no socket.
 defmodule Pages.SecureEndpoint do
   use Phoenix.Endpoint, otp_app: :table
 

@@ -40,7 +40,7 @@ defmodule Strangers do
     send_resp(conn, 200, text)
   end
 
-  # These go on with the conn that they had before the answer.
+  # These mistakes go on with the conn that they had before the answer.
   defp make(mistake, conn, text) do
     sent = send_resp(conn, 302, text)
     Process.sleep(3)

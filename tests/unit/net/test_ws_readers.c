@@ -23,12 +23,12 @@ static struct {
     struct transport *t;
     struct buf *told;
     unsigned seed;
-    bool pauses; /* Each message pauses the client until the next turn, as a hosted socket with a full window does. */
+    bool pauses; /* a pause after each message until the next turn, as for a hosted socket with a full window */
 } w;
 
 struct outcome {
-    struct buf told; /* This is what the socket has been told. */
-    struct buf sent; /* This is what the client has got, from the 101 on. */
+    struct buf told; /* what the socket has been told */
+    struct buf sent; /* what the client has got, from the 101 on */
 };
 
 static void on_message(struct phoenix_socket *s, bool binary, struct slice message)

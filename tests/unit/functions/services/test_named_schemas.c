@@ -12,7 +12,7 @@
                   "Inner") "}]}},"                                                                                     \
                            "\"Missing\":{},\"Inner\":{}"
 
-/* These are the answers for the modules A, B and C. The nodes of A and B differ in a type that lies deeper. */
+/* The answers for the modules A, B and C. The nodes of A and B differ in a type that lies deeper. */
 static const char *const answers[] = {
     "{" FUNCTION("User") ",\"User\":{\"anyOf\":[" REF("User") "," REF("Role") "]},\"Role\":{\"const\":\"a\"}}",
     "{" FUNCTION("Team") ",\"Team\":" REF("User") ",\"User\":{\"anyOf\":[" REF("User") "," REF(
