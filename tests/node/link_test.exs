@@ -1,4 +1,4 @@
-# Tests of beamgate_link.erl, which ends a node's pending attempt to connect.
+# Tests of beamgate_link.erl, which keeps a dead or frozen gateway from stalling the node.
 defmodule LinkTest do
   use ExUnit.Case
 
