@@ -122,6 +122,12 @@ static int take_term(struct slice *rest, struct slice *term, struct err *e)
     return BG_OK;
 }
 
+int dist_message_term(struct slice encoded, struct slice *term, struct err *e)
+{
+    int rc = take_term(&encoded, term, e);
+    return rc == BG_OK && encoded.len ? err_set(e, BG_EINVAL, 0, "bytes after the term") : rc;
+}
+
 /* The kinds are looked at before anything is read: an element of the wrong kind is the sender's error, not ours to
  * guess. */
 static int read_fields(struct term_reader *r, const struct shape *s, struct dist_message *m, struct err *e)

@@ -4,6 +4,8 @@
  */
 #include "remote_call_internal.h"
 
+#include "base/log.h"
+
 /* {badrpc, {'EXIT', R}} is an exit, {badrpc, nodedown} a lost node, {badrpc, R} what it says, anything else a value:
  * rpc:call itself cannot tell a function that returns such a tuple from one that failed (E-182). */
 static enum call_outcome classify(struct slice result, struct slice *value)
@@ -58,14 +60,55 @@ static bool read_tag(struct term_reader *r, int64_t *tag)
     return term_read_tuple_of(r, 2) && term_read_int(r, tag) == BG_OK;
 }
 
+/* Each exit reason is a binary of its own, so one that is not read ends no other call. */
+static enum call_outcome read_encoded(struct remote_calls *rc, const struct dist_link *l, const struct call *call,
+                                      struct slice encoded, struct slice *value)
+{
+    struct slice reason;
+    struct err e;
+    if (dist_message_term(encoded, &reason, &e) == BG_OK)
+        return read_report(rc, call, reason, value);
+    metric_inc(rc->metrics, METRIC_LINK_MALFORMED);
+    log_limited(LOG_WARNING, "cluster", "message skipped", "node=%s operation=%u reason=%s", log_text(dist_link_node(l)),
+                DIST_SEND_SENDER, log_text(slice_str(e.text)));
+    return read_report(rc, call, SLICE_NONE, value);
+}
+
+/* The list of answer() in beamgate_runner.erl. */
+static void on_answers(struct remote_calls *rc, struct dist_link *l, struct call_batch *batch, struct slice answers)
+{
+    struct term_reader r = term_reader(answers);
+    struct slice what, value;
+    uint32_t n;
+    int64_t tag;
+    if (term_read_list(&r, &n) != BG_OK)
+        return;
+    for (; n > 0 && read_tag(&r, &tag); n--) {
+        bool is_encoded = term_read_binary(&r, &what) == BG_OK;
+        if (!is_encoded && term_read_atom(&r, &what) != BG_OK)
+            return;
+        batch->unanswered -= batch->unanswered > batch->count;
+        struct call *call = is_encoded || !slice_is(what, "sent") ? call_of_answer(rc, l, tag, false) : NULL;
+        if (!call || !call->batched)
+            continue;
+        value = SLICE_LIT(SYSTEM_LIMIT);
+        enum call_outcome outcome = is_encoded ? read_encoded(rc, l, call, what, &value) : CALL_BUSY;
+        call_finish(rc, call, outcome, value);
+    }
+}
+
 static void on_answer(struct remote_calls *rc, struct dist_link *l, const struct dist_answer *a, bool by_exit)
 {
     struct slice value;
     struct call *call = call_of_answer(rc, l, a->tag, by_exit);
     if (!call)
         return;
-    enum call_outcome outcome = classify(a->result, &value);
-    if (call->question && !by_exit)
+    if (call->is_runner) {
+        on_answers(rc, l, &call->callee->batch, a->result);
+        return;
+    }
+    enum call_outcome outcome = call->batched ? read_report(rc, call, a->result, &value) : classify(a->result, &value);
+    if (call->question && !by_exit && !call->batched)
         outcome = read_rex_question(rc, call, outcome, &value);
     rc->ran_by = a->from; /* rex answers from the process that ran the function (OTP 23: rpc:handle_call/3) */
     call_finish(rc, call, outcome, value);
@@ -109,7 +152,7 @@ bool remote_call_on_unread(struct remote_calls *rc, struct dist_link *l, struct 
     if (!read_tag(&r, &tag))
         return false;
     struct call *call = call_of_answer(rc, l, tag, false);
-    if (call)
+    if (call && !call->is_runner)
         call_finish(rc, call, CALL_UNREAD, SLICE_LIT(SYSTEM_LIMIT));
     return true;
 }

@@ -22,6 +22,7 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
         callee->code.calls = rc;
         buf_init(&callee->code.modules, 0);
         list_init(&callee->code.waiting);
+        buf_init(&callee->batch.calls, 0);
     }
     return callee;
 }
@@ -29,6 +30,8 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
 static void callee_free(struct remote_calls *rc, struct callee *callee)
 {
     timer_disarm(rc->timers, &callee->status_timer);
+    timer_disarm(rc->timers, &callee->batch.turn_end);
+    buf_fini(&callee->batch.calls);
     buf_fini(&callee->code.modules);
     free(callee->user);
     free(callee);

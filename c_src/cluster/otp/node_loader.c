@@ -244,7 +244,8 @@ void node_code_keep(struct remote_calls *rc, handle_t link, struct slice value)
 
 uint32_t node_code_names(const struct remote_calls *rc, handle_t link, struct slice *names, uint32_t max)
 {
-    static const char *const processes[] = {[NODE_LINK_GUARD] = "link_guard", [NODE_PUBSUB_WATCHER] = "pubsub_watcher"};
+    static const char *const processes[] = {
+        [NODE_LINK_GUARD] = "link_guard", [NODE_PUBSUB_WATCHER] = "pubsub_watcher", [NODE_CALL_RUNNER] = "call_runner"};
     const struct callee *callee = peer_get(&rc->callees, link);
     uint32_t n = 0, count;
     if (!callee)

@@ -145,7 +145,6 @@ static void put_spawn_head(struct remote_calls *rc, struct buf *b, const struct 
     if (call->evaluated)
         put_script_head(b, me, call->sends_result);
     term_put_list(b, 4);
-    term_put_int(b, call_tag(call->self));
 }
 
 /* The record exists before the packet is opened, since its handle is the tag; if the link refuses, it is given back. */
@@ -165,6 +164,7 @@ static struct buf *open_packet(struct remote_calls *rc, struct dist_link *l, str
     rc->open_link = l;
     rc->open_buf = b;
     rc->open_nargs = nargs;
+    rc->open_elements = 0;
     return b;
 }
 
@@ -183,6 +183,11 @@ static struct buf *open_call(struct remote_calls *rc, struct dist_link *l, struc
         call->sends_result = way == CALL_ERPC_STREAM;
         call->evaluated = call->sends_result || !callee->user;
         put_spawn_head(rc, b, call);
+        if (way == CALL_BATCH && !call->evaluated) {
+            rc->open_elements = b->len;
+            rc->open_label = label_for(rc);
+        }
+        term_put_int(b, call_tag(call->self));
     }
     term_put_atom_slice(b, module);
     term_put_atom_slice(b, function);
@@ -333,6 +338,15 @@ static void put_tail(struct buf *b, const struct call *call, uint32_t nargs)
         buf_puts(b, "w\4user");
 }
 
+/* The last byte of the packet ends the list of erpc's arguments. */
+static bool goes_in_batch(struct remote_calls *rc, struct call *call)
+{
+    const struct buf *b = rc->open_buf;
+    return rc->open_elements && buf_ok(b) &&
+           call_batch_take(call, rc->open_link, slice_make(b->data + rc->open_elements, b->len - 1 - rc->open_elements),
+                           rc->open_label);
+}
+
 /* The timer comes first: once the packet is closed there is no taking it back, and a call without deadline is a leak.
  */
 handle_t remote_call_commit(struct remote_calls *rc, uint64_t timeout_us, call_done_fn *fn, void *owner, uint64_t tag)
@@ -347,7 +361,7 @@ handle_t remote_call_commit(struct remote_calls *rc, uint64_t timeout_us, call_d
         call_drop(rc, call);
         return HANDLE_NONE;
     }
-    if (dist_link_commit(l) != BG_OK) {
+    if (!goes_in_batch(rc, call) && dist_link_commit(l) != BG_OK) {
         call_drop(rc, call);
         return HANDLE_NONE;
     }
@@ -398,20 +412,29 @@ static void put_process_head(struct remote_calls *rc, struct buf *b, struct slic
     term_put_version(b);
 }
 
-handle_t remote_spawn(struct remote_calls *rc, handle_t link, struct slice leader, const char *module,
-                      const char *function, uint32_t arity, struct slice args, uint64_t timeout_us, call_done_fn *fn,
-                      void *owner, uint64_t tag)
+struct buf *remote_spawn_begin(struct remote_calls *rc, handle_t link, struct slice leader, const char *module,
+                               const char *function, uint32_t arity)
 {
     enum call_outcome why;
     struct dist_link *l = cluster_link_by_handle(rc->cluster, link);
     struct callee *callee = callee_for_call(rc, l, &why);
     if (!callee || !(dist_link_flags(l) & DFLAG_SPAWN) || (leader.len == 0 && !can_spawn(rc, l, callee)))
-        return HANDLE_NONE;
+        return NULL;
     struct buf *b = open_packet(rc, l, callee, true, ARGS_WHOLE);
     if (!b)
-        return HANDLE_NONE;
+        return NULL;
     rc->open->process = true;
     put_process_head(rc, b, leader.len ? leader : slice_make(callee->user, callee->user_len), module, function, arity);
+    return b;
+}
+
+handle_t remote_spawn(struct remote_calls *rc, handle_t link, struct slice leader, const char *module,
+                      const char *function, uint32_t arity, struct slice args, uint64_t timeout_us, call_done_fn *fn,
+                      void *owner, uint64_t tag)
+{
+    struct buf *b = remote_spawn_begin(rc, link, leader, module, function, arity);
+    if (!b)
+        return HANDLE_NONE;
     term_put_raw(b, args);
     return remote_call_commit(rc, timeout_us, fn, owner, tag);
 }

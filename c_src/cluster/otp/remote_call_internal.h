@@ -1,6 +1,7 @@
 /*
  * remote_call_internal.h: calls of functions on other nodes, as the files that make them see them. Each calls only
- * those below it:
+ * those below it, but for the call that remote_call.c offers to a batch:
+ *   call_batch.c   sending many as one message, to a runner on the node
  *   node_loader.c  the gateway's own code on nodes
  *   remote_call.c  sending them
  *   call_status.c  whether a node is starting or stopping
@@ -40,14 +41,16 @@ struct call {
     uint64_t function;      /* what is called on a node that is starting; else 0 */
     uint64_t at; /* its packet, by dist_link_position() */
     struct term_pid worker; /* SPAWN: who runs it, once the reply came; node is not kept */
-    bool spawned;           /* sent as SPAWN_REQUEST */
-    bool process;           /* of the function itself, not of erpc: it ends without a report */
-    bool question;          /* only what is returned is an answer */
-    bool has_worker;
-    bool left_to_run;       /* its worker is never killed, and so need not be known */
-    bool evaluated;         /* sent inside the expressions of beamgate_call.erl */
-    bool sends_result;      /* its worker answers with a message, as rex does, unless the function fails */
-    bool uncounted;         /* a question of call_status.c: metrics and counts of calls leave it out */
+    bool spawned : 1;       /* sent as SPAWN_REQUEST */
+    bool process : 1;       /* of the function itself, not of erpc: it ends without a report */
+    bool question : 1;      /* only what is returned is an answer */
+    bool has_worker : 1;
+    bool left_to_run : 1;   /* its worker is never killed, and so need not be known */
+    bool evaluated : 1;     /* sent inside the expressions of beamgate_call.erl */
+    bool sends_result : 1;  /* its worker answers with a message, as rex does, unless the function fails */
+    bool uncounted : 1;     /* a question of call_status.c, or a runner: metrics and counts of calls leave it out */
+    bool batched : 1;       /* given to the runner */
+    bool is_runner : 1;     /* the runner's process, whose messages are lists of answers */
 };
 
 _Static_assert(sizeof(struct call) <= 168, "one for each request in flight: 100,000 take 17 MB, which the pool keeps");
@@ -80,6 +83,16 @@ struct callee_code {
     struct buf modules; /* This is the last answer to node_code_ask(). */
 };
 
+/* What call_batch.c knows of a node. */
+struct call_batch {
+    handle_t runner;         /* the call that stands for its process */
+    uint64_t start_after_us; /* the earliest time for the next runner; UINT64_MAX while one starts or runs */
+    struct timer turn_end;
+    struct buf calls;    /* the unsent ones, as terms */
+    uint32_t count;      /* their number */
+    uint32_t unanswered; /* calls for which the runner owes an answer, also those that have timed out */
+};
+
 /* The node at the other end of a link, as far as it is called. */
 struct callee {
     handle_t link;
@@ -96,6 +109,7 @@ struct callee {
     struct remote_calls *calls_of; /* NULL: nobody watches its status */
     struct timer status_timer;
     struct callee_code code;
+    struct call_batch batch;
 };
 
 struct way_ctx {
@@ -133,7 +147,21 @@ struct remote_calls {
     struct dist_link *open_link;
     struct buf *open_buf;
     uint32_t open_nargs;
+    size_t open_elements;    /* where Tag, M, F and Args begin in open_buf; 0: not for a batch */
+    struct slice open_label; /* of a call for a batch */
 };
+
+/* ---- call_batch.c ---- */
+
+/* Offers the open call to its node's batch. elements: its Tag, M, F and Args, inside the open packet of l. True: it is
+ * taken and the packet aborted. False: the packet is still open, and a runner is started if the node lacks one. */
+bool call_batch_take(struct call *call, struct dist_link *l, struct slice elements, struct slice label) MUST_CHECK;
+
+/* ---- remote_call.c ---- */
+
+/* Opens what remote_spawn() sends. The caller appends the list of arguments, and commits. NULL where that fails. */
+struct buf *remote_spawn_begin(struct remote_calls *rc, handle_t link, struct slice leader, const char *module,
+                               const char *function, uint32_t arity);
 
 /* ---- call_status.c ---- */
 

@@ -113,6 +113,9 @@ bool dist_message_started(struct slice packet, struct slice to, struct slice ref
 bool dist_message_returned(struct slice packet, struct slice to, struct slice ref_head, uint32_t ref[3],
                            struct dist_answer *a) MUST_CHECK;
 
+/* Checks what term_to_binary/1 has written, as the message of a packet is checked, and gives the term in it. Fails as
+ * term_check() does. */
+int dist_message_term(struct slice encoded, struct slice *term, struct err *e) MUST_CHECK;
 /* Takes apart the {M, F, Arity} of a SPAWN_REQUEST: text of the atoms. */
 int dist_message_mfa(struct slice mfa, struct slice *module, struct slice *function, uint32_t *arity) MUST_CHECK;
 

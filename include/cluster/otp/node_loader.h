@@ -28,7 +28,7 @@ handle_t node_script_call(struct remote_calls *rc, struct slice node, const stru
 handle_t node_script_spawn(struct remote_calls *rc, struct slice node, const struct node_script *script,
                            struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag);
 
-enum node_process { NODE_LINK_GUARD, NODE_PUBSUB_WATCHER, NODE_PROCESSES };
+enum node_process { NODE_LINK_GUARD, NODE_PUBSUB_WATCHER, NODE_CALL_RUNNER, NODE_PROCESSES };
 
 /* Notes that a script runs on the link's node for as long as the link lasts. */
 void node_code_note_process(struct remote_calls *rc, handle_t link, enum node_process process);

@@ -21,6 +21,7 @@ enum call_way {
     CALL_SPAWN,       /* the function is killed when its call times out or is cancelled */
     CALL_ERPC,        /* the function is left to run; as with CALL_SPAWN, what is linked to it ends with it */
     CALL_ERPC_STREAM, /* the same, but what is linked to a function that returns lives on; not for questions */
+    CALL_BATCH,       /* as CALL_ERPC, but small calls and answers of one turn travel together (E) */
     CALL_WAYS
 };
 
