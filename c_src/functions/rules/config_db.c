@@ -43,7 +43,17 @@ struct entry {
     bool declared_disabled; /* what the service said; fc->disabled is what holds */
 };
 
+/* It exists while it has a group. */
+struct service {
+    struct list groups;
+    struct slice name;
+    char name_bytes[];
+};
+
 struct group {
+    struct list in_service;
+    struct list in_grown; /* linked from a new version until the next eviction */
+    struct service *service;
     struct fun_config *latest;
     struct list entries; /* one per version */
     uint32_t count;
@@ -60,6 +70,8 @@ struct word {
 
 struct config_db {
     struct map groups;
+    struct map services;
+    struct list grown;
     struct map sources;
     struct map words;
     struct entry **all;
@@ -122,8 +134,38 @@ static struct group *group_find(const struct config_db *db, struct slice service
     return key_make(bytes, service, request_type, &key) ? map_get(&db->groups, key) : NULL;
 }
 
-/* The key's bytes live behind the struct: one piece of memory, one cache line for short names. */
-static struct group *group_new(struct config_db *db, struct slice key)
+static struct service *service_get(struct config_db *db, struct slice name)
+{
+    struct service *s = map_get(&db->services, name);
+    if (s || !(s = malloc(sizeof(*s) + name.len)))
+        return s;
+    char *at = s->name_bytes;
+    s->name = slice_keep(&at, name);
+    list_init(&s->groups);
+    if (map_put(&db->services, s->name, s) == BG_OK)
+        return s;
+    free(s);
+    return NULL;
+}
+
+static void group_free(struct config_db *db, struct group *g)
+{
+    list_remove(&g->in_service);
+    list_remove(&g->in_grown);
+    if (g->service && list_empty(&g->service->groups))
+        free(map_del(&db->services, g->service->name));
+    map_del(&db->groups, g->key);
+    free(g);
+}
+
+static void group_has_grown(struct config_db *db, struct group *g)
+{
+    if (g->count > 1 && !list_linked(&g->in_grown))
+        list_append(&db->grown, &g->in_grown);
+}
+
+/* The key's bytes live behind the struct: one piece of memory. */
+static struct group *group_new(struct config_db *db, struct slice service, struct slice key)
 {
     struct group *g = malloc(sizeof(*g) + key.len);
     if (!g)
@@ -131,12 +173,16 @@ static struct group *group_new(struct config_db *db, struct slice key)
     g->latest = NULL;
     g->count = 0;
     list_init(&g->entries);
+    list_init(&g->in_service);
+    list_init(&g->in_grown);
     memcpy(g->key_bytes, key.ptr, key.len);
     g->key = slice_make(g->key_bytes, key.len);
-    if (map_put(&db->groups, g->key, g) != BG_OK) {
-        free(g);
+    g->service = map_put(&db->groups, g->key, g) == BG_OK ? service_get(db, service) : NULL;
+    if (!g->service) {
+        group_free(db, g);
         return NULL;
     }
+    list_append(&g->service->groups, &g->in_service);
     return g;
 }
 
@@ -312,12 +358,10 @@ static int all_grow(struct config_db *db)
 static void group_remove(struct config_db *db, struct group *g, struct entry *e)
 {
     list_remove(&e->in_group);
-    if (--g->count > 0) {
+    if (--g->count > 0)
         group_choose(g);
-        return;
-    }
-    map_del(&db->groups, g->key);
-    free(g);
+    else
+        group_free(db, g);
 }
 
 static bool is_relay(const struct fun_config *fc)
@@ -404,6 +448,7 @@ static int entry_add(struct config_db *db, struct group *g, struct slice source,
     db->all[db->count++] = e;
     list_append(&g->entries, &e->in_group);
     g->count++;
+    group_has_grown(db, g);
     source_enter(s, e);
     metric_inc(db->metrics, METRIC_CONFIGS);
     *added = e;
@@ -421,15 +466,13 @@ int config_db_put(struct config_db *db, struct fun_config *fc, struct slice sour
     struct entry *e = g ? group_entry(g, fc->version) : NULL;
     if (e)
         return entry_replace(db, e, fc, source);
-    if (!g && !(g = group_new(db, key)))
+    if (!g && !(g = group_new(db, fc->service, key)))
         return BG_ENOMEM;
     int rc = entry_add(db, g, source, &e);
-    if (rc == BG_OK) {
+    if (rc == BG_OK)
         entry_set(db, e, fc);
-    } else if (g->count == 0) {
-        map_del(&db->groups, g->key);
-        free(g);
-    }
+    else if (g->count == 0)
+        group_free(db, g);
     return rc;
 }
 
@@ -623,19 +666,29 @@ void config_db_set_version_rules(struct config_db *db, uint32_t max_versions, bo
 {
     db->max_versions = max_versions;
     db->ignores_client_version = ignores_client_version;
+    for (size_t i = 0; i < db->count; i++)
+        group_has_grown(db, db->all[i]->group);
+}
+
+/* The latest version stays, and with it the group. */
+static void group_evict(struct config_db *db, struct group *g)
+{
+    struct list *it, *next;
+    list_each_safe (it, next, &g->entries) {
+        struct entry *e = in_group(it);
+        uint32_t later = 0;
+        list_each (other, struct entry, in_group, &g->entries)
+            later += config_db_is_later(other->fc, e->fc);
+        if (e->fc->version.ptr && later >= db->max_versions)
+            entry_remove(db, e);
+    }
 }
 
 /* This counts as no loss, or each pull would bring the evicted versions again. */
 void config_db_evict_versions(struct config_db *db)
 {
-    for (size_t i = db->count; db->max_versions > 0 && i-- > 0;) {
-        struct entry *e = db->all[i];
-        uint32_t later = 0;
-        list_each (other, struct entry, in_group, &e->group->entries)
-            later += config_db_is_later(other->fc, e->fc);
-        if (e->fc->version.ptr && later >= db->max_versions)
-            entry_remove(db, e);
-    }
+    for (struct list *it; db->max_versions > 0 && (it = list_pop(&db->grown));)
+        group_evict(db, container_of(it, struct group, in_grown));
 }
 
 struct slice config_db_client_version(const struct config_db *db, struct slice version)
@@ -661,6 +714,8 @@ struct config_db *config_db_new(struct metrics *m, size_t max_configs)
     if (!db)
         return NULL;
     map_init(&db->groups);
+    map_init(&db->services);
+    list_init(&db->grown);
     map_init(&db->sources);
     map_init(&db->words);
     db->metrics = m;
@@ -674,6 +729,7 @@ void config_db_free(struct config_db *db)
         return;
     config_db_clear(db);
     map_fini(&db->groups);
+    map_fini(&db->services);
     map_fini(&db->sources);
     free(db->all);
     free(db);
@@ -692,15 +748,32 @@ static int compare_entries(const void *a, const void *b)
     return config_db_compare(*(const struct fun_config *const *)a, *(const struct fun_config *const *)b);
 }
 
+/* Counts the entries of a service, or all, and puts them into out unless that is NULL. */
+static size_t collect(const struct config_db *db, struct slice service, struct fun_config **out)
+{
+    size_t n = 0;
+    if (!service.ptr) {
+        for (size_t i = 0; out && i < db->count; i++)
+            out[i] = db->all[i]->fc;
+        return db->count;
+    }
+    const struct service *s = map_get(&db->services, service);
+    for (struct list *it = s ? s->groups.next : NULL; s && it != &s->groups; it = it->next) {
+        list_each (e, struct entry, in_group, &container_of(it, struct group, in_service)->entries) {
+            if (out)
+                out[n] = e->fc;
+            n++;
+        }
+    }
+    return n;
+}
+
 struct fun_config **config_db_sorted(const struct config_db *db, struct slice service, size_t *count)
 {
-    size_t n = config_db_count(db), used = 0;
-    struct fun_config **all = n ? calloc(n, sizeof(*all)) : NULL, *fc;
-    for (size_t pos = 0; all && used < n && (fc = config_db_next(db, &pos)) != NULL;)
-        if (!service.ptr || slice_eq(fc->service, service))
-            all[used++] = fc;
+    size_t n = collect(db, service, NULL);
+    struct fun_config **all = n ? calloc(n, sizeof(*all)) : NULL;
+    *count = all ? collect(db, service, all) : 0;
     if (all)
-        qsort(all, used, sizeof(*all), compare_entries);
-    *count = all ? used : 0;
+        qsort(all, *count, sizeof(*all), compare_entries);
     return all;
 }

@@ -299,11 +299,14 @@ static struct check *check_of(struct function_checks *c, struct slice service)
 
 static void log_infinite_timeouts(const struct function_checks *c, struct slice service)
 {
-    const struct fun_config *fc, *first = NULL;
+    size_t total;
+    struct fun_config **all = config_db_sorted(c->o.db, service, &total);
+    const struct fun_config *first = NULL;
     uint32_t count = 0;
-    for (size_t pos = 0; (fc = config_db_next(c->o.db, &pos));)
-        if (fc->timeout_ms == 0 && slice_eq(fc->service, service) && count++ == 0)
-            first = fc;
+    for (size_t i = 0; i < total; i++)
+        if (all[i]->timeout_ms == 0 && count++ == 0)
+            first = all[i];
+    free(all);
     if (first)
         log_info("config", "timeout: :infinity means 25 s for a call, as in PhoenixGenApi",
                  "service=%s count=%u first=%s hint=\"a function that runs longer needs a number as its timeout\"",

@@ -76,7 +76,7 @@ bool config_db_offers_relay(const struct config_db *db);
 /* Every entry, disabled ones too, in no order: start with *pos = 0. The store must not change meanwhile. */
 struct fun_config *config_db_next(const struct config_db *db, size_t *pos);
 /* The same in the order of service, type and version; of one service, or of all when it is SLICE_NONE. The caller frees
- * the array. NULL when there is none, or no memory. */
+ * the array. NULL when there is none, or no memory. One service costs the same however many others there are. */
 struct fun_config **config_db_sorted(const struct config_db *db, struct slice service, size_t *count) MUST_CHECK;
 /* That order: below, at or above 0 as x stands before, with or behind y. */
 int config_db_compare(const struct fun_config *x, const struct fun_config *y);

@@ -319,6 +319,32 @@ static void thousands_of_functions_are_found(void **state)
     expect(f, "user", "type1", NULL, "none");
 }
 
+/* The other services' FunConfigs are out of reach meanwhile, so a look at one of them ends the test. */
+static void what_follows_a_push_looks_at_no_other_service(void **state)
+{
+    struct fixture *f = *state;
+    struct fun_config *other;
+    size_t count;
+    config_db_set_version_rules(f->db, 1, false);
+    put(f, "shop", "list", "1.0.0");
+    assert_int_equal(config_db_find(f->db, SLICE_LIT("shop"), SLICE_LIT("list"), SLICE_NONE, &other), CONFIG_FOUND);
+    const struct slice service = other->service, version = other->version;
+    other->service.ptr = other->version.ptr = (const char *)1;
+    put(f, "user", "b", "1.0.0");
+    put(f, "user", "b", "2.0.0");
+    put(f, "user", "a", "");
+    config_db_evict_versions(f->db);
+    struct fun_config **all = config_db_sorted(f->db, SLICE_LIT("user"), &count);
+    other->service = service;
+    other->version = version;
+    assert_int_equal(count, 2);
+    assert_true(slice_is(all[0]->request_type, "a") && slice_is(all[1]->version, "2.0.0"));
+    free(all);
+    config_db_clear(f->db);
+    assert_null(config_db_sorted(f->db, SLICE_LIT("user"), &count));
+    assert_int_equal(count, 0);
+}
+
 /* A random walk against a plain model: {type, version} -> offered by which source. */
 static void random_walk_agrees_with_a_plain_model(void **state)
 {
@@ -384,6 +410,7 @@ int main(void)
         TEST(unknown_fields_are_told_once_for_a_service),
         TEST(bounds_hold),
         TEST(thousands_of_functions_are_found),
+        TEST(what_follows_a_push_looks_at_no_other_service),
         TEST(random_walk_agrees_with_a_plain_model),
     };
     return cmocka_run_group_tests_name("config_db", tests, NULL, NULL);
