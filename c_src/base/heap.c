@@ -2,6 +2,9 @@
 #include "base/heap.h"
 
 #include <malloc.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 struct heap_usage heap_usage(void)
 {
@@ -30,3 +33,54 @@ void heap_return_large_blocks(void)
     (void)mallopt(M_MMAP_THRESHOLD, LARGE_BYTES);
 #endif
 }
+
+#ifdef __GLIBC__
+
+enum { TRIM_BLOCK_MAX = 2 * 1024 * 1024, TRIM_BLOCK_MIN = 8 * 1024 };
+
+/* Takes a free block out of the heap and drops its pages. A block from outside the heap means that none of this size is
+ * left. */
+static void trim_block(struct heap_trim *trim)
+{
+    static char below_heap;
+    const uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE);
+    char *block = malloc(trim->block_size);
+    if ((uintptr_t)block < (uintptr_t)&below_heap || (uintptr_t)block + trim->block_size > trim->end) {
+        free(block);
+        trim->block_size /= 4;
+        return;
+    }
+    *(void **)(void *)block = trim->held;
+    trim->held = block;
+    size_t head = page - (uintptr_t)block % page;
+    if (head + page <= trim->block_size)
+        (void)madvise(block + head, (trim->block_size - head) / page * page, MADV_DONTNEED);
+}
+
+/* malloc_trim() does this in one go, which takes 80 ms for 150 MB and locks the heap against other threads too. */
+bool heap_trim_step(struct heap_trim *trim)
+{
+    if (!trim->end)
+        *trim = (struct heap_trim){.end = (uintptr_t)sbrk(0), .block_size = TRIM_BLOCK_MAX};
+    if (trim->block_size >= TRIM_BLOCK_MIN) {
+        trim_block(trim);
+    } else if (trim->held) {
+        void *block = trim->held;
+        trim->held = *(void **)block;
+        free(block);
+    } else {
+        *trim = (struct heap_trim){0};
+    }
+    return trim->end != 0;
+}
+
+#else
+
+/* musl returns free pages by itself. */
+bool heap_trim_step(struct heap_trim *trim)
+{
+    (void)trim;
+    return false;
+}
+
+#endif
