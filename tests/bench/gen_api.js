@@ -2,54 +2,30 @@
 // without busy waiting. Both take turns with the same load generator and the same service node. The argument is the
 // release's start script. It prints rows for docs/performance.md, and draws that page's chart. ROUNDS=5
 "use strict";
-const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
-const { Certs } = require("../e2e/certs");
-const { Child, ROOT, Run, eventually, freePort } = require("../e2e/harness");
+const { Child, ROOT, eventually, freePort } = require("../e2e/harness");
+const { ROUNDS, certificate, inTurns, load, measure, median, row, startBeamgate, startService } = require("./call_rig");
 const { chart } = require("./chart");
 
-const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
-const ROUNDS = Number(process.env.ROUNDS || 5);
 const IDLE_CLIENTS = Number(process.env.CLIENTS || 3000);
 const CHART = path.join(ROOT, "docs", "images", "call-cost.svg");
 
 const LOADS = [
   ["64 busy clients", []],
   ["64 busy clients, TLS", ["--tls"]],
+  ["5,000 calls a second", ["--rate", "5000"]],
   ["500 calls a second", ["--rate", "500"]],
   ["500 calls a second, TLS", ["--rate", "500", "--tls"]],
 ];
 const MAPS = ["64 busy clients, a result of 50 maps", ["--payload-template", "list_users"]];
 
-function load(server, ...args) {
-  const port = args.includes("--tls") ? server.securePort : server.port;
-  const where = ["--port", `${port}`, "--pid", `gateway=${server.process.pid}`, "--service", "bench_service"];
-  return JSON.parse(execFileSync(LOADGEN, ["--json", "--setup", "120", ...where, ...args], { encoding: "utf8" }));
-}
-
-// Returns the CPU time for a call of each server's gateway and node. The load generator fails on a wrong answer.
+// Returns the CPU time for a call of each server's gateway and node, in whole microseconds. Sums and ratios are made
+// of these, so that the table and the chart agree.
 function callCosts(servers, service, args) {
-  const once = (s) => load(s, "--seconds", "1", "--warmup", "0.3", "--pid", `node=${service.process.pid}`, ...args);
-  const rounds = Array.from({ length: ROUNDS }, () => servers.map(once));
-  const of = (i, part) => median(rounds.map((round) => round[i][part].us_per_request));
+  const rounds = inTurns(servers, service, args);
+  const of = (i, part) => Math.round(median(rounds.map((round) => round[i][part].us_per_request)));
   return ["beamgate", "Elixir gateway"].map((name, i) => ({ name, gateway: of(i, "gateway"), node: of(i, "node") }));
-}
-
-const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
-
-async function startBeamgate(run, pair, name) {
-  const securePort = await freePort();
-  const text = fs
-    .readFileSync(path.join(__dirname, "beamgate-bench.yml"), "utf8")
-    .replace("@DIR@/cookie", "@COOKIE_FILE@")
-    .replace("beamgate_bench@127.0.0.1", "@NAME@")
-    .replace("  call_way: @CALL_WAY@\n", "")
-    .replace("@NODES@", "bench_service@127.0.0.1")
-    .replace("@FUNCTIONS@", "3")
-    .replace("level: warning", "level: info");
-  const listeners = `listeners: [{port: ${securePort}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
-  return Object.assign(await run.gateway(text + listeners, { name }), { securePort });
 }
 
 async function startElixir(run, service, pair, name) {
@@ -77,11 +53,7 @@ async function startElixir(run, service, pair, name) {
 }
 
 async function main(run) {
-  const service = await run.beam("bench_service");
-  await service.run(`{:ok, m, code} = :compile.file(~c"${__dirname}/bench_service.erl", [:binary])
-    :code.load_binary(m, ~c"bench_service", code); spawn(m, :main, [])`);
-  const certs = new Certs(run);
-  const pair = certs.leaf("bench", certs.authority());
+  const [service, pair] = [await startService(run), certificate(run)];
   const start = async (n) => [await startBeamgate(run, pair, `b${n}`), await startElixir(run, service, pair, `e${n}`)];
   // Idle clients with TLS get fresh servers, which have no freed memory to use again.
   const [servers, fresh] = [await start(1), await start(2)];
@@ -90,12 +62,11 @@ async function main(run) {
   const [plain, secure] = [servers.map((s) => idle(s)), fresh.map((s) => idle(s, "--tls"))];
   await Promise.all([fresh[0].stop(), fresh[1].kill()]);
 
-  const row = (...cells) => console.log(`| ${cells.join(" | ")} |`);
   const both = ([ours, theirs], unit) => [
-    ...[ours, theirs].map((value) => `${value.toFixed(value < 10 ? 1 : 0)} ${unit}`),
+    ...[ours, theirs].map((value) => `${value.toFixed(value < 10 && unit !== "µs" ? 1 : 0)} ${unit}`),
     (theirs / ours).toFixed(1),
   ];
-  console.log(`gen_api: beamgate and the Elixir gateway as a release, medians of ${ROUNDS} rounds in turns\n`);
+  console.log(`gen_api: beamgate with defaults 0.4 and the Elixir gateway as a release, medians of ${ROUNDS} rounds in turns\n`);
   row("CPU for a call", "beamgate", "Elixir", "ratio", "beamgate and node", "Elixir and node", "ratio");
   row("---", ...Array(6).fill("---:"));
   const groups = [...LOADS, MAPS].map(([what, args]) => {
@@ -119,9 +90,4 @@ async function main(run) {
   console.log(`\nThe chart is ${CHART}.`);
 }
 
-Run.start()
-  .then((run) => main(run).finally(() => run.stop()))
-  .catch((e) => {
-    console.error(e);
-    process.exit(1);
-  });
+measure(main);

@@ -1,0 +1,40 @@
+/*
+ * heap_watch.c: see heap_watch.h. A steady load starts no pass, since it would only fault the same pages in again.
+ *
+ * Invariant: the timer is armed exactly while a pass is under way.
+ */
+#include "heap_watch.h"
+
+enum { CROWD_MIN = 100, PIECE_US = 1000 };
+
+static void on_piece(struct timer *t)
+{
+    struct heap_watch *w = container_of(t, struct heap_watch, timer);
+    const uint64_t until_us = clock_now_us() + PIECE_US;
+    while (heap_trim_step(&w->trim))
+        if (clock_now_us() >= until_us && timer_arm_in(w->timers, t, 0) == BG_OK)
+            return;
+}
+
+void heap_watch_sample(struct heap_watch *w, struct timers *timers, uint32_t connections)
+{
+    const bool is_falling = connections < w->last;
+    w->last = connections;
+    if (connections > w->peak)
+        w->peak = connections;
+    if (is_falling || connections > w->peak / 2 || w->peak - connections < CROWD_MIN || timer_armed(&w->timer))
+        return;
+    w->timers = timers;
+    w->timer.fn = on_piece;
+    if (timer_arm_in(timers, &w->timer, 0) == BG_OK)
+        w->peak = connections;
+}
+
+void heap_watch_stop(struct heap_watch *w)
+{
+    if (!timer_armed(&w->timer))
+        return;
+    timer_disarm(w->timers, &w->timer);
+    while (heap_trim_step(&w->trim))
+        continue;
+}

@@ -1,0 +1,22 @@
+/* heap_watch.h: returns free memory to the system after a crowd of clients has left. */
+#ifndef BEAMGATE_HEAP_WATCH_H
+#define BEAMGATE_HEAP_WATCH_H
+
+#include "base/heap.h"
+#include "base/timers.h"
+
+/* All zero is a valid start. */
+struct heap_watch {
+    struct timers *timers;
+    struct timer timer; /* the next piece of a pass */
+    struct heap_trim trim;
+    uint32_t peak; /* the most connections since the last pass */
+    uint32_t last; /* the connections at the last sample */
+};
+
+/* Takes the number of client connections, once a second. A pass begins when that has halved and has stopped falling. */
+void heap_watch_sample(struct heap_watch *w, struct timers *timers, uint32_t connections);
+/* Finishes a pass that is under way. */
+void heap_watch_stop(struct heap_watch *w);
+
+#endif

@@ -1,0 +1,67 @@
+// What the measurements of calls share: the service's node, gateways, and rounds of the load generator. ROUNDS=5
+"use strict";
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+const { Certs } = require("../e2e/certs");
+const { Run, freePort } = require("../e2e/harness");
+
+const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
+const ROUNDS = Number(process.env.ROUNDS || 5);
+
+const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
+const row = (...cells) => console.log(`| ${cells.join(" | ")} |`);
+
+function loadCommand(server, args) {
+  const port = args.includes("--tls") ? server.securePort : server.port;
+  const where = ["--port", `${port}`, "--pid", `gateway=${server.process.pid}`, "--service", "bench_service"];
+  return [LOADGEN, ["--json", "--setup", "120", ...where, ...args]];
+}
+
+const load = (server, ...args) => JSON.parse(execFileSync(...loadCommand(server, args), { encoding: "utf8" }));
+
+// Returns each round's reports, in the order of the servers. The load generator fails on a wrong answer.
+function inTurns(servers, service, args) {
+  const once = (s) => load(s, "--seconds", "1", "--warmup", "0.2", "--pid", `node=${service.process.pid}`, ...args);
+  return Array.from({ length: ROUNDS }, (_, n) =>
+    n % 2 ? [...servers].reverse().map(once).reverse() : servers.map(once),
+  );
+}
+
+async function startService(run) {
+  const service = await run.beam("bench_service");
+  await service.run(`{:ok, m, code} = :compile.file(~c"${__dirname}/bench_service.erl", [:binary])
+    :code.load_binary(m, ~c"bench_service", code); spawn(m, :main, [])`);
+  return service;
+}
+
+function certificate(run) {
+  const certs = new Certs(run);
+  return certs.leaf("bench", certs.authority());
+}
+
+// The gateway has `defaults: 0.4`, and its call_way unless one is given.
+async function startBeamgate(run, pair, name, way) {
+  const securePort = await freePort();
+  const text = fs
+    .readFileSync(path.join(__dirname, "beamgate-bench.yml"), "utf8")
+    .replace("@DIR@/cookie", "@COOKIE_FILE@")
+    .replace("beamgate_bench@127.0.0.1", "@NAME@")
+    .replace("  call_way: @CALL_WAY@\n", way ? `  call_way: ${way}\n` : "")
+    .replace("@NODES@", "bench_service@127.0.0.1")
+    .replace("@FUNCTIONS@", "3")
+    .replace("level: warning", "level: info");
+  const listeners = `listeners: [{port: ${securePort}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
+  return Object.assign(await run.gateway(`defaults: 0.4\n${text}${listeners}`, { name }), { securePort });
+}
+
+function measure(main) {
+  Run.start()
+    .then((run) => main(run).finally(() => run.stop()))
+    .catch((e) => {
+      console.error(e);
+      process.exit(1);
+    });
+}
+
+module.exports = { ROUNDS, certificate, inTurns, load, loadCommand, measure, median, row, startBeamgate, startService };
