@@ -1,0 +1,381 @@
+// `call_way: batch` beside `erpc` on one node (E-188).
+"use strict";
+const assert = require("node:assert/strict");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { Conn } = require("../client");
+const { BINARY, Run, config, eventually } = require("../harness");
+const { RELEASES } = require("../support/releases");
+const { awaitRunner, countRunners, runnersOf } = require("../support/runners");
+const rig = require("../support/workers_rig");
+
+const CODE = `
+defmodule Batches do
+  def batched?, do: Enum.any?(elem(Process.info(self(), :monitored_by), 1), &(node(&1) == node()))
+
+  def ends(how, text) do
+    case how do
+      "return" -> {:ok, text}
+      "error" -> {:error, text}
+      "throw" -> throw({:ok, text})
+      "raise" -> raise(text)
+      "exit" -> exit({:gone, text})
+      "normal" -> Process.exit(self(), :normal)
+      "kill" -> Process.exit(self(), :kill)
+      "link" -> spawn_link(fn -> exit({:gone, text}) end) && Process.sleep(:infinity)
+      "undef" -> apply(Batches, :nowhere, [text])
+      "badrpc" -> {:badrpc, text}
+      "deep" -> {:ok, Enum.reduce(1..300, text, fn _, inner -> [inner] end)}
+      "litter" -> send(self(), {:released, text}) && Process.put(:owner, text) == nil && {:ok, text}
+      "heap" -> Process.put(:heap, Enum.to_list(1..600_000)) == nil && {:ok, text}
+      "hang" -> Process.sleep(3000)
+    end
+  end
+
+  def ends(how, text, times), do: ends(how, String.duplicate(text, times))
+
+  def context(_text) do
+    keys = [:group_leader, :priority, :trap_exit, :dictionary, :links, :messages, :min_heap_size, :message_queue_data]
+    inspect({Process.info(self(), keys), :seq_trace.get_token()})
+  end
+
+  def watched(how, bytes) do
+    caller = self()
+
+    spawn(fn ->
+      Process.flag(:trap_exit, true)
+      if how == "link", do: Process.link(caller), else: Process.monitor(caller)
+      send(caller, :watching)
+      reason = receive do: ({:EXIT, _, reason} -> reason; {:DOWN, _, _, _, reason} -> reason)
+      Agent.update(:seen, &[reason | &1])
+    end)
+
+    receive do: (:watching -> String.duplicate("x", bytes))
+  end
+
+  def gated(bytes) do
+    caller = self()
+    Agent.update(:seen, &[caller | &1])
+    receive do: (:go -> String.duplicate("x", bytes))
+  end
+end
+
+Agent.start(fn -> [] end, name: :seen)
+import TestService.Supporter, only: [fun: 4]
+ends = [{"how", :string}, {"text", :string}, {"times", :num}]
+TestService.Supporter.extra([
+  fun("batched", :plain, [], mfa: {Batches, :batched?, []}),
+  fun("ends", :plain, ends, mfa: {Batches, :ends, []}, timeout: 60_000),
+  fun("ends_soon", :plain, ends, mfa: {Batches, :ends, []}, timeout: 100),
+  fun("context", :plain, [{"text", {:string, 100_000}}], mfa: {Batches, :context, []}),
+  fun("watched", :plain, [{"how", :string}, {"bytes", :num}], mfa: {Batches, :watched, []}),
+  fun("gated", :plain, [{"bytes", :num}], mfa: {Batches, :gated, []}, timeout: 60_000)
+])
+TestService.Supporter.set_version("batches")`;
+
+const ROOMY = `requests: {detail_error: true, max_in_flight_per_client: 10000}
+limits: {messages_per_s: 1000000, bytes_per_s: 100000000, bytes_per_s_per_address: 100000000}\n`;
+const withWay = (text, way) => text.replace("node:\n", `node:\n  call_way: ${way}\n`);
+const settings = (way) => withWay(config(), way) + ROOMY;
+
+let run, svc, erpc, batch;
+let requests = 0;
+
+const open = async (gateway, user = "u1") => (await Conn.open(gateway, `user_id=${user}&vsn=2.0.0`)).join();
+const isBatched = async (conn) => (await conn.call("batched")).push.result;
+const seen = async (node = svc) => Number(await node.run("Agent.get(:seen, &length/1)"));
+const RELEASE_ALL = "for pid <- Agent.get_and_update(:seen, &{&1, []}), do: send(pid, :go)";
+
+async function openBatched(gateway = batch) {
+  const conn = await open(gateway);
+  await eventually(() => isBatched(conn), "calls go to a runner");
+  return conn;
+}
+
+// Sends the calls in one write, and returns their ids.
+function askAll(conn, calls) {
+  conn.ws._socket.cork();
+  const ids = calls.map(([type, args]) => {
+    const id = `b${++requests}`;
+    conn.send(["1", id, "api:lobby", "api", { service: "user_service", request_type: type, request_id: id, args }]);
+    return id;
+  });
+  conn.ws._socket.uncork();
+  return ids;
+}
+
+// Returns the next answers by their ids, of which none may come twice.
+async function answers(conn, count) {
+  const pushes = new Map();
+  for (let replies = 0; replies < count; ) {
+    const [, , , event, payload] = await conn.recvJson();
+    if (event === "phx_reply") replies++;
+    else if (pushes.has(payload.request_id)) assert.fail(`${payload.request_id} is answered twice`);
+    else pushes.set(payload.request_id, payload);
+  }
+  assert.equal(pushes.size, count);
+  return pushes;
+}
+
+const times = (count, call) => Array(count).fill(call);
+const allSucceed = (pushes) => [...pushes.values()].every((push) => push.success);
+
+async function startService(name, options) {
+  const node = await run.beam(name, options);
+  await node.run(CODE);
+  return node;
+}
+
+const gatewayFor = (name) => run.gateway(settings("batch").replace("svc@", `${name}@`), { name: `for_${name}` });
+
+before(async () => {
+  run = await Run.start();
+  svc = await startService("svc");
+  [erpc, batch] = await Promise.all(["erpc", "batch"].map((name) => run.gateway(settings(name), { name })));
+});
+after(() => run?.stop());
+
+describe("a function cannot tell", () => {
+  const ENDS = ["return", "error", "throw", "raise", "exit", "normal", "kill", "link", "undef", "badrpc", "deep", "heap"];
+
+  it("each way to end gives the answer and the log lines of erpc", async () => {
+    const outcomes = async (gateway, conn) => {
+      const [from, pushes] = [gateway.lines.length, []];
+      for (const count of [1, 40000])
+        for (const [type, how] of [...ENDS.map((name) => ["ends", name]), ["ends_soon", "hang"]])
+          pushes.push((await conn.call(type, { how, text: "x", times: count }, { request_id: how + count })).push);
+      await gateway.state();
+      await conn.close();
+      const lines = gateway.lines.slice(from).filter((line) => /level=(warning|error)/.test(line));
+      return { pushes, lines: lines.map((line) => line.replace(/\b(time|ts|conn|\w+_ms)=\S+/g, "")) };
+    };
+    const expected = await outcomes(erpc, await open(erpc));
+    const got = await outcomes(batch, await openBatched());
+    assert.deepEqual(got.pushes, expected.pushes);
+    // The log allows each kind of line only so often in a second, so the first of each is compared.
+    const firsts = ({ lines }) => [...new Map(lines.reverse().map((line) => [/msg="[^"]*"/.exec(line)[0], line]))].sort();
+    const sameOperation = (pairs) => pairs.map(([, line]) => line.replace(/operation=\d+/, ""));
+    assert.ok(expected.lines.length >= 3, expected.lines.join("\n"));
+    assert.deepEqual(sameOperation(firsts(got)), sameOperation(firsts(expected)));
+    assert.equal(await countRunners(svc, "erpc"), 0);
+  });
+
+  it("its process looks the same, with small and large arguments", async () => {
+    const [theirs, ours] = [await open(erpc), await openBatched()];
+    const context = async (conn, bytes) => (await conn.call("context", { text: "x".repeat(bytes) })).push.result;
+    const expected = await context(theirs, 1);
+    assert.match(expected, /priority: :normal/);
+    for (const bytes of [1, 4000, 4100, 100000]) assert.equal(await context(ours, bytes), expected);
+    await Promise.all([theirs.close(), ours.close()]);
+  });
+
+  it("links and monitors get the exit reason of erpc", async () => {
+    const conn = await openBatched();
+    for (const how of ["link", "monitor"])
+      for (const bytes of [3, 100000]) {
+        assert.equal((await conn.call("watched", { how, bytes })).push.result.length, bytes);
+        await eventually(seen, "the watcher has heard");
+        const shape = "[{_, class, text}] = Agent.get_and_update(:seen, &{&1, []}); {class, byte_size(text)}";
+        assert.equal(await svc.run(shape), `{:return, ${bytes}}`);
+      }
+    await conn.close();
+  });
+});
+
+describe("the runner", () => {
+  const RUNNER = `hd(${runnersOf("batch")})`;
+
+  it("takes many calls in few messages, and answers while others never end", async () => {
+    const conn = await openBatched();
+    const before = await batch.metric("link_packets_out_total");
+    askAll(conn, [...times(100, ["gated", { bytes: 1 }]), ...times(100, ["echo", { msg: "x" }])]);
+    assert.ok(allSucceed(await answers(conn, 100)));
+    const packets = (await batch.metric("link_packets_out_total")) - before;
+    assert.ok(packets < 100, `${packets} packets`);
+    await eventually(async () => (await seen()) === 100, "all wait");
+    await svc.run(RELEASE_ALL);
+    assert.ok(allSucceed(await answers(conn, 100)));
+    await conn.close();
+  });
+
+  it("gets no copy of a large argument or result", async () => {
+    const conn = await openBatched();
+    await svc.run(`runner = ${RUNNER}
+      note = fn note, most -> receive do
+        {:trace, _, :receive, message} -> note.(note, max(most, :erlang.external_size(message)))
+        {:most, to} -> send(to, {:most, most})
+      end end
+      Process.register(tracer = spawn(fn -> note.(note, 0) end), :tracer)
+      :erlang.trace(runner, true, [:receive, {:tracer, tracer}])`);
+    assert.ok((await conn.call("context", { text: "x".repeat(100000) })).push.success);
+    assert.equal((await conn.call("ends", { how: "return", text: "x", times: 1e6 })).push.result.length, 1e6);
+    assert.ok((await conn.call("watched", { how: "link", bytes: 1e6 })).push.success);
+    await eventually(seen, "the watcher has heard");
+    assert.ok(await isBatched(conn));
+    const most = await svc.run(`Agent.update(:seen, fn _ -> [] end)
+      ref = :erlang.trace_delivered(:all); receive do: ({:trace_delivered, _, ^ref} -> send(:tracer, {:most, self()}))
+      receive do: ({:most, most} -> most)`);
+    assert.ok(most > 0 && most < 1000, `a message of ${most} bytes`);
+    await conn.close();
+  });
+
+  it("is killed: each call has one answer and has run once, and a new runner follows", async () => {
+    const conn = await openBatched();
+    askAll(conn, times(20, ["gated", { bytes: 1 }]));
+    await eventually(async () => (await seen()) === 20, "all wait");
+    await svc.run(`Process.exit(${RUNNER}, :kill)`);
+    for (const push of (await answers(conn, 20)).values())
+      assert.deepEqual([push.success, push.can_retry, /call_runner_ended/.test(push.error)], [false, false, true]);
+    await batch.waitLine(/the process that runs calls on a node has ended.*reason=":killed"/);
+    assert.equal(await svc.run("Agent.get(:seen, & &1) |> Enum.count(&Process.alive?/1)"), "20");
+    assert.ok((await conn.call("echo", { msg: "x" })).push.success);
+    await eventually(() => isBatched(conn), "a new runner");
+    assert.equal(await seen(), 20);
+    await svc.run(RELEASE_ALL);
+    assert.deepEqual(await conn.fence(), []);
+    assert.equal(await countRunners(svc, "batch"), 1);
+    await conn.close();
+  });
+
+  it("is given a bounded number of calls, and the rest go by erpc", async () => {
+    const conn = await openBatched();
+    await svc.run(`:erlang.suspend_process(${RUNNER})`);
+    askAll(conn, times(4200, ["batched", {}]));
+    const results = async (count) => new Set([...(await answers(conn, count)).values()].map((push) => push.result));
+    assert.deepEqual(await results(4200 - 4096), new Set([false]));
+    await svc.run(`:erlang.resume_process(${RUNNER})`);
+    assert.deepEqual(await results(4096), new Set([true]));
+    assert.ok(await isBatched(conn));
+    await conn.close();
+  });
+
+  it("empties its mailbox while the link is busy", async () => {
+    const conn = await openBatched();
+    askAll(conn, times(1000, ["gated", { bytes: 15000 }]));
+    await eventually(async () => (await seen()) === 1000, "all wait");
+    await batch.freeze();
+    const busy = `runner = ${RUNNER}; refs = for pid <- Agent.get(:seen, & &1), do: Process.monitor(pid)
+      ${RELEASE_ALL}
+      for ref <- refs, do: receive(do: ({:DOWN, ^ref, _, _, _} -> :ok))
+      Enum.find(Stream.interval(1), fn _ -> Process.info(runner, :status) != {:status, :running} and
+        Process.info(runner, :message_queue_len) == {:message_queue_len, 0} end)
+      :erlang.send({:nobody, :"${batch.node}"}, :probe, [:nosuspend, :noconnect])`;
+    assert.equal(await svc.run(busy).finally(() => batch.thaw()), ":nosuspend");
+    assert.ok(allSucceed(await answers(conn, 1000)));
+    await conn.close();
+  });
+
+  it("ends with its link, and leaves its functions running", async () => {
+    const conn = await openBatched();
+    const runner = await svc.run(RUNNER);
+    askAll(conn, [["gated", { bytes: 1 }]]);
+    await eventually(seen, "the call waits");
+    await svc.run(`Node.disconnect(:"${batch.node}")`);
+    assert.ok(!allSucceed(await answers(conn, 1)));
+    await eventually(async () => !(await svc.run(runnersOf("batch"))).includes(runner), "the runner has ended");
+    assert.equal(await svc.run("Agent.get(:seen, & &1) |> Enum.all?(&Process.alive?/1)"), "true");
+    await svc.run(RELEASE_ALL);
+    await eventually(() => isBatched(conn), "the next link has a runner");
+    await conn.close();
+  });
+});
+
+it("strangers each get their own answers beside functions that make mistakes", async () => {
+  await (await openBatched()).close();
+  const KINDS = ["return", "raise", "throw", "kill", "litter", "link", "deep", "error", "return"];
+  async function stranger(user) {
+    const conn = await open(batch, user);
+    for (let round = 0; round < 4; round++) {
+      const calls = KINDS.map((how, i) => ({ how, text: `<${user}.${round}.${i}>`, times: i === 8 ? 2000 : 1 }));
+      const ids = askAll(
+        conn,
+        calls.map((args) => ["ends", args]),
+      );
+      const pushes = await answers(conn, ids.length);
+      for (const [i, { how, text, times: count }] of calls.entries()) {
+        const push = pushes.get(ids[i]);
+        if (["return", "throw", "litter"].includes(how)) assert.equal(push.result, text.repeat(count));
+        else assert.deepEqual([push.success, push.error.includes(text)], [false, !["kill", "deep"].includes(how)]);
+      }
+    }
+    await conn.close();
+  }
+  await Promise.all(Array.from({ length: 40 }, (_, i) => stranger(`s${i}`)));
+  assert.equal(await batch.metric("requests_in_flight"), 0);
+});
+
+describe("nodes", () => {
+  it("one that cannot load the code is called by erpc, and the log says so", async () => {
+    const node = await startService("closed");
+    await node.run(`:code.unstick_mod(:code)
+      {:ok, {_, [abstract_code: {_, forms}]}} = :beam_lib.chunks(:code.which(:code), [:abstract_code])
+      refuse = {:clause, 0, [{:var, 0, :_}], [], [:erl_parse.abstract({:error, [{:any, :not_allowed}]})]}
+      forms = for form <- forms, do: with({:function, at, :atomic_load, 1, _} <- form, do: {:function, at, :atomic_load, 1, [refuse]})
+      {:ok, :code, bytes} = :compile.forms(forms, [:no_ssa_opt])
+      :code.load_binary(:code, ~c"", bytes)`);
+    const gateway = await gatewayFor("closed");
+    const conn = await open(gateway);
+    assert.equal(await isBatched(conn), false);
+    await gateway.waitLine(/a node cannot run calls in batches.*not_allowed.*calls go by erpc/);
+    assert.equal(await isBatched(conn), false);
+    await conn.close();
+    await gateway.stop();
+    await node.kill();
+  });
+
+  it("one without room for a process refuses those calls only, and one that stops answers all", async () => {
+    const node = await startService("full", { flags: "+P 1024" });
+    const gateway = await gatewayFor("full");
+    const conn = await openBatched(gateway);
+    askAll(conn, times(1100, ["gated", { bytes: 1 }]));
+    for (const push of (await answers(conn, 76)).values()) assert.deepEqual([push.success, push.can_retry], [false, true]);
+    await node.run(":init.stop()").catch(() => {});
+    assert.ok([...(await answers(conn, 1024)).values()].every((push) => !push.success));
+    assert.doesNotMatch(gateway.lines.join("\n"), /runs calls on a node has ended/);
+    await conn.close();
+    await gateway.stop();
+  });
+});
+
+describe("workers", () => {
+  async function upgradesUnderLoad(name, first, next) {
+    const program = path.join(run.dir, name);
+    rig.install(first.program, program);
+    const edit = (text) => withWay(text, first.way);
+    const gateway = await rig.startWorkers(run, 2, { name, binary: program, edit });
+    const crowd = new rig.Crowd(gateway, 20, 20);
+    try {
+      await crowd.served();
+      await next(gateway, program);
+      await gateway.json("upgrade");
+      await awaitRunner(svc, name, () => crowd.served());
+    } finally {
+      await crowd.stop();
+    }
+    crowd.assertFaultless();
+    assert.doesNotMatch(gateway.lines.join("\n"), /runs calls on a node has ended/);
+    await gateway.stop();
+    await eventually(async () => (await countRunners(svc, name)) === 0, "no runner is left");
+  }
+
+  it("each has a runner, and an upgrade fails no call", () =>
+    upgradesUnderLoad("several", { program: BINARY, way: "batch" }, () =>
+      eventually(async () => (await countRunners(svc, "several")) === 2, "two runners"),
+    ));
+
+  const { program, skip } = RELEASES.find(({ version }) => version === "0.3.0");
+
+  it("a gateway of 0.3.0 shares the node", { skip }, async () => {
+    const old = await run.gateway(config(), { name: "old", binary: program });
+    await (await openBatched()).close();
+    const crowds = [old, batch].map((gateway) => new rig.Crowd(gateway, 10, 10));
+    try {
+      for (let round = 0; round < 5; round++) await Promise.all(crowds.map((crowd) => crowd.served()));
+    } finally {
+      await Promise.all(crowds.map((crowd) => crowd.stop()));
+    }
+    for (const crowd of crowds) crowd.assertFaultless();
+    assert.deepEqual([await countRunners(svc, "old"), await countRunners(svc, "batch")], [0, 1]);
+    await old.stop();
+  });
+});
