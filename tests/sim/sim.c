@@ -184,7 +184,7 @@ static bool awaits(void *ctx, struct slice service)
 static void world_init(struct sim *s, uint64_t seed)
 {
     static const char *const ways[] = {"own calls", "remote_call over rex", "remote_call over SPAWN_REQUEST",
-                                       "remote_call as erpc"};
+                                       "remote_call as erpc", "remote_call in batches"};
     static const uint32_t in_flight[] = {3, 12, 1000, 1000}, running_max[] = {1, 2, 4, 1000}, queued[] = {0, 1, 4, 1000};
     static const uint32_t kept[] = {7000, 30000, SIM_KEPT_PLENTY, SIM_KEPT_PLENTY, SIM_KEPT_PLENTY, SIM_KEPT_PLENTY};
     *s = (struct sim){.seed = seed, .random = seed * 0x9e3779b97f4a7c15u + 1};
@@ -268,8 +268,10 @@ static void event_time(struct sim *s)
 
 static void event_answer(struct sim *s)
 {
+    if (s->way == WAY_BATCH)
+        sim_runner_event(s);
     struct sim_call *call = sim_call_pick(s, true);
-    if (!call)
+    if (!call || call->answered)
         return;
     bool first = call->spawned && !call->started && s->cluster.link[call->node].up;
     if (first && sim_chance(s, 30)) {
@@ -386,6 +388,8 @@ static void end_by_leaving(struct sim *s)
 static void end_quietly(struct sim *s)
 {
     oracle_nothing_left(s);
+    for (uint32_t i = 0; i < SIM_NODES; i++)
+        sim_runner_kill(&s->cluster.link[i]);
     for (uint32_t i = 0; i < SIM_NODES; i++) /* a breaker asks for as long as its node is there */
         gateway_node_down(s->gw, slice_str(sim_node_name(i)));
     for (uint32_t round = 0; timers_next(&s->timers) != UINT64_MAX; round++) {

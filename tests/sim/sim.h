@@ -2,6 +2,7 @@
  * sim.h: the simulator of the request pipeline: one process, one thread, a clock of its own, and everything that
  * happens chosen by a seed. Around the real sources of c_src/functions/request stand
  *   sim_cluster.c  nodes and calls: either calls of its own, or the real remote_call.c on links that only exist here
+ *   sim_runner.c   the process that runs batches of calls on a node
  *   sim_client.c   channels that come, leave and read slowly
  *   sim_oracle.c   what may be answered to a request, and what must hold after every event
  *   sim_told.c     telemetry handlers and traces, and what they may be told
@@ -27,8 +28,8 @@
 
 enum { SIM_NODES = 4, SIM_CLIENTS = 5, SIM_FUNS = 8, SIM_FIFO = 64, SIM_ROLES = 1, SIM_KEPT_PLENTY = 100000000 };
 
-/* The way calls take: the simulator's own, or remote_call.c with each of its three. */
-enum sim_way { WAY_OWN, WAY_REX, WAY_SPAWN, WAY_ERPC, WAY_COUNT };
+/* The way calls take: the simulator's own, or remote_call.c with each of its four. */
+enum sim_way { WAY_OWN, WAY_REX, WAY_SPAWN, WAY_ERPC, WAY_BATCH, WAY_COUNT };
 
 /* What a call asks for. USER and ALIVE (a breaker's) belong to nobody, AFTER to a request only where that waits for it. ENCODER and
  * STRUCTS come between what a function returned and the frame. */
@@ -50,6 +51,10 @@ struct sim_call {
     bool spawned;     /* sent as SPAWN_REQUEST */
     bool sends;       /* its worker sends what it returns, and then ends normally */
     bool started;     /* its SPAWN_REPLY was delivered */
+    bool batched;     /* taken for a batch */
+    bool arrived;     /* its runner has it */
+    bool answered;    /* its runner has its answer */
+    bool not_run;     /* it has ended with CALL_BUSY */
     call_done_fn *done;
     void *owner;
     uint64_t tag;
@@ -142,6 +147,14 @@ struct sim_client {
     bool closing;
 };
 
+struct sim_runner {
+    enum { RUNNER_NONE, RUNNER_STARTS, RUNNER_RUNS } state;
+    int64_t load_tag; /* the loader's question; 0: none is open */
+    int64_t tag;
+    struct buf answers; /* the unsent ones */
+    uint32_t count;
+};
+
 struct dist_link {
     struct sim *sim;
     uint32_t node;
@@ -151,6 +164,7 @@ struct dist_link {
     bool busy;
     bool writing;
     struct buf out;
+    struct sim_runner runner;
 };
 
 struct cluster {
@@ -240,6 +254,22 @@ void sim_node_up(struct sim *s, uint32_t node);
 void sim_call_answer(struct sim *s, struct sim_call *call, enum call_outcome outcome, struct slice value);
 /* The SPAWN_REPLY of a call that was spawned; started false: the node refused. */
 void sim_call_started(struct sim *s, struct sim_call *call, bool started);
+/* Whether functions run as by erpc (E-187). */
+static inline bool sim_is_like_erpc(const struct sim *s)
+{
+    return s->way == WAY_ERPC || s->way == WAY_BATCH;
+}
+
+/* sim_runner.c: takes a packet that loads, starts or feeds a runner. Returns false for any other. */
+bool sim_runner_take(struct dist_link *l, int64_t op, struct slice message);
+/* The process of a batched call ends with that reason. */
+void sim_runner_answer(struct dist_link *l, struct sim_call *call, struct slice reason);
+/* Ends the gateway's turn, and lets each runner take a step. */
+void sim_runner_event(struct sim *s);
+/* Kills the link's runner, if it has one, and tells the gateway. */
+void sim_runner_kill(struct dist_link *l);
+/* The link has ended. */
+void sim_runner_forget(struct dist_link *l);
 struct sim_call *sim_call_pick(struct sim *s, bool open);
 /* Forgets calls without answering them, as a server that ends. */
 void sim_cluster_fini(struct sim *s);

@@ -129,7 +129,9 @@ int dist_link_commit(struct dist_link *l)
     int64_t op = 0;
     if (term_read_tuple(&r, &arity) != BG_OK || term_read_int(&r, &op) != BG_OK)
         sim_violation(s, "a packet without a control message was sent");
-    if (s->way == WAY_ERPC) {
+    if (s->way == WAY_BATCH && sim_runner_take(l, op, message))
+        return BG_OK;
+    if (sim_is_like_erpc(s)) {
         sim_rule(s, op != DIST_EXIT2, "a function is killed (E-187)");
         sim_rule(s, !s->opened || op == DIST_SPAWN_REQUEST, "a call waits behind rex (E-187)");
     }
@@ -287,6 +289,8 @@ static void on_done(void *owner, uint64_t tag, enum call_outcome outcome, struct
     sim_trace(s, "  call %u ends: %s", call->index, names[outcome]);
     sim_rule(s, call->state == CALL_OPEN, "a callback for a call that had ended or was cancelled");
     call->state = CALL_ENDED;
+    call->not_run = outcome == CALL_BUSY;
+    sim_rule(s, !call->not_run || !call->arrived, "a call that its runner has is said not to have run (E-188)");
     oracle_call_ended(s, call, outcome);
     struct sim_request *before = s->current;
     s->current = call->q;
@@ -329,8 +333,9 @@ static handle_t op_commit(void *ctx, uint64_t timeout_us, call_done_fn *done, vo
                                      : s->real.commit(s->real.ctx, timeout_us, on_done, s, call->index);
     s->opened = NULL;
     call->wire_tag = (int64_t)(call->handle & INT64_MAX);
+    call->batched = s->way == WAY_BATCH && call->handle != HANDLE_NONE && !call->spawned;
     sim_trace(s, "  call %u to %s: %s, %llu ms%s", call->index, node_names[call->node], names[call->asks],
-              (unsigned long long)timeout_us / 1000, call->spawned ? ", spawned" : "");
+              (unsigned long long)timeout_us / 1000, call->spawned ? ", spawned" : call->batched ? ", batched" : "");
     if (call->handle == HANDLE_NONE)
         call->state = CALL_CANCELLED;
     else
@@ -390,7 +395,7 @@ struct call_ops sim_call_ops(struct sim *s)
 
 struct call_ops sim_stream_call_ops(struct sim *s)
 {
-    return (struct call_ops){.ctx = s, .begin = s->way == WAY_ERPC ? op_begin_stream : NULL};
+    return (struct call_ops){.ctx = s, .begin = sim_is_like_erpc(s) ? op_begin_stream : NULL};
 }
 
 struct sim_call *sim_call_pick(struct sim *s, bool open)
@@ -440,7 +445,7 @@ static void spawn_deliver(struct sim *s, const struct sim_call *call, struct dis
     node_put_ref(&s->self, &b, call->handle);
     struct term_reader r = term_reader(buf_slice(&b));
     sim_rule(s, term_read_ref(&r, &ref) == BG_OK, "a reference cannot be read");
-    ref.id[2] = s->way == WAY_ERPC;
+    ref.id[2] = sim_is_like_erpc(s);
     sim_rule(s, deliver(s->rc, l, &ref, value), "a reference was not recognised");
     buf_fini(&b);
 }
@@ -465,7 +470,7 @@ static void spawn_answer(struct sim *s, struct sim_call *call, struct dist_link 
                          struct slice value)
 {
     struct buf b;
-    if (!call->started)
+    if (!call->started && !call->batched)
         sim_call_started(s, call, true);
     buf_init(&b, 0);
     if (outcome == CALL_NODEDOWN) {
@@ -482,7 +487,10 @@ static void spawn_answer(struct sim *s, struct sim_call *call, struct dist_link 
         if (raised)
             term_put_nil(&b);
     }
-    spawn_deliver(s, call, l, buf_slice(&b), remote_call_on_monitor_exit);
+    if (call->batched)
+        sim_runner_answer(l, call, buf_slice(&b));
+    else
+        spawn_deliver(s, call, l, buf_slice(&b), remote_call_on_monitor_exit);
     buf_fini(&b);
 }
 
@@ -504,7 +512,7 @@ void sim_call_answer(struct sim *s, struct sim_call *call, enum call_outcome out
         call->state = CALL_ENDED;
     if (s->way == WAY_OWN)
         own_answer(s, call, outcome, value);
-    else if (call->spawned)
+    else if (call->spawned || call->batched)
         spawn_answer(s, call, l, outcome, value);
     else
         rex_answer(s, call, l, outcome, value);
@@ -553,6 +561,7 @@ void sim_node_down(struct sim *s, uint32_t node)
         return;
     sim_trace(s, "node %s goes down", node_names[node]);
     l->up = l->closed = false;
+    sim_runner_forget(l);
     producers_down(s, node);
     if (s->way == WAY_OWN)
         own_node_down(s, node);
@@ -632,7 +641,9 @@ void sim_cluster_init(struct sim *s)
         return;
     s->rc = remote_calls_new(&s->self, &s->cluster, &s->timers, &s->metrics, sim_chance(s, 20) ? 3 : 100000);
     remote_calls_set_pid(s->rc, calls_pid);
-    s->real = remote_calls_ops(s->rc, s->way == WAY_REX ? CALL_REX : s->way == WAY_SPAWN ? CALL_SPAWN : CALL_ERPC);
+    static const enum call_way ways[] = {
+        [WAY_REX] = CALL_REX, [WAY_SPAWN] = CALL_SPAWN, [WAY_ERPC] = CALL_ERPC, [WAY_BATCH] = CALL_BATCH};
+    s->real = remote_calls_ops(s->rc, ways[s->way]);
     s->real_stream = remote_calls_ops(s->rc, CALL_ERPC_STREAM);
 }
 
@@ -647,7 +658,9 @@ void sim_cluster_fini(struct sim *s)
     remote_calls_free(s->rc);
     slots_fini(&s->own_calls);
     buf_fini(&s->own_out);
-    for (uint32_t i = 0; i < SIM_NODES; i++)
+    for (uint32_t i = 0; i < SIM_NODES; i++) {
         buf_fini(&s->cluster.link[i].out);
+        sim_runner_forget(&s->cluster.link[i]);
+    }
     free(s->stream);
 }

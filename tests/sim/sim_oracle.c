@@ -366,7 +366,7 @@ void oracle_call_begun(struct sim *s, const struct sim_call *call)
                "a call before its dispatch");
     rule_frame(s, q, !has_to_wait(s, q), "its call overtakes an earlier request (E-012)");
     rule_frame(s, q, call->asks != ASKS_MAIN || q->type != RESPONSE_STREAM || !q->stopping, "a stopped stream is called");
-    rule_frame(s, q, call->asks != ASKS_MAIN || call->sends == (s->way == WAY_ERPC && q->type == RESPONSE_STREAM),
+    rule_frame(s, q, call->asks != ASKS_MAIN || call->sends == (sim_is_like_erpc(s) && q->type == RESPONSE_STREAM),
                "what is linked to its call has the wrong fate (E-187)");
     rule_frame(s, q, !q->denied || asks_late(call), "a call after it was denied");
     if (asks_late(call))
