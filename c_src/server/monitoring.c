@@ -39,6 +39,7 @@ static void on_second(struct timer *t)
     server_update_health(s);
     if (s->admin)
         activity_sample(&s->monitoring.activity, &s->facts, s->timers.now_us - SECOND_US / 2);
+    heap_watch_sample(&s->monitoring.heap, &s->timers, edge_connections(s->edge));
     if (timer_arm_in(&s->timers, t, SECOND_US - s->timers.now_us % SECOND_US) != BG_OK)
         log_error("server", "no memory for a timer: the health checks run only on request", "");
 }
@@ -94,6 +95,7 @@ int server_start_monitoring(struct server *s, struct err *e)
 void server_stop_monitoring(struct server *s)
 {
     timer_disarm(&s->timers, &s->monitoring.timer);
+    heap_watch_stop(&s->monitoring.heap);
     if (s->metrics.failures)
         activity_sample(&s->monitoring.activity, &s->facts, clock_now_us());
     s->metrics.failures = NULL;

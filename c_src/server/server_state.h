@@ -26,6 +26,7 @@
 #include "functions/services/executor.h"
 #include "messaging/pubsub/history_fetch.h"
 #include "hosted/hosted.h"
+#include "heap_watch.h"
 #include "ops/facts/activity.h"
 #include "ops/facts/facts.h"
 #include "base/shared_memory.h"
@@ -62,6 +63,7 @@ struct monitoring {
     void *pages; /* The workers share them. */
     size_t size;
     struct activity activity;
+    struct heap_watch heap;
     struct outcomes outcomes;
     size_t outcomes_size;
 };

@@ -11,7 +11,7 @@ const { Run, eventually, freePort, httpGet, sleep } = require("../harness");
 
 const CROWD = 3000;
 const TLS_CROWD = 1000;
-let run, gateway, admin, secure;
+let run, gateway, admin, secure, listenerAt;
 
 before(async () => {
   run = await Run.start();
@@ -20,8 +20,8 @@ before(async () => {
   const ca = certs.authority();
   const pair = certs.leaf("gateway", ca);
   secure = { port: await freePort(), tls: { secureContext: tls.createSecureContext({ ca: ca.pem }) } };
-  const listener = `{address: 127.0.0.1, port: ${secure.port}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}`;
-  gateway = await run.gateway(settings("", `admin: {port: ${admin}}\nlisteners: [${listener}]`));
+  listenerAt = (port) => `{address: 127.0.0.1, port: ${port}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}`;
+  gateway = await run.gateway(settings("", `admin: {port: ${admin}}\nlisteners: [${listenerAt(secure.port)}]`));
 });
 after(() => run?.stop());
 
@@ -79,4 +79,25 @@ for (const [how, leave] of Object.entries({ "has left": ends, "has sent close fr
 it("a client that asks after a TLS crowd has sent close frames is answered before that is closed (W-013)", async () => {
   const first = await closedBeforeAnswer(secure, TLS_CROWD, saysClose);
   assert.ok(first < TLS_CROWD / 2, `${first} were closed first`);
+});
+
+const skip = process.env.E2E_SLOW && "a sanitizer's allocator keeps freed memory: run it without SANITIZE";
+
+it("the memory of a crowd returns to the system, although a later client stays (W-014)", { skip }, async () => {
+  const target = { ...secure, port: await freePort() };
+  const fresh = await run.gateway(settings("", `listeners: [${listenerAt(target.port)}]`), { name: "fresh" });
+  const first = await connect(target);
+  const atRest = fresh.rss();
+  const crowd = await connectMany(target, 500, { topic: "news:1" });
+  const last = await connect(target);
+  const grown = fresh.rss() - atRest;
+  assert.ok(grown > 4000, `the crowd took only ${grown} KB`);
+  for (const socket of crowd) socket.destroy();
+  await eventually(() => fresh.rss() - atRest < grown / 3, "two thirds of the memory have returned");
+  for (const socket of [first, last]) {
+    socket.write(HEARTBEAT);
+    await new Promise((resolve) => socket.once("data", resolve));
+    socket.destroy();
+  }
+  await fresh.stop();
 });
