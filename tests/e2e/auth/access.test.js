@@ -142,7 +142,7 @@ describe("what is remembered", () => {
       });
 });
 
-for (const way of ["erpc", "rex", "spawn"])
+for (const way of ["erpc", "batch", "rex", "spawn"])
   describe(`over ${way}`, () => {
     let gateway;
     before(async () => {

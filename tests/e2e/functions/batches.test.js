@@ -307,16 +307,17 @@ it("strangers each get their own answers beside functions that make mistakes", a
 describe("nodes", () => {
   it("one that cannot load the code is called by erpc, and the log says so", async () => {
     const node = await startService("closed");
-    await node.run(`:code.unstick_mod(:code)
-      {:ok, {_, [abstract_code: {_, forms}]}} = :beam_lib.chunks(:code.which(:code), [:abstract_code])
-      refuse = {:clause, 0, [{:var, 0, :_}], [], [:erl_parse.abstract({:error, [{:any, :not_allowed}]})]}
-      forms = for form <- forms, do: with({:function, at, :atomic_load, 1, _} <- form, do: {:function, at, :atomic_load, 1, [refuse]})
-      {:ok, :code, bytes} = :compile.forms(forms, [:no_ssa_opt])
-      :code.load_binary(:code, ~c"", bytes)`);
+    // The node has no compiler, and gets bytecode with another first word.
+    await node.run(`:code.del_path(:compiler); :code.purge(:compile); :code.delete(:compile)
+      rex = Process.whereis(:rex)
+      Process.unregister(:rex)
+      spoil = &:erlang.binary_to_term(String.replace(:erlang.term_to_binary(&1), "FOR1", "FOR2"))
+      serve = fn -> receive do: (request -> send(rex, spoil.(request))) end
+      Process.register(spawn(fn -> Stream.run(Stream.repeatedly(serve)) end), :rex)`);
     const gateway = await gatewayFor("closed");
     const conn = await open(gateway);
     assert.equal(await isBatched(conn), false);
-    await gateway.waitLine(/a node cannot run calls in batches.*not_allowed.*calls go by erpc/);
+    await gateway.waitLine(/a node cannot run calls in batches.*missing, :compile.*calls go by erpc/);
     assert.equal(await isBatched(conn), false);
     await conn.close();
     await gateway.stop();

@@ -62,7 +62,7 @@ TestService.Supporter.extra([
 ])
 TestService.Supporter.set_version("shop")`;
 
-for (const way of ["erpc", "rex", "spawn"])
+for (const way of ["erpc", "batch", "rex", "spawn"])
   describe(`results, calls by ${way}`, () => {
     let run, gateway, conn;
 

@@ -12,6 +12,7 @@ const { ROOT, Run, WORKERS, config, eventually, patience, sleep, within } = requ
 const { random } = require("../support/attack");
 const { Conn } = require("../client");
 const { CLUB, Client, KINDS, Ledger, live } = require("../support/soak");
+const { runnersOf } = require("../support/runners");
 const { callByHttp } = require("../support/soak_http");
 const { CHANNEL, Gaps } = require("../support/soak_gaps");
 const { visitApplication } = require("../support/soak_hosted");
@@ -20,7 +21,7 @@ const SECONDS = Number(process.env.SOAK_SECONDS || 15);
 const SEED = Number(process.env.SEED || Date.now() % 1e6);
 const NODES = ["s1", "s2", "s3"];
 const names = NODES.map((n) => `${n}@127.0.0.1`);
-const WAYS = { beamgate: "erpc", spawning: "spawn" };
+const WAYS = { beamgate: "erpc", spawning: "spawn", batching: "batch" };
 const GATEWAYS = Object.keys(WAYS).map((n) => `:"${n}@127.0.0.1"`);
 
 let run, gaps;
@@ -109,6 +110,7 @@ const tick = () => nodes.ops.run(`TestPubSub.broadcast("${CLUB}", "tick", %{i: $
 // What happens around the clients. Each is done again and again, in an order made by the seed.
 const EVENTS = {
   "a link is cut": (r) => nodes[r.pick(["s1", "s2"])].run(`Node.disconnect(${r.pick(GATEWAYS)})`),
+  "a runner is killed": (r) => nodes[r.pick(["s1", "s2"])].run(`for pid <- ${runnersOf("batching")}, do: Process.exit(pid, :kill)`),
   "a node is killed and comes back": async () => {
     await nodes.s3.kill();
     await startNode("s3");
