@@ -167,8 +167,14 @@ static int start_cluster(struct server *s, const char *cookie, struct err *e)
 static enum call_way call_way(const struct server *s)
 {
     static const enum call_way ways[] = {
-        [CALL_WAY_ERPC] = CALL_ERPC, [CALL_WAY_REX] = CALL_REX, [CALL_WAY_SPAWN] = CALL_SPAWN};
+        [CALL_WAY_ERPC] = CALL_ERPC, [CALL_WAY_REX] = CALL_REX, [CALL_WAY_SPAWN] = CALL_SPAWN, [CALL_WAY_BATCH] = CALL_ERPC};
     return ways[s->config->node.call_way];
+}
+
+/* Only calls for clients are many enough for batches, so a node that is merely asked for its functions gets no runner. */
+static enum call_way client_call_way(const struct server *s)
+{
+    return s->config->node.call_way == CALL_WAY_BATCH ? CALL_BATCH : call_way(s);
 }
 
 /* Calls are bounded by who makes them: a request has one, Origins, connects and joins have bounds of their own, and
@@ -393,7 +399,7 @@ static int start_edge(struct server *s, struct err *e)
     o.timers = &s->timers;
     o.metrics = &s->metrics;
     o.gather = &s->gather;
-    o.call = remote_calls_ops(s->calls, call_way(s));
+    o.call = remote_calls_ops(s->calls, client_call_way(s));
     o.processes = s->processes;
     o.listeners = s->listeners;
     o.listeners_count = s->listeners_count;
@@ -470,7 +476,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.metrics = &s->metrics;
     o.limiter = s->limiter;
     o.limits = &s->limits;
-    o.call = remote_calls_ops(s->calls, call_way(s));
+    o.call = remote_calls_ops(s->calls, client_call_way(s));
     o.keep_lines = call_way(s) != CALL_SPAWN;
     if (call_way(s) == CALL_ERPC)
         o.stream_call = remote_calls_ops(s->calls, CALL_ERPC_STREAM);

@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "functions/request/request_settings.h"
 
-enum call_way_setting { CALL_WAY_ERPC, CALL_WAY_REX, CALL_WAY_SPAWN };
+enum call_way_setting { CALL_WAY_ERPC, CALL_WAY_REX, CALL_WAY_SPAWN, CALL_WAY_BATCH };
 
 enum { CONFIG_WORKERS_MAX = 128 };
 

@@ -74,7 +74,8 @@ TestService.Supporter.extra([
 TestService.Supporter.set_version("batches")`;
 
 const ROOMY = `requests: {detail_error: true, max_in_flight_per_client: 10000}
-limits: {messages_per_s: 1000000, bytes_per_s: 100000000, bytes_per_s_per_address: 100000000}\n`;
+limits: {messages_per_s: 1000000, bytes_per_s: 100000000, bytes_per_s_per_address: 100000000,
+  max_buffered_bytes: 100000000}\n`;
 const withWay = (text, way) => text.replace("node:\n", `node:\n  call_way: ${way}\n`);
 const settings = (way) => withWay(config(), way) + ROOMY;
 
@@ -147,7 +148,7 @@ describe("a function cannot tell", () => {
       await gateway.state();
       await conn.close();
       const lines = gateway.lines.slice(from).filter((line) => /level=(warning|error)/.test(line));
-      return { pushes, lines: lines.map((line) => line.replace(/\b(time|ts|conn|\w+_ms)=\S+/g, "")) };
+      return { pushes, lines: lines.map((line) => line.replace(/^\S+|\b(conn|\w+_ms)=\S+/g, "")) };
     };
     const expected = await outcomes(erpc, await open(erpc));
     const got = await outcomes(batch, await openBatched());
@@ -239,11 +240,14 @@ describe("the runner", () => {
 
   it("is given a bounded number of calls, and the rest go by erpc", async () => {
     const conn = await openBatched();
-    await svc.run(`:erlang.suspend_process(${RUNNER})`);
+    await svc.run(`{runner, caller} = {${RUNNER}, self()}
+      hold = fn -> :erlang.suspend_process(runner); send(caller, :held); receive do: (:go -> :ok) end
+      Process.register(spawn(hold), :holder)
+      receive do: (:held -> :ok)`);
     askAll(conn, times(4200, ["batched", {}]));
     const results = async (count) => new Set([...(await answers(conn, count)).values()].map((push) => push.result));
     assert.deepEqual(await results(4200 - 4096), new Set([false]));
-    await svc.run(`:erlang.resume_process(${RUNNER})`);
+    await svc.run("send(:holder, :go)");
     assert.deepEqual(await results(4096), new Set([true]));
     assert.ok(await isBatched(conn));
     await conn.close();
