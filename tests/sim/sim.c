@@ -388,8 +388,6 @@ static void end_by_leaving(struct sim *s)
 static void end_quietly(struct sim *s)
 {
     oracle_nothing_left(s);
-    for (uint32_t i = 0; i < SIM_NODES; i++)
-        sim_runner_kill(&s->cluster.link[i]);
     for (uint32_t i = 0; i < SIM_NODES; i++) /* a breaker asks for as long as its node is there */
         gateway_node_down(s->gw, slice_str(sim_node_name(i)));
     for (uint32_t round = 0; timers_next(&s->timers) != UINT64_MAX; round++) {

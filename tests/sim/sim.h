@@ -266,8 +266,6 @@ bool sim_runner_take(struct dist_link *l, int64_t op, struct slice message);
 void sim_runner_answer(struct dist_link *l, struct sim_call *call, struct slice reason);
 /* Ends the gateway's turn, and lets each runner take a step. */
 void sim_runner_event(struct sim *s);
-/* Kills the link's runner, if it has one, and tells the gateway. */
-void sim_runner_kill(struct dist_link *l);
 /* The link has ended. */
 void sim_runner_forget(struct dist_link *l);
 struct sim_call *sim_call_pick(struct sim *s, bool open);

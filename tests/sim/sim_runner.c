@@ -167,7 +167,7 @@ static void reply_to_spawn(struct dist_link *l, bool starts)
     buf_fini(&b);
 }
 
-void sim_runner_kill(struct dist_link *l)
+static void kill_runner(struct dist_link *l)
 {
     struct sim *s = l->sim;
     if (l->runner.state == RUNNER_NONE)
@@ -197,7 +197,7 @@ void sim_runner_event(struct sim *s)
         else if (l->runner.state == RUNNER_STARTS)
             reply_to_spawn(l, sim_chance(s, 95));
         else if (sim_chance(s, 4))
-            sim_runner_kill(l);
+            kill_runner(l);
         else if (l->runner.count > 0)
             send_answers(l);
     }

@@ -21,8 +21,6 @@ enum {
     START_PAUSE_US = 60 * 1000 * 1000
 };
 
-#define RUNNER_TIMEOUT_US (UINT64_C(100) * 365 * 24 * 3600 * 1000 * 1000)
-
 /* Returns the runner's call, or NULL while its pid is not known. */
 static const struct call *runner_of(const struct callee *callee)
 {
@@ -118,14 +116,17 @@ static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, stru
         give_up_start(callee, outcome == CALL_RETURN ? SLICE_NONE : reason);
         return;
     }
-    rc->open->uncounted = rc->open->sends_result = rc->open->is_runner = true;
+    struct call *runner = rc->open;
+    runner->uncounted = runner->sends_result = runner->is_runner = true;
     term_put_list(args, 2);
     term_put_raw(args, buf_slice(&rc->pid));
-    term_put_int(args, call_tag(rc->open->self));
+    term_put_int(args, call_tag(runner->self));
     term_put_nil(args);
-    callee->batch.runner = remote_call_commit(rc, RUNNER_TIMEOUT_US, on_runner_ended, callee, 0);
+    callee->batch.runner = remote_call_commit(rc, NODE_CODE_PATIENCE_US, on_runner_ended, callee, 0);
     if (callee->batch.runner == HANDLE_NONE)
         give_up_start(callee, SLICE_NONE);
+    else
+        timer_disarm(rc->timers, &runner->timeout.timer); /* It ends with its process or its link. */
 }
 
 static bool may_start(const struct callee *callee)
