@@ -1,5 +1,7 @@
 // Makes the service and the requests of rows such as those of table.js.
 "use strict";
+const path = require("node:path");
+const { BeamNode, ROOT } = require("../e2e/harness");
 
 const payloadsOf = (row) =>
   row.payloads ??
@@ -23,4 +25,14 @@ function serviceSource(rows) {
   Shop.Service.start()`;
 }
 
-module.exports = { payloadsOf, serviceSource };
+// Starts a node of this folder's Mix project, which has the real Phoenix and PhoenixGenApi.
+async function realNode(run, name) {
+  const main = ["-r", path.join(ROOT, "tests/support/elixir/test_node.ex"), "-e", "TestNode.main()"];
+  const mix = ["-S", "mix", "run", "--no-start", "--no-deps-check", "--no-compile", ...main];
+  const args = ["--name", `${name}@127.0.0.1`, "--erl", "-start_epmd false", ...mix];
+  const node = run.add(new BeamNode(name, "elixir", args, { env: run.env, cwd: __dirname }));
+  await node.waitLine(/=> ready/);
+  return Object.assign(node, { node: `${name}@127.0.0.1` });
+}
+
+module.exports = { payloadsOf, realNode, serviceSource };

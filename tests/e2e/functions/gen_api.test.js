@@ -6,11 +6,11 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BeamNode, ROOT, Run, eventually, freePort, patience, sleep } = require("../harness");
+const { ROOT, Run, eventually, freePort, patience, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { TOPIC, summarize } = require("../../gen_api/frames");
 const { byChannel, byHttp, fitsHttp } = require("../../gen_api/http");
-const { payloadsOf, serviceSource } = require("../../gen_api/service");
+const { payloadsOf, realNode, serviceSource } = require("../../gen_api/service");
 const table = require("../../gen_api/table");
 
 const PROJECT = path.join(ROOT, "tests", "gen_api");
@@ -33,17 +33,8 @@ const isCalled = (row) => payloadsOf(row).length > 0;
 let run, svc, beamgate, httpGateway, library, expected;
 const ourFrames = new Map();
 
-async function realNode(name) {
-  const main = ["-r", path.join(ROOT, "tests/support/elixir/test_node.ex"), "-e", "TestNode.main()"];
-  const mix = ["-S", "mix", "run", "--no-start", "--no-deps-check", "--no-compile", ...main];
-  const args = ["--name", `${name}@127.0.0.1`, "--erl", "-start_epmd false", ...mix];
-  const node = run.add(new BeamNode(name, "elixir", args, { env: run.env, cwd: PROJECT }));
-  await node.waitLine(/=> ready/);
-  return Object.assign(node, { node: `${name}@127.0.0.1` });
-}
-
 async function startService() {
-  svc = MODE ? await realNode("svc") : await run.beam("svc");
+  svc = MODE ? await realNode(run, "svc") : await run.beam("svc");
   const files = ["standins.exs", "lib/service.ex"].map((file) => `Code.require_file("${PROJECT}/${file}")`);
   const clientMode = "Application.put_env(:phoenix_gen_api, :client_mode, true)";
   const setup = MODE ? [clientMode, "{:ok, _} = Application.ensure_all_started(:phoenix_gen_api)"] : files;
@@ -52,7 +43,7 @@ async function startService() {
 }
 
 async function startLibrary() {
-  library = Object.assign(await realNode("library"), { port: await freePort() });
+  library = Object.assign(await realNode(run, "library"), { port: await freePort() });
   await library.run(`Compatibility.Gateway.start(${library.port}, :"${svc.node}")`);
   const last = `match?({:ok, _}, PhoenixGenApi.ConfigDb.get_fast("table", "${rows.at(-1).name}"))`;
   await eventually(async () => (await library.run(last)) === "true", "the library has pulled the table");
