@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -44,6 +45,8 @@ struct listener {
 };
 
 static const struct listener_sharing *sharing; /* NULL: the sockets are this process's own */
+
+static bool stops_for_all;
 
 static struct {
     bool is_on;
@@ -154,6 +157,10 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             continue;
         if (fd < 0 && errno == EAGAIN) {
             l->was_empty = true;
+            return;
+        }
+        if (fd < 0 && errno == EINVAL) { /* Another worker has closed the port. */
+            listener_pause(l, STARVED_PAUSE_US);
             return;
         }
         if (fd < 0) {
@@ -359,10 +366,40 @@ static void stop_one(struct listener *l)
     l->fd = -1;
 }
 
+void listener_stop_for_all(void)
+{
+    stops_for_all = !getenv("LISTEN_FDS");
+}
+
+/* A close would reset the clients in the queue, whose requests may be on their way. The filter drops further SYNs, so the
+ * queue stays empty until the port is closed; their senders are refused when they repeat them. */
+static void take_queue(struct listener *l)
+{
+    enum { TCP_FLAGS_AT = 13, TCP_FLAG_SYN = 0x02 };
+    struct sock_filter no_syn[] = {BPF_STMT(BPF_LD | BPF_B | BPF_ABS, TCP_FLAGS_AT),
+                                   BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, TCP_FLAG_SYN, 0, 1), BPF_STMT(BPF_RET | BPF_K, 0),
+                                   BPF_STMT(BPF_RET | BPF_K, UINT32_MAX)};
+    const struct sock_fprog filter = {ARRAY_SIZE(no_syn), no_syn};
+    (void)setsockopt(l->fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter));
+    for (int i = 0; i <= BACKLOG; i++) {
+        struct sockaddr_storage peer;
+        socklen_t len = sizeof(peer);
+        int fd = accept4(l->fd, (struct sockaddr *)&peer, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd >= 0)
+            take(l, fd, &peer);
+        else if (errno != EINTR && errno != ECONNABORTED)
+            break;
+    }
+    (void)shutdown(l->fd, SHUT_RD);
+}
+
 void listener_stop(struct listener *l)
 {
-    for (; l; l = l->sibling)
+    for (; l; l = l->sibling) {
+        if (stops_for_all && !l->stopped && !l->deferred)
+            take_queue(l);
         stop_one(l);
+    }
 }
 
 static void free_one(struct listener *l)

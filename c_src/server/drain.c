@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 
+#include "net/listener.h"
 #include "ops/admin/otlp.h"
 #include "workers/worker.h"
 
@@ -90,8 +91,10 @@ static void close_clients(struct timer *t)
              "interval_ms=%u",
              edge_connections(s->edge), gateway_in_flight(s->gateway), d->batch, d->interval_ms);
     wait_in_drain(s, d->timeout_ms, on_drain_timeout);
-    if (!s->retiring)
+    if (!s->retiring) {
         executor_close(s->executor);
+        listener_stop_for_all();
+    }
     api_drain(s->api);
     pages_drain(s->pages, d->timeout_ms / 2);
     relay_groups_leave(s->relay_groups);

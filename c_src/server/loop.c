@@ -13,10 +13,13 @@
 #include "net/poller.h"
 #include "ops/diagnostics/diagnostics.h"
 #include "process_setup.h"
+#include "run.h"
 #include "workers/worker.h"
 
 const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
 
+/* Under `beamgate run` a worker waits for its parent's word. A platform that signals all processes would otherwise make
+ * each hand its clients over to the others. */
 static void on_signal(uv_signal_t *h, int signum)
 {
     struct server *s = h->data;
@@ -29,7 +32,7 @@ static void on_signal(uv_signal_t *h, int signum)
         reload_report_init(&report);
         (void)server_reload(s, &report); /* logs its own outcome */
         reload_report_fini(&report);
-    } else if (s->worker || !process_signal_repeats()) {
+    } else if (s->worker ? !run_is_gateway() : !process_signal_repeats()) {
         server_stop(s);
     }
 }

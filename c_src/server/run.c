@@ -259,6 +259,11 @@ int run_supervise(char **command, const struct server_config *c)
 
 /* ---- in the gateway ------------------------------------------------------------------------------------ */
 
+bool run_is_gateway(void)
+{
+    return getenv("BEAMGATE_RUN_NAME") != NULL;
+}
+
 void run_pin_node(struct server *s)
 {
     struct node_place place = {0};

@@ -11,6 +11,9 @@ enum { RUN_BE_GATEWAY = -1 };
  * c is the configuration that the gateway will have, but for that node. server_signals must be blocked. */
 int run_supervise(char **command, const struct server_config *c);
 
+/* Tells whether this process is the gateway of `beamgate run`, or one of its workers. */
+bool run_is_gateway(void);
+
 struct server;
 
 /* Has the gateway dial the child's node where that listens, since its name may lead to another container. */

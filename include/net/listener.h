@@ -46,6 +46,9 @@ int listener_open(const struct listener_options *o, struct err *e) MUST_CHECK;
 struct listener *listener_new(const struct listener_options *o, struct err *e) MUST_CHECK;
 /* Accepts nothing for so long; who comes meanwhile waits in the kernel's queue. Also from `accepted`. */
 void listener_pause(struct listener *l, uint64_t delay_us);
+/* The whole gateway stops, so nobody else will accept what waits in the kernel's queues: from now on listener_stop()
+ * does, and closes the port for all processes that share it. Sockets of systemd keep their queues for a successor. */
+void listener_stop_for_all(void);
 /* Refuses connections from now on (the port is closed). */
 void listener_stop(struct listener *l);
 /* Stops it; the memory is freed once the loop has closed its handle. Not from a callback. NULL is allowed. */

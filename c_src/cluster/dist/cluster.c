@@ -70,12 +70,15 @@ static void unlist_link(struct cluster *c, struct dist_link *l, const char *reas
     slots_remove(&c->links, l->handle);
     metric_dec(c->o.metrics, METRIC_LINKS_UP);
     metric_inc(c->o.metrics, METRIC_LINK_DOWNS);
-    const char *hint = strcmp(reason, "net_tick_timeout") == 0
-                           ? "it was silent for four times node.tick_interval_s, which must be a quarter of its net_ticktime"
-                           : "";
-    log_write(p && !p->stops && !c->stopping ? LOG_WARNING : LOG_INFO, "cluster", "link down",
-              "node=%s reason=\"%s\" up_s=%llu hint=\"%s\"",
-              log_text(slice_str(l->node)), reason, (unsigned long long)(up_us / 1000000u), hint[0] ? hint : NULL);
+    enum log_level level = p && !p->stops && !c->stopping ? LOG_WARNING : LOG_INFO;
+    unsigned long long up_s = up_us / 1000000u;
+    if (strcmp(reason, "net_tick_timeout") == 0)
+        log_write(level, "cluster", "link down", "node=%s reason=\"%s\" up_s=%llu hint=\"%s\"",
+                  log_text(slice_str(l->node)), reason, up_s,
+                  "it was silent for four times node.tick_interval_s, which must be a quarter of its net_ticktime");
+    else
+        log_write(level, "cluster", "link down", "node=%s reason=\"%s\" up_s=%llu", log_text(slice_str(l->node)), reason,
+                  up_s);
     c->o.events.link_down(c->o.events.ctx, l, reason);
     if (p)
         peer_down(p, l, up_us);
