@@ -21,6 +21,8 @@
 
 -define(HEADER, <<"beamgate-client">>).
 -define(SHUTDOWN_MS, 15000).
+%% A fresh process would collect garbage many times before its heap holds a page.
+-define(HEAP_WORDS, 6772).
 -define(RELOAD_PLUG, 'Elixir.Phoenix.Endpoint.SyncCodeReloadPlug').
 
 -spec start(pid(), module(), options()) -> ok | stopping | {error, binary()}.
@@ -151,8 +153,9 @@ bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}
                        | without([max_header_count, max_requests, enabled], Http1)]},
      {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
      {thousand_island_options,
-      [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8}, {read_timeout, 60000}
-       | only([shutdown_timeout, genserver_options, silent_terminate_on_error], Island)]}
+      [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8}, {read_timeout, 60000},
+       {genserver_options, option(genserver_options, Island, []) ++ [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]}
+       | only([shutdown_timeout, silent_terminate_on_error], Island)]}
      | only([http_options], Own)].
 
 %% The socket of a link with TLS cannot be reached from here.
@@ -198,10 +201,31 @@ call(#{req_headers := Headers} = Conn, {Hash, Plug, Options}) ->
             'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
     end.
 
-serve(Conn, [Text, Port, Scheme, GatewayPort | Certificate], Plug, Options) ->
+serve(#{method := Method, req_headers := Headers} = Conn, [Text, Port, Scheme, GatewayPort | Certificate], Plug,
+      Options) ->
     Address = address(Text),
-    beamgate_pages_tcp:set_client({Address, binary_to_integer(Port), binary_to_integer(GatewayPort), Certificate}),
-    Plug:call(with_scheme(Scheme, Conn#{remote_ip := Address}), Options).
+    Client = {Address, binary_to_integer(Port), binary_to_integer(GatewayPort), Certificate},
+    beamgate_pages_tcp:begin_request(Client, body_length(Headers)),
+    Expect = fun(Response) -> beamgate_pages_tcp:expect(form(Method, Response)), Response end,
+    Watched = 'Elixir.Plug.Conn':register_before_send(Conn#{remote_ip := Address}, Expect),
+    try Plug:call(with_scheme(Scheme, Watched), Options) of
+        #{state := set} = Unsent -> 'Elixir.Plug.Conn':send_resp(Unsent);
+        Done -> Done
+    after beamgate_pages_tcp:expect(other)
+    end.
+
+body_length(Headers) ->
+    case lists:keymember(<<"transfer-encoding">>, 1, Headers) of
+        true -> unknown;
+        false -> binary_to_integer(option(<<"content-length">>, Headers, <<"0">>))
+    end.
+
+%% The method is the client's, since Plug.Head changes that of the conn.
+form(_, #{state := State}) when State =/= set, State =/= set_file -> stream;
+form(Method, #{status := Status}) when Method =:= <<"HEAD">>; Status =:= 204; Status =:= 304 -> head;
+form(_, #{state := set_file}) -> file;
+form(_, #{resp_body := Body}) when Body =:= <<>>; Body =:= [] -> head;
+form(_, _) -> whole.
 
 %% Bandit has taken the default port of http where the Host header names none.
 with_scheme(<<"http">>, Conn) ->

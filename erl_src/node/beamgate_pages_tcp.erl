@@ -1,90 +1,270 @@
 %% The transport of the listener for pages: Thousand Island's TCP, whose peer is the gateway's client (U-006).
+%%
+%% Each request gets a fresh process, to which the socket looks like a new connection (U-031). With the write that is its
+%% whole response, the process gives the socket back to its acceptor, which accepts it again when the next request comes.
+%% In every other case the socket is closed.
+%%
+%% Invariant: once a request's socket has been given back, no call with its #socket{} reads, writes or closes the port.
 -module(beamgate_pages_tcp).
 
--export([set_client/1]).
+-export([begin_request/2, expect/1]).
 %% Thousand Island calls these: they are a ThousandIsland.Transport.
 -export([listen/2, accept/1, handshake/1, upgrade/2, controlling_process/2, recv/3, send/2, sendfile/4, getopts/2,
          setopts/2, shutdown/2, close/1, sockname/1, peername/1, peercert/1, 'secure?'/0, getstat/1,
          negotiated_protocol/1, connection_information/1]).
 
--type socket() :: inet:socket().
+%% `early` is what the acceptor has read. A listener has only a port.
+-record(socket, {port :: inet:socket(), acceptor :: pid() | undefined, state :: atomics:atomics_ref() | undefined,
+                 early = <<>> :: binary()}).
+%% The request's process keeps this. `unread` counts the bytes of the request that Bandit has yet to get; until the plug
+%% is called, it lists those that it has got.
+-record(turn, {state :: atomics:atomics_ref(), early :: binary(), unread = [] :: iolist() | integer() | unknown,
+               next = other :: form() | {file, Head :: iodata()}}).
+
+-opaque socket() :: #socket{}.
+-type form() :: other | head | whole | file | stream.
+-export_type([socket/0]).
 %% The list holds the client's certificate in Base64, if there is one.
 -type client() :: {inet:ip_address(), inet:port_number(), GatewayPort :: inet:port_number(), [binary()]}.
 
 -define(TCP, 'Elixir.ThousandIsland.Transports.TCP').
+%% The states of a socket. Old versions of Bandit let any process use it, and it is never given back after that.
+-define(OWN, 0).
+-define(SHARED, 1).
+-define(GIVEN_BACK, 2).
+-define(ANSWERED_TWICE, 3).
+%% A file of up to this size is sent in one write with its head.
+-define(SMALL_FILE_BYTES, 262144).
+-define(REFUSED_LINGER_MS, 5000).
 
--spec set_client(client()) -> term().
-set_client(Client) -> put(beamgate_client, Client).
+%% Length is that of the request's body.
+-spec begin_request(client(), non_neg_integer() | unknown) -> term().
+begin_request(Client, Length) ->
+    put(beamgate_client, Client),
+    Turn = get(beamgate_turn),
+    put(beamgate_turn, Turn#turn{unread = unread(Turn#turn.unread, Length)}).
 
-%% The gateway resets the connection when it has the whole response. To close before that could drop the response's end,
-%% and to answer the gateway's FIN with another would leave it a port in TIME_WAIT (U-036).
--spec close(socket()) -> term().
-close(Socket) ->
-    _ = discard(Socket, 0) =:= timeout andalso ?TCP:shutdown(Socket, write) =:= ok andalso discard(Socket, infinity),
-    _ = ?TCP:setopts(Socket, [{linger, {true, 0}}]),
-    ?TCP:close(Socket).
+unread(_, Length) when Length =:= 0; Length =:= unknown ->
+    Length;
+unread(Got, Length) ->
+    [_, Body] = binary:split(iolist_to_binary(Got), <<"\r\n\r\n">>),
+    Length - byte_size(Body).
 
-discard(Socket, Timeout) ->
-    case ?TCP:recv(Socket, 0, Timeout) of
-        {ok, _} -> discard(Socket, Timeout);
-        {error, Reason} -> Reason
+%% Says what the next write is: a head without a body, a head with its body, the head before a file, or the beginning of
+%% a stream.
+-spec expect(form()) -> term().
+expect(Form) ->
+    case get(beamgate_turn) of
+        #turn{next = Next} = Turn when Next =/= stream -> put(beamgate_turn, Turn#turn{next = Form});
+        _ -> ok
     end.
+
+%%% Accepting
 
 %% Takes the first free port from Port to beamgate_last_port.
 -spec listen(inet:port_number(), list()) -> {ok, socket()} | {error, term()}.
 listen(Port, Options) ->
     {value, {_, Last}, Others} = lists:keytake(beamgate_last_port, 1, Options),
     case ?TCP:listen(Port, Others) of
+        {ok, Listener} -> {ok, #socket{port = Listener}};
         {error, eaddrinuse} when Port < Last -> listen(Port + 1, Options);
-        Result -> Result
+        Error -> Error
     end.
 
+%% Idle sockets wait here, since Bandit's first read would hold up a shutdown.
+-spec accept(socket()) -> {ok, socket()} | {error, term()}.
+accept(#socket{port = Listener} = Socket) ->
+    Self = self(),
+    _ = put(beamgate_accepts, true) =:= undefined andalso spawn_link(fun() -> accept_new(Listener, Self) end),
+    receive
+        {tcp, Port, Early} -> {ok, #socket{port = Port, acceptor = Self, state = atomics:new(1, []), early = Early}};
+        {tcp_closed, Port} -> reset(Port), accept(Socket);
+        {error, _} = Error -> Error;
+        _ -> accept(Socket)
+    end.
+
+accept_new(Listener, Acceptor) ->
+    case ?TCP:accept(Listener) of
+        {ok, Port} ->
+            _ = ?TCP:controlling_process(Port, Acceptor),
+            Acceptor ! {tcp, Port, <<>>},
+            accept_new(Listener, Acceptor);
+        {error, closed} = Error ->
+            Acceptor ! Error;
+        Error ->
+            Acceptor ! Error,
+            timer:sleep(100),
+            accept_new(Listener, Acceptor)
+    end.
+
+-spec handshake(socket()) -> {ok, socket()}.
+handshake(#socket{state = State, early = Early} = Socket) ->
+    put(beamgate_turn, #turn{state = State, early = Early}),
+    {ok, Socket#socket{early = <<>>}}.
+
+%%% A request
+
+%% Returns `shared` for another process than the request's, and `over` if the socket has been given back.
+turn(#socket{state = State}) ->
+    case get(beamgate_turn) of
+        #turn{state = State} = Turn ->
+            Turn;
+        _ ->
+            case atomics:compare_exchange(State, 1, ?OWN, ?SHARED) of
+                Before when Before =:= ok; Before =:= ?SHARED -> shared;
+                _ -> over
+            end
+    end.
+
+-spec recv(socket(), non_neg_integer(), timeout()) -> {ok, binary()} | {error, term()}.
+recv(#socket{port = Port} = Socket, Length, Timeout) ->
+    case turn(Socket) of
+        #turn{early = Early} = Turn when Length =:= 0, Early =/= <<>> ->
+            got(Early, <<>>, Turn);
+        #turn{early = Early} = Turn when Length > 0, Length =< byte_size(Early) ->
+            {Data, Rest} = split_binary(Early, Length),
+            got(Data, Rest, Turn);
+        #turn{early = Early} = Turn ->
+            case ?TCP:recv(Port, Length - byte_size(Early), Timeout) of
+                {ok, Data} when Early =:= <<>> -> got(Data, <<>>, Turn);
+                {ok, Data} -> got(<<Early/binary, Data/binary>>, <<>>, Turn);
+                Error -> Error
+            end;
+        shared -> ?TCP:recv(Port, Length, Timeout);
+        over -> {error, closed}
+    end.
+
+got(Data, Early, #turn{unread = Before} = Turn) ->
+    Unread = if is_list(Before) -> [Before, Data];
+                is_integer(Before) -> Before - byte_size(Data);
+                true -> unknown
+             end,
+    put(beamgate_turn, Turn#turn{early = Early, unread = Unread}),
+    {ok, Data}.
+
+-spec send(socket(), iodata()) -> ok | {error, term()}.
+send(#socket{port = Port} = Socket, Data) ->
+    case turn(Socket) of
+        #turn{unread = 0, next = head} -> send_last(Socket, Data);
+        #turn{unread = 0, next = whole} -> send_whole(Socket, erlang:iolist_to_iovec(Data));
+        #turn{unread = 0, next = file} -> expect({file, Data}), ok;
+        over -> drop(Socket);
+        _ -> ?TCP:send(Port, Data)
+    end.
+
+%% Every version of Bandit writes head and body at once, but none promises it.
+send_whole(#socket{port = Port} = Socket, Binaries) ->
+    case binary:longest_common_suffix([lists:last(Binaries), <<"\r\n\r\n">>]) of
+        4 -> expect(stream), ?TCP:send(Port, Binaries);
+        _ -> send_last(Socket, Binaries)
+    end.
+
+%% The socket is given back before the write, so that a process that is killed cannot take the next request with it.
+%% The nine bytes tell the gateway where the output ends.
+send_last(#socket{port = Port, acceptor = Acceptor, state = State}, Data) ->
+    erase(beamgate_turn),
+    case atomics:compare_exchange(State, 1, ?OWN, ?GIVEN_BACK) =:= ok andalso ?TCP:controlling_process(Port, Acceptor) of
+        ok ->
+            _ = ?TCP:setopts(Port, [{active, once}]),
+            ?TCP:send(Port, [<<0, (iolist_size(Data)):64>>, Data]);
+        _ ->
+            atomics:put(State, 1, ?SHARED),
+            ?TCP:send(Port, Data)
+    end.
+
+%% The controller goes on after a second answer, as it does on the endpoint's own port. A stream must learn to stop.
+drop(#socket{state = State}) ->
+    case atomics:exchange(State, 1, ?ANSWERED_TWICE) of
+        ?GIVEN_BACK -> logger:warning("beamgate: a request was answered twice, and the second answer is dropped");
+        ?ANSWERED_TWICE -> {error, closed}
+    end.
+
+-spec sendfile(socket(), binary(), non_neg_integer(), non_neg_integer()) -> term().
+sendfile(#socket{port = Port} = Socket, File, Offset, Length) ->
+    case turn(Socket) of
+        #turn{next = {file, Head}} ->
+            expect(stream),
+            case Length =< ?SMALL_FILE_BYTES andalso read(File, Offset, Length) of
+                {ok, <<Data:Length/binary>>} -> with_length(send_last(Socket, [Head, Data]), Length);
+                _ -> _ = ?TCP:send(Port, Head), ?TCP:sendfile(Port, File, Offset, Length)
+            end;
+        over -> {ok, Length};
+        _ -> ?TCP:sendfile(Port, File, Offset, Length)
+    end.
+
+read(File, Offset, Length) ->
+    case file:open(File, [read, raw, binary]) of
+        {ok, Device} -> try file:pread(Device, Offset, Length) after file:close(Device) end;
+        Error -> Error
+    end.
+
+with_length(ok, Length) -> {ok, Length};
+with_length(Error, _) -> Error.
+
+%% The gateway resets the connection when it has the whole response. To close before that could drop the response's end,
+%% and to answer the gateway's FIN with another would leave it a port in TIME_WAIT (U-036).
+-spec close(socket()) -> term().
+close(#socket{port = Port, acceptor = undefined}) ->
+    ?TCP:close(Port);
+close(#socket{port = Port} = Socket) ->
+    Ms = case get(beamgate_client) of undefined -> ?REFUSED_LINGER_MS; _ -> infinity end,
+    case turn(Socket) of
+        over ->
+            ok;
+        _ ->
+            _ = discard(Port, 0) =:= timeout andalso ?TCP:shutdown(Port, write) =:= ok andalso discard(Port, Ms),
+            reset(Port)
+    end.
+
+discard(Port, Timeout) ->
+    case ?TCP:recv(Port, 0, Timeout) of
+        {ok, _} -> discard(Port, Timeout);
+        {error, Reason} -> Reason
+    end.
+
+reset(Port) ->
+    _ = ?TCP:setopts(Port, [{linger, {true, 0}}]),
+    ?TCP:close(Port).
+
+%%% The client
+
 -spec peername(socket()) -> {ok, tuple()} | {error, term()}.
-peername(Socket) ->
+peername(#socket{port = Socket}) ->
     case get(beamgate_client) of
         {Address, Port, _, _} -> {ok, {Address, Port}};
         undefined -> ?TCP:peername(Socket)
     end.
 
 -spec sockname(socket()) -> {ok, tuple()} | {error, term()}.
-sockname(Socket) ->
+sockname(#socket{port = Socket}) ->
     case {get(beamgate_client), ?TCP:sockname(Socket)} of
         {{_, _, Port, _}, {ok, {Address, _}}} -> {ok, {Address, Port}};
         {_, Result} -> Result
     end.
 
 -spec peercert(socket()) -> {ok, binary()} | {error, term()}.
-peercert(Socket) ->
+peercert(#socket{port = Socket}) ->
     case get(beamgate_client) of
         {_, _, _, [Certificate]} -> {ok, base64:decode(Certificate)};
         _ -> ?TCP:peercert(Socket)
     end.
 
--spec accept(socket()) -> term().
-accept(Socket) -> ?TCP:accept(Socket).
--spec handshake(socket()) -> term().
-handshake(Socket) -> ?TCP:handshake(Socket).
--spec upgrade(socket(), term()) -> term().
-upgrade(Socket, Options) -> ?TCP:upgrade(Socket, Options).
--spec controlling_process(socket(), pid()) -> term().
-controlling_process(Socket, Pid) -> ?TCP:controlling_process(Socket, Pid).
--spec recv(socket(), non_neg_integer(), timeout()) -> term().
-recv(Socket, Length, Timeout) -> ?TCP:recv(Socket, Length, Timeout).
--spec send(socket(), iodata()) -> term().
-send(Socket, Data) -> ?TCP:send(Socket, Data).
--spec sendfile(socket(), binary(), non_neg_integer(), non_neg_integer()) -> term().
-sendfile(Socket, File, Offset, Length) -> ?TCP:sendfile(Socket, File, Offset, Length).
--spec getopts(socket(), list()) -> term().
-getopts(Socket, Options) -> ?TCP:getopts(Socket, Options).
+%% Bandit needs no setopts for one request. The counts of a port would be those of many.
+-spec setopts(socket(), list()) -> ok.
+setopts(_, _) -> ok.
+-spec getstat(socket()) -> {error, enotsup}.
+getstat(_) -> {error, enotsup}.
 -spec shutdown(socket(), atom()) -> term().
-shutdown(Socket, Way) -> ?TCP:shutdown(Socket, Way).
--spec setopts(socket(), list()) -> term().
-setopts(Socket, Options) -> ?TCP:setopts(Socket, Options).
--spec getstat(socket()) -> term().
-getstat(Socket) -> ?TCP:getstat(Socket).
+shutdown(Socket, _) -> close(Socket).
+-spec upgrade(socket(), term()) -> term().
+upgrade(#socket{port = Port}, Options) -> ?TCP:upgrade(Port, Options).
+-spec controlling_process(socket(), pid()) -> term().
+controlling_process(#socket{port = Port}, Pid) -> ?TCP:controlling_process(Port, Pid).
+-spec getopts(socket(), list()) -> term().
+getopts(#socket{port = Port}, Options) -> ?TCP:getopts(Port, Options).
 -spec negotiated_protocol(socket()) -> term().
-negotiated_protocol(Socket) -> ?TCP:negotiated_protocol(Socket).
+negotiated_protocol(#socket{port = Port}) -> ?TCP:negotiated_protocol(Port).
 -spec connection_information(socket()) -> term().
-connection_information(Socket) -> ?TCP:connection_information(Socket).
+connection_information(#socket{port = Port}) -> ?TCP:connection_information(Port).
 -spec 'secure?'() -> false.
 'secure?'() -> false.

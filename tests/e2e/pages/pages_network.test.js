@@ -60,8 +60,8 @@ it("when a firewall closes, requests under way end, health names the port, and a
   await waiting(node, "running");
   await fillPool("closed", 3);
   await dropPackets(true);
-  const get = ask(port, "/node");
-  assert.equal((await running).status, 502);
+  const [get, post] = [ask(port, "/node"), ask(port, "/order/dropped", POST)];
+  assert.deepEqual([(await post).status, (await running).status], [502, 502]);
   await broken;
   const named = new RegExp(`at port ${pagesPort} .*firewall`);
   await eventually(async () => named.test((await gateway.ctl("health")).out), "health names the port");

@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
-const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
+const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { BALANCER, visitAsStrangers } = require("../support/strangers");
 const { ask } = require("../../hosted/table/page_rows");
 
@@ -30,6 +30,23 @@ after(() => run?.stop());
 it(`each of 24 strangers gets only its own status, cookies, body and messages, SEED=${SEED}`, async () => {
   const { answers, wrong } = await visitAsStrangers(port, SEED, 24, (answers) => answers >= PAGES);
   assert.deepEqual(wrong.slice(0, 8), [], `${wrong.length} of ${answers}: ${JSON.stringify(wrong.slice(0, 8))}`);
+});
+
+it("a whole response leaves its connection for the next request", { skip: COWBOY && "it needs Bandit" }, async () => {
+  const post = { method: "POST", body: "x" };
+  const seen = new Set();
+  for (const [target, options] of [["/text"], ["/text", { method: "HEAD" }], ["/asset.js"], ["/upload", post]])
+    for (let i = 0; i < 5; i++) {
+      assert.equal((await ask(port, target, options)).status, 200);
+      seen.add((await ask(port, "/connection")).body);
+    }
+  assert.match([...seen].join(" "), /^\[#Port<[\d.]+>\]$/);
+});
+
+it("a second answer is named in the node's log", { skip: COWBOY && "it needs Bandit" }, async () => {
+  await node.run("Logger.configure(level: :warning)");
+  assert.equal((await ask(port, "/stranger/twice/ann")).status, 302);
+  await node.waitLine(/a request was answered twice/);
 });
 
 it("work after a response holds up nobody, and is not cut short", async () => {

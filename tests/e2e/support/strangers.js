@@ -6,9 +6,9 @@ const http2 = require("node:http2");
 const { atLast, within } = require("../harness");
 const { random } = require("./attack");
 
-const BEFORE_THE_ANSWER = ["none", "none", "listens", "listens", "large", "hints", "stream", "file", "timer", "reads"];
-const AFTER_THE_ANSWER = ["twice", "twice_as_stream", "raises", "exits", "works_on"];
-const MISTAKES = [...BEFORE_THE_ANSWER, "reads_late", ...AFTER_THE_ANSWER];
+const ANSWERS = ["none", "none", "listens", "listens", "large", "hints", "stream", "file", "reads", "delegates"];
+const REDIRECTS = ["twice", "twice_as_stream", "twice_by_task", "raises", "exits", "works_on"];
+const MISTAKES = [...ANSWERS, "timer", "reads_late", ...REDIRECTS];
 // The gateway must trust this address.
 const BALANCER = "127.0.0.3";
 
@@ -55,7 +55,7 @@ async function visit(r, { way, address, headers }, who) {
   const { mistake, method, body, length } = choose(r);
   const path = `/stranger/${mistake}/${who}`;
   const wanted = {
-    status: AFTER_THE_ANSWER.includes(mistake) ? 302 : 200,
+    status: REDIRECTS.includes(mistake) ? 302 : 200,
     cookies: [`who=${who}; path=/; HttpOnly`],
     body: method === "HEAD" ? "" : `${who} ${address}`,
   };

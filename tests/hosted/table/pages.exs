@@ -45,6 +45,9 @@ defmodule Pages.Routes do
   def call(%{path_info: ["process"]} = conn),
     do: conn |> put_resp_header("content-type", conn.query_string) |> send_resp(200, inspect(self()))
 
+  def call(%{path_info: ["connection"]} = conn),
+    do: send_resp(conn, 200, inspect(for(port <- elem(Process.info(self(), :links), 1), is_port(port), do: port)))
+
   # Each piece waits for a request to /go, so a client that gets one has got it before the next was written.
   def call(%{path_info: ["stream", name]} = conn) do
     :yes = :global.register_name(name, self())

@@ -35,6 +35,11 @@ defmodule Strangers do
     tap(send_file(conn, 200, path), fn _ -> spawn(fn -> Process.sleep(20_000) && File.rm(path) end) end)
   end
 
+  # Only old versions of Bandit let another process answer.
+  defp make("delegates", conn, text) do
+    Task.await(Task.async(fn -> try_to_send(conn, text) end), :infinity) || send_resp(conn, 200, text)
+  end
+
   defp make("timer", conn, text) do
     for ms <- [1, 5, 20], do: Process.send_after(self(), {:private, text}, ms)
     send_resp(conn, 200, text)
@@ -48,10 +53,17 @@ defmodule Strangers do
     case mistake do
       "twice" -> send_resp(conn, 200, "private to #{text}")
       "twice_as_stream" -> conn |> send_chunked(200) |> tap(&chunk(&1, "private to #{text}"))
+      "twice_by_task" -> tap(sent, fn _ -> spawn(fn -> try_to_send(conn, "private to #{text}") end) end)
       "raises" -> raise "the response was already sent"
       "exits" -> Process.exit(self(), :kill)
       "works_on" -> tap(sent, fn _ -> Process.sleep(300) end)
     end
+  end
+
+  defp try_to_send(conn, text) do
+    send_resp(conn, 200, text)
+  rescue
+    _ -> nil
   end
 
   defp read_all(conn) do
