@@ -271,7 +271,7 @@ phoenix-gen-api phoenix-record: all
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api
 
 # One case of these runs may take longer than the five minutes that a test otherwise has.
-fuzz-e2e soak deploys workers interop observer observer-clicks: export E2E_TIMEOUT := 14400
+fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400
 
 fuzz-e2e: ## hostile clients by seed against a sanitized gateway (SEED=1 ROUNDS=100)
 	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined all erl_src
@@ -283,6 +283,10 @@ soak: ## everything at once against sanitized gateways, SOAK_SECONDS=600 (SEED=1
 
 deploys: all erl_src ## replace all nodes three times on each platform, then 200 nodes (needs network namespaces)
 	$(Q)DEPLOYS=3 REPLACED=200 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js discovery
+
+.PHONY: page-ports
+page-ports: all erl_src ## pages and short streams at full speed between two network namespaces, for PORTS_SECONDS=120
+	$(Q)PORTS_SECONDS=$(or $(PORTS_SECONDS),120) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js pages_ports
 
 .PHONY: workers bench-scale
 bench-scale: all erl_src ## hold CLIENTS=200000 idle clients on workers, and a tenth of them; compare what each costs
@@ -395,7 +399,7 @@ define HELP_GROUPS
 Every day: all demo test unit e2e format clean help
 Before a commit: test-more lint-new layers tidy citations
 Single checks: cli valgrind sim torture fuzz fuzz-e2e soak lint cppcheck
-Real peers and long runs: phoenix phoenix-gen-api phoenix-record workers deploys interop observer observer-clicks systemd debian13
+Real peers and long runs: phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13
 Measuring: bench bench-codec bench-scale observer-load observer-soak
 Installing and releasing: install uninstall deb release record-release
 endef
