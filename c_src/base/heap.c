@@ -1,4 +1,4 @@
-/* heap.c: see heap.h. */
+/* heap.c: tunes and queries glibc's allocator. */
 #include "base/heap.h"
 
 #include <malloc.h>

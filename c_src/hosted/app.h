@@ -12,13 +12,13 @@ struct hosted {
     struct guest_ops ops;
     struct hosted_watcher watcher;
     struct app *apps;
-    struct slots exchanges; /* A handle is the Id by which a node knows the request. */
-    struct slots asked;     /* These exchanges have a client that waits at the edge. */
+    struct slots exchanges; /* by the Id under which a node knows the request */
+    struct slots asked;     /* exchanges whose client waits at the edge */
     struct slots topics;
-    struct map sessions;    /* These are the applications' long-polling sessions, by their tokens. */
-    struct map cordoned;    /* Its keys are the names of the nodes that an operator has taken out of service. */
+    struct map sessions;    /* the applications' long-polling sessions, by token */
+    struct map cordoned;    /* set of the nodes that an operator has taken out of service */
     struct buf joining;     /* handles of the channels whose join may have had no reply yet */
-    struct buf text, names; /* These are scratch space. */
+    struct buf text, names; /* scratch space */
 };
 
 enum { TOPIC_PATTERNS_MAX = 16, TOPIC_PATTERN_BYTES = 40 };
@@ -28,8 +28,8 @@ struct hosted_path {
     struct socket_config config;
     struct app *app;
     struct hosted_path *next;
-    bool listed;                                            /* applications[].paths has it. */
-    bool warned;                                            /* The log has said that another application has it too. */
+    bool listed;                                            /* named in applications[].paths */
+    bool warned;                                            /* a clash with another application has been logged */
     char patterns[TOPIC_PATTERNS_MAX][TOPIC_PATTERN_BYTES]; /* prefixes of the topics that it has accepted */
     char path[];
 };
@@ -40,24 +40,24 @@ struct app {
     struct hosted *h;
     const struct application_settings *set;
     struct node_set *members;
-    struct app_node **nodes; /* The members come first, in their order, then former ones that are still in use. */
+    struct app_node **nodes; /* the members in their order, then former ones that are still in use */
     uint32_t nodes_count;
     struct outliers outliers;
     char name[sizeof("applications[4294967295]")];
-    struct timer sweep;  /* It frees former members. */
-    struct timer hasten; /* See app_hasten(). */
-    bool described;      /* A node has told its paths. */
+    struct timer sweep;  /* timer that frees former members */
+    struct timer hasten; /* see app_hasten() */
+    bool described;      /* whether a node has told its paths */
     bool has_pubsub;
-    bool delays;               /* The edge holds requests until it has a node. */
-    uint64_t grace_until_us;   /* Until then, a successor of the node that it has lost last may be on its way. */
-    char *joined[PUBSUBS_MAX]; /* The gateway has joined these PubSubs. A deploy may rename one. */
+    bool delays;               /* whether the edge holds requests until a node is ready */
+    uint64_t grace_until_us;   /* end of the wait for a successor of the node that was lost last */
+    char *joined[PUBSUBS_MAX]; /* PubSubs that the gateway has joined; a deploy may rename one */
     char url_host[256];
     struct hosted_path *hosts;
-    struct hosted_path *router; /* With `pages`, this one of them takes the WebSockets on all other paths. */
-    struct list waiting;        /* These exchanges wait for a node with room. */
+    struct hosted_path *router; /* with `pages`: the host that takes the WebSockets on all other paths */
+    struct list waiting;        /* exchanges that wait for a node with room */
     struct timer give;
-    struct list lost;    /* These clients have lost their node, and wait for their turn to move. */
-    struct list closing; /* These have lost it, and are about to be closed. */
+    struct list lost;    /* clients that have lost their node and wait for their turn to move */
+    struct list closing; /* clients that have lost their node and are about to be closed */
     struct timer pace;
     uint64_t next_moves_us;
 };
@@ -80,10 +80,10 @@ bool node_by_pattern(const struct app_node *n);
 
 /* Returns the record of a path, which the first call makes. Returns NULL without memory, or if there are too many. */
 struct hosted_path *host_need(struct app *app, struct slice path);
-/* This is guest_ops.find. */
+/* Implements guest_ops.find. */
 struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t port,
                               const struct socket_config **config);
-/* This is guest_ops.find_router. */
+/* Implements guest_ops.find_router. */
 struct hosted_path *host_find_router(void *hosted, const struct http_head *h, uint16_t port,
                                      const struct socket_config **config);
 /* Tells whether the path is one of the socket's own routes, and so cannot be a page. */

@@ -6,44 +6,44 @@
 #include "exchange.h"
 
 enum hosted_client_state {
-    CLIENT_ASKING, /* It waits for its first admission. */
+    CLIENT_ASKING, /* before its first admission */
     CLIENT_SETTLED,
-    CLIENT_LOST,   /* It is in app->lost. */
-    CLIENT_MOVING, /* It waits for an admission on another node. */
+    CLIENT_LOST,   /* in app->lost */
+    CLIENT_MOVING, /* waiting for an admission on another node */
     CLIENT_CLOSING
 };
 
 struct hosted_client {
     struct exchange x;
-    struct app_node *node; /* It is NULL unless the client is settled. */
-    struct list of_node;   /* It is in node->clients, app->lost or app->closing. */
+    struct app_node *node; /* NULL unless the client is settled */
+    struct list of_node;   /* in node->clients, app->lost or app->closing */
     struct transport *transport;
-    struct saved_request *request;   /* It is NULL if the client will never move. */
-    struct hosted_channel *channels; /* They are in the order of joining. */
-    struct client_buf *held;         /* These messages of the client wait to be sent. It may be NULL. */
-    struct poll_bridge *bridge;      /* It is set if the gateway polls the application for the client. */
-    struct poll_session *session;    /* It is set if the client polls the application itself. */
+    struct saved_request *request;   /* NULL if the client will never move */
+    struct hosted_channel *channels; /* in the order of joining */
+    struct client_buf *held;         /* the client's messages that wait to be sent, or NULL */
+    struct poll_bridge *bridge;      /* set if the gateway polls the application for the client */
+    struct poll_session *session;    /* set if the client polls the application itself */
     uint64_t ticket;
     handle_t asked;
-    struct remote_pid pid; /* This is its process on the node. */
-    uint32_t unacked;      /* The node has not returned credit for so much of the client's frames. */
-    uint32_t unwritten;    /* The node has not had credit for so much of its frames. */
+    struct remote_pid pid; /* the client's process on the node */
+    uint32_t unacked;      /* size of the client's frames for which the node owes credit */
+    uint32_t unwritten;    /* size of the node's frames for which the gateway owes credit */
     uint32_t topic_bytes;
     uint16_t channels_count;
     uint16_t joins_pending;
-    uint16_t replies_due;    /* So many channels have a push without a reply. */
-    char heartbeat[14];      /* This is the ref of a heartbeat without an answer, as JSON, or "". */
+    uint16_t replies_due;    /* channels with an unanswered push */
+    char heartbeat[14];      /* ref of an unanswered heartbeat as JSON, or "" */
     uint8_t state;           /* enum hosted_client_state */
-    uint8_t serializer;      /* It is SERIALIZER_OWN until the client has shown that it speaks V1 or V2. */
-    uint8_t told_serializer; /* The node has named this one. */
+    uint8_t serializer;      /* SERIALIZER_OWN until the client has shown that it speaks V1 or V2 */
+    uint8_t told_serializer; /* the serializer that the node has named */
     uint8_t backoff;
-    bool opaque : 1; /* Its topics are not known, so it cannot move. */
-    bool quick : 1;  /* It has asked for the quick rejoin. */
+    bool opaque : 1; /* topics unknown, so the client cannot move */
+    bool quick : 1;  /* quick rejoin requested */
     bool paused : 1;
     bool has_joined : 1; /* whether a join has been counted for its node */
-    bool restarts : 1;   /* It has been told that its worker is replaced. */
-    bool off_route : 1;  /* Its path is no route of a socket. */
-    bool any_text : 1;   /* The application takes text that is not UTF-8. */
+    bool restarts : 1;   /* told that its worker is being replaced */
+    bool off_route : 1;  /* on a path that is no route of a socket */
+    bool any_text : 1;   /* whether the application takes text that is not UTF-8 */
 };
 
 static inline struct hosted *client_part(const struct hosted_client *c)
@@ -53,12 +53,12 @@ static inline struct hosted *client_part(const struct hosted_client *c)
 
 /* Returns a client on no node, or NULL without memory. */
 struct hosted_client *client_new(struct hosted_path *host, uint64_t address) MUST_CHECK;
-/* These four are guest_ops.begin, .end, .show and .state. */
+/* Implement guest_ops.begin, .end, .show and .state. */
 void client_begin(struct hosted_client *c, struct transport *t, enum serializer v);
 void client_end(struct hosted_client *c);
 void client_show(const struct hosted_client *c, struct edge_client *to);
 void client_put_state(const struct hosted_client *c, struct process_state *st);
-/* This is exchange_ops.forget of a client. */
+/* Implements exchange_ops.forget for a client. */
 void client_forget(struct exchange *x);
 /* Counts it among the clients of that node. */
 void client_settle(struct hosted_client *c, struct app_node *n);
@@ -85,7 +85,7 @@ void client_lose_node(struct hosted_client *c);
 void client_move(struct hosted_client *c);
 /* Another node has admitted it. c may have ended when this returns. */
 void client_moved(struct hosted_client *c);
-/* This is the function of app->pace. */
+/* The callback of app->pace. */
 void app_pace_moves(struct timer *t);
 
 #endif

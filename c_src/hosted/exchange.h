@@ -7,7 +7,7 @@
 /* A client's request, kept so that another node can get it. It is one allocation, for free(). */
 struct saved_request {
     uint32_t pairs_len, headers_len, query_len, headers_count;
-    uint32_t origin_at, origin_len; /* The value of the Origin header lies there in bytes. */
+    uint32_t origin_at, origin_len; /* place of the Origin header's value in bytes */
     char bytes[];
 };
 
@@ -40,17 +40,17 @@ struct exchange_ops {
 struct exchange {
     const struct exchange_ops *ops;
     struct hosted_path *host;
-    struct app_node *node; /* It is NULL unless the request is on a node. */
-    struct list link;      /* It is in app->waiting or node->exchanges until the answer. */
+    struct app_node *node; /* NULL unless the request is on a node */
+    struct list link;      /* in app->waiting or node->exchanges until the answer */
     handle_t id;
-    uint64_t address; /* This is request_address() of the client. */
+    uint64_t address; /* request_address() of the client */
     struct timer timer;
     uint8_t tries, waited;
-    bool admits;   /* It runs the socket's connect, and so needs one of the node's places. */
-    bool placed;   /* It holds such a place. */
+    bool admits;   /* whether the request runs the socket's connect, and so needs one of the node's places */
+    bool placed;   /* whether it holds such a place */
     bool counted;  /* whether the admission's outcome has been counted */
-    bool pinned;   /* No other node may be asked. */
-    bool upgraded; /* It is the x of a client, and gets frames. */
+    bool pinned;   /* bound to one node */
+    bool upgraded; /* embedded in a client as its x, and receiving frames */
 };
 
 void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct hosted_path *host, uint64_t address);

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 enum {
-    UNSENT_MAX = 1024 * 1024, /* The gateway does not poll while so much waits for the client. */
-    STOPPING_US = 250000,     /* An endpoint that has ended its sessions may call itself ready for so long. */
+    UNSENT_MAX = 1024 * 1024, /* unsent bytes for the client at which polling pauses */
+    STOPPING_US = 250000,     /* how long an endpoint may call itself ready after it has ended its sessions */
     VERDICT_MAX_US = 10000000,
     LOOK_US = 50000
 };
@@ -21,10 +21,10 @@ enum {
 struct poll_bridge {
     struct exchange send;
     struct hosted_client *client;
-    char *token; /* It is NULL while there is no session. */
+    char *token; /* NULL while there is no session */
     struct buf id;
-    size_t sent; /* So many bytes of client->held have been sent. */
-    bool ended;  /* The application has ended the session. */
+    size_t sent; /* bytes of client->held that have been sent */
+    bool ended;  /* whether the application has ended the session */
     uint64_t ended_us;
 };
 

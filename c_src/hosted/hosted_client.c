@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-enum { KEPT_REQUEST_MAX = 32 * 1024 }; /* A client with a larger request does not move. */
+enum { KEPT_REQUEST_MAX = 32 * 1024 }; /* largest request with which a client can move */
 
 void client_settle(struct hosted_client *c, struct app_node *n)
 {

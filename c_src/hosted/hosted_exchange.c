@@ -7,9 +7,9 @@
 enum {
     TRIES_MAX = 4,
     IMPATIENT_WAITS = 2, /* A client that leaves after so many waits counts as not answered in time. */
-    WAIT_US = 1500000,   /* An admission waits for so long while no node is ready or expected, */
+    WAIT_US = 1500000,   /* an admission's wait while no node is ready or expected */
     PLACE_WAITS = 6,     /* so many times as long for a place or in it, */
-    ANSWER_WAITS = 40    /* and so many times as long in all, unless that holds a drain up. */
+    ANSWER_WAITS = 40    /* the wait in all, in multiples of WAIT_US, unless that holds a drain up */
 };
 
 static struct hosted *part_of(const struct exchange *x)
@@ -128,7 +128,7 @@ static bool has_room(const struct app *app)
     return false;
 }
 
-/* It passes over those whose address has its share, or whose socket no ready node has. */
+/* Passes over exchanges whose address has its share, or whose socket no ready node has. */
 void app_give_places(struct timer *t)
 {
     struct app *app = container_of(t, struct app, give);

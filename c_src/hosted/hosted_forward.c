@@ -13,18 +13,18 @@
 #include <stdlib.h>
 
 enum {
-    SESSION_REQUESTS_MAX = 16, /* phoenix.js has two at a time, and old versions one for each message. */
+    SESSION_REQUESTS_MAX = 16, /* ample: phoenix.js has two at a time, and old versions one for each message */
     SESSION_IDLE_US = 15000000,
-    LINES_FOLLOWED = 100, /* Phoenix takes no more from one body. */
+    LINES_FOLLOWED = 100, /* as many as Phoenix takes from one body */
     RESPONSE_HEADERS_MAX = 64 * 1024
 };
 
 struct poll_session {
     struct hosted *h;
-    struct hosted_client *client; /* It is NULL once the session has ended. */
+    struct hosted_client *client; /* NULL once the session has ended */
     struct list requests;
     struct timer idle;
-    handle_t watcher; /* This process monitors the session's own. It is HANDLE_NONE if that is unknown or has ended. */
+    handle_t watcher; /* monitor of the session's process; HANDLE_NONE if that is unknown or has ended */
     uint32_t requests_count;
     uint32_t token_len;
     char token[];
@@ -33,11 +33,11 @@ struct poll_session {
 struct forward {
     struct exchange x;
     struct list of_session;
-    struct poll_session *session; /* It is NULL if the request has no token that is known here. */
+    struct poll_session *session; /* NULL if the request has no token that is known here */
     struct saved_request *request;
     uint64_t ticket;
     handle_t asked;
-    struct remote_pid server; /* This is the process of the session that the request opens, if the node has told. */
+    struct remote_pid server; /* process of the session that the request opens, if the node has named it */
     struct buf id;
     struct buf body;
     bool off_route;

@@ -21,9 +21,9 @@ enum {
     SILENT_US = 6000000,
     DESCRIBE_US = 5000000,
     LOADING_US = 30000000,
-    EXPECTED_US = 8000000, /* This is below the default of listen.handshake_timeout_ms, which ends a client's wait. */
+    EXPECTED_US = 8000000, /* below the default of listen.handshake_timeout_ms, which ends a client's wait */
     GRACE_US = 1500000,
-    STARTING_US = 60000000, /* After that a bystander is asked once a round (N-046). */
+    STARTING_US = 60000000, /* time after which a bystander is asked only once a round (N-046) */
     BATCH_OVERHEAD = 8 * 1024 * 1024,
     REASON_SHOWN = 150
 };
@@ -396,7 +396,7 @@ void node_probed(struct app_node *n, bool ready)
         return;
     n->probing = false;
     set_slow(n, options_of(n)->timers->now_us - n->asked_us >= SLOW_US);
-    if (!n->described_us) /* Its description is due, or does not let it serve. */
+    if (!n->described_us) /* The node's description is due, or does not let it serve. */
         return;
     if (n->stopping || !ready) {
         not_ready(n, n->stopping ? "it is stopping" : "its endpoint does not run");

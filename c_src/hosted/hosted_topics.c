@@ -14,10 +14,10 @@
 enum {
     CHANNELS_MAX = 1024,
     NAME_MAX_BYTES = 2048,
-    TOPIC_BYTES_MAX = 256 * 1024, /* This bounds the names and joins that are kept for one client. */
+    TOPIC_BYTES_MAX = 256 * 1024, /* limit of the names and joins that are kept for one client */
     JOIN_MAX = 64 * 1024,
     END_FRAME_MAX = 8 * 1024,
-    REPLY_MS = 10000, /* phoenix.js gives a push up after this time. Some pushes never get a reply. */
+    REPLY_MS = 10000, /* phoenix.js's timeout for a push; some pushes never get a reply */
     BINARY_REPLY = 1,
     BINARY_REPLY_HEAD = 5
 };

@@ -8,10 +8,10 @@
 
 /* A socket as one node serves it. The slices point into learnt.term. */
 struct node_socket {
-    struct hosted_path *host; /* It is NULL if applications[].paths leaves the socket out. */
+    struct hosted_path *host; /* NULL if applications[].paths leaves the socket out */
     struct slice path;
-    struct slice routes; /* This is a list of binaries. */
-    struct slice term;   /* This map has all that the node has told of it. */
+    struct slice routes; /* a list of binaries */
+    struct slice term;   /* map of all that the node has told about the socket */
 };
 
 /* A node's description of its endpoint. The slices point into term. */
@@ -30,10 +30,10 @@ const char *learn_take(struct app_node *n, struct slice answer);
 const struct node_socket *node_socket(const struct app_node *n, const struct hosted_path *host);
 
 enum node_state {
-    NODE_AWAY,   /* It is not connected, or has not told what it serves. */
-    NODE_CLOSED, /* Its endpoint starts or stops. */
+    NODE_AWAY,   /* not connected, or not yet described */
+    NODE_CLOSED, /* endpoint starting or stopping */
     NODE_READY,
-    NODE_SILENT /* It does not answer. */
+    NODE_SILENT /* not answering */
 };
 
 /* A pid whose node is known otherwise. All zero means none. */
@@ -50,34 +50,34 @@ struct app_node {
     struct app *app;
     struct node_address at;
     enum node_state state;
-    handle_t link; /* It is HANDLE_NONE while the node is not connected. */
-    handle_t pid;  /* The collector sends to this process, and ends with it. */
+    handle_t link; /* HANDLE_NONE while the node is not connected */
+    handle_t pid;  /* our process, to which the collector sends and with which it ends */
     struct remote_pid collector;
-    handle_t starting; /* This call loads the modules, or starts the collector. */
+    handle_t starting; /* the call that loads the modules or starts the collector */
     struct known_frames *known;
     struct node_description *learnt;
     uint64_t described_us;
-    struct list exchanges; /* These have had no answer yet. */
+    struct list exchanges; /* exchanges without an answer yet */
     struct list clients;
     uint32_t clients_count;
-    uint32_t pollers;        /* So many of the clients use long polling. */
-    uint32_t busy;           /* So many admissions run there. */
-    struct lasting connects; /* This counts them by address. */
+    uint32_t pollers;        /* clients that use long polling */
+    uint32_t busy;           /* admissions in progress */
+    struct lasting connects; /* those admissions by address */
     struct timer probe;
-    handle_t describing;   /* This call asks for the description. */
-    bool probing;          /* The collector owes the answer to a probe. */
-    bool slow;             /* It takes long to answer probes, so other nodes get the new clients (H-090). */
-    uint64_t asked_us;     /* The last probe was sent then. */
-    uint64_t heard_us;     /* The last batch came then. */
-    uint64_t confirmed_us; /* The last probe to which it has said that it is ready was sent then. */
+    handle_t describing;   /* the call that asks for the description */
+    bool probing;          /* whether the collector owes the answer to a probe */
+    bool slow;             /* slow to answer probes, so other nodes get the new clients (H-090) */
+    uint64_t asked_us;     /* time of the last probe */
+    uint64_t heard_us;     /* time of the last batch */
+    uint64_t confirmed_us; /* sending time of the last probe that was answered with ready */
     uint64_t up_us;
-    uint64_t expected_until_us; /* Until then it counts as being prepared. It is 0 once the node has said yes or no. */
+    uint64_t expected_until_us; /* end of the time in which the node counts as starting; 0 once it has said yes or no */
     bool cordoned;
-    bool member;             /* It is false once the application's list has dropped the node. */
-    uint64_t quiet_until_us; /* Until then, the log does not say that it has closed. */
-    bool stopping;           /* It has said so on this link (N-049). */
-    bool bystander;          /* It fits a pattern, but has not shown that it serves clients (N-046). */
-    bool admits_browsers;    /* It has admitted a WebSocket with an Origin on this link. */
+    bool member;             /* false once the application's list has dropped the node */
+    uint64_t quiet_until_us; /* end of the time in which its closing is not logged */
+    bool stopping;           /* whether the node has announced its stop on this link (N-049) */
+    bool bystander;          /* fits a pattern, but has not shown that it serves clients (N-046) */
+    bool admits_browsers;    /* whether a WebSocket with an Origin was admitted on this link */
     struct refused_origin refused;
     struct log_repeat trouble;
     struct outlier outlier;
@@ -85,7 +85,7 @@ struct app_node {
     struct node_traffic traffic;
 };
 
-enum { NODE_BUSY_MAX = 128 }; /* A node works on so many admissions at a time (H-093). */
+enum { NODE_BUSY_MAX = 128 }; /* admissions on one node at a time (H-093) */
 
 void node_init(struct app_node *n, struct app *app);
 void node_fini(struct app_node *n);

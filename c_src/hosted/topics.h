@@ -11,18 +11,18 @@ struct hosted_channel {
     struct hosted_client *client;
     struct hosted_channel *next;
     handle_t self;
-    char *join; /* This is the client's join, if another node may get it, or NULL. */
+    char *join; /* the client's join, if another node may get it, or NULL */
     uint32_t join_len;
-    uint32_t push_ref; /* This is a hash of the ref of its last push, or 0 once that has its reply. */
-    uint32_t push_ms;  /* This is the time of that push or of the join, and wraps around. */
+    uint32_t push_ref; /* hash of the ref of the last push; 0 once that has its reply */
+    uint32_t push_ms;  /* time of that push or of the join; wraps around */
     uint16_t topic_len, join_ref_len, ref_len;
     uint8_t state;        /* enum topic_state */
-    uint8_t closes_due;   /* So many phx_close are for earlier joins with the same join_ref. */
+    uint8_t closes_due;   /* expected phx_close frames of earlier joins with the same join_ref */
     uint8_t pattern;      /* its place in the socket's patterns plus one, or 0 */
     bool has_event : 1;   /* whether its last event has yet to be counted */
     bool is_late : 1;     /* whether its join has been counted as late */
-    bool has_replied : 1; /* The application has replied to a push on it. */
-    char text[];          /* These are topic, join_ref and ref, as JSON. */
+    bool has_replied : 1; /* whether the application has replied to a push on this channel */
+    char text[];          /* topic, join_ref and ref, as JSON */
 };
 
 struct slice channel_topic(const struct hosted_channel *ch);
@@ -46,7 +46,7 @@ void topics_note(struct hosted_client *c, const struct channel_frame *f, struct 
 bool topics_may_end(struct slice frame);
 /* Notes what a frame of the application says of the topics. Returns false if the client must not get it. */
 bool topics_watch(struct hosted_client *c, bool binary, struct slice frame);
-/* These two are guest_ops.awaits_reply and .announce_restart. */
+/* Implement guest_ops.awaits_reply and .announce_restart. */
 bool topics_await_reply(const struct hosted_client *c);
 bool topics_announce_restart(struct hosted_client *c);
 /* Answers the heartbeat that was noted last, unless the node has. */

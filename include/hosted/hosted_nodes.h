@@ -10,9 +10,9 @@
 struct app_node;
 
 enum hosted_node_event {
-    HOSTED_NODE_READY,  /* Its endpoint runs. This comes again after HOSTED_NODE_CLOSED, if the endpoint runs again. */
-    HOSTED_NODE_CLOSED, /* Its endpoint or the node stops. */
-    HOSTED_NODE_GONE    /* Its collector has ended. This also comes for nodes that were never ready. */
+    HOSTED_NODE_READY,  /* endpoint running; comes again if it runs again after HOSTED_NODE_CLOSED */
+    HOSTED_NODE_CLOSED, /* endpoint or node stopping */
+    HOSTED_NODE_GONE    /* collector ended; also for nodes that were never ready */
 };
 
 struct hosted_watcher {
@@ -25,11 +25,11 @@ void hosted_watch(struct hosted *h, const struct hosted_watcher *watcher);
 
 /* What is known of a node. The slices are valid until the loop turns. */
 struct app_node_info {
-    uint32_t application; /* This is its index in the configuration. */
+    uint32_t application; /* index in the configuration */
     struct slice name;
-    struct slice endpoint;    /* This is the text of an atom, or empty. */
-    struct dist_link *link;   /* It is NULL once the link has closed. */
-    bool demands_certificate; /* Its own listener refuses clients without one. */
+    struct slice endpoint;    /* text of an atom, or empty */
+    struct dist_link *link;   /* NULL once the link has closed */
+    bool demands_certificate; /* whether the node's own listener refuses clients without one */
 };
 
 struct app_node_info app_node_info(const struct app_node *n);

@@ -52,7 +52,7 @@ static void put_evaluation(struct buf *out, const struct node_script *script, st
     term_put_nil(out);
 }
 
-/* This releases args. */
+/* Releases args. */
 static handle_t call(struct remote_calls *rc, struct slice node, const char *module, const char *function,
                      struct buf *args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag)
 {
