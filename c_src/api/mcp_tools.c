@@ -219,9 +219,9 @@ static void put_tool(const struct api_call *c, const struct tool *t, struct buf 
         buf_puts(out, ",\"annotations\":{\"readOnlyHint\":true}");
     buf_puts(out, ",\"inputSchema\":");
     if (is_on(o->config->mcp.strict))
-        json_schema_put_tool_args(out, t->fc, &limits);
+        json_schema_put_tool_args(out, t->fc, doc.parameters, &limits);
     else
-        json_schema_put_args(out, t->fc, &limits, true);
+        json_schema_put_args(out, t->fc, doc.parameters, &limits, true);
     if (has_output_schema(c, t->fc, doc.result)) {
         buf_puts(out, ",\"outputSchema\":");
         buf_add_slice(out, doc.result);

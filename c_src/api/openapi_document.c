@@ -145,13 +145,14 @@ static void put_query_parameter(struct buf *out, const struct openapi_options *o
     buf_fini(&name);
 }
 
-static void put_query(struct buf *out, const struct openapi_options *o, const struct fun_config *fc)
+static void put_query(struct buf *out, const struct openapi_options *o, const struct fun_config *fc,
+                      struct slice shapes)
 {
     struct buf args = {0};
     struct json_iter it;
     struct slice key;
     struct slice schema;
-    json_schema_put_args(&args, fc, &o->limits, true);
+    json_schema_put_args(&args, fc, shapes, &o->limits, true);
     out->failed |= !buf_ok(&args);
     json_iter_init(&it, buf_ok(&args) ? json_member(buf_slice(&args), SLICE_LIT("properties")) : SLICE_LIT("{}"));
     while (json_iter_next(&it, &key, &schema)) {
@@ -175,12 +176,12 @@ static void put_operation(struct buf *out, const struct openapi_options *o, cons
     put_texts(out, o, fc, doc.description, marks->description);
     buf_puts(out, ",\"parameters\":[" PARAMETER("Api-Version") "," PARAMETER("Connect-Timeout-Ms"));
     if (get) {
-        put_query(out, o, fc);
+        put_query(out, o, fc, doc.parameters);
         buf_putc(out, ']');
     } else {
         buf_printf(out, "%s],\"requestBody\":{\"required\":%s,\"content\":{\"application/json\":{\"schema\":",
                    parameters[fc->response_type], needs_body(fc) ? "true" : "false");
-        json_schema_put_args(out, fc, &o->limits, true);
+        json_schema_put_args(out, fc, doc.parameters, &o->limits, true);
         buf_puts(out, "}}}");
     }
     buf_puts(out, ",\"responses\":{");

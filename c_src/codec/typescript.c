@@ -115,7 +115,8 @@ static void put_words(struct buf *out, struct slice words)
     json_iter_init(&it, words);
     for (const char *bar = ""; json_iter_next(&it, &key, &word); bar = " | ") {
         buf_puts(out, bar);
-        put_literal(out, json_kind(word) == JSON_STRING ? word : SLICE_LIT("unknown"));
+        put_literal(out,
+                    json_kind(word) == JSON_STRING || json_kind(word) == JSON_NUMBER ? word : SLICE_LIT("unknown"));
     }
 }
 

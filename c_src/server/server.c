@@ -262,6 +262,7 @@ static int start_configs(struct server *s, struct err *e)
     s->checks = s->code_nodes && s->db && s->exports ? function_checks_new(&checks) : NULL;
     const struct docs_options described = {.named_types = is_on(c->requests.named_types),
                                            .typed_errors = is_on(c->requests.typed_errors),
+                                           .spec_arguments = is_on(c->requests.spec_arguments),
                                            .ahead = c->http_api.path || c->mcp.path};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     s->offers = (struct offer_store){call, s->db, s->failed, &s->metrics, &s->access.rules, &s->telemetry, s->checks};
@@ -514,6 +515,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.retry_on_error = is_on(r->retry_on_error);
     o.detail_error = is_on(r->detail_error);
     o.pass_error_reason = is_on(r->pass_error_reason);
+    o.spec_arguments = is_on(r->spec_arguments);
     o.typed_errors = is_on(r->typed_errors);
     o.request_info = info_keys(r->request_info, r->request_info_count);
     o.claims = r->claims;

@@ -13,12 +13,38 @@
 %% Returns a JSON object with a member `name/arity` for each function that has a `doc` or a `spec`, from which come
 %% `result` and `errors`. With Named, structs and the `item` of a stream are described too, and `named` has the same
 %% types with references. Each schema that they lead to is a member under its name. `$lack` says why the module has no
-%% specs. The process must be a new one, since its dictionary is used.
--spec encode(docs, {module(), Named :: boolean()}) -> binary().
-encode(docs, {Module, Named}) ->
-    Functions = [{Key, maps:merge(doc(Function), signature({Module, Name}, Function, Named))}
+%% specs. With Arguments, `arguments` has the shapes of a function's parameters.
+%%
+%% For request_spec.c, the kind `arguments` has only those shapes as its members. Each wrong argument leads to that
+%% question, so its answer is kept until one of the files changes from which it was made.
+%%
+%% The process must be a new one, since its dictionary is used.
+-spec encode(docs, {module(), Named :: boolean(), Arguments :: boolean()}) -> binary();
+            (arguments, module()) -> binary().
+encode(docs, {Module, Named, Arguments}) ->
+    Member = fun(Name, Function) ->
+        Shapes = maps:from_list([{arguments, Found} || Arguments, Found <- shapes(Module, Function)]),
+        maps:merge(maps:merge(doc(Function), Shapes), signature({Module, Name}, Function, Named))
+    end,
+    Functions = [{Key, Member(Name, Function)}
                  || {{Name, _} = Key, Function} <- lists:sort(maps:to_list(beamgate_docs_code:functions(Module)))],
-    json(Module, Functions, beamgate_docs_schema:definitions()).
+    json(Module, Functions, beamgate_docs_schema:definitions());
+encode(arguments, Module) ->
+    Key = {beamgate_arguments, ?MODULE, Module},
+    {Stamps, Kept} = persistent_term:get(Key, {[], none}),
+    case Stamps =/= [] andalso Stamps =:= [{Read, beamgate_docs_code:stamp(Read)} || {Read, _} <- Stamps] of
+        true -> Kept;
+        false ->
+            Functions = maps:to_list(beamgate_docs_code:functions(Module)),
+            Json = json(Module, [{Name, Found} || {Name, Function} <- Functions, Found <- shapes(Module, Function)], #{}),
+            persistent_term:put(Key, {beamgate_docs_code:stamps(), Json}),
+            Json
+    end.
+
+%% No call may be refused by the spec in a file that is not what the node runs.
+shapes(Module, #{spec := {Source, _, _} = Spec}) ->
+    [beamgate_docs_args:shapes(Spec) || not lists:member(replaced, [beamgate_docs_code:lack(M) || M <- [Module, Source]])];
+shapes(_, _) -> [].
 
 json(Module, Functions, Others) ->
     Members = [{<<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>, Member}

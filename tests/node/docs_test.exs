@@ -58,7 +58,7 @@ defmodule DocsTest do
     on_exit(fn -> Application.delete_env(:phoenix, :json_library) end)
   end
 
-  defp described(module, named?), do: Jason.decode!(:beamgate_docs.encode(:docs, {module, named?}))
+  defp described(module, named?), do: Jason.decode!(:beamgate_docs.encode(:docs, {module, named?, false}))
 
   defp schema(type) do
     scope = :beamgate_docs_schema.scope(Described, :plain)

@@ -33,6 +33,7 @@
 #include "request_report.h"
 #include "request_result.h"
 #include "request_share.h"
+#include "request_spec.h"
 #include "request_stream.h"
 #include "request_terms.h"
 
@@ -144,6 +145,8 @@ void gateway_free(struct gateway *gw)
     timer_disarm(gw->o.timers, &gw->backlog_timer);
     node_questions_forget(gw);
     node_lists_forget(gw);
+    specs_forget(gw, SLICE_NONE);
+    map_fini(&gw->specs);
     map_fini(&gw->newest_lines);
     slots_fini(&gw->requests);
     node_selector_free(gw->selector);

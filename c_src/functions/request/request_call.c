@@ -17,6 +17,7 @@
 #include "request_report.h"
 #include "request_result.h"
 #include "request_share.h"
+#include "request_spec.h"
 #include "request_stream.h"
 
 enum {
@@ -345,6 +346,16 @@ static bool awaits_own_node(const struct request *r)
            call->node_up(call->ctx, call_node_name(r, 0));
 }
 
+/* E-1292: the answer is that for any wrong argument. */
+static void refuse_arguments(struct request *r)
+{
+    const struct failure f = {.kind = FAILURE_ARGUMENTS, .text = buf_slice(&r->gw->message)};
+    if (r->fc->response_type == RESPONSE_SYNC)
+        finish_not_run(r, f);
+    else
+        finish_failure(r, &f);
+}
+
 /* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
  * none in this round. */
 static void call_next(struct request *r, const struct failure *last)
@@ -356,7 +367,14 @@ static void call_next(struct request *r, const struct failure *last)
     r->go_on = call_again;
     while (r->candidate_next < r->candidate_count) {
         bool again = r->candidate_next > 0;
-        if (!call_node(r, call_node_name(r, r->candidate_next++), &coming)) {
+        struct slice node = call_node_name(r, r->candidate_next++);
+        enum spec_verdict spec = r->gw->o.spec_arguments ? spec_check(r, node) : SPEC_FITS;
+        if (spec == SPEC_WRONG)
+            refuse_arguments(r);
+        if (spec == SPEC_WRONG || spec == SPEC_WAITS)
+            return;
+        coming = coming || spec == SPEC_ASKED;
+        if (spec != SPEC_FITS || !call_node(r, node, &coming)) {
             if (coming && awaits_own_node(r) && link_wait(r))
                 return;
             continue;

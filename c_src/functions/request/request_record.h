@@ -9,7 +9,7 @@
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   order, line, share, backlog       places and queues
  *   large                             results that are converted on another thread
- *   after, structs, hook, limit, native, nodes, link    questions and checks
+ *   after, structs, hook, limit, native, nodes, spec, link    questions and checks
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
  */
 #ifndef BEAMGATE_REQUEST_RECORD_H
@@ -242,6 +242,8 @@ struct gateway {
     void *replacing_ctx;
     struct map node_lists;     /* answers of {M, F, A}, see request_nodes.c */
     struct map node_questions; /* those that are under way */
+    struct map specs;          /* by node and module, see request_spec.c */
+    size_t specs_bytes;
     struct list lines;
     struct map newest_lines; /* by socket and topic, while they have requests that owe their reply */
     struct list for_link;    /* requests, see request_link.c */

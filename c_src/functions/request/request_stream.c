@@ -17,6 +17,7 @@
 #include "request_lifecycle.h"
 #include "request_report.h"
 #include "request_share.h"
+#include "request_spec.h"
 #include "request_structs.h"
 
 /* What is passed on: the value of the initial call, or a message of the producer. */
@@ -274,6 +275,7 @@ void gateway_node_down(struct gateway *gw, struct slice node)
     breaker_node_down(gw->breakers, node);
     node_exports_node_down(gw->exports, node);
     structs_node_down(gw, node);
+    specs_forget(gw, node);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
         if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
             gateway_stream_down(gw, r->self, "the stream's node went down");

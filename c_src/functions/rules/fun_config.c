@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "codec/json.h"
+#include "functions/rules/arg_shape.h"
 #include "functions/rules/arg_spec.h"
 
 /* The keys in the order in which they are written. `disabled` comes last: fun_config_put_term() replaces it. */
@@ -754,6 +755,7 @@ void fun_config_unref(struct fun_config *fc)
     assert_always(fc->refs > 0);
     if (--fc->refs > 0)
         return;
+    arg_shapes_free(fc->shapes);
     arena_fini(&fc->memory);
     free(fc);
 }

@@ -9,6 +9,7 @@
 
 #include "codec/transcode.h"
 #include "functions/rules/api_code.h"
+#include "functions/rules/arg_shape.h"
 
 /* An untyped list holds only these (E-116), and a map with options holds these and lists of them (E-127). */
 #define SCALARS "{\"type\":[\"string\",\"number\",\"boolean\"]}"
@@ -125,6 +126,15 @@ static void put_arg(struct buf *out, const struct arg_spec *arg, const struct ar
     buf_putc(out, '}');
 }
 
+static void put_narrowed(struct buf *out, const struct arg_spec *arg, const struct arg_shape *shape,
+                         const struct args_limits *limits)
+{
+    buf_putc(out, '{');
+    arg_shape_put_schema(out, shape, arg, limits);
+    put_default(out, arg, ",");
+    buf_putc(out, '}');
+}
+
 const struct arg_spec *json_schema_user_arg(const struct fun_config *fc)
 {
     if (fc->permission != PERMIT_ARG || fc->permission_callback.present)
@@ -132,11 +142,13 @@ const struct arg_spec *json_schema_user_arg(const struct fun_config *fc)
     return fun_config_arg(fc, fc->permission_arg, NULL);
 }
 
-static void put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits, bool without_user,
-                     bool single_types)
+static void put_args(struct buf *out, const struct fun_config *fc, struct slice parameters,
+                     const struct args_limits *limits, bool without_user, bool single_types)
 {
     const struct arg_spec *left_out = without_user ? json_schema_user_arg(fc) : NULL;
+    struct arg_shapes *shapes = parameters.len ? arg_shapes_new(fc, parameters) : NULL;
     uint32_t written = 0;
+    out->failed |= parameters.len && !shapes;
     buf_puts(out, "{\"type\":\"object\",\"properties\":{");
     for (const struct arg_spec *arg = fc->args; fc->args_count && arg < fc->args + fc->args_count; arg++) {
         if (arg == left_out)
@@ -144,8 +156,12 @@ static void put_args(struct buf *out, const struct fun_config *fc, const struct 
         buf_puts(out, written++ ? "," : "");
         json_put_text(out, arg->name);
         buf_putc(out, ':');
-        put_arg(out, arg, limits, single_types);
+        if (shapes && shapes->of[arg - fc->args].shape)
+            put_narrowed(out, arg, shapes->of[arg - fc->args].shape, limits);
+        else
+            put_arg(out, arg, limits, single_types);
     }
+    arg_shapes_free(shapes);
     buf_putc(out, '}');
     written = 0;
     for (const struct arg_spec *arg = fc->args; fc->args_count && arg < fc->args + fc->args_count; arg++) {
@@ -158,15 +174,16 @@ static void put_args(struct buf *out, const struct fun_config *fc, const struct 
     buf_puts(out, ",\"additionalProperties\":false}");
 }
 
-void json_schema_put_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits,
-                          bool without_user)
+void json_schema_put_args(struct buf *out, const struct fun_config *fc, struct slice parameters,
+                          const struct args_limits *limits, bool without_user)
 {
-    put_args(out, fc, limits, without_user, false);
+    put_args(out, fc, parameters, limits, without_user, false);
 }
 
-void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, const struct args_limits *limits)
+void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, struct slice parameters,
+                               const struct args_limits *limits)
 {
-    put_args(out, fc, limits, true, true);
+    put_args(out, fc, parameters, limits, true, true);
 }
 
 /* ---- typed errors (E-205) ---- */

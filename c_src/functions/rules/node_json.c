@@ -15,9 +15,11 @@ extern const struct node_module beamgate_json, beamgate_docs;
 handle_t node_json_ask(const struct call_ops *ops, struct slice node, const struct node_json_call *call,
                        enum node_json_step *step)
 {
-    static const char *const kinds[] = {
-        [NODE_JSON_PAYLOAD] = "payload", [NODE_JSON_RESULT] = "result", [NODE_JSON_DOCS] = "docs"};
-    const struct node_module *m = call->kind == NODE_JSON_DOCS ? &beamgate_docs : &beamgate_json;
+    static const char *const kinds[] = {[NODE_JSON_PAYLOAD] = "payload",
+                                        [NODE_JSON_RESULT] = "result",
+                                        [NODE_JSON_DOCS] = "docs",
+                                        [NODE_JSON_ARGUMENTS] = "arguments"};
+    const struct node_module *m = call->kind >= NODE_JSON_DOCS ? &beamgate_docs : &beamgate_json;
     enum call_outcome why;
     struct buf *out = *step == NODE_JSON_LOADING
                           ? NULL

@@ -150,9 +150,10 @@ static void ask(struct function_docs *d, struct question *q)
     struct slice node = node_for(d, q->module->sample, &q->by_proxy);
     struct buf name;
     buf_init(&name, 0);
-    term_put_tuple(&name, 2);
+    term_put_tuple(&name, 3);
     term_put_atom_slice(&name, q->module->sample->mfa.module);
     term_put_atom(&name, d->o.named_types ? "true" : "false");
+    term_put_atom(&name, d->o.spec_arguments ? "true" : "false");
     const struct node_json_call call = {.kind = NODE_JSON_DOCS,
                                         .terms = buf_slice(&name),
                                         .timeout_us = CALL_US,
@@ -362,6 +363,10 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
     struct slice member = indexed(m, slice_str(name));
     doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
+    doc.parameters = member_of_kind(member, SLICE_LIT("arguments"), JSON_ARRAY);
+    doc.has_spec = member_of_kind(member, SLICE_LIT("spec"), JSON_TRUE).len > 0;
+    doc.is_unread = m && m->answered && !m->json.len;
+    doc.lack = indexed(m, SLICE_LIT("$lack"));
     doc.plain = types_in(member, fc);
     doc.named = types_in(member_of_kind(member, SLICE_LIT("named"), JSON_OBJECT), fc);
     doc.result = fc->response_type == RESPONSE_STREAM ? SLICE_NONE : doc.plain.result;

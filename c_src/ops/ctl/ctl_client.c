@@ -410,7 +410,8 @@ static void print_answer(struct answer *a)
     else if (is_table && a->exit_code == CTL_EXIT_OK && a->in->json)
         put_json(a->rows, JSON_INDENT(2), &out);
     else if (is_table && a->exit_code == CTL_EXIT_OK)
-        ctl_print_table(fact_table_find(slice_str(cmd->name)), a->rows, cmd->view == VIEW_TABLE, terminal_width(), &out);
+        ctl_print_table(cmd->table ? cmd->table : fact_table_find(slice_str(cmd->name)), a->rows,
+                        cmd->view == VIEW_TABLE, terminal_width(), &out);
     if (show(&out) != CTL_EXIT_OK)
         a->exit_code = CTL_EXIT_BROKEN;
     buf_fini(&out);

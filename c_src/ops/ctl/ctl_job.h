@@ -56,6 +56,7 @@ struct ctl_job {
     struct cluster_view *view;
     struct ctl_top *top;
     struct ctl_types *types;
+    struct ctl_specs *specs;
     struct ctl_fanout *fanout;
     handle_t run;
     struct timer timer;
@@ -73,6 +74,8 @@ ctl_step_fn ctl_step_call;  /* ctl_call.c */
 ctl_step_fn ctl_step_top;   /* ctl_top.c */
 ctl_step_fn ctl_step_trace; /* ctl_trace.c */
 ctl_step_fn ctl_step_types; /* ctl_types.c */
+ctl_step_fn ctl_step_specs; /* ctl_specs.c, whose rows are those of: */
+extern const struct fact_table ctl_specs_table;
 ctl_step_fn ctl_step_workers; /* ctl_workers.c; in the parent of workers it answers every command */
 /* The commands that the parent answers itself. */
 ctl_step_fn ctl_parent_workers, ctl_parent_upgrade, ctl_parent_drain, ctl_parent_undrain;

@@ -9,6 +9,7 @@
 #include "base/buf.h"
 
 struct ctl_job;
+struct fact_table;
 
 enum { CTL_ARGS_MAX = 8, CTL_OPTIONS_MAX = 8 };
 
@@ -70,6 +71,7 @@ struct ctl_command {
     unsigned min_args, max_args;
     const char *const *options; /* pairs: "version=V" or "all", then what it means; NULL ends. NULL: none */
     enum ctl_view view;
+    const struct fact_table *table; /* the columns of VIEW_TABLE; NULL: those of the facts with this name */
     ctl_step_fn *step;
     const char *function; /* of PhoenixGenApi.Diagnostics, which answers it; NULL: it is made here */
     bool changes; /* something: not for the members of control.group */

@@ -91,7 +91,7 @@ static void put_function(void *ctx, const struct fun_config *fc, bool latest)
     if (!is_wanted(t->job, fc))
         return;
     buf_reset(&t->schema);
-    json_schema_put_args(&t->schema, fc, &limits, false);
+    json_schema_put_args(&t->schema, fc, function_docs_find(t->job->o->docs, fc).parameters, &limits, false);
     t->text.failed |= !buf_ok(&t->schema);
     if (latest && buf_ok(&t->text))
         put_member(t, fc, false);

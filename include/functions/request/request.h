@@ -185,6 +185,7 @@ struct gateway_options {
     size_t max_stream_backlog_bytes;    /* E-154: messages of one stream that wait; 0: max_result_bytes */
     bool detail_error;                  /* E-201 */
     bool pass_error_reason;             /* E-204: a binary or atom reason of {error, R} reaches the client */
+    bool spec_arguments;                /* E-1292: arguments are checked by the @spec too */
     bool typed_errors;                  /* E-205: errors have a code and details, which a function may choose */
     unsigned request_info;              /* E-1321: request_info has these keys too, as bits of enum info_key, */
     char *const *claims;                /* and the claims at these paths */

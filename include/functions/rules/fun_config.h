@@ -103,6 +103,8 @@ struct fun_config {
     struct log_limit report_limit; /* of reports of its exceptions */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
     uint64_t attempt_key;     /* its key in outcomes.h; 0: none yet */
+    struct arg_shapes *shapes;  /* its arguments as a @spec narrows them; NULL: none yet */
+    uint64_t shapes_digest;     /* the hash of the node's answer from which they were made */
     uint64_t lacked_since_us; /* when all its nodes first said that they do not have it; 0: one has */
     uint64_t before_lacked_since_us, callback_lacked_since_us; /* the same for before_execute and permission_callback */
 };

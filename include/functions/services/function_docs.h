@@ -14,9 +14,10 @@
 struct function_docs;
 
 struct docs_options {
-    bool named_types;  /* requests.named_types */
-    bool typed_errors; /* requests.typed_errors */
-    bool ahead;        /* whether nodes are asked after each change of the store, before anybody wants a description */
+    bool named_types;    /* requests.named_types */
+    bool typed_errors;   /* requests.typed_errors */
+    bool spec_arguments; /* requests.spec_arguments */
+    bool ahead; /* whether nodes are asked after each change of the store, before anybody wants a description */
 };
 
 /* Whether a function can be described. No description may be given out unless it is DOCS_KNOWN. */
@@ -38,6 +39,10 @@ struct function_doc {
     struct slice result;         /* JSON Schema of a successful result, without references */
     struct function_types plain; /* without references */
     struct function_types named; /* empty without named_types */
+    struct slice parameters;     /* the shapes for arg_shapes_new(); empty without spec_arguments */
+    bool has_spec;
+    bool is_unread;    /* whether the node could not run the gateway's module, or its answer was too large */
+    struct slice lack; /* why its module has no specs: "absent", "stripped" or "replaced", with the quotes */
 };
 
 /* The caller embeds this in its own record, zeroed but for ready. */

@@ -14,7 +14,8 @@
     "listen.strict_http=true\n"                                                                                        \
     "requests.report_exceptions=true\n"                                                                                \
     "requests.typed_errors=true\n"                                                                                     \
-    "requests.named_types=true\n"                                                                                      \
+    "requests.named_types=true\n" \
+    "requests.spec_arguments=true\n"                                                                                      \
     "http_api.idempotency_by_value=true\n"                                                                             \
     "mcp.tool_names=portable\n"                                                                                        \
     "mcp.strict=true\n"

@@ -1,0 +1,189 @@
+// With requests.spec_arguments, a @spec narrows the arguments: in descriptions and in checks alike (E-1291, E-1292).
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
+const { Conn } = require("../client");
+const { BINARY, ROOT, Run, eventually } = require("../harness");
+const { post } = require("../support/http_client");
+const { holdsToDocument } = require("../support/schema_requests");
+
+const LINES = '{"lines": [{"sku": "a", "count": 1}, {"sku": "b", "count": 1.5}]}';
+const WRONG_COUNT = 'invalid argument type for "lines[1].count", expected integer from 1 to 99, got 1.5';
+let run, svc, gateway, document;
+
+// Types are read from the files of modules.
+const compile = (node, code) =>
+  node.run(`for {module, beam} <- ${code}, do: File.write!("#{module}.beam", beam)
+    Code.prepend_path("${run.dir}")`);
+const start = (name, more = "") =>
+  run.gateway(
+    `defaults: 0.4
+node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+limits: {connects_per_s_per_address: 100000}
+console: {enabled: true}
+control: {socket: ${run.dir}/${name}.sock}
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+services: [{service: strict, nodes: ["svc@127.0.0.1"], module: Strict, function: get_config}]
+http_api: {path: /api}
+mcp: {path: /mcp, functions: ["strict/*"]}
+${more}`,
+    { name },
+  );
+const ctl = async (name, ...args) =>
+  (await promisify(execFile)(BINARY, ["ctl", "-s", `${run.dir}/${name}.sock`, ...args])).stdout;
+const send = (to, path, body) => post(to, `${path}?user_id=1`, body, { authorization: null });
+const call = (name, body, to = gateway) => send(to, `/api/strict/${name}`, body);
+const mcp = async (method, params) =>
+  (await send(gateway, "/mcp", { jsonrpc: "2.0", id: 1, method, params })).json.result;
+const argsOf = (name) => document.paths[`/api/strict/${name}`].post.requestBody.content["application/json"].schema;
+
+before(async () => {
+  run = await Run.start();
+  svc = await run.beam("svc");
+  await compile(svc, `Code.compile_file("${ROOT}/tests/e2e/support/strict_service.exs")`);
+  gateway = await start("beamgate");
+});
+after(() => run?.stop());
+
+describe("checks", () => {
+  it("hold from the first calls, which come together before the node has the gateway's code", async () => {
+    const answers = await Promise.all(Array.from({ length: 20 }, (_, i) => call("later", `{"n": ${i / 2 + 1}}`)));
+    answers.forEach(({ status, json }, i) =>
+      assert.deepEqual([status, json.code ?? json], i % 2 ? [400, "invalid_argument"] : [200, i / 2 + 1]),
+    );
+  });
+
+  it("convert numbers, around the FunConfig's own arguments, defaults and request_info", async () => {
+    assert.equal((await call("page", '{"page": 3.0, "size": 5e1}')).text, "[50,3]");
+    assert.equal((await call("page", "{}")).text, "[20,1]");
+    assert.equal((await call("scale", '{"by": 100000000000000000000, "values": [1, 2]}')).json, "1.0e20 1.0 2.0");
+    assert.equal((await call("count", '{"n": 2.0}')).text, '{"result":2}\n{"result":2}\n');
+  });
+
+  it("name the path of a wrong value, alike by HTTP, on a channel and by MCP", async () => {
+    const { status, json } = await call("order", LINES);
+    assert.deepEqual([status, json.message, json.details], [400, WRONG_COUNT, { lines: [WRONG_COUNT] }]);
+    const conn = await (await Conn.open(gateway)).join();
+    const { push, reply } = await conn.call("order", JSON.parse(LINES), { service: "strict" });
+    assert.deepEqual([push.code, push.error, reply.status], ["invalid_argument", WRONG_COUNT, "error"]);
+    await conn.close();
+    const result = await mcp("tools/call", { name: "strict_order", arguments: JSON.parse(LINES) });
+    assert.deepEqual([result.isError, JSON.parse(result.content[0].text).message], [true, WRONG_COUNT]);
+  });
+
+  it("say what is wrong", async () => {
+    for (const [name, args, message] of [
+      ["order", { lines: [] }, 'invalid argument value for "lines", expected non-empty array, got []'],
+      ["order", { lines: [{ sku: "a" }] }, 'missing or nil argument "lines[0].count" in "order"'],
+      ["order", { lines: [{ id: 1 }] }, 'map argument "lines[0]" contains rejected keys: ["id"] in "order"'],
+      ["page", { size: 30 }, 'invalid argument value for "size", expected one of 10, 20, 50, got 30'],
+      ["tell", { n: 0 }, 'invalid argument value for "n", expected integer from 1, got 0'],
+      ["count", { n: 1e300 }, 'invalid argument type for "n", expected integer from 1, got 1.0e300'],
+      [
+        "search",
+        { from: 0, scores: { ann: "1" } },
+        'invalid argument type for "scores.*", expected integer from 0, got "1" for key "ann"',
+      ],
+    ]) {
+      const { status, json } = await call(name, args);
+      assert.deepEqual([status, json.message], [400, message]);
+    }
+    assert.deepEqual(Object.keys((await call("page", { size: 1, page: 0 })).json.details), ["size", "page"]);
+  });
+
+  it("apply to what a before hook hands on", async () => {
+    assert.deepEqual([(await call("halve", { n: 4 })).text, (await call("halve", { n: 3 })).status], ["2", 400]);
+  });
+
+  it("leave an argument as declared where the @spec contradicts it or its default", async () => {
+    assert.equal((await call("loose", '{"a": 1.0, "b": -1.0, "c": 1.0}')).json, "{1.0, -1.0, 1.0}");
+  });
+});
+
+describe("descriptions", () => {
+  before(async () => (document = JSON.parse((await gateway.get("/api/openapi.json", { ms: 30000 })).body)));
+
+  it("show the same in OpenAPI, MCP and TypeScript", async () => {
+    const { Validator } = await import("@seriousme/openapi-schema-validator");
+    assert.deepEqual(await new Validator().validate(structuredClone(document)), { valid: true });
+    const properties = {
+      count: { type: "integer", minimum: 1, maximum: 99 },
+      note: { anyOf: [{ type: "string" }, { type: "null" }] },
+      sku: { type: "string", minLength: 1 },
+    };
+    const items = { type: "object", required: ["count", "sku"], properties, additionalProperties: false };
+    const lines = { type: "array", minItems: 1, maxItems: 1000, items };
+    assert.deepEqual(argsOf("order").properties, { lines });
+    const { tools } = await mcp("tools/list");
+    assert.deepEqual(tools.find((tool) => tool.name === "strict_order").inputSchema, argsOf("order"));
+    const types = await ctl("beamgate", "types");
+    assert.ok(types.includes('{ "lines": Array<{ "count": number; "note"?: string | null; "sku": string }> }'), types);
+    assert.ok(types.includes('"size"?: 10 | 20 | 50'));
+  });
+
+  it("are what ctl specs explains", async () => {
+    const rows = JSON.parse(await ctl("beamgate", "--json", "specs", "strict"));
+    const of = (name) => rows.filter((r) => r.request_type === name).map((r) => [r.part, r.source, r.reason ?? r.type]);
+    assert.deepEqual(of("loose").slice(2), [
+      ["a", "FunConfig", "the @spec contradicts the FunConfig"],
+      ["b", "FunConfig", "the default value contradicts the @spec"],
+      ["c", "FunConfig", "the @spec adds nothing that JSON can say"],
+    ]);
+    assert.deepEqual(of("plain")[1], ["(result)", "none", "the function has no @spec of this arity"]);
+    assert.match(await ctl("beamgate", "specs"), /strict +later +\S+ +n +@spec +integer from 1/);
+  });
+
+  it("hold for 1,000 generated requests, and 500 spoilt ones", async () => {
+    const options = { seed: Number(process.env.SEED ?? 1), count: 1000, skip: (path) => path.endsWith("halve") };
+    const statuses = await holdsToDocument(document, (path, body) => send(gateway, path, body), options);
+    assert.ok(statuses[200] > 800 && statuses[202] > 50 && statuses[400] > 50, JSON.stringify(statuses));
+  });
+});
+
+describe("new code", () => {
+  const source = (type) => `Code.compile_string("defmodule Moving do @spec f(${type}) :: term; def f(n), do: n end")`;
+  const statuses = async (to, body) =>
+    new Set(await Promise.all(Array.from({ length: 12 }, async () => (await send(to, "/api/moving/f", body)).status)));
+  let workers;
+
+  before(async () => {
+    workers = await start("workers", "workers: 2\n");
+    await compile(svc, source("1..5"));
+    const f = 'TestPusher.fun("moving", "f", :f, [{"n", :num}], mfa: {Moving, :f, []}, timeout: 60_000)';
+    await svc.run(`{:ok, _} = TestPusher.push(:"${workers.node}", TestPusher.config("moving", "1", [${f}]))`);
+  });
+
+  it("is checked alike by all workers, and by the successors of an upgrade", async () => {
+    assert.deepEqual(await statuses(workers, { n: 6 }), new Set([400]));
+    await ctl("workers", "upgrade");
+    assert.deepEqual(await statuses(workers, { n: 6 }), new Set([400]));
+  });
+
+  it("is never refused by the @spec that it has replaced, and is soon checked by its own", async () => {
+    await compile(svc, source("1..9"));
+    assert.deepEqual(await statuses(workers, { n: 6 }), new Set([200]));
+    await compile(svc, source("7..9"));
+    await eventually(async () => !(await statuses(workers, { n: 6 })).has(200), "the stricter spec");
+  });
+
+  it("is checked as declared if its file is not what runs, or is stripped", async () => {
+    const reason = async () => JSON.parse(await ctl("workers", "--json", "specs", "moving")).at(-1).reason;
+    await svc.run('Code.compile_string("defmodule Moving do def f(n), do: [n] end"); :ok');
+    assert.deepEqual(await statuses(workers, { n: 6 }), new Set([200]));
+    await eventually(async () => /not the code that runs/.test(await reason()), "the first reason");
+    await compile(svc, `for({m, beam} <- ${source("1..5")}, do: {m, elem(elem(:beam_lib.strip(beam), 1), 1)})`);
+    await eventually(async () => /stripped/.test(await reason()), "the second reason");
+    assert.deepEqual(await statuses(workers, { n: 6 }), new Set([200]));
+  });
+
+  it("is checked by its own @spec from the first call after a restart", async () => {
+    await compile(svc, source("1..5"));
+    await svc.kill();
+    svc = await run.beam("svc", { main: `Code.prepend_path("${run.dir}"); TestNode.main()` });
+    const first = async () => (await send(workers, "/api/moving/f", { n: 6 })).status;
+    assert.equal(await eventually(async () => [await first()].find((status) => status !== 503), "an answer"), 400);
+  });
+});
