@@ -204,7 +204,7 @@ static bool is_behind(void *owner)
 {
     const struct api_call *c = owner;
     const struct api *api = api_of(c);
-    size_t unsent = c->out.len + (c->is_open ? http_server_stream_unsent(api->server, c->client) : 0);
+    size_t unsent = c->out.len + (c->is_open ? http_exchange_unsent(api->server, c->client) : 0);
     return c->item || c->text || unsent >= BEHIND_BYTES || unsent >= api->o.config->limits.max_buffered_bytes / 2;
 }
 
@@ -227,11 +227,12 @@ static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
     api_call_send(ctx);
 }
 
-static void on_drained(void *ctx, uint64_t tag)
+static void on_writable(void *ctx)
 {
-    (void)tag;
     api_call_send(ctx);
 }
+
+static const struct http_exchange_events exchange_events = {.writable = on_writable, .gone = on_gone};
 
 static struct http_response *begin_response(const struct api_call *c)
 {
@@ -250,7 +251,7 @@ static void end_response(struct http_response *res)
 
 static void drop_client(struct api_call *c)
 {
-    http_server_drop(api_of(c)->server, c->client);
+    http_exchange_drop(api_of(c)->server, c->client);
     forget_client(c);
 }
 
@@ -266,7 +267,7 @@ static void open_stream(struct api_call *c)
     buf_puts(&res->headers, "x-accel-buffering: no\r\n");
     c->out.failed |= !buf_ok(&res->headers);
     if (buf_ok(&c->out))
-        http_server_stream(api_of(c)->server, c->client, res, on_drained);
+        http_exchange_begin(api_of(c)->server, c->client, res);
     end_response(res);
     c->is_open = true;
     metric_inc(api_of(c)->o.metrics, METRIC_API_STREAMS);
@@ -280,7 +281,7 @@ static void send_items(struct api_call *c)
         drop_client(c);
         return;
     }
-    http_server_stream_write(api_of(c)->server, c->client, buf_slice(&c->out));
+    http_exchange_write(api_of(c)->server, c->client, buf_slice(&c->out), false);
     buf_shrink(&c->out, 0);
 }
 
@@ -297,12 +298,12 @@ static void send_outcome(struct api_call *c, const struct api_outcome *outcome)
         if (c->state != CALL_FORMATTED)
             c->format->end(c, outcome, &c->out);
         send_items(c);
-        http_server_stream_end(server, c->client);
+        http_exchange_write(server, c->client, SLICE_NONE, true);
     } else {
         struct http_response *res = begin_response(c);
         c->format->answer(c, outcome, res);
         if (buf_ok(&res->headers) && buf_ok(&res->body))
-            http_server_release(server, c->client, res);
+            http_exchange_answer(server, c->client, res);
         else
             drop_client(c);
         end_response(res);
@@ -394,10 +395,10 @@ static void send_piece(struct api_call *c)
     struct slice piece = slice_drop(c->text->bytes, c->done);
     if (!c->is_open)
         open_stream(c);
-    if (http_server_stream_unsent(server, c->client))
+    if (!buf_ok(&c->out) || http_exchange_unsent(server, c->client))
         return;
     piece.len = piece.len < LARGE_BYTES ? piece.len : LARGE_BYTES;
-    http_server_stream_write(server, c->client, piece);
+    http_exchange_write(server, c->client, piece, false);
     c->done += piece.len;
     if (c->done < c->text->bytes.len)
         return;
@@ -445,8 +446,7 @@ static bool take_step(struct api_call *c)
     } else if (!connecting && !hash_piece(c)) {
         return false;
     }
-    bool waits =
-        connecting || (sends && http_server_stream_unsent(api->server, c->client)); /* on_drained() is sooner. */
+    bool waits = connecting || (sends && http_exchange_unsent(api->server, c->client)); /* on_writable() is sooner. */
     return step_again(c, waits ? LINK_LOOK_US : 1);
 }
 
@@ -531,7 +531,7 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
         gate_hold(c->asker);
     }
     if (c && c->asker)
-        c->client = http_server_hold(api->server, on_gone, c, 0);
+        c->client = http_exchange_open(api->server, &exchange_events, c, 0);
     if (!c || c->client == HANDLE_NONE) {
         if (c)
             call_free(c);
@@ -540,7 +540,7 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
     }
     c->who.client = c->asker->id;
     c->deadline_us = order->timeout_ms ? api->o.timers->now_us + (uint64_t)order->timeout_ms * 1000 : 0;
-    http_server_hold_seated(api->server, c->client);
+    http_exchange_park(api->server, c->client, HTTP_PARK_COUNTED);
     gather_asked(api->o.gather, handle_index(c->client));
     arm_timer(c);
     return c;

@@ -75,14 +75,15 @@ static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
     free(r);
 }
 
-static void on_drained(void *ctx, uint64_t tag)
+static void on_writable(void *ctx)
 {
     struct reader *r = ctx;
-    (void)tag;
     list_remove(&r->link);
     list_append(&r->api->ready, &r->link);
     schedule(r->api);
 }
+
+static const struct http_exchange_events exchange_events = {.writable = on_writable, .gone = on_gone};
 
 static void drop_readers(struct list *readers, bool only_streaming)
 {
@@ -90,7 +91,7 @@ static void drop_readers(struct list *readers, bool only_streaming)
     list_each_safe (it, next, readers) {
         const struct reader *r = container_of(it, struct reader, link);
         if (r->streaming || !only_streaming)
-            http_server_drop(r->server, r->held);
+            http_exchange_drop(r->server, r->held);
     }
 }
 
@@ -130,9 +131,9 @@ static bool begin_answer(struct reader *r, const struct document *d)
             r->streaming = true;
     }
     if (r->streaming)
-        http_server_stream(r->server, r->held, &res, on_drained);
+        http_exchange_begin(r->server, r->held, &res);
     else
-        http_server_release(r->server, r->held, &res);
+        http_exchange_answer(r->server, r->held, &res);
     buf_fini(&res.headers);
     buf_fini(&res.body);
     return r->streaming;
@@ -144,12 +145,12 @@ static void serve(struct openapi *api, struct reader *r)
         struct slice piece = slice_drop(buf_slice(&api->current.text), r->sent);
         piece.len = piece.len < PIECE_BYTES ? piece.len : PIECE_BYTES;
         r->sent += piece.len;
-        http_server_stream_write(r->server, r->held, piece);
+        http_exchange_write(r->server, r->held, piece, false);
         if (r->sent < api->current.text.len) {
-            list_append(http_server_stream_unsent(r->server, r->held) ? &api->blocked : &api->ready, &r->link);
+            list_append(http_exchange_unsent(r->server, r->held) ? &api->blocked : &api->ready, &r->link);
             return;
         }
-        http_server_stream_end(r->server, r->held);
+        http_exchange_write(r->server, r->held, SLICE_NONE, true);
     }
     free(r);
 }
@@ -249,7 +250,7 @@ static void await_docs(struct openapi *api, enum docs_state docs)
         if (docs == DOCS_LATE && api->o.timers->now_us - r->since_us < LATE_US)
             break;
         list_pop(&api->waiting);
-        http_server_release(r->server, r->held, &res);
+        http_exchange_answer(r->server, r->held, &res);
         free(r);
     }
     buf_fini(&res.headers);
@@ -335,7 +336,7 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     }
     http_server_expect_half_close(req->server);
     struct reader *r = calloc(1, sizeof(*r));
-    handle_t held = r ? http_server_hold(req->server, on_gone, r, 0) : HANDLE_NONE;
+    handle_t held = r ? http_exchange_open(req->server, &exchange_events, r, 0) : HANDLE_NONE;
     if (held == HANDLE_NONE) {
         free(r);
         res->status = 503;
@@ -346,7 +347,7 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     uint32_t pos = 0;
     if (http_header_next(h, "if-none-match", &pos, &condition))
         slice_cstr(condition, r->if_none_match, sizeof(r->if_none_match));
-    http_server_hold_long(req->server, held);
+    http_exchange_park(req->server, held, HTTP_PARK_WITH_BODY);
     list_append(&api->waiting, &r->link);
     schedule(api);
     return ROUTE_ANSWERED;

@@ -63,7 +63,7 @@ static void open_poller(struct edge *ed, const struct client_source *from, struc
 static void answer_poller(struct edge *ed, handle_t client, unsigned refused)
 {
     bool accepted = !refused;
-    const struct client_source *from = http_server_source(ed->http, client);
+    const struct client_source *from = http_exchange_source(ed->http, client);
     struct http_response res = {0};
     if (accepted && from)
         open_poller(ed, from, &res);
@@ -71,17 +71,19 @@ static void answer_poller(struct edge *ed, handle_t client, unsigned refused)
         identity_fini(&ed->upgrade.who);
     else
         http_poll_answer(&res, refused);
-    http_server_release(ed->http, client, &res);
+    http_exchange_answer(ed->http, client, &res);
     buf_fini(&res.headers);
     buf_fini(&res.body);
 }
 
-void admission_connect_gone(void *ctx, uint64_t tag, struct slice unsent)
+static void on_connect_gone(void *ctx, uint64_t tag, struct slice unsent)
 {
     struct edge *ed = ctx;
     (void)unsent;
     connects_forget(ed->connects, tag);
 }
+
+const struct http_exchange_events admission_connect_events = {.gone = on_connect_gone};
 
 /* Returns true if an approval is cached. Otherwise the client is held, or res is its answer. */
 static bool ask_service(struct edge *ed, const struct http_head *h, const struct client_source *from,
@@ -93,7 +95,7 @@ static bool ask_service(struct edge *ed, const struct http_head *h, const struct
         return true;
     res->status = 403;
     if (rc == BG_EMORE) {
-        handle_t client = http_server_hold(ed->http, admission_connect_gone, ed, tag);
+        handle_t client = http_exchange_open(ed->http, &admission_connect_events, ed, tag);
         connects_hold(ed->connects, tag, client);
         res->status = 503; /* This is sent only if the client could not be held. */
     }
@@ -109,7 +111,7 @@ static void refuse_client(struct edge *ed, handle_t client, const struct refusal
         res.content_type = "text/plain; charset=utf-8";
         buf_puts(&res.body, how->body);
     }
-    http_server_release(ed->http, client, &res);
+    http_exchange_answer(ed->http, client, &res);
     buf_fini(&res.body);
 }
 
@@ -120,7 +122,7 @@ static void on_connect(void *ctx, handle_t client, struct upgrade *up, bool acce
     if (accepted && up->host) { /* The key of its token has arrived, and the application has yet to be asked. */
         identity_fini(&up->who);
         ed->origin = ORIGIN_ALLOWED;
-        http_server_resume(ed->http, client);
+        http_exchange_resume(ed->http, client);
         return;
     }
     if (up->calls) {
@@ -137,22 +139,24 @@ static void on_connect(void *ctx, handle_t client, struct upgrade *up, bool acce
         return;
     }
     ed->upgrade = *up; /* on_upgrade() is called next and reads it. */
-    http_server_release(ed->http, client, NULL);
+    http_exchange_upgrade(ed->http, client);
 }
 
-void admission_origin_gone(void *ctx, uint64_t tag, struct slice unsent)
+static void on_origin_gone(void *ctx, uint64_t tag, struct slice unsent)
 {
     struct edge *ed = ctx;
     (void)unsent;
     origin_checks_forget(ed->origins, tag);
 }
 
+const struct http_exchange_events admission_origin_events = {.gone = on_origin_gone};
+
 void admission_let_in(struct edge *ed, handle_t client)
 {
     if (ed->upgrade.polls)
         answer_poller(ed, client, 0);
     else
-        http_server_release(ed->http, client, NULL); /* This calls on_upgrade(). */
+        http_exchange_upgrade(ed->http, client); /* This calls on_upgrade(). */
 }
 
 /* Does for the Origin what ask_service() does for the user. */
@@ -164,7 +168,7 @@ static bool ask_origin(struct edge *ed, struct http_response *res)
         return true;
     res->status = 403;
     if (rc == BG_EMORE) {
-        handle_t client = http_server_hold(ed->http, admission_origin_gone, ed, tag);
+        handle_t client = http_exchange_open(ed->http, &admission_origin_events, ed, tag);
         origin_checks_hold(ed->origins, tag, client);
         res->status = 503;
     }
@@ -176,7 +180,7 @@ static void on_origin(void *ctx, handle_t client, enum origin_word word)
 {
     struct edge *ed = ctx;
     ed->origin = word;
-    http_server_resume(ed->http, client);
+    http_exchange_resume(ed->http, client);
 }
 
 /* Returns the socket if the request belongs to a live session of long polling, and so is no new client (L-081). */
@@ -447,8 +451,8 @@ bool admission_start(struct edge *ed)
         .strict = o->strict_http,
         .handlers = {.ctx = ed,
                      .identify = on_identify,
-                     .is_streamed = is_page,
-                     .streamed = on_page,
+                     .is_proxied = is_page,
+                     .proxy = on_page,
                      .body = route_body,
                      .explains = route_explains,
                      .request = route_request,

@@ -32,7 +32,7 @@ enum caller_verdict caller_check_origin(struct edge *ed, const struct socket_con
     rc = origin_checks_ask(ed->origins, config, origin, &tag);
     if (rc != BG_EMORE)
         return rc == BG_OK ? CALLER_ACCEPTED : CALLER_UNDECIDED;
-    handle_t client = http_server_hold(ed->http, admission_origin_gone, ed, tag);
+    handle_t client = http_exchange_open(ed->http, &admission_origin_events, ed, tag);
     origin_checks_hold(ed->origins, tag, client);
     return client == HANDLE_NONE ? CALLER_UNDECIDED : CALLER_WAITS;
 }
@@ -141,7 +141,7 @@ static enum caller_verdict ask_function(struct edge *ed, const struct socket_con
     *who = up.who;
     if (rc != BG_EMORE)
         return rc == BG_OK ? CALLER_ACCEPTED : CALLER_UNDECIDED;
-    handle_t client = http_server_hold(ed->http, admission_connect_gone, ed, tag);
+    handle_t client = http_exchange_open(ed->http, &admission_connect_events, ed, tag);
     connects_hold(ed->connects, tag, client);
     return client == HANDLE_NONE ? CALLER_UNDECIDED : CALLER_WAITS;
 }
@@ -188,7 +188,7 @@ void caller_decided(struct edge *ed, handle_t client, struct upgrade *up, bool a
 {
     ed->decided = up;
     ed->accepted = accepted;
-    http_server_resume(ed->http, client);
+    http_exchange_resume(ed->http, client);
     ed->decided = NULL;
     if (accepted) /* The route has taken it, unless the client has gone. */
         identity_fini(&up->who);

@@ -71,7 +71,7 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
                   struct http_response *res);
 
 /* Tell the Origin function or the connect function that the client with this tag has gone. ctx is the edge. */
-http_gone_fn admission_origin_gone, admission_connect_gone;
+extern const struct http_exchange_events admission_origin_events, admission_connect_events;
 /* caller.c: resumes the request of a caller about whom a connect function has decided. */
 void caller_decided(struct edge *ed, handle_t client, struct upgrade *up, bool accepted);
 /* Tells the caller_watch, if there is one, and returns what it says. */

@@ -22,7 +22,7 @@ static void resume_delayed(struct timer *t)
     for (handle_t client; at < gs->due && at < RESUMED_AT_ONCE * sizeof(client); at += sizeof(client)) {
         memcpy(&client, gs->delayed.data + at, sizeof(client));
         ed->origin = ORIGIN_NOT_ASKED;
-        http_server_resume(ed->http, client); /* may delay the client again */
+        http_exchange_resume(ed->http, client); /* may delay the client again */
     }
     buf_consume(&gs->delayed, at);
     gs->due -= at;
@@ -47,7 +47,7 @@ bool edge_delay_for_app(struct edge *ed, const struct http_head *h, const struct
         gs->ops->polls(gs->ops->ctx, h) != APP_POLL_NONE || gs->delayed.len >= WAITING_MAX * sizeof(handle_t) ||
         !buf_reserve(&gs->delayed, sizeof(handle_t)))
         return false;
-    handle_t client = http_server_hold(ed->http, NULL, NULL, 0);
+    handle_t client = http_exchange_open(ed->http, NULL, NULL, 0);
     buf_add(&gs->delayed, &client, sizeof(client));
     return client != HANDLE_NONE;
 }
@@ -92,6 +92,8 @@ static void on_gone(void *ctx, uint64_t ticket, struct slice unsent)
     waiting_free(w);
 }
 
+static const struct http_exchange_events exchange_events = {.gone = on_gone};
+
 static enum app_request_kind wish_of(const struct upgrade *up)
 {
     if (up->polls)
@@ -122,20 +124,20 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
     w->up = *up;
     w->up.key = slice_keep(&at, up->key);
     identity_init(&up->who);
-    w->client = http_server_hold(ed->http, on_gone, gs, ticket);
+    w->client = http_exchange_open(ed->http, &exchange_events, gs, ticket);
     if (w->client == HANDLE_NONE)
         on_gone(gs, ticket, SLICE_NONE);
     else if (waits)
-        http_server_hold_long(ed->http, w->client);
+        http_exchange_park(ed->http, w->client, HTTP_PARK_WITH_BODY);
     else /* connect/3 may take longer than a handshake, and the guests bound that time (H-093). */
-        http_server_hold_seated(ed->http, w->client);
+        http_exchange_park(ed->http, w->client, HTTP_PARK_COUNTED);
 }
 
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
 {
     struct app_waiting *w = slots_remove(&ed->guests.waiting, ticket);
     if (w)
-        http_server_release(ed->http, w->client, res);
+        http_exchange_answer(ed->http, w->client, res);
     waiting_free(w);
 }
 
@@ -162,7 +164,7 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
                                      const struct transport_ops *ops)
 {
     const struct app_waiting *w = slots_get(&ed->guests.waiting, ticket);
-    const struct client_source *from = w && !ed->drain.fn ? http_server_source(ed->http, w->client) : NULL;
+    const struct client_source *from = w && !ed->drain.fn ? http_exchange_source(ed->http, w->client) : NULL;
     struct app_admission rest = *a;
     struct transport *t = NULL;
     if (from)

@@ -96,7 +96,7 @@ static void release(const struct poller *s, handle_t client, const struct http_r
     if (poll_is_far(client))
         poll_far_answer(s->all->forwards, client, res);
     else if (http_of(s))
-        http_server_release(http_of(s), client, res);
+        http_exchange_answer(http_of(s), client, res);
 }
 
 /* The only place where s->fetch changes. */
@@ -366,6 +366,8 @@ static void on_fetch_gone(void *ctx, uint64_t tag, struct slice unsent)
     }
 }
 
+static const struct http_exchange_events fetch_events = {.gone = on_fetch_gone};
+
 /* config NULL: whatever the socket is. */
 static struct poller *find(const struct long_polls *all, const struct socket_config *config,
                            const struct poll_token *token)
@@ -387,7 +389,7 @@ bool long_poll_lives(const struct long_polls *all, const struct socket_config *c
 static void recall_answer(struct poller *s)
 {
     if (!poll_is_far(s->answered))
-        http_server_drop(http_of(s), s->answered);
+        http_exchange_drop(http_of(s), s->answered);
     else if (s->answered != RECALLING)
         s->answered = poll_far_recall(s->all->forwards, s->answered) ? RECALLING : HANDLE_NONE;
 }
@@ -417,10 +419,10 @@ void long_poll_fetch(struct long_polls *all, const struct socket_config *config,
     outcome_add(all->o.transports->o.metrics->outcomes,
                 &(struct attempt){.kind = ATTEMPT_POLL, .name = slice_str(config->path)},
                 s ? OUTCOME_OK : OUTCOME_REFUSED, "no connected gateway has the session");
-    handle_t client = s ? http_server_hold(http_of(s), on_fetch_gone, all, s->self) : HANDLE_NONE;
+    handle_t client = s ? http_exchange_open(http_of(s), &fetch_events, all, s->self) : HANDLE_NONE;
     if (client == HANDLE_NONE)
         return;
-    http_server_hold_long(http_of(s), client);
+    http_exchange_park(http_of(s), client, HTTP_PARK_WITH_BODY);
     fetch(s, client);
 }
 
@@ -487,7 +489,7 @@ static unsigned taken_status(const struct poller *s)
 /* Empty when the client has gone. */
 static struct slice body_of(const struct poller *s, handle_t client)
 {
-    return poll_is_far(client) ? poll_far_body(s->all->forwards, client) : http_server_held_body(http_of(s), client);
+    return poll_is_far(client) ? poll_far_body(s->all->forwards, client) : http_exchange_body(http_of(s), client);
 }
 
 static void on_sends_timer(struct timer *t)
@@ -538,8 +540,8 @@ static bool send_waits(struct poller *s, const struct send *begun, handle_t clie
     keep_bytes(s, kept);
     if (client == HANDLE_NONE) {
         send->client =
-            http_server_hold(http_of(s), NULL, NULL, 0); /* a body that is gone is empty when its turn comes */
-        http_server_hold_long(http_of(s), send->client);
+            http_exchange_open(http_of(s), NULL, NULL, 0); /* a body that is gone is empty when its turn comes */
+        http_exchange_park(http_of(s), send->client, HTTP_PARK_WITH_BODY);
     }
     list_append(&s->sends->waiting, &send->node);
     return true;

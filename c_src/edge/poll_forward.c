@@ -175,10 +175,12 @@ static void on_client_gone(void *ctx, uint64_t tag, struct slice unsent)
     sent_free(q);
 }
 
+static const struct http_exchange_events client_events = {.gone = on_client_gone};
+
 /* An answer that could be given back is under way until its client has taken it, which is mostly at once. */
 static void look_again(struct sent_request *q)
 {
-    if (http_server_holds(*q->f->o.http, q->client))
+    if (http_exchange_exists(*q->f->o.http, q->client))
         timer_arm_in(q->f->o.timers, &q->timer, LOOK_AGAIN_US);
     else
         sent_free(q);
@@ -200,7 +202,7 @@ static void give_up(struct sent_request *q)
     handle_t client = q->client;
     http_poll_answer(&res, q->kind == POLL_FETCHES ? 500 : 410);
     sent_free(q);
-    http_server_release(http, client, &res);
+    http_exchange_answer(http, client, &res);
     buf_fini(&res.headers);
     buf_fini(&res.body);
 }
@@ -252,7 +254,7 @@ static void on_answer(struct poll_forwards *f, const struct message *m, struct s
         buf_add_slice(&res.body, body);
     res.keep = !q->withdrawn && body.len > sizeof(good) && memcmp(body.ptr, good, sizeof(good) - 1) == 0;
     q->answered = true;
-    http_server_release(*f->o.http, q->client, &res);
+    http_exchange_answer(*f->o.http, q->client, &res);
     q = slots_get(&f->sent, m->ref); /* it is free if the client has gone */
     if (q)
         look_again(q);
@@ -266,7 +268,7 @@ static void on_recall(struct poll_forwards *f, const struct message *m, struct s
 {
     const struct sent_request *q = slots_get(&f->sent, m->ref);
     if (q && q->answered && slice_eq(name_of(q->to), node))
-        http_server_drop(*f->o.http, q->client);
+        http_exchange_drop(*f->o.http, q->client);
 }
 
 uint64_t poll_forwards_self(const struct poll_forwards *f)
@@ -328,8 +330,8 @@ bool poll_forward(struct poll_forwards *f, enum poll_kind kind, struct slice pat
         sent_free(q);
         return false;
     }
-    q->client = http_server_hold(http, on_client_gone, f, q->self);
-    http_server_hold_long(http, q->client);
+    q->client = http_exchange_open(http, &client_events, f, q->self);
+    http_exchange_park(http, q->client, HTTP_PARK_WITH_BODY);
     timer_arm_in(f->o.timers, &q->timer, (uint64_t)f->o.wait_ms * 1000);
     return true;
 }
@@ -341,7 +343,7 @@ static void send_away(struct sent_request *q)
     handle_t client = q->client;
     put_away(&res, &q->token);
     sent_free(q);
-    http_server_release(http, client, &res);
+    http_exchange_answer(http, client, &res);
     buf_fini(&res.headers);
     buf_fini(&res.body);
 }

@@ -2,7 +2,6 @@
 #include "http_wire.h"
 
 #include <nghttp2/nghttp2.h>
-#include <stdlib.h>
 
 #include "base/log.h"
 
@@ -97,7 +96,7 @@ void http2_free(struct http2 *h2)
     if (!h2)
         return;
     h2->serving = true;
-    if (!h2->live) { /* It makes room for another, so the client may repeat what it has just sent. */
+    if (!h2->live) { /* The connection makes room for another, so the client may repeat what it has just sent. */
         say_last_stream(h2);
         http2_flush(h2);
     }
@@ -154,7 +153,7 @@ static void finish_delivered(struct http2 *h2)
 {
     while (!list_empty(&h2->ended) && !conn_unsent(h2->own->conn) && !h2->own->conn->failure) {
         struct http2_stream *st = pop(&h2->ended);
-        st->delivered = true;
+        st->output = OUTPUT_DELIVERED;
         http_changed(&st->x);
     }
 }
@@ -183,9 +182,7 @@ static void await_more(struct http2 *h2)
 {
     struct http_exchange *own = h2->own;
     const struct http_options *o = &own->server->o;
-    enum http_state state = h2->live ? MULTIPLEXED : KEPT;
-    if (own->state != state)
-        http_enter(own, state);
+    http_connection_enter(own->connection, h2->live ? CONNECTION_BUSY : CONNECTION_IDLE);
     if (h2->phase == HTTP2_SERVING && h2->live)
         timer_disarm(o->timers, &h2->timer);
     else if (h2->phase == HTTP2_SERVING && !timer_armed(&h2->timer) &&
@@ -206,8 +203,8 @@ void http2_changed(struct http2 *h2)
     h2->serving = true;
     if (!conn->failure)
         take_input(h2);
-    if (h2->live && own->state == KEPT)
-        http_enter(own, MULTIPLEXED);
+    if (h2->live)
+        http_connection_enter(own->connection, CONNECTION_BUSY);
     if (!conn->failure && !conn->eof && !h2->failed)
         serve_streams(h2);
     h2->serving = false;

@@ -27,12 +27,12 @@ struct http2 {
     struct list woken;         /* streams with news */
     struct list ended;         /* streams whose last frame is in the connection's buffer */
     struct list turn;          /* in the server's `multiplexing` */
-    struct timer timer;        /* while it is idle, and for the answer to the first GOAWAY */
+    struct timer timer;        /* for the idle time, and for the answer to the first GOAWAY */
     uint32_t running;          /* streams that have started, abandoned ones too */
     uint32_t live;             /* streams that are not abandoned */
     size_t decoded;            /* bytes of heads in this read */
     enum { HTTP2_SERVING, HTTP2_WARNED, HTTP2_CLOSING } phase;
-    bool serving; /* It flushes afterwards anyway. */
+    bool serving; /* within a turn, which ends with a flush */
     bool failed;
 };
 
@@ -51,21 +51,34 @@ struct http2_stream {
     enum limit deadline_limit;
     uint64_t sent;         /* of the body, since progress was last judged */
     uint64_t acknowledged; /* by the connection's client at that time */
-    bool has_length;       /* the request */
+    enum {
+        OUTPUT_HEAD,     /* The final head of the response has not been submitted. */
+        OUTPUT_BODY,     /* More may be added to `out`. */
+        OUTPUT_LAST,     /* `out` is the rest of the body. */
+        OUTPUT_ENDED,    /* The last frame has been made. */
+        OUTPUT_DELIVERED /* The kernel has taken that frame. */
+    } output;
+    enum {
+        STREAM_OPEN,
+        STREAM_CLOSED,  /* The library has forgotten the stream. */
+        STREAM_RELEASED /* The stream holds nothing but its place among the running ones. */
+    } life;
+    bool has_length; /* a content-length in the request */
     bool started;
     bool eof;
     bool failed;
-    bool has_head;  /* The final head of the response has been submitted. */
-    bool last;      /* `out` is the rest of the body. */
-    bool ended;     /* The last frame has been made. */
-    bool delivered; /* The kernel has taken it. */
-    bool closed;    /* The library has forgotten the stream, or has been told to reset it. */
-    bool released;  /* It holds nothing but its place among the running streams. */
+    bool shares_entry; /* from.at is the connection's, with a hold */
 };
+
+/* Until a stream starts, parts of its head are kept apart. */
+static inline size_t http2_head_bytes(const struct http2_stream *st)
+{
+    return st->x.head.len + st->method.len + st->path.len + st->authority.len + st->cookie.len;
+}
 
 /* ---- http2.c ---- */
 
-/* Goes on with a connection whose input begins with the preface. It may be gone afterwards. */
+/* Goes on with a connection whose input begins with the preface. The connection may be gone afterwards. */
 void http2_begin(struct http_connection *c);
 /* Takes the connection's input, lets exchanges go on and sends. The connection may be gone afterwards. */
 void http2_changed(struct http2 *h2);
@@ -73,7 +86,7 @@ void http2_changed(struct http2 *h2);
 void http2_on_turn(struct list *turn);
 /* Has http2_changed() called soon. */
 void http2_schedule(struct http2 *h2);
-/* Sends frames as long as the socket takes them. It calls no exchange. */
+/* Sends frames as long as the socket takes them, without calling an exchange. */
 void http2_flush(struct http2 *h2);
 /* Tells the client to use another connection, serves what it has sent until it knows, and then closes. */
 void http2_go_away(struct http2 *h2);
@@ -82,14 +95,15 @@ void http2_free(struct http2 *h2);
 
 /* ---- http2_stream.c; see also http_wire.h ---- */
 
-/* Sets the callbacks for streams. Their user data is the struct http2. */
+/* Sets the callbacks for streams, whose user data is the struct http2. */
 void http2_stream_callbacks(struct nghttp2_session_callbacks *callbacks);
 /* Notes a frame of a stream that has been received whole. */
 void http2_stream_received(struct http2 *h2, int32_t id, bool is_head, bool is_last);
-/* Begins the request of a stream that has waited. It may be gone afterwards. */
+/* Begins the request of a stream that has waited. The stream may be gone afterwards. */
 void http2_stream_start(struct http2_stream *st);
-/* Resets the stream unless it is complete, and frees its buffers. If its exchange is GONE, it leaves the connection. */
-void http2_stream_close(struct http2_stream *st);
+/* Resets the stream unless it is complete, and frees its buffers. `how` is RESPONSE_ABANDONED, or RESPONSE_GONE, with
+ * which the stream also leaves the connection. */
+void http2_stream_close(struct http2_stream *st, enum response_state how);
 /* Says that what has been sent is all of the response, or all that there will be of a broken one. */
 void http2_stream_end(struct http2_stream *st);
 /* Lets the client send n more bytes, which have been taken out of `in`. */
@@ -97,6 +111,9 @@ void http2_stream_give_window(struct http2_stream *st, size_t n);
 /* Returns the bytes that the client has taken since the last call: of this stream, or of the connection if only that
  * holds the stream back. acknowledged is the connection's total. */
 uint64_t http2_stream_progress(struct http2_stream *st, uint64_t acknowledged);
+/* These are the halves of their namesakes in http_wire.h. */
+void http2_stream_share_entry(struct http2_stream *st);
+void http2_stream_unshare_entry(struct http2_stream *st);
 void http2_stream_send(struct http2_stream *st, struct slice bytes);
 void http2_stream_consume(struct http2_stream *st, size_t n);
 void http2_stream_wake(struct http2_stream *st);

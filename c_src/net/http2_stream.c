@@ -2,9 +2,6 @@
 #include "http_wire.h"
 
 #include <nghttp2/nghttp2.h>
-#include <stdlib.h>
-
-#include "base/text.h"
 
 enum {
     FRAME_HEAD = 9,
@@ -53,6 +50,23 @@ void http2_stream_deadline(struct http2_stream *st, uint64_t at_us, enum limit w
         http2_stream_fail(st);
 }
 
+void http2_stream_share_entry(struct http2_stream *st)
+{
+    if (st->from.at || !st->x.conn->from.at)
+        return;
+    http_uncount(&st->x);
+    st->from.at = st->x.conn->from.at;
+    st->shares_entry = true;
+    gate_hold(gate_asker(st->from.at));
+}
+
+void http2_stream_unshare_entry(struct http2_stream *st)
+{
+    const struct http_options *o = &st->x.server->o;
+    gate_release(o->gate, gate_asker(st->from.at), o->timers->now_us);
+    st->shares_entry = false;
+}
+
 /* --- the request -------------------------------------------------------------------------------------------------- */
 
 /* The library accepts streams until the last GOAWAY has left, although that tells the client to repeat them. */
@@ -75,7 +89,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     list_init(&st->queue);
     list_append(&h2->streams, &st->node);
     h2->live++;
-    http_share_seat(&st->x);
+    http2_stream_share_entry(st);
     http_allow(&st->x, LIMIT_HANDSHAKE, true);
     return nghttp2_session_set_stream_user_data(session, st->id, st) == 0 ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
@@ -126,10 +140,10 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
         (void)http_refused(h2->own, LIMIT_HEAD_BYTES);
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
-    if (!st || st->failed || frame->headers.cat != NGHTTP2_HCAT_REQUEST || http_head_bytes(&st->x) > HTTP_HEAD_MAX)
+    if (!st || st->failed || frame->headers.cat != NGHTTP2_HCAT_REQUEST || http2_head_bytes(st) > HTTP_HEAD_MAX)
         return 0;
     take_field(st, slice_make(name, name_len), slice_make(value, value_len));
-    if (http_head_bytes(&st->x) > HTTP_USUAL_HEAD)
+    if (http2_head_bytes(st) > HTTP_USUAL_HEAD)
         check_share(st);
     else
         http_count(&st->x);
@@ -154,7 +168,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const ui
     struct http2_stream *st = find(session, id);
     size_t before = st ? st->in.len : 0;
     (void)flags, (void)ctx;
-    if (st && !st->failed && st->x.state != WRITING) {
+    if (st && !st->failed && !http_is_ending(&st->x)) {
         buf_add(&st->in, bytes, len);
         check_share(st);
         http2_stream_wake(st);
@@ -169,6 +183,16 @@ static void forget_fields(struct http2_stream *st)
     buf_fini(&st->path);
     buf_fini(&st->authority);
     buf_fini(&st->cookie);
+}
+
+static void begin_request(struct http_exchange *x)
+{
+    struct http_head h;
+    struct err e;
+    size_t used;
+    int rc = http_head_parse(buf_slice(&x->head), &h, &used, &e);
+    if (!http_refuses_head(x, &h, x->head.len, rc == BG_EMORE ? BG_EINVAL : rc))
+        http_begin_request(x, &h);
 }
 
 /* Only the end of the stream tells whether there is a body. */
@@ -192,7 +216,7 @@ void http2_stream_start(struct http2_stream *st)
     st->started = true;
     st->h2->running++;
     if (ok)
-        http_read_stream(&st->x);
+        begin_request(&st->x);
     else
         http_end(&st->x);
 }
@@ -223,14 +247,14 @@ static ssize_t measure_data(nghttp2_session *session, int32_t id, uint8_t *unuse
     const struct http2_stream *st = find(session, id);
     (void)unused, (void)source, (void)ctx;
     size_t waiting = st ? http_unsent(&st->x) : 0;
-    if (!st || (!waiting && st->last && st->x.broken))
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* This resets the stream behind its data. */
-    if (!waiting && !st->last)
+    if (!st || (!waiting && st->output == OUTPUT_LAST && st->x.response == RESPONSE_BROKEN))
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* The library resets the stream behind its data. */
+    if (!waiting && st->output != OUTPUT_LAST)
         return NGHTTP2_ERR_DEFERRED;
     size_t n = waiting < room ? waiting : room;
     n = n < DATA_MAX ? n : DATA_MAX;
     *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
-    if (n == waiting && st->last && !st->x.broken)
+    if (n == waiting && st->output == OUTPUT_LAST && st->x.response != RESPONSE_BROKEN)
         *flags |= NGHTTP2_DATA_FLAG_EOF;
     return (ssize_t)n;
 }
@@ -246,11 +270,12 @@ static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8
         buf_add(frames, st->out.data + st->out_at, len);
     st->out_at += len;
     st->sent += len;
-    st->ended = frame->hd.flags & NGHTTP2_FLAG_END_STREAM;
+    if (frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
+        st->output = OUTPUT_ENDED;
     if (st->out_at == st->out.len) {
         buf_fini(&st->out);
         st->out_at = 0;
-        if (st->ended && !st->failed)
+        if (st->output == OUTPUT_ENDED && !st->failed)
             enqueue(st, &st->h2->ended);
         else
             http2_stream_wake(st);
@@ -291,10 +316,11 @@ static bool submit_head(struct http2_stream *st, struct slice *text)
     }
     const nghttp2_nv *all = (const void *)fields.data;
     size_t count = fields.len / sizeof(*all);
-    st->has_head = status.ptr[0] != '1';
-    bool ok = buf_ok(&fields) &&
-              (st->has_head ? nghttp2_submit_response(st->h2->session, st->id, all, count, &body)
-                            : nghttp2_submit_headers(st->h2->session, 0, st->id, NULL, all, count, NULL)) == 0;
+    bool is_final = status.ptr[0] != '1';
+    st->output = is_final ? OUTPUT_BODY : OUTPUT_HEAD;
+    bool ok =
+        buf_ok(&fields) && (is_final ? nghttp2_submit_response(st->h2->session, st->id, all, count, &body)
+                                     : nghttp2_submit_headers(st->h2->session, 0, st->id, NULL, all, count, NULL)) == 0;
     buf_fini(&fields);
     return ok;
 }
@@ -309,7 +335,7 @@ void http2_stream_send(struct http2_stream *st, struct slice bytes)
 {
     if (st->failed || !bytes.len)
         return;
-    bool ok = st->has_head || submit_head(st, &bytes);
+    bool ok = st->output != OUTPUT_HEAD || submit_head(st, &bytes);
     if (st->out_at > st->out.len / 2) {
         buf_consume(&st->out, st->out_at);
         st->out_at = 0;
@@ -326,15 +352,16 @@ void http2_stream_send(struct http2_stream *st, struct slice bytes)
 
 void http2_stream_end(struct http2_stream *st)
 {
-    if (st->last || st->failed)
+    if (st->output >= OUTPUT_LAST || st->failed)
         return;
-    st->last = true;
+    st->output = OUTPUT_LAST;
     resume(st);
 }
 
 uint64_t http2_stream_progress(struct http2_stream *st, uint64_t acknowledged)
 {
-    bool has_window = st->ended || nghttp2_session_get_stream_remote_window_size(st->h2->session, st->id) > 0;
+    bool has_window =
+        st->output >= OUTPUT_ENDED || nghttp2_session_get_stream_remote_window_size(st->h2->session, st->id) > 0;
     uint64_t progress = has_window ? acknowledged - st->acknowledged : st->sent;
     st->acknowledged = acknowledged;
     st->sent = 0;
@@ -348,8 +375,8 @@ static int on_close(nghttp2_session *session, int32_t id, uint32_t code, void *c
     struct http2_stream *st = find(session, id);
     (void)code, (void)ctx;
     if (st)
-        st->closed = true;
-    if (st && !st->ended)
+        st->life = STREAM_CLOSED;
+    if (st && st->output < OUTPUT_ENDED)
         http2_stream_fail(st);
     return 0;
 }
@@ -358,9 +385,10 @@ static int on_close(nghttp2_session *session, int32_t id, uint32_t code, void *c
 static void release(struct http2_stream *st)
 {
     struct http2 *h2 = st->h2;
-    if (!st->closed) {
+    if (st->life == STREAM_OPEN) {
+        uint32_t code = st->output >= OUTPUT_ENDED ? NGHTTP2_NO_ERROR : NGHTTP2_CANCEL;
         (void)nghttp2_session_set_stream_user_data(h2->session, st->id, NULL);
-        if (nghttp2_submit_rst_stream(h2->session, 0, st->id, st->ended ? NGHTTP2_NO_ERROR : NGHTTP2_CANCEL) != 0)
+        if (nghttp2_submit_rst_stream(h2->session, 0, st->id, code) != 0)
             h2->failed = true;
     }
     http2_stream_consume(st, st->in.len);
@@ -369,15 +397,19 @@ static void release(struct http2_stream *st)
     forget_fields(st);
     timer_disarm(st->x.server->o.timers, &st->deadline);
     list_remove(&st->queue);
-    st->closed = st->failed = st->released = true;
+    st->failed = true;
+    st->life = STREAM_RELEASED;
     h2->live--;
 }
 
-void http2_stream_close(struct http2_stream *st)
+void http2_stream_close(struct http2_stream *st, enum response_state how)
 {
-    if (!st->released)
+    http_stop_waiting(&st->x);
+    http_leave_gate(&st->x);
+    st->x.response = how;
+    if (st->life != STREAM_RELEASED)
         release(st);
-    if (st->x.state == GONE) {
+    if (how == RESPONSE_GONE) {
         st->h2->running -= st->started;
         list_remove(&st->node);
     }

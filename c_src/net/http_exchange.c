@@ -1,70 +1,120 @@
-/* http_exchange.c: lets a handler read a request's body and write its response in pieces. */
+/* http_exchange.c: the handlers' interface. Each function finds the exchange by its handle, and checks its state. */
 #include "http_wire.h"
 
-enum { HALF_CLOSE_US = 1000000 }; /* A client that closes only its sending side does so right behind its request. */
-
-static bool has_more_body(const struct http_exchange *x)
+/* Returns the exchange if it is open, or else NULL. */
+static struct http_exchange *find(const struct http_server *s, handle_t exchange)
 {
-    return x->chunked || x->body_len;
+    struct http_exchange *x = slots_get(&s->handles, exchange);
+    return x && http_is_open(x) ? x : NULL;
+}
+
+/* The same, if its response has not begun. */
+static struct http_exchange *find_unanswered(const struct http_server *s, handle_t exchange)
+{
+    struct http_exchange *x = find(s, exchange);
+    return x && x->response != RESPONSE_BODY ? x : NULL;
 }
 
 /* Once the response has begun, the rest of the body may never be needed. */
 static void await_body(struct http_exchange *x)
 {
-    if (x->reading && !x->expects && !x->streamed)
+    if (x->request == REQUEST_AWAITED && x->response != RESPONSE_BODY)
         http_allow(x, LIMIT_MESSAGE_TIME, true);
 }
 
-handle_t http_exchange_open(struct http_server *s, const struct http_exchange_events *events, void *ctx)
+/* --- waiting ------------------------------------------------------------------------------------------------------ */
+
+handle_t http_exchange_open(struct http_server *s, const struct http_exchange_events *events, void *ctx, uint64_t tag)
 {
+    static const struct http_exchange_events none;
     struct http_exchange *x = s->asking;
-    if (http_server_hold(s, NULL, ctx, 0) == HANDLE_NONE)
-        return HANDLE_NONE;
-    http_enter(x, OPEN);
-    x->events = events;
-    x->patient = true;
-    x->reading = has_more_body(x);
+    assert_always(x && x->handle == HANDLE_NONE && x->response < RESPONSE_BODY);
+    x->handle = slots_add(&s->handles, x);
+    x->events = events ? events : &none;
+    x->ctx = ctx;
+    x->tag = tag;
     await_body(x);
-    return x->held;
+    return x->handle;
 }
 
-bool http_exchange_ends_late(const struct http_exchange *x)
+/* While the handler runs, it may still use the head and the body. */
+void http_exchange_park(struct http_server *s, handle_t exchange, enum http_parking how)
 {
-    return x->streamed && !has_more_body(x) && x->server->o.timers->now_us - x->busy_us > HALF_CLOSE_US;
+    struct http_exchange *x = find_unanswered(s, exchange);
+    if (!x)
+        return;
+    x->parking = how;
+    if (s->asking != x)
+        http_lighten(x);
+    else if (how == HTTP_PARK_WITH_BODY && !x->body.len)
+        http_leave_gate(x);
 }
 
-/* --- the request's body ------------------------------------------------------------------------------------------- */
+void http_exchange_resume(struct http_server *s, handle_t exchange)
+{
+    struct http_exchange *x = find_unanswered(s, exchange);
+    if (!x)
+        return;
+    assert_always(s->asking != x);
+    http_let_go(x);
+    http_handle_stored(x, true);
+}
 
-/* Moves the data of the chunks to the front of the input, and returns its size. *used is what they took of the input.
- */
-static size_t decode_chunks(struct http_exchange *x, size_t *used)
+void http_exchange_upgrade(struct http_server *s, handle_t exchange)
+{
+    struct http_exchange *x = find_unanswered(s, exchange);
+    if (!x)
+        return;
+    assert_always(s->asking != x);
+    http_let_go(x);
+    http_return_to_gate(x);
+    http_upgrade(x, NULL);
+}
+
+bool http_exchange_exists(const struct http_server *s, handle_t exchange)
+{
+    return slots_get(&s->handles, exchange) != NULL;
+}
+
+void http_exchange_drop(struct http_server *s, handle_t exchange)
+{
+    struct http_exchange *x = slots_get(&s->handles, exchange);
+    if (x)
+        http_end(x);
+}
+
+/* --- the request -------------------------------------------------------------------------------------------------- */
+
+const struct client_source *http_exchange_source(const struct http_server *s, handle_t exchange)
+{
+    const struct http_exchange *x = find(s, exchange);
+    return x ? x->from : NULL;
+}
+
+struct slice http_exchange_body(const struct http_server *s, handle_t exchange)
+{
+    const struct http_exchange *x = find(s, exchange);
+    return x ? buf_slice(&x->body) : SLICE_NONE;
+}
+
+/* Moves the body's data to the front of the input, and returns its size. *used is what it took of the input. */
+static size_t decode_input(struct http_exchange *x, size_t *used)
 {
     struct slice in = buf_slice(x->in), data;
     size_t len = 0;
-    int rc = BG_EMORE;
-    while (rc == BG_EMORE && in.len) {
-        rc = http_chunks_read(&x->chunks, &in, &data);
-        if (data.len)
+    int rc;
+    do {
+        rc = http_decode_body(x, &in, &data);
+        if (data.len && data.ptr != (const char *)x->in->data + len)
             memmove(x->in->data + len, data.ptr, data.len);
         len += data.len;
-    }
-    x->chunked = rc != BG_OK;
-    x->malformed = rc != BG_OK && rc != BG_EMORE;
+    } while (rc == BG_EMORE && in.len);
     *used = x->in->len - in.len;
+    if (rc != BG_EMORE)
+        x->request = rc == BG_OK ? REQUEST_DONE : REQUEST_MALFORMED;
+    else if (*used || x->request != REQUEST_EXPECTING)
+        x->request = REQUEST_AWAITED;
     return len;
-}
-
-/* Returns how many bytes at the front of the input are body. *used is what they took of the input. */
-static size_t find_body(struct http_exchange *x, size_t *used)
-{
-    if (x->chunked && !x->stream)
-        return decode_chunks(x, used);
-    *used = x->chunked || x->in->len < x->body_len ? x->in->len : x->body_len;
-    if (x->chunked)
-        x->chunked = !http_input_has_ended(x);
-    else
-        x->body_len -= *used;
-    return *used;
 }
 
 /* The piece keeps the memory that it was read into, and what follows it is copied. */
@@ -77,147 +127,171 @@ static void take_input(struct http_exchange *x, size_t used)
     buf_add(x->in, piece->data + used, piece->len - used);
     if (!buf_ok(x->in))
         http_abort(x);
-    if (x->stream)
-        http2_stream_give_window(x->stream, used);
+    http_consumed(x, used);
 }
 
 bool http_exchange_read(struct http_server *s, handle_t exchange, struct slice *piece)
 {
-    struct http_exchange *x = http_find(s, exchange, OPEN);
+    struct http_exchange *x = find(s, exchange);
     size_t used;
     *piece = SLICE_NONE;
-    if (!x || x->malformed || !has_more_body(x))
-        return x && !x->malformed;
-    size_t len = find_body(x, &used);
+    if (!x || x->request >= REQUEST_DONE)
+        return x && x->request == REQUEST_DONE;
+    size_t len = decode_input(x, &used);
     if (used) {
         take_input(x, used);
         *piece = slice_make(s->piece.data, len);
-        x->expects = false;
     }
-    x->reading = has_more_body(x);
     x->busy_us = s->o.timers->now_us;
-    if (x->malformed)
+    if (x->request == REQUEST_MALFORMED)
         http_wake(x);
-    if (x->reading)
-        await_body(x);
-    else
+    else if (x->request == REQUEST_DONE)
         http_arrived(x);
-    http_want(x, x->reading ? CONN_READ_MAX : 1);
+    await_body(x);
+    http_want(x, x->body_left ? CONN_READ_MAX : 1);
     http_count(x);
-    return !x->reading;
-}
-
-static void refuse_body(struct http_exchange *x)
-{
-    http_let_go(x);
-    x->events->gone(x->ctx);
-    x->broken = x->streamed;
-    if (x->streamed)
-        http_send_last(x, SLICE_NONE);
-    else
-        http_answer(x, &(struct http_response){.status = 400});
-}
-
-void http_exchange_changed(struct http_exchange *x)
-{
-    struct http_server *s = x->server;
-    handle_t exchange = x->held;
-    if (x->malformed) {
-        refuse_body(x);
-        return;
-    }
-    if (x->reading && (x->in->len || (x->stream && http_input_has_ended(x)))) {
-        x->reading = false;
-        http_arrived(x);
-        x->events->readable(x->ctx);
-    }
-    x = http_find(s, exchange, OPEN);
-    if (x)
-        http_wrote(x);
+    return x->request == REQUEST_DONE;
 }
 
 /* --- the response ------------------------------------------------------------------------------------------------- */
 
-static bool may_go_on(struct http_exchange *x)
+static bool may_go_on(const struct http_exchange *x)
 {
-    x->paused = x->paused || http_unsent(x) >= HTTP_EXCHANGE_BUFFER || http_has_failed(x);
-    return !x->paused;
+    return http_unsent(x) < HTTP_EXCHANGE_BUFFER && !http_has_failed(x);
 }
 
-bool http_exchange_inform(struct http_server *s, handle_t exchange, const struct http_exchange_head *head)
+/* Sends what has been put as the last of a response that came in pieces. */
+static void end_body(struct http_exchange *x, enum response_state how)
 {
-    struct http_exchange *x = http_find(s, exchange, OPEN);
-    if (!x || x->old || x->streamed)
-        return x != NULL;
-    http_put_status(x, head->status, head->reason);
-    buf_add_slice(&s->scratch, head->headers);
-    buf_puts(&s->scratch, "\r\n");
-    http_send_piece(x, SLICE_NONE);
-    if (head->status == 100 && x->expects) {
-        x->expects = false;
-        await_body(x);
-    }
-    return may_go_on(x);
+    http_let_go(x);
+    x->response = how;
+    x->keep = x->keep && how != RESPONSE_BROKEN;
+    http_flush_watched(x, 0);
+    http_await_delivery(x);
 }
 
 /* A body that differs from its announced length breaks off, so that the client never takes a part of it for the next
  * response. */
 static bool write_body(struct http_exchange *x, struct slice piece, bool last)
 {
-    if (x->has_length && !x->head_only) {
-        x->broken = piece.len > x->left || (last && piece.len < x->left);
+    bool differs = false;
+    piece = http_gzip_filter(x, piece, last);
+    if (x->framing == FRAMING_LENGTH) {
+        differs = piece.len != x->left;
         piece.len = piece.len < x->left ? piece.len : (size_t)x->left;
         x->left -= piece.len;
     }
-    if (!last) {
-        http_send_piece(x, piece);
-        return may_go_on(x);
+    http_put_piece(x, piece);
+    if (last) {
+        end_body(x, differs ? RESPONSE_BROKEN : RESPONSE_ENDED);
+        return true;
     }
-    x->keep = x->keep && !x->broken;
-    http_send_last(x, piece);
-    return true;
+    http_flush_watched(x, piece.len);
+    return may_go_on(x);
+}
+
+/* Ends a response that has begun, or else answers with the status. */
+static void break_off(struct http_exchange *x, unsigned status)
+{
+    http_let_go(x);
+    if (x->response == RESPONSE_BODY)
+        end_body(x, RESPONSE_BROKEN);
+    else
+        http_answer(x, &(struct http_response){.status = status});
+}
+
+bool http_exchange_inform(struct http_server *s, handle_t exchange, const struct http_exchange_head *head)
+{
+    struct http_exchange *x = find(s, exchange);
+    if (!x || x->is_http10 || x->response == RESPONSE_BODY)
+        return x != NULL;
+    http_put_status(x, head->status, head->reason);
+    buf_add_slice(&s->scratch, head->headers);
+    buf_puts(&s->scratch, "\r\n");
+    http_flush_watched(x, 0);
+    if (head->status == 100 && x->request == REQUEST_EXPECTING) {
+        x->request = REQUEST_AWAITED;
+        await_body(x);
+    }
+    return may_go_on(x);
 }
 
 bool http_exchange_respond(struct http_server *s, handle_t exchange, const struct http_exchange_head *head,
                            struct slice piece, bool last)
 {
-    struct http_exchange *x = http_find(s, exchange, OPEN);
+    struct http_exchange *x = find(s, exchange);
     if (!x)
         return false;
-    assert_always(!x->streamed);
-    bool has_body = head->status != 204 && head->status != 304;
-    x->streamed = true;
-    x->busy_us = s->o.timers->now_us;
-    x->head_only = x->head_only || !has_body;
-    x->has_length = head->length >= 0;
-    x->left = (uint64_t)head->length;
-    x->chunks_out = !x->has_length && has_body && !x->old && !x->stream;
-    x->keep = x->may_keep && !has_more_body(x) && !s->draining && !s->keep_none;
-    if (x->stream && s->draining)
-        http2_go_away(x->connection->http2);
-    http_arrived(x);
-    http_put_head(x, head);
+    assert_always(x->response != RESPONSE_BODY);
+    http_return_to_gate(x);
+    http_put_head(x, head, !s->draining, false);
     return write_body(x, piece, last);
 }
 
 bool http_exchange_write(struct http_server *s, handle_t exchange, struct slice piece, bool last)
 {
-    struct http_exchange *x = http_find(s, exchange, OPEN);
-    assert_always(!x || x->streamed);
+    struct http_exchange *x = find(s, exchange);
+    assert_always(!x || x->response == RESPONSE_BODY);
     return x && write_body(x, piece, last);
+}
+
+size_t http_exchange_unsent(const struct http_server *s, handle_t exchange)
+{
+    const struct http_exchange *x = find(s, exchange);
+    return x ? http_unsent(x) : 0;
 }
 
 void http_exchange_close(struct http_server *s, handle_t exchange)
 {
-    struct http_exchange *x = http_find(s, exchange, OPEN), *abandoned = http_find(s, exchange, ABANDONED);
-    if (abandoned) {
-        http_end(abandoned);
-    } else if (x && x->streamed) {
-        x->broken = true;
-        x->keep = false;
-        http_send_last(x, SLICE_NONE);
-    } else if (x) {
+    struct http_exchange *x = slots_get(&s->handles, exchange);
+    if (x && x->response == RESPONSE_ABANDONED)
+        http_end(x);
+    else if (x && http_is_open(x))
+        break_off(x, 502);
+}
+
+void http_exchange_answer(struct http_server *s, handle_t exchange, const struct http_response *res)
+{
+    struct http_exchange *x = find_unanswered(s, exchange);
+    if (!x)
+        return;
+    if (!res->give_back)
         http_let_go(x);
-        http_answer(x, &(struct http_response){.status = 502});
+    http_return_to_gate(x);
+    http_answer(x, res);
+}
+
+/* A half-closed client has waited so far, but is now taken to have left. */
+void http_exchange_begin(struct http_server *s, handle_t exchange, const struct http_response *res)
+{
+    struct http_exchange *x = find_unanswered(s, exchange);
+    if (!x)
+        return;
+    http_return_to_gate(x);
+    http_put_response(x, res);
+    write_body(x, buf_slice(&res->body), false);
+    if (x->conn->hung_up && x->patient)
+        http_wake(x);
+}
+
+/* --- events ------------------------------------------------------------------------------------------------------- */
+
+void http_exchange_changed(struct http_exchange *x)
+{
+    struct http_server *s = x->server;
+    handle_t exchange = x->handle;
+    if (x->request == REQUEST_MALFORMED) {
+        http_let_go(x);
+        x->events->gone(x->ctx, x->tag, SLICE_NONE);
+        break_off(x, 400);
+        return;
     }
+    if (http_awaits_input(x) && http_has_input(x)) {
+        x->request = REQUEST_READABLE;
+        http_arrived(x);
+        x->events->readable(x->ctx);
+    }
+    x = find(s, exchange);
+    if (x)
+        http_wrote(x);
 }

@@ -1,14 +1,13 @@
 /*
- * http_internal.h: the connections of the HTTP server and their exchanges, for http_server.c (states, holding),
- * http_read.c (requests), http_write.c (responses), http_exchange.c (streamed exchanges) and HTTP/2.
+ * http_internal.h: what the files of the HTTP server share. An HTTP/1 connection uses its own exchange for one request
+ * after another; with HTTP/2 each stream has one. "Stream" means nothing else in these files.
  *
- *   READING --> READING_BODY --> HELD --> STREAMING --> WRITING --> KEPT --> READING
- *      +--> OPEN -----------------------------------------^  +----> LINGERING
- *            +--> ABANDONED
+ *   request:   HEAD --> BUFFERING --> DONE or TOO_LONG                          for request()
+ *              HEAD --> EXPECTING --> AWAITED <--> READABLE --> DONE or MALFORMED   for proxy()
+ *   response:  NONE <--> PROBED --> WHOLE
+ *                          +--> BODY --> ENDED or BROKEN
  *
- * The states between READING and WRITING may be skipped, and any may lead to GONE. An HTTP/1 connection uses its own
- * exchange for one request after another. With HTTP/2 each stream has an exchange, which ends after WRITING, and the
- * connection's own is MULTIPLEXED, KEPT or LINGERING.
+ * States may be skipped. Any response may become GONE, that of a proxied stream by way of ABANDONED.
  */
 #ifndef BEAMGATE_HTTP_INTERNAL_H
 #define BEAMGATE_HTTP_INTERNAL_H
@@ -18,91 +17,98 @@
 #include "base/blob.h"
 #include "codec/gzip.h"
 #include "codec/http_chunks.h"
-#include "net/http_exchange.h"
+#include "net/http_server.h"
 
-enum http_state {
-    READING,
-    READING_BODY,
-    HELD,
-    STREAMING,
-    OPEN,
-    ABANDONED,
-    WRITING,
-    MULTIPLEXED,
-    LINGERING,
-    KEPT,
-    GONE
+enum request_state {
+    REQUEST_HEAD,      /* The head is not complete, or has been refused. */
+    REQUEST_BUFFERING, /* The body is collected for request(). */
+    REQUEST_EXPECTING, /* The client waits for 100 before it sends its body. */
+    REQUEST_AWAITED,   /* The handler waits for readable(). */
+    REQUEST_READABLE,  /* The client waits until the handler reads. */
+    REQUEST_DONE,      /* Nothing more is read, though a body may be left that the route does not take. */
+    REQUEST_TOO_LONG,  /* The same, and the route itself refuses the body. */
+    REQUEST_MALFORMED
 };
 
-enum { HTTP_USUAL_HEAD = 16 * 1024 }; /* Input up to this size counts against nobody's share. */
+enum response_state {
+    RESPONSE_NONE,
+    RESPONSE_PROBED,    /* The first bytes of the status line have been sent. */
+    RESPONSE_BODY,      /* The head has been sent, and the handler writes pieces. */
+    RESPONSE_WHOLE,     /* In these three the handler is done, and the client takes the rest. */
+    RESPONSE_ENDED,     /* The last piece has been written. */
+    RESPONSE_BROKEN,    /* The response ends before its body does. */
+    RESPONSE_ABANDONED, /* The stream has been reset, and counts until its handler closes the exchange. */
+    RESPONSE_GONE
+};
 
-/* A request and its response. */
+/* How the client finds the end of the response's body. */
+enum http_framing { FRAMING_NO_BODY, FRAMING_LENGTH, FRAMING_CHUNKS, FRAMING_END };
+
+enum {
+    HTTP_USUAL_HEAD = 16 * 1024,    /* input that counts against nobody's share */
+    HTTP_READ_AT_LEAST = 16 * 1024, /* of a response, in the time that the client has */
+    HTTP_GZIP_PIECE = 64 * 1024     /* what is compressed at a time, in about a millisecond */
+};
+#define HTTP_NO_LENGTH SIZE_MAX
+
 struct http_exchange {
     struct http_server *server;
     struct http_connection *connection;
     struct conn *conn;           /* of the connection */
-    struct http2_stream *stream; /* NULL for the connection's own exchange */
+    struct http2_stream *stream; /* only for http_wire.h; NULL for the connection's own exchange */
     struct client_source *from;  /* the connection's or the stream's, like `in` */
     struct buf *in;
-    enum http_state state;
-    size_t counted; /* in the common room for messages */
-    handle_t held;  /* from HELD to ABANDONED, and while an answer with give_back is written */
-    http_gone_fn *gone;
-    http_drained_fn *drained;
-    const struct http_exchange_events *events; /* of a streamed exchange, in place of those two */
+    enum request_state request;
+    enum response_state response;
+    size_t counted; /* bytes in the common room for messages */
+    /* The handler. */
+    handle_t handle; /* until the handler is done, or the client has taken an answer with give_back */
+    const struct http_exchange_events *events;
     void *ctx;
     uint64_t tag;
-    struct timer unread; /* armed while output waits for the client, but for whole responses of HTTP/1 */
-    struct timer probe;  /* armed while a patient client waits whose input has ended */
-    struct list turn;    /* while it waits for the compression of its next piece */
+    enum http_parking parking;
+    bool proxied; /* for proxy(), not request() */
+    bool patient; /* see http_server_expect_half_close() */
+    /* The request. */
+    bool is_head, is_http10;
+    bool keep; /* nothing so far against another request on the connection */
     struct buf head;
     struct buf body;
-    struct blob *answer;  /* a body that is written in pieces, or is given back unless the client takes it all */
-    struct slice unsent;  /* what the connection has not been given of it */
-    struct buf late_head; /* of a compressed body, without its length: it leaves with the first piece */
-    struct gzip_writer gzip;
+    size_t body_left; /* unread bytes, or HTTP_NO_LENGTH until the body has ended */
+    size_t body_max;  /* the route's limit */
     struct http_chunks chunks;
-    size_t scanned;   /* bytes of an unfinished head that have been looked at */
-    size_t line;      /* where its last line begins */
-    size_t body_len;  /* by Content-Length; of a streamed exchange what has not been read */
-    size_t body_max;  /* of the route */
-    size_t largest;   /* piece of a stream since nothing waited */
-    size_t swallowed; /* while LINGERING */
-    uint64_t mark;    /* how far the client had read when its deadline was set */
-    uint64_t left;    /* of the announced length of a streamed exchange's response */
-    uint64_t busy_us; /* when that response began, or the request's body ended */
-    bool chunked;     /* the request's body */
-    bool head_only;   /* the method is HEAD */
-    bool old;         /* HTTP/1.0 */
-    bool may_keep;    /* the request leaves the connection fit for another */
-    bool keep;        /* and its answer wants that */
-    bool long_hold;
-    bool keeps_seat; /* during that, in place of its body */
-    bool streamed;
-    bool chunks_out;   /* the response's body is in chunks */
-    bool too_long;     /* the request's body has not been read, and the route says so */
-    bool accepts_gzip; /* and the server has it */
-    bool compressed;   /* the response */
-    bool patient;      /* see http_server_expect_half_close() */
-    bool probed;       /* the first bytes of the status line have been sent */
-    bool shares_seat;  /* from->at is the connection's, with a hold */
-    /* The rest is for streamed exchanges. */
-    bool is_streamed_request;
-    bool reading;    /* the handler waits for readable() */
-    bool paused;     /* the handler waits for writable() */
-    bool expects;    /* the client waits for 100 before it sends its body */
-    bool malformed;  /* the request's body */
-    bool has_length; /* the response */
-    bool broken;     /* the response ends before its body does */
+    uint64_t busy_us; /* the time of the handler's last read, or of the response's head */
+    /* The response. */
+    enum http_framing framing;
+    uint64_t left;       /* of the announced length */
+    struct blob *answer; /* a whole body that leaves in pieces, or is given back unless the client takes it all */
+    struct slice rest;   /* the part of it that has not been written */
+    size_t largest;      /* the largest piece since nothing waited */
+    struct timer unread; /* armed while output waits, unless http_watch_whole() has set a deadline */
+    struct {
+        enum { GZIP_UNWANTED, GZIP_ACCEPTED, GZIP_ON } state;
+        struct gzip_writer writer;
+        struct buf head;  /* of a whole body, held back until the first piece tells its length */
+        struct list turn; /* in the server's `compressing` */
+    } gzip;
 };
 
+enum connection_state { CONNECTION_BUSY, CONNECTION_IDLE, CONNECTION_LINGERING };
+
 struct http_connection {
-    struct list node;
+    struct list node; /* in the server's `idle` or `busy` */
+    enum connection_state state;
     struct ip_address address; /* as the connection told it: each request may come from another client */
     uint16_t port;
     bool tls;
-    bool seated;         /* the connection itself has its place at the gate; else each request has */
+    bool admitted;       /* counted at the gate as a connection, and not request by request */
     struct http2 *http2; /* NULL with HTTP/1 */
+    /* The rest is for HTTP/1. */
+    size_t scanned;     /* bytes of an unfinished head that have been looked at */
+    size_t line;        /* the beginning of its last line */
+    size_t swallows;    /* bytes that are still thrown away while it lingers */
+    uint64_t mark;      /* the client's progress when its deadline was set */
+    struct timer probe; /* armed while a patient client waits whose input has ended */
     struct http_exchange own;
 };
 
@@ -110,94 +116,148 @@ struct http_server {
     struct http_options o;
     struct conn_queue reading;
     struct list busy;
-    struct list kept; /* between two requests, for longest first */
+    struct list idle; /* between two requests, for longest first */
     uint32_t count;
-    struct slots held;
-    struct http_exchange *asking; /* whose request() is running */
-    struct buf scratch;           /* what is about to be written */
+    struct slots handles;
+    struct http_exchange *asking; /* the exchange whose handler is running */
+    struct buf scratch;           /* output that is about to be sent */
+    struct buf lines;             /* the headers of a struct http_response */
     struct deflater *deflater;    /* NULL without gzip */
     struct buf packed;            /* the piece that has just been compressed */
-    struct buf piece;             /* what http_exchange_read() has last returned */
+    struct buf piece;             /* the last result of http_exchange_read() */
     struct buf frames;            /* of HTTP/2, about to be written */
     struct deferred compressing;
     struct deferred multiplexing; /* HTTP/2 connections that have something to do */
-    uint64_t packed_turn_us;      /* the turn of the loop in which */
-    size_t packed_bytes;          /* so much has been compressed without waiting */
+    uint64_t packed_turn_us;      /* the turn of the loop for which packed_bytes counts */
+    size_t packed_bytes;          /* input of gzip in that turn */
     time_t date_s;
     char date[40];
     bool draining;
     bool keep_none;
 };
 
-/* ---- http_server.c ---- */
+/* Tells whether a handler has the exchange, and has not ended its response. */
+static inline bool http_is_open(const struct http_exchange *x)
+{
+    return x->handle != HANDLE_NONE && x->response <= RESPONSE_BODY;
+}
 
+/* Tells whether the handler is done, and the client takes the rest of the response. */
+static inline bool http_is_ending(const struct http_exchange *x)
+{
+    return x->response >= RESPONSE_WHOLE && x->response <= RESPONSE_BROKEN;
+}
+
+/* Tells whether the handler is told of the next input. */
+static inline bool http_awaits_input(const struct http_exchange *x)
+{
+    return x->request == REQUEST_EXPECTING || x->request == REQUEST_AWAITED;
+}
+
+static inline bool http_status_has_body(unsigned status)
+{
+    return status != 204 && status != 304;
+}
+
+/* ---- http_server.c: connections, and the life of an exchange ---- */
+
+/* The only way from one state of a connection to another. */
+void http_connection_enter(struct http_connection *c, enum connection_state state);
+/* Takes the connection out of the server. Its socket and its memory are left to the caller. */
+void http_connection_remove(struct http_connection *c);
 /* Makes *x a new exchange of the connection, or of one of its streams. */
 void http_init(struct http_exchange *x, struct http_server *s, struct http_connection *c, struct conn *conn);
 /* Goes on after something may have changed. The exchange may be gone afterwards. */
 void http_changed(struct http_exchange *x);
-/* Gives a stream without a place at the gate that of its connection, if that has one. */
-void http_share_seat(struct http_exchange *x);
-/* Gives up the place at the gate. */
-void http_leave_gate(struct http_exchange *x);
+/* Asks what is to become of the request, and does it. The exchange may be gone afterwards. */
+void http_handle(struct http_exchange *x, const struct http_head *h, bool again);
+/* Hands the connection to the handler upgrade(), or sends its refusal. The exchange may be gone afterwards. */
+void http_upgrade(struct http_exchange *x, const struct http_head *h);
+/* Frees what a parked exchange does not need, and removes its deadline. */
+void http_lighten(struct http_exchange *x);
 /* Makes the handle stale. */
 void http_let_go(struct http_exchange *x);
-/* The only way from one state to another. */
-void http_enter(struct http_exchange *x, enum http_state state);
-/* Closes the connection or resets the stream, calls gone() if the client is held, and frees the exchange. An OPEN
- * stream is only ABANDONED. */
+/* Stops the exchange's timers and counts. */
+void http_stop_waiting(struct http_exchange *x);
+/* Frees the exchange's buffers. */
+void http_fini(struct http_exchange *x);
+/* Closes the connection or resets the stream, calls gone() if a handler has the exchange, and frees it. An open proxied
+ * stream is only abandoned. */
 void http_end(struct http_exchange *x);
 /* Counts what the client holds against its address, as long as that is at the gate. */
 void http_count(struct http_exchange *x);
-/* Takes that back. It must be called before the place at the gate changes. */
+/* Takes that back, which must happen before the client's entry at the gate changes. */
 void http_uncount(struct http_exchange *x);
-/* Whether what is counted is within the share of the address. */
+/* Tells whether what is counted is within the share of the address. */
 bool http_fits(const struct http_exchange *x);
-/* Counts a limit; false in a dry run. */
+/* Counts a limit. Returns false in a dry run. */
 bool http_refused(const struct http_exchange *x, enum limit which);
-/* Asks what is to become of the request, and does it. The client may be gone afterwards. */
-void http_handle(struct http_exchange *x, const struct http_head *h, bool again);
-/* The client in this state, or NULL. */
-struct http_exchange *http_find(const struct http_server *s, handle_t held, enum http_state state);
-/* Ends a hold: a client that has waited without its place at the gate takes it again. */
-void http_take_seat(struct http_exchange *x);
-/* The response has been written: waits for the next request, or closes in order. It frees only a stream. */
-void http_finish(struct http_exchange *x);
+/* Counts a client at the gate again that was parked without. */
+void http_return_to_gate(struct http_exchange *x);
 
-/* ---- http_read.c ---- */
+/* ---- http_read.c: after each of these the exchange may be gone ---- */
 
-/* Both go on with the input that is there. The client may be gone afterwards. */
-void http_read_head(struct http_exchange *x);
+/* Answers, and returns true, unless the parser's result rc is a head within the limits, or the beginning of one. len is
+ * the size of the head so far. */
+bool http_refuses_head(struct http_exchange *x, const struct http_head *h, size_t len, int rc);
+/* Begins a request whose head, in x->head, has passed that check. */
+void http_begin_request(struct http_exchange *x, const struct http_head *h);
+/* Goes on with the input that is there, while the request is BUFFERING. */
 void http_read_body(struct http_exchange *x);
-/* Begins the request of a stream whose `head` is complete. The exchange may be gone afterwards. */
-void http_read_stream(struct http_exchange *x);
 /* Parses the head again, and calls http_handle(). */
 void http_handle_stored(struct http_exchange *x, bool again);
 
-/* ---- http_write.c: only http_wrote() and http_compress_next() may free the exchange ---- */
-
-void http_answer(struct http_exchange *x, const struct http_response *res);
-/* Answers with these bytes, and closes in order. */
-void http_answer_raw(struct http_exchange *x, const char *response);
-/* Sends the bytes with which every response begins, once. A client that has closed its socket answers with a reset. */
-void http_probe(struct http_exchange *x);
-/* Compresses and sends the next piece for the client whose `turn` this is. */
-void http_compress_next(struct list *turn);
-/* Goes on after the connection has sent something, while WRITING, STREAMING or OPEN. */
-void http_wrote(struct http_exchange *x);
-/* Puts a status line into the scratch buffer. An empty reason stands for the usual one. */
-void http_put_status(struct http_exchange *x, unsigned status, struct slice reason);
-/* Puts the head of a streamed exchange's final response there. x->keep and x->chunks_out have been decided. */
-void http_put_head(struct http_exchange *x, const struct http_exchange_head *head);
-/* Sends the scratch buffer and then a piece of the body, and watches that the client takes them. */
-void http_send_piece(struct http_exchange *x, struct slice piece);
-/* Sends the last piece of a body that came in pieces, and makes the handle stale. */
-void http_send_last(struct http_exchange *x, struct slice piece);
-
 /* ---- http_exchange.c ---- */
 
-/* http_changed() for an OPEN exchange. */
+/* http_changed() for an open exchange. */
 void http_exchange_changed(struct http_exchange *x);
-/* Whether the end of an OPEN exchange's input comes so late that it means that the client has left. */
-bool http_exchange_ends_late(const struct http_exchange *x);
+
+/* ---- http_write.c: the one writer. It collects in the server's scratch buffer. ---- */
+
+/* Returns the value of the first of the header lines with that name, or SLICE_NONE. */
+struct slice http_line_value(struct slice lines, struct slice name);
+/* Puts a status line. An empty reason stands for the usual one. */
+void http_put_status(struct http_exchange *x, unsigned status, struct slice reason);
+/* Puts a final head, and decides the framing and whether the connection is kept. With length_follows the head stays
+ * unfinished for http_put_late_length(). */
+void http_put_head(struct http_exchange *x, const struct http_exchange_head *head, bool keep, bool length_follows);
+/* Finishes such a head. length is -1 if it is still unknown. */
+void http_put_late_length(struct http_exchange *x, int64_t length);
+/* Puts a piece of the body in the response's framing. A large one is sent at once. */
+void http_put_piece(struct http_exchange *x, struct slice piece);
+/* Sends what has been put, and the end of the body if the response has no more. */
+void http_flush(struct http_exchange *x);
+/* Flushes, and watches that the client takes what has to wait. `added` is the size of the piece that was put. */
+void http_flush_watched(struct http_exchange *x, size_t added);
+/* Gives the client a new period in which to take some of what waits. */
+void http_expect_progress(struct http_exchange *x);
+/* Goes on with an ending response that has been flushed. The exchange may be gone afterwards. */
+void http_await_delivery(struct http_exchange *x);
+/* Goes on after the connection has sent something. The exchange may be gone afterwards. */
+void http_wrote(struct http_exchange *x);
+/* Sends the bytes with which every response begins, once. A client that has closed its socket answers with a reset. */
+void http_probe(struct http_exchange *x);
+
+/* ---- http_response.c: struct http_response, on top of the writer ---- */
+
+/* Puts the head of a response whose body follows in pieces. */
+void http_put_response(struct http_exchange *x, const struct http_response *res);
+/* Sends a whole response. The exchange may be gone afterwards. */
+void http_answer(struct http_exchange *x, const struct http_response *res);
+/* Answers with these bytes, and closes in order. The exchange may be gone afterwards. */
+void http_answer_raw(struct http_exchange *x, const char *response);
+/* Sends the next piece of x->rest, or queues for that, if the client has taken the last one. */
+void http_send_rest(struct http_exchange *x);
+/* Sends the next piece for the exchange whose gzip.turn this is, which may be gone afterwards. */
+void http_send_on_turn(struct list *turn);
+
+/* ---- http_gzip.c: a filter between handler and writer ---- */
+
+/* Decides whether the response is compressed, and appends the headers that say so. length is -1 if it is unknown. */
+void http_gzip_decide(struct http_exchange *x, const struct http_response *res, int64_t length, struct buf *lines);
+/* Returns the piece as it is sent, valid until the next call. */
+struct slice http_gzip_filter(struct http_exchange *x, struct slice piece, bool last);
+/* Tells whether this turn of the loop has time to compress another piece. */
+bool http_gzip_has_time(struct http_server *s);
 
 #endif

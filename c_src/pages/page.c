@@ -253,8 +253,8 @@ static void send_request(struct page *p)
 
 /* ---- the response ---- */
 
-/* Before a status line the listener may put a zero, and the number of bytes that the request's process has yet to write.
- * What the gateway sends after these goes to a fresh process (U-031). */
+/* Before a status line the listener may put a zero, and the number of bytes that the request's process has yet to
+ * write. What the gateway sends after these goes to a fresh process (U-031). */
 static int take_notice(struct page *p, struct slice *in)
 {
     enum { NOTICE_BYTES = 9 };
@@ -375,9 +375,10 @@ static void on_writable(void *ctx)
 /* A request that the node works on stays in its address's share, or a client could start any number of them. Cowboy
  * ends the work when it reads a reset. Whoever sends the first FIN keeps a port in TIME_WAIT, so the gateway sends one
  * only to a node that may wait for a body (U-022). */
-static void on_gone(void *ctx)
+static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
 {
     struct page *p = ctx;
+    (void)tag, (void)unsent;
     if (p->status || !p->head_sent || (!p->upstream->node->secret[0] && !p->head.has_body)) {
         finish(p, UPSTREAM_CLOSE);
         return;
@@ -474,11 +475,6 @@ void page_retry_waiting(struct timer *t)
 
 /* ---- the beginning ---- */
 
-static void ignore(void *ctx)
-{
-    (void)ctx;
-}
-
 static bool take_share(struct pages *all, uint64_t client, const struct client_source *from)
 {
     if (lasting_held(&all->shares, client) >= all->o.limits->value[LIMIT_ADDRESS_REQUESTS] &&
@@ -494,17 +490,16 @@ static bool take_share(struct pages *all, uint64_t client, const struct client_s
 
 void page_begin(void *pages, const struct http_head *h, const struct client_source *from)
 {
-    static const struct http_exchange_events no_events = {ignore, ignore, ignore};
     struct pages *all = pages;
     uint64_t client = gate_asker(from->at)->id;
     if (!take_share(all, client, from)) {
         metric_inc(all->o.metrics, METRIC_PAGES_4XX);
-        answer(all, http_exchange_open(all->edge.http, &no_events, NULL), 429);
+        answer(all, http_exchange_open(all->edge.http, NULL, NULL, 0), 429);
         return;
     }
     struct page *p = calloc(1, sizeof(*p));
     if (p && page_head_make(&p->head, h, from, all->o.client_address_header))
-        p->exchange = http_exchange_open(all->edge.http, &client_events, p);
+        p->exchange = http_exchange_open(all->edge.http, &client_events, p, 0);
     if (!p || p->exchange == HANDLE_NONE) {
         lasting_give(&all->shares, client, 1);
         if (p)

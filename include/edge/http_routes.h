@@ -7,8 +7,8 @@
 struct http_request {
     const struct http_head *head;
     const struct client_source *from;
-    bool again;                 /* second look at a held request, after http_server_resume() */
-    struct http_server *server; /* for http_server_hold(), if a route answers later */
+    bool again;                 /* second look at a held request, after http_exchange_resume() */
+    struct http_server *server; /* for http_exchange_open(), if a route answers later */
     bool too_long;              /* body not read; seen only by routes with is_call, which refuse it */
 };
 

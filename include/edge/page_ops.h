@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_PAGE_OPS_H
 #define BEAMGATE_PAGE_OPS_H
 
-#include "net/http_exchange.h"
+#include "net/http_server.h"
 
 struct edge;
 struct entrance;

@@ -30,9 +30,9 @@ static struct {
     handle_t held;
 } w;
 
-static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool proxied)
 {
-    (void)ctx, (void)h, (void)from, (void)streamed;
+    (void)ctx, (void)h, (void)from, (void)proxied;
     return 0;
 }
 
@@ -48,6 +48,8 @@ static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
     w.held = HANDLE_NONE;
 }
 
+static const struct http_exchange_events exchange_events = {.gone = on_gone};
+
 static bool on_request(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
                        struct http_response *res)
 {
@@ -58,9 +60,9 @@ static bool on_request(void *ctx, const struct http_head *h, const struct client
     res->keep = true;
     if (h->path.len % 2)
         return false;
-    w.held = http_server_hold(w.http, on_gone, NULL, 0);
+    w.held = http_exchange_open(w.http, &exchange_events, NULL, 0);
     if (h->path.len % 4)
-        http_server_hold_long(w.http, w.held);
+        http_exchange_park(w.http, w.held, HTTP_PARK_WITH_BODY);
     return false;
 }
 
@@ -140,7 +142,7 @@ static bool turn(int fd)
     bool moved = w.seen != seen || w.held != HANDLE_NONE;
     if (w.held != HANDLE_NONE) {
         struct http_response res = {.status = 200, .keep = true};
-        http_server_release(w.http, w.held, &res);
+        http_exchange_answer(w.http, w.held, &res);
         w.held = HANDLE_NONE;
     }
     while (recv(fd, bin, sizeof(bin), MSG_DONTWAIT) > 0)

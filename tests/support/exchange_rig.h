@@ -1,5 +1,5 @@
 /* exchange_rig.h: an HTTP server on a loopback socket, with a clock of its own. Paths under /own go to request(), and
- * all others become streamed exchanges, which the test drives. */
+ * all others become proxied requests, which the test drives. */
 #include "unit.h"
 
 #include <errno.h>
@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 
 #include "base/text.h"
-#include "net/http_exchange.h"
+#include "net/http_server.h"
 
 #define WAIT_FOR(condition)                                                                                            \
     for (uint64_t end = clock_now_us() + unit_patience_us(0); !(condition); turn())                                    \
@@ -56,26 +56,27 @@ static void on_writable(void *ctx)
     ((struct page *)ctx)->writable++;
 }
 
-static void on_gone(void *ctx)
+static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
 {
     struct page *p = ctx;
+    (void)tag, (void)unsent;
     assert_false(p->gone);
     p->gone = true;
 }
 
-static bool is_streamed(void *ctx, const struct http_head *h, const struct client_source *from)
+static bool is_proxied(void *ctx, const struct http_head *h, const struct client_source *from)
 {
     (void)ctx, (void)from;
     return !slice_begins(h->path, SLICE_LIT("/own"));
 }
 
-static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool proxied)
 {
-    (void)ctx, (void)h, (void)from, (void)streamed;
+    (void)ctx, (void)h, (void)from, (void)proxied;
     return 0;
 }
 
-static void on_streamed(void *ctx, const struct http_head *h, const struct client_source *from)
+static void on_proxy(void *ctx, const struct http_head *h, const struct client_source *from)
 {
     static const struct http_exchange_events events = {on_readable, on_writable, on_gone};
     struct page *p = &w.pages[w.count++];
@@ -85,7 +86,7 @@ static void on_streamed(void *ctx, const struct http_head *h, const struct clien
     buf_printf(&w.head, "%.*s %.*s", (int)h->method.len, h->method.ptr, (int)h->target.len, h->target.ptr);
     for (const struct http_header *f = h->headers; f < h->headers + h->headers_count; f++)
         buf_printf(&w.head, "|%.*s=%.*s", (int)f->name.len, f->name.ptr, (int)f->value.len, f->value.ptr);
-    p->exchange = http_exchange_open(w.http, &events, p);
+    p->exchange = http_exchange_open(w.http, &events, p, 0);
     p->paused = w.paused;
     on_readable(p);
 }
@@ -172,9 +173,9 @@ static int start(void **state)
         .gate = w.gate,
         .messages = &w.messages,
         .max_unread_us = 30ULL * SECOND,
-        .handlers = {.is_streamed = is_streamed,
+        .handlers = {.is_proxied = is_proxied,
                      .identify = on_identify,
-                     .streamed = on_streamed,
+                     .proxy = on_proxy,
                      .body = on_body,
                      .request = on_request},
     };

@@ -110,7 +110,7 @@ static void answer(struct reader *r)
         log_limited(LOG_ERROR, "admin", "no memory for the metrics, or they are larger than 16 MiB", "");
         res = (struct http_response){.status = 500};
     }
-    http_server_release(r->server, r->client, &res);
+    http_exchange_answer(r->server, r->client, &res);
 }
 
 static void end_reader(struct reader *r)
@@ -139,7 +139,7 @@ static void on_turn(struct timer *t)
 {
     struct reader *r = container_of(t, struct reader, timer);
     if (r->admin->sharing.ask)
-        http_server_release(r->server, r->client, &(struct http_response){.status = 503}); /* The sum has not come. */
+        http_exchange_answer(r->server, r->client, &(struct http_response){.status = 503}); /* The sum has not come. */
     else if (make_piece(r, clock_now_us() + PIECE_US))
         return;
     else
@@ -225,7 +225,7 @@ static void get_metrics(struct admin *a, const struct http_request *req, struct 
         timer_arm_in(a->timers, &r->timer, a->sharing.ask ? SUM_US : 0) != BG_OK)
         return;
     r->server = req->server;
-    r->client = http_server_hold(r->server, NULL, NULL, 0); /* the page is made even if the client goes */
+    r->client = http_exchange_open(r->server, NULL, NULL, 0); /* the page is made even if the client goes */
     if (r->client == HANDLE_NONE)
         timer_disarm(a->timers, &r->timer);
     else

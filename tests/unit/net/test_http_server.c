@@ -60,9 +60,9 @@ int counted_epoll_ctl(int set, int change, int fd, struct epoll_event *event)
     return real_epoll_ctl(set, change, fd, event);
 }
 
-static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool proxied)
 {
-    (void)ctx, (void)h, (void)from, (void)streamed;
+    (void)ctx, (void)h, (void)from, (void)proxied;
     return 0;
 }
 
@@ -78,11 +78,13 @@ static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
     w.gone++;
 }
 
-static void on_drained(void *ctx, uint64_t tag)
+static void on_writable(void *ctx)
 {
-    (void)ctx, (void)tag;
+    (void)ctx;
     w.drained++;
 }
+
+static const struct http_exchange_events exchange_events = {.writable = on_writable, .gone = on_gone};
 
 /* Answers with the body in brackets, or holds the client. */
 static bool on_request(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
@@ -98,10 +100,10 @@ static bool on_request(void *ctx, const struct http_head *h, const struct client
     buf_putc(&res->body, ']');
     if (!w.holds)
         return false;
-    w.held = http_server_hold(w.http, on_gone, NULL, 0);
-    http_server_hold_seated(w.http, w.held);
+    w.held = http_exchange_open(w.http, &exchange_events, NULL, 0);
+    http_exchange_park(w.http, w.held, HTTP_PARK_COUNTED);
     if (w.answers_inside)
-        http_server_release(w.http, w.held, res);
+        http_exchange_answer(w.http, w.held, res);
     return false;
 }
 
@@ -316,7 +318,7 @@ static void a_large_head_counts_against_the_share_of_its_address(void **state)
 
 static void release(void)
 {
-    http_server_release(w.http, w.held, &(struct http_response){.status = 204, .keep = true});
+    http_exchange_answer(w.http, w.held, &(struct http_response){.status = 204, .keep = true});
 }
 
 static void a_held_request_costs_one_recv_and_one_send(void **state)
@@ -369,13 +371,13 @@ static void begin_stream(const char *request)
     w.holds = true;
     say(request);
     WAIT_FOR(w.requests > before);
-    http_server_stream(w.http, w.held, &(struct http_response){.status = 200, .keep = true}, on_drained);
+    http_exchange_begin(w.http, w.held, &(struct http_response){.status = 200, .keep = true});
 }
 
 static void write_piece(void)
 {
     static const char piece[PIECE];
-    http_server_stream_write(w.http, w.held, slice_make(piece, sizeof(piece)));
+    http_exchange_write(w.http, w.held, slice_make(piece, sizeof(piece)), false);
 }
 
 /* Writes until the kernel takes no more. Returns the number of pieces. */
@@ -383,7 +385,7 @@ static size_t fill(void)
 {
     size_t pieces = 0;
     w.reads = false;
-    for (; !http_server_stream_unsent(w.http, w.held); pieces++)
+    for (; !http_exchange_unsent(w.http, w.held); pieces++)
         write_piece();
     return pieces;
 }
@@ -394,11 +396,11 @@ static void a_stream_comes_in_chunks_and_keeps_the_connection(void **state)
     begin_stream(GET);
     hear("transfer-encoding: chunked\r\n");
     pass(3600);
-    http_server_stream_write(w.http, w.held, SLICE_LIT("seventeen letters"));
-    http_server_stream_write(w.http, w.held, SLICE_NONE);
-    http_server_stream_end(w.http, w.held);
+    http_exchange_write(w.http, w.held, SLICE_LIT("seventeen letters"), false);
+    http_exchange_write(w.http, w.held, SLICE_NONE, false);
+    http_exchange_write(w.http, w.held, SLICE_NONE, true);
     hear("\r\n\r\n11\r\nseventeen letters\r\n0\r\n\r\n");
-    assert_false(http_server_holds(w.http, w.held));
+    assert_false(http_exchange_exists(w.http, w.held));
     w.holds = false;
     say(GET);
     hear("[]");
@@ -412,8 +414,8 @@ static void a_stream_has_no_chunks_for_an_old_client_and_no_body_for_head(void *
     (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         begin_stream(rows[i][0]);
-        http_server_stream_write(w.http, w.held, SLICE_LIT("abc"));
-        http_server_stream_end(w.http, w.held);
+        http_exchange_write(w.http, w.held, SLICE_LIT("abc"), false);
+        http_exchange_write(w.http, w.held, SLICE_NONE, true);
         WAIT_FOR(w.closed);
         assert_string_equal(strstr(heard(), "\r\n\r\n"), rows[i][1]);
         connect_again();
@@ -428,7 +430,7 @@ static void the_writer_hears_when_the_client_leaves(void **state)
     connect_again();
     assert_int_equal(w.gone, 1);
     write_piece();
-    http_server_stream_end(w.http, w.held);
+    http_exchange_write(w.http, w.held, SLICE_NONE, true);
     assert_int_equal(http_server_count(w.http), 1);
 }
 
@@ -444,7 +446,7 @@ static void the_writer_hears_when_the_client_has_caught_up(void **state)
     WAIT_FOR(w.drained);
     assert_int_equal(w.messages.used, 0);
     pieces += fill();
-    http_server_stream_end(w.http, w.held);
+    http_exchange_write(w.http, w.held, SLICE_NONE, true);
     w.reads = true;
     size_t all = pieces * (PIECE + strlen("10000\r\n\r\n")) + strlen("0\r\n\r\n");
     WAIT_FOR(w.got.len >= all);
@@ -459,7 +461,7 @@ static void a_client_that_lets_too_much_wait_is_dropped(void **state)
     fill();
     for (int i = 0; i < 100; i++)
         write_piece();
-    assert_in_range(http_server_stream_unsent(w.http, w.held), UNSENT_MAX, UNSENT_MAX + 3 * PIECE);
+    assert_in_range(http_exchange_unsent(w.http, w.held), UNSENT_MAX, UNSENT_MAX + 3 * PIECE);
     assert_int_equal(w.gone, 0);
     WAIT_FOR(w.gone);
     assert_int_equal(w.metrics.value[METRIC_LIMIT_BUFFERED], 1);
