@@ -41,7 +41,7 @@ LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
 LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functions/rules functions/request \
           functions/services edge api messaging/pubsub messaging/presence messaging/relay hosted pages config \
-          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import server server/workers health
+          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run server server/workers health
 # Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request,c_src/$(l)/*.c)) \
         c_src/cluster/discovery/node_exports.c \
@@ -329,7 +329,7 @@ BINDIR ?= $(PREFIX)/bin
 MANDIR ?= $(PREFIX)/share/man/man1
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 DOCDIR := $(DESTDIR)$(PREFIX)/share/doc/beamgate
-EXAMPLES := beamgate.yml kubernetes.yml fly.toml compose.yml alerts.yml grafana.json
+EXAMPLES := beamgate.yml kubernetes.yml fly.toml fly-separate.toml compose.yml alerts.yml grafana.json
 install: $(BUILD)/beamgate ## install program, manual, completion, unit and example (PREFIX=/usr/local DESTDIR=)
 	install -D -m 755 $(BUILD)/beamgate $(DESTDIR)$(BINDIR)/beamgate
 	install -D -m 644 rel/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate.1
@@ -363,6 +363,13 @@ record-release: all erl_src ## record what this version offers, for the compatib
 
 systemd: deb erl_src ## the Debian package in a booted systemd, from installation to purge (root)
 	$(Q)sh tests/systemd/run.sh $(DEB)
+
+.PHONY: arm64 musl
+arm64: erl_src ## cross-build for arm64; run the unit tests and one end-to-end file under qemu-user (T as for unit)
+	+$(Q)sh tests/machines/arm64.sh $(T)
+
+musl: ## check that the sources compile against musl's headers
+	$(Q)sh tests/machines/musl.sh $(BASE_CFLAGS) $(WARN) -- $(SRC)
 
 .PHONY: debian13
 debian13: ## build, package and test the last commit in a Debian 13 tree (root; ONLY="unit e2e", or T=auth for e2e files)
@@ -399,7 +406,7 @@ define HELP_GROUPS
 Every day: all demo test unit e2e format clean help
 Before a commit: test-more lint-new layers tidy citations
 Single checks: cli valgrind sim torture fuzz fuzz-e2e soak lint cppcheck
-Real peers and long runs: phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13
+Real peers and long runs: phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13 arm64 musl
 Measuring: bench bench-codec bench-scale observer-load observer-soak
 Installing and releasing: install uninstall deb release record-release
 endef

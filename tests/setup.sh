@@ -25,7 +25,8 @@ if [ "$what" = more ]; then
     commands="$commands clang:clang valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
     commands="$commands clang-format:clang-format shellcheck:shellcheck dialyzer:erlang-dialyzer"
-    packages="$packages libclang-rt-dev libcyaml-dev" # Release 0.1.0 is built with libcyaml.
+    commands="$commands aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu qemu-aarch64:qemu-user"
+    packages="$packages libc6-dev-arm64-cross musl-dev libclang-rt-dev libcyaml-dev" # Release 0.1.0 is built with libcyaml.
     for pair in nginx:nginx haproxy:haproxy prometheus:prometheus promtool:promtool; do
         command -v "${pair%%:*}" >/dev/null 2>&1 || servers="$servers ${pair#*:}"
     done

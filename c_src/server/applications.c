@@ -4,6 +4,8 @@
  */
 #include "reload.h"
 
+#include "ops/run/run.h"
+
 static int start_pages(struct server *s, struct err *e)
 {
     const struct pages_options o = {
@@ -41,6 +43,8 @@ int server_start_applications(struct server *s, struct err *e)
     };
     if (!c->applications_count)
         return BG_OK;
+    if (run_is_gateway())
+        run_pin_node(s->cluster, c->applications[0].nodes[0]);
     s->hosted = hosted_new(&o, e);
     if (!s->hosted)
         return BG_ENOMEM;

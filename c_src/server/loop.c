@@ -12,8 +12,8 @@
 
 #include "net/poller.h"
 #include "ops/diagnostics/diagnostics.h"
+#include "ops/run/run.h"
 #include "process_setup.h"
-#include "run.h"
 #include "workers/worker.h"
 
 const int server_signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};

@@ -20,7 +20,7 @@
 #include "ops/import/import.h"
 #include "ops/ctl/ctl.h"
 #include "net/listener.h"
-#include "run.h"
+#include "ops/run/run.h"
 #include "workers/parent.h"
 #include "process_setup.h"
 #include "workers/worker.h"
@@ -413,8 +413,6 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
         log_error("server", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;
     }
-    if (cmd->run)
-        run_pin_node(s);
     server_set_source(s, &(struct settings_source){load_again, &again});
     int rc = server_run(s);
     server_free(s);

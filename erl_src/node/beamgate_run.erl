@@ -1,4 +1,4 @@
-%% What `beamgate run` has each VM of its command evaluate at boot. c_src/server/run_child.c is the other side.
+%% What `beamgate run` has each VM of its command evaluate at boot. c_src/ops/run/run_child.c is the other side.
 %%
 %% The agent reports the node once an endpoint serves, and holds SIGTERM back until the gateway has drained. The end of
 %% its input stops the VM, so the VM also stops when the supervisor is killed.

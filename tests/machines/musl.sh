@@ -1,10 +1,11 @@
 #!/bin/sh
 # Compiles the sources against the headers of musl, the C library of Alpine, without making objects. Of /usr/include the
 # compiler sees only the kernel's and the libraries' headers, so that none of glibc's fills a gap.
-# Usage: tests/machines/musl.sh "CFLAGS" SOURCE...
+# Usage: tests/machines/musl.sh FLAG... -- SOURCE...
 set -eu
 cd "$(dirname "$0")/../.."
-flags=$1
+flags=
+while [ "$1" != -- ]; do flags="$flags $1" && shift; done
 shift
 musl=/usr/include/$(uname -m)-linux-musl
 [ -d "$musl" ] || { echo "musl: $musl is missing; on Debian, run make deps" >&2 && exit 1; }

@@ -4,7 +4,7 @@
  *
  * Invariant: the application is told to stop only when no gateway runs.
  */
-#include "run.h"
+#include "ops/run/run.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -16,11 +16,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/exit_code.h"
 #include "base/file.h"
 #include "base/timers.h"
 #include "codec/term.h"
 #include "run_child.h"
-#include "server_state.h"
 
 enum { TICK_MS = 100, SIGNAL_EXIT_BASE = 128 };
 #define SILENCE_US UINT64_C(30000000)  /* until a warning that no endpoint serves */
@@ -229,12 +229,11 @@ static int supervise(struct supervisor *s)
 /* An ignored SIGCHLD, which a process can inherit, would hide the exit codes. */
 static int open_signals(struct supervisor *s, struct err *e)
 {
+    static const int signals[] = {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2};
     sigset_t taken;
     sigemptyset(&taken);
-    sigaddset(&taken, SIGCHLD);
-    sigaddset(&taken, SIGUSR2);
-    for (size_t i = 0; i < SERVER_SIGNALS; i++)
-        sigaddset(&taken, server_signals[i]);
+    for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
+        sigaddset(&taken, signals[i]);
     (void)signal(SIGCHLD, SIG_DFL);
     sigprocmask(SIG_BLOCK, &taken, NULL);
     s->signals = signalfd(-1, &taken, SFD_NONBLOCK | SFD_CLOEXEC);
@@ -264,12 +263,12 @@ bool run_is_gateway(void)
     return getenv("BEAMGATE_RUN_NAME") != NULL;
 }
 
-void run_pin_node(struct server *s)
+void run_pin_node(struct cluster *cluster, const char *node)
 {
     struct node_place place = {0};
     unsigned port = 0;
     slice_cstr(slice_optional(getenv("BEAMGATE_RUN_NODE_IP")), place.ip, sizeof(place.ip));
     if (slice_decimal(slice_optional(getenv("BEAMGATE_RUN_NODE_PORT")), UINT16_MAX, &port))
         place.port = (uint16_t)port;
-    cluster_pin(s->cluster, s->config->applications[0].nodes[0], &place);
+    cluster_pin(cluster, node, &place);
 }

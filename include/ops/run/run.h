@@ -2,21 +2,20 @@
 #ifndef BEAMGATE_RUN_H
 #define BEAMGATE_RUN_H
 
+#include "cluster/dist/cluster.h"
 #include "config/config.h"
 
 enum { RUN_BE_GATEWAY = -1 };
 
 /* Runs the command until it has ended, and returns the exit code. When the application serves, this also returns
  * RUN_BE_GATEWAY in a new process, whose environment describes the node for flags_run_config() and holds the cookie.
- * c is the configuration that the gateway will have, but for that node. server_signals must be blocked. */
+ * c is the configuration that the gateway will have, but for that node. */
 int run_supervise(char **command, const struct server_config *c);
 
 /* Tells whether this process is the gateway of `beamgate run`, or one of its workers. */
 bool run_is_gateway(void);
 
-struct server;
-
 /* Has the gateway dial the child's node where that listens, since its name may lead to another container. */
-void run_pin_node(struct server *s);
+void run_pin_node(struct cluster *cluster, const char *node);
 
 #endif
