@@ -5,6 +5,7 @@
 #include "config/auth_setup.h"
 
 #include "base/file.h"
+#include "base/map.h"
 #include "net/http_client.h"
 
 static const struct {
@@ -48,6 +49,7 @@ static int make_phoenix_key(const struct auth_settings *from, struct auth_method
     int rc = read_secret(from, &secret, e);
     if (rc == BG_OK && phoenix_token_key(buf_slice(&secret), slice_str(from->salt), &rule, &to->key) != BG_OK)
         rc = err_set(e, BG_EINVAL, 0, "no key could be derived from the secret");
+    to->secret_hash = hash_bytes(secret.data, secret.len);
     file_wipe(&secret);
     return rc;
 }
@@ -71,7 +73,7 @@ bool auth_fetches_keys(const struct auth_settings *from)
     return strcmp(from->type, "jwt") == 0 && !auth_keys_file(from) && !from->secret && !from->secret_file;
 }
 
-struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
+static struct jwt_keys *load_keys(const struct auth_settings *from, uint64_t *hash, struct err *e)
 {
     struct err why = {0};
     struct buf text = {0};
@@ -79,6 +81,7 @@ struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
     const char *path = auth_keys_file(from);
     int rc = path ? read_keys_file(path, &text, e) : read_secret(from, &text, e);
     if (rc == BG_OK) {
+        *hash = hash_bytes(text.data, text.len);
         keys = from->jwks_file ? jwt_keys_parse(buf_slice(&text), from->algorithm, &why)
                                : jwt_keys_new(from->algorithm, buf_slice(&text), &why);
         if (!keys)
@@ -86,6 +89,12 @@ struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
     }
     file_wipe(&text);
     return keys;
+}
+
+struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
+{
+    uint64_t hash;
+    return load_keys(from, &hash, e);
 }
 
 static int make_key(const struct auth_settings *from, struct auth_method *to, struct err *e)
@@ -100,7 +109,7 @@ static int make_key(const struct auth_settings *from, struct auth_method *to, st
         return err_set(e, BG_EINVAL, 0, "jwks_proxy: HTTPS_PROXY is not an http:// or https:// URL");
     if (auth_fetches_keys(from))
         return BG_OK; /* The server fetches the keys once it runs. */
-    to->jwt_keys = auth_load_keys(from, e);
+    to->jwt_keys = load_keys(from, &to->secret_hash, e);
     return to->jwt_keys ? BG_OK : BG_EINVAL;
 }
 
@@ -145,6 +154,7 @@ int auth_reload_secret(const struct auth_settings *from, struct auth_method *to,
     int rc = make_key(from, &fresh, e);
     if (rc == BG_OK) {
         struct jwt_keys *old = to->jwt_keys;
+        to->secret_hash = fresh.secret_hash;
         to->key = fresh.key;
         to->jwt_keys = fresh.jwt_keys;
         fresh.jwt_keys = old;

@@ -198,6 +198,9 @@ void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t 
     const struct auth_settings *a = &c->sockets[socket].auth[method];
     const struct auth_kind *kind = kind_of(a->type);
     const char *stray = stray_key(a, kind->takes), *problem = stray ? NULL : problem_of(a);
+    if (a->salt && strstr(a->salt, "\xc2\xa0"))
+        config_warning(r, name, line, "sockets[%u].auth[%u].salt: holds a no-break space, U+00A0; was it copied from a "
+                       "web page?", socket, method);
     if (stray && kind->all)
         config_error(r, name, line, "sockets[%u].auth[%u]: %s takes %s", socket, method, a->type, kind->all);
     else if (stray)

@@ -233,6 +233,9 @@ static void report_syntax(struct builder *b, const yaml_parser_t *p, struct slic
         hint = strstr(why, hints[i][0]) ? hints[i][1] : hint;
     if (text.len && memmem(text.ptr, text.len, "nodes: {", 8) && strstr(why, "expected node"))
         hint = " (write a function that names nodes as nodes_module, nodes_function and nodes_args)";
+    if (text.len && memmem(text.ptr, text.len, "```", 3) && !memchr(text.ptr, '\t', text.len) &&
+        strstr(why, "any token"))
+        hint = " (remove the lines with ```, which belong to Markdown)";
     if (text.len && memmem(text.ptr, text.len, "\xc2\xa0", 2))
         hint = " (the file holds a no-break space, U+00A0; was it copied from a web page?)";
     FAIL(b, line, "not YAML: %s%s%s%s", p->context ? p->context : "", p->context ? ", " : "", why, hint);

@@ -170,6 +170,11 @@ static void on_exit_signal(void *owner, handle_t self, struct slice from_pid, st
 
 static void push(struct channel *ch, struct slice event, struct slice payload, struct shared_frames *rest);
 
+static struct slice result_event(const struct channel *ch)
+{
+    return slice_str(ch->config->result_event ? ch->config->result_event : ch->config->event);
+}
+
 /* {relay_message, Response}: a node knows this process as a member of a relay group. */
 static bool push_relayed(struct channel *ch, struct slice msg)
 {
@@ -182,7 +187,7 @@ static bool push_relayed(struct channel *ch, struct slice msg)
     buf_init(&json, 0);
     bool is_json = term_to_json(response, &json, NULL, NULL) == BG_OK && buf_ok(&json);
     if (is_json)
-        push(ch, slice_str(ch->config->event), buf_slice(&json), NULL);
+        push(ch, result_event(ch), buf_slice(&json), NULL);
     buf_fini(&json);
     return is_json;
 }
@@ -432,7 +437,7 @@ static void send_message(struct channel *ch, bool wants_position, struct message
     enum serializer v = ch->socket->config->toon ? SERIALIZER_TOON : client_serializer(ch->socket);
     struct shared_frames *frames = message_frames(msg, v, wants_position);
     if (msg->kind == MESSAGE_PUSH)
-        push(ch, msg->event.len ? msg->event : slice_str(ch->config->event), msg->payload, frames);
+        push(ch, msg->event.len ? msg->event : result_event(ch), msg->payload, frames);
     else if (frames)
         transport_share(ch->socket->transport, frames);
 }
@@ -493,8 +498,7 @@ static struct buf *ops_push_begin(void *ctx, handle_t channel)
     struct channel *ch = channel_by_handle(ctx, channel);
     struct buf *out = ch ? client_frame_begin(ch->socket) : NULL;
     if (out)
-        frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch),
-                            slice_str(ch->config->event));
+        frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch), result_event(ch));
     return out;
 }
 
@@ -534,7 +538,7 @@ static bool ops_push_form(void *ctx, handle_t channel, struct push_form *form)
         return false;
     const struct transport_options *o = &ch->socket->transport->shared->o;
     enum serializer v = client_serializer(ch->socket);
-    frame_put_push_head(&form->head, v, join_ref_of(ch), json_null, topic_of(ch), slice_str(ch->config->event));
+    frame_put_push_head(&form->head, v, join_ref_of(ch), json_null, topic_of(ch), result_event(ch));
     frame_put_push_tail(&form->tail, v, topic_of(ch));
     form->limit = o->max_buffered_bytes + o->max_frame_bytes;
     form->pack = ch->socket->config->toon ? pack_toon : pack_json;

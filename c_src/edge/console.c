@@ -121,6 +121,8 @@ static void put_socket(struct buf *out, const struct socket_config *s)
         buf_puts(out, k ? "," : "");
         put_member(out, '{', "topic", slice_str(s->channels[k].topic));
         put_member(out, ',', "event", slice_str(s->channels[k].event));
+        if (s->channels[k].result_event)
+            put_member(out, ',', "result_event", slice_str(s->channels[k].result_event));
         buf_putc(out, '}');
     }
     buf_puts(out, "]}");

@@ -45,16 +45,24 @@ bool server_notify(const char *text)
     return !later;
 }
 
+/* The first part that answers makes the gateway ready, and the others usually follow at once. */
 static void tell_ready(struct server *s)
 {
-    char missing[REASON_MAX];
+    enum { STRAGGLERS_US = 3000000 };
     s->facts.ready = true;
+    s->warn_missing_us = s->timers.now_us + STRAGGLERS_US;
     log_info("server", "ready", "functions=%zu ready_ms=%.1f", config_db_count(s->db),
              (double)(clock_now_us() - s->facts.started_us) / 1000.0);
+}
+
+static void warn_of_missing(struct server *s)
+{
+    char missing[REASON_MAX];
+    s->warn_missing_us = 0;
     facts_ready(&s->facts, missing, sizeof(missing));
-    if (missing[0])
+    if (missing[0] && !s->facts.draining)
         log_warning("server", "ready without all that is configured", "reason=%s hint=\"%s\"",
-                    log_text(slice_str(missing)), "beamgate ctl services says why");
+                    log_text(slice_str(missing)), "beamgate ctl health says why");
 }
 
 void server_watch_start(struct server *s)
@@ -63,6 +71,8 @@ void server_watch_start(struct server *s)
         s->started_told = server_notify("READY=1");
     if (!s->facts.ready && facts_ready(&s->facts, NULL, 0))
         tell_ready(s);
+    if (s->warn_missing_us && s->timers.now_us >= s->warn_missing_us)
+        warn_of_missing(s);
     if (s->facts.ready && !s->facts.draining && !pages_are_lacking(s->pages, 0))
         listener_end_deferral();
 }

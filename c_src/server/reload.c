@@ -113,6 +113,7 @@ static void take(struct server *s, const struct changes *c, struct server_config
     struct server_config *old = s->reloaded;
     s->live = s->reloaded = now;
     s->facts.live = now;
+    sockets_reload_secrets(s, c->report);
     for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
         if (c->affected[i])
             parts[i].apply(s, before, now);

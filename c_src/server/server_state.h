@@ -172,6 +172,7 @@ struct server {
     struct monitoring monitoring;
     char status[192];   /* what systemd was told last */
     bool started_told;  /* READY=1 was sent */
+    uint64_t warn_missing_us; /* when to log what a ready gateway still lacks, or 0 */
     bool left_cluster;
     bool ending; /* server_free() has begun: what nodes send is not read any more */
     bool done;

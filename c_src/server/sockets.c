@@ -134,6 +134,7 @@ static int edge_channels(struct server *s, const struct socket_settings *from, s
         to[i] = (struct channel_config){
             .topic = ch->topic,
             .event = ch->event,
+            .result_event = ch->result_event,
             .rules = {.override_user_id = is_on(ch->override_user_id),
                       .require_verified_user_id = is_on(ch->require_verified_user_id),
                       .in_order = is_on(ch->in_order)},
@@ -346,15 +347,20 @@ static void reload_socket(struct server *s, const struct socket_config *to, cons
 }
 
 /* A method keeps the settings of the start, such as its salt. Only the content of its file is new. */
-static void reload_secrets(struct server *s)
+void sockets_reload_secrets(struct server *s, struct reload_report *report)
 {
     struct auth_method *to = s->auth;
     struct err e;
     for (uint32_t i = 0; i < s->config->sockets_count; i++) {
         for (uint32_t k = 0; k < s->config->sockets[i].auth_count; k++, to++) {
             const struct auth_settings *from = &s->config->sockets[i].auth[k];
+            uint64_t before = to->secret_hash;
             if (from->secret_file && auth_reload_secret(from, to, &e) != BG_OK)
                 log_error("config", "secret not reloaded, the old one stays", "reason=%s", log_text(slice_str(e.text)));
+            if (to->secret_hash != before) {
+                report->changed_count++;
+                buf_printf(&report->changed, "sockets[%u].auth[%u].secret_file\n", i, k);
+            }
         }
     }
 }
@@ -365,7 +371,6 @@ void sockets_reload(struct server *s, const struct server_config *before, const 
     for (uint32_t i = 0; i < s->config->sockets_count && i < now->sockets_count; i++)
         if (strcmp(s->sockets[i].path, now->sockets[i].path) == 0)
             reload_socket(s, &s->sockets[i], &now->sockets[i]);
-    reload_secrets(s);
     edge_forget_known(s->edge);
     for (uint32_t i = 0; i < s->auth_count; i++)
         if (s->key_watches[i])

@@ -18,6 +18,7 @@ struct remote_function {
 struct channel_config {
     const char *topic; /* a pattern; the first channel that matches is taken (P-050) */
     const char *event; /* phoenix_gen_api by default */
+    const char *result_event; /* the event of results, or NULL for the same */
     struct channel_rules rules;
     /* Who may join. Each of these checks refuses with unauthorized. */
     bool require_user;
@@ -64,6 +65,7 @@ struct auth_method {
     const char *roles_path;     /* path of a role or a list of roles; NULL: none */
     const char *device_id_path; /* path of the device; NULL: each request names it */
     uint32_t max_age_s;
+    uint64_t secret_hash; /* the hash by which a reload knows a new secret */
     struct phoenix_key key;
     struct jwt_keys *jwt_keys;     /* owned by the server, which may replace them between turns of the loop */
     struct key_source *key_source; /* NULL unless the keys come from a URL */

@@ -43,18 +43,20 @@ export type Failure<Signature> = Omit<CallError, "code" | "details"> &
 export interface ClientOptions {
   /** This is the channel's `event` in the gateway's configuration. */
   event?: string;
+  /** This is its `result_event`, if it has one. */
+  resultEvent?: string;
   /** The gateway must reply to a request within so many milliseconds; for a sync function that includes its work. */
   timeoutMs?: number;
 }
 
 export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
-  const { event = "phoenix_gen_api", timeoutMs = 60_000 } = options;
+  const { event = "phoenix_gen_api", resultEvent = event, timeoutMs = 60_000 } = options;
   const pending = new Map<string, (item: GatewayResponse | CallError) => void>();
   const prefix = Math.random().toString(36).slice(2);
   let count = 0;
 
   const failAll = () => pending.forEach((take) => take(new CallError("the channel was lost")));
-  channel.on(event, (response: GatewayResponse) => pending.get(response.request_id)?.(response));
+  channel.on(resultEvent, (response: GatewayResponse) => pending.get(response.request_id)?.(response));
   channel.onError(failAll);
   channel.onClose(failAll);
 

@@ -30,6 +30,10 @@ sockets: [{path: /socket, auth: [{type: ${method}, secret_file: "${file}"}], cha
     assert.deepEqual([await status(OLD), await status(NEW)], [101, 403]);
     fs.writeFileSync(file, NEW);
     gateway.process.kill("SIGHUP");
-    await gateway.waitLine(/configuration reloaded/);
+    assert.match(await gateway.waitLine(/configuration reloaded/), / changed=1 /);
+    await gateway.waitLine(/option changed.*"sockets\[0\].auth\[0\].secret_file"/);
     assert.deepEqual([await status(OLD), await status(NEW)], [403, 101]);
+    const from = gateway.lines.length;
+    gateway.process.kill("SIGHUP");
+    assert.match(await gateway.waitLine(/configuration reloaded/, 0, from), / changed=0 /);
   });

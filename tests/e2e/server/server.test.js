@@ -48,7 +48,10 @@ describe("health", () => {
       reason: "1 of 2 services loaded; missing: billing",
     });
     await eventually(async () => (await partly.metric("services_missing")) === 1, "the gauge follows");
-    await partly.waitLine(/level=warning .*"ready without all that is configured" .*billing/);
+    const lines = [/msg="ready"/, /level=warning .*"ready without all that is configured" .*billing.*ctl health/];
+    const [ready, warned] = await Promise.all(lines.map((line) => partly.waitLine(line)));
+    const timeOf = (line) => Date.parse(/\d{4}-\S+Z/.exec(line)[0]);
+    assert.ok(timeOf(warned) - timeOf(ready) > 1000, "a part that is only a moment later gets no warning");
     await partly.stop();
     const strict = await run.gateway(second(", required: true"), { name: "strict", wait: false });
     await strict.waitLine(/"functions not pulled" service="billing"/);
