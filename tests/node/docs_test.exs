@@ -1,3 +1,4 @@
+# Tests of beamgate_docs.erl, which turns @doc and @spec into JSON Schema.
 defmodule DocsTest do
   use ExUnit.Case
 

@@ -47,6 +47,15 @@ describe("three workers", () => {
     assert.deepEqual(nodes.map((n) => [n.node, n.up]).sort(), [...names, svc.node].map((n) => [n, true]).sort());
   });
 
+  it("are listed as a table on a terminal, and as a tree for a script", () => {
+    const command = `'${BINARY}' ctl -s '${gateway.socket}' workers`;
+    const lines = execFileSync("script", ["-qec", command, "/dev/null"], { encoding: "utf8" }).trim().split("\r\n");
+    assert.match(lines[0], /^NODE +STATE +PID +VERSION +CONNECTIONS +UPTIME +RESTARTS +WORKER$/);
+    assert.match(lines[2], /^beamgate-w2@127\.0\.0\.1 +ready .* 2$/);
+    assert.equal(lines.length, 4);
+    assert.equal(execFileSync("sh", ["-c", command], { encoding: "utf8" }).match(/^ {2}state: ready$/gm).length, 3);
+  });
+
   it("share connections evenly, and ctl and /metrics count all of them", async () => {
     const conns = await openMany(300);
     const top = gateway.json("top", "--seconds=1");
