@@ -1,4 +1,7 @@
-/* caller.c: see caller.h. Calls share the questions and the caches of the sockets. */
+/*
+ * caller.c: checks the Origin and the credentials of a call by HTTP. Calls share the questions and the caches of the
+ * sockets.
+ */
 #include "edge_internal.h"
 
 #include "base/text.h"
@@ -146,7 +149,7 @@ static enum caller_verdict ask_function(struct edge *ed, const struct socket_con
     return client == HANDLE_NONE ? CALLER_UNDECIDED : CALLER_WAITS;
 }
 
-/* It is not the client's fault that keys are missing, so it must not be told to throw its token away. */
+/* Missing keys are not the client's fault, so it must not be told to throw its token away. */
 static enum caller_verdict refused(const struct identity *who)
 {
     return who->verdict == TOKEN_KEYS_UNKNOWN ? CALLER_UNDECIDED : CALLER_REFUSED;

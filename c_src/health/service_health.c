@@ -43,7 +43,7 @@ static bool has_nobody_to_ask(const struct server *s, const struct fun_config *f
     return false;
 }
 
-/* It changes when a function changes or a node is lost, and once a minute for the nodes of services. */
+/* The version changes when a function changes or a node is lost, and once a minute for the nodes of services. */
 static uint64_t version_of_nodes(const struct server *s)
 {
     struct missing_node m;

@@ -184,7 +184,7 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
 static const struct process_ops owner_ops = {
     .kind = "pages", .exit = process_stay, .message = on_message, .down = on_down};
 
-/* Success is told by the owner itself, so that `leaving` cannot overtake it. */
+/* The listener's owner reports success itself, so that `leaving` cannot overtake it. */
 static void on_started(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct page_node *n = owner;

@@ -20,20 +20,20 @@ struct pages {
     struct pages_options o;
     struct page_ops ops;
     struct page_means edge;
-    struct page_app *apps; /* They have the indexes of the configuration. */
+    struct page_app *apps; /* by their indexes in the configuration */
     struct list requests;
-    struct lasting shares; /* This counts the requests by address. */
+    struct lasting shares; /* requests by address */
     struct timer drain;
-    struct timer stalls;   /* It runs while there are requests. */
-    struct buf text, room; /* These are scratch space. */
+    struct timer stalls;   /* running while there are requests */
+    struct buf text, room; /* scratch space */
 };
 
 struct page_app {
     struct pages *all;
     const struct application_settings *set;
     uint32_t index;
-    struct list nodes;   /* The one that was chosen last is at the end. */
-    struct list waiting; /* These requests wait for a node, oldest first. */
+    struct list nodes;   /* with the one that was chosen last at the end */
+    struct list waiting; /* requests that wait for a node, oldest first */
     struct timer retry;
 };
 
@@ -49,7 +49,7 @@ bool pages_is_socket(const struct page_app *app, struct slice path);
 enum listener_state {
     LISTENER_NONE,
     LISTENER_STARTING,
-    LISTENER_UNCHECKED, /* Its port is known, but has not answered since its start or the last failure. */
+    LISTENER_UNCHECKED, /* port known, but without an answer since the start or the last failure */
     LISTENER_READY,
     LISTENER_LEAVING
 };
@@ -57,30 +57,30 @@ enum listener_state {
 struct page_node {
     struct page_app *app;
     struct list of_app;
-    struct app_node *hosted; /* It is NULL once the node has gone; the record then ends with its last request. */
+    struct app_node *hosted; /* NULL once the node has gone; the record then ends with its last request */
     enum listener_state state;
-    handle_t pid; /* The listener's owner sends to this process, and ends with it. */
+    handle_t pid; /* our process, to which the listener's owner sends and with which it ends */
     handle_t call;
     struct timer retry;
     char address[IP_TEXT_MAX];
     uint16_t port;
-    char secret[PAGE_SECRET_MAX + 1]; /* It is empty if the port is the endpoint's own. */
-    struct list busy, settling, idle; /* These are its connections; see page_pool.c. */
+    char secret[PAGE_SECRET_MAX + 1]; /* empty if the port is the endpoint's own */
+    struct list busy, settling, idle; /* connections; see page_pool.c */
     uint32_t busy_count, settling_count, idle_count;
-    struct log_repeat trouble; /* Its reason is empty while there is none. */
+    struct log_repeat trouble; /* with an empty reason while there is none */
     char name[NODE_NAME_MAX + 1];
 };
 
-/* This is hosted_watcher.event. */
+/* Implements hosted_watcher.event. */
 void page_nodes_event(void *pages, struct app_node *hosted, enum hosted_node_event event);
 bool page_node_is_ready(const struct page_node *n);
 /* Returns the ready node with the fewest requests, or NULL. A slow node, and the one to avoid, come last. */
 struct page_node *page_node_choose(struct page_app *app, const struct page_node *avoid);
 /* Takes the result of a check of its port, or of a connect that has failed. why is NULL for success. */
 void page_node_reached(struct page_node *n, const char *why);
-/* Its last busy connection has been released. n may have been freed when this returns. */
+/* Called when the node's last busy connection has been released. n may have been freed when this returns. */
 void page_node_drained(struct page_node *n);
-/* It must have no request. */
+/* The node must have no request. */
 void page_node_free(struct page_node *n);
 
 /* ---- page_pool.c ---- */
@@ -90,12 +90,12 @@ struct page;
 struct upstream {
     struct conn *conn;
     struct page_node *node;
-    struct list link;   /* It is in one of the node's three lists. */
-    struct page *page;  /* It is NULL unless the connection is busy. */
-    uint64_t delivered; /* The node has acknowledged at least so many bytes. */
-    uint32_t stalled_s; /* For so long it has been seen to acknowledge nothing (U-034). */
+    struct list link;   /* in one of the node's three lists */
+    struct page *page;  /* NULL unless the connection is busy */
+    uint64_t delivered; /* lower bound of the bytes that the node has acknowledged */
+    uint32_t stalled_s; /* time in which the node was seen to acknowledge nothing (U-034) */
     bool connecting;
-    bool orphan; /* Its listener is not watched any more. */
+    bool orphan; /* whether its listener is not watched any more */
 };
 
 /* Returns a busy connection for the request, which may still be connecting: a kept one unless `fresh`. With `verify`
@@ -109,12 +109,12 @@ void pool_release(struct upstream *u, enum upstream_end end);
 void pool_check(struct page_node *n);
 /* Closes all connections that have no request. */
 void pool_close_idle(struct page_node *n);
-/* This is the function of all->stalls. */
+/* The callback of all->stalls. */
 void pool_find_stalls(struct timer *t);
 
 /* ---- page.c ---- */
 
-/* This is page_ops.begin. */
+/* Implements page_ops.begin. */
 void page_begin(void *pages, const struct http_head *h, const struct client_source *from);
 /* Something has happened on the request's connection, which is established or has failed. */
 void page_progress(struct page *p);
@@ -122,9 +122,9 @@ void page_progress(struct page *p);
 void page_orphaned(struct page *p);
 /* The request's connection has stalled for another second. Nothing is freed before this returns. */
 void page_stalled(struct page *p);
-/* This is the function of app->retry: it gives the waiting requests to nodes, or refuses those that are overdue. */
+/* The callback of app->retry: it gives the waiting requests to nodes, or refuses those that are overdue. */
 void page_retry_waiting(struct timer *t);
-/* This is the function of all->drain. */
+/* The callback of all->drain. */
 void page_end_event_streams(struct timer *t);
 /* Ends every request without an answer. */
 void page_end_all(struct pages *all);

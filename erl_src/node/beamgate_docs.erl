@@ -90,7 +90,7 @@ item(Functions, Results, Detail) ->
         [] -> #{}
     end.
 
-%% These are the forms of E-205. The gateway knows which reasons are codes.
+%% The forms of E-205. The gateway knows which reasons are codes.
 failure({{type, _, tuple, [{atom, _, error} | Parts]}, Scope}) ->
     lists:flatmap(fun reason/1, case Parts of
         [Reason] -> choices(Reason, Scope, false);

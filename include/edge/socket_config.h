@@ -16,11 +16,11 @@ struct remote_function {
 };
 
 struct channel_config {
-    const char *topic; /* a pattern; the first channel that matches is taken (P-050) */
-    const char *event; /* phoenix_gen_api by default */
+    const char *topic;        /* a pattern; the first channel that matches is taken (P-050) */
+    const char *event;        /* phoenix_gen_api by default */
     const char *result_event; /* the event of results, or NULL for the same */
     struct channel_rules rules;
-    /* Who may join. Each of these checks refuses with unauthorized. */
+    /* who may join; each of these checks refuses with unauthorized */
     bool require_user;
     char *const *roles; /* roles of which the client needs one, if there are any */
     uint32_t roles_count;
@@ -97,7 +97,7 @@ struct socket_config {
     uint32_t max_topic_bytes; /* P-151 */
     const char *id;           /* template for the id of a user's sockets, or NULL (P-010) */
     bool compress;            /* permessage-deflate for clients that offer it (W-018) */
-    bool keeps_claims;        /* Functions are told the claims of a client's token, */
+    bool keeps_claims;        /* whether a socket keeps its token's claims for functions */
     bool keeps_assigns;       /* whether a socket keeps the assigns of its connect and join functions (E-1321) */
     enum origin_check origin_check;
     const char *host;     /* the gateway's name for clients; NULL: their Host header */

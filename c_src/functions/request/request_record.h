@@ -256,7 +256,7 @@ struct gateway {
     bool queue_held;             /* nothing is taken from the queue: it is being run already, or a channel is ending */
     struct term_structs structs; /* of the result that is being written */
     struct slice structs_json;   /* what structs.text goes through */
-    handle_t structs_failed;     /* The request whose structs its node has just failed to encode, */
+    handle_t structs_failed;     /* the request whose structs its node has just failed to encode */
     struct err structs_error;    /* the reason for that */
     struct node_overrides overrides[256];
     uint32_t overrides_count;
