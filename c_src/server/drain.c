@@ -29,6 +29,7 @@ static void leave_when_idle(struct timer *t)
     presences_goodbye(s->presences);
     relay_groups_goodbye(s->relay_groups);
     process_end_all(s->processes, "shutdown"); /* Monitors fire before the link closes (D-17). */
+    remote_calls_flush(s->calls);
     cluster_stop(s->cluster, on_left_cluster, s);
 }
 

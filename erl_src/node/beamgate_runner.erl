@@ -8,7 +8,8 @@
 -export([run/2]).
 -export_type([to_runner/0, to_gateway/0]).
 
--type to_runner() :: [{tag(), module(), atom(), list()} | {tag(), module(), atom(), list(), TraceLabel :: binary()}].
+-type to_runner() :: {Runner :: tag(), [call()]}.
+-type call() :: {tag(), module(), atom(), list()} | {tag(), module(), atom(), list(), TraceLabel :: binary()}.
 -type to_gateway() :: {Runner :: tag(), [answer()]}
                     | {tag(), LargeExitReason :: term()}.
 -type answer() :: {tag(), EncodedExitReason :: binary()}
@@ -43,19 +44,19 @@ run(Gateway, Tag) ->
 %% The process dictionary has the monitor of each running call, by its tag.
 loop(R, Running, Answers, Bytes) when Bytes >= ?BATCH_BYTES ->
     flush(R, Running, Answers);
-loop(R, Running, Answers, Bytes) ->
+loop(#runner{gateway = Gateway, tag = Own} = R, Running, Answers, Bytes) ->
     receive
         {Tag, _, process, _, Reason} when is_integer(Tag) ->
             erase(Tag),
             _ = Answers =:= [] andalso Running > 1 andalso let_others_run(),
             add(R, Running - 1, Answers, Bytes, answer(R, Tag, Reason));
-        [_ | _] = Calls ->
+        {Own, Calls} ->
             start(R, Running, Answers, Bytes, Calls);
-        {sent, Tag, Worker} ->
+        {sent, Tag, Worker} when is_integer(Tag), is_pid(Worker) ->
             demonitor(erase(Tag), [flush]),
             Worker ! {released, Tag},
             add(R, Running - 1, Answers, Bytes, {Tag, sent});
-        {nodedown, _} ->
+        {nodedown, Node} when Node =:= node(Gateway) ->
             ok;
         _ ->
             loop(R, Running, Answers, Bytes)
@@ -135,8 +136,10 @@ exit_reason(Gateway, Runner, Tag, Report) ->
         false -> send_large(Gateway, Runner, Tag, Report), Report
     end.
 
-%% The runner drops its monitor before the process ends, or it would get a copy of the reason.
+%% The runner drops its monitor before the process ends, or it would get a copy of the reason. The function has
+%% returned, so a link that breaks during the wait must not take its answer.
 send_large(Gateway, Runner, Tag, Report) ->
+    process_flag(trap_exit, true),
     erlang:send(Gateway, {Tag, Report}, [noconnect]),
     Monitor = monitor(process, Runner),
     Runner ! {sent, Tag, self()},

@@ -25,6 +25,8 @@ static void take_calls(struct dist_link *l, struct slice message)
     uint32_t n = 0, arity = 0;
     int64_t tag = 0;
     sim_rule(s, l->runner.state == RUNNER_RUNS, "calls are sent to a runner that is not there");
+    sim_rule(s, term_read_tuple_of(&all, 2) && term_read_int(&all, &tag) == BG_OK && tag == l->runner.tag,
+             "a batch is for another runner");
     sim_rule(s, term_read_list(&all, &n) == BG_OK && n > 0, "a batch is no list of calls");
     for (; n > 0 && term_skip(&all, &one) == BG_OK; n--) {
         struct term_reader r = term_reader(one);

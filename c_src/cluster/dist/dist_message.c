@@ -314,16 +314,22 @@ bool dist_message_started(struct slice packet, struct slice to, struct slice ref
            take_bytes(&r, SLICE_LIT("a\2")) && take_pid(&r, &worker) && r.p == r.end;
 }
 
+bool dist_message_return(struct slice encoded, struct dist_answer *a)
+{
+    struct term_reader r = term_reader(encoded);
+    if (!take_bytes(&r, SLICE_LIT("\203h\3")) || !term_check_leaf(r.p, r.end) || term_read_int(&r, &a->tag) != BG_OK ||
+        !take_bytes(&r, SLICE_LIT("w\6return")))
+        return false;
+    a->result = slice_make(r.p, (size_t)(r.end - r.p));
+    return check_result(r.p, r.end);
+}
+
 bool dist_message_returned(struct slice packet, struct slice to, struct slice ref_head, uint32_t ref[3],
                            struct dist_answer *a)
 {
     struct term_reader r = term_reader(packet);
-    if (!take_bytes(&r, SLICE_LIT("p\203h\4a\34")) || !take_pid(&r, &a->from) || !take_bytes(&r, to) ||
-        !take_ref(&r, ref_head, ref) || !take_bytes(&r, SLICE_LIT("\203h\3")) || !term_check_leaf(r.p, r.end) ||
-        term_read_int(&r, &a->tag) != BG_OK || !take_bytes(&r, SLICE_LIT("w\6return")))
-        return false;
-    a->result = slice_make(r.p, (size_t)(r.end - r.p));
-    return check_result(r.p, r.end);
+    return take_bytes(&r, SLICE_LIT("p\203h\4a\34")) && take_pid(&r, &a->from) && take_bytes(&r, to) &&
+           take_ref(&r, ref_head, ref) && dist_message_return(slice_make(r.p, (size_t)(r.end - r.p)), a);
 }
 
 int dist_message_mfa(struct slice mfa, struct slice *module, struct slice *function, uint32_t *arity)

@@ -66,6 +66,9 @@ static enum call_outcome read_encoded(struct remote_calls *rc, const struct dist
 {
     struct slice reason;
     struct err e;
+    struct dist_answer a;
+    if (dist_message_return(encoded, &a) && a.tag == call_tag(call->self))
+        return classify(a.result, value);
     if (dist_message_term(encoded, &reason, &e) == BG_OK)
         return read_report(rc, call, reason, value);
     metric_inc(rc->metrics, METRIC_LINK_MALFORMED);

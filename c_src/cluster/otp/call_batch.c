@@ -158,6 +158,8 @@ static bool send_batch(struct callee *callee, struct dist_link *l)
     term_put_atom(b, "");
     term_put_pid(b, &pid);
     term_put_version(b);
+    term_put_tuple(b, 2);
+    term_put_int(b, call_tag(runner->self));
     term_put_list(b, batch->count);
     term_put_raw(b, buf_slice(&batch->calls));
     term_put_nil(b);
@@ -177,6 +179,14 @@ static void on_turn_end(struct timer *t)
         refuse_unsent(callee);
     if (l && may_start(callee))
         start_runner(callee, l);
+}
+
+void remote_calls_flush(struct remote_calls *rc)
+{
+    struct callee *callee;
+    for (uint32_t pos = 0; (callee = peer_next(&rc->callees, &pos));)
+        if (callee->batch.count > 0)
+            (void)send_batch(callee, cluster_link_by_handle(rc->cluster, callee->link));
 }
 
 static bool await_turn_end(struct callee *callee)

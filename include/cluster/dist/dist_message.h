@@ -112,6 +112,8 @@ bool dist_message_started(struct slice packet, struct slice to, struct slice ref
 /* {28, From, To, Ref} and {Tag, return, Result} */
 bool dist_message_returned(struct slice packet, struct slice to, struct slice ref_head, uint32_t ref[3],
                            struct dist_answer *a) MUST_CHECK;
+/* {Tag, return, Result} alone, behind its version byte. a->from is left as it is. */
+bool dist_message_return(struct slice encoded, struct dist_answer *a) MUST_CHECK;
 
 /* Checks what term_to_binary/1 has written, as the message of a packet is checked, and gives the term in it. Fails as
  * term_check() does. */

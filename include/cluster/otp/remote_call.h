@@ -50,6 +50,8 @@ void remote_call_abort(struct remote_calls *rc);
 void remote_call_cancel(struct remote_calls *rc, handle_t call);
 /* The same for all calls with that owner, which is about to go. Looks at every call in flight. */
 void remote_calls_forget(struct remote_calls *rc, const void *owner);
+/* Gives this turn's batches to their links now, for a caller that is about to end the links. Calls no callback. */
+void remote_calls_flush(struct remote_calls *rc);
 
 /* The same in one step for a whole argument list: args is a list term. HANDLE_NONE when the call could not be begun or
  * committed; then fn is not called. */

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
-const { BINARY, Run, config, eventually } = require("../harness");
+const { BINARY, Run, config, eventually, freePort } = require("../harness");
 const { RELEASES } = require("../support/releases");
 const { awaitRunner, countRunners, runnersOf } = require("../support/runners");
 const rig = require("../support/workers_rig");
@@ -15,7 +15,7 @@ defmodule Batches do
 
   def ends(how, text) do
     case how do
-      "return" -> {:ok, text}
+      "return" -> {:ok, if(:seq_trace.get_token() == [] and Process.get() == [], do: text)}
       "error" -> {:error, text}
       "throw" -> throw({:ok, text})
       "raise" -> raise(text)
@@ -26,13 +26,21 @@ defmodule Batches do
       "undef" -> apply(Batches, :nowhere, [text])
       "badrpc" -> {:badrpc, text}
       "deep" -> {:ok, Enum.reduce(1..300, text, fn _, inner -> [inner] end)}
-      "litter" -> send(self(), {:released, text}) && Process.put(:owner, text) == nil && {:ok, text}
+      "litter" -> litter(text)
       "heap" -> Process.put(:heap, Enum.to_list(1..600_000)) == nil && {:ok, text}
       "hang" -> Process.sleep(3000)
     end
   end
 
   def ends(how, text, times), do: ends(how, String.duplicate(text, times))
+
+  defp litter(text) do
+    Process.put(:owner, text)
+    :seq_trace.set_token(:label, text)
+    {:monitored_by, watchers} = Process.info(self(), :monitored_by)
+    for pid <- [self() | watchers], junk <- [~c"hi", {1, [2]}, {:nodedown, :a@b}, {:sent, 1, 2}], do: send(pid, junk)
+    {:ok, text}
+  end
 
   def context(_text) do
     keys = [:group_leader, :priority, :trap_exit, :dictionary, :links, :messages, :min_heap_size, :message_queue_data]
@@ -96,9 +104,10 @@ async function openBatched(gateway = batch) {
 // Sends the calls in one write, and returns their ids.
 function askAll(conn, calls) {
   conn.ws._socket.cork();
-  const ids = calls.map(([type, args]) => {
+  const ids = calls.map(([type, args, more]) => {
     const id = `b${++requests}`;
-    conn.send(["1", id, "api:lobby", "api", { service: "user_service", request_type: type, request_id: id, args }]);
+    const request = { service: "user_service", request_type: type, request_id: id, args, ...more };
+    conn.send(["1", id, "api:lobby", "api", request]);
     return id;
   });
   conn.ws._socket.uncork();
@@ -168,6 +177,25 @@ describe("a function cannot tell", () => {
     assert.match(expected, /priority: :normal/);
     for (const bytes of [1, 4000, 4100, 100000]) assert.equal(await context(ours, bytes), expected);
     await Promise.all([theirs.close(), ours.close()]);
+  });
+
+  it("it has its own trace label, and none of another call", async () => {
+    const traces = `opentelemetry: {endpoint: "http://127.0.0.1:${await freePort()}"}\n`;
+    const env = { OTEL_TRACES_SAMPLER: "parentbased_always_off" };
+    const gateway = await run.gateway(settings("batch") + traces, { name: "traced", env });
+    const conn = await openBatched(gateway);
+    const traceOf = (i) => (i % 2 ? `${i}`.padStart(32, "0") : undefined);
+    const more = (i) => ({ traceparent: traceOf(i) && `00-${traceOf(i)}-00000000000000a1-01` });
+    for (let round = 0; round < 2; round++) {
+      const ids = askAll(
+        conn,
+        Array.from({ length: 10 }, (_, i) => ["trace_label", {}, more(i)]),
+      );
+      const pushes = await answers(conn, ids.length);
+      for (const [i, id] of ids.entries()) assert.equal(pushes.get(id).result?.split("-")[1], traceOf(i));
+    }
+    await conn.close();
+    await gateway.stop();
   });
 
   it("links and monitors get the exit reason of erpc", async () => {

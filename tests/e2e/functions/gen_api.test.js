@@ -8,6 +8,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { ROOT, Run, eventually, freePort, patience, sleep } = require("../harness");
 const { Conn } = require("../client");
+const { awaitRunner } = require("../support/runners");
 const { TOPIC, summarize } = require("../../gen_api/frames");
 const { byChannel, byHttp, fitsHttp } = require("../../gen_api/http");
 const { payloadsOf, realNode, serviceSource } = require("../../gen_api/service");
@@ -30,7 +31,7 @@ limits: {connects_per_s_per_address: 10000}
 const rows = Object.values(table).flat();
 const isCalled = (row) => payloadsOf(row).length > 0;
 
-let run, svc, beamgate, httpGateway, library, expected;
+let run, svc, beamgate, httpGateway, batching, library, expected;
 const ourFrames = new Map();
 
 async function startService() {
@@ -97,6 +98,10 @@ before(async () => {
   assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name), "run make phoenix-record");
   beamgate = await run.gateway(SETTINGS);
   httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // It has rate limit counters of its own.
+  batching = await run.gateway(SETTINGS.replace("node: {", "$&call_way: batch, "), { name: "batching" });
+  const conn = await (await Conn.open(batching)).join(TOPIC);
+  await awaitRunner(svc, "batching", () => conn.call("bare_ok", {}, { service: "table" }));
+  await conn.close();
 });
 after(() => run?.stop());
 
@@ -116,6 +121,10 @@ for (const [title, group] of Object.entries(table))
         assert.equal(Boolean(row.differs), Boolean(row.beamgate), "a difference needs its reason and its frames");
         if (row.differs) assert.notDeepEqual(ours[row.name], expected[row.name], "the row no longer differs");
       });
+
+    it("gives the same frames with call_way: batch (E-188)", async () => {
+      assert.deepEqual(await converseAll(batching, group, (row) => wanted(row).count, 100), ours);
+    });
 
     it("gives the same results by HTTP as by channel", async (t) => {
       const fitting = group.filter((row) => isCalled(row) && fitsHttp(row));

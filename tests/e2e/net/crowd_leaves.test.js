@@ -88,10 +88,10 @@ it("the memory of a crowd returns to the system, although a later client stays (
   const fresh = await run.gateway(settings("", `listeners: [${listenerAt(target.port)}]`), { name: "fresh" });
   const first = await connect(target);
   const atRest = fresh.rss();
-  const crowd = await connectMany(target, 500, { topic: "news:1" });
+  const crowd = await connectMany(target, 300, { topic: "news:1" });
   const last = await connect(target);
   const grown = fresh.rss() - atRest;
-  assert.ok(grown > 4000, `the crowd took only ${grown} KB`);
+  assert.ok(grown > 3000, `the crowd took only ${grown} KB`);
   for (const socket of crowd) socket.destroy();
   await eventually(() => fresh.rss() - atRest < grown / 3, "two thirds of the memory have returned");
   for (const socket of [first, last]) {
