@@ -16,4 +16,6 @@ RUN --mount=type=bind,from=build,source=/src/build,target=/build \
 ENV RUNTIME_DIRECTORY=/run/beamgate
 USER 10001:10001
 EXPOSE 4000
+# Asks whether the gateway answers. `beamgate ctl health` would also fail while a node is missing.
+HEALTHCHECK CMD beamgate ctl stats >/dev/null || exit 1
 ENTRYPOINT ["beamgate"]

@@ -1,19 +1,34 @@
-# A gateway for the functions of a PhoenixGenApi service, under Docker Compose. Change the images, the release's name,
-# the supporter and the salt of your tokens. Put RELEASE_COOKIE and SECRET_KEY_BASE into .env, then:
+# Two uses under Docker Compose. Change the images, and put SECRET_KEY_BASE and RELEASE_COOKIE into .env.
+#
+# A Phoenix application with the gateway in its container, at http://localhost:4000. Its release holds bin/beamgate: see
+# "As a Mix dependency" in docs/install.md. Behind a proxy, add --trusted-proxy with its address, and publish no port.
 #   docker compose up
-# Clients connect to ws://localhost:4001/socket with a Phoenix.Token in the parameter token.
+#
+# A separate gateway for the functions of a PhoenixGenApi service. Change the release's name, the supporter and the salt
+# of your tokens. Clients connect to ws://localhost:4001/socket with a Phoenix.Token in the parameter token.
+#   docker compose up myapp beamgate
 x-secrets: &secrets
   RELEASE_COOKIE: ${RELEASE_COOKIE:?}
   SECRET_KEY_BASE: ${SECRET_KEY_BASE:?}
 
 services:
+  web:
+    image: myapp
+    command: [/app/bin/beamgate, run, --, /app/bin/server]
+    environment:
+      <<: *secrets
+      PHX_HOST: localhost
+    ports: ["4000:4000"]
+
   # The release needs no node name of its own: it is myapp@CONTAINER_ID.
   myapp:
+    profiles: [functions]
     image: myapp
     environment: *secrets
     deploy: {replicas: 2}
 
   beamgate:
+    profiles: [functions]
     image: beamgate:0.4.0
     command:
       - --defaults=0.4

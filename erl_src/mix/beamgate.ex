@@ -3,6 +3,7 @@ defmodule Mix.Tasks.Beamgate do
   @moduledoc """
   Runs the gateway with the given arguments, and exits with its exit code.
 
+      mix beamgate run -- mix phx.server
       mix beamgate --application myapp@127.0.0.1 --pages
       mix beamgate ctl health
       mix beamgate --help

@@ -14,10 +14,11 @@ const yaml = require("js-yaml");
 const { Conn } = require("../client");
 const { BINARY, Child, ROOT, eventually, freePort, httpGet } = require("../harness");
 const { block } = require("../support/manual");
+const { QUICK, buildRelease } = require("../support/run_rig");
 
 const STANDIN = `Code.require_file(${JSON.stringify(path.join(ROOT, "tests/hosted/standin.exs"))}); TestNode.main()`;
 const example = (name) => fs.readFileSync(path.join(ROOT, "rel", name), "utf8");
-let platform;
+let platform, release;
 
 // The image is a tmpfs on /run. It has the program and epmd on the PATH, and in /run/app as a release has them. A user
 // namespace has no user but root, who then stays. A change of user clears the signal of --kill-child unless it is kept.
@@ -25,6 +26,7 @@ const IMAGE = `resolver=$(readlink -f /etc/resolv.conf); servers=$(cat "$resolve
   mount -t tmpfs image /run
   [ -e "$resolver" ] || { mkdir -p "$(dirname "$resolver")"; echo "$servers" >"$resolver"; }
   mkdir -p /run/app/bin /run/app/erts-1/bin; mkdir -m 1777 /run/beamgate /run/tmp
+  [ -z "$RELEASE" ] || { cp -a "$RELEASE/." /run/app; chmod -R a+rX /run/app; }
   cp "$0" /run/app/bin/beamgate; cp "$(command -v epmd)" /run/app/erts-1/bin
   mount -o remount,bind,ro /; cd /
   user="setpriv --reuid 10001 --regid 10001 --clear-groups --pdeathsig keep"; $user true 2>/dev/null || user=
@@ -92,6 +94,49 @@ describe("the examples for containers", { skip }, () => {
   });
   after(() => platform?.stop());
 
+  // Starts the application's own container.
+  async function application(words, env) {
+    release ??= buildRelease(platform.run).release;
+    const host = await platform.host({ epmd: false });
+    const command = words.map((word) => word.replace("/app/", "/run/app/"));
+    const variables = { ...QUICK, LANG: "C.UTF-8", RELEASE: release, ...env(host) };
+    const child = container(host, command, variables);
+    await child.waitLine(/the port is open/);
+    return Object.assign(child, { host });
+  }
+
+  it("rel/fly.toml: two machines in a cluster each serve their own node, behind Fly's proxy", async () => {
+    const text = example("fly.toml");
+    const [command, PORT] = [/^app = "(\/.*)"/m.exec(text)[1], /^PORT = "(.*)"/m.exec(text)[1]];
+    assert.equal(/^internal_port = (\d+)/m.exec(text)[1], PORT);
+    const env = (host) => ({ PORT, FORCE_SSL: "true", ENV_SH: `export ERL_AFLAGS="-proto_dist inet6_tcp"
+      export RELEASE_DISTRIBUTION=name RELEASE_NODE=myapp-01JABC@${host.ipv6}` });
+    const machines = [await application(command.split(" "), env), await application(command.split(" "), env)];
+    const nameOf = ({ host }) => `myapp-01JABC@${host.ipv6}`;
+    const join = `true = Node.connect(:"${nameOf(machines[1])}")`;
+    assert.equal((await machines[0].exec(["/run/app/bin/myapp", "rpc", join])).code, 0);
+    const headers = { "x-forwarded-proto": "https", "fly-client-ip": "203.0.113.7", "x-forwarded-for": "198.51.100.1" };
+    for (const machine of machines) {
+      const port = await publish(machine.host.ipv6, Number(PORT));
+      for (let i = 0; i < 4; i++) assert.equal((await httpGet(port, "/node", { headers })).body, nameOf(machine));
+      assert.match((await httpGet(port, "/seen", { headers })).body, /remote_ip: 203\.0\.113\.7/);
+      assert.equal((await machine.exec(["beamgate", "ctl", "health", "--strict"])).code, 0);
+    }
+    for (const machine of machines) await machine.stop();
+  });
+
+  it("rel/compose.yml and the guide's line: a release whose short name no resolver knows", async () => {
+    const { command, ports } = yaml.load(example("compose.yml")).services.web;
+    const line = JSON.parse(block("phoenix.md", "dockerfile").replace("CMD", ""));
+    for (const [words, scheme] of [[command, "http"], [line, "https"]]) {
+      const app = await application(words, () => ({}));
+      const port = await publish(app.host.ipv4, Number(ports[0].split(":")[1]));
+      const { body } = await httpGet(port, "/seen", { headers: { "x-forwarded-proto": "https" } });
+      assert.match(body, new RegExp(`^url: ${scheme}:`, "m"));
+      await app.stop();
+    }
+  });
+
   it("rel/kubernetes.yml: both replicas serve a Deployment, find each other, and stop on SIGTERM", async () => {
     const objects = yaml.loadAll(example("kubernetes.yml"));
     const headless = objects.find((o) => o.spec.clusterIP === "None").metadata.name;
@@ -118,8 +163,8 @@ describe("the examples for containers", { skip }, () => {
     await platform.remove(node, "SIGKILL");
   });
 
-  it("rel/fly.toml: the release's gateway serves nodes that have IPv6 and the image in their names", async () => {
-    const text = example("fly.toml");
+  it("rel/fly-separate.toml: the release's gateway serves nodes that have IPv6 and the image in their names", async () => {
+    const text = example("fly-separate.toml");
     const command = /^gateway = """([^]*?)"""/m.exec(text)[1].replace(/\\\n\s*/g, "").replaceAll("/app/", "/run/app/");
     const [, port] = /^internal_port = (\d+)/m.exec(text);
     const DNS_CLUSTER_QUERY = /^DNS_CLUSTER_QUERY = "(.*)"/m.exec(text)[1];
@@ -144,7 +189,7 @@ describe("the examples for containers", { skip }, () => {
     const interpolate = ([name, value]) => [name, value.replace(/\$\{(\w+):\?\}/, (_, secret) => secrets[secret])];
     const node = await platform.node("container", { listed: false });
     await node.run(`Code.compile_string(~S'''\n${block("functions.md", "elixir", "defmodule MyApp.Supporter")}''')`);
-    platform.dns.add(Object.keys(services)[0], node.address);
+    platform.dns.add(Object.keys(services)[1], node.address);
     const host = await platform.host({ epmd: false });
     const env = Object.fromEntries(Object.entries(environment).map(interpolate));
     const gateway = container(host, ["beamgate", ...command], { ...OWN_IMAGE, ...env });

@@ -59,20 +59,21 @@ describe("the guide for a Phoenix application", () => {
   after(() => run?.stop());
 
   it(`step 1 serves pages and sockets on one port, with ${REAL ? "Phoenix" : "the stand-in"}`, async (t) => {
-    const [port, own] = [await freePort(), await freePort()];
-    const real = { cwd: path.join(ROOT, "tests/hosted/phoenix_app"), env: { PORT: `${own}`, LOG_LEVEL: "warning" } };
-    const app = REAL ? next("elixir", (line) => `${line} --no-deps-check --no-compile`, real) : next("elixir");
-    const front = next("beamgate --application", (line) => `${line} --port ${port}`);
-    t.after(() => Promise.all([front.kill("SIGTERM"), app.kill()]));
+    const port = await freePort();
+    const real = { cwd: path.join(ROOT, "tests/hosted/phoenix_app"), env: { LOG_LEVEL: "warning" } };
+    const edit = (line) => `PORT=${port} ${line}${REAL ? " --no-deps-check --no-compile" : ""}`;
+    const front = next("beamgate run", edit, REAL ? real : undefined);
+    t.after(() => front.kill("SIGTERM"));
+    await front.waitLine(/the port is open/);
     assert.match(await front.waitLine(/ready for clients/), new RegExp(`sockets="/.* page=http://localhost:${port}/`));
     assert.equal((await httpGet(port, REAL ? "/" : "/page")).status, 200);
     const conn = await joined({ port });
     t.after(() => conn.terminate());
-    assert.match(await output(next("beamgate ctl applications")), /myapp@127\.0\.0\.1 +ready/);
+    assert.match(await output(next("beamgate ctl applications")), /app\d+@127\.0\.0\.1 +ready/);
     assert.match(await output(next("beamgate ctl channels")), /room:1/);
   });
 
-  it("steps 2 to 4 put a release behind a gateway with TLS", async () => {
+  it("steps 3 and 4 put a release behind a gateway with TLS", async () => {
     await output(next("MIX_ENV=prod mix compile"));
     await output(next("MIX_ENV=prod mix assets.deploy"));
     await output(next("MIX_ENV=prod mix release"), 180000);
