@@ -63,8 +63,11 @@ static bool read_header(struct http_reply *r, struct slice line, struct buf *lin
     struct http_header h;
     if (!http_header_parse(line, &h))
         return false;
-    if (slice_eq_nocase(h.name, SLICE_LIT("content-length")))
-        return r->length < 0 && r->framing != HTTP_REPLY_CHUNKED && read_number(h.value, &r->length);
+    if (slice_eq_nocase(h.name, SLICE_LIT("content-length"))) {
+        int64_t earlier = r->length; /* Bandit repeats the length if the application has set it in capitals. */
+        return r->framing != HTTP_REPLY_CHUNKED && read_number(h.value, &r->length) &&
+               (earlier < 0 || earlier == r->length);
+    }
     if (slice_eq_nocase(h.name, SLICE_LIT("transfer-encoding"))) {
         r->framing = HTTP_REPLY_CHUNKED; /* Bandit repeats this line if the application has set it too. */
         return r->length < 0 && slice_eq_nocase(h.value, SLICE_LIT("chunked"));

@@ -23,6 +23,7 @@ static void a_response_ends_where_its_head_says(void **state)
         bool to_head;
     } rows[] = {
         {OK "Content-Length: 2\r\n\r\nhi\n", "hi", "\n", BG_OK, false},
+        {OK "content-length: 2\r\nContent-Length: 2\r\n\r\nhi\n", "hi", "\n", BG_OK, false},
         {OK "content-length: 3\r\n\r\nhi", "hi", "", BG_EMORE, false},
         {OK "content-length: 2\r\n\r\nhi", "", "hi", BG_OK, true},
         {OK CHUNKED "1\r\na\r\n2\r\nbc\r\n1\r\nd\r\n0\r\n\r\nnext", "abcd", "next", BG_OK, false},
@@ -77,7 +78,7 @@ static void what_another_reader_could_take_otherwise_is_refused(void **state)
         OK "a : b\r\n",
         OK "a: b\r\n c\r\n",
         OK "a: b\rc: d\r\n",
-        OK "content-length: 1\r\ncontent-length: 1\r\n",
+        OK "content-length: 1\r\ncontent-length: 2\r\n",
         OK "content-length: 1, 1\r\n",
         OK "content-length: -1\r\n",
         OK "content-length:\r\n",
