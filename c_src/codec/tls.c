@@ -7,7 +7,7 @@
  * used again (OpenSSL forbids it), it only answers that it is broken.
  *
  * What it deliberately refuses: TLS below 1.2, renegotiation (a handshake costs us much more than the peer),
- * compression, ciphers without forward secrecy or authentication, and any protocol in ALPN but HTTP/1.1 where that is
+ * compression, ciphers without forward secrecy or authentication, and any protocol in ALPN but HTTP where that is
  * asked for. A key with a pass phrase would be asked for on a terminal: refused, too.
  */
 #include "codec/tls.h"
@@ -115,7 +115,7 @@ static int choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_l
                        unsigned in_len, void *ctx)
 {
     const struct tls_options *o = ctx;
-    const char *ours = o->http2 ? "\x02h2\x08http/1.1" : "\x08http/1.1";
+    const char *ours = o->http2 ? "\x02h2\x08http/1.1\x08http/1.0" : "\x08http/1.1\x08http/1.0";
     unsigned char *chosen;
     (void)ssl;
     if (SSL_select_next_proto(&chosen, out_len, (const unsigned char *)ours, (unsigned)strlen(ours), in, in_len) !=
