@@ -249,7 +249,7 @@ bool api_admit(struct api_visit *v, struct api_endpoint *endpoint, const struct 
                 endpoint->takes_get(endpoint, req->head);
     http_server_expect_half_close(req->server);
     api->server = req->server;
-    res->keep = !api->draining;
+    res->keep = !http_server_is_draining(req->server);
     choose_id(v);
     if ((!req->again && !admit_bytes(v, v->body.len + (v->is_get ? req->head->query.len : 0))) || !admit_origin(v))
         return false;

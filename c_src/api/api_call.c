@@ -238,7 +238,8 @@ static struct http_response *begin_response(const struct api_call *c)
 {
     struct api *api = api_of(c);
     struct http_response *res = &api->response;
-    *res = (struct http_response){.status = 200, .keep = !api->draining, .headers = res->headers, .body = res->body};
+    *res = (struct http_response){.status = 200, .headers = res->headers, .body = res->body};
+    res->keep = !http_server_is_draining(api->server);
     buf_add_slice(&res->headers, c->headers);
     return res;
 }

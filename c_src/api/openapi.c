@@ -114,8 +114,8 @@ static void refuse_for_now(struct http_response *res, const char *why)
 static bool begin_answer(struct reader *r, const struct document *d)
 {
     const struct openapi_options *o = &r->api->o;
-    struct http_response res = {
-        .status = 200, .content_type = "application/json", .cache_control = "no-cache", .keep = true};
+    struct http_response res = {.status = 200, .content_type = "application/json", .cache_control = "no-cache"};
+    res.keep = !http_server_is_draining(r->server);
     put_cors(o, &res);
     if (!buf_ok(&d->text)) {
         res.status = 500;

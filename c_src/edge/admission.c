@@ -447,6 +447,7 @@ bool admission_start(struct edge *ed)
         .max_unsent_bytes = o->max_buffered_bytes,
         .max_unread_us = (uint64_t)o->max_unread_ms * 1000,
         .keep_alive_us = (uint64_t)o->keep_alive_ms * 1000,
+        .http2_idle_us = (uint64_t)o->http2_idle_ms * 1000,
         .gzip = o->gzip,
         .strict = o->strict_http,
         .handlers = {.ctx = ed,

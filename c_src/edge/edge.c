@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "acme.h"
 #include "codec/topic.h"
 
 void channel_config_default(struct channel_config *c)
@@ -117,6 +118,8 @@ static int start_http(struct edge *ed, struct err *e)
     for (uint32_t i = 0; i < ed->o.sockets_count; i++)
         if (ed->o.sockets[i].poll_ms > o.wait_ms)
             o.wait_ms = ed->o.sockets[i].poll_ms;
+    if (ed->o.acme_webroot && !(ed->acme = acme_new(ed->o.loop, ed->o.acme_webroot, &ed->routes)))
+        return err_set(e, BG_ENOMEM, 0, "no memory");
     ed->polls = long_polls_new(&o);
     return ed->polls && admission_start(ed) ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory");
 }
@@ -184,6 +187,7 @@ void edge_free(struct edge *ed)
     entrance_free(ed->entrance);
     ed->entrance = NULL;
     http_server_free(ed->http);
+    acme_free(ed->acme);
     connects_free(ed->connects);
     origin_checks_free(ed->origins);
     yes_cache_fini(&ed->verified);

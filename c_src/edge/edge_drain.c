@@ -4,13 +4,12 @@
 /* Closes one batch, and looks again until all requests are answered and all connections are gone. */
 static void on_drain(struct timer *t)
 {
-    enum { LOOK_MS = 50, KEEP_US = 1000000 };
+    enum { LOOK_MS = 50 };
     struct edge *ed = container_of(t, struct edge, drain);
     uint32_t closed = transports_drain_some(&ed->transports, ed->drain_batch, ed->drain_patience_ms);
-    /* In a handover, a kept connection that is in use gets the time for a last answer, which announces the close. */
-    bool keeps = ed->drain_patience_ms && ed->o.timers->now_us - ed->drain_begun_us < KEEP_US;
-    if (ed->transports.count == 0 && !keeps) /* Until then polling clients need their connections. */
+    if (ed->transports.count == 0) /* Until then polling clients need their connections. */
         http_server_keep_none(ed->http);
+    entrance_drop_quiet(ed->entrance);
     if (edge_connections(ed) == 0) {
         ed->drain_done(ed->drain_ctx);
         return;
@@ -18,16 +17,20 @@ static void on_drain(struct timer *t)
     timer_arm_in(ed->o.timers, t, (uint64_t)(closed == ed->drain_batch ? ed->drain_interval_ms : LOOK_MS) * 1000);
 }
 
+void edge_send_away(struct edge *ed, bool on)
+{
+    http_server_drain(ed->http, on);
+}
+
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx)
 {
     entrance_stop(ed->entrance);
-    http_server_drain(ed->http);
+    edge_send_away(ed, true);
     ed->drain.fn = on_drain;
     ed->drain_batch = batch ? batch : 1;
     ed->drain_interval_ms = interval_ms;
     ed->drain_patience_ms = patience_ms;
-    ed->drain_begun_us = ed->o.timers->now_us;
     ed->drain_done = done;
     ed->drain_ctx = ctx;
     poll_forwards_leave(long_polls_forwards(ed->polls));

@@ -28,6 +28,7 @@ struct edge {
     struct phoenix phoenix;
     struct entrance *entrance;
     struct http_server *http;
+    struct acme *acme; /* NULL without acme_webroot */
     struct conns conns;
     struct transports transports;
     struct ws_server *ws;
@@ -47,7 +48,6 @@ struct edge {
     uint32_t drain_batch;
     uint32_t drain_interval_ms;
     uint32_t drain_patience_ms;
-    uint64_t drain_begun_us;
     void (*drain_done)(void *ctx);
     void *drain_ctx;
 };

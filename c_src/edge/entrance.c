@@ -211,6 +211,12 @@ void entrance_stop(struct entrance *en)
             listener_stop(en->ways[i].listener);
 }
 
+void entrance_drop_quiet(struct entrance *en)
+{
+    conn_queue_drop_quiet(&en->proxy.queue);
+    conn_queue_drop_quiet(&en->tls.queue);
+}
+
 void entrance_free(struct entrance *en)
 {
     if (!en)

@@ -408,6 +408,23 @@ void conn_queue_drop(struct conn_queue *q)
         fail_now(container_of(q->waiting.next, struct conn, node), CONN_STOPPED);
 }
 
+bool conn_is_quiet(const struct conn *c, uint64_t since_us)
+{
+    char byte;
+    return c->all->timers->now_us >= since_us + CONN_QUIET_US && !c->in.len && !(c->shaking && c->sent) &&
+           recv(c->fd, &byte, 1, MSG_PEEK) <= 0;
+}
+
+void conn_queue_drop_quiet(struct conn_queue *q)
+{
+    struct list *at, *next;
+    list_each_safe (at, next, &q->waiting) {
+        struct conn *c = container_of(at, struct conn, node);
+        if (conn_is_quiet(c, c->from.accepted_us))
+            fail_now(c, CONN_STOPPED);
+    }
+}
+
 /* --- beginning and end -------------------------------------------------------------------------------------------- */
 
 struct conn *conn_new(struct conns *all, int fd, const struct client_source *from)

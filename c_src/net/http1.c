@@ -195,7 +195,7 @@ static void linger(struct http_exchange *x)
 
 void http1_finish(struct http_exchange *x)
 {
-    bool keep = x->keep && !x->server->keep_none, proxied = x->proxied;
+    bool keep = x->keep, proxied = x->proxied;
     timer_disarm(x->server->o.timers, &x->connection->probe);
     http_stop_waiting(x);
     http_fini(x);

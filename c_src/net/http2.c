@@ -7,11 +7,12 @@
 
 enum {
     STREAM_WINDOW = 512 * 1024,
-    CONNECTION_WINDOW = 4 * STREAM_WINDOW, /* A paused upload leaves room for others. */
+    /* The library renews a window only when half of it has been consumed, so all streams together must hold less. */
+    CONNECTION_WINDOW = 2 * HTTP2_STREAMS_MAX * STREAM_WINDOW,
     RESETS_AT_ONCE = 200,
     RESETS_PER_S = 20,
-    CONTINUATIONS_MAX = 8,
-    QUEUED_FRAMES_MAX = 2000, /* for a client that does not read */
+    CONTINUATIONS_MAX = 2 * HTTP_HEAD_MAX / (16 * 1024), /* enough for a head that is too long to get its 431 */
+    QUEUED_FRAMES_MAX = 2000,                            /* for a client that does not read */
     BATCHES_PER_TURN = 8,
     IDLE_US = 10000000,   /* An idle connection takes twice the memory of a WebSocket (U-019). */
     WARNING_US = 2000000, /* for the answer to the PING behind the first GOAWAY */
@@ -178,6 +179,13 @@ static bool is_over(struct http2 *h2)
     return h2->phase == HTTP2_CLOSING && !h2->live;
 }
 
+static uint64_t idle_time_us(const struct http_options *o)
+{
+    if (o->http2_idle_us)
+        return o->http2_idle_us;
+    return o->keep_alive_us && o->keep_alive_us < IDLE_US ? o->keep_alive_us : IDLE_US;
+}
+
 static void await_more(struct http2 *h2)
 {
     struct http_exchange *own = h2->own;
@@ -186,8 +194,7 @@ static void await_more(struct http2 *h2)
     if (h2->phase == HTTP2_SERVING && h2->live)
         timer_disarm(o->timers, &h2->timer);
     else if (h2->phase == HTTP2_SERVING && !timer_armed(&h2->timer) &&
-             timer_arm_in(o->timers, &h2->timer,
-                          o->keep_alive_us && o->keep_alive_us < IDLE_US ? o->keep_alive_us : IDLE_US) != BG_OK)
+             timer_arm_in(o->timers, &h2->timer, idle_time_us(o)) != BG_OK)
         http2_go_away(h2);
     http_count(own);
     if (!list_empty(&h2->woken) || may_start(h2) ||

@@ -98,6 +98,7 @@ enum connection_state { CONNECTION_BUSY, CONNECTION_IDLE, CONNECTION_LINGERING }
 struct http_connection {
     struct list node; /* in the server's `idle` or `busy` */
     enum connection_state state;
+    uint64_t since_us;         /* the time of the last change of state */
     struct ip_address address; /* as the connection told it: each request may come from another client */
     uint16_t port;
     bool tls;

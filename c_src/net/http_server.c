@@ -212,6 +212,7 @@ void http_connection_enter(struct http_connection *c, enum connection_state stat
     if (c->state == state)
         return;
     c->state = state;
+    c->since_us = s->o.timers->now_us;
     list_remove(&c->node);
     list_append(state == CONNECTION_IDLE ? &s->idle : &s->busy, &c->node);
 }
@@ -292,28 +293,30 @@ void http_server_free(struct http_server *s)
     free(s);
 }
 
-void http_server_drain(struct http_server *s)
+void http_server_drain(struct http_server *s, bool draining)
 {
-    s->draining = true;
+    s->draining = draining;
 }
 
-static void keep_none_of(struct list *connections)
+bool http_server_is_draining(const struct http_server *s)
 {
-    for (struct list *at = connections->next, *next; at != connections; at = next) {
-        struct http_connection *c = container_of(at, struct http_connection, node);
-        next = at->next;
-        if (!http_connection_send_away(c) && c->state == CONNECTION_IDLE)
-            http_end(&c->own);
-    }
+    return s->draining;
 }
 
+/* A connection that is in use stays for a last answer, since its next request might cross the close. */
 void http_server_keep_none(struct http_server *s)
 {
-    if (s->keep_none)
-        return;
+    struct list *at, *next;
+    if (!s->keep_none)
+        list_each_safe (at, next, &s->busy)
+            http_connection_send_away(container_of(at, struct http_connection, node));
     s->keep_none = true;
-    keep_none_of(&s->idle);
-    keep_none_of(&s->busy);
+    list_each_safe (at, next, &s->idle) {
+        struct http_connection *c = container_of(at, struct http_connection, node);
+        if (!http_connection_send_away(c) && conn_is_quiet(c->own.conn, c->since_us))
+            http_end(&c->own);
+    }
+    conn_queue_drop_quiet(&s->reading);
 }
 
 bool http_server_make_room(struct http_server *s)

@@ -418,6 +418,8 @@ static int start_edge(struct server *s, struct err *e)
     o.tell_ctx = s;
     o.max_unread_ms = c->limits.max_unread_ms;
     o.keep_alive_ms = c->listen.keep_alive_ms;
+    o.http2_idle_ms = c->listen.http2_idle_ms;
+    o.acme_webroot = c->listen.acme_webroot;
     o.gzip = is_on(c->listen.gzip);
     o.strict_http = is_on(c->listen.strict_http);
     o.max_history_bytes = c->limits.max_history_bytes;

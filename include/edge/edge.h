@@ -55,6 +55,8 @@ struct edge_options {
     void *tell_ctx;
     uint32_t max_unread_ms;         /* time for it to take 64 KiB of them: 30000 */
     uint32_t keep_alive_ms;         /* between two HTTP requests of a connection; 0: 75000 */
+    uint32_t http2_idle_ms;         /* the same for HTTP/2; 0: as in http_options */
+    const char *acme_webroot;       /* NULL: ACME challenges are not answered */
     bool gzip, strict_http;         /* as in http_options */
     struct json_limits json;        /* of a client's message; beyond them the socket closes with 1011 */
     size_t max_held_bytes;          /* the same of all clients, and of messages that are still coming in */
@@ -80,6 +82,8 @@ void edge_meet_gateway(struct edge *ed, struct slice node, bool up);
 void edge_hear_gateway(struct edge *ed, struct slice node, struct slice msg);
 /* Writes out what the sockets hold; called once per loop turn by the server, before it waits. */
 void edge_flush(struct edge *ed);
+/* While this is on, the answer to a page or a call is the last of its connection. edge_drain() turns it on. */
+void edge_send_away(struct edge *ed, bool on);
 /* Refuses new clients, closes the others with 1012 in batches of batch every interval_ms (P-083, P-074 want), each when
  * its requests are answered, then calls done(ctx). With a patience_ms above 0 the clients are handed over to other workers,
  * and a busy one is served for so long (P-085). */

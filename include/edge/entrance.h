@@ -32,6 +32,8 @@ struct entrance_options {
 struct entrance *entrance_new(const struct entrance_options *o, struct err *e) MUST_CHECK;
 /* Lets nobody in from now on but operators (the other ports are closed). */
 void entrance_stop(struct entrance *en);
+/* Closes the connections on their way to HTTP that are quiet, see conn_is_quiet(). */
+void entrance_drop_quiet(struct entrance *en);
 /* Runs the loop until its handles are closed. Not from a callback. NULL is allowed. */
 void entrance_free(struct entrance *en);
 /* A request has been read from a client: where it came by way of a trusted proxy, its own address is found, and it is

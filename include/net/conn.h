@@ -3,7 +3,7 @@
  * of the PROXY header, the TLS handshake, the HTTP server, then perhaps a WebSocket.
  *
  * The owner has one callback. It is called when something may have changed, and looks at the fields to see what. Only
- * conn_await() and conn_queue_drop() call a callback themselves; what else fails is reported from the loop.
+ * conn_await() and conn_queue_drop*() call a callback themselves; what else fails is reported from the loop.
  */
 #ifndef BEAMGATE_CONN_H
 #define BEAMGATE_CONN_H
@@ -15,7 +15,7 @@
 #include "net/gate.h"
 #include "net/poller.h"
 
-enum { CONN_READ_MAX = 64 * 1024 };
+enum { CONN_READ_MAX = 64 * 1024, CONN_QUIET_US = 1000000 };
 
 /* What the connections of one loop share. */
 struct conns {
@@ -133,5 +133,10 @@ void conn_queue_init(struct conn_queue *q);
 void conn_await(struct conn *c, struct conn_queue *q, uint64_t since_us);
 /* Fails all that are queued, at once. */
 void conn_queue_drop(struct conn_queue *q);
+/* The same for those that have been quiet since they were accepted. */
+void conn_queue_drop_quiet(struct conn_queue *q);
+/* Tells whether since_us is CONN_QUIET_US ago, and the client has begun nothing: no input waits, not even in the
+ * kernel, and no TLS handshake is under way. */
+bool conn_is_quiet(const struct conn *c, uint64_t since_us);
 
 #endif

@@ -49,6 +49,7 @@ struct http_options {
     size_t max_unsent_bytes; /* of a response in pieces (LIMIT_BUFFERED); 0: no bound */
     uint64_t max_unread_us;  /* of such a response (LIMIT_UNREAD); 0: the time of LIMIT_HANDSHAKE */
     uint64_t keep_alive_us;  /* between two requests; 0: 75 s */
+    uint64_t http2_idle_us;  /* the same for HTTP/2; 0: keep_alive_us, but at most 10 s */
     bool gzip;               /* Responses of the type application/json are compressed for clients that accept it. */
     bool strict;             /* An invalid length is refused on every route, and a route may answer a body that is too long. */
     struct http_handlers handlers;
@@ -70,11 +71,13 @@ struct slice http_server_body(const struct http_server *s);
 bool http_server_body_is_too_long(const struct http_server *s);
 /* Closes the connection that has waited longest for another request. False: there is none. */
 bool http_server_make_room(struct http_server *s);
-/* The gateway drains: the response to a proxied request is the last of its connection, and one without `keep` sends
- * an HTTP/2 client away. */
-void http_server_drain(struct http_server *s);
-/* Keeps nobody any longer: closes the connections between two requests now, the others after their answer. HTTP/2
- * clients get GOAWAY, and what they have sent until they see it is served. */
+/* Says whether the gateway drains. Meanwhile the response to a proxied request is the last of its connection, and one
+ * without `keep` sends an HTTP/2 client away. */
+void http_server_drain(struct http_server *s, bool draining);
+bool http_server_is_draining(const struct http_server *s);
+/* Keeps nobody any longer, and is called again until all are gone. Each answer from now on is the last of its connection.
+ * A connection that has been quiet for CONN_QUIET_US is closed. HTTP/2 clients get GOAWAY, and what they have sent until
+ * they see it is served. */
 void http_server_keep_none(struct http_server *s);
 /* Clients that are being read from or answered, or kept. */
 uint32_t http_server_count(const struct http_server *s);

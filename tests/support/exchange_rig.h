@@ -41,6 +41,8 @@ static struct world {
     struct buf got;
 } w;
 
+static uint64_t http2_idle_us; /* the option of the next start() */
+
 static void on_readable(void *ctx)
 {
     struct page *p = ctx;
@@ -173,6 +175,7 @@ static int start(void **state)
         .gate = w.gate,
         .messages = &w.messages,
         .max_unread_us = 30ULL * SECOND,
+        .http2_idle_us = http2_idle_us,
         .handlers = {.is_proxied = is_proxied,
                      .identify = on_identify,
                      .proxy = on_proxy,

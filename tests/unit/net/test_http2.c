@@ -175,7 +175,7 @@ static void more_than_a_hundred_streams_end_the_connection(void **state)
 static void continuations_are_bounded(void **state)
 {
     (void)state;
-    for (uint32_t id = 1, count = 8; id <= 3; id += 2, count = 20) {
+    for (uint32_t id = 1, count = 64; id <= 3; id += 2, count = 80) {
         request(id, END, "GET", "/", "");
         for (uint32_t i = 1; i <= count; i++)
             frame(NGHTTP2_CONTINUATION, i == count ? WHOLE : 0, id, NULL, 0);
@@ -243,6 +243,29 @@ static void window_is_given_only_for_what_the_handler_has_taken(void **state)
     WAIT_FOR(heard(NGHTTP2_WINDOW_UPDATE, 1).sum == (size_t)32 * FRAME_MAX);
     pass(61ULL * SECOND);
     assert_true(w.pages[0].gone && !w.closed);
+}
+
+static void uploads_that_wait_leave_window_for_another(void **state)
+{
+    enum { FRAMES = 32, WAITING = 99, FIRST_WINDOW = 65535 };
+    static const char zeros[FRAME_MAX];
+    uint64_t sent = 0;
+    (void)state;
+    w.messages.total = (size_t)4 * ROOM;
+    for (uint32_t i = 0; i < 3 * WAITING; i++) { /* The last stream is read, and sends as much as all others twice. */
+        uint32_t id = 2 * (i < WAITING ? i : WAITING) + 1;
+        w.paused = i < WAITING;
+        if (i <= WAITING)
+            request(id, WHOLE, "POST", "/", "");
+        sent += (uint64_t)FRAMES * FRAME_MAX;
+        assert_true(sent <= FIRST_WINDOW + heard(NGHTTP2_WINDOW_UPDATE, 0).sum);
+        for (int n = 0; n < FRAMES; n++)
+            frame(NGHTTP2_DATA, 0, id, zeros, FRAME_MAX);
+        flush();
+        WAIT_FOR(w.paused ? w.count > i : w.pages[WAITING].body.len == (size_t)FRAMES * FRAME_MAX);
+        buf_reset(&w.pages[WAITING].body);
+    }
+    assert_true(!w.pages[0].gone && !w.pages[WAITING].gone);
 }
 
 static void a_stream_without_window_holds_up_no_other_and_is_dropped(void **state)
@@ -345,6 +368,23 @@ static void an_idle_connection_is_closed_early_in_spite_of_pings(void **state)
     assert_int_equal(heard(NGHTTP2_GOAWAY, 0).count, 2);
 }
 
+static void the_idle_time_can_be_raised(void **state)
+{
+    (void)state;
+    pass(299ULL * SECOND);
+    assert_int_equal(heard(NGHTTP2_GOAWAY, 0).count, 0);
+    pass(2ULL * SECOND);
+    WAIT_FOR(heard(NGHTTP2_GOAWAY, 0).count);
+}
+
+static int greet_patiently(void **state)
+{
+    http2_idle_us = 300ULL * SECOND;
+    greet(state);
+    http2_idle_us = 0;
+    return 0;
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, greet, stop)
@@ -358,12 +398,14 @@ int main(void)
         CASE(a_head_is_measured_after_decoding),
         CASE(an_unfinished_head_keeps_to_the_share_of_its_address),
         CASE(window_is_given_only_for_what_the_handler_has_taken),
+        CASE(uploads_that_wait_leave_window_for_another),
         CASE(a_stream_without_window_holds_up_no_other_and_is_dropped),
         CASE(requests_go_on_beside_a_download_that_keeps_the_socket_full),
         CASE(a_response_that_breaks_off_is_reset_behind_its_data),
         CASE(a_request_that_crosses_the_first_goaway_is_served),
         CASE(a_request_that_the_last_goaway_refuses_never_starts),
         CASE(an_idle_connection_is_closed_early_in_spite_of_pings),
+        cmocka_unit_test_setup_teardown(the_idle_time_can_be_raised, greet_patiently, stop),
     };
     return cmocka_run_group_tests_name("http2", tests, NULL, NULL);
 }

@@ -4,6 +4,7 @@
 #define GET "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 #define POST(headers) "POST / HTTP/1.1\r\nHost: x\r\n" headers "\r\n\r\n"
 #define OK "HTTP/1.1 200 OK\r\n"
+#define NO_CONTENT "HTTP/1.1 204 No Content\r\ndate: d\r\n"
 #define CHUNKS OK "transfer-encoding: chunked\r\ndate: d\r\n\r\n"
 
 static void say(const char *text)
@@ -204,6 +205,55 @@ static void a_client_that_leaves_is_noticed_without_a_write(void **state)
     }
 }
 
+static void a_drain_ends_kept_connections_with_their_next_answer_until_it_is_taken_back(void **state)
+{
+    (void)state;
+    for (unsigned draining = 0; draining < 2; draining++) {
+        http_server_drain(w.http, true);
+        http_server_drain(w.http, draining);
+        ask(GET);
+        respond(draining, 204, -1, "", true);
+        hear(draining ? NO_CONTENT "connection: close\r\n\r\n" : NO_CONTENT "\r\n");
+    }
+    WAIT_FOR(w.closed);
+}
+
+static void a_stop_gives_a_connection_in_use_the_time_for_a_last_answer(void **state)
+{
+    (void)state;
+    ask(GET);
+    respond(0, 200, -1, "", false);
+    hear(CHUNKS);
+    http_server_keep_none(w.http);
+    http_exchange_write(w.http, w.pages[0].exchange, SLICE_NONE, true);
+    hear("0\r\n\r\n");
+    pass(SECOND / 2);
+    http_server_keep_none(w.http);
+    ask(GET);
+    respond(1, 204, -1, "", true);
+    hear(NO_CONTENT "connection: close\r\n\r\n");
+}
+
+static void a_stop_closes_quiet_connections_unless_a_request_has_come(void **state)
+{
+    (void)state;
+    for (unsigned round = 0; round < 4; round++) {
+        bool is_kept = round & 1, asks = round & 2;
+        if (is_kept) {
+            ask(GET);
+            respond(0, 204, -1, "", true);
+            hear(NO_CONTENT "\r\n");
+        }
+        pass(2ULL * SECOND);
+        assert_true(!asks || write(w.client, GET, strlen(GET)) > 0); /* The server has not read it yet. */
+        http_server_keep_none(w.http);
+        assert_int_equal(http_server_count(w.http), asks);
+        WAIT_FOR(asks ? w.count > is_kept : w.closed);
+        assert_int_equal(stop(state), 0);
+        start(state);
+    }
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, start, stop)
@@ -221,6 +271,9 @@ int main(void)
         CASE(a_response_that_breaks_off_lacks_its_last_chunk),
         CASE(a_client_that_closes_its_sending_side_gets_its_answer),
         CASE(a_client_that_leaves_is_noticed_without_a_write),
+        CASE(a_drain_ends_kept_connections_with_their_next_answer_until_it_is_taken_back),
+        CASE(a_stop_gives_a_connection_in_use_the_time_for_a_last_answer),
+        CASE(a_stop_closes_quiet_connections_unless_a_request_has_come),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
