@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "edge/connect_info.h"
+#include "net/forwarding.h"
 #include "net/gate.h"
 
 enum { SAVED_PAIRS = 7, OTHER_PAIRS = 4 };
@@ -48,11 +49,15 @@ static bool is_of_polling(struct slice name)
     return false;
 }
 
+/* An application with pages relies on the gateway's filter, and any of its routes can be reached this way (U-008). */
 static void put_headers(struct buf *out, const struct app_request *req, struct saved_request *head)
 {
+    const struct app *app = req->host->app;
     for (uint32_t i = 0; i < req->head->headers_count; i++) {
         const struct http_header *header = &req->head->headers[i];
         if (req->wish == APP_POLLING && is_of_polling(header->name))
+            continue;
+        if (is_on(app->set->pages) && forwarding_is_untrusted(header->name, req->from, app->h->o.client_address_header))
             continue;
         term_put_tuple(out, 2);
         term_put_binary(out, header->name);

@@ -5,16 +5,9 @@
 
 #include "base/text.h"
 #include "codec/http_reply.h"
+#include "net/forwarding.h"
 
 #define CLIENT_HEADER "beamgate-client"
-
-static bool is_forwarding_header(struct slice name, const char *address_header)
-{
-    static const struct slice prefix = SLICE_LIT("x-forwarded-");
-    return (name.len > prefix.len && slice_eq_nocase(slice_make(name.ptr, prefix.len), prefix)) ||
-           slice_eq_nocase(name, SLICE_LIT("forwarded")) || slice_eq_nocase(name, SLICE_LIT("x-real-ip")) ||
-           slice_eq_nocase(name, SLICE_LIT("x-client-ip")) || slice_eq_nocase(name, slice_str(address_header));
-}
 
 static bool list_names(struct slice list, struct slice name)
 {
@@ -24,15 +17,26 @@ static bool list_names(struct slice list, struct slice name)
     return false;
 }
 
-/* The host and the length are never dropped, whatever Connection names. Only its beginning is searched, so that a long
- * one costs little. */
-static void put_headers(struct buf *out, const struct http_head *h, bool trusted, const char *address_header)
+/* Joins only the beginning of the Connection lines, so that long ones cost little. */
+static struct slice join_hops(const struct http_head *h, char *room, size_t size)
 {
-    enum { CONNECTION_MAX = 256 };
-    struct slice hops = SLICE_NONE;
-    uint32_t pos = 0;
-    if (http_header_next(h, "connection", &pos, &hops) && hops.len > CONNECTION_MAX)
-        hops.len = CONNECTION_MAX;
+    struct slice line;
+    size_t len = 0;
+    for (uint32_t pos = 0; len < size && http_header_next(h, "connection", &pos, &line);) {
+        size_t n = line.len < size - len - 1 ? line.len : size - len - 1;
+        memcpy(room + len, line.ptr, n);
+        len += n;
+        room[len++] = ',';
+    }
+    return slice_make(room, len);
+}
+
+/* The host and the length are never dropped, whatever Connection names. */
+static void put_headers(struct buf *out, const struct http_head *h, const struct client_source *from,
+                        const char *address_header)
+{
+    char room[256];
+    struct slice hops = join_hops(h, room, sizeof(room));
     if (h->authority.len)
         buf_printf(out, "host: %.*s\r\n", (int)h->authority.len, h->authority.ptr);
     for (const struct http_header *it = h->headers; it < h->headers + h->headers_count; it++) {
@@ -41,7 +45,7 @@ static void put_headers(struct buf *out, const struct http_head *h, bool trusted
         if (needed ? is_host && h->authority.len
                    : http_is_hop_header(it->name) || list_names(hops, it->name) ||
                          slice_eq_nocase(it->name, SLICE_LIT(CLIENT_HEADER)) ||
-                         (!trusted && is_forwarding_header(it->name, address_header)))
+                         forwarding_is_untrusted(it->name, from, address_header))
             continue;
         buf_add_slice(out, it->name);
         buf_puts(out, ": ");
@@ -53,7 +57,8 @@ static void put_headers(struct buf *out, const struct http_head *h, bool trusted
 static void put_client(struct buf *out, const struct client_source *from)
 {
     struct slice der = from->certificate;
-    buf_printf(out, " %s %u %s %u", from->text, from->port, from->tls ? "https" : "http", from->local_port);
+    buf_printf(out, " %s %u %s %u %u", from->text, from->port, from->tls ? "https" : "http", from->local_port,
+               from->http2 ? 2U : 1U);
     uint8_t *room = der.len ? buf_reserve(out, der.len / 3 * 4 + 6) : NULL;
     if (room) {
         room[0] = ' ';
@@ -79,7 +84,7 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
     buf_puts(text, h->query.len ? "?" : "");
     buf_add_slice(text, h->query);
     buf_puts(text, h->minor ? " HTTP/1.1\r\n" : " HTTP/1.0\r\n");
-    put_headers(text, h, from->forwarded, address_header);
+    put_headers(text, h, from, address_header);
     buf_puts(text, out->chunked ? "transfer-encoding: chunked\r\n" : "");
     out->client_at = (uint32_t)text->len;
     put_client(text, from);

@@ -40,6 +40,7 @@ int server_start_applications(struct server *s, struct err *e)
         .applications = c->applications,
         .applications_count = c->applications_count,
         .round_ms = c->discovery.interval_ms,
+        .client_address_header = c->listen.client_address_header,
     };
     if (!c->applications_count)
         return BG_OK;

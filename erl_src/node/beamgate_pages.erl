@@ -17,12 +17,18 @@
 -type to_gateway() :: {listening, Owner :: pid(), inet:port_number(), Secret :: binary()} | leaving.
 %% `address` is the node's as the gateway sees it. The ports are {0, 0} for any.
 -type options() :: #{address := binary(), ports := {inet:port_number(), inet:port_number()}}.
--type plug() :: {SecretHash :: binary(), module(), term()}.
+%% The bytes of the request line and of one header, the number of headers, and the bytes of all.
+-type limits() :: {limit(), limit(), limit(), limit()}.
+-type limit() :: pos_integer() | infinity.
+-type plug() :: {SecretHash :: binary(), #{{Scheme :: binary(), Version :: binary()} => limits()}, module(), term()}.
 
 -define(HEADER, <<"beamgate-client">>).
 -define(SHUTDOWN_MS, 15000).
 %% A fresh process would collect garbage many times before its heap holds a page.
 -define(HEAP_WORDS, 6772).
+%% The first three lie above all that the gateway passes on. The plug applies the endpoint's limits.
+-define(LISTENER_LIMITS, [{max_request_line_length, 100000}, {max_header_length, 100000}, {max_header_count, 110},
+                          {max_requests, 1}]).
 -define(RELOAD_PLUG, 'Elixir.Phoenix.Endpoint.SyncCodeReloadPlug').
 
 -spec start(pid(), module(), options()) -> ok | stopping | {error, binary()}.
@@ -138,7 +144,11 @@ configured_port(_) ->
     error(no_port).
 
 own_options(Endpoint) ->
-    hd([Options || Key <- [http, https], Options <- [Endpoint:config(Key)], is_list(Options)] ++ [[]]).
+    own_options(Endpoint, http).
+
+%% An endpoint behind a proxy that ends TLS has only `http`.
+own_options(Endpoint, Scheme) ->
+    hd([Options || Key <- [Scheme, http, https], Options <- [Endpoint:config(Key)], is_list(Options)] ++ [[]]).
 
 %% A process serves one request (U-031). The gateway drops clients that do not read, which send_timeout cannot tell from
 %% slow ones behind the large buffers of a fast network.
@@ -149,8 +159,7 @@ bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}
     Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {send_timeout, infinity}, {keepalive, true},
                  {exit_on_close, false}, {beamgate_last_port, Last}],
     [{plug, {?MODULE, {crypto:hash(sha256, Secret), Endpoint}}}, {port, First}, {startup_log, false},
-     {http_1_options, [{max_header_count, option(max_header_count, Http1, 50) + 1}, {max_requests, 1}
-                       | without([max_header_count, max_requests, enabled], Http1)]},
+     {http_1_options, ?LISTENER_LIMITS ++ without([enabled | proplists:get_keys(?LISTENER_LIMITS)], Http1)},
      {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
      {thousand_island_options,
       [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8}, {read_timeout, 60000},
@@ -176,39 +185,74 @@ only(Keys, Options) -> [Option || {Key, _} = Option <- Options, lists:member(Key
 
 without(Keys, Options) -> Options -- only(Keys, Options).
 
+%%% The limits of a request's head (U-037)
+
+all_limits(Endpoint) ->
+    maps:from_list([{{atom_to_binary(Scheme), Version}, limits(Version, own_options(Endpoint, Scheme))}
+                    || Scheme <- [http, https], Version <- [<<"1">>, <<"2">>]]).
+
+%% Bandit limits HTTP/2's packed block, in which a byte takes five bits or more. Only old versions have the other limits.
+limits(<<"1">>, Own) ->
+    Set = option(http_1_options, Own, []),
+    {option(max_request_line_length, Set, 10000), option(max_header_length, Set, 10000),
+     option(max_header_count, Set, 50), infinity};
+limits(<<"2">>, Own) ->
+    Set = option(http_2_options, Own, []),
+    {option(max_request_target_length, Set, infinity), option(max_header_value_length, Set, infinity),
+     option(max_header_count, Set, infinity), option(max_header_block_size, Set, 50000) * 8 div 5}.
+
+%% Returns the status that refuses the request, or false.
+exceeds(#{method := Method, request_path := Path, query_string := Query, req_headers := Headers},
+        {LineMax, HeaderMax, CountMax, SumMax}) ->
+    Line = iolist_size([Method, Path, [[$?, Query] || Query =/= <<>>], <<"  HTTP/1.1\r\n">>]),
+    Sizes = [byte_size(Name) + byte_size(Value) + byte_size(<<": \r\n">>) || {Name, Value} <- Headers],
+    IsLarge = lists:max([0 | Sizes]) > HeaderMax orelse length(Sizes) > CountMax orelse lists:sum(Sizes) > SumMax,
+    case Line > LineMax of
+        true -> 414;
+        false -> IsLarge andalso 431
+    end.
+
 %%% The plug
 
 -spec init({binary(), module()}) -> plug().
 init({Hash, Endpoint}) ->
     Reloads = not lists:member(Endpoint:config(code_reloader), [nil, false]),
     case Reloads andalso code:ensure_loaded(?RELOAD_PLUG) of
-        {module, _} -> {Hash, ?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
-        _ -> {Hash, Endpoint, Endpoint:init([])}
+        {module, _} -> {Hash, all_limits(Endpoint), ?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
+        _ -> {Hash, all_limits(Endpoint), Endpoint, Endpoint:init([])}
     end.
 
 %% Comparing hashes takes a time that tells nothing about the secret. The secret alone checks the port.
 -spec call(map(), plug()) -> map().
-call(#{req_headers := Headers} = Conn, {Hash, Plug, Options}) ->
+call(#{req_headers := Headers} = Conn, {Hash, Limits, Plug, Options}) ->
     case lists:keytake(?HEADER, 1, Headers) of
         {value, {_, Value}, Others} ->
             [Secret | Client] = binary:split(Value, <<" ">>, [global]),
             case crypto:hash(sha256, Secret) of
                 Hash when Client =:= [] -> 'Elixir.Plug.Conn':send_resp(Conn, 204, <<>>);
-                Hash -> serve(Conn#{req_headers := Others}, Client, Plug, Options);
+                Hash -> admit(Conn#{req_headers := Others}, Client, Limits, {Plug, Options});
                 _ -> 'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
             end;
         false ->
             'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
     end.
 
-serve(#{method := Method, req_headers := Headers} = Conn, [Text, Port, Scheme, GatewayPort | Certificate], Plug,
-      Options) ->
+admit(#{req_headers := Headers} = Conn, [Text, Port, Scheme, GatewayPort, Version | Certificate], Limits, Plug) ->
     Address = address(Text),
     Client = {Address, binary_to_integer(Port), binary_to_integer(GatewayPort), Certificate},
     beamgate_pages_tcp:begin_request(Client, body_length(Headers)),
+    case exceeds(Conn, maps:get({Scheme, Version}, Limits)) of
+        false ->
+            serve(with_scheme(Scheme, Conn#{remote_ip := Address}), Plug);
+        Status ->
+            logger:error("beamgate: a request's head exceeds the endpoint's limits for HTTP/~s, refusing with ~b",
+                         [Version, Status]),
+            'Elixir.Plug.Conn':send_resp(Conn, Status, <<>>)
+    end.
+
+serve(#{method := Method} = Conn, {Plug, Options}) ->
     Expect = fun(Response) -> beamgate_pages_tcp:expect(form(Method, Response)), Response end,
-    Watched = 'Elixir.Plug.Conn':register_before_send(Conn#{remote_ip := Address}, Expect),
-    try Plug:call(with_scheme(Scheme, Watched), Options) of
+    try Plug:call('Elixir.Plug.Conn':register_before_send(Conn, Expect), Options) of
         #{state := set} = Unsent -> 'Elixir.Plug.Conn':send_resp(Unsent);
         Done -> Done
     after beamgate_pages_tcp:expect(other)

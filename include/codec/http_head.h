@@ -8,7 +8,7 @@
 #include "base/buf.h"
 
 /* Bandit takes a request line and 50 headers of 10,000 bytes each. */
-enum { HTTP_HEAD_MAX = 512 * 1024, HTTP_HEADERS_MAX = 100, HTTP_TARGET_MAX = 10000, HTTP_LINE_MAX = 24 * 1024 };
+enum { HTTP_HEAD_MAX = 512 * 1024, HTTP_HEADERS_MAX = 100, HTTP_TARGET_MAX = 10000, HTTP_LINE_MAX = 96 * 1024 };
 
 struct http_header {
     struct slice name; /* as sent; compare with http_header_is() */

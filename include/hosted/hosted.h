@@ -27,6 +27,7 @@ struct hosted_options {
     const struct application_settings *applications;
     uint32_t applications_count;
     uint32_t round_ms; /* discovery.interval_ms: how often a matching node that serves no clients is asked again */
+    const char *client_address_header; /* listen.client_address_header, or NULL */
 };
 
 /* The options are copied, what they point to is borrowed. NULL: e says why. */

@@ -16,6 +16,9 @@ defmodule Pages.Routes do
   def call(%{path_info: ["raise"]}), do: raise("an intended crash")
   def call(%{path_info: ["too_large"]} = conn), do: send_resp(conn, 413, "too large")
 
+  def call(%{path_info: ["refused"]} = conn),
+    do: send_resp(conn, 403, Enum.map_join(conn.req_headers, " ", &elem(&1, 0)))
+
   def call(%{path_info: ["cookies"]} = conn),
     do: conn |> put_resp_cookie("a", "1") |> put_resp_cookie("b", "2") |> send_resp(200, "")
 
@@ -144,6 +147,17 @@ defmodule Pages.Echo do
   def terminate(_, _), do: :ok
 end
 
+# It refuses every client, and tells which headers it has got.
+defmodule Pages.Guarded do
+  def child_spec(_), do: %{Pages.Echo.child_spec(nil) | id: __MODULE__}
+  def refuse(conn, _), do: Pages.Routes.call(%{conn | path_info: ["refused"]})
+
+  def connect(%{params: params, connect_info: info}) do
+    :ets.insert(:noted, {params["note"], Enum.map_join(info[:x_headers] || [], " ", &elem(&1, 0))})
+    {:error, :refused}
+  end
+end
+
 defmodule Pages.ErrorView do
   def render(template, _assigns), do: template
 end
@@ -154,6 +168,11 @@ defmodule Pages.Endpoint do
   socket("/live", Pages.Echo, longpoll: true)
   socket("/private", Pages.Echo, longpoll: true)
   socket("/checked", Pages.Echo, websocket: [check_origin: true])
+
+  socket("/guarded", Pages.Guarded,
+    websocket: [error_handler: {Pages.Guarded, :refuse, []}],
+    longpoll: [connect_info: [:x_headers]]
+  )
 
   plug(:page)
   defp page(conn, _), do: Pages.Routes.call(conn)

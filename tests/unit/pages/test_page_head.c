@@ -4,7 +4,7 @@
 #include "c_src/pages/page_head.h"
 
 #define GET "GET / HTTP/1.1\r\nHost: a\r\n"
-#define CLIENT "beamgate-client: AB 192.0.2.1 4711 http 80\r\n\r\n"
+#define CLIENT "beamgate-client: AB 192.0.2.1 4711 http 80 1\r\n\r\n"
 #define FORWARDING "Forwarded: for=x\r\nX-Forwarded-Host: x\r\nX-Real-IP: x\r\nX-Client-IP: x\r\nfly-client-ip: x\r\n"
 
 static const struct client_source plain = {.text = "192.0.2.1", .port = 4711, .local_port = 80};
@@ -37,6 +37,7 @@ static void a_head_is_written_anew(void **state)
         {GET "Connection: a, Host, content-length\r\nA: 1\r\nContent-Length: 5\r\n\r\n",
          GET "Content-Length: 5\r\n" CLIENT},
         {GET "Beamgate-Client: AB 10.0.0.1 1 https 1\r\nbeamgate-client: AB\r\n\r\n", GET CLIENT},
+        {GET "Connection: a\r\nConnection: b\r\nA: 1\r\nB: 2\r\n\r\n", GET CLIENT},
         {GET FORWARDING "\r\n", GET CLIENT},
     };
     (void)state;
@@ -56,9 +57,9 @@ static void a_trusted_proxy_keeps_its_headers_but_not_the_gateways(void **state)
 static void the_client_is_described_to_each_kind_of_listener(void **state)
 {
     const struct client_source from = {
-        .text = "2001:db8::1", .tls = true, .local_port = 443, .certificate = SLICE_LIT("\0\1\2\3")};
+        .text = "2001:db8::1", .tls = true, .http2 = true, .local_port = 443, .certificate = SLICE_LIT("\0\1\2\3")};
     (void)state;
-    check(GET "\r\n", &from, "AB", GET "beamgate-client: AB 2001:db8::1 0 https 443 AAECAw==\r\n\r\n");
+    check(GET "\r\n", &from, "AB", GET "beamgate-client: AB 2001:db8::1 0 https 443 2 AAECAw==\r\n\r\n");
     check(GET FORWARDING "\r\n", &from, "",
           GET "x-forwarded-for: 2001:db8::1\r\nx-forwarded-proto: https\r\nconnection: close\r\n\r\n");
 }
