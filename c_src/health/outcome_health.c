@@ -72,6 +72,7 @@ static void check_outcomes(const struct server *s, struct health *h, enum outcom
 
 void check_failures(const struct server *s, struct health *h)
 {
+    hosted_review(s->hosted);
     check_outcomes(s, h, OUTCOME_FAILED);
 }
 

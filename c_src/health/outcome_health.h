@@ -5,7 +5,8 @@
 #include "../server/server_state.h"
 #include "ops/facts/health.h"
 
-/* Reports each socket, channel pattern, function, application and node of which most attempts fail. */
+/* Reports each socket, channel pattern, function, application and node of which most attempts fail. It first has
+ * the attempts counted that are late. */
 void check_failures(const struct server *s, struct health *h);
 /* Reports those of which nearly all attempts are refused. */
 void check_refusals(const struct server *s, struct health *h);

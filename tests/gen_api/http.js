@@ -12,6 +12,9 @@ const isPlain = ({ args = {}, version = "1", ...others }) =>
 const isAboutLeaving = (row) => row.leaves || row.name === "calls_of_who_left_have_run";
 const fitsHttp = (row) => !row.payloads && !isAboutLeaving(row) && (row.send ?? []).every(isPlain);
 
+// Only a channel gets the library's text for a hook or callback that crashes (E-043).
+const CRASHES = ["callback_raises", "hook_raises", "hook_exits"];
+
 const plain = (row, text) => (row.ignore ? text.replace(row.ignore, "(ignored)") : text);
 
 function byChannel(texts, row, payloads) {
@@ -23,7 +26,7 @@ function byChannel(texts, row, payloads) {
     const isStream = pushes[0]?.has_more;
     const items = pushes.slice(1).filter((p) => p.success && (p.has_more || p.result !== null));
     const error = reply.status === "error" && last.error === "Request processing failed" ? reply.response : last?.error;
-    const failure = error ? { error, can_retry: last.can_retry } : {};
+    const failure = error ? { error: CRASHES.includes(row.name) ? "Internal Server Error" : error, can_retry: last.can_retry } : {};
     if (isStream && items.length) return { items: items.map((p, n) => (n ? p.result : p.result.result)), ...failure };
     if (error) return failure;
     return last ? { result: last.result } : { accepted: true };
