@@ -24,6 +24,15 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of all requests fail"
           description: "beamgate ctl top --by=errors shows the functions; the log has a line for each, with its request_id."
+      - alert: BeamgatePagesFail
+        expr: >-
+          sum by (job, application, node) (rate(beamgate_node_page_failures_total[5m]))
+          / sum by (job, application, node) (rate(beamgate_node_page_duration_seconds_count[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the pages on {{ $labels.node }} fail"
+          description: "The console lists them with their x-request-id; that node's log has the exceptions."
       - alert: BeamgateServiceMissing
         expr: beamgate_services_missing > 0
         for: 5m

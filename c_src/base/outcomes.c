@@ -156,10 +156,19 @@ static void add_client(struct tally *all, uint64_t client)
     }
 }
 
+/* The other attempts have counters of their own, and a success of the last three kinds is only a step on the way. */
+static bool is_in_totals(enum attempt_kind kind, enum outcome how)
+{
+    return kind == ATTEMPT_CONNECT || kind == ATTEMPT_JOIN ||
+           (how != OUTCOME_OK && (kind == ATTEMPT_CONNECTION || kind == ATTEMPT_TOPIC || kind == ATTEMPT_EVENT));
+}
+
 void outcome_add(const struct outcomes *o, const struct attempt *a, enum outcome how, const char *reason)
 {
     if (!o)
         return;
+    if (a->kind < ATTEMPT_REQUEST && o->socket_totals && is_in_totals(a->kind, how))
+        o->socket_totals[how]++;
     struct outcome_page *page = &o->pages[o->own];
     uint64_t key = a->key ? a->key : attempt_key(a);
     uint32_t now = step_now(o), i = find(page, key);
@@ -234,12 +243,6 @@ static struct sum sum_of(const struct outcomes *o, uint64_t key, enum outcome ho
             merge_row(&sum, &page->rows[i], how, step_now(o));
     }
     return sum;
-}
-
-void outcome_counts(const struct outcomes *o, const struct attempt *a, uint64_t counts[OUTCOME_COUNT])
-{
-    const struct sum sum = o ? sum_of(o, attempt_key(a), OUTCOME_FAILED) : (struct sum){0};
-    memcpy(counts, sum.counts, sizeof(sum.counts));
 }
 
 /* ---- the rule ---- */

@@ -78,25 +78,30 @@ const charts = [
   { id: "failures", title: "Failures", ...counted("failures") },
 ].map(chart);
 const findings = make("div", { className: "findings", "data-testid": "findings", role: "status" });
-const vitals = make("dl");
+const vitals = make("dl"), gatewayName = make("h2", { "data-testid": "gateway-name" }, "Gateway");
 const kind = make("select", { "aria-label": "Which calls to show", "data-testid": "kind" },
   new Option("all", ""), new Option("failures", "failed"), new Option("refusals", "refused"));
+const search = make("input", { type: "search", placeholder: "Search", "aria-label": "Search the failures",
+  "data-testid": "search-recent" });
 const tables = {
-  recent: table("recent", "Last failures and refusals", ["time", "class", "function", "node", "request id", "reason"],
-    kind),
+  applications: table("applications", "Applications", ["node", "state", "#pages/s", "#failed", "#in flight", "#mean",
+    "#p99", "#clients", "#connects and joins/s", "#failed", "endpoint", "Phoenix", "Plug"]),
+  recent: table("recent", "Last failures and refusals", ["time", "#times", "class", "what", "node", "request id",
+    "reason"], make("span", { className: "controls" }, search, kind)),
   functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean"]),
-  nodes: table("nodes", "Nodes", ["name", "state", "#KiB/s in", "#out", "#p99"]),
-  applications: table("applications", "Applications", ["node", "state", "endpoint", "#clients", "Phoenix", "Plug"]),
+  nodes: table("nodes", "Nodes", ["name", "state", "#calls/s", "#failed", "#in flight", "#p99", "#KiB/s in", "#out"]),
   sockets: table("sockets", "Sockets", ["node", "path", "module", "origins"]),
   channels: table("channels", "Channels", ["client", "topic", "state", "node"]),
   limits: table("limits", "Limits reached", ["since the start", "#times"]),
 };
-let page, timer;
+let page, timer, lastFailures;
 
 function showFindings(list) {
   const marked = (text) => text.split("`").map((part, i) => (i % 2 ? code(part) : part));
   const row = (tone, word, text) => make("p", { className: tone }, pill(word, tone), make("span", null, ...text));
-  const rows = list.map(({ severity, text }) => row(severity === "error" ? "bad" : "warn", severity, marked(text)));
+  const since = (s) => (s ? [make("small", { className: "soft" }, ` for ${age(Date.now() / 1000 - s)}`)] : []);
+  const rows = list.map(({ severity, text, since_s }) =>
+    row(severity === "error" ? "bad" : "warn", severity, [...marked(text), ...since(since_s)]));
   update(findings, ...(list.length ? rows : [row("good", "healthy", ["The health checks find nothing wrong."])]));
 }
 
@@ -106,14 +111,24 @@ function named(service, type) {
   return href ? make("a", { href }, name) : name || null;
 }
 
+// Equal rows are shown once, with the time and the request id of the newest.
 function showRecent({ failed, refused }) {
   const all = [...(kind.value === "refused" ? [] : failed), ...(kind.value === "failed" ? [] : refused)];
-  const rows = all.sort((a, b) => b.at_ms - a.at_ms).slice(0, FAILURES_SHOWN).map((f) => [
-    new Date(f.at_ms).toLocaleString([], Date.now() - f.at_ms < 864e5 ? { timeStyle: "medium" } : {}),
-    pill(f.class, failed.includes(f) ? "bad" : "warn"), named(f.service, f.function), f.node || null,
-    code(f.request_id), f.reason]);
-  tables.recent.fill(rows, rows.length ? "" : "None since the start.");
+  const groups = new Map(), wanted = search.value.trim().toLowerCase();
+  for (const f of all.sort((a, b) => b.at_ms - a.at_ms)) {
+    const texts = [f.class, f.service, f.function, f.node, f.reason], key = JSON.stringify(texts);
+    if (![...texts, f.request_id].some((text) => text.toLowerCase().includes(wanted))) continue;
+    if (!groups.has(key)) groups.set(key, { ...f, times: 0, tone: failed.includes(f) ? "bad" : "warn" });
+    groups.get(key).times++;
+  }
+  const rows = [...groups.values()].slice(0, FAILURES_SHOWN).map((f) => [
+    new Date(f.at_ms).toLocaleString([], Date.now() - f.at_ms < 864e5 ? { timeStyle: "medium" } : {}), `${f.times}×`,
+    pill(f.class, f.tone), named(f.service, f.function), f.node || null, code(f.request_id), f.reason]);
+  tables.recent.fill(rows, rows.length ? "" : wanted ? "None fits." : "None since the start.");
 }
+
+const share = (part, all, tone) =>
+  make("span", { className: part ? tone : "soft" }, all ? `${round((100 * part) / all)} %` : "–");
 
 function showFunctions() {
   const byName = new Map();
@@ -125,13 +140,11 @@ function showFunctions() {
     }
   }
   const called = [...byName.values()].sort((a, b) => sum(b.sum) - sum(a.sum));
-  const share = (f, results, tone) => {
-    const part = sum(f.count, (labels) => results.includes(labels.result)) / sum(f.count);
-    return make("span", { className: part ? tone : "soft" }, sum(f.count) ? `${round(100 * part)} %` : "–");
-  };
+  const shareOf = (f, results, tone) =>
+    share(sum(f.count, (labels) => results.includes(labels.result)), sum(f.count), tone);
   const rows = called.slice(0, FUNCTIONS_SHOWN).map((f) => [
     f.service === "_OTHER" ? "unknown or other" : named(f.service, f.request_type), round(sum(f.count)),
-    share(f, REFUSED, "warn"), share(f, FAILED, "bad"),
+    shareOf(f, REFUSED, "warn"), shareOf(f, FAILED, "bad"),
     sum(f.count) ? duration((sum(f.sum) / sum(f.count)) * 1000) : null]);
   tables.functions.hidden = rows.length + page.functionCount() === 0;
   tables.functions.fill(rows, rows.length ? "" : `${page.functionCount()} loaded, none called yet`);
@@ -144,19 +157,51 @@ function showNodes(known) {
     byName.set(node, { ...byName.get(node), node, up: value > 0 });
   const nodes = [...byName.values()].sort((a, b) => a.up - b.up || a.node.localeCompare(b.node));
   const traffic = ["receive", "transmit"].map((way) => rates(`link_${way}_bytes_total`));
-  const calls = rates("call_duration_seconds_bucket");
+  const [times, calls, failures] =
+    ["call_duration_seconds_bucket", "call_duration_seconds_count", "node_call_failures_total"].map(rates);
   const rows = nodes.map(({ node, up, reason }) => {
     const fits = (labels) => labels.node === node;
     const [word, tone] = up ? ["up", "good"] : up === null ? ["seen", "warn"] : ["down", "bad"];
     const state = make("span", null, pill(word, tone), ` ${reason ?? ""}`);
-    return [node, state, ...traffic.map((samples) => round(sum(samples, fits) / 1024)), p99(calls, fits)];
+    return [node, state, round(sum(calls, fits)), share(sum(failures, fits), sum(calls, fits), "bad"),
+      sum(looks.at(-1).link_calls, fits), p99(times, fits),
+      ...traffic.map((samples) => round(sum(samples, fits) / 1024))];
   });
   tables.nodes.fill(rows, rows.length ? "" : "No node is connected.");
 }
 
+// The figures are those of all workers, and the rows those of the one that has answered.
+function showApplications(nodes) {
+  const now = looks.at(-1), times = rates("node_page_duration_seconds_bucket");
+  const counters = ["page_duration_seconds_count", "page_duration_seconds_sum", "page_failures_total",
+    "socket_attempts_total", "socket_failures_total"].map((name) => rates(`node_${name}`));
+  const rows = nodes.map((row) => {
+    const fits = (labels) => labels.node === row.node && labels.application === String(row.application);
+    const [pages, seconds, failures, sockets, socketFailures] = counters.map((samples) => sum(samples, fits));
+    const word = row.state === "ready" && sum(now.node_avoided, fits) ? "avoided" : row.state;
+    const tone = { ready: "good", avoided: "bad" }[word] ?? "warn";
+    return [row.node, make("span", null, pill(word, tone), ` ${row.reason ?? ""}`), round(pages),
+      share(failures, pages, "bad"), sum(now.node_pages_in_flight, fits),
+      pages ? duration((1000 * seconds) / pages) : null, p99(times, fits), sum(now.node_clients, fits), round(sockets),
+      share(socketFailures, sockets, "bad"), row.endpoint, row.phoenix, row.plug];
+  });
+  tables.applications.hidden = rows.length === 0;
+  tables.applications.fill(rows, "");
+}
+
+function age(seconds) {
+  const [size, unit] = [[86400, "d"], [3600, "h"], [60, "min"]].find(([size]) => seconds >= 2 * size) ?? [1, "s"];
+  return `${Math.max(0, Math.floor(seconds / size))} ${unit}`;
+}
+
+// A worker's name is the gateway's with -w and its number.
 function showVitals(now) {
+  const { node } = now.node_info[0].labels, name = now.workers ? node.replace(/-w\d+@/, "@") : node;
+  document.title = `${name} · beamgate console`;
+  update(gatewayName, name, make("small", { className: "soft" },
+    ` up ${age(now.at - sum(now.process_start_time_seconds))}`));
   const pairs = {
-    "In flight": sum(now.requests_in_flight),
+    "In flight": sum(now.requests_in_flight) + sum(now.pages_in_flight),
     Processor: `${round(100 * sum(rates("process_cpu_seconds_total")))} %`,
     Memory: `${round(sum(now.process_resident_memory_bytes) / 2 ** 20)} MiB`,
     "Loop lag": p99(rates("loop_lag_seconds_bucket")),
@@ -174,7 +219,7 @@ function showVitals(now) {
 function showHosted(name, rows, columns) {
   const isPart = rows.length >= ROWS_MAX || (looks.at(-1).workers && name !== "sockets");
   const cell = (value, column) =>
-    column === "state" ? pill(value, ["ready", "joined"].includes(value) ? "good" : "warn") : value;
+    column === "state" ? pill(value, value === "joined" ? "good" : "warn") : value;
   tables[name].hidden = rows.length === 0;
   tables[name].fill(rows.map((row) => columns.map((column) => cell(row[column], column))),
     isPart ? `This shows only some of the clients; beamgate ctl ${name} shows all.` : "");
@@ -191,13 +236,13 @@ async function show() {
   const [list, history, failures, nodes, ...hosted] = await Promise.all(names.map((name) => get(`/${name}.json`)));
   showFindings(list);
   for (const each of charts) each.draw(history);
-  showRecent(failures);
+  showRecent((lastFailures = failures));
   looks.push(parse(await get("/metrics")));
   while (looks.length > 2 && looks.at(-1).at - looks[0].at > (LOOKS_KEPT * LOOK_MS) / 1000) looks.shift();
   showVitals(looks.at(-1));
   showFunctions();
   showNodes(nodes);
-  showHosted("applications", hosted[0], ["node", "state", "endpoint", "clients", "phoenix", "plug"]);
+  showApplications(hosted[0]);
   showHosted("sockets", hosted[1], ["node", "path", "module", "origins"]);
   showHosted("channels", hosted[2], ["client", "topic", "state", "node"]);
 }
@@ -216,9 +261,10 @@ export function start({ element, formOf, functionCount }) {
   page = { element, formOf, functionCount };
   document.head.append(make("link", { rel: "stylesheet", href: "/live.css" }));
   for (const name of ["applications", "sockets", "channels", "limits"]) tables[name].hidden = true;
-  const gateway = make("section", null, make("h2", null, "Gateway"), vitals);
+  const gateway = make("section", null, gatewayName, vitals);
   element.append(findings, make("div", { className: "charts" }, ...charts.map((each) => each.element), gateway),
     make("div", { className: "tables" }, ...Object.values(tables)));
+  search.oninput = () => lastFailures && showRecent(lastFailures);
   kind.onchange = document.onvisibilitychange = look;
   tables.functions.onclick = (e) => {
     if (getSelection().isCollapsed && !e.target.closest("a")) e.target.closest("tr")?.querySelector("a")?.click();

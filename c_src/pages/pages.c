@@ -52,6 +52,16 @@ bool pages_are_lacking(const struct pages *all, uint32_t application)
     return true;
 }
 
+uint32_t pages_in_flight_on(const struct pages *all, uint32_t application, struct slice node)
+{
+    uint32_t count = 0;
+    if (!all)
+        return 0;
+    list_each (n, struct page_node, of_app, &all->apps[application].nodes)
+        count += slice_is(node, n->name) ? n->busy_count : 0;
+    return count;
+}
+
 bool pages_next_trouble(const struct pages *all, size_t *pos, struct pages_trouble *to)
 {
     size_t skip = (*pos)++;

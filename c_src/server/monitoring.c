@@ -76,7 +76,7 @@ int server_start_monitoring(struct server *s, struct err *e)
     m->size = count * (sizeof(struct health_page) + sizeof(struct activity_page));
     m->pages = map_pages(s, SHARED_MONITORING, &m->size, e);
     m->outcomes_size = outcome_pages_size(count);
-    m->outcomes = (struct outcomes){&s->timers, step_us(), NULL, count, own};
+    m->outcomes = (struct outcomes){&s->timers, step_us(), NULL, count, own, m->socket_totals};
     m->outcomes.pages = m->pages ? map_pages(s, SHARED_OUTCOMES, &m->outcomes_size, e) : NULL;
     if (!m->outcomes.pages)
         return BG_ENOMEM;

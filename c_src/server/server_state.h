@@ -66,6 +66,7 @@ struct monitoring {
     struct heap_watch heap;
     struct outcomes outcomes;
     size_t outcomes_size;
+    uint64_t socket_totals[OUTCOME_COUNT];
 };
 
 struct server {

@@ -52,6 +52,8 @@ struct outcomes {
     struct outcome_page *pages; /* one for each worker, zeroed at first */
     uint32_t pages_count;
     uint32_t own; /* index of this worker's page */
+    /* connects and joins of this process by outcome, with refused connections and crashed events; may be NULL */
+    uint64_t *socket_totals;
 };
 
 /* Returns the bytes of so many pages. Those that no row has touched cost no memory. */
@@ -61,9 +63,6 @@ size_t outcome_pages_size(uint32_t count);
 void outcome_add(const struct outcomes *o, const struct attempt *a, enum outcome how, const char *reason);
 /* Returns after how many microseconds a page, connect or join without an answer has failed. o may be NULL. */
 uint64_t outcome_late_us(const struct outcomes *o);
-
-/* Sums the window of all workers into counts. */
-void outcome_counts(const struct outcomes *o, const struct attempt *a, uint64_t counts[OUTCOME_COUNT]);
 
 /* A row of which most attempts fail, or nearly all are refused. */
 struct outcome_verdict {

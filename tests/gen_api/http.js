@@ -26,7 +26,8 @@ function byChannel(texts, row, payloads) {
     const isStream = pushes[0]?.has_more;
     const items = pushes.slice(1).filter((p) => p.success && (p.has_more || p.result !== null));
     const error = reply.status === "error" && last.error === "Request processing failed" ? reply.response : last?.error;
-    const failure = error ? { error: CRASHES.includes(row.name) ? "Internal Server Error" : error, can_retry: last.can_retry } : {};
+    const text = CRASHES.includes(row.name) ? "Internal Server Error" : error;
+    const failure = error ? { error: text, can_retry: last.can_retry } : {};
     if (isStream && items.length) return { items: items.map((p, n) => (n ? p.result : p.result.result)), ...failure };
     if (error) return failure;
     return last ? { result: last.result } : { accepted: true };

@@ -279,6 +279,12 @@ static bool put_process(struct metrics_page *p)
     exposition_label(&p->labels, "erlang_flags", slice_str(flags));
     exposition_family(&p->x, EXPOSED_GAUGE, info, "the program's version, and the distribution flags that it offers to nodes");
     exposition_number(&p->x, info, buf_slice(&p->labels), 1);
+    if (p->f->self) {
+        buf_reset(&p->labels);
+        exposition_label(&p->labels, "node", slice_str(p->f->self->name));
+        exposition_family(&p->x, EXPOSED_GAUGE, SLICE_LIT("node_info"), "the node name of the gateway, or of each worker");
+        exposition_number(&p->x, SLICE_LIT("node_info"), buf_slice(&p->labels), 1);
+    }
     exposition_family(&p->x, EXPOSED_COUNTER, cpu, "processor time of all threads");
     exposition_time(&p->x, cpu, SLICE_LIT(""), usage_process_cpu_us());
     exposition_family(&p->x, EXPOSED_GAUGE, start, "when the process started, in seconds since 1970");
@@ -310,7 +316,7 @@ static bool put_files(struct metrics_page *p)
 /* ---- together ------------------------------------------------------------------------------------------ */
 
 static bool (*const parts[])(struct metrics_page *p) = {
-    put_process, put_files, put_counters, put_times, put_tables, put_nodes, put_functions,
+    put_process, put_files, put_counters, put_times, put_tables, metrics_put_application_nodes, put_nodes, put_functions,
 };
 
 void metrics_page_init(struct metrics_page *p, const struct facts *f, bool open_metrics, struct slice chosen,

@@ -31,5 +31,7 @@ void metrics_page_init(struct metrics_page *p, const struct facts *f, bool open_
 void metrics_page_fini(struct metrics_page *p);
 /* Writes some more, which takes well under a millisecond. False: it is done. */
 bool metrics_page_step(struct metrics_page *p);
+/* One of the page's parts, in metrics_nodes.c. Returns false when it has nothing more to write. */
+bool metrics_put_application_nodes(struct metrics_page *p);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "base/outcomes.h"
 #include "codec/json.h"
 #include "functions/rules/function_times.h"
 #include "ops/facts/facts.h"
@@ -24,6 +25,12 @@ static struct activity_sample read_totals(const struct facts *f)
         v[METRIC_PAGES_2XX] + v[METRIC_PAGES_3XX] + v[METRIC_PAGES_4XX] + v[METRIC_PAGES_5XX];
     t.counters[ACTIVITY_REFUSALS] += v[METRIC_PAGES_4XX];
     t.counters[ACTIVITY_FAILURES] += v[METRIC_PAGES_5XX];
+    const uint64_t *sockets = f->metrics->outcomes ? f->metrics->outcomes->socket_totals : NULL;
+    if (sockets) {
+        t.counters[ACTIVITY_REQUESTS] += sockets[OUTCOME_OK] + sockets[OUTCOME_REFUSED] + sockets[OUTCOME_FAILED];
+        t.counters[ACTIVITY_REFUSALS] += sockets[OUTCOME_REFUSED];
+        t.counters[ACTIVITY_FAILURES] += sockets[OUTCOME_FAILED];
+    }
     t.latency = f->metrics->time[TIME_PAGE];
     for (size_t pos = 0; f->gateway && (fn = function_times_next(gateway_times(f->gateway), &pos));)
         if (fn->ended[RESULT_OK])

@@ -316,16 +316,30 @@ static bool step_config(struct fact_walk *w)
 static const struct fact_column application_columns[] = {
     {"node", FACT_ATOM, "NODE"},          {"state", FACT_ATOM, "STATE"},   {"endpoint", FACT_ATOM, "ENDPOINT"},
     {"clients", FACT_NUMBER, "CLIENTS"}, {"asked", FACT_NUMBER, "ASKED"},  {"sockets", FACT_TEXT, "SOCKETS"},
-    {"phoenix", FACT_TEXT, "PHOENIX"},    {"plug", FACT_TEXT, "PLUG"},
+    {"phoenix", FACT_TEXT, "PHOENIX"},    {"plug", FACT_TEXT, "PLUG"},     {"application", FACT_NUMBER, ""},
+    {"reason", FACT_TEXT, "REASON"},
 };
+
+/* Why the node does not get its share of new clients. The result may point into text. */
+static struct slice why_not_in_use(const struct hosted_node *n, char *text, size_t size)
+{
+    if (n->cordoned)
+        return SLICE_LIT("an operator has taken it out of service");
+    if (!n->avoided_percent)
+        return n->trouble ? slice_str(n->trouble) : SLICE_NONE;
+    snprintf(text, size, "%u %% of its attempts failed", n->avoided_percent);
+    return slice_str(text);
+}
 
 static bool step_applications(struct fact_walk *w)
 {
     struct hosted_node n;
+    char reason[48];
     if (!hosted_next_node(w->f->hosted, &w->pos.at, &n))
         return false;
     GIVE(w, application_columns, TEXT(n.name), WORD(n.state), TEXT(n.endpoint.len ? n.endpoint : SLICE_NONE), NUMBER(n.clients),
-         NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE), TEXT(n.phoenix), TEXT(n.plug));
+         NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE), TEXT(n.phoenix), TEXT(n.plug),
+         NUMBER(n.application), TEXT(why_not_in_use(&n, reason, sizeof(reason))));
     return true;
 }
 

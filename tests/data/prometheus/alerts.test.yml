@@ -19,6 +19,8 @@ tests:
       - {series: 'process_open_fds{job="beamgate",instance="a"}', values: 500x30}
       - {series: 'process_max_fds{job="beamgate",instance="a"}', values: 1000x30}
       - {series: 'beamgate_tls_certificate_expiry_timestamp_seconds{job="beamgate",instance="a"}', values: 0x30}
+      - {series: 'beamgate_node_page_failures_total{job="beamgate",instance="a",application="0",node="n"}', values: 0+1x30}
+      - {series: 'beamgate_node_page_duration_seconds_count{job="beamgate",instance="a",application="0",node="n"}', values: 0+100x30}
     promql_expr_test:
       - {expr: 'ALERTS', eval_time: 20m, exp_samples: []}
   - interval: 1m
@@ -39,6 +41,8 @@ tests:
       - {series: 'process_open_fds{job="beamgate",instance="a"}', values: 950x30}
       - {series: 'process_max_fds{job="beamgate",instance="a"}', values: 1000x30}
       - {series: 'beamgate_tls_certificate_expiry_timestamp_seconds{job="beamgate",instance="a"}', values: 86400x30}
+      - {series: 'beamgate_node_page_failures_total{job="beamgate",instance="a",application="0",node="n"}', values: 0+20x30}
+      - {series: 'beamgate_node_page_duration_seconds_count{job="beamgate",instance="a",application="0",node="n"}', values: 0+100x30}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 20m
@@ -46,6 +50,7 @@ tests:
           - {labels: '{alertname="BeamgateDown"}', value: 1}
           - {labels: '{alertname="BeamgateHealth"}', value: 2}
           - {labels: '{alertname="BeamgateErrors"}', value: 1}
+          - {labels: '{alertname="BeamgatePagesFail"}', value: 1}
           - {labels: '{alertname="BeamgateServiceMissing"}', value: 1}
           - {labels: '{alertname="BeamgateApplicationUnavailable"}', value: 1}
           - {labels: '{alertname="BeamgatePatternUnmatched"}', value: 1}

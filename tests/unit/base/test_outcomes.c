@@ -24,7 +24,7 @@ static int setup(void **state)
     struct outcome_page *pages = calloc(1, outcome_pages_size(WORKERS));
     world.timers.now_us = SECOND_US;
     for (uint32_t i = 0; i < WORKERS; i++)
-        world.workers[i] = (struct outcomes){&world.timers, OUTCOME_STEP_US, pages, WORKERS, i};
+        world.workers[i] = (struct outcomes){&world.timers, OUTCOME_STEP_US, pages, WORKERS, i, NULL};
     return !pages;
 }
 
