@@ -73,6 +73,7 @@ static void check_outcomes(const struct server *s, struct health *h, enum outcom
 void check_failures(const struct server *s, struct health *h)
 {
     hosted_review(s->hosted);
+    pages_review(s->pages);
     check_outcomes(s, h, OUTCOME_FAILED);
 }
 

@@ -121,10 +121,13 @@ static void refuse_no_http(struct http_exchange *x)
         {SLICE_LIT("PRI * HTTP/2"), "this is HTTP/2: set listen.http2, or let the proxy speak HTTP/1.1"},
     };
     const struct buf *in = x->in;
-    const char *hint = "only HTTP/1.1 is spoken here";
+    static const char unknown[] = "only HTTP/1.1 is spoken here";
+    const char *hint = unknown;
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         if (in->len >= known[i].begins.len && memcmp(in->data, known[i].begins.ptr, known[i].begins.len) == 0)
             hint = known[i].hint;
+    if (hint != unknown) /* Anything else is a scanner's. */
+        client_source_count(x->from, x->server->o.metrics, OUTCOME_REFUSED, hint);
     log_limited(LOG_WARNING, "edge", "not an HTTP request, refusing", "peer=%s hint=\"%s\"", x->from->text, hint);
     http_answer_raw(x, bad_request);
 }

@@ -7,6 +7,7 @@
 #include "pages_internal.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -31,6 +32,8 @@ struct page {
     struct http_reply reply;
     uint64_t client; /* This stands for the client's address. */
     uint64_t begun_us, wait_until_us;
+    uint64_t asked_us;    /* start of the wait for an answer, which an upload puts off */
+    uint64_t head_us;     /* time that the head of the response has taken */
     uint64_t sent_before; /* The connection had sent so many bytes before this request. */
     uint64_t ends_at;     /* The count of received bytes at which the node's output ends, or 0 (U-031). */
     uint64_t bytes;       /* The response's body has had so many. */
@@ -38,6 +41,7 @@ struct page {
     uint8_t tries, repeats;
     bool reads_only; /* The method is GET or HEAD. */
     bool has_certificate;
+    bool counted; /* whether its outcome has been counted (O-162) */
     bool head_sent;
     bool body_ended;
     bool committed; /* Some of the body or of an answer has passed through, so the request cannot be repeated. */
@@ -55,14 +59,73 @@ static struct pages *part_of(const struct page *p)
 
 /* ---- the end ---- */
 
-/* The console lists it. */
-static void note_failure(const struct page *p, const char *class, const char *reason)
+static void count(struct page *p, struct attempt_end end)
 {
+    struct pages *all = part_of(p);
+    if (p->counted)
+        return;
+    p->counted = true;
+    end.client = p->client;
+    end.took_us = p->status ? p->head_us : all->o.timers->now_us - p->begun_us;
+    hosted_count_page(all->o.hosted, p->app->index, p->upstream ? p->upstream->node->hosted : NULL, &end);
+}
+
+/* The console lists it. */
+static void list_failure(const struct page *p, const char *class, const char *reason, struct slice request_id)
+{
+    struct slice method = page_head_method(&p->head), path = page_head_path(&p->head);
+    char request[sizeof(((struct recent_failure *)0)->function)];
+    (void)snprintf(request, sizeof(request), "%.*s %.*s", (int)method.len, method.ptr, (int)path.len, path.ptr);
     const struct failure_texts texts = {.class = slice_str(class),
-                                        .function = page_head_path(&p->head),
+                                        .function = slice_str(request),
                                         .node = slice_str(p->upstream ? p->upstream->node->name : ""),
+                                        .request_id = request_id,
                                         .reason = slice_str(reason)};
     recent_failure_add(part_of(p)->o.metrics->failures, &texts);
+}
+
+static struct slice request_id_in(struct slice headers)
+{
+    while (headers.len) {
+        struct slice line = slice_split(&headers, '\n');
+        if (slice_eq_nocase(slice_split(&line, ':'), SLICE_LIT("x-request-id")))
+            return http_trim(slice_make(line.ptr, line.len ? line.len - 1 : 0));
+    }
+    return SLICE_NONE;
+}
+
+/* Any other response is counted at its end, because it may break off. A stream of events may have none. */
+static void count_response(struct page *p, struct slice headers)
+{
+    char reason[64];
+    if (p->status < 500 && p->status != 403 && p->status != 429) {
+        if (p->reply.is_event_stream)
+            count(p, (struct attempt_end){.how = OUTCOME_OK});
+        return;
+    }
+    (void)snprintf(reason, sizeof(reason), "the application answers with status %u", p->status);
+    count(p, (struct attempt_end){.how = p->status < 500 ? OUTCOME_REFUSED : OUTCOME_FAILED, .reason = reason});
+    if (p->status >= 500)
+        list_failure(p, "internal", reason, request_id_in(headers));
+}
+
+void pages_review(struct pages *all)
+{
+    static const char reason[] = "the application does not answer";
+    if (!all)
+        return;
+    list_each (p, struct page, of_all, &all->requests) {
+        if (!p->body_ended)
+            p->asked_us = all->o.timers->now_us;
+        if (p->status || p->counted || !p->upstream ||
+            all->o.timers->now_us - p->asked_us < outcome_late_us(all->o.metrics->outcomes))
+            continue;
+        count(p, (struct attempt_end){.how = OUTCOME_FAILED, .reason = reason, .late = true});
+        list_failure(p, "timeout", reason, SLICE_NONE);
+        log_limited(LOG_WARNING, "pages", "a page still has no answer", "path=%s node=%s waited_ms=%llu",
+                    log_text(page_head_path(&p->head)), p->upstream->node->name,
+                    (unsigned long long)(all->o.timers->now_us - p->asked_us) / 1000);
+    }
 }
 
 static void note_status(struct page *p, unsigned status)
@@ -71,7 +134,8 @@ static void note_status(struct page *p, unsigned status)
     const struct pages_options *o = &part_of(p)->o;
     p->status = status;
     metric_inc(o->metrics, counters[status < 600 ? status / 100 - 2 : 3]);
-    histogram_add(&o->metrics->time[TIME_PAGE], o->timers->now_us - p->begun_us);
+    p->head_us = o->timers->now_us - p->begun_us;
+    histogram_add(&o->metrics->time[TIME_PAGE], p->head_us);
 }
 
 static void log_access(const struct page *p)
@@ -88,6 +152,8 @@ static void log_access(const struct page *p)
 static void finish(struct page *p, enum upstream_end end)
 {
     struct pages *all = part_of(p);
+    if (p->status)
+        count(p, (struct attempt_end){.how = OUTCOME_OK});
     if (is_on(p->app->set->access_log))
         log_access(p);
     http_exchange_close(all->edge.http, p->exchange);
@@ -119,6 +185,8 @@ static void answer(struct pages *all, handle_t exchange, unsigned status)
 
 static void refuse(struct page *p, unsigned status)
 {
+    const char *why = status == 403 ? "the endpoint demands a client certificate" : "no node was ready";
+    count(p, (struct attempt_end){.how = status < 500 ? OUTCOME_REFUSED : OUTCOME_FAILED, .reason = why});
     note_status(p, status);
     answer(part_of(p), p->exchange, status);
     finish(p, UPSTREAM_CLOSE);
@@ -127,7 +195,8 @@ static void refuse(struct page *p, unsigned status)
 static void fail(struct page *p, unsigned status, const char *why)
 {
     metric_inc(part_of(p)->o.metrics, METRIC_PAGE_FAILURES);
-    note_failure(p, "unavailable", why);
+    count(p, (struct attempt_end){.how = OUTCOME_FAILED, .reason = why});
+    list_failure(p, "unavailable", why, SLICE_NONE);
     log_limited(LOG_WARNING, "pages", p->status ? "a response broke off" : "a page got no answer",
                 "path=%s node=%s reason=\"%s\"", log_text(page_head_path(&p->head)),
                 p->upstream ? p->upstream->node->name : "none", why);
@@ -297,8 +366,7 @@ static int pass_response(struct page *p, struct slice *in)
     p->bytes += data.len;
     if (head.status) {
         note_status(p, head.status);
-        if (head.status >= 500)
-            note_failure(p, "internal", "the application answered with a status of 500 or more");
+        count_response(p, head.headers);
         p->paused = !http_exchange_respond(all->edge.http, p->exchange, &head, data, rc == BG_OK);
     } else if (data.len || rc == BG_OK) {
         p->paused = !http_exchange_write(all->edge.http, p->exchange, data, rc == BG_OK);
@@ -493,6 +561,9 @@ void page_begin(void *pages, const struct http_head *h, const struct client_sour
     struct pages *all = pages;
     uint64_t client = gate_asker(from->at)->id;
     if (!take_share(all, client, from)) {
+        const struct attempt_end end = {
+            .how = OUTCOME_REFUSED, .reason = "status 429, too many pages of one address", .client = client};
+        hosted_count_page(all->o.hosted, pages_application(all, h, from->local_port)->index, NULL, &end);
         metric_inc(all->o.metrics, METRIC_PAGES_4XX);
         answer(all, http_exchange_open(all->edge.http, NULL, NULL, 0), 429);
         return;
@@ -509,7 +580,7 @@ void page_begin(void *pages, const struct http_head *h, const struct client_sour
     }
     p->app = pages_application(all, h, from->local_port);
     p->client = client;
-    p->begun_us = all->o.timers->now_us;
+    p->begun_us = p->asked_us = all->o.timers->now_us;
     p->reads_only = slice_is(h->method, "GET") || slice_is(h->method, "HEAD");
     p->has_certificate = from->certificate.len > 0;
     p->body_ended = !p->head.has_body;

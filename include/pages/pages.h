@@ -29,6 +29,8 @@ void pages_free(struct pages *all);
 /* The gateway stops. After so long, the responses to GET that are server-sent events break off: they may never end, and
  * their clients connect again by themselves. */
 void pages_drain(struct pages *all, uint32_t after_ms);
+/* Counts the pages that have had no answer in time as failed (O-162). They go on waiting. */
+void pages_review(struct pages *all);
 /* Tells whether the application with this index has `pages`, and no node that takes them. */
 bool pages_are_lacking(const struct pages *all, uint32_t application);
 /* Returns how many pages of that application are on the node. */

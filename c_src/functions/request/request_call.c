@@ -269,7 +269,8 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
     if (r->span)
         span_returned(r, outcome == CALL_RETURN ? NULL : failure_class(outcomes[outcome].kind));
     report(r, outcome);
-    function_times_call(r->gw->times, r->fc, call_node_now(r), (uint32_t)r->gw->o.timers->now_us - r->called_us);
+    uint32_t took_us = (uint32_t)r->gw->o.timers->now_us - r->called_us;
+    function_times_call(r->gw->times, r->fc, call_node_now(r), took_us)->failures += outcome != CALL_RETURN;
     bool ran = may_have_run(r, outcome, value);
     r->ran = r->ran || ran;
     if (ran)

@@ -132,7 +132,7 @@ static struct timed_node *add_node(struct function_times *t, struct slice servic
 }
 
 /* Between service and node stands a zero byte, which no name of a node has. */
-void function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us)
+struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us)
 {
     enum { NODE_MAX = 512 };
     char text[FUN_CONFIG_NAME_MAX + 1 + NODE_MAX];
@@ -146,6 +146,7 @@ void function_times_call(struct function_times *t, const struct fun_config *fc, 
             n = add_node(t, fc->service, node, key);
     }
     histogram_add(&n->calls, us);
+    return n;
 }
 
 void function_times_keep_nodes(struct function_times *t, bool (*keep)(void *ctx, struct slice node), void *ctx)

@@ -276,7 +276,7 @@ static void put_finding(void *ctx, const struct finding *f)
     json_put_text(out, slice_str(f->check));
     buf_puts(out, ",\"text\":");
     json_put_text(out, slice_str(f->text));
-    buf_putc(out, '}');
+    buf_printf(out, ",\"since_s\":%lld}", (long long)health_wall_s(f->since_us));
 }
 
 static void put_findings(const struct facts *f, struct buf *out)

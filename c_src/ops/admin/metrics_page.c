@@ -146,21 +146,38 @@ static bool put_functions(struct metrics_page *p)
     return f != NULL;
 }
 
-static bool put_nodes(struct metrics_page *p)
+static const struct timed_node *next_node(struct metrics_page *p, enum exposed_as type, struct slice name, const char *help)
 {
-    static const struct slice name = SLICE_LIT("call_duration_seconds");
     if (!p->f->gateway)
-        return false;
+        return NULL;
     if (p->at == 0)
-        exposition_family(&p->x, EXPOSED_HISTOGRAM, name, "calls on service nodes; what a request takes longer is ours");
+        exposition_family(&p->x, type, name, help);
     const struct timed_node *n = function_times_next_node(gateway_times(p->f->gateway), &p->at);
     if (!n)
-        return false;
+        return NULL;
     buf_reset(&p->labels);
     exposition_label(&p->labels, "service", n->service);
     exposition_label(&p->labels, "node", n->node);
-    exposition_histogram(&p->x, name, buf_slice(&p->labels), &n->calls);
-    return true;
+    return n;
+}
+
+static bool put_nodes(struct metrics_page *p)
+{
+    static const struct slice name = SLICE_LIT("call_duration_seconds");
+    const struct timed_node *n =
+        next_node(p, EXPOSED_HISTOGRAM, name, "calls on service nodes; what a request takes longer is ours");
+    if (n)
+        exposition_histogram(&p->x, name, buf_slice(&p->labels), &n->calls);
+    return n != NULL;
+}
+
+static bool put_node_failures(struct metrics_page *p)
+{
+    static const struct slice name = SLICE_LIT("node_call_failures_total");
+    const struct timed_node *n = next_node(p, EXPOSED_COUNTER, name, "calls on a service node that have not returned");
+    if (n)
+        exposition_number(&p->x, name, buf_slice(&p->labels), n->failures);
+    return n != NULL;
 }
 
 /* ---- tables of facts ----------------------------------------------------------------------------------- */
@@ -316,7 +333,8 @@ static bool put_files(struct metrics_page *p)
 /* ---- together ------------------------------------------------------------------------------------------ */
 
 static bool (*const parts[])(struct metrics_page *p) = {
-    put_process, put_files, put_counters, put_times, put_tables, metrics_put_application_nodes, put_nodes, put_functions,
+    put_process, put_files, put_counters, put_times, put_tables, metrics_put_application_nodes, put_nodes,
+    put_node_failures, put_functions,
 };
 
 void metrics_page_init(struct metrics_page *p, const struct facts *f, bool open_metrics, struct slice chosen,

@@ -89,10 +89,11 @@ static void put_node(const struct facts *f, bool registered, struct buf *out)
 
 static void put_finding(void *out, const struct finding *f)
 {
-    term_put_map(out, 3);
+    term_put_map(out, 4);
     pair_atom(out, "severity", f->is_error ? "error" : "warning");
     pair_text(out, "check", f->check);
     pair_text(out, "text", f->text);
+    pair_uint(out, "since_s", (uint64_t)health_wall_s(f->since_us));
 }
 
 /* Findings leave the status as it is, because probes rely on it. */

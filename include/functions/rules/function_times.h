@@ -25,6 +25,7 @@ struct timed_node {
     struct slice service;
     struct slice node;
     struct histogram calls;
+    uint64_t failures; /* calls that have not returned */
 };
 
 struct function_times;
@@ -34,8 +35,8 @@ struct function_times *function_times_new(void) MUST_CHECK;
 void function_times_free(struct function_times *t);
 /* A request has ended, us after it came. fc NULL: its function does not exist. */
 void function_times_request(struct function_times *t, struct fun_config *fc, enum request_result how, uint64_t us);
-/* A node has answered a call of that function, or it was given up. */
-void function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us);
+/* A node has answered a call of that function, or it was given up. Returns where it is counted. */
+struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us);
 /* Drops the times of the nodes for which keep says false. */
 void function_times_keep_nodes(struct function_times *t, bool (*keep)(void *ctx, struct slice node), void *ctx);
 /* All of them: start with *pos = 0; NULL at the end. A function is valid as long as t, a node until the loop turns. */

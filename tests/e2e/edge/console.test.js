@@ -100,11 +100,14 @@ describe("the console of a gateway with functions", () => {
     assert.match(await at("findings").innerText(), /^error\s+The gateway has refused \d+ of the FunConfigs/);
     assert.match(await at("table-nodes").innerText(), /svc@127\.0\.0\.1\s+up/);
     assert.equal(await at("status").isVisible(), false);
+    assert.match(await at("gateway-name").innerText(), /^\w+@127\.0\.0\.1 up \d+ /);
     assert.equal(await at("table-applications").isVisible(), false);
   });
 
   it("lists failures and refusals as text, together or apart (O-161)", async () => {
-    const rows = async () => (await at("table-recent").locator("tbody tr").allInnerTexts()).map((r) => r.split("\t"));
+    const cells = async () => (await at("table-recent").locator("tbody tr").allInnerTexts()).map((r) => r.split("\t"));
+    const rows = async () => (await cells()).map(([time, , ...rest]) => [time, ...rest]);
+    await conn.call("fail_error");
     await conn.call("fail_error");
     await conn.call("add", { a: 1 }, { request_id: MARKUP });
     await conn.call(MARKUP, {}, { service: MARKUP });
@@ -119,6 +122,10 @@ describe("the console of a gateway with functions", () => {
     assert.equal(await at("live").locator("img").count(), 0);
     await at("kind").selectOption("failed");
     await eventually(async () => (await rows()).length === 2, "only the failures");
+    await at("search-recent").fill("FAIL_ERR");
+    const times = async () => (await cells()).map((row) => row[1]).join();
+    await eventually(async () => /^[23]×$/.test(await times()), "equal failures are one row, which the search finds");
+    await at("search-recent").fill("");
     await at("kind").selectOption("");
   });
 

@@ -83,7 +83,8 @@ it("the figures add up all workers, and they and the failures outlast an upgrade
   await eventually(async () => (await latest())?.clients === 0, "the last step has ended");
   const { samples, step_s } = await read("history");
   const total = (key) => samples.reduce((sum, sample) => sum + (sample?.[key] ?? 0), 0);
-  assert.deepEqual(["requests", "refusals", "failures"].map(total), [218 + 2 * conns.length, 216, 2]);
+  // Each client has connected, joined and called twice.
+  assert.deepEqual(["requests", "refusals", "failures"].map(total), [218 + 4 * conns.length, 216, 2]);
   assert.ok(total("mean_us") > 0 && total("p99_us") > 0);
   assert.deepEqual([samples.length * step_s, samples[0]], [15 * 60, null]);
   assert.equal((await read("failures")).failed.length, 2);
