@@ -266,7 +266,7 @@ it("the console's charts and list have pages (O-161)", async () => {
   const shown = async (page) => JSON.parse((await gateway.admin(page)).body);
   await ask(port, "/status/502?token=s3cret");
   const { failed } = await shown("/failures.json");
-  assert.deepEqual([failed[0].class, failed[0].function, failed[0].node], ["internal", "/status/502", "app@127.0.0.1"]);
+  assert.deepEqual([failed[0].class, failed[0].function, failed[0].node], ["internal", "GET /status/502", "app@127.0.0.1"]);
   assert.ok(failed.some((failure) => failure.class === "unavailable" && failure.function === "/"));
   const sum = async (key) => (await shown("/history.json")).samples.reduce((n, sample) => n + (sample?.[key] ?? 0), 0);
   await eventually(async () => (await sum("requests")) > 900 && (await sum("failures")) >= 2, "the pages so far");
