@@ -13,7 +13,7 @@ const { after, before, describe, it } = require("node:test");
 const yaml = require("js-yaml");
 const { Conn } = require("../client");
 const { BINARY, Child, ROOT, eventually, freePort, httpGet } = require("../harness");
-const { block } = require("../support/manual");
+const { block, output } = require("../support/manual");
 const { QUICK, buildRelease } = require("../support/run_rig");
 
 const STANDIN = `Code.require_file(${JSON.stringify(path.join(ROOT, "tests/hosted/standin.exs"))}); TestNode.main()`;
@@ -135,6 +135,16 @@ describe("the examples for containers", { skip }, () => {
       assert.match(body, new RegExp(`^url: ${scheme}:`, "m"));
       await app.stop();
     }
+  });
+
+  it("--application completes a short name as --sname does, where /etc/hosts calls the machine localhost", async () => {
+    const hosts = path.join(platform.run.dir, "hosts");
+    fs.writeFileSync(hosts, "127.0.0.1 localhost box\n");
+    const script = `hostname box; mount --bind "$1" /etc/hosts; "$0" --check --application myapp
+      erl -noinput -sname myapp -dist_listen false -start_epmd false -eval 'io:format("~s~n", [node()]), halt().'`;
+    const words = ["--mount", "--uts", "sh", "-ec", script, BINARY, hosts];
+    const both = await output(platform.run.add(new Child("names", "unshare", words, { env: platform.run.env })));
+    assert.deepEqual(both.match(/myapp@\w+/g), ["myapp@localhost", "myapp@localhost"]);
   });
 
   it("rel/kubernetes.yml: both replicas serve a Deployment, find each other, and stop on SIGTERM", async () => {

@@ -96,6 +96,22 @@ describe("beamgate run", () => {
     });
   }
 
+  it("answers the requests that wait in the kernel's queue when the drain begins", async () => {
+    const app = await (await start({ flags: ["--drain-timeout-ms", "120000"] })).open();
+    const gateway = await app.gateway();
+    process.kill(gateway, "SIGSTOP");
+    const clients = Array.from({ length: 300 }, () => net.connect(app.port, "127.0.0.1").setEncoding("utf8"));
+    const request = "POST /node HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 0\r\n\r\n";
+    const status = (client) =>
+      new Promise((resolve) => client.once("data", (text) => resolve(text.slice(9, 12))).on("error", (e) => resolve(e.code)));
+    const answers = Promise.all(clients.map(status));
+    await Promise.all(clients.map((client) => new Promise((resolve) => client.write(request, resolve))));
+    process.kill(gateway, "SIGTERM");
+    process.kill(gateway, "SIGCONT");
+    assert.deepEqual([...new Set(await answers)], ["200"]);
+    assert.equal((await app.exited).code, 0);
+  });
+
   it("gives up a request at the deadline, and still stops the application in order", async () => {
     const app = await (await start({ flags: ["--drain-timeout-ms", "200"] })).open();
     const { answer } = await waitingRequest(app);
