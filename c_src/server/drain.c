@@ -102,14 +102,15 @@ static void close_clients(struct timer *t)
     edge_drain(s->edge, d->batch, d->interval_ms, s->retiring ? d->timeout_ms / 2 : 0, on_clients_gone, s);
 }
 
-/* /ready answers 503 from here on, and everything else goes on until a load balancer has had time to notice. systemd
- * is told how long the drain takes, whatever TimeoutStopSec says. */
+/* /ready answers 503 from here on, and kept connections are sent away. Everything else goes on until a load balancer
+ * has had time to notice. systemd is told how long the drain takes, whatever TimeoutStopSec says. */
 static void begin_drain(struct server *s)
 {
     enum { LEAVING_MS = 10000 };
     const struct drain_settings *d = &s->live->drain;
     char text[96];
     s->facts.draining = true;
+    edge_send_away(s->edge, true);
     snprintf(text, sizeof(text), "EXTEND_TIMEOUT_USEC=%llu",
              ((unsigned long long)d->delay_ms + d->timeout_ms + LEAVING_MS) * 1000);
     server_notify(text);
@@ -128,6 +129,7 @@ bool server_stay(void *server)
         return false;
     timer_disarm(&s->timers, &s->drain_timer);
     s->facts.draining = false;
+    edge_send_away(s->edge, false);
     log_info("server", "drain taken back, serving on", "");
     return true;
 }
