@@ -448,7 +448,6 @@ static int start_spans(struct server *s, struct span_ops *ops, struct err *e)
     return s->otlp ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the spans");
 }
 
-/* The gateway needs the edge's way to the clients and the edge the gateway: the edge comes first, without it. */
 static void on_reported(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     (void)owner;
@@ -466,6 +465,7 @@ static void report_exception(void *server, struct slice node, struct slice args)
     (void)node_script_call(s->calls, node, &beamgate_report_crash, args, REPORT_US, on_reported, s, 0);
 }
 
+/* The gateway needs the edge's way to the clients and the edge the gateway: the edge comes first, without it. */
 static int start_gateway(struct server *s, struct err *e)
 {
     const struct requests_settings *r = &s->config->requests;
@@ -474,6 +474,7 @@ static int start_gateway(struct server *s, struct err *e)
     int rc = start_spans(s, &o.span, e);
     if (rc != BG_OK)
         return rc;
+    o.set = *r;
     o.db = s->db;
     o.timers = &s->timers;
     o.metrics = &s->metrics;
@@ -494,38 +495,14 @@ static int start_gateway(struct server *s, struct err *e)
     o.stream = streams_ops(&s->streams);
     o.large = offload_ops(s);
     o.json = json_limits(s);
-    o.max_in_flight = r->max_in_flight;
-    o.max_kept_bytes = r->max_kept_bytes;
-    o.max_payload_bytes = r->max_payload_bytes;
-    o.max_result_bytes = r->max_result_bytes;
-    o.max_stream_backlog_bytes = r->max_stream_backlog_bytes;
-    o.async_limit = r->async_limit;
-    o.async_queue = r->async_queue;
-    o.queue_timeout_ms = r->queue_timeout_ms;
-    o.max_sticky = r->max_sticky;
-    o.breaker_threshold = r->breaker_threshold;
-    o.breaker_cooldown_ms = r->breaker_cooldown_ms;
-    o.nodes_cache_ms = r->nodes_cache_ms;
     o.rules = &s->access.rules;
     o.service_node = server_service_node;
     o.service_ctx = s;
     o.hook_node = r->hook_node ? slice_str(r->hook_node) : SLICE_NONE;
     o.code_nodes = s->code_nodes;
-    o.before_hook_ok = is_on(r->before_hook_ok);
     o.report_exception = is_on(r->report_exceptions) ? report_exception : NULL;
     o.report_ctx = s;
-    o.retry_on_error = is_on(r->retry_on_error);
-    o.detail_error = is_on(r->detail_error);
-    o.pass_error_reason = is_on(r->pass_error_reason);
-    o.spec_arguments = is_on(r->spec_arguments);
-    o.typed_errors = is_on(r->typed_errors);
     o.request_info = info_keys(r->request_info, r->request_info_count);
-    o.claims = r->claims;
-    o.claims_count = r->claims_count;
-    o.fallback_on_exit = is_on(r->fallback_on_exit);
-    o.string_max_bytes = r->string_max_bytes;
-    o.list_max_items = r->list_max_items;
-    o.map_max_items = r->map_max_items;
     o.telemetry = &s->telemetry;
     o.awaits = service_awaited;
     o.awaits_ctx = s;
@@ -552,11 +529,22 @@ static int start_gateway(struct server *s, struct err *e)
 
 static int start_api(struct server *s, struct err *e)
 {
-    struct api_options o = {.config = s->config, .live = &s->live, .sockets = s->sockets, .edge = s->edge,
-                                  .executor = s->executor, .docs = s->docs, .db = s->db, .loop = &s->loop,
-                                                                                         .timers = &s->timers,
-                                  .metrics = &s->metrics, .puller = s->puller,
-                                  .limits = &s->limits, .gather = &s->gather, .json = json_limits(s)};
+    struct api_options o = {
+        .config = s->config,
+        .live = &s->live,
+        .sockets = s->sockets,
+        .edge = s->edge,
+        .executor = s->executor,
+        .docs = s->docs,
+        .db = s->db,
+        .loop = &s->loop,
+        .timers = &s->timers,
+        .metrics = &s->metrics,
+        .puller = s->puller,
+        .limits = &s->limits,
+        .gather = &s->gather,
+        .json = json_limits(s),
+    };
     if (!s->config->http_api.path && !s->config->mcp.path)
         return BG_OK;
     o.memory = server_shared_memory(s, e);

@@ -12,7 +12,7 @@ static struct fake_world world;
 
 static void typed(struct gateway_options *o)
 {
-    o->typed_errors = true;
+    o->set.typed_errors = TOGGLE_ON;
 }
 
 static void run(enum call_outcome outcome, struct slice value)

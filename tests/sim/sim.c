@@ -205,25 +205,25 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.call = sim_call_ops(s);
     s->o.stream_call = sim_stream_call_ops(s);
     s->o.keep_lines = s->way != WAY_SPAWN;
-    s->o.max_stream_backlog_bytes = 1024 * 1024;
+    s->o.set.max_stream_backlog_bytes = 1024 * 1024;
     s->o.client = sim_client_ops(s);
     s->o.stream = sim_stream_ops(s);
     if (sim_chance(s, 40))
         s->o.large = sim_large_ops(s);
-    s->o.max_in_flight = in_flight[sim_random(s, ARRAY_SIZE(in_flight))];
-    s->o.async_limit = running_max[sim_random(s, ARRAY_SIZE(running_max))];
-    s->o.async_queue = queued[sim_random(s, ARRAY_SIZE(queued))];
-    s->o.max_payload_bytes = sim_chance(s, 25) ? 600 : 1000000;
-    s->o.max_kept_bytes = kept[sim_random(s, ARRAY_SIZE(kept))];
+    s->o.set.max_in_flight = in_flight[sim_random(s, ARRAY_SIZE(in_flight))];
+    s->o.set.async_limit = running_max[sim_random(s, ARRAY_SIZE(running_max))];
+    s->o.set.async_queue = queued[sim_random(s, ARRAY_SIZE(queued))];
+    s->o.set.max_payload_bytes = sim_chance(s, 25) ? 600 : 1000000;
+    s->o.set.max_kept_bytes = kept[sim_random(s, ARRAY_SIZE(kept))];
     s->o.awaits = sim_chance(s, 20) ? awaits : NULL;
     s->o.awaits_ctx = s;
-    s->o.nodes_cache_ms = sim_chance(s, 50) ? 0 : 7000;
-    s->o.detail_error = sim_chance(s, 30);
-    s->o.pass_error_reason = sim_chance(s, 30);
-    s->o.retry_on_error = sim_chance(s, 30);
-    s->o.fallback_on_exit = sim_chance(s, 30);
-    s->o.breaker_threshold = sim_random(s, 4);
-    s->o.breaker_cooldown_ms = 200 + sim_random(s, 3000);
+    s->o.set.nodes_cache_ms = sim_chance(s, 50) ? 0 : 7000;
+    s->o.set.detail_error = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;
+    s->o.set.pass_error_reason = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;
+    s->o.set.retry_on_error = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;
+    s->o.set.fallback_on_exit = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;
+    s->o.set.breaker_threshold = sim_random(s, 4);
+    s->o.set.breaker_cooldown_ms = 200 + sim_random(s, 3000);
     s->o.limiter = s->limiter = sim_chance(s, 25) ? limiter_new(s) : NULL;
     s->o.hook_node = sim_chance(s, 20) ? slice_str(sim_node_name(1)) : SLICE_NONE;
     limit_init(&s->limits, &s->metrics);
@@ -232,8 +232,8 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.limits = sim_chance(s, 50) ? &s->limits : NULL;
     sim_told_init(s);
     s->gw = gateway_new(&s->o);
-    sim_trace(s, "in_flight=%u async=%u queue=%u retry_on_error=%d fallback_on_exit=%d", s->o.max_in_flight,
-              s->o.async_limit, s->o.async_queue, s->o.retry_on_error, s->o.fallback_on_exit);
+    sim_trace(s, "in_flight=%u async=%u queue=%u retry_on_error=%d fallback_on_exit=%d", s->o.set.max_in_flight,
+              s->o.set.async_limit, s->o.set.async_queue, is_on(s->o.set.retry_on_error), is_on(s->o.set.fallback_on_exit));
     for (uint32_t i = 0; i < SIM_FUNS; i++)
         load_config(s, i);
     for (uint32_t i = 0; i < SIM_CLIENTS; i++)

@@ -162,7 +162,7 @@ static void check_error(struct sim *s, const struct sim_request *q, const struct
     rule_frame(s, q, !gone || q->producer_gone, "its producer is said to be gone, and is not");
     rule_frame(s, q, !f->can_retry || !q->ran, "its client is told to try again what may have run");
     bool unexpected = slice_is(f->error, "\"Unexpected execution result\"");
-    bool unkept = s->o.max_kept_bytes < SIM_KEPT_PLENTY && slice_is(f->error, "\"Internal Server Error\"");
+    bool unkept = s->o.set.max_kept_bytes < SIM_KEPT_PLENTY && slice_is(f->error, "\"Internal Server Error\"");
     rule_frame(s, q, unkept || unexpected == (q->returned && q->unexpected), "E-202 is broken");
 }
 
@@ -342,7 +342,7 @@ struct sim_request *oracle_request_by_tag(const struct sim *s, uint64_t tag)
 static bool may_run_again(const struct sim *s, const struct sim_call *call)
 {
     const struct fun_config *fc = request_find(s->gw, call->tag)->fc;
-    return s->o.fallback_on_exit || (fc->retry_mode != RETRY_NONE && fc->response_type != RESPONSE_STREAM);
+    return is_on(s->o.set.fallback_on_exit) || (fc->retry_mode != RETRY_NONE && fc->response_type != RESPONSE_STREAM);
 }
 
 /* What comes after the function has returned. */

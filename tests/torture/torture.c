@@ -625,7 +625,7 @@ static void world_up(void)
         .push_form = push_form, .push_packed = push_packed};
     o.large = (struct large_ops){.from_bytes = 1, .offload = all_large ? offload : NULL};
     o.stream = (struct stream_ops){NULL, stream_open, stream_put_pid, stream_told, stream_told};
-    o.typed_errors = typed_errors;
+    o.set.typed_errors = typed_errors ? TOGGLE_ON : TOGGLE_OFF;
     world.gw = gateway_new(&o);
     assert_non_null(world.gw);
     request_list_init(&world.waiting);

@@ -37,32 +37,11 @@
 #include "request_stream.h"
 #include "request_terms.h"
 
-void gateway_options_default(struct gateway_options *o)
-{
-    *o = (struct gateway_options){
-        .json = json_limits_default,
-        .max_in_flight = 100000,
-        .max_kept_bytes = 256 * 1024 * 1024,
-        .max_payload_bytes = 1000000,
-        .max_result_bytes = 64 * 1024 * 1024,
-        .breaker_threshold = 5,
-        .breaker_cooldown_ms = 5000,
-        .nodes_cache_ms = 7000,
-        .async_limit = 1000,
-        .async_queue = 10000,
-        .queue_timeout_ms = 10000,
-        .max_sticky = NODE_STICKY_MAX,
-        .string_max_bytes = 3000,
-        .list_max_items = 1000,
-        .map_max_items = 1000,
-    };
-}
-
 static struct breakers *breakers_of(struct gateway *gw)
 {
     const struct breaker_options o = {
-        .threshold = gw->o.breaker_threshold,
-        .cooldown_us = (uint64_t)gw->o.breaker_cooldown_ms * 1000,
+        .threshold = gw->o.set.breaker_threshold,
+        .cooldown_us = (uint64_t)gw->o.set.breaker_cooldown_ms * 1000,
         .timers = gw->o.timers,
         .call = &gw->o.call,
         .changed = call_breaker_changed,
@@ -92,8 +71,8 @@ struct gateway *gateway_new(const struct gateway_options *o)
     gw->o = *o;
     if (!o->stream_call.begin)
         gw->o.stream_call = o->call;
-    if (!o->max_stream_backlog_bytes)
-        gw->o.max_stream_backlog_bytes = o->max_result_bytes;
+    if (!o->set.max_stream_backlog_bytes)
+        gw->o.set.max_stream_backlog_bytes = o->set.max_result_bytes;
     gw->selector = node_selector_new();
     gw->breakers = breakers_of(gw);
     gw->exports = o->exports ? o->exports : node_exports_new(&o->call, o->timers);
@@ -109,15 +88,15 @@ struct gateway *gateway_new(const struct gateway_options *o)
         return NULL;
     }
     node_exports_watch(gw->exports, on_exports_answer, gw);
-    node_selector_set_sticky_max(gw->selector, o->max_sticky, &o->metrics->value[METRIC_STICKY_FORGOTTEN]);
+    node_selector_set_sticky_max(gw->selector, o->set.max_sticky, &o->metrics->value[METRIC_STICKY_FORGOTTEN]);
     gw->telemetry = o->telemetry ? o->telemetry : &gw->nobody;
     list_init(&gw->after_hooks);
-    lasting_init(&gw->after_alone, o->max_in_flight);
+    lasting_init(&gw->after_alone, o->set.max_in_flight);
     slots_init(&gw->requests, GATEWAY_IN_FLIGHT_MAX);
-    gw->in_flight = (struct common){COMMON_REQUESTS, o->max_in_flight, 0};
-    gw->kept = (struct common){COMMON_REQUEST_BYTES, o->max_kept_bytes, 0};
-    gw->places = (struct common){COMMON_PLACES, o->async_limit, 0};
-    gw->queue = (struct common){COMMON_QUEUE, o->async_queue, 0};
+    gw->in_flight = (struct common){COMMON_REQUESTS, o->set.max_in_flight, 0};
+    gw->kept = (struct common){COMMON_REQUEST_BYTES, o->set.max_kept_bytes, 0};
+    gw->places = (struct common){COMMON_PLACES, o->set.async_limit, 0};
+    gw->queue = (struct common){COMMON_QUEUE, o->set.async_queue, 0};
     asker_init(&gw->others, 0, false);
     list_init(&gw->turns);
     list_init(&gw->spare.in_channel);
@@ -392,7 +371,8 @@ static int build_args(struct request *r, const struct asked *a, struct slice *wr
 {
     struct gateway *gw = r->gw;
     const struct fun_config *fc = r->fc;
-    const struct args_limits lim = {gw->o.string_max_bytes, gw->o.list_max_items, gw->o.map_max_items, gw->o.json};
+    const struct args_limits lim = {gw->o.set.string_max_bytes, gw->o.set.list_max_items, gw->o.set.map_max_items,
+                                    gw->o.json};
     uint32_t count = 0;
     buf_add_slice(&r->args, fc->mfa.args);
     buf_reset(&gw->message);
@@ -400,7 +380,7 @@ static int build_args(struct request *r, const struct asked *a, struct slice *wr
                            : args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
     if (rc == BG_EINVAL && count > 0)
         *wrong = fc->args[count - 1].name;
-    if (rc == BG_EINVAL && gw->o.typed_errors)
+    if (rc == BG_EINVAL && is_on(gw->o.set.typed_errors))
         keep_wrong_args(r, a, &lim);
     if (rc != BG_OK)
         return rc;
@@ -556,7 +536,7 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
         finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
         return true;
     }
-    if (request_size_check(a->payload, &a->f, user, gw->o.max_payload_bytes, &gw->o.json, &gw->message) == BG_OK &&
+    if (request_size_check(a->payload, &a->f, user, gw->o.set.max_payload_bytes, &gw->o.json, &gw->message) == BG_OK &&
         (rules->decoded || request_fields_check(&a->f, &gw->message) == BG_OK))
         return false;
     finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = buf_slice(&gw->message)});

@@ -31,7 +31,7 @@ static const struct response *with_type(const struct request *r, const struct re
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {
     struct response typed;
-    if (resp->error.ptr && r->gw->o.typed_errors)
+    if (resp->error.ptr && is_on(r->gw->o.set.typed_errors))
         resp = with_type(r, resp, &typed);
     const struct client_ops *client = &r->gw->o.client;
     struct term_structs *structs = &r->gw->structs;
@@ -44,7 +44,7 @@ static int push(const struct request *r, const struct response *resp, struct err
         return BG_OK;
     size_t before = out->len;
     int rc = response_put(out, request_id, resp, structs, e);
-    if (!buf_ok(out) || (rc == BG_OK && resp->code == API_OK && out->len - before > r->gw->o.max_result_bytes))
+    if (!buf_ok(out) || (rc == BG_OK && resp->code == API_OK && out->len - before > r->gw->o.set.max_result_bytes))
         rc = err_set(e, BG_ELIMIT, 0, "it is larger than requests.max_result_bytes, or more than the client has room for");
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
@@ -301,7 +301,7 @@ void finish_not_run(struct request *r, struct failure f)
         put_text(&text, why, reason);
         tell_undecoded(r, reason);
     }
-    bool says_why = why == FAILURE_ARGUMENTS && r->gw->o.typed_errors;
+    bool says_why = why == FAILURE_ARGUMENTS && is_on(r->gw->o.set.typed_errors);
     const struct response resp = response_of(&f, says_why ? reason : buf_slice(&text));
     log_failed(r, &f);
     if (r->told)
@@ -366,13 +366,14 @@ void finish_detailed(struct request *r, const struct failure *f, struct slice re
     bool is_operator = who && who->is_operator;
     struct slice given;
     struct buf text;
-    if (from_service && r->gw->o.pass_error_reason && term_text(reason, &given)) {
+    if (from_service && is_on(r->gw->o.set.pass_error_reason) && term_text(reason, &given)) {
         finish_with_text(r, f, given);
         return;
     }
     buf_init(&text, 0);
-    buf_puts(&text, said == FAILURE_TIMEOUT && r->gw->o.typed_errors ? "Call timed out" : failure_rows[said].text);
-    if (r->gw->o.detail_error || is_operator) {
+    bool typed = is_on(r->gw->o.set.typed_errors);
+    buf_puts(&text, said == FAILURE_TIMEOUT && typed ? "Call timed out" : failure_rows[said].text);
+    if (is_on(r->gw->o.set.detail_error) || is_operator) {
         buf_puts(&text, as_tuple ? ": {:error, " : ": ");
         if (reason.len)
             term_inspect_as(is_operator ? TERM_SHOWN : TERM_SHOWN_CLOSED, reason, &text, INSPECT_MAX);

@@ -78,7 +78,7 @@ size_t backlog_weight(const struct request *r)
 bool backlog_has_room(const struct request *r, size_t bytes)
 {
     size_t twice = 2 * (bytes + (r->backlog ? r->backlog->bytes : 0));
-    return twice <= r->gw->o.max_stream_backlog_bytes && asker_fits(r->asker, &r->gw->kept, twice);
+    return twice <= r->gw->o.set.max_stream_backlog_bytes && asker_fits(r->asker, &r->gw->kept, twice);
 }
 
 bool backlog_has_end(const struct request *r)
@@ -317,7 +317,7 @@ const char *backlog_add(struct request *r, struct slice msg, bool last, const st
     if (!b)
         return no_memory;
     b->ops = ops;
-    if (b->bytes + msg.len > r->gw->o.max_stream_backlog_bytes)
+    if (b->bytes + msg.len > r->gw->o.set.max_stream_backlog_bytes)
         return "more than requests.max_stream_backlog_bytes waits";
     const char *why = large_is(r->gw, msg) ? add_large(b, msg) : add_copy(b, msg);
     if (why)

@@ -76,7 +76,7 @@ static void finish_exhausted(struct request *r, const struct failure *last, stru
         tell_exhausted(r, reason);
     if (r->round > 0)
         f.kind = FAILURE_RETRIES;
-    if (r->round == 0 || o->detail_error || (returned && o->pass_error_reason))
+    if (r->round == 0 || is_on(o->set.detail_error) || (returned && is_on(o->set.pass_error_reason)))
         finish_detailed(r, &f, reason, returned ? DETAIL_RETURNED : DETAIL_CALL);
     else
         finish_failure(r, &f);
@@ -116,7 +116,7 @@ static void returned_error(struct request *r, struct slice value, struct slice r
 {
     const struct failure f = {
         .kind = FAILURE_INTERNAL, .answer = error_answer(value), .what = "function returned an error", .reason = value};
-    if (!r->gw->o.retry_on_error)
+    if (!is_on(r->gw->o.set.retry_on_error))
         finish_detailed(r, &f, reason, DETAIL_RETURNED);
     else if (retry_later(r))
         request_log(r, &f, NULL);
@@ -179,7 +179,7 @@ void call_breaker_changed(void *ctx, struct slice node, bool open)
     metric_inc(gw->o.metrics, METRIC_BREAKERS_OPENED);
     log_warning("request", "circuit breaker opened: the node does not answer",
                 "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"", log_text(node),
-                gw->o.breaker_threshold, gw->o.breaker_cooldown_ms);
+                gw->o.set.breaker_threshold, gw->o.set.breaker_cooldown_ms);
 }
 
 /* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not yet.
@@ -211,7 +211,7 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
         exception_report(r, value);
     if (outcome == CALL_UNREAD)
         finish_detailed(r, &f, value, DETAIL_CALL); /* another node would answer the same */
-    else if (!may_have_run(r, outcome, value) || r->gw->o.fallback_on_exit)
+    else if (!may_have_run(r, outcome, value) || is_on(r->gw->o.set.fallback_on_exit))
         call_next(r, &f);
     else
         round_failed(r, &f);
@@ -233,7 +233,7 @@ static void call_ended(struct request *r, enum error_origin origin, struct slice
         returned(r, value);
     else if (form == ERROR_UNTYPED)
         call_failed(r, CALL_EXIT, value);
-    else if (!error_is_refusal(&error.type) && r->gw->o.retry_on_error && retry_later(r))
+    else if (!error_is_refusal(&error.type) && is_on(r->gw->o.set.retry_on_error) && retry_later(r))
         request_log(r, &retried, NULL);
     else
         error_finish(r, &error, value);
@@ -277,7 +277,7 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
         r->fc->lacked_since_us = 0;
     else if (outcome == CALL_EXIT)
         r->lacking++;
-    if (r->gw->o.typed_errors && (outcome == CALL_RETURN || outcome == CALL_EXIT))
+    if (is_on(r->gw->o.set.typed_errors) && (outcome == CALL_RETURN || outcome == CALL_EXIT))
         call_ended(r, outcome == CALL_RETURN ? ERROR_RETURNED : ERROR_RAISED, value);
     else if (outcome == CALL_RETURN)
         returned(r, value);
@@ -369,7 +369,7 @@ static void call_next(struct request *r, const struct failure *last)
     while (r->candidate_next < r->candidate_count) {
         bool again = r->candidate_next > 0;
         struct slice node = call_node_name(r, r->candidate_next++);
-        enum spec_verdict spec = r->gw->o.spec_arguments ? spec_check(r, node) : SPEC_FITS;
+        enum spec_verdict spec = is_on(r->gw->o.set.spec_arguments) ? spec_check(r, node) : SPEC_FITS;
         if (spec == SPEC_WRONG)
             refuse_arguments(r);
         if (spec == SPEC_WRONG || spec == SPEC_WAITS)

@@ -57,8 +57,8 @@ void caller_put_pairs(struct buf *out, const struct gateway_options *o, const st
     }
     if (o->request_info & INFO_IP_ADDRESS)
         pair_binary(out, "ip_address", who->ip_address.len ? who->ip_address : SLICE_NONE);
-    if (o->claims_count) {
+    if (o->set.claims_count) {
         pair_key(out, "claims");
-        session_put_claims(out, who, o->claims, o->claims_count);
+        session_put_claims(out, who, o->set.claims, o->set.claims_count);
     }
 }

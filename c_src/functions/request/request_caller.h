@@ -8,7 +8,7 @@
 static inline uint32_t caller_key_count(const struct gateway_options *o)
 {
     return !!(o->request_info & INFO_ROLES) + !!(o->request_info & INFO_ASSIGNS) +
-           !!(o->request_info & INFO_IP_ADDRESS) + (o->claims_count > 0 ? 1U : 0U);
+           !!(o->request_info & INFO_IP_ADDRESS) + (o->set.claims_count > 0 ? 1U : 0U);
 }
 
 /* Appends so many pairs of a map. */

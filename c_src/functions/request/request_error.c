@@ -190,7 +190,7 @@ static struct slice shortened(struct slice text)
 enum error_form error_read(struct request *r, enum error_origin origin, struct slice value, go_on_fn *go_on,
                            struct typed_error *error)
 {
-    if (!r->gw->o.typed_errors)
+    if (!is_on(r->gw->o.set.typed_errors))
         return ERROR_UNTYPED;
     const struct reason reason = reason_of(origin, value);
     struct buf json = {.limit = ERROR_DETAILS_MAX};

@@ -272,7 +272,7 @@ static const char *take_answer(struct request *r, struct slice value)
     struct term_reader t = term_reader(value);
     struct slice request, config;
     uint32_t arity;
-    if (r->gw->o.before_hook_ok && term_is_atom(value, "ok"))
+    if (is_on(r->gw->o.set.before_hook_ok) && term_is_atom(value, "ok"))
         return NULL;
     if (term_read_tagged(&t, "ok", &arity) != BG_OK || arity != 3 || term_skip(&t, &request) != BG_OK ||
         term_skip(&t, &config) != BG_OK)

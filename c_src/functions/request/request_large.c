@@ -258,7 +258,7 @@ static int begin(struct request *r, const struct response *resp, struct slice te
         conversion_free(c);
         return BG_EGONE;
     }
-    buf_init(&w->text, w->form.head.len + gw->o.max_result_bytes + w->form.tail.len);
+    buf_init(&w->text, w->form.head.len + gw->o.set.max_result_bytes + w->form.tail.len);
     r->large->job = c;
     enqueue(gw, c);
     return PUSH_LATER;

@@ -148,7 +148,7 @@ static struct node_list *keep_list(struct gateway *gw, const struct fun_config *
         node_list_unref(l);
         return NULL;
     }
-    l->expires_us = gw->o.timers->now_us + (uint64_t)gw->o.nodes_cache_ms * 1000;
+    l->expires_us = gw->o.timers->now_us + (uint64_t)gw->o.set.nodes_cache_ms * 1000;
     l->unusable_until_us = gw->o.timers->now_us + UNUSABLE_US;
     if (gw->node_lists.count >= LISTS_MAX)
         node_lists_forget(gw);

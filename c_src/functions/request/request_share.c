@@ -239,7 +239,7 @@ void share_start(struct request *r, go_on_fn *go_on)
     if (!list_linked(&w->turn))
         list_append(&gw->turns, &w->turn);
     r->timer.fn = on_waited_too_long;
-    (void)timer_arm_in(gw->o.timers, &r->timer, (uint64_t)gw->o.queue_timeout_ms * 1000);
+    (void)timer_arm_in(gw->o.timers, &r->timer, (uint64_t)gw->o.set.queue_timeout_ms * 1000);
 }
 
 static void leave_place(struct request *r)

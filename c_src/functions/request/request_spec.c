@@ -210,7 +210,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     struct buf details = {.limit = ERROR_DETAILS_MAX};
     size_t before = r->args.len;
     buf_reset(&gw->message);
-    int rc = arg_shapes_check(shapes, r->fc, &r->args, &gw->message, gw->o.typed_errors ? &details : NULL);
+    int rc = arg_shapes_check(shapes, r->fc, &r->args, &gw->message, is_on(gw->o.set.typed_errors) ? &details : NULL);
     if (rc != BG_EINVAL) {
         r->stream_pid.at += (uint32_t)(r->args.len - before); /* It stands behind the client's arguments. */
         return rc == BG_OK ? SPEC_FITS : SPEC_UNKNOWN;

@@ -340,7 +340,7 @@ void tell_breaker(const struct gateway *gw, struct slice node, bool open)
     pair_atom(b, "pool_name", "nil");
     pair_name(b, "node", node);
     if (open) {
-        pair_uint(b, "consecutive_failures", gw->o.breaker_threshold);
+        pair_uint(b, "consecutive_failures", gw->o.set.breaker_threshold);
     }
     telemetry_end(gw->telemetry);
 }

@@ -17,6 +17,7 @@
 #include "functions/request/request_trace.h"
 #include "functions/request/request_span.h"
 #include "base/timers.h"
+#include "functions/request/request_settings.h"
 
 struct blob;
 struct gateway;
@@ -149,6 +150,7 @@ struct native_ops {
 enum { GATEWAY_IN_FLIGHT_MAX = 10000000 };
 
 struct gateway_options {
+    struct requests_settings set; /* a copy, whose texts are borrowed */
     struct config_db *db;
     struct timers *timers;
     struct metrics *metrics;
@@ -166,7 +168,6 @@ struct gateway_options {
     void *service_ctx;
     struct slice hook_node;        /* hooks run there and nowhere else (E-046); empty: on the node of the call */
     const struct node_set *code_nodes; /* These have the old gateway's code (E-048). It may be NULL. */
-    bool before_hook_ok;               /* A before hook may return ok (E-042). */
     /* Has the node evaluate beamgate_report:crash with these terms as arguments (E-209). It may be NULL. */
     void (*report_exception)(void *ctx, struct slice node, struct slice args);
     void *report_ctx;
@@ -178,31 +179,8 @@ struct gateway_options {
     void *awaits_ctx;
     struct json_limits json;
     struct client_limits *limits;              /* quotas and dry runs; NULL: none */
-    uint32_t max_in_flight;                    /* requests waiting for an answer in all; more are refused (E-138) */
-    size_t max_kept_bytes;              /* memory of requests in flight, in all */
-    size_t max_payload_bytes;           /* E-020: external term size of the payload */
-    size_t max_result_bytes;            /* of one Response as JSON; a larger one is an error (E-010) */
-    size_t max_stream_backlog_bytes;    /* E-154: messages of one stream that wait; 0: max_result_bytes */
-    bool detail_error;                  /* E-201 */
-    bool pass_error_reason;             /* E-204: a binary or atom reason of {error, R} reaches the client */
-    bool spec_arguments;                /* E-1292: arguments are checked by the @spec too */
-    bool typed_errors;                  /* E-205: errors have a code and details, which a function may choose */
-    unsigned request_info;              /* E-1321: request_info has these keys too, as bits of enum info_key, */
-    char *const *claims;                /* and the claims at these paths */
-    uint32_t claims_count;
-    uint32_t breaker_threshold;         /* calls in a row without an answer after which a node is asked; 0: never */
-    uint32_t breaker_cooldown_ms;       /* how often one that does not answer is asked again */
-    uint32_t nodes_cache_ms;            /* E-160: how long the answer of a nodes {M, F, A} holds */
-    uint32_t async_limit;               /* E-210: async, stream and none requests run at a time... */
-    uint32_t async_queue;               /* ...and wait for their turn; more are refused (E-138)... */
-    uint32_t queue_timeout_ms;          /* ...and so is who has waited for so long */
-    bool retry_on_error;                /* E-190, the library's way: {error, _} of the function itself is retried too */
-    bool fallback_on_exit; /* E-182, the library's way: a function that raised or timed out runs on the next node too */
+    unsigned request_info;              /* E-1321: request_info has these keys too, as bits of enum info_key */
     bool keep_lines;                    /* E-012: requests in order outlive their channel, see gateway_channel_left() */
-    uint32_t max_sticky;                /* choices of sticky nodes that are remembered */
-    uint32_t string_max_bytes;          /* F-067: 3000 */
-    uint32_t list_max_items;            /* 1000 */
-    uint32_t map_max_items;             /* 1000 */
 };
 
 /* Fills every number with its default; db, timers, metrics, call and client stay for the caller. */

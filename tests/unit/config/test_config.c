@@ -170,23 +170,8 @@ static void the_files_defaults_are_those_of_the_request_pipeline(void **state)
     assert_non_null(c);
     struct gateway_options o;
     gateway_options_default(&o);
-    assert_int_equal(c->requests.max_in_flight, o.max_in_flight);
-    assert_int_equal(c->requests.max_payload_bytes, o.max_payload_bytes);
+    assert_memory_equal(&c->requests, &o.set, sizeof(o.set));
     assert_int_equal(c->requests.max_depth, o.json.max_depth);
-    assert_int_equal(c->requests.async_limit, o.async_limit);
-    assert_int_equal(c->requests.async_queue, o.async_queue);
-    assert_int_equal(c->requests.queue_timeout_ms, o.queue_timeout_ms);
-    assert_int_equal(c->requests.max_kept_bytes, o.max_kept_bytes);
-    assert_int_equal(c->requests.breaker_threshold, o.breaker_threshold);
-    assert_int_equal(c->requests.breaker_cooldown_ms, o.breaker_cooldown_ms);
-    assert_int_equal(c->requests.nodes_cache_ms, o.nodes_cache_ms);
-    assert_int_equal(is_on(c->requests.retry_on_error), o.retry_on_error);
-    assert_int_equal(is_on(c->requests.detail_error), o.detail_error);
-    assert_int_equal(is_on(c->requests.pass_error_reason), o.pass_error_reason);
-    assert_int_equal(is_on(c->requests.fallback_on_exit), o.fallback_on_exit);
-    assert_int_equal(c->requests.string_max_bytes, o.string_max_bytes);
-    assert_int_equal(c->requests.list_max_items, o.list_max_items);
-    assert_int_equal(c->requests.map_max_items, o.map_max_items);
     config_free(c);
 }
 

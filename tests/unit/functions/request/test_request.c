@@ -354,7 +354,7 @@ static void few_in_all(struct gateway_options *o)
 {
     limit_init(&few, &limit_metrics);
     o->limits = &few;
-    o->max_in_flight = 3; /* one who is alone gets two */
+    o->set.max_in_flight = 3; /* one who is alone gets two */
 }
 
 static void requests_in_flight_of_all_are_counted_refused_and_let_be_in_a_dry_run(void **state)
@@ -458,8 +458,8 @@ static void an_oversized_payload_is_refused_with_its_size(void **state)
 
 static void library_ways(struct gateway_options *o)
 {
-    o->detail_error = true;
-    o->fallback_on_exit = true;
+    o->set.detail_error = TOGGLE_ON;
+    o->set.fallback_on_exit = TOGGLE_ON;
 }
 
 /* E-201 with its want: the service's reason is kept; E-182 by option */
@@ -480,7 +480,7 @@ static void options_give_details_and_the_library_fall_over(void **state)
 
 static void pass_reason(struct gateway_options *o)
 {
-    o->pass_error_reason = true;
+    o->set.pass_error_reason = TOGGLE_ON;
 }
 
 /* E-204 */
@@ -875,8 +875,8 @@ static void the_nodes_are_asked_of_whoever_serves(void **state)
 
 static void few_async(struct gateway_options *o)
 {
-    o->async_limit = 3; /* one who is alone gets two */
-    o->async_queue = 1;
+    o->set.async_limit = 3; /* one who is alone gets two */
+    o->set.async_queue = 1;
 }
 
 /* E-138, E-210 */
@@ -1038,7 +1038,7 @@ static void a_stream_that_is_stopped_early_cancels_its_call(void **state)
 
 static void library_way(struct gateway_options *o)
 {
-    o->fallback_on_exit = true;
+    o->set.fallback_on_exit = TOGGLE_ON;
 }
 
 /* E-154, E-182: each try has a pid of its own, so that nothing of the first producer, not even what it still sends, is in the

@@ -13,10 +13,10 @@ static struct fake_world world;
 static void tell_all(struct gateway_options *o)
 {
     static char path[] = "org.id", missing[] = "tenant";
-    static char *const claims[] = {path, missing};
+    static char *claims[] = {path, missing};
     o->request_info = INFO_ROLES | INFO_ASSIGNS | INFO_IP_ADDRESS;
-    o->claims = claims;
-    o->claims_count = ARRAY_SIZE(claims);
+    o->set.claims = claims;
+    o->set.claims_count = ARRAY_SIZE(claims);
     o->keep_lines = true;
 }
 

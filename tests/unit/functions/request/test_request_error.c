@@ -14,12 +14,12 @@ static struct fake_world world;
 
 static void typed(struct gateway_options *o)
 {
-    o->typed_errors = true;
+    o->set.typed_errors = TOGGLE_ON;
 }
 
 static void typed_with_retries(struct gateway_options *o)
 {
-    o->typed_errors = o->retry_on_error = o->fallback_on_exit = true;
+    o->set.typed_errors = o->set.retry_on_error = o->set.fallback_on_exit = TOGGLE_ON;
 }
 
 static void begin(void (*adjust)(struct gateway_options *o), const char *fields)

@@ -48,8 +48,8 @@ static void with_thread(struct gateway_options *o)
     o->client.push_form = push_form;
     o->client.push_packed = push_packed;
     o->large = (struct large_ops){.from_bytes = 40, .offload = offload, .packet = delivered};
-    o->max_kept_bytes = 100000;
-    o->max_stream_backlog_bytes = 200;
+    o->set.max_kept_bytes = 100000;
+    o->set.max_stream_backlog_bytes = 200;
 }
 
 static void convert(void)

@@ -325,7 +325,7 @@ static void a_stream_ends_where_a_piece_has_no_json(void **state)
 
 static void short_backlog(struct gateway_options *o)
 {
-    o->max_stream_backlog_bytes = 1024 * 1024;
+    o->set.max_stream_backlog_bytes = 1024 * 1024;
 }
 
 static void a_stream_that_outruns_its_encoder_ends(void **state)
@@ -349,7 +349,7 @@ static void a_stream_that_outruns_its_encoder_ends(void **state)
 
 static void keep_little(struct gateway_options *o)
 {
-    o->max_kept_bytes = 10000;
+    o->set.max_kept_bytes = 10000;
 }
 
 /* Without room to keep a piece while its application is asked, nothing overtakes it: the stream ends, and so does the question. */
@@ -496,7 +496,7 @@ static void all_three_have_their_say_in_order(void **state)
 
 static void show_details(struct gateway_options *o)
 {
-    o->detail_error = o->pass_error_reason = true;
+    o->set.detail_error = o->set.pass_error_reason = TOGGLE_ON;
 }
 
 /* Errors that are passed on show no fields of a struct either (E-201, E-042). */

@@ -99,8 +99,8 @@ static void every_response_has_its_seven_keys_and_only_those(void **state)
 
 static void one_place(struct gateway_options *o)
 {
-    o->async_limit = 1;
-    o->async_queue = 1;
+    o->set.async_limit = 1;
+    o->set.async_queue = 1;
 }
 
 /* E-153, E-210, E-215, F-120: a stream takes a place until its first call has returned; the full queue has the library's text,
@@ -193,8 +193,8 @@ static void a_callback_that_cannot_be_asked_denies(void **state)
 
 static void library_fall_over(struct gateway_options *o)
 {
-    o->fallback_on_exit = true;
-    o->retry_on_error = true;
+    o->set.fallback_on_exit = TOGGLE_ON;
+    o->set.retry_on_error = TOGGLE_ON;
 }
 
 /* E-184: an error that the function returned goes to no other node, not even in the library's way; retry takes the same */
@@ -502,8 +502,8 @@ static void a_client_that_leaves_takes_everything_it_waited_for_along(void **sta
 
 static void quick_breaker(struct gateway_options *o)
 {
-    o->breaker_threshold = 2;
-    o->breaker_cooldown_ms = 1000;
+    o->set.breaker_threshold = 2;
+    o->set.breaker_cooldown_ms = 1000;
 }
 
 static void time_out(struct fake_world *w)

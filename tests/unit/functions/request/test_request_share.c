@@ -113,10 +113,10 @@ static void one_gets_half_two_a_third_each_and_a_newcomer_finds_room(void **stat
 
 static void ten_of_each(struct gateway_options *o)
 {
-    o->max_in_flight = 20;
-    o->async_limit = 10;
-    o->async_queue = 10;
-    o->queue_timeout_ms = 2000;
+    o->set.max_in_flight = 20;
+    o->set.async_limit = 10;
+    o->set.async_queue = 10;
+    o->set.queue_timeout_ms = 2000;
 }
 
 static void one_who_has_all_he_may_in_flight_leaves_room(void **state)
@@ -271,7 +271,7 @@ enum { LARGE = 100000, KEPT = 1000000 };
 
 static void little_memory(struct gateway_options *o)
 {
-    o->max_kept_bytes = KEPT;
+    o->set.max_kept_bytes = KEPT;
 }
 
 /* With much in the field of that name. */

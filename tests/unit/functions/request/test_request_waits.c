@@ -18,7 +18,7 @@ static bool is_behind(void *ctx, handle_t channel)
 static void adjust(struct gateway_options *o)
 {
     o->client.is_behind = is_behind;
-    o->max_kept_bytes = KEPT_BYTES;
+    o->set.max_kept_bytes = KEPT_BYTES;
 }
 
 static int setup(void **state)
