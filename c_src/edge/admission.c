@@ -97,7 +97,7 @@ static bool ask_service(struct edge *ed, const struct http_head *h, const struct
     if (rc == BG_EMORE) {
         handle_t client = http_exchange_open(ed->http, &admission_connect_events, ed, tag);
         connects_hold(ed->connects, tag, client);
-        res->status = 503; /* This is sent only if the client could not be held. */
+        res->status = 503; /* sent only if the client could not be held */
     }
     if (ed->upgrade.polls)
         http_poll_answer(res, 500);
@@ -156,7 +156,7 @@ void admission_let_in(struct edge *ed, handle_t client)
     if (ed->upgrade.polls)
         answer_poller(ed, client, 0);
     else
-        http_exchange_upgrade(ed->http, client); /* This calls on_upgrade(). */
+        http_exchange_upgrade(ed->http, client); /* calls on_upgrade() */
 }
 
 /* Does for the Origin what ask_service() does for the user. */

@@ -54,7 +54,7 @@ async function startLibrary() {
 async function converse(gateway, row, count, quietMs) {
   const conn = await (await Conn.open(gateway, `${row.query ?? "user_id=u1"}&vsn=2.0.0`)).join(TOPIC);
   const texts = conn.inbox.items;
-  conn.ws._socket.cork(); // They go out in one write, so that no answer comes between two of them.
+  conn.ws._socket.cork(); // One write for all frames, so that no answer comes between two of them.
   payloadsOf(row).forEach((payload, i) => conn.send(["1", `ref${i + 1}`, TOPIC, "api", payload]));
   if (row.leaves) conn.send(["1", "refleave", TOPIC, "phx_leave", {}]);
   conn.ws._socket.uncork();
@@ -97,7 +97,7 @@ before(async () => {
   expected = JSON.parse(fs.readFileSync(RECORDING, "utf8"));
   assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name), "run make phoenix-record");
   beamgate = await run.gateway(SETTINGS);
-  httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // It has rate limit counters of its own.
+  httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // with rate limit counters of its own
   batching = await run.gateway(SETTINGS.replace("node: {", "$&call_way: batch, "), { name: "batching" });
   const conn = await (await Conn.open(batching)).join(TOPIC);
   await awaitRunner(svc, "batching", () => conn.call("bare_ok", {}, { service: "table" }));
