@@ -19,6 +19,7 @@ static const struct {
     [FLAG_PAGES] = {"pages", "applications[].pages", false},
     [FLAG_PAGES_PORTS] = {"pages-ports", "applications[].pages_ports", false},
     [FLAG_ACCESS_LOG] = {"access-log", "applications[].access_log", false},
+    [FLAG_ASSET_CACHE] = {"asset-cache", "applications[].asset_cache", false},
     [FLAG_SERVICE] = {"service", "services", false},
     [FLAG_SERVICE_ARG] = {"service-arg", "services[].args", true},
     [FLAG_SERVICE_NODE] = {"service-node", "services[].nodes", true},
@@ -42,7 +43,7 @@ const char *flag_name(enum flag kind)
 
 bool flag_is_switch(enum flag kind)
 {
-    return kind == FLAG_PAGES || kind == FLAG_ACCESS_LOG;
+    return kind == FLAG_PAGES || kind == FLAG_ACCESS_LOG || kind == FLAG_ASSET_CACHE;
 }
 
 /* Returns the value that was given last, or the default. */
@@ -116,7 +117,7 @@ int flags_check(const struct flags *f, bool has_file, struct err *e)
         if ((kind == FLAG_ENDPOINT || kind == FLAG_PAGES) && !has(f, FLAG_APPLICATION))
             return err_set(e, BG_EINVAL, 0, "--%s goes with --application; in a file it is %s", kinds[kind].name,
                            kinds[kind].option);
-        if ((kind == FLAG_PAGES_PORTS || kind == FLAG_ACCESS_LOG) && !has(f, FLAG_PAGES))
+        if ((kind == FLAG_PAGES_PORTS || kind == FLAG_ACCESS_LOG || kind == FLAG_ASSET_CACHE) && !has(f, FLAG_PAGES))
             return err_set(e, BG_EINVAL, 0, "--%s goes with --pages; in a file it is %s", kinds[kind].name,
                            kinds[kind].option);
         if ((!source && kind != FLAG_DEFAULTS) || (kinds[kind].needs_service && !has(f, FLAG_SERVICE)))
@@ -317,6 +318,7 @@ static void put_application_options(struct buf *yaml, const struct flags *f)
     put_pair(yaml, "pages_ports", value_of(f, FLAG_PAGES_PORTS, NULL));
     buf_puts(yaml, has(f, FLAG_PAGES) ? "pages: true, " : "");
     buf_puts(yaml, has(f, FLAG_ACCESS_LOG) ? "access_log: true, " : "");
+    buf_puts(yaml, has(f, FLAG_ASSET_CACHE) ? "asset_cache: true, " : "");
 }
 
 /* ---- the gateway's own node ---------------------------------------------------------------------------- */

@@ -30,7 +30,9 @@ struct page {
     struct page_head head;
     struct buf first; /* This piece of the body goes with the head, and is kept for a repeat. */
     struct http_reply reply;
-    uint64_t client; /* This stands for the client's address. */
+    struct asset_search search;
+    struct asset_fill *fill; /* NULL unless the response is collected for the cache */
+    uint64_t client;         /* This stands for the client's address. */
     uint64_t begun_us, wait_until_us;
     uint64_t asked_us;    /* start of the wait for an answer, which an upload puts off */
     uint64_t head_us;     /* time that the head of the response has taken */
@@ -40,7 +42,8 @@ struct page {
     unsigned status;      /* It is 0 until the client has got a final head. */
     uint8_t tries, repeats;
     bool reads_only; /* The method is GET or HEAD. */
-    bool has_certificate;
+    bool uses_cache;
+    bool is_hit;
     bool counted; /* whether its outcome has been counted (O-162) */
     bool head_sent;
     bool body_ended;
@@ -141,11 +144,12 @@ static void note_status(struct page *p, unsigned status)
 static void log_access(const struct page *p)
 {
     struct slice method = page_head_method(&p->head);
+    const char *source = p->is_hit ? "cache" : "none";
     log_info("pages", "page", "peer=%s method=%.*s path=%s status=%u bytes=%llu duration_ms=%llu node=%s", p->peer,
              (int)method.len, method.ptr, log_long_text(page_head_path(&p->head)),
              p->status ? p->status : STATUS_CLIENT_LEFT, (unsigned long long)p->bytes,
              (unsigned long long)(part_of(p)->o.timers->now_us - p->begun_us) / 1000,
-             p->upstream ? p->upstream->node->name : "none");
+             p->upstream ? p->upstream->node->name : source);
 }
 
 /* A response that is not complete breaks off. */
@@ -159,6 +163,8 @@ static void finish(struct page *p, enum upstream_end end)
     http_exchange_close(all->edge.http, p->exchange);
     if (p->upstream)
         pool_release(p->upstream, end);
+    asset_fill_end(p->fill, false);
+    asset_search_end(all, &p->search, page_head_path(&p->head), p->client, p->status);
     list_remove(&p->of_all);
     list_remove(&p->waiting);
     lasting_give(&all->shares, p->client, 1);
@@ -343,7 +349,22 @@ static bool has_all_output(const struct page *p)
     return !c->failure && (c->eof || (p->ends_at && c->received >= p->ends_at));
 }
 
-/* Passes on what *in holds of the response. Returns BG_OK at its end, BG_EMORE, or an error. */
+/* A response that ends with its connection may be cut short unnoticed. */
+static void begin_fill(struct page *p, const struct http_exchange_head *head)
+{
+    if (p->uses_cache && head->status == 200 && p->reply.framing != HTTP_REPLY_UNTIL_CLOSE &&
+        !p->upstream->node->reloads_code)
+        p->fill = asset_fill_begin(part_of(p)->assets, p->app->index, &p->head, head->headers, head->length);
+}
+
+static bool searches_on(struct page *p)
+{
+    return p->reply.status == 404 && p->reads_only && !p->head.has_body &&
+           asset_search_goes_on(p->app, &p->search, p->upstream->node, page_head_path(&p->head), p->client);
+}
+
+/* Passes on what *in holds of the response. Returns BG_OK at its end, BG_EMORE, BG_EGONE if another node is to be asked
+ * for an asset, or an error. */
 static int pass_response(struct page *p, struct slice *in)
 {
     struct pages *all = part_of(p);
@@ -360,10 +381,14 @@ static int pass_response(struct page *p, struct slice *in)
         if (head.status < 200)
             p->paused = !http_exchange_inform(all->edge.http, p->exchange, &head);
     }
+    if (head.status && searches_on(p))
+        return BG_EGONE;
+    begin_fill(p, &head);
     int rc = http_reply_body(&p->reply, in, &all->room, &data);
     if (has_all_output(p) && p->reply.framing == HTTP_REPLY_UNTIL_CLOSE)
         rc = BG_OK;
     p->bytes += data.len;
+    asset_fill_add(p->fill, data);
     if (head.status) {
         note_status(p, head.status);
         count_response(p, head.headers);
@@ -380,6 +405,17 @@ static enum upstream_end end_of(const struct page *p)
     if (p->ends_at == p->upstream->conn->received)
         return UPSTREAM_KEEP;
     return !p->upstream->node->secret[0] || (p->head.has_body && p->body_ended) ? UPSTREAM_SETTLE : UPSTREAM_CLOSE;
+}
+
+static void ask_another_node(struct page *p)
+{
+    metric_inc(part_of(p)->o.metrics, METRIC_PAGE_REPEATS);
+    conn_consume(p->upstream->conn, p->upstream->conn->in.len);
+    pool_release(p->upstream, end_of(p));
+    p->upstream = NULL;
+    p->ends_at = p->tries = 0;
+    p->head_sent = p->committed = p->paused = false;
+    dispatch(p);
 }
 
 /* A node that answers before it has read the body may reset the connection. Its answer can still be read. */
@@ -412,7 +448,11 @@ void page_progress(struct page *p)
     int rc = in.len && !p->head_sent ? BG_EINVAL : pass_response(p, &in);
     conn_consume(c, c->in.len - in.len);
     if (rc == BG_OK) {
+        asset_fill_end(p->fill, true);
+        p->fill = NULL;
         finish(p, end_of(p));
+    } else if (rc == BG_EGONE) {
+        ask_another_node(p);
     } else if (rc != BG_EMORE) {
         fail(p, 502, rc == BG_ENOMEM ? "no memory" : "the response is malformed");
     } else if (has_all_output(p) || c->failure || (p->upstream->orphan && !p->head_sent)) {
@@ -469,16 +509,22 @@ static bool is_own_lack(int error)
     return error == EMFILE || error == ENFILE || error == ENOMEM || error == ENOBUFS || error == EADDRNOTAVAIL;
 }
 
+static struct page_node *choose_node(const struct page *p)
+{
+    struct page_node *n = p->search.count && !p->tries ? asset_search_next(p->app, &p->search) : NULL;
+    return n ? n : page_node_choose(p->app, p->failed);
+}
+
 /* Returns false if no node is ready. Otherwise p may have ended. The sockets are looked at again, because they are not
  * known before the first node is. */
 static bool try_nodes(struct page *p, bool waited)
 {
     struct page_node *n;
-    while ((n = page_node_choose(p->app, p->failed))) {
+    while ((n = choose_node(p))) {
         list_remove(&p->waiting);
         if (waited && pages_is_socket(p->app, page_head_path(&p->head))) {
             refuse(p, 503);
-        } else if (!p->has_certificate && app_node_info(n->hosted).demands_certificate) { /* */
+        } else if (!p->head.has_certificate && app_node_info(n->hosted).demands_certificate) { /* */
             log_limited(LOG_WARNING, "pages", "the endpoint demands a client certificate, refusing",
                         "node=%s hint=\"set listen.tls_client_ca\"", n->name);
             refuse(p, 403);
@@ -556,6 +602,24 @@ static bool take_share(struct pages *all, uint64_t client, const struct client_s
     return false;
 }
 
+/* A hit says nothing about the application's health, so it has no outcome. */
+static bool answer_from_cache(struct page *p)
+{
+    struct pages *all = part_of(p);
+    buf_reset(&all->text);
+    struct blob *body = asset_cache_find(all->assets, p->app->index, &p->head, &all->text);
+    if (!body || !buf_ok(&all->text))
+        return false;
+    const struct http_response res = {
+        .status = 200, .keep = true, .verbatim = true, .headers = all->text, .large = body};
+    p->is_hit = p->counted = true;
+    p->bytes = body->bytes.len;
+    note_status(p, res.status);
+    http_exchange_answer(all->edge.http, p->exchange, &res);
+    finish(p, UPSTREAM_CLOSE);
+    return true;
+}
+
 void page_begin(void *pages, const struct http_head *h, const struct client_source *from)
 {
     struct pages *all = pages;
@@ -582,11 +646,12 @@ void page_begin(void *pages, const struct http_head *h, const struct client_sour
     p->client = client;
     p->begun_us = p->asked_us = all->o.timers->now_us;
     p->reads_only = slice_is(h->method, "GET") || slice_is(h->method, "HEAD");
-    p->has_certificate = from->certificate.len > 0;
+    p->uses_cache = is_on(p->app->set->asset_cache) && asset_is_plain_request(&p->head);
     p->body_ended = !p->head.has_body;
     memcpy(p->peer, from->text, sizeof(p->peer));
     list_init(&p->waiting);
     list_append(&all->requests, &p->of_all);
     metric_inc(all->o.metrics, METRIC_PAGES_IN_FLIGHT);
-    dispatch(p);
+    if (!p->uses_cache || !answer_from_cache(p))
+        dispatch(p);
 }

@@ -76,6 +76,8 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
     *out = (struct page_head){.method_len = (uint32_t)h->method.len, .path_len = (uint32_t)h->path.len};
     out->chunked = http_body_length(h, &length) == BG_EMORE;
     out->has_body = out->chunked || length > 0;
+    out->is_secure = from->tls;
+    out->has_certificate = from->certificate.len > 0;
     if (!buf_reserve(text, USUAL_BYTES))
         return false;
     buf_add_slice(text, h->method);
@@ -83,7 +85,9 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
     buf_add_slice(text, h->path);
     buf_puts(text, h->query.len ? "?" : "");
     buf_add_slice(text, h->query);
+    out->target_len = (uint32_t)text->len - out->method_len - 1;
     buf_puts(text, h->minor ? " HTTP/1.1\r\n" : " HTTP/1.0\r\n");
+    out->lines_at = (uint32_t)text->len;
     put_headers(text, h, from, address_header);
     buf_puts(text, out->chunked ? "transfer-encoding: chunked\r\n" : "");
     out->client_at = (uint32_t)text->len;

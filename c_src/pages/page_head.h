@@ -9,10 +9,12 @@ enum { PAGE_SECRET_MAX = 64 };
 /* All of a head that does not depend on the node. */
 struct page_head {
     struct buf text;
-    uint32_t method_len, path_len;
+    uint32_t method_len, path_len, target_len;
+    uint32_t lines_at;                /* start of the header lines */
     uint32_t client_at, forwarded_at; /* What follows the common lines there describes the client in two ways. */
     bool chunked;                     /* The body is sent in chunks. */
     bool has_body;
+    bool is_secure, has_certificate;
 };
 
 /* Fills *out, whose text the caller frees in any case. address_header is listen.client_address_header. h must have a
@@ -32,6 +34,18 @@ static inline struct slice page_head_method(const struct page_head *head)
 static inline struct slice page_head_path(const struct page_head *head)
 {
     return slice_make(head->text.data + head->method_len + 1, head->path_len);
+}
+
+/* Returns the path with its query. */
+static inline struct slice page_head_target(const struct page_head *head)
+{
+    return slice_make(head->text.data + head->method_len + 1, head->target_len);
+}
+
+/* Returns the client's header lines that the node gets, each with its CRLF. */
+static inline struct slice page_head_lines(const struct page_head *head)
+{
+    return slice_make(head->text.data + head->lines_at, head->client_at - head->lines_at);
 }
 
 #endif

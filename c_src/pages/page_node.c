@@ -144,11 +144,13 @@ static void fail_start(struct page_node *n, struct slice reason)
 
 static bool take_listener(struct page_node *n, struct dist_link *link, struct term_reader r)
 {
-    struct slice owner, secret;
+    struct slice owner, secret, reloads;
     int64_t port;
     if (term_skip(&r, &owner) != BG_OK || term_read_int(&r, &port) != BG_OK || port < 1 || port > UINT16_MAX ||
-        term_read_binary(&r, &secret) != BG_OK || secret.len > PAGE_SECRET_MAX)
+        term_read_binary(&r, &secret) != BG_OK || secret.len > PAGE_SECRET_MAX ||
+        term_read_int(&r, &n->started_ms) != BG_OK || term_skip(&r, &reloads) != BG_OK)
         return false;
+    n->reloads_code = term_is_atom(reloads, "true");
     slice_cstr(secret, n->secret, sizeof(n->secret));
     n->port = (uint16_t)port;
     return strspn(n->secret, "0123456789ABCDEF") == secret.len &&
@@ -164,7 +166,7 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
         return;
     if (term_is_atom(msg, "leaving")) {
         leave(n);
-    } else if (n->state == LISTENER_STARTING && term_read_tagged_of(&r, "listening", 4)) {
+    } else if (n->state == LISTENER_STARTING && term_read_tagged_of(&r, "listening", 6)) {
         n->state = LISTENER_UNCHECKED;
         if (take_listener(n, from, r))
             pool_check(n);

@@ -76,16 +76,29 @@ bool pages_next_trouble(const struct pages *all, size_t *pos, struct pages_troub
     return false;
 }
 
+bool pages_next_asset(const struct pages *all, size_t *pos, struct cached_asset *to)
+{
+    return all && asset_cache_next(all->assets, pos, to);
+}
+
+uint32_t pages_clear_assets(struct pages *all)
+{
+    return all ? asset_cache_clear(all->assets) : 0;
+}
+
 struct pages *pages_new(const struct pages_options *o)
 {
     struct pages *all = calloc(1, sizeof(*all));
     struct page_app *apps = calloc(o->applications_count, sizeof(*apps));
-    if (!all || !apps) {
+    struct asset_cache *assets = asset_cache_new(o->timers, o->metrics);
+    if (!all || !apps || !assets) {
+        asset_cache_free(assets);
         free(all);
         free(apps);
         return NULL;
     }
     *all = (struct pages){.o = *o, .ops = {.ctx = all, .takes = takes, .begin = page_begin}, .apps = apps};
+    all->assets = assets;
     all->stalls.fn = pool_find_stalls;
     list_init(&all->requests);
     lasting_init(&all->shares, o->limits->value[LIMIT_CONNECTIONS]);
@@ -122,6 +135,7 @@ void pages_free(struct pages *all)
         while (!list_empty(&all->apps[i].nodes))
             page_node_free(container_of(list_pop(&all->apps[i].nodes), struct page_node, of_app));
     }
+    asset_cache_free(all->assets);
     lasting_fini(&all->shares);
     buf_fini(&all->text);
     buf_fini(&all->room);

@@ -6,15 +6,28 @@
  *   page_pool.c    the connections to a listener
  *   page.c         one request and its response
  *   page_head.c    the head of a request as the node gets it
+ *   asset_search.c the other nodes that are asked for a digested asset
+ *   asset_cache.c  the immutable answers that are kept
+ *   asset_rules.c  what these two read in paths and headers
  */
 #ifndef BEAMGATE_PAGES_INTERNAL_H
 #define BEAMGATE_PAGES_INTERNAL_H
 
+#include "asset_cache.h"
 #include "codec/http_reply.h"
 #include "edge/page_ops.h"
 #include "hosted/hosted_nodes.h"
 #include "page_head.h"
 #include "pages/pages.h"
+
+enum { ASSET_SEARCH_NODES = 8, ASSET_SEARCH_SLOTS = 1024 };
+
+/* What the searches for assets share. An allowance is used up until the time that stands here. */
+struct asset_searches {
+    uint64_t spent_until_us;
+    uint64_t address_spent_until_us[ASSET_SEARCH_SLOTS];
+    uint64_t found[ASSET_SEARCH_SLOTS]; /* hashes of paths that a search has found */
+};
 
 struct pages {
     struct pages_options o;
@@ -23,6 +36,8 @@ struct pages {
     struct page_app *apps; /* by their indexes in the configuration */
     struct list requests;
     struct lasting shares; /* requests by address */
+    struct asset_cache *assets;
+    struct asset_searches searches;
     struct timer drain;
     struct timer stalls;   /* running while there are requests */
     struct buf text, room; /* scratch space */
@@ -64,6 +79,8 @@ struct page_node {
     struct timer retry;
     char address[IP_TEXT_MAX];
     uint16_t port;
+    int64_t started_ms; /* start of its emulator, since 1970 */
+    bool reloads_code;
     char secret[PAGE_SECRET_MAX + 1]; /* empty if the port is the endpoint's own */
     struct list busy, settling, idle; /* connections; see page_pool.c */
     uint32_t busy_count, settling_count, idle_count;
@@ -82,6 +99,22 @@ void page_node_reached(struct page_node *n, const char *why);
 void page_node_drained(struct page_node *n);
 /* The node must have no request. */
 void page_node_free(struct page_node *n);
+
+/* ---- asset_search.c ---- */
+
+struct asset_search {
+    const struct page_node *asked[ASSET_SEARCH_NODES]; /* nodes that have said 404, only to compare: they may be gone */
+    uint8_t count, repeats;
+};
+
+/* Takes n's 404 to a GET or HEAD of that path. Returns true if the request is to go to asset_search_next(). */
+bool asset_search_goes_on(struct page_app *app, struct asset_search *s, const struct page_node *n, struct slice path,
+                          uint64_t client);
+/* Returns a ready node that has not been asked, or NULL. */
+struct page_node *asset_search_next(const struct page_app *app, const struct asset_search *s);
+/* Takes the status that the client has got, or 0, and charges a search that has failed. */
+void asset_search_end(struct pages *pages, const struct asset_search *s, struct slice path, uint64_t client,
+                      unsigned status);
 
 /* ---- page_pool.c ---- */
 

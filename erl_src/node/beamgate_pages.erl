@@ -14,7 +14,8 @@
 
 %% The gateway's process ends when it has no request left, and the owner ends with it. An empty secret means that the
 %% port is the endpoint's own.
--type to_gateway() :: {listening, Owner :: pid(), inet:port_number(), Secret :: binary()} | leaving.
+-type to_gateway() :: {listening, Owner :: pid(), inet:port_number(), Secret :: binary(), StartedMs :: integer(),
+                       ReloadsCode :: boolean()} | leaving.
 %% `address` is the node's as the gateway sees it. The ports are {0, 0} for any.
 -type options() :: #{address := binary(), ports := {inet:port_number(), inet:port_number()}}.
 %% The bytes of the request line and of one header, the number of headers, and the bytes of all.
@@ -59,7 +60,8 @@ owner(Parent, Gateway, Endpoint, Options) ->
             put(beamgate_pages_warden, true),
             proc_lib:init_ack({ok, self()}),
             Monitor = monitor(process, Gateway),
-            tell(Gateway, {listening, self(), Port, Secret}),
+            Started = erlang:convert_time_unit(erlang:system_info(start_time) + erlang:time_offset(), native, millisecond),
+            tell(Gateway, {listening, self(), Port, Secret, Started, reloads_code(Endpoint)}),
             Ms = option(shutdown_timeout, option(thousand_island_options, own_options(Endpoint), []), ?SHUTDOWN_MS),
             watch(Parent, Gateway, Monitor, Listener, Ms),
             exit(shutdown)
@@ -179,6 +181,8 @@ address(Text) ->
     {ok, Address} = inet:parse_strict_address(binary_to_list(Text)),
     Address.
 
+reloads_code(Endpoint) -> not lists:member(Endpoint:config(code_reloader), [nil, false]).
+
 option(Key, Options, Default) -> proplists:get_value(Key, Options, Default).
 
 only(Keys, Options) -> [Option || {Key, _} = Option <- Options, lists:member(Key, Keys)].
@@ -216,8 +220,7 @@ exceeds(#{method := Method, request_path := Path, query_string := Query, req_hea
 
 -spec init({binary(), module()}) -> plug().
 init({Hash, Endpoint}) ->
-    Reloads = not lists:member(Endpoint:config(code_reloader), [nil, false]),
-    case Reloads andalso code:ensure_loaded(?RELOAD_PLUG) of
+    case reloads_code(Endpoint) andalso code:ensure_loaded(?RELOAD_PLUG) of
         {module, _} -> {Hash, all_limits(Endpoint), ?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
         _ -> {Hash, all_limits(Endpoint), Endpoint, Endpoint:init([])}
     end.

@@ -103,6 +103,9 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(PAGES_5XX, "pages_5xx_total", "responses to requests for pages", "pages_total{status=\"5xx\"}") \
     X(PAGE_FAILURES, "page_failures_total", "pages that no node has answered, or whose response broke off") \
     X(PAGE_REPEATS, "page_repeats_total", "requests for pages that were sent again") \
+    X(ASSET_CACHE_HITS, "asset_cache_hits_total", "pages answered from the cache of assets") \
+    X(ASSET_CACHE_MISSES, "asset_cache_misses_total", "answers of nodes that the cache of assets may keep") \
+    X(ASSET_CACHE_BYTES, "asset_cache_bytes", "bytes in the cache of assets now") \
     X(PAGES_IN_FLIGHT, "pages_in_flight", "requests for pages in flight now") \
     X(PAGE_CONNECTIONS, "page_connections", "connections to nodes for pages now") \
     X(CHANNEL_UNKNOWN_MESSAGES, "channel_unknown_messages_total", "messages to channels that mean nothing") \

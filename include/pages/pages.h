@@ -6,6 +6,7 @@
 #define BEAMGATE_PAGES_H
 
 #include "hosted/hosted.h"
+#include "pages/cached_asset.h"
 
 struct pages;
 
@@ -46,5 +47,10 @@ struct pages_trouble {
 
 /* Walks those nodes: start with *pos = 0. Returns false at the end. */
 bool pages_next_trouble(const struct pages *all, size_t *pos, struct pages_trouble *to);
+
+/* Walks the cache of assets: start with *pos = 0. Returns false at the end. */
+bool pages_next_asset(const struct pages *all, size_t *pos, struct cached_asset *to);
+/* Empties that cache, and returns how many answers it had. */
+uint32_t pages_clear_assets(struct pages *all);
 
 #endif

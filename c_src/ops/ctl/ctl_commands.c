@@ -286,6 +286,14 @@ static enum ctl_step step_disconnect(struct ctl_job *job, struct buf *out)
     return CTL_DONE;
 }
 
+static enum ctl_step step_clear_assets(struct ctl_job *job, struct buf *out)
+{
+    uint32_t removed = pages_clear_assets(job->o->facts->pages);
+    log_info("ctl", "the cache of assets is emptied by the command line", "removed=%u", removed);
+    buf_printf(out, "{\"value\":{\"removed\":%u}}\n", removed);
+    return CTL_DONE;
+}
+
 /* The rpc function writes the workers' journal, from which later workers learn it. */
 static enum ctl_step step_cordon(struct ctl_job *job, struct buf *out)
 {
@@ -491,6 +499,11 @@ const struct ctl_command ctl_commands[] = {
             "topics that clients have joined in these applications", TABLE, .options = channel_options,
             .help = "CLIENT is its number in `clients` and the log. Channels of functions run in the gateway itself; "
                     "`clients` counts them."),
+    COMMAND("assets", "", APPLICATIONS, EACH(RUNNING),
+            "answers in the cache of assets", TABLE,
+            .help = "A URL has a row for each worker, and for each variant that Vary names."),
+    COMMAND("clear-assets", "", APPLICATIONS, SUMS(EVERYBODY, "removed", NULL),
+            "empty that cache", .view = VIEW_TREE, .step = step_clear_assets, .changes = true),
     COMMAND("cordon", "NODE", APPLICATIONS, EACH(RUNNING),
             "take a node of an application out of service", .view = VIEW_TREE, .step = step_cordon, .function = "cordon",
             .min_args = 1, .max_args = 1, .changes = true,

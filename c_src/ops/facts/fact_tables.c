@@ -361,6 +361,19 @@ static bool step_sockets(struct fact_walk *w)
     return true;
 }
 
+static const struct fact_column asset_columns[] = {
+    {"url", FACT_TEXT, "URL"},     {"number", FACT_NUMBER, NULL},       {"bytes", FACT_BYTES, "SIZE"},
+    {"hits", FACT_NUMBER, "HITS"}, {"age_ms", FACT_DURATION_MS, "AGE"}};
+
+static bool step_assets(struct fact_walk *w)
+{
+    struct cached_asset a;
+    if (!pages_next_asset(w->f->pages, &w->pos.at, &a))
+        return false;
+    GIVE(w, asset_columns, TEXT(a.url), NUMBER(a.number), NUMBER(a.bytes), NUMBER(a.hits), NUMBER(a.age_ms));
+    return true;
+}
+
 static const struct fact_column channel_columns[] = {
     {"client", FACT_NUMBER, "CLIENT"}, {"topic", FACT_TEXT, "TOPIC"}, {"state", FACT_ATOM, "STATE"},
     {"node", FACT_ATOM, "NODE"}};
@@ -597,6 +610,7 @@ const struct fact_table fact_tables[] = {
     {"applications", "beamgate_applications", COLUMNS(application_columns), 1, 6, PART(hosted), step_applications, NULL, NULL},
     {"sockets", "beamgate_sockets", COLUMNS(socket_columns), 2, 7, PART(hosted), step_sockets, NULL, NULL},
     {"channels", "beamgate_channels", COLUMNS(channel_columns), 2, 4, PART(hosted), step_channels, channels_size, NULL},
+    {"assets", "beamgate_assets", COLUMNS(asset_columns), 2, 5, PART(pages), step_assets, NULL, NULL},
     {"breakers", "beamgate_breakers", COLUMNS(breaker_columns), 1, 3, PART(gateway), step_breakers, NULL, NULL},
     {"groups", "phoenix_gen_api_relay_groups", COLUMNS(group_columns), 1, 5, PART(relay), step_groups, groups_size, NULL},
     {"pools", "beamgate_pools", COLUMNS(pool_columns), 1, 6, PART(gateway), step_pools, NULL, NULL},

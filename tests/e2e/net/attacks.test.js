@@ -70,7 +70,7 @@ describe("before the WebSocket", () => {
   });
 
   const bombs = {
-    "a header of 64 KB": [`GET /health HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(65536)}\r\n\r\n`, 431],
+    "a header of 100 KB": [`GET /health HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(100000)}\r\n\r\n`, 431],
     "a header without end": [`GET /health HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(100000)}`, 431],
     "a thousand headers": [`GET /health HTTP/1.1\r\nHost: x\r\n${"A: b\r\n".repeat(1000)}\r\n`, 431],
     "a path of 64 KB": [`GET /${"a".repeat(65536)} HTTP/1.1\r\nHost: x\r\n\r\n`, 414],

@@ -82,6 +82,15 @@ defmodule Pages.Routes do
     send_resp(conn, 200, "#{node()}")
   end
 
+  def call(%{path_info: ["assets", name]} = conn) do
+    for key <- [name, "assets"], do: note(key, "asked")
+
+    case noted({:asset, name}) do
+      [] -> send_resp(conn, 404, "no such asset")
+      offers -> send_asset(conn, List.last(offers))
+    end
+  end
+
   def call(%{path_info: ["events"]} = conn) do
     self = self()
     handler = fn [_, _, event], _, %{conn: c}, _ -> if self() == self, do: note("events", "#{event}:#{c.status}") end
@@ -94,6 +103,21 @@ defmodule Pages.Routes do
   def noted(name), do: for({_, value} <- :ets.lookup(:noted, name), do: value)
   defp note(name, value), do: :ets.insert(:noted, {name, value})
   defp file(name), do: Path.join(System.fetch_env!("PAGES_DIR"), name)
+
+  def offer(name, headers, body), do: note({:asset, name}, {headers, body})
+
+  # It reflects X-Echo in a header, and in the body :echo.
+  defp send_asset(conn, {headers, body}) do
+    echo = get_req_header(conn, "x-echo")
+    own = [{"x-request-id", "#{System.unique_integer([:positive])}"} | for(value <- echo, do: {"x-echo", value})]
+    conn = Enum.reduce(own ++ headers, conn, fn {name, value}, conn -> put_resp_header(conn, name, value) end)
+
+    case body do
+      :echo -> send_resp(conn, 200, List.first(echo) || "none")
+      :broken -> conn |> send_chunked(200) |> chunk("a part") |> tap(fn _ -> Process.sleep(50) && exit(:normal) end)
+      _ -> send_resp(conn, 200, body)
+    end
+  end
 
   defp wait(name) do
     :pg.join(:waiting, name, self())
