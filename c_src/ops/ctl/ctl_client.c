@@ -342,7 +342,8 @@ static void take_line(struct answer *a, const char *text, size_t n)
         json_decref(a->value);
         a->value = json_incref(value);
     } else if (error) {
-        tell_error(a, error, NULL);
+        bool is_older = slice_begins(slice_str(error), SLICE_LIT("unknown command")); /* This program knows it. */
+        tell_error(a, error, is_older ? "the gateway was started by an earlier release; restart it" : NULL);
         a->ended = true;
     } else if (json_is_string(json_object_get(line, "warning"))) {
         fprintf(stderr, "beamgate ctl: %s\n", json_string_value(json_object_get(line, "warning")));

@@ -117,6 +117,11 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     assert.match(old.stdout, version === "0.2.0" ? /^status: ok/ : /service absent has never/);
   });
 
+  it("says that a command which the parent lacks needs a restart", { skip }, async () => {
+    const { code, err } = await gateway.ctl("missing");
+    assert.deepEqual([code, /earlier release; restart it/.test(err)], version === "0.2.0" ? [1, true] : [0, false]);
+  });
+
   it("can be followed by another, and taken back", { skip }, async () => {
     fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("workers: 2", "workers: 3"));
     await gateway.json("upgrade");
