@@ -21,7 +21,7 @@ const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 const E2E_MORE = ["interop", "mix_dependency", "discovery", "compat", "upgrade_from_release", "batches", "workers_seeded", "soak",
   "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "phoenix_guide",
   "fuzz", "pages_deploys", "pages_network", "pages_ports",
-  "moving", "service_nodes", "node_code", "openapi",
+  "moving", "import_guards", "earlier_calls", "service_nodes", "node_code", "openapi",
   "spec_arguments", "run"];
 // Files with cases that need root or nginx, which `make test` skips without them.
 const E2E_AGAIN = ["nodes", "ctl", "ports"];

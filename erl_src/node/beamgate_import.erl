@@ -6,6 +6,7 @@
 -scripts([run/1]).
 
 -include("beamgate_import_yaml.hrl").
+-include("beamgate_import_proof.hrl").
 -include("beamgate_import_channels.hrl").
 
 -define(DB, 'Elixir.PhoenixGenApi.ConfigDb').
@@ -41,6 +42,7 @@ document(Flags) ->
     Needs = code_needs(Configs),
     Old = lists:usort([old || {Key, Nodes} <- entries(Served) ++ Needs, Key =/= note, is_list(Nodes), old <- Nodes]),
     [{comment, ["beamgate --import wrote this file from ", quoted(node()), ". See docs/moving.md."]},
+     {defaults, {verbatim, "0.4"}},
      {node, {map, own_node(Flags, Old)}},
      {listen, {map, listen(Endpoint, Flags)}}
      | Served]
@@ -48,7 +50,7 @@ document(Flags) ->
         {pull, {map, option(timeout_ms, [gen_api, pull_timeout]) ++ option(interval_ms, [gen_api, pull_interval])
                      ++ [{node_allowlist, [text(N) || N <- Nodes]} || Nodes <- env([pull_node_allowlist])]}},
         {push, {map, push(Pushed, Flags)}},
-        {security, {map, security(Configs, Pushed, entries(Sockets))}},
+        {security, {map, security(Configs, Pushed, entries(Sockets)) ++ changes(Configs, Pushed)}},
         {rate_limiter, {map, rate_limiter()}},
         {requests, {map, [{code_nodes, Old} | requests()]}}]
     ++ [Note || {note, _} = Note <- Needs] ++ other_notes(Configs, Old).
@@ -137,7 +139,13 @@ sockets(Flags) ->
     {Endpoint,
      [{sockets, {maps, [socket(Socket, Auth(Socket)) || Socket <- Taken] ++ Unknown}}
       | [{note, ["The socket ", quoted(Path), " of ", quoted(name(E)), " is not carried over. Leave it with the old "
-                 "application, or list it in `applications`."]} || {E, Path, _, _, _} <- All -- Taken]]}.
+                 "application, or list it in `applications`.", channel_names(Topics)]}
+         || {E, Path, _, _, Topics} <- All -- Taken]]}.
+
+-spec channel_names([{binary(), map(), boolean()}]) -> iodata().
+channel_names([]) -> [];
+channel_names(Topics) ->
+    [" Its channels are ", lists:join(", ", lists:usort([quoted(name(M)) || {_, #{module := M}, _} <- Topics])), "."].
 
 -spec socket(tuple(), Auth :: [entry()]) -> [entry()].
 socket({Endpoint, Path, Module, Options, Topics}, Auth) ->
@@ -218,7 +226,12 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
     Covered = [T || {T, #{event := [_]}, true} <- All, T =/= Topic, binary:last(T) =:= $*,
                     string:prefix(Topic, binary:part(T, 0, byte_size(T) - 1)) =/= nomatch] =/= [],
     Served = Event =/= [] andalso Joins,
+    Results = map_get(results, C) ++ map_get(later_results, C),
     Entry = [{topic, Topic} | [{event, E} || E <- Event]]
+        ++ [{result_event, E} || Served, E <- lists:sublist(Results, 1), [E] =/= Event]
+        ++ [E || Served, [_ | _] = Own <- [map_get(unproven, C)],
+                 E <- shut([lists:join(" and ", Own), " of ", Name, " may do more than the library's own code, and "
+                            "beamgate does not run it. Move its checks into hooks or permissions; see docs/moving.md."])]
         ++ [{in_order, true}, {broadcasts, Intercepts =:= []}]
         ++ [{override_user_id, false} || Served, not map_get(overrides, C)]
         ++ [{require_verified_user_id, false} || Served, not map_get(verifies, C)]
@@ -226,16 +239,12 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
                  E <- [{join_module, name(Module)}, {join_function, ?JOIN_FUNCTION}, {join_nodes, [old]},
                        {join_roles_path, <<"user_roles">>}]],
     [E || Served orelse Covered, E <- Entry]
-    ++ [{note, ["The channel ", Name, " does not use PhoenixGenApi, and is not carried over. Give its topics a "
-                "socket of their own, and list that in `applications`."]} || Event =:= []]
+    ++ [{note, ["The channel ", Name, " does not call PhoenixGenApi itself, and is not carried over. Add its "
+                "topics by hand, or give them a socket of their own and list that in `applications`."]} || Event =:= []]
     ++ [{note, ["join/3 of ", Name, " has rules of its own. Its topics refuse all joins until that module has ",
                 ?JOIN_FUNCTION, "/3 for each of them; see docs/moving.md."]} || Served, not Plain]
-    ++ [{note, ["handle_in/3 of ", Name, " seems to check requests before the library gets them. Make a before hook "
-                "of such checks."]} || Served, map_get(checks, C)]
-    ++ [{note, [Name, " seems to let clients name their own user_id. If it does not, remove `override_user_id`."]}
-        || Served, not map_get(overrides, C)]
-    ++ [{note, [Name, " seems to serve clients without a user. If it does not, remove `require_verified_user_id`."]}
-        || Served, not map_get(verifies, C)]
+    ++ [{note, [Name, " pushes results under several events, and beamgate under one. Check `result_event`."]}
+        || Served, length(lists:usort(Results)) > 1]
     ++ [{note, [Name, " intercepts broadcasts, so `broadcasts` is off for its topics. Switch it on if every client may "
                 "see them unchanged."]} || Served, Intercepts =/= []]
     ++ [{note, [Name, " handles the event ", quoted(E), " itself, which beamgate cannot. Make a FunConfig of it."]}
@@ -301,6 +310,53 @@ services(Configs, Pushed) ->
      | [{note, ["The gateway has ", quoted(Type), " of the service ", quoted(S), ", which that service does not offer. "
                 "If you need it, add it to the service's supporter."]}
         || {S, Type} <- Added, not lists:member(S, Own)]].
+
+%% beamgate gets the FunConfigs from their services, so what was changed on the gateway at run time would be lost.
+-spec changes([map()], Pushed :: [term()]) -> [entry()].
+changes(Configs, Pushed) ->
+    Offers = [{text(S), ?PULLER:get_api_list(S), offer(Service)}
+              || #{service := S} = Service <- maps:values(?PULLER:get_services())]
+        ++ [{text(S), [T || #{request_type := T} = C <- List, was_taken(C)], {ok, List}}
+            || S <- Pushed, not is_map_key(S, ?PULLER:get_services()),
+               List <- [map_get(fun_configs, ?RECEIVER:get_pushed_config(S))]],
+    Found = [Change || {S, Taken, Offer} <- lists:sort(Offers),
+                       Change <- changes(S, [C || #{service := Of} = C <- Configs, text(Of) =:= S], Taken, Offer)],
+    [{note, [Text, " beamgate will follow the service."]} || {harmless, Text} <- Found]
+    ++ [E || [_ | _] = Guards <- [[Text || {guard, Text} <- Found]],
+             E <- shut([lists:join(" ", Guards), " beamgate serves what a service offers, so check that."])].
+
+-spec changes(binary(), Held :: [map()], Taken :: [term()] | nil, term()) -> [{guard | harmless, iodata()}].
+changes(Service, Held, Taken, {ok, Offered}) when is_list(Offered) ->
+    Guards = [disabled, check_permission, permission_callback, before_execute, after_execute, result_encoder,
+              arg_types, mfa],
+    Version = fun(#{version := V}) when is_binary(V), V =/= <<>>, V =/= <<"0.0.0">> -> V; (_) -> nil end,
+    Key = fun(C) -> {map_get(request_type, C), Version(C)} end,
+    Ours = maps:from_list([{Key(C), C} || C <- Held]),
+    Refused = fun(C) -> not (is_list(Taken) andalso lists:member(map_get(request_type, C), Taken) andalso was_taken(C))
+              end,
+    Compare = fun(C, error) -> [{guard, "was deleted on the gateway."} || not Refused(C)];
+                 (C, {ok, Own}) ->
+                      [{case Keys -- Guards of Keys -> harmless; _ -> guard end,
+                        ["has another ", lists:join(", ", [text(K) || K <- Keys]), " on the gateway."]}
+                       || [_ | _] = Keys <- [[K || {K, V} <- lists:sort(maps:to_list(Own)), maps:get(K, C, V) =/= V]
+                                             -- [service, version]]]
+              end,
+    [{Kind, [quoted(element(1, K)), " of the service ", quoted(Service), " ", Text]}
+     || {K, C} <- lists:sort(maps:to_list(maps:from_list([{Key(O), O} || #{request_type := _} = O <- Offered]))),
+        {Kind, Text} <- Compare(C, maps:find(K, Ours))];
+changes(Service, Held, _, _) ->
+    [{guard, ["The service ", quoted(Service), " does not answer, so changes on the gateway cannot be found."]}
+     || Held =/= []].
+
+%% The library leaves out a FunConfig that it finds invalid.
+-spec was_taken(map()) -> boolean().
+was_taken(Config) -> try 'Elixir.PhoenixGenApi.Structs.FunConfig':'valid?'(Config) catch _:_ -> true end.
+
+%% Returns what the supporter answers on the first of its nodes that is connected.
+-spec offer(map()) -> term().
+offer(#{nodes := Nodes, module := Module, function := Function, args := Args}) ->
+    first([rpc:call(Node, Module, Function, Args, 5000)
+           || Node <- lists:sublist([N || N <- resolve(Nodes), has(N, Module, Function)], 1)], none).
 
 -spec service(map()) -> [entry()].
 service(#{service := Name, nodes := Nodes, module := Module, function := Function, args := Args} = Service) ->
@@ -409,8 +465,9 @@ limit(#{key := Key}) ->
 
 -spec requests() -> [entry()].
 requests() ->
-    [{comment, "The next three make beamgate behave as the library does."},
-     {fallback_on_exit, true}, {retry_on_error, true}, {before_hook_ok, true}, {report_exceptions, true}]
+    [{comment, "These make beamgate behave as the library does."},
+     {fallback_on_exit, true}, {retry_on_error, true}, {before_hook_ok, true}, {report_exceptions, true},
+     {typed_errors, false}, {spec_arguments, false}]
     ++ lists:append([option(Key, Path) || {Key, Path} <- request_options()]).
 
 -spec request_options() -> [{atom(), [atom()]}].
@@ -435,13 +492,14 @@ other_notes(Configs, Old) ->
      || Old =/= []]
     ++ [{note, ["The setting ", lists:join(" ", lists:map(fun quoted/1, Path)), " is not carried over. See "
                 "docs/configuration.md if you need it."]} || Path <- Paths -- Carried]
-    ++ [{note, [quoted(Type), " of the service ", quoted(S), " is disabled. If its service does not say so, call "
-                "ConfigDb.disable/3 on beamgate; see docs/rpc.md."]}
-        || #{disabled := true, service := S, request_type := Type} <- Configs]
     ++ [{note, "Functions check roles, and beamgate ignores user_roles in requests. Give the roles in the token "
                "(roles_path), or by a connect or join function."} || #{check_permission := {role, _}} <- Configs]
     ++ [{note, ["Only the gateway has the Nestru.Encoder of ", quoted(name(Struct)), ". Copy it to the service."]}
         || nodes() =/= [], Struct <- Encoders, Module <- [existing(<<"Nestru.Encoder.", (name(Struct))/binary>>)],
            not lists:any(fun(Node) -> has(Node, Module, '__impl__') end, nodes())]
+    ++ [{note, ["The telemetry handler of ", quoted(name(M)), " is attached to the old gateway. Attach it to beamgate; "
+                "see docs/rpc.md."]}
+        || #{function := F} <- try telemetry:list_handlers([phoenix_gen_api]) catch _:_ -> [] end,
+           {module, M} <- [erlang:fun_info(F, module)]]
     ++ [{note, "beamgate has no ClusterHelper role. A service that finds the gateway by its role must use its name."}
         || {ok, [_ | _]} <- [application:get_env(cluster_helper, roles)]].

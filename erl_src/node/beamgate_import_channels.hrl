@@ -2,14 +2,21 @@
 %% clauses, and a release keeps no debug information, so they are read from the bytecode.
 
 %% Returns the instructions of each function, or none if the module's file cannot be read.
--spec bytecode(module()) -> #{{atom(), arity()} => [term()]}.
+-spec bytecode(module()) -> functions().
 bytecode(Module) ->
     try
-        {Module, File, _} = code:get_object_code(Module),
-        Unpacked = case File of <<31, 139, _/binary>> -> zlib:gunzip(File); _ -> File end,
-        maps:from_list([{{F, A}, Code} || {function, F, A, _, Code} <- element(6, beam_disasm:file(Unpacked))])
+        Functions = element(6, beam_disasm:file(object_code(Module))),
+        maps:from_list([{{F, A}, Code} || {function, F, A, _, Code} <- Functions])
     catch _:_ -> #{}
     end.
+
+%% It raises if the file is not the code that runs.
+-spec object_code(module()) -> binary().
+object_code(Module) ->
+    {Module, File, _} = code:get_object_code(Module),
+    Unpacked = case File of <<31, 139, _/binary>> -> zlib:gunzip(File); _ -> File end,
+    true = code:module_md5(Unpacked) =:= Module:module_info(md5),
+    Unpacked.
 
 -spec strings(term()) -> [binary()].
 strings({literal, Text}) when is_binary(Text) -> [Text];
@@ -19,13 +26,12 @@ strings(_) -> [].
 
 %% Returns the strings and prefixes with which a function compares its first argument.
 -spec heads([term()]) -> [binary()].
-heads(Code) -> lists:usort([Head || Head <- clauses(Code), is_binary(Head), Head =/= <<>>]).
+heads(Code) -> lists:usort([Head || Head <- walk(body(Code), #{read => <<>>}, Code), is_binary(Head), Head =/= <<>>]).
 
-%% Returns those strings, and {tests, Head} wherever a clause looks at its other arguments.
--spec clauses([term()]) -> [bitstring() | {tests, bitstring()}].
-clauses(Code) ->
+-spec body([term()]) -> [term()].
+body(Code) ->
     case lists:dropwhile(fun(I) -> operation(I) =/= func_info end, Code) of
-        [_ | Body] -> walk(Body, #{read => <<>>}, Code);
+        [_ | Body] -> Body;
         [] -> []
     end.
 
@@ -36,25 +42,19 @@ operation(I) -> I.
 
 %% Follows both branches of each comparison. The state has the bits that were matched, the width of the integer that was
 %% read last, and the positions that registers hold.
--spec walk([term()], map(), [term()]) -> [bitstring() | {tests, bitstring()}].
+-spec walk([term()], map(), [term()]) -> [bitstring()].
 walk([I | Next], #{read := Read} = State, Code) ->
-    At = fun({f, Label}, With) -> walk(lists:dropwhile(fun(J) -> J =/= {label, Label} end, Code), With, Code) end,
+    At = fun(Label, With) -> walk(from_label(Label, Code), With, Code) end,
     Add = fun({integer, N}) when is_map_key(width, State) ->
                   maps:remove(width, State#{read := <<Read/bits, N:(map_get(width, State))>>});
              ({_, Bits}) when is_bitstring(Bits) -> State#{read := <<Read/bits, Bits/bits>>};
              (_) -> State
           end,
-    Register = fun({tr, R, _}) -> R; (R) -> R end,
-    Tested = case I of
-                 {test, _, _, [First | _]} -> Register(First);
-                 {bif, _, _, [_ | _] = Arguments, _} -> Register(lists:last(Arguments));
-                 _ -> none
-             end,
-    [{tests, Read} || Tested =:= {x, 1} orelse Tested =:= {x, 2}] ++ case I of
+    case I of
         {func_info, _, _, _} -> [];
         {jump, Label} -> At(Label, State);
-        {bs_get_position, _, To, _} -> walk(Next, State#{Register(To) => Read}, Code);
-        {bs_set_position, _, From} -> walk(Next, State#{read := maps:get(Register(From), State, <<>>)}, Code);
+        {bs_get_position, _, To, _} -> walk(Next, State#{untyped(To) => Read}, Code);
+        {bs_set_position, _, From} -> walk(Next, State#{read := maps:get(untyped(From), State, <<>>)}, Code);
         {select_val, _, Else, {list, Cases}} ->
             Pairs = lists:zip(lists:droplast(Cases), tl(Cases)),
             lists:append([At(Else, State) | [At(Label, Add(Value)) || {Value, {f, _} = Label} <- Pairs]]);
@@ -67,7 +67,7 @@ walk([I | Next], #{read := Read} = State, Code) ->
         {test, bs_match_string, Else, [_, _, Text]} ->
             walk(Next, Add(if is_tuple(Text) -> Text; true -> {string, Text} end), Code) ++ At(Else, State);
         {test, is_eq_exact, Else, [What, Value]} when element(1, Value) =:= integer; Read =:= <<>> ->
-            Matched = case Register(What) =:= {x, 0} orelse is_map_key(width, State) of
+            Matched = case untyped(What) =:= {x, 0} orelse is_map_key(width, State) of
                           true -> Add(Value);
                           false -> State
                       end,
@@ -98,21 +98,39 @@ join_is_plain(Code) ->
             end,
     Code =/= [] andalso lists:all(Plain, Code).
 
-%% Describes a channel module. `use PhoenixGenApi` gives it a clause of handle_in/3 for the event that handle_info/2
-%% pushes. What its options switch off is not in the bytecode.
+%% Returns the events that the instructions push.
+-spec pushed([term()]) -> [binary()].
+pushed([{move, {literal, Event}, {x, 1}} | Rest]) when is_binary(Event) ->
+    Call = [element(3, I) || I <- Rest, lists:member(operation(I), [call_ext, call_ext_last, call_ext_only])],
+    [Event || [{extfunc, 'Elixir.Phoenix.Channel', push, 3} | _] <- [Call]] ++ pushed(Rest);
+pushed([_ | Rest]) -> pushed(Rest);
+pushed([]) -> [].
+
+-spec executes([term()]) -> boolean().
+executes(Code) ->
+    [I || I <- Code, tuple_size(I) >= 3, {extfunc, 'Elixir.PhoenixGenApi.Executor', _, _} <- [element(3, I)]] =/= [].
+
+%% Describes a channel module. Its event is one that reaches the library's Executor. It is proven if that event and the
+%% results that come later meet only the library's own code, in which the options of `use` show by what they leave out.
 -spec channel(module()) -> map().
 channel(Module) ->
-    Code = bytecode(Module),
-    [In, Info, Join] = [maps:get(Function, Code, []) || Function <- [{handle_in, 3}, {handle_info, 2}, {join, 3}]],
-    Executes = [I || Is <- maps:values(Code),
-                     {_, _, {extfunc, 'Elixir.PhoenixGenApi.Executor', _, _}} = I <- Is] =/= [],
-    Events = heads(In),
-    Event = lists:sublist([E || Executes, E <- Events, lists:member(E, strings(Info))], 1),
+    {Functions, Lines} = {bytecode(Module), library_lines(Module)},
+    Reached = fun(Parts) -> [I || {Is, _, _} <- Parts, I <- Is, is_tuple(I)] end,
+    Join = maps:get({join, 3}, Functions, []),
+    %% defoverridable renames the function that it wraps.
+    Events = lists:usort([E || {{F, 3}, Code} <- maps:to_list(Functions), lists:prefix("handle_in", atom_to_list(F)),
+                               E <- heads(Code)]),
+    %% A head may be a mere prefix of the event, so the longest comes first.
+    Calls = lists:sort([{not is_library(Parts, Lines), -byte_size(E), E, Reached(Parts)}
+                        || E <- Events, Parts <- [parts(Functions, {handle_in, 3}, E)], executes(Reached(Parts))]),
+    {IsOwn, Event, In} = case Calls of [{Own, _, E, Is} | _] -> {Own, [E], Is}; [] -> {true, [], []} end,
+    Later = [parts(Functions, {handle_info, 2}, {Tag, result}) || Event =/= [], Tag <- [push, async_call, stream_response]],
     #{module => Module, event => Event, own_events => Events -- Event, topics => heads(Join),
       plain => join_is_plain(Join), intercepts => try Module:'__intercepts__'() catch _:_ -> [] end,
-      checks => [Head || {tests, Head} <- clauses(In), lists:member(Head, [<<>> | Event])] =/= [],
-      overrides => lists:member(<<"user_id">>, strings(In)),
-      verifies => lists:member(<<"Authentication required">>, strings(In))}.
+      unproven => [<<"handle_in/3">> || IsOwn] ++ [<<"handle_info/2">> || not is_library(lists:append(Later), Lines)],
+      results => lists:usort(pushed(In)), later_results => lists:usort(lists:append([pushed(Reached(P)) || P <- Later])),
+      overrides => IsOwn orelse lists:member(<<"user_id">>, strings(In)),
+      verifies => IsOwn orelse lists:member(<<"Authentication required">>, strings(In))}.
 
 %% Returns the socket's topics in the order in which they must be tried, each with its channel and whether clients may
 %% join it. The bytecode only suggests them; the socket and plain joins are asked about each.

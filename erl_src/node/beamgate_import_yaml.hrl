@@ -19,6 +19,12 @@ lines(Entries, Indent) ->
                      ({Key, Value}) -> [[Indent, atom_to_list(Key), ": ", value(Value), "\n"]]
                   end, Entries).
 
+%% Returns entries with a key that no release knows, so that the file is refused until the user has removed its line.
+-spec shut(Why :: iodata()) -> [entry()].
+shut(Why) ->
+    [{comment, Why}, {remove_this_line_when_done, true},
+     {note, [Why, " The file is refused until you remove its line `remove_this_line_when_done`."]}].
+
 -spec numbered([T]) -> [{pos_integer(), T}].
 numbered(List) -> lists:zip(lists:seq(1, length(List)), List).
 

@@ -165,9 +165,11 @@ it("it carries the settings over, and lists what it cannot", () => {
     "port: 4001", "max_age_s: 0",
     "version_function: version", "admin_actions: [push_config, enable_tracing]", "max_payload_bytes: 500000",
       "connect_services: true",
-    "fallback_on_exit: true", "retry_on_error: true", "report_exceptions: true"])
+    "fallback_on_exit: true", "retry_on_error: true", "report_exceptions: true", "typed_errors: false",
+    "spec_arguments: false"])
     assert.ok(file.includes(` ${line}\n`), line);
-  for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not use/, /event "message:new"/,
+  assert.match(file, /^defaults: 0.4$/m);
+  for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not call/, /event "message:new"/,
     /"Old.PublicChannel" intercepts/,
     /join\/3 of "Old.UserChannel"/, /setting "unheard_of"/, /limits by ip_address/, /services push: "users"/,
       /"Old.Code.mask"/, /permission callback "Old.Code.allow" on its service/])
@@ -182,14 +184,11 @@ async function importWith(settings) {
   return result;
 }
 
-it("--auth opens one socket, and checks in handle_in/3 are named", async () => {
+it("--auth opens one socket", async () => {
   const result = await importWith('[sockets: [{"/admin", Old.AdminSocket, []}, {"/socket", Old.Socket, []}]]');
   assert.equal(result.code, 78);
   assert.equal(result.stdout.match(/type: param/g).length, 1);
   assert.match(result.stderr, /socket "\/admin" has another connect\/3[^]*sockets\[1\].auth/);
-  assert.deepEqual(result.stderr.match(/handle_in\/3 of \S+/g), ['handle_in/3 of "Old.AdminChannel"']);
-  assert.deepEqual(result.stderr.match(/\S+ seems to let clients name/g),
-    ['"Old.PublicChannel" seems to let clients name']);
 });
 
 it("the endpoint's guards are kept or named", async () => {
@@ -207,15 +206,6 @@ it("the endpoint's guards are kept or named", async () => {
     const result = await importWith(settings);
     for (const text of expected) assert.match(result.stdout + result.stderr, text, settings);
   }
-});
-
-it("a disabled function is named", async () => {
-  const disable = (value) => old.run(`for {{"shop", "limited", _}, config} <- :ets.tab2list(PhoenixGenApi.ConfigDb),
-    do: PhoenixGenApi.ConfigDb.add(Map.put(config, :disabled, ${value}))`);
-  await disable(true);
-  const result = await importWith("[]");
-  await disable(false);
-  assert.match(result.stderr, /"limited" of the service "shop" is disabled/);
 });
 
 it("without --auth the file is refused", async () => {

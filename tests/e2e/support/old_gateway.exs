@@ -17,7 +17,9 @@ defmodule PhoenixGenApi.ConfigPuller do
     Map.new(services, &{&1.service, struct(PhoenixGenApi.Structs.ServiceConfig, &1)})
   end
 
-  def get_api_list(service), do: Map.keys(PhoenixGenApi.ConfigDb.get_all_functions()[service] || %{})
+  # A test that deletes a function says what was pulled.
+  def get_api_list(service),
+    do: :persistent_term.get({:api_list, service}, Map.keys(PhoenixGenApi.ConfigDb.get_all_functions()[service] || %{}))
 end
 
 defmodule PhoenixGenApi.ConfigReceiver do
@@ -42,13 +44,17 @@ end
 
 defmodule PhoenixGenApi.Executor do
   def execute!(_request), do: raise("this gateway serves no client")
+  def execute_params!(params), do: execute!(params)
 end
 
-defmodule Old.Channel do
+defmodule Phoenix.Channel do
+  defmacro __using__(_options), do: quote(do: import(Phoenix.Channel, only: [push: 3], warn: false))
   def push(_socket, _event, _payload), do: :ok
+end
 
+defmodule PhoenixGenApi do
   defmacro __using__(options) do
-    quote bind_quoted: [options: options] do
+    quote location: :keep, bind_quoted: [options: options] do
       @event Keyword.get(options, :event, "phoenix_gen_api")
       @override Keyword.get(options, :override_user_id, true)
       @verify Keyword.get(options, :require_verified_user_id, true)
@@ -56,30 +62,39 @@ defmodule Old.Channel do
       def handle_in(@event, payload, socket) do
         :logger.debug("incoming request")
         payload = if @override, do: Map.put(payload, "user_id", socket.assigns.user_id), else: payload
-        if @verify, do: socket.assigns.user_id || Old.Channel.push(socket, @event, "Authentication required")
-        Old.Channel.push(socket, @event, PhoenixGenApi.Executor.execute!(payload))
+        if @verify, do: socket.assigns.user_id || push(socket, @event, "Authentication required")
+        push(socket, @event, do_handle_request(payload, socket))
       end
 
-      def handle_info({:push, result}, socket), do: Old.Channel.push(socket, @event, result)
+      defp do_handle_request(payload, _socket) do
+        PhoenixGenApi.Executor.execute!(payload)
+      end
+
+      def handle_info({:push, result}, socket), do: push(socket, @event, result)
+      def handle_info({:stream_response, result}, socket), do: push(socket, @event, result)
+      def handle_info({:async_call, result}, socket), do: push(socket, @event, result)
     end
   end
 end
 
 defmodule Old.ApiChannel do
-  use Old.Channel, event: "api"
-  def handle_in("message:new", %{"body" => body}, socket), do: Old.Channel.push(socket, "message", body)
+  use Phoenix.Channel
+  use PhoenixGenApi, event: "api"
+  def handle_in("message:new", %{"body" => body}, socket), do: push(socket, "message", body)
   def join("api:lobby", _payload, socket), do: {:ok, socket}
   def join("api:shop:" <> _, _payload, socket), do: {:ok, socket}
 end
 
 defmodule Old.PublicChannel do
-  use Old.Channel, event: "it's \"${HOME}\"", override_user_id: false, require_verified_user_id: false
+  use Phoenix.Channel
+  use PhoenixGenApi, event: "it's \"${HOME}\"", override_user_id: false, require_verified_user_id: false
   def join(_topic, _payload, socket), do: {:ok, socket}
   def __intercepts__, do: ["price"]
 end
 
 defmodule Old.UserChannel do
-  use Old.Channel
+  use Phoenix.Channel
+  use PhoenixGenApi
 
   def join("user:" <> id, _payload, socket),
     do: if(id == socket.assigns.user_id, do: {:ok, socket}, else: {:error, %{}})
@@ -92,8 +107,8 @@ defmodule Old.RoomChannel do
 end
 
 defmodule Old.AdminChannel do
-  def handle_in("api", %{"service" => "payroll"}, socket), do: {:reply, :error, socket}
-  use Old.Channel, event: "api"
+  use Phoenix.Channel
+  use PhoenixGenApi, event: "api"
   def handle_in("ping", _payload, socket), do: {:reply, :ok, socket}
   def join(_topic, _payload, socket), do: {:ok, socket}
 end

@@ -6,17 +6,32 @@ const { block } = require("./manual");
 
 const elixirText = (text) => `Base.decode64!("${Buffer.from(text).toString("base64")}")`;
 
-// The files are stripped, as in a release. They are compiled on a node that then forgets them.
-async function compileOld(run, node) {
-  const source = fs
-    .readFileSync(path.join(__dirname, "old_gateway.exs"), "utf8")
-    .replace("# GATEWAY_JOIN", block("moving.md", "elixir"));
-  fs.mkdirSync(path.join(run.dir, "old"));
-  await node.run(`for {module, bytecode} <- Code.compile_string(${elixirText(source)}) do
+// The files go into the run's folder `old`, stripped as in a release. The node that compiles them then forgets them.
+async function compileStripped(run, node, source, name) {
+  fs.mkdirSync(path.join(run.dir, "old"), { recursive: true });
+  await node.run(`for {module, bytecode} <- Code.compile_string(${elixirText(source)}, "${name}") do
     {:ok, {_, stripped}} = :beam_lib.strip(bytecode)
-    File.write!("old/#{module}.beam", stripped)
+    File.write!("${run.dir}/old/#{module}.beam", stripped)
     module == Old.Shared || (:code.delete(module) && :code.purge(module))
   end; :ok`);
+}
+
+const support = (name) => fs.readFileSync(path.join(__dirname, name), "utf8");
+
+// As in the library, the macro stands far down in a file of its own.
+async function compileOld(run, node) {
+  const source = support("old_gateway.exs").replace("# GATEWAY_JOIN", block("moving.md", "elixir"));
+  const at = source.indexOf("defmodule Old.ApiChannel");
+  await compileStripped(run, node, "\n".repeat(1000) + source.slice(0, at), "phoenix_gen_api.ex");
+  await node.run(`Code.prepend_path("${run.dir}/old")`);
+  await compileStripped(run, node, source.slice(at), "old.ex");
+  await node.run(`Code.delete_path("${run.dir}/old")
+    for m <- [PhoenixGenApi, PhoenixGenApi.ConfigDb], do: :code.delete(m); :ok`);
+}
+
+// The file begins at that line.
+async function compileOdd(run, node, line = 1) {
+  await compileStripped(run, node, "\n".repeat(line - 1) + support("odd_channels.exs"), "odd.ex");
 }
 
 // settings is the library's environment, as Elixir.
@@ -26,4 +41,4 @@ async function startOld(run, name, settings) {
   return node;
 }
 
-module.exports = { compileOld, elixirText, startOld };
+module.exports = { compileOdd, compileOld, elixirText, startOld };

@@ -1,0 +1,156 @@
+// `beamgate --import` opens nothing that the old gateway may have guarded (N-075). With PHOENIX_GEN_API set, as by
+// `make phoenix-gen-api`, that gateway has the real library, and else the stand-in.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { BINARY, Run, eventually } = require("../harness");
+const { compileOdd, compileOld, startOld } = require("../support/old_gateway");
+const { realNode } = require("../../gen_api/service");
+
+const REAL = Boolean(process.env.PHOENIX_GEN_API);
+const SHUT = "remove_this_line_when_done";
+const SETTINGS = `[gen_api: [pull_interval: 3_600_000,
+  service_configs: [%{service: "bank", nodes: [:"svc@127.0.0.1"], module: Bank, function: :configs, args: []}]]]`;
+const SERVICE = `defmodule Bank do
+  def balance(user), do: {:ok, "the balance of #{user}"}
+
+  def configs do
+    base = %PhoenixGenApi.Structs.FunConfig{service: "bank", nodes: [node()], mfa: {Bank, :balance, []},
+      timeout: 30_000, choose_node_mode: :random, arg_types: %{"user_id" => :string}, arg_orders: ["user_id"],
+      check_permission: {:arg, "user_id"}, response_type: :sync}
+    {:ok, [%{base | request_type: "balance"}, %{base | request_type: "later", response_type: :async}]}
+  end
+end; :ok`;
+const DB = "PhoenixGenApi.ConfigDb";
+const RESET = `Enum.each(elem(:erpc.call(:"svc@127.0.0.1", Bank, :configs, []), 1), &${DB}.add/1)`;
+
+let run, svc, old, imported;
+
+const exec = (...args) =>
+  new Promise((resolve) =>
+    execFile(BINARY, args, { env: run.env }, (error, out, err) => resolve({ code: error?.code ?? 0, out, err })),
+  );
+const importOld = () => exec("--import", old.node, "--auth", "param:user_id", "--cookie-file", run.cookieFile);
+
+// The lines of each channel of the file, by its topic.
+const channelsOf = (file) =>
+  Object.fromEntries([...file.matchAll(/^ {6}- topic: (\w+)\n((?: {8}.*\n)*)/gm)].map(([, name, all]) => [name, all]));
+const topicsWith = (text) =>
+  Object.entries(channelsOf(imported.out))
+    .flatMap(([topic, lines]) => (lines.includes(text) ? [topic] : []))
+    .sort();
+
+async function check(text) {
+  const file = path.join(run.dir, "imported.yml");
+  fs.writeFileSync(file, text);
+  return exec("--check", file);
+}
+
+before(async () => {
+  run = await Run.start();
+  svc = REAL ? await realNode(run, "svc") : await run.beam("svc");
+  await svc.run(SERVICE);
+  if (REAL) {
+    old = await realNode(run, "old");
+    await old.run(`Application.put_all_env(phoenix_gen_api: ${SETTINGS})
+      {:ok, _} = Application.ensure_all_started(:phoenix_gen_api)`);
+    const pulled = async () => (await old.run('PhoenixGenApi.ConfigPuller.get_api_list("bank")')).includes("later");
+    await eventually(pulled, "the library has pulled");
+  } else {
+    await compileOld(run, svc);
+    old = await startOld(run, "old", SETTINGS);
+    await old.run(`Agent.stop(Old.Endpoint); :ets.delete_all_objects(${DB}); ${RESET}
+      :persistent_term.put({:api_list, "bank"}, ["balance", "later"])`);
+  }
+  await compileOdd(run, old);
+  await old.run(`Code.prepend_path("${run.dir}/old")
+    {:ok, _} = Agent.start(fn -> nil end, name: Code.ensure_loaded!(Odd.Endpoint))`);
+  imported = await importOld();
+  assert.equal(imported.code, 0, imported.err);
+});
+after(() => run?.stop());
+
+it("shuts and names each channel whose requests or results meet code of the application", async () => {
+  const own = ["any_event", "body", "head", "inner", "masks", "prefix", "sets_user", "two_events", "wrapped"];
+  assert.deepEqual(topicsWith(SHUT), own);
+  assert.deepEqual(topicsWith("event: api\n"), [...own, "other_clauses", "plain", "public"].sort());
+  assert.equal(imported.err.match(/may do more than the library/g).length, own.length);
+  assert.match(imported.err, /^- handle_in\/3 of "Odd.Wrapped" .* refused until you remove/m);
+  assert.match(imported.err, /^- handle_info\/2 of "Odd.Masks"/m);
+  const { code, err } = await check(imported.out);
+  assert.equal(code, 78);
+  assert.match(err, new RegExp(SHUT));
+});
+
+it("lets clients name their user, or have none, only where the library's options say so", () => {
+  assert.deepEqual(topicsWith("override_user_id"), ["public"]);
+  assert.deepEqual(topicsWith("require_verified_user_id"), ["public"]);
+});
+
+it("names the channels that it has not understood", () => {
+  assert.match(imported.err, /The channel "Odd.Elsewhere" .* not carried over/);
+  assert.match(imported.err, /socket "\/lost" .* not carried over.* "Odd.Elsewhere"/);
+});
+
+it("once opened, a channel keeps its user and its event for results", async () => {
+  assert.deepEqual(topicsWith("result_event"), ["two_events"]);
+  const opened = imported.out.replace(new RegExp(`^ *${SHUT}.*\n`, "gm"), "").replace("port: 4001", "port: @PORT@");
+  const gateway = await run.gateway(opened);
+  const conn = await Conn.open(gateway, "user_id=ann&vsn=2.0.0");
+  async function call(topic, request_type, user_id, count) {
+    const request = { service: "bank", request_type, request_id: "r", user_id, args: { user_id } };
+    conn.send(["1", "2", topic, "api", request]);
+    const frames = [];
+    while (frames.length < count) frames.push(await conn.recvJson());
+    return frames.filter((frame) => frame[3] !== "phx_reply").map((f) => [f[3], f[4].result ?? f[4].error]);
+  }
+  for (const topic of ["sets_user", "two_events"]) await conn.join(topic);
+  assert.deepEqual(await call("sets_user", "balance", "bob", 2), [["api", "Permission denied"]]);
+  const own = ["api_result", "the balance of ann"];
+  assert.deepEqual(await call("two_events", "balance", "ann", 2), [own]);
+  assert.deepEqual(await call("two_events", "later", "ann", 3), [["api_result", null], own]);
+  await conn.close();
+  await gateway.stop();
+});
+
+it("does not take the application's lines for the library's if their numbers are the same", async () => {
+  const first = await old.run(`apply(PhoenixGenApi, :"MACRO-__using__", [__ENV__, []]) |> Macro.prewalker()
+    |> Enum.find_value(&(match?({:def, _, _}, &1) && elem(elem(&1, 1)[:keep], 1)))`);
+  await compileOdd(run, old, first - 60); // The clause of Odd.Masks falls among those of the library.
+  const { out } = await importOld();
+  assert.match(channelsOf(out).masks, new RegExp(SHUT));
+  assert.doesNotMatch(channelsOf(out).plain, new RegExp(SHUT));
+});
+
+it("shuts the file for a guard that only the gateway's FunConfig has, and names other changes", async () => {
+  const each = (does) => `for {{"bank", "balance", _} = key, c} <- :ets.tab2list(${DB}), do: (_ = {key, c}; ${does})`;
+  const change = (field) => each(`${DB}.add(%{c | ${field}})`);
+  const isShut = (file) => new RegExp(`^  ${SHUT}`, "m").test(file);
+  assert.ok(!isShut(imported.out), imported.err);
+  for (const [code, text, shut] of [
+    [change('check_permission: {:role, ["admin"]}'), "has another check_permission", true],
+    [change("disabled: true"), "has another disabled", true],
+    [REAL ? `${DB}.delete("bank", "balance", nil)` : each(`:ets.delete(${DB}, key)`), "was deleted", true],
+    [change("timeout: 1000"), "has another timeout", false],
+  ]) {
+    await old.run(code);
+    const { out, err } = await importOld();
+    await old.run(RESET);
+    assert.ok(err.includes(`"balance" of the service "bank" ${text}`), err);
+    assert.equal(isShut(out), shut, text);
+  }
+  await svc.kill();
+  const { out, err } = await importOld();
+  assert.match(err, /service "bank" does not answer/);
+  assert.ok(isShut(out));
+});
+
+it("names telemetry handlers", { skip: !REAL && "needs the real PhoenixGenApi: make phoenix" }, async () => {
+  assert.doesNotMatch(imported.err, /telemetry/);
+  await old.run('PhoenixGenApi.attach_telemetry("mine", &Odd.Endpoint.handle_event/4)');
+  assert.match((await importOld()).err, /telemetry handler of "Odd.Endpoint"/);
+});
