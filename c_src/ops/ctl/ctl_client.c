@@ -5,6 +5,7 @@
  * What comes from the socket is a gateway's, but is read as if it were not: bounded, and checked by jansson.
  */
 #define _GNU_SOURCE /* getopt_long */
+#include "base/text.h"
 #include "ctl_path.h"
 #include "ctl_print.h"
 #include "ctl_table.h"
