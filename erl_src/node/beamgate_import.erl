@@ -231,7 +231,7 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
         ++ [{result_event, E} || Served, E <- lists:sublist(Results, 1), [E] =/= Event]
         ++ [E || Served, [_ | _] = Own <- [map_get(unproven, C)],
                  E <- shut([lists:join(" and ", Own), " of ", Name, " may do more than the library's own code, and "
-                            "beamgate does not run it. Move its checks into hooks or permissions; see docs/moving.md."])]
+                            "beamgate does not run it. Move its checks into hooks or permissions."])]
         ++ [{in_order, true}, {broadcasts, Intercepts =:= []}]
         ++ [{override_user_id, false} || Served, not map_get(overrides, C)]
         ++ [{require_verified_user_id, false} || Served, not map_get(verifies, C)]

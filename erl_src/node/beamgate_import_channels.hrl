@@ -124,11 +124,13 @@ channel(Module) ->
     Calls = lists:sort([{not is_library(Parts, Lines), -byte_size(E), E, Reached(Parts)}
                         || E <- Events, Parts <- [parts(Functions, {handle_in, 3}, E)], executes(Reached(Parts))]),
     {IsOwn, Event, In} = case Calls of [{Own, _, E, Is} | _] -> {Own, [E], Is}; [] -> {true, [], []} end,
-    Later = [parts(Functions, {handle_info, 2}, {Tag, result}) || Event =/= [], Tag <- [push, async_call, stream_response]],
+    Later = [parts(Functions, {handle_info, 2}, {Tag, result})
+             || Event =/= [], Tag <- [push, async_call, stream_response]],
     #{module => Module, event => Event, own_events => Events -- Event, topics => heads(Join),
       plain => join_is_plain(Join), intercepts => try Module:'__intercepts__'() catch _:_ -> [] end,
       unproven => [<<"handle_in/3">> || IsOwn] ++ [<<"handle_info/2">> || not is_library(lists:append(Later), Lines)],
-      results => lists:usort(pushed(In)), later_results => lists:usort(lists:append([pushed(Reached(P)) || P <- Later])),
+      results => lists:usort(pushed(In)),
+      later_results => lists:usort(lists:append([pushed(Reached(P)) || P <- Later])),
       overrides => IsOwn orelse lists:member(<<"user_id">>, strings(In)),
       verifies => IsOwn orelse lists:member(<<"Authentication required">>, strings(In))}.
 

@@ -79,7 +79,9 @@ step({test, bs_start_match3, _, _, [From], To}, Known) -> start_match(From, To, 
 step({bs_start_match3, _, From, _, To}, Known) -> start_match(From, To, Known);
 step({bs_start_match4, _, _, From, To}, Known) -> start_match(From, To, Known);
 step({bs_get_position, Context, To, _}, Known) -> {next, Known#{To => {position, unmatched(Context, Known)}}};
-step({bs_set_position, _, From}, Known) -> {position, Rest} = map_get(untyped(From), Known), {next, Known#{rest := Rest}};
+step({bs_set_position, _, From}, Known) ->
+    {position, Rest} = map_get(untyped(From), Known),
+    {next, Known#{rest := Rest}};
 step({bs_get_tail, Context, To, _}, Known) -> {next, Known#{To => {value, unmatched(Context, Known)}}};
 step({bs_match, Else, Context, {commands, Commands}}, Known) -> match(Commands, Context, Else, Known);
 step({test, bs_match_string, Else, [Context, Size, Text]}, Known) ->
@@ -134,7 +136,8 @@ match([Command | More], Context, Else, Known) ->
     Rest = unmatched(Context, Known),
     Take = fun(Size) -> case Rest of <<Bits:Size, After/bits>> -> {Bits, Known#{rest := After}}; _ -> short end end,
     Now = case Command of
-              {ensure_at_least, Size, Unit} -> [Known || bit_size(Rest) >= Size, (bit_size(Rest) - Size) rem Unit =:= 0];
+              {ensure_at_least, Size, Unit} ->
+                  [Known || bit_size(Rest) >= Size, (bit_size(Rest) - Size) rem Unit =:= 0];
               {ensure_exactly, Size} -> [Known || bit_size(Rest) =:= Size];
               {'=:=', _, Size, Wanted} -> [K || {N, K} <- [Take(Size)], N =:= Wanted];
               {integer, _, {literal, []}, Size, Unit, To} -> [K#{To => {value, N}} || {N, K} <- [Take(Size * Unit)]]

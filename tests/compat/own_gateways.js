@@ -66,8 +66,8 @@ async function health(s, flags, fields) {
     return all.some((finding) => finding.severity === "error") && all;
   }, "a finding");
   const [plain, strict] = [await ctl("--json", "health"), await ctl("health", "--strict")];
-  const counted = async () => /^beamgate_health_findings\{severity="error"\} [1-9]/m.test((await httpGet(admin, "/metrics")).body);
-  await eventually(counted, "the gauge");
+  const gauge = /^beamgate_health_findings\{severity="error"\} [1-9]/m;
+  await eventually(async () => gauge.test((await httpGet(admin, "/metrics")).body), "the gauge");
   await child.kill("SIGTERM");
   return [
     `exit ${plain.code}`,
