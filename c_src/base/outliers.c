@@ -4,7 +4,7 @@
 enum {
     SUSPECT_FAILURES = 3, /* of the last 16 attempts */
     SUSPECT_US = 10000000,
-    MARGIN = 12, /* Equal nodes reach so many failures against none once in 2,000 suspicions. */
+    MARGIN = 12, /* failures against none, which equal nodes reach once in 2,000 suspicions */
     FACTOR = 4,
     SHARE_MIN_PERCENT = 10,
     OTHERS_ATTEMPTS_MIN = 4,
@@ -13,7 +13,7 @@ enum {
     TRICKLE_MIN_US = 1000000,
     TRICKLE_MAX_US = 10000000,
     RECOVERED_SUCCESSES = 12,
-    FORGOTTEN_US = 25000000 /* This exceeds the trickle's longest pause plus the time after which an attempt is late. */
+    FORGOTTEN_US = 25000000 /* more than the trickle's longest pause plus the time after which an attempt is late */
 };
 
 struct census {

@@ -21,7 +21,7 @@
 
 enum {
     TOKEN_MAX = 255,
-    ANSWER_MAX = 1024, /* An answer is the token, a dot and 43 characters. */
+    ANSWER_MAX = 1024, /* room for the token, a dot and 43 characters */
     WAITING_MAX = 1024
 };
 
@@ -39,7 +39,7 @@ struct acme {
     uint32_t count; /* of those */
     enum { ACME_IDLE, ACME_READING, ACME_CLOSING } state;
     handle_t reader; /* the client whose file is being read */
-    /* The rest is the thread's meanwhile. */
+    /* the thread's from here on, while it works */
     uv_work_t work;
     char path[PATH_MAX];
     char answer[ANSWER_MAX];

@@ -23,7 +23,7 @@ static bool admit_user(struct edge *ed, const struct upgrade *up, struct phoenix
 
 static bool attach_hosted(const struct upgrade *up, struct phoenix_socket *s)
 {
-    return !up->admission || phoenix_socket_host(s, &up->admission->guest, up->admission->id) == BG_OK;
+    return !up->admission || phoenix_socket_host(s, &up->admission->client, up->admission->id) == BG_OK;
 }
 
 bool admission_attach_session(struct edge *ed, struct transport *t, const struct upgrade *up,
@@ -193,8 +193,8 @@ static const struct socket_config *polled_socket(const struct edge *ed, const st
 
 static enum app_poll polls_application(const struct edge *ed, const struct http_head *h)
 {
-    const struct guest_ops *guests = ed->paths.guests;
-    return guests && !poll_socket(&ed->paths, h->path) ? guests->polls(guests->ctx, h) : APP_POLL_NONE;
+    const struct guest_ops *app_ops = ed->paths.app_ops;
+    return app_ops && !poll_socket(&ed->paths, h->path) ? app_ops->polls(app_ops->ctx, h) : APP_POLL_NONE;
 }
 
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
@@ -280,9 +280,9 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
 /* Until an application has told its paths, a socket that we do not know may be one of them. */
 static bool may_be_unknown_socket(const struct edge *ed, const struct http_head *h)
 {
-    const struct guest_ops *guests = ed->paths.guests;
+    const struct guest_ops *app_ops = ed->paths.app_ops;
     struct slice last = http_path_last(h->path);
-    return guests && (slice_is(last, "websocket") || slice_is(last, "longpoll")) && guests->may_be_ours(guests->ctx);
+    return app_ops && (slice_is(last, "websocket") || slice_is(last, "longpoll")) && app_ops->may_be_ours(app_ops->ctx);
 }
 
 /* 503 lets a proxy try the next gateway. */
@@ -418,7 +418,7 @@ static bool is_page(void *ctx, const struct http_head *h, const struct client_so
     const struct socket_config *config;
     return ed->pages && !from->admin && !http_header_has(h, "upgrade", "websocket") &&
            !http_routes_keep(&ed->routes, h) && !is_socket_path(&ed->paths, h->path) && !may_be_unknown_socket(ed, h) &&
-           !ed->paths.guests->find(ed->paths.guests->ctx, h, from->local_port, &config) &&
+           !ed->paths.app_ops->find(ed->paths.app_ops->ctx, h, from->local_port, &config) &&
            ed->pages->takes(ed->pages->ctx, h, from->local_port);
 }
 

@@ -79,7 +79,7 @@ void guests_fini(struct edge *ed)
 
 void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
 {
-    ed->guests.ops = ed->paths.guests = ed->phoenix.guests = ops;
+    ed->guests.ops = ed->paths.app_ops = ed->phoenix.guests = ops;
 }
 
 static void on_gone(void *ctx, uint64_t ticket, struct slice unsent)
@@ -129,7 +129,7 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
         on_gone(gs, ticket, SLICE_NONE);
     else if (waits)
         http_exchange_park(ed->http, w->client, HTTP_PARK_WITH_BODY);
-    else /* connect/3 may take longer than a handshake, and the guests bound that time (H-093). */
+    else /* connect/3 may take longer than a handshake, and hosted/ has its own timeout for that (H-093). */
         http_exchange_park(ed->http, w->client, HTTP_PARK_COUNTED);
 }
 
@@ -155,8 +155,8 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
         ed->upgrade.admission = NULL;
         identity_fini(&ed->upgrade.who);
     }
-    if (rest.guest)
-        ed->guests.ops->end(rest.guest); /* The client has left, or has found no room. */
+    if (rest.client)
+        ed->guests.ops->end(rest.client); /* The client has left, or has found no room. */
     waiting_free(w);
 }
 
@@ -180,8 +180,8 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
         }
     }
     free(t);
-    if (rest.guest)
-        ed->guests.ops->end(rest.guest);
+    if (rest.client)
+        ed->guests.ops->end(rest.client);
     return NULL;
 }
 

@@ -50,9 +50,9 @@ static bool announce(struct handover *h)
 {
     struct phoenix_socket *s = h->socket;
     bool has_pings = s->transport->ops->tcp(s->transport) >= 0;
-    bool told_guest = client_guest(s) && s->px->guests->announce_restart(client_guest(s));
+    bool told_by_app = client_guest(s) && s->px->guests->announce_restart(client_guest(s));
     h->announced = true;
-    if (!told_guest && !(s->channels && has_pings))
+    if (!told_by_app && !(s->channels && has_pings))
         return false;
     uint64_t wait_us = has_pings ? PONG_US : FETCH_US;
     h->awaits_pong = has_pings;

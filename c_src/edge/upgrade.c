@@ -212,11 +212,11 @@ void upgrade_find_host(const struct socket_paths *r, const struct http_head *h, 
 {
     const struct socket_config *theirs = NULL;
     /* A configured socket without long polling must not be reached that way, past its checks. */
-    if (!r->guests || (!up->config && socket_with(r, h->path, "longpoll")))
+    if (!r->app_ops || (!up->config && socket_with(r, h->path, "longpoll")))
         return;
-    up->host = r->guests->find(r->guests->ctx, h, port, &theirs);
+    up->host = r->app_ops->find(r->app_ops->ctx, h, port, &theirs);
     if (!up->host && !up->config && up->may_be_page)
-        up->host = r->guests->find_router(r->guests->ctx, h, port, &theirs);
+        up->host = r->app_ops->find_router(r->app_ops->ctx, h, port, &theirs);
     if (up->host && !up->config) {
         up->config = theirs;
         up->forwards = true;

@@ -55,7 +55,7 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admi
     c->has_joined = false;
     client_settle(c, n);
     if (!moves) {
-        a->guest = c;
+        a->client = c;
         edge_admit(client_part(c)->o.edge, take_ticket(c), a);
     } else if (edge_set_socket_id(c->transport, a->id) == BG_OK) {
         client_moved(c);

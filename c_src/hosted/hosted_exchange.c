@@ -6,7 +6,7 @@
 
 enum {
     TRIES_MAX = 4,
-    IMPATIENT_WAITS = 2, /* A client that leaves after so many waits counts as not answered in time. */
+    IMPATIENT_WAITS = 2, /* waits after which a client that leaves counts as not answered in time */
     WAIT_US = 1500000,   /* an admission's wait while no node is ready or expected */
     PLACE_WAITS = 6,     /* the wait for a place or in it, in multiples of WAIT_US */
     ANSWER_WAITS = 40    /* the wait in all, in multiples of WAIT_US, unless that holds a drain up */

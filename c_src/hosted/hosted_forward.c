@@ -244,7 +244,7 @@ static bool session_open(const struct forward *f, struct app_node *n, struct sli
     metric_inc(h->o.metrics, METRIC_CLIENT_POLLING);
     if (map_put(&h->sessions, slice_keep(&at, token), s) != BG_OK) {
         client_end(c);
-    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct app_admission){.guest = c, .id = buf_slice(&f->id)},
+    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct app_admission){.client = c, .id = buf_slice(&f->id)},
                                   &session_ops)) {
         watch_server(s, n, f->server);
         return true;

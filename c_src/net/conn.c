@@ -19,7 +19,7 @@ enum {
     READ_MIN = 4096,
     SEAL_MAX = 5 * TLS_RECORD_MAX, /* bytes that are encrypted for one send(): a whole read, and its framing */
     SEAL_TURN_MAX = 512 * 1024,    /* and in one go */
-    OWED_MAX = 2 * SEAL_MAX /* While more ciphertext waits, input is not read, since TLS may have to answer it. */
+    OWED_MAX = 2 * SEAL_MAX /* unsent ciphertext at which reading pauses, since TLS may have to answer the input */
 };
 
 static void on_its_turn(struct list *node);

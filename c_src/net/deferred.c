@@ -1,6 +1,4 @@
-/*
- * deferred.c: see deferred.h.
- */
+/* deferred.c: a queue of connections whose costly work gets a slice of each turn. */
 #include "net/deferred.h"
 
 #include "base/log.h"

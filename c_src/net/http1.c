@@ -12,7 +12,7 @@
 enum {
     LINGER_BYTES = 256 * 1024, /* of an unread body, swallowed so that the answer is not lost to a reset */
     PROBE_US = 500000,
-    HALF_CLOSE_US = 1000000 /* A client that closes only its sending side does so right behind its request. */
+    HALF_CLOSE_US = 1000000 /* time after a request in which a client may close only its sending side */
 };
 #define KEEP_ALIVE_US UINT64_C(75000000)
 

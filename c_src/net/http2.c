@@ -14,7 +14,7 @@ enum {
     CONTINUATIONS_MAX = 2 * HTTP_HEAD_MAX / (16 * 1024), /* enough for a head that is too long to get its 431 */
     QUEUED_FRAMES_MAX = 2000,                            /* for a client that does not read */
     BATCHES_PER_TURN = 8,
-    IDLE_US = 10000000,   /* An idle connection takes twice the memory of a WebSocket (U-019). */
+    IDLE_US = 10000000,   /* short, since an idle connection takes twice the memory of a WebSocket (U-019) */
     WARNING_US = 2000000, /* for the answer to the PING behind the first GOAWAY */
 };
 

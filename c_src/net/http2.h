@@ -13,7 +13,7 @@
 
 enum {
     HTTP2_STREAMS_MAX = 100,
-    HTTP2_BATCH = 5 * TLS_RECORD_MAX /* One write takes a whole read from a node, with the heads of its frames. */
+    HTTP2_BATCH = 5 * TLS_RECORD_MAX /* size of one write: a whole read from a node, with the heads of its frames */
 };
 
 struct nghttp2_session;
@@ -52,16 +52,16 @@ struct http2_stream {
     uint64_t sent;         /* of the body, since progress was last judged */
     uint64_t acknowledged; /* by the connection's client at that time */
     enum {
-        OUTPUT_HEAD,     /* The final head of the response has not been submitted. */
-        OUTPUT_BODY,     /* More may be added to `out`. */
-        OUTPUT_LAST,     /* `out` is the rest of the body. */
-        OUTPUT_ENDED,    /* The last frame has been made. */
-        OUTPUT_DELIVERED /* The kernel has taken that frame. */
+        OUTPUT_HEAD,     /* before the final head of the response is submitted */
+        OUTPUT_BODY,     /* with more to come in `out` */
+        OUTPUT_LAST,     /* with the rest of the body in `out` */
+        OUTPUT_ENDED,    /* last frame made */
+        OUTPUT_DELIVERED /* last frame taken by the kernel */
     } output;
     enum {
         STREAM_OPEN,
-        STREAM_CLOSED,  /* The library has forgotten the stream. */
-        STREAM_RELEASED /* The stream holds nothing but its place among the running ones. */
+        STREAM_CLOSED,  /* forgotten by the library */
+        STREAM_RELEASED /* holding nothing but its place among the running streams */
     } life;
     bool has_length; /* a content-length in the request */
     bool started;
@@ -111,7 +111,7 @@ void http2_stream_give_window(struct http2_stream *st, size_t n);
 /* Returns the bytes that the client has taken since the last call: of this stream, or of the connection if only that
  * holds the stream back. acknowledged is the connection's total. */
 uint64_t http2_stream_progress(struct http2_stream *st, uint64_t acknowledged);
-/* These are the halves of their namesakes in http_wire.h. */
+/* The HTTP/2 halves of their namesakes in http_wire.h. */
 void http2_stream_share_entry(struct http2_stream *st);
 void http2_stream_unshare_entry(struct http2_stream *st);
 void http2_stream_send(struct http2_stream *st, struct slice bytes);

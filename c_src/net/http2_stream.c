@@ -5,9 +5,10 @@
 
 enum {
     FRAME_HEAD = 9,
-    DATA_MAX = TLS_RECORD_MAX - FRAME_HEAD, /* A frame fills a record. */
+    DATA_MAX = TLS_RECORD_MAX - FRAME_HEAD, /* so that a frame fills a record */
     DECODED_MAX = 4 * HTTP_HEAD_MAX,        /* of all heads in one read: a few bytes can stand for many */
-    SEND_AT_ONCE = HTTP2_BATCH / 2          /* Less waits for the end of the turn, and leaves with other streams. */
+    /* size below which output waits for the end of the turn, and leaves with other streams */
+    SEND_AT_ONCE = HTTP2_BATCH / 2
 };
 
 static struct http2_stream *find(nghttp2_session *session, int32_t id)

@@ -1,5 +1,5 @@
 /*
- * http_client.c: see http_client.h.
+ * http_client.c: HTTP requests by libcurl on the event loop.
  *
  * Names are resolved by host_lookup.c and handed to libcurl, because libcurl waits for its own resolver thread when a
  * request is dropped, which would block the loop for as long as a name server is silent. For the same reason it is
@@ -22,17 +22,17 @@ struct http_client {
     struct http_client_options o;
     CURLM *multi;
     CURL *easy;
-    char *host, *port; /* They are the server's or the proxy's, from libcurl. An IPv6 address is in brackets. */
-    const char *ca_file, *ca_folder; /* Either may be NULL. */
-    bool by_folder;                  /* The folder is in use, or else the file. */
-    bool tried_both;                 /* This request has changed from one to the other. */
-    struct stat ca_file_seen;        /* What libcurl has cached comes from this state of the file. */
+    char *host, *port;               /* the server's or the proxy's, from libcurl; an IPv6 address in brackets */
+    const char *ca_file, *ca_folder; /* each possibly NULL */
+    bool by_folder;                  /* whether the folder is in use; else the file */
+    bool tried_both;                 /* whether this request has changed from one to the other */
+    struct stat ca_file_seen;        /* state of the file from which libcurl's cache comes */
     struct curl_slist *headers, *addresses;
     struct host_lookups *hosts;
     struct host_lookup lookup;
     struct list sockets;
     struct timer deadline;
-    struct timer wakeup; /* libcurl asks for this one. */
+    struct timer wakeup; /* the timer that libcurl asks for */
     bool transferring;
     struct buf body;
     char error[CURL_ERROR_SIZE];

@@ -3,8 +3,8 @@
 #include "http_wire.h"
 
 enum {
-    GZIP_FROM = 1024,         /* A shorter body fits into one packet anyway. */
-    GZIP_AT_ONCE = 128 * 1024 /* After so much in one turn of the loop, further pieces queue for a slice of time. */
+    GZIP_FROM = 1024,         /* smallest body to compress; a shorter one fits into one packet anyway */
+    GZIP_AT_ONCE = 128 * 1024 /* bytes in one turn of the loop, after which further pieces queue for a slice of time */
 };
 
 /* Tells whether the response has another form for clients that accept gzip. Events and lines of JSON never have. */

@@ -20,24 +20,24 @@
 #include "net/http_server.h"
 
 enum request_state {
-    REQUEST_HEAD,      /* The head is not complete, or has been refused. */
-    REQUEST_BUFFERING, /* The body is collected for request(). */
-    REQUEST_EXPECTING, /* The client waits for 100 before it sends its body. */
-    REQUEST_AWAITED,   /* The handler waits for readable(). */
-    REQUEST_READABLE,  /* The client waits until the handler reads. */
-    REQUEST_DONE,      /* Nothing more is read, though a body may be left that the route does not take. */
-    REQUEST_TOO_LONG,  /* The same, and the route itself refuses the body. */
+    REQUEST_HEAD,      /* head incomplete or refused */
+    REQUEST_BUFFERING, /* collecting the body for request() */
+    REQUEST_EXPECTING, /* the client waiting for 100 before it sends its body */
+    REQUEST_AWAITED,   /* the handler waiting for readable() */
+    REQUEST_READABLE,  /* the client waiting until the handler reads */
+    REQUEST_DONE,      /* no more reading, though a body may be left that the route does not take */
+    REQUEST_TOO_LONG,  /* the same, and the route itself refuses the body */
     REQUEST_MALFORMED
 };
 
 enum response_state {
     RESPONSE_NONE,
-    RESPONSE_PROBED,    /* The first bytes of the status line have been sent. */
-    RESPONSE_BODY,      /* The head has been sent, and the handler writes pieces. */
-    RESPONSE_WHOLE,     /* In these three the handler is done, and the client takes the rest. */
-    RESPONSE_ENDED,     /* The last piece has been written. */
-    RESPONSE_BROKEN,    /* The response ends before its body does. */
-    RESPONSE_ABANDONED, /* The stream has been reset, and counts until its handler closes the exchange. */
+    RESPONSE_PROBED,    /* first bytes of the status line sent */
+    RESPONSE_BODY,      /* head sent; the handler writes pieces */
+    RESPONSE_WHOLE,     /* the first of three states in which the handler is done, and the client takes the rest */
+    RESPONSE_ENDED,     /* last piece written */
+    RESPONSE_BROKEN,    /* ended before the end of its body */
+    RESPONSE_ABANDONED, /* stream reset; counts until its handler closes the exchange */
     RESPONSE_GONE
 };
 

@@ -12,8 +12,8 @@
 #include "base/log.h"
 
 enum {
-    COPY_MAX = 80 * 1024, /* A longer piece is not copied to leave with what is in front of it. */
-    KEEPS_UP = 64 * 1024  /* A client for which less waits is not dropped for what others hold. */
+    COPY_MAX = 80 * 1024, /* longest piece that is copied to leave with what is in front of it */
+    KEEPS_UP = 64 * 1024  /* backlog below which a client is not dropped for what others hold */
 };
 
 /* --- the head ----------------------------------------------------------------------------------------------------- */

@@ -13,7 +13,7 @@ struct poller {
     uint32_t users;
     struct watch *closed;
     uv_poll_t nested;
-    struct epoll_event ready[1024]; /* That of libuv has no watch. */
+    struct epoll_event ready[1024]; /* the event of libuv's own descriptor has no watch */
 };
 
 static void free_closed(struct poller *p)

@@ -1,4 +1,7 @@
-/* preamble.c: see preamble.h. What follows a step stays in the connection's input, for the next owner. */
+/*
+ * preamble.c: reads the PROXY header and makes the TLS handshake, before HTTP. What follows a step stays in the
+ * connection's input, for the next owner.
+ */
 #include "net/preamble.h"
 
 #include "base/log.h"

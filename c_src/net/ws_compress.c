@@ -8,7 +8,7 @@
 #include "ws_internal.h"
 
 enum {
-    COMPRESS_MIN = 512, /* A shorter message saves too little (W-017). */
+    COMPRESS_MIN = 512, /* shortest message to compress; a shorter one saves too little (W-017) */
     PIECE = CLIENT_BUF_CHUNK,
     FINAL = 0x80,
     OPCODE = 0x0f,

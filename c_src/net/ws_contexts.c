@@ -14,10 +14,10 @@
 
 enum {
     RANGE_MIN = 512,
-    RANGE_PART = 32,     /* Higher ranges grow, so that all tables together take a bounded amount for each client. */
-    TX_PACKET = 1 << 24, /* One send() may take more than any chunk, so that each is one call. */
+    RANGE_PART = 32, /* divisor by which higher ranges grow, so that all tables take a bounded amount for each client */
+    TX_PACKET = 1 << 24, /* more than any chunk, so that each is one send() */
     SLOT = WS_READ_LARGE + 20,
-    SPARE_FDS = 8 /* A context opens up to three descriptors, and other threads may open some meanwhile. */
+    SPARE_FDS = 8 /* room for a context's three descriptors, and for those that other threads open meanwhile */
 };
 
 /* --- permessage-deflate ------------------------------------------------------------------------------------------- */
@@ -163,7 +163,8 @@ static void context_start(struct ws_context *x, struct ws_contexts *all)
         .options = LWS_SERVER_OPTION_EXPLICIT_VHOSTS,
         .alpn = "http/1.1",
         .max_http_header_data = 1024,
-        .pt_serv_buf_size = lazy.base ? SLOT : WS_HEADERS_MAX + 2048, /* It reads, and writes a 101, in this buffer. */
+        /* the library's buffer for reading, and for writing a 101 */
+        .pt_serv_buf_size = lazy.base ? SLOT : WS_HEADERS_MAX + 2048,
         .retry_and_idle_policy = &no_keepalive,
         .vhost_name = "small",
         .gid = (gid_t)-1,

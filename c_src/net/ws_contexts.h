@@ -16,13 +16,13 @@ struct ws_context {
     struct lws_vhost *small, *large; /* by the size of their reads; large is NULL where address space is limited */
 };
 
-enum { WS_CONTEXTS_MAX = 512 }; /* So many cover every descriptor that there can be. */
+enum { WS_CONTEXTS_MAX = 512 }; /* enough for every possible descriptor */
 
 /* The caller sets callback and owner, and zeroes the rest. */
 struct ws_contexts {
     lws_callback_function *callback;
     struct lws_protocols protocols[2][2];
-    void *owner; /* It is the user of each lws_context. */
+    void *owner; /* the user of each lws_context */
     struct ws_context of_range[WS_CONTEXTS_MAX];
 };
 

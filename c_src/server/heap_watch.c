@@ -1,5 +1,6 @@
 /*
- * heap_watch.c: see heap_watch.h. A steady load starts no pass, since it would only fault the same pages in again.
+ * heap_watch.c: returns free memory to the system after a crowd has left. A steady load starts no pass, since it would
+ * only fault the same pages in again.
  *
  * Invariant: the timer is armed exactly while a pass is under way.
  */

@@ -3,7 +3,7 @@
  * to applications, forwards the requests for them, and gets the messages that no channel of the gateway takes. It
  * writes the application's frames into the client's transport.
  *
- * The life of a guest is request(), edge_admit(), begin(), message()*, end().
+ * The life of such a client is request(), edge_admit(), begin(), message()*, end().
  */
 #ifndef BEAMGATE_GUEST_H
 #define BEAMGATE_GUEST_H
@@ -52,7 +52,7 @@ struct guest_ops {
     handle_t (*request)(void *ctx, const struct app_request *req, bool *waits);
     /* The client has left before the answer. */
     void (*forget)(void *ctx, handle_t asked);
-    /* The guest may use t until end(). v is SERIALIZER_OWN unless the gateway has channels on that socket too. */
+    /* The client may use t until end(). v is SERIALIZER_OWN unless the gateway has channels on that socket too. */
     void (*begin)(struct hosted_client *g, struct transport *t, enum serializer v);
     /* Takes a message, a ping or a pong of the client. Text is not checked for UTF-8. */
     void (*message)(struct hosted_client *g, enum frame_type type, struct slice payload);
@@ -76,7 +76,7 @@ struct guest_ops {
 
 /* An application's yes. The slices are read before the call returns. */
 struct app_admission {
-    struct hosted_client *guest;
+    struct hosted_client *client;
     struct slice id;      /* the socket's id for edge_disconnect() and the limit for each user; may be empty */
     struct slice headers; /* lines for the 101 */
     uint32_t timeout_ms;  /* ignored, like the next two, where the path is also in the configuration */
@@ -86,13 +86,13 @@ struct app_admission {
     bool own_serializer; /* frames that cannot be read here, so no channels of the gateway (H-057) */
 };
 
-/* Lets the client of a request in. Takes over a->guest, which may have ended when this returns. */
+/* Lets the client of a request in. Takes over a->client, which may have ended when this returns. */
 void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a);
 /* Answers the client of a request. The buffers of res stay the caller's. It is harmless on a stale ticket. */
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res);
 /* Counts the sender of a forwarded request as a client, whose long-polling session is on the node. Returns an open
  * transport with these ops, which the caller frees after transport_gone(). Returns NULL if a limit refuses the client,
- * or without memory. Takes over a->guest in either case. The request still needs edge_respond(). */
+ * or without memory. Takes over a->client in either case. The request still needs edge_respond(). */
 struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
                                      const struct transport_ops *ops);
 /* Routes the requests again that wait because of expects_node(), from the next turn of the loop on. */

@@ -14,7 +14,7 @@ struct hosted_path;
 /* The sockets that clients can reach. */
 struct socket_paths {
     const struct edge_options *options;
-    const struct guest_ops *guests; /* NULL if no application is hosted; see guest.h */
+    const struct guest_ops *app_ops; /* NULL if no application is hosted; see guest.h */
 };
 
 /* The verdict of an Origin function. ORIGIN_UNDECIDED is a refusal because no service has answered. */
@@ -41,7 +41,7 @@ struct upgrade {
     struct identity who;
     struct hosted_path *host;        /* the application that decides last and has the channels, or NULL */
     bool forwards;                   /* a path of an application alone, so without the gateway's checks */
-    struct app_admission *admission; /* the application's approval; its guest is NULL once taken */
+    struct app_admission *admission; /* the application's approval; its client is NULL once taken */
     const struct refusal *refusal;   /* answer to a client that a service refuses; NULL: 403 */
     bool undecided;                  /* refused because no service has answered */
 };

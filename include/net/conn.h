@@ -49,13 +49,14 @@ struct conn;
 typedef void conn_fn(struct conn *c);
 
 struct conn {
-    /* The owner sets these. */
+    /* set by the owner */
     conn_fn *changed;
     void *owner;
     struct client_source from; /* closing gives back from.at */
     struct buf in;             /* plaintext that has arrived; the owner removes it with conn_consume() */
-    bool borrows;              /* It mostly consumes all at once, and keeps no pointer into `in` beyond its callback. */
-    /* The owner reads these. */
+    /* whether the owner mostly consumes all at once, and keeps no pointer into `in` beyond its callback */
+    bool borrows;
+    /* read by the owner */
     struct conns *all;
     int fd;
     enum conn_failure failure; /* unless it is CONN_FINE, the owner has to close */
@@ -65,7 +66,7 @@ struct conn {
     bool eof;                  /* nothing follows what `in` holds */
     bool hung_up;              /* the client has ended its side, though not all may have been read */
     bool fin;                  /* our side has been ended, behind all output */
-    /* The rest is private. */
+    /* private from here on */
     bool ending, woken, calling, extended, has_borrowed;
     bool end_seen, reset; /* what the poll has said of the client's end */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */

@@ -13,23 +13,23 @@ struct http_client;
 
 /* The outcome of a request. It is valid during the call of done(). */
 struct http_client_answer {
-    unsigned status;        /* It is 0 if no status line has arrived. */
-    const char *error;      /* It is NULL if the whole answer has arrived. */
-    bool untrusted;         /* The error is that the server's certificate could not be verified. */
-    struct slice body;      /* It is empty after an error. */
-    uint64_t retry_after_s; /* It comes from Retry-After, and is 0 without that header. */
+    unsigned status;        /* 0 if no status line has arrived */
+    const char *error;      /* NULL if the whole answer has arrived */
+    bool untrusted;         /* whether the error is that the server's certificate could not be verified */
+    struct slice body;      /* empty after an error */
+    uint64_t retry_after_s; /* from Retry-After; 0 without that header */
 };
 
 struct http_client_options {
     uv_loop_t *loop;
     struct timers *timers;
-    const char *url;          /* http_client_url_valid() must accept it. */
-    const char *ca_file;      /* These authorities are trusted in place of the system's, unless it is NULL. */
-    bool proxy;               /* https URLs go through HTTPS_PROXY, unless NO_PROXY lists their host. */
-    size_t max_body_bytes;    /* A longer answer is an error. */
-    uint64_t timeout_us;      /* It covers the whole request, from the name lookup on. */
-    host_resolve_fn *resolve; /* NULL stands for getaddrinfo(). */
-    /* It is called once for each request. It may send the next one, but must not free the client. */
+    const char *url;          /* one that http_client_url_valid() accepts */
+    const char *ca_file;      /* authorities to trust in place of the system's, or NULL */
+    bool proxy;               /* whether https URLs go through HTTPS_PROXY, unless NO_PROXY lists their host */
+    size_t max_body_bytes;    /* limit above which an answer is an error */
+    uint64_t timeout_us;      /* for the whole request, from the name lookup on */
+    host_resolve_fn *resolve; /* NULL: getaddrinfo() */
+    /* Called once for each request. May send the next one, but must not free the client. */
     void (*done)(void *ctx, const struct http_client_answer *answer);
     void *ctx;
 };

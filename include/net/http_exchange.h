@@ -49,8 +49,8 @@ handle_t http_exchange_open(struct http_server *s, const struct http_exchange_ev
 
 enum http_parking {
     HTTP_NOT_PARKED,
-    HTTP_PARK_WITH_BODY, /* The body is kept. A request without one does not count at the gate meanwhile. */
-    HTTP_PARK_COUNTED    /* The body is forgotten, and the client counts at the gate. */
+    HTTP_PARK_WITH_BODY, /* body kept; a request without one does not count at the gate meanwhile */
+    HTTP_PARK_COUNTED    /* body forgotten; the client counts at the gate */
 };
 
 /* Lets the client of request() wait without a deadline, at little cost. The head is forgotten, so the exchange cannot

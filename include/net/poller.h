@@ -14,7 +14,7 @@
 
 enum { WATCH_CLOSED = 1 << 20 };
 
-/* It is embedded in the record of a connection. fn gets EPOLLIN, EPOLLOUT and EPOLLRDHUP as far as they are wanted, or
+/* Embedded in the record of a connection. fn gets EPOLLIN, EPOLLOUT and EPOLLRDHUP as far as they are wanted, or
  * EPOLLERR alone. Its last call, with WATCH_CLOSED, frees the record. */
 struct watch {
     void (*fn)(struct watch *w, unsigned events);

@@ -86,7 +86,7 @@ static void take(struct slice term)
         happen((unsigned)n % 32);
     } else if (term_as_binary(term, &bytes)) {
         (void)session_token_node(bytes, &rig.h->names);
-        struct hosted_client *g = rig.clients[bytes.len % RIG_CLIENTS].guest;
+        struct hosted_client *g = rig.clients[bytes.len % RIG_CLIENTS].hosted;
         if (g)
             rig.ops->message(g, utf8_valid_prefix(bytes.ptr, bytes.len) == bytes.len ? FRAME_TEXT : FRAME_BINARY,
                              bytes);

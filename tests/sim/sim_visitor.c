@@ -185,7 +185,7 @@ static void part(struct visitor *v)
     free(c);
 }
 
-/* Does what admission.c does for an upgrade. Without a guest, all channels are the gateway's. */
+/* Does what admission.c does for an upgrade. Without a hosted client, all channels are the gateway's. */
 static void let_in(struct hosting *w, struct visitor *v, struct hosted_client *g, struct slice id)
 {
     static const struct channel_config channels[] = {{.topic = "api:*",
@@ -242,7 +242,7 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
     sim_rule(w->s, a->own_serializer == (v->v == SERIALIZER_OWN), "a client has another's serializer");
     sim_rule(w->s, slice_is(a->headers, "cache-control: private\r\n"), "the headers of the upgrade are lost (A-012)");
     v->asked = HANDLE_NONE;
-    let_in(w, v, a->guest, a->id);
+    let_in(w, v, a->client, a->id);
 }
 
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)

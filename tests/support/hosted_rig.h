@@ -15,7 +15,7 @@ enum { RIG_CLIENTS = 4, RIG_COLLECTOR = 5 };
 
 struct rig_client {
     struct transport *transport; /* NULL unless the client is admitted */
-    struct hosted_client *guest;
+    struct hosted_client *hosted;
     handle_t asked; /* set while the client waits for an answer */
     unsigned status, close_code;
     bool deaf;        /* not reading */
@@ -144,8 +144,8 @@ static inline int rig_tcp(const struct transport *t)
 static inline void rig_ended(struct phoenix_socket *s)
 {
     struct rig_client *c = (struct rig_client *)s;
-    struct hosted_client *g = c->guest;
-    c->guest = NULL;
+    struct hosted_client *g = c->hosted;
+    c->hosted = NULL;
     rig.ops->end(g);
 }
 
@@ -161,7 +161,7 @@ static inline struct transport *rig_attach(struct rig_client *c, struct hosted_c
     assert_always(c->transport);
     transport_init(c->transport, &rig.transports, ops);
     c->transport->socket = (struct phoenix_socket *)c;
-    c->guest = g;
+    c->hosted = g;
     rig.ops->begin(g, c->transport, SERIALIZER_OWN);
     transport_opened(c->transport);
     return c->transport;
@@ -176,7 +176,7 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
     assert_always(c->asked != HANDLE_NONE && !c->transport);
     c->asked = HANDLE_NONE;
     c->status = 101;
-    (void)rig_attach(c, a->guest, &ops);
+    (void)rig_attach(c, a->client, &ops);
 }
 
 struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
@@ -184,8 +184,8 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
 {
     (void)ed, (void)ticket;
     if (!rig.session.transport)
-        return rig_attach(&rig.session, a->guest, ops);
-    rig.ops->end(a->guest);
+        return rig_attach(&rig.session, a->client, ops);
+    rig.ops->end(a->client);
     return NULL;
 }
 

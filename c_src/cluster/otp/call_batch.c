@@ -1,6 +1,6 @@
 /*
- * call_batch.c: see remote_call_internal.h. The calls of one turn go as a list to the link's runner,
- * beamgate_runner.erl, which has the protocol (08 §4.1 E).
+ * call_batch.c: sends many calls as one message, to a runner on the node. The calls of one turn go as a list to the
+ * link's runner, beamgate_runner.erl, which has the protocol (08 §4.1 E).
  *
  * Every call is first written as for erpc, and is taken from there if it is small and the runner has room. So whatever
  * keeps a call from the runner leaves it a call by erpc. The runner itself is a call that lasts as long as its process.
@@ -15,9 +15,9 @@
 extern const struct node_module beamgate_runner;
 
 enum {
-    SMALL_BYTES = 4096, /* Larger arguments go by erpc, since the runner copies what it passes on. */
+    SMALL_BYTES = 4096, /* size above which arguments go by erpc, since the runner copies what it passes on */
     BATCH_BYTES = 32 * 1024,
-    UNANSWERED_MAX = 4096, /* This bounds the runner's mailbox. */
+    UNANSWERED_MAX = 4096, /* bound of the runner's mailbox */
     START_PAUSE_US = 60 * 1000 * 1000
 };
 
@@ -126,7 +126,7 @@ static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, stru
     if (callee->batch.runner == HANDLE_NONE)
         give_up_start(callee, SLICE_NONE);
     else
-        timer_disarm(rc->timers, &runner->timeout.timer); /* It ends with its process or its link. */
+        timer_disarm(rc->timers, &runner->timeout.timer); /* The runner ends with its process or its link. */
 }
 
 static bool may_start(const struct callee *callee)

@@ -33,7 +33,7 @@ function connect(t, gateway) {
   const options = { maxSendHeaderBlockLength: 2e6, maxSessionMemory: 100 };
   const session = http2.connect(`http://127.0.0.1:${gateway.port}`, options);
   t.after(() => session.destroy());
-  return session.on("error", () => {}); // Its streams report errors too.
+  return session.on("error", () => {}); // The session's streams report errors too.
 }
 
 async function status(session, target, headers = {}, body = undefined) {

@@ -55,7 +55,7 @@ static void tell_frame(handle_t id, struct slice text)
 
 static void say(const struct rig_client *c, const char *text)
 {
-    rig.ops->message(c->guest, FRAME_TEXT, slice_str(text));
+    rig.ops->message(c->hosted, FRAME_TEXT, slice_str(text));
 }
 
 static void expect_heard(struct rig_client *c, const char *text)
@@ -232,7 +232,7 @@ static void an_unknown_number_takes_the_node_from_its_clients(void **state)
     (void)state;
     tell(connect_client(0), "0");
     assert_int_equal(rig_node()->state, NODE_CLOSED);
-    assert_int_equal(ann->guest->state, CLIENT_LOST);
+    assert_int_equal(ann->hosted->state, CLIENT_LOST);
 }
 
 /* */
@@ -432,13 +432,13 @@ static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **st
     rig_send(wire, "beamgate", SLICE_NONE, buf_slice(&batch));
     buf_fini(&batch);
     pass_seconds(60, 0);
-    assert_non_null(rig.session.guest);
+    assert_non_null(rig.session.hosted);
     rig_request(0, APP_FORWARD, poll, SLICE_NONE);
     assert_int_equal(ann->status, 0);
     node_closes(rig_node(), "it is stopping");
     assert_int_equal(ann->status, 503);
     rig_turn(250000);
-    assert_null(rig.session.guest);
+    assert_null(rig.session.hosted);
     rig_make_ready(wire);
     rig_request(0, APP_FORWARD, poll, SLICE_NONE);
     assert_int_equal(rig_node()->state, NODE_READY);
@@ -454,7 +454,7 @@ static void a_node_keeps_its_clients_while_rex_is_held_up(void **state)
     assert_non_null(rig.done);
     rig_answer(CALL_TIMEOUT, SLICE_NONE);
     pass_seconds(10, 0);
-    assert_int_equal(ann->guest->state, CLIENT_SETTLED);
+    assert_int_equal(ann->hosted->state, CLIENT_SETTLED);
     (void)connect_client(1);
 }
 
@@ -465,7 +465,7 @@ static void a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_on
     (void)connect_client(0);
     pass_seconds(30, 20);
     assert_true(rig_node()->slow);
-    assert_int_equal(ann->guest->state, CLIENT_SETTLED);
+    assert_int_equal(ann->hosted->state, CLIENT_SETTLED);
     (void)connect_client(1);
     pass_seconds(3, 0);
     assert_false(rig_node()->slow);
@@ -483,7 +483,7 @@ static void a_node_is_silent_only_when_no_batch_comes_either(void **state)
     assert_int_equal(rig_node()->state, NODE_READY);
     pass_seconds(6, 1000);
     assert_int_equal(rig_node()->state, NODE_SILENT);
-    assert_int_not_equal(ann->guest->state, CLIENT_SETTLED);
+    assert_int_not_equal(ann->hosted->state, CLIENT_SETTLED);
 }
 
 /* The payload is that of {{v1, <<"id">>, Pid, <<"topic">>}, 0, 0}, with a pid of svc@h. */
@@ -510,20 +510,20 @@ static void a_reply_is_awaited_until_it_comes_or_the_client_gives_up(void **stat
     (void)state;
     handle_t id = connect_client(0);
     say(ann, JOIN("a"));
-    assert_true(rig.ops->awaits_reply(ann->guest));
+    assert_true(rig.ops->awaits_reply(ann->hosted));
     tell_frame(id, SLICE_LIT(REPLY("a", "ok")));
-    assert_false(rig.ops->awaits_reply(ann->guest));
+    assert_false(rig.ops->awaits_reply(ann->hosted));
     say(ann, "[\"1\",\"2\",\"a\",\"e\",{}]");
     say(ann, "[\"1\",\"3\",\"a\",\"e\",{}]");
     tell_frame(id, SLICE_LIT("[\"1\",\"2\",\"a\",\"phx_reply\",{}]"));
-    assert_true(rig.ops->awaits_reply(ann->guest));
+    assert_true(rig.ops->awaits_reply(ann->hosted));
     tell_frame(id, SLICE_LIT("[\"1\",\"3\",\"a\",\"phx_reply\",{}]"));
-    assert_false(rig.ops->awaits_reply(ann->guest));
+    assert_false(rig.ops->awaits_reply(ann->hosted));
     say(ann, "[\"1\",\"4\",\"a\",\"silent\",{}]");
     pass_seconds(9, 1);
-    assert_true(rig.ops->awaits_reply(ann->guest));
+    assert_true(rig.ops->awaits_reply(ann->hosted));
     pass_seconds(1, 1);
-    assert_false(rig.ops->awaits_reply(ann->guest));
+    assert_false(rig.ops->awaits_reply(ann->hosted));
 }
 
 /* P-085 */
@@ -537,9 +537,9 @@ static void a_client_that_is_told_to_leave_joins_no_more_and_waits_for_no_silent
     tell_frame(id, SLICE_LIT(REPLY("lv:1", "ok")));
     expect_heard(ann, REPLY("a", "ok") "\n" REPLY("lv:1", "ok") "\n");
     say(ann, "[\"1\",\"2\",\"a\",\"silent\",{}]");
-    assert_true(rig.ops->announce_restart(ann->guest));
+    assert_true(rig.ops->announce_restart(ann->hosted));
     expect_heard(ann, "[\"1\",\"1\",\"a\",\"phx_error\",{\"reason\":\"restart\"}]\n");
-    assert_false(rig.ops->awaits_reply(ann->guest));
+    assert_false(rig.ops->awaits_reply(ann->hosted));
     (void)sent("");
     say(ann, JOIN("a"));
     assert_int_equal(sent("phx_join"), 0);
