@@ -68,6 +68,8 @@ push:
 # applications:
 #   - nodes: [my_app@127.0.0.1]
 #     pages: true
+#     # Immutable assets are kept in memory. Plugs before Plug.Static do not see a hit.
+#     asset_cache: true
 
 # The admin port serves /metrics and a console for calling functions. Set token_file before you use another address.
 admin:

@@ -14,7 +14,8 @@ x-secrets: &secrets
 services:
   web:
     image: myapp
-    command: [/app/bin/beamgate, run, --, /app/bin/server]
+    # With --asset-cache, plugs before Plug.Static do not see a hit.
+    command: [/app/bin/beamgate, run, --asset-cache, --, /app/bin/server]
     environment:
       <<: *secrets
       PHX_HOST: localhost

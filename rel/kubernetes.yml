@@ -46,6 +46,8 @@ spec:
             - --defaults=0.4
             - --application=myapp*@*
             - --pages
+            # Plugs before Plug.Static do not see an asset that comes from this cache.
+            - --asset-cache
             - --name=beamgate@$(POD_IP)
             # The pod's own address serves IPv4 and IPv6 clusters alike.
             - --address=$(POD_IP)
