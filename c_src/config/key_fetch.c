@@ -182,7 +182,7 @@ static void fail(struct key_fetch *f, const char *why, uint64_t retry_after_s)
 static void on_metadata(struct key_fetch *f, const struct http_client_answer *a)
 {
     struct err why = {0};
-    if (f->asked == OPENID_METADATA && a->status == 404) {
+    if (f->asked == OPENID_METADATA && (a->status == 404 || a->status == 403)) { /* 403 is 404 on some CDNs. */
         ask(f, OAUTH_METADATA);
     } else if (take_metadata(f, a, &why) == BG_OK) {
         ask(f, KEY_SET);

@@ -156,13 +156,16 @@ describe("keys", { concurrency: true }, () => {
     const metadata = (name, more) => json({ issuer: `${base}/${name}`, jwks_uri: `${base}/keys`, ...more });
     pages[`/openid/${OPENID}`] = metadata("openid/");
     pages["/.well-known/oauth-authorization-server/oauth"] = metadata("oauth");
+    pages[`/cdn/${OPENID}`] = failing(403);
+    pages["/.well-known/oauth-authorization-server/cdn"] = metadata("cdn");
     pages[`/other/${OPENID}`] = metadata("else");
     pages[`/plain/${OPENID}`] = metadata("plain", { jwks_uri: `http://localhost:${port}/keys` });
     const of = (name) => `issuer: "${base}/${name}", jwks_ca_file: "${ca.crt}"`;
     const methods = { openid: of("openid/"), oauth: of("oauth"), other: of("other"), plain: of("plain") };
-    const gateway = await run.gateway(settings(methods), { name: "found" });
+    const gateway = await run.gateway(settings({ ...methods, cdn: of("cdn") }), { name: "found" });
     await becomes(101, gateway, "openid", jwt(`${base}/openid/`));
     await becomes(101, gateway, "oauth", jwt(`${base}/oauth`));
+    await becomes(101, gateway, "cdn", jwt(`${base}/cdn`));
     assert.equal(await status(gateway, "oauth", jwt(`${base}/other`)), 403);
     await gateway.waitLine(/it names another issuer: https:.*else/);
     await gateway.waitLine(/its jwks_uri is no https/);
