@@ -4,6 +4,7 @@
  * Properties: each call ends once, with a well-formed value or none; an answer for one call ends no other.
  */
 #include "base/log.h"
+#include "base/slots.h"
 #include "cluster/otp/remote_call.h"
 #include "fuzz.h"
 #include "fuzz_link.h"
