@@ -66,7 +66,7 @@ async function main(run) {
     ...[ours, theirs].map((value) => `${value.toFixed(value < 10 && unit !== "µs" ? 1 : 0)} ${unit}`),
     (theirs / ours).toFixed(1),
   ];
-  console.log(`gen_api: beamgate with defaults 0.4 and the Elixir gateway as a release, medians of ${ROUNDS} rounds in turns\n`);
+  console.log(`gen_api: beamgate (defaults: 0.4) and the Elixir gateway as a release, medians of ${ROUNDS} rounds\n`);
   row("CPU for a call", "beamgate", "Elixir", "ratio", "beamgate and node", "Elixir and node", "ratio");
   row("---", ...Array(6).fill("---:"));
   const groups = [...LOADS, MAPS].map(([what, args]) => {

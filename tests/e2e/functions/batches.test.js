@@ -1,6 +1,7 @@
 // `call_way: batch` beside `erpc` on one node (E-188).
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
@@ -82,8 +83,7 @@ TestService.Supporter.extra([
 TestService.Supporter.set_version("batches")`;
 
 const ROOMY = `requests: {detail_error: true, max_in_flight_per_client: 10000}
-limits: {messages_per_s: 1000000, bytes_per_s: 100000000, bytes_per_s_per_address: 100000000,
-  max_buffered_bytes: 100000000}\n`;
+limits: {messages_per_s: 1000000, bytes_per_s: 100000000, bytes_per_s_per_address: 100000000}\n`;
 const withWay = (text, way) => text.replace("node:\n", `node:\n  call_way: ${way}\n`);
 const settings = (way) => withWay(config(), way) + ROOMY;
 
@@ -146,7 +146,7 @@ before(async () => {
 after(() => run?.stop());
 
 describe("a function cannot tell", () => {
-  const ENDS = ["return", "error", "throw", "raise", "exit", "normal", "kill", "link", "undef", "badrpc", "deep", "heap"];
+  const ENDS = "return error throw raise exit normal kill link undef badrpc deep heap".split(" ");
 
   it("each way to end gives the answer and the log lines of erpc", async () => {
     const outcomes = async (gateway, conn) => {
@@ -163,7 +163,8 @@ describe("a function cannot tell", () => {
     const got = await outcomes(batch, await openBatched());
     assert.deepEqual(got.pushes, expected.pushes);
     // The log allows each kind of line only so often in a second, so the first of each is compared.
-    const firsts = ({ lines }) => [...new Map(lines.reverse().map((line) => [/msg="[^"]*"/.exec(line)[0], line]))].sort();
+    const kindOf = (line) => /msg="[^"]*"/.exec(line)[0];
+    const firsts = ({ lines }) => [...new Map(lines.reverse().map((line) => [kindOf(line), line]))].sort();
     const sameOperation = (pairs) => pairs.map(([, line]) => line.replace(/operation=\d+/, ""));
     assert.ok(expected.lines.length >= 3, expected.lines.join("\n"));
     assert.deepEqual(sameOperation(firsts(got)), sameOperation(firsts(expected)));
@@ -283,17 +284,22 @@ describe("the runner", () => {
 
   it("empties its mailbox while the link is busy", async () => {
     const conn = await openBatched();
-    askAll(conn, times(1000, ["gated", { bytes: 15000 }]));
-    await eventually(async () => (await seen()) === 1000, "all wait");
+    askAll(conn, times(50, ["gated", { bytes: 15000 }]));
+    await eventually(async () => (await seen()) === 50, "all wait");
+    await svc.run(":persistent_term.put(:filler, List.duplicate(:binary.copy(<<0::8000>>, 1000), 50))");
     await batch.freeze();
-    const busy = `runner = ${RUNNER}; refs = for pid <- Agent.get(:seen, & &1), do: Process.monitor(pid)
+    // The kernel's buffers cannot take these 50 MB.
+    const busy = `{runner, nobody} = {${RUNNER}, {:nobody, :"${batch.node}"}}
+      refs = for pid <- Agent.get(:seen, & &1), do: Process.monitor(pid)
+      spawn(fn -> send(nobody, :persistent_term.get(:filler)) end)
+      until = &Enum.find(Stream.interval(1), fn _ -> &1.() end)
+      until.(fn -> :erlang.send(nobody, :probe, [:nosuspend]) == :nosuspend end)
       ${RELEASE_ALL}
       for ref <- refs, do: receive(do: ({:DOWN, ^ref, _, _, _} -> :ok))
-      Enum.find(Stream.interval(1), fn _ -> Process.info(runner, :status) != {:status, :running} and
-        Process.info(runner, :message_queue_len) == {:message_queue_len, 0} end)
-      :erlang.send({:nobody, :"${batch.node}"}, :probe, [:nosuspend, :noconnect])`;
-    assert.equal(await svc.run(busy).finally(() => batch.thaw()), ":nosuspend");
-    assert.ok(allSucceed(await answers(conn, 1000)));
+      until.(fn -> Process.info(runner, :status) in [status: :waiting, status: :suspended] end)
+      {Process.info(runner, :status), :erlang.send(nobody, :probe, [:nosuspend])}`;
+    assert.equal(await svc.run(busy).finally(() => batch.thaw()), "{{:status, :waiting}, :nosuspend}");
+    assert.ok(allSucceed(await answers(conn, 50)));
     await conn.close();
   });
 
@@ -360,10 +366,14 @@ describe("nodes", () => {
     const node = await startService("full", { flags: "+P 1024" });
     const gateway = await gatewayFor("full");
     const conn = await openBatched(gateway);
-    askAll(conn, times(1100, ["gated", { bytes: 1 }]));
-    for (const push of (await answers(conn, 76)).values()) assert.deepEqual([push.success, push.can_retry], [false, true]);
-    await node.run(":init.stop()").catch(() => {});
-    assert.ok([...(await answers(conn, 1024)).values()].every((push) => !push.success));
+    askAll(conn, times(1100, ["ends", { how: "hang", text: "", times: 1 }]));
+    const refused = [...(await answers(conn, 1100)).values()].filter((push) => !push.success);
+    assert.ok(refused.length > 0 && refused.length < 500, `${refused.length} are refused`);
+    assert.ok(refused.every((push) => push.can_retry));
+    askAll(conn, times(20, ["gated", { bytes: 1 }]));
+    await eventually(async () => (await seen(node)) === 20, "all wait");
+    assert.equal((await node.kill("SIGTERM")).code, 0);
+    assert.ok([...(await answers(conn, 20)).values()].every((push) => !push.success && !push.can_retry));
     assert.doesNotMatch(gateway.lines.join("\n"), /runs calls on a node has ended/);
     await conn.close();
     await gateway.stop();
@@ -371,7 +381,8 @@ describe("nodes", () => {
 });
 
 describe("workers", () => {
-  async function upgradesUnderLoad(name, first, next) {
+  // prepare(gateway, program) runs while clients call, before the upgrade.
+  async function upgradesUnderLoad(name, first, prepare) {
     const program = path.join(run.dir, name);
     rig.install(first.program, program);
     const edit = (text) => withWay(text, first.way);
@@ -379,7 +390,7 @@ describe("workers", () => {
     const crowd = new rig.Crowd(gateway, 20, 20);
     try {
       await crowd.served();
-      await next(gateway, program);
+      await prepare(gateway, program);
       await gateway.json("upgrade");
       await awaitRunner(svc, name, () => crowd.served());
     } finally {
@@ -397,6 +408,14 @@ describe("workers", () => {
     ));
 
   const { program, skip } = RELEASES.find(({ version }) => version === "0.3.0");
+
+  it("a gateway of 0.3.0 is upgraded, and a second upgrade brings batches", { skip }, () =>
+    upgradesUnderLoad("upgraded", { program, way: "erpc" }, async (gateway, installed) => {
+      rig.install(BINARY, installed);
+      await gateway.json("upgrade");
+      fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("way: erpc", "way: batch"));
+    }),
+  );
 
   it("a gateway of 0.3.0 shares the node", { skip }, async () => {
     const old = await run.gateway(config(), { name: "old", binary: program });

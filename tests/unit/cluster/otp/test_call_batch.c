@@ -69,8 +69,8 @@ static int setup(void **state)
 
 static void expect_batch(handle_t first, handle_t second)
 {
-    expect_sent(world.l, textf("{2,'',<svc@h:9.0>} | {%llu,[{%llu,m,f,[0]},{%llu,m,f,[1]}]}", (unsigned long long)runner,
-                               (unsigned long long)first, (unsigned long long)second));
+    expect_sent(world.l, textf("{2,'',<svc@h:9.0>} | {%llu,[{%llu,m,f,[0]},{%llu,m,f,[1]}]}",
+                               (unsigned long long)runner, (unsigned long long)first, (unsigned long long)second));
     expect_nothing(world.l);
 }
 
