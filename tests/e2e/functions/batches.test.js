@@ -286,12 +286,12 @@ describe("the runner", () => {
     const conn = await openBatched();
     askAll(conn, times(50, ["gated", { bytes: 15000 }]));
     await eventually(async () => (await seen()) === 50, "all wait");
-    await svc.run(":persistent_term.put(:filler, List.duplicate(:binary.copy(<<0::8000>>, 1000), 50))");
     await batch.freeze();
     // The kernel's buffers cannot take these 50 MB.
     const busy = `{runner, nobody} = {${RUNNER}, {:nobody, :"${batch.node}"}}
       refs = for pid <- Agent.get(:seen, & &1), do: Process.monitor(pid)
-      spawn(fn -> send(nobody, :persistent_term.get(:filler)) end)
+      megabyte = :binary.copy(<<0::8000>>, 1000)
+      for _ <- 1..50, do: spawn(fn -> send(nobody, megabyte) end)
       until = &Enum.find(Stream.interval(1), fn _ -> &1.() end)
       until.(fn -> :erlang.send(nobody, :probe, [:nosuspend]) == :nosuspend end)
       ${RELEASE_ALL}
