@@ -11,11 +11,12 @@
 
 /* In the order of options.def. Once a release is out, its text never changes. */
 #define DEFAULTS_0_4                                                                                                   \
+    "node.call_way=batch\n"                                                                                            \
     "listen.strict_http=true\n"                                                                                        \
     "requests.report_exceptions=true\n"                                                                                \
     "requests.typed_errors=true\n"                                                                                     \
-    "requests.named_types=true\n" \
-    "requests.spec_arguments=true\n"                                                                                      \
+    "requests.named_types=true\n"                                                                                      \
+    "requests.spec_arguments=true\n"                                                                                   \
     "http_api.idempotency_by_value=true\n"                                                                             \
     "mcp.tool_names=portable\n"                                                                                        \
     "mcp.strict=true\n"
