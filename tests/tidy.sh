@@ -14,6 +14,7 @@ say() {
 seams='
 channel_config_default    gives the tests of the edge a channel without a configuration file
 config_next_option        lets tests hold the manual and the limits against the table of options
+config_parse              lets tests read a configuration from a text
 dist_link_creation        shows which start of a node a link belongs to
 node_selector_set_random  makes the random choice of a node repeatable
 rpc_later_count           shows that no waiting caller is left behind

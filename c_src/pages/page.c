@@ -12,12 +12,12 @@
 
 enum {
     TRIES_MAX = 8,
-    REPEATS_MAX = 2, /* A GET that kills its process is sent again so often. */
+    REPEATS_MAX = 2, /* repeats of a GET that kills its process */
     WAITING_LOOK_US = 50000,
-    ABANDONED_US = 60000000,    /* The node's answer is awaited so long after the client has left (U-022). */
-    ORPHAN_US = 15000000,       /* A node that is not watched any more may be quiet so long, */
-    ORPHAN_REPEAT_US = 1000000, /* or so long if another node can be asked. */
-    STALLED_S = 15,             /* A request that cannot be repeated waits so long for lost packets. */
+    ABANDONED_US = 60000000,    /* wait for the node's answer after the client has left (U-022) */
+    ORPHAN_US = 15000000,       /* longest silence of a node that is not watched any more */
+    ORPHAN_REPEAT_US = 1000000, /* the same if another node can be asked */
+    STALLED_S = 15,             /* wait for lost packets of a request that cannot be repeated */
     STATUS_CLIENT_LEFT = 499
 };
 
@@ -25,31 +25,31 @@ struct page {
     struct page_app *app;
     struct list of_all, waiting;
     handle_t exchange;
-    struct upstream *upstream;      /* It is NULL while the request waits. */
-    const struct page_node *failed; /* This is only compared: the node may have gone. */
+    struct upstream *upstream;      /* NULL while the request waits */
+    const struct page_node *failed; /* only for comparison: the node may have gone */
     struct page_head head;
-    struct buf first; /* This piece of the body goes with the head, and is kept for a repeat. */
+    struct buf first; /* the piece of the body that goes with the head, kept for a repeat */
     struct http_reply reply;
     struct asset_search search;
     struct asset_fill *fill; /* NULL unless the response is collected for the cache */
-    uint64_t client;         /* This stands for the client's address. */
+    uint64_t client;         /* hash of the client's address */
     uint64_t begun_us, wait_until_us;
     uint64_t asked_us;    /* start of the wait for an answer, which an upload puts off */
     uint64_t head_us;     /* time that the head of the response has taken */
-    uint64_t sent_before; /* The connection had sent so many bytes before this request. */
-    uint64_t ends_at;     /* The count of received bytes at which the node's output ends, or 0 (U-031). */
-    uint64_t bytes;       /* The response's body has had so many. */
-    unsigned status;      /* It is 0 until the client has got a final head. */
+    uint64_t sent_before; /* bytes that the connection had sent before this request */
+    uint64_t ends_at;     /* count of received bytes at which the node's output ends, or 0 (U-031) */
+    uint64_t bytes;       /* size of the response's body so far */
+    unsigned status;      /* 0 until the client has got a final head */
     uint8_t tries, repeats;
-    bool reads_only; /* The method is GET or HEAD. */
+    bool reads_only; /* GET or HEAD */
     bool uses_cache;
     bool is_hit;
     bool counted; /* whether its outcome has been counted (O-162) */
     bool head_sent;
     bool body_ended;
-    bool committed; /* Some of the body or of an answer has passed through, so the request cannot be repeated. */
-    bool paused;    /* The client has yet to take what it was given. */
-    bool abandoned; /* The client has left. */
+    bool committed; /* not repeatable, since some of the body or of an answer has passed through */
+    bool paused;    /* whether the client has yet to take what it was given */
+    bool abandoned; /* whether the client has left */
     char peer[IP_TEXT_MAX];
 };
 

@@ -11,8 +11,8 @@ struct page_head {
     struct buf text;
     uint32_t method_len, path_len, target_len;
     uint32_t lines_at;                /* start of the header lines */
-    uint32_t client_at, forwarded_at; /* What follows the common lines there describes the client in two ways. */
-    bool chunked;                     /* The body is sent in chunks. */
+    uint32_t client_at, forwarded_at; /* offsets of the two descriptions of the client, after the common lines */
+    bool chunked;                     /* whether the body is sent in chunks */
     bool has_body;
     bool is_secure, has_certificate;
 };

@@ -40,7 +40,7 @@ uint32_t pages_in_flight_on(const struct pages *all, uint32_t application, struc
 /* A node that takes sockets but no pages. The texts are valid until the loop turns. */
 struct pages_trouble {
     struct slice node;
-    const char *address; /* The gateway cannot reach this address and port, if the port is not 0. */
+    const char *address; /* with port, unless that is 0: what the gateway cannot reach */
     uint16_t port;
     const char *reason;
 };

@@ -171,7 +171,7 @@ defmodule Pages.Echo do
   def terminate(_, _), do: :ok
 end
 
-# It refuses every client, and tells which headers it has got.
+# Refuses every client, and tells which headers it has got.
 defmodule Pages.Guarded do
   def child_spec(_), do: %{Pages.Echo.child_spec(nil) | id: __MODULE__}
   def refuse(conn, _), do: Pages.Routes.call(%{conn | path_info: ["refused"]})
