@@ -197,12 +197,12 @@ static enum app_poll polls_application(const struct edge *ed, const struct http_
     return app_ops && !poll_socket(&ed->paths, h->path) ? app_ops->polls(app_ops->ctx, h) : APP_POLL_NONE;
 }
 
-static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool streamed)
+static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool proxied)
 {
     const struct edge *ed = ctx;
-    bool known = streamed || http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) ||
+    bool known = proxied || http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) ||
                  polls_application(ed, h) == APP_POLL_SESSION;
-    return entrance_identify(ed->entrance, h, from, known, streamed) ? 0 : 429;
+    return entrance_identify(ed->entrance, h, from, known, proxied) ? 0 : 429;
 }
 
 /* Only the media type counts, whatever its parameters are (L-046, L-047). */

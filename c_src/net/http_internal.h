@@ -164,7 +164,7 @@ static inline bool http_status_has_body(unsigned status)
 
 /* The only way from one state of a connection to another. */
 void http_connection_enter(struct http_connection *c, enum connection_state state);
-/* Takes the connection out of the server. Its socket and its memory are left to the caller. */
+/* Takes the connection out of the server, and leaves its socket and its memory to the caller. */
 void http_connection_remove(struct http_connection *c);
 /* Makes *x a new exchange of the connection, or of one of its streams. */
 void http_init(struct http_exchange *x, struct http_server *s, struct http_connection *c, struct conn *conn);
@@ -213,7 +213,7 @@ void http_handle_stored(struct http_exchange *x, bool again);
 /* http_changed() for an open exchange. */
 void http_exchange_changed(struct http_exchange *x);
 
-/* ---- http_write.c: the one writer. It collects in the server's scratch buffer. ---- */
+/* ---- http_write.c: the one writer, which collects in the server's scratch buffer. ---- */
 
 /* Returns the value of the first of the header lines with that name, or SLICE_NONE. */
 struct slice http_line_value(struct slice lines, struct slice name);

@@ -1,4 +1,4 @@
-/* test_http_exchange.c: streamed exchanges over HTTP/1 (U-013, U-017). */
+/* test_http_exchange.c: proxied requests over HTTP/1, and how a drain ends connections (U-013, U-017, U-032). */
 #include "exchange_rig.h"
 
 #define GET "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
