@@ -491,7 +491,7 @@ const struct ctl_command ctl_commands[] = {
             .help = "NODE is where a client's channels of a Phoenix application run; `channels` shows them one by one."),
     COMMAND("groups", "", CLIENTS, ANY_WORKER,
             "relay groups, with members on all gateways", TABLE),
-    COMMAND("applications", "", APPLICATIONS, ROWS_BY_KEY(RUNNING, "clients asked"),
+    COMMAND("applications", "", APPLICATIONS, ROWS_BY_KEY(RUNNING, "clients asked pages page_failures pages_in_flight"),
             "nodes of the Phoenix applications that are served here", TABLE),
     COMMAND("sockets", "", APPLICATIONS, ANY_WORKER,
             "sockets of these applications, as their nodes have described them", TABLE),

@@ -317,7 +317,8 @@ static const struct fact_column application_columns[] = {
     {"node", FACT_ATOM, "NODE"},          {"state", FACT_ATOM, "STATE"},   {"endpoint", FACT_ATOM, "ENDPOINT"},
     {"clients", FACT_NUMBER, "CLIENTS"}, {"asked", FACT_NUMBER, "ASKED"},  {"sockets", FACT_TEXT, "SOCKETS"},
     {"phoenix", FACT_TEXT, "PHOENIX"},    {"plug", FACT_TEXT, "PLUG"},     {"application", FACT_NUMBER, ""},
-    {"reason", FACT_TEXT, "REASON"},
+    {"pages", FACT_NUMBER, "PAGES"},      {"page_failures", FACT_NUMBER, "FAILED"},
+    {"pages_in_flight", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "REASON"},
 };
 
 /* Why the node does not get its share of new clients. The result may point into text. */
@@ -339,7 +340,8 @@ static bool step_applications(struct fact_walk *w)
         return false;
     GIVE(w, application_columns, TEXT(n.name), WORD(n.state), TEXT(n.endpoint.len ? n.endpoint : SLICE_NONE), NUMBER(n.clients),
          NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE), TEXT(n.phoenix), TEXT(n.plug),
-         NUMBER(n.application), TEXT(why_not_in_use(&n, reason, sizeof(reason))));
+         NUMBER(n.application), NUMBER(histogram_count(&n.traffic->pages)), NUMBER(n.traffic->page_failures),
+         NUMBER(pages_in_flight_on(w->f->pages, n.application, n.name)), TEXT(why_not_in_use(&n, reason, sizeof(reason))));
     return true;
 }
 

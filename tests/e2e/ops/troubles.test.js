@@ -1,0 +1,312 @@
+// The table of ordinary troubles (O-162, O-163): each has its finding, which goes with the cure, and no healthy use has
+// an error. Every row runs against one process and against two workers, with a window of 4 s in place of 20.
+"use strict";
+const assert = require("node:assert/strict");
+const crypto = require("node:crypto");
+const fs = require("node:fs");
+const http = require("node:http");
+const net = require("node:net");
+const { after, before, describe, it } = require("node:test");
+const { eventually, freePort, sleep } = require("../harness");
+const { phoenixToken } = require("../support/http_client");
+const { startGateway, startRun } = require("../support/pages_rig");
+const rig = require("../support/troubles_rig");
+
+const { awaitFinding, findingsOf, keepTrying, request, set, talk } = rig;
+const WINDOW_MS = 4000;
+const SECRET = "trouble".repeat(10);
+const ON_A = "nodes: [a@127.0.0.1]";
+let run, a, b, gateways, collector;
+
+const service = (name) => `  - {service: ${name}, ${ON_A}, module: Trouble, function: offer, args: [${name}]}`;
+const settings = (name, collectorPort) => `listen: {port: @PORT@}
+sockets:
+  - path: /socket
+    user_id_param: user
+    channels:
+      - {topic: "api:*", event: api}
+      - {topic: "asked:*", join_module: Trouble, join_function: join, join_nodes: [a@127.0.0.1]}
+  - {path: /topics, channels: [{topic: "api:*"}]}
+  - {path: /origins, origins: ["https://shop.test"], channels: [{topic: "api:*"}]}
+  - {path: /remote, auth: [{type: remote, module: Trouble, function: connect, ${ON_A}}], channels: [{topic: "api:*"}]}
+  - {path: /salt, auth: [{type: phoenix_token, secret: ${SECRET}, salt: user}], channels: [{topic: "api:*"}]}
+  - {path: /jwt, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
+  - {path: /clock, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
+services:
+${["shop", "empty", "raising"].map(service).join("\n")}
+pull: {interval_ms: 1000}
+push: {token: right, snapshot_file: ${run.dir}/${name}/pushes}
+http_api: {path: /api}
+requests: {breaker_threshold: 1000}
+rate_limiter: {api_limits: [{service: shop, request_type: limited, key: user_id, max_requests: 1, window_ms: 600000}]}
+opentelemetry: {endpoint: "http://127.0.0.1:${collectorPort}", one_in: 5}
+applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], pages: true, wait_ms: 100}]
+`;
+
+// Starts a gateway of one process and one with workers.
+const startBoth = (name, config, options) =>
+  Promise.all(
+    ["", "workers: 2\n"].map(async (workers, i) => {
+      const gateway = await startGateway(run, config(name + i) + workers, { name: name + i, ...options });
+      await eventually(async () => (await gateway.admin("/ready")).status === 200, `${name} is ready`);
+      return gateway;
+    }),
+  );
+
+const allReady = () =>
+  eventually(async () => {
+    const states = await Promise.all(gateways.map(async (gateway) => (await gateway.ctl("applications")).out));
+    return states.every((text) => /a@\S+ +ready/.test(text) && /b@\S+ +ready/.test(text));
+  }, "both nodes are ready");
+
+before(async () => {
+  run = await startRun();
+  run.env.BEAMGATE_TEST_HEALTH_STEP_MS = String(WINDOW_MS / 10);
+  collector = http.createServer((asked, response) => asked.resume() && response.writeHead(collector.status).end("{}"));
+  const port = await freePort();
+  Object.assign(collector, { status: 200 }).unref().listen(port, "127.0.0.1");
+  [a, b] = await Promise.all(["a", "b"].map((name) => rig.startNode(run, name)));
+  for (const name of ["gate0", "gate1"]) fs.mkdirSync(`${run.dir}/${name}`);
+  gateways = await startBoth("gate", (name) => settings(name, port));
+  await allReady();
+});
+after(() => run?.stop());
+
+const join = (topic) => [topic, "phx_join", {}];
+const call = (from, request_type, service = "shop") =>
+  talk(from, "/socket", "", [join("api:lobby"), ["api:lobby", "api", { service, request_type, request_id: "1" }]]);
+const page = (from) => request(from, "/page");
+
+function jwt(secret, claims = {}) {
+  const part = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
+  const text = `${part({ alg: "HS256" })}.${part({ sub: "u", exp: Math.floor(Date.now() / 1000) + 3600, ...claims })}`;
+  return `${text}.${crypto.createHmac("sha256", secret).update(text).digest("base64url")}`;
+}
+
+const withToken = (from, path, token) => talk(from, path, "", [], { headers: { authorization: `Bearer ${token}` } });
+const broken = (name, how, nodes = () => [a, b]) => (on) => set(nodes(), name, on ? how : "nil");
+const onEach = (fn) => Promise.all(gateways.map(fn));
+
+let version = 0;
+async function push(name, token) {
+  const functions = `[TestPusher.fun("${name}", "echo", :echo, [{"msg", :string}])]`;
+  const config = `TestPusher.config("${name}", "${++version}", ${functions})`;
+  await a.run(`Application.put_env(:phoenix_gen_api, :push_token, "${token}")`);
+  await onEach(({ node }) => a.run(`TestPusher.push(:"${node}", ${config})`));
+}
+
+// A row is [name, finding, attempt(from, isBroken), turn(isBroken)]. Either function may be missing.
+function trouble([name, finding, attempt, turn]) {
+  it(name, async () => {
+    let isBroken = true;
+    await turn?.(true);
+    const stop = keepTrying(attempt ? gateways : [], (from) => attempt(from, isBroken));
+    try {
+      await awaitFinding(gateways, finding);
+      for (const gateway of gateways) assert.doesNotMatch((await findingsOf(gateway)).join(), /secret database/);
+      isBroken = false;
+      await turn?.(false);
+      await awaitFinding(gateways, new RegExp(finding.source.replace(/^\S+ \w+: /, "")), false);
+    } finally {
+      if (isBroken) await turn?.(false);
+      await stop();
+    }
+  });
+}
+
+const together = (title, rows) => describe(title, { concurrency: true }, () => rows.forEach(trouble));
+const inTurn = (title, rows) => describe(title, () => rows.forEach(trouble));
+const calls = (name, how, why) =>
+  new RegExp(`^\\w+ error: \\d+ % of the calls of ${name} of the service shop ${how} .*${why}`);
+const ofFunction = (name, part, how, why) => [
+  `the function "${name}"`, calls(name, "fail", why), (from) => call(from, name), broken(part, how),
+];
+
+it("a hook or callback that raises is a failure by HTTP, without its text (E-043)", async () => {
+  for (const [type, part] of [["hooked", "hook"], ["guarded", "callback"]]) {
+    const post = () =>
+      request({ gateway: gateways[0] }, `/api/shop/${type}?user=u`, {
+        method: "POST", headers: { "content-type": "application/json" }, body: "{}", patience: 60000 });
+    await eventually(async () => (await post()).status === 200, `${type} can be called`);
+    await set([a], part, ":raise");
+    const { status, body } = await post().finally(() => set([a], part, "nil"));
+    assert.deepEqual([status, JSON.parse(body).message], [500, "Internal Server Error"]);
+  }
+});
+
+together("functions", [
+  ofFunction("raises", "raises", ":raise", "since \\d\\d:\\d\\d:\\d\\d UTC. Most often: .*RuntimeError at Trouble"),
+  ofFunction("exits", "exits", ":exit", "noproc"),
+  ofFunction("tuple", "tuple", "{:return, {1, 2}}", "tuple"),
+  ofFunction("slow", "slow", ":hang", "timed out"),
+  ofFunction("hooked", "hook", ":raise", "before_execute failed"),
+  ofFunction("guarded", "callback", ":raise", "permission_callback failed"),
+  ["everybody is rate-limited", calls("limited", "are refused", "Rate limit"),
+    (from, bad) => call(from, bad ? "limited" : "plain")],
+]);
+
+together("sockets of the gateway", [
+  ["the connect function raises", /^failures error: .* connects to \/remote fail .*Trouble\.connect/,
+    (from) => talk(from, "/remote"), broken("connect function", ":raise")],
+  ["the join function raises", /^failures error: .* joins of asked:\* on \/socket fail .*Trouble\.join/,
+    (from) => talk(from, "/socket", "", [join("asked:known")]), broken("join function", ":raise")],
+  ["a wrong salt", /^refusals error: .* connects to \/salt are refused .*salt/,
+    (from, bad) => withToken(from, "/salt", phoenixToken(SECRET, bad ? "other" : "user"))],
+  ["a wrong JWT secret", /^refusals error: .* connects to \/jwt are refused .*sign/,
+    (from, bad) => withToken(from, "/jwt", jwt(bad ? "other" : SECRET))],
+  ["the issuer's clock is ahead", /^refusals error: .* connects to \/clock are refused .*leeway_s/,
+    (from, bad) => withToken(from, "/clock", jwt(SECRET, bad ? { nbf: Math.floor(Date.now() / 1000) + 120 } : {}))],
+  ["the site's Origin is not listed", /^refusals error: .* connects to \/origins are refused .*https:\/\/www\.test/,
+    (from, bad) => talk(from, "/origins", "", [], { origin: bad ? "https://www.test" : "https://shop.test" })],
+  ["the clients' topic is not listed", /^refusals error: .* joins on \/topics are refused .*unmatched topic/,
+    (from, bad) => talk(from, "/topics", "", [join(bad ? `old:${Math.random()}` : "api:lobby")])],
+]);
+
+together("lasting states", [
+  ["the supporter returns no functions", /^empty_service warning: The service empty/,
+    null, broken("empty", "{:return, {:ok, []}}")],
+  ["its clients call them", /^refusals error: .* requests are refused .*unsupported function of the service gone/,
+    (from, bad) => (bad ? call(from, "plain", "gone") : sleep(0))],
+  ["the supporter raises", /^pull warning: The service raising/, null, broken("raising", ":raise")],
+  ["a wrong push token", /^push warning: .*"pushed" was refused \(invalid_push_token/,
+    null, (on) => push("pushed", on ? "wrong" : "right")],
+  ["SIGHUP with a faulty file", /^reload warning: The last reload was refused/, null, (on) =>
+    onEach((gateway) => {
+      const text = fs.readFileSync(gateway.file, "utf8");
+      fs.writeFileSync(gateway.file, on ? `${text}nonsense: 1\n` : text.replace("nonsense: 1\n", ""));
+      return process.kill(gateway.pids()[0], "SIGHUP");
+    })],
+  ["a proxy is not trusted", /^untrusted_proxy warning: 127\.0\.0\.\d sends/,
+    (from, bad) => request(from, "/page", { headers: bad ? { "x-forwarded-for": "192.0.2.1" } : {} })],
+]);
+
+together("more lasting states", [
+  ["the snapshot cannot be written", /^snapshot warning: push\.snapshot_file cannot be written/, null, async (on) => {
+    const [from, to] = on ? ["", ".away"] : [".away", ""];
+    for (const { name } of gateways) fs.renameSync(`${run.dir}/${name}${from}`, `${run.dir}/${name}${to}`);
+    if (on) await push("kept", "right");
+  }],
+  ["the collector is dead", /^collector warning: .*does not accept spans/,
+    (from) => call(from, "plain"), (on) => (collector.status = on ? 500 : 200)],
+]);
+
+const appConnect = (path, how, finding) => [
+  `connect/3 ${path}`, finding, (from) => talk(from, `/${path}`, `as=${path}`), broken(`connect ${path}`, how),
+];
+
+together("an application's sockets", [
+  appConnect("raises", ":raise", /^failures error: .* connects to \/raises fail .*status 500/),
+  appConnect("refuses", "{:return, :error}", /^refusals error: .* connects to \/refuses are refused .*status 403/),
+  appConnect("hangs", ":hang", /^failures error: .* connects to \/hangs fail .*does not return/),
+  ["join/3 raises", /^failures error: .* joins of (other topics|hall:\*) on \/app fail .*crashed/,
+    (from) => talk(from, "/app", "", [join("hall:1")]), broken("join hall:1", ":raise")],
+  ["handle_in/3 raises", /^failures error: .* events of room:\* on \/app fail .*crashed/,
+    (from) => talk(from, "/app", "", [join("room:1"), ["room:1", "click", {}]]), broken("event room:1", ":raise")],
+]);
+
+together("more of an application's sockets", [
+  ["join/3 hangs", /^failures error: .* joins of (other topics|slow:\*) on \/app fail .*no reply/,
+    (from) => talk(from, "/app", "", [join("slow:1")]), broken("join slow:1", ":hang")],
+  ["connect/3 raises for long polling", /^failures error: .* connects to \/app fail/,
+    (from) => request(from, "/app/longpoll?vsn=2.0.0&as=poller"), broken("connect poller", ":raise")],
+  ["a wrong PHX_HOST", /^refusals error: .* connects to \/checked are refused .*PHX_HOST/,
+    (from, bad) => talk(from, "/checked", "", [], { origin: bad ? "https://www.test" : "https://shop.test" })],
+]);
+
+const pages = (why) => new RegExp(`^failures error: .* pages of applications\\[0\\] fail .*${why}`);
+const endpoints = (nodes) => (on) =>
+  Promise.all(nodes().map((node) => node.run(`Trouble.Endpoint.${on ? "stop" : "start"}()`)));
+
+inTurn("pages", [
+  ["every page raises", pages("status 500"), page, broken("page", ":raise")],
+  ["the application answers 503", pages("status 503"), page, broken("page", "{:return, 503}")],
+  ["every page hangs", pages("does not answer"), page, broken("page", ":hang")],
+  ["one of two nodes answers 500", /^avoided warning: The node b@127\.0\.0\.1 is avoided/,
+    page, broken("page", ":raise", () => [b])],
+  ["one of two endpoints stops", /^application_node warning: The node b@127\.0\.0\.1 takes no clients/,
+    page, endpoints(() => [b])],
+  ["one of two nodes hangs", /^application_node warning: The node b@.*does not answer/,
+    null, (on) => (on ? b.freeze() : b.thaw())],
+  ["all endpoints stop", /^application error: No node of applications\[0\] is ready/, page, endpoints(() => [a, b])],
+  ["a balancer sends PROXY headers", /^refusals error: .* new connections are refused .*listen\.proxy_protocol/,
+    (from, bad) => (bad ? rig.sendBytes(from, "PROXY UNKNOWN\r\nGET / HTTP/1.1\r\n\r\n") : page(from))],
+]);
+
+describe("limits", { concurrency: true }, () => {
+  const localAddress = "127.0.0.2";
+  const rows = [
+    ["a proxy fills its address", "limits: {max_connections_per_address: 4}",
+      /^refusals warning: .* new connections .*max_connections_per_address/],
+    ["max_connections is reached", "limits: {max_connections: 4}", /^failures error: The gateway is full/],
+    ["descriptors run out", "", /^failures error: The gateway is full/, ["prlimit", "--nofile=128"]],
+  ];
+  for (const [i, [name, limits, finding, via]] of rows.entries())
+    it(name, async () => {
+      const config = () => `listen: {port: @PORT@, handshake_timeout_ms: 600000}
+sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\n${limits}\n`;
+      const small = await startBoth(`small${i}`, config, { via });
+      const held = [];
+      const hold = ({ port }) =>
+        held.push(net.connect({ host: "127.0.0.1", port, localAddress }).on("error", () => {}));
+      const fill = setInterval(() => small.forEach((gateway) => [1, 2, 3].forEach(() => hold(gateway))), 50);
+      const stop = keepTrying(small, (from) => talk(from, "/socket"), { addresses: [localAddress] });
+      await awaitFinding(small, finding).finally(() => {
+        clearInterval(fill);
+        for (const socket of held) socket.destroy();
+      });
+      await awaitFinding(small, /./, false).finally(stop);
+      await Promise.all(small.map((gateway) => gateway.stop()));
+    });
+});
+
+describe("healthy use", () => {
+  // Lets the clients try for two windows, and returns all findings that were seen.
+  async function watch(uses, meanwhile) {
+    await allReady();
+    await awaitFinding(gateways, /^(?!origin)/, false);
+    const stops = uses.map(([attempt, options]) => keepTrying(gateways, attempt, options));
+    const seen = new Set();
+    let isDone = false;
+    const over = Promise.all([sleep(2 * WINDOW_MS), meanwhile?.()]).finally(() => (isDone = true));
+    while (!isDone) for (const text of (await sleep(300).then(() => onEach(findingsOf))).flat()) seen.add(text);
+    await over.finally(() => Promise.all(stops.map((stop) => stop())));
+    return [...seen];
+  }
+  const ONE = { addresses: ["127.0.0.4"] };
+
+  it("scanners, aborted pages, old names, typed errors and some expired tokens are no findings", async () => {
+    await set([a], "finds", "{:return, {:error, :not_found}}");
+    const expired = () => jwt(SECRET, Math.random() < 0.3 ? { exp: 1 } : {});
+    const uses = [
+      [(from) => request(from, `/wp-${Math.random()}/setup.php`)],
+      [(from) => request(from, "/page?200", { patience: 50 })],
+      [(from) => call(from, "finds")],
+      [(from) => call(from, "plain", Math.random() < 0.1 ? "old" : "shop")],
+      [(from) => withToken(from, "/jwt", expired())],
+    ];
+    assert.deepEqual(await watch(uses), []);
+  });
+
+  it("an upgrade and a node's restart are none", async () => {
+    const deploy = async () => {
+      assert.equal((await gateways[1].ctl("upgrade")).code, 0);
+      await b.run("System.stop()").catch(() => {});
+      await eventually(() => b.exit, "the node has stopped");
+      b = await rig.startNode(run, "b");
+    };
+    const found = await watch([[page], [(from) => call(from, "plain")]], deploy);
+    assert.deepEqual(found.filter((text) => !text.startsWith("node warning")), []);
+  });
+
+  it("one client's mistakes are at most warnings", async () => {
+    const found = await watch([
+      [(from) => talk(from, "/checked", "", [], { origin: "https://other.test" }), ONE],
+      [(from) => talk(from, "/socket", "", [join("asked:unknown")]), ONE],
+      [(from) => talk({ ...from, user: "" }, "/remote"), ONE],
+      [(from) => request(from, "/broken"), { ...ONE, everyMs: 50 }],
+      [page],
+    ]);
+    assert.ok(found.some((text) => /^failures warning: .* joins of asked:\*/.test(text)), found.join("\n"));
+    assert.deepEqual(found.filter((text) => /^(\w+ error|avoided)/.test(text)), []);
+  });
+});

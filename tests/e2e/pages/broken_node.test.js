@@ -1,0 +1,88 @@
+// One of two nodes fails at once: it is avoided (H-096), and an operator sees which one it is (O-164).
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { eventually, sleep } = require("../harness");
+const { startGateway, startRun } = require("../support/pages_rig");
+const { awaitFinding, keepTrying, request, set, startNode, talk } = require("../support/troubles_rig");
+
+const CONFIG = "listen: {port: @PORT@}\napplications: [{nodes: [a@127.0.0.1, b@127.0.0.1], pages: true}]\n";
+const AVOIDED = /^avoided warning: The node b@127\.0\.0\.1 is avoided/;
+let run, a, b;
+
+before(async () => {
+  run = await startRun();
+  [a, b] = await Promise.all(["a", "b"].map((name) => startNode(run, name)));
+});
+after(() => run?.stop());
+
+// Starts twenty attempts a second, and resolves with their results in that order.
+async function load(count, attempt) {
+  const all = [];
+  for (let i = 0; i < count; i++) all.push(await sleep(50).then(() => [attempt(i)]));
+  return Promise.all(all.flat());
+}
+
+async function metric(gateway, name, node) {
+  const start = `beamgate_node_${name}{application="0",node="${node}@127.0.0.1"} `;
+  const line = (await gateway.admin("/metrics")).body.split("\n").find((text) => text.startsWith(start));
+  return Number(line.slice(start.length));
+}
+
+for (const workers of [1, 2]) {
+  const mode = workers > 1 ? "two workers" : "one process";
+  let gateway;
+  const page = (path) => request({ gateway }, path, { patience: 60000 });
+
+  it(`a route that fails on all nodes changes nothing (${mode})`, async () => {
+    gateway = await startGateway(run, CONFIG + (workers > 1 ? "workers: 2\n" : ""), { name: `gate${workers}` });
+    await eventually(() => gateway.count(/ready for pages/) === 2 * workers, "both nodes take pages");
+    const answers = await load(100, (i) => page(i % 2 ? "/broken" : "/page?500"));
+    assert.ok(answers.filter(({ status, body }) => status === 200 && body.startsWith("b@")).length >= 10);
+    assert.equal(gateway.count(/is avoided/), 0);
+  });
+
+  it(`fewer than 5 % of the pages fail from the fifth second on (${mode})`, async (t) => {
+    await load(60, () => page("/page?500"));
+    await set([b], "page", ":raise");
+    const failed = (await load(280, () => page("/page?500"))).map(({ status }) => status !== 200);
+    const [early, late] = [failed.slice(0, 80), failed.slice(80)].map((part) => part.filter(Boolean).length);
+    t.diagnostic(`${early} of the first 80 pages have failed, and ${late} of the next 200`);
+    assert.ok(early >= 12 && late < 10, `${early}, then ${late}`);
+  });
+
+  it(`health, ctl, the metrics and the list of failures name the node (${mode})`, async () => {
+    await awaitFinding([gateway], AVOIDED);
+    const rows = JSON.stringify((await gateway.ctl("applications", "--json")).out);
+    assert.match(rows, /b@127\.0\.0\.1[^}]*avoided[^}]*% of its attempts failed/);
+    assert.deepEqual([await metric(gateway, "avoided", "a"), await metric(gateway, "avoided", "b")], [0, workers]);
+    const failures = await Promise.all(["a", "b"].map((node) => metric(gateway, "page_failures_total", node)));
+    const pages = await Promise.all(["a", "b"].map((node) => metric(gateway, "page_duration_seconds_count", node)));
+    assert.equal(pages[0] + pages[1], 440);
+    assert.match(rows, new RegExp(`b@127[^}]*pages\\W+${pages[1]}\\W+page_failures\\W+${failures[1]}\\W`));
+    assert.ok(failures[1] >= 12 && failures[0] <= 50);
+    await page("/broken");
+    const [last] = JSON.parse((await gateway.admin("/failures.json")).body).failed;
+    assert.deepEqual([last.function, last.request_id], ["GET /broken", "F7abc"]);
+    assert.match(last.reason, /status 500/);
+  });
+
+  it(`the trickle shows that it has recovered (${mode})`, async () => {
+    await set([b], "page", "nil");
+    const stop = keepTrying([gateway], (from) => request(from, "/page"), { everyMs: 50 });
+    await eventually(() => gateway.count(/is no longer avoided/) >= workers, "all take it back").finally(stop);
+    await awaitFinding([gateway], AVOIDED, false);
+  });
+
+  // Among idle nodes the first gets the client.
+  it(`new sockets avoid a node whose joins crash (${mode})`, async () => {
+    await set([a], "join room:1", ":raise");
+    const connect = () => talk({ gateway }, "/app", "", [["room:1", "phx_join", {}]]);
+    await eventually(() => connect().then(() => gateway.count(/ is avoided/) >= 2 * workers), "all avoid it again");
+    const before = await metric(gateway, "socket_failures_total", "a");
+    for (let i = 0; i < 60; i++) await connect();
+    assert.ok((await metric(gateway, "socket_failures_total", "a")) - before <= 6);
+    await set([a], "join room:1", "nil");
+    await gateway.stop();
+  });
+}

@@ -1,0 +1,89 @@
+# A service and a Phoenix application whose parts a test breaks by name, with Trouble.set/2.
+
+defmodule Trouble do
+  def set(name, how), do: :persistent_term.put({Trouble, name}, how)
+  def get(name), do: :persistent_term.get({Trouble, name}, nil)
+
+  @doc "Returns `result`, unless the part of that name is broken."
+  def unless_broken(name, result) do
+    case get(name) do
+      nil -> result
+      :raise -> raise "the secret database is away"
+      :exit -> exit(:noproc)
+      :hang -> Process.sleep(100) && unless_broken(name, result)
+      {:return, other} -> other
+    end
+  end
+
+  @functions ~w(plain raises exits tuple slow hooked guarded limited finds)
+
+  def offer(service), do: unless_broken(service, {:ok, Enum.map(@functions, &config(service, &1))})
+
+  defp config(service, name) do
+    hooks = %{"hooked" => [before_execute: {Trouble, :hook}], "guarded" => [permission_callback: {Trouble, :allow, []}]}
+    config = TestPusher.fun(service, name, :echo, [], timeout: if(name == "slow", do: 1000, else: 60_000))
+    struct!(config, [mfa: {Trouble, :unless_broken, [name, {:ok, 1}]}, nodes: [node()]] ++ Map.get(hooks, name, []))
+  end
+
+  def hook(request, config), do: unless_broken("hook", {:ok, request, config})
+  def allow(_request), do: unless_broken("callback", true)
+  def connect(%{"user" => user}, _info), do: unless_broken("connect function", {:ok, %{user_id: user}})
+  def join("asked:known", _payload, socket), do: unless_broken("join function", {:ok, socket.assigns})
+end
+
+defmodule Trouble.Channel do
+  use Phoenix.Channel
+
+  def join(topic, _payload, socket), do: Trouble.unless_broken("join " <> topic, {:ok, socket})
+
+  def handle_in(_event, _payload, socket),
+    do: Trouble.unless_broken("event " <> socket.topic, {:reply, {:ok, %{}}, socket})
+end
+
+defmodule Trouble.Socket do
+  use Phoenix.Socket
+
+  channel("room:*", Trouble.Channel)
+  channel("hall:*", Trouble.Channel)
+  channel("slow:*", Trouble.Channel)
+
+  def connect(params, socket, _info), do: Trouble.unless_broken("connect #{params["as"]}", {:ok, socket})
+  def id(_socket), do: nil
+end
+
+defmodule Trouble.ErrorView do
+  def render(template, _assigns), do: template
+end
+
+defmodule Trouble.Endpoint do
+  use Phoenix.Endpoint, otp_app: :trouble
+
+  socket("/app", Trouble.Socket, longpoll: true)
+  socket("/raises", Trouble.Socket, [])
+  socket("/refuses", Trouble.Socket, [])
+  socket("/hangs", Trouble.Socket, [])
+  socket("/checked", Trouble.Socket, websocket: [check_origin: true])
+
+  plug(:page)
+
+  def start, do: Supervisor.restart_child(Trouble.App, __MODULE__)
+  def stop, do: Supervisor.terminate_child(Trouble.App, __MODULE__)
+
+  defp page(%{path_info: ["page"]} = conn, _) do
+    status = Trouble.unless_broken("page", 200)
+    if status == 200, do: Process.sleep(String.to_integer("0" <> conn.query_string))
+    Plug.Conn.send_resp(conn, status, "#{node()}")
+  end
+
+  defp page(%{path_info: ["broken"]} = conn, _),
+    do: conn |> Plug.Conn.put_resp_header("x-request-id", "F7abc") |> Plug.Conn.send_resp(500, "#{node()}")
+
+  defp page(conn, _), do: Plug.Conn.send_resp(conn, 404, "Not Found")
+end
+
+defmodule Trouble.App do
+  use Application
+
+  @impl true
+  def start(_type, _arguments), do: Supervisor.start_link([Trouble.Endpoint], strategy: :one_for_one, name: __MODULE__)
+end
