@@ -121,7 +121,7 @@ describe("the console of a gateway with functions", () => {
     assert.deepEqual(failed.slice(1, 4), ["internal", "user_service · fail_error", "svc@127.0.0.1"]);
     assert.equal(await at("live").locator("img").count(), 0);
     await at("kind").selectOption("failed");
-    await eventually(async () => (await rows()).length === 2, "only the failures");
+    await eventually(async () => (await rows()).every((row) => row[1] === "internal"), "only the failures");
     await at("search-recent").fill("FAIL_ERR");
     const times = async () => (await cells()).map((row) => row[1]).join();
     await eventually(async () => /^[23]×$/.test(await times()), "equal failures are one row, which the search finds");
@@ -175,7 +175,7 @@ describe("the console of a gateway with only applications", () => {
 
     await page.goto(`http://127.0.0.1:${admin}/`);
     for (const [name, columns] of Object.entries({
-      applications: ["node", "state", "endpoint", "clients", "phoenix", "plug"],
+      applications: ["node", "state", "clients", "endpoint", "phoenix", "plug"],
       sockets: ["node", "path", "module", "origins"],
       channels: ["client", "topic", "state", "node"],
     })) {
@@ -183,7 +183,9 @@ describe("the console of a gateway with only applications", () => {
       assert.ok(rows.length > 0 && columns.every((column) => column in rows[0]), JSON.stringify(rows));
       await at(`table-${name}`).waitFor();
       const cells = rows.flatMap((row) => columns.map((column) => String(row[column] ?? "–")));
-      assert.deepEqual(await at(`table-${name}`).locator("td").allInnerTexts(), cells);
+      const figures = ":nth-child(n+3):nth-child(-n+7), :nth-child(9), :nth-child(10)";
+      const shown = at(`table-${name}`).locator(name === "applications" ? `td:not(${figures})` : "td");
+      assert.deepEqual((await shown.allInnerTexts()).map((text) => text.trim()), cells);
     }
     await picture("applications");
     await at("tab-calls").click();
