@@ -147,6 +147,18 @@ static int take_part(struct api_call *c, const struct response *resp, struct ter
     return rc;
 }
 
+/* A deploy takes away nodes, producers and, for a moment, pushed functions. Before its first item, a stream also fails
+ * while its application is still starting. */
+static bool is_final(const struct api_call *c, const struct response *resp)
+{
+    enum api_code code = api_code_of(resp->failure);
+    if (resp->status)
+        return true;
+    if (resp->can_retry || resp->failure == FAILURE_PRODUCER_GONE || resp->failure == FAILURE_UNSUPPORTED)
+        return false;
+    return code == API_INTERNAL ? c->items > 0 : api_status(code) < 500;
+}
+
 static int on_response(void *owner, struct slice request_id, const struct response *resp, struct term_structs *structs)
 {
     struct api_call *c = owner;
@@ -157,6 +169,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
         c->state = CALL_RESPONDED;
     if (resp->error.ptr) {
         buf_reset(&c->result);
+        c->is_final = is_final(c, resp);
         set_outcome(c, api_take_error(resp, &c->result), resp->can_retry);
         if (resp->failure == FAILURE_ARGUMENTS && resp->code == API_OK)
             c->state = CALL_BAD_ARGUMENTS;

@@ -181,6 +181,7 @@ struct api_call {
     uint64_t hash;
     uint32_t items;
     bool may_detach, is_stream;
+    bool is_final;              /* whether its error would come again, so that a reconnect is of no use */
     bool is_open;               /* whether the head of a streamed response has been sent */
     struct idempotency_key key; /* name 0 unless entered as running or being replayed */
     struct slice id, headers;

@@ -51,8 +51,38 @@ static void put_last_event(const struct api_call *c, const struct api_outcome *o
 /* EventSource connects again whenever a response ends, and then names the last id that it has seen. */
 static void put_last_event_with_id(const struct api_call *c, const struct api_outcome *outcome, struct buf *out)
 {
-    buf_puts(out, "id: " LAST_ID "\n");
+    if (outcome->code == API_OK || c->is_final)
+        buf_puts(out, "id: " LAST_ID "\n");
     put_last_event(c, outcome, out);
+}
+
+/* EventSource gives up for good at any status but 200, so an error that will pass is sent as a stream of one event. */
+static void keep_reconnecting(struct http_response *res)
+{
+    struct buf event = {0};
+    buf_puts(&event, "event: error\ndata: ");
+    buf_add_slice(&event, buf_slice(&res->body));
+    buf_puts(&event, "\n\n");
+    buf_reset(&res->body);
+    buf_add_slice(&res->body, buf_slice(&event));
+    res->body.failed |= !buf_ok(&event);
+    res->status = 200;
+    res->content_type = "text/event-stream";
+    buf_fini(&event);
+}
+
+static void put_answer_to_reconnect(const struct api_call *c, const struct api_outcome *outcome,
+                                    struct http_response *res)
+{
+    put_tagged_answer(c, outcome, res);
+    if (api_is_error(outcome->code) && !c->is_final)
+        keep_reconnecting(res);
+}
+
+static bool is_reconnect(const struct api_visit *v)
+{
+    struct slice id = v->is_get ? api_header(v->req->head, "last-event-id") : SLICE_NONE;
+    return id.len && !slice_is(id, LAST_ID);
 }
 
 static void put_line(const struct api_call *c, struct slice json, struct buf *out)
@@ -77,6 +107,11 @@ static const struct api_format as_events = {
 static const struct api_format as_lines = {.answer = put_answer, .item = put_line, .end = put_last_line};
 static const struct api_format get_events = {
     .answer = put_tagged_answer, .item = put_event, .end = put_last_event_with_id, .tagged = true, .events = true};
+static const struct api_format get_events_again = {.answer = put_answer_to_reconnect,
+                                                   .item = put_event,
+                                                   .end = put_last_event_with_id,
+                                                   .tagged = true,
+                                                   .events = true};
 static const struct api_format get_lines = {
     .answer = put_tagged_answer, .item = put_line, .end = put_last_line, .tagged = true};
 
@@ -201,7 +236,7 @@ static void get(const struct api_visit *v, struct api_order *order)
 {
     const struct http_head *h = v->req->head;
     bool is_stream = order->fc && order->fc->response_type == RESPONSE_STREAM;
-    order->format = order->format->events ? &get_events : &get_lines;
+    order->format = !order->format->events ? &get_lines : is_reconnect(v) ? &get_events_again : &get_events;
     order->key = NULL;
     if (is_stream && slice_is(h->method, "HEAD")) {
         buf_puts(&v->res->headers, "allow: GET, POST, OPTIONS\r\n");
@@ -267,6 +302,8 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
         return ROUTE_NEXT;
     if (api_admit(&v, endpoint, req, res))
         call(&v, path);
+    if ((res->status == api_status(API_UNAVAILABLE) || res->status == api_status(API_EXHAUSTED)) && is_reconnect(&v))
+        keep_reconnecting(res);
     return ROUTE_ANSWERED;
 }
 

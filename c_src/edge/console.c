@@ -4,6 +4,8 @@
 #include "base/file.h"
 #include "codec/json.h"
 #include "codec/transcode.h"
+#include "functions/rules/arg_shape.h"
+#include "functions/services/function_docs.h"
 
 enum { PHOENIX_JS_MAX = 4 * 1024 * 1024 };
 
@@ -84,8 +86,18 @@ static void put_token_params(struct buf *out, const struct socket_config *s)
     buf_putc(out, ']');
 }
 
-static void put_args(struct buf *out, const struct fun_config *fc)
+/* The form takes sizes from the argument's own rules, and not from this schema. */
+static void put_schema(struct buf *out, const struct arg_shape *shape)
 {
+    buf_puts(out, ",\"schema\":{");
+    arg_shape_put_schema(out, shape, &(struct arg_spec){.type = ARG_ANY}, NULL);
+    buf_putc(out, '}');
+}
+
+static void put_args(struct buf *out, const struct console *c, const struct fun_config *fc)
+{
+    struct slice parameters = c->docs ? function_docs_find(c->docs, fc).parameters : SLICE_NONE;
+    struct arg_shapes *shapes = parameters.len ? arg_shapes_new(fc, parameters) : NULL;
     for (uint32_t i = 0; i < fc->args_count; i++) {
         const struct arg_spec *arg = &fc->args[i];
         buf_puts(out, i ? "," : "");
@@ -93,8 +105,11 @@ static void put_args(struct buf *out, const struct fun_config *fc)
         buf_printf(out, ",\"type\":\"%s\",\"required\":%s", arg_type_name(arg->type),
                    arg->allow_nil || arg->default_term.ptr ? "false" : "true");
         put_rules(out, arg);
+        if (shapes && shapes->of[i].shape)
+            put_schema(out, shapes->of[i].shape);
         buf_putc(out, '}');
     }
+    arg_shapes_free(shapes);
 }
 
 static void put_function(struct buf *out, const struct console *c, const struct fun_config *fc)
@@ -105,7 +120,7 @@ static void put_function(struct buf *out, const struct console *c, const struct 
     if (c->http_api.path && c->http_api.offers(c->http_api.ctx, fc))
         buf_puts(out, ",\"http\":true");
     buf_printf(out, ",\"response_type\":\"%s\",\"args\":[", response_type_name(fc->response_type));
-    put_args(out, fc);
+    put_args(out, c, fc);
     buf_puts(out, "]}");
 }
 
@@ -160,6 +175,8 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
     struct fun_config *fc = NULL;
     size_t pos = first_asked(req->head), end = pos + FUNCTIONS_A_PAGE;
     const char *comma = "";
+    if (c->docs) /* The page asks again every few seconds, and then gets what the nodes have said. */
+        (void)function_docs_refresh(c->docs, NULL);
     res->content_type = "application/json";
     buf_printf(out, "{%s\"sockets\":[", req->from->admin ? "\"admin\":true," : "");
     for (uint32_t i = 0; i < c->sockets_count; i++) {

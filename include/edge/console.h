@@ -5,6 +5,8 @@
 #include "edge/http_routes.h"
 #include "edge/socket_config.h"
 
+struct function_docs;
+
 /* The console makes its curl lines from this. */
 struct console_http_api {
     const char *path;   /* NULL if there is no HTTP API */
@@ -20,6 +22,7 @@ struct console {
     bool admin_only;        /* served only on ports for operators */
     const char *phoenix_js; /* file that the page loads; NULL: a small built-in client */
     struct config_db *db;
+    struct function_docs *docs; /* NULL without requests.spec_arguments */
     const struct socket_config *sockets;
     uint32_t sockets_count;
     struct console_http_api http_api;
