@@ -111,6 +111,8 @@ reason({Type, Scope}) ->
         _ -> []
     end.
 
+%% A list of anything may be a keyword list, which is sent as an object.
 coded(Code, Details, Scope) ->
-    More = if Details =:= #{} -> #{}; true -> #{details => Details} end,
+    Vague = [#{}, #{type => <<"array">>, items => #{}}],
+    More = maps:from_list([{details, Details} || Vague -- maps:get(anyOf, Details, [Details]) =:= Vague]),
     [More#{reason => atom_to_binary(Name)} || {{atom, _, Name}, _} <- choices(Code, Scope, false)].

@@ -41,7 +41,8 @@ static uint32_t read_parts(struct term_reader *t, uint32_t count, struct slice p
     return count;
 }
 
-/* Tells whether a map has only lists of strings, or such maps, as Ecto.Changeset.traverse_errors/2 returns them. */
+/* Tells whether a map has only lists of strings, or such maps, as Ecto.Changeset.traverse_errors/2 returns them. Its
+ * own keys are atoms: with strings it may be another server's decoded answer, which is not for clients. */
 static bool is_field_errors(struct slice term)
 {
     struct term_reader t = term_reader(term);
@@ -63,7 +64,7 @@ static bool is_field_errors(struct slice term)
             continue;
         }
         open[depth].left--;
-        if (in_map && term_skip(&t, &text) != BG_OK)
+        if (in_map && (depth == 0 ? term_read_atom(&t, &text) : term_skip(&t, &text)) != BG_OK)
             return false;
         if (!in_map && term_read_binary(&t, &text) == BG_OK) {
             has_message = true;
@@ -155,13 +156,35 @@ static int put_node_text(struct term_structs *structs, struct slice term, struct
     return buf_ok(out) ? BG_OK : BG_ELIMIT;
 }
 
+/* Returns a keyword list as a map in room, and any other term as it is. */
+static struct slice keywords_as_map(struct slice term, struct buf *room)
+{
+    struct term_reader t = term_reader(term);
+    struct slice key, value;
+    uint32_t count;
+    if (term_read_list(&t, &count) != BG_OK || count == 0)
+        return term;
+    term_put_map(room, count);
+    while (count-- > 0) {
+        if (!term_read_tuple_of(&t, 2) || term_peek(&t) != TERM_ATOM || term_skip(&t, &key) != BG_OK ||
+            term_skip(&t, &value) != BG_OK)
+            return term;
+        term_put_raw(room, key);
+        term_put_raw(room, value);
+    }
+    return buf_ok(room) ? buf_slice(room) : term;
+}
+
 static int put_details(struct request *r, const struct reason *reason, struct buf *out, struct err *e)
 {
     struct term_structs *structs = &r->gw->structs;
     const struct term_to_json_options options = {.structs = structs};
+    struct buf room = {0};
     structs_ready(r);
-    int rc = reason->is_exception || is_changeset(reason->details) ? put_node_text(structs, reason->details, out)
-                                                                   : term_to_json(reason->details, out, &options, e);
+    int rc = reason->is_exception || is_changeset(reason->details)
+                 ? put_node_text(structs, reason->details, out)
+                 : term_to_json(keywords_as_map(reason->details, &room), out, &options, e);
+    buf_fini(&room);
     structs->known = false;
     return buf_ok(out) ? rc : err_set(e, BG_ELIMIT, 0, "they are larger than 64 KiB as JSON");
 }

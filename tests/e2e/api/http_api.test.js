@@ -42,7 +42,10 @@ before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   const traces = `opentelemetry: {endpoint: "http://127.0.0.1:${await freePort()}"}`;
-  const sections = manual.fill(manual.block("http.md", "yaml"), { "requests: {typed_errors: true}\n": "" });
+  const sections = manual.fill(manual.block("http.md", "yaml"), {
+    "defaults: 0.4\n": "",
+    "/socket}": "/socket, idempotency_by_value: true}",
+  });
   gateway = await run.gateway(settings(`${sections}${LIMITS}\n${traces}`));
 });
 after(() => run?.stop());

@@ -55,7 +55,7 @@ before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   await svc.run(ECTO);
-  gateway = await run.gateway(settings(MORE + manual.block("http.md", "yaml", "typed_errors")));
+  gateway = await run.gateway(settings(`${MORE}http_api: {path: /api}\nrequests: {typed_errors: true}\n`));
   conn = await (await Conn.open(gateway, `vsn=2.0.0&token=${jwt("u1")}`)).join();
 });
 after(() => run?.stop());
@@ -72,6 +72,12 @@ for (const [code, status, expected] of [
   [`{:error, ${CHANGESET}}`, 422, INVALID],
   [`{:error, :user, ${CHANGESET}, %{earlier: "secret"}}`, 422, INVALID],
   [`{:error, %{email: ["has already been taken"]}}`, 422, { ...INVALID, details: { email: FIELDS.email } }],
+  ['{:error, %{"errors" => ["secret"]}}', 500, INTERNAL],
+  [
+    "{:error, {:conflict, id: 7, on: ~D[2026-01-02]}}",
+    409,
+    { code: "aborted", message: "conflict", details: { id: 7, on: "2026-01-02" } },
+  ],
   ["raise TypedService.Gone", 410, { code: "failed_precondition", message: "failed_precondition" }],
   ["{:error, %TypedService.Gone{plug_status: 404}}", 404, { code: "not_found", message: "not_found" }],
   ["raise TypedService.Gone, plug_status: 503", 500, INTERNAL],
