@@ -11,6 +11,8 @@
 #include "openapi_types.h"
 
 #define STRING "{\"type\":\"string\"}"
+/* Generators leave out a parameter that has `content` in place of a schema, or crash. */
+#define JSON_TEXT "{\"type\":\"string\",\"contentMediaType\":\"application/json\",\"contentSchema\":"
 #define PARAMETER(name) "{\"$ref\":\"#/components/parameters/" name "\"}"
 #define ACCEPTED "\"202\":{\"description\":\"The request was accepted, and no result follows.\"}"
 
@@ -137,10 +139,10 @@ static void put_query_parameter(struct buf *out, const struct openapi_options *o
     buf_puts(&name, form == QUERY_TEXTS ? "[]" : "");
     buf_puts(out, ",{\"name\":");
     json_put_text(out, buf_slice(&name));
-    buf_printf(out, ",\"in\":\"query\",\"required\":%s,%s\"schema\":", json_schema_is_required(arg) ? "true" : "false",
-               form == QUERY_JSON ? "\"content\":{\"application/json\":{" : "");
+    buf_printf(out, ",\"in\":\"query\",\"required\":%s,\"schema\":%s", json_schema_is_required(arg) ? "true" : "false",
+               form == QUERY_JSON ? JSON_TEXT : "");
     buf_add_slice(out, schema);
-    buf_puts(out, form == QUERY_JSON ? "}}}" : "}");
+    buf_puts(out, form == QUERY_JSON ? "}}" : "}");
     out->failed |= !buf_ok(&name);
     buf_fini(&name);
 }

@@ -159,6 +159,7 @@ describe("descriptions", () => {
     assert.deepEqual(Object.keys(paths["/api/web/count_async"]), ["post"]);
     const query = paths["/api/web/text"].get.parameters.filter((p) => p.in === "query");
     assert.deepEqual(query, [{ name: "bytes", in: "query", required: true, schema: { type: "number" } }]);
+    for (const { get } of Object.values(paths)) assert.ok(!get?.parameters.some((p) => p.content));
     const summary = async () => (await document()).json.paths["/api/web/count"].get.summary;
     await eventually(async () => /^Waits/.test(await summary()), "the @doc is preferred");
   });
