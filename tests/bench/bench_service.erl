@@ -14,6 +14,7 @@ main() ->
 
 echo(Msg) -> {ok, Msg}.
 
+-spec checked(nonempty_binary(), 1..100, [binary(), ...], map(), binary()) -> {ok, binary()}.
 checked(Msg, _N, _Tags, _At, _Id) -> {ok, Msg}.
 
 list_users() -> {ok, persistent_term:get(?MODULE)}.

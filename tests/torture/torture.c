@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "functions/rules/arg_shape.h"
 #include "functions/rules/breaker.h"
 #include "codec/channel_frame.h"
 #include "functions/rules/config_failed.h"
@@ -377,11 +378,35 @@ static void run_limits(void)
     rate_limiter_free(rl);
 }
 
+static void run_shapes(void)
+{
+    static const char parameters[] = "[{\"kinds\":[\"object\"],\"fields\":{\"a\\\"\":{\"kinds\":[\"integer\"],\"values\":[1,5]}}}]";
+    struct buf config = {0}, terms = {0}, message = {0}, details = {0}, want = {0};
+    struct fun_config_reasons why = {0};
+    struct slice wrong;
+    struct fun_config *fc = fun_config_from_term(
+        term_of(&config, "%{request_type: \"f\", service: \"svc\", nodes: [:a@b], mfa: {M, :f, []}, arg_types: %{\"m\" => :map}}"),
+        SLICE_NONE, &why);
+    (void)term_of(&terms, "%{\"a\\\"\" => 5.0}");
+    (void)term_of(&want, "%{\"a\\\"\" => 5}");
+    heap_on();
+    struct arg_shapes *shapes = arg_shapes_new(fc, slice_str(parameters));
+    int rc = shapes ? arg_shapes_check(shapes, fc, &terms, &message, &wrong, &details) : BG_ENOMEM;
+    heap_off();
+    assert_true(rc == BG_OK ? slice_eq(buf_slice(&terms), buf_slice(&want)) : rc == BG_ENOMEM && heap.failed);
+    struct buf *const all[] = {&config, &terms, &message, &details, &want};
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+        buf_fini(all[i]);
+    arg_shapes_free(shapes);
+    fun_config_unref(fc);
+}
+
 static void rules_survive(void **state)
 {
     (void)state;
     torture_both("the store", run_store);
     torture_both("a service's offer", run_offer);
+    torture_both("the shapes of arguments", run_shapes);
     torture_both("rate limits", run_limits);
 }
 

@@ -347,14 +347,16 @@ static bool awaits_own_node(const struct request *r)
            call->node_up(call->ctx, call_node_name(r, 0));
 }
 
-/* E-1292: the answer is that for any wrong argument. */
-static void refuse_arguments(struct request *r)
+/* E-1292: a wrong argument is answered as in stage_arguments(). */
+static enum spec_verdict check_arguments(struct request *r, struct slice node)
 {
-    const struct failure f = {.kind = FAILURE_ARGUMENTS, .text = buf_slice(&r->gw->message)};
-    if (r->fc->response_type == RESPONSE_SYNC)
+    struct failure f;
+    enum spec_verdict verdict = spec_check(r, node, &f);
+    if (verdict == SPEC_WRONG && r->fc->response_type == RESPONSE_SYNC)
         finish_not_run(r, f);
-    else
+    else if (verdict == SPEC_WRONG)
         finish_failure(r, &f);
+    return verdict;
 }
 
 /* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
@@ -369,9 +371,7 @@ static void call_next(struct request *r, const struct failure *last)
     while (r->candidate_next < r->candidate_count) {
         bool again = r->candidate_next > 0;
         struct slice node = call_node_name(r, r->candidate_next++);
-        enum spec_verdict spec = is_on(r->gw->o.set.spec_arguments) ? spec_check(r, node) : SPEC_FITS;
-        if (spec == SPEC_WRONG)
-            refuse_arguments(r);
+        enum spec_verdict spec = is_on(r->gw->o.set.spec_arguments) ? check_arguments(r, node) : SPEC_FITS;
         if (spec == SPEC_WRONG || spec == SPEC_WAITS)
             return;
         coming = coming || spec == SPEC_ASKED;

@@ -204,17 +204,21 @@ static const struct arg_shapes *shapes_of(struct fun_config *fc, const struct mo
     return fc->shapes;
 }
 
-static enum spec_verdict check(struct request *r, struct module_specs *m, const struct arg_shapes *shapes)
+static enum spec_verdict check(struct request *r, struct module_specs *m, const struct arg_shapes *shapes,
+                               struct failure *f)
 {
     struct gateway *gw = r->gw;
     struct buf details = {.limit = ERROR_DETAILS_MAX};
+    struct slice wrong;
     size_t before = r->args.len;
     buf_reset(&gw->message);
-    int rc = arg_shapes_check(shapes, r->fc, &r->args, &gw->message, is_on(gw->o.set.typed_errors) ? &details : NULL);
+    int rc = arg_shapes_check(shapes, r->fc, &r->args, &gw->message, &wrong,
+                              is_on(gw->o.set.typed_errors) ? &details : NULL);
     if (rc != BG_EINVAL) {
         r->stream_pid.at += (uint32_t)(r->args.len - before); /* It stands behind the client's arguments. */
         return rc == BG_OK ? SPEC_FITS : SPEC_UNKNOWN;
     }
+    *f = (struct failure){.kind = FAILURE_ARGUMENTS, .text = buf_slice(&gw->message), .argument = wrong};
     bool waits = false;
     if (m->as_of_us < r->since_us && ask(m)) {
         be_patient(r);
@@ -226,7 +230,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     return waits ? SPEC_WAITS : SPEC_WRONG;
 }
 
-enum spec_verdict spec_check(struct request *r, struct slice node)
+enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f)
 {
     /* What may have run is past being refused. */
     if (r->fc->args_count == 0 || r->ran)
@@ -241,5 +245,5 @@ enum spec_verdict spec_check(struct request *r, struct slice node)
     const struct arg_shapes *shapes = shapes_of(r->fc, m);
     if (!shapes)
         return SPEC_UNKNOWN;
-    return shapes->narrow ? check(r, m, shapes) : SPEC_FITS;
+    return shapes->narrow ? check(r, m, shapes, f) : SPEC_FITS;
 }

@@ -6,14 +6,14 @@
 
 enum spec_verdict {
     SPEC_FITS,   /* The node may be called, and the numbers in request.args are as its spec wants them. */
-    SPEC_WRONG,  /* The text for the client is in gateway.message, and the request has the details. */
+    SPEC_WRONG,  /* The failure is filled in, and the request has the details. */
     SPEC_ASKED,  /* The node's first answer is under way. gateway_links_changed() follows it. */
     SPEC_WAITS,  /* The request waits in link_wait() for the node to confirm a refusal. */
     SPEC_UNKNOWN /* The node does not say, so it must not be called now. */
 };
 
 /* Is for a request that is about to be called on the node. It never ends the request. */
-enum spec_verdict spec_check(struct request *r, struct slice node);
+enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f);
 /* Forgets the specs of a node, whose next link may lead to other code, or with an empty name those of all nodes. */
 void specs_forget(struct gateway *gw, struct slice node);
 

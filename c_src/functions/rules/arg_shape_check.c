@@ -285,6 +285,7 @@ int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, 
 /* The faults of a call, and its terms as far as they have been converted. */
 struct verdict {
     struct buf *message;
+    struct slice *wrong;
     struct buf *details;
     struct buf terms;
     const char *copied;
@@ -293,8 +294,10 @@ struct verdict {
 
 static void note_fault(struct verdict *v, struct slice name, struct slice text)
 {
-    if (!v->is_wrong)
+    if (!v->is_wrong) {
         buf_add_slice(v->message, text);
+        *v->wrong = name;
+    }
     if (v->details) {
         buf_putc(v->details, v->is_wrong ? ',' : '{');
         json_put_text(v->details, name);
@@ -324,10 +327,11 @@ static void check_argument(struct verdict *v, const struct arg_shape *shape, con
 }
 
 int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *fc, struct buf *terms,
-                     struct buf *message, struct buf *details)
+                     struct buf *message, struct slice *wrong, struct buf *details)
 {
     const struct slice all = buf_slice(terms);
-    struct verdict v = {.message = message, .details = details, .terms.limit = terms->limit, .copied = all.ptr};
+    struct verdict v = {
+        .message = message, .wrong = wrong, .details = details, .terms.limit = terms->limit, .copied = all.ptr};
     struct term_reader t = term_reader(slice_drop(all, fc->mfa.args.len));
     struct slice key, term;
     bool in_order = !fc->order_map && fc->args_count > 1;

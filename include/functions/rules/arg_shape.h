@@ -80,12 +80,14 @@ int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, 
                     struct buf *converted, struct buf *message) MUST_CHECK;
 
 /* Checks the argument terms of a call, which begin with those of the MFA and have passed args_build(), and converts
- * their numbers. Returns BG_OK, BG_ENOMEM, or BG_EINVAL with the first fault in message and terms unchanged. Unless
- * details is NULL, it then gets a JSON object with one message for each wrong argument (E-208). */
+ * their numbers. Returns BG_OK, BG_ENOMEM, or BG_EINVAL with the first fault in message, its argument's name in *wrong,
+ * and terms unchanged. Unless details is NULL, it then gets a JSON object with one message for each wrong argument
+ * (E-208). */
 int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *fc, struct buf *terms,
-                     struct buf *message, struct buf *details) MUST_CHECK;
+                     struct buf *message, struct slice *wrong, struct buf *details) MUST_CHECK;
 
-/* Appends the members of the JSON Schema of a narrowed argument, without braces and without its default. */
+/* Appends the members of the JSON Schema of a narrowed argument, without braces and without its default. limits may be
+ * NULL for ARG_ANY, which has no sizes. */
 void arg_shape_put_schema(struct buf *out, const struct arg_shape *shape, const struct arg_spec *arg,
                           const struct args_limits *limits);
 

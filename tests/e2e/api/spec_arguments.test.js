@@ -17,10 +17,10 @@ let run, svc, gateway, document;
 const compile = (node, code) =>
   node.run(`for {module, beam} <- ${code}, do: File.write!("#{module}.beam", beam)
     Code.prepend_path("${run.dir}")`);
-const start = (name, more = "") =>
+const start = (name, more = "", way = "batch") =>
   run.gateway(
     `defaults: 0.4
-node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, call_way: ${way}}
 listen: {address: 127.0.0.1, port: @PORT@}
 limits: {connects_per_s_per_address: 100000}
 console: {enabled: true}
@@ -93,6 +93,14 @@ describe("checks", () => {
     }
     assert.deepEqual(Object.keys((await call("page", { size: 1, page: 0 })).json.details), ["size", "page"]);
   });
+
+  for (const way of ["erpc", "spawn", "rex"])
+    it(`hold with call_way ${way} too`, async () => {
+      const other = await start(way, "", way);
+      assert.equal((await call("order", LINES, other)).json.message, WRONG_COUNT);
+      assert.equal((await call("count", '{"n": 2.0}', other)).text, '{"result":2}\n{"result":2}\n');
+      await other.stop();
+    });
 
   it("apply to what a before hook hands on", async () => {
     assert.deepEqual([(await call("halve", { n: 4 })).text, (await call("halve", { n: 3 })).status], ["2", 400]);

@@ -70,6 +70,11 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     assert.deepEqual(JSON.parse(printed), { id: "1", name: "Ada" });
   });
 
+  it("has a TypeScript client that knows the arguments and the result", async () => {
+    const types = await output(start(run, command("beamgate ctl").replace(/call .*/, "types")));
+    assert.match(types, /args: \{ "id": string \};\s+result: \{ "id": string; "name": string \};/);
+  });
+
   const curl = async (line, more) =>
     output(start(run, `${fill(line, { 4000: ports[4000] })} -s`, { env: { NO_PROXY: "*", ...more } }));
 

@@ -1,0 +1,31 @@
+// `make bench ONLY=specs`: what requests.spec_arguments adds to a call of five arguments, of which it narrows three.
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { ROUNDS, certificate, inTurns, load, measure, median, row, startBeamgate, startService } = require("./call_rig");
+
+measure(async (run) => {
+  const [service, pair] = [await startService(run), certificate(run)];
+  // Types are read from the files of modules.
+  await service.run(`{:ok, _} = :compile.file(~c"${__dirname}/bench_service.erl", [:debug_info])
+    Code.prepend_path("${run.dir}")`);
+  const checking = await startBeamgate(run, pair, "checking");
+  const text = fs
+    .readFileSync(checking.file, "utf8")
+    .replace("checking@", "plain@")
+    .replace(/^listeners:.*\n/m, "")
+    .replace(`port: ${checking.port}`, "port: @PORT@")
+    .replace("requests:\n", "requests:\n  spec_arguments: false\n");
+  const plain = await run.gateway(text, { name: "plain" });
+  const wrong = ["--seconds", "0.1", "--warmup", "0", "--payload-template", process.argv[2].replace(":42", ":101")];
+  load(plain, ...wrong);
+  assert.throws(() => load(checking, ...wrong), "the spec is in force");
+  const rounds = inTurns([plain, checking], service, ["--payload-template", process.argv[2]]);
+  console.log(`specs: CPU for a call, 64 busy clients, medians of ${ROUNDS} rounds in turns\n`);
+  row("", "as declared", "by the `@spec`", "ratio", "budget");
+  row("---", ...Array(4).fill("---:"));
+  for (const part of ["gateway", "node"]) {
+    const [without, checked] = [0, 1].map((i) => median(rounds.map((round) => round[i][part].us_per_request)));
+    row(part, `${without.toFixed(1)} µs`, `${checked.toFixed(1)} µs`, (checked / without).toFixed(2), 1.1);
+  }
+});

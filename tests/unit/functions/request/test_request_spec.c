@@ -1,0 +1,182 @@
+/* test_request_spec.c: which node's spec checks a request, and when that node is asked (E-1292). */
+#include "unit.h"
+
+#include "fake_world.h"
+
+#define SPEC(max) "{\"f/1\":[{\"kinds\":[\"integer\"],\"max\":" #max "}]}"
+#define N ", arg_types: %{\"n\" => :num}, arg_orders: [\"n\"], timeout: 5000"
+
+static struct fake_world world;
+
+static void with_specs(struct gateway_options *o)
+{
+    o->set.spec_arguments = TOGGLE_ON;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    fake_world_init(&world, with_specs);
+    fake_function(&world, "f", N);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    fake_world_fini(&world);
+    return 0;
+}
+
+static void pass(uint64_t us)
+{
+    timers_run(&world.timers, world.timers.now_us + us, 100);
+}
+
+static void request(const char *n)
+{
+    char payload[128];
+    (void)snprintf(payload, sizeof(payload),
+                   "{\"service\":\"svc\",\"request_type\":\"f\",\"request_id\":\"r\",\"args\":{\"n\":%s}}", n);
+    pass(1);
+    fake_request(&world, "\"1\"", payload);
+}
+
+static struct fake_call *newest(void)
+{
+    return &world.call[world.calls - 1];
+}
+
+static void say(uint32_t call, const char *json)
+{
+    struct fake_call *c = &world.call[call];
+    struct buf term = {0};
+    assert_true(c->open);
+    assert_call_args(&world, call, "[:arguments, M]");
+    term_put_text(&term, json);
+    c->open = false;
+    c->done(c->owner, c->tag, CALL_RETURN, buf_slice(&term));
+    buf_fini(&term);
+}
+
+static void assert_answered(const char *text)
+{
+    assert_int_equal(world.frames, 2);
+    assert_true(strstr(world.frame[0], text) || strstr(world.frame[1], text));
+}
+
+static void first_calls_share_one_question(void **state)
+{
+    (void)state;
+    request("1.0");
+    request("2");
+    assert_int_equal(world.calls, 1);
+    pass(3000000); /* This is longer than a request waits for a connection. */
+    say(0, SPEC(5));
+    assert_call_args(&world, 1, "[1]");
+    assert_call_args(&world, 2, "[2]");
+    request("3");
+    assert_call_args(&world, 3, "[3]");
+}
+
+static void a_refusal_needs_a_question_sent_after_the_request(void **state)
+{
+    (void)state;
+    request("1");
+    request("6");
+    say(0, SPEC(5));
+    assert_int_equal(world.frames, 0);
+    say(2, SPEC(9));
+    assert_call_args(&world, 3, "[6]");
+    request("10");
+    say(4, SPEC(9));
+    assert_answered("expected integer up to 9, got 10");
+}
+
+static void the_last_answer_of_a_silent_node_holds(void **state)
+{
+    (void)state;
+    request("1");
+    say(0, SPEC(5));
+    request("6");
+    fake_answer(&world, 2, CALL_TIMEOUT, NULL);
+    assert_answered("expected integer up to 5, got 6");
+}
+
+static void a_node_that_has_never_answered_is_not_called(void **state)
+{
+    (void)state;
+    request("1");
+    fake_answer(&world, 0, CALL_TIMEOUT, NULL);
+    assert_int_equal(world.calls, 1);
+    assert_answered("\"can_retry\":true");
+}
+
+static void a_node_that_cannot_load_the_module_is_called_as_declared(void **state)
+{
+    (void)state;
+    request("1.5");
+    fake_answer(&world, 0, CALL_EXIT, ":undef");
+    fake_answer(&world, 1, CALL_EXIT, ":no_elixir");
+    assert_call_args(&world, 2, "[1.5]");
+}
+
+static void a_new_link_and_a_missing_module_are_asked_again(void **state)
+{
+    (void)state;
+    request("1");
+    say(0, SPEC(9));
+    gateway_node_down(world.gw, SLICE_LIT("svc@localhost"));
+    request("1");
+    say(2, "{\"$lack\":\"absent\"}");
+    assert_call_args(&world, 3, "[1]");
+    request("6");
+    say(4, SPEC(5));
+    assert_answered("up to 5");
+}
+
+static void each_node_checks_by_its_own_spec(void **state)
+{
+    (void)state;
+    world.up[1] = "new@localhost";
+    fake_function(&world, "f", N ", nodes: [:svc@localhost, :new@localhost], choose_node_mode: :round_robin");
+    request("1");
+    for (uint32_t i = 0; i < 2; i++)
+        say(i, strcmp(world.call[i].node, "new@localhost") == 0 ? "{\"f/1\":[{\"kinds\":[\"float\"]}]}" : SPEC(5));
+    unsigned to_new = 0;
+    for (int i = 0; i < 4; i++) {
+        request("2");
+        bool is_new = strcmp(newest()->node, "new@localhost") == 0;
+        assert_call_args(&world, world.calls - 1, is_new ? "[2.0]" : "[2]");
+        to_new += is_new;
+    }
+    assert_int_equal(to_new, 2);
+}
+
+static void a_retry_is_checked_on_a_node_that_has_come_meanwhile(void **state)
+{
+    (void)state;
+    fake_function(&world, "f", N ", retry: 2");
+    world.up[0] = NULL;
+    request("6");
+    world.up[0] = "svc@localhost";
+    pass(1000000);
+    say(0, SPEC(5));
+    assert_answered("up to 5");
+}
+
+int main(void)
+{
+#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        CASE(first_calls_share_one_question),
+        CASE(a_refusal_needs_a_question_sent_after_the_request),
+        CASE(the_last_answer_of_a_silent_node_holds),
+        CASE(a_node_that_has_never_answered_is_not_called),
+        CASE(a_node_that_cannot_load_the_module_is_called_as_declared),
+        CASE(a_new_link_and_a_missing_module_are_asked_again),
+        CASE(each_node_checks_by_its_own_spec),
+        CASE(a_retry_is_checked_on_a_node_that_has_come_meanwhile),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
