@@ -68,7 +68,7 @@ describe("with the options", () => {
   const call = (name, ...more) => post(gateway, `/api/${name}`, ...more);
 
   before(async () => {
-    const listen = manual.fill(manual.block("http.md", "yaml", "gzip"), { 4000: "@PORT@" });
+    const listen = manual.fill(manual.block("http.md", "yaml", "gzip"), { 4000: "@PORT@, strict_http: true" });
     const text = settings(`${OPTIONS}\n${COMMON}`).replace("/socket", "/own").replace("/open", "/api/open");
     gateway = await run.gateway(text.replace(/^listen: .*\n/m, listen));
     await pulled(gateway);
