@@ -8,7 +8,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { ROOT, Run, WORKERS, config, eventually, patience, sleep, within } = require("../harness");
+const { ROOT, WORKERS, config, eventually, patience, sleep, within } = require("../harness");
 const { random } = require("../support/attack");
 const { Conn } = require("../client");
 const { CLUB, Client, KINDS, Ledger, live } = require("../support/soak");
@@ -16,6 +16,8 @@ const { runnersOf } = require("../support/runners");
 const { callByHttp } = require("../support/soak_http");
 const { CHANNEL, Gaps } = require("../support/soak_gaps");
 const { visitApplication } = require("../support/soak_hosted");
+const pages = require("../support/pages_rig");
+const { BALANCER, visitAsStrangers } = require("../support/strangers");
 
 const SECONDS = Number(process.env.SOAK_SECONDS || 15);
 const SEED = Number(process.env.SEED || Date.now() % 1e6);
@@ -31,6 +33,7 @@ const gateways = [];
 const configOf = (way, dir) =>
   config()
     .replace("listen_address: 127.0.0.1", `listen_address: 127.0.0.1\n  call_way: ${way}`)
+    .replace("  port: @PORT@", `$&\n  http2: true\n  trusted_proxies: [${BALANCER}]`)
     .replace("user_id_param: user_id", 'user_id_param: user_id\n    compress: true\n    id: "users:{user_id}"')
     // Clients must last through the checks at the end, although they send no heartbeats and the test may stand still.
     .replace("    channels:\n", "    long_poll_ms: 2000\n    timeout_ms: 600000\n$&")
@@ -47,7 +50,9 @@ control: {socket: "${path.join(dir, way)}.sock"}
 http_api: {path: /api}
 mcp: {path: /mcp, functions: ["soak/*"]}
 security: {admin_actions: [enable_tracing, disable_tracing]}
-applications: [{nodes: ["app1@127.0.0.1", "app2@127.0.0.1"]}]
+applications:
+  - {nodes: [pages@127.0.0.1], endpoint: Pages.Endpoint, hosts: [shop.test], paths: [/live], pages: true, wait_ms: 60000}
+  - {nodes: ["app1@127.0.0.1", "app2@127.0.0.1"]}
 pubsub: {names: [MyApp.PubSub], nodes: [ops@127.0.0.1]}
 presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"], meta: {device: "{device_id}"}, fetch: true}]
 push: {snapshot_file: "${path.join(dir, way)}.pushed"}
@@ -82,8 +87,10 @@ async function startApp(name) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await pages.startRun();
   await Promise.all([...NODES.map(startNode), ...["app1", "app2"].map(startApp)]);
+  nodes.pages = await pages.startNode(run, "pages");
+  await nodes.pages.run("Logger.configure(level: :critical)");
   nodes.ops = await run.beam("ops");
   await nodes.ops.run(TAP);
   await nodes.ops.run("TestPubSub.start(2)");
@@ -91,6 +98,7 @@ before(async () => {
   for (const [name, way] of Object.entries(WAYS)) gateways.push(await run.gateway(configOf(way, run.dir), { name }));
   // A gateway with services is ready without an application.
   for (const gw of gateways) for (const app of ["app1", "app2"]) await gw.waitLine(new RegExp(`ready for clients.*${app}@`), 30000);
+  for (const gw of gateways) await gw.waitLine(/ready for pages/, 30000);
   await push(1);
   await eventually(() => gateways.some((gw) => gw.lines.some((l) => l.includes("found another gateway"))), "the gateways know each other");
   gaps = new Gaps(run, nodes.ops, gateways, PASSING);
@@ -218,7 +226,8 @@ async function club(all) {
 }
 
 // Gauges that say what is held for somebody: nothing is when nobody is there.
-const HELD = ["requests_in_flight", "client_connected", "channel_joined", "client_buffered_bytes", "client_users", "api_streams"];
+const HELD = ["requests_in_flight", "client_connected", "channel_joined", "client_buffered_bytes", "client_users", "api_streams",
+  "pages_in_flight"];
 
 it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: patience(SECONDS * 1000 + 180000) }, async (t) => {
   const ledger = Object.assign(new Ledger(), { gateways });
@@ -234,8 +243,9 @@ it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: p
   const callers = [0, 1, 2, 3].map((i) => callByHttp(ledger, random(SEED * 100 + 70 + i), `u${i}`, over));
   const hosted = { frames: 0, moved: 0, closed: 0 };
   const visitors = [0, 1, 2].map((i) => visitApplication(ledger, hosted, i, random(SEED * 100 + 80 + i), over));
+  const strangers = gateways.map((gw, i) => visitAsStrangers(gw.port, SEED + i, 8, over, 200));
   const replaced = replaceWorkers(ledger, random(SEED * 100 + 90), () => Date.now() > end).finally(() => (isReplacing = false));
-  await Promise.all([...clients.map((c) => live(c, over)), ...callers, ...visitors, shake(random(SEED), over, log), gaps.live(randoms, over), replaced]);
+  await Promise.all([...clients.map((c) => live(c, over)), ...callers, ...visitors, ...strangers, shake(random(SEED), over, log), gaps.live(randoms, over), replaced]);
   if (WORKERS) t.diagnostic(`workers: ${JSON.stringify(await replaced)}`);
   const counts = JSON.stringify(gaps.counts);
   assert.deepEqual(gaps.violations.slice(0, 10), [], counts);
@@ -243,6 +253,12 @@ it(`serves its clients whatever happens around them, SEED=${SEED}`, { timeout: p
   t.diagnostic(`numbered messages: ${counts}`);
   t.diagnostic(`clients of the application alone: ${JSON.stringify(hosted)}; ${ledger.compressing} other connections compressed`);
   assert.ok(hosted.frames > 0, told());
+  // A worker that is killed takes its connections with it, but nobody may get a wrong answer.
+  for (const { answers, wrong } of await Promise.all(strangers)) {
+    assert.deepEqual(wrong.filter(({ error }) => !(WORKERS && error)).slice(0, 5), []);
+    assert.ok(answers > 2 * wrong.length, `${wrong.length} of ${answers} pages have failed`);
+    t.diagnostic(`pages of strangers: ${answers}`);
+  }
 
   await eventually(() => clients.every((c) => c.conn.ws.readyState !== 1 || !c.due()), "every request answered", 30000)
     .catch((e) => assert.fail(`${e.message}\n${clients.map((c) => c.due()).filter(Boolean).join("\n")}\n${told()}`));

@@ -3,12 +3,13 @@
 "use strict";
 const http = require("node:http");
 const http2 = require("node:http2");
-const { atLast, within } = require("../harness");
+const { atLast, sleep, within } = require("../harness");
 const { random } = require("./attack");
 
 const ANSWERS = ["none", "none", "listens", "listens", "large", "hints", "stream", "file", "reads", "delegates"];
 const REDIRECTS = ["twice", "twice_as_stream", "twice_by_task", "raises", "exits", "works_on"];
 const MISTAKES = [...ANSWERS, "timer", "reads_late", ...REDIRECTS];
+const HOST = "shop.test";
 // The gateway must trust this address.
 const BALANCER = "127.0.0.3";
 
@@ -22,7 +23,8 @@ function byHttp1(port, localAddress) {
   const agent = new http.Agent({ keepAlive: true });
   const ask = (method, path, headers, body) =>
     new Promise((resolve, reject) => {
-      const request = http.request({ host: "127.0.0.1", port, localAddress, agent, method, path, headers });
+      const options = { host: "127.0.0.1", port, localAddress, agent, method, path };
+      const request = http.request({ ...options, headers: { host: HOST, ...headers } });
       request.on("response", (answer) => collect(answer, answer.statusCode, answer.headers, resolve, reject));
       request.on("error", reject).end(body);
     });
@@ -35,8 +37,9 @@ function byHttp2(port, localAddress) {
     new Promise((resolve, reject) => {
       if (!session || session.closed || session.destroyed)
         session = http2.connect(`http://127.0.0.1:${port}`, { localAddress }).on("error", () => {});
-      const stream = session.request({ ":method": method, ":path": path, ...headers }, { endStream: !body });
-      stream.on("response", (head) => collect(stream, head[":status"], head, resolve, reject)).on("error", reject);
+      const head = { ":method": method, ":authority": HOST, ":path": path, ...headers };
+      const stream = session.request(head, { endStream: !body });
+      stream.on("response", (told) => collect(stream, told[":status"], told, resolve, reject)).on("error", reject);
       if (body) stream.end(body);
     });
   return { ask, close: () => session?.destroy() };
@@ -68,7 +71,7 @@ async function visit(r, { way, address, headers }, who) {
 
 // Lets so many visitors ask until over(answers) says so. A quarter each uses HTTP/1.1 and HTTP/2, and the others come
 // through a balancer that mixes them on connections of either version. Resolves with { answers, wrong }.
-async function visitAsStrangers(port, seed, count, over) {
+async function visitAsStrangers(port, seed, count, over, pauseMs = 0) {
   const balancers = [byHttp1(port, BALANCER), byHttp2(port, BALANCER)];
   const result = { answers: 0, wrong: [] };
   const visitors = Array.from({ length: count }, (_, i) => {
@@ -82,6 +85,7 @@ async function visitAsStrangers(port, seed, count, over) {
       for (let n = 0; !over(result.answers); n++, result.answers++) {
         const wrong = await visit(r, visitor, `v${i}n${n}`);
         if (wrong) result.wrong.push(wrong);
+        if (pauseMs) await sleep(r.below(pauseMs));
       }
     }),
   );
