@@ -40,16 +40,26 @@ async function many(count, open) {
   return all;
 }
 
-// Returns a function that opens the page and joins its LiveView, with the session of the given response.
-function browser({ ca, port, target, page: { body, headers } }) {
-  const secureContext = tls.createSecureContext({ ca });
+// Returns what it takes to join the LiveView of a page, from the response to its target.
+function joinOf(target, { body, headers }) {
   const read = (pattern) => pattern.exec(body)[1];
   const token = read(/name="csrf-token" content="([^"]+)"/);
   const [session, fixed] = [read(/data-phx-session="([^"]+)"/), read(/data-phx-static="([^"]*)"/)];
   const params = { url: `https://localhost${target}`, params: { _csrf_token: token }, session, static: fixed };
-  const join = JSON.stringify(["1", "1", `lv:${read(/id="(phx-[^"]+)"/)}`, "phx_join", params]);
-  const url = `wss://127.0.0.1:${port}/live/websocket?_csrf_token=${token}&vsn=2.0.0`;
-  const cookie = headers["set-cookie"][0].split(";")[0];
+  const topic = `lv:${read(/id="(phx-[^"]+)"/)}`;
+  return {
+    topic,
+    join: JSON.stringify(["1", "1", topic, "phx_join", params]),
+    target: `/live/websocket?_csrf_token=${token}&vsn=2.0.0`,
+    cookie: headers["set-cookie"][0].split(";")[0],
+  };
+}
+
+// Returns a function that opens the page and joins its LiveView, with the session of the given response.
+function browser({ ca, port, target, page }) {
+  const secureContext = tls.createSecureContext({ ca });
+  const { join, cookie, target: socket } = joinOf(target, page);
+  const url = `wss://127.0.0.1:${port}${socket}`;
   return async () => {
     const connection = await visit(secureContext, port, target);
     const ws = new WebSocket(url, { secureContext, perMessageDeflate: false, headers: { cookie } });
@@ -89,4 +99,4 @@ if (require.main === module) {
   process.on("disconnect", () => process.exit());
 }
 
-module.exports = { Browsers, many, visit };
+module.exports = { Browsers, joinOf, many, visit };

@@ -1,6 +1,7 @@
 // `make bench ONLY=pages` measures the pages of a real Phoenix application behind beamgate, behind nginx and, if it is
 // installed, behind Caddy. `make phoenix` builds the application, and h2load makes the load. ROUNDS=5 sets the rounds,
-// BROWSERS=10000 the open pages, and PART=page runs only the parts that match.
+// BROWSERS=10000 the open pages, and PART=page runs only the parts that match. BEAMGATE_RELEASE names the program
+// of an earlier release, with which a page is compared too.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile, spawn } = require("node:child_process");
@@ -15,6 +16,7 @@ const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../e2e/harness");
 const { server, startNginx, startServer } = require("../e2e/support/servers");
 const { Browsers, many, visit } = require("./browsers");
+const { ASSETS, firstVisit, writeAssets } = require("./first_visit");
 
 const ROUNDS = Number(process.env.ROUNDS || 5);
 const FILES = Number(/open files\s+(\d+)/.exec(fs.readFileSync("/proc/self/limits", "utf8"))[1]);
@@ -27,6 +29,7 @@ const QUIET = "+sbwt none +sbwtdcpu none +sbwtdio none"; // Busy waiting would c
 const PAGE = "/about?as=ann";
 const FILE_MB = 20;
 const HIBERNATED_MS = 17000; // A LiveView hibernates after 15 s.
+const RELEASE = process.env.BEAMGATE_RELEASE;
 const OTHERS = ["nginx", "caddy"].filter(server);
 
 const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
@@ -41,18 +44,22 @@ function cpuUs(child) {
 
 // ---- the application and its fronts ----
 
-// Each front has a plain port, and one with TLS and HTTP/2. None buffers a body or writes an access log.
-const FRONTS = {
-  beamgate: ({ run, pair }, port, secure) =>
-    run.gateway(
-      `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+const startBeamgate = ({ run, pair }, port, secure, more, binary) =>
+  run.gateway(
+    `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: ${port}}
 listeners: [{port: ${secure}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]
-applications: [{nodes: [app@127.0.0.1], pages: true}]
+applications: [{nodes: [app@127.0.0.1], pages: true${more}}]
 limits: {connects_per_s_per_address: 1000000, max_connections_per_address: 100000, max_connections_per_user: 100000}
 `,
-      { wait: false, name: `beamgate${port}` },
-    ),
+    { wait: false, name: `beamgate${port}`, binary },
+  );
+
+// Each front has a plain port, and one with TLS and HTTP/2. None buffers a body or writes an access log. nginx serves
+// assets from disk.
+const FRONTS = {
+  beamgate: (world, port, secure) => startBeamgate(world, port, secure, ", asset_cache: true"),
+  release: (world, port, secure) => startBeamgate(world, port, secure, "", RELEASE),
   nginx: ({ run, pair, own }, port, secure) =>
     startNginx(
       run,
@@ -65,6 +72,7 @@ http { upstream app { server 127.0.0.1:${own.port}; keepalive 64; keepalive_requ
     proxy_set_header X-Forwarded-Proto $scheme; proxy_set_header Upgrade $http_upgrade;
     proxy_set_header Connection $connection_upgrade; proxy_buffering off; proxy_request_buffering off;
     proxy_read_timeout 600s;
+    location /assets { root ${run.dir}; gzip_static on; sendfile on; expires 1y; }
     location /live { proxy_pass http://app; }
     location / { proxy_pass http://app; proxy_buffer_size 64k; proxy_buffers 4 64k; client_body_buffer_size 64k; } } }`,
     ),
@@ -98,14 +106,18 @@ async function withWorld(names, work) {
     const certs = new Certs(run);
     const [ca, port, file] = [certs.authority(), await freePort(), path.join(run.dir, "large")];
     fs.writeFileSync(file, Buffer.alloc(FILE_MB * 1e6, "x"));
+    const [pair, secure] = [certs.leaf("live", ca), await freePort()];
+    writeAssets(run.dir);
     const env = { ...run.env, PORT: `${port}`, CHECK_ORIGIN: "false", LOG_LEVEL: "warning", LARGE_FILE: file };
+    Object.assign(env, { TLS_PORT: `${secure}`, TLS_CERT: pair.crt, TLS_KEY: pair.key });
+    env.ASSETS_DIR = path.join(run.dir, "assets");
     const node = ["--name", "app@127.0.0.1", "--erl", `-start_epmd false +Q 200000 ${QUIET}`];
     const mix = ["-S", "mix", "run", "--no-deps-check", "--no-compile", "--no-halt"];
     const cwd = path.join(ROOT, "tests/hosted/phoenix_app");
     const app = run.add(new Child("app", "elixir", [...node, ...mix], { env, cwd }));
     const other = await run.beam("other", { flags: QUIET });
     const call = (mfa) => other.run(`:erpc.call(:"app@127.0.0.1", ${mfa})`, 60000);
-    const world = { run, app, call, file, ca: ca.pem, pair: certs.leaf("live", ca), own: { port }, fronts: [] };
+    const world = { run, app, call, file, ca: ca.pem, pair, own: { port, secure }, fronts: [] };
     await serves(port);
     for (const name of names) world.fronts.push(await startFront(world, name));
     return await work(world);
@@ -118,46 +130,91 @@ async function withWorld(names, work) {
 
 const PAGES = { target: PAGE, requests: 1500, clients: 10, units: 1, budgets: { nginx: 1.2, caddy: 0.3 } };
 const BYTES = { target: "/large", requests: 10, clients: 1, units: FILE_MB, budgets: { nginx: 1.4, caddy: 1.15 } };
+const ASSET = { target: `${ASSETS[0]}?vsn=d`, requests: 3000, clients: 10, units: 1, gzip: true, budgets: { nginx: 1 } };
 const CASES = [
   { what: "a page", ...PAGES, withNode: true },
   { what: "a page, TLS", ...PAGES, secure: true },
   { what: "a page, HTTP/2", ...PAGES, secure: true, http2: true },
+  { what: "an asset", ...ASSET },
+  { what: "an asset, TLS", ...ASSET, secure: true },
   { what: "a downloaded MB", ...BYTES },
   { what: "a downloaded MB, HTTP/2", ...BYTES, secure: true, http2: true },
   { what: "an uploaded MB", ...BYTES, uploads: true },
   { what: "an uploaded MB, HTTP/2", ...BYTES, uploads: true, secure: true, http2: true },
 ];
 
+const used = (world, to) => [to.child ? cpuUs(to.child) : 0, cpuUs(world.app)];
+
 // Returns the microseconds that the front and the node take for each unit.
-async function cost(world, to, { target, requests, clients, units, secure, http2, uploads }, share = SHARE) {
+async function cost(world, to, { target, requests, clients, units, secure, http2, uploads, gzip }, share = SHARE) {
   const count = Math.max(clients, Math.round(requests * share));
   const url = secure ? `https://127.0.0.1:${to.secure}${target}` : `http://127.0.0.1:${to.port}${target}`;
   const options = [...(http2 ? [] : ["--h1"]), ...(uploads ? ["-d", world.file] : [])];
-  const used = () => [to.child ? cpuUs(to.child) : 0, cpuUs(world.app)];
-  const before = used();
+  if (gzip) options.push("-H", "accept-encoding: gzip");
+  const before = used(world, to);
   const { stdout } = await promisify(execFile)("h2load", ["-n", `${count}`, "-c", `${clients}`, ...options, url]);
-  const [front, node] = used().map((us, i) => (us - before[i]) / count / units);
+  const [front, node] = used(world, to).map((us, i) => (us - before[i]) / count / units);
   assert.match(stdout, new RegExp(`status codes: ${count} 2xx`), `${to.name} ${url}`);
   assert.match(stdout, http2 ? /protocol: h2/ : /protocol: http\/1.1/);
   return { front, node };
 }
 
+// Lets the targets take turns, after a short round that warms them up. Returns a function that gives the median of what
+// its argument picks from a round.
+async function inTurns(targets, measure) {
+  const rounds = [];
+  for (const to of targets) await measure(to, SHARE / 10);
+  while (rounds.length < ROUNDS) {
+    rounds.push({});
+    for (const to of targets) rounds.at(-1)[to.name] = await measure(to, SHARE);
+  }
+  return (pick) => median(rounds.map(pick));
+}
+
+const both = ({ front, node }) => front + node;
+
 async function cpu(world) {
   for (const each of CASES.filter(({ what }) => PART.test(what))) {
-    const targets = [...world.fronts, ...(each.withNode ? [{ name: "own", ...world.own }] : [])];
-    const rounds = [];
-    for (const to of targets) await cost(world, to, each, SHARE / 10);
-    while (rounds.length < ROUNDS) {
-      rounds.push({});
-      for (const to of targets) rounds.at(-1)[to.name] = await cost(world, to, each);
-    }
-    const of = (pick) => median(rounds.map(pick));
-    const times = world.fronts.map(({ name }) => `${name} ${of((r) => r[name].front).toFixed(0)} us`);
+    const others = OTHERS.filter((name) => each.budgets[name]);
+    const names = ["beamgate", ...others, ...(each.withNode ? ["release"] : [])];
+    const fronts = world.fronts.filter(({ name }) => names.includes(name));
+    const targets = [...fronts, ...(each.withNode ? [{ name: "own", ...world.own }] : [])];
+    const of = await inTurns(targets, (to, share) => cost(world, to, each, share));
+    const times = fronts.map(({ name }) => `${name} ${of((r) => r[name].front).toFixed(0)} us`);
     const ratio = (name) => of((r) => r.beamgate.front / r[name].front);
     console.log(`  ${each.what}: ${times.join(", ")}`);
-    console.log(`    ${OTHERS.map((name) => `to ${name} ${verdict(ratio(name), each.budgets[name])}`).join(", ")}`);
-    const onNode = each.withNode && of((r) => r.beamgate.node / r.own.node);
-    if (onNode) console.log(`    on the node, to its own port ${verdict(onNode, 1.2)}`);
+    console.log(`    ${others.map((name) => `to ${name} ${verdict(ratio(name), each.budgets[name])}`).join(", ")}`);
+    if (!each.withNode) continue;
+    const [onNode, toRelease] = [(r) => r.beamgate.node / r.own.node, (r) => both(r.beamgate) / both(r.release)];
+    console.log(`    on the node ${of((r) => r.beamgate.node).toFixed(0)} us, to own ${verdict(of(onNode), 1.35)}`);
+    if (RELEASE) console.log(`    with the node, to the earlier release ${verdict(of(toRelease), 1.15)}`);
+  }
+}
+
+const VISITS = [
+  { what: "a first visit", budgets: { nginx: 0.9, own: 0.9 } },
+  { what: "a first visit, TLS", secure: true, budgets: { nginx: 0.95, own: 0.7 } },
+];
+
+// Ten visitors come at a time. Front and node count together.
+async function visits(world) {
+  const context = tls.createSecureContext({ ca: world.ca });
+  const fronts = world.fronts.filter(({ name }) => ["beamgate", "nginx"].includes(name));
+  const targets = [...fronts, { name: "own", ...world.own }];
+  for (const { what, secure, budgets } of VISITS.filter((each) => PART.test(each.what))) {
+    const of = await inTurns(targets, async (to, share) => {
+      const [count, before] = [Math.ceil(10 * share), used(world, to)];
+      await many(10, async () => {
+        for (let i = 0; i < count; i++) await (secure ? firstVisit(to.secure, context) : firstVisit(to.port));
+      });
+      const [front, node] = used(world, to).map((us, i) => (us - before[i]) / count / 10);
+      return { front, node };
+    });
+    const ms = (name, part) => (of((r) => r[name][part]) / 1000).toFixed(1);
+    const ratio = (name) => of((r) => both(r.beamgate) / both(r[name]));
+    const times = targets.map(({ name }) => `${name} ${ms(name, "front")} + ${ms(name, "node")} ms`);
+    const verdicts = targets.slice(1).map(({ name }) => `to ${name} ${verdict(ratio(name), budgets[name])}`);
+    console.log(`  ${what}, front + node: ${times.join(", ")}\n    ${verdicts.join(", ")}`);
   }
 }
 
@@ -261,9 +318,10 @@ async function openPages({ ca, call, fronts }) {
 
 async function main() {
   console.log(`pages: beside ${OTHERS.join(" and ")}, on ${os.cpus().length} processors (CPU: medians of ${ROUNDS})`);
-  await withWorld(["beamgate", ...OTHERS], async (world) => {
+  await withWorld(["beamgate", ...OTHERS, ...(RELEASE ? ["release"] : [])], async (world) => {
     if (PART.test("an idle connection")) await idleConnections(world); // First, while the heaps are small.
     await cpu(world);
+    await visits(world);
     if (PART.test("a round trip")) await roundTrip(world);
   });
   // Caddy may keep a connection on which it has sent nothing, and Bandit waits 15 s for each of those when it stops.

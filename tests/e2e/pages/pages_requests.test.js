@@ -144,7 +144,7 @@ it("a page with 300 assets passes the default limits three times (U-014)", async
   agent.destroy();
   assert.deepEqual(new Set(answers.map((answer) => answer.status)), new Set([200]));
   const kept = await gateway.gauge("page_connections");
-  assert.ok(kept <= before + 6, `${kept} connections`);
+  assert.ok((COWBOY || kept >= 1) && kept <= before + 6, `${kept} connections`);
 });
 
 it("200 users of one address, with six connections and a socket each, pass the default limits (U-014)", async () => {
