@@ -11,15 +11,19 @@ what=${1:-test}
 PATH=$PATH:/usr/sbin:/sbin:$PWD/build/servers/usr/sbin:$PWD/build/servers/usr/bin
 
 # Commands that may come from elsewhere than Debian (command:package), then packages.
-commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs npm:npm"
+commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs"
 packages="libc6-dev libwebsockets-dev libuv1-dev libjansson-dev libssl-dev
     libyaml-dev zlib1g-dev libcurl4-openssl-dev libnghttp2-dev ca-certificates"
 erlang="erlang-base erlang-dev"
 servers=""
 if [ "$what" != run ]; then
-    commands="$commands ld.lld:lld chromium:chromium openssl:openssl git:git ip:iproute2 curl:curl script:bsdutils ps:procps"
+    commands="$commands npm:npm ld.lld:lld chromium:chromium openssl:openssl git:git ip:iproute2 curl:curl script:bsdutils ps:procps"
     packages="$packages libcmocka-dev libfaketime"
     erlang="$erlang erlang-ssl erlang-runtime-tools erlang-observer"
+fi
+# Debian's npm brings over 300 packages, so the demo does without it: see rel/demo/client.js.
+if [ "$what" = run ] && ! command -v npm >/dev/null 2>&1 && [ ! -d node_modules/ws ]; then
+    if command -v dpkg-query >/dev/null 2>&1; then packages="$packages node-ws"; else commands="$commands npm:npm"; fi
 fi
 if [ "$what" = more ]; then
     commands="$commands clang:clang valgrind:valgrind cppcheck:cppcheck clang-tidy:clang-tidy"
@@ -67,16 +71,33 @@ enabled_services() {
     find /etc/systemd/system /etc/rc?.d -type l 2>/dev/null | grep -E '\.wants/.*\.(service|socket|timer)$|/S[0-9]' | sort
 }
 
+# Reads the output of apt-get, and prints a line for every tenth package of each stage.
+show_progress() {
+    total=0 got=0 unpacked=0 ready=0
+    while IFS= read -r said; do
+        case $said in
+        *" newly installed"*) total=${said%% newly*} && total=${total##* } ;;
+        "After this operation"*) echo "setup: $total packages. $said" ;;
+        Get:*) got=$((got + 1)) && [ $((got % 10)) = 0 ] && echo "setup: downloading [$got/$total]" ;;
+        Unpacking*) unpacked=$((unpacked + 1)) && [ $((unpacked % 10)) = 0 ] && echo "setup: unpacking [$unpacked/$total]" ;;
+        "Setting up"*) ready=$((ready + 1)) && [ $((ready % 10)) = 0 ] && echo "setup: setting up [$ready/$total]" ;;
+        esac
+    done
+}
+
 # Debian starts and enables the services of a new package, such as epmd. The packages' scripts therefore find commands
 # that start nothing, and the links that they have made are removed.
 install_without_services() {
     mkdir "$work/bin"
     for command in invoke-rc.d deb-systemd-invoke; do ln -s /bin/true "$work/bin/$command"; done
     enabled_services >"$work/before"
-    as_root env DEBIAN_FRONTEND=noninteractive "$@" -o "DPkg::Path=$work/bin:/usr/sbin:/usr/bin:/sbin:/bin" >"$work/log" 2>&1
-    status=$?
+    {
+        as_root env LC_ALL=C DEBIAN_FRONTEND=noninteractive "$@" -o "DPkg::Path=$work/bin:/usr/sbin:/usr/bin:/sbin:/bin" 2>&1
+        echo $? >"$work/status"
+    } | tee "$work/log" | show_progress
+    status=$(cat "$work/status")
     for link in $(enabled_services | grep -vxFf "$work/before"); do as_root rm "$link"; done
-    return $status
+    return "$status"
 }
 
 work=$(mktemp -d) || exit 1
@@ -109,9 +130,15 @@ if [ -n "$servers" ]; then
     for package in "$work"/*.deb; do dpkg-deb -x "$package" build/servers || exit 1; done
 fi
 
-if [ ! -f node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
-    echo "setup: installing from npm into node_modules what package-lock.json names"
-    npm ci --no-audit --no-fund --ignore-scripts --loglevel=error >/dev/null || {
+# The demo takes only phoenix.js and ws, unless the tests have already installed theirs.
+omit=""
+[ "$what" != run ] || [ -d node_modules/js-yaml ] || omit=--omit=dev
+if [ "$what" = run ] && ! command -v npm >/dev/null 2>&1; then
+    exit 0
+elif [ ! -f node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ] ||
+    { [ -z "$omit" ] && [ ! -d node_modules/js-yaml ]; }; then
+    echo "setup: installing from npm into node_modules what package-lock.json names${omit:+ for the demo}"
+    npm ci $omit --no-audit --no-fund --ignore-scripts --loglevel=error >/dev/null || {
         echo "setup: npm ci failed; run it by hand to see why" >&2
         exit 1
     }

@@ -8,8 +8,7 @@ const crypto = require("node:crypto");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
-const { Socket } = require("phoenix");
-const { WebSocket } = require("ws");
+const { Socket, WebSocket, file: PHOENIX_JS, name: CLIENT } = require("./client");
 const { deploy } = require("./demo_deploy");
 const { BINARY, BeamNode, Child, ROOT, eventually, freePort, httpGet, within } = require("../../tests/e2e/harness");
 
@@ -18,7 +17,6 @@ const DIR = process.env.DEMO_DIR || path.join(ROOT, "build", "demo");
 const PORT = Number(process.env.DEMO_PORT || 4000);
 const ADMIN_PORT = Number(process.env.DEMO_ADMIN_PORT || 9568);
 const COOKIE_FILE = path.join(DIR, ".erlang.cookie");
-const PHOENIX_JS = path.join(ROOT, "node_modules/phoenix/priv/static/phoenix.min.js");
 // The path of a Unix socket must be short.
 const CTL_SOCKET = DIR.length < 90 && path.join(path.relative(ROOT, DIR), "ctl.sock");
 const ONCE = process.env.ONCE === "1";
@@ -144,7 +142,7 @@ async function makeCalls(port) {
   channel.on("phoenix_gen_api", (r) => responses.push(r));
   const join = await within(10000, settled(channel.join()), "join of api:demo");
   assert.equal(join.how, "ok", JSON.stringify(join));
-  say("joined api:demo on /socket with phoenix.js as demo_user\n");
+  say(`joined api:demo on /socket with ${CLIENT} as demo_user\n`);
   let wrong = 0;
   for (const [i, wanted] of CALLS.entries()) {
     await call(channel, responses, wanted, `demo-${i + 1}`).catch((e) => {
@@ -181,7 +179,7 @@ What to try next:
   mcp     http://127.0.0.1:${port}/mcp?user_id=me   the address for an AI agent
 ${CTL_SOCKET ? `  look    ${path.relative(ROOT, BINARY)} ctl -s ${CTL_SOCKET} health\n` : ""}  paste   into node, in this folder:
 
-  const { Socket } = require("phoenix"); const s = new Socket("ws://127.0.0.1:${port}/socket", { transport: require("ws").WebSocket, params: { user_id: "me" } }); s.connect(); const c = s.channel("api:demo"); c.on("phoenix_gen_api", console.log); c.join().receive("ok", () => c.push("phoenix_gen_api", { service: "demo", request_type: "get_user", request_id: "1", args: { user_id: "7" } }));
+  const { Socket, WebSocket: transport } = require("./rel/demo/client"); const s = new Socket("ws://127.0.0.1:${port}/socket", { transport, params: { user_id: "me" } }); s.connect(); const c = s.channel("api:demo"); c.on("phoenix_gen_api", console.log); c.join().receive("ok", () => c.push("phoenix_gen_api", { service: "demo", request_type: "get_user", request_id: "1", args: { user_id: "7" } }));
 
 The functions are in erl_src/demo_service.ex. Ctrl-C ends everything.`);
 }

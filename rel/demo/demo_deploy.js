@@ -4,8 +4,7 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
-const { Socket } = require("phoenix");
-const { WebSocket } = require("ws");
+const { Socket, WebSocket } = require("./client");
 const { BINARY, Child, ROOT, eventually, freePort, within } = require("../../tests/e2e/harness");
 
 const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
