@@ -5,7 +5,10 @@
 set -eu
 cd "$(dirname "$0")/../.."
 flags=
-while [ "$1" != -- ]; do flags="$flags $1" && shift; done
+while [ "$1" != -- ]; do
+    [ "$1" = "-I/usr/include/$(gcc -print-multiarch)" ] || flags="$flags $1"
+    shift
+done
 shift
 musl=/usr/include/$(uname -m)-linux-musl
 [ -d "$musl" ] || { echo "musl: $musl is missing; on Debian, run make deps" >&2 && exit 1; }

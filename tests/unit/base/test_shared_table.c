@@ -127,6 +127,12 @@ static void a_full_table_gives_up_expired_records_and_evicts_only_when_asked(voi
     shared_table_unlock(table);
 }
 
+static void needs_robust_locks(void)
+{
+    if (getenv("UNDER_EMULATOR"))
+        skip(); /* qemu-user does not release the locks of a killed process */
+}
+
 static void nothing(void)
 {
 }
@@ -135,6 +141,7 @@ static void nothing(void)
 static void a_worker_that_is_killed_at_any_instruction_leaves_the_table_sound(void **state)
 {
     (void)state;
+    needs_robust_locks();
     if (getenv("UNDER_VALGRIND"))
         skip(); /* single steps would go through valgrind's own code */
     for (int i = 0; i < 300; i++) {
@@ -156,6 +163,7 @@ static void hold_the_lock(void)
 static void a_worker_that_hangs_with_the_lock_is_waited_for_once(void **state)
 {
     (void)state;
+    needs_robust_locks();
     pid_t pid = other_worker(hold_the_lock, NULL);
     uint64_t since_us = clock_now_us();
     for (int i = 0; i < 1000; i++)

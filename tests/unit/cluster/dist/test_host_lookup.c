@@ -59,7 +59,8 @@ static int teardown(void **state)
     host_lookups_free(hosts);
     uv_run(&loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&loop), 0); /* whatever the threads do */
-    for (; threads() > 1; usleep(1000)) /* the next test, and who looks for leaks, want them gone */
+    unsigned own = getenv("UNDER_EMULATOR") ? 2 : 1; /* qemu has a thread of its own */
+    for (; threads() > own; usleep(1000)) /* the next test, and who looks for leaks, want them gone */
         sem_post(&server);
     return sem_destroy(&server);
 }
