@@ -18,11 +18,13 @@ struct tcp_bytes tcp_bytes(int fd)
     return (struct tcp_bytes){info.tcpi_bytes_received, info.tcpi_bytes_acked, info.tcpi_rtt};
 }
 
+/* qemu-user gives only the first four bytes of the answer. */
 __attribute__((weak)) uint64_t tcp_silent_us(int fd)
 {
     struct tcp_info info = {0};
     socklen_t n = sizeof(info);
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) == 0 ? (uint64_t)info.tcpi_last_data_recv * 1000 : UINT64_MAX;
+    bool known = getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) == 0 && n > sizeof(int);
+    return known ? (uint64_t)info.tcpi_last_data_recv * 1000 : UINT64_MAX;
 }
 
 size_t tcp_unread_bytes(int fd)

@@ -85,7 +85,7 @@ bool worker_has_met_siblings(const struct worker *w)
 /* For a listening socket, Linux reports the length of its queue in this field. */
 static uint32_t queue_length(int fd)
 {
-    struct tcp_info info;
+    struct tcp_info info = {0};
     socklen_t size = sizeof(info);
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_unacked : 0;
 }

@@ -171,6 +171,8 @@ static void each_heartbeat_measures_the_round_trip(void **state)
 {
     struct rig r;
     (void)state;
+    if (getenv("UNDER_EMULATOR"))
+        skip(); /* qemu-user cuts TCP_INFO short */
     rig_init(&r);
     rig_start(&r);
     int fd = ws_open(&r, V2);

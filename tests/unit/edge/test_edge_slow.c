@@ -274,6 +274,8 @@ static void reader_that_takes_its_share_in_time_stays(void **state)
     enum { FRAMES = 16 }; /* of a megabyte, so that the kernel's own buffers do not hide what is read */
     static char got[64 * 1024];
     (void)state;
+    if (getenv("UNDER_EMULATOR"))
+        skip(); /* qemu-user cuts TCP_INFO short */
     struct rig r;
     int fd = start_unread(&r);
     size_t len;
