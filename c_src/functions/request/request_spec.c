@@ -215,7 +215,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     int rc = arg_shapes_check(shapes, r->fc, &r->args, &gw->message, &wrong,
                               is_on(gw->o.set.typed_errors) ? &details : NULL);
     if (rc != BG_EINVAL) {
-        r->stream_pid.at += (uint32_t)(r->args.len - before); /* It stands behind the client's arguments. */
+        r->stream_pid.at += (uint32_t)(r->args.len - before); /* The pid stands behind the client's arguments. */
         return rc == BG_OK ? SPEC_FITS : SPEC_UNKNOWN;
     }
     *f = (struct failure){.kind = FAILURE_ARGUMENTS, .text = buf_slice(&gw->message), .argument = wrong};

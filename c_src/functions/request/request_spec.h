@@ -5,11 +5,11 @@
 #include "request_record.h"
 
 enum spec_verdict {
-    SPEC_FITS,   /* The node may be called, and the numbers in request.args are as its spec wants them. */
+    SPEC_FITS,   /* callable, with the numbers in request.args as the node's spec wants them */
     SPEC_WRONG,  /* The failure is filled in, and the request has the details. */
-    SPEC_ASKED,  /* The node's first answer is under way. gateway_links_changed() follows it. */
-    SPEC_WAITS,  /* The request waits in link_wait() for the node to confirm a refusal. */
-    SPEC_UNKNOWN /* The node does not say, so it must not be called now. */
+    SPEC_ASKED,  /* the node's first answer under way; gateway_links_changed() follows it */
+    SPEC_WAITS,  /* in link_wait(), for the node to confirm a refusal */
+    SPEC_UNKNOWN /* no word from the node, which must not be called now */
 };
 
 /* Is for a request that is about to be called on the node. It never ends the request. */

@@ -265,7 +265,7 @@ static int check_next_part(struct check *c)
 int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, struct slice name, struct slice term,
                     struct buf *converted, struct buf *message)
 {
-    struct check c; /* Its levels are large, and are filled when they are opened. */
+    struct check c; /* not zeroed: the levels are large, and are filled when they are opened */
     c.fc = fc;
     c.name = name;
     c.converted = converted;
