@@ -5,7 +5,7 @@
 
 #include "cluster/otp/process_state.h"
 
-enum { REFUSAL_US = 600000000 };
+enum { STARTING_US = 60000000 }; /* A node may take so long to start its endpoint. */
 
 /* ---- nodes ---- */
 
@@ -38,7 +38,9 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
     const struct app_node *n = node_at(h, *pos);
     if (!n)
         return false;
-    bool refuses = !n->admits_browsers && n->refused.at_us && h->o.timers->now_us - n->refused.at_us < REFUSAL_US;
+    const struct outcomes *outcomes = h->o.metrics->outcomes;
+    uint64_t now_us = h->o.timers->now_us, window_us = OUTCOME_STEPS * (outcomes ? outcomes->step_us : OUTCOME_STEP_US);
+    bool refuses = !n->admits_browsers && n->refused.at_us && now_us - n->refused.at_us < window_us;
     bool avoided = n->outlier.avoided && app_node_takes_clients(n);
     buf_reset(&h->text);
     node_put_paths(n, &h->text);
@@ -48,7 +50,7 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
                                .name = slice_str(n->at.name),
                                .state = !n->member ? "removed" : n->cordoned ? "cordoned" : avoided ? "avoided" : states[n->state],
                                .is_out = n->member && node_is_linked(n) && n->state != NODE_READY && !n->cordoned &&
-                                         !n->stopping && !n->bystander,
+                                         !n->stopping && !n->bystander && (n->learnt || now_us - n->up_us >= STARTING_US),
                                .avoided_percent = avoided ? n->outlier.percent : 0,
                                .traffic = &n->traffic,
                                .cordoned = n->cordoned,

@@ -263,7 +263,7 @@ describe("healthy use", () => {
   // Lets the clients try for two windows, and returns all findings that were seen.
   async function watch(uses, meanwhile) {
     await allReady();
-    await awaitFinding(gateways, /^(?!origin)/, false);
+    await awaitFinding(gateways, /./, false);
     const stops = uses.map(([attempt, options]) => keepTrying(gateways, attempt, options));
     const seen = new Set();
     let isDone = false;
