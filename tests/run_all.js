@@ -96,6 +96,12 @@ const MORE = [
     name: "torture", lane: "computes", what: "each allocation of the lower layers fails once",
     run: "nice make torture", read: cmocka("make torture"),
   },
+  { name: "musl", lane: "computes", what: "the sources against musl's headers", run: "nice make musl" },
+  {
+    name: "arm64", lane: "units", what: "a cross build for arm64, under qemu-user",
+    run: 'nice make arm64 CFLAGS="-O0 -U_FORTIFY_SOURCE"',
+    read: (text) => ({ ...cmocka("make arm64")(text), skipped: checks(text).skipped }),
+  },
   { name: "sim", lane: "computes", what: "the simulator", run: "nice make sim", read: simulator },
   {
     name: "fuzz", lane: "computes", what: "fuzzers, briefly",

@@ -445,6 +445,8 @@ static void who_sends_too_many_bytes_is_delayed(void **state)
 static void who_goes_on_sending_too_fast_is_closed_with_1008(void **state)
 {
     (void)state;
+    if (getenv("UNDER_EMULATOR"))
+        skip(); /* qemu-user cuts TCP_INFO short */
     struct rig r;
     char got[512];
     size_t len;
@@ -545,6 +547,8 @@ static void a_dry_run_of_the_rates_delays_nobody(void **state)
 static void a_flood_is_delayed_and_not_closed_in_a_dry_run(void **state)
 {
     (void)state;
+    if (getenv("UNDER_EMULATOR"))
+        skip(); /* qemu-user cuts TCP_INFO short */
     struct rig r;
     rig_init(&r);
     set(&r, LIMIT_MESSAGES, 50);
