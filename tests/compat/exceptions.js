@@ -15,4 +15,10 @@ module.exports = [
     result: /\.relay(_registry|_server)?\.reason: string$/,
     why: "no break: the field told why there were no relay groups, and a part that runs has none",
   },
+  ...["0.2.0", "0.3.0"].map((release) => ({
+    release,
+    probe: /\/openapi\.json$/,
+    result: /\.Prefer\.schema\.const: string$/,
+    why: "no break: an enum of one value says the same, and generators left out functions for the const",
+  })),
 ];

@@ -190,7 +190,8 @@ async function main() {
     await subject.boot(dir);
     await subject.makeBusy();
     for (const probe of await allProbes(subject)) {
-      const results = await subject.observe(probe);
+      // A sticky choice is kept only if its first node was not up yet, which chance decides.
+      const results = (await subject.observe(probe)).filter((result) => !/ sticky$/.test(probe) || result[0] !== "[");
       // A field's type tells that it is there; wrong usage is nothing that a release offers.
       const kept = results.filter((result) => !REPEATED.test(result) && !CHANCE.test(result))
         .filter((result) => !results.some((other) => other.startsWith(`${result}: `)));
