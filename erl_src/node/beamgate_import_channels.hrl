@@ -10,7 +10,7 @@ bytecode(Module) ->
     catch _:_ -> #{}
     end.
 
-%% It raises if the file is not the code that runs.
+%% Raises if the file is not the code that runs.
 -spec object_code(module()) -> binary().
 object_code(Module) ->
     {Module, File, _} = code:get_object_code(Module),

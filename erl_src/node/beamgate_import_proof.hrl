@@ -71,7 +71,7 @@ untyped(Operand) -> Operand.
 operand({Kind, Value}, _) when Kind =:= literal; Kind =:= atom; Kind =:= integer -> Value;
 operand(Register, Known) -> {value, Value} = map_get(untyped(Register), Known), Value.
 
-%% It raises for whatever is not known.
+%% Raises for whatever is not known.
 -spec step(term(), map()) -> {next, map()} | {f, integer()}.
 step({label, _}, Known) -> {next, Known};
 step({jump, Label}, _) -> Label;

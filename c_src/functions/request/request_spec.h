@@ -6,7 +6,7 @@
 
 enum spec_verdict {
     SPEC_FITS,   /* callable, with the numbers in request.args as the node's spec wants them */
-    SPEC_WRONG,  /* The failure is filled in, and the request has the details. */
+    SPEC_WRONG,  /* refused, with the failure filled in and the details in the request */
     SPEC_ASKED,  /* the node's first answer under way; gateway_links_changed() follows it */
     SPEC_WAITS,  /* in link_wait(), for the node to confirm a refusal */
     SPEC_UNKNOWN /* no word from the node, which must not be called now */

@@ -112,6 +112,6 @@ it("goes on after a restart of the service, although it has reconnected meanwhil
 it("goes on after a stop of the gateway", () =>
   outlives(async () => {
     gateway.stopping = true;
-    await gateway.kill("SIGTERM"); // Its exit code is 4, since it has cut a stream short.
+    await gateway.kill("SIGTERM"); // The exit code is 4, since it has cut a stream short.
     await start(gateway.port);
   }));

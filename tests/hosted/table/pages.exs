@@ -106,7 +106,7 @@ defmodule Pages.Routes do
 
   def offer(name, headers, body), do: note({:asset, name}, {headers, body})
 
-  # It reflects X-Echo in a header, and in the body :echo.
+  # Reflects X-Echo in a header, and in the body :echo.
   defp send_asset(conn, {headers, body}) do
     echo = get_req_header(conn, "x-echo")
     own = [{"x-request-id", "#{System.unique_integer([:positive])}"} | for(value <- echo, do: {"x-echo", value})]

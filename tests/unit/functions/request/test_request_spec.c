@@ -71,7 +71,7 @@ static void first_calls_share_one_question(void **state)
     request("1.0");
     request("2");
     assert_int_equal(world.calls, 1);
-    pass(3000000); /* This is longer than a request waits for a connection. */
+    pass(3000000); /* longer than a request waits for a connection */
     say(0, SPEC(5));
     assert_call_args(&world, 1, "[1]");
     assert_call_args(&world, 2, "[2]");
