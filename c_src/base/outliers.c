@@ -121,6 +121,8 @@ void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end
 {
     bool failed = end != OUTLIER_SUCCESS;
     n->failed_us = failed ? now_us : n->failed_us;
+    n->recent = (uint16_t)(n->recent << 1 | (end == OUTLIER_FAILURE));
+    n->fails_all = (n->recent & 0xff) == 0xff;
     if (n->avoided) {
         n->probe_due = !failed;
         n->successes = failed ? 0 : (uint8_t)(n->successes + 1);
@@ -128,7 +130,6 @@ void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end
             outlier_reset(n);
         return;
     }
-    n->recent = (uint16_t)(n->recent << 1 | (end == OUTLIER_FAILURE));
     n->failures += failed;
     if (++n->attempts >= ATTEMPTS_MAX) {
         n->attempts /= 2;

@@ -251,7 +251,7 @@ static void check_avoided(const struct server *s, struct health *h)
     struct hosted_node n;
     for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
         if (n.avoided_percent)
-            health_warning(
+            (n.fails_all ? health_error : health_warning)(
                 h, n.name,
                 "The node %.*s is avoided, because %u %% of its attempts failed, far more than on the others. "
                 "It gets a trickle until it recovers. Check its log.",

@@ -52,6 +52,7 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
                                .is_out = n->member && node_is_linked(n) && n->state != NODE_READY && !n->cordoned &&
                                          !n->stopping && !n->bystander && (n->learnt || now_us - n->up_us >= STARTING_US),
                                .avoided_percent = avoided ? n->outlier.percent : 0,
+                               .fails_all = avoided && n->outlier.fails_all,
                                .traffic = &n->traffic,
                                .cordoned = n->cordoned,
                                .endpoint = n->learnt ? n->learnt->endpoint : SLICE_NONE,

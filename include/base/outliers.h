@@ -28,6 +28,7 @@ struct outlier {
     enum outlier_rank rank;
     bool ready; /* set by the owner before outliers_rank() and outlier_ended() */
     bool avoided;
+    bool fails_all; /* whether its last eight attempts have failed quickly */
     bool probe_due; /* its last attempt has succeeded, so the next one need not wait */
 };
 

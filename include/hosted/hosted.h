@@ -80,6 +80,7 @@ struct hosted_node {
     bool cordoned;
     bool is_out;              /* a connected member that should take clients, and does not */
     uint32_t avoided_percent; /* share of failures for which it is avoided (H-096), or 0 */
+    bool fails_all;           /* avoided, and nothing succeeds there */
     const struct node_traffic *traffic;
     uint32_t asked; /* connects that it works on now */
 };

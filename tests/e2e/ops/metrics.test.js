@@ -11,6 +11,7 @@ const { Certs } = require("../certs");
 const { Conn } = require("../client");
 const { ROOT, Run, config, eventually, freePort, httpGet, linesOf } = require("../harness");
 const { server, startServer } = require("../support/servers");
+const { startNode } = require("../support/troubles_rig");
 
 const TOKEN = "open sesame";
 const bearer = { authorization: `Bearer ${TOKEN}` };
@@ -44,6 +45,7 @@ function settings() {
     config().replace(/console:\n( .*\n)+/, "").replace("level: info", "level: info\n  format: json\n  access: true").replace('["svc@127.0.0.1"]', '["svc@127.0.0.1", "away@127.0.0.1"]') +
     `\nlisteners: [{port: 0, tls_certificate: "${pair.crt}", tls_key: "${pair.key}"}]\n` +
     `${fromPage("admin: {", { "10.0.0.5": "127.0.0.1", 9568: admin, "/etc/beamgate/admin_token": token })}\n` +
+    "applications: [{nodes: [app@127.0.0.1], pages: true, hosts: [shop.test]}]\n" +
     "rate_limiter: {global_limits: [{key: user_id, max_requests: 1000000, window_ms: 1000}]}\n"
   );
 }
@@ -53,6 +55,7 @@ async function keepWorking() {
   const conn = await (await Conn.open(gateway)).join();
   while (working) {
     for (const [type, args] of [["echo", { msg: "x" }], ["fail_raise", {}], ["no_such_function", {}]]) await conn.call(type, args);
+    await httpGet(gateway.port, "/broken", { headers: { host: "shop.test" } });
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   await conn.close();
@@ -72,6 +75,7 @@ const ask = async (what) => JSON.parse((await httpGet(prometheusPort, `/api/v1/$
 before(async () => {
   run = await Run.start();
   admin = await freePort();
+  await startNode(run, "app");
   await Promise.all([run.beam("svc").then((b) => (svc = b)), run.gateway(settings()).then((g) => (gateway = g))]);
   await startPrometheus();
   await eventually(async () => (await get("/metrics", bearer)).body.includes('service_functions{service="user_service"}'), "pulled");

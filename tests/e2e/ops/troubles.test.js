@@ -221,7 +221,7 @@ inTurn("pages", [
   ["every page raises", pages("status 500"), page, broken("page", ":raise")],
   ["the application answers 503", pages("status 503"), page, broken("page", "{:return, 503}")],
   ["every page hangs", pages("does not answer"), page, broken("page", ":hang")],
-  ["one of two nodes answers 500", /^avoided warning: The node b@127\.0\.0\.1 is avoided/,
+  ["one of two nodes answers 500", /^avoided \w+: The node b@127\.0\.0\.1 is avoided/,
     page, broken("page", ":raise", () => [b])],
   ["one of two endpoints stops", /^application_node warning: The node b@127\.0\.0\.1 takes no clients/,
     page, endpoints(() => [b])],

@@ -7,7 +7,7 @@ const { startGateway, startRun } = require("../support/pages_rig");
 const { awaitFinding, keepTrying, request, set, startNode, talk } = require("../support/troubles_rig");
 
 const CONFIG = "listen: {port: @PORT@}\napplications: [{nodes: [a@127.0.0.1, b@127.0.0.1], pages: true}]\n";
-const AVOIDED = /^avoided warning: The node b@127\.0\.0\.1 is avoided/;
+const AVOIDED = /^avoided \w+: The node b@127\.0\.0\.1 is avoided/;
 let run, a, b;
 
 before(async () => {

@@ -267,7 +267,7 @@ it("the console's charts and list have pages (O-161)", async () => {
   await ask(port, "/status/502?token=s3cret");
   const { failed } = await shown("/failures.json");
   assert.deepEqual([failed[0].class, failed[0].function, failed[0].node], ["internal", "GET /status/502", "app@127.0.0.1"]);
-  assert.ok(failed.some((failure) => failure.class === "unavailable" && failure.function === "/"));
+  assert.ok(failed.some((failure) => failure.class === "unavailable" && failure.function === "GET /"));
   const sum = async (key) => (await shown("/history.json")).samples.reduce((n, sample) => n + (sample?.[key] ?? 0), 0);
   await eventually(async () => (await sum("requests")) > 900 && (await sum("failures")) >= 2, "the pages so far");
 });

@@ -84,7 +84,7 @@ static void a_broken_node_gets_a_trickle_until_it_recovers(void **state)
         w.fail_percent[1] = 100;
         run(4);
         assert_in_range(run(60), 6, 60 * TICKS_PER_S * 3 / 100);
-        assert_true(w.nodes[1].avoided);
+        assert_true(w.nodes[1].avoided && w.nodes[1].fails_all);
         w.fail_percent[1] = 0;
         run(15);
         assert_int_equal(avoided(), 0);
@@ -101,6 +101,7 @@ static void a_node_that_still_serves_its_assets_is_avoided_too(void **state)
         w.fail_percent[0] = 40;
         run(20);
         assert_in_range(run(100), 1, 100 * TICKS_PER_S * 4 / 100);
+        assert_false(w.nodes[0].fails_all);
     }
 }
 

@@ -8,8 +8,14 @@
 static void every_check_has_its_row_in_the_manual_and_no_row_is_left_over(void **state)
 {
     (void)state;
-    const char *table = strstr(file_text("docs/monitoring.md"), "\n| check | finds | remedy |\n");
-    assert_non_null(table);
+    static char text[64 * 1024];
+    FILE *file = fopen("docs/monitoring.md", "r");
+    assert_true(file && fread(text, 1, sizeof(text) - 1, file) > 0 && fclose(file) == 0);
+    const char *table = strstr(text, "\n| check | finds | remedy |\n");
+    if (!table) {
+        fail_msg("docs/monitoring.md has no table of checks");
+        return;
+    }
     const char *end = strstr(table, "\n\n"), *name;
     size_t checks = 0, rows = 0;
     for (; (name = health_check_name(checks)); checks++) {
