@@ -17,6 +17,7 @@ static void get_console(void *ctx, const struct http_request *req, struct http_r
     (void)req;
     (void)ctx;
     res->content_type = "text/html; charset=utf-8";
+    buf_puts(&res->headers, "x-frame-options: SAMEORIGIN\r\n"); /* The forms call functions. */
     buf_puts(&res->body, console_html);
 }
 

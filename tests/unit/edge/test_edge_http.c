@@ -375,6 +375,7 @@ static void console_lists_the_functions(void **state)
         &r, &(struct exchange){"functions", "GET /functions.json HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200 ", want});
     http_exchange(&r, "GET / HTTP/1.1\r\nHost: x\r\n\r\n", answer, sizeof(answer));
     assert_non_null(strstr(answer, "content-type: text/html; charset=utf-8\r\n"));
+    assert_non_null(strstr(answer, "x-frame-options: SAMEORIGIN\r\n"));
     assert_non_null(strstr(answer, "data-testid=\"frames\""));
     assert_non_null(strstr(answer, "</html>\n"));
     http_exchange(&r, "GET /phoenix.js HTTP/1.1\r\nHost: x\r\n\r\n", answer, sizeof(answer));
