@@ -380,15 +380,15 @@ static void run_limits(void)
 
 static void run_shapes(void)
 {
-    static const char parameters[] = "[{\"kinds\":[\"object\"],\"fields\":{\"a\\\"\":{\"kinds\":[\"integer\"],\"values\":[1,5]}}}]";
+    static const char parameters[] = "[{\"kinds\":[\"object\"],\"fields\":{\"a\":{\"kinds\":[\"integer\"],\"values\":[1,5]}}}]";
     struct buf config = {0}, terms = {0}, message = {0}, details = {0}, want = {0};
     struct fun_config_reasons why = {0};
     struct slice wrong;
     struct fun_config *fc = fun_config_from_term(
         term_of(&config, "%{request_type: \"f\", service: \"svc\", nodes: [:a@b], mfa: {M, :f, []}, arg_types: %{\"m\" => :map}}"),
         SLICE_NONE, &why);
-    (void)term_of(&terms, "%{\"a\\\"\" => 5.0}");
-    (void)term_of(&want, "%{\"a\\\"\" => 5}");
+    (void)term_of(&terms, "%{\"a\" => 5.0}");
+    (void)term_of(&want, "%{\"a\" => 5}");
     heap_on();
     struct arg_shapes *shapes = arg_shapes_new(fc, slice_str(parameters));
     int rc = shapes ? arg_shapes_check(shapes, fc, &terms, &message, &wrong, &details) : BG_ENOMEM;

@@ -338,6 +338,8 @@ int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *f
     uint32_t count = in_order ? fc->order_count : fc->args_count;
     if (fc->order_map && term_read_map(&t, &count) != BG_OK)
         return BG_OK;
+    while (count > 0 && !shapes->of[in_order ? fc->order[count - 1] : count - 1].shape)
+        count--;
     for (uint32_t i = 0; i < count && (!fc->order_map || term_skip(&t, &key) == BG_OK); i++) {
         uint32_t index = in_order ? fc->order[i] : i;
         if (term_skip(&t, &term) == BG_OK && shapes->of[index].shape)
