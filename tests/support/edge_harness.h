@@ -17,6 +17,7 @@
 
 #include "edge/edge.h"
 #include "edge/probes.h"
+#include "functions/services/function_docs.h"
 #include "base/log.h"
 #include "codec/term.h"
 
@@ -196,6 +197,19 @@ struct fun_config *config_db_next(const struct config_db *db, size_t *pos)
 {
     struct fun_config *const *list = (void *)(uintptr_t)db;
     return list[*pos] ? list[(*pos)++] : NULL;
+}
+
+/* The console of these tests has no documentation, and the real functions would link the real store. */
+bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
+{
+    (void)d, (void)w;
+    return true;
+}
+
+struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc)
+{
+    (void)d, (void)fc;
+    return (struct function_doc){0};
 }
 
 /* --- the edge ----------------------------------------------------------------------------------------------------- */

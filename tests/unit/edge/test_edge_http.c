@@ -220,7 +220,7 @@ static void endless_head_is_refused(void **state)
     (void)state;
     struct rig r;
     char answer[256];
-    static char request[64 * 1024];
+    static char request[HTTP_LINE_MAX + 1024];
     rig_init(&r);
     rig_start(&r);
     size_t n = (size_t)snprintf(request, sizeof(request), "GET /health HTTP/1.1\r\nHost: x\r\nA: ");
