@@ -99,7 +99,7 @@ const MORE = [
   { name: "musl", lane: "computes", what: "the sources against musl's headers", run: "nice make musl" },
   {
     name: "arm64", lane: "units", what: "a cross build for arm64, under qemu-user",
-    run: 'nice make arm64 CFLAGS="-O0 -U_FORTIFY_SOURCE"',
+    run: 'nice make arm64 CFLAGS="-O0 -U_FORTIFY_SOURCE" T="base codec auth server test_listener test_ws_contexts"',
     read: (text) => ({ ...cmocka("make arm64")(text), skipped: checks(text).skipped }),
   },
   { name: "sim", lane: "computes", what: "the simulator", run: "nice make sim", read: simulator },

@@ -144,6 +144,7 @@ static _Noreturn void become_worker(const struct child *c, const struct release 
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
         _exit(EXIT_FAILED);
     pass_on(child_entry(c)->channel_fd);
+    pass_on(r->program_fd); /* An emulator of another processor reads the program from it. */
     pass_on(p->files_fd);
     pass_on(r->start_config_fd);
     pass_on(r->live_config_fd);
@@ -152,14 +153,8 @@ static _Noreturn void become_worker(const struct child *c, const struct release 
     snprintf(value, sizeof(value), "%d:%d:%u", WORKER_PROTOCOL, p->board_fd, c->slot);
     snprintf(files, sizeof(files), "%d", p->files_fd);
     unsetenv("NOTIFY_SOCKET");
-    if (setenv(WORKER_VARIABLE, value, 1) == 0 && setenv(WORKER_FILES_VARIABLE, files, 1) == 0) {
+    if (setenv(WORKER_VARIABLE, value, 1) == 0 && setenv(WORKER_FILES_VARIABLE, files, 1) == 0)
         fexecve(r->program_fd, p->argv, environ);
-        /* An interpreter, such as the emulator of another processor, can only read a descriptor that stays open. */
-        if (errno == ENOENT) {
-            pass_on(r->program_fd);
-            fexecve(r->program_fd, p->argv, environ);
-        }
-    }
     log_error("workers", "cannot run the program", "path=%s reason=\"%s\"", log_text(slice_str(p->program)),
               strerror(errno));
     _exit(EXIT_FAILED);

@@ -158,7 +158,7 @@ static void functions_by_name_are_bounded(void **state)
     }
     assert_true(make_page(&page) > TIMED_FUNCTIONS_MAX);
     print_message("%d functions: %zu bytes, longest step %llu us\n", ALL, page.len, (unsigned long long)longest_us);
-    assert_true(longest_us < 4000 || getenv("UNDER_VALGRIND")); /* valgrind is many times slower */
+    assert_true(longest_us < 4000 || getenv("UNDER_VALGRIND") || getenv("UNDER_EMULATOR")); /* many times slower */
     for (const char *p = (const char *)page.data; (p = strstr(p, "request_duration_seconds_count{")) != NULL; p++)
         functions++;
     assert_int_equal(functions, TIMED_FUNCTIONS_MAX + 1);
