@@ -1,8 +1,11 @@
 // `make bench ONLY=specs`: what requests.spec_arguments adds to a call of five arguments, of which it narrows three.
 "use strict";
 const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
-const { ROUNDS, certificate, inTurns, load, measure, median, row, startBeamgate, startService } = require("./call_rig");
+const rig = require("./call_rig");
+
+const { ROUNDS, certificate, inTurns, loadCommand, measure, median, row, startBeamgate, startService } = rig;
 
 measure(async (run) => {
   const [service, pair] = [await startService(run), certificate(run)];
@@ -18,8 +21,8 @@ measure(async (run) => {
     .replace("requests:\n", "requests:\n  spec_arguments: false\n");
   const plain = await run.gateway(text, { name: "plain" });
   const wrong = ["--seconds", "0.1", "--warmup", "0", "--payload-template", process.argv[2].replace(":42", ":101")];
-  load(plain, ...wrong);
-  assert.throws(() => load(checking, ...wrong), "the spec is in force");
+  const fails = (gateway) => spawnSync(...loadCommand(gateway, wrong)).status !== 0;
+  assert.deepEqual([plain, checking].map(fails), [false, true], "only one gateway checks by the spec");
   const rounds = inTurns([plain, checking], service, ["--payload-template", process.argv[2]]);
   console.log(`specs: CPU for a call, 64 busy clients, medians of ${ROUNDS} rounds in turns\n`);
   row("", "as declared", "by the `@spec`", "ratio", "budget");

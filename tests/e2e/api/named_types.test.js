@@ -38,7 +38,7 @@ control: {socket: ${run.dir}/ctl.sock}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 services: [{service: shop, nodes: ["svc@127.0.0.1"], module: Shop, function: get_config}]
 http_api: {path: /api}
-${manual.block("openapi.md", "yaml", "named_types")}`);
+${manual.block("openapi.md", "yaml", "defaults")}`);
   await eventually(async () => (document = await fetchDocument()).components.schemas["Shop.User"], "the types");
 });
 after(() => run?.stop());
