@@ -114,7 +114,8 @@ executes(Code) ->
 %% results that come later meet only the library's own code, in which the options of `use` show by what they leave out.
 -spec channel(module()) -> map().
 channel(Module) ->
-    {Functions, Lines} = {bytecode(Module), library_lines(Module)},
+    Functions = bytecode(Module),
+    Lines = library_lines(Module, Functions),
     Reached = fun(Parts) -> [I || {Is, _, _} <- Parts, I <- Is, is_tuple(I)] end,
     Join = maps:get({join, 3}, Functions, []),
     %% defoverridable renames the function that it wraps.

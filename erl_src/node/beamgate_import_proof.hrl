@@ -10,8 +10,8 @@
 
 %% Returns the indices of the module's `line` instructions that lie within the library's __using__/1. All lines of a
 %% function have the file of its first clause. So another file's line counts too, unless that file has code nearby.
--spec library_lines(module()) -> [pos_integer()].
-library_lines(Module) ->
+-spec library_lines(module(), functions()) -> [pos_integer()].
+library_lines(Module, Functions) ->
     try
         Kept = kept('Elixir.PhoenixGenApi':'MACRO-__using__'('Elixir.Macro.Env':'__struct__'(), [])),
         {{File, First}, {File, Last}} = {lists:min(Kept), lists:max(Kept)},
@@ -20,7 +20,10 @@ library_lines(Module) ->
         Files = numbered([filename:basename(Name) || <<Size:16, Name:Size/binary>> <= Names]),
         [Library] = [Index || {Index, Name} <- Files, Name =:= filename:basename(File)],
         Within = fun(Line, Margin) -> Line >= First - Margin andalso Line =< Last + Margin end,
-        Near = [Line || {In, Line} <- Places, In =/= Library, Within(Line, ?NEARBY), not Within(Line, 0)],
+        Heads = [N || {{Name, _}, Code} <- maps:to_list(Functions), hd(atom_to_list(Name)) =/= $-, % No closures.
+                      {line, N} <- lists:sublist(Code, 2)],
+        Near = [Line || {Index, {In, Line}} <- numbered(Places), In =/= Library, Within(Line, ?NEARBY),
+                        lists:member(Index, Heads) orelse not Within(Line, 0)],
         [Index || {Index, {In, Line}} <- numbered(Places), Within(Line, 0), In =:= Library orelse Near =:= []]
     catch _:_ -> []
     end.

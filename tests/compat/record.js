@@ -190,7 +190,7 @@ async function main() {
     await subject.boot(dir);
     await subject.makeBusy();
     for (const probe of await allProbes(subject)) {
-      // A sticky choice is kept only if its first node was not up yet, which chance decides.
+      // The table of sticky nodes has a row only in some runs.
       const results = (await subject.observe(probe)).filter((result) => !/ sticky$/.test(probe) || result[0] !== "[");
       // A field's type tells that it is there; wrong usage is nothing that a release offers.
       const kept = results.filter((result) => !REPEATED.test(result) && !CHANCE.test(result))
