@@ -1,6 +1,8 @@
-// `make bench ONLY=batch`: call_way batch beside erpc, on one node. It prints rows for docs/performance.md.
+// `make bench ONLY=batch`: call_way batch beside erpc, on one node. It rewrites its table in docs/performance.md.
 "use strict";
-const { ROUNDS, certificate, inTurns, load, measure, median, row, startBeamgate, startService } = require("./call_rig");
+const rig = require("./call_rig");
+
+const { ROUNDS, certificate, inTurns, load, measure, median, publish, startBeamgate, startService } = rig;
 
 const cpu = (report) => report.gateway.us_per_request + report.node.us_per_request;
 const roundTrip = (report) => report.p50_us;
@@ -29,15 +31,15 @@ async function runnerShare(service, gateway) {
 
 measure(async (run) => {
   const [service, pair] = [await startService(run), certificate(run)];
-  const gateways = [await startBeamgate(run, pair, "erpc", "erpc"), await startBeamgate(run, pair, "batch", "batch")];
+  const start = (way) => startBeamgate(run, pair, way, (text) => text.replace("node:\n", `$&  call_way: ${way}\n`));
+  const gateways = [await start("erpc"), await start("batch")];
   console.log(`batch: gateway and node together, medians of ${ROUNDS} rounds in turns\n`);
-  row("", "`erpc`", "`batch`", "ratio", "budget");
-  row("---", ...Array(4).fill("---:"));
-  for (const [what, args, figure, budget] of LOADS) {
+  const rows = LOADS.map(([what, args, figure, budget]) => {
     const rounds = inTurns(gateways, service, args);
     const [erpc, batch] = [0, 1].map((i) => Math.round(median(rounds.map((round) => figure(round[i])))));
-    row(what, `${erpc} µs`, `${batch} µs`, (batch / erpc).toFixed(2), budget);
-  }
+    return [what, `${erpc} µs`, `${batch} µs`, (batch / erpc).toFixed(2), budget];
+  });
+  publish(["", "`erpc`", "`batch`", "ratio", "goal"], rows);
   const share = await runnerShare(service, gateways[1]);
-  console.log(`\nWith 64 busy clients the runner has ${(100 * share).toFixed(0)} % of the node's reductions.`);
+  console.log(`With 64 busy clients the runner has ${(100 * share).toFixed(0)} % of the node's reductions.`);
 });

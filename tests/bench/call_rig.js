@@ -4,13 +4,25 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { Certs } = require("../e2e/certs");
-const { Run, freePort } = require("../e2e/harness");
+const { ROOT, Run, freePort } = require("../e2e/harness");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const ROUNDS = Number(process.env.ROUNDS || 5);
 
 const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
-const row = (...cells) => console.log(`| ${cells.join(" | ")} |`);
+const PAGE = path.join(ROOT, "docs", "performance.md");
+
+// Prints a table of figures, and puts it in the place of the one with that head in docs/performance.md.
+function publish(head, rows) {
+  const rule = head.map((_, i) => (i ? "---:" : "---"));
+  const lines = [head, rule, ...rows].map((cells) => `| ${cells.join(" | ")} |`.replace("|  |", "| |"));
+  const blocks = fs.readFileSync(PAGE, "utf8").split("\n\n");
+  const at = blocks.findIndex((block) => block.startsWith(lines[0]));
+  console.log(`${lines.join("\n")}\n`);
+  if (at < 0) throw new Error(`${PAGE} has no table with this head`);
+  blocks[at] = lines.join("\n");
+  fs.writeFileSync(PAGE, blocks.join("\n\n"));
+}
 
 function loadCommand(server, args) {
   const port = args.includes("--tls") ? server.securePort : server.port;
@@ -40,19 +52,19 @@ function certificate(run) {
   return certs.leaf("bench", certs.authority());
 }
 
-// The gateway has `defaults: 0.4`, and its call_way unless one is given.
-async function startBeamgate(run, pair, name, way) {
+// The gateway has `defaults: 0.4`, and what edit makes of its settings.
+async function startBeamgate(run, pair, name, edit = (text) => text) {
   const securePort = await freePort();
   const text = fs
     .readFileSync(path.join(__dirname, "beamgate-bench.yml"), "utf8")
     .replace("@DIR@/cookie", "@COOKIE_FILE@")
     .replace("beamgate_bench@127.0.0.1", "@NAME@")
-    .replace("  call_way: @CALL_WAY@\n", way ? `  call_way: ${way}\n` : "")
+    .replace("  call_way: @CALL_WAY@\n", "")
     .replace("@NODES@", "bench_service@127.0.0.1")
     .replace("@FUNCTIONS@", "3")
     .replace("level: warning", "level: info");
   const listeners = `listeners: [{port: ${securePort}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
-  return Object.assign(await run.gateway(`defaults: 0.4\n${text}${listeners}`, { name }), { securePort });
+  return Object.assign(await run.gateway(edit(`defaults: 0.4\n${text}${listeners}`), { name }), { securePort });
 }
 
 function measure(main) {
@@ -64,4 +76,15 @@ function measure(main) {
     });
 }
 
-module.exports = { ROUNDS, certificate, inTurns, load, loadCommand, measure, median, row, startBeamgate, startService };
+module.exports = {
+  ROUNDS,
+  certificate,
+  inTurns,
+  load,
+  loadCommand,
+  measure,
+  median,
+  publish,
+  startBeamgate,
+  startService,
+};

@@ -1,13 +1,14 @@
 // `make bench ONLY=gen_api`: beamgate beside the Elixir gateway of PhoenixGenApi, which runs as a production release
 // without busy waiting. Both take turns with the same load generator and the same service node. The argument is the
-// release's start script. It prints rows for docs/performance.md, and draws that page's chart. ROUNDS=5
+// release's start script. It rewrites its tables in docs/performance.md, and that page's chart. ROUNDS=5
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
 const { Child, ROOT, eventually, freePort } = require("../e2e/harness");
-const { ROUNDS, certificate, inTurns, load, measure, median, row, startBeamgate, startService } = require("./call_rig");
+const rig = require("./call_rig");
 const { chart } = require("./chart");
 
+const { ROUNDS, certificate, inTurns, load, measure, median, publish, startBeamgate, startService } = rig;
 const IDLE_CLIENTS = Number(process.env.CLIENTS || 3000);
 const CHART = path.join(ROOT, "docs", "images", "call-cost.svg");
 
@@ -67,27 +68,22 @@ async function main(run) {
     (theirs / ours).toFixed(1),
   ];
   console.log(`gen_api: beamgate (defaults: 0.4) and the Elixir gateway as a release, medians of ${ROUNDS} rounds\n`);
-  row("CPU for a call", "beamgate", "Elixir", "ratio", "beamgate and node", "Elixir and node", "ratio");
-  row("---", ...Array(6).fill("---:"));
-  const groups = [...LOADS, MAPS].map(([what, args]) => {
-    const bars = callCosts(servers, service, args);
+  const groups = [...LOADS, MAPS].map(([what, args]) => ({ load: what, bars: callCosts(servers, service, args) }));
+  const costs = groups.map(({ load: what, bars }) => {
     const [alone, whole] = [bars.map((bar) => bar.gateway), bars.map((bar) => bar.gateway + bar.node)];
-    row(what, ...both(alone, "µs"), ...both(whole, "µs"));
-    return { load: what, bars };
+    return [what, ...both(alone, "µs"), ...both(whole, "µs")];
   });
+  publish(["CPU for a call", "beamgate", "Elixir", "ratio", "beamgate and node", "Elixir and node", "ratio"], costs);
   fs.writeFileSync(CHART, chart(groups.slice(0, LOADS.length)));
-  console.log();
-  row("", "beamgate", "Elixir", "ratio");
-  row("---", ...Array(3).fill("---:"));
-  for (const [what, results, key, divisor, unit] of [
+  const others = [
     ["memory at rest", plain, "rss_before_kb", 1024, "MB"],
     ["memory of an idle client", plain, "bytes_per_connection", 1024, "KB"],
     ["the same with TLS", secure, "bytes_per_connection", 1024, "KB"],
     ["CPU to connect and join", plain, "us_per_join", 1, "µs"],
     ["the same with TLS", secure, "us_per_join", 1, "µs"],
-  ])
-    row(what, ...both(results.map((result) => result[key] / divisor), unit));
-  console.log(`\nThe chart is ${CHART}.`);
+  ].map(([what, results, key, divisor, unit]) => [what, ...both(results.map((r) => r[key] / divisor), unit)]);
+  publish(["", "beamgate", "Elixir", "ratio"], others);
+  console.log(`The chart is ${CHART}.`);
 }
 
 measure(main);
