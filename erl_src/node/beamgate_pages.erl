@@ -60,8 +60,7 @@ owner(Parent, Gateway, Endpoint, Options) ->
             put(beamgate_pages_warden, true),
             proc_lib:init_ack({ok, self()}),
             Monitor = monitor(process, Gateway),
-            Started = erlang:convert_time_unit(erlang:system_info(start_time) + erlang:time_offset(), native, millisecond),
-            tell(Gateway, {listening, self(), Port, Secret, Started, reloads_code(Endpoint)}),
+            tell(Gateway, {listening, self(), Port, Secret, started_ms(), reloads_code(Endpoint)}),
             Ms = option(shutdown_timeout, option(thousand_island_options, own_options(Endpoint), []), ?SHUTDOWN_MS),
             watch(Parent, Gateway, Monitor, Listener, Ms),
             exit(shutdown)
@@ -164,7 +163,8 @@ bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}
      {http_1_options, ?LISTENER_LIMITS ++ without([enabled | proplists:get_keys(?LISTENER_LIMITS)], Http1)},
      {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
      {thousand_island_options,
-      [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8}, {read_timeout, 60000},
+      [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8},
+       {read_timeout, 60000},
        {genserver_options, option(genserver_options, Island, []) ++ [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]}
        | only([shutdown_timeout, silent_terminate_on_error], Island)]}
      | only([http_options], Own)].
@@ -181,6 +181,8 @@ address(Text) ->
     {ok, Address} = inet:parse_strict_address(binary_to_list(Text)),
     Address.
 
+started_ms() -> erlang:convert_time_unit(erlang:system_info(start_time) + erlang:time_offset(), native, millisecond).
+
 reloads_code(Endpoint) -> not lists:member(Endpoint:config(code_reloader), [nil, false]).
 
 option(Key, Options, Default) -> proplists:get_value(Key, Options, Default).
@@ -195,7 +197,7 @@ all_limits(Endpoint) ->
     maps:from_list([{{atom_to_binary(Scheme), Version}, limits(Version, own_options(Endpoint, Scheme))}
                     || Scheme <- [http, https], Version <- [<<"1">>, <<"2">>]]).
 
-%% Bandit limits HTTP/2's packed block, in which a byte takes five bits or more. Only old versions have the other limits.
+%% Bandit limits HTTP/2's packed block, in which a byte takes five bits or more. Only old versions have the rest.
 limits(<<"1">>, Own) ->
     Set = option(http_1_options, Own, []),
     {option(max_request_line_length, Set, 10000), option(max_header_length, Set, 10000),

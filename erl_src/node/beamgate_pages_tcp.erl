@@ -1,8 +1,8 @@
 %% The transport of the listener for pages: Thousand Island's TCP, whose peer is the gateway's client (U-006).
 %%
-%% Each request gets a fresh process, to which the socket looks like a new connection (U-031). With the write that is its
-%% whole response, the process gives the socket back to its acceptor, which accepts it again when the next request comes.
-%% In every other case the socket is closed.
+%% Each request gets a fresh process, to which the socket looks like a new connection (U-031). With the write that is
+%% its whole response, the process gives the socket back to its acceptor, which accepts it again when the next request
+%% comes. In every other case the socket is closed.
 %%
 %% Invariant: once a request's socket has been given back, no call with its #socket{} reads, writes or closes the port.
 -module(beamgate_pages_tcp).
@@ -19,10 +19,10 @@
 %% The request's process keeps this. `unread` counts the bytes of the request that Bandit has yet to get; until the plug
 %% is called, it lists those that it has got.
 -record(turn, {state :: atomics:atomics_ref(), early :: binary(), unread = [] :: iolist() | integer() | unknown,
-               next = other :: form() | {file, Head :: iodata()}}).
+               next = other :: form()}).
 
 -opaque socket() :: #socket{}.
--type form() :: other | head | whole | file | stream.
+-type form() :: other | head | whole | file | {file, Head :: iodata()} | stream.
 -export_type([socket/0]).
 %% The list holds the client's certificate in Base64, if there is one.
 -type client() :: {inet:ip_address(), inet:port_number(), GatewayPort :: inet:port_number(), [binary()]}.
@@ -163,7 +163,8 @@ send_whole(#socket{port = Port} = Socket, Binaries) ->
 %% The nine bytes tell the gateway where the output ends.
 send_last(#socket{port = Port, acceptor = Acceptor, state = State}, Data) ->
     erase(beamgate_turn),
-    case atomics:compare_exchange(State, 1, ?OWN, ?GIVEN_BACK) =:= ok andalso ?TCP:controlling_process(Port, Acceptor) of
+    IsOwn = atomics:compare_exchange(State, 1, ?OWN, ?GIVEN_BACK) =:= ok,
+    case IsOwn andalso ?TCP:controlling_process(Port, Acceptor) of
         ok ->
             _ = ?TCP:setopts(Port, [{active, once}]),
             ?TCP:send(Port, [<<0, (iolist_size(Data)):64>>, Data]);

@@ -130,7 +130,8 @@ async function withWorld(names, work) {
 
 const PAGES = { target: PAGE, requests: 1500, clients: 10, units: 1, budgets: { nginx: 1.2, caddy: 0.3 } };
 const BYTES = { target: "/large", requests: 10, clients: 1, units: FILE_MB, budgets: { nginx: 1.4, caddy: 1.15 } };
-const ASSET = { target: `${ASSETS[0]}?vsn=d`, requests: 3000, clients: 10, units: 1, gzip: true, budgets: { nginx: 1 } };
+const SCRIPT = `${ASSETS[0]}?vsn=d`;
+const ASSET = { target: SCRIPT, requests: 3000, clients: 10, units: 1, gzip: true, budgets: { nginx: 1 } };
 const CASES = [
   { what: "a page", ...PAGES, withNode: true },
   { what: "a page, TLS", ...PAGES, secure: true },

@@ -65,7 +65,8 @@ it("health names an endpoint whose url is not that of its pages, until a browser
   const health = async () => (await gateway.ctl("health")).out;
   assert.match(await gateway.waitLine(/ready for clients/), /page=http:\/\/shop\.test:/);
   await assert.rejects(open("https://www.test"), { status: 403 });
-  assert.match(await health(), /warning: app@127\.0\.0\.1 has refused .* on www\.test.* allows shop\.test\. .*PHX_HOST/s);
+  const finding = /warning: app@127\.0\.0\.1 has refused .* on www\.test.* allows shop\.test\. .*PHX_HOST/s;
+  assert.match(await health(), finding);
   (await open("https://shop.test")).terminate();
   await assert.rejects(open("https://www.test"), { status: 403 });
   assert.doesNotMatch(await health(), /has refused/);
@@ -266,7 +267,8 @@ it("the console's charts and list have pages (O-161)", async () => {
   const shown = async (page) => JSON.parse((await gateway.admin(page)).body);
   await ask(port, "/status/502?token=s3cret");
   const { failed } = await shown("/failures.json");
-  assert.deepEqual([failed[0].class, failed[0].function, failed[0].node], ["internal", "GET /status/502", "app@127.0.0.1"]);
+  const [last] = failed;
+  assert.deepEqual([last.class, last.function, last.node], ["internal", "GET /status/502", "app@127.0.0.1"]);
   assert.ok(failed.some((failure) => failure.class === "unavailable" && failure.function === "GET /"));
   const sum = async (key) => (await shown("/history.json")).samples.reduce((n, sample) => n + (sample?.[key] ?? 0), 0);
   await eventually(async () => (await sum("requests")) > 900 && (await sum("failures")) >= 2, "the pages so far");

@@ -134,8 +134,11 @@ defmodule Bandit.Adapter do
 
   defp read_headers(state, limit, headers) do
     case packet(state, :httph_bin, limit, 431) do
-      {{:http_header, _, _, name, value}, state} -> read_headers(state, limit, [{String.downcase(name), value} | headers])
-      {:http_eoh, state} -> {Enum.reverse(headers), state}
+      {{:http_header, _, _, name, value}, state} ->
+        read_headers(state, limit, [{String.downcase(name), value} | headers])
+
+      {:http_eoh, state} ->
+        {Enum.reverse(headers), state}
     end
   end
 

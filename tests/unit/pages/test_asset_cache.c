@@ -74,8 +74,8 @@ static void digests_and_hashes_are_told_from_words(void **state)
                                          "/user-settings.js",
                                          "/my-Favorite.html",
                                          "/report-20240101.pdf",
-                                         "/u/" DIGEST,
-                                         "/a-" DIGEST "/b",
+                                         ("/u/" DIGEST),
+                                         ("/a-" DIGEST "/b"),
                                          "/p/a-A2B3C4D5",
                                          "/a-A2B3C4D5E.js"};
     (void)state;
