@@ -163,14 +163,14 @@ static bool is_in_totals(enum attempt_kind kind, enum outcome how)
            (how != OUTCOME_OK && (kind == ATTEMPT_CONNECTION || kind == ATTEMPT_TOPIC || kind == ATTEMPT_EVENT));
 }
 
-void outcome_add(const struct outcomes *o, const struct attempt *a, enum outcome how, const char *reason)
+/* Kept out of line, so that the usual case below saves no registers. */
+__attribute__((noinline)) static void add(const struct outcomes *o, const struct attempt *a, enum outcome how,
+                                          const char *reason)
 {
-    if (!o)
-        return;
-    if (a->kind < ATTEMPT_REQUEST && o->socket_totals && is_in_totals(a->kind, how))
-        o->socket_totals[how]++;
-    struct outcome_page *page = &o->pages[o->own];
     uint64_t key = a->key ? a->key : attempt_key(a);
+    struct outcome_page *page = &o->pages[o->own];
+    if (o->socket_totals && is_in_totals(a->kind, how))
+        o->socket_totals[how]++;
     uint32_t now = step_now(o), i = find(page, key);
     if (i == ROWS && (i = add_row(page, a, key, now)) == ROWS)
         return;
@@ -185,6 +185,21 @@ void outcome_add(const struct outcomes *o, const struct attempt *a, enum outcome
     page->heads[i].last[how] = now;
     add_client(step->clients[how - 1], a->client);
     add_reason(page->rows[i].reasons[how - 1], reason, now);
+}
+
+/* Nearly every call succeeds, brings its key, and finds its row in the first place with the step begun. */
+void outcome_add(const struct outcomes *o, const struct attempt *a, enum outcome how, const char *reason)
+{
+    if (!o)
+        return;
+    uint64_t key = a->key;
+    struct outcome_page *page = &o->pages[o->own];
+    const struct head *head = &page->heads[key % ROWS];
+    uint32_t now = step_now(o);
+    if (how == OUTCOME_OK && a->kind >= ATTEMPT_REQUEST && key && head->key == key && head->last[OUTCOME_OK] == now)
+        page->rows[key % ROWS].steps[now % OUTCOME_STEPS].counts[OUTCOME_OK]++;
+    else
+        add(o, a, how, reason);
 }
 
 /* ---- the sum of all workers ---- */

@@ -144,7 +144,7 @@ static uint8_t find_pattern(const struct hosted_channel *ch, bool accepted)
     char(*all)[TOPIC_PATTERN_BYTES] = ch->client->x.host->patterns;
     char text[TOPIC_PATTERN_BYTES] = "";
     put_pattern(ch, text, sizeof(text));
-    for (uint8_t i = 0; i < TOPIC_PATTERNS_MAX; i++) {
+    for (int i = 0; i < TOPIC_PATTERNS_MAX; i++) {
         if (!all[i][0] && (accepted || channel_is_live_view(ch)))
             memcpy(all[i], text, sizeof(text));
         if (text[0] && strcmp(all[i], text) == 0)

@@ -22,6 +22,7 @@ static void count(const struct request *r, enum outcome how, const char *reason)
     if (!r->sent)
         return;
     a = (struct attempt){.kind = ATTEMPT_CALL_ON_NODE, .name = call_node_now(r), .client = a.client};
+    a.key = attempt_key(&a);
     if (a.name.len)
         outcome_add(all, &a, how, reason);
 }

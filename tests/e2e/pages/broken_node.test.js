@@ -53,13 +53,13 @@ for (const workers of [1, 2]) {
 
   it(`health, ctl, the metrics and the list of failures name the node (${mode})`, async () => {
     await awaitFinding([gateway], AVOIDED);
-    const rows = JSON.stringify((await gateway.ctl("applications", "--json")).out);
-    assert.match(rows, /b@127\.0\.0\.1[^}]*avoided[^}]*% of its attempts failed/);
+    const row = JSON.parse((await gateway.ctl("applications", "--json")).out).find(({ node }) => node === b.node);
+    assert.match(`${row.state}: ${row.reason}`, /^avoided: \d+ % of its attempts failed/);
     assert.deepEqual([await metric(gateway, "avoided", "a"), await metric(gateway, "avoided", "b")], [0, workers]);
     const failures = await Promise.all(["a", "b"].map((node) => metric(gateway, "page_failures_total", node)));
     const pages = await Promise.all(["a", "b"].map((node) => metric(gateway, "page_duration_seconds_count", node)));
     assert.equal(pages[0] + pages[1], 440);
-    assert.match(rows, new RegExp(`b@127[^}]*pages\\W+${pages[1]}\\W+page_failures\\W+${failures[1]}\\W`));
+    assert.deepEqual([row.pages, row.page_failures], [pages[1], failures[1]]);
     assert.ok(failures[1] >= 12 && failures[0] <= 50);
     await page("/broken");
     const [last] = JSON.parse((await gateway.admin("/failures.json")).body).failed;
