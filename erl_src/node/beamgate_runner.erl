@@ -42,6 +42,7 @@ run(Gateway, Tag) ->
     end.
 
 %% The process dictionary has the monitor of each running call, by its tag.
+-spec loop(#runner{}, Running :: non_neg_integer(), [answer()], Bytes :: non_neg_integer()) -> ok.
 loop(R, Running, Answers, Bytes) when Bytes >= ?BATCH_BYTES ->
     flush(R, Running, Answers);
 loop(#runner{gateway = Gateway, tag = Own} = R, Running, Answers, Bytes) ->
@@ -65,11 +66,13 @@ loop(#runner{gateway = Gateway, tag = Own} = R, Running, Answers, Bytes) ->
     end.
 
 %% Calls that are ready to run get one turn, so that their answers share the write.
+-spec let_others_run() -> term().
 let_others_run() ->
     process_flag(priority, normal),
     erlang:yield(),
     process_flag(priority, high).
 
+-spec start(#runner{}, non_neg_integer(), [answer()], non_neg_integer(), [call()]) -> ok.
 start(R, Running, Answers, Bytes, []) ->
     loop(R, Running, Answers, Bytes);
 start(R, Running, Answers, Bytes, Calls) when Bytes >= ?BATCH_BYTES ->
@@ -77,8 +80,8 @@ start(R, Running, Answers, Bytes, Calls) when Bytes >= ?BATCH_BYTES ->
     start(R, Running, [], 0, Calls);
 start(#runner{gateway = Gateway} = R, Running, Answers, Bytes, [Call | Calls]) ->
     Tag = element(1, Call),
-    Runner = self(),
-    try spawn_opt(fun() -> call(Gateway, Runner, Call) end, [{monitor, [{tag, Tag}]}]) of
+    %% A local fun still works after somebody has deleted the module.
+    try spawn_opt(erlang, apply, [fun call/3, [Gateway, self(), Call]], [{monitor, [{tag, Tag}]}]) of
         {_, Monitor} ->
             put(Tag, Monitor),
             start(R, Running + 1, Answers, Bytes, Calls)
@@ -86,6 +89,7 @@ start(#runner{gateway = Gateway} = R, Running, Answers, Bytes, [Call | Calls]) -
         start(R, Running, [{Tag, system_limit} | Answers], Bytes + ?ANSWER_OVERHEAD, Calls)
     end.
 
+-spec answer(#runner{}, tag(), ExitReason :: term()) -> answer().
 answer(_, Tag, {Tag, Encoded} = Answer) when is_binary(Encoded) ->
     Answer;
 answer(#runner{gateway = Gateway}, Tag, Reason) ->
@@ -94,16 +98,19 @@ answer(#runner{gateway = Gateway}, Tag, Reason) ->
         false -> erlang:send(Gateway, {Tag, Reason}, [noconnect]), {Tag, sent}
     end.
 
+-spec add(#runner{}, non_neg_integer(), [answer()], non_neg_integer(), answer()) -> ok.
 add(R, Running, Answers, Bytes, {_, Encoded} = Answer) when is_binary(Encoded) ->
     loop(R, Running, [Answer | Answers], Bytes + byte_size(Encoded) + ?ANSWER_OVERHEAD);
 add(R, Running, Answers, Bytes, Answer) ->
     loop(R, Running, [Answer | Answers], Bytes + ?ANSWER_OVERHEAD).
 
+-spec flush(#runner{}, non_neg_integer(), [answer()]) -> ok.
 flush(R, Running, Answers) ->
     send(R, Answers),
     loop(R, Running, [], 0).
 
 %% Another process waits for a busy link, so that new calls still start.
+-spec send(#runner{}, [answer()]) -> term().
 send(#runner{gateway = Gateway, tag = Tag}, Answers) ->
     seq_trace:set_token([]),
     Message = {Tag, lists:reverse(Answers)},
@@ -118,6 +125,7 @@ send(#runner{gateway = Gateway, tag = Tag}, Answers) ->
 
 %% ---- the process of a call ----
 
+-spec call(pid(), pid(), call()) -> no_return().
 call(Gateway, Runner, {Tag, Module, Function, Args, Label}) ->
     seq_trace:set_token(label, Label),
     call(Gateway, Runner, {Tag, Module, Function, Args});
@@ -128,6 +136,7 @@ call(Gateway, Runner, {Tag, Module, Function, Args}) ->
 
 %% The call encodes its own answer, which spreads that work over the schedulers and keeps an answer that the gateway
 %% cannot read from spoiling the others. Whoever else watches the process sees the reason that erpc gives.
+-spec exit_reason(pid(), pid(), tag(), Report :: term()) -> term().
 exit_reason(Gateway, Runner, Tag, Report) ->
     [{_, Words}, {_, Links}, {_, Watchers}] = process_info(self(), [total_heap_size, links, monitored_by]),
     case Words =< ?MEASURED_WORDS andalso is_small(Report) of
@@ -138,6 +147,7 @@ exit_reason(Gateway, Runner, Tag, Report) ->
 
 %% The runner drops its monitor before the process ends, or it would get a copy of the reason. The function has
 %% returned, so a link that breaks during the wait must not take its answer.
+-spec send_large(pid(), pid(), tag(), Report :: term()) -> ok.
 send_large(Gateway, Runner, Tag, Report) ->
     process_flag(trap_exit, true),
     erlang:send(Gateway, {Tag, Report}, [noconnect]),
@@ -148,6 +158,8 @@ send_large(Gateway, Runner, Tag, Report) ->
         {'DOWN', Monitor, _, _, _} -> ok
     end.
 
+-spec is_small(term()) -> boolean().
 is_small(Term) -> erlang:external_size(Term) =< ?SMALL_BYTES.
 
+-spec encode(term()) -> binary().
 encode(Term) -> term_to_binary(Term, [{minor_version, 2}]).
