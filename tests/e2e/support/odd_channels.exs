@@ -76,6 +76,7 @@ defmodule Odd.SetsUser do
   def handle_in("api", p, s),
     do: push(s, "api", Executor.execute!(%{struct(PhoenixGenApi.Structs.Request, p) | user_id: s.assigns.user_id}))
 
+  def handle_info({:async_call, result}, s), do: {push(s, "api", result), s}
   def join(_, _, s), do: {:ok, s}
 end
 
@@ -87,6 +88,7 @@ defmodule Odd.Body do
   end
 
   defp run(p, s), do: push(s, "api", Executor.execute_params!(p))
+  def handle_info({:async_call, result}, s), do: {push(s, "api", result), s}
   def join(_, _, s), do: {:ok, s}
 end
 

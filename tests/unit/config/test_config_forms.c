@@ -111,8 +111,8 @@ static void only_a_doubtful_secret_gets_a_warning(void **state)
         {AUTH("secret: \"${T_UNSET:-" SECRET "}\""), "whoever reads this file can sign tokens"},
         {AUTH("secret: \"${T_ONE}\""), "sockets[0].auth[0]: warning: the secret is shorter than 20 bytes"},
         {AUTH("secret: \"${T_SECRET} \""), "auth[0].secret: begins or ends with white space"},
-        {"sockets: [{path: /s, channels: [{topic: a}], auth: [{type: phoenix_token, secret: \"${T_SECRET}\", "
-         "salt: \"user\xc2\xa0socket\"}]}]\n", "auth[0].salt: holds a no-break space"},
+        {SOCKET("auth: [{type: phoenix_token, secret: \"${T_SECRET}\", salt: \"user\xc2\xa0socket\"}]"),
+         "auth[0].salt: holds a no-break space"},
         {BASE "node: {cookie: !vault \"${T_SECRET}\"}\n", "F:3: warning: a tag (!name) has no effect"},
         {BASE "push: {token: $PUSH_TOKEN}\n", "a variable is written ${NAME}"},
     };
