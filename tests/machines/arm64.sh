@@ -55,7 +55,8 @@ if ! unshare --map-root-user --mount mount -t binfmt_misc none "$out/binfmt" 2>/
 fi
 magic='\x7fELF\x02\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\xb7\x00'
 mask='\xff\xff\xff\xff\xff\xff\xff\x00\xff\xff\xff\xff\xff\xff\xff\xff\xfe\xff\xff\xff'
-export HANDLER=":arm64:M::$magic:$mask:$(command -v qemu-aarch64):"
+HANDLER=":arm64:M::$magic:$mask:$(command -v qemu-aarch64):"
+export HANDLER
 # shellcheck disable=SC2016 # The inner shell expands these.
 E2E_RESULT='' BEAMGATE=build/arm64/beamgate E2E_WORKERS=2 E2E_SLOW=3 unshare --map-root-user --mount sh -ec '
     mount -t binfmt_misc none "$0"

@@ -23,8 +23,8 @@
 #include "run_child.h"
 
 enum { TICK_MS = 100, SIGNAL_EXIT_BASE = 128 };
-#define SILENCE_US UINT64_C(30000000)  /* until a warning that no endpoint serves */
-#define FAREWELL_US UINT64_C(1500000)  /* for the gateway to close its clients when the VM is gone */
+#define SILENCE_US UINT64_C(30000000)   /* until a warning that no endpoint serves */
+#define FAREWELL_US UINT64_C(1500000)   /* for the gateway to close its clients when the VM is gone */
 #define LAST_STOP_US UINT64_C(30000000) /* for the application after a failure, when no platform's deadline runs */
 
 /* A deadline is 0 while it is not set. */
@@ -173,7 +173,7 @@ static void watch_deadlines(struct supervisor *s)
     if (is_over(&s->silence_deadline_us))
         log_warning("run", "the port stays closed until the application serves", "reason=\"%s\"",
                     s->vm ? "no Phoenix endpoint with a server has started"
-                          : "no VM has finished booting; the command must pass on ERL_ZFLAGS and open descriptors");
+                          : "its VM still boots, or its script has dropped ERL_ZFLAGS or the open descriptors");
 }
 
 static void export_variables(struct slice list)

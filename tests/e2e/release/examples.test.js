@@ -137,7 +137,7 @@ describe("the examples for containers", { skip }, () => {
     }
   });
 
-  it("--application completes a short name as --sname does, where /etc/hosts calls the machine localhost", async () => {
+  it("--application completes a short name as --sname does, where /etc/hosts says localhost", async () => {
     const hosts = path.join(platform.run.dir, "hosts");
     fs.writeFileSync(hosts, "127.0.0.1 localhost box\n");
     const script = `hostname box; mount --bind "$1" /etc/hosts; "$0" --check --application myapp

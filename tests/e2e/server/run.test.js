@@ -1,4 +1,4 @@
-// `beamgate run` with a real release of a stand-in application. tests/e2e/release/examples.test.js has it in containers.
+// `beamgate run` with a real release of a stand-in application. examples.test.js has it in containers.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile, spawnSync } = require("node:child_process");
@@ -103,7 +103,9 @@ describe("beamgate run", () => {
     const clients = Array.from({ length: 300 }, () => net.connect(app.port, "127.0.0.1").setEncoding("utf8"));
     const request = "POST /node HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 0\r\n\r\n";
     const status = (client) =>
-      new Promise((resolve) => client.once("data", (text) => resolve(text.slice(9, 12))).on("error", (e) => resolve(e.code)));
+      new Promise((resolve) => {
+        client.once("data", (text) => resolve(text.slice(9, 12))).on("error", (error) => resolve(error.code));
+      });
     const answers = Promise.all(clients.map(status));
     await Promise.all(clients.map((client) => new Promise((resolve) => client.write(request, resolve))));
     process.kill(gateway, "SIGTERM");
@@ -123,7 +125,7 @@ describe("beamgate run", () => {
 
   it("takes a file and flags, and reaches a node whose name leads elsewhere", async () => {
     const file = path.join(run.dir, "run.yml");
-    const text = (ms) => `drain: {timeout_ms: 1234, batch: ${ms}}\napplications: [{wait_ms: 4321}]\nlisten: {port: 1}\n`;
+    const text = (n) => `drain: {timeout_ms: 1234, batch: ${n}}\napplications: [{wait_ms: 4321}]\nlisten: {port: 1}\n`;
     fs.writeFileSync(file, text(77));
     const port = await freePort();
     const ENV_SH = "export RELEASE_DISTRIBUTION=name RELEASE_NODE=other@nowhere.invalid RELEASE_COOKIE=its ERL_AFLAGS=";
@@ -190,7 +192,8 @@ describe("beamgate run", () => {
 
   it("passes on the output and the exit code of a command that ends early, and reaps its orphans", async () => {
     const sync = (...args) => spawnSync(BINARY, ["run", ...args], { env: run.env, encoding: "utf8", input: "in" });
-    const early = sync("--log-level", "error", "--", "sh", "-c", "cat; printf ' out'; printf err >&2; exit 3", "--cookie");
+    const script = "cat; printf ' out'; printf err >&2; exit 3";
+    const early = sync("--log-level", "error", "--", "sh", "-c", script, "--cookie");
     assert.deepEqual([early.status, early.stdout, early.stderr], [3, "in out", "err"]);
     assert.equal(sync("--", "/no/such/program").status, 127);
     const app = await start({ command: ["sh", "-c", "(sh -c 'echo orphan $$' &); exec sleep 600"] });
@@ -218,7 +221,7 @@ describe("beamgate run", () => {
     assert.match(`${spawnSync(BINARY, ["run"], { cwd: run.dir }).stderr}`, /^run:1: unknown key/);
   });
 
-  it("as bin/beamgate of a release takes its cookie, and a SIGTERM that is repeated at once ends no request", async () => {
+  it("as bin/beamgate of a release takes its cookie, and a repeated SIGTERM ends no request", async () => {
     const program = path.join(release, "bin/beamgate");
     fs.copyFileSync(BINARY, program);
     const [port, env] = [await freePort(), { ...run.env, ...QUICK, HOME: "/nonexistent", PORT: "0" }];
