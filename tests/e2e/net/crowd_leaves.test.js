@@ -92,6 +92,8 @@ it("the memory of a crowd returns to the system, although a later client stays (
   const last = await connect(target);
   const grown = fresh.rss() - atRest;
   assert.ok(grown > 3000, `the crowd took only ${grown} KB`);
+  await sleep(1100); // The gateway counts its clients once a second.
+  await fresh.state();
   for (const socket of crowd) socket.destroy();
   await eventually(() => fresh.rss() - atRest < grown / 3, "two thirds of the memory have returned");
   for (const socket of [first, last]) {
