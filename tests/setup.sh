@@ -76,7 +76,7 @@ show_progress() {
     total=0 got=0 unpacked=0 ready=0
     while IFS= read -r said; do
         case $said in
-        *" newly installed"*) total=${said%% newly*} && total=${total##* } ;;
+        *" newly installed"*) new=${said%% newly*} && total=$((${said%% *} + ${new##* })) ;; # "5 upgraded, 15 newly"
         "After this operation"*) echo "setup: $total packages. $said" ;;
         Get:*) got=$((got + 1)) && [ $((got % 10)) = 0 ] && echo "setup: downloading [$got/$total]" ;;
         Unpacking*) unpacked=$((unpacked + 1)) && [ $((unpacked % 10)) = 0 ] && echo "setup: unpacking [$unpacked/$total]" ;;

@@ -173,7 +173,7 @@ describe("the examples for containers", { skip }, () => {
     await platform.remove(node, "SIGKILL");
   });
 
-  it("rel/fly-separate.toml: the release's gateway serves nodes that have IPv6 and the image in their names", async () => {
+  it("rel/fly-separate.toml: the release's gateway serves nodes with IPv6 and the image in their names", async () => {
     const text = example("fly-separate.toml");
     const command = /^gateway = """([^]*?)"""/m.exec(text)[1].replace(/\\\n\s*/g, "").replaceAll("/app/", "/run/app/");
     const [, port] = /^internal_port = (\d+)/m.exec(text);
