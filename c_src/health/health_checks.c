@@ -3,8 +3,6 @@
  * at this moment by health_error() or health_warning(), and give it a row. All checks run each second and for each
  * reader, so they only read what the parts know already, or ask a cache.
  */
-#include "health_checks.h"
-
 #include <stdio.h>
 #include <time.h>
 
@@ -469,11 +467,6 @@ static const struct {
     {"failures", AT_ONCE, check_failures_and_counters},
     {"refusals", AT_ONCE, check_refusals},
 };
-
-const char *health_check_name(size_t row)
-{
-    return row < ARRAY_SIZE(checks) ? checks[row].name : NULL;
-}
 
 void server_run_checks(void *server, struct health *h)
 {

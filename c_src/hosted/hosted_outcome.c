@@ -94,7 +94,7 @@ static void add_connect(struct exchange *x, struct app_node *n, const struct att
 {
     const char *path = x->host->path[0] ? x->host->path : "the router's WebSockets";
     const struct attempt a = {.kind = ATTEMPT_CONNECT, .name = slice_str(path), .client = x->address};
-    if (x->counted)
+    if (x->counted || (!n && !x->host->path[0])) /* Without a node, it is not known which paths are sockets. */
         return;
     x->counted = true;
     outcome_add(outcomes_of(x->host->app), &a, end->how, end->reason);
@@ -239,6 +239,13 @@ void count_event_survived(struct hosted_channel *ch)
 {
     if (ch->has_event)
         add_of_channel(ch, ATTEMPT_EVENT, OUTCOME_OK, NULL);
+    ch->has_event = false;
+}
+
+void count_event_refused(struct hosted_channel *ch)
+{
+    if (ch->has_event)
+        add_of_channel(ch, ATTEMPT_EVENT, OUTCOME_REFUSED, "the channel replies with an error");
     ch->has_event = false;
 }
 

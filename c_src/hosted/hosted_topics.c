@@ -372,6 +372,17 @@ static bool on_join_reply(struct hosted_channel *ch, const struct channel_frame 
     return !again;
 }
 
+/* The status stands before or after the response, which may be long and is not read. */
+static bool is_error_reply(const struct channel_frame *f, struct slice frame)
+{
+    static const struct slice first = SLICE_LIT("{\"status\":\"error\","), last = SLICE_LIT(",\"status\":\"error\"}]");
+    struct slice payload = f->unread.ptr ? f->unread : f->payload;
+    if (f->binary)
+        return slice_is(f->event, "\"error\"");
+    return (payload.len >= first.len && memcmp(payload.ptr, first.ptr, first.len) == 0) ||
+           (frame.len >= last.len && memcmp(slice_end(frame) - last.len, last.ptr, last.len) == 0);
+}
+
 bool topics_watch(struct hosted_client *c, bool binary, struct slice frame)
 {
     struct channel_frame f;
@@ -388,7 +399,7 @@ bool topics_watch(struct hosted_client *c, bool binary, struct slice frame)
         ch->has_replied = true;
         if (ch->push_ref == hash_ref(f.ref)) {
             set_push_ref(ch, 0);
-            count_event_survived(ch);
+            (is_error_reply(&f, frame) ? count_event_refused : count_event_survived)(ch);
         }
         if (!c->replies_due)
             edge_app_answered(c->transport);

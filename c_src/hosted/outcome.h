@@ -17,6 +17,8 @@ void count_join_begun(const struct hosted_channel *ch);
 void count_join(struct hosted_channel *ch, bool ok, struct slice response);
 /* Counts the channel's last event as a success, if it has not been counted. */
 void count_event_survived(struct hosted_channel *ch);
+/* The same as a refusal. */
+void count_event_refused(struct hosted_channel *ch);
 /* Counts the crash of a channel as the failure of its last event. */
 void count_crash(struct hosted_channel *ch);
 

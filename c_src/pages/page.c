@@ -44,7 +44,8 @@ struct page {
     bool reads_only; /* GET or HEAD */
     bool uses_cache;
     bool is_hit;
-    bool counted; /* whether its outcome has been counted (O-162) */
+    bool counted;        /* whether its outcome has been counted (O-162) */
+    bool scheme_unknown; /* whether a trusted proxy has sent it without saying what the client spoke */
     bool head_sent;
     bool body_ended;
     bool committed; /* not repeatable, since some of the body or of an answer has passed through */
@@ -87,20 +88,34 @@ static void list_failure(const struct page *p, const char *class, const char *re
     recent_failure_add(part_of(p)->o.metrics->failures, &texts);
 }
 
-static struct slice request_id_in(struct slice headers)
+static struct slice header_in(struct slice headers, const char *name)
 {
     while (headers.len) {
         struct slice line = slice_split(&headers, '\n');
-        if (slice_eq_nocase(slice_split(&line, ':'), SLICE_LIT("x-request-id")))
+        if (slice_eq_nocase(slice_split(&line, ':'), slice_str(name)))
             return http_trim(slice_make(line.ptr, line.len ? line.len - 1 : 0));
     }
     return SLICE_NONE;
 }
 
+/* force_ssl sends a client in circles if its proxy has ended TLS and does not say so. */
+static bool is_redirect_loop(const struct page *p, struct slice headers)
+{
+    if (!p->scheme_unknown || (p->status != 301 && p->status != 307 && p->status != 308))
+        return false;
+    struct slice url = header_in(headers, "location"), path = page_head_path(&p->head);
+    url = slice_split(&url, '?');
+    return slice_is(slice_split(&url, ':'), "https") && url.len > path.len &&
+           slice_eq(slice_drop(url, url.len - path.len), path);
+}
+
 /* Any other response is counted at its end, because it may break off. A stream of events may have none. */
 static void count_response(struct page *p, struct slice headers)
 {
+    static const char loop[] = "a redirect to the same page by HTTPS; let the proxy send X-Forwarded-Proto";
     char reason[64];
+    if (is_redirect_loop(p, headers))
+        count(p, (struct attempt_end){.how = OUTCOME_REFUSED, .reason = loop});
     if (p->status < 500 && p->status != 403 && p->status != 429) {
         if (p->reply.is_event_stream)
             count(p, (struct attempt_end){.how = OUTCOME_OK});
@@ -109,7 +124,7 @@ static void count_response(struct page *p, struct slice headers)
     (void)snprintf(reason, sizeof(reason), "the application answers with status %u", p->status);
     count(p, (struct attempt_end){.how = p->status < 500 ? OUTCOME_REFUSED : OUTCOME_FAILED, .reason = reason});
     if (p->status >= 500)
-        list_failure(p, "internal", reason, request_id_in(headers));
+        list_failure(p, "internal", reason, header_in(headers, "x-request-id"));
 }
 
 void pages_review(struct pages *all)
@@ -646,6 +661,7 @@ void page_begin(void *pages, const struct http_head *h, const struct client_sour
     p->client = client;
     p->begun_us = p->asked_us = all->o.timers->now_us;
     p->reads_only = slice_is(h->method, "GET") || slice_is(h->method, "HEAD");
+    p->scheme_unknown = from->forwarded && !from->tls && !http_header_has(h, "x-forwarded-proto", "http");
     p->uses_cache = is_on(p->app->set->asset_cache) && asset_is_plain_request(&p->head);
     p->body_ended = !p->head.has_body;
     memcpy(p->peer, from->text, sizeof(p->peer));

@@ -37,7 +37,7 @@ defmodule Trouble.Channel do
   def join(topic, _payload, socket), do: Trouble.unless_broken("join " <> topic, {:ok, socket})
 
   def handle_in(_event, _payload, socket),
-    do: Trouble.unless_broken("event " <> socket.topic, {:reply, {:ok, %{}}, socket})
+    do: Trouble.unless_broken("event " <> socket.topic, {:reply, {Trouble.unless_broken("reply", :ok), %{}}, socket})
 end
 
 defmodule Trouble.Socket do
@@ -77,6 +77,9 @@ defmodule Trouble.Endpoint do
 
   defp page(%{path_info: ["broken"]} = conn, _),
     do: conn |> Plug.Conn.put_resp_header("x-request-id", "F7abc") |> Plug.Conn.send_resp(500, "#{node()}")
+
+  defp page(%{path_info: ["secure"], scheme: :http} = conn, _),
+    do: conn |> Plug.Conn.put_resp_header("location", "https://shop.test/secure") |> Plug.Conn.send_resp(301, "")
 
   defp page(conn, _), do: Plug.Conn.send_resp(conn, 404, "Not Found")
 end

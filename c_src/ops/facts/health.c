@@ -15,7 +15,9 @@ enum { GROWTH_S = 10 };
 
 struct report {
     struct finding finding;
-    bool repeated; /* reported by the run that is under way */
+    uint64_t twin;  /* key of the same subject with the other severity */
+    bool outranked; /* whether it is a warning, and another worker shows its twin */
+    bool repeated;  /* reported by the run that is under way */
     bool shown;
 };
 
@@ -61,7 +63,7 @@ static void publish(const struct health *h)
     list->at_us = h->o.timers->now_us;
     list->count = 0;
     for (uint32_t i = 0; i < h->count; i++)
-        if (h->reports[i].shown)
+        if (h->reports[i].shown && !h->reports[i].outranked)
             list->findings[list->count++] = h->reports[i].finding;
     page->current = next;
 }
@@ -142,6 +144,8 @@ static void report(struct health *h, bool is_error, struct slice subject, const 
         vsnprintf(f->text, sizeof(f->text), format, args);
     f->text[utf8_valid_prefix(f->text, strlen(f->text))] = '\0';
     r->repeated = true;
+    r->twin = add_to_key(key_of_check(h, !is_error), subject);
+    r->outranked = !is_error && shown_by_others(h, r->twin, h->o.pages_count);
     f->since_us = earlier(f->since_us, others);
     r->shown = r->shown || others || !h->after_us || h->o.timers->now_us >= f->since_us + h->after_us;
 }
@@ -201,17 +205,26 @@ void health_update(struct health *h)
 
 /* ---- reading ------------------------------------------------------------------------------------------- */
 
+/* Workers judge at different moments, so one may still have as a warning what this one has as an error. */
+static bool is_outranked(const struct health *h, uint64_t key)
+{
+    for (const struct report *r = h->reports; r < h->reports + h->count; r++)
+        if (r->shown && r->finding.is_error && r->twin == key)
+            return true;
+    return false;
+}
+
 static void each_of_severity(struct health *h, bool is_error, finding_fn *fn, void *ctx)
 {
     for (uint32_t i = 0; i < h->count; i++)
-        if (h->reports[i].shown && h->reports[i].finding.is_error == is_error)
+        if (h->reports[i].shown && !h->reports[i].outranked && h->reports[i].finding.is_error == is_error)
             fn(ctx, &h->reports[i].finding);
     for (uint32_t worker = 0; worker < h->o.pages_count; worker++) {
         const struct finding_list *list = list_of(h, worker);
         for (uint32_t i = 0; list && i < list->count && i < FINDINGS_MAX; i++) {
             const struct report *own = find(h, list->findings[i].key);
             if (list->findings[i].is_error != is_error || (own && own->shown) ||
-                shown_by_others(h, list->findings[i].key, worker))
+                is_outranked(h, list->findings[i].key) || shown_by_others(h, list->findings[i].key, worker))
                 continue;
             struct finding copy = list->findings[i]; /* The finding's worker may be writing it. */
             copy.check[sizeof(copy.check) - 1] = copy.text[sizeof(copy.text) - 1] = '\0';

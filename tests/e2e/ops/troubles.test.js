@@ -19,7 +19,7 @@ const ON_A = "nodes: [a@127.0.0.1]";
 let run, a, b, gateways, collector;
 
 const service = (name) => `  - {service: ${name}, ${ON_A}, module: Trouble, function: offer, args: [${name}]}`;
-const settings = (name, collectorPort) => `listen: {port: @PORT@}
+const settings = (name, collectorPort) => `listen: {port: @PORT@, trusted_proxies: [127.0.0.9]}
 sockets:
   - path: /socket
     user_id_param: user
@@ -190,6 +190,8 @@ together("more lasting states", [
     (from) => call(from, "plain"), (on) => (collector.status = on ? 500 : 200)],
 ]);
 
+// The replies must differ, because the gateway does not read a frame that many clients share.
+const clickIn = (from, topic) => talk(from, "/app", "", [join(topic), [topic, "click", {}]]);
 const appConnect = (path, how, finding) => [
   `connect/3 ${path}`, finding, (from) => talk(from, `/${path}`, `as=${path}`), broken(`connect ${path}`, how),
 ];
@@ -209,6 +211,8 @@ together("more of an application's sockets", [
     (from) => talk(from, "/app", "", [join("slow:1")]), broken("join slow:1", ":hang")],
   ["connect/3 raises for long polling", /^failures error: .* connects to \/app fail/,
     (from) => request(from, "/app/longpoll?vsn=2.0.0&as=poller"), broken("connect poller", ":raise")],
+  ["handle_in/3 always replies with an error", /^refusals error: .* events of room:\* on \/app are refused/,
+    (from) => clickIn(from, `room:${Math.random()}`), broken("reply", "{:return, :error}")],
   ["a wrong PHX_HOST", /^refusals error: .* connects to \/checked are refused .*PHX_HOST/,
     (from, bad) => talk(from, "/checked", "", [], { origin: bad ? "https://www.test" : "https://shop.test" })],
 ]);
@@ -228,9 +232,21 @@ inTurn("pages", [
   ["one of two nodes hangs", /^application_node warning: The node b@.*does not answer/,
     null, (on) => (on ? b.freeze() : b.thaw())],
   ["all endpoints stop", /^application error: No node of applications\[0\] is ready/, page, endpoints(() => [a, b])],
+  ["a proxy does not tell force_ssl the scheme", /^refusals error: .* pages of applications.* X-Forwarded-Proto/,
+    (from, bad) => request({ ...from, address: "127.0.0.9" }, "/secure", {
+      headers: { "x-forwarded-for": from.address, ...(bad ? {} : { "x-forwarded-proto": "https" }) } })],
   ["a balancer sends PROXY headers", /^refusals error: .* new connections are refused .*listen\.proxy_protocol/,
     (from, bad) => (bad ? rig.sendBytes(from, "PROXY UNKNOWN\r\nGET / HTTP/1.1\r\n\r\n") : page(from))],
 ]);
+
+it("a socket that no node has described is not blamed on the router", async () => {
+  const config = "listen: {port: @PORT@}\napplications: [{nodes: [away@127.0.0.1], pages: true}]\n";
+  const early = [await startGateway(run, config, { name: "early" })];
+  const stop = keepTrying(early, (from) => talk(from, "/socket"));
+  await awaitFinding(early, /^application error/).then(() => sleep(WINDOW_MS)).finally(stop);
+  assert.doesNotMatch((await findingsOf(early[0])).join(), /router/);
+  await early[0].stop();
+});
 
 describe("limits", { concurrency: true }, () => {
   const localAddress = "127.0.0.2";

@@ -16,6 +16,7 @@ static struct {
     struct health_page pages[3];
     struct health *workers[3];
     uint32_t wrong[3];
+    const uint32_t *strict; /* the worker for which all are errors */
     const char *text;
     uint32_t seen;
     struct finding first, last;
@@ -26,7 +27,8 @@ static void run(void *wrong, struct health *h)
 {
     health_begin(h, "demo", 10);
     for (uint32_t i = 0; i < *(uint32_t *)wrong; i++)
-        (i == 1 ? health_error : health_warning)(h, slice_make(&i, sizeof(i)), "%s", world.text);
+        (i == 1 || wrong == world.strict ? health_error : health_warning)(h, slice_make(&i, sizeof(i)), "%s",
+                                                                          world.text);
 }
 
 static struct health *start(uint32_t i)
@@ -134,6 +136,18 @@ static void findings_are_bounded_in_number_and_length(void **state)
     assert_non_null(strstr(world.last.text, "has 980 more findings"));
 }
 
+static void a_subject_is_shown_once_if_workers_differ_about_its_severity(void **state)
+{
+    (void)state;
+    world.wrong[0] = world.wrong[1] = 1;
+    world.strict = &world.wrong[1];
+    pass(12);
+    for (uint32_t worker = 0; worker < 3; worker++) {
+        assert_int_equal(shown_by(worker), 1);
+        assert_true(world.first.is_error);
+    }
+}
+
 static void a_counter_grows_for_ten_seconds(void **state)
 {
     struct health *h = world.workers[0];
@@ -214,6 +228,7 @@ int main(void)
         TEST(every_worker_shows_each_finding_once_and_errors_first),
         TEST(a_finding_stays_while_its_workers_are_replaced),
         TEST(findings_are_bounded_in_number_and_length),
+        TEST(a_subject_is_shown_once_if_workers_differ_about_its_severity),
         TEST(a_counter_grows_for_ten_seconds),
         TEST(the_history_has_the_last_quarter_of_an_hour),
         TEST(a_failure_with_any_bytes_is_cut_and_stays_json),
