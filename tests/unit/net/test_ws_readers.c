@@ -26,7 +26,7 @@ static struct {
     bool pauses; /* a pause after each message until the next turn, as for a hosted socket with a full window */
 } w;
 
-struct outcome {
+struct reading {
     struct buf told; /* what the socket has been told */
     struct buf sent; /* what the client has got, from the 101 on */
 };
@@ -120,9 +120,9 @@ static void open_client(bool own, bool compress, int fd[2], struct buf *told)
 }
 
 /* Sends the stream in two parts, and ends it. */
-static struct outcome run(bool own, bool compress, struct slice stream, size_t cut)
+static struct reading run(bool own, bool compress, struct slice stream, size_t cut)
 {
-    struct outcome o = {0};
+    struct reading o = {0};
     int fd[2];
     open_client(own, compress, fd, &o.told);
     for (size_t at = 0; at < stream.len && w.t; turn(fd[1], &o.sent)) {
@@ -138,7 +138,7 @@ static struct outcome run(bool own, bool compress, struct slice stream, size_t c
     return o;
 }
 
-static bool agree(struct outcome a, const struct outcome *b)
+static bool agree(struct reading a, const struct reading *b)
 {
     bool same = slice_eq(buf_slice(&a.told), buf_slice(&b->told)) && slice_eq(buf_slice(&a.sent), buf_slice(&b->sent));
     if (!same)
@@ -245,9 +245,9 @@ static void drop_pong(struct buf *sent)
     }
 }
 
-static struct outcome compared(bool own, bool compress, struct slice stream, size_t cut)
+static struct reading compared(bool own, bool compress, struct slice stream, size_t cut)
 {
-    struct outcome o = run(own, compress, stream, cut);
+    struct reading o = run(own, compress, stream, cut);
     drop_pong(&o.sent);
     return o;
 }
@@ -261,7 +261,7 @@ static bool check_sequence(unsigned seed)
     for (unsigned n = below(4); n; n--)
         below(4) ? put_message(&stream, compress, &pinged) : put_control(&stream, &pinged);
     put_end(&stream);
-    struct outcome wanted = compared(false, compress, buf_slice(&stream), 0);
+    struct reading wanted = compared(false, compress, buf_slice(&stream), 0);
     for (size_t cut = 0; cut < stream.len;) {
         for (int own = 0; own < 2; own++)
             if (!agree(compared(own, compress, buf_slice(&stream), cut), &wanted))
@@ -300,7 +300,7 @@ static void both_agree_on_every_first_byte_in_and_between_messages(void **state)
         if (in_message)
             put_frame(&stream, FRAME_TEXT, SLICE_LIT("a"), NO_FLAW);
         put_frame(&stream, first, SLICE_LIT("\x03\xe8"), NO_FLAW);
-        struct outcome wanted = run(false, compress, buf_slice(&stream), 0);
+        struct reading wanted = run(false, compress, buf_slice(&stream), 0);
         if (!agree(run(true, compress, buf_slice(&stream), 0), &wanted))
             fail_msg("they differ on %#x, in_message=%d, compress=%d", first, in_message, compress);
         buf_fini(&wanted.told);
@@ -319,7 +319,7 @@ static void a_client_that_is_paused_loses_nothing_before_its_end(void **state)
             put_frame(&stream, FIN | FRAME_TEXT, some_text(n % 100 ? below(200) : 66000), NO_FLAW);
         if (i & 2)
             put_frame(&stream, FIN | FRAME_CLOSE, SLICE_LIT(""), NO_FLAW);
-        struct outcome wanted = run(false, compress, buf_slice(&stream), 0);
+        struct reading wanted = run(false, compress, buf_slice(&stream), 0);
         assert_true(wanted.told.len > 5 * 66000);
         w.pauses = true;
         for (int own = 0; own < 2; own++)
@@ -335,7 +335,7 @@ static void a_client_that_is_paused_loses_nothing_before_its_end(void **state)
 
 static void expect(bool own, struct buf *stream, const char *told, struct slice frames)
 {
-    struct outcome o = run(own, true, buf_slice(stream), 0);
+    struct reading o = run(own, true, buf_slice(stream), 0);
     const char *end = strstr(buf_text(&o.sent), "\r\n\r\n") + 4;
     assert_true(slice_eq(slice_make(end, o.sent.len - (size_t)(end - (char *)o.sent.data)), frames));
     assert_string_equal(buf_text(&o.told), told);
@@ -370,7 +370,7 @@ static void only_libwebsockets_departs_from_rfc_6455(void **state)
 /* Returns whether a frame arrives that is queued while a pong waits for room, if the client reads again or not. */
 static bool arrives_behind_pong(bool own, bool reads)
 {
-    struct outcome o = {0};
+    struct reading o = {0};
     int fd[2];
     open_client(own, false, fd, &o.told);
     while (send(fd[0], "x", 1, 0) == 1)
