@@ -64,7 +64,8 @@ static void count_refusal(const struct metrics *m, const struct limit_row *row, 
     snprintf(reason, sizeof(reason), "status %s, because %s is reached", row->answer, row->option);
     const struct failure_texts texts = {.class = SLICE_LIT("limit"), .function = peer, .reason = slice_str(reason)};
     (is_failure ? recent_failure_add : recent_refusal_add)(m->failures, &texts);
-    outcome_add(m->outcomes, &(struct attempt){.kind = ATTEMPT_CONNECTION}, is_failure ? OUTCOME_FAILED : OUTCOME_REFUSED, reason);
+    outcome_add(m->outcomes, &(struct attempt){.kind = ATTEMPT_CONNECTION}, is_failure ? OUTCOME_FAILED : OUTCOME_REFUSED,
+                reason);
 }
 
 bool limit_refuse(struct client_limits *l, enum limit which, uint32_t conn, struct slice peer)

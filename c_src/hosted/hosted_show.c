@@ -48,7 +48,8 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
                                .trouble = node_is_linked(n) && n->trouble.reason[0] ? n->trouble.reason : NULL,
                                .refused = refuses ? &n->refused : NULL,
                                .name = slice_str(n->at.name),
-                               .state = !n->member ? "removed" : n->cordoned ? "cordoned" : avoided ? "avoided" : states[n->state],
+                               .state = !n->member ? "removed" : n->cordoned ? "cordoned"
+                                         : avoided  ? "avoided" : states[n->state],
                                .is_out = n->member && node_is_linked(n) && n->state != NODE_READY && !n->cordoned &&
                                          !n->stopping && !n->bystander && (n->learnt || now_us - n->up_us >= STARTING_US),
                                .avoided_percent = avoided ? n->outlier.percent : 0,

@@ -286,8 +286,8 @@ static void find_release_cookie(char *path, size_t size)
         memcpy(path, found, (size_t)len + 1);
 }
 
-/* Without a file the default is the file of the user's Erlang nodes, or else the release's. Otherwise it is systemd's credential "cookie"
- * or the package's file, if one of them exists. */
+/* Without a file the default is the file of the user's Erlang nodes, or else the release's. Otherwise it is systemd's
+ * credential "cookie" or the package's file, if one of them exists. */
 static void find_default_cookie(struct command *cmd)
 {
     bool of_user = cmd->without_file || cmd->import;
