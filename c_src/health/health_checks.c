@@ -88,6 +88,18 @@ static void check_reload(const struct server *s, struct health *h)
                        "correct; then run `beamgate ctl reload`.");
 }
 
+static void check_upgrade(const struct server *s, struct health *h)
+{
+    size_t pos = 0;
+    const struct condition_state *c = condition_next(CONDITION_UPGRADE, &pos);
+    (void)s;
+    if (c)
+        health_warning(h, SLICE_NONE,
+                       "The last upgrade has failed (%s), so the next start may fail too. Correct the program or its "
+                       "options, and run `beamgate ctl upgrade`.",
+                       c->reason);
+}
+
 static void check_proxy(const struct server *s, struct health *h)
 {
     const struct untrusted_proxy *p = edge_untrusted_proxy(s->edge);
@@ -157,6 +169,12 @@ static void check_snapshot(const struct server *s, struct health *h)
         health_warning(h, SLICE_NONE,
                        "push.snapshot_file cannot be written (%s), so a restart would lose pushed functions. Check its "
                        "disk and its folder.",
+                       c->reason);
+    pos = 0;
+    if ((c = condition_next(CONDITION_SNAPSHOT_UNREAD, &pos)))
+        health_warning(h, slice_str("unread"),
+                       "push.snapshot_file could not be read (%s), so pushed functions may be missing. Have all "
+                       "services push again.",
                        c->reason);
 }
 
@@ -437,6 +455,7 @@ static const struct {
     {"certificate", AT_ONCE, check_certificates},
     {"restart", AT_ONCE, check_restart},
     {"reload", AT_ONCE, check_reload},
+    {"upgrade", AT_ONCE, check_upgrade},
     {"untrusted_proxy", SETTLED, check_proxy},
     {"collector", SETTLED, check_collector},
     {"pull", SETTLED, check_pulls},

@@ -7,7 +7,14 @@
 
 #include "base/base.h"
 
-enum condition { CONDITION_RELOAD, CONDITION_PUSH, CONDITION_SNAPSHOT, CONDITION_COLLECTOR };
+enum condition {
+    CONDITION_RELOAD,
+    CONDITION_UPGRADE,
+    CONDITION_PUSH,
+    CONDITION_SNAPSHOT,
+    CONDITION_SNAPSHOT_UNREAD,
+    CONDITION_COLLECTOR
+};
 
 struct condition_state {
     uint64_t at_us; /* last condition_set(), by clock_now_us(); 0 marks a free entry */

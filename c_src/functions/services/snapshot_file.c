@@ -206,6 +206,7 @@ void snapshot_file_changed(struct snapshot *n)
     if (!n)
         return;
     n->changed = true;
+    condition_clear(CONDITION_SNAPSHOT_UNREAD, SLICE_NONE); /* Here, because only one of the workers writes. */
     if (!n->writing && !timer_armed(&n->timer))
         arm(n, DEBOUNCE_US);
 }
@@ -235,9 +236,11 @@ static void read_snapshot(struct snapshot *n)
     if (rc == BG_OK)
         rc = snapshot_read(buf_slice(&file), restore, &r, &e);
     buf_fini(&file);
-    if (rc != BG_OK && rc != BG_EGONE)
+    if (rc != BG_OK && rc != BG_EGONE) {
+        condition_set(CONDITION_SNAPSHOT_UNREAD, SLICE_NONE, slice_str(e.text));
         log_error("config", "pushed functions not read", "file=%s reason=\"%s\" hint=\"services must push again\"",
                   log_text(slice_str(n->o.path)), e.text);
+    }
     struct config_receiver_status status;
     uint32_t services = 0; /* a service has a record for each node that has pushed it */
     for (size_t pos = 0; config_receiver_next(n->o.receiver, &pos, &status);)

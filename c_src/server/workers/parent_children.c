@@ -222,6 +222,7 @@ bool child_start(struct child *c, const struct release *r)
         return false;
     }
     uv_poll_start(c->poll, UV_READABLE, on_readable);
+    upgrade_tell_failure(c);
     log_info("workers", "worker started", "worker=%u pid=%d", c->slot + 1, (int)c->pid);
     return true;
 }

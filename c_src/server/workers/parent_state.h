@@ -125,6 +125,8 @@ void upgrade_go_on(struct parent *p);
 void upgrade_take_needs_restart(struct parent *p, int fd);
 /* Gives up an upgrade that is under way. */
 void upgrade_fail(struct parent *p, const char *reason);
+/* Tells a worker why the last upgrade has failed, if it has (O-163). */
+void upgrade_tell_failure(const struct child *c);
 
 /* parent_reports.c */
 /* Opens the control socket and prepares the metrics. */

@@ -15,6 +15,20 @@ static struct child *spare_of(struct parent *p)
     return &p->children[p->board->count];
 }
 
+void upgrade_tell_failure(const struct child *c)
+{
+    const char *reason = c->parent->upgrade.outcome.text;
+    if (c->pid && c != spare_of(c->parent) && reason[0])
+        worker_send_text(c->channel, WORKER_NOT_UPGRADED, slice_str(reason));
+}
+
+static void keep_failure(struct parent *p, const char *reason)
+{
+    err_set(&p->upgrade.outcome, BG_EINVAL, 0, "%s", reason);
+    for (const struct child *c = p->children; c < spare_of(p); c++)
+        upgrade_tell_failure(c);
+}
+
 static int try_to_begin(struct parent *p, struct err *e)
 {
     struct upgrade *u = &p->upgrade;
@@ -43,6 +57,8 @@ int upgrade_begin(struct parent *p, struct err *e)
         log_info("workers", "upgrade begun", "program=%s", log_text(slice_str(p->program)));
     else
         log_error("workers", "upgrade refused", "reason=\"%s\"", e->text);
+    if (rc == BG_ESYS) /* The other refusals only say that this is the wrong moment. */
+        keep_failure(p, e->text);
     return rc;
 }
 
@@ -83,7 +99,7 @@ void upgrade_fail(struct parent *p, const char *reason)
     }
     release_close(&u->other);
     u->step = UPGRADE_NONE;
-    err_set(&u->outcome, BG_EINVAL, 0, "%s", reason);
+    keep_failure(p, reason);
     log_error("workers", "upgrade failed", "reason=\"%s\"", reason);
 }
 

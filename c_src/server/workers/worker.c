@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "../server_state.h"
+#include "base/conditions.h"
 #include "base/text.h"
 #include "codec/tls.h"
 #include "config/key_watch.h"
@@ -104,6 +105,15 @@ static void take_metrics(struct server *s, int fd)
     buf_fini(&page);
 }
 
+/* Nothing clears the condition, because an upgrade that succeeds replaces this worker. */
+static void take_upgrade_failure(int fd)
+{
+    struct buf reason = {0};
+    if (worker_read_text(fd, &reason))
+        condition_set(CONDITION_UPGRADE, SLICE_NONE, buf_slice(&reason));
+    buf_fini(&reason);
+}
+
 /* Takes over *fd if it is to stay open. */
 static void obey(struct worker *w, int message, int *fd)
 {
@@ -123,6 +133,9 @@ static void obey(struct worker *w, int message, int *fd)
         break;
     case WORKER_ALL_METRICS:
         take_metrics(s, *fd);
+        break;
+    case WORKER_NOT_UPGRADED:
+        take_upgrade_failure(*fd);
         break;
     case WORKER_MAKE_METRICS:
         if (s->admin)

@@ -88,11 +88,11 @@ const broken = (name, how, nodes = () => [a, b]) => (on) => set(nodes(), name, o
 const onEach = (fn) => Promise.all(gateways.map(fn));
 
 let version = 0;
-async function push(name, token) {
+async function push(name, token, to = gateways) {
   const functions = `[TestPusher.fun("${name}", "echo", :echo, [{"msg", :string}])]`;
   const config = `TestPusher.config("${name}", "${++version}", ${functions})`;
   await a.run(`Application.put_env(:phoenix_gen_api, :push_token, "${token}")`);
-  await onEach(({ node }) => a.run(`TestPusher.push(:"${node}", ${config})`));
+  await Promise.all(to.map(({ node }) => a.run(`TestPusher.push(:"${node}", ${config})`)));
 }
 
 // A row is [name, finding, attempt(from, isBroken), turn(isBroken)]. Either function may be missing.
@@ -189,6 +189,39 @@ together("more lasting states", [
   ["the collector is dead", /^collector warning: .*does not accept spans/,
     (from) => call(from, "plain"), (on) => (collector.status = on ? 500 : 200)],
 ]);
+
+describe("the files of a start", { concurrency: true }, () => {
+  const config = (name) => `listen: {port: @PORT@}
+sockets: [{path: /socket, channels: [{topic: "api:*"}]}]
+push: {token: right, snapshot_file: ${run.dir}/${name}.pushes}\n`;
+
+  it("the snapshot cannot be read", async () => {
+    for (const name of ["torn0", "torn1"]) fs.writeFileSync(`${run.dir}/${name}.pushes`, "no snapshot");
+    const torn = await startBoth("torn", config);
+    await awaitFinding(torn, /^snapshot warning: push\.snapshot_file could not be read \(.+\)/);
+    await push("again", "right", torn);
+    await awaitFinding(torn, /^snapshot/, false);
+    await Promise.all(torn.map((gateway) => gateway.stop()));
+  });
+
+  it("an upgrade fails", async () => {
+    const gateway = await startGateway(run, `${config("stuck")}workers: 1\n`, { name: "stuck" });
+    const isReady = () => eventually(async () => (await gateway.admin("/ready")).status === 200, "stuck is ready");
+    const finding = /^upgrade warning: The last upgrade has failed \(the spare worker could not start/;
+    const text = fs.readFileSync(gateway.file, "utf8");
+    await isReady();
+    fs.writeFileSync(gateway.file, `${text}nonsense: 1\n`);
+    await eventually(() => gateway.ctl("upgrade").then(() => gateway.count(/upgrade failed/)), "it has failed");
+    await awaitFinding([gateway], finding);
+    process.kill(gateway.pids()[1], "SIGKILL");
+    await gateway.waitLine(/worker ended and is replaced/).then(isReady);
+    await awaitFinding([gateway], finding);
+    fs.writeFileSync(gateway.file, text);
+    assert.equal((await gateway.ctl("upgrade")).code, 0);
+    await awaitFinding([gateway], /^upgrade/, false);
+    await gateway.stop();
+  });
+});
 
 // The replies must differ, because the gateway does not read a frame that many clients share.
 const clickIn = (from, topic) => talk(from, "/app", "", [join(topic), [topic, "click", {}]]);
