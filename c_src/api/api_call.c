@@ -552,6 +552,9 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
         api_refuse(v, API_UNAVAILABLE, failure_rows[FAILURE_UNAVAILABLE].text);
         return NULL;
     }
+    if (c->asker->is_user)
+        c->asker->network =
+            socket_config_believes_users(v->endpoint->socket) ? client_source_short_network(v->req->from) : 0;
     c->who.client = c->asker->id;
     c->deadline_us = order->timeout_ms ? api->o.timers->now_us + (uint64_t)order->timeout_ms * 1000 : 0;
     http_exchange_park(api->server, c->client, HTTP_PARK_COUNTED);

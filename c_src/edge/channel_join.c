@@ -115,7 +115,8 @@ static void count_join(const struct phoenix_socket *s, const struct channel_conf
                        const char *reason)
 {
     const struct asker *asker = s->transport->asker;
-    struct attempt a = {.kind = ATTEMPT_TOPIC, .name = slice_str(s->config->path), .client = asker ? asker->id : 0};
+    struct attempt a = {
+        .kind = ATTEMPT_TOPIC, .name = slice_str(s->config->path), .client = asker ? asker_client(asker) : 0};
     outcome_add(s->px->metrics->outcomes, &a, config ? OUTCOME_OK : how, reason);
     if (!config)
         return;

@@ -21,6 +21,14 @@ void channel_config_default(struct channel_config *c)
     };
 }
 
+bool socket_config_believes_users(const struct socket_config *c)
+{
+    for (uint32_t i = 0; i < c->auth_count; i++)
+        if (c->auth[i].type == AUTH_PARAM)
+            return true;
+    return c->user_id_param != NULL;
+}
+
 void socket_config_default(struct socket_config *c)
 {
     *c = (struct socket_config){

@@ -404,8 +404,10 @@ void phoenix_socket_seat(struct phoenix_socket *s, struct client_source *from, s
         t->asker = gate_asker(from->at);
         t->address_bytes = gate_bytes(from->at);
     }
-    if (user)
+    if (user) {
         t->asker = &user->asker;
+        t->asker->network = socket_config_believes_users(s->config) ? client_source_short_network(from) : 0;
+    }
     from->at = NULL;
 }
 

@@ -34,6 +34,11 @@ uint64_t client_source_network(const struct client_source *from)
     return half * UINT64_C(0x9e3779b97f4a7c15) + (half >> 32);
 }
 
+uint16_t client_source_short_network(const struct client_source *from)
+{
+    return (uint16_t)(client_source_network(from) % UINT16_MAX + 1);
+}
+
 void client_source_count(const struct client_source *from, const struct metrics *m, enum outcome how,
                          const char *reason)
 {

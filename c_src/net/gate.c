@@ -136,6 +136,7 @@ static struct gate_address *address_get(struct gate *g, const struct client_sour
     a->net = net;
     list_init(&a->resting);
     asker_init(&a->asker, shared_clients_id(g->limits->shared, key_of(a)), false);
+    a->asker.network = client_source_short_network(from);
     if (map_put(&g->addresses, key_of(a), a) != BG_OK) {
         free(a);
         return NULL;

@@ -35,6 +35,7 @@ struct asker {
     uint32_t held[COMMON_KINDS];
     bool is_user;
     bool published; /* the other workers know of its requests in flight */
+    uint16_t network; /* short hash of the network that it last came from; 0 for a verified user */
 };
 
 _Static_assert(sizeof(struct asker) <= 40, "there may be one per connection, which may take 3 KB in all");
@@ -42,6 +43,12 @@ _Static_assert(sizeof(struct asker) <= 40, "there may be one per connection, whi
 /* One who holds nothing. id: the hash of his name or address, 0 for all who have none. is_user: he has been verified,
  * and is no address. */
 void asker_init(struct asker *a, uint64_t id, bool is_user);
+
+/* Returns what tells this client from others for health (O-162): a verified user's id, or else the network. */
+static inline uint64_t asker_client(const struct asker *a)
+{
+    return a->network ? a->network : a->id;
+}
 
 /* How much of it is free. */
 static inline size_t common_free(const struct common *c)

@@ -110,6 +110,9 @@ struct socket_config {
     uint32_t channels_count;
 };
 
+/* Tells whether a client of the socket can name its own user, by a parameter. */
+bool socket_config_believes_users(const struct socket_config *c);
+
 /* Fill in the defaults (P-150). */
 void socket_config_default(struct socket_config *c);
 void channel_config_default(struct channel_config *c);

@@ -39,6 +39,8 @@ void client_source_forwarded(struct client_source *from, const struct http_head 
                              const struct ip_range *trusted, uint32_t count);
 /* Returns a hash of the client's IPv4 address or IPv6 network, which is the same in all workers. */
 uint64_t client_source_network(const struct client_source *from);
+/* Returns that hash as asker.network wants it: in 16 bits, and never 0. */
+uint16_t client_source_short_network(const struct client_source *from);
 /* Counts whether a new connection, or a request of a trusted proxy, got as far as the routes (O-162). */
 void client_source_count(const struct client_source *from, const struct metrics *m, enum outcome how,
                          const char *reason);

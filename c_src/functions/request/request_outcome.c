@@ -9,7 +9,7 @@ static void count(const struct request *r, enum outcome how, const char *reason)
     static uint64_t request_key;
     const struct outcomes *all = r->gw->o.metrics->outcomes;
     struct fun_config *fc = r->fc;
-    struct attempt a = {.kind = ATTEMPT_REQUEST, .key = request_key, .client = r->asker->id};
+    struct attempt a = {.kind = ATTEMPT_REQUEST, .key = request_key, .client = asker_client(r->asker)};
     if (!a.key)
         request_key = attempt_key(&a);
     outcome_add(all, &a, fc ? OUTCOME_OK : how, reason);

@@ -32,6 +32,7 @@ sockets:
   - {path: /salt, auth: [{type: phoenix_token, secret: ${SECRET}, salt: user}], channels: [{topic: "api:*"}]}
   - {path: /jwt, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
   - {path: /clock, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
+  - {path: /members, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
 services:
 ${["shop", "empty", "raising"].map(service).join("\n")}
 pull: {interval_ms: 1000}
@@ -83,7 +84,8 @@ function jwt(secret, claims = {}) {
   return `${text}.${crypto.createHmac("sha256", secret).update(text).digest("base64url")}`;
 }
 
-const withToken = (from, path, token) => talk(from, path, "", [], { headers: { authorization: `Bearer ${token}` } });
+const withToken = (from, path, token, messages = []) =>
+  talk(from, path, "", messages, { headers: { authorization: `Bearer ${token}` } });
 const broken = (name, how, nodes = () => [a, b]) => (on) => set(nodes(), name, on ? how : "nil");
 const onEach = (fn) => Promise.all(gateways.map(fn));
 
@@ -160,6 +162,9 @@ together("sockets of the gateway", [
     (from, bad) => talk(from, "/origins", "", [], { origin: bad ? "https://www.test" : "https://shop.test" })],
   ["the clients' topic is not listed", /^refusals error: .* joins on \/topics are refused .*unmatched topic/,
     (from, bad) => talk(from, "/topics", "", [join(bad ? `old:${Math.random()}` : "api:lobby")])],
+  ["verified users share one address", /^refusals error: .* joins on \/members are refused .*unmatched topic/,
+    ({ gateway, address: sub }, bad) =>
+      withToken({ gateway, address: "127.0.0.4" }, "/members", jwt(SECRET, { sub }), [join(bad ? "old" : "api:1")])],
 ]);
 
 together("lasting states", [
@@ -345,6 +350,19 @@ describe("healthy use", () => {
     };
     const found = await watch([[page], [(from) => call(from, "plain")]], deploy);
     assert.deepEqual(found.filter((text) => !text.startsWith("node warning")), []);
+  });
+
+  it("one client that invents its user's names raises no error", async () => {
+    const named = () => `user=${Math.random()}`;
+    const post = { method: "POST", headers: { "content-type": "application/json" }, body: "{}" };
+    await set([a], "callback", "{:return, false}");
+    const found = await watch([
+      [(from) => talk({ ...from, user: named() }, "/socket", "", [join("asked:unknown")]), ONE],
+      [(from) => call({ ...from, user: named() }, "guarded"), ONE],
+      [(from) => request(from, `/api/shop/guarded?${named()}`, post), ONE],
+    ], () => Promise.all([/joins of asked/, /calls of guarded/].map((finding) => awaitFinding(gateways, finding))));
+    await set([a], "callback", "nil");
+    assert.deepEqual(found.filter((text) => /^\w+ error/.test(text)), []);
   });
 
   it("one client's mistakes are at most warnings", async () => {
