@@ -15,14 +15,15 @@ defmodule Trouble do
     end
   end
 
-  @functions ~w(plain raises exits tuple slow hooked guarded limited finds)
+  @functions ~w(plain raises exits tuple slow hooked guarded limited finds spread)
 
   def offer(service), do: unless_broken(service, {:ok, Enum.map(@functions, &config(service, &1))})
 
   defp config(service, name) do
     hooks = %{"hooked" => [before_execute: {Trouble, :hook}], "guarded" => [permission_callback: {Trouble, :allow, []}]}
-    config = TestPusher.fun(service, name, :echo, [], timeout: if(name == "slow", do: 1000, else: 60_000))
-    struct!(config, [mfa: {Trouble, :unless_broken, [name, {:ok, 1}]}, nodes: [node()]] ++ Map.get(hooks, name, []))
+    config = TestPusher.fun(service, name, :echo, [], timeout: if(name in ~w(slow spread), do: 1000, else: 60_000))
+    nodes = if name == "spread", do: [:"a@127.0.0.1", :"b@127.0.0.1"], else: [node()]
+    struct!(config, [mfa: {Trouble, :unless_broken, [name, {:ok, 1}]}, nodes: nodes] ++ Map.get(hooks, name, []))
   end
 
   def hook(request, config), do: unless_broken("hook", {:ok, request, config})
@@ -81,7 +82,23 @@ defmodule Trouble.Endpoint do
   defp page(%{path_info: ["secure"], scheme: :http} = conn, _),
     do: conn |> Plug.Conn.put_resp_header("location", "https://shop.test/secure") |> Plug.Conn.send_resp(301, "")
 
+  defp page(%{path_info: ["stream"]} = conn, _), do: conn |> Plug.Conn.send_chunked(200) |> stream(100)
+
+  defp page(%{path_info: ["upload"]} = conn, _) do
+    {:ok, _body, conn} = Plug.Conn.read_body(conn)
+    Plug.Conn.send_resp(conn, 200, "")
+  end
+
   defp page(conn, _), do: Plug.Conn.send_resp(conn, 404, "Not Found")
+
+  defp stream(conn, left) do
+    Process.sleep(50)
+
+    case Plug.Conn.chunk(conn, "more") do
+      {:ok, conn} when left > 0 -> stream(conn, left - 1)
+      _ -> conn
+    end
+  end
 end
 
 defmodule Trouble.App do

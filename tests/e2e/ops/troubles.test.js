@@ -97,6 +97,19 @@ async function push(name, token, to = gateways) {
   await Promise.all(to.map(({ node }) => a.run(`TestPusher.push(:"${node}", ${config})`)));
 }
 
+// A row that another test covers names that test's file and case in `omitted`.
+const SERVICES_CASE = "finds what is wrong with services and applications, but nothing at the start or in a deploy";
+const ELSEWHERE = [
+  { name: "epmd dies", omitted: ["health", "finds that epmd has gone"] },
+  { name: "the only node of a function hangs, and its breaker opens", omitted: ["health", SERVICES_CASE] },
+  { name: "a rolling deploy, in which one node of a pattern leaves", omitted: ["health", SERVICES_CASE] },
+];
+
+it("the tests that cover omitted rows exist", () => {
+  for (const { name, omitted } of ELSEWHERE)
+    assert.ok(fs.readFileSync(`${__dirname}/${omitted[0]}.test.js`, "utf8").includes(`it("${omitted[1]}"`), name);
+});
+
 // A row is [name, finding, attempt(from, isBroken), turn(isBroken)]. Either function may be missing.
 function trouble([name, finding, attempt, turn]) {
   it(name, async () => {
@@ -277,6 +290,55 @@ inTurn("pages", [
     (from, bad) => (bad ? rig.sendBytes(from, "PROXY UNKNOWN\r\nGET / HTTP/1.1\r\n\r\n") : page(from))],
 ]);
 
+// Functions and pages share each outage, because a node is slow to start.
+describe("a lost node", () => {
+  const config = () => `listen: {port: @PORT@}
+sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api}]}]
+services: [{service: far, nodes: [b@127.0.0.1], module: Trouble, function: offer, args: [far]}]
+requests: {breaker_threshold: 2, breaker_cooldown_ms: 500}
+applications: [{nodes: [b@127.0.0.1], pages: true, wait_ms: 100}]\n`;
+  const NO_NODE = /^application error: No node of applications\[0\] is ready/;
+
+  async function outage(name, type, findings, turn) {
+    const lonely = await startBoth(name, config);
+    await eventually(async () => (await Promise.all(lonely.map((gateway) => page({ gateway })))).every(
+      ({ status }) => status === 200), "b takes pages");
+    const attempt = (from) => Promise.all([page(from), call(from, type, "far")]);
+    const stop = keepTrying(lonely, attempt, { everyMs: 400 });
+    try {
+      await turn(true);
+      await Promise.all(findings.map((finding) => awaitFinding(lonely, finding))).finally(() => turn(false));
+      await awaitFinding(lonely, /./, false);
+    } finally {
+      await stop();
+    }
+    await Promise.all(lonely.map((gateway) => gateway.stop()));
+  }
+
+  it("an application's only node hangs, and so does one of a function's two", () =>
+    outage("frozen", "spread", [NO_NODE, /^breaker error: The node b@/], (on) => (on ? b.freeze() : b.thaw())));
+
+  it("the only node of an application and of a function is killed", () =>
+    outage("killed", "plain", [NO_NODE, /^function_node error: Functions of far/, /^failures error: .* calls of plain/],
+      async (on) => (on ? b.kill() : (b = await rig.startNode(run, "b")))));
+});
+
+it("the supporter has another arity", async () => {
+  const define = (parameters) => a.run(`defmodule Odd do def offer(${parameters}), do: Trouble.offer("odd") end; :ok`);
+  const config = `listen: {port: @PORT@}
+sockets: [{path: /socket, channels: [{topic: "api:*"}]}]
+pull: {interval_ms: 1000}
+services: [{service: odd, ${ON_A}, module: Odd, function: offer, args: [${SECRET}]}]\n`;
+  await define("");
+  const odd = await Promise.all(
+    ["", "workers: 2\n"].map((workers, i) => startGateway(run, config + workers, { name: `odd${i}` })));
+  await awaitFinding(odd, /^pull error: The service odd has never been loaded .*(undef|Odd\.offer)/);
+  assert.doesNotMatch((await Promise.all(odd.map(findingsOf))).join(), new RegExp(SECRET));
+  await define("_");
+  await awaitFinding(odd, /^pull/, false);
+  await Promise.all(odd.map((gateway) => gateway.stop()));
+});
+
 it("a socket that no node has described is not blamed on the router", async () => {
   const config = "listen: {port: @PORT@}\napplications: [{nodes: [away@127.0.0.1], pages: true}]\n";
   const early = [await startGateway(run, config, { name: "early" })];
@@ -339,6 +401,26 @@ describe("healthy use", () => {
       [(from) => withToken(from, "/jwt", expired())],
     ];
     assert.deepEqual(await watch(uses), []);
+  });
+
+  // No other page succeeds meanwhile, so these would be most of the attempts if they counted as failures.
+  it("aborted streams and uploads are none, nor are other gateways that stop or are killed", async () => {
+    const config = `listen: {port: @PORT@}
+sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\nservices:\n${service("shop")}\n`;
+    const others = await Promise.all(["leaving", "dying"].map((name) => startGateway(run, config, { name })));
+    const isLinked = async (gateway) => {
+      const rows = JSON.parse((await gateway.ctl("nodes", "--json")).out);
+      return others.every(({ node }) => rows.some((row) => row.node === node && row.up));
+    };
+    await eventually(async () => (await onEach(isLinked)).every(Boolean), "the gateways have met");
+    const part = { method: "POST", headers: { "content-length": "100000" }, body: "part", patience: 300 };
+    const uses = [[(from) => request(from, "/stream", { patience: 300 })], [(from) => request(from, "/upload", part)]];
+    const leave = async () => {
+      others[1].stopping = true;
+      await Promise.all([others[0].stop(), others[1].kill()]);
+      await sleep(2 * WINDOW_MS);
+    };
+    assert.deepEqual(await watch(uses, leave), []);
   });
 
   it("an upgrade and a node's restart are none", async () => {
