@@ -31,7 +31,7 @@ struct fact_column {
     const char *title; /* in a list for people; NULL: not there. "" in a line of its own, under the others */
 };
 
-enum { FACT_COLUMNS_MAX = 12 };
+enum { FACT_COLUMNS_MAX = 16 };
 #define FACT_UNKNOWN UINT64_MAX
 
 struct fact_cell {
