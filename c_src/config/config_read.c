@@ -327,11 +327,19 @@ static const struct option *option_named(const struct section *s, struct slice k
     return NULL;
 }
 
-/* Names the nearest key, or else the section that has this key, or else all keys. */
+/* Names the nearest key, or else the section that has this key, or else all keys. The import's marker is no typo
+ * (N-075). */
 static void report_unknown(struct reader *r, const struct section *s, const struct config_node *key)
 {
     char advice[512] = "known are: ";
     const char *text = shown(r, key->text);
+    if (slice_is(key->text, "remove_this_line_when_done")) {
+        config_error(r->source->report, r->source->name, key->line,
+                     "--import wrote \"%s\" in %s, because this file may allow more than the old gateway did; do what "
+                     "the comment above it says, then remove the line",
+                     text, where(r));
+        return;
+    }
     unsigned best = (unsigned)(key->text.len < 6 ? 2 : strlen(text) / 3);
     for (uint32_t i = 0; i < s->count; i++)
         snprintf(advice + strlen(advice), sizeof(advice) - strlen(advice), "%s%s", i ? ", " : "", s->options[i].key);

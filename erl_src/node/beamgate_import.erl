@@ -14,6 +14,8 @@
 -define(RECEIVER, 'Elixir.PhoenixGenApi.ConfigReceiver').
 -define(LIMITER, 'Elixir.PhoenixGenApi.RateLimiter').
 -define(JOIN_FUNCTION, <<"gateway_join">>).
+-define(LOST, "The checks in that channel's join/3, handle_in/3 and handle_info/2 would be lost, so first move them "
+              "into a join function, hooks or permissions.").
 
 -type flags() :: [{atom(), binary()}].
 
@@ -125,11 +127,7 @@ sockets(Flags) ->
     Ours = [Socket || {_, _, _, _, Topics} = Socket <- All, [T || {T, #{event := [_]}, true} <- Topics] =/= []],
     Endpoint = lists:sublist([E || {E, _, _, _, _} <- Ours], 1),
     Taken = [Socket || {E, _, _, _, _} = Socket <- Ours, [E] =:= Endpoint],
-    Unknown = [[{path, <<"/socket">>} | auth(Flags)]
-               ++ [{channels, {maps, [[{topic, blank}, {in_order, true}]]}},
-                   {note, "No channel with `use PhoenixGenApi` was found. Fill in sockets[0], or name a topic with "
-                          "--topic."}]
-               || Taken =:= []],
+    Unknown = [unknown_socket(Flags) || Taken =:= []],
     %% --auth describes one connect/3, and another may let fewer in.
     Auth = fun({_, _, Module, _, _}) when Module =:= element(3, hd(Taken)) -> auth(Flags);
               ({_, Path, _, _, _}) ->
@@ -141,6 +139,15 @@ sockets(Flags) ->
       | [{note, ["The socket ", quoted(Path), " of ", quoted(name(E)), " is not carried over. Leave it with the old "
                  "application, or list it in `applications`.", channel_names(Topics)]}
          || {E, Path, _, _, Topics} <- All -- Taken]]}.
+
+%% Returns a socket for the user to fill in. The channel that it replaces may check anything, so it is shut.
+-spec unknown_socket(flags()) -> [entry()].
+unknown_socket(Flags) ->
+    Shut = shut(["No channel that calls PhoenixGenApi itself was found. Give sockets[0] the `path`, `origins`, `topic` "
+                 "and `event` of yours. ", ?LOST]),
+    Topics = flag(topic, Flags) ++ [blank || flag(topic, Flags) =:= []],
+    [{path, <<"/socket">>} | auth(Flags)]
+    ++ [{channels, {maps, [[{topic, Topic} | Shut] ++ [{in_order, true}] || Topic <- Topics]}}].
 
 -spec channel_names([{binary(), map(), boolean()}]) -> iodata().
 channel_names([]) -> [];
@@ -239,8 +246,9 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
                  E <- [{join_module, name(Module)}, {join_function, ?JOIN_FUNCTION}, {join_nodes, [old]},
                        {join_roles_path, <<"user_roles">>}]],
     [E || Served orelse Covered, E <- Entry]
-    ++ [{note, ["The channel ", Name, " does not call PhoenixGenApi itself, and is not carried over. Add its "
-                "topics by hand, or give them a socket of their own and list that in `applications`."]} || Event =:= []]
+    ++ [{note, ["The channel ", Name, " does not call PhoenixGenApi itself, and is not carried over. Give its "
+                "topics a socket of their own and list that in `applications`, or add them by hand. ", ?LOST]}
+        || Event =:= []]
     ++ [{note, ["join/3 of ", Name, " has rules of its own. Its topics refuse all joins until that module has ",
                 ?JOIN_FUNCTION, "/3 for each of them; see docs/moving.md."]} || Served, not Plain]
     ++ [{note, [Name, " pushes results under several events, and beamgate under one. Check `result_event`."]}

@@ -19,7 +19,7 @@ lines(Entries, Indent) ->
                      ({Key, Value}) -> [[Indent, atom_to_list(Key), ": ", value(Value), "\n"]]
                   end, Entries).
 
-%% Returns entries with a key that no release knows, so that the file is refused until the user has removed its line.
+%% Returns entries with a key that no release accepts, so that the file is refused until the user has removed its line.
 -spec shut(Why :: iodata()) -> [entry()].
 shut(Why) ->
     [{comment, Why}, {remove_this_line_when_done, true},

@@ -34,7 +34,8 @@ const exec = (...args) =>
   new Promise((resolve) =>
     execFile(BINARY, args, { env: run.env }, (error, out, err) => resolve({ code: error?.code ?? 0, out, err })),
   );
-const importOld = () => exec("--import", old.node, "--auth", "param:user_id", "--cookie-file", run.cookieFile);
+const importOld = (...more) =>
+  exec("--import", old.node, "--auth", "param:user_id", "--cookie-file", run.cookieFile, ...more);
 
 // The lines of each channel of the file, by its topic.
 const channelsOf = (file) =>
@@ -83,7 +84,8 @@ it("shuts and names each channel whose requests or results meet code of the appl
   assert.match(imported.err, /^- handle_info\/2 of "Odd.Masks"/m);
   const { code, err } = await check(imported.out);
   assert.equal(code, 78);
-  assert.match(err, new RegExp(SHUT));
+  assert.match(err, new RegExp(`--import wrote "${SHUT}" in sockets.* the comment above.* then remove the line`));
+  assert.doesNotMatch(err, /unknown key/);
 });
 
 it("lets clients name their user, or have none, only where the library's options say so", () => {
@@ -92,8 +94,31 @@ it("lets clients name their user, or have none, only where the library's options
 });
 
 it("names the channels that it has not understood", () => {
-  assert.match(imported.err, /The channel "Odd.Elsewhere" .* not carried over/);
+  assert.match(imported.err, /The channel "Odd.Elsewhere" .* not carried over.* checks .* would be lost/);
   assert.match(imported.err, /socket "\/lost" .* not carried over.* "Odd.Elsewhere"/);
+});
+
+it("shuts the socket that it offers when all calls go through a helper, and its advice works", async (t) => {
+  const swap = (from, to) =>
+    old.run(`Agent.stop(${from}); {:ok, _} = Agent.start(fn -> nil end, name: Code.ensure_loaded!(${to}))`);
+  await swap("Odd.Endpoint", "Odd.LostEndpoint");
+  t.after(() => swap("Odd.LostEndpoint", "Odd.Endpoint"));
+  const [bare, named] = [await importOld(), await importOld("--topic", "elsewhere")];
+  for (const { err } of [bare, named]) {
+    assert.match(err, /^- No channel .* checks .* would be lost.* refused until you remove/m);
+    assert.doesNotMatch(err, /--topic/);
+  }
+  assert.equal(bare.out.replace("- topic:\n", "- topic: elsewhere\n"), named.out);
+  assert.equal((await check(named.out)).code, 78);
+  const opened = named.out.replace(`${SHUT}: true`, "event: api").replace("port: 4001", "port: @PORT@");
+  const gateway = await run.gateway(opened, { name: "by_hand" });
+  const conn = await Conn.open(gateway, "user_id=ann&vsn=2.0.0");
+  await conn.join("elsewhere");
+  const request = { service: "bank", request_type: "balance", request_id: "r", args: { user_id: "ann" } };
+  conn.send(["1", "2", "elsewhere", "api", request]);
+  assert.equal((await conn.recvJson())[4].result, "the balance of ann");
+  await conn.close();
+  await gateway.stop();
 });
 
 it("once opened, a channel keeps its user and its event for results", async () => {

@@ -131,3 +131,8 @@ defmodule Odd.Endpoint do
   def config(key), do: %{check_origin: false}[key]
   def handle_event(_event, _measurements, _metadata, _config), do: :ok
 end
+
+defmodule Odd.LostEndpoint do
+  def __sockets__, do: [{"/socket", Odd.Lost, []}]
+  def config(_key), do: nil
+end
