@@ -28,6 +28,20 @@ static const struct response *with_type(const struct request *r, const struct re
     return typed;
 }
 
+static const char too_large[] = "it is larger than requests.max_result_bytes, or more than the client has room for";
+
+/* client_ops.take has refused a result with rc, and gives no reason: a second conversion finds it. */
+static int explain_refusal(struct gateway *gw, struct slice result, int rc, struct err *e)
+{
+    const struct term_to_json_options options = {.structs = &gw->structs};
+    struct buf json = {.limit = gw->o.set.max_result_bytes};
+    int again = result.len ? term_to_json(result, &json, &options, e) : BG_OK;
+    if (again == BG_OK || again == BG_EMORE || !buf_ok(&json))
+        err_set(e, rc, 0, "%s", too_large);
+    buf_fini(&json);
+    return rc;
+}
+
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {
     struct response typed;
@@ -36,16 +50,21 @@ static int push(const struct request *r, const struct response *resp, struct err
     const struct client_ops *client = &r->gw->o.client;
     struct term_structs *structs = &r->gw->structs;
     struct slice request_id = request_text(r, r->request_id);
+    const struct json_iter texts = structs->text;
     int taken = client->take ? client->take(client->ctx, r->channel, request_id, resp, structs) : BG_EGONE;
-    if (taken != BG_EGONE)
+    if (taken == BG_OK || taken == BG_EMORE)
         return taken;
+    if (taken != BG_EGONE) {
+        structs->text = texts;
+        return explain_refusal(r->gw, resp->result_term, taken, e);
+    }
     struct buf *out = client->push_begin(client->ctx, r->channel);
     if (!out)
         return BG_OK;
     size_t before = out->len;
     int rc = response_put(out, request_id, resp, structs, e);
     if (!buf_ok(out) || (rc == BG_OK && resp->code == API_OK && out->len - before > r->gw->o.set.max_result_bytes))
-        rc = err_set(e, BG_ELIMIT, 0, "it is larger than requests.max_result_bytes, or more than the client has room for");
+        rc = err_set(e, BG_ELIMIT, 0, "%s", too_large);
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
     /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting, and is

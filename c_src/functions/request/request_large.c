@@ -290,7 +290,7 @@ static int deliver(struct request *r, struct work *w, struct err *e)
     resp.large = blob_take(&w->text);
     int rc = client->take(client->ctx, r->channel, buf_slice(&w->request_id), &resp, NULL);
     blob_unref(resp.large);
-    return rc == BG_EGONE ? BG_OK : rc;
+    return rc == BG_OK || rc == BG_EGONE ? BG_OK : err_set(e, rc, 0, "it is more than the client has room for");
 }
 
 int large_push(struct request *r, const struct response *resp, size_t *bytes, struct err *e)

@@ -101,6 +101,15 @@ describe("calls", () => {
       assertError(await call(name, body, headers), status, message);
     });
 
+  it("logs why a result cannot be sent", async () => {
+    const small = await another("http_api: {path: /api}\nrequests: {max_result_bytes: 2000}");
+    assertError(await post(small, "/api/kinds/sync", { v: "pid" }), 500, /^Internal Server Error$/);
+    assert.match(await small.waitLine(/result cannot be sent.*sync/), /cannot encode a pid as JSON/);
+    assertError(await post(small, "/api/web/text", { bytes: 3000 }), 500, /^Internal Server Error$/);
+    assert.match(await small.waitLine(/result cannot be sent.*text/), /larger than requests.max_result_bytes/);
+    await small.stop();
+  });
+
   it("takes only POST", async () => {
     const answer = await call("web/table", "", {}, { method: "GET" });
     assertError(answer, 405, /POST/);

@@ -94,12 +94,14 @@ for (const revision of [MODERN, "2025-11-25"])
         ["kinds.may_role", { v: 1 }, /^Permission denied$/],
         ["kinds.may_arg", { v: "u2" }, /^Permission denied$/],
         ["kinds.sync", { v: "raise" }, /^Internal Server Error$/],
+        ["kinds.sync", { v: "pid" }, /^Internal Server Error$/],
         ["kinds.stream", { id: "x", words: [{ chunk: 1 }, { error: "no" }] }, /^Internal Server Error$/],
       ]) {
         const result = await call(name, args, { onprogress() {} });
         assert.equal(result.isError, true);
         assert.match(result.content[0].text, text);
       }
+      assert.match(await gateway.waitLine(/result cannot be sent/), /cannot encode a pid as JSON/);
     });
 
     it("cannot call what is not listed", async () => {
