@@ -35,7 +35,7 @@ before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   const more = { '"]}': `", ${LISTED}], instructions: Ask.}` };
-  const defaults = { "tool_names: portable, strict: true, ": "", "requests: {typed_errors: true}\n": "" };
+  const defaults = { "defaults: 0.4\n": "" };
   const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), { ...more, ...defaults });
   gateway = await run.gateway(settings(`${section}${LIMITS}`));
   const list = { jsonrpc: "2.0", id: 1, method: "tools/list" };
@@ -211,7 +211,8 @@ describe("as a resource server, with TOON", () => {
   before(async () => {
     const section = manual.fill(manual.block("mcp.md", "yaml", "resource"), {
       "demo/get_*": "web/table",
-      '  tool_names: portable\n  strict: true\n  scopes: ["shop:read"]\n': "",
+      "defaults: 0.4\n": "",
+      '  scopes: ["shop:read"]\n': "",
     });
     guarded = await run.gateway(settings(`${section}  text: toon\nhttp_api: {path: /api}`), { name: "guarded" });
   });
