@@ -153,27 +153,6 @@ pubsub: {names: [MyApp.PubSub]}\n`;
         await conn.close();
       });
 
-    it("answers in batches as it does by erpc (E-188)", async () => {
-      const batching = await run.gateway(config().replace("node:\n", "node:\n  call_way: batch\n"), { name: "batching" });
-      const record = release >= 29 ? ":records.create(__MODULE__, :point, [x: 1], %{is_exported: true})" : ":é";
-      await svc.run(`defmodule Newest, do: def(term, do: {:ok, ${record}})`);
-      const pushed = 'TestPusher.config("newest", "1", [TestPusher.fun("newest", "term", :term, [], mfa: {Newest, :term, []})])';
-      const calls = ["values", "list_users", "fail_raise", "fail_exit", "fail_throw"].map((type) => [type, {}]);
-      calls.push(["big", { n: 100000 }], ["term", {}, "newest"]);
-      const answers = [[], []];
-      for (const [i, each] of [gateway, batching].entries()) {
-        await svc.run(`TestPusher.push(:"${each.node}", ${pushed}, [])`);
-        const conn = await (await Conn.open(each)).join();
-        if (each === batching) await awaitRunner(svc, "batching", () => conn.call("values"));
-        for (const [type, args, service = "user_service"] of calls)
-          answers[i].push(await conn.call(type, args, { service, request_id: type }));
-        await conn.close();
-      }
-      assert.deepEqual(answers[1], answers[0]);
-      assert.equal(answers[1].filter(({ push }) => push.success).length, release >= 29 ? 4 : 5);
-      await batching.stop();
-    });
-
     it("is refused without the token (S-115)", async () => {
       const text = config().replace(/^services:\n(?: .*\n|\n)*/m, "") + 'push:\n  token: "open sesame"\n';
       const guarded = await run.gateway(text, { name: "guarded" });
@@ -199,6 +178,27 @@ pubsub: {names: [MyApp.PubSub]}\n`;
         answer = ${rpc("PhoenixGenApi", "cache_status", "")}; Process.group_leader(self(), gl)
         {answer, StringIO.contents(io) |> elem(1) |> String.split("\\n") |> Enum.at(1)}`,
         '{:ok, "=== ConfigDb Cache Status ==="}');
+    });
+
+    it("answers in batches as it does by erpc (E-188)", async () => {
+      const batching = await run.gateway(config().replace("node:\n", "node:\n  call_way: batch\n"), { name: "batching" });
+      const record = release >= 29 ? ":records.create(__MODULE__, :point, [x: 1], %{is_exported: true})" : ":é";
+      await svc.run(`defmodule Newest, do: def(term, do: {:ok, ${record}})`);
+      const pushed = 'TestPusher.config("newest", "1", [TestPusher.fun("newest", "term", :term, [], mfa: {Newest, :term, []})])';
+      const calls = ["values", "list_users", "fail_raise", "fail_exit", "fail_throw"].map((type) => [type, {}]);
+      calls.push(["big", { n: 100000 }], ["term", {}, "newest"]);
+      const answers = [[], []];
+      for (const [i, each] of [gateway, batching].entries()) {
+        await svc.run(`TestPusher.push(:"${each.node}", ${pushed}, [])`);
+        const conn = await (await Conn.open(each)).join();
+        if (each === batching) await awaitRunner(svc, "batching", () => conn.call("values"));
+        for (const [type, args, service = "user_service"] of calls)
+          answers[i].push(await conn.call(type, args, { service, request_id: type }));
+        await conn.close();
+      }
+      assert.deepEqual(answers[1], answers[0]);
+      assert.equal(answers[1].filter(({ push }) => push.success).length, release >= 29 ? 4 : 5);
+      await batching.stop();
     });
 
     it("attaches handlers of telemetry events, which run there (O-033)", async () => {
