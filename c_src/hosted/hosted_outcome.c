@@ -217,13 +217,14 @@ static struct attempt_end end_of_join(struct slice response)
 void count_join(struct hosted_channel *ch, bool ok, struct slice response)
 {
     static const char unmatched[] = "unmatched topic";
+    static const struct attempt_end joined = {.how = OUTCOME_OK};
     const struct hosted_path *host = ch->client->x.host;
     const struct attempt a = {.kind = ATTEMPT_TOPIC, .name = slice_str(host->path), .client = client_of(ch->client)};
     response = response.len ? response : SLICE_LIT("{}");
     bool is_known = ok || !slice_is(json_unquoted(json_skim(response, SLICE_LIT("reason"))), unmatched);
     outcome_add(outcomes_of(host->app), &a, is_known ? OUTCOME_OK : OUTCOME_REFUSED, unmatched);
     if (is_known)
-        add_join(ch, ok ? (struct attempt_end){.how = OUTCOME_OK} : end_of_join(response));
+        add_join(ch, ok ? joined : end_of_join(response));
     else
         list_for_console(ch, "join", OUTCOME_REFUSED, unmatched);
 }
