@@ -12,35 +12,6 @@
 #include "acme.h"
 #include "codec/topic.h"
 
-void channel_config_default(struct channel_config *c)
-{
-    *c = (struct channel_config){
-        .topic = "*",
-        .event = "phoenix_gen_api",
-        .rules = {.override_user_id = true, .require_verified_user_id = true},
-    };
-}
-
-bool socket_config_believes_users(const struct socket_config *c)
-{
-    for (uint32_t i = 0; i < c->auth_count; i++)
-        if (c->auth[i].type == AUTH_PARAM)
-            return true;
-    return c->user_id_param != NULL;
-}
-
-void socket_config_default(struct socket_config *c)
-{
-    *c = (struct socket_config){
-        .path = "/socket",
-        .timeout_ms = 60000,
-        .poll_ms = 10000,
-        .max_channels = 100,
-        .max_frame_bytes = 10000000,
-        .max_topic_bytes = 1024,
-    };
-}
-
 static const struct listener_config default_listener = {.address = "127.0.0.1"};
 
 void edge_options_default(struct edge_options *o)
