@@ -110,7 +110,7 @@ sockets:
     for (const word of ["-h", "help"]) {
       const { status, stdout } = spawnSync(BINARY, [word], { cwd: dir, encoding: "utf8" });
       assert.equal(status, 0);
-      assert.match(stdout, /^Examples:\n {2}beamgate --application/m);
+      assert.match(stdout, /^Examples:\n {2}beamgate run .*\n {2}beamgate --application/m);
     }
   });
 });
