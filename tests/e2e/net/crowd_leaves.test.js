@@ -88,10 +88,11 @@ it("the memory of a crowd returns to the system, although a later client stays (
   const fresh = await run.gateway(settings("", `listeners: [${listenerAt(target.port)}]`), { name: "fresh" });
   const first = await connect(target);
   const atRest = fresh.rss();
-  const crowd = await connectMany(target, 300, { topic: "news:1" });
+  // About 2 MB stay whatever the size of the crowd, which is a third of what 300 clients take.
+  const crowd = await connectMany(target, TLS_CROWD, { topic: "news:1" });
   const last = await connect(target);
   const grown = fresh.rss() - atRest;
-  assert.ok(grown > 3000, `the crowd took only ${grown} KB`);
+  assert.ok(grown > 10000, `the crowd took only ${grown} KB`);
   await sleep(1100); // The gateway counts its clients once a second.
   await fresh.state();
   for (const socket of crowd) socket.destroy();
