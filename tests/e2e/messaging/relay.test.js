@@ -413,17 +413,15 @@ describe("several gateways", () => {
   });
 
   it("a gateway ends at once with members whose socket has several channels (R-111)", async () => {
-    const fourth = await run.gateway(text, { name: "gw4" });
+    const fourth = await run.gateway(`${text}\ndrain: {delay_ms: 600000}\n`, { name: "gw4" });
     gateways.push(fourth);
     assert.equal(await relay(1, "join_group", '"room_1", "fay", nil'), "{:ok, :active}");
     const fay = await client(gateways.length, "fay", "room:fay0");
     for (let i = 1; i < 9; i++) await settled(fay.socket.channel(`room:fay${i}`, {}).join());
     await eventually(async () => (await svc.run(':rpc.call(:"gw4@127.0.0.1", Beamgate, :relay, ["room_1", "bot", "hi"])')) === "{:ok, 2}", "fay is connected");
     fourth.stopping = true;
-    await fourth.freeze(); // both signals arrive before a client is closed
-    fourth.process.kill("SIGTERM");
-    fourth.process.kill("SIGINT");
-    fourth.thaw();
+    const signals = setInterval(() => fourth.process.kill("SIGTERM"), 200); // Those of the first second are one (N-096).
+    await fourth.exited.finally(() => clearInterval(signals));
     assert.equal((await fourth.exited).code, 4, fourth.log());
     assert.equal(fourth.sanitizerReport(), "");
   });
