@@ -3,11 +3,6 @@
  */
 #include "sim_edge.h"
 
-void socket_config_default(struct socket_config *c)
-{
-    *c = (struct socket_config){.path = "/socket", .max_channels = 100, .max_frame_bytes = 10000000, .max_topic_bytes = 1024};
-}
-
 struct fanout *edge_fanout(struct edge *ed)
 {
     return &ed->phoenix.fanout;
