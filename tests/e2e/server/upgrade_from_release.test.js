@@ -1,4 +1,4 @@
-// `ctl upgrade` from the real programs of earlier releases, whose parent then supervises this release's workers (W-057).
+// `ctl upgrade` from the real programs of earlier releases, whose parent then has this release's workers (W-057).
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
