@@ -79,7 +79,7 @@ http { upstream app { server 127.0.0.1:${own.port}; keepalive 64; keepalive_requ
   caddy({ run, pair, own }, port, secure) {
     const file = path.join(run.dir, "Caddyfile");
     const common = `bind 127.0.0.1\nreverse_proxy 127.0.0.1:${own.port} {\ntransport http {\ncompression off\n}\n}`;
-    const global = `admin off\npersist_config off\nauto_https off\nstorage file_system ${run.dir}/caddy`;
+    const global = `admin off\nauto_https off\nstorage file_system ${run.dir}/caddy`;
     fs.writeFileSync(
       file,
       `{\n${global}\nservers {\nprotocols h1 h2\n}\n}\nhttp://:${port} {\n${common}\n}
@@ -95,7 +95,7 @@ const serves = (port) =>
 async function startFront(world, name) {
   const [port, secure] = [await freePort(), await freePort()];
   const child = await FRONTS[name](world, port, secure);
-  await serves(port);
+  await serves(port).catch((e) => assert.fail(`${name}: ${e.message}\n${child.log()}`));
   return { name, child, port, secure };
 }
 

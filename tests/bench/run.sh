@@ -40,6 +40,7 @@ port=$base
 echo_port=$((base + 1))
 home=$HOME
 export ERL_EPMD_PORT=$((base + 2)) HOME="$dir"
+export OPENSSL_CONF=/dev/null # A system may prefer P-384, whose handshake costs several times what browsers choose.
 : > "$results"
 pids=
 gateway=

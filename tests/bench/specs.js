@@ -1,11 +1,12 @@
 // `make bench ONLY=specs`: what requests.spec_arguments adds to a call of five arguments, of which it narrows three.
+// It rewrites its table in docs/performance.md.
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const rig = require("./call_rig");
 
-const { ROUNDS, certificate, inTurns, loadCommand, measure, median, row, startBeamgate, startService } = rig;
+const { ROUNDS, certificate, inTurns, loadCommand, measure, median, publish, startBeamgate, startService } = rig;
 
 measure(async (run) => {
   const [service, pair] = [await startService(run), certificate(run)];
@@ -25,10 +26,11 @@ measure(async (run) => {
   assert.deepEqual([plain, checking].map(fails), [false, true], "only one gateway checks by the spec");
   const rounds = inTurns([plain, checking], service, ["--payload-template", process.argv[2]]);
   console.log(`specs: CPU for a call, 64 busy clients, medians of ${ROUNDS} rounds in turns\n`);
-  row("", "as declared", "by the `@spec`", "ratio", "budget");
-  row("---", ...Array(4).fill("---:"));
-  for (const part of ["gateway", "node"]) {
-    const [without, checked] = [0, 1].map((i) => median(rounds.map((round) => round[i][part].us_per_request)));
-    row(part, `${without.toFixed(1)} µs`, `${checked.toFixed(1)} µs`, (checked / without).toFixed(2), 1.1);
-  }
+  const parts = { gateway: ["gateway"], node: ["node"], together: ["gateway", "node"] };
+  const rows = Object.entries(parts).map(([name, sides]) => {
+    const cpu = (report) => sides.reduce((sum, side) => sum + report[side].us_per_request, 0);
+    const [without, checked] = [0, 1].map((i) => median(rounds.map((round) => cpu(round[i]))));
+    return [name, `${without.toFixed(1)} µs`, `${checked.toFixed(1)} µs`, (checked / without).toFixed(2)];
+  });
+  publish(["CPU", "as declared", "by the `@spec`", "ratio"], rows);
 });
