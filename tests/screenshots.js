@@ -14,16 +14,19 @@ const { demoEnv } = require("./e2e/support/demo");
 const TRAFFIC_S = Number(process.env.TRAFFIC_S || 180);
 const PICTURE = path.join(ROOT, "docs/images/console.png");
 const MAX_BYTES = 150000;
+// For this long before the picture, clients send a fraction that makes `slow` raise, so that the console finds it.
+const TROUBLE_S = 40;
+const began = Date.now();
+const isInTrouble = () => Date.now() - began > (TRAFFIC_S - TROUBLE_S) * 1000;
 // [one call in so many, function, arguments]
 const CALLS = [
   [1, "get_user", () => ({ user_id: "7" })],
   [2, "echo", () => ({ msg: "hello" })],
   [4, "list_users", () => ({})],
-  [12, "slow", () => ({ ms: Math.ceil(Math.random() * 20) })],
+  [12, "slow", () => ({ ms: isInTrouble() ? 2.5 : Math.ceil(Math.random() * 20) })],
   [5, "add", () => ({ a: 1, b: 2 })],
   [70, "add", () => ({ a: 1 })],
   [150, "add", () => ({ a: 1, b: "two" })],
-  [90, "fail", () => ({ reason: "out of stock" })],
 ];
 
 function connect(port, n) {
@@ -56,6 +59,7 @@ async function photograph(browser, url, file, { width, height, colorScheme = "li
   const page = await browser.newPage({ viewport: { width, height }, colorScheme, locale: "en-GB", timezoneId: "UTC" });
   await page.goto(url);
   await page.getByTestId("table-functions").locator("td").first().waitFor();
+  await page.getByText("of the calls").first().waitFor();
   await page.screenshot({ path: file, fullPage });
   await page.close();
 }
