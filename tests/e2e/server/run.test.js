@@ -96,6 +96,22 @@ describe("beamgate run", () => {
     });
   }
 
+  it("upgrades its workers beside a running request, and keeps the application", async () => {
+    const app = await (await start({ flags: ["--workers", "2"] })).open();
+    const workers = async () => JSON.parse(await app.ctl("workers", "--json")).map(({ pid }) => pid);
+    const [old, vm] = [await workers(), await app.vm()];
+    const { answer } = await waitingRequest(app);
+    const upgraded = app.ctl("upgrade");
+    await eventually(async () => (await workers()).some((pid) => !old.includes(pid)), "a new worker");
+    await app.rpc('Pages.Routes.release("it")');
+    assert.equal((await answer).status, 200);
+    await upgraded;
+    assert.deepEqual((await workers()).filter((pid) => old.includes(pid)), []);
+    assert.equal((await app.get("/node")).status, 200);
+    assert.ok(isAlive(vm));
+    await stops(app);
+  });
+
   it("answers the requests that wait in the kernel's queue when the drain begins", async () => {
     const app = await (await start({ flags: ["--drain-timeout-ms", "120000"] })).open();
     const gateway = await app.gateway();
