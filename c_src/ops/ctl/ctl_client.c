@@ -343,7 +343,7 @@ static void take_line(struct answer *a, const char *text, size_t n)
         json_decref(a->value);
         a->value = json_incref(value);
     } else if (error) {
-        bool is_older = slice_begins(slice_str(error), SLICE_LIT("unknown command")); /* This program knows it. */
+        bool is_older = slice_begins(slice_str(error), SLICE_LIT("unknown command"));
         tell_error(a, error, is_older ? "the gateway was started by an earlier release; restart it" : NULL);
         a->ended = true;
     } else if (json_is_string(json_object_get(line, "warning"))) {
