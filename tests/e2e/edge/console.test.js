@@ -131,7 +131,8 @@ describe("the console of a gateway with functions", () => {
 
   it("has its charts filled when it opens", async () => {
     const samples = async () => JSON.parse((await httpGet(admin, "/history.json")).body).samples;
-    await eventually(async () => (await samples()).some((sample) => sample?.refusals), "a step has ended");
+    for (const figure of ["clients", "requests", "refusals", "failures", "mean_us"])
+      await eventually(async () => (await samples()).some((sample) => sample?.[figure]), `a step has ${figure}`);
     await page.reload();
     await at("chart-refusals").locator(".line").waitFor({ state: "attached" });
     for (const name of ["clients", "requests", "refusals", "failures", "latency"]) {
