@@ -12,6 +12,7 @@ const tls = require("node:tls");
 const { after, before, it } = require("node:test");
 const { Certs } = require("../certs");
 const { atLast, eventually, freePort, patience } = require("../harness");
+const { Http2Poster } = require("../support/http2_poster");
 const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 
 const JSON_TYPE = { "content-type": "application/json", accept: "application/json, text/event-stream" };
@@ -171,12 +172,12 @@ it("Chromium gets pages by HTTP/2 beside eight that wait, and opens its WebSocke
 
 it("an upgrade sends GOAWAY and loses no POST", async (t) => {
   const statuses = new Set();
-  let [session, going, goaways] = [null, true, 0];
+  let [poster, going, goaways] = [null, true, 0];
+  t.after(() => poster.socket.destroy());
   const post = async () => {
     while (going) {
-      if (!session || session.closed) session = connect(t).once("goaway", () => goaways++);
-      const order = ask(session, "/order/h2", { body: "x", "content-length": 1 });
-      statuses.add(await order.then(({ status }) => status, String));
+      if (!poster || poster.isGoingAway) poster = new Http2Poster(ports.secure, ca.pem, () => goaways++);
+      statuses.add(await poster.post("/order/h2"));
     }
   };
   const clients = Promise.all([post(), post(), post()]);
