@@ -63,7 +63,7 @@ class Http2Poster {
     this.isGoingAway ||= type === GOAWAY;
     if (!stream) return;
     if (type === RST_STREAM) stream.resolve(`reset with ${payload.readUInt32BE(0)}`);
-    if (type === HEADERS) stream.status = payload[0] === (INDEXED | STATUS_200) ? 200 : `a head of ${payload.toString("hex")}`;
+    if (type === HEADERS) stream.status = payload[0] === (INDEXED | STATUS_200) ? 200 : payload.toString("hex");
     if ((type === HEADERS || type === DATA) && flags & END_STREAM) stream.resolve(stream.status);
   }
 }
