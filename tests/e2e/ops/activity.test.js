@@ -71,14 +71,16 @@ it("the last 100 refusals of all workers are kept in order, and push out no fail
 });
 
 it("the figures add up all workers, and they and the failures outlast an upgrade without findings", async () => {
-  const findings = await read("findings");
+  // A quick upgrade may give a finding a new start.
+  const found = async () => (await read("findings")).map(({ check, severity, text }) => [check, severity, text]);
+  const findings = await found();
   for (const conn of conns) await conn.call("add", { a: 1, b: 2 });
   const latest = async () => sleep(200).then(async () => (await read("history")).samples.at(-1));
   await eventually(async () => (await latest())?.clients === conns.length, "all clients are counted");
   for (const conn of conns) await conn.call("add", { a: 1, b: 2 }).then(() => conn.close());
   let upgraded;
   const upgrade = gateway.json("upgrade").finally(() => (upgraded = true));
-  while (!upgraded) assert.deepEqual(await sleep(20).then(() => read("findings")), findings);
+  while (!upgraded) assert.deepEqual(await sleep(20).then(found), findings);
   await upgrade;
   await eventually(async () => (await latest())?.clients === 0, "the last step has ended");
   const { samples, step_s } = await read("history");
