@@ -8,6 +8,7 @@
 
 #include "net/listener.h"
 #include "ops/admin/otlp.h"
+#include "ops/facts/health.h"
 #include "workers/worker.h"
 
 static void on_left_cluster(void *ctx)
@@ -84,8 +85,10 @@ static void close_clients(struct timer *t)
 {
     struct server *s = container_of(t, struct server, drain_timer);
     const struct drain_settings *d = &s->live->drain;
-    s->closing = true;
     s->retiring = others_go_on(s);
+    if (s->retiring) /* Kept connections may ask once more, before a successor has run its checks. */
+        health_freeze(s->facts.health);
+    s->closing = true;
     server_notify("STOPPING=1"); /* For systemd there is no way back from here. */
     log_info("server", "closing clients with 1012, each when its requests are answered",
              "connections=%u in_flight=%u batch=%u "

@@ -27,6 +27,7 @@ struct health {
     uint64_t after_us;
     uint64_t since_us; /* start of the next report's trouble, if health_since() was told one */
     uint32_t check_reports;
+    bool frozen;
     struct {
         uint64_t value, recent_until_us;
     } counters[METRIC_COUNT];
@@ -62,7 +63,7 @@ static void publish(const struct health *h)
     struct finding_list *list = &page->lists[next];
     list->at_us = h->o.timers->now_us;
     list->count = 0;
-    for (uint32_t i = 0; i < h->count; i++)
+    for (uint32_t i = 0; !h->frozen && i < h->count; i++)
         if (h->reports[i].shown && !h->reports[i].outranked)
             list->findings[list->count++] = h->reports[i].finding;
     page->current = next;
@@ -192,6 +193,10 @@ bool health_counter_grows(struct health *h, enum metric counter)
 void health_update(struct health *h)
 {
     uint32_t kept = 0;
+    if (h->frozen) {
+        publish(h);
+        return;
+    }
     h->o.run(h->o.ctx, h);
     for (uint32_t i = 0; i < h->count; i++) {
         if (!h->reports[i].repeated)
@@ -201,6 +206,12 @@ void health_update(struct health *h)
     }
     h->count = kept;
     publish(h);
+}
+
+void health_freeze(struct health *h)
+{
+    health_update(h);
+    h->frozen = true;
 }
 
 /* ---- reading ------------------------------------------------------------------------------------------- */

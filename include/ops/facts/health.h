@@ -50,6 +50,8 @@ struct health *health_new(const struct health_options *o) MUST_CHECK;
 void health_free(struct health *h);
 /* Runs the checks, and shows the findings to the other workers. They count for five seconds. */
 void health_update(struct health *h);
+/* Runs the checks a last time. This worker then keeps answering with those findings; the others drop them. */
+void health_freeze(struct health *h);
 
 typedef void finding_fn(void *ctx, const struct finding *f);
 /* Updates, and passes each finding of any worker to fn once, errors first. With h NULL there are none. */
