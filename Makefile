@@ -4,7 +4,7 @@
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 #            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
-VERSION := 0.4.0
+VERSION := 0.5.0
 # All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
 ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
 MAKEFLAGS += -j$(shell nproc 2>/dev/null || echo 1)
@@ -41,7 +41,8 @@ LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
 LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functions/rules functions/request \
           functions/services edge api messaging/pubsub messaging/presence messaging/relay hosted pages config \
-          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run server server/workers health
+          ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run server server/workers \
+          server/health
 # Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request,c_src/$(l)/*.c)) \
         c_src/cluster/discovery/node_exports.c \
@@ -349,7 +350,7 @@ uninstall: ## remove what install has put there
 		$(addprefix $(DOCDIR)/,README.md CHANGELOG.md CONTRIBUTING.md $(EXAMPLES))
 	rm -rf $(DOCDIR)/docs
 
-# A package fits the release that built it, so its version names that: 0.4.0+debian12.
+# A package fits the release that built it, so its version names that: 0.5.0+debian12.
 DEB_VERSION = $(VERSION)+$(shell . /etc/os-release && echo "$$ID$${VERSION_ID:-}" | tr -cd a-z0-9.)
 DEB = build/beamgate_$(DEB_VERSION)_$(shell dpkg --print-architecture).deb
 deb: $(BUILD)/beamgate ## a Debian package for this machine's release and architecture, in build/
@@ -375,8 +376,8 @@ musl: ## check that the sources compile against musl's headers
 debian13: ## build, package and test the last commit in a Debian 13 tree (root; ONLY="unit e2e", or T=auth for e2e files)
 	$(Q)T="$(T)" sh tests/interop/debian13_test.sh $(VERSION)
 
-layers: ## check that a file includes only its own or lower layers, and that pure code needs no event loop
-	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)"
+layers: all ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
+	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
 
 citations: ## check that numbers, metrics and the tests of promises are where the documents say
 	$(Q)sh tests/citations.sh

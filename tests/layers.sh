@@ -1,7 +1,8 @@
 #!/bin/sh
 # Checks the layers. Every folder of c_src/ and include/ is a layer, and a file includes only headers of its own layer and
-# of lower ones. A pure source reaches neither libuv nor libwebsockets, also not through other headers.
-# Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." (the lowest layer first; the Makefile has both lists)
+# of lower ones. Its object refers to no symbol of a higher layer, wherever that is declared. A pure source reaches neither
+# libuv nor libwebsockets, also not through other headers.
+# Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; the Makefile has both lists)
 cd "$(dirname "$0")/.." || exit 1
 find c_src include -name '*.[ch]' -print0 | xargs -0 awk -v layers="$1" -v pure="$2" '
 function bad(text) { print text; failed = 1 }
@@ -20,10 +21,8 @@ FNR == 1 {
     split($0, part, "\"")
     header = part[2]
     from[++edges] = FILENAME
-    # The workers are a part of the server, so these two folders include each other.
-    if (own == "server" && header ~ /^workers\// || own == "server/workers" && header ~ /^\.\.\/[^\/]*$/) next
-    # The health checks read the state of the whole server.
-    if (own == "health" && header ~ /^\.\.\/server\//) next
+    # The server and its sub-folders are one layer, and include each other.
+    if (own ~ /^server/ && header ~ /^(\.\.\/)?(workers|health)\/[^\/]*$/ || own ~ /^server\// && header ~ /^\.\.\/[^\/]*$/) next
     to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
     # The settings in config.h are plain data, which every layer may read.
     if (header !~ /\// || header == "config/config.h") next
@@ -38,5 +37,25 @@ END {
     } while (grown)
     count = split(pure, name, " ")
     for (i = 1; i <= count; i++) if (name[i] in io) bad(name[i] " must do no I/O")
+    exit failed
+}' || exit 1
+
+# nm prints "FILE: SYMBOL TYPE ...", with the type U for a symbol that the file lacks.
+find c_src -name '*.c' | sed 's|^c_src/||; s|\.c$|.o|' | (cd "$3" && xargs nm -A -P -g) | awk -v layers="$1" '
+function rank_of(file) { sub(/\/[^\/]*$/, "", file); return rank[file ~ /^server\// ? "server" : file] }
+BEGIN {
+    count = split(layers, name, " ")
+    for (i = 1; i <= count; i++) rank[name[i]] = i
+}
+{ sub(/\.o:$/, ".c", $1) }
+$3 == "U" { user[++uses] = $1; used[uses] = $2; next }
+{ home[$2] = $1 }
+END {
+    if (!uses) { print "no objects were read"; failed = 1 }
+    for (i = 1; i <= uses; i++)
+        if (used[i] in home && rank_of(home[used[i]]) > rank_of(user[i])) {
+            print "c_src/" user[i] " uses " used[i] " of c_src/" home[used[i]] ", which is in a higher layer"
+            failed = 1
+        }
     exit failed
 }'

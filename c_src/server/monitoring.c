@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "ops/facts/health.h"
+#include "health/health_checks.h"
 #include "server_state.h"
 #include "workers/worker.h"
 

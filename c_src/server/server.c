@@ -15,6 +15,7 @@
 #include "api/openapi.h"
 #include "base/text.h"
 #include "certificates.h"
+#include "health/health_checks.h"
 #include "cluster/dist/host_lookup.h"
 #include "functions/request/request_decode.h"
 #include "functions/services/executor.h"

@@ -260,10 +260,6 @@ int server_start_monitoring(struct server *s, struct err *e) MUST_CHECK;
 void server_stop_monitoring(struct server *s);
 /* Runs the health checks now, for the gauge and the other workers. */
 void server_update_health(struct server *s);
-/* health/health_checks.c: runs them, as struct health_options asks. */
-void server_run_checks(void *server, struct health *h);
-/* health/service_health.c: tells the mesh what to do. Of several workers, only the first has a task. */
-enum mesh_task server_mesh_task(void *server);
 
 /* readiness.c */
 /* Each turn of the loop: tells the log and systemd, once, that the server has started and that it is ready. */

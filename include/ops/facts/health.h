@@ -1,6 +1,6 @@
 /*
  * health.h: the findings of the health checks (O-160), for `ctl health`, the admin port, the gauge and the console. The
- * checks themselves are the table in health/health_checks.c.
+ * checks themselves are the table in server/health/health_checks.c.
  *
  * A check reports what is wrong at this moment. This module hides what has not lasted long enough, forgets what is
  * cured, and merges the findings of all workers through shared memory, so that any worker can answer for the gateway.

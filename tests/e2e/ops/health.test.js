@@ -95,14 +95,14 @@ const textOf = (file) => fs.readFileSync(`${ROOT}/${file}`, "utf8");
 const captures = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]);
 
 it("the manual has a row for each check, and no other (O-160)", () => {
-  const checks = captures(textOf("c_src/health/health_checks.c"), /^ {4}\{"(\w+)", [A-Z_]+, \w+\},/gm);
+  const checks = captures(textOf("c_src/server/health/health_checks.c"), /^ {4}\{"(\w+)", [A-Z_]+, \w+\},/gm);
   const table = textOf("docs/monitoring.md").split("| check | finds | remedy |")[1].split("\n\n")[0];
   assert.ok(checks.length > 30);
   assert.deepEqual(captures(table, /^\| `(\w+)` \|/gm).sort(), checks.sort());
 });
 
 it("each command that a finding recommends exists", () => {
-  const sources = fs.readdirSync(`${ROOT}/c_src/health`).map((file) => textOf(`c_src/health/${file}`));
+  const sources = fs.readdirSync(`${ROOT}/c_src/server/health`).map((file) => textOf(`c_src/server/health/${file}`));
   const named = captures(sources.join().replace(/"\s+"/g, ""), /beamgate ctl ([\w-]+)/g);
   const commands = captures(textOf("docs/cli.md"), /(?<=^\| |^\| `[^|]*`, )`([\w-]+)/gm);
   assert.ok(named.length > 8);

@@ -4,7 +4,8 @@
  */
 #include "service_health.h"
 
-#include "../server/workers/worker.h"
+#include "../workers/worker.h"
+#include "health_checks.h"
 #include "base/map.h"
 
 #define MINUTE_US UINT64_C(60000000)

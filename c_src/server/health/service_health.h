@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_SERVICE_HEALTH_H
 #define BEAMGATE_SERVICE_HEALTH_H
 
-#include "../server/server_state.h"
+#include "../server_state.h"
 #include "ops/facts/health.h"
 
 /* Reports each service with a function whose nodes are all away. */

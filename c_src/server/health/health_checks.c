@@ -6,16 +6,17 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "../server/certificates.h"
-#include "../server/server_state.h"
-#include "../server/workers/holdings.h"
-#include "../server/workers/worker.h"
+#include "../certificates.h"
+#include "../server_state.h"
+#include "../workers/holdings.h"
+#include "../workers/worker.h"
 #include "base/conditions.h"
 #include "codec/tls.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
 #include "functions/rules/breaker.h"
 #include "ops/facts/health.h"
+#include "health_checks.h"
 #include "outcome_health.h"
 #include "service_health.h"
 

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_OUTCOME_HEALTH_H
 #define BEAMGATE_OUTCOME_HEALTH_H
 
-#include "../server/server_state.h"
+#include "../server_state.h"
 #include "ops/facts/health.h"
 
 /* Reports each socket, channel pattern, function, application and node of which most attempts fail. It first has
