@@ -1,14 +1,15 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
-// the README's table, name only options that exist, cite no numbered fact, and stay within the word budget.
+// the README's table, name only options that exist, and cite no numbered fact. The README and the guides stay short.
 // Usage: node tests/pages.js [--words], which also prints the words of each page.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 
-const WORD_BUDGET = 28000;
-// The tables of these pages are checked against the code, and do not count.
-const REFERENCE = ["docs/configuration.md", "docs/metrics.md"];
+// A newcomer reads these pages whole.
+const WORD_BUDGETS = {
+  "README.md": 600, "docs/install.md": 800, "docs/functions.md": 750, "docs/moving.md": 1150, "docs/phoenix.md": 1000,
+};
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
 
@@ -58,10 +59,7 @@ function checkOptions(file) {
   }
 }
 
-function words(file) {
-  const text = REFERENCE.includes(file) ? read(file).replace(/^\|.*$/gm, "") : read(file);
-  return text.split(/\s+/).filter(Boolean).length;
-}
+const words = (file) => read(file).split(/\s+/).filter(Boolean).length;
 
 pages.forEach(checkLinks);
 checkNamedPages();
@@ -70,9 +68,6 @@ for (const file of userPages) {
   for (const fact of read(file).match(FACT) ?? []) if (!NO_FACT.test(fact)) problem(file, `it cites ${fact}`);
   if (file !== "README.md" && !read("README.md").includes(`](${file})`)) problem(file, "the README does not list it");
 }
-const total = userPages.reduce((sum, file) => sum + words(file), 0);
-if (total > WORD_BUDGET) problem("docs", `the pages for users have ${total} words; the budget is ${WORD_BUDGET}`);
-if (process.argv.includes("--words")) {
-  for (const file of userPages) console.log(words(file), file);
-  console.log(total, "in all");
-}
+for (const [file, budget] of Object.entries(WORD_BUDGETS))
+  if (words(file) > budget) problem(file, `it has ${words(file)} words; its budget is ${budget}`);
+if (process.argv.includes("--words")) for (const file of userPages) console.log(words(file), file);
