@@ -2,7 +2,7 @@
 // itself, and bounded waits. Everything lives in one folder per run and ends by pid with the run; nothing that
 // the run did not start is touched. A run fails when the gateway ends unexpectedly or a sanitizer reports.
 "use strict";
-const { spawn, execFileSync } = require("node:child_process");
+const { spawn, execFile, execFileSync } = require("node:child_process");
 const dgram = require("node:dgram");
 const fs = require("node:fs");
 const http = require("node:http");
@@ -325,6 +325,23 @@ function httpGet(port, pathname, { method = "GET", headers = {}, body, ms = 5000
   return within(atLast(ms), promise, `${method} ${pathname}`);
 }
 
+// The socket that the gateway's file names, or else its log.
+async function controlSocket(gateway) {
+  const named = gateway.file && /^control:[\s{]+socket: *"?([^\s",}]+)/m.exec(fs.readFileSync(gateway.file, "utf8"));
+  return named?.[1] ?? / path=(\S+)/.exec(await gateway.waitLine(/using the default control socket/))[1];
+}
+
+// Runs `beamgate ctl` against a gateway, or against the control socket at a path. Resolves with {code, out, err}, and
+// with --json also with the parsed output as json.
+async function ctl(target, ...args) {
+  const socket = typeof target === "string" ? target : await controlSocket(target);
+  const options = { env: { ...process.env, COLUMNS: "" }, timeout: atLast(20000), maxBuffer: 1 << 26 };
+  const result = await new Promise((resolve) =>
+    execFile(BINARY, ["ctl", "-s", socket, ...args], options, (error, out, err) =>
+      resolve({ code: error ? (error.code ?? error.signal) : 0, out, err })));
+  return { ...result, json: args.includes("--json") && result.out ? JSON.parse(result.out) : undefined };
+}
+
 // The running parts of one test file.
 class Run {
   constructor(dir) {
@@ -424,4 +441,4 @@ class Run {
 
 const config = (name = "beamgate-test.yml") => fs.readFileSync(path.join(__dirname, "support", name), "utf8");
 
-module.exports = { BINARY, BeamNode, Child, ROOT, Run, WORKERS, atLast, config, eventually, freePort, httpGet, linesOf, patience, promptly, sleep, within };
+module.exports = { BINARY, BeamNode, Child, ROOT, Run, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, patience, promptly, sleep, within };
