@@ -346,7 +346,7 @@ static const char *check_claim(const char *text)
 }
 
 /* Each release adds its number, which SINCE in options.def refers to. Those before 0.4 change nothing. */
-static const char *const releases[] = {"0.1", "0.2", "0.3", "0.4"};
+static const char *const releases[] = {"0.1", "0.2", "0.3", "0.4", "0.5"};
 
 unsigned config_release_rank(const char *release)
 {
@@ -358,7 +358,7 @@ unsigned config_release_rank(const char *release)
 
 const char *config_check_defaults(const char *text)
 {
-    return config_release_rank(text) ? NULL : "is not a release that this program knows; use 0.1, 0.2, 0.3 or 0.4";
+    return config_release_rank(text) ? NULL : "is not a release that this program knows; use 0.1, 0.2, 0.3, 0.4 or 0.5";
 }
 
 /* ---- from rows to tables ------------------------------------------------------------------------------- */
