@@ -1,14 +1,17 @@
 /*
  * pages_internal.h: what the files of this folder share.
  *
- *   pages.c        the start and the end of the part, and which requests it takes
- *   page_node.c    a node's listener: its start, the check of its port, its leaving, and the choice among nodes
- *   page_pool.c    the connections to a listener
- *   page.c         one request and its response
- *   page_head.c    the head of a request as the node gets it
- *   asset_search.c the other nodes that are asked for a digested asset
- *   asset_cache.c  the immutable answers that are kept
- *   asset_rules.c  what these two read in paths and headers
+ *   pages.c         the start and the end of the part, and which requests it takes
+ *   page_node.c     a node's listener: its start, the check of its port, its leaving, and the choice among nodes
+ *   page_pool.c     the connections to a listener
+ *   page.c          the beginning and the end of one request; page.h has its states
+ *   page_dispatch.c its wait for a node
+ *   page_relay.c    its way to the node, and its response's way back
+ *   page_report.c   its outcome, and its line in the access log
+ *   page_head.c     its head as the node gets it
+ *   asset_search.c  the other nodes that are asked for a digested asset
+ *   asset_cache.c   the immutable answers that are kept
+ *   asset_rules.c   what these two read in paths and headers
  */
 #ifndef BEAMGATE_PAGES_INTERNAL_H
 #define BEAMGATE_PAGES_INTERNAL_H
@@ -145,7 +148,7 @@ void pool_close_idle(struct page_node *n);
 /* The callback of all->stalls. */
 void pool_find_stalls(struct timer *t);
 
-/* ---- page.c ---- */
+/* ---- page.c, page_dispatch.c and page_relay.c ---- */
 
 /* Implements page_ops.begin. */
 void page_begin(void *pages, const struct http_head *h, const struct client_source *from);

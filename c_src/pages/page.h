@@ -1,0 +1,116 @@
+/*
+ * page.h: one request for a page, from its head to the end of its response.
+ *
+ *   request:   ARRIVING <--> BEGUN --> STREAMING --> STREAMED     a body that comes in several pieces
+ *                  v
+ *              WHOLE <--> SENT                                    no body, or one that leaves with the head
+ *
+ *   response:  AWAITED <--> HEAD --> BODY                         from a node
+ *                  |          +----> ABANDONED
+ *                  +---------------> CACHED
+ *
+ * An arrow to the left is a repeat on another connection. States may be skipped, and a page may end in any of them.
+ */
+#ifndef BEAMGATE_PAGE_H
+#define BEAMGATE_PAGE_H
+
+#include "pages_internal.h"
+
+enum page_request {
+    PAGE_ARRIVING,  /* nothing sent to the node; more of the body to come */
+    PAGE_WHOLE,     /* nothing sent to the node; all of the body in `first` */
+    PAGE_BEGUN,     /* head and `first` sent; more of the body to come */
+    PAGE_SENT,      /* head and `first` sent, which is all */
+    PAGE_STREAMING, /* further pieces sent, of which no copy is left for a repeat */
+    PAGE_STREAMED   /* the last of these sent */
+};
+
+enum page_response {
+    PAGE_AWAITED,   /* no byte from the node */
+    PAGE_HEAD,      /* some bytes from the node, but no final head */
+    PAGE_BODY,      /* final head passed on */
+    PAGE_ABANDONED, /* client gone before the final head; the node still at work (U-022) */
+    PAGE_CACHED     /* answer from the cache */
+};
+
+struct page {
+    struct page_app *app;
+    struct list of_all, waiting;
+    handle_t exchange;
+    enum page_request request;
+    enum page_response response;
+    struct upstream *upstream;      /* NULL while the request waits */
+    const struct page_node *failed; /* only for comparison: the node may have gone */
+    struct page_head head;
+    struct buf first; /* the piece of the body that goes with the head, kept for a repeat */
+    struct http_reply reply;
+    struct asset_search search;
+    struct asset_fill *fill; /* NULL unless the response is collected for the cache */
+    uint64_t client;         /* hash of the client's address */
+    uint64_t begun_us, wait_until_us;
+    uint64_t asked_us;    /* start of the wait for an answer, which an upload puts off */
+    uint64_t head_us;     /* time that the head of the response has taken */
+    uint64_t sent_before; /* bytes that the connection had sent before this request */
+    uint64_t ends_at;     /* count of received bytes at which the node's output ends, or 0 (U-031) */
+    uint64_t bytes;       /* size of the response's body so far */
+    unsigned status;      /* 0 until the client has got a final head */
+    uint8_t tries, repeats;
+    bool reads_only; /* GET or HEAD */
+    bool uses_cache;
+    bool counted;        /* whether its outcome has been counted (O-162) */
+    bool scheme_unknown; /* whether a trusted proxy has sent it without saying what the client spoke */
+    bool paused;         /* whether the client has yet to take what it was given */
+    char peer[IP_TEXT_MAX];
+};
+
+static inline struct pages *part_of(const struct page *p)
+{
+    return p->app->all;
+}
+
+static inline bool page_head_is_sent(const struct page *p)
+{
+    return p->request != PAGE_ARRIVING && p->request != PAGE_WHOLE;
+}
+
+/* Tells whether all of the body has been read from the client. */
+static inline bool page_body_has_ended(const struct page *p)
+{
+    return p->request == PAGE_WHOLE || p->request == PAGE_SENT || p->request == PAGE_STREAMED;
+}
+
+/* ---- page.c: each of these frees the page ---- */
+
+/* Ends the page, and gives its connection back. A response that is not complete breaks off. */
+void page_finish(struct page *p, enum upstream_end end);
+/* Answers with that status and the gateway's own text. */
+void page_refuse(struct page *p, unsigned status);
+/* Logs and counts a failure. The client gets the status, or its response breaks off. */
+void page_fail(struct page *p, unsigned status, const char *why);
+
+/* ---- page_dispatch.c ---- */
+
+/* Gives a page without a connection to a node, or lets it wait for one. The page may be gone afterwards. */
+void page_dispatch(struct page *p);
+
+/* ---- page_relay.c: for a page that has a connection ---- */
+
+/* Sends the node what it has not got of the request, as far as the node takes it. */
+void page_send_request(struct page *p);
+/* Reads from the node unless the page is paused. */
+void page_adjust_reading(struct page *p);
+
+/* ---- page_report.c ---- */
+
+/* Counts the page's outcome, unless it has one. */
+void page_count(struct page *p, struct attempt_end end);
+/* Counts the outcome if the head of the node's response decides it. */
+void page_count_response(struct page *p, struct slice headers);
+/* Lists a failure in the console. */
+void page_list_failure(const struct page *p, const char *class, const char *reason, struct slice request_id);
+/* Takes the status that the client gets. */
+void page_note_status(struct page *p, unsigned status);
+/* Writes the page's line of the access log. */
+void page_log_access(const struct page *p);
+
+#endif

@@ -1,0 +1,263 @@
+/*
+ * page_relay.c: passes a request to a node, and its response back. Both bodies pass through as they come: each side is
+ * read only while the other has taken what it was given, so a request holds at most one piece of each (U-013).
+ */
+#include "page.h"
+
+enum {
+    TRIES_MAX = 8,
+    REPEATS_MAX = 2,            /* repeats of a GET that kills its process */
+    ORPHAN_US = 15000000,       /* longest silence of a node that is not watched any more */
+    ORPHAN_REPEAT_US = 1000000, /* the same if another node can be asked */
+    STALLED_S = 15              /* wait for lost packets of a request that cannot be repeated */
+};
+
+/* ---- repeats (U-011) ---- */
+
+static bool is_written(const struct page *p)
+{
+    return page_head_is_sent(p) && p->upstream->conn->sent > p->sent_before;
+}
+
+static bool may_repeat(const struct page *p)
+{
+    if (p->request == PAGE_STREAMING || p->request == PAGE_STREAMED || p->response == PAGE_HEAD ||
+        p->response == PAGE_BODY)
+        return false;
+    return p->tries < TRIES_MAX && (!is_written(p) || (p->reads_only && p->repeats < REPEATS_MAX));
+}
+
+static void take_back_request(struct page *p)
+{
+    p->request = page_body_has_ended(p) ? PAGE_WHOLE : PAGE_ARRIVING;
+    p->response = PAGE_AWAITED;
+}
+
+static const char *why_lost(const struct upstream *u)
+{
+    if (u->conn->failure == CONN_LATE || u->stalled_s)
+        return "the node is silent";
+    return u->conn->failure ? "the connection to the node broke" : "the node closed the connection";
+}
+
+static void lose_connection(struct page *p)
+{
+    if (!may_repeat(p)) {
+        page_fail(p, 502, why_lost(p->upstream));
+        return;
+    }
+    metric_inc(part_of(p)->o.metrics, METRIC_PAGE_REPEATS);
+    p->repeats = (uint8_t)(p->repeats + is_written(p));
+    p->failed = p->upstream->node;
+    pool_release(p->upstream, UPSTREAM_CLOSE);
+    p->upstream = NULL;
+    take_back_request(p);
+    page_dispatch(p);
+}
+
+void page_orphaned(struct page *p)
+{
+    struct conn *c = p->upstream->conn;
+    if (p->paused)
+        conn_arrived(c);
+    else
+        conn_deadline(c, part_of(p)->o.timers->now_us + (may_repeat(p) ? ORPHAN_REPEAT_US : ORPHAN_US), LIMIT_COUNT);
+}
+
+/* The reset keeps the kernel from delivering the request after its client has been told of a failure. */
+void page_stalled(struct page *p)
+{
+    if (may_repeat(p) || p->upstream->stalled_s >= STALLED_S)
+        conn_abort(p->upstream->conn);
+}
+
+/* ---- the request ---- */
+
+/* Returns what has come of the body, as the node gets it. The result may point into `room`. */
+static struct slice take_body(const struct page *p, struct buf *room, bool *is_last)
+{
+    struct slice piece;
+    *is_last = http_exchange_read(part_of(p)->edge.http, p->exchange, &piece);
+    if (!p->head.chunked)
+        return piece;
+    buf_reset(room);
+    if (piece.len) {
+        buf_printf(room, "%zx\r\n", piece.len);
+        buf_add_slice(room, piece);
+        buf_puts(room, "\r\n");
+    }
+    buf_puts(room, *is_last ? "0\r\n\r\n" : "");
+    return buf_slice(room);
+}
+
+void page_send_request(struct page *p)
+{
+    struct pages *all = part_of(p);
+    struct conn *c = p->upstream->conn;
+    struct slice bytes = SLICE_NONE;
+    bool is_last = page_body_has_ended(p);
+    buf_reset(&all->text);
+    buf_reset(&all->room);
+    if (!page_head_is_sent(p)) {
+        if (!is_last)
+            buf_add_slice(&p->first, take_body(p, &all->room, &is_last));
+        page_head_put(&p->head, p->upstream->node->secret, &all->text);
+        buf_add_slice(&all->text, buf_slice(&p->first));
+        bytes = buf_slice(&all->text);
+        p->request = is_last ? PAGE_SENT : PAGE_BEGUN;
+        p->sent_before = c->sent;
+    } else if (!is_last && !conn_unsent(c) && !c->failure) {
+        bytes = take_body(p, &all->room, &is_last);
+        if (bytes.len)
+            p->request = is_last ? PAGE_STREAMED : PAGE_STREAMING;
+    }
+    if (!buf_ok(&all->text) || !buf_ok(&all->room) || !buf_ok(&p->first)) {
+        p->request = PAGE_STREAMING; /* The copy for a repeat may be incomplete. */
+        conn_abort(c);
+    } else if (bytes.len) {
+        conn_write(c, bytes);
+    }
+    if (p->first.len && !may_repeat(p))
+        buf_fini(&p->first);
+}
+
+/* ---- the response ---- */
+
+/* Before a status line the listener may put a zero, and the number of bytes that the request's process has yet to
+ * write. What the gateway sends after these goes to a fresh process (U-031). */
+static int take_notice(struct page *p, struct slice *in)
+{
+    enum { NOTICE_BYTES = 9 };
+    if (!in->len || in->ptr[0] || p->ends_at || !p->upstream->node->secret[0])
+        return BG_OK;
+    if (in->len < NOTICE_BYTES)
+        return BG_EMORE;
+    uint64_t left = get_be64((const uint8_t *)in->ptr + 1);
+    *in = slice_drop(*in, NOTICE_BYTES);
+    p->ends_at = p->upstream->conn->received - in->len + left;
+    return BG_OK;
+}
+
+static bool has_all_output(const struct page *p)
+{
+    const struct conn *c = p->upstream->conn;
+    return !c->failure && (c->eof || (p->ends_at && c->received >= p->ends_at));
+}
+
+/* A response that ends with its connection may be cut short unnoticed. */
+static void begin_fill(struct page *p, const struct http_exchange_head *head)
+{
+    if (p->uses_cache && head->status == 200 && p->reply.framing != HTTP_REPLY_UNTIL_CLOSE &&
+        !p->upstream->node->reloads_code)
+        p->fill = asset_fill_begin(part_of(p)->assets, p->app->index, &p->head, head->headers, head->length);
+}
+
+static bool searches_on(struct page *p)
+{
+    return p->reply.status == 404 && p->reads_only && !p->head.has_body &&
+           asset_search_goes_on(p->app, &p->search, p->upstream->node, page_head_path(&p->head), p->client);
+}
+
+/* Passes on what *in holds of the response. Returns BG_OK at its end, BG_EMORE, BG_EGONE if another node is to be asked
+ * for an asset, or an error. */
+static int pass_response(struct page *p, struct slice *in)
+{
+    struct pages *all = part_of(p);
+    struct http_exchange_head head = {0};
+    struct slice data;
+    while (p->response != PAGE_BODY && head.status < 200) {
+        buf_reset(&all->text);
+        int rc = take_notice(p, in);
+        if (rc == BG_OK)
+            rc = http_reply_head(&p->reply, in, slice_is(page_head_method(&p->head), "HEAD"), &all->text);
+        if (rc != BG_OK)
+            return rc;
+        head = (struct http_exchange_head){p->reply.status, p->reply.reason, buf_slice(&all->text), p->reply.length};
+        if (head.status < 200)
+            p->paused = !http_exchange_inform(all->edge.http, p->exchange, &head);
+    }
+    if (head.status && searches_on(p))
+        return BG_EGONE;
+    begin_fill(p, &head);
+    int rc = http_reply_body(&p->reply, in, &all->room, &data);
+    if (has_all_output(p) && p->reply.framing == HTTP_REPLY_UNTIL_CLOSE)
+        rc = BG_OK;
+    p->bytes += data.len;
+    asset_fill_add(p->fill, data);
+    if (head.status) {
+        p->response = PAGE_BODY;
+        page_note_status(p, head.status);
+        page_count_response(p, head.headers);
+        p->paused = !http_exchange_respond(all->edge.http, p->exchange, &head, data, rc == BG_OK);
+    } else if (data.len || rc == BG_OK) {
+        p->paused = !http_exchange_write(all->edge.http, p->exchange, data, rc == BG_OK);
+    }
+    return rc;
+}
+
+/* Cowboy ends a request's process with its connection, and a reset drops what is under way of a body (U-031). */
+static enum upstream_end end_of(const struct page *p)
+{
+    if (p->ends_at == p->upstream->conn->received)
+        return UPSTREAM_KEEP;
+    return !p->upstream->node->secret[0] || (p->head.has_body && page_body_has_ended(p)) ? UPSTREAM_SETTLE
+                                                                                         : UPSTREAM_CLOSE;
+}
+
+static void ask_another_node(struct page *p)
+{
+    metric_inc(part_of(p)->o.metrics, METRIC_PAGE_REPEATS);
+    conn_consume(p->upstream->conn, p->upstream->conn->in.len);
+    pool_release(p->upstream, end_of(p));
+    p->upstream = NULL;
+    p->ends_at = p->tries = 0;
+    p->paused = false;
+    take_back_request(p);
+    page_dispatch(p);
+}
+
+/* A node that answers before it has read the body may reset the connection. Its answer can still be read. */
+static void read_after_reset(struct conn *c)
+{
+    uint8_t *room = buf_reserve(&c->in, CONN_READ_MAX);
+    ssize_t n = room ? recv(c->fd, room, CONN_READ_MAX, 0) : 0;
+    c->in.len += n > 0 ? (size_t)n : 0;
+}
+
+void page_adjust_reading(struct page *p)
+{
+    conn_want(p->upstream->conn, p->paused ? 0 : HTTP_REPLY_HEAD_MAX);
+    if (p->upstream->orphan)
+        page_orphaned(p);
+}
+
+void page_progress(struct page *p)
+{
+    struct conn *c = p->upstream->conn;
+    if (c->failure && page_head_is_sent(p))
+        read_after_reset(c);
+    struct slice in = buf_slice(&c->in);
+    if (p->response == PAGE_ABANDONED) {
+        if (in.len || c->eof || c->failure)
+            page_finish(p, UPSTREAM_CLOSE);
+        return;
+    }
+    if (in.len && p->response == PAGE_AWAITED)
+        p->response = PAGE_HEAD;
+    int rc = in.len && !page_head_is_sent(p) ? BG_EINVAL : pass_response(p, &in);
+    conn_consume(c, c->in.len - in.len);
+    if (rc == BG_OK) {
+        asset_fill_end(p->fill, true);
+        p->fill = NULL;
+        page_finish(p, end_of(p));
+    } else if (rc == BG_EGONE) {
+        ask_another_node(p);
+    } else if (rc != BG_EMORE) {
+        page_fail(p, 502, rc == BG_ENOMEM ? "no memory" : "the response is malformed");
+    } else if (has_all_output(p) || c->failure || (p->upstream->orphan && !page_head_is_sent(p))) {
+        lose_connection(p);
+    } else {
+        page_send_request(p);
+        page_adjust_reading(p);
+    }
+}
