@@ -94,6 +94,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(HOSTED_REFUSALS, "hosted_refusals_total", "clients that an application has refused, or no node could be asked") \
     X(HOSTED_MOVES, "hosted_moves_total", "clients that were given a socket on another node")           \
     X(HOSTED_JOINS, "hosted_joins_total", "joins that an application has accepted") \
+    X(HOSTED_CRASHES, "hosted_channel_crashes_total", "channels and LiveViews of applications that have crashed") \
     X(HOSTED_REJOINS, "hosted_rejoins_total", "joins made again for clients that had lost their node") \
     X(HOSTED_JOIN_REFUSALS, "hosted_join_refusals_total", "joins that an application has refused, or not answered") \
     X(HOSTED_ORPHANS, "hosted_orphans_total", "channels of applications ended because nobody waited for their join any more") \
@@ -142,6 +143,8 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(SHARED_LOCK_FAILURES, "shared_lock_failures_total", "times a worker counted alone, since another hung in shared memory") \
     X(RATE_LIMIT_FAILURES, "rate_limit_failures_total", "times a rate limit could not count a request") \
     X(CALLS, "calls_total", "remote calls sent")                                                        \
+    X(CALL_BATCHES, "call_batches_total", "batches of calls sent") \
+    X(BATCHED_CALLS, "batched_calls_total", "remote calls sent in those batches") \
     X(CALLS_TIMEOUT, "calls_timeout_total", "remote calls that timed out", "call_failures_total{reason=\"timeout\"}") \
     X(CALLS_NODEDOWN, "calls_nodedown_total", "remote calls that failed because the node was down", \
       "call_failures_total{reason=\"nodedown\"}") \

@@ -21,6 +21,7 @@ enum shared_region {
     SHARED_JOURNAL_POSITIONS,
     SHARED_HOLDINGS,
     SHARED_MONITORING,
+    SHARED_OUTCOMES_0_4, /* used only by workers of 0.4 */
     SHARED_OUTCOMES,
     SHARED_REGIONS
 };
