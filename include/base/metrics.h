@@ -145,6 +145,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(CALLS, "calls_total", "remote calls sent")                                                        \
     X(CALL_BATCHES, "call_batches_total", "batches of calls sent") \
     X(BATCHED_CALLS, "batched_calls_total", "remote calls sent in those batches") \
+    X(CALLS_BATCHED, "calls_batched_total", "remote calls sent in batches")                             \
     X(CALLS_TIMEOUT, "calls_timeout_total", "remote calls that timed out", "call_failures_total{reason=\"timeout\"}") \
     X(CALLS_NODEDOWN, "calls_nodedown_total", "remote calls that failed because the node was down", \
       "call_failures_total{reason=\"nodedown\"}") \
