@@ -1,9 +1,10 @@
-// The observers of probes.js that need a gateway or nodes of their own: pages, `--import`, and health with faults.
+// The observers of probes.js that need a gateway or nodes of their own: pages, `run`, `--import`, and health with faults.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
 const { Child, ROOT, eventually, freePort, httpGet } = require("../e2e/harness");
 const { compileOld, startOld } = require("../e2e/support/old_gateway");
+const { QUICK, buildRelease } = require("../e2e/support/run_rig");
 const { writeFiles } = require("../hosted/table/page_rows");
 
 const OLD_SETTINGS = `[
@@ -46,6 +47,26 @@ async function page(s, line) {
   ];
 }
 
+// The flags of `beamgate run`, then "-- release" or "-- mix". The results tell what it serves, and how it stops.
+async function supervised(s, line) {
+  const { project, release } = (s.built ??= buildRelease(s.run));
+  const words = line.split(" ");
+  const command = words.pop() === "mix" ? ["mix", "phx.server"] : [path.join(release, "bin/server")];
+  const port = await freePort();
+  const own = { PORT: `${port}`, XDG_RUNTIME_DIR: fs.mkdtempSync(path.join(s.run.dir, "run-")) };
+  const env = { ...s.run.env, ...QUICK, ...own, MIX_ENV: "prod", PHX_SERVER: "true" };
+  const child = s.run.add(new Child("run", s.binary, ["run", ...words, ...command], { env, cwd: project }));
+  const { status } = await eventually(() => child.exit ?? httpGet(port, "/text"), "the port opens");
+  const config = (await s.exec(["ctl", "config"], own)).out.replace(/[ =:]+/g, " ");
+  const { code } = await child.kill("SIGTERM");
+  return [
+    `status ${status}`,
+    ...(config.match(/^(defaults|workers|node\.call_way|drain\.timeout_ms|applications\S*\.pages) \S+/gm) ?? []),
+    `exit ${code}`,
+    child.lines.find((text) => text === "application stopped in order"),
+  ];
+}
+
 // The flags of an import from the stand-in for a PhoenixGenApi gateway. The results are the lines of its file.
 async function importing(s, flags) {
   await (s.old ??= compileOld(s.run, s.svc).then(() => startOld(s.run, "old", OLD_SETTINGS)));
@@ -78,4 +99,4 @@ async function health(s, flags, fields) {
   ];
 }
 
-module.exports = { health, importing, page };
+module.exports = { health, importing, page, supervised };

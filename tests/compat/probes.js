@@ -10,7 +10,7 @@ const { Client, StreamableHTTPClientTransport } = require("@modelcontextprotocol
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, atLast, eventually, freePort, httpGet } = require("../e2e/harness");
-const { health, importing, page } = require("./own_gateways");
+const { health, importing, page, supervised } = require("./own_gateways");
 
 const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
 const SERVICE = "svc@127.0.0.1";
@@ -97,15 +97,23 @@ class Subject {
   }
 
   // Starts the gateway of a record's folder, with the snapshot there unless it has none yet.
-  async boot(dir, { withWorkers = false } = {}) {
+  async boot(dir, { withWorkers = false, defaults } = {}) {
     const snapshot = path.join(dir, "pushed.snapshot");
     if (fs.existsSync(snapshot)) this.write("pushed", fs.readFileSync(snapshot));
-    Object.assign(this, { dir, withWorkers });
+    Object.assign(this, { dir, withWorkers, defaults });
     this.config = this.fill(fs.readFileSync(path.join(dir, "gateway.yml"), "utf8"));
     if (withWorkers) this.config += "workers: 1\n"; // With more, chance decides which worker's rows a page shows.
+    if (defaults) this.config += `defaults: ${defaults}\n`;
     const admin = await freePort();
     this.gateway = await this.run.gateway(this.config.replace("@ADMIN@", admin), { binary: this.binary });
     this.ports = { clients: this.gateway.port, admin };
+  }
+
+  // Replaces the gateway, which may be draining, by one with other settings.
+  async reboot(settings) {
+    await (this.gateway.stopping ? this.gateway.exited : this.gateway.stop());
+    await this.boot(this.dir, settings);
+    await this.makeBusy();
   }
 
   // Gives the gateway's tables rows, so that their fields show. That of sticky nodes stays empty.
@@ -174,6 +182,7 @@ const REQUEST = ["1", "2", "api:lobby", "api", ECHO];
 
 const OBSERVERS = {
   page,
+  supervised,
   import: importing,
   health: (s, flags) => health(s, flags, fields),
 
@@ -250,11 +259,14 @@ const OBSERVERS = {
 
   // Another probe, on a gateway with workers. The first of them replaces the gateway.
   async workers(s, probe) {
-    if (!s.withWorkers) {
-      await (s.gateway.stopping ? s.gateway.exited : s.gateway.stop());
-      await s.boot(s.dir, { withWorkers: true });
-      await s.makeBusy();
-    }
+    if (!s.withWorkers) await s.reboot({ withWorkers: true });
+    return s.observe(probe);
+  },
+
+  // A number for `defaults`, and another probe. The first of them replaces the gateway.
+  async defaults(s, line) {
+    const [, defaults, probe] = /^(\S+) (.*)$/.exec(line);
+    if (s.defaults !== defaults) await s.reboot({ defaults });
     return s.observe(probe);
   },
 

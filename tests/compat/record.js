@@ -27,6 +27,8 @@ const COMMAND_LINES = [
   "--application app@127.0.0.1 --endpoint DemoWeb.Endpoint --port @PORT@ --address 127.0.0.1 --trusted-proxy 127.0.0.1",
   "--application app@127.0.0.1 --port @PORT@ --admin-port 0 --admin-address 127.0.0.1 --workers 2",
   "--application app@127.0.0.1 --port @PORT@ --pages --pages-ports 4100-4199 --access-log",
+  "--application app@127.0.0.1 --port @PORT@ --pages --asset-cache --defaults 0.4 --drain-timeout-ms 1000",
+  "--application app@127.0.0.1 --port @PORT@ --trusted-proxy private --client-address-header Fly-Client-IP",
   "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
   "ctl -s @DIR@/ctl.sock stats",
   "ctl --help",
@@ -80,6 +82,11 @@ const HEALTH_PROBES = [
   "--service a=Absent.f --service-node svc@127.0.0.1 --auth param:u",
 ].map((flags) => `health ${flags}`);
 
+// For releases that have `beamgate run`: its flags, and the kind of command behind them.
+const SUPERVISED_PROBES = [
+  "-- release", "-- mix", "--defaults 0.4 --workers 2 --trusted-proxy private --asset-cache -- release",
+].map((line) => `supervised ${line}`);
+
 // The gateway that the probes are observed on. A line that ends with "# needs OPTION" is for releases that have it.
 const gatewayConfig = (options) =>
   fs.readFileSync(path.join(__dirname, "gateway.yml"), "utf8")
@@ -107,7 +114,7 @@ async function runProbes(subject) {
   const missing = flags(help).filter((flag) => !flags(`${lines} --json --socket --import`).includes(flag));
   if (missing.length) throw new Error(`no command line has ${missing}: see COMMAND_LINES in ${__filename}`);
   const own = flags(help).includes("--import") ? [...PAGE_PROBES, ...IMPORT_PROBES, ...HEALTH_PROBES] : [];
-  return [...lines.map((line) => `run ${line}`), ...own];
+  return [...lines.map((line) => `run ${line}`), ...own, ...(help.includes("beamgate run") ? SUPERVISED_PROBES : [])];
 }
 
 // The paths that the sources name, on each port that answers them.
@@ -158,19 +165,22 @@ async function rpcProbes(subject) {
 }
 
 // The order counts: calls by rpc change the gateway, a disconnect ends its client, and a drain ends it.
-async function allProbes(subject) {
+async function allProbes(subject, hasDefaults) {
   const ctl = (await ctlProbes(subject)).filter((probe) => probe !== "ctl --json drain");
   const ending = ctl.filter((probe) => / (disconnect|drain)\b/.test(probe));
   const others = ctl.filter((probe) => !ending.includes(probe));
   const routes = await routeProbes(subject);
   const ifConfigured = (section, probes) => (subject.config.includes(`\n${section}:`) ? probes : []);
   const withWorkers = [...others.filter((probe) => !/ --\w+=| upgrade/.test(probe)), ...routes, "ctl --json upgrade"];
+  const portable = MCP_PROBES.map((probe) => probe.replace("user_service.", "user-service_"));
+  const withDefaults = [...HTTP_PROBES, ...portable, "route clients /http/openapi.json", "pushed open"];
   return unique([
     "example", ...(await runProbes(subject)), "pushed open", "pushed guarded",
     ...others, ...routes, ...ifConfigured("http_api", HTTP_PROBES), ...ifConfigured("mcp", MCP_PROBES),
     ...header("metrics.h").match(/(?<=^ +X\(\w+, ")\w+/gm).map((metric) => `metric ${metric}`),
     ...(await rpcProbes(subject)), ...ending,
     ...(ctl.includes("ctl --json workers") ? withWorkers.map((probe) => `workers ${probe}`) : []),
+    ...(hasDefaults ? withDefaults.map((probe) => `defaults ${name.replace(/\.\d+$/, "")} ${probe}`) : []),
   ]);
 }
 
@@ -189,7 +199,7 @@ async function main() {
     await writeSnapshot(subject);
     await subject.boot(dir);
     await subject.makeBusy();
-    for (const probe of await allProbes(subject)) {
+    for (const probe of await allProbes(subject, read("docs", "configuration.md").includes("| `defaults` |"))) {
       // The table of sticky nodes has a row only in some runs.
       const results = (await subject.observe(probe)).filter((result) => !/ sticky$/.test(probe) || result[0] !== "[");
       // A field's type tells that it is there; wrong usage is nothing that a release offers.

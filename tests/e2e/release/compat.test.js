@@ -24,8 +24,12 @@ const KINDS = {
   page: "its pages are passed on alike",
   import: "its import writes the same settings",
   health: "its findings are reported alike",
+  supervised: "its `run` serves a release and a Mix project",
+  defaults: "its number for `defaults` gives the same answers",
 };
-const SINCE = { http: "0.2", mcp: "0.2", workers: "0.2", page: "0.3", import: "0.3", health: "0.3" };
+const SINCE = {
+  http: "0.2", mcp: "0.2", workers: "0.2", page: "0.3", import: "0.3", health: "0.3", supervised: "0.4", defaults: "0.4",
+};
 
 // Something of each kind that no release has offered.
 const INVENTED = parseRecord(`example
@@ -60,6 +64,10 @@ health --application invented@127.0.0.1
   error of invented
 workers ctl --json workers
   [].invented
+supervised --invented -- release
+  status 200
+defaults 0.4 http POST echo {"msg":"m"}
+  status 201
 `);
 
 // [{probe, result}] of the record that the program does not give.
@@ -90,16 +98,16 @@ for (const release of releases) {
     const covers = (exception, { probe, result }) => exception.probe.test(probe) && exception.result.test(result);
     const has = (kind) => release >= (SINCE[kind] ?? "");
     const toInvent = [...INVENTED].filter(([probe]) => has(kindOf({ probe })));
-    const needsWorkers = ([probe]) => kindOf({ probe }) === "workers";
+    const reboots = ([probe]) => ["workers", "defaults"].includes(kindOf({ probe }));
     let subject, found, invented;
 
     before(async () => {
       subject = await Subject.start(BINARY);
       await subject.boot(dir);
       await subject.makeBusy();
-      invented = await breaks(subject, toInvent.filter((probe) => !needsWorkers(probe)));
+      invented = await breaks(subject, toInvent.filter((probe) => !reboots(probe)));
       found = await breaks(subject, [...record].filter(([probe]) => !observedOptions.has(probe)));
-      invented.push(...(await breaks(subject, toInvent.filter(needsWorkers))));
+      invented.push(...(await breaks(subject, toInvent.filter(reboots))));
       for (const probe of record.keys()) if (kindOf({ probe }) === "options") observedOptions.add(probe);
     });
     after(() => subject?.run.stop());
