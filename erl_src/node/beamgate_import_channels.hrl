@@ -5,8 +5,10 @@
 -spec bytecode(module()) -> functions().
 bytecode(Module) ->
     try
-        Functions = element(6, beam_disasm:file(object_code(Module))),
-        maps:from_list([{{F, A}, Code} || {function, F, A, _, Code} <- Functions])
+        Beam = object_code(Module),
+        Table = places(Beam),
+        Functions = element(6, beam_disasm:file(Beam)),
+        maps:from_list([{{F, A}, with_places(Code, Table)} || {function, F, A, _, Code} <- Functions])
     catch _:_ -> #{}
     end.
 
@@ -115,7 +117,7 @@ executes(Code) ->
 -spec channel(module()) -> map().
 channel(Module) ->
     Functions = bytecode(Module),
-    Lines = library_lines(Module, Functions),
+    Lines = library_lines(Functions),
     Reached = fun(Parts) -> [I || {Is, _, _} <- Parts, I <- Is, is_tuple(I)] end,
     Join = maps:get({join, 3}, Functions, []),
     %% defoverridable renames the function that it wraps.

@@ -5,27 +5,45 @@
 
 -define(NEARBY, 200).
 
--type place() :: {File :: integer(), Line :: integer()}.
+-type place() :: {File :: binary(), Line :: integer()}.
+%% Each `line` instruction has a place, `none`, or `unknown`.
 -type functions() :: #{{atom(), arity()} => [term()]}.
 
-%% Returns the indices of the module's `line` instructions that lie within the library's __using__/1. All lines of a
-%% function have the file of its first clause. So another file's line counts too, unless that file has code nearby.
--spec library_lines(module(), functions()) -> [pos_integer()].
-library_lines(Module, Functions) ->
+%% Returns the places of the module that lie within the library's __using__/1. All lines of a function have the file of
+%% its first clause. So another file's line counts too, unless that file has code nearby.
+-spec library_lines(functions()) -> [place()].
+library_lines(Functions) ->
     try
         Kept = kept('Elixir.PhoenixGenApi':'MACRO-__using__'('Elixir.Macro.Env':'__struct__'(), [])),
         {{File, First}, {File, Last}} = {lists:min(Kept), lists:max(Kept)},
-        {ok, {_, [{_, <<_:96, Count:32, _:32, Table/binary>>}]}} = beam_lib:chunks(object_code(Module), ["Line"]),
-        {Places, Names} = line_table(Count, Table, 0, []),
-        Files = numbered([filename:basename(Name) || <<Size:16, Name:Size/binary>> <= Names]),
-        [Library] = [Index || {Index, Name} <- Files, Name =:= filename:basename(File)],
+        Places = lists:usort([Place || Code <- maps:values(Functions), {line, {_, _} = Place} <- Code]),
+        [Library] = lists:usort([In || {In, _} <- Places, filename:basename(In) =:= filename:basename(File)]),
         Within = fun(Line, Margin) -> Line >= First - Margin andalso Line =< Last + Margin end,
-        Heads = [N || {{Name, _}, Code} <- maps:to_list(Functions), hd(atom_to_list(Name)) =/= $-, % No closures.
-                      {line, N} <- lists:sublist(Code, 2)],
-        Near = [Line || {Index, {In, Line}} <- numbered(Places), In =/= Library, Within(Line, ?NEARBY),
-                        lists:member(Index, Heads) orelse not Within(Line, 0)],
-        [Index || {Index, {In, Line}} <- numbered(Places), Within(Line, 0), In =:= Library orelse Near =:= []]
+        Heads = [Place || {{Name, _}, Code} <- maps:to_list(Functions), hd(atom_to_list(Name)) =/= $-, % No closures.
+                          {line, Place} <- lists:sublist(Code, 2)],
+        Near = [Line || {In, Line} = Place <- Places, In =/= Library, Within(Line, ?NEARBY),
+                        lists:member(Place, Heads) orelse not Within(Line, 0)],
+        [Place || {In, Line} = Place <- Places, Within(Line, 0), In =:= Library orelse Near =:= []]
     catch _:_ -> []
+    end.
+
+%% Gives each `line` instruction its place. Up to OTP 28, beam_disasm leaves an index into the file's table there.
+-spec with_places([term()], Table :: #{pos_integer() => place()}) -> [term()].
+with_places(Code, Table) ->
+    Place = fun(Nothing) when Nothing =:= 0; Nothing =:= [] -> none;
+               ([{location, File, Line}]) -> {unicode:characters_to_binary(File), Line};
+               (Index) -> maps:get(Index, Table, unknown)
+            end,
+    [case I of {line, Operand} -> {line, Place(Operand)}; _ -> I end || I <- Code].
+
+-spec places(Beam :: binary()) -> #{pos_integer() => place()}.
+places(Beam) ->
+    try
+        {ok, {_, [{_, <<_:96, Count:32, _:32, Table/binary>>}]}} = beam_lib:chunks(Beam, ["Line"]),
+        {Lines, Names} = line_table(Count, Table, 0, []),
+        Files = list_to_tuple([<<>> | [Name || <<Size:16, Name:Size/binary>> <= Names]]),
+        maps:from_list(numbered([{element(File + 1, Files), Line} || {File, Line} <- Lines]))
+    catch _:_ -> #{}
     end.
 
 -spec kept(term()) -> [{binary(), integer()}].
@@ -35,7 +53,8 @@ kept([First | Rest]) -> kept(First) ++ kept(Rest);
 kept(_) -> [].
 
 %% The table holds operands in the compact form of BEAM files. Tag 1 is a line, and tag 2 a change of the file.
--spec line_table(non_neg_integer(), binary(), File :: integer(), [place()]) -> {[place()], Names :: binary()}.
+-spec line_table(non_neg_integer(), binary(), File :: integer(), Lines) -> {Lines, Names :: binary()}
+    when Lines :: [{File :: integer(), Line :: integer()}].
 line_table(0, Names, _, Places) -> {lists:reverse(Places), Names};
 line_table(Count, Table, File, Places) ->
     {Tag, Value, Rest} = case Table of
@@ -94,7 +113,8 @@ step({test, bs_test_tail2, Else, [Context, Size]}, Known) -> match([{ensure_exac
 step({test, bs_test_unit, Else, [Context, Unit]}, Known) -> match([{ensure_at_least, 0, Unit}], Context, Else, Known);
 step({test, bs_get_integer2, Else, [Context, Live, Size, Unit, Flags, To]}, Known) ->
     step({test, bs_get_integer2, Else, Live, [Context, Size, Unit, Flags], To}, Known);
-step({test, bs_get_integer2, Else, _, [Context, {integer, Size}, Unit, {field_flags, 0}], To}, Known) ->
+step({test, bs_get_integer2, Else, _, [Context, {integer, Size}, Unit, {field_flags, Flags}], To}, Known)
+  when Flags =:= 0; Flags =:= [] ->
     match([{integer, 0, {literal, []}, Size, Unit, To}], Context, Else, Known);
 step({get_tuple_element, From, 0, To}, Known) -> {next, Known#{To => {value, element(1, operand(From, Known))}}};
 step({get_tuple_element, From, _, To}, Known) ->
@@ -193,11 +213,11 @@ called([{Entry, Code} | Others], Functions, Seen) ->
                                      Functions, New ++ Seen)].
 
 %% A clause of the application either has a line of its own, or leaves without passing any.
--spec is_library([{[term()], [term()], [term()]}], Lines :: [pos_integer()]) -> boolean().
+-spec is_library([{[term()], [term()], [term()]}], Lines :: [place()]) -> boolean().
 is_library(Parts, Lines) ->
-    IsLine = fun({line, N}) -> lists:member(N, Lines); (_) -> false end,
+    IsLine = fun({line, Place}) -> lists:member(Place, Lines); (_) -> false end,
     Returns = fun(I) -> leaves(I) andalso labels(I) =:= [] end,
     lists:all(fun({Reached, Entry, Code}) ->
-                      Reached =/= [] andalso [N || {line, N} <- Reached, N =/= 0, not lists:member(N, Lines)] =:= []
+                      Reached =/= [] andalso [P || {line, P} <- Reached, not lists:member(P, [none | Lines])] =:= []
                           andalso not lists:any(Returns, reachable(Entry, Code, IsLine))
               end, Parts).

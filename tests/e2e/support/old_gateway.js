@@ -1,7 +1,11 @@
 // Starts nodes with the PhoenixGenApi gateway of old_gateway.exs, for `beamgate --import`.
 "use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
+const { promisify } = require("node:util");
+const { BINARY } = require("../harness");
 const { block } = require("./manual");
 
 const elixirText = (text) => `Base.decode64!("${Buffer.from(text).toString("base64")}")`;
@@ -41,4 +45,34 @@ async function startOld(run, name, settings) {
   return node;
 }
 
-module.exports = { compileOdd, compileOld, elixirText, startOld };
+// The topics of odd_channels.exs whose requests or results meet code of the application.
+const GUARDED = ["any_event", "body", "head", "inner", "masks", "prefix", "sets_user", "two_events", "wrapped"];
+
+// The lines of each channel of an imported file, by its topic.
+const channelsOf = (file) =>
+  Object.fromEntries([...file.matchAll(/^ {6}- topic: (\w+)\n((?: {8}.*\n)*)/gm)].map(([, name, all]) => [name, all]));
+
+const topicsOf = (file, text) =>
+  Object.entries(channelsOf(file))
+    .flatMap(([topic, lines]) => (lines.includes(text) ? [topic] : []))
+    .sort();
+
+// Imports the channels of odd_channels.exs, as that Elixir compiles and disassembles them.
+async function tellsChannelsApart(run, elixir) {
+  const old = await run.beam("old", { elixir });
+  await compileOld(run, old);
+  await old.run(`Code.prepend_path("${run.dir}/old"); Old.start(gen_api: [service_configs: []])`);
+  await compileOdd(run, old);
+  await old.run(`Agent.stop(Old.Endpoint)
+    {:ok, _} = Agent.start(fn -> nil end, name: Code.ensure_loaded!(Odd.Endpoint))`);
+  const args = ["--import", old.node, "--auth", "param:user_id", "--cookie-file", run.cookieFile];
+  const { stdout } = await promisify(execFile)(BINARY, args, { env: run.env });
+  await old.kill();
+  assert.deepEqual(topicsOf(stdout, "remove_this_line_when_done"), GUARDED);
+  assert.deepEqual(topicsOf(stdout, "event: api\n"), [...GUARDED, "other_clauses", "plain", "public"].sort());
+  assert.deepEqual(topicsOf(stdout, "join_module"), []);
+  for (const option of ["override_user_id", "require_verified_user_id"])
+    assert.deepEqual(topicsOf(stdout, `${option}: false`), ["public"]);
+}
+
+module.exports = { GUARDED, channelsOf, tellsChannelsApart, topicsOf, compileOdd, compileOld, elixirText, startOld };
