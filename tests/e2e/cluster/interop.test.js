@@ -9,6 +9,7 @@ const { ROOT, Run, config, eventually, patience } = require("../harness");
 const { Certs, distFlags } = require("../certs");
 const { Conn } = require("../client");
 const { passesNodeTests } = require("../support/node_tests");
+const { tellsChannelsApart } = require("../support/old_gateway");
 const { awaitRunner } = require("../support/runners");
 
 const ROUNDS = Number(process.env.ROUNDS || 10);
@@ -38,6 +39,8 @@ pubsub: {names: [MyApp.PubSub]}\n`;
     });
 
     it("passes the tests of the gateway's code for nodes (D-27)", () => passesNodeTests(run, elixir));
+
+    it("is imported with the library's own channels open, and all others shut (N-075)", () => tellsChannelsApart(run, elixir));
 
     it("runs the build's bytecode, or else compiles the source (E-231)", async (t) => {
       await svc.run(`Code.require_file("${ROOT}/tests/gen_api/standins.exs")

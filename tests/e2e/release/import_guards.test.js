@@ -8,7 +8,7 @@ const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
 const { BINARY, Run, eventually } = require("../harness");
-const { compileOdd, compileOld, startOld } = require("../support/old_gateway");
+const { GUARDED, channelsOf, compileOdd, compileOld, startOld, topicsOf } = require("../support/old_gateway");
 const { realNode } = require("../../gen_api/service");
 
 const REAL = Boolean(process.env.PHOENIX_GEN_API);
@@ -37,13 +37,7 @@ const exec = (...args) =>
 const importOld = (...more) =>
   exec("--import", old.node, "--auth", "param:user_id", "--cookie-file", run.cookieFile, ...more);
 
-// The lines of each channel of the file, by its topic.
-const channelsOf = (file) =>
-  Object.fromEntries([...file.matchAll(/^ {6}- topic: (\w+)\n((?: {8}.*\n)*)/gm)].map(([, name, all]) => [name, all]));
-const topicsWith = (text) =>
-  Object.entries(channelsOf(imported.out))
-    .flatMap(([topic, lines]) => (lines.includes(text) ? [topic] : []))
-    .sort();
+const topicsWith = (text) => topicsOf(imported.out, text);
 
 async function check(text) {
   const file = path.join(run.dir, "imported.yml");
@@ -76,10 +70,9 @@ before(async () => {
 after(() => run?.stop());
 
 it("shuts and names each channel whose requests or results meet code of the application", async () => {
-  const own = ["any_event", "body", "head", "inner", "masks", "prefix", "sets_user", "two_events", "wrapped"];
-  assert.deepEqual(topicsWith(SHUT), own);
-  assert.deepEqual(topicsWith("event: api\n"), [...own, "other_clauses", "plain", "public"].sort());
-  assert.equal(imported.err.match(/may do more than the library/g).length, own.length);
+  assert.deepEqual(topicsWith(SHUT), GUARDED);
+  assert.deepEqual(topicsWith("event: api\n"), [...GUARDED, "other_clauses", "plain", "public"].sort());
+  assert.equal(imported.err.match(/may do more than the library/g).length, GUARDED.length);
   assert.match(imported.err, /^- handle_in\/3 of "Odd.Wrapped" .* refused until you remove/m);
   assert.match(imported.err, /^- handle_info\/2 of "Odd.Masks"/m);
   const { code, err } = await check(imported.out);
