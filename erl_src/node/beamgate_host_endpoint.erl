@@ -32,9 +32,13 @@ description(Endpoint) ->
       websockets => Enabled =:= [] orelse lists:member(true, Enabled),
       client_cert => lists:any(fun demands_certificate/1, Listeners),
       pubsub => Endpoint:config(pubsub_server), host => Endpoint:host(),
+      url_path => url_path(option([path], Endpoint:config(url), nil)),
       warnings => lists:flatmap(fun version_warning/1, ?NEWEST_TESTED)
                   ++ adapter_warning(beamgate_host_conn:adapter()),
       sockets => [socket(Socket, Endpoint) || Socket <- lists:reverse(Endpoint:'__sockets__'())]}.
+
+url_path(Path) when is_binary(Path) -> iolist_to_binary([[$/, Segment] || Segment <- segments(Path)]);
+url_path(_) -> <<>>.
 
 %% Phoenix.Endpoint.server?/2 does not see the options that the endpoint gets from its supervisor.
 serves(nil) -> is_on(application:get_env(phoenix, serve_endpoints, false));
