@@ -35,7 +35,8 @@ SAN := $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined)
 BASE_CFLAGS = -std=gnu11 -D_REENTRANT -DBEAMGATE_VERSION='"$(VERSION)"' -Iinclude -isystem $(ERL_INTERFACE)/include $(PKG_CFLAGS)
 ALL_CFLAGS = $(BASE_CFLAGS) -pthread -fno-omit-frame-pointer $(WARN) $(HARDEN) $(SAN) $(CFLAGS)
 # --no-relax: GNU ld 2.40 turns a push into a call in a libei.a from a newer assembler, such as conda-forge's.
-LIBS = -Wl,--no-relax -L$(ERL_INTERFACE)/lib -lei $(PKG_LIBS) -lm -lpthread
+EI_LIBS = -Wl,--no-relax -L$(ERL_INTERFACE)/lib -lei
+LIBS = $(EI_LIBS) $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
@@ -48,9 +49,11 @@ PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/request
         c_src/cluster/discovery/node_exports.c \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
-SRC := $(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))
+PORTABLE_SRC := c_src/net/libcurl_on_demand.c
+PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
+SRC := $(filter-out $(PORTABLE_SRC),$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c))))
 LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(BUILD)/node_code.o
-UNIT := $(patsubst tests/unit/%.c,%,$(sort $(shell find tests/unit -name 'test_*.c')))
+UNIT := $(patsubst tests/unit/%.c,%,$(sort $(shell find tests/unit -name 'test_*.c' 2>/dev/null)))
 TEST_CFLAGS := -I. -Itests/support
 
 # Kept, so that a change of the program only links the tests anew.
@@ -62,6 +65,19 @@ all: $(BUILD)/beamgate ## build the gateway
 $(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
+
+# The portable program has the same objects. These libraries are inside it, each as ARCHIVE:PACKAGE of Debian. It is
+# linked each time, since an updated archive may have an old date.
+INSIDE := websockets:libwebsockets-dev cap:libcap-dev uv_a:libuv1-dev jansson:libjansson-dev yaml:libyaml-dev \
+          nghttp2:libnghttp2-dev
+inside = $(foreach pair,$(INSIDE),$(word $(1),$(subst :, ,$(pair))))
+.PHONY: portable package
+portable: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o $(PORTABLE_OBJ) ## the program that needs only glibc, OpenSSL and zlib, in build/gcc/portable (Debian 12)
+	@echo "  LINK  $(BUILD)/portable/beamgate"
+	$(Q)rm -rf $(BUILD)/portable && mkdir $(BUILD)/portable
+	$(Q)$(CC) $(LDFLAGS_ALL) -s -Wl,--wrap=_lws_log -o $(BUILD)/portable/beamgate $^ $(EI_LIBS) \
+		-Wl,-Bstatic $(addprefix -l,$(call inside,1)) -Wl,-Bdynamic -lssl -lcrypto -lz -lm
+	$(Q)SYSROOT="$(SYSROOT)" sh rel/portable.sh $(VERSION) $(BUILD)/portable/beamgate $(ERL_INTERFACE) $(call inside,2)
 
 # This file describes the compiler, the flags and the libraries. It changes when they do, and all is then built again.
 # `sudo make install` has another environment, and installs what was built.
@@ -77,7 +93,7 @@ $(foreach source,$(SRC),$(eval NUMBERED += $(source))$(eval PLACE_$(source) := $
 
 $(BUILD)/%.o: c_src/%.c $(BUILD)/toolchain
 	@mkdir -p $(@D)
-	@echo "  CC    [$(PLACE_$<)/$(words $(SRC))] $<"
+	@echo "  CC    $(if $(PLACE_$<),[$(PLACE_$<)/$(words $(SRC))] )$<"
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 # The code for nodes. The folder is a prerequisite so that a removed file is noticed.
@@ -356,8 +372,12 @@ DEB = build/beamgate_$(DEB_VERSION)_$(shell dpkg --print-architecture).deb
 deb: $(BUILD)/beamgate ## a Debian package for this machine's release and architecture, in build/
 	+$(Q)sh rel/debian/build.sh $(DEB_VERSION) build
 
-release: deb ## sources, package, list of components and checksums, in build/release
-	$(Q)sh rel/release.sh $(VERSION) $(DEB) build/release
+package: portable ## the files of the Hex package, with the portable programs for amd64 and arm64, in build/package
+	+$(Q)sh rel/arm64.sh portable
+	$(Q)sh rel/package.sh build/package $(BUILD)/portable build/arm64/portable
+
+release: ## Hex package, portable programs, Debian package, sources and checksums, in build/release (Debian 12, Hex)
+	+$(Q)sh rel/release.sh $(VERSION) $(DEB)
 
 record-release: all erl_src ## record what this version offers, for the compatibility test (NAME= TREE= for another build)
 	$(Q)node tests/compat/record.js $(or $(NAME),$(VERSION)) $(or $(TREE),.) $(or $(TREE),.)/$(BUILD)/beamgate
@@ -366,7 +386,7 @@ systemd: deb erl_src ## the Debian package in a booted systemd, from installatio
 	$(Q)sh tests/systemd/run.sh $(DEB)
 
 .PHONY: arm64 musl
-arm64: erl_src ## cross-build for arm64; run the unit tests and one end-to-end file under qemu-user (T as for unit)
+arm64: erl_src ## cross-build the portable program for arm64; run the unit tests and one end-to-end file under qemu-user (T as for unit)
 	+$(Q)sh tests/machines/arm64.sh $(T)
 
 musl: ## check that the sources compile against musl's headers
@@ -376,13 +396,13 @@ musl: ## check that the sources compile against musl's headers
 debian13: ## build, package and test the last commit in a Debian 13 tree (root; ONLY="unit e2e", or T=auth for e2e files)
 	$(Q)T="$(T)" sh tests/interop/debian13_test.sh $(VERSION)
 
-layers: all ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
+layers: all $(PORTABLE_OBJ) ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
 	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
 
 citations: ## check that numbers, metrics and the tests of promises are where the documents say
 	$(Q)sh tests/citations.sh
 
-tidy: all ## find functions that nobody calls, headers that nobody includes, lines that are too long
+tidy: all $(PORTABLE_OBJ) ## find functions that nobody calls, headers that nobody includes, lines that are too long
 	$(Q)sh tests/tidy.sh $(BUILD)
 
 cppcheck: ## cppcheck over the sources
@@ -409,7 +429,7 @@ Before a commit: test-more lint-new layers tidy citations
 Single checks: cli valgrind sim torture fuzz fuzz-e2e soak lint cppcheck
 Real peers and long runs: phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13 arm64 musl
 Measuring: bench bench-codec bench-scale observer-load observer-soak
-Installing and releasing: install uninstall deb release record-release
+Installing and releasing: install uninstall portable deb package release record-release
 endef
 
 help: export HELP := $(HELP_GROUPS)

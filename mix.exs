@@ -14,7 +14,18 @@ defmodule Beamgate.MixProject do
       # The rest of erl_src/ is the demo and what the program carries inside it.
       elixirc_paths: ["erl_src/mix"],
       compilers: [:elixir, :beamgate, :app],
-      deps: []
+      deps: [],
+      package: package()
+    ]
+  end
+
+  # `make package` puts these files into build/package, and only there is the folder programs.
+  defp package do
+    [
+      files: ~w(CHANGELOG.md CONTRIBUTING.md LICENSE Makefile README.md c_src docs erl_src include mix.exs programs rel),
+      build_tools: ["mix"],
+      licenses: ["Apache-2.0"],
+      links: %{}
     ]
   end
 end

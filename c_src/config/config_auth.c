@@ -10,6 +10,7 @@
 #include "auth/jwt.h"
 #include "auth/phoenix_token.h"
 #include "functions/rules/mfa_rules.h"
+#include "net/http_client.h"
 
 enum key {
     KEY_PARAM = 1 << 0,
@@ -158,6 +159,8 @@ static const char *jwt_problem(const struct auth_settings *a)
     int sources = !!a->secret + !!a->secret_file + !!a->key_file + !!a->jwks_file + !!a->jwks_url;
     if (sources > 1 || (!sources && !a->issuer))
         return "needs one of secret_file, secret, key_file, jwks_file and jwks_url, or issuer alone";
+    if (!sources && http_client_unavailable())
+        return http_client_unavailable();
     if (!sources && (config_check_endpoint(a->issuer) || strchr(a->issuer, '?')))
         return "has no key, so its issuer must be a URL without query, such as https://login.example.com";
     if (!has_plain_values(buf_slice(&a->required_claims)))

@@ -225,6 +225,9 @@ const char *config_check_level(const char *text)
 
 const char *config_check_endpoint(const char *text)
 {
+    const char *lacking = http_client_unavailable();
+    if (lacking)
+        return lacking;
     return http_client_url_valid(text) ? NULL : "is not an http:// or https:// URL without a user or password";
 }
 

@@ -332,6 +332,12 @@ int http_client_send(struct http_client *c, struct slice body)
 
 /* ---- the client ---- */
 
+/* The portable program has that of libcurl_on_demand.c in its place. */
+__attribute__((weak)) const char *http_client_unavailable(void)
+{
+    return NULL;
+}
+
 static bool lacks(CURLU *url, CURLUPart part)
 {
     char *text = NULL;
@@ -364,6 +370,8 @@ static bool split_url(const char *text, char **host, char **port)
 bool http_client_url_valid(const char *url)
 {
     char *host = NULL, *port = NULL;
+    if (http_client_unavailable())
+        return false;
     bool ok = split_url(url, &host, &port);
     curl_free(host);
     curl_free(port);
@@ -391,7 +399,9 @@ bool http_client_proxy_valid(void)
 {
     char *host = NULL, *port = NULL;
     const char *proxy = proxy_variable();
-    bool ok = !proxy || split_proxy(proxy, &host, &port);
+    if (!proxy || http_client_unavailable())
+        return !proxy;
+    bool ok = split_proxy(proxy, &host, &port);
     curl_free(host);
     curl_free(port);
     return ok;
@@ -474,7 +484,7 @@ static bool configure(struct http_client *c)
 struct http_client *http_client_new(const struct http_client_options *o)
 {
     struct http_client *c = calloc(1, sizeof(*c));
-    if (!c || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+    if (!c || http_client_unavailable() || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         free(c);
         return NULL;
     }

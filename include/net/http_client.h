@@ -34,6 +34,9 @@ struct http_client_options {
     void *ctx;
 };
 
+/* Loads libcurl, where the program is not linked with it; only the first success blocks. Returns NULL, or a text that
+ * begins with "needs libcurl" and lives until the next call. Without libcurl no URL is valid and no client is made. */
+const char *http_client_unavailable(void);
 /* Returns whether url is an http or https URL in ASCII, without a user, a password or a fragment. */
 bool http_client_url_valid(const char *url);
 /* Returns whether HTTPS_PROXY is unset, or names a proxy that can be used. */

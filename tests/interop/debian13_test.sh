@@ -40,8 +40,8 @@ apt-get install -y -q --no-install-recommends gcc libc6-dev make pkg-config erla
     libuv1-dev libjansson-dev libssl-dev libyaml-dev zlib1g-dev libcurl4-openssl-dev libnghttp2-dev nodejs openssl \
     ca-certificates >build/apt.log
 make -j"$(nproc)" WERROR=1
-make release
-dpkg --install build/release/beamgate_*+debian13_*.deb
+make deb
+dpkg --install build/beamgate_*+debian13_*.deb
 beamgate --version
 dpkg --purge beamgate
 mv /src/history/.git .
