@@ -8,18 +8,25 @@
 
 #include <stdio.h>
 
+#include "base/map.h"
 #include "base/outcomes.h"
 #include "base/recent_failures.h"
 
-const struct limit_row limit_rows[LIMIT_COUNT] = {
-#define X(id, option, value, answer) {option, value, METRIC_LIMIT_##id, answer},
+enum { SHOWN_WINDOWS = 3, MANY_ADDRESSES = 10 };
+
+const struct limit_row limit_rows[LIMIT_END] = {
+#define X(id, option, value, answer, notice) {option, value, METRIC_LIMIT_##id, answer, LIMIT_##id, LIMIT_##notice, NULL},
     LIMIT_ROWS(X)
+#undef X
+#define X(id, like, setting, answer, notice, remedy) \
+    [LIMIT_##id] = {setting, 0, METRIC_LIMIT_##like, answer, LIMIT_##like, LIMIT_##notice, remedy},
+        LIMIT_OTHER_ROWS(X)
 #undef X
 };
 
 void limit_init(struct client_limits *l, struct metrics *m)
 {
-    *l = (struct client_limits){.metrics = m};
+    *l = (struct client_limits){.metrics = m, .users_are_ids = true};
     for (unsigned i = 0; i < LIMIT_COUNT; i++)
         l->value[i] = limit_rows[i].fallback;
     limit_ready(l);
@@ -55,30 +62,87 @@ enum limit limit_by_option(struct slice option)
     return (enum limit)i;
 }
 
-/* For the limits that answer with a status. Those of one address or user are one client's matter, so no client is told
- * from another, and they raise no error. */
-static void count_refusal(const struct metrics *m, const struct limit_row *row, struct slice peer)
+static uint64_t window_us(const struct client_limits *l)
 {
-    char reason[96];
-    bool is_failure = row->answer[0] == '5';
-    snprintf(reason, sizeof(reason), "status %s, because %s is reached", row->answer, row->option);
-    const struct failure_texts texts = {.class = SLICE_LIT("limit"), .function = peer, .reason = slice_str(reason)};
+    return OUTCOME_STEPS * (l->metrics->outcomes ? l->metrics->outcomes->step_us : OUTCOME_STEP_US);
+}
+
+/* An IPv6 address stands for its network, as far as its text shows that. */
+static uint64_t hash_of_peer(struct slice peer)
+{
+    size_t len = 0;
+    for (unsigned colons = 0; len < peer.len && colons < 4; len++)
+        colons += peer.ptr[len] == ':';
+    return len ? hash_bytes(peer.ptr, len) : 0;
+}
+
+static void remember(struct limit_refusals *r, uint64_t window, const struct limit_hit *hit)
+{
+    uint64_t now_us = clock_now_us();
+    size_t bit = (hit->peer.len ? hash_of_peer(hit->peer) : hit->address) % LIMIT_ADDRESS_BITS;
+    if (now_us - r->window_us >= window) {
+        r->addresses_before = now_us - r->window_us < 2 * window ? r->addresses : 0;
+        r->addresses = 0;
+        r->window_us = now_us;
+        memset(r->seen, 0, sizeof(r->seen));
+    }
+    r->addresses += !(r->seen[bit / 8] & 1U << bit % 8);
+    r->seen[bit / 8] |= (uint8_t)(1U << bit % 8);
+    r->count = now_us - r->last_us < SHOWN_WINDOWS * window ? r->count + 1 : 1;
+    r->last_us = now_us;
+    slice_cstr(hit->subject, r->subject, sizeof(r->subject));
+}
+
+bool limit_judge(const struct client_limits *l, enum limit which, struct limit_verdict *to)
+{
+    const struct limit_refusals *r = &l->refusals[which];
+    uint64_t now_us = clock_now_us(), window = window_us(l);
+    if (!r->last_us || now_us - r->last_us >= SHOWN_WINDOWS * window)
+        return false;
+    uint32_t before = now_us - r->window_us < window ? r->addresses_before : 0;
+    *to = (struct limit_verdict){r->count, r->addresses > before ? r->addresses : before, false, r->subject};
+    to->hits_most = now_us - r->last_us < window && to->addresses >= MANY_ADDRESSES &&
+                    UINT64_C(4) * to->addresses >= 3 * l->metrics->value[METRIC_CLIENT_ADDRESSES];
+    return true;
+}
+
+/* The options that answer with a status refuse a connection. No client is told from another there, so one address cannot
+ * raise an error. */
+static void count_refusal(const struct metrics *m, enum limit which, const struct limit_hit *hit)
+{
+    const struct limit_row *row = &limit_rows[which];
+    char reason[160];
+    bool is_failure = row->answer[0] == '5', has_status = is_failure || row->answer[0] == '4';
+    snprintf(reason, sizeof(reason), "%s%s, because %s%s is reached", has_status ? "status " : "", row->answer,
+             which < LIMIT_COUNT ? "" : "the limit ", row->option);
+    const struct failure_texts texts = {
+        .class = SLICE_LIT("limit"), .service = hit->subject, .function = hit->peer, .reason = slice_str(reason)};
     (is_failure ? recent_failure_add : recent_refusal_add)(m->failures, &texts);
-    outcome_add(m->outcomes, &(struct attempt){.kind = ATTEMPT_CONNECTION}, is_failure ? OUTCOME_FAILED : OUTCOME_REFUSED,
-                reason);
+    if (has_status && (which < LIMIT_COUNT || which == LIMIT_HEADER_BYTES))
+        outcome_add(m->outcomes, &(struct attempt){.kind = ATTEMPT_CONNECTION},
+                    is_failure ? OUTCOME_FAILED : OUTCOME_REFUSED, reason);
+}
+
+bool limit_report(struct client_limits *l, enum limit which, const struct limit_hit *hit)
+{
+    const struct limit_row *row = &limit_rows[which];
+    bool dry_run = row->dry_run != LIMIT_OTHER && l->dry_run[row->dry_run];
+    uint64_t suppressed;
+    metric_inc(l->metrics, row->counter);
+    l->metrics->in_dry_run[row->counter] += dry_run;
+    if (!dry_run && row->notice != LIMIT_LOGS) {
+        count_refusal(l->metrics, which, hit);
+        remember(&l->refusals[which], window_us(l), hit);
+    }
+    if (log_enabled(LOG_INFO) && log_limit_pass(&l->log[which], &suppressed))
+        log_write(LOG_INFO, "limits", "limit reached",
+                  "limit=\"%s\" dry_run=%s answer=\"%s\" conn=%u peer=%s subject=%s hint=\"%s\" suppressed=%llu",
+                  row->option, dry_run ? "true" : "false", row->answer, hit->conn, log_text(hit->peer),
+                  hit->subject.len ? log_text(hit->subject) : NULL, row->remedy, (unsigned long long)suppressed);
+    return !dry_run;
 }
 
 bool limit_refuse(struct client_limits *l, enum limit which, uint32_t conn, struct slice peer)
 {
-    const struct limit_row *row = &limit_rows[which];
-    uint64_t suppressed;
-    metric_inc(l->metrics, row->counter);
-    l->metrics->in_dry_run[row->counter] += l->dry_run[which];
-    if (!l->dry_run[which] && (row->answer[0] == '4' || row->answer[0] == '5'))
-        count_refusal(l->metrics, row, peer);
-    if (log_enabled(LOG_INFO) && log_limit_pass(&l->log[which], &suppressed))
-        log_write(LOG_INFO, "limits", "limit reached", "limit=\"%s\" dry_run=%s answer=\"%s\" conn=%u peer=%s suppressed=%llu",
-                  row->option, l->dry_run[which] ? "true" : "false", row->answer, conn, log_text(peer),
-                  (unsigned long long)suppressed);
-    return !l->dry_run[which];
+    return limit_report(l, which, &(struct limit_hit){.conn = conn, .peer = peer});
 }

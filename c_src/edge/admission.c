@@ -6,12 +6,14 @@
 
 #include "base/log.h"
 
-/* Counts the socket against its user, if it has one, or else against the id that its application has given it. Returns
- * false if that user has too many sockets. */
+enum { LINES_BYTES = 8000000 };
+
+/* Counts the socket against its user, if it has one, or else perhaps against the id that its application has given it
+ * (H-030). Returns false if that user has too many sockets. */
 static bool admit_user(struct edge *ed, const struct upgrade *up, struct phoenix_socket *s, struct client_source *from)
 {
     struct slice id = buf_slice(&up->who.user_id);
-    if (!id.len && up->admission && up->admission->id.len <= UINT16_MAX)
+    if (!id.len && up->admission && ed->o.limits->users_are_ids && up->admission->id.len <= UINT16_MAX)
         id = up->admission->id;
     struct gate_user *user = id.len ? gate_user_enter(ed->gate, id, slice_str(from->text)) : NULL;
     phoenix_socket_seat(s, from, user);
@@ -221,7 +223,6 @@ static bool has_lines(const struct http_head *h)
  * the library allows (L-055). */
 static size_t on_body(void *ctx, const struct http_head *h)
 {
-    enum { LINES_BYTES = 8000000 };
     if (!slice_is(h->method, "POST"))
         return 0;
     const struct socket_config *config = polled_socket(ctx, h);
@@ -405,6 +406,13 @@ static size_t route_body(void *ctx, const struct http_head *h)
     return http_routes_max_body(&ed->routes, h);
 }
 
+static enum limit route_body_limit(void *ctx, const struct http_head *h)
+{
+    const struct socket_config *config = polled_socket(ctx, h);
+    size_t most = on_body(ctx, h);
+    return !most || (config && most == config->max_frame_bytes) ? LIMIT_MESSAGE_BYTES : LIMIT_POLL_BYTES;
+}
+
 static bool route_explains(void *ctx, const struct http_head *h)
 {
     const struct edge *ed = ctx;
@@ -455,6 +463,7 @@ bool admission_start(struct edge *ed)
                      .is_proxied = is_page,
                      .proxy = on_page,
                      .body = route_body,
+                     .body_limit = route_body_limit,
                      .explains = route_explains,
                      .request = route_request,
                      .upgrade = on_upgrade},

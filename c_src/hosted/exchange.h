@@ -71,5 +71,7 @@ void exchange_dismiss(const struct app_node *n, const struct item *upgraded);
 /* Gives out the free places in the next turn of the loop, by app_give_places(). */
 void app_give_soon(struct app *app);
 void app_give_places(struct timer *t);
+/* Reports that a limit refuses its client. t is the client's transport, or NULL. */
+void exchange_report(const struct exchange *x, const struct transport *t, enum limit which);
 
 #endif

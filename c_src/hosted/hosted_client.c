@@ -1,7 +1,7 @@
 /* hosted_client.c: the life of a client, from its first request to its end, and its place on a node. */
 #include "frames.h"
+#include "outcome.h"
 #include "polling.h"
-#include "topics.h"
 
 #include <stdlib.h>
 
@@ -76,6 +76,9 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
     } else if (it->kind == ITEM_IDLE) {
         if (c->transport && c->transport->ops->close_if_idle)
             c->transport->ops->close_if_idle(c->transport);
+    } else if (it->kind == ITEM_TOO_LARGE) {
+        exchange_report(x, c->transport, LIMIT_PACKET_BYTES);
+        count_joins_failed(c, "a message of the application exceeds node.max_packet_bytes");
     } else if (it->kind == ITEM_UPGRADED) {
         admit_upgraded(c, n, it);
     } else if (it->kind == ITEM_CLOSE && settled) {

@@ -23,6 +23,14 @@ void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct ho
     list_init(&x->link);
 }
 
+void exchange_report(const struct exchange *x, const struct transport *t, enum limit which)
+{
+    const struct limit_hit hit = {t ? t->id : 0, t ? transport_address(t) : SLICE_NONE, x->address,
+                                  slice_str(x->host->path)};
+    if (part_of(x)->o.limits)
+        limit_report(part_of(x)->o.limits, which, &hit);
+}
+
 void app_give_soon(struct app *app)
 {
     if (!list_empty(&app->waiting) && !timer_armed(&app->give))
@@ -140,6 +148,16 @@ void app_give_places(struct timer *t)
     }
 }
 
+/* Tells whether a ready node has the socket, so that only a place was missing. */
+static bool is_held_back(const struct exchange *x)
+{
+    const struct app *app = x->host->app;
+    for (uint32_t i = 0; i < app->nodes_count; i++)
+        if (app_node_takes_clients(app->nodes[i]) && host_is_on(x->host, app->nodes[i]))
+            return true;
+    return false;
+}
+
 static void on_waited(struct timer *t)
 {
     struct exchange *x = container_of(t, struct exchange, timer);
@@ -149,6 +167,8 @@ static void on_waited(struct timer *t)
     bool may_wait = x->node && x->waited < ANSWER_WAITS && !edge_is_draining(part_of(x)->o.edge);
     if (late ? !may_wait : !x->node && !app_is_available(x->host->app) && !app_expects_node(x->host->app)) {
         log_limited(LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s", x->host->path);
+        if (x->node ? x->waited >= ANSWER_WAITS : is_held_back(x))
+            exchange_report(x, NULL, x->node ? LIMIT_CONNECT_TIME : LIMIT_CONNECT_QUEUE);
         fail(x);
         return;
     }
@@ -261,6 +281,11 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
         timer_disarm(part_of(x)->o.timers, &x->timer);
         x->upgraded = true;
         break;
+    case ITEM_TOO_LARGE:
+        if (x->upgraded)
+            break;
+        exchange_report(x, NULL, LIMIT_PACKET_BYTES);
+        return;
     case ITEM_IDLE:
         if (!x->upgraded)
             return;

@@ -51,8 +51,12 @@ bool flow_hold(struct hosted_client *c, enum frame_type type, struct slice paylo
     if (!c->held)
         return flow_overflow(c);
     c->held->asker = c->transport->asker ? c->transport->asker : &all->others;
-    if (!asker_fits(c->held->asker, &all->bufs.kept, payload.len))
+    if (!asker_fits(c->held->asker, &all->bufs.kept, payload.len)) {
+        exchange_report(&c->x, c->transport, LIMIT_MEMORY);
         return flow_overflow(c);
+    }
+    if (c->held->b.len + HELD_HEAD + payload.len > HELD_MAX)
+        exchange_report(&c->x, c->transport, LIMIT_HELD_BYTES);
     put_be32(head + 1, (uint32_t)payload.len);
     buf_add(&c->held->b, head, sizeof(head));
     buf_add_slice(&c->held->b, payload);

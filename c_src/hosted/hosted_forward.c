@@ -67,6 +67,8 @@ void forward_response(struct hosted *h, uint64_t ticket, const struct item *resp
         edge_respond(h->o.edge, ticket, &res);
     } else {
         log_limited(LOG_WARNING, "hosted", "a response of the application cannot be sent", "status=%u", res.status);
+        if (!buf_ok(&res.headers) && h->o.limits)
+            limit_report(h->o.limits, LIMIT_POLL_HEADERS, &(struct limit_hit){0});
         forward_status(h, ticket, 500);
     }
     buf_fini(&res.headers);
@@ -403,6 +405,8 @@ static struct forward *forward_new(struct hosted *h, const struct app_request *r
 
 static bool send_in_session(struct forward *f, struct poll_session *s)
 {
+    if (s->client && s->requests_count >= SESSION_REQUESTS_MAX)
+        exchange_report(&f->x, s->client->transport, LIMIT_POLL_REQUESTS);
     if (!s->client || !s->client->node || s->client->x.host->app != f->x.host->app ||
         s->requests_count >= SESSION_REQUESTS_MAX || !exchange_send(&f->x, s->client->node))
         return false;

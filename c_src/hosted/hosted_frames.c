@@ -23,8 +23,10 @@ bool frames_send(struct hosted_client *c, enum frame_type type, struct slice pay
     struct buf *out = node_begin_client(c->node, c->pid, opcode_of(type), LINK_DATA);
     if (out)
         term_put_binary(out, payload);
-    if (!out || !node_commit(c->node))
+    if (!out || !node_commit(c->node)) {
+        exchange_report(&c->x, c->transport, LIMIT_OUTPUT_BYTES);
         return flow_overflow(c);
+    }
     flow_take_credit(c, payload.len);
     return true;
 }

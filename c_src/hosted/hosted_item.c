@@ -81,8 +81,8 @@ bool item_read(struct term_reader *r, struct item *to)
         to->kind = ITEM_REPEAT;
         return read_number(r, 0, UINT32_MAX, &to->number);
     case TERM_ATOM:
-        to->kind = ITEM_IDLE;
-        if (term_read_is_atom(r, "idle"))
+        to->kind = term_read_is_atom(r, "too_large") ? ITEM_TOO_LARGE : ITEM_IDLE;
+        if (to->kind == ITEM_TOO_LARGE || term_read_is_atom(r, "idle"))
             return true;
         to->kind = term_read_is_atom(r, "leaving") ? ITEM_LEAVING : ITEM_UNAVAILABLE;
         return to->kind == ITEM_LEAVING || term_read_is_atom(r, "unavailable");

@@ -229,6 +229,13 @@ void count_join(struct hosted_channel *ch, bool ok, struct slice response)
         list_for_console(ch, "join", OUTCOME_REFUSED, unmatched);
 }
 
+void count_joins_failed(const struct hosted_client *c, const char *reason)
+{
+    for (struct hosted_channel *ch = c->channels; ch; ch = ch->next)
+        if (ch->state == TOPIC_JOINING)
+            add_join(ch, (struct attempt_end){.how = OUTCOME_FAILED, .reason = reason});
+}
+
 void count_join_begun(const struct hosted_channel *ch)
 {
     struct hosted *h = client_part(ch->client);

@@ -15,6 +15,8 @@ void count_poll(const struct exchange *x, unsigned status);
 void count_join_begun(const struct hosted_channel *ch);
 /* Counts the reply to a join. response is the JSON of a refusal, or empty. */
 void count_join(struct hosted_channel *ch, bool ok, struct slice response);
+/* Counts the client's joins that have no reply yet as failed. */
+void count_joins_failed(const struct hosted_client *c, const char *reason);
 /* Counts the channel's last event as a success, if it has not been counted. */
 void count_event_survived(struct hosted_channel *ch);
 /* The same as a refusal. */

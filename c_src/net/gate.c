@@ -159,12 +159,12 @@ static void rest(struct gate *g, struct gate_address *a, uint64_t now_us)
 
 /* Whether one more may join count, which is this worker's part. If so, the other workers know of it. */
 static bool take_place(struct client_limits *l, enum limit which, const struct asker *who, uint32_t count,
-                       uint32_t times, struct slice ip)
+                       uint32_t times, const struct limit_hit *hit)
 {
     enum shared_subject what = who->is_user ? SHARED_USER_CONNECTIONS : SHARED_ADDRESS_CONNECTIONS;
     if (shared_count_raise(l->shared, what, who->id, count + 1, l->value[which] * times))
         return true;
-    if (limit_refuse(l, which, 0, ip))
+    if (limit_report(l, which, hit))
         return false;
     shared_count_set(l->shared, what, who->id, count + 1);
     return true;
@@ -179,7 +179,7 @@ static bool may_enter(struct gate *g, struct gate_address *a, struct slice ip, u
     if (anew && !shared_bucket_try(l->shared, SHARED_ADDRESS_CONNECTS, a->asker.id, &a->connects, &rate, now_us) &&
         limit_refuse(l, LIMIT_ADDRESS_CONNECTS, 0, ip))
         return false;
-    return take_place(l, LIMIT_ADDRESS_CONNECTIONS, &a->asker, a->connections, times, ip);
+    return take_place(l, LIMIT_ADDRESS_CONNECTIONS, &a->asker, a->connections, times, &(struct limit_hit){.peer = ip});
 }
 
 static bool enter(struct gate *g, struct client_source *from, uint64_t now_us, bool anew)
@@ -297,6 +297,19 @@ static void forget_unused(struct gate *g, struct gate_user *u)
     tell_counts(g);
 }
 
+/* Only the id's prefix is shown, because Phoenix's generator puts a session's token behind it. */
+static struct slice shown_id(struct slice id, char *to, size_t size)
+{
+    enum { WITHOUT_COLON = 8, PREFIX = 40 };
+    const char *colon = id.len ? memchr(id.ptr, ':', id.len < PREFIX ? id.len : PREFIX) : NULL;
+    size_t len = colon ? (size_t)(colon - id.ptr) + 1 : id.len < WITHOUT_COLON ? id.len : WITHOUT_COLON;
+    assert_always(size > PREFIX);
+    if (len)
+        memcpy(to, id.ptr, len);
+    to[len] = '*';
+    return slice_make(to, len + (len < id.len));
+}
+
 struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice ip)
 {
     struct gate_user *u = map_get(&g->users, id);
@@ -304,7 +317,9 @@ struct gate_user *gate_user_enter(struct gate *g, struct slice id, struct slice 
         u = user_new(g, id);
     if (!u)
         return NULL;
-    if (!take_place(g->limits, LIMIT_USER_CONNECTIONS, &u->asker, u->sockets, 1, ip)) {
+    char shown[48];
+    const struct limit_hit hit = {.peer = ip, .subject = shown_id(id, shown, sizeof(shown))};
+    if (!take_place(g->limits, LIMIT_USER_CONNECTIONS, &u->asker, u->sockets, 1, &hit)) {
         forget_unused(g, u);
         return NULL;
     }

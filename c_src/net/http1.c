@@ -64,7 +64,7 @@ static void await_head(struct http_exchange *x, bool was_idle)
     http_count(x);
     if (x->conn->eof) {
         http_end(x);
-    } else if (x->counted && !http_fits(x)) {
+    } else if (x->counted && !http_fits(x) && http_refused(x, LIMIT_MEMORY)) {
         http_answer(x, &(struct http_response){.status = 503});
     } else {
         conn_want(x->conn, x->in->len + HTTP_USUAL_HEAD);

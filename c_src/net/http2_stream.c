@@ -125,7 +125,7 @@ static void take_field(struct http2_stream *st, struct slice name, struct slice 
 static void check_share(struct http2_stream *st)
 {
     http_count(&st->x);
-    if (!buf_ok(&st->in) || !http_fits(&st->x))
+    if (!buf_ok(&st->in) || (!http_fits(&st->x) && http_refused(&st->x, LIMIT_MEMORY)))
         http2_stream_fail(st);
 }
 

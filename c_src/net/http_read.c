@@ -20,13 +20,23 @@ static void refuse(struct http_exchange *x, unsigned status)
 
 /* --- the body ----------------------------------------------------------------------------------------------------- */
 
+static enum limit body_limit(const struct http_exchange *x)
+{
+    const struct http_handlers *on = &x->server->o.handlers;
+    struct http_head h;
+    struct err e;
+    size_t used;
+    bool is_known = on->body_limit && http_head_parse(buf_slice(&x->head), &h, &used, &e) == BG_OK;
+    return is_known ? on->body_limit(on->ctx, &h) : LIMIT_MESSAGE_BYTES;
+}
+
 /* In a dry run only the share of the address bounds the body. */
 static bool body_is_too_long(struct http_exchange *x, uint64_t len)
 {
     if (len <= x->body_max)
         return false;
     x->body_max = SIZE_MAX;
-    return http_refused(x, LIMIT_MESSAGE_BYTES);
+    return http_refused(x, body_limit(x));
 }
 
 /* Tells whether the route itself refuses a body that is too long, with the headers that a page needs to see the status.
@@ -65,7 +75,7 @@ static int take_body(struct http_exchange *x)
     int rc = collect(x, &in);
     http_consume(x, x->in->len - in.len);
     http_count(x);
-    if (!buf_ok(&x->body) || !http_fits(x))
+    if (!buf_ok(&x->body) || (!http_fits(x) && http_refused(x, LIMIT_MEMORY)))
         rc = BG_ENOMEM;
     x->request = rc == BG_EMORE ? REQUEST_BUFFERING : REQUEST_DONE;
     if (rc == BG_OK || rc == BG_EMORE)
@@ -141,7 +151,7 @@ static unsigned identify(struct http_exchange *x, const struct http_head *h)
     unsigned refused = on->identify(on->ctx, h, x->from, x->proxied);
     http_share_entry(x);
     http_count(x);
-    return !refused && !http_head_fits(x) ? 503 : refused;
+    return !refused && !http_head_fits(x) && http_refused(x, LIMIT_MEMORY) ? 503 : refused;
 }
 
 static void begin_proxied(struct http_exchange *x, const struct http_head *h)
@@ -211,6 +221,7 @@ static void refuse_long_address(struct http_exchange *x)
     log_limited(LOG_WARNING, "edge", "URL too long, refusing",
                 "peer=%s max_bytes=%d hint=\"with authToken phoenix.js sends a token in a header, not in the address\"",
                 x->from->text, HTTP_TARGET_MAX);
+    (void)http_refused(x, LIMIT_URL_BYTES);
     refuse(x, 414);
 }
 
@@ -220,7 +231,8 @@ static bool head_is_within_limits(const struct http_exchange *x, size_t len, int
 {
     const struct client_limits *l = x->server->o.limits;
     if (rc == BG_ELIMIT) {
-        (void)http_refused(x, headers < HTTP_HEADERS_MAX ? LIMIT_HEAD_BYTES : LIMIT_HEADERS);
+        enum limit of_bytes = len < HTTP_HEAD_MAX ? LIMIT_HEADER_BYTES : LIMIT_HEAD_BYTES;
+        (void)http_refused(x, headers < HTTP_HEADERS_MAX ? of_bytes : LIMIT_HEADERS);
         return false;
     }
     if (len > l->value[LIMIT_HEAD_BYTES] && http_refused(x, LIMIT_HEAD_BYTES))

@@ -290,7 +290,8 @@ static bool too_slow(const struct transport *t, size_t frame)
 {
     const struct common *kept = &t->shared->bufs.kept;
     return over_buffer(t, frame) || (kept->used > kept->total && transport_unsent(t) > CLIENT_BUF_CHUNK &&
-                                     (t->out->unwritten > 0 || t->ops->tcp(t) < 0));
+                                     (t->out->unwritten > 0 || t->ops->tcp(t) < 0) &&
+                                     transport_refused(t, LIMIT_MEMORY));
 }
 
 void transport_flush_later(struct transport *t)

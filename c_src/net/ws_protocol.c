@@ -13,11 +13,23 @@ enum { MESSAGE_CEILING = 1 << 30 }; /* the largest max_frame_bytes that can be c
 
 /* --- what is kept ------------------------------------------------------------------------------------------------- */
 
+static enum limit size_limit(const struct ws_conn *c)
+{
+    return c->wire.limit ? (enum limit)c->wire.limit : LIMIT_MESSAGE_BYTES;
+}
+
+/* Returns the code to close with. */
+static int refuse_share(const struct ws_conn *c)
+{
+    (void)transport_refused(&c->t, LIMIT_MEMORY);
+    return CLOSE_TRY_LATER;
+}
+
 /* In a dry run the largest size that can be configured holds from now on, for this connection. */
-static bool refuse_long(struct ws_conn *c, size_t len)
+static bool refuse_long(struct ws_conn *c, size_t len, enum limit which)
 {
     bool at_ceiling = c->max_message_bytes == MESSAGE_CEILING && !c->wire.frame_bytes;
-    if (at_ceiling || transport_refused(&c->t, LIMIT_MESSAGE_BYTES))
+    if (at_ceiling || transport_refused(&c->t, which))
         return true;
     c->max_message_bytes = MESSAGE_CEILING;
     c->wire = (struct ws_wire_limits){0};
@@ -52,12 +64,14 @@ static int keep(struct ws_conn *c, const struct ws_piece *p)
 {
     struct client_bufs *bufs = &c->t.shared->bufs;
     size_t have = c->in ? c->in->b.len : 0, len = have + p->bytes.len + p->rest;
-    if (len > c->max_message_bytes && refuse_long(c, len))
+    if (len > c->max_message_bytes && refuse_long(c, len, size_limit(c)))
         return CLOSE_TOO_BIG;
     if (!c->in)
         c->in = in_attach(c);
-    if (!c->in || !asker_fits(c->in->asker, &bufs->kept, p->bytes.len))
+    if (!c->in)
         return CLOSE_TRY_LATER;
+    if (!asker_fits(c->in->asker, &bufs->kept, p->bytes.len))
+        return refuse_share(c);
     buf_add_slice(&c->in->b, p->bytes);
     client_buf_count(bufs, c->in);
     return buf_ok(&c->in->b) ? 0 : CLOSE_TRY_LATER;
@@ -106,7 +120,8 @@ static int keep_inflated(struct ws_conn *c, struct ws_codec *codec, const struct
     size_t counted = inflater_surcharge(c->inflater);
     int rc = inflater_take(c->inflater, &in->b, in->b.limit, p->bytes, p->final);
     codec->surcharge += inflater_surcharge(c->inflater) - counted;
-    if ((rc == BG_ELIMIT || in->b.len > most) && (refuse_long(c, in->b.len) || rc == BG_ELIMIT)) {
+    enum limit which = c->wire.inflate_ratio ? LIMIT_INFLATE_RATIO : size_limit(c);
+    if ((rc == BG_ELIMIT || in->b.len > most) && (refuse_long(c, in->b.len, which) || rc == BG_ELIMIT)) {
         c->t.end = TRANSPORT_INFLATES_TOO_MUCH;
         return CLOSE_TOO_BIG;
     }
@@ -117,7 +132,7 @@ static int keep_inflated(struct ws_conn *c, struct ws_codec *codec, const struct
         return 0;
     }
     if (!asker_fits(in->asker, &all->bufs.kept, in->b.len + in->extra - in->counted))
-        return CLOSE_TRY_LATER;
+        return refuse_share(c);
     client_buf_count(&all->bufs, in);
     return 0;
 }
@@ -137,7 +152,11 @@ static bool refuse_frame(struct ws_conn *c, size_t len)
     bool too_long = len > c->wire.frame_bytes;
     uint64_t sum = (uint64_t)len + (c->in ? c->wire_bytes : 0);
     c->wire_bytes = (uint32_t)sum;
-    if ((!too_long && (!c->in || sum <= c->wire.fragmented_bytes)) || !refuse_long(c, len))
+    if (!too_long && (!c->in || sum <= c->wire.fragmented_bytes))
+        return false;
+    /* The versions of Bandit that have no ratio have no limit on fragments either. */
+    enum limit of_fragments = c->wire.inflate_ratio ? LIMIT_FRAGMENTS : LIMIT_FRAME_CEILING;
+    if (!refuse_long(c, len, too_long ? size_limit(c) : of_fragments))
         return false;
     c->t.end = too_long ? TRANSPORT_FRAME_TOO_BIG : TRANSPORT_FRAGMENTS_TOO_BIG;
     return true;

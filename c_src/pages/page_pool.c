@@ -219,6 +219,7 @@ static bool find_descriptor(struct pages *all)
         }
     }
     metric_inc(all->o.metrics, METRIC_LIMIT_CONNECTIONS);
+    limit_report(all->o.limits, LIMIT_OPEN_FILES, &(struct limit_hit){0});
     errno = EMFILE;
     return false;
 }

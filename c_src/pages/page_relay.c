@@ -252,6 +252,9 @@ void page_progress(struct page *p)
         page_finish(p, end_of(p));
     } else if (rc == BG_EGONE) {
         ask_another_node(p);
+    } else if (rc == BG_ELIMIT && !page_head_is_sent(p)) {
+        limit_report(p->app->all->o.limits, LIMIT_PAGE_HEADERS, &(struct limit_hit){.peer = slice_str(p->peer)});
+        page_fail(p, 502, "the response's headers exceed 256 KiB");
     } else if (rc != BG_EMORE) {
         page_fail(p, 502, rc == BG_ENOMEM ? "no memory" : "the response is malformed");
     } else if (has_all_output(p) || c->failure || (p->upstream->orphan && !page_head_is_sent(p))) {

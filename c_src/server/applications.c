@@ -35,6 +35,7 @@ int server_start_applications(struct server *s, struct err *e)
         .calls = s->calls,
         .timers = &s->timers,
         .metrics = &s->metrics,
+        .limits = &s->limits,
         .pubsub = c->sockets_count > 0 && c->pubsub.names_count == 0 ? s->pubsub : NULL, /* B-026 */
         .max_packet_bytes = c->node.max_packet_bytes,
         .applications = c->applications,

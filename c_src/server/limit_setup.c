@@ -34,6 +34,9 @@ void server_apply_limits(struct server *s, const struct server_config *c)
     l->value[LIMIT_CONNECTIONS] = s->facts.max_connections;
     for (size_t i = 0; i < ARRAY_SIZE(values); i++)
         l->value[values[i].limit] = *(const uint32_t *)(const void *)((const char *)c + values[i].offset);
+    l->users_are_ids = l->value[LIMIT_USER_CONNECTIONS] != 0;
+    if (!l->users_are_ids)
+        l->value[LIMIT_USER_CONNECTIONS] = limit_rows[LIMIT_USER_CONNECTIONS].fallback;
     memset(l->dry_run, 0, sizeof(l->dry_run));
     for (uint32_t i = 0; i < c->limits.dry_run_count; i++)
         l->dry_run[limit_by_option(slice_str(c->limits.dry_run[i]))] = true; /* config_check() knows the name */

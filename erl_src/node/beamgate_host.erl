@@ -36,6 +36,7 @@
               | ready | not_ready                               % The answer to a probe.
               | {id(), {credit, pos_integer()}}                 % Credit for frames from the client (A-081).
               | {id(), idle}                                    % The process has handled no frame for that time either.
+              | {id(), too_large}                               % A frame or response exceeds max_frame_bytes.
               | {id(), last()}.                                 % Nothing follows for this Id.
 -type last() :: {response, 100..999, headers(), binary()}
               | unavailable                                     % Nothing has run, so another node may be asked.

@@ -1,7 +1,7 @@
 %% The process of one request. It calls the endpoint, and passes the response or the upgrade on.
 -module(beamgate_host_request).
 
--export([serve/3, respond/4, tell/2, last/2, log/4]).
+-export([serve/3, respond/4, tell/2, last/2, log/4, too_large/2]).
 -import(beamgate_host_conn, [conn/3, upgrade_of/1]).
 -include("beamgate_host.hrl").
 
@@ -81,7 +81,7 @@ respond(Status, Headers, Body, #client{max_bytes = Max} = C) when is_integer(Sta
     Response = {response, Status, headers(Headers), iolist_to_binary(Body)},
     case erlang:external_size(Response) of
         Size when Size > Max ->
-            logger:error("a response of ~b bytes is too large for beamgate, which takes ~b", [Size, Max]),
+            logger:error("~ts", [too_large(Size, C)]),
             last({response, 500, [], <<>>}, C);
         _ ->
             report_session(element(4, Response), C),
@@ -104,11 +104,18 @@ report_session(_, _) ->
 
 %% An item that is too large would have its whole batch dropped.
 -spec tell(term(), #client{}) -> term().
-tell(What, #client{collector = Collector, id = Id, max_bytes = Max}) ->
+tell(What, #client{collector = Collector, id = Id, max_bytes = Max} = C) ->
     case erlang:external_size(What) of
-        Size when Size > Max -> error({too_large_for_beamgate, Size, Max});
+        Size when Size > Max -> error({too_large_for_beamgate, too_large(Size, C)});
         _ -> Collector ! {tell, Id, What}
     end.
+
+%% Tells the gateway, which reports the limit, and returns a sentence for the node's log.
+-spec too_large(pos_integer(), #client{}) -> binary().
+too_large(Size, #client{collector = Collector, id = Id, max_bytes = Max}) ->
+    Collector ! {tell, Id, too_large},
+    iolist_to_binary(io_lib:format("a message of ~b bytes is too large for beamgate, whose node.max_packet_bytes "
+                                   "allows ~b", [Size, Max])).
 
 -spec last(beamgate_host:last() | nothing, #client{}) -> ok.
 last(What, #client{collector = Collector, pid = Pid}) ->

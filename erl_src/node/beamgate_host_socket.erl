@@ -4,7 +4,7 @@
 
 -export([run/5, identity/1, handle_info/2, terminate/2]).
 -import(beamgate_host_endpoint, [is_on/1, listeners/1, minor_version/1, option/3, stopping/0]).
--import(beamgate_host_request, [last/2, log/4, tell/2]).
+-import(beamgate_host_request, [last/2, log/4, tell/2, too_large/2]).
 -include("beamgate_host.hrl").
 
 -define(IN_WINDOW, 65536).
@@ -49,18 +49,27 @@ listener_options(Endpoint, Scheme) ->
 %% The socket's options come before those of the endpoint's listener (A-087).
 options(Server, Options, Listener) ->
     Get = fun(Key, Default) -> option([Key], Options, option([Key], Listener, Default)) end,
-    Limits = case Server =:= bandit andalso (minor_version(bandit) =:= [] orelse minor_version(bandit) >= [1, 11]) of
+    Limits = case has_default_limits(Server) of
                  true -> [{max_fragmented_message_size, Get(max_fragmented_message_size, 8000000)},
                           {max_inflate_ratio, option([max_inflate_ratio], Listener, 25)}];
                  false -> []
              end,
-    Numbers = [{timeout, option([timeout], Options, 60000)}, {max_frame_size, Get(max_frame_size, nil)} | Limits],
+    Numbers = [{timeout, option([timeout], Options, 60000)},
+               {max_frame_size, frame_size(Server, Options, Listener)} | Limits],
     Validate = Get(case Server of bandit -> validate_text_frames; _ -> validate_utf8 end, true),
     maps:from_list([{timeout_code, case Server of bandit -> 1002; _ -> 1000 end}, {validate_text, is_on(Validate)},
                     {compress, option([compress], Options, false) =:= true
                                andalso is_on(option([compress], Listener, true))}
                     | [{Key, case N of 0 -> infinity; _ -> N end}
                        || {Key, N} <- Numbers, is_integer(N) orelse N =:= infinity]]).
+
+has_default_limits(Server) ->
+    Server =:= bandit andalso (minor_version(bandit) =:= [] orelse minor_version(bandit) >= [1, 11]).
+
+%% Returns nil if the web server has no limit by default, and nobody has set one.
+frame_size(Server, Options, Listener) ->
+    Default = case has_default_limits(Server) of true -> 8000000; false -> nil end,
+    option([max_frame_size], Options, option([max_frame_size], Listener, Default)).
 
 -spec identity(term()) -> #{id => binary(), serializer => module()}.
 identity({_, #{'__struct__' := 'Elixir.Phoenix.Socket'} = Socket}) ->
@@ -148,7 +157,7 @@ send_frames({Opcode, Data}, #client{collector = Collector, id = Id, max_bytes = 
     Size = iolist_size(Data),
     Parts = if Size < 4096 -> iolist_to_binary(Data);
                Size =< Max -> erlang:iolist_to_iovec(Data); % Large parts stay shared among the clients.
-               true -> error({frame_too_large_for_beamgate, Size, Max})
+               true -> error({frame_too_large_for_beamgate, too_large(Size, C)})
             end,
     case Opcode =:= ping andalso Size =:= 0 andalso erlang:function_exported(C#client.handler, handle_control, 2) of
         true -> % The gateway cannot see an empty pong, and the handler may wait for it (A-089).

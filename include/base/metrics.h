@@ -63,6 +63,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(LIMIT_USER_IN_FLIGHT, "limit_user_in_flight_total", "of those: several sockets of one user", "-") \
     X(LIMIT_BUFFERED, "limit_buffered_total", "sockets closed: too many bytes unsent")                      \
     X(LIMIT_UNREAD, "limit_unread_total", "sockets closed: the client read too little for too long")        \
+    X(LIMIT_OTHER, "limit_other_total", "clients refused: a fixed limit, or one of the links to nodes")     \
     X(HTTP_REQUESTS, "http_requests_total", "HTTP requests read, upgrades included")                    \
     X(API_HTTP_CALLS, "api_http_calls_total", "calls by the HTTP API", "api_calls_total{transport=\"http\"}") \
     X(API_MCP_CALLS, "api_mcp_calls_total", "calls by MCP", "api_calls_total{transport=\"mcp\"}") \

@@ -22,6 +22,7 @@ struct hosted_options {
     struct remote_calls *calls;
     struct timers *timers;
     struct metrics *metrics;
+    struct client_limits *limits; /* may be NULL */
     struct pubsub *pubsub; /* joins each application's PubSub; NULL: the gateway has no use for them */
     uint32_t max_packet_bytes; /* node.max_packet_bytes: it bounds a frame of an application */
     const struct application_settings *applications;

@@ -28,6 +28,8 @@ struct http_handlers {
     void (*proxy)(void *ctx, const struct http_head *h, const struct client_source *from);
     /* The longest body that is read of this request before request() is called; 0: none is. */
     size_t (*body)(void *ctx, const struct http_head *h);
+    /* Which limit that size comes from. If this is NULL, it is LIMIT_MESSAGE_BYTES. */
+    enum limit (*body_limit)(void *ctx, const struct http_head *h);
     /* Whether request() itself refuses this request when its body is too long. It may be NULL. */
     bool (*explains)(void *ctx, const struct http_head *h);
     /* Fills res, whose buffers the server frees; or returns true when the client is to become a WebSocket: then upgrade()

@@ -72,6 +72,8 @@ struct transport_handlers {
     /* The client has sent nothing for its timeout. Returns true to put the close off until ops.close_if_idle(), or until
      * this is asked again after the same time. May be NULL. */
     bool (*idle)(struct phoenix_socket *s, uint32_t timeout_ms);
+    /* Returns the client's address as text. May be NULL. */
+    struct slice (*address)(const struct phoenix_socket *s);
 };
 
 struct transport_options {
@@ -211,10 +213,16 @@ static inline void transport_want_flush(struct transport *t)
 /* Flushes t in a slice of a later turn, unless it is to be flushed anyway. */
 void transport_flush_later(struct transport *t);
 
+/* Returns the client's address as text, or SLICE_NONE. */
+static inline struct slice transport_address(const struct transport *t)
+{
+    return t->socket && t->shared->o.handlers.address ? t->shared->o.handlers.address(t->socket) : SLICE_NONE;
+}
+
 /* The client has reached a limit: as limit_refuse(). */
 static inline bool transport_refused(const struct transport *t, enum limit which)
 {
-    return limit_refuse(t->shared->o.limits, which, t->id, SLICE_NONE);
+    return limit_refuse(t->shared->o.limits, which, t->id, transport_address(t));
 }
 
 #endif

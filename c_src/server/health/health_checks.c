@@ -445,6 +445,24 @@ static void check_failures_and_counters(const struct server *s, struct health *h
                                                                rows[i].text);
 }
 
+/* Without an application, a limit that hits a few clients only does its job. A full gateway has its own finding. */
+static void check_limits(const struct server *s, struct health *h)
+{
+    struct limit_verdict v;
+    for (enum limit which = 0; which < LIMIT_END; which++) {
+        const struct limit_row *row = &limit_rows[which];
+        if (which == LIMIT_CONNECTIONS || !limit_judge(&s->limits, which, &v) ||
+            !(v.hits_most || (row->notice == LIMIT_WARNS && s->config->applications_count)))
+            continue;
+        (v.hits_most ? health_error : health_warning)(
+            h, slice_str(row->option), "The limit \"%s\" has refused %llu client%s (%s)%s%s%s. %s", row->option,
+            (unsigned long long)v.count, v.count == 1 ? "" : "s", row->answer,
+            v.hits_most ? ", which is most of them" : "", v.subject[0] ? ", the last for " : "",
+            v.subject[0] ? log_text(slice_str(v.subject)) : "",
+            row->remedy ? row->remedy : "The console lists them. Raise it if they are sound.");
+    }
+}
+
 /* ---- the table ----------------------------------------------------------------------------------------- */
 
 static const struct {
@@ -486,6 +504,7 @@ static const struct {
     {"worker_state", SETTLED, check_worker_state},
     {"failures", AT_ONCE, check_failures_and_counters},
     {"refusals", AT_ONCE, check_refusals},
+    {"limit", AT_ONCE, check_limits},
 };
 
 void server_run_checks(void *server, struct health *h)

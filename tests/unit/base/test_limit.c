@@ -92,6 +92,53 @@ static void every_limit_counts_for_itself_and_refuses_unless_it_runs_dry(void **
     }
 }
 
+static void every_other_limit_is_in_the_manual(void **state)
+{
+    (void)state;
+    const char *text = file_text("docs/limits.md");
+    for (unsigned i = LIMIT_COUNT + 1; i < LIMIT_END; i++)
+        if (!strstr(text, limit_rows[i].option))
+            fail_msg("docs/limits.md lacks \"%s\"", limit_rows[i].option);
+}
+
+static void refuse_addresses(enum limit which, const char *format, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        char peer[64];
+        snprintf(peer, sizeof(peer), "%s%u", format, i);
+        assert_true(limit_refuse(&limits, which, 0, slice_str(peer)));
+    }
+}
+
+/* O-2500 */
+static void a_limit_hits_most_clients_only_if_these_are_many_and_few_others_are_there(void **state)
+{
+    (void)state;
+    struct limit_verdict v;
+    assert_false(limit_judge(&limits, LIMIT_FRAME_SIZE, &v));
+    refuse_addresses(LIMIT_FRAME_SIZE, "2001:db8:1:2::", 100);
+    assert_true(limit_judge(&limits, LIMIT_FRAME_SIZE, &v));
+    assert_true(v.count == 100 && v.addresses == 1 && !v.hits_most);
+    refuse_addresses(LIMIT_FRAME_SIZE, "192.0.2.", 30);
+    assert_true(limit_judge(&limits, LIMIT_FRAME_SIZE, &v) && v.hits_most);
+    metrics.value[METRIC_CLIENT_ADDRESSES] = 100;
+    assert_true(limit_judge(&limits, LIMIT_FRAME_SIZE, &v) && !v.hits_most);
+    limits.refusals[LIMIT_FRAME_SIZE].last_us -= UINT64_C(60000000);
+    assert_false(limit_judge(&limits, LIMIT_FRAME_SIZE, &v));
+}
+
+static void a_delay_or_a_dry_run_is_no_refusal(void **state)
+{
+    (void)state;
+    struct limit_verdict v;
+    refuse_addresses(LIMIT_BYTES, "192.0.2.", 30);
+    assert_false(limit_judge(&limits, LIMIT_BYTES, &v));
+    limits.dry_run[LIMIT_MESSAGE_BYTES] = true;
+    assert_false(limit_refuse(&limits, LIMIT_FRAME_SIZE, 0, SLICE_NONE));
+    assert_false(limit_judge(&limits, LIMIT_FRAME_SIZE, &v));
+    assert_true(limit_refuse(&limits, LIMIT_PACKET_BYTES, 0, SLICE_NONE));
+}
+
 static void rates_follow_their_values(void **state)
 {
     (void)state;
@@ -114,6 +161,9 @@ int main(void)
         cmocka_unit_test_setup(every_limit_has_its_row_in_the_manual, setup),
         cmocka_unit_test_setup(every_limit_is_found_by_its_option_and_by_its_last_part, setup),
         cmocka_unit_test_setup(every_limit_counts_for_itself_and_refuses_unless_it_runs_dry, setup),
+        cmocka_unit_test_setup(every_other_limit_is_in_the_manual, setup),
+        cmocka_unit_test_setup(a_limit_hits_most_clients_only_if_these_are_many_and_few_others_are_there, setup),
+        cmocka_unit_test_setup(a_delay_or_a_dry_run_is_no_refusal, setup),
         cmocka_unit_test_setup(rates_follow_their_values, setup),
     };
     return cmocka_run_group_tests_name("limit", tests, NULL, NULL);
