@@ -529,6 +529,16 @@ static void warn_of_application_options(const struct whole *w)
     }
 }
 
+static void check_endpoints(const struct whole *w)
+{
+    for (uint32_t i = 0; i < w->c->applications_count; i++)
+        if (is_on(w->c->applications[i].require_endpoint) && !w->c->applications[i].endpoint)
+            config_error(w->report, w->name, line_at(w, "applications", i, "nodes"),
+                         "applications[%u] needs its endpoint, so that no private one is published: write `endpoint: "
+                         "MyAppWeb.Endpoint`, or give --endpoint",
+                         i);
+}
+
 /* Pages go to nodes as plain HTTP, which an operator who encrypts the links must know (U-007). */
 static void check_pages(const struct whole *w)
 {
@@ -598,6 +608,7 @@ static struct server_config *parse(struct config_source source, struct slice tex
         expand_private_ranges(&c->listen);
         apply_deprecated_limits(c, &whole);
         warn_of_application_options(&whole);
+        check_endpoints(&whole);
         check_pages(&whole);
         warn_of_open_pushes(&whole);
         check_whole(&whole);

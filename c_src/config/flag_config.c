@@ -30,6 +30,8 @@ static const struct {
     [FLAG_TRUSTED_PROXY] = {"trusted-proxy", "listen.trusted_proxies", false},
     [FLAG_CLIENT_ADDRESS_HEADER] = {"client-address-header", "listen.client_address_header", false},
     [FLAG_DRAIN_TIMEOUT_MS] = {"drain-timeout-ms", "drain.timeout_ms", false},
+    [FLAG_DRAIN_DELAY_MS] = {"drain-delay-ms", "drain.delay_ms", false},
+    [FLAG_LOG_FORMAT] = {"log-format", "log.format", false},
     [FLAG_ADMIN_ADDRESS] = {"admin-address", "admin.address", false},
     [FLAG_ADMIN_PORT] = {"admin-port", "admin.port", false},
     [FLAG_WORKERS] = {"workers", "workers", false},
@@ -300,6 +302,9 @@ static void put_common(struct buf *yaml, const struct flags *f, const char *defa
     }
     buf_puts(yaml, "drain: {");
     put_pair(yaml, "timeout_ms", value_of(f, FLAG_DRAIN_TIMEOUT_MS, NULL));
+    put_pair(yaml, "delay_ms", value_of(f, FLAG_DRAIN_DELAY_MS, NULL));
+    buf_puts(yaml, "}\nlog: {");
+    put_pair(yaml, "format", value_of(f, FLAG_LOG_FORMAT, NULL));
     buf_puts(yaml, "}\n");
     buf_puts(yaml, "listen: {");
     put_pair(yaml, "port", value_of(f, FLAG_PORT, default_port));
@@ -473,6 +478,8 @@ static void put_run_defaults(struct buf *yaml)
     put_pair(yaml, "listen_address", getenv("BEAMGATE_RUN_NODE_ADDRESS"));
     buf_puts(yaml, "}\napplications: [{pages: true, ");
     put_pair(yaml, "endpoint", getenv("BEAMGATE_RUN_ENDPOINT"));
+    if (!has_variable("BEAMGATE_RUN_ENDPOINT")) /* The child has yet to tell it. */
+        buf_puts(yaml, "require_endpoint: false, ");
     buf_puts(yaml, "nodes: [");
     put_value(yaml, slice_str(child_node()));
     buf_puts(yaml, "]}]\n");
@@ -510,4 +517,19 @@ struct server_config *flags_run_config(const struct flags *f, const char *file, 
                 "run serves the node of its command; leave out applications[].nodes");
     config_free(c);
     return NULL;
+}
+
+/* A default is what follows the variable. */
+bool flags_run_state_address(const struct flags *f, const char *file)
+{
+    static const char probe[] = "127.255.255.254";
+    struct config_report report;
+    config_report_init(&report);
+    setenv("BEAMGATE_RUN_ADDRESS", probe, 1);
+    struct server_config *c = flags_run_config(f, file, &report);
+    bool is_stated = c && strcmp(c->listen.address, probe) != 0;
+    unsetenv("BEAMGATE_RUN_ADDRESS");
+    config_free(c);
+    config_report_fini(&report);
+    return is_stated;
 }

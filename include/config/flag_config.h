@@ -21,6 +21,8 @@ enum flag {
     FLAG_TRUSTED_PROXY,
     FLAG_CLIENT_ADDRESS_HEADER,
     FLAG_DRAIN_TIMEOUT_MS,
+    FLAG_DRAIN_DELAY_MS,
+    FLAG_LOG_FORMAT,
     FLAG_ADMIN_ADDRESS,
     FLAG_ADMIN_PORT,
     FLAG_WORKERS,
@@ -68,6 +70,8 @@ int flags_check_run(const struct flags *f, struct err *e) MUST_CHECK;
  * environment says about PORT and the child (erl_src/node/beamgate_run.erl).
  * Otherwise like flags_config(). */
 struct server_config *flags_run_config(const struct flags *f, const char *file, struct config_report *report);
+/* Tells whether these flags or the file state listen.address. */
+bool flags_run_state_address(const struct flags *f, const char *file);
 
 /* Returns the configuration for flags that have passed flags_check() and have a source, or NULL with the problems in
  * the report. It reads RELEASE_COOKIE, DNS_CLUSTER_QUERY and SECRET_KEY_BASE. has_name says that --name was given.
