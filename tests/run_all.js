@@ -18,7 +18,8 @@ const SAN = "SANITIZE=address,undefined";
 const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 
 // These end-to-end files need servers or namespaces, build the gateway again, run other releases, or take much CPU.
-const E2E_MORE = ["troubles", "broken_node",
+const E2E_MORE = ["cut_off", "balancers",
+  "troubles", "broken_node",
   "interop", "mix_dependency", "discovery", "compat", "upgrade_from_release", "batches", "workers_seeded",
   "soak", "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "phoenix_guide",
   "fuzz", "pages_deploys", "pages_network", "pages_ports", "pages_assets",

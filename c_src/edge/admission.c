@@ -248,7 +248,7 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     if (up->config || !up->admin)
         upgrade_find_host(&ed->paths, h, from->local_port, up);
     bool upgrade = up->forwards || (up->config && (up->polls ? poll_check : upgrade_check)(&ed->paths, h, res, up));
-    if (upgrade && from->admin && ed->drain.fn) {
+    if (upgrade && ((from->admin && ed->drain.fn) || (ed->refuses_sockets && !up->polls))) {
         res->status = 503;
         upgrade = false;
     }
@@ -271,7 +271,7 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
         long_poll_fetch(ed->polls, up->config, &up->session, res);
     else if (up->wish == POLL_SEND)
         long_poll_send(ed->polls, up->config, &up->session, has_lines(h), from, res);
-    else if (ed->drain.fn) /* The gateway drains. */
+    else if (ed->drain.fn || ed->refuses_sockets)
         http_poll_answer(res, 500);
     else
         open_poller(ed, from, res);

@@ -1,4 +1,4 @@
-/* edge_drain.c: closes the clients in batches when the gateway stops. */
+/* edge_drain.c: closes the clients in batches when the gateway stops or is cut off. */
 #include "edge_internal.h"
 
 /* Closes one batch, and looks again until all requests are answered and all connections are gone. */
@@ -20,6 +20,17 @@ static void on_drain(struct timer *t)
 void edge_send_away(struct edge *ed, bool on)
 {
     http_server_drain(ed->http, on);
+}
+
+void edge_refuse_sockets(struct edge *ed, bool on)
+{
+    ed->refuses_sockets = on;
+}
+
+void edge_shed(struct edge *ed, uint32_t batch)
+{
+    enum { PATIENCE_MS = 2000 };
+    (void)transports_drain_some(&ed->transports, batch, PATIENCE_MS);
 }
 
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),

@@ -31,8 +31,17 @@ static void get_ready(void *ctx, const struct http_request *req, struct http_res
     buf_putc(&res->body, '}');
 }
 
+static bool is_ready_path(void *ctx, const struct http_head *h)
+{
+    const struct probes *p = ctx;
+    return http_path_is(h->path, p->ready_path, "");
+}
+
 void probes_add_routes(struct probes *p, struct http_routes *routes)
 {
     http_routes_add(routes, (struct http_route){.path = "/health", .get = get_health}, p, false);
     http_routes_add(routes, (struct http_route){.path = "/ready", .get = get_ready}, p, false);
+    if (p->ready_path)
+        http_routes_add(routes, (struct http_route){.path = p->ready_path, .get = get_ready, .keeps = is_ready_path}, p,
+                        false);
 }

@@ -15,6 +15,7 @@
 #include "api/openapi.h"
 #include "base/text.h"
 #include "certificates.h"
+#include "cut_off.h"
 #include "health/health_checks.h"
 #include "cluster/dist/host_lookup.h"
 #include "functions/request/request_decode.h"
@@ -84,6 +85,7 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
 {
     struct server *s = ctx;
     (void)reason;
+    cut_off_link_down(s->cut_off, l);
     observer_link_down(s->observer, l);
     hosted_node_down(s->hosted, dist_link_node(l));
     node_registry_notify(&s->nodes, dist_link_node(l), false, l); /* before the process table hears of it */
@@ -157,6 +159,7 @@ static int start_cluster(struct server *s, const char *cookie, struct err *e)
     o.max_packet_bytes = n->max_packet_bytes;
     o.max_output_bytes = n->max_output_bytes;
     o.max_pending = n->max_pending;
+    o.takes_over = is_on(n->take_over_name);
     o.tls = s->node_tls;
     o.tls_check_host = is_on(n->tls_check_host);
     s->cluster = cluster_new(&o, e);
@@ -378,7 +381,8 @@ static int start_routes(struct server *s, struct err *e)
     struct http_routes *routes = edge_routes(s->edge);
     if (c->admin.port && !(s->admin = admin_new(&c->admin, &s->facts, &s->timers, &s->metrics, routes, e)))
         return BG_EINVAL;
-    s->probes = (struct probes){s->worker ? worker_gateway_ready : server_is_ready, s, explain_readiness};
+    s->probes = (struct probes){s->worker ? worker_gateway_ready : server_is_ready, s, explain_readiness,
+                                c->listen.ready_path};
     probes_add_routes(&s->probes, routes);
     s->console = (struct console){.admin_only = !is_on(c->console.enabled), .phoenix_js = c->console.phoenix_js,
                                   .docs = is_on(c->requests.spec_arguments) ? s->docs : NULL,
@@ -696,7 +700,7 @@ static int (*const parts[])(struct server *s, struct err *e) = {
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
     start_snapshot, server_start_deploys, server_start_status, start_api, start_functions,
-    server_start_monitoring,
+    server_start_cut_off, server_start_monitoring,
 };
 
 static int start(struct server *s, const char *cookie, struct err *e)
@@ -860,6 +864,7 @@ static void free_senders(struct server *s)
     pubsub_free(s->pubsub);
     mesh_free(s->mesh);
     gateways_free(s->gateways);
+    server_stop_cut_off(s);
     broadcasts_free(s->broadcasts);
     history_fetch_free(s->history_fetch);
     s->history_fetch = NULL;

@@ -148,6 +148,7 @@ struct server {
     struct node_set *code_nodes;
     struct gateways *gateways; /* the others */
     struct siblings *siblings;
+    struct cut_off *cut_off;
     struct rpc_sync *rpc_sync;
     struct pubsub *pubsub;
     struct hosted *hosted; /* NULL: no application is configured */

@@ -10,6 +10,8 @@ struct probes {
     void *ctx;
     /* Appends to the reason what only the admin port may show. It may be NULL. */
     void (*explain)(void *ctx, char *reason, size_t size);
+    /* A further path of /ready, which is the gateway's even where an application has all pages. It may be NULL. */
+    const char *ready_path;
 };
 
 /* Registers both pages. p is borrowed. */

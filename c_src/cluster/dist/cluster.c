@@ -81,7 +81,7 @@ static void unlist_link(struct cluster *c, struct dist_link *l, const char *reas
                   up_s);
     c->o.events.link_down(c->o.events.ctx, l, reason);
     if (p)
-        peer_down(p, l, up_us);
+        peer_down(p, l, up_us, reason);
 }
 
 /* Both proved the cookie. Which of the two is the connection that the other side keeps, too? */
@@ -108,8 +108,7 @@ static void handshake_done(struct cluster *c, struct dist_link *l)
 {
     struct dist_link *old = map_get(&c->by_node, slice_str(l->hs->peer));
     leave_pending(c, l);
-    if (l->hs->was_alive) /* Only now is it certain that the wanted node has said so. */
-        peer_says_alive(l->peer);
+    l->was_taken_over = l->outgoing && l->hs->was_alive;
     if (old && !supersedes(c, l, old)) {
         if (l->peer)
             peer_attempt_abandon(l->peer);
@@ -200,7 +199,7 @@ static size_t on_handshake(void *ctx, struct dist_link *l, struct slice in)
         } else if (r == HS_NAMED) {
             r = decide(c, l, &e);
         } else if (r == HS_ALIVE) { /* wanted as long as it exists: a link that comes up ends our attempts (peer_up) */
-            r = dist_handshake_go_on(l->hs, true, dist_link_raw(l), &e);
+            r = dist_handshake_go_on(l->hs, peer_takes_over(l->peer), dist_link_raw(l), &e);
         }
         if (r == HS_DONE)
             handshake_done(c, l);
@@ -375,6 +374,7 @@ void cluster_options_default(struct cluster_options *o)
     o->max_pending = 256;
     o->tls = NULL;
     o->tls_check_host = true;
+    o->takes_over = true;
 }
 
 /* A listening socket, or a negative errno. */

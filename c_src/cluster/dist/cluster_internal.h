@@ -34,7 +34,8 @@ struct peer {
     struct dist_link *opening;
     bool is_up;
     uint64_t down_us;          /* when it last was; 0: never */
-    unsigned short_lives;      /* links in a row that ended almost at once */
+    unsigned clashes;          /* attempts in a row that met another link under our name */
+    bool may_hold_our_link;    /* its last link was ended by this side */
     struct log_repeat failing; /* since it was last up */
     bool unreachable;          /* the last attempt came to nothing */
     bool doubts_cookie;        /* it ended where a node with another cookie ends it */
@@ -55,6 +56,10 @@ struct cluster {
     struct map peers;   /* name -> peer */
     uint32_t on_demand; /* of them */
     bool doubted;       /* the operator has been told about 127.0.0.1 */
+    uint64_t linked_since_us; /* first link since the start, or since this node last gave way; 0: none */
+    enum name_clash clash;    /* the last one */
+    uint64_t clash_us;
+    char clash_node[NODE_NAME_MAX + 1];
     uint16_t default_port;
     const char *pinned; /* the node of cluster_pin(), or NULL */
     struct node_place pinned_place;
@@ -100,11 +105,11 @@ static inline struct dist_link *cluster_find_link(const struct cluster *c, struc
 
 /* From now on our name is ours: whoever waited for that is called. */
 void peers_may_begin(void *cluster);
-/* The node we dial knows us as connected; p may be NULL. */
-void peer_says_alive(const struct peer *p);
+/* The node we dial knows us as connected; p may be NULL. Returns whether our attempt is to replace that link. */
+bool peer_takes_over(struct peer *p);
 /* l, whoever began it, is the connection to p; or the connection, which was up for so long, has gone. */
 void peer_up(struct peer *p, struct dist_link *l);
-void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us);
+void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us, const char *reason);
 /* Our name has been sent: from now on the other side takes us for its simultaneous connect, too. p may be NULL. */
 bool peer_is_dialling(const struct peer *p);
 /* The attempt under way came to nothing: the next one is scheduled. why, a text for the log; NULL: nothing to

@@ -19,8 +19,9 @@ enum {
     SPARE_US = 500 * 1000, /* a name server's time where the host's last addresses are known */
     ASK_AGAIN_US = 20 * 1000,
     RESTART_US = 60 * 1000 * 1000,
-    SHORT_LIFE_US = 5 * 1000 * 1000,
-    SHORT_LIVES = 3 /* in a row: somebody else takes the connections */
+    OWNER_US = 30 * 1000 * 1000, /* time with links after which this node insists on its name */
+    GIVING_WAY_US = 3 * 1000 * 1000,
+    GIVING_WAY_RETRIES = 3 /* bound of the backoff meanwhile, since the other link may be a dead one */
 };
 
 /* ---- when the next attempt is --------------------------------------------------------------------------- */
@@ -161,11 +162,40 @@ static void doubt_name(const struct peer *p)
                 "is another node called like this one? Each takes the other's connections; node.name must differ in a cluster");
 }
 
-/* After a link of ours has ended, the other side may hold on to it for any time: it may have been frozen or cut off. */
-void peer_says_alive(const struct peer *p)
+/* After this side has ended a link, the other may hold on to it for any time: it may have been frozen or cut off. Any
+ * other link under our name is of an earlier run, or of a twin. Of two twins, the one that came first keeps the name. A
+ * single `alive` may also have crossed the end of a link, so only the second in a row counts (D-2901). */
+bool peer_takes_over(struct peer *p)
 {
-    if (p && !p->down_us)
+    if (!p || p->may_hold_our_link)
+        return true;
+    struct cluster *c = p->c;
+    uint64_t now = cluster_now_us(c);
+    bool is_owner = c->linked_since_us && now - c->linked_since_us >= OWNER_US;
+    bool takes = is_owner || (c->o.takes_over && p->clashes == 0);
+    if (++p->clashes > 1 || !p->down_us)
         doubt_name(p);
+    if (p->clashes > 1) {
+        c->clash = takes ? NAME_CONTESTED : NAME_TAKEN;
+        c->clash_us = now;
+        memcpy(c->clash_node, p->name, sizeof(c->clash_node));
+    }
+    if (!takes && p->clashes > 1) {
+        c->linked_since_us = 0;
+        p->retries = p->retries < GIVING_WAY_RETRIES ? p->retries : GIVING_WAY_RETRIES;
+        p->unreachable = true;
+        report_failure(p, "it is connected to another node of our name", "");
+    }
+    return takes;
+}
+
+enum name_clash cluster_name_clash(const struct cluster *c, const char **node)
+{
+    uint64_t holds_us = c->clash == NAME_TAKEN ? GIVING_WAY_US : OWNER_US;
+    bool is_over = cluster_now_us(c) - c->clash_us > holds_us ||
+                   (c->clash == NAME_TAKEN && cluster_find_link(c, slice_str(c->clash_node)));
+    *node = c->clash_node;
+    return is_over ? NAME_OURS : c->clash;
 }
 
 bool cluster_may_dial(const struct cluster *c)
@@ -264,13 +294,22 @@ void peer_up(struct peer *p, struct dist_link *l)
         p->opening = NULL;
     peer_attempt_abandon(p);
     p->is_up = true;
+    if (!p->c->linked_since_us)
+        p->c->linked_since_us = cluster_now_us(p->c);
     p->unreachable = p->doubts_cookie = p->stops = p->is_filtered = false;
     p->failing = (struct log_repeat){0};
 }
 
-/* The first attempt comes almost at once: within reconnect_min_ms. */
-void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us)
+static bool is_closed_by_peer(const char *reason)
 {
+    return strcmp(reason, "closed by peer") == 0 || strcmp(reason, uv_strerror(UV_ECONNRESET)) == 0 ||
+           strcmp(reason, uv_strerror(UV_EPIPE)) == 0;
+}
+
+/* The first attempt comes almost at once: within reconnect_min_ms. */
+void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us, const char *reason)
+{
+    p->may_hold_our_link = !is_closed_by_peer(reason);
     p->was_gateway = l->gateway;
     p->is_up = false;
     p->down_us = cluster_now_us(p->c);
@@ -278,9 +317,8 @@ void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us)
         p->wanted_us = p->down_us;
     if (p->c->stopping)
         return;
-    p->short_lives = up_us < SHORT_LIFE_US ? p->short_lives + 1 : 0;
-    if (p->short_lives >= SHORT_LIVES)
-        doubt_name(p);
+    if (up_us >= OWNER_US || !l->was_taken_over)
+        p->clashes = 0;
     /* A node that comes up and goes down at once keeps its backoff. */
     if (up_us >= (uint64_t)p->c->o.reconnect_max_ms * 1000u)
         p->retries = 0;

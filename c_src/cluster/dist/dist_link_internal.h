@@ -68,6 +68,7 @@ struct dist_link {
     struct link_host *host;
     enum link_state state;
     bool outgoing;
+    bool was_taken_over; /* successor of another link that the peer had under our name */
     struct dist_tls *tls; /* NULL: plain */
     bool writing_now; /* a uv_write is under way */
     bool packet_open; /* between begin and commit */

@@ -1,8 +1,8 @@
 /*
  * facts.c: see facts.h. Ready, for load balancers, means that there is something to serve.
  *
- * Invariant: one part that is missing keeps nobody out who needs another one. What is ready stays so until it drains: a
- * service that goes away later is away for every gateway, and its functions stay known.
+ * Invariant: one part that is missing keeps nobody out who needs another one. What is ready stays so until it drains or
+ * stands aside: a service that goes away later is away for every gateway, and its functions stay known.
  */
 #include "ops/facts/facts.h"
 
@@ -62,8 +62,18 @@ static bool has_applications(const struct facts *f)
     return !f->hosted || f->config->services_count > 0 || has_ready_node(f);
 }
 
+const char *facts_stands_aside(const struct facts *f)
+{
+    const char *node;
+    if (cluster_name_clash(f->cluster, &node) == NAME_TAKEN)
+        return "another gateway has this one's name";
+    return f->is_cut_off ? "cut off from the nodes" : NULL;
+}
+
 static bool is_ready(const struct facts *f)
 {
+    if (facts_stands_aside(f))
+        return false;
     if (f->draining || f->ready)
         return !f->draining;
     return (cluster_registered(f->cluster) || !facts_patient(f)) && has_services(f) && has_applications(f);
@@ -147,6 +157,9 @@ static void put_reason(const struct facts *f, char *reason, size_t size)
 {
     const struct pull_progress p = config_puller_progress(f->puller);
     snprintf(reason, size, "%s", f->draining ? "draining" : "");
+    const char *aside = facts_stands_aside(f);
+    if (aside)
+        add(reason, size, "; ", slice_str(aside));
     if (!cluster_registered(f->cluster))
         add(reason, size, "; ", SLICE_LIT("not registered with epmd"));
     if (hosted_unavailable(f->hosted) > 0)

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "../certificates.h"
+#include "../cut_off.h"
 #include "../server_state.h"
 #include "../workers/holdings.h"
 #include "../workers/worker.h"
@@ -15,8 +16,8 @@
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
 #include "functions/rules/breaker.h"
-#include "ops/facts/health.h"
 #include "health_checks.h"
+#include "ops/facts/health.h"
 #include "outcome_health.h"
 #include "service_health.h"
 
@@ -340,19 +341,39 @@ static void check_patterns(const struct server *s, struct health *h)
     node_registry_unmatched(&s->nodes, report_pattern, &c);
 }
 
-static bool is_sibling(const struct server *s, struct slice node)
+static void check_name(const struct server *s, struct health *h)
 {
-    for (uint32_t i = 0; s->worker && i <= s->worker->board->count; i++)
-        if (slice_is(node, s->worker->siblings[i].node))
-            return true;
-    return false;
+    const char *node;
+    enum name_clash clash = cluster_name_clash(s->cluster, &node);
+    if (clash == NAME_TAKEN)
+        health_error(h, SLICE_NONE,
+                     "%s is connected to another gateway named %s, so this one waits. Give each gateway its own "
+                     "node.name. If that gateway has just crashed, its link ends within a minute.",
+                     node, s->self.name);
+    else if (clash == NAME_CONTESTED)
+        health_error(h, SLICE_NONE,
+                     "Another gateway named %s keeps taking the link to %s, so calls fail. Stop it, and give it its "
+                     "own node.name.",
+                     s->self.name, node);
+}
+
+static void check_cut_off(const struct server *s, struct health *h)
+{
+    const char *witness = s->facts.is_cut_off ? cut_off_witness(s->cut_off) : NULL;
+    if (s->facts.is_cut_off)
+        health_error(h, SLICE_NONE,
+                     "This gateway is cut off: no node answers it, %s%s%s. It is not ready, and closes its clients. "
+                     "Check its firewall and its routes.",
+                     witness ? "although " : "and no other gateway answers", witness ? witness : "",
+                     witness ? " reaches one" : "");
 }
 
 static void check_gateways(const struct server *s, struct health *h)
 {
     struct missing_node m;
     for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
-        if (!m.has_left && gateways_listing(s->gateways, m.node) == LISTING_CURRENT && !is_sibling(s, m.node))
+        if (!m.has_left && gateways_listing(s->gateways, m.node) == LISTING_CURRENT &&
+            !worker_is_sibling(s->worker, m.node))
             health_error(h, m.node,
                          "The gateway %.*s is not connected (%s), so its clients and ours miss each other's messages. "
                          "Check that it runs, and that its port can be reached.",
@@ -494,6 +515,8 @@ static const struct {
     {"cordon", AT_ONCE, check_cordons},
     {"pages", AT_ONCE, check_pages},
     {"epmd", SETTLED, check_epmd},
+    {"name", AT_ONCE, check_name},
+    {"cut_off", AT_ONCE, check_cut_off},
     {"pattern", SETTLED, check_patterns},
     {"gateway_link", AFTER_RESTART, check_gateways},
     {"node", AFTER_RESTART, check_nodes},

@@ -92,6 +92,8 @@ bool worker_is_first(const struct worker *w);
 void worker_meet_siblings(struct worker *w);
 /* Tells whether all workers that serve are connected and known as gateways. */
 bool worker_has_met_siblings(const struct worker *w);
+/* Tells whether the node is another worker of this gateway. w may be NULL. */
+bool worker_is_sibling(const struct worker *w, struct slice node);
 /* Tells whether the next connection is this worker's to accept, as struct listener_sharing asks. */
 bool worker_may_accept(void *worker, int fd);
 

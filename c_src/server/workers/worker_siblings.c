@@ -114,3 +114,11 @@ bool worker_may_accept(void *worker, int fd)
     uint32_t allowed = fewest + fewest / SLACK, waiting = own > allowed ? queue_length(fd) : 0;
     return own <= allowed + waiting / (w->board->count + 1) || waiting >= QUEUE_LONG;
 }
+
+bool worker_is_sibling(const struct worker *w, struct slice node)
+{
+    for (uint32_t i = 0; w && i <= w->board->count; i++)
+        if (slice_is(node, w->siblings[i].node))
+            return true;
+    return false;
+}

@@ -50,6 +50,7 @@ struct cluster_options {
                                    * oldest that has not said its name is dropped (else the oldest) */
     struct tls_context *tls;      /* borrowed; NULL: links are plain. Else all are TLS, as with inet_tls_dist */
     bool tls_check_host;          /* the certificate of a node we connect to must be for its host; default true */
+    bool takes_over;              /* a start may replace a link that a node has under our name; default true */
 };
 
 /* Fills the defaults named above; loop, timers, metrics, self and events stay for the caller. */
@@ -141,6 +142,13 @@ uint16_t cluster_port(const struct cluster *c);
 bool cluster_registered(const struct cluster *c);
 /* True when the name could not be registered because another node holds it: fatal, *e (may be NULL) says so (D-07). */
 bool cluster_failed(const struct cluster *c, struct err *e);
+enum name_clash {
+    NAME_OURS,
+    NAME_TAKEN,    /* A node is connected to another of our name, to which this one gives way. */
+    NAME_CONTESTED /* Another of our name keeps taking a link, which this one takes back. */
+};
+/* Returns whether another node uses this one's name (D-2901). If so, *node is the node at which that shows. */
+enum name_clash cluster_name_clash(const struct cluster *c, const char **node);
 
 enum { LARGE_PACKET_BYTES = 256 * 1024 };
 /* Returns the blob with the packet that is being delivered, borrowed, if that has at least so many bytes, or NULL. */

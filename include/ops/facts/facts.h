@@ -51,8 +51,9 @@ struct facts {
     uint64_t started_us;
     uint64_t started_wall_ms; /* the same since 1970 */
     uint32_t max_connections; /* as configured, or fewer by the limit of open files */
-    bool ready;               /* it was, so it stays so until it drains */
+    bool ready;               /* it was, so it stays so until it drains or stands aside */
     bool draining;
+    bool is_cut_off; /* no way to nodes that may be sound; see server/cut_off.h */
 };
 
 uint64_t facts_uptime_us(const struct facts *f);
@@ -60,6 +61,8 @@ uint64_t facts_uptime_us(const struct facts *f);
 /* Whether there is something to serve. reason: what is missing, also when it is ready without it; "" when nothing is.
  * NULL: nobody wants to know. */
 bool facts_ready(const struct facts *f, char *reason, size_t size);
+/* Returns why other gateways would serve this one's clients better, or NULL: it is cut off, or another has its name. */
+const char *facts_stands_aside(const struct facts *f);
 /* Appends to such a reason why a pattern has no node, if one has none and the cause is known. What does not fit is cut.
  * The text may name a node, so it is for operators only. */
 void facts_add_cause(const struct facts *f, char *reason, size_t size);

@@ -24,7 +24,7 @@ for (const [name, proxy] of Object.entries(proxies)) {
     before(async () => {
       run = await Run.start();
       await run.beam("svc");
-      const text = config().replace("listen:\n", "listen:\n  trusted_proxies: [127.0.0.1]\n").replace("level: info", "level: debug") + `\nhttp_api: {path: /api}\ndrain: {delay_ms: ${proxy.silent}}\n`;
+      const text = config().replace("listen:\n", "listen:\n  trusted_proxies: [127.0.0.1]\n  ready_path: /gateway/ready\n").replace("level: info", "level: debug") + `\nhttp_api: {path: /api}\ndrain: {delay_ms: ${proxy.silent}}\n`;
       gateways = [await run.gateway(text, { name: "gw1" }), await run.gateway(text, { name: "gw2" })];
       through = { port: await freePort() };
       proxy.start(run, snippet(name)

@@ -303,9 +303,15 @@ static void another_gateway_of_our_name_is_noticed(void **state)
     assert_null(strstr(log_caught(), "have our name"));
     log_catch(LOG_WARNING);
     rig_connect(&rig, second, svc);
-    const char *told = strstr(log_caught(), "another node seems to have our name");
+    const char *told = strstr(log_caught(), "another node seems to have our name"), *at;
     assert_non_null(told);
     assert_non_null(strstr(told, "node.name must differ"));
+    rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN); /* D-2901 */
+    assert_string_equal(at, "svc@127.0.0.1");
+    rig_run(&rig, 500);
+    assert_int_equal(first->downs, 1);
+    assert_non_null(rig_link(first, svc));
+    assert_int_equal(cluster_name_clash(first->cluster, &at), NAME_OURS);
 }
 
 static void a_stranger_with_a_borrowed_name_takes_nothing_down(void **state) /* D-04 */
