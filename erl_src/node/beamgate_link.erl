@@ -4,6 +4,8 @@
 -export([protect/1, is_dialling/1]).
 -scripts([protect/1]).
 
+-include("beamgate_sys.hrl").
+
 -define(IPPROTO_TCP, 6).
 -define(TCP_USER_TIMEOUT, 18).
 
@@ -24,11 +26,18 @@ options(_) -> [{send_timeout, 4000}, {send_timeout_close, true}].
 guard(Gateway) ->
     put('$process_label', {beamgate, link_guard, Gateway}),
     monitor_node(Gateway, true),
-    receive {nodedown, Gateway} -> watch(Gateway, 0) end.
+    await_loss(Gateway).
+
+await_loss(Gateway) ->
+    receive
+        {nodedown, Gateway} -> watch(Gateway, 0);
+        {system, {_, _}, _} = Message -> answer_sys(Message, #{gateway => Gateway}), await_loss(Gateway);
+        _ -> await_loss(Gateway)
+    end.
 
 %% The guard ends when the link is back, or after 1,000 looks that found nothing to do.
 watch(Gateway, Idle) ->
-    receive after 10 -> ok end,
+    receive {system, {_, _}, _} = Message -> answer_sys(Message, #{gateway => Gateway}) after 10 -> ok end,
     Idle >= 1000 orelse lists:member(Gateway, nodes(connected))
         orelse watch(Gateway, try abort(Gateway) of _ -> 0 catch error:_ -> Idle + 1 end).
 

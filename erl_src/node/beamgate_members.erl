@@ -4,8 +4,10 @@
 -export([watch/2]).
 -scripts([watch/2]).
 
+-include("beamgate_sys.hrl").
+
 %% Reports the members that there are, and then each one that joins, until the gateway's process ends.
--spec watch(pid(), Scope :: atom()) -> ok.
+-spec watch(pid(), Scope :: atom()) -> no_return().
 watch(Gateway, Scope) ->
     put('$process_label', {beamgate, pubsub_watcher, node(Gateway)}),
     monitor(process, Gateway),
@@ -19,13 +21,19 @@ look(Gateway, Scope, Known) ->
     tell(Gateway, Now -- Known),
     _ = Subscribed andalso listen(Gateway),
     demonitor(Monitor, [flush]),
-    receive {'DOWN', _, _, Gateway, _} -> ok after 100 -> look(Gateway, Scope, Now) end.
+    receive
+        {'DOWN', _, _, Gateway, _} -> exit(normal);
+        {system, {_, _}, _} = Message -> answer_sys(Message, #{gateway => node(Gateway)})
+    after 100 -> ok
+    end,
+    look(Gateway, Scope, Now).
 
 listen(Gateway) ->
     receive
         {'DOWN', _, _, Gateway, _} -> exit(normal);
         {'DOWN', _, _, _, _} -> ok;
         {_, join, Group, Pids} -> tell(Gateway, [{Group, Pid} || Pid <- Pids]), listen(Gateway);
+        {system, {_, _}, _} = Message -> answer_sys(Message, #{gateway => node(Gateway)}), listen(Gateway);
         _ -> listen(Gateway)
     end.
 

@@ -188,6 +188,12 @@ static void check_while_arriving(struct slice packet)
     int rc = dist_message_parse(packet, &whole, &e);
     assert_always(dist_message_parse_checked(packet, &checked, &e) == rc);
     assert_always(rc != BG_OK || (slice_eq(whole.payload, checked.payload) && slice_eq(whole.reason, checked.reason)));
+    struct term_reader r = term_reader(rc == BG_OK ? whole.payload : SLICE_NONE);
+    struct slice binary, term;
+    int64_t tag;
+    if (term_read_tuple_of(&r, 2) && term_read_int(&r, &tag) == BG_OK && term_read_last(&r, &binary) == BG_OK &&
+        dist_message_encodes_term(binary, &term))
+        look_at(term);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

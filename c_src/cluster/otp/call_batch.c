@@ -221,6 +221,7 @@ bool call_batch_take(struct call *call, struct dist_link *l, struct slice elemen
     call->spawned = false;
     call->batched = true;
     callee->code.runs[NODE_CALL_RUNNER] = true;
+    metric_inc(callee->code.calls->metrics, METRIC_CALLS_BATCHED);
     batch->count++;
     batch->unanswered++;
     if (batch->calls.len >= BATCH_BYTES)

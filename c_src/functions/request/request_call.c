@@ -202,6 +202,12 @@ static bool may_have_run(const struct request *r, enum call_outcome outcome, str
     return outcome != CALL_BUSY && (outcome != CALL_EXIT || !is_unknown_there(r, reason));
 }
 
+/* E-188: the function goes on without its runner, and erpc would have had its answer. */
+static bool still_runs(enum call_outcome outcome, struct slice reason)
+{
+    return outcome == CALL_BADRPC && term_is_atom(reason, "call_runner_ended");
+}
+
 static void call_failed(struct request *r, enum call_outcome outcome, struct slice value)
 {
     struct failure f = outcomes[outcome];
@@ -209,8 +215,8 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
     f.node = call_node_now(r);
     if (outcome == CALL_EXIT && may_have_run(r, outcome, value))
         exception_report(r, value);
-    if (outcome == CALL_UNREAD)
-        finish_detailed(r, &f, value, DETAIL_CALL); /* another node would answer the same */
+    if (outcome == CALL_UNREAD || still_runs(outcome, value)) /* For the former, another node would answer the same. */
+        finish_detailed(r, &f, value, DETAIL_CALL);
     else if (!may_have_run(r, outcome, value) || is_on(r->gw->o.set.fallback_on_exit))
         call_next(r, &f);
     else

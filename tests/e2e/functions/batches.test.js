@@ -30,6 +30,9 @@ defmodule Batches do
       "litter" -> litter(text)
       "heap" -> Process.put(:heap, Enum.to_list(1..600_000)) == nil && {:ok, text}
       "hang" -> Process.sleep(3000)
+      "task" -> Task.async(fn -> exit({:gone, text, Enum.to_list(1..500_000)}) end) |> Task.await(:infinity)
+      "greedy" -> Enum.to_list(1..5_000_000) |> length()
+      "parent" -> shake_watchers(text)
     end
   end
 
@@ -42,6 +45,19 @@ defmodule Batches do
     for pid <- [self() | watchers], junk <- [~c"hi", {1, [2]}, {:nodedown, :a@b}, {:sent, 1, 2}], do: send(pid, junk)
     {:ok, text}
   end
+
+  defp shake_watchers(text) do
+    {:monitored_by, watchers} = Process.info(self(), :monitored_by)
+    for pid <- watchers, node(pid) == node(), do: Process.link(pid) && Process.exit(pid, :shutdown)
+    exit(text)
+  end
+
+  def locked(name) do
+    :ets.new(String.to_atom(name), [:named_table])
+    String.duplicate("x", 17_000)
+  end
+
+  def spin, do: spin()
 
   def context(_text) do
     keys = [:group_leader, :priority, :trap_exit, :dictionary, :links, :messages, :min_heap_size, :message_queue_data]
@@ -78,7 +94,9 @@ TestService.Supporter.extra([
   fun("ends_soon", :plain, ends, mfa: {Batches, :ends, []}, timeout: 100),
   fun("context", :plain, [{"text", {:string, 100_000}}], mfa: {Batches, :context, []}),
   fun("watched", :plain, [{"how", :string}, {"bytes", :num}], mfa: {Batches, :watched, []}),
-  fun("gated", :plain, [{"bytes", :num}], mfa: {Batches, :gated, []}, timeout: 60_000)
+  fun("gated", :plain, [{"bytes", :num}], mfa: {Batches, :gated, []}, timeout: 60_000),
+  fun("gated_retry", :plain, [{"bytes", :num}], mfa: {Batches, :gated, []}, timeout: 60_000, retry: {:same_node, 2}),
+  fun("locked", :plain, [{"name", :string}], mfa: {Batches, :locked, []}, timeout: 60_000)
 ])
 TestService.Supporter.set_version("batches")`;
 
@@ -145,32 +163,105 @@ before(async () => {
 });
 after(() => run?.stop());
 
-describe("a function cannot tell", () => {
-  const ENDS = "return error throw raise exit normal kill link undef badrpc deep heap".split(" ");
+describe("both ways give the same (E-188)", () => {
+  const ENDS = "return error throw raise exit normal kill link undef badrpc deep heap task parent".split(" ");
+  const kindOf = (line) => /msg="[^"]*"/.exec(line)[0];
 
-  it("each way to end gives the answer and the log lines of erpc", async () => {
-    const outcomes = async (gateway, conn) => {
-      const [from, pushes] = [gateway.lines.length, []];
-      for (const count of [1, 40000])
-        for (const [type, how] of [...ENDS.map((name) => ["ends", name]), ["ends_soon", "hang"]])
-          pushes.push((await conn.call(type, { how, text: "x", times: count }, { request_id: how + count })).push);
-      await gateway.state();
+  // The log allows each kind of line only so often in a second, so the first of each is compared.
+  function firstWarnings(lines) {
+    const warnings = lines.filter((line) => /level=(warning|error)/.test(line)).reverse();
+    const firsts = new Map(warnings.map((line) => [kindOf(line), line]));
+    return [...firsts].sort().map(([, line]) => line.replace(/^\S+|\b(conn|\w+_ms|operation)=\S+/g, ""));
+  }
+
+  // Eight clients each take their own lock again as soon as they have their answer.
+  async function lockFailures(gateway) {
+    async function client(name) {
+      const conn = await open(gateway, name);
+      let failures = 0;
+      for (let i = 0; i < 50; i++) failures += !(await conn.call("locked", { name })).push.success;
       await conn.close();
-      const lines = gateway.lines.slice(from).filter((line) => /level=(warning|error)/.test(line));
-      return { pushes, lines: lines.map((line) => line.replace(/^\S+|\b(conn|\w+_ms)=\S+/g, "")) };
-    };
-    const expected = await outcomes(erpc, await open(erpc));
-    const got = await outcomes(batch, await openBatched());
-    assert.deepEqual(got.pushes, expected.pushes);
-    // The log allows each kind of line only so often in a second, so the first of each is compared.
-    const kindOf = (line) => /msg="[^"]*"/.exec(line)[0];
-    const firsts = ({ lines }) => [...new Map(lines.reverse().map((line) => [kindOf(line), line]))].sort();
-    const sameOperation = (pairs) => pairs.map(([, line]) => line.replace(/operation=\d+/, ""));
-    assert.ok(expected.lines.length >= 3, expected.lines.join("\n"));
-    assert.deepEqual(sameOperation(firsts(got)), sameOperation(firsts(expected)));
-    assert.equal(await countRunners(svc, "erpc"), 0);
-  });
+      return failures;
+    }
+    return Promise.all([..."abcdefgh"].map(client));
+  }
 
+  // One user's functions end in every way while the calls of a stranger wait.
+  async function observe(node, gateway, ends) {
+    const [from, pushes] = [gateway.lines.length, []];
+    const [conn, stranger] = [await open(gateway), await open(gateway, "stranger")];
+    askAll(stranger, times(20, ["gated_retry", { bytes: 1 }]));
+    await eventually(async () => (await seen(node)) === 20, "all wait");
+    for (const count of [1, 40000])
+      for (const [type, how] of [...ends.map((name) => ["ends", name]), ["ends_soon", "hang"]])
+        pushes.push((await conn.call(type, { how, text: "x", times: count }, { request_id: how + count })).push);
+    const locks = await lockFailures(gateway);
+    const runs = await seen(node);
+    await node.run(RELEASE_ALL);
+    const strangerIsServed = allSucceed(await answers(stranger, 20));
+    await gateway.state();
+    await Promise.all([conn.close(), stranger.close()]);
+    return { pushes, locks, runs, strangerIsServed, lines: firstWarnings(gateway.lines.slice(from)) };
+  }
+
+  async function compare(node, theirs, ours, ends) {
+    await (await openBatched(ours)).close();
+    const runner = await node.run(runnersOf(ours.name));
+    const expected = await observe(node, theirs, ends);
+    assert.deepEqual([expected.runs, expected.strangerIsServed, expected.locks], [20, true, times(8, 0)]);
+    assert.ok(expected.lines.length >= 3, expected.lines.join("\n"));
+    assert.deepEqual(await observe(node, ours, ends), expected);
+    assert.equal(await node.run(runnersOf(ours.name)), runner);
+    const bytes = await node.run(`[runner] = ${runnersOf(ours.name)}
+      [memory: memory, binary: binaries] = Process.info(runner, [:memory, :binary])
+      memory + Enum.sum(for {_, size, _} <- binaries, size > 20_000, do: size)`);
+    assert.ok(Number(bytes) < 1e6, `the runner has ${bytes} bytes`);
+    assert.equal(await theirs.metric("calls_batched_total"), 0);
+    assert.ok((await ours.metric("calls_batched_total")) > 400);
+  }
+
+  async function onNode(name, flags, check) {
+    const node = await startService(name, { flags });
+    const start = (way) => run.gateway(settings(way).replace("svc@", `${name}@`), { name: `${way}_${name}` });
+    const gateways = await Promise.all(["erpc", "batch"].map(start));
+    try {
+      await check(node, ...gateways);
+    } finally {
+      await node.kill();
+      await Promise.all(gateways.map((gateway) => gateway.stop()));
+    }
+  }
+
+  // The gateways are asked in turn, and each has a call open.
+  async function medianTimes(gateways) {
+    const conns = await Promise.all(gateways.map((gateway) => open(gateway)));
+    const took = conns.map(() => []);
+    for (const gateway of gateways) askAll(await open(gateway), [["gated", { bytes: 1 }]]);
+    for (let i = 0; i < 61; i++)
+      for (const [k, conn] of conns.entries()) {
+        const start = performance.now();
+        await conn.call("echo", { msg: "x" });
+        took[k].push(performance.now() - start);
+      }
+    return took.map((list) => list.sort((a, b) => a - b)[30]);
+  }
+
+  it("on an idle node", () => onNode("idle", "", (...parts) => compare(...parts, ENDS)));
+
+  it("on a node with a heap limit", () =>
+    onNode("limited", "+hmax 8000000", (...parts) => compare(...parts, [...ENDS, "greedy", ...times(3, "task")])));
+
+  it("on a busy node, and as soon", () =>
+    onNode("busy", "+S 1", async (node, theirs, ours) => {
+      await node.run("for _ <- 1..10, do: spawn(Batches, :spin, [])");
+      await compare(node, theirs, ours, ENDS.filter((how) => !["heap", "task"].includes(how)));
+      await node.run("for _ <- 1..1000, do: spawn(Batches, :spin, [])");
+      const [byErpc, byBatch] = await medianTimes([theirs, ours]);
+      assert.ok(byBatch < 1.5 * byErpc, `${byBatch} ms against ${byErpc} ms`);
+    }));
+});
+
+describe("a function cannot tell", () => {
   it("its process looks the same, with small and large arguments", async () => {
     const [theirs, ours] = [await open(erpc), await openBatched()];
     const context = async (conn, bytes) => (await conn.call("context", { text: "x".repeat(bytes) })).push.result;
@@ -228,10 +319,23 @@ describe("the runner", () => {
     await conn.close();
   });
 
-  it("gets no copy of a large argument or result", async () => {
+  it("answers system messages, and so does the link's guard (E-2201)", async () => {
+    const conn = await openBatched();
+    for (const label of ["call_runner", "link_guard"]) {
+      const asked = `[pid] = ${runnersOf("batch@").replace("call_runner", label)}
+        {:status, ^pid, _, _} = :sys.get_status(pid)
+        {:sys.suspend(pid), :sys.resume(pid), :sys.get_state(pid), Process.alive?(pid)}`;
+      assert.equal(await svc.run(asked), `{:ok, :ok, %{gateway: :"${batch.node}"}, true}`);
+    }
+    assert.ok(await isBatched(conn));
+    await conn.close();
+  });
+
+  it("gets no copy of a large argument or result, but a shared binary", async () => {
     const conn = await openBatched();
     await svc.run(`runner = ${RUNNER}
       note = fn note, most -> receive do
+        {:trace, _, :receive, {tag, _, :process, _, {tag, <<_::binary>>}}} -> note.(note, most)
         {:trace, _, :receive, message} -> note.(note, max(most, :erlang.external_size(message)))
         {:most, to} -> send(to, {:most, most})
       end end
@@ -239,19 +343,17 @@ describe("the runner", () => {
       :erlang.trace(runner, true, [:receive, {:tracer, tracer}])`);
     assert.ok((await conn.call("context", { text: "x".repeat(100000) })).push.success);
     assert.equal((await conn.call("ends", { how: "return", text: "x", times: 1e6 })).push.result.length, 1e6);
-    assert.ok((await conn.call("watched", { how: "link", bytes: 1e6 })).push.success);
-    await eventually(seen, "the watcher has heard");
     assert.ok(await isBatched(conn));
-    const most = await svc.run(`Agent.update(:seen, fn _ -> [] end)
-      ref = :erlang.trace_delivered(:all); receive do: ({:trace_delivered, _, ^ref} -> send(:tracer, {:most, self()}))
+    const most = await svc.run(`ref = :erlang.trace_delivered(:all)
+      receive do: ({:trace_delivered, _, ^ref} -> send(:tracer, {:most, self()}))
       receive do: ({:most, most} -> most)`);
     assert.ok(most > 0 && most < 1000, `a message of ${most} bytes`);
     await conn.close();
   });
 
-  it("is killed: each call has one answer and has run once, and a new runner follows", async () => {
+  it("is killed: each call has one answer and has run once despite retry, and a new runner follows", async () => {
     const conn = await openBatched();
-    askAll(conn, times(20, ["gated", { bytes: 1 }]));
+    askAll(conn, times(20, ["gated_retry", { bytes: 1 }]));
     await eventually(async () => (await seen()) === 20, "all wait");
     await svc.run(`Process.exit(${RUNNER}, :kill)`);
     for (const push of (await answers(conn, 20)).values())
@@ -264,6 +366,20 @@ describe("the runner", () => {
     await svc.run(RELEASE_ALL);
     assert.deepEqual(await conn.fence(), []);
     assert.equal(await countRunners(svc, "batch"), 1);
+    await conn.close();
+  });
+
+  it("holds no process up, and sends an answer only when its process has ended", async () => {
+    const conn = await openBatched();
+    askAll(conn, [["gated", { bytes: 17000 }]]);
+    await eventually(seen, "the call waits");
+    const ended = `{runner, [pid]} = {${RUNNER}, Agent.get(:seen, & &1)}
+      {ref, true} = {Process.monitor(pid), :erlang.suspend_process(runner)}
+      ${RELEASE_ALL}
+      ended = receive do: ({:DOWN, ^ref, _, _, _} -> true), after: (10_000 -> false)
+      :erlang.resume_process(runner) and ended`;
+    assert.equal(await svc.run(ended), "true");
+    assert.ok(allSucceed(await answers(conn, 1)));
     await conn.close();
   });
 

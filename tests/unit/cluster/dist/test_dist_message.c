@@ -431,6 +431,37 @@ static void a_native_record_is_not_read_but_no_fault(void **state)
     assert_int_equal(m.unread.len, 2 + 2 + sizeof(record) - 1);
 }
 
+/* Whether {Tag, Binary} passes while it arrives, in steps of that many bytes. */
+static bool passes_in_steps(struct slice tag, struct slice inside, size_t step)
+{
+    struct message_progress progress = {0};
+    put_send("{22," A "," B "}", "x");
+    packet.len -= 3; /* x */
+    term_put_tuple(&packet, 2);
+    term_put_raw(&packet, tag);
+    term_put_binary(&packet, inside);
+    for (size_t len = step; len < packet.len; len += step)
+        (void)!dist_message_check_more(&progress, slice_make(packet.data, len), 4 * step);
+    return dist_message_check_more(&progress, buf_slice(&packet), SIZE_MAX);
+}
+
+static void the_term_inside_an_answer_is_checked_while_it_arrives(void **state) /* E-2200 */
+{
+    static const struct {
+        const char *inside;
+        bool passes;
+    } rows[] = {
+        {"\203h\2a\1w\2ok", true},    {"no encoded term", true}, {"\203h\2a\1", false},
+        {"\203h\2a\1w\2oka\1", false}, {"\203h\2a\1\377", false}, {"\203", false},
+    };
+    const struct slice tags[] = {SLICE_LIT("a\7"), SLICE_LIT("n\10\0\7\0\0\0\1\0\0\0")};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+        for (size_t k = 0; k < ARRAY_SIZE(tags); k++)
+            for (size_t step = 1; step < 100; step++)
+                assert_int_equal(passes_in_steps(tags[k], slice_str(rows[i].inside), step), rows[i].passes);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -445,6 +476,7 @@ int main(void)
         TEST(news_of_a_worker_is_what_the_whole_message_says),
         TEST(an_answer_may_nest_as_deep_as_any_message),
         TEST(a_native_record_is_not_read_but_no_fault),
+        TEST(the_term_inside_an_answer_is_checked_while_it_arrives),
     };
     return cmocka_run_group_tests_name("dist_message", tests, NULL, NULL);
 }

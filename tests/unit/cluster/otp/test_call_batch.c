@@ -34,6 +34,19 @@ static void answer(handle_t to, const char *term)
     feed(textf("{22,<svc@h:9.0>,%s}", calls_pid()), textf("{%llu,%s}", (unsigned long long)to, term));
 }
 
+static void answer_by_itself(handle_t to, const char *reason)
+{
+    struct buf encoded = {0}, message = {0};
+    term_put_version(&encoded);
+    put_text(&encoded, reason);
+    term_put_tuple(&message, 2);
+    term_put_uint(&message, to);
+    term_put_binary(&message, buf_slice(&encoded));
+    assert_true(remote_call_on_message(world.rc, world.l, SLICE_NONE, buf_slice(&message)));
+    buf_fini(&encoded);
+    buf_fini(&message);
+}
+
 static struct term_ref ref_of_runner(struct buf *b)
 {
     struct term_ref ref;
@@ -86,7 +99,7 @@ static void the_calls_of_a_turn_leave_together_when_no_time_has_passed(void **st
     answer(runner, textf("[{%llu,system_limit},{%llu,sent}]", (unsigned long long)first, (unsigned long long)second));
     assert_int_equal(outcomes[0], CALL_BUSY);
     assert_int_equal(outcomes[1], NOT_ENDED);
-    answer(second, textf("{%llu,exit,gone}", (unsigned long long)second));
+    answer_by_itself(second, textf("{%llu,exit,gone}", (unsigned long long)second));
     assert_int_equal(outcomes[1], CALL_EXIT);
     assert_int_equal(world.metrics.value[METRIC_CALLS_STALE], 0);
 }
