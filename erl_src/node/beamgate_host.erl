@@ -9,8 +9,10 @@
 -requires('Elixir.Phoenix.Endpoint').
 
 -export([start/2, describe/1, collect/2]).
+%% sys calls these.
+-export([system_continue/3, system_terminate/4, system_code_change/4, format_status/2]).
 -export_type([to_collector/0, to_client/0, to_gateway/0, request/0, last/0, headers/0]).
--import(beamgate_host_owner, [dismiss/2]).
+-import(beamgate_host_owner, [conceal/0, dismiss/2]).
 -include("beamgate_host.hrl").
 
 %% The gateway chooses a new Id for each request. Header names are in lower case (A-072).
@@ -73,7 +75,26 @@ collect(Gateway, MaxBytes) ->
     process_flag(trap_exit, true),
     group_leader(hd([Pid || Pid <- [whereis(user), whereis(init)], is_pid(Pid)]), self()),
     monitor(process, Gateway),
-    loop(#link{gateway = Gateway, max_bytes = MaxBytes}).
+    put('$process_label', {beamgate, collector, node(Gateway)}),
+    try loop(#link{gateway = Gateway, max_bytes = MaxBytes})
+    catch error:Reason:Stack -> % The state and the arguments hold clients' requests and frames (A-2500).
+        conceal(),
+        Calls = [{M, F, if is_list(A) -> length(A); true -> A end, Place} || {M, F, A, Place} <- Stack],
+        erlang:raise(error, if tuple_size(Reason) > 0 -> element(1, Reason); true -> Reason end, Calls)
+    end.
+
+-spec system_continue(pid(), term(), #link{}) -> no_return().
+system_continue(_, _, L) -> loop(L).
+
+-spec system_terminate(term(), pid(), term(), #link{}) -> no_return().
+system_terminate(Reason, _, _, _) -> conceal(), dismiss(Reason, []).
+
+-spec system_code_change(#link{}, module(), term(), term()) -> {ok, #link{}}.
+system_code_change(L, _, _, _) -> {ok, L}.
+
+-spec format_status(term(), list()) -> list().
+format_status(_, [_, _, _, _, #link{gateway = Gateway, clients = Clients}]) ->
+    [{data, [{"Gateway", node(Gateway)}, {"Clients", map_size(Clients)}]}].
 
 %% The collector waits at normal priority and works at high priority, or it would starve on a busy node (A-084).
 loop(#link{count = 0, known = Known} = L) ->
@@ -142,6 +163,10 @@ take({last, Pid, What}, #link{clients = Clients} = L) ->
         {Id, Rest} -> take({tell, Id, What}, L#link{clients = Rest});
         error -> L
     end;
+take({system, From, Request}, #link{count = Count} = L) -> % This does not return. The collector has no parent.
+    Flushed = case Count of 0 -> L; _ -> flush(L) end,
+    process_flag(priority, normal),
+    sys:handle_system_msg(Request, From, self(), ?MODULE, [], Flushed);
 take({'EXIT', Pid, _}, L) ->
     take({last, Pid, {close, 1006, <<>>}}, L);
 take({'DOWN', _, process, _, _}, _) ->

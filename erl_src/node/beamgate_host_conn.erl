@@ -1,7 +1,7 @@
 %% Makes a Plug.Conn of the gateway's request, and is that conn's Plug.Conn.Adapter.
 -module(beamgate_host_conn).
 
--export([adapter/0, conn/3, upgrade_of/1]).
+-export([adapter/0, default_options/0, conn/3, upgrade_of/1]).
 %% Plug calls these.
 -export([send_resp/4, send_file/6, send_chunked/3, chunk/2, read_req_body/2, inform/3, push/3, upgrade/3,
          get_peer_data/1, get_sock_data/1, get_ssl_data/1, get_http_protocol/1]).
@@ -9,6 +9,7 @@
 -include("beamgate_host.hrl").
 
 -type headers() :: beamgate_host:headers().
+-define(COWBOY_ADAPTER, 'Elixir.WebSockAdapter.CowboyAdapter').
 -define(TEST, 'Elixir.Plug.Test').
 
 -include("beamgate_lock.hrl").
@@ -23,17 +24,21 @@ adapter() ->
         {error, _} -> ?MODULE
     end.
 
+%% Returns the options that WebSockAdapter adds to an upgrade.
+-spec default_options() -> list().
+default_options() ->
+    try trial(adapter()) catch _:_ -> [] end.
+
 accepted(Name) ->
+    try (Name =:= test orelse borrow(Name)) andalso is_list(trial(Name)) catch _:_ -> false end.
+
+trial(Name) ->
     Headers = [{<<"host">>, <<"trial">>}, {<<"connection">>, <<"upgrade">>}, {<<"upgrade">>, <<"websocket">>},
                {<<"sec-websocket-key">>, <<"trial">>}, {<<"sec-websocket-version">>, <<"13">>}],
     Request = #{request_path => <<"/">>, req_headers => Headers, peer => #{address => {127, 0, 0, 1}}},
-    try
-        true = Name =:= test orelse borrow(Name),
-        Conn = conn(Name, Request, #client{}),
-        {?MODULE, trial, _} = upgrade_of('Elixir.WebSockAdapter':upgrade(Conn, ?MODULE, trial, [])),
-        true
-    catch _:_ -> false
-    end.
+    Conn = conn(Name, Request, #client{}),
+    {?MODULE, trial, Options} = upgrade_of('Elixir.WebSockAdapter':upgrade(Conn, ?MODULE, trial, [])),
+    Options.
 
 %% A borrowed name cannot carry a hash, so its module only forwards each call to the module that the payload names.
 borrow(Name) ->
@@ -76,8 +81,8 @@ blank_conn(Name, Request, C) ->
     'Elixir.Kernel':struct('Elixir.Plug.Conn',
                            [{adapter, {Name, Payload#{module => ?MODULE, client => C}}}, {owner, self()}]).
 
--spec upgrade_of(map()) -> {module(), term(), list()}.
-upgrade_of(#{adapter := {_, #{upgrade := {_, {Handler, Flags, State}, Cowboy}}}}) when is_map(Cowboy) ->
+-spec upgrade_of(map()) -> {module(), term(), list() | map()}.
+upgrade_of(#{adapter := {_, #{upgrade := {?COWBOY_ADAPTER, {Handler, Flags, State}, Cowboy}}}}) when is_map(Cowboy) ->
     Options = maps:merge(Flags, Cowboy#{timeout => maps:get(idle_timeout, Cowboy, 60000)}),
     {Handler, State, maps:to_list(Options)};
 upgrade_of(#{adapter := {_, #{upgrade := Upgrade}}}) ->

@@ -4,7 +4,9 @@
 %% The sentinel is an owner without clients. As the endpoint's youngest child, it is the first to be stopped (A-086).
 -module(beamgate_host_owner).
 
--export([first_probe/2, server/3, start_owner/1, dismiss/2]).
+-export([first_probe/2, server/3, start_owner/2, dismiss/2, conceal/0]).
+%% sys calls these.
+-export([system_continue/3, system_terminate/4, system_code_change/4]).
 -include("beamgate_host.hrl").
 
 -define(SHUTDOWN_MS, 15000).
@@ -40,23 +42,52 @@ server(Endpoint, none, Collector) ->
     Server.
 
 add_owner(Supervisor, Role, Collector) ->
-    Child = #{id => {?MODULE, {Role, Collector}}, start => {?MODULE, start_owner, [Collector]}, restart => temporary,
-              shutdown => ?SHUTDOWN_MS + 1000},
+    Child = #{id => {?MODULE, {Role, Collector}}, start => {?MODULE, start_owner, [Role, Collector]},
+              restart => temporary, shutdown => ?SHUTDOWN_MS + 1000},
     case supervisor:start_child(Supervisor, Child) of
         {ok, Pid} -> Pid;
         {error, {already_started, Pid}} -> Pid
     end.
 
--spec start_owner(pid()) -> {ok, pid()}.
-start_owner(Collector) ->
+-spec start_owner(owner | sentinel, pid()) -> {ok, pid()}.
+start_owner(Role, Collector) ->
     Parent = self(),
-    {ok, proc_lib:spawn_link(fun() -> process_flag(trap_exit, true), watch(Parent, monitor(process, Collector)) end)}.
+    {ok, proc_lib:spawn_link(fun() -> own(Parent, Role, Collector) end)}.
+
+own(Parent, Role, Collector) ->
+    process_flag(trap_exit, true),
+    put('$process_label', {beamgate, case Role of owner -> socket_owner; sentinel -> sentinel end, Collector}),
+    watch(Parent, monitor(process, Collector)).
 
 watch(Parent, Monitor) ->
     receive
         {'EXIT', Parent, _} -> dismiss(shutdown, [Parent]);
         {'DOWN', Monitor, _, _, _} -> ok;
+        {system, From, Request} -> sys:handle_system_msg(Request, From, Parent, ?MODULE, [], Monitor);
         _ -> watch(Parent, Monitor)
+    end.
+
+-spec system_continue(pid(), term(), reference()) -> ok.
+system_continue(Parent, _, Monitor) -> watch(Parent, Monitor).
+
+-spec system_terminate(term(), pid(), term(), reference()) -> no_return().
+system_terminate(_, Parent, _, _) -> dismiss(shutdown, [Parent]).
+
+-spec system_code_change(reference(), module(), term(), term()) -> {ok, reference()}.
+system_code_change(Monitor, _, _, _) -> {ok, Monitor}.
+
+%% Keeps clients' messages out of the report of a process that is about to crash (A-2500). proc_lib reads the mailbox by
+%% process_info/2, which the flag blinds, or with a limit on depth by receiving.
+-spec conceal() -> ok.
+conceal() ->
+    process_flag(sensitive, true),
+    drop_messages().
+
+drop_messages() ->
+    receive
+        {beamgate, _, Data} when is_binary(Data) -> drop_messages();
+        {request, _, _, #{req_headers := _}} -> drop_messages()
+    after 0 -> ok
     end.
 
 %% Ends the linked clients and then this process. Like a web server, it kills those that take too long.

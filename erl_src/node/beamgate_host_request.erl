@@ -8,6 +8,7 @@
 -spec serve(#client{}, {module(), #server{} | none}, beamgate_host:request()) -> term().
 serve(Client, {Endpoint, Known}, Request) ->
     process_flag(trap_exit, true),
+    put('$process_label', {beamgate, request, Endpoint}),
     C = Client#client{pid = self()},
     try
         false = beamgate_host_endpoint:stopping(),
@@ -48,6 +49,9 @@ call(Endpoint, Conn) ->
             end
     end.
 
+outcome({upgrade, _, {Handler, _, Options}}, C) when is_map(Options) ->
+    logger:error("beamgate serves only WebSock handlers, and ~tw is one of Cowboy's own: refusing with 500", [Handler]),
+    respond(500, [], <<>>, C);
 outcome({upgrade, Headers, {Handler, _, _} = Upgrade}, _) when is_atom(Handler) -> {upgrade, headers(Headers), Upgrade};
 outcome(#{state := upgraded, resp_headers := Headers} = Conn, C) -> outcome({upgrade, Headers, upgrade_of(Conn)}, C);
 outcome(#{state := unset}, _) -> error('Elixir.Plug.Conn.NotSentError':exception([]));
@@ -63,11 +67,15 @@ failed(error, #{'__struct__' := 'Elixir.Plug.Conn.WrapperError', kind := K, reas
 failed(Kind, Reason, Stack, Conn, C) ->
     Exception = 'Elixir.Exception':normalize(Kind, Reason, Stack),
     Code = 'Elixir.Plug.Conn.Status':code('Elixir.Plug.Exception':status(Exception)),
-    _ = Code >= 500 andalso log(Kind, Reason, Stack, #{conn => Conn, domain => [elixir, bandit]}),
+    _ = Code >= 500 andalso log(Kind, Reason, Stack, #{conn => without_body(Conn), domain => [elixir, bandit]}),
     receive {Ref, {Status, Headers, Body}} when Ref =:= map_get(ref, element(2, map_get(adapter, Conn))) ->
         respond(Status, Headers, Body, C) % The test adapter has kept the page.
     after 0 -> respond(Code, [], <<>>, C)
     end.
+
+%% The body of a poll is the client's message (A-2500).
+without_body(#{adapter := {Adapter, Payload}} = Conn) ->
+    Conn#{adapter := {Adapter, maps:without([body, req_body], Payload)}}.
 
 -spec log(error | exit | throw, term(), list(), map()) -> ok.
 log(Kind, Reason, Stack, Metadata) ->

@@ -2,7 +2,7 @@
 %% server (A-074).
 -module(beamgate_host_socket).
 
--export([run/5, identity/1, handle_info/2, terminate/2]).
+-export([run/5, identity/1, max_frame_size/2, handle_info/2, terminate/2, format_status/1]).
 -import(beamgate_host_endpoint, [is_on/1, listeners/1, minor_version/1, option/3, stopping/0]).
 -import(beamgate_host_request, [last/2, log/4, tell/2, too_large/2]).
 -include("beamgate_host.hrl").
@@ -19,6 +19,7 @@
           no_return().
 run(Endpoint, #{scheme := Scheme}, Headers, {Handler, State, Options}, Client) ->
     C = Client#client{server = web_server(Endpoint), handler = Handler, state = State},
+    put('$process_label', {beamgate, socket, Handler}),
     link(C#client.owner),
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
     try
@@ -27,7 +28,7 @@ run(Endpoint, #{scheme := Scheme}, Headers, {Handler, State, Options}, Client) -
         result(Handler:init(State), C)
     of
         {noreply, Next} -> gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], handled(Next));
-        {stop, Reason, _} -> exit(Reason)
+        {stop, Reason, _} -> beamgate_host_owner:conceal(), exit(Reason)
     catch Kind:Reason:Stack ->
         log(Kind, Reason, Stack, #{}),
         exit({shutdown, Reason})
@@ -71,6 +72,12 @@ frame_size(Server, Options, Listener) ->
     Default = case has_default_limits(Server) of true -> 8000000; false -> nil end,
     option([max_frame_size], Options, option([max_frame_size], Listener, Default)).
 
+%% Returns the limit that a WebSocket with these options of socket/3 gets.
+-spec max_frame_size(module(), term()) -> non_neg_integer() | infinity | nil.
+max_frame_size(Endpoint, Config) ->
+    Options = [Option || is_list(Config), Option <- Config] ++ beamgate_host_conn:default_options(),
+    frame_size(web_server(Endpoint), Options, listener_options(Endpoint, http)).
+
 -spec identity(term()) -> #{id => binary(), serializer => module()}.
 identity({_, #{'__struct__' := 'Elixir.Phoenix.Socket'} = Socket}) ->
     maps:from_list([{id, Id} || #{id := Id} <- [Socket], is_binary(Id)] ++
@@ -93,12 +100,16 @@ handle_info({beamgate, idle_since, At}, C) ->
     {noreply, C};
 handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when Opcode =:= text; Opcode =:= binary ->
     Credited = taken(Data, C),
-    Result = H:handle_in({Data, [{opcode, Opcode}]}, S),
+    Result = try H:handle_in({Data, [{opcode, Opcode}]}, S)
+             catch Kind:Reason:Stack -> erlang:raise(Kind, Reason, without(Data, Stack))
+             end,
     result(Result, handled(Credited));
 handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when Opcode =:= ping; Opcode =:= pong ->
     case erlang:function_exported(H, handle_control, 2) of
         true ->
-            Result = H:handle_control({case Data of ?EMPTY_PING -> <<>>; _ -> Data end, [{opcode, Opcode}]}, S),
+            Result = try H:handle_control({case Data of ?EMPTY_PING -> <<>>; _ -> Data end, [{opcode, Opcode}]}, S)
+                     catch Kind:Reason:Stack -> erlang:raise(Kind, Reason, without(Data, Stack))
+                     end,
             result(Result, handled(taken(Data, C)));
         false ->
             {noreply, taken(Data, C)}
@@ -112,9 +123,34 @@ handle_info(Message, #client{handler = H, state = S} = C) ->
 
 %% gen_server calls this with a client when the collector has ended, or a callback has raised.
 -spec terminate(term(), #client{} | finished) -> term().
-terminate(_, finished) -> ok;
-terminate({shutdown, _}, C) -> finish({error, closed}, close(1006), C);
-terminate(Reason, C) -> finish({error, Reason}, close(1011), C).
+terminate(Reason, C) ->
+    _ = case Reason of
+            _ when C =:= finished -> ok;
+            {shutdown, _} -> finish({error, closed}, close(1006), C);
+            _ -> finish({error, Reason}, close(1011), C)
+        end,
+    beamgate_host_owner:conceal().
+
+%% A report names the kind and size of a client's frame, which may hold a password (A-2500).
+-spec format_status(map()) -> map().
+format_status(#{message := {beamgate, Opcode, Data}} = Status) when is_binary(Data) ->
+    Status#{message := {beamgate, Opcode, [{bytes, byte_size(Data)}]}, log => []};
+format_status(Status) ->
+    Status.
+
+%% Leaves out the arguments of each call that has the frame among them.
+without(Data, Stack) ->
+    [case Call of
+         {Module, Function, Args, Place} when is_list(Args) ->
+             {Module, Function, case holds(Data, Args) of true -> length(Args); false -> Args end, Place};
+         _ -> Call
+     end || Call <- Stack].
+
+holds(Data, Data) -> true;
+holds(Data, [First | Rest]) -> holds(Data, First) orelse holds(Data, Rest);
+holds(Data, Term) when is_tuple(Term) -> holds(Data, tuple_to_list(Term));
+holds(Data, Term) when is_map(Term) -> holds(Data, maps:values(Term));
+holds(_, _) -> false.
 
 result({ok, S}, C) -> {noreply, C#client{state = S}};
 result({push, Frames, S}, C) -> {noreply, send_frames(Frames, C#client{state = S})};

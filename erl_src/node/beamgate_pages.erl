@@ -7,7 +7,7 @@
 %% The gateway calls this.
 -export([start/3]).
 %% OTP calls these.
--export([start_link/3, owner/4]).
+-export([start_link/3, owner/4, system_continue/3, system_terminate/4, system_code_change/4]).
 %% Bandit calls these: they are a plug.
 -export([init/1, call/2]).
 -export_type([to_gateway/0]).
@@ -21,9 +21,11 @@
 %% The bytes of the request line and of one header, the number of headers, and the bytes of all.
 -type limits() :: {limit(), limit(), limit(), limit()}.
 -type limit() :: pos_integer() | infinity.
--type plug() :: {SecretHash :: binary(), #{{Scheme :: binary(), Version :: binary()} => limits()}, module(), term()}.
+-type plug() :: {ReusesSockets :: boolean(), #{{Scheme :: binary(), Version :: binary()} => limits()}, module(),
+                 term()}.
+%% The monitor is that of the gateway's process. The listener is `none` for the endpoint's own.
+-type owner() :: {Gateway :: pid(), Monitor :: reference(), Listener :: pid() | none, ShutdownMs :: term()}.
 
--define(HEADER, <<"beamgate-client">>).
 -define(SHUTDOWN_MS, 15000).
 %% A fresh process would collect garbage many times before its heap holds a page.
 -define(HEAP_WORDS, 6772).
@@ -31,6 +33,8 @@
 -define(LISTENER_LIMITS, [{max_request_line_length, 100000}, {max_header_length, 100000}, {max_header_count, 110},
                           {max_requests, 1}]).
 -define(RELOAD_PLUG, 'Elixir.Phoenix.Endpoint.SyncCodeReloadPlug').
+
+-include("beamgate_tested.hrl").
 
 -spec start(pid(), module(), options()) -> ok | stopping | {error, binary()}.
 start(Gateway, Endpoint, Options) ->
@@ -55,6 +59,7 @@ start_link(Gateway, Endpoint, Options) ->
 -spec owner(pid(), pid(), module(), options()) -> term().
 owner(Parent, Gateway, Endpoint, Options) ->
     process_flag(trap_exit, true),
+    put('$process_label', {beamgate, page_owner, node(Gateway)}),
     try listen(Endpoint, node(Gateway), Options) of
         {Listener, Port, Secret} ->
             put(beamgate_pages_warden, true),
@@ -62,21 +67,32 @@ owner(Parent, Gateway, Endpoint, Options) ->
             Monitor = monitor(process, Gateway),
             tell(Gateway, {listening, self(), Port, Secret, started_ms(), reloads_code(Endpoint)}),
             Ms = option(shutdown_timeout, option(thousand_island_options, own_options(Endpoint), []), ?SHUTDOWN_MS),
-            watch(Parent, Gateway, Monitor, Listener, Ms),
-            exit(shutdown)
+            watch(Parent, {Gateway, Monitor, Listener, Ms})
     catch _:Reason -> proc_lib:init_ack({error, Reason})
     end.
 
-watch(Parent, Gateway, Monitor, Listener, Ms) ->
+-spec watch(pid(), owner()) -> no_return().
+watch(Parent, {Gateway, Monitor, Listener, Ms} = Owner) ->
     receive
-        {'EXIT', Parent, _} ->
-            [Owner ! beamgate_pages_leave || Owner <- owners(Parent)],
-            leave(Gateway, Monitor, Listener, deadline(Ms));
-        beamgate_pages_leave -> leave(Gateway, Monitor, Listener, deadline(Ms));
-        {'DOWN', Monitor, _, _, _} -> stop(Listener, deadline(Ms));
-        {'EXIT', Listener, _} -> ok;
-        _ -> watch(Parent, Gateway, Monitor, Listener, Ms)
+        {'EXIT', Parent, Reason} -> system_terminate(Reason, Parent, [], Owner);
+        beamgate_pages_leave -> leave(Gateway, Monitor, Listener, deadline(Ms)), exit(shutdown);
+        {'DOWN', Monitor, _, _, _} -> stop(Listener, deadline(Ms)), exit(shutdown);
+        {'EXIT', Listener, _} -> exit(shutdown);
+        {system, From, Request} -> sys:handle_system_msg(Request, From, Parent, ?MODULE, [], Owner);
+        _ -> watch(Parent, Owner)
     end.
+
+-spec system_continue(pid(), term(), owner()) -> no_return().
+system_continue(Parent, _, Owner) -> watch(Parent, Owner).
+
+-spec system_terminate(term(), pid(), term(), owner()) -> no_return().
+system_terminate(_, Parent, _, {Gateway, Monitor, Listener, Ms}) ->
+    _ = [Owner ! beamgate_pages_leave || Owner <- owners(Parent)],
+    leave(Gateway, Monitor, Listener, deadline(Ms)),
+    exit(shutdown).
+
+-spec system_code_change(owner(), module(), term(), term()) -> {ok, owner()}.
+system_code_change(Owner, _, _, _) -> {ok, Owner}.
 
 %% A supervisor stops one child after another, so the owners of all gateways are told at once, and share one wait.
 owners(Supervisor) ->
@@ -158,8 +174,8 @@ bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}
     Http1 = option(http_1_options, Own, []),
     Island = option(thousand_island_options, Own, []),
     Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {send_timeout, infinity}, {keepalive, true},
-                 {exit_on_close, false}, {beamgate_last_port, Last}],
-    [{plug, {?MODULE, {crypto:hash(sha256, Secret), Endpoint}}}, {port, First}, {startup_log, false},
+                 {exit_on_close, false}, {beamgate, #{last_port => Last, hash => crypto:hash(sha256, Secret)}}],
+    [{plug, {?MODULE, Endpoint}}, {port, First}, {startup_log, false},
      {http_1_options, ?LISTENER_LIMITS ++ without([enabled | proplists:get_keys(?LISTENER_LIMITS)], Http1)},
      {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
      {thousand_island_options,
@@ -220,35 +236,22 @@ exceeds(#{method := Method, request_path := Path, query_string := Query, req_hea
 
 %%% The plug
 
--spec init({binary(), module()}) -> plug().
-init({Hash, Endpoint}) ->
+%% To give a socket back, the transport must know how Bandit writes a response (U-2500).
+-spec init(module()) -> plug().
+init(Endpoint) ->
+    Reuses = not (is_untested(bandit) orelse is_untested(thousand_island)),
     case reloads_code(Endpoint) andalso code:ensure_loaded(?RELOAD_PLUG) of
-        {module, _} -> {Hash, all_limits(Endpoint), ?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
-        _ -> {Hash, all_limits(Endpoint), Endpoint, Endpoint:init([])}
+        {module, _} -> {Reuses, all_limits(Endpoint), ?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
+        _ -> {Reuses, all_limits(Endpoint), Endpoint, Endpoint:init([])}
     end.
 
-%% Comparing hashes takes a time that tells nothing about the secret. The secret alone checks the port.
 -spec call(map(), plug()) -> map().
-call(#{req_headers := Headers} = Conn, {Hash, Limits, Plug, Options}) ->
-    case lists:keytake(?HEADER, 1, Headers) of
-        {value, {_, Value}, Others} ->
-            [Secret | Client] = binary:split(Value, <<" ">>, [global]),
-            case crypto:hash(sha256, Secret) of
-                Hash when Client =:= [] -> 'Elixir.Plug.Conn':send_resp(Conn, 204, <<>>);
-                Hash -> admit(Conn#{req_headers := Others}, Client, Limits, {Plug, Options});
-                _ -> 'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
-            end;
-        false ->
-            'Elixir.Plug.Conn':send_resp(Conn, 403, <<>>)
-    end.
-
-admit(#{req_headers := Headers} = Conn, [Text, Port, Scheme, GatewayPort, Version | Certificate], Limits, Plug) ->
-    Address = address(Text),
-    Client = {Address, binary_to_integer(Port), binary_to_integer(GatewayPort), Certificate},
-    beamgate_pages_tcp:begin_request(Client, body_length(Headers)),
+call(#{req_headers := Headers} = Conn, {Reuses, Limits, Plug, Options}) ->
+    #{scheme := Scheme, version := Version} = beamgate_pages_tcp:client(),
+    beamgate_pages_tcp:expect_body(case Reuses of true -> body_length(Headers); false -> unknown end),
     case exceeds(Conn, maps:get({Scheme, Version}, Limits)) of
         false ->
-            serve(with_scheme(Scheme, Conn#{remote_ip := Address}), Plug);
+            serve(Conn, {Plug, Options});
         Status ->
             logger:error("beamgate: a request's head exceeds the endpoint's limits for HTTP/~s, refusing with ~b",
                          [Version, Status]),
@@ -275,10 +278,3 @@ form(Method, #{status := Status}) when Method =:= <<"HEAD">>; Status =:= 204; St
 form(_, #{state := set_file}) -> file;
 form(_, #{resp_body := Body}) when Body =:= <<>>; Body =:= [] -> head;
 form(_, _) -> whole.
-
-%% Bandit has taken the default port of http where the Host header names none.
-with_scheme(<<"http">>, Conn) ->
-    Conn;
-with_scheme(<<"https">>, #{port := Port, req_headers := Headers} = Conn) ->
-    Named = Port =/= 80 orelse binary:longest_common_suffix([option(<<"host">>, Headers, <<>>), <<":80">>]) =:= 3,
-    Conn#{scheme := https, port := case Named of true -> Port; false -> 443 end}.

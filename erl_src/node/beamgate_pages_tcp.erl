@@ -1,5 +1,8 @@
 %% The transport of the listener for pages: Thousand Island's TCP, whose peer is the gateway's client (U-006).
 %%
+%% The handshake reads the request's head, and takes off the header with the secret and the client (U-002). So Bandit
+%% sees only requests of the gateway, knows the client from the start, and never has the secret.
+%%
 %% Each request gets a fresh process, to which the socket looks like a new connection (U-031). With the write that is
 %% its whole response, the process gives the socket back to its acceptor, which accepts it again when the next request
 %% comes. In every other case the socket is closed.
@@ -7,25 +10,25 @@
 %% Invariant: once a request's socket has been given back, no call with its #socket{} reads, writes or closes the port.
 -module(beamgate_pages_tcp).
 
--export([begin_request/2, expect/1]).
+-export([client/0, expect_body/1, expect/1]).
 %% Thousand Island calls these: they are a ThousandIsland.Transport.
 -export([listen/2, accept/1, handshake/1, upgrade/2, controlling_process/2, recv/3, send/2, sendfile/4, getopts/2,
          setopts/2, shutdown/2, close/1, sockname/1, peername/1, peercert/1, 'secure?'/0, getstat/1,
          negotiated_protocol/1, connection_information/1]).
 
-%% `early` is what the acceptor has read. A listener has only a port.
+%% `early` is what the acceptor has read, and `hash` that of the secret. The handshake trades both for the client.
 -record(socket, {port :: inet:socket(), acceptor :: pid() | undefined, state :: atomics:atomics_ref() | undefined,
-                 early = <<>> :: binary()}).
-%% The request's process keeps this. `unread` counts the bytes of the request that Bandit has yet to get; until the plug
-%% is called, it lists those that it has got.
--record(turn, {state :: atomics:atomics_ref(), early :: binary(), unread = [] :: iolist() | integer() | unknown,
+                 early = <<>> :: binary(), hash = <<>> :: binary(), client :: client() | undefined}).
+%% The request's process keeps this. `unread` counts the bytes of the request that Bandit has yet to get.
+-record(turn, {state :: atomics:atomics_ref(), early :: binary(), unread :: integer() | unknown,
                next = other :: form()}).
 
 -opaque socket() :: #socket{}.
 -type form() :: other | head | whole | file | {file, Head :: iodata()} | stream.
 -export_type([socket/0]).
 %% The list holds the client's certificate in Base64, if there is one.
--type client() :: {inet:ip_address(), inet:port_number(), GatewayPort :: inet:port_number(), [binary()]}.
+-type client() :: #{peer := {inet:ip_address(), inet:port_number()}, gateway_port := inet:port_number(),
+                    scheme := binary(), version := binary(), certificate := [binary()]}.
 
 -define(TCP, 'Elixir.ThousandIsland.Transports.TCP').
 %% The states of a socket. Old versions of Bandit let any process use it, and it is never given back after that.
@@ -36,19 +39,19 @@
 %% A file of up to this size is sent in one write with its head.
 -define(SMALL_FILE_BYTES, 262144).
 -define(REFUSED_LINGER_MS, 5000).
+-define(CLIENT_LINE, <<"\r\nbeamgate-client: ">>).
+-define(HEAD_BYTES, 1048576).
+-define(HEAD_MS, 60000).
 
-%% Length is that of the request's body.
--spec begin_request(client(), non_neg_integer() | unknown) -> term().
-begin_request(Client, Length) ->
-    put(beamgate_client, Client),
-    Turn = get(beamgate_turn),
-    put(beamgate_turn, Turn#turn{unread = unread(Turn#turn.unread, Length)}).
+%% Returns the client of the calling process's request.
+-spec client() -> client() | refused | undefined.
+client() -> get(beamgate_client).
 
-unread(_, Length) when Length =:= 0; Length =:= unknown ->
-    Length;
-unread(Got, Length) ->
-    [_, Body] = binary:split(iolist_to_binary(Got), <<"\r\n\r\n">>),
-    Length - byte_size(Body).
+%% Says how long the request's body is. With `unknown`, the socket is never given back.
+-spec expect_body(non_neg_integer() | unknown) -> term().
+expect_body(Length) ->
+    #turn{unread = OfHead} = Turn = get(beamgate_turn),
+    put(beamgate_turn, Turn#turn{unread = case Length of unknown -> unknown; _ -> OfHead + Length end}).
 
 %% Says what the next write is: a head without a body, a head with its body, the head before a file, or the beginning of
 %% a stream.
@@ -61,12 +64,12 @@ expect(Form) ->
 
 %%% Accepting
 
-%% Takes the first free port from Port to beamgate_last_port.
+%% Takes the first free port from Port to last_port.
 -spec listen(inet:port_number(), list()) -> {ok, socket()} | {error, term()}.
 listen(Port, Options) ->
-    {value, {_, Last}, Others} = lists:keytake(beamgate_last_port, 1, Options),
+    {value, {_, #{last_port := Last, hash := Hash}}, Others} = lists:keytake(beamgate, 1, Options),
     case ?TCP:listen(Port, Others) of
-        {ok, Listener} -> {ok, #socket{port = Listener}};
+        {ok, Listener} -> {ok, #socket{port = Listener, hash = Hash}};
         {error, eaddrinuse} when Port < Last -> listen(Port + 1, Options);
         Error -> Error
     end.
@@ -75,13 +78,18 @@ listen(Port, Options) ->
 -spec accept(socket()) -> {ok, socket()} | {error, term()}.
 accept(#socket{port = Listener} = Socket) ->
     Self = self(),
-    _ = put(beamgate_accepts, true) =:= undefined andalso spawn_link(fun() -> accept_new(Listener, Self) end),
+    _ = put(beamgate_accepts, true) =:= undefined andalso spawn_link(fun() -> start_accepting(Listener, Self) end),
     receive
-        {tcp, Port, Early} -> {ok, #socket{port = Port, acceptor = Self, state = atomics:new(1, []), early = Early}};
+        {tcp, Port, Early} ->
+            {ok, Socket#socket{port = Port, acceptor = Self, state = atomics:new(1, []), early = Early}};
         {tcp_closed, Port} -> reset(Port), accept(Socket);
         {error, _} = Error -> Error;
         _ -> accept(Socket)
     end.
+
+start_accepting(Listener, Acceptor) ->
+    put('$process_label', {beamgate, page_acceptor}),
+    accept_new(Listener, Acceptor).
 
 accept_new(Listener, Acceptor) ->
     case ?TCP:accept(Listener) of
@@ -97,10 +105,77 @@ accept_new(Listener, Acceptor) ->
             accept_new(Listener, Acceptor)
     end.
 
--spec handshake(socket()) -> {ok, socket()}.
-handshake(#socket{state = State, early = Early} = Socket) ->
-    put(beamgate_turn, #turn{state = State, early = Early}),
-    {ok, Socket#socket{early = <<>>}}.
+%%% The handshake
+
+-spec handshake(socket()) -> {ok, socket()} | {error, closed}.
+handshake(Socket) ->
+    case identify(Socket) of
+        refused -> {error, closed};
+        Client -> {ok, Socket#socket{early = <<>>, hash = <<>>, client = Client}}
+    end.
+
+%% Thousand Island asks for the peer before the handshake, so whichever comes first reads the head.
+identify(#socket{port = Port, early = Early} = Socket) ->
+    case get(beamgate_client) of
+        undefined ->
+            Client = take_head(read_head(Port, Early, 0), Socket),
+            put(beamgate_client, Client),
+            Client;
+        Known ->
+            Known
+    end.
+
+%% Returns what has come, and the place of the head's last line end.
+read_head(Port, Bytes, From) ->
+    Size = byte_size(Bytes),
+    case binary:match(Bytes, <<"\r\n\r\n">>, [{scope, {From, Size - From}}]) of
+        {End, _} ->
+            {Bytes, End};
+        nomatch ->
+            case Size < ?HEAD_BYTES andalso ?TCP:recv(Port, 0, ?HEAD_MS) of
+                {ok, More} -> read_head(Port, <<Bytes/binary, More/binary>>, max(0, Size - 3));
+                _ -> none
+            end
+    end.
+
+%% Comparing hashes takes a time that tells nothing about the secret. The secret alone checks the port.
+take_head(none, _) ->
+    refused;
+take_head({Bytes, End}, #socket{port = Port, state = State, hash = Hash}) ->
+    {Value, Request} = take_client_line(Bytes, End),
+    [Secret | Words] = binary:split(Value, <<" ">>, [global]),
+    case crypto:hash(sha256, Secret) of
+        Hash when Words =:= [] ->
+            refuse(Port, <<"204 No Content">>);
+        Hash ->
+            Client = client_of(Words),
+            HeadBytes = End + 4 - (byte_size(Bytes) - byte_size(Request)),
+            put(beamgate_turn, #turn{state = State, early = Request, unread = HeadBytes}),
+            Client;
+        _ ->
+            refuse(Port, <<"403 Forbidden\r\ncontent-length: 0">>)
+    end.
+
+%% The request is a copy, so no part of it keeps the secret in memory.
+take_client_line(Bytes, End) ->
+    case binary:match(Bytes, ?CLIENT_LINE, [{scope, {0, End}}]) of
+        {At, Length} ->
+            <<Before:At/binary, _:Length/binary, Rest/binary>> = Bytes,
+            {ValueBytes, _} = binary:match(Rest, <<"\r">>),
+            <<Value:ValueBytes/binary, After/binary>> = Rest,
+            {Value, iolist_to_binary([Before, After])};
+        nomatch ->
+            {<<>>, Bytes}
+    end.
+
+client_of([Text, Port, Scheme, GatewayPort, Version | Certificate]) ->
+    {ok, Address} = inet:parse_strict_address(binary_to_list(Text)),
+    #{peer => {Address, binary_to_integer(Port)}, gateway_port => binary_to_integer(GatewayPort), scheme => Scheme,
+      version => Version, certificate => Certificate}.
+
+refuse(Port, Status) ->
+    _ = ?TCP:send(Port, [<<"HTTP/1.1 ">>, Status, <<"\r\nconnection: close\r\n\r\n">>]),
+    refused.
 
 %%% A request
 
@@ -135,10 +210,7 @@ recv(#socket{port = Port} = Socket, Length, Timeout) ->
     end.
 
 got(Data, Early, #turn{unread = Before} = Turn) ->
-    Unread = if is_list(Before) -> [Before, Data];
-                is_integer(Before) -> Before - byte_size(Data);
-                true -> unknown
-             end,
+    Unread = case Before of unknown -> unknown; _ -> Before - byte_size(Data) end,
     put(beamgate_turn, Turn#turn{early = Early, unread = Unread}),
     {ok, Data}.
 
@@ -160,14 +232,15 @@ send_whole(#socket{port = Port} = Socket, Binaries) ->
     end.
 
 %% The socket is given back before the write, so that a process that is killed cannot take the next request with it.
-%% The nine bytes tell the gateway where the output ends.
+%% The nine bytes tell the gateway where the output ends. What is no iodata raises while the socket can still be closed.
 send_last(#socket{port = Port, acceptor = Acceptor, state = State}, Data) ->
+    Size = iolist_size(Data),
     erase(beamgate_turn),
     IsOwn = atomics:compare_exchange(State, 1, ?OWN, ?GIVEN_BACK) =:= ok,
     case IsOwn andalso ?TCP:controlling_process(Port, Acceptor) of
         ok ->
             _ = ?TCP:setopts(Port, [{active, once}]),
-            ?TCP:send(Port, [<<0, (iolist_size(Data)):64>>, Data]);
+            ?TCP:send(Port, [<<0, Size:64>>, Data]);
         _ ->
             atomics:put(State, 1, ?SHARED),
             ?TCP:send(Port, Data)
@@ -207,8 +280,8 @@ with_length(Error, _) -> Error.
 -spec close(socket()) -> term().
 close(#socket{port = Port, acceptor = undefined}) ->
     ?TCP:close(Port);
-close(#socket{port = Port} = Socket) ->
-    Ms = case get(beamgate_client) of undefined -> ?REFUSED_LINGER_MS; _ -> infinity end,
+close(#socket{port = Port, client = Client} = Socket) ->
+    Ms = case Client of undefined -> ?REFUSED_LINGER_MS; _ -> infinity end,
     case turn(Socket) of
         over ->
             ok;
@@ -230,24 +303,31 @@ reset(Port) ->
 %%% The client
 
 -spec peername(socket()) -> {ok, tuple()} | {error, term()}.
-peername(#socket{port = Socket}) ->
-    case get(beamgate_client) of
-        {Address, Port, _, _} -> {ok, {Address, Port}};
-        undefined -> ?TCP:peername(Socket)
+peername(#socket{client = #{peer := Peer}}) ->
+    {ok, Peer};
+peername(#socket{port = Port, acceptor = Acceptor} = Socket) ->
+    case is_pid(Acceptor) andalso Acceptor =/= self() andalso identify(Socket) of
+        #{peer := Peer} -> {ok, Peer};
+        _ -> ?TCP:peername(Port)
     end.
 
 -spec sockname(socket()) -> {ok, tuple()} | {error, term()}.
-sockname(#socket{port = Socket}) ->
-    case {get(beamgate_client), ?TCP:sockname(Socket)} of
-        {{_, _, Port, _}, {ok, {Address, _}}} -> {ok, {Address, Port}};
+sockname(#socket{port = Socket, client = Client}) ->
+    case {Client, ?TCP:sockname(Socket)} of
+        {#{gateway_port := Port}, {ok, {Address, _}}} -> {ok, {Address, Port}};
         {_, Result} -> Result
     end.
 
 -spec peercert(socket()) -> {ok, binary()} | {error, term()}.
-peercert(#socket{port = Socket}) ->
+peercert(#socket{client = #{certificate := [Certificate]}}) -> {ok, base64:decode(Certificate)};
+peercert(#socket{port = Socket}) -> ?TCP:peercert(Socket).
+
+%% Bandit takes the scheme from this, in the request's process.
+-spec 'secure?'() -> boolean().
+'secure?'() ->
     case get(beamgate_client) of
-        {_, _, _, [Certificate]} -> {ok, base64:decode(Certificate)};
-        _ -> ?TCP:peercert(Socket)
+        #{scheme := <<"https">>} -> true;
+        _ -> false
     end.
 
 %% Bandit needs no setopts for one request. The counts of a port would be those of many.
@@ -267,5 +347,3 @@ getopts(#socket{port = Port}, Options) -> ?TCP:getopts(Port, Options).
 negotiated_protocol(#socket{port = Port}) -> ?TCP:negotiated_protocol(Port).
 -spec connection_information(socket()) -> term().
 connection_information(#socket{port = Port}) -> ?TCP:connection_information(Port).
--spec 'secure?'() -> false.
-'secure?'() -> false.

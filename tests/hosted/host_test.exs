@@ -50,6 +50,10 @@ defmodule Host.Raw do
   def connect(%{params: params}), do: {:ok, params}
   def init(%{"crash" => _}), do: raise("no start")
   def init(params), do: {:ok, params}
+  def handle_in({"wait", _}, state), do: receive(do: (:go -> {:ok, state}))
+  def handle_in({"raise" <> _, _}, _state), do: raise("no frame")
+  def handle_in({"clause" <> _, _} = frame, state), do: Keyword.get(frame, state)
+  def handle_in({"stop" <> _, _}, state), do: {:stop, :odd, state}
   def handle_in(_frame, state), do: {:ok, state}
   def handle_info({:close, detail}, state), do: {:stop, :normal, detail, state}
   def handle_info(function, state) when is_function(function), do: {:push, function.(), state}
@@ -301,11 +305,90 @@ defmodule HostTest do
     end
   end
 
+  # Hands the test each event of the log as a term, also those that Elixir's Logger would drop.
+  def log(event, %{config: test}), do: send(test, {:logged, inspect(event, limit: :infinity, structs: false)})
+
+  defp reports(pid, cause) do
+    filters = :logger.get_primary_config().filters
+    :ok = :logger.set_primary_config(:filters, [])
+    :ok = :logger.add_handler(:reports, __MODULE__, %{config: self()})
+    monitor = Process.monitor(pid)
+    cause.()
+    assert_receive {:DOWN, ^monitor, _, _, _}
+    :ok = :logger.remove_handler(:reports)
+    :ok = :logger.set_primary_config(:filters, filters)
+    Enum.join(for {:logged, text} <- elem(Process.info(self(), :messages), 1), do: text)
+  end
+
+  describe "the report of a crash (A-2500)" do
+    for opcode <- [:text, :binary], how <- ["raise", "clause", "stop"] do
+      test "has no #{opcode} frame after a #{how}, not even one that waits", %{collector: collector} do
+        pid = open(collector, 1)
+        frames = for data <- ["wait", "#{unquote(how)} hunter2", "hunter2"], do: {:beamgate, unquote(opcode), data}
+        text = reports(pid, fn -> Enum.each(frames ++ [:go], &send(pid, &1)) end)
+        assert text =~ "{:beamgate, :#{unquote(opcode)}, [bytes: #{byte_size(unquote(how)) + 8}]}"
+        assert text =~ "{:proc_lib, :crash}"
+        refute text =~ "hunter2"
+      end
+    end
+
+    test "of the collector has no frame and no request", %{collector: collector} do
+      push(open(collector, 1), {:text, "hunter2"})
+      assert_receive {1, :text, "hunter2"}
+
+      text =
+        reports(collector, fn ->
+          :erlang.suspend_process(collector)
+          send(collector, {:frame, 1, {:text, ["hunter2", :no_iodata]}})
+          request(collector, 2, "/raw/websocket?hunter2")
+          :erlang.resume_process(collector)
+        end)
+
+      assert text =~ "badarg"
+      refute text =~ "hunter2"
+    end
+
+    test "of a request has no body", %{collector: collector} do
+      :persistent_term.put(:plug, fn _ -> receive(do: (:go -> raise("no page"))) end)
+      request(collector, 1, "/with", %{method: "POST", body: "hunter2"})
+      :sys.get_state(collector)
+      {:links, [pid]} = Process.info(collector, :links)
+      text = reports(pid, fn -> send(pid, :go) end)
+      assert text =~ "no page"
+      refute text =~ "hunter2"
+    end
+  end
+
+  test "the collector and the owners have labels, and answer sys messages (A-2501)", %{collector: collector} do
+    pid = open(collector, 1)
+    label = &elem(Process.info(&1, :dictionary), 1)[:"$process_label"]
+    {:monitored_by, watchers} = Process.info(collector, :monitored_by)
+    all = [collector | Enum.filter(watchers, label)]
+    assert Enum.sort(for one <- all, do: elem(label.(one), 1)) == [:collector, :sentinel, :socket_owner]
+
+    for one <- all do
+      assert {:status, ^one, _, _} = :sys.get_status(one)
+      assert [:sys.suspend(one), :sys.change_code(one, :any, :old, []), :sys.resume(one)] == [:ok, :ok, :ok]
+    end
+
+    push(pid, {:text, "alive"})
+    assert_receive {1, :text, "alive"}
+    for one <- tl(all), do: :sys.suspend(one)
+    :ok = Application.stop(:host)
+    assert_receive {1, :leaving}
+  end
+
   describe "a request" do
+    test "for a handler of Cowboy's own gets 500, and the log says why", %{collector: collector} do
+      upgrade = &Plug.Conn.upgrade_adapter(&1, :websocket, {Host.Raw, {1, 2, 3}, %{}})
+      log = capture_log(fn -> assert {:response, 500, _, _} = call_with(collector, 1, upgrade) end)
+      assert log =~ "only WebSock handlers"
+    end
+
     test "reports the socket's id and options", %{collector: collector} do
       request(collector, 1, "/socket/websocket?vsn=2.0.0&user=ann")
       assert_receive {1, {:upgraded, _, _, %{id: "ann", serializer: Phoenix.Socket.V2.JSONSerializer} = options}}
-      assert options[:max_frame_size] in [nil, 10_000_000], "it is WebSockAdapter's default, if that has one"
+      assert options[:max_frame_size] in [8_000_000, 10_000_000], "it is Bandit's default, or WebSockAdapter's"
       request(collector, 2, "/raw/websocket")
       assert_receive {2, {:upgraded, pid, _, options}}
       assert %{handler: Host.Raw, timeout: 5000, timeout_code: 1002, max_frame_size: 99, compress: true} = options
@@ -407,7 +490,8 @@ defmodule HostTest do
 
     test "in an upgrade", %{collector: collector} do
       large = [{"a", :binary.copy("x", @max_bytes)}]
-      assert {:close, 1006, ""} = call_with(collector, 1, &upgrade(%{&1 | resp_headers: large}, %{}, []))
+      assert :too_large = call_with(collector, 1, &upgrade(%{&1 | resp_headers: large}, %{}, []))
+      assert_receive {1, {:close, 1006, ""}}
       state = {%{}, %Phoenix.Socket{id: deep(), serializer: deep()}}
       assert {:upgraded, _, _, options} = call_with(collector, 2, &upgrade(&1, state, timeout: deep()))
       assert Map.take(options, [:id, :serializer, :timeout]) == %{}
@@ -497,6 +581,7 @@ defmodule HostTest do
       push(large, {:binary, :binary.copy("x", @max_bytes + 1)})
       push(wrong, {:text, [:atom]})
       for id <- 1..2, do: assert_receive({^id, {:close, 1011, ""}})
+      assert_received {1, :too_large}
       push(other, {:text, "alive"})
       assert_receive {3, :text, "alive"}
     end

@@ -1,5 +1,5 @@
 # What the listener for pages needs of Bandit and Thousand Island: HTTP/1 over a transport module, with their limits and
-# their habits. One process runs all requests of a connection, and closes it without a word when the plug raises.
+# their habits. One process runs all requests of a connection, and closes it without an answer when the plug raises.
 
 defmodule ThousandIsland.Transports.TCP do
   def listen(port, options),
@@ -7,6 +7,7 @@ defmodule ThousandIsland.Transports.TCP do
 
   def peercert(_), do: {:error, :not_secure}
   def handshake(socket), do: {:ok, socket}
+  def secure?, do: false
 
   def sendfile(socket, path, offset, length),
     do: File.open!(path, [:read, :raw], &:file.sendfile(&1, socket, offset, length, []))
@@ -74,9 +75,16 @@ end
 defmodule Bandit.Adapter do
   def serve(socket, %{transport: transport} = server) do
     Process.flag(:trap_exit, true)
-    {:ok, socket} = transport.handshake(socket)
-    with {:ok, data} <- transport.recv(socket, 3, 60_000), do: serve(socket, server, data, 1)
-    transport.close(socket)
+    transport.peername(socket)
+
+    case transport.handshake(socket) do
+      {:ok, socket} ->
+        with {:ok, data} <- transport.recv(socket, 3, 60_000), do: serve(socket, server, data, 1)
+        transport.close(socket)
+
+      {:error, _} ->
+        transport.close(socket)
+    end
   end
 
   defp serve(socket, server, data, count) do
@@ -101,13 +109,21 @@ defmodule Bandit.Adapter do
 
   # Returns whether the connection is kept.
   defp run(state, limits, {plug, argument}, may_keep) do
-    conn = plug.call(conn(state, limits), argument)
+    conn = call(plug, conn(state, limits), argument)
     %{adapter: {_, state}} = conn = if conn.state == :set, do: Plug.Conn.send_resp(conn), else: conn
     if conn.state == :chunked, do: chunk(state, "")
     may_keep and state.version == {1, 1} and discard_body(state)
   catch
     :throw, {:refuse, status} -> send_head(state, status, [{"connection", "close"}]) && false
     _, _ -> false
+  end
+
+  defp call(plug, conn, argument) do
+    plug.call(conn, argument)
+  rescue
+    exception ->
+      :logger.error(Exception.format(:error, exception, __STACKTRACE__), %{conn: conn, domain: [:elixir, :bandit]})
+      reraise exception, __STACKTRACE__
   end
 
   defp conn(state, limits) do
@@ -118,7 +134,8 @@ defmodule Bandit.Adapter do
     if length(headers) > (limits[:max_header_count] || 50), do: throw({:refuse, 431})
     header = &List.first(for({^&1, value} <- headers, do: value))
     [path | query] = with({:abs_path, path} <- target, do: path) |> to_string() |> String.split("?", parts: 2)
-    %URI{host: host, port: port} = URI.parse("http://#{header.("host")}")
+    scheme = if state.transport.secure?(), do: :https, else: :http
+    %URI{host: host, port: port} = URI.parse("#{scheme}://#{header.("host")}")
     {:ok, {address, _}} = state.transport.peername(state.socket)
     unread = if header.("transfer-encoding"), do: :chunked, else: String.to_integer(header.("content-length") || "0")
 
@@ -128,7 +145,7 @@ defmodule Bandit.Adapter do
     struct(
       %Plug.Conn{adapter: {__MODULE__, state}, owner: self(), remote_ip: address, method: state.method, host: host},
       [port: port, request_path: path, path_info: String.split(path, "/", trim: true)] ++
-        [query_string: Enum.join(query), req_headers: headers]
+        [scheme: scheme, query_string: Enum.join(query), req_headers: headers]
     )
   end
 

@@ -14,10 +14,17 @@ defmodule Pages.Routes do
   def call(%{path_info: ["file", name]} = conn), do: send_file(conn, 200, file(name))
   def call(%{path_info: ["node"]} = conn), do: send_resp(conn, 200, "#{node()}")
   def call(%{path_info: ["raise"]}), do: raise("an intended crash")
+  def call(%{path_info: ["task"]} = conn), do: send_resp(conn, 200, Task.await(Task.async(fn -> peer(conn) end)))
   def call(%{path_info: ["too_large"]} = conn), do: send_resp(conn, 413, "too large")
 
   def call(%{path_info: ["refused"]} = conn),
     do: send_resp(conn, 403, Enum.map_join(conn.req_headers, " ", &elem(&1, 0)))
+
+  def call(%{path_info: ["no_iodata" | rest]} = conn),
+    do: call(%{conn | path_info: rest, resp_headers: [{"x-count", [256]}]})
+
+  def call(%{path_info: ["header", bytes]} = conn),
+    do: conn |> put_resp_header("x-large", String.duplicate("x", String.to_integer(bytes))) |> send_resp(200, "")
 
   def call(%{path_info: ["cookies"]} = conn),
     do: conn |> put_resp_cookie("a", "1") |> put_resp_cookie("b", "2") |> send_resp(200, "")
@@ -128,6 +135,8 @@ defmodule Pages.Routes do
 
   def release(name), do: for(pid <- :pg.get_local_members(:waiting, name), do: send(pid, :go))
 
+  defp peer(conn), do: "#{:inet.ntoa(get_peer_data(conn).address)}"
+
   defp seen(conn) do
     peer = get_peer_data(conn)
 
@@ -214,6 +223,18 @@ defmodule Pages do
   @doc "Starts the application of pages_node.exs."
   def start(_, _), do: Supervisor.start_link([Pages.SecureEndpoint, Pages.Endpoint], strategy: :one_for_one)
   def stop(_), do: :ok
+
+  @doc "Is a handler for :logger, which keeps the last event that has a conn."
+  def log(%{meta: %{conn: _}} = event, _), do: :persistent_term.put(:logged, event)
+  def log(_, _), do: :ok
+
+  @doc "Makes a library claim another version, by the table of the application controller."
+  def claim(name, version) do
+    :application.load({:application, name, vsn: ~c"1.0.0"})
+    [{key, record}] = :ets.lookup(:ac_tab, {:loaded, name})
+    at = Enum.find_index(Tuple.to_list(record), &(&1 == Application.spec(name, :vsn)))
+    :ets.insert(:ac_tab, {key, put_elem(record, at, to_charlist(version))})
+  end
 
   @doc "Starts what the routes need beside an endpoint."
   def start do
