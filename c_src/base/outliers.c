@@ -84,6 +84,8 @@ void outliers_rank(struct outliers *all, uint64_t now_us, uint64_t random)
     const struct census c = review(all, now_us);
     uint32_t in_use = c.ready - c.avoided, place = 0;
     bool draws = c.suspects > 0 && in_use > 1, begins = draws && !all->draws;
+    if (begins)
+        *all = (struct outliers){.nodes = all->nodes, .draws_since_us = now_us};
     all->draws = draws;
     list_each (n, struct outlier, link, &all->nodes) {
         if (n->avoided) {
@@ -91,7 +93,7 @@ void outliers_rank(struct outliers *all, uint64_t now_us, uint64_t random)
             continue;
         }
         if (begins) /* What was counted while the load decided is not comparable. */
-            n->attempts = n->failures = 0;
+            n->attempts = n->failures = n->lead = 0;
         n->rank = draws && n->ready && place++ == random % in_use ? OUTLIER_DRAWN : OUTLIER_USUAL;
     }
 }
@@ -105,37 +107,55 @@ void outlier_chosen(struct outliers *all, struct outlier *n, uint64_t now_us)
     n->probe_due = false;
 }
 
+/* Beside other clients, the failures that one client has more than all of them say nothing about the node. */
 static bool stands_out(const struct outliers *all, const struct outlier *n, uint64_t now_us)
 {
-    if (n->failures < MARGIN || 100 * n->failures < SHARE_MIN_PERCENT * n->attempts || !n->ready)
+    uint32_t failures = all->has_others ? n->failures - n->lead : n->failures;
+    if (failures < MARGIN || 100 * failures < SHARE_MIN_PERCENT * n->attempts || !n->ready)
         return false;
     const struct census c = census_of(all, now_us);
     uint32_t sound = 0;
     list_each (other, struct outlier, link, &all->nodes)
         sound += is_in_use(other) && other->attempts >= OTHERS_ATTEMPTS_MIN &&
-                 (n->failures - MARGIN) * other->attempts >= FACTOR * other->failures * n->attempts;
+                 (failures - MARGIN) * other->attempts >= FACTOR * other->failures * n->attempts;
     return 2 * (c.avoided + 1) <= c.ready && 2 * sound + 1 >= c.ready;
 }
 
-void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end, uint64_t now_us)
+static void count(struct outliers *all, struct outlier *n, const struct outlier_attempt *a)
 {
-    bool failed = end != OUTLIER_SUCCESS;
+    all->first_client = all->first_client ? all->first_client : a->client;
+    all->has_others = all->has_others || a->client != all->first_client;
+    if (a->end == OUTLIER_FAILURE) {
+        n->failures++;
+        n->leader = n->lead ? n->leader : a->client;
+        n->lead = a->client == n->leader ? n->lead + 1 : n->lead - 1;
+    }
+    if (++n->attempts >= ATTEMPTS_MAX) {
+        n->attempts /= 2;
+        n->failures /= 2;
+        n->lead /= 2;
+    }
+}
+
+void outlier_ended(struct outliers *all, struct outlier *n, const struct outlier_attempt *a, uint64_t now_us)
+{
+    bool failed = a->end == OUTLIER_FAILURE;
+    n->probe_due = n->avoided && !failed;
+    if (a->end == OUTLIER_NEUTRAL)
+        return;
     n->failed_us = failed ? now_us : n->failed_us;
-    n->recent = (uint16_t)(n->recent << 1 | (end == OUTLIER_FAILURE));
+    n->recent = (uint16_t)(n->recent << 1 | failed);
     n->fails_all = (n->recent & 0xff) == 0xff;
     if (n->avoided) {
-        n->probe_due = !failed;
         n->successes = failed ? 0 : (uint8_t)(n->successes + 1);
         if (n->successes >= RECOVERED_SUCCESSES)
             outlier_reset(n);
         return;
     }
-    n->failures += failed;
-    if (++n->attempts >= ATTEMPTS_MAX) {
-        n->attempts /= 2;
-        n->failures /= 2;
-    }
-    if (!failed || (end == OUTLIER_FAILURE && !all->draws) || !stands_out(all, n, now_us))
+    if (all->draws && a->begun_us <= all->draws_since_us)
+        return;
+    count(all, n, a);
+    if (!failed || !all->draws || !stands_out(all, n, now_us))
         return;
     n->avoided = true;
     n->percent = (uint8_t)(100 * n->failures / n->attempts);

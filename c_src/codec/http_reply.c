@@ -61,6 +61,10 @@ static bool read_status_line(struct http_reply *r, struct slice line)
 static bool read_header(struct http_reply *r, struct slice line, struct buf *lines)
 {
     struct http_header h;
+    if (line.ptr[0] == 'b' && slice_take(&line, SLICE_LIT("beamgate-route: "))) {
+        r->route = line;
+        return true;
+    }
     if (!http_header_parse(line, &h))
         return false;
     if (slice_eq_nocase(h.name, SLICE_LIT("content-length"))) {

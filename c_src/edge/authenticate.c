@@ -571,10 +571,15 @@ void edge_count_origin(const struct socket_config *config, const struct metrics 
     edge_count(config, m, who, how, reason);
 }
 
+static const char no_token[] = "no token (see param)";
+
 void edge_refused(const struct socket_config *config, struct metrics *m, const struct identity *who, enum outcome how,
                   const char *reason)
 {
-    edge_count(config, m, who, how, reason);
+    if (reason == no_token) /* Scanners and logged-out tabs are refused all day. */
+        outcome_add_anonymous(who->policy ? NULL : m->outcomes);
+    else
+        edge_count(config, m, who, how, reason);
     list_refused(config, m, how, "authentication", reason);
     metric_inc(m, METRIC_CLIENT_AUTH_REFUSED);
     log_limited(LOG_INFO, "edge", "authentication failed, refusing", "path=%s reason=%s", config->path,
@@ -594,6 +599,6 @@ int edge_authenticate(const struct socket_config *config, const struct http_head
     buf_fini(&q.scratch);
     identity_take_trace(h, who);
     if (rc == BG_EINVAL)
-        edge_refused(config, m, who, OUTCOME_REFUSED, q.refusal ? q.refusal : "no token (see param)");
+        edge_refused(config, m, who, OUTCOME_REFUSED, q.refusal ? q.refusal : no_token);
     return rc;
 }

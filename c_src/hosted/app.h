@@ -43,6 +43,8 @@ struct app {
     struct app_node **nodes; /* the members in their order, then former ones that are still in use */
     uint32_t nodes_count;
     struct outliers outliers;
+    uint64_t pages_key, files_key; /* cached attempt_key() of its rows, or 0 */
+    struct buf views;              /* modules of the LiveViews that its nodes have named; see hosted_views.c */
     char name[sizeof("applications[4294967295]")];
     struct timer sweep;  /* timer that frees former members */
     struct timer hasten; /* see app_hasten() */

@@ -18,6 +18,8 @@ struct request_extra {
 
 /* Returns the number that stands for the client's address in quotas. */
 uint64_t request_address(const struct app_request *req);
+/* Tells whether the request has no cookie, no token in a header, and no parameter but vsn. */
+bool request_is_anonymous(const struct app_request *req);
 /* Returns NULL without memory. */
 struct saved_request *request_save(const struct app_request *req) MUST_CHECK;
 /* Appends the map that the module makes a Plug.Conn of. */
@@ -44,11 +46,13 @@ struct exchange {
     struct list link;      /* in app->waiting or node->exchanges until the answer */
     handle_t id;
     uint64_t address; /* request_address() of the client */
+    uint64_t sent_us; /* time at which an admission went to its node */
     struct timer timer;
     uint8_t tries, waited;
     bool admits;   /* whether the request runs the socket's connect, and so needs one of the node's places */
     bool placed;   /* whether it holds such a place */
     bool counted;  /* whether the admission's outcome has been counted */
+    bool anonymous; /* whether the request shows no credentials */
     bool pinned;   /* bound to one node */
     bool upgraded; /* embedded in a client as its x, and receiving frames */
 };

@@ -130,6 +130,7 @@ static int app_init(struct app *app, struct hosted *h, const struct application_
 static void app_fini(struct app *app)
 {
     app_members_fini(app);
+    buf_fini(&app->views);
     timer_disarm(app->h->o.timers, &app->pace);
     timer_disarm(app->h->o.timers, &app->give);
     for (struct hosted_path *host = app->hosts, *next; host; host = next) {

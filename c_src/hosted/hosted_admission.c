@@ -27,6 +27,7 @@ handle_t admit_request(struct hosted *h, const struct app_request *req)
     if (!c)
         return HANDLE_NONE;
     c->ticket = req->ticket;
+    c->x.anonymous = request_is_anonymous(req);
     c->quick = asks_for_quick_rejoin(h, req->head->query);
     c->off_route = !req->host->app->router && !host_has_route(req->host, req->head->path);
     c->request = request_save(req);
@@ -68,6 +69,8 @@ void admit_note_refusal(struct exchange *x, struct app_node *n, unsigned status,
     struct metrics *m = x->host->app->h->o.metrics;
     char text[80];
     snprintf(text, sizeof(text), "the application has answered with status %u; its log says why", status);
+    if (!reason && status < 500 && x->anonymous)
+        count_anonymous_refusal(x);
     if (!reason)
         reason = n ? text : "no node has taken the client";
     const struct failure_texts texts = {.class = slice_str(status == 503 ? "unavailable" : "connect"),

@@ -79,6 +79,8 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
     } else if (it->kind == ITEM_TOO_LARGE) {
         exchange_report(x, c->transport, LIMIT_PACKET_BYTES);
         count_joins_failed(c, "a message of the application exceeds node.max_packet_bytes");
+    } else if (it->kind == ITEM_VIEW) {
+        view_told(c, it->channel, it->bytes);
     } else if (it->kind == ITEM_UPGRADED) {
         admit_upgraded(c, n, it);
     } else if (it->kind == ITEM_CLOSE && settled) {

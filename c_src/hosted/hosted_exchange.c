@@ -122,6 +122,7 @@ static bool try_admit(struct exchange *x)
         return false;
     }
     app_node_chosen(n);
+    x->sent_us = part_of(x)->o.timers->now_us;
     x->placed = true;
     n->busy++;
     metric_inc(part_of(x)->o.metrics, METRIC_HOSTED_CONNECTS);
@@ -287,6 +288,7 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
         exchange_report(x, NULL, LIMIT_PACKET_BYTES);
         return;
     case ITEM_IDLE:
+    case ITEM_VIEW:
         if (!x->upgraded)
             return;
         break;

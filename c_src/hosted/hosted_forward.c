@@ -393,6 +393,7 @@ static struct forward *forward_new(struct hosted *h, const struct app_request *r
     list_init(&f->of_session);
     slice_cstr(method, f->method, method.len + 1);
     f->ticket = req->ticket;
+    f->x.anonymous = request_is_anonymous(req);
     f->off_route = !host_has_route(req->host, req->head->path);
     f->request = request_save(req);
     f->asked = slots_add(&h->asked, &f->x);

@@ -50,6 +50,14 @@ static bool read_tagged(struct term_reader *r, struct item *to)
         return read_number(r, 0, INT64_MAX, &to->number) && term_skip(r, &to->headers) == BG_OK &&
                term_read_binary(r, &to->bytes) == BG_OK;
     }
+    if (arity == 3 && slice_is(tag, "view")) {
+        int64_t channel = 0;
+        bool is_read = term_read_int(r, &channel) == BG_OK && term_read_binary(r, &to->bytes) == BG_OK;
+        to->kind = ITEM_VIEW;
+        to->number = 0;
+        to->channel = (handle_t)channel;
+        return is_read;
+    }
     if (arity == 3 && slice_is(tag, "session")) {
         to->kind = ITEM_SESSION;
         return term_read_pid(r, &to->pid) == BG_OK &&

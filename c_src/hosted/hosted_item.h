@@ -12,6 +12,7 @@ enum item_kind {
     ITEM_REPEAT,      /* an earlier frame again, by its number */
     ITEM_CREDIT,      /* the number of bytes that the client's process has taken */
     ITEM_IDLE,        /* no frame handled by the client's process within the timeout */
+    ITEM_VIEW,        /* the module of a LiveView in bytes, with its channel */
     ITEM_TOO_LARGE,   /* a frame or response above node.max_packet_bytes; the request's end follows */
     ITEM_UPGRADED,    /* with pid, headers and options */
     ITEM_SESSION,     /* with the pid of a long-polling session, and the socket's id in bytes */
@@ -24,7 +25,7 @@ enum item_kind {
 /* One element of a batch. Its slices point into the batch. */
 struct item {
     enum item_kind kind;
-    handle_t id;
+    handle_t id, channel;
     int64_t number; /* never negative */
     enum frame_type type;
     struct slice bytes;

@@ -1,7 +1,8 @@
 /*
  * hosted_outcome.c: counts how connects, joins, events, polls and pages of applications end, and ranks their nodes.
  *
- * Invariant: a topic names a row only by its prefix, and only after the application has accepted a join of it.
+ * Invariant: a topic names a row only by its prefix, and only after the application has accepted a join of it. Routes
+ * and LiveViews are named by the nodes.
  */
 #include "outcome.h"
 
@@ -59,33 +60,66 @@ static void tell_avoidance(struct app_node *n)
     n->told_avoided = n->outlier.avoided;
 }
 
-static void count_on_node(struct app_node *n, enum attempt_kind kind, const struct attempt_end *end)
+/* A client chooses when it leaves, so that says nothing about a node. */
+static void judge_node(struct app_node *n, const struct attempt_end *end)
 {
-    struct app *app = n->app;
-    const struct attempt a = {kind, slice_str(n->at.name), slice_str(app->name), 0, end->client};
-    enum outlier_end how = end->how != OUTCOME_FAILED ? OUTLIER_SUCCESS : end->late ? OUTLIER_TIMEOUT : OUTLIER_FAILURE;
-    outcome_add(outcomes_of(app), &a, end->how, end->reason);
-    outlier_ended(&app->outliers, &n->outlier, how, now_of(app));
+    struct outlier_attempt a = {OUTLIER_SUCCESS, end->client, end->begun_us};
+    if (end->how == OUTCOME_FAILED)
+        a.end = OUTLIER_FAILURE;
+    else if (end->is_static || end->how == OUTCOME_ABANDONED)
+        a.end = OUTLIER_NEUTRAL;
+    outlier_ended(&n->app->outliers, &n->outlier, &a, now_of(n->app));
     tell_avoidance(n);
 }
 
-static void count_socket_on_node(struct app_node *n, const struct attempt_end *end)
+static void count_socket_on_node(struct app_node *n, const struct exchange *x, struct attempt_end end)
 {
+    const struct attempt a = {ATTEMPT_SOCKET_ON_NODE, slice_str(n->at.name), slice_str(n->app->name), 0, x->address};
+    end.client = x->address;
+    end.begun_us = x->sent_us;
     n->traffic.socket_attempts++;
-    n->traffic.socket_failures += end->how == OUTCOME_FAILED;
-    count_on_node(n, ATTEMPT_SOCKET_ON_NODE, end);
+    n->traffic.socket_failures += end.how == OUTCOME_FAILED;
+    outcome_add(outcomes_of(n->app), &a, end.how, end.reason);
+    judge_node(n, &end);
+}
+
+/* ---- pages ---- */
+
+static void add_with_key(const struct app *app, struct attempt *a, uint64_t *key, const struct attempt_end *end)
+{
+    if (!*key)
+        *key = attempt_key(a);
+    a->key = *key;
+    a->client = end->client;
+    outcome_add(outcomes_of(app), a, end->how, end->reason);
 }
 
 void hosted_count_page(struct hosted *h, uint32_t application, struct app_node *n, const struct attempt_end *end)
 {
-    const struct app *app = &h->apps[application];
-    const struct attempt a = {.kind = ATTEMPT_PAGE, .name = slice_str(app->name), .client = end->client};
-    outcome_add(outcomes_of(app), &a, end->how, end->reason);
+    struct app *app = &h->apps[application];
+    const struct slice name = slice_str(app->name);
+    struct attempt a = {.kind = end->is_static ? ATTEMPT_FILE : ATTEMPT_PAGE, .name = name};
+    add_with_key(app, &a, end->is_static ? &app->files_key : &app->pages_key, end);
     if (!n)
         return;
-    histogram_add(&n->traffic.pages, end->took_us);
+    if (end->how != OUTCOME_ABANDONED)
+        histogram_add(&n->traffic.pages, end->took_us);
     n->traffic.page_failures += end->how == OUTCOME_FAILED;
-    count_on_node(n, ATTEMPT_PAGE_ON_NODE, end);
+    if (!end->is_static) {
+        a = (struct attempt){.kind = ATTEMPT_PAGE_ON_NODE, .name = slice_str(n->at.name), .scope = name};
+        add_with_key(app, &a, &n->pages_key, end);
+    }
+    judge_node(n, end);
+}
+
+/* The key is made of the application's index, which costs less than its name. */
+void hosted_count_route(struct hosted *h, uint32_t application, struct slice route, const struct attempt_end *end)
+{
+    const struct app *app = &h->apps[application];
+    struct attempt a = {.kind = ATTEMPT_ROUTE, .name = route, .client = end->client};
+    a.key = attempt_key(&a) ^ (uint64_t)application << 1;
+    a.scope = slice_str(app->name);
+    outcome_add_timed(outcomes_of(app), &a, end->how, end->reason, end->took_us);
 }
 
 /* ---- connects and polls ---- */
@@ -99,7 +133,7 @@ static void add_connect(struct exchange *x, struct app_node *n, const struct att
     x->counted = true;
     outcome_add(outcomes_of(x->host->app), &a, end->how, end->reason);
     if (n)
-        count_socket_on_node(n, end);
+        count_socket_on_node(n, x, *end);
 }
 
 /* Scanners try any path, and the router gets all that are no socket's. */
@@ -108,6 +142,13 @@ void count_connect(struct exchange *x, struct app_node *n, unsigned status, cons
     enum outcome how = status == 101 ? OUTCOME_OK : status >= 500 ? OUTCOME_FAILED : OUTCOME_REFUSED;
     if (how != OUTCOME_REFUSED || (status != 404 && x->host != x->host->app->router))
         add_connect(x, n, &(struct attempt_end){.how = how, .reason = reason, .client = x->address});
+}
+
+void count_anonymous_refusal(struct exchange *x)
+{
+    if (!x->counted && x->host != x->host->app->router)
+        outcome_add_anonymous(outcomes_of(x->host->app));
+    x->counted = true;
 }
 
 void count_late_connect(struct exchange *x)
@@ -158,20 +199,28 @@ static uint64_t client_of(const struct hosted_client *c)
     return c->transport && c->transport->asker ? c->transport->asker->id : c->x.address;
 }
 
-static void add_of_channel(const struct hosted_channel *ch, enum attempt_kind kind, enum outcome how,
-                           const char *reason)
+static uint64_t idle_us(const struct hosted_channel *ch)
+{
+    return (uint64_t)((uint32_t)(now_of(ch->client->x.host->app) / 1000) - ch->push_ms) * 1000;
+}
+
+static struct attempt attempt_of(const struct hosted_channel *ch, enum attempt_kind kind)
 {
     const struct hosted_path *host = ch->client->x.host;
-    const char *pattern = ch->pattern ? host->patterns[ch->pattern - 1] : "other topics";
-    const struct attempt a = {kind, slice_str(pattern), slice_str(host->path), 0, client_of(ch->client)};
-    outcome_add(outcomes_of(host->app), &a, how, reason);
+    const char *name = ch->view ? channel_view(ch) : ch->pattern ? host->patterns[ch->pattern - 1] : "other topics";
+    return (struct attempt){kind, slice_str(name), slice_str(host->path), 0, client_of(ch->client)};
+}
+
+static const struct outcomes *outcomes_of_channel(const struct hosted_channel *ch)
+{
+    return outcomes_of(ch->client->x.host->app);
 }
 
 static void list_for_console(const struct hosted_channel *ch, const char *class, enum outcome how, const char *reason)
 {
     const struct hosted_client *c = ch->client;
     const struct failure_texts texts = {.class = slice_str(class),
-                                        .function = json_unquoted(channel_topic(ch)),
+                                        .function = ch->view ? slice_str(channel_view(ch)) : json_unquoted(channel_topic(ch)),
                                         .node = slice_str(c->node ? c->node->at.name : ""),
                                         .reason = slice_str(reason)};
     (how == OUTCOME_FAILED ? recent_failure_add : recent_refusal_add)(client_part(c)->o.metrics->failures, &texts);
@@ -182,15 +231,19 @@ static void add_join(struct hosted_channel *ch, struct attempt_end end)
 {
     struct hosted_client *c = ch->client;
     ch->pattern = find_pattern(ch, end.how == OUTCOME_OK && !end.reason);
+    ch->is_running = end.how == OUTCOME_OK && !end.reason;
     if (ch->is_late)
         return;
     ch->is_late = end.late;
-    add_of_channel(ch, ATTEMPT_JOIN, end.how, end.reason);
+    const struct attempt a = attempt_of(ch, ATTEMPT_JOIN);
+    if (ch->state == TOPIC_JOINING && !end.late)
+        outcome_add_timed(outcomes_of_channel(ch), &a, end.how, end.reason, idle_us(ch));
+    else
+        outcome_add(outcomes_of_channel(ch), &a, end.how, end.reason);
     if (end.how != OUTCOME_OK)
         list_for_console(ch, "join", end.how, end.reason);
-    end.client = c->x.address;
     if (c->node && !c->has_joined)
-        count_socket_on_node(c->node, &end);
+        count_socket_on_node(c->node, &c->x, end);
     c->has_joined = true;
 }
 
@@ -243,33 +296,50 @@ void count_join_begun(const struct hosted_channel *ch)
         buf_add(&h->joining, &ch->self, sizeof(ch->self));
 }
 
+/* An event need not have a reply, so its duration is known only once its ref has been cleared. */
+static void add_event(struct hosted_channel *ch, enum outcome how, const char *reason)
+{
+    if (!ch->has_event)
+        return;
+    struct attempt a = attempt_of(ch, ATTEMPT_EVENT);
+    a.client = 0; /* An error reply is the application's own answer, such as to a form with a mistake. */
+    ch->has_event = false;
+    if (ch->push_ref)
+        outcome_add(outcomes_of_channel(ch), &a, how, reason);
+    else
+        outcome_add_timed(outcomes_of_channel(ch), &a, how, reason, idle_us(ch));
+}
+
 void count_event_survived(struct hosted_channel *ch)
 {
-    if (ch->has_event)
-        add_of_channel(ch, ATTEMPT_EVENT, OUTCOME_OK, NULL);
-    ch->has_event = false;
+    add_event(ch, OUTCOME_OK, NULL);
 }
 
 void count_event_refused(struct hosted_channel *ch)
 {
-    if (ch->has_event)
-        add_of_channel(ch, ATTEMPT_EVENT, OUTCOME_REFUSED, "the channel replies with an error");
-    ch->has_event = false;
+    add_event(ch, OUTCOME_REFUSED, "the channel replies with an error");
 }
 
-static uint64_t idle_us(const struct hosted_channel *ch)
+static void add_end(struct hosted_channel *ch, enum outcome how, const char *reason)
 {
-    return (uint64_t)((uint32_t)(now_of(ch->client->x.host->app) / 1000) - ch->push_ms) * 1000;
+    const struct attempt a = attempt_of(ch, ATTEMPT_CHANNEL);
+    ch->is_running = false;
+    outcome_add(outcomes_of_channel(ch), &a, how, reason);
 }
 
-/* A crash long after the client's last word is not that of an attempt. */
+void count_channel_ended(struct hosted_channel *ch)
+{
+    if (ch->is_running)
+        add_end(ch, OUTCOME_OK, NULL);
+}
+
 void count_crash(struct hosted_channel *ch)
 {
-    static const char reason[] = "the channel has crashed";
-    if (idle_us(ch) < outcome_late_us(NULL))
-        add_of_channel(ch, ATTEMPT_EVENT, OUTCOME_FAILED, reason);
+    bool is_after_event = ch->has_event && idle_us(ch) < outcome_late_us(outcomes_of_channel(ch));
     ch->has_event = false;
-    list_for_console(ch, "channel", OUTCOME_FAILED, reason);
+    metric_inc(client_part(ch->client)->o.metrics, METRIC_HOSTED_CRASHES);
+    add_end(ch, OUTCOME_FAILED, is_after_event ? "after an event of the client" : "without an event of the client");
+    list_for_console(ch, "channel", OUTCOME_FAILED, "the channel has crashed");
 }
 
 /* ---- each second ---- */

@@ -77,6 +77,21 @@ uint64_t request_address(const struct app_request *req)
     return req->from->at ? gate_asker(req->from->at)->id : 0;
 }
 
+bool request_is_anonymous(const struct app_request *req)
+{
+    static const char *const names[] = {"cookie", "authorization", "sec-websocket-protocol", "x-phoenix-authtoken"};
+    struct slice value;
+    for (struct slice query = req->head->query; query.len;) {
+        value = slice_split(&query, '&');
+        if (!slice_is(slice_split(&value, '='), "vsn") && value.len)
+            return false;
+    }
+    for (uint32_t i = 0, pos = 0; i < ARRAY_SIZE(names); i++, pos = 0)
+        if (http_header_next(req->head, names[i], &pos, &value))
+            return false;
+    return !req->from->certificate.len;
+}
+
 struct saved_request *request_save(const struct app_request *req)
 {
     struct buf *bytes = &req->host->app->h->text;

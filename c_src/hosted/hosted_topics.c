@@ -112,6 +112,7 @@ void channel_forget(struct hosted_channel *ch)
         at = &(*at)->next;
     *at = ch->next;
     count_event_survived(ch);
+    count_channel_ended(ch);
     drop_join(ch);
     set_push_ref(ch, 0);
     c->joins_pending -= is_pending(ch);
@@ -238,6 +239,13 @@ static struct hosted_channel *channel_new(struct hosted_client *c, const struct 
     return *last = ch;
 }
 
+static struct slice payload_member(const struct channel_frame *f, struct slice name)
+{
+    struct slice payload = f->unread.ptr ? f->unread : f->payload;
+    const char *begin = json_skip_space(payload.ptr, slice_end(payload));
+    return json_skim(slice_make(begin, (size_t)(slice_end(payload) - begin)), name);
+}
+
 /* Phoenix closes the earlier channel of a topic after its reply to the new join. */
 static void note_join(struct hosted_client *c, const struct channel_frame *f, struct slice message)
 {
@@ -252,8 +260,11 @@ static void note_join(struct hosted_client *c, const struct channel_frame *f, st
     }
     ch->closes_due = closes_due;
     count_join_begun(ch);
-    if (!f->binary)
-        keep_join(ch, message);
+    if (f->binary)
+        return;
+    keep_join(ch, message);
+    if (channel_is_live_view(ch))
+        view_ask(ch, payload_member(f, SLICE_LIT("session")), payload_member(f, SLICE_LIT("redirect")));
 }
 
 /* A channel replies in the order of the pushes, so only the last one is remembered. */
@@ -342,13 +353,6 @@ static bool read_binary_reply(const struct hosted_client *c, struct slice frame,
     }
     f->binary = true;
     return channel_frame_normalize(f, &client_part(c)->names) == BG_OK;
-}
-
-static struct slice payload_member(const struct channel_frame *f, struct slice name)
-{
-    struct slice payload = f->unread.ptr ? f->unread : f->payload;
-    const char *begin = json_skip_space(payload.ptr, slice_end(payload));
-    return json_skim(slice_make(begin, (size_t)(slice_end(payload) - begin)), name);
 }
 
 /* The client never hears the reply to a join of the gateway; if that is refused, it hears of the loss (H-091). */

@@ -81,6 +81,7 @@ struct app_node {
     struct refused_origin refused;
     struct log_repeat trouble;
     struct outlier outlier;
+    uint64_t pages_key; /* cached attempt_key() of its pages, or 0 */
     bool told_avoided; /* what the log has said last */
     struct node_traffic traffic;
 };

@@ -7,6 +7,8 @@
 /* Counts an admission that has ended with this status, 101 for any success. n is the node that has answered, or NULL.
  * One that was counted as late is not counted again. */
 void count_connect(struct exchange *x, struct app_node *n, unsigned status, const char *reason);
+/* Counts the refusal of an admission without credentials for the charts alone. It is not counted again. */
+void count_anonymous_refusal(struct exchange *x);
 /* Counts an admission that has had no answer in time. */
 void count_late_connect(struct exchange *x);
 /* Counts a request of a long-polling session. */
@@ -21,7 +23,9 @@ void count_joins_failed(const struct hosted_client *c, const char *reason);
 void count_event_survived(struct hosted_channel *ch);
 /* The same as a refusal. */
 void count_event_refused(struct hosted_channel *ch);
-/* Counts the crash of a channel as the failure of its last event. */
+/* Counts the end of a joined channel as a success, unless it has crashed. */
+void count_channel_ended(struct hosted_channel *ch);
+/* Counts the crash of a joined channel. */
 void count_crash(struct hosted_channel *ch);
 
 #endif

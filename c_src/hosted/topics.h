@@ -16,12 +16,14 @@ struct hosted_channel {
     uint32_t push_ref; /* hash of the ref of the last push; 0 once that has its reply */
     uint32_t push_ms;  /* time of that push or of the join; wraps around */
     uint16_t topic_len, join_ref_len, ref_len;
+    uint16_t view;        /* the place of its LiveView in the application's views plus one, or 0 */
     uint8_t state;        /* enum topic_state */
     uint8_t closes_due;   /* expected phx_close frames of earlier joins with the same join_ref */
     uint8_t pattern;      /* its place in the socket's patterns plus one, or 0 */
     bool has_event : 1;   /* whether its last event has yet to be counted */
     bool is_late : 1;     /* whether its join has been counted as late */
     bool has_replied : 1; /* whether the application has replied to a push on this channel */
+    bool is_running : 1;  /* whether it has been joined, and its end has yet to be counted */
     char text[];          /* topic, join_ref and ref, as JSON */
 };
 
@@ -40,6 +42,12 @@ void channel_lost(struct hosted_channel *ch);
 bool topics_read_head(struct hosted_client *c, bool binary, struct slice message, struct channel_frame *f);
 /* Returns whether it is the channel of a LiveView. */
 bool channel_is_live_view(const struct hosted_channel *ch);
+/* Returns the module of its LiveView, or NULL if none is known. It is valid until the loop turns. */
+const char *channel_view(const struct hosted_channel *ch);
+/* Asks the client's node for that module. session and redirect are the JSON values in the join, or empty. */
+void view_ask(const struct hosted_channel *ch, struct slice session, struct slice redirect);
+/* Takes the node's answer. The channel may have ended. */
+void view_told(struct hosted_client *c, handle_t channel, struct slice module);
 /* Notes a join, a leave, a push or a heartbeat that goes to the node. */
 void topics_note(struct hosted_client *c, const struct channel_frame *f, struct slice message);
 /* Tells cheaply whether a text frame of the application may be phx_close or phx_error. */

@@ -58,6 +58,7 @@ struct page {
     bool reads_only; /* GET or HEAD */
     bool uses_cache;
     bool counted;        /* whether its outcome has been counted (O-162) */
+    bool has_route;      /* whether the node has named its route */
     bool scheme_unknown; /* whether a trusted proxy has sent it without saying what the client spoke */
     bool paused;         /* whether the client has yet to take what it was given */
     char peer[IP_TEXT_MAX];
@@ -104,8 +105,10 @@ void page_adjust_reading(struct page *p);
 
 /* Counts the page's outcome, unless it has one. */
 void page_count(struct page *p, struct attempt_end end);
-/* Counts the outcome if the head of the node's response decides it. */
+/* Takes the head of the node's response: counts it for its route, and as the outcome if it decides that. */
 void page_count_response(struct page *p, struct slice headers);
+/* Counts a page whose client leaves, if that has waited long for the head of the response. */
+void page_count_departure(struct page *p);
 /* Lists a failure in the console. */
 void page_list_failure(const struct page *p, const char *class, const char *reason, struct slice request_id);
 /* Takes the status that the client gets. */

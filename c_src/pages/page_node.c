@@ -37,7 +37,8 @@ struct page_node *page_node_choose(struct page_app *app, const struct page_node 
     list_each (n, struct page_node, of_app, &app->nodes) {
         if (!page_node_is_ready(n))
             continue;
-        uint64_t load = (uint64_t)(APP_NODE_RANKS * (n == avoid) + app_node_rank(n->hosted)) << 32 | n->busy_count;
+        uint32_t working = n->busy_count - n->answered_count; /* A stream that has begun mostly waits. */
+        uint64_t load = (uint64_t)(APP_NODE_RANKS * (n == avoid) + app_node_rank(n->hosted)) << 32 | working;
         if (load < least) {
             least = load;
             best = n;

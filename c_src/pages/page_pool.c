@@ -242,6 +242,8 @@ void pool_release(struct upstream *u, enum upstream_end end)
 {
     struct page_node *n = u->node;
     u->page = NULL;
+    n->answered_count -= u->answered;
+    u->answered = false;
     if (end == UPSTREAM_CLOSE || u->orphan || n->state != LISTENER_READY)
         close_upstream(u);
     else if (end == UPSTREAM_KEEP)

@@ -5,7 +5,16 @@
 
 #include <stdio.h>
 
-enum { STATUS_CLIENT_LEFT = 499 };
+enum { STATUS_CLIENT_LEFT = 499, OVERDUE_LATES = 4 };
+
+#define SLOWEST_KEPT_US UINT64_C(3600000000)
+
+static bool names_file(struct slice path)
+{
+    while (path.len && path.ptr[path.len - 1] != '/' && path.ptr[path.len - 1] != '.')
+        path.len--;
+    return path.len && path.ptr[path.len - 1] == '.';
+}
 
 void page_count(struct page *p, struct attempt_end end)
 {
@@ -14,7 +23,9 @@ void page_count(struct page *p, struct attempt_end end)
         return;
     p->counted = true;
     end.client = p->client;
+    end.begun_us = p->begun_us;
     end.took_us = p->status ? p->head_us : all->o.timers->now_us - p->begun_us;
+    end.is_static = end.is_static || (!p->has_route && (p->status == 404 || names_file(page_head_path(&p->head))));
     hosted_count_page(all->o.hosted, p->app->index, p->upstream ? p->upstream->node->hosted : NULL, &end);
 }
 
@@ -52,40 +63,113 @@ static bool is_redirect_loop(const struct page *p, struct slice headers)
            slice_eq(slice_drop(url, url.len - path.len), path);
 }
 
-/* Any other response is counted at its end, because it may break off. A stream of events may have none. */
-void page_count_response(struct page *p, struct slice headers)
+static bool shows_credentials(const struct page *p)
 {
-    static const char loop[] = "a redirect to the same page by HTTPS; let the proxy send X-Forwarded-Proto";
+    const struct slice lines = page_head_lines(&p->head);
+    return p->head.has_certificate || header_in(lines, "cookie").len || header_in(lines, "authorization").len;
+}
+
+/* A page that was answered is no measure of a hang, however long it took. */
+static void note_slow_answer(struct page *p)
+{
+    struct page_app *app = p->app;
+    uint64_t now_us = part_of(p)->o.timers->now_us, waited_us = now_us - p->asked_us;
+    if (2 * waited_us < app->slowest_us && now_us - app->slowest_at_us < SLOWEST_KEPT_US)
+        return;
+    app->slowest_us = waited_us > app->slowest_us || 2 * waited_us < app->slowest_us ? waited_us : app->slowest_us;
+    app->slowest_at_us = now_us;
+}
+
+static void count_route(struct page *p, struct attempt_end end)
+{
+    if (!p->has_route)
+        return;
+    end.client = p->client;
+    end.took_us = p->head_us;
+    hosted_count_route(part_of(p)->o.hosted, p->app->index, p->reply.route, &end);
+}
+
+static void count_bad_response(struct page *p, struct slice headers)
+{
     char reason[64];
-    if (is_redirect_loop(p, headers))
-        page_count(p, (struct attempt_end){.how = OUTCOME_REFUSED, .reason = loop});
-    if (p->status < 500 && p->status != 403 && p->status != 429) {
-        if (p->reply.is_event_stream)
-            page_count(p, (struct attempt_end){.how = OUTCOME_OK});
+    const struct attempt_end end = {.how = p->status < 500 ? OUTCOME_REFUSED : OUTCOME_FAILED, .reason = reason};
+    if (p->status < 500 && !shows_credentials(p)) { /* Crawlers and scanners are refused all day. */
+        page_count(p, (struct attempt_end){.how = OUTCOME_OK, .is_static = true});
         return;
     }
     (void)snprintf(reason, sizeof(reason), "the application answers with status %u", p->status);
-    page_count(p, (struct attempt_end){.how = p->status < 500 ? OUTCOME_REFUSED : OUTCOME_FAILED, .reason = reason});
+    count_route(p, end);
+    page_count(p, end);
     if (p->status >= 500)
         page_list_failure(p, "internal", reason, header_in(headers, "x-request-id"));
 }
 
-void pages_review(struct pages *all)
+/* Any other response is counted at its end, because it may break off. A stream of events may have none. */
+void page_count_response(struct page *p, struct slice headers)
 {
-    static const char reason[] = "the application does not answer";
-    if (!all)
+    static const char loop[] = "a redirect to the same page by HTTPS; let the proxy send X-Forwarded-Proto";
+    p->has_route = p->reply.route.len > 0;
+    p->upstream->answered = true;
+    p->upstream->node->answered_count++;
+    if (p->status >= 500 || p->status == 403 || p->status == 429) {
+        count_bad_response(p, headers);
         return;
+    }
+    if (p->head_us >= OUTCOME_STEP_US)
+        note_slow_answer(p);
+    count_route(p, (struct attempt_end){.how = OUTCOME_OK});
+    if (is_redirect_loop(p, headers))
+        page_count(p, (struct attempt_end){.how = OUTCOME_REFUSED, .reason = loop});
+    else if (p->reply.is_event_stream)
+        page_count(p, (struct attempt_end){.how = OUTCOME_OK});
+}
+
+void page_count_departure(struct page *p)
+{
+    static const char reason[] = "the application has not answered";
+    const struct pages_options *o = &part_of(p)->o;
+    if (p->status || !page_body_has_ended(p) ||
+        o->timers->now_us - p->asked_us < outcome_patience_us(o->metrics->outcomes))
+        return;
+    page_count(p, (struct attempt_end){.how = OUTCOME_ABANDONED, .reason = reason});
+    page_list_failure(p, "timeout", "the client has left after a long wait", SLICE_NONE);
+}
+
+/* Pages that take long by design, such as long polls, set the measure. */
+bool pages_find_overdue(struct pages *all, uint32_t application, struct overdue_pages *to)
+{
+    const struct page_app *app = &all->apps[application];
+    const uint64_t now_us = all->o.timers->now_us, least_us = OVERDUE_LATES * outcome_late_us(all->o.metrics->outcomes);
+    const uint64_t usual_us = now_us - app->slowest_at_us < SLOWEST_KEPT_US ? app->slowest_us : 0;
+    *to = (struct overdue_pages){.after_us = 2 * usual_us > least_us ? 2 * usual_us : least_us};
     list_each (p, struct page, of_all, &all->requests) {
         if (!page_body_has_ended(p))
-            p->asked_us = all->o.timers->now_us;
-        if (p->status || p->counted || !p->upstream ||
-            all->o.timers->now_us - p->asked_us < outcome_late_us(all->o.metrics->outcomes))
+            p->asked_us = now_us;
+        if (p->app != app || p->status || !p->upstream || now_us - p->asked_us < to->after_us || to->count++)
             continue;
-        page_count(p, (struct attempt_end){.how = OUTCOME_FAILED, .reason = reason, .late = true});
-        page_list_failure(p, "timeout", reason, SLICE_NONE);
+        to->method = page_head_method(&p->head);
+        to->path = page_head_path(&p->head);
+        to->node = p->upstream->node->name;
         log_limited(LOG_WARNING, "pages", "a page still has no answer", "path=%s node=%s waited_ms=%llu",
-                    log_text(page_head_path(&p->head)), p->upstream->node->name,
-                    (unsigned long long)(all->o.timers->now_us - p->asked_us) / 1000);
+                    log_text(to->path), to->node, (unsigned long long)(now_us - p->asked_us) / 1000);
+    }
+    return to->count > 0;
+}
+
+void pages_each(const struct pages *all, uint32_t max, shown_page_fn *fn, void *ctx)
+{
+    if (!all)
+        return;
+    list_each (p, const struct page, of_all, &all->requests) {
+        if (max-- == 0)
+            return;
+        fn(ctx, &(struct shown_page){.exchange = p->exchange,
+                                     .method = page_head_method(&p->head),
+                                     .path = page_head_path(&p->head),
+                                     .peer = p->peer,
+                                     .node = p->upstream ? p->upstream->node->name : NULL,
+                                     .status = p->status,
+                                     .begun_us = p->begun_us});
     }
 }
 

@@ -52,6 +52,7 @@ struct page_app {
     uint32_t index;
     struct list nodes;   /* with the one that was chosen last at the end */
     struct list waiting; /* requests that wait for a node, oldest first */
+    uint64_t slowest_us, slowest_at_us; /* the longest wait for an answer of late, and its end */
     struct timer retry;
 };
 
@@ -87,6 +88,7 @@ struct page_node {
     char secret[PAGE_SECRET_MAX + 1]; /* empty if the port is the endpoint's own */
     struct list busy, settling, idle; /* connections; see page_pool.c */
     uint32_t busy_count, settling_count, idle_count;
+    uint32_t answered_count; /* busy connections whose response has begun */
     struct log_repeat trouble; /* with an empty reason while there is none */
     char name[NODE_NAME_MAX + 1];
 };
@@ -94,7 +96,8 @@ struct page_node {
 /* Implements hosted_watcher.event. */
 void page_nodes_event(void *pages, struct app_node *hosted, enum hosted_node_event event);
 bool page_node_is_ready(const struct page_node *n);
-/* Returns the ready node with the fewest requests, or NULL. A slow node, and the one to avoid, come last. */
+/* Returns the ready node with the fewest requests that wait for their answer, or NULL. A slow node, and the one to
+ * avoid, come last. */
 struct page_node *page_node_choose(struct page_app *app, const struct page_node *avoid);
 /* Takes the result of a check of its port, or of a connect that has failed. why is NULL for success. */
 void page_node_reached(struct page_node *n, const char *why);
@@ -131,6 +134,7 @@ struct upstream {
     uint64_t delivered; /* lower bound of the bytes that the node has acknowledged */
     uint32_t stalled_s; /* time in which the node was seen to acknowledge nothing (U-034) */
     bool connecting;
+    bool answered; /* whether it is among node->answered_count */
     bool orphan; /* whether its listener is not watched any more */
 };
 

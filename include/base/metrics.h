@@ -144,8 +144,6 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(SHARED_LOCK_FAILURES, "shared_lock_failures_total", "times a worker counted alone, since another hung in shared memory") \
     X(RATE_LIMIT_FAILURES, "rate_limit_failures_total", "times a rate limit could not count a request") \
     X(CALLS, "calls_total", "remote calls sent")                                                        \
-    X(CALL_BATCHES, "call_batches_total", "batches of calls sent") \
-    X(BATCHED_CALLS, "batched_calls_total", "remote calls sent in those batches") \
     X(CALLS_BATCHED, "calls_batched_total", "remote calls sent in batches")                             \
     X(CALLS_TIMEOUT, "calls_timeout_total", "remote calls that timed out", "call_failures_total{reason=\"timeout\"}") \
     X(CALLS_NODEDOWN, "calls_nodedown_total", "remote calls that failed because the node was down", \

@@ -10,8 +10,13 @@
 
 #include "base/timers.h"
 
-/* An attempt that has no end in time has failed. */
-enum outcome { OUTCOME_OK, OUTCOME_REFUSED, OUTCOME_FAILED, OUTCOME_COUNT };
+enum outcome {
+    OUTCOME_OK,
+    OUTCOME_REFUSED,
+    OUTCOME_FAILED,
+    OUTCOME_ABANDONED, /* the client has left after outcome_patience_us() without an answer */
+    OUTCOME_COUNT
+};
 
 /* Releases share these numbers during an upgrade, so a new kind goes to the end. */
 enum attempt_kind {
@@ -20,14 +25,19 @@ enum attempt_kind {
     ATTEMPT_CALLER,        /* admission to the HTTP API or MCP; name: the socket's path */
     ATTEMPT_POLL,          /* name: the socket's path */
     ATTEMPT_TOPIC,         /* whether a join names a known topic; name: the socket's path */
-    ATTEMPT_JOIN,          /* name: the pattern; scope: the socket's path */
+    ATTEMPT_JOIN,          /* name: the pattern, or a LiveView's module; scope: the socket's path */
     ATTEMPT_EVENT,         /* the same */
     ATTEMPT_REQUEST,       /* whether a request names a known function */
     ATTEMPT_CALL,          /* name: the function; scope: its service */
     ATTEMPT_PAGE,          /* name: the application */
     ATTEMPT_CALL_ON_NODE,  /* name: the node */
     ATTEMPT_PAGE_ON_NODE,  /* name: the node; scope: the application */
-    ATTEMPT_SOCKET_ON_NODE /* the same */
+    ATTEMPT_SOCKET_ON_NODE, /* the same */
+    ATTEMPT_ROUTE,         /* name: the method and the route's pattern; scope: the application */
+    ATTEMPT_FILE,          /* a request for a static file; name: the application */
+    ATTEMPT_CHANNEL,       /* whether a joined channel ends without a crash; name and scope: as for joins */
+    ATTEMPT_SOCKET,        /* whether a socket ends without the gateway closing it for an error; name: its path */
+    ATTEMPT_HANDSHAKE      /* whether a connection that has begun TLS brings a request */
 };
 
 enum { OUTCOME_NAME_BYTES = 128, OUTCOME_REASON_BYTES = 240, OUTCOME_STEPS = 10 };
@@ -38,7 +48,7 @@ struct attempt {
     enum attempt_kind kind;
     struct slice name, scope;
     uint64_t key;    /* cached result of attempt_key(), or 0 */
-    uint64_t client; /* hash of the user or network, equal in all workers; 0 for no client */
+    uint64_t client; /* hash of the user or network, equal in all workers; 0 if it must cause no error */
 };
 
 /* Returns the hash of kind, name and scope, which is never 0. */
@@ -52,7 +62,7 @@ struct outcomes {
     struct outcome_page *pages; /* one for each worker, zeroed at first */
     uint32_t pages_count;
     uint32_t own; /* index of this worker's page */
-    /* connects and joins of this process by outcome, with refused connections and crashed events; may be NULL */
+    /* attempts of this process that no metric counts, by outcome, for the console's charts; may be NULL */
     uint64_t *socket_totals;
 };
 
@@ -61,22 +71,46 @@ size_t outcome_pages_size(uint32_t count);
 /* Counts an attempt that has ended. The reason is a phrase without values that the log would hide; it is cut, and
  * ignored for OUTCOME_OK. Does nothing if o is NULL, or if the table has no room. */
 void outcome_add(const struct outcomes *o, const struct attempt *a, enum outcome how, const char *reason);
-/* Returns after how many microseconds a page, connect or join without an answer has failed. o may be NULL. */
+/* The same for an attempt whose duration is known. */
+void outcome_add_timed(const struct outcomes *o, const struct attempt *a, enum outcome how, const char *reason,
+                       uint64_t took_us);
+/* Counts the refusal of a connect without any credentials: in the charts, but in no row. o may be NULL. */
+void outcome_add_anonymous(const struct outcomes *o);
+/* Returns after how many microseconds a connect or join without an answer has failed. o may be NULL. */
 uint64_t outcome_late_us(const struct outcomes *o);
+/* Returns how long a client must have waited for its leaving to count as OUTCOME_ABANDONED. o may be NULL. */
+uint64_t outcome_patience_us(const struct outcomes *o);
 
-/* A row of which most attempts fail, or nearly all are refused. */
+enum { OUTCOME_MANY_CLIENTS = 10, OUTCOME_CLIENTS_MAX = 1000 };
+
+/* A row of which a quarter of the attempts fail, or nine in ten are refused or abandoned. */
 struct outcome_verdict {
     uint64_t key;
     enum attempt_kind kind;
-    bool is_error;
+    bool is_error;       /* whether the same share of the row's clients is hit, and these are many */
+    uint32_t clients;    /* estimate of how many are hit, at most OUTCOME_CLIENTS_MAX */
     uint64_t bad, total; /* attempts in the window: those with the outcome that was asked for, and all */
     uint64_t since_us;   /* start of the trouble, or of the window */
     char name[OUTCOME_NAME_BYTES], scope[OUTCOME_NAME_BYTES];
     char reason[OUTCOME_REASON_BYTES]; /* the most frequent one */
 };
 
-/* Walks the verdicts for OUTCOME_FAILED or OUTCOME_REFUSED, on the rows in which this worker has counted such an
+/* Walks the verdicts for an outcome other than OUTCOME_OK, on the rows in which this worker has counted such an
  * outcome. Start with *pos = 0. Returns false at the end. */
 bool outcome_next_verdict(const struct outcomes *o, enum outcome how, uint32_t *pos, struct outcome_verdict *to);
+
+/* What all workers have counted for one row in the window. */
+struct outcome_row {
+    enum attempt_kind kind;
+    uint64_t counts[OUTCOME_COUNT];
+    uint64_t timed, took_us; /* attempts whose duration is known, and the sum of these durations */
+    char name[OUTCOME_NAME_BYTES], scope[OUTCOME_NAME_BYTES];
+};
+
+/* Walks the rows of all workers whose kind has its bit in `kinds`, each once. Start with *pos = 0. Returns false at the
+ * end. */
+bool outcome_next_row(const struct outcomes *o, uint32_t kinds, uint32_t *pos, struct outcome_row *to);
+/* Returns the time that the counts of such a row cover at this moment. */
+uint64_t outcome_window_us(const struct outcomes *o);
 
 #endif

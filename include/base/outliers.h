@@ -2,8 +2,9 @@
  * outliers.h: finds the nodes of a group that fail far more often than the others, so that new work avoids them
  * (H-096). Each worker decides by its own attempts, within seconds.
  *
- * A node that fails quickly always has the least load. So while a node is suspected of that, work is
- * dealt out at random, which also makes their failures comparable. An avoided node gets a trickle until it recovers.
+ * The load decides where work goes, so a client can steer its own failures to one node. Failures therefore only make a
+ * node suspect. Work is then dealt out at random, and only that work can get a node avoided. An avoided node gets a
+ * trickle until it recovers.
  *
  * Invariant: after outliers_rank(), at most half of the ready nodes are avoided.
  */
@@ -21,30 +22,45 @@ struct outlier {
     struct list link;
     uint64_t failed_us, tried_us; /* times of the last failure, and of the last attempt while it is avoided */
     uint32_t attempts, failures;  /* since the last suspicion began; halved when they grow large */
+    uint64_t leader;              /* the client with most of those failures, if one has the majority */
+    uint32_t lead;                /* its failures less those of all others */
     uint32_t skipped;             /* choices that have passed it over since tried_us */
-    uint16_t recent;              /* a bit for each of the last attempts, set for a quick failure */
+    uint16_t recent;              /* a bit for each of the last attempts, set for a failure */
     uint8_t successes;            /* in a row */
     uint8_t percent;              /* share of failures for which it is avoided */
     enum outlier_rank rank;
     bool ready; /* set by the owner before outliers_rank() and outlier_ended() */
     bool avoided;
-    bool fails_all; /* whether its last eight attempts have failed quickly */
+    bool fails_all; /* whether its last eight attempts have failed */
     bool probe_due; /* its last attempt has succeeded, so the next one need not wait */
 };
 
 struct outliers {
     struct list nodes;
-    bool draws; /* work is dealt out at random */
+    uint64_t draws_since_us;
+    uint64_t first_client; /* of the attempts that were drawn */
+    bool has_others;       /* whether other clients have made such attempts too */
+    bool draws;            /* work is dealt out at random */
 };
 
-enum outlier_end { OUTLIER_SUCCESS, OUTLIER_FAILURE, OUTLIER_TIMEOUT };
+enum outlier_end {
+    OUTLIER_SUCCESS,
+    OUTLIER_FAILURE,
+    OUTLIER_NEUTRAL /* no sign of the node's state, such as a static file that it has served */
+};
+
+struct outlier_attempt {
+    enum outlier_end end;
+    uint64_t client;
+    uint64_t begun_us; /* not later than the choice of its node */
+};
 
 /* Sets the rank of each ready node for one attempt. `random` is any random number. */
 void outliers_rank(struct outliers *all, uint64_t now_us, uint64_t random);
 /* Tells that the attempt has gone to this node. */
 void outlier_chosen(struct outliers *all, struct outlier *n, uint64_t now_us);
 /* Counts the end of an attempt on a node, which may change n->avoided. */
-void outlier_ended(struct outliers *all, struct outlier *n, enum outlier_end end, uint64_t now_us);
+void outlier_ended(struct outliers *all, struct outlier *n, const struct outlier_attempt *a, uint64_t now_us);
 /* Ends the avoidance that no longer holds. outliers_rank() does so too. */
 void outliers_review(struct outliers *all, uint64_t now_us);
 /* Forgets all about a node, which stays in its group. */

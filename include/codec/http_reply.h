@@ -15,6 +15,7 @@ enum http_reply_framing { HTTP_REPLY_COUNTED, HTTP_REPLY_CHUNKED, HTTP_REPLY_UNT
 struct http_reply {
     unsigned status;     /* 100, or 102 to 999 */
     struct slice reason; /* part of the input, possibly empty */
+    struct slice route;  /* the value of the header beamgate-route (U-2700): part of the input, or empty */
     int64_t length;      /* the content-length, or -1 without one */
     bool is_event_stream;
     enum http_reply_framing framing;
@@ -27,8 +28,9 @@ struct http_reply {
 bool http_is_hop_header(struct slice name);
 
 /* Reads one head from the front of *in. to_head says that the request's method was HEAD. On BG_OK the head is taken off
- * *in, and its header lines are appended to `lines`, without content-length and the headers of the connection. Other
- * results are BG_EMORE, BG_EINVAL, BG_ELIMIT above HTTP_REPLY_HEAD_MAX, and BG_ENOMEM; `lines` may then hold a part. */
+ * *in, and its header lines are appended to `lines`, without content-length, beamgate-route and the headers of the
+ * connection. Other results are BG_EMORE, BG_EINVAL, BG_ELIMIT above HTTP_REPLY_HEAD_MAX, and BG_ENOMEM; `lines` may
+ * then hold a part. */
 int http_reply_head(struct http_reply *r, struct slice *in, bool to_head, struct buf *lines) MUST_CHECK;
 
 /* Takes the body's bytes off *in. *data is what they hold: a part of the input, or the content of `room`, which is

@@ -50,12 +50,15 @@ struct attempt_end {
     enum outcome how;
     const char *reason; /* as for outcome_add() */
     uint64_t client;
-    uint64_t took_us;
-    bool late; /* whether it has failed by having no end in time */
+    uint64_t begun_us, took_us;
+    bool late;      /* whether it has failed by having no end in time */
+    bool is_static; /* whether a page is a file or an unknown path, whose success shows no application at work */
 };
 
 /* Counts the end of a page, for the application and for its node. n is NULL if no node has had it. */
 void hosted_count_page(struct hosted *h, uint32_t application, struct app_node *n, const struct attempt_end *end);
+/* Counts the head of a page's response for the route that the node has named. */
+void hosted_count_route(struct hosted *h, uint32_t application, struct slice route, const struct attempt_end *end);
 
 /* Returns the index of the application that fits the request's host name and the port best, or -1 (H-011). Only those
  * with `pages` count. */

@@ -68,6 +68,7 @@ struct conn {
     bool fin;                  /* our side has been ended, behind all output */
     /* private from here on */
     bool ending, woken, calling, extended, has_borrowed;
+    bool has_decrypted;
     bool end_seen, reset; /* what the poll has said of the client's end */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */
     enum limit deadline_limit;

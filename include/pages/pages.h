@@ -30,12 +30,36 @@ void pages_free(struct pages *all);
 /* The gateway stops. After so long, the responses to GET that are server-sent events break off: they may never end, and
  * their clients connect again by themselves. */
 void pages_drain(struct pages *all, uint32_t after_ms);
-/* Counts the pages that have had no answer in time as failed (O-162). They go on waiting. */
-void pages_review(struct pages *all);
 /* Tells whether the application with this index has `pages`, and no node that takes them. */
 bool pages_are_lacking(const struct pages *all, uint32_t application);
 /* Returns how many pages of that application are on the node. */
 uint32_t pages_in_flight_on(const struct pages *all, uint32_t application, struct slice node);
+
+/* The pages that have waited far longer than any that was answered of late. The texts are those of the oldest, and are
+ * valid until the loop turns. */
+struct overdue_pages {
+    uint32_t count;
+    uint64_t after_us; /* the wait from which a page is among them */
+    struct slice method, path;
+    const char *node;
+};
+
+/* Returns false if that application has none. It is to be called each second, and all must not be NULL. */
+bool pages_find_overdue(struct pages *all, uint32_t application, struct overdue_pages *to);
+
+/* A page in flight. The texts are valid during the call. */
+struct shown_page {
+    handle_t exchange;
+    struct slice method, path;
+    const char *peer;
+    const char *node; /* NULL while the page waits for one */
+    unsigned status;  /* 0 before the head of the response */
+    uint64_t begun_us;
+};
+
+typedef void shown_page_fn(void *ctx, const struct shown_page *page);
+/* Calls fn for the oldest pages in flight, at most max times. */
+void pages_each(const struct pages *all, uint32_t max, shown_page_fn *fn, void *ctx);
 
 /* A node that takes sockets but no pages. The texts are valid until the loop turns. */
 struct pages_trouble {

@@ -4,12 +4,12 @@
 #include "base/outcomes.h"
 
 /* A function keeps its key, because this runs for every request. */
-static void count(const struct request *r, enum outcome how, const char *reason)
+static void count(const struct request *r, uint64_t client, enum outcome how, const char *reason)
 {
     static uint64_t request_key;
     const struct outcomes *all = r->gw->o.metrics->outcomes;
     struct fun_config *fc = r->fc;
-    struct attempt a = {.kind = ATTEMPT_REQUEST, .key = request_key, .client = asker_client(r->asker)};
+    struct attempt a = {.kind = ATTEMPT_REQUEST, .key = request_key, .client = client};
     if (!a.key)
         request_key = attempt_key(&a);
     outcome_add(all, &a, fc ? OUTCOME_OK : how, reason);
@@ -48,7 +48,9 @@ void request_count_failure(const struct request *r, const struct failure *f)
     if (!r->fc && f->service.len)
         buf_printf(&text, " of the service %.*s", (int)f->service.len, f->service.ptr);
     buf_putc(&text, '\0');
-    count(r, how, buf_ok(&text) ? (const char *)text.data : "no memory");
+    /* A function may answer {:error, :pending} to all its clients by design, so its own answers cause no error. */
+    uint64_t client = how == OUTCOME_REFUSED && f->answer != ANSWER_NONE ? 0 : asker_client(r->asker);
+    count(r, client, how, buf_ok(&text) ? (const char *)text.data : "no memory");
     buf_fini(&text);
 }
 
@@ -59,7 +61,7 @@ void request_count_end(const struct request *r, uint64_t took_us)
     if (!all)
         return;
     if (r->result == RESULT_OK || (r->result == RESULT_DROPPED && r->streaming))
-        count(r, OUTCOME_OK, NULL);
-    else if (r->result == RESULT_DROPPED && !r->dispatched && took_us >= outcome_late_us(all))
-        count(r, OUTCOME_FAILED, "the client has left after a long wait for the answer");
+        count(r, asker_client(r->asker), OUTCOME_OK, NULL);
+    else if (r->result == RESULT_DROPPED && !r->dispatched && took_us >= outcome_patience_us(all))
+        count(r, asker_client(r->asker), OUTCOME_ABANDONED, "the function has not answered");
 }

@@ -29,7 +29,7 @@ static struct activity_sample read_totals(const struct facts *f)
     if (sockets) {
         t.counters[ACTIVITY_REQUESTS] += sockets[OUTCOME_OK] + sockets[OUTCOME_REFUSED] + sockets[OUTCOME_FAILED];
         t.counters[ACTIVITY_REFUSALS] += sockets[OUTCOME_REFUSED];
-        t.counters[ACTIVITY_FAILURES] += sockets[OUTCOME_FAILED];
+        t.counters[ACTIVITY_FAILURES] += sockets[OUTCOME_FAILED] + sockets[OUTCOME_ABANDONED];
     }
     t.latency = f->metrics->time[TIME_PAGE];
     for (size_t pos = 0; f->gateway && (fn = function_times_next(gateway_times(f->gateway), &pos));)

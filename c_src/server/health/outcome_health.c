@@ -7,27 +7,40 @@
 
 #include "base/outcomes.h"
 
+/* A row is called: what, its name, before_scope, its scope. */
 static const struct {
     const char *what, *before_scope, *remedy;
+    bool is_code; /* whether the name stands in backticks */
 } words[] = {
-    [ATTEMPT_CONNECTION] = {"new connections", "", "The log names their addresses."},
-    [ATTEMPT_CONNECT] = {"connects to ", "", "The console lists them."},
-    [ATTEMPT_CALLER] = {"requests by HTTP or MCP for the socket ", "", "The console lists them."},
-    [ATTEMPT_POLL] = {"polls of ", "", "Check the log and the load balancer."},
-    [ATTEMPT_TOPIC] = {"joins on ", "", "Compare the clients' topics with the socket's channels."},
-    [ATTEMPT_JOIN] = {"joins of ", " on ", "The console lists them."},
-    [ATTEMPT_EVENT] = {"events of ", " on ", "Check the application's log."},
-    [ATTEMPT_REQUEST] = {"requests", "", "`beamgate ctl flows` shows what can be called."},
-    [ATTEMPT_CALL] = {"calls of ", " of the service ", "The log has their request ids."},
-    [ATTEMPT_PAGE] = {"pages of ", "", "The console lists them, and the application's log may say why."},
-    [ATTEMPT_CALL_ON_NODE] = {"calls on the node ", "", "Check that node's log."},
-    [ATTEMPT_PAGE_ON_NODE] = {"pages on the node ", " of ", "Check that node's log."},
-    [ATTEMPT_SOCKET_ON_NODE] = {"connects and joins on the node ", " of ", "Check that node's log."},
+    [ATTEMPT_CONNECTION] = {"new connections", "", "The log names their addresses.", false},
+    [ATTEMPT_CONNECT] = {"connects to ", "", "The console lists them.", false},
+    [ATTEMPT_CALLER] = {"requests by HTTP or MCP for the socket ", "", "The console lists them.", false},
+    [ATTEMPT_POLL] = {"polls of ", "", "Check the log and the load balancer.", false},
+    [ATTEMPT_TOPIC] = {"joins on ", "", "Compare the clients' topics with the socket's channels.", false},
+    [ATTEMPT_JOIN] = {"joins of ", " on ", "The console lists them.", true},
+    [ATTEMPT_EVENT] = {"events of ", " on ", "Check the application's log.", true},
+    [ATTEMPT_REQUEST] = {"requests", "", "`beamgate ctl flows` shows what can be called.", false},
+    [ATTEMPT_CALL] = {"calls of ", "", "The log has their request ids.", true},
+    [ATTEMPT_PAGE] = {"pages of ", "", "The console lists them, and the application's log may say why.", false},
+    [ATTEMPT_CALL_ON_NODE] = {"calls on the node ", "", "Check that node's log.", false},
+    [ATTEMPT_PAGE_ON_NODE] = {"pages on the node ", " of ", "Check that node's log.", false},
+    [ATTEMPT_SOCKET_ON_NODE] = {"connects and joins on the node ", " of ", "Check that node's log.", false},
+    [ATTEMPT_ROUTE] = {"requests for ", " of ", "The console lists them, and the application's log may say why.", true},
+    [ATTEMPT_FILE] = {"static files of ", "", "The console lists them, and the application's log may say why.", false},
+    [ATTEMPT_CHANNEL] = {"channels of ", " on ", "The application's log has the exceptions.", true},
+    [ATTEMPT_SOCKET] = {"sockets on ", "", "The log has the details.", false},
+    [ATTEMPT_HANDSHAKE] = {"new TLS connections", "", "Check the certificate's names, dates and chain.", false},
 };
 
-static bool is_of_node(const struct outcome_verdict *v)
+static const char *verb_of(enum outcome how, enum attempt_kind kind)
 {
-    return v->kind >= ATTEMPT_CALL_ON_NODE && v->kind <= ATTEMPT_SOCKET_ON_NODE;
+    if (kind == ATTEMPT_CHANNEL)
+        return "end with a crash";
+    if (kind == ATTEMPT_SOCKET)
+        return "are closed by the gateway";
+    if (how == OUTCOME_ABANDONED)
+        return "are abandoned by their clients";
+    return how == OUTCOME_FAILED ? "fail" : "are refused";
 }
 
 static unsigned percent_of(const struct outcome_verdict *v)
@@ -35,46 +48,145 @@ static unsigned percent_of(const struct outcome_verdict *v)
     return (unsigned)(100 * v->bad / v->total);
 }
 
-/* A node is not to blame for what goes as badly on all nodes. */
-static bool is_explained(const struct outcomes *all, enum outcome how, const struct outcome_verdict *node)
+/* ---- which verdicts are told ---- */
+
+struct verdicts {
+    const struct outcome_verdict *begin, *end;
+};
+
+static bool is_of_node(const struct outcome_verdict *v)
 {
-    enum { MARGIN_PERCENT = 20 };
-    struct outcome_verdict v;
-    for (uint32_t pos = 0; outcome_next_verdict(all, how, &pos, &v);)
-        if (!is_of_node(&v) && strcmp(v.reason, node->reason) == 0 && (v.is_error || !node->is_error) &&
-            percent_of(&v) + MARGIN_PERCENT >= percent_of(node))
-            return true;
-    return false;
+    return v->kind >= ATTEMPT_CALL_ON_NODE && v->kind <= ATTEMPT_SOCKET_ON_NODE;
 }
 
-static void report(struct health *h, enum outcome how, const struct outcome_verdict *v)
+/* Tells whether the node's share exceeds the other by a margin, and by more than three standard deviations. */
+static bool is_worse(const struct outcome_verdict *node, const struct outcome_verdict *other)
 {
-    const struct slice subject = slice_make(&v->key, sizeof(v->key));
+    enum { MARGIN_PERCENT = 20 };
+    double share = (double)other->bad / (double)other->total, expected = share * (double)node->total;
+    double excess = (double)node->bad - expected;
+    return percent_of(node) > percent_of(other) + MARGIN_PERCENT && excess * excess > 9 * expected * (1 - share);
+}
+
+/* A node is not to blame for what goes as badly on all nodes. */
+static bool is_to_blame(struct verdicts all, const struct outcome_verdict *node)
+{
+    for (const struct outcome_verdict *v = all.begin; v < all.end; v++)
+        if (!is_of_node(v) && strcmp(v->reason, node->reason) == 0 && (v->is_error || !node->is_error) &&
+            !is_worse(node, v))
+            return false;
+    return percent_of(node) > 50;
+}
+
+/* A few broken routes are named. When many are broken, the application is named in their place. */
+static bool are_routes_named(struct verdicts all, const char *application)
+{
+    enum { ROUTES_NAMED = 3 };
+    const struct outcome_verdict *whole = NULL;
+    uint64_t routes = 0, bad = 0;
+    bool is_error = false;
+    for (const struct outcome_verdict *v = all.begin; v < all.end; v++) {
+        whole = v->kind == ATTEMPT_PAGE && strcmp(v->name, application) == 0 ? v : whole;
+        if (v->kind != ATTEMPT_ROUTE || strcmp(v->scope, application) != 0)
+            continue;
+        routes++;
+        bad += v->bad;
+        is_error = is_error || v->is_error;
+    }
+    return !whole || (routes <= ROUTES_NAMED && 2 * bad > whole->bad && (is_error || !whole->is_error));
+}
+
+/* Load balancers check a port by a handshake without a request, so a few such clients are no finding. */
+static bool is_told(struct verdicts all, const struct outcome_verdict *v)
+{
+    if (v->kind == ATTEMPT_ROUTE)
+        return are_routes_named(all, v->scope);
+    if (v->kind == ATTEMPT_PAGE)
+        return !are_routes_named(all, v->name);
+    if (v->kind == ATTEMPT_HANDSHAKE)
+        return v->is_error;
+    return !is_of_node(v) || is_to_blame(all, v);
+}
+
+/* ---- the words ---- */
+
+static void put_subject(const struct server *s, const struct outcome_verdict *v, struct buf *out)
+{
+    const char *mark = words[v->kind].is_code ? "`" : "";
+    bool has_scope = v->scope[0] && (v->kind != ATTEMPT_ROUTE || s->config->applications_count > 1);
+    buf_puts(out, words[v->kind].what);
+    if (v->kind == ATTEMPT_CALL)
+        buf_printf(out, "`%s/%s`", v->scope, v->name);
+    else
+        buf_printf(out, "%s%s%s%s%s", mark, v->name, mark, has_scope ? words[v->kind].before_scope : "",
+                   has_scope ? v->scope : "");
+}
+
+static void put_clients(uint32_t clients, struct buf *out)
+{
+    const char *about = clients >= OUTCOME_CLIENTS_MAX ? "more than " : clients >= OUTCOME_MANY_CLIENTS ? "about " : "";
+    if (clients)
+        buf_printf(out, " This hits %s%u client%s.", about, clients, clients > 1 ? "s" : "");
+}
+
+static void report(const struct server *s, struct health *h, enum outcome how, const struct outcome_verdict *v)
+{
+    const uint64_t key = v->key + (how == OUTCOME_ABANDONED);
+    const struct slice subject = slice_make(&key, sizeof(key));
     char since[sizeof("00:00:00")] = "";
+    struct buf text = {0};
     struct tm tm;
     time_t since_s = health_wall_s(health_since(h, subject, v->since_us));
     if (gmtime_r(&since_s, &tm))
         (void)strftime(since, sizeof(since), "%H:%M:%S", &tm);
-    (v->is_error ? health_error : health_warning)(
-        h, subject, "%u %% of the %s%s%s%s %s (%" PRIu64 " of the last %" PRIu64 "), since %s UTC. Most often: %s. %s",
-        percent_of(v), words[v->kind].what, v->name, v->scope[0] ? words[v->kind].before_scope : "", v->scope,
-        how == OUTCOME_FAILED ? "fail" : "are refused", v->bad, v->total, since, v->reason, words[v->kind].remedy);
+    buf_printf(&text, "%u %% of the ", percent_of(v));
+    put_subject(s, v, &text);
+    buf_printf(&text, " %s (%" PRIu64 " of the last %" PRIu64 "), since %s UTC.", verb_of(how, v->kind), v->bad,
+               v->total, since);
+    if (v->reason[0])
+        buf_printf(&text, " Most often: %s.", v->reason);
+    put_clients(v->clients, &text);
+    (v->is_error ? health_error : health_warning)(h, subject, "%.*s %s", SLICE_ARGS(buf_slice(&text)),
+                                                  words[v->kind].remedy);
+    buf_fini(&text);
 }
 
+/* Errors come first, since a check shows only so many findings. */
 static void check_outcomes(const struct server *s, struct health *h, enum outcome how)
 {
-    const struct outcomes *all = s->metrics.outcomes;
-    struct outcome_verdict v;
-    for (uint32_t pos = 0; all && outcome_next_verdict(all, how, &pos, &v);)
-        if (!is_of_node(&v) || !is_explained(all, how, &v))
-            report(h, how, &v);
+    struct outcome_verdict next;
+    struct buf found = {0};
+    for (uint32_t pos = 0; s->metrics.outcomes && outcome_next_verdict(s->metrics.outcomes, how, &pos, &next);)
+        if (next.kind < ARRAY_SIZE(words))
+            buf_add(&found, &next, sizeof(next));
+    if (found.len) {
+        const struct outcome_verdict *first = (const void *)found.data;
+        const struct verdicts all = {first, first + found.len / sizeof(next)};
+        for (int errors = 1; errors >= 0; errors--)
+            for (const struct outcome_verdict *v = all.begin; v < all.end; v++)
+                if (v->is_error == (errors == 1) && is_told(all, v))
+                    report(s, h, how, v);
+    }
+    buf_fini(&found);
 }
 
 void check_failures(const struct server *s, struct health *h)
 {
     hosted_review(s->hosted);
-    pages_review(s->pages);
     check_outcomes(s, h, OUTCOME_FAILED);
+    check_outcomes(s, h, OUTCOME_ABANDONED);
+}
+
+void check_waiting_pages(const struct server *s, struct health *h)
+{
+    struct overdue_pages late;
+    for (uint32_t i = 0; s->pages && i < s->config->applications_count; i++)
+        if (pages_find_overdue(s->pages, i, &late))
+            health_warning(h, slice_make(&i, sizeof(i)),
+                           "%u page%s of applications[%u] %s had no answer for more than %" PRIu64
+                           " s. The oldest is %.*s %s on the node %s. Check that node's log.",
+                           late.count, late.count > 1 ? "s" : "", i, late.count > 1 ? "have" : "has",
+                           late.after_us / 1000000, SLICE_ARGS(late.method), log_text(late.path), late.node);
 }
 
 void check_refusals(const struct server *s, struct health *h)

@@ -5,10 +5,12 @@
 #include "../server_state.h"
 #include "ops/facts/health.h"
 
-/* Reports each socket, channel pattern, function, application and node of which most attempts fail. It first has
- * the attempts counted that are late. */
+/* Reports each socket, channel, function, route, application and node whose attempts fail or are abandoned too often. It
+ * first has the connects and joins counted that are late. */
 void check_failures(const struct server *s, struct health *h);
-/* Reports those of which nearly all attempts are refused. */
+/* Reports the pages that seem to hang. */
+void check_waiting_pages(const struct server *s, struct health *h);
+/* Reports the sockets, functions and routes of which nearly all attempts are refused. */
 void check_refusals(const struct server *s, struct health *h);
 
 #endif

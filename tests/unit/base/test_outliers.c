@@ -14,6 +14,7 @@ static struct {
     uint32_t fail_percent[NODES_MAX], got[NODES_MAX];
     uint32_t running[PAGE_TICKS]; /* the node of the page that began in each recent tick, plus one */
     uint64_t random;
+    uint32_t files;   /* static files after each page */
     bool route_fails; /* every second page fails on any node */
 } w;
 
@@ -41,16 +42,21 @@ static uint32_t load_of(uint32_t node)
     return load;
 }
 
+static void end(uint32_t node, enum outlier_end how, uint64_t client, uint64_t begun_us, uint64_t now_us)
+{
+    outlier_ended(&w.all, &w.nodes[node], &(struct outlier_attempt){how, client, begun_us}, now_us);
+}
+
 /* Twenty pages a second, which take 500 ms or fail at once. Returns how many have failed. */
 static uint32_t run(uint32_t seconds)
 {
     uint32_t failed = 0;
     memset(w.got, 0, sizeof(w.got));
-    for (uint32_t end = w.tick + seconds * TICKS_PER_S; w.tick < end; w.tick++) {
+    for (uint32_t last = w.tick + seconds * TICKS_PER_S; w.tick < last; w.tick++) {
         uint64_t now_us = SECOND_US + (uint64_t)w.tick * TICK_US;
         uint32_t *slot = &w.running[w.tick % PAGE_TICKS], best = 0;
         if (*slot)
-            outlier_ended(&w.all, &w.nodes[*slot - 1], OUTLIER_SUCCESS, now_us);
+            end(*slot - 1, OUTLIER_SUCCESS, 1 + w.tick % 7, now_us - (uint64_t)PAGE_TICKS * TICK_US, now_us);
         *slot = 0;
         outliers_rank(&w.all, now_us, next_random());
         for (uint32_t i = 1; i < w.count; i++)
@@ -58,11 +64,13 @@ static uint32_t run(uint32_t seconds)
         outlier_chosen(&w.all, &w.nodes[best], now_us);
         w.got[best]++;
         if (next_random() % 100 < w.fail_percent[best] || (w.route_fails && w.tick % 2)) {
-            outlier_ended(&w.all, &w.nodes[best], OUTLIER_FAILURE, now_us);
+            end(best, OUTLIER_FAILURE, 1 + w.tick % 7, now_us, now_us);
             failed++;
         } else {
             *slot = best + 1;
         }
+        for (uint32_t i = 0; i < w.files; i++)
+            end(i % w.count, OUTLIER_NEUTRAL, 1, now_us, now_us);
     }
     return failed;
 }
@@ -102,6 +110,42 @@ static void a_node_that_still_serves_its_assets_is_avoided_too(void **state)
         run(20);
         assert_in_range(run(100), 1, 100 * TICKS_PER_S * 4 / 100);
         assert_false(w.nodes[0].fails_all);
+    }
+}
+
+static void static_files_neither_hide_a_broken_node_nor_bring_it_back(void **state)
+{
+    (void)state;
+    start(2, 1);
+    w.files = 40;
+    w.fail_percent[1] = 100;
+    run(4);
+    for (int second = 0; second < 30; second++, run(1))
+        assert_true(w.nodes[1].avoided);
+}
+
+static void failures_that_were_dealt_out_by_load_get_no_node_avoided(void **state)
+{
+    (void)state;
+    start(2, 1);
+    for (uint64_t i = 0; i < 100; i++) {
+        outliers_rank(&w.all, 2 * SECOND_US + i, next_random());
+        end(0, OUTLIER_FAILURE, 1 + i, SECOND_US, 2 * SECOND_US + i);
+        end(1, OUTLIER_SUCCESS, 1 + i, SECOND_US, 2 * SECOND_US + i);
+    }
+    assert_true(w.all.draws);
+    assert_int_equal(avoided(), 0);
+}
+
+static void a_visitor_who_fails_only_on_one_node_does_not_get_it_avoided(void **state)
+{
+    (void)state;
+    start(2, 1);
+    for (uint64_t i = 0, now_us = SECOND_US; i < 2000; i++, now_us += TICK_US) {
+        outliers_rank(&w.all, now_us, next_random());
+        end(0, OUTLIER_FAILURE, 1, now_us, now_us);
+        end(i % 2, i % 100 == 4 ? OUTLIER_FAILURE : OUTLIER_SUCCESS, 2 + i, now_us, now_us);
+        assert_int_equal(avoided(), 0);
     }
 }
 
@@ -163,6 +207,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_broken_node_gets_a_trickle_until_it_recovers),
         cmocka_unit_test(a_node_that_still_serves_its_assets_is_avoided_too),
+        cmocka_unit_test(static_files_neither_hide_a_broken_node_nor_bring_it_back),
+        cmocka_unit_test(failures_that_were_dealt_out_by_load_get_no_node_avoided),
+        cmocka_unit_test(a_visitor_who_fails_only_on_one_node_does_not_get_it_avoided),
         cmocka_unit_test(a_route_that_fails_everywhere_changes_nothing),
         cmocka_unit_test(half_of_the_ready_nodes_stay_in_use),
         cmocka_unit_test(the_avoidance_ends_when_the_others_fail_too_or_nobody_comes),
