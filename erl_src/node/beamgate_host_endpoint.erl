@@ -5,19 +5,26 @@
 
 -define(NEWEST_TESTED, [{phoenix, [1, 8]}, {plug, [1, 19]}]).
 
+-include("beamgate_endpoints.hrl").
+
 -spec stopping() -> boolean().
 stopping() -> element(1, init:get_status()) =:= stopping.
 
-%% Describes this endpoint, or the only one that runs. An endpoint is registered under the name of its module.
+%% Describes this endpoint, or the only one that runs when the boot has ended (N-2103).
 -spec describe(module() | undefined) -> {ok, map()} | {error | several, binary()}.
 describe(undefined) ->
-    case [Name || Name <- registered(), erlang:function_exported(Name, '__sockets__', 0)] of
-        [] -> {error, <<"no endpoint runs there">>};
-        [Endpoint] -> describe(Endpoint);
-        Several -> {several, words([inspect(Name) || Name <- lists:sort(Several)])}
+    HasBooted = running() =/= [] andalso not stopping() andalso has_booted(),
+    case running() =/= [] andalso choose([E || HasBooted, E <- endpoints()], running, HasBooted) of
+        false -> {error, <<"no endpoint runs there">>};
+        {ok, #{name := Endpoint}} -> describe(Endpoint);
+        {several, Several} -> {several, text(names(Several))};
+        wait -> {error, <<"its applications are starting or stopping">>}
     end;
 describe(Endpoint) ->
-    try is_pid(whereis(Endpoint)) andalso not stopping() andalso description(Endpoint) of
+    IsOther = code:ensure_loaded(Endpoint) =:= {module, Endpoint}
+              andalso not erlang:function_exported(Endpoint, '__sockets__', 0),
+    try not IsOther andalso is_pid(whereis(Endpoint)) andalso not stopping() andalso description(Endpoint) of
+        false when IsOther -> {error, text([inspect(Endpoint), " is no Phoenix endpoint; only those can be served"])};
         false -> {error, <<"its endpoint does not run">>};
         Description -> {ok, Description}
     catch Kind:Reason -> {error, text("its endpoint cannot be described: ~0tP", [{Kind, Reason}, 12])}
@@ -27,7 +34,9 @@ description(Endpoint) ->
     Listeners = listeners(Endpoint),
     Enabled = [option([websocket_options, enabled], Listener, true) || Listener <- Listeners],
     #{endpoint => Endpoint, phoenix => version(phoenix), plug => version(plug),
-      server => serves(Endpoint:config(server)),
+      server => has_server(Endpoint:config(server)),
+      private => is_private(endpoint(Endpoint, Endpoint:config(otp_app), true, fun Endpoint:config/1)),
+      others => words([inspect(Other) || Other <- lists:sort(running()), Other =/= Endpoint]),
       flame => os:getenv("FLAME_PARENT") =/= false,
       websockets => Enabled =:= [] orelse lists:member(true, Enabled),
       client_cert => lists:any(fun demands_certificate/1, Listeners),
@@ -39,10 +48,6 @@ description(Endpoint) ->
 
 url_path(Path) when is_binary(Path) -> iolist_to_binary([[$/, Segment] || Segment <- segments(Path)]);
 url_path(_) -> <<>>.
-
-%% Phoenix.Endpoint.server?/2 does not see the options that the endpoint gets from its supervisor.
-serves(nil) -> is_on(application:get_env(phoenix, serve_endpoints, false));
-serves(Server) -> is_on(Server).
 
 socket({Path, Module, Options}, Endpoint) ->
     Transports = [{Name, Config} || {Name, Default} <- [{websocket, true}, {longpoll, false}],
@@ -92,17 +97,6 @@ adapter_warning(test) ->
 adapter_warning(none) -> [<<"its WebSockAdapter refuses every upgrade: run mix deps.update websock_adapter">>];
 adapter_warning(_) -> [].
 
-%% Looks a path of keys up in nested keyword lists. `true` in the place of a list means the defaults.
--spec option([atom()], term(), term()) -> term().
-option([], Value, _) -> Value;
-option([Key | Keys], Options, Default) ->
-    case is_list(Options) andalso lists:keyfind(Key, 1, Options) of
-        {_, Value} -> option(Keys, Value, Default);
-        _ -> Default
-    end.
-
--spec is_on(term()) -> boolean().
-is_on(Value) -> Value =/= false andalso Value =/= nil.
 -spec segments(binary()) -> [binary()].
 segments(Path) -> binary:split(Path, <<"/">>, [global, trim_all]).
 
