@@ -147,7 +147,7 @@ async function runStep(step) {
   const log = path.join(LOGS, `${step.name}.log`);
   const resultFile = path.join(LOGS, `${step.name}.json`);
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-step-"));
-  const env = { ...step.env, ...(step.isDemo && (await demoEnv(dir))), E2E_RESULT: resultFile };
+  const env = { ...step.env, ...(step.isDemo && (await demoEnv(dir))), E2E_RESULT: resultFile, E2E_RERUN: "1" };
   const prepare = step.isE2e ? `${BUILD.run} && ${step.prepare ?? ":"} && ` : "";
   fs.writeFileSync(log, "");
   fs.rmSync(resultFile, { force: true });

@@ -4,6 +4,7 @@
 //   E2E_TIMEOUT  the seconds that a file may take to give its next result (300)
 //   E2E_RESULT   a file that gets the result as JSON, in place of the summary
 //   CASE         a text; only cases whose names contain it run
+//   E2E_RERUN    if set, a file that fails runs once more, to tell "flaky" from "failed"; both count as failures
 "use strict";
 const { spawn } = require("node:child_process");
 const fs = require("node:fs");
@@ -129,6 +130,13 @@ function runFile(file) {
     }));
 }
 
+// The first run's result counts. The second only tells the reader whether to look for a race.
+async function runAgain(file, result) {
+  const verdict = (await runFile(file)).failed ? "failed" : "flaky";
+  for (const failure of result.failures) failure.name += ` (${verdict})`;
+  return verdict;
+}
+
 async function main(names) {
   const files = names.length ? [...new Set(names.flatMap(filesNamed))] : allFiles();
   const queue = files.values();
@@ -139,8 +147,10 @@ async function main(names) {
       const began = Date.now();
       const result = await runFile(file);
       const seconds = Math.round((Date.now() - began) / 1000);
+      const verdict = result.failed && process.env.E2E_RERUN ? `, ${await runAgain(file, result)}` : "";
       const progress = `[${++finished}/${files.length}]`;
-      console.log(`${result.failed ? "FAIL" : "ok  "} ${progress} ${nameOf(file)}: ${counts(result)} (${seconds} s)`);
+      const outcome = `${counts(result)} (${seconds} s${verdict})`;
+      console.log(`${result.failed ? "FAIL" : "ok  "} ${progress} ${nameOf(file)}: ${outcome}`);
       addResult(sum, result);
     }
   };

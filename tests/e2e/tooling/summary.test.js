@@ -55,3 +55,14 @@ it("a case that never ends fails", async () => {
   assert.equal(code, 1);
   assert.match(said, /forever: the file hangs/);
 });
+
+it("a file that fails runs once more, and stays red as flaky or as failed", async () => {
+  const flaky = await runFile("flaky", `it("races", () => {
+    if (require("node:fs").mkdirSync("${dir}/first", { recursive: true })) throw new Error("the first time");
+  });`, { E2E_RERUN: "1" });
+  assert.equal(flaky.code, 1);
+  assert.match(flaky.said, /flaky: races \(flaky\)[^]*^0 passed, 1 failed/m);
+  const failed = await runFile("cases", CASES, { E2E_RERUN: "1" });
+  assert.equal(failed.code, 1);
+  assert.match(failed.said, /it's wrong \(A-023\) \(failed\)/);
+});
