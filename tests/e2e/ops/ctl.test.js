@@ -213,8 +213,8 @@ describe("call", () => {
 
   it("says what is wrong, and gives code 1", async () => {
     for (const [args, why] of [
-      [["user_service", "nope"], /unsupported|not found|nope/i],
-      [["user_service", "add", '{"a": "x", "b": 1}'], /./],
+      [["user_service", "nope"], /unsupported function: nope/],
+      [["user_service", "add", '{"a": "x", "b": 1}'], /invalid argument type for "a", expected :?num/],
       [["user_service", "echo", "{bad"], /third argument must be a JSON object/],
       [["user_service", "echo", "[1]"], /third argument must be a JSON object/],
       [["user_service", "fail_raise"], /RuntimeError.*boom/], // clients read "Internal Server Error"

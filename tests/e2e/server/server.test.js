@@ -78,7 +78,7 @@ describe("limits and their answers", () => {
     const small = await run.gateway(withLimits("limits:\n  max_connections: 3\n"), { name: "conns" });
     const conns = [];
     for (let i = 0; i < 3; i++) conns.push(await Conn.open(small));
-    await assert.rejects(Conn.open(small));
+    await assert.rejects(Conn.open(small), { status: 503 });
     await conns.pop().close();
     await eventually(() => Conn.open(small).then((c) => conns.push(c)), "room again");
     for (const c of conns) c.terminate();

@@ -1,5 +1,5 @@
-# expect: FILE:4: unknown key "colour" in drain; known are: delay_ms, batch, interval_ms, timeout_ms
+# expect: FILE:4: unknown key "colour" in pull; known are: timeout_ms, interval_ms, node_allowlist
 listen: {port: 4000}
-drain:
+pull:
   colour: red
 sockets: [{path: /socket, channels: [{topic: api}]}]
