@@ -4,7 +4,7 @@
 # Every metric must have a row in docs/metrics.md; the counters of limits have theirs in docs/limits.md.
 # Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
 # tests/unit/FILE.c or tests/e2e/*/FILE.test.js, or `fuzz_X`.
-# tests/pages.js checks links, and the pages for users.
+# tests/pages.js checks links, and the pages for users. tests/fixed_limits.js checks the numbers of the fixed limits.
 # Every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
 # in tests/citations.untested with the reason why no test can state it.
 cd "$(dirname "$0")/.." || exit 1
@@ -66,4 +66,5 @@ for n in $(missing "$untested" "$stated"); do
     bad=1
 done
 node tests/pages.js || bad=1
+node tests/fixed_limits.js || bad=1
 exit $bad
