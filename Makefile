@@ -355,7 +355,7 @@ install: $(BUILD)/beamgate ## install program, manual, completion, unit and exam
 	install -d $(DESTDIR)$(UNITDIR)
 	sed 's|/usr/bin/beamgate|$(BINDIR)/beamgate|' rel/beamgate.service >$(DESTDIR)$(UNITDIR)/beamgate.service
 	install -m 644 rel/beamgate.socket $(DESTDIR)$(UNITDIR)/beamgate.socket
-	install -D -m 644 -t $(DOCDIR) README.md CHANGELOG.md CONTRIBUTING.md $(addprefix rel/,$(EXAMPLES))
+	install -D -m 644 -t $(DOCDIR) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md $(addprefix rel/,$(EXAMPLES))
 	for d in $$(find docs -type d); do find $$d -maxdepth 1 -type f -exec install -D -m 644 -t $(DOCDIR)/$$d {} +; done
 	sed -i 's|](\.\./rel/|](../|g' $(DOCDIR)/docs/*.md
 
@@ -363,7 +363,7 @@ uninstall: ## remove what install has put there
 	rm -f $(DESTDIR)$(BINDIR)/beamgate $(DESTDIR)$(MANDIR)/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate-ctl.1 \
 		$(DESTDIR)$(PREFIX)/share/bash-completion/completions/beamgate $(DESTDIR)$(UNITDIR)/beamgate.service \
 		$(DESTDIR)$(UNITDIR)/beamgate.socket \
-		$(addprefix $(DOCDIR)/,README.md CHANGELOG.md CONTRIBUTING.md $(EXAMPLES))
+		$(addprefix $(DOCDIR)/,README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md $(EXAMPLES))
 	rm -rf $(DOCDIR)/docs
 
 # A package fits the release that built it, so its version names that: 0.5.0+debian12.
