@@ -32,7 +32,7 @@ services:
     profiles: [functions]
     image: beamgate:0.5.0
     command:
-      - --defaults=0.4
+      - --defaults=0.5
       - --service=users=MyApp.Supporter.get_config
       - --service-node=myapp*@*
       - --auth=token:user socket

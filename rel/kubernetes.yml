@@ -43,7 +43,7 @@ spec:
           # epmd is optional, and lets nodes connect first. It ends with the container.
           command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
           args:
-            - --defaults=0.4
+            - --defaults=0.5
             - --application=myapp*@*
             - --pages
             # Plugs before Plug.Static do not see an asset that comes from this cache.
