@@ -328,7 +328,7 @@ function httpGet(port, pathname, { method = "GET", headers = {}, body, ms = 5000
 // The socket that the gateway's file names, or else its log.
 async function controlSocket(gateway) {
   const named = gateway.file && /^control:[\s{]+socket: *"?([^\s",}]+)/m.exec(fs.readFileSync(gateway.file, "utf8"));
-  return named?.[1] ?? / path=(\S+)/.exec(await gateway.waitLine(/using the default control socket/))[1];
+  return named?.[1] ?? / path="?([^\s"]+)/.exec(await gateway.waitLine(/using the default control socket/))[1];
 }
 
 // Runs `beamgate ctl` against a gateway, or against the control socket at a path. Resolves with {code, out, err}, and

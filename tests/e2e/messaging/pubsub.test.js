@@ -6,7 +6,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, afterEach, before, beforeEach, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, WORKERS, config, eventually, freePort, sleep } = require("../harness");
+const { BINARY, ROOT, Run, WORKERS, config, ctl, eventually, freePort, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { PollConn } = require("../support/poller");
 const { spySocket } = require("../support/phoenix_client");
@@ -213,12 +213,13 @@ describe("a broadcast", () => {
 
 it("a topic that keeps only its last message gives it to whoever lacks it (B-209)", async () => {
   // Whether the client has recovered, and the prices that it gets.
-  let position = "";
+  let position = "", worker, visits = 0;
   const visit = async (gateway) => {
-    const conn = await Conn.open(gateway);
+    const conn = await Conn.open(gateway, `user_id=visit${++visits}&vsn=2.0.0`);
     conn.send(["1", "1", "price:1", "phx_join", { recover: position }]);
     const [[, , , , { response }], ...prices] = (await conn.fence()).map((frame) => JSON.parse(frame));
     position = prices.at(-1)?.[1] ?? response.position;
+    if (WORKERS) worker = (await ctl(gateway, "--json", "clients", `--user=visit${visits}`)).json[0].worker;
     await conn.close();
     return [response.recovered, ...prices.map((frame) => frame[4].n)];
   };
@@ -228,9 +229,9 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
   assert.deepEqual(await visit(one), [undefined]);
   await say(1, 2, 3);
   assert.deepEqual(await visit(one), [true, 3]);
-  const again = await visit(one);
-  // Another worker cannot tell this message from an equal one that followed it, so it may repeat it (B-206).
-  assert.deepEqual(again, WORKERS && again.length > 1 ? [true, 3] : [true]);
+  const [first, again] = [worker, await visit(one)];
+  // Another worker cannot tell this message from an equal one that followed it, so it repeats it (B-206).
+  assert.deepEqual(again, worker === first ? [true] : [true, 3]);
   await say(4, 5);
   assert.deepEqual(await visit(two), [true, 5]);
   position = "";
