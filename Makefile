@@ -264,15 +264,20 @@ e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js $(T)
 
 # Phoenix 1.8 needs Elixir 1.15 or later. DEPS_DIR: a folder with each package in a folder of its name, in place of hex.
+# ELIXIR_BIN: the folder of another Elixir and OTP for the real libraries; the gateway is built with the usual one.
 PHOENIX ?= 1.8
-phoenix bench: export PHOENIX := $(PHOENIX)
-phoenix bench: export MIX_ENV := prod
-phoenix bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
-phoenix bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
-phoenix: all erl_src ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
-	$(Q)cd tests/hosted/phoenix_app && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
-	$(Q)PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual phoenix_guide
+PEER_PATH = $(if $(ELIXIR_BIN),export PATH="$(ELIXIR_BIN):$$PATH";)
+GET_DEPS = $(if $(DEPS_DIR),mix deps.compile,mix local.hex --force --if-missing && mix local.rebar --force --if-missing && mix deps.get)
+.PHONY: phoenix-app
+phoenix-app bench: export PHOENIX := $(PHOENIX)
+phoenix-app bench: export MIX_ENV := prod
+phoenix-app bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
+phoenix-app bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
+phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
 	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api)
+phoenix-app: all erl_src
+	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
+	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual phoenix_guide
 
 # PhoenixGenApi needs Elixir 1.18 or later.
 .PHONY: phoenix-gen-api phoenix-record
@@ -284,8 +289,8 @@ phoenix-record: export PHOENIX_GEN_API := record
 phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the real PhoenixGenApi gateway
 phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
 phoenix-gen-api phoenix-record: all
-	$(Q)cd tests/gen_api && mix $(if $(DEPS_DIR),deps.compile,deps.get) && mix compile
-	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards
+	$(Q)$(PEER_PATH) cd tests/gen_api && $(GET_DEPS) && mix compile
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards
 
 # One case of these runs may take longer than the five minutes that a test otherwise has.
 fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400

@@ -8,6 +8,7 @@ const os = require("node:os");
 const path = require("node:path");
 const { allFiles, nameOf } = require("./e2e/run");
 const { demoEnv } = require("./e2e/support/demo");
+const { realPeers } = require("./hosted/real_peers");
 const { killTree } = require("./process_tree");
 const { checks, cmocka, fuzzers, linters, one, simulator } = require("./step_results");
 const { addResult, counts, emptyResult, printSummary } = require("./summary");
@@ -77,6 +78,14 @@ const MORE = [
     name: "soak", lane: "nodes", what: "everything at once against a build with ASan and UBSan", prepare: `make ${SAN}`,
     ...e2e(["soak"]), env: { ...SANITIZED, SOAK_SECONDS: process.env.SOAK_SECONDS || "150", E2E_TIMEOUT: "1500" },
   },
+  {
+    name: "phoenix", lane: "nodes", what: "the real Phoenix, LiveView and Bandit", minutes: 60,
+    run: "make phoenix-app", needs: realPeers, env: jobs(2),
+  },
+  {
+    name: "phoenix-gen-api", lane: "nodes", what: "the real PhoenixGenApi",
+    run: "make phoenix-gen-api", needs: realPeers,
+  },
   { name: "layers", lane: "units", what: "layers of the sources", run: "make layers" },
   { name: "tidy", lane: "units", what: "nothing that nobody needs", run: "make tidy" },
   { name: "citations", lane: "units", what: "cited numbers and metrics are documented", run: "make citations" },
@@ -143,11 +152,16 @@ function shell(command, log, env, minutes = 30) {
     }));
 }
 
+// A step's `needs` returns {env} with further variables, or {skip} with the reason why the step cannot run.
 async function runStep(step) {
+  const found = step.needs?.() ?? {};
+  if (found.skip) return { ...emptyResult(), skipped: [{ name: step.what, reason: found.skip }] };
   const log = path.join(LOGS, `${step.name}.log`);
   const resultFile = path.join(LOGS, `${step.name}.json`);
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-step-"));
-  const env = { ...step.env, ...(step.isDemo && (await demoEnv(dir))), E2E_RESULT: resultFile, E2E_RERUN: "1" };
+  const env = {
+    ...step.env, ...found.env, ...(step.isDemo && (await demoEnv(dir))), E2E_RESULT: resultFile, E2E_RERUN: "1",
+  };
   const prepare = step.isE2e ? `${BUILD.run} && ${step.prepare ?? ":"} && ` : "";
   fs.writeFileSync(log, "");
   fs.rmSync(resultFile, { force: true });
