@@ -27,6 +27,7 @@
 -type to_client() :: {beamgate, opcode(), binary()}             % A frame from the client.
                    | {beamgate, written, pos_integer()}         % Credit for frames to the client (A-083).
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
+                   | {beamgate, view, {Tag :: integer(), Session :: binary(), Url :: binary()}} % See O-2701.
                    | {beamgate, gone, remote | timeout | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
@@ -38,6 +39,7 @@
               | ready | not_ready                               % The answer to a probe.
               | {id(), {credit, pos_integer()}}                 % Credit for frames from the client (A-081).
               | {id(), idle}                                    % The process has handled no frame for that time either.
+              | {id(), {view, Tag :: integer(), binary()}}      % The module of the LiveView that is joined next.
               | {id(), too_large}                               % A frame or response exceeds max_frame_bytes.
               | {id(), last()}.                                 % Nothing follows for this Id.
 -type last() :: {response, 100..999, headers(), binary()}

@@ -98,6 +98,11 @@ handle_info({beamgate, idle, Ms}, #client{handled_at = At} = C) ->
 handle_info({beamgate, idle_since, At}, C) ->
     _ = At =:= C#client.handled_at andalso tell(idle, C),
     {noreply, C};
+handle_info({beamgate, view, {Tag, Session, Url}}, C) ->
+    _ = try tell({view, Tag, view(C#client.state, Session, Url)}, C)
+        catch _:_ -> unknown % LiveView refuses this join, or is not there.
+        end,
+    {noreply, C};
 handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when Opcode =:= text; Opcode =:= binary ->
     Credited = taken(Data, C),
     Result = try H:handle_in({Data, [{opcode, Opcode}]}, S)
@@ -202,6 +207,20 @@ send_frames({Opcode, Data}, #client{collector = Collector, id = Id, max_bytes = 
             Collector ! {frame, Id, {Opcode, Parts}},
             C#client{unwritten = U + Size + ?OUT_FRAME_COST}
     end.
+
+%% After live navigation the session is still that of the first page, and the URL names the LiveView.
+view({_, #{endpoint := Endpoint}}, Session, Url) ->
+    {ok, #{view := First} = Data} = 'Elixir.Phoenix.LiveView.Static':verify_token(Endpoint, Session),
+    View = case Url of
+               <<>> -> First;
+               _ -> routed_view(Endpoint, maps:get(router, Data), 'Elixir.URI':parse(Url))
+           end,
+    'Elixir.Kernel':inspect(View).
+
+routed_view(Endpoint, Router, #{host := Host, path := Path}) ->
+    Segments = binary:split(Path, <<"/">>, [global, trim_all]) -- Endpoint:script_name(),
+    #{phoenix_live_view := Live} = 'Elixir.Phoenix.Router':route_info(Router, <<"GET">>, Segments, Host),
+    element(1, Live).
 
 handled(C) -> C#client{handled_at = erlang:monotonic_time(millisecond)}.
 

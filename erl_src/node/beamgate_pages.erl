@@ -259,11 +259,42 @@ call(#{req_headers := Headers} = Conn, {Reuses, Limits, Plug, Options}) ->
     end.
 
 serve(#{method := Method} = Conn, {Plug, Options}) ->
-    Expect = fun(Response) -> beamgate_pages_tcp:expect(form(Method, Response)), Response end,
+    Expect = fun(Response) -> beamgate_pages_tcp:expect(form(Method, Response)), with_route(Response) end,
     try Plug:call('Elixir.Plug.Conn':register_before_send(Conn, Expect), Options) of
         #{state := set} = Unsent -> 'Elixir.Plug.Conn':send_resp(Unsent);
         Done -> Done
     after beamgate_pages_tcp:expect(other)
+    end.
+
+%% The gateway takes this header off again, and counts the page for its route (U-2700).
+with_route(#{method := Method, resp_headers := Headers} = Conn) ->
+    try route(Conn) of
+        #{route := Route} when is_binary(Route) ->
+            Conn#{resp_headers := [{<<"beamgate-route">>, <<(known(Method))/binary, " ", Route/binary>>} | Headers]};
+        _ ->
+            Conn
+    catch _:_ -> Conn
+    end.
+
+%% A forward has moved the first segments of the router's path to script_name.
+route(#{private := #{phoenix_router := Router} = Private, script_name := Script} = Conn) ->
+    #{method := Method, path_info := Path, host := Host} = Conn,
+    Outer = case Private of
+                #{Router := {Segments, _}} -> Segments;
+                #{Router := Segments} -> Segments
+            end,
+    'Elixir.Phoenix.Router':route_info(Router, Method, lists:nthtail(length(Outer), Script) ++ Path, Host);
+route(#{private := #{plug_route := {Route, _}}}) ->
+    #{route => Route};
+route(_) ->
+    none.
+
+%% A route may take any method, and a client may invent one.
+known(Method) ->
+    Usual = [<<"GET">>, <<"POST">>, <<"PUT">>, <<"PATCH">>, <<"DELETE">>, <<"HEAD">>, <<"OPTIONS">>],
+    case lists:member(Method, Usual) of
+        true -> Method;
+        false -> <<"*">>
     end.
 
 body_length(Headers) ->

@@ -271,6 +271,12 @@ bool pubsub_next_node(const struct pubsub *p, size_t *pos, struct slice *node)
     return p->scope && pg_scope_next_node(p->scope, pos, node);
 }
 
+bool pubsub_has_member(const struct pubsub *p, struct slice name, struct slice node)
+{
+    const struct pubsub_name *n = find_name(p, name);
+    return n && node_groups(p, n, node) > 0;
+}
+
 struct slice pubsub_of(const struct pubsub *p, struct slice node)
 {
     list_each (n, const struct pubsub_name, node, &p->names)

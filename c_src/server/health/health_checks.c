@@ -18,6 +18,7 @@
 #include "functions/rules/breaker.h"
 #include "health_checks.h"
 #include "ops/facts/health.h"
+#include "name_health.h"
 #include "outcome_health.h"
 #include "service_health.h"
 
@@ -508,6 +509,8 @@ static const struct {
     {"socket_function", SETTLED, check_socket_functions},
     {"code_node", SETTLED, check_code_nodes},
     {"mesh", SETTLED, check_mesh},
+    {"pubsub", AFTER_RESTART, check_pubsubs},
+    {"mcp_pattern", AFTER_RESTART, check_mcp_patterns},
     {"application", SETTLED, check_applications},
     {"application_node", SETTLED, check_application_nodes},
     {"avoided", AT_ONCE, check_avoided},
@@ -527,6 +530,7 @@ static const struct {
     {"worker_state", SETTLED, check_worker_state},
     {"failures", AT_ONCE, check_failures_and_counters},
     {"refusals", AT_ONCE, check_refusals},
+    {"page_wait", AT_ONCE, check_waiting_pages},
     {"limit", AT_ONCE, check_limits},
 };
 

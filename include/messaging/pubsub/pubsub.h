@@ -70,6 +70,8 @@ bool pubsub_is_unsettled(const struct pubsub *p);
 /* Walks the connected nodes that may be members of some PubSub: start with *pos = 0; false at the end. Sending is allowed
  * meanwhile. */
 bool pubsub_next_node(const struct pubsub *p, size_t *pos, struct slice *node);
+/* Tells whether that node is a member of the PubSub called name. */
+bool pubsub_has_member(const struct pubsub *p, struct slice name, struct slice node);
 /* The name of one of the gateway's own PubSubs that node is a member of; empty: there is none. Borrowed. */
 struct slice pubsub_of(const struct pubsub *p, struct slice node);
 /* Becomes a member of the PubSub called name while the gateway runs, also on nodes that are connected already. name is
