@@ -4,14 +4,17 @@ RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev m
     libwebsockets-dev libuv1-dev libjansson-dev libssl-dev libyaml-dev zlib1g-dev libcurl4-openssl-dev libnghttp2-dev
 COPY . /src
 WORKDIR /src
-RUN make -j"$(nproc)" deb && cp -L /usr/bin/epmd build/
+RUN make portable CFLAGS=-O2 && cp -L /usr/bin/epmd build/
 
 FROM debian:12-slim
+# Only JWT keys from a URL and traces need libcurl. `--build-arg LIBCURL=` leaves it out.
+ARG LIBCURL=libcurl4
 # The user has a number, so that Kubernetes can see that it is not root.
-RUN --mount=type=bind,from=build,source=/src/build,target=/build \
-    groupadd --system --gid 10001 beamgate && useradd --system --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent beamgate && \
-    apt-get update && apt-get install -y --no-install-recommends /build/beamgate_*.deb && rm -rf /var/lib/apt/lists/* && \
-    install /build/epmd /usr/bin/epmd && install -d -o beamgate -g beamgate /run/beamgate /var/lib/beamgate
+RUN groupadd --system --gid 10001 beamgate && useradd --system --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent beamgate && \
+    apt-get update && apt-get install -y --no-install-recommends libssl3 ca-certificates $LIBCURL && rm -rf /var/lib/apt/lists/* && \
+    install -d /etc/beamgate && install -d -o beamgate -g beamgate /run/beamgate /var/lib/beamgate
+COPY --from=build /src/build/gcc/portable/beamgate /src/build/epmd /usr/bin/
+COPY --from=build /src/build/gcc/portable/LICENSE /src/build/gcc/portable/*.json /src/build/gcc/portable/licenses /usr/share/doc/beamgate/
 # Where beamgate ctl finds the gateway.
 ENV RUNTIME_DIRECTORY=/run/beamgate
 USER 10001:10001

@@ -22,7 +22,9 @@ defmodule Beamgate.MixProject do
   # `make package` puts these files into build/package, and only there is the folder programs.
   defp package do
     [
-      files: ~w(CHANGELOG.md CONTRIBUTING.md LICENSE Makefile README.md c_src docs erl_src include mix.exs programs rel),
+      files:
+        ~w(CHANGELOG.md CONTRIBUTING.md LICENSE Makefile README.md SECURITY.md) ++
+          ~w(c_src docs erl_src include mix.exs programs rel),
       build_tools: ["mix"],
       licenses: ["Apache-2.0"],
       links: %{}

@@ -16,7 +16,7 @@ case $(command -v erl) in
 /usr/bin/erl | /bin/erl) ;;
 *) refuse "it is made with Debian's Erlang; put /usr/bin first on the PATH" ;;
 esac
-mix hex.info >/dev/null 2>&1 || refuse "it needs Hex; run mix local.hex"
+mix help hex.build >/dev/null 2>&1 || refuse "it needs Hex; run mix local.hex"
 
 # The libraries for arm64 are fetched again, since they may have had security updates.
 rm -rf "$dir" build/arm64-root

@@ -28,11 +28,16 @@ const E2E_MORE = ["cut_off", "balancers",
   "spec_arguments", "event_source", "run"];
 // Files with cases that need root or nginx, which `make test` skips without them.
 const E2E_AGAIN = ["nodes", "ctl", "ports"];
+// The files for the portable program. Together they use each library that is inside it, and libcurl.
+const E2E_PORTABLE = ["hex_package", "js_client", "calls", "conformance", "http_api", "mcp", "auth", "key_sources",
+  "collectors", "config_forms", "flags", "tls", "http2", "compression", "connections", "hosted_sockets",
+  "pages_requests", "relay", "workers_clients"];
 // The files that take the longest, and so begin first.
 const E2E_LONG = ["recovery", "deploys", "hosted", "nodes", "presence", "link_timeout", "observer", "long_poll",
   "pubsub", "transcripts", "hosted_traffic", "tls", "gaps", "large_results", "browser", "crowd_leaves",
   "workers_acknowledged", "manual", "workers", "workers_upgrade"];
-const E2E_USUAL = [...E2E_LONG, ...allFiles().map(nameOf)].filter((name) => !E2E_MORE.includes(name));
+const E2E_USUAL = [...E2E_LONG, ...allFiles().map(nameOf)]
+  .filter((name) => !E2E_MORE.includes(name) && name !== "hex_package");
 
 const e2e = (names) => ({ run: `node tests/e2e/run.js ${names.join(" ")}`, isE2e: true });
 // The files mostly wait, for nodes and for timeouts, so more of them run than there are cores.
@@ -109,8 +114,13 @@ const MORE = [
   { name: "musl", lane: "computes", what: "the sources against musl's headers", run: "nice make musl" },
   {
     name: "arm64", lane: "units", what: "a cross build for arm64, under qemu-user",
-    run: 'nice make arm64 CFLAGS="-O0 -U_FORTIFY_SOURCE" T="base codec auth server test_listener test_ws_contexts"',
+    run: 'nice make arm64 T="base codec auth server test_listener test_ws_contexts"',
     read: (text) => ({ ...cmocka("make arm64")(text), skipped: checks(text).skipped }),
+  },
+  {
+    name: "portable", lane: "units", what: "the Hex package's files, and end-to-end tests of its program",
+    ...e2e(E2E_PORTABLE), prepare: "nice make package",
+    env: { ...jobs(2), E2E_TIMEOUT: "900", BEAMGATE: "build/package/programs/amd64/beamgate" },
   },
   { name: "sim", lane: "computes", what: "the simulator", run: "nice make sim", read: simulator },
   {

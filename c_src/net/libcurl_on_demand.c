@@ -78,31 +78,38 @@ CURLcode curl_easy_getinfo(CURL *curl, CURLINFO info, ...)
     return real_curl_easy_getinfo(curl, info, place);
 }
 
+struct value {
+    bool is_number;
+    long number;
+    void *pointer;
+};
+
 /* The number of an option tells the type of its value. Only 64-bit machines have a portable program. */
-static bool takes_number(int option)
+static struct value value_of(int option, va_list rest)
 {
     _Static_assert(sizeof(long) == sizeof(curl_off_t), "one kind of number");
-    return option < CURLOPTTYPE_OBJECTPOINT || (option >= CURLOPTTYPE_OFF_T && option < CURLOPTTYPE_BLOB);
+    if (option < CURLOPTTYPE_OBJECTPOINT || (option >= CURLOPTTYPE_OFF_T && option < CURLOPTTYPE_BLOB))
+        return (struct value){.is_number = true, .number = va_arg(rest, long)};
+    return (struct value){.pointer = va_arg(rest, void *)};
 }
 
 CURLcode curl_easy_setopt(CURL *curl, CURLoption option, ...)
 {
     va_list rest;
     va_start(rest, option);
-    CURLcode code = takes_number((int)option) ? real_curl_easy_setopt(curl, option, va_arg(rest, long))
-                                              : real_curl_easy_setopt(curl, option, va_arg(rest, void *));
+    struct value v = value_of((int)option, rest);
     va_end(rest);
-    return code;
+    return v.is_number ? real_curl_easy_setopt(curl, option, v.number) : real_curl_easy_setopt(curl, option, v.pointer);
 }
 
 CURLMcode curl_multi_setopt(CURLM *multi_handle, CURLMoption option, ...)
 {
     va_list rest;
     va_start(rest, option);
-    CURLMcode code = takes_number((int)option) ? real_curl_multi_setopt(multi_handle, option, va_arg(rest, long))
-                                               : real_curl_multi_setopt(multi_handle, option, va_arg(rest, void *));
+    struct value v = value_of((int)option, rest);
     va_end(rest);
-    return code;
+    return v.is_number ? real_curl_multi_setopt(multi_handle, option, v.number)
+                       : real_curl_multi_setopt(multi_handle, option, v.pointer);
 }
 
 static bool find_functions(void *library)
@@ -131,7 +138,7 @@ const char *http_client_unavailable(void)
     library = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
     if (library && find_functions(library))
         return NULL;
-    (void)snprintf(problem, sizeof(problem), "needs libcurl: install the package libcurl4 (%s)", dlerror());
+    (void)snprintf(problem, sizeof(problem), "needs libcurl4; install that package (%s)", dlerror());
     if (library)
         dlclose(library);
     library = NULL;

@@ -5,13 +5,21 @@ defmodule Beamgate.Release do
       releases: [myapp: [steps: [:assemble, &Beamgate.Release.copy/1]]]
   """
 
-  @doc "Copies the program into an assembled release. It belongs after `:assemble` and before `:tar`."
+  alias Mix.Tasks.Compile.Beamgate, as: Compiler
+
+  @doc """
+  Copies the program into an assembled release. It belongs after `:assemble` and before `:tar`.
+
+  If `:include_erts` names the runtime of another machine, the release gets the Hex package's program for that machine.
+  """
   @spec copy(Mix.Release.t()) :: Mix.Release.t()
   def copy(%Mix.Release{} = release) do
     target = Path.join(release.path, "bin/beamgate")
     File.mkdir_p!(Path.dirname(target))
     File.rm_rf!(target)
-    File.cp!(Mix.Tasks.Compile.Beamgate.program(), target)
+    program = Beamgate.Portable.for_foreign_runtime(Compiler.sources(), release.erts_source) || Compiler.program()
+    File.cp!(program, target)
+    File.chmod!(target, 0o755)
     Mix.shell().info([:green, "* copying ", :reset, Path.relative_to_cwd(target)])
     release
   end

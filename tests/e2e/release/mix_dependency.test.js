@@ -9,7 +9,7 @@ const { Conn } = require("../client");
 const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, within } = require("../harness");
 const { block, fill } = require("../support/manual");
 
-const SOURCES = [".gitignore", "Makefile", "c_src", "erl_src", "include", "mix.exs", "rel", "tests/unit"];
+const SOURCES = [".gitignore", "Makefile", "c_src", "erl_src", "include", "mix.exs", "rel"];
 let run, project, env;
 
 function write(file, text) {
@@ -54,11 +54,11 @@ describe("beamgate as a Mix dependency", () => {
   before(async () => {
     run = await Run.start();
     project = path.join(run.dir, "my app");
-    env = { ...run.env, MIX_ENV: "prod", CFLAGS: "-O0", RELEASE_COOKIE: run.cookie };
+    env = { ...run.env, MIX_ENV: "prod", CFLAGS: "-O0 -U_FORTIFY_SOURCE", RELEASE_COOKIE: run.cookie };
     env.ERL_FLAGS = "+sbwt none +sbwtdcpu none +sbwtdio none"; // idle schedulers leave the CPU to the compiler
     for (const name of Object.keys(env)) if (/^(MAKE|MFLAGS|SANITIZE|MIX_(BUILD|DEPS))/.test(name)) delete env[name];
     const settings = fill(block("install.md", "elixir", "Beamgate.Release"), {
-      "git: URL": `git: "${publish()}"`,
+      '{:beamgate, path: "vendor/beamgate"}': fill(block("install.md", "elixir", "git:"), { URL: `"${publish()}"` }),
       "copy/1": "copy/1, :tar",
       "steps:": "include_erts: false, steps:", // packing the runtime would take most of the time
     });
@@ -86,9 +86,11 @@ describe("beamgate as a Mix dependency", () => {
   it("is built by mix compile, which adds nothing to the project but the tasks", async () => {
     const said = await finish(start("mix", ["do", "deps.compile", "beamgate", "--force,", "compile"]));
     assert.doesNotMatch(said, /warning.*\n.*erl_src/);
+    assert.doesNotMatch(said, /built programs|No such file/);
     assert.match(said, /\[120\/\d+\]/);
     assert.equal(fs.existsSync(path.join(project, "deps/beamgate/build")), false, "the sources stay as they are");
     assert.deepEqual(fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin")).sort(), [
+      "Elixir.Beamgate.Portable.beam",
       "Elixir.Beamgate.Release.beam",
       "Elixir.Mix.Tasks.Beamgate.beam",
       "Elixir.Mix.Tasks.Compile.Beamgate.beam",
@@ -103,6 +105,8 @@ describe("beamgate as a Mix dependency", () => {
     execFileSync("tar", ["-xzf", path.join(project, "_build/prod/myapp-0.1.0.tar.gz"), "-C", unpacked]);
     const packed = execFileSync("tar", ["-tzf", "_build/prod/myapp-0.1.0.tar.gz"], { cwd: project, encoding: "utf8" });
     assert.equal(packed.match(/^bin\/beamgate$/gm).length, 1);
+    const sections = execFileSync("readelf", ["-S", path.join(unpacked, "bin/beamgate")], { encoding: "utf8" });
+    assert.doesNotMatch(sections, /\.symtab|\.debug_/);
     const named = { RELEASE_DISTRIBUTION: "name", RELEASE_NODE: "myapp@127.0.0.1" };
     start(path.join(unpacked, "bin/myapp"), ["start"], named);
     const { port, args } = await serviceFlags();
