@@ -86,6 +86,8 @@ static void hold_the_lock(void)
 static void a_count_that_met_a_hanging_worker_is_published_later(void **state)
 {
     (void)state;
+    if (getenv("UNDER_EMULATOR"))
+        skip(); /* qemu-user does not release the locks of a killed process */
     set(LIMIT_USER_CONNECTIONS, 1);
     struct gate_user *ann = user("ann");
     pid_t pid = other_worker(hold_the_lock, NULL);
