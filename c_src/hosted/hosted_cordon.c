@@ -39,6 +39,16 @@ bool hosted_knows_node(const struct hosted *h, struct slice node)
     return h && map_get(&h->cordoned, node);
 }
 
+bool hosted_is_cordoned_or_silent(const struct hosted *h, struct slice node)
+{
+    for (uint32_t i = 0; h && i < h->o.applications_count; i++) {
+        const struct app_node *n = node_named(&h->apps[i], node);
+        if (n && n->state == NODE_SILENT)
+            return true;
+    }
+    return h && map_get(&h->cordoned, node);
+}
+
 static enum rpc_outcome cordon(void *hosted, const struct rpc_call *call, struct buf *out)
 {
     struct slice node;

@@ -39,6 +39,8 @@ void hosted_free(struct hosted *h);
 void hosted_node_down(struct hosted *h, struct slice node);
 /* The node has begun to stop: it gets no new client on this link (N-049). */
 void hosted_node_stops(struct hosted *h, struct slice node);
+/* Tells whether an operator has taken the node out of service, or it does not answer. h may be NULL. */
+bool hosted_is_cordoned_or_silent(const struct hosted *h, struct slice node);
 /* Takes the lists of nodes from a reloaded file, unless it has another number of applications (N-053). */
 void hosted_reload(struct hosted *h, const struct application_settings *now, uint32_t count, uint32_t round_ms);
 /* Tells whether the application with this index in the configuration has a node that takes clients. */
