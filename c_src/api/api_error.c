@@ -9,10 +9,12 @@ static struct slice member(const struct api_outcome *error, const char *name)
     return json_kind(error->json) == JSON_OBJECT ? json_member(error->json, slice_str(name)) : SLICE_NONE;
 }
 
-/* Only a channel gets the library's text for a crash, which may hold the message of an exception (E-043). */
+/* Only a channel gets the library's text for a hook that has raised, which may hold a query (E-043, E-2300). */
 static struct slice text_of(const struct response *resp)
 {
     bool crashed = resp->failure == FAILURE_HOOK_CRASHED || resp->failure == FAILURE_CALLBACK_CRASHED;
+    if (resp->failure == FAILURE_REJECTED && resp->status)
+        return slice_str(api_code_name(resp->code));
     return crashed ? slice_str(failure_rows[FAILURE_INTERNAL].text) : resp->error;
 }
 

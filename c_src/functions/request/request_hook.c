@@ -14,6 +14,7 @@
 #include "hook_view.h"
 #include "request_code.h"
 #include "request_link.h"
+#include "request_raised.h"
 #include "request_report.h"
 #include "request_terms.h"
 
@@ -42,12 +43,28 @@ static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uin
     return out;
 }
 
-/* The same for hooks, which an operator may have put on one node (E-046 want): when that cannot be reached they do not
+/* Returns the node that ask_begin() would take. */
+static struct slice asked_candidate(const struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    for (uint32_t i = 0; i < r->candidate_count; i++)
+        if (call->node_up(call->ctx, call_node_name(r, i)))
+            return call_node_name(r, i);
+    return call_node_now(r);
+}
+
+/* Returns the node that runs the hook in place of the call's, or an empty slice. */
+static struct slice hook_home(const struct request *r, const struct mfa *hook, uint32_t own)
+{
+    return r->gw->o.hook_node.len ? r->gw->o.hook_node : code_node_for(r->gw, hook, own);
+}
+
+/* As ask_begin() for hooks, which an operator may have put on one node (E-046 want): when that cannot be reached they do not
  * run elsewhere, where their module may be another one. */
 struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
-    struct slice node = r->gw->o.hook_node.len ? r->gw->o.hook_node : code_node_for(r->gw, hook, own);
+    struct slice node = hook_home(r, hook, own);
     if (node.len == 0)
         return ask_begin(r, hook, own, why);
     if (!may_call(r, node, hook->module, why))
@@ -301,6 +318,34 @@ static void go_on_with(struct request *r, struct slice value)
 
 static bool ask_before(struct request *r, const struct asked *a, enum call_outcome *why);
 
+static call_done_fn on_hook_status;
+
+static void hook_exited(struct request *r, struct slice reason, bool may_be_refusal)
+{
+    struct slice node = hook_home(r, &r->fc->before_execute, 2);
+    if (may_be_refusal && raised_ask(r, node.len ? node : asked_candidate(r), reason, on_hook_status))
+        return;
+    exception_report(r, reason);
+    const struct failure f = hook_failure(r, CALL_EXIT, reason);
+    r->go_on(r, &f);
+}
+
+static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = request_find(owner, tag);
+    if (!r)
+        return;
+    r->call = HANDLE_NONE;
+    int rc = raised_read(r, outcome, value);
+    if (rc != BG_OK) {
+        hook_exited(r, raised_reason(r), rc == BG_EMORE);
+        return;
+    }
+    const struct failure f = {.kind = FAILURE_REJECTED, .ending = ENDING_MORE,
+                              .text = hook_failure(r, CALL_EXIT, raised_reason(r)).text, .reason = raised_reason(r)};
+    r->go_on(r, &f);
+}
+
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct request *r = request_find(owner, tag);
@@ -311,9 +356,9 @@ static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome,
     r->call = HANDLE_NONE;
     if (r->told)
         tell_hook_end(r->gw->telemetry, r->fc, HOOK_BEFORE, r->step_us, outcome, value);
-    if (outcome == CALL_EXIT)
-        exception_report(r, value);
-    if (outcome == CALL_RETURN) {
+    if (outcome == CALL_EXIT) {
+        hook_exited(r, value, true);
+    } else if (outcome == CALL_RETURN) {
         r->fc->before_lacked_since_us = 0;
         go_on_with(r, value);
     } else if (!may_ask_others(r, outcome, &a) || !ask_before(r, &a, &why)) {
@@ -365,6 +410,51 @@ static struct failure callback_failure(const struct request *r, const char *what
                             .hook = &r->fc->permission_callback};
 }
 
+/* The library runs a callback on the node of the call, so a code node is asked only if that node lacks it (E-048). Returns
+ * the code node, or else an empty slice. *pending tells that the node of the call has yet to say. */
+static struct slice callback_home(const struct request *r, bool *pending)
+{
+    const struct mfa *callback = &r->fc->permission_callback;
+    uint32_t own = r->fc->callback_of_args ? 2 : 1;
+    struct slice code = code_node_for(r->gw, callback, own);
+    *pending = false;
+    if (code.len == 0 || r->candidate_count == 0)
+        return SLICE_NONE;
+    struct export_query q = {.node = call_node_name(r, 0), .module = callback->module, .function = callback->function,
+                             .arity = (int)(own + callback->args_count)};
+    enum export_state state = node_exports_find(r->gw->exports, &q);
+    *pending = state == EXPORT_PENDING;
+    return state == EXPORT_PRESENT || state == EXPORT_UNKNOWN ? SLICE_NONE : code;
+}
+
+static call_done_fn on_callback_status;
+
+static void callback_exited(struct request *r, struct slice reason, bool may_be_refusal)
+{
+    bool pending;
+    struct slice node = callback_home(r, &pending);
+    if (may_be_refusal && raised_ask(r, node.len ? node : asked_candidate(r), reason, on_callback_status))
+        return;
+    exception_report(r, reason);
+    const struct failure f = callback_failure(r, "permission_callback failed", CALL_EXIT, reason);
+    r->go_on(r, &f);
+}
+
+static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    static const struct failure denied = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED,
+                                          .words = "permission_callback raised an exception with a 4xx status"};
+    struct request *r = request_find(owner, tag);
+    if (!r)
+        return;
+    r->call = HANDLE_NONE;
+    int rc = raised_read(r, outcome, value);
+    if (rc == BG_OK)
+        r->go_on(r, &denied);
+    else
+        callback_exited(r, raised_reason(r), rc == BG_EMORE);
+}
+
 /* E-055: only exactly true allows. */
 static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
@@ -374,8 +464,10 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     if (!r)
         return;
     r->call = HANDLE_NONE;
-    if (outcome == CALL_EXIT)
-        exception_report(r, value);
+    if (outcome == CALL_EXIT) {
+        callback_exited(r, value, true);
+        return;
+    }
     if (outcome == CALL_RETURN)
         r->fc->callback_lacked_since_us = 0;
     if (outcome == CALL_RETURN && term_is_atom(value, "true")) {
@@ -402,20 +494,15 @@ static void put_question(const struct request *r, const struct asked *a, struct 
     put_args(out, a, lim);
 }
 
-/* The library runs a callback on the node of the call, so a code node is asked only if that node lacks it (E-048). */
 static struct buf *callback_begin(const struct request *r, const struct mfa *callback, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
-    struct slice code = code_node_for(r->gw, callback, own);
-    if (code.len == 0 || r->candidate_count == 0)
-        return ask_begin(r, callback, own, why);
-    struct export_query q = {.node = call_node_name(r, 0), .module = callback->module, .function = callback->function,
-                             .arity = (int)(own + callback->args_count)};
-    enum export_state state = node_exports_find(r->gw->exports, &q);
-    if (state == EXPORT_PRESENT || state == EXPORT_UNKNOWN)
+    bool pending;
+    struct slice code = callback_home(r, &pending);
+    if (code.len == 0)
         return ask_begin(r, callback, own, why);
     *why = CALL_CONNECTING;
-    return state == EXPORT_PENDING ? NULL : call->ask(call->ctx, code, q.module, q.function, (uint32_t)q.arity, why);
+    return pending ? NULL : call->ask(call->ctx, code, callback->module, callback->function, own + callback->args_count, why);
 }
 
 static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why)

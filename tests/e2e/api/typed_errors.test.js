@@ -8,7 +8,7 @@ const { jwt, post, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
 const MORE = `  - {service: typed, nodes: ["svc@127.0.0.1"], module: TypedService, function: get_config}
-mcp: {path: /mcp, functions: ["typed/*"]}
+mcp: {path: /mcp, functions: ["typed/*", "guards/*"]}
 limits: {connects_per_s_per_address: 10000}
 `;
 // A stand-in for Ecto, of which the gateway calls one function.
@@ -28,15 +28,15 @@ let run, svc, gateway, conn;
 const typed = ({ code, message, error, details }) => ({ code, message: message ?? error, ...(details && { details }) });
 const byHttp = (name, args, headers) => post(gateway, `/api/typed/${name}`, args, headers);
 
-async function byMcp(name, args) {
-  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `typed.${name}`, arguments: args } };
+async function byMcp(name, args, service = "typed") {
+  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `${service}.${name}`, arguments: args } };
   const { result } = (await post(gateway, "/mcp", body)).json;
   assert.equal(result.isError, true);
   return JSON.parse(result.content[0].text);
 }
 
-async function byChannel(name, args) {
-  conn.send(["1", "2", "api:lobby", "api", { service: "typed", request_type: name, request_id: "r", args }]);
+async function byChannel(name, args, service = "typed") {
+  conn.send(["1", "2", "api:lobby", "api", { service, request_type: name, request_id: "r", args }]);
   for (;;) {
     const [, , , event, response] = await conn.recvJson();
     if (event === "api" && !response.success) return response;
@@ -116,6 +116,46 @@ it("replays a typed error for its Idempotency-Key, since the function has run", 
   await once();
   const again = await once();
   assert.deepEqual([again.status, again.headers["idempotent-replayed"], typed(again.json)], [422, "true", INVALID]);
+});
+
+const GUARDS = `defmodule Guards do
+  def allow?(request), do: TypedService.run(request.args["code"])
+  def before(request, _config), do: TypedService.run(request.args["code"])
+end
+defmodule NotYours, do: defexception(message: "not yours")
+defprotocol Plug.Exception do
+  @fallback_to_any true
+  def status(exception)
+end
+defimpl Plug.Exception, for: Any, do: def(status(exception), do: Map.get(exception, :plug_status, 500))
+defimpl Plug.Exception, for: NotYours, do: def(status(_), do: 403)`;
+
+it("keeps the 4xx status of what a before hook or a permission callback raises (E-2300)", async () => {
+  const fresh = await run.beam("guards"); // It has none of the gateway's code yet.
+  const guarded = (name, more) =>
+    `TestPusher.fun("guards", "${name}", :run, [{"code", :string}], mfa: {TypedService, :run, []}, timeout: 60_000,
+      hook_timeout: 60_000, ${more})`;
+  const functions = [
+    guarded("callback", "permission_callback: {Guards, :allow?, []}"),
+    guarded("hook", "before_execute: {Guards, :before}"),
+  ];
+  await fresh.run(`${GUARDS}
+    {:ok, _} = TestPusher.push(:"${gateway.node}", TestPusher.config("guards", "1", [${functions}]))`);
+  for (const [code, status, expected] of [
+    ["raise NotYours", 403, "permission_denied"],
+    ["raise TypedService.Gone, plug_status: 404", 404, "not_found"],
+    ["raise TypedService.Gone, plug_status: 503", 500, "internal"],
+    ['raise "secret"', 500, "internal"],
+    ["throw :secret", 500, "internal"],
+  ])
+    for (const name of ["callback", "hook"]) {
+      const http = await post(gateway, `/api/guards/${name}`, { code });
+      const [mcp, channel] = [await byMcp(name, { code }, "guards"), await byChannel(name, { code }, "guards")];
+      assert.deepEqual([http.status, http.json.code, mcp.code, channel.code], [status, expected, expected, expected]);
+      assert.doesNotMatch(JSON.stringify([http.json, mcp]), /secret|not yours/);
+      assert.match(channel.error, name === "hook" ? /^hook rejected: / : /^Permission denied$/);
+    }
+  assert.doesNotMatch(gateway.log(1000), /level=warn.*NotYours/);
 });
 
 it("changes nothing without the option", async () => {

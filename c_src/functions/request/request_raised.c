@@ -1,0 +1,63 @@
+/*
+ * request_raised.c: see request_raised.h. Only a node knows its implementations of Plug.Exception. The reason is kept in
+ * request.args, since a request whose hook has raised never gets arguments.
+ */
+#include "request_raised.h"
+
+#include "request_share.h"
+
+static bool read_exception(struct slice reason, struct slice *exception)
+{
+    struct term_reader t = term_reader(reason);
+    struct slice mark;
+    return term_read_tuple_of(&t, 2) && term_skip(&t, exception) == BG_OK &&
+           term_map_get(*exception, "__exception__", &mark) && term_is_atom(mark, "true");
+}
+
+static bool keep_reason(struct request *r, struct slice reason)
+{
+    if (r->args.len == 0 && asker_fits(r->asker, &r->gw->kept, reason.len)) {
+        buf_add_slice(&r->args, reason);
+        share_weigh(r);
+    }
+    return r->args.len > 0 && buf_ok(&r->args);
+}
+
+bool raised_ask(struct request *r, struct slice node, struct slice reason, call_done_fn *done)
+{
+    struct slice exception;
+    struct buf question = {0};
+    if (!is_on(r->gw->o.set.typed_errors) || !node.len || !read_exception(reason, &exception) ||
+        !keep_reason(r, reason))
+        return false;
+    term_put_tagged(&question, "error", 2);
+    term_put_raw(&question, exception);
+    const struct node_json_call call = {.kind = NODE_JSON_RESULT,
+                                        .terms = buf_slice(&question),
+                                        .count = 1,
+                                        .timeout_us = (uint64_t)r->fc->hook_timeout_ms * 1000,
+                                        .done = done,
+                                        .owner = r->gw,
+                                        .tag = r->self};
+    r->call = buf_ok(&question) ? node_json_ask(&r->gw->o.call, node, &call, &r->json.step) : HANDLE_NONE;
+    buf_fini(&question);
+    return r->call != HANDLE_NONE;
+}
+
+int raised_read(struct request *r, enum call_outcome outcome, struct slice value)
+{
+    struct slice json, key, item;
+    struct json_iter it;
+    struct err why;
+    int rc = node_json_read(outcome, value, &r->json.step, &json, &why);
+    if (rc != BG_OK)
+        return rc;
+    if (json_kind(json) != JSON_ARRAY)
+        return BG_EINVAL;
+    json_iter_init(&it, json);
+    double status = json_iter_next(&it, &key, &item) && json_kind(item) == JSON_NUMBER ? json_number_double(item) : 0;
+    if (status < 400 || status > 499)
+        return BG_EINVAL;
+    r->error = (struct error_type){.status = (unsigned)status & 0x3ff, .code = api_code_of_status((unsigned)status) & 0x1f};
+    return BG_OK;
+}
