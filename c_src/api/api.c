@@ -44,6 +44,7 @@ struct api *api_new(const struct api_options *o, struct err *e)
     api->http = (struct api_endpoint){.path = c->http_api.path, .calls = METRIC_API_HTTP_CALLS};
     if (c->mcp.path) {
         endpoint_init(&api->mcp, api, c->mcp.socket, c->mcp.channel);
+        api->mcp.rules.null_is_absent = true; /* Agents send null for what they leave unset. */
         mcp_start(api);
     }
     if (c->http_api.path) {

@@ -581,11 +581,34 @@ void api_call_replay(const struct api_visit *v, const struct api_order *order, u
     api_call_send(c);
 }
 
+/* E-2302: returns the arguments, in room, without each null that only a default can make sense of. */
+static struct slice without_nulls(const struct fun_config *fc, struct slice args, struct buf *room)
+{
+    struct json_iter it;
+    struct slice key, value;
+    json_iter_init(&it, args);
+    buf_putc(room, '{');
+    while (json_iter_next(&it, &key, &value)) {
+        const struct arg_spec *arg = json_kind(value) == JSON_NULL ? fun_config_arg_of_key(fc, key, NULL) : NULL;
+        if (arg && arg->default_term.ptr && !arg->allow_nil)
+            continue;
+        buf_puts(room, room->len > 1 ? "," : "");
+        buf_add_slice(room, key);
+        buf_putc(room, ':');
+        buf_add_slice(room, value);
+    }
+    buf_putc(room, '}');
+    return buf_ok(room) ? buf_slice(room) : args;
+}
+
 /* An argument that must equal the user (E-052) is filled in when the caller leaves it out. */
-static void put_args(struct buf *out, const struct api_order *order, struct slice user)
+static void put_args(struct buf *out, const struct api_order *order, struct slice user, bool null_is_absent)
 {
     const struct arg_spec *own = order->fc && user.len ? json_schema_user_arg(order->fc) : NULL;
     struct slice args = order->args.len ? order->args : SLICE_LIT("{}");
+    struct buf room = {0};
+    if (null_is_absent && order->fc)
+        args = without_nulls(order->fc, args, &room);
     if (own && !json_member(args, own->name).ptr) {
         buf_putc(out, '{');
         json_put_text(out, own->name);
@@ -596,6 +619,7 @@ static void put_args(struct buf *out, const struct api_order *order, struct slic
             buf_putc(out, ',');
     }
     buf_add_slice(out, args);
+    buf_fini(&room);
 }
 
 static void put_payload(struct buf *out, const struct api_visit *v, const struct api_order *order)
@@ -611,7 +635,7 @@ static void put_payload(struct buf *out, const struct api_visit *v, const struct
     buf_puts(out, ",\"request_id\":\"");
     buf_add_slice(out, v->id);
     buf_puts(out, "\",\"args\":");
-    put_args(out, order, v->who.user_id);
+    put_args(out, order, v->who.user_id, v->endpoint->rules.null_is_absent);
     buf_putc(out, '}');
 }
 

@@ -21,6 +21,11 @@ static bool is_listed(const struct api *api, struct slice service, struct slice 
     return api_is_listed(live->functions, live->functions_count, service, function);
 }
 
+bool api_offers_tool(const struct api *api, const struct fun_config *fc)
+{
+    return api && api->o.config->mcp.path && is_listed(api, fc->service, fc->request_type);
+}
+
 static bool is_portable(const struct api *api)
 {
     return strcmp(api->o.config->mcp.tool_names, "portable") == 0;
@@ -146,8 +151,9 @@ static bool may_call(const struct api_call *c, const struct fun_config *fc)
 }
 
 /* Fills page with the first max tools behind `after`, in the order of their names, and returns how many they are. Of
- * the versions of a function, the one that a call would get stands for the tool. */
-static size_t choose_tools(const struct api_call *c, struct slice after, struct tool *page, size_t max)
+ * the versions of a function, the one that a call would get stands for the tool. *lacks tells whether a tool was left
+ * out because nothing is known about its service. */
+static size_t choose_tools(const struct api_call *c, struct slice after, struct tool *page, size_t max, bool *lacks)
 {
     const struct api *api = c->endpoint->api;
     const struct fun_config *fc;
@@ -161,6 +167,10 @@ static size_t choose_tools(const struct api_call *c, struct slice after, struct 
             at--;
         if (at == max || !may_call(c, fc) || !is_called(api, &t))
             continue;
+        if (function_docs_leave_out(api->o.docs, fc)) {
+            *lacks = true;
+            continue;
+        }
         count += count < max;
         memmove(page + at + 1, page + at, (count - at - 1) * sizeof(*page));
         page[at] = t;
@@ -233,11 +243,14 @@ bool mcp_tools_put(const struct api_call *c, struct buf *out)
 {
     const struct slice after = ((const struct mcp_call *)c->context)->cursor;
     struct tool page[PAGE_TOOLS + 1];
-    size_t count = choose_tools(c, after, page, ARRAY_SIZE(page));
+    bool lacks = false;
+    size_t count = choose_tools(c, after, page, ARRAY_SIZE(page), &lacks);
     size_t n = 0;
+    if (count == 0 && lacks && after.len == 0) /* A client would keep the empty list. */
+        return false;
     buf_puts(out, "\"tools\":[");
     for (; n < count && n < PAGE_TOOLS && (n == 0 || out->len < PAGE_BYTES); n++) {
-        if (function_docs_state(c->endpoint->api->o.docs, page[n].fc) != DOCS_KNOWN)
+        if (function_docs_state(c->endpoint->api->o.docs, page[n].fc) == DOCS_LATE)
             return false;
         buf_puts(out, n ? "," : "");
         put_tool(c, &page[n], out);
@@ -255,7 +268,7 @@ static bool tools_have_changed(struct api *api)
 {
     const struct mcp_settings *live = &(*api->o.live)->mcp;
     const struct fun_config *fc;
-    uint64_t inputs = config_db_generation(api->o.db);
+    uint64_t inputs = function_docs_generation(api->o.docs);
     uint64_t hash = api_marks_hash(*api->o.live);
     inputs += hash;
     for (uint32_t i = 0; i < live->functions_count; i++)
@@ -263,7 +276,8 @@ static bool tools_have_changed(struct api *api)
     if (inputs == api->tools_inputs)
         return false;
     for (size_t pos = 0; (fc = config_db_next(api->o.db, &pos)) != NULL;)
-        if (!fc->disabled && is_listed(api, fc->service, fc->request_type))
+        if (!fc->disabled && is_listed(api, fc->service, fc->request_type) &&
+            !function_docs_leave_out(api->o.docs, fc))
             hash += hash_bytes(fc->term_head.ptr, fc->term_head.len);
     bool changed = hash != api->tools_hash;
     api->tools_inputs = inputs;

@@ -29,7 +29,8 @@ struct document {
     uint64_t key;  /* stamp of all that the document was made from */
     uint64_t hash; /* of the text alone, so that all gateways give the same ETag */
     size_t paths;
-    enum docs_state docs; /* the worst among its functions */
+    bool is_late;       /* whether the documentation of a function is still expected */
+    bool lacks_service; /* whether a service was left out */
     char version[VERSION_BYTES];
 };
 
@@ -184,9 +185,10 @@ static void add_function(void *ctx, const struct fun_config *fc, bool latest)
     struct document *d = &api->next;
     if (!latest || !buf_ok(&d->text) || !openapi_offers(api, fc))
         return;
-    enum docs_state docs = function_docs_state(api->o.docs, fc);
-    d->docs = docs > d->docs ? docs : d->docs;
-    if (d->docs != DOCS_KNOWN)
+    bool is_left_out = function_docs_leave_out(api->o.docs, fc);
+    d->lacks_service |= is_left_out;
+    d->is_late |= function_docs_state(api->o.docs, fc) == DOCS_LATE;
+    if (d->is_late || is_left_out)
         return;
     size_t start = d->text.len;
     buf_puts(&d->text, d->paths++ ? ",\n" : "\n");
@@ -239,15 +241,15 @@ static void abandon_document(struct openapi *api)
     api->next = (struct document){0};
 }
 
-/* No document is given out without a function's types. Readers wait for a while if these may still come. */
-static void await_docs(struct openapi *api, enum docs_state docs)
+/* Readers wait for a while if documentation may still come. Otherwise the document would be empty. */
+static void await_docs(struct openapi *api, bool is_late)
 {
     struct http_response res = {.keep = true};
     put_cors(&api->o, &res);
     refuse_for_now(&res, "a node has not given the documentation of its functions yet");
     while (!list_empty(&api->waiting)) {
         struct reader *r = container_of(api->waiting.next, struct reader, link);
-        if (docs == DOCS_LATE && api->o.timers->now_us - r->since_us < LATE_US)
+        if (is_late && api->o.timers->now_us - r->since_us < LATE_US)
             break;
         list_pop(&api->waiting);
         http_exchange_answer(r->server, r->held, &res);
@@ -269,14 +271,15 @@ static bool update_document(struct openapi *api)
         begin_document(api);
     }
     bool more = config_walk_step(&api->walk, add_function, api);
-    enum docs_state docs = api->next.docs;
-    if (docs != DOCS_KNOWN) {
+    bool is_late = api->next.is_late;
+    if (is_late || (!more && api->next.lacks_service && api->next.paths == 0)) {
         abandon_document(api);
-        await_docs(api, docs);
-    } else if (!more) {
-        end_document(api);
+        await_docs(api, is_late);
+        return false;
     }
-    return docs == DOCS_KNOWN && !more;
+    if (!more)
+        end_document(api);
+    return !more;
 }
 
 static void on_docs(struct docs_waiter *w)

@@ -91,7 +91,7 @@ static void put_token_params(struct buf *out, const struct socket_config *s)
 static void put_schema(struct buf *out, const struct arg_shape *shape)
 {
     buf_puts(out, ",\"schema\":{");
-    arg_shape_put_schema(out, shape, &(struct arg_spec){.type = ARG_ANY}, NULL);
+    arg_shape_put_schema(out, shape, &(struct arg_spec){.type = ARG_ANY}, NULL, false);
     buf_putc(out, '}');
 }
 

@@ -17,13 +17,14 @@ shapes({Module, _, [{First, _, _} | _] = Clauses}) ->
     Types = fun(Place) -> [{lists:nth(Place, All), bind(Constraints, Scope)} || {All, _, Constraints} <- Clauses] end,
     [budgeted(fun() -> shape(Types(Place), 0) end) || Place <- lists:seq(1, length(First))].
 
-%% No client can send an atom, a tuple or a struct, so these alternatives do not count. If there are no others, the
-%% function probably casts what it gets.
+%% No client can send an atom, a tuple or a struct, so a function that names one casts what it gets. Such an alternative
+%% is {cast, Form} for each form that a client would send for it. If there are no others, any value is allowed.
 shape(_, Depth) when Depth > ?MAX_DEPTH -> #{};
 shape(Types, Depth) ->
-    Forms = [Form || {Type, Outer} <- Types, {Choice, Scope} <- choices(Type, Outer, false), Form <- forms(Choice, Scope)],
+    All = [Form || {Type, Outer} <- Types, {Choice, Scope} <- choices(Type, Outer, false), Form <- forms(Choice, Scope)],
+    Forms = [case Form of {cast, Sent} -> Sent; _ -> Form end || Form <- All],
     Kinds = lists:usort([atom_to_binary(element(1, Form)) || Form <- Forms]),
-    case lists:member(<<"any">>, Kinds) orelse Kinds -- [<<"null">>] =:= [] of
+    case lists:member(<<"any">>, Kinds) orelse lists:usort([element(1, Form) || Form <- All]) -- [null, cast] =:= [] of
         true -> #{};
         false ->
             Parts = [integers([{Min, Max} || {integer, Min, Max} <- Forms, not lists:member({float}, Forms)]),
@@ -34,29 +35,47 @@ shape(Types, Depth) ->
     end.
 
 forms({atom, _, nil}, _) -> [{null}];
-forms({atom, _, Value}, _) -> [{boolean} || is_boolean(Value)];
-forms({form, Module}, _) -> [{string, 0} || Module =:= 'Elixir.String' orelse Module =:= 'Elixir.Ecto.UUID'];
+forms({atom, _, Value}, _) when is_boolean(Value) -> [{boolean}];
+forms({atom, _, _}, _) -> [{cast, {string, 0}}];
+forms({form, Module}, _) when Module =:= 'Elixir.String'; Module =:= 'Elixir.Ecto.UUID' -> [{string, 0}];
+forms({form, 'Elixir.Decimal'}, _) -> [{cast, {string, 0}} | [{cast, Form} || Form <- builtin(number)]];
+%% Ecto casts dates and times from maps of their parts too.
+forms({form, _}, Scope) -> [{cast, {string, 0}}, {cast, any_object(Scope)}];
+forms({type, _, tuple, _}, Scope) -> [{cast, {array, 0, [{unknown, Scope}]}}];
 forms({type, _, range, [Min, Max]}, _) -> range(value(Min), value(Max));
 forms({type, _, Name, Items}, Scope) when Name =:= nil; Name =:= list; Name =:= nonempty_list ->
     Types = if Items =:= [], Name =/= nil -> [unknown]; true -> Items end,
-    [{array, if Name =:= nonempty_list -> 1; true -> 0 end, [{Type, Scope} || Type <- Types]}];
-forms({type, _, map, Pairs}, Scope) when Pairs =:= any; Pairs =:= [] -> [{object, [], [{unknown, Scope}]}];
+    [{array, if Name =:= nonempty_list -> 1; true -> 0 end, [{Type, Scope} || Type <- Types]}
+     | [{cast, Form} || Type <- Items, {Item, _} <- choices(Type, Scope, false), Form <- list_of(Item, Scope)]];
+forms({type, _, map, Pairs}, Scope) when Pairs =:= any; Pairs =:= [] -> [any_object(Scope)];
+%% An application may cast its own struct from any value.
 forms({type, _, map, Pairs} = Type, Scope) ->
-    [object(Pairs, Scope) || not lists:keymember('__struct__', 1, beamgate_docs_schema:fields(Type))];
+    case lists:keymember('__struct__', 1, beamgate_docs_schema:fields(Type)) of
+        true -> [{any}];
+        false -> [object(Pairs, Scope)]
+    end;
 forms({type, _, Name, _}, _) -> builtin(Name);
 forms(Type, _) -> range(value(Type), value(Type)).
+
+%% A client sends a keyword list as an object, and a charlist as a string.
+list_of({type, _, tuple, [_, _]}, Scope) -> [any_object(Scope)];
+list_of({type, _, char, []}, _) -> [{string, 0}];
+list_of(_, _) -> [].
+
+any_object(Scope) -> {object, [], [{unknown, Scope}]}.
 
 builtin(Name) when Name =:= boolean; Name =:= float -> [{Name}];
 builtin(number) -> [{float} | builtin(integer)];
 builtin(integer) -> [{integer, -?MAX_EXACT, ?MAX_EXACT}];
-builtin(Name) when Name =:= non_neg_integer; Name =:= timeout -> [{integer, 0, ?MAX_EXACT}];
+builtin(non_neg_integer) -> [{integer, 0, ?MAX_EXACT}];
+builtin(timeout) -> [{cast, {string, 0}} | builtin(non_neg_integer)];
 builtin(pos_integer) -> [{integer, 1, ?MAX_EXACT}];
 builtin(neg_integer) -> [{integer, -?MAX_EXACT, -1}];
 builtin(Name) when Name =:= byte; Name =:= arity -> [{integer, 0, 255}];
 builtin(char) -> [{integer, 0, 16#10ffff}];
 builtin(nonempty_binary) -> [{string, 1}];
 builtin(Name) when Name =:= binary; Name =:= bitstring -> [{string, 0}];
-builtin(Name) when Name =:= tuple; Name =:= pid; Name =:= port; Name =:= reference; Name =:= 'fun' -> [];
+builtin(Name) when Name =:= pid; Name =:= port; Name =:= reference; Name =:= 'fun' -> [];
 builtin(_) -> [{any}].
 
 value({integer, _, Value}) -> Value;

@@ -74,8 +74,9 @@ shorter(Name, Arity, Signature, Defaults) ->
               end,
     [{{Name, Arity - Count}, {defaults, {Name, Arity}, Omitted(Count)}} || Count <- lists:seq(1, Defaults)].
 
-%% Says why a module can have no specs: the node lacks it, it has no debug information, or its file is not what runs.
--spec lack(module()) -> absent | stripped | replaced | none.
+%% Says why a module can have no specs: the node lacks it, it was compiled in memory, it has no debug information, or its
+%% file is not what runs.
+-spec lack(module()) -> absent | no_file | stripped | replaced | none.
 lack(Module) ->
     once(lack, Module, fun() ->
         case {code:ensure_loaded(Module), 'Elixir.Code.Typespec':fetch_specs(Module), code:get_object_code(Module)} of
@@ -85,6 +86,7 @@ lack(Module) ->
                     true -> none;
                     false -> replaced
                 end;
+            {_, _, error} -> no_file;
             _ -> stripped
         end
     end).
@@ -112,10 +114,22 @@ stamp(Module) ->
         {error, _} -> absent
     end.
 
-%% The code server searches the whole path and serves nobody meanwhile, so it is the second choice.
+%% The code server searches the whole path and serves nobody meanwhile, so it is the second choice. The file server is
+%% none at all, since any process that reads a slow disk holds it up.
 beam(Module) ->
     File = code:which(Module),
-    case is_list(File) andalso file:read_file(File) of
+    case is_list(File) andalso read_raw(File) of
         {ok, Beam} -> Beam;
         _ -> case code:get_object_code(Module) of {_, Beam, _} -> Beam; error -> <<>> end
+    end.
+
+read_raw(File) ->
+    case file:open(File, [raw, read, binary]) of
+        {ok, Device} ->
+            try file:position(Device, eof) of
+                {ok, Size} -> file:pread(Device, 0, Size);
+                Failed -> Failed
+            after file:close(Device)
+            end;
+        Failed -> Failed
     end.

@@ -8,6 +8,7 @@
 struct api;
 struct config_puller;
 struct executor;
+struct fun_config;
 struct function_docs;
 struct shared_memory;
 struct uv_loop_s;
@@ -33,6 +34,8 @@ struct api_options {
 
 /* Adds the routes that are configured to the edge. Returns NULL and sets e on failure. */
 struct api *api_new(const struct api_options *o, struct err *e) MUST_CHECK;
+/* Tells whether mcp.functions lists the function. api may be NULL. */
+bool api_offers_tool(const struct api *api, const struct fun_config *fc);
 /* Ends the subscriptions, and closes each connection after its answer from here on. NULL is allowed. */
 void api_drain(struct api *api);
 /* Drops all calls. Call it before edge_free(), with no turn of the loop in between. NULL is allowed. */

@@ -48,6 +48,7 @@ enum limit_notice {
     X(IN_FLIGHT, "requests.max_in_flight", 0, "request refused", LOGS) \
     X(KEPT_BYTES, "requests.max_kept_bytes", 0, "request refused", LOGS) \
     X(CLIENT_IN_FLIGHT, "requests.max_in_flight_per_client", 1000, "request refused", LOGS) \
+    X(SPEC_ARGUMENTS, "requests.spec_arguments", 0, "request refused", LOGS) \
     X(BUFFERED, "limits.max_buffered_bytes", 0, "closed with 1008", WARNS) \
     X(UNREAD, "limits.max_unread_ms", 0, "closed with 1008", LISTS)
 

@@ -27,11 +27,11 @@ static void check(const struct fun_config *fc, struct slice parameters, struct s
     json_schema_put_args(&schema, fc, parameters, &limits, false);
     assert_always(is_json(buf_slice(&schema)));
     if (args_build(fc, args, &limits, &terms, &count, &message) == BG_OK) {
-        if (arg_shapes_check(shapes, fc, &terms, &message, &wrong, &details) == BG_OK) {
+        if (arg_shapes_check(shapes, fc, args.len % 2 == 1, &terms, &message, &wrong, &details) == BG_OK) {
             assert_always(term_check(terms.data, terms.len, TERM_DEPTH_DEFAULT, &used, NULL) == BG_OK &&
                           used == terms.len);
             buf_add_slice(&again, buf_slice(&terms));
-            assert_always(arg_shapes_check(shapes, fc, &again, &message, &wrong, NULL) == BG_OK);
+            assert_always(arg_shapes_check(shapes, fc, false, &again, &message, &wrong, NULL) == BG_OK);
             assert_always(slice_eq(buf_slice(&again), buf_slice(&terms)));
         } else {
             assert_always(message.len > 0 && is_json(buf_slice(&details)));

@@ -391,7 +391,7 @@ static void run_shapes(void)
     (void)term_of(&want, "%{\"a\" => 5}");
     heap_on();
     struct arg_shapes *shapes = arg_shapes_new(fc, slice_str(parameters));
-    int rc = shapes ? arg_shapes_check(shapes, fc, &terms, &message, &wrong, &details) : BG_ENOMEM;
+    int rc = shapes ? arg_shapes_check(shapes, fc, true, &terms, &message, &wrong, &details) : BG_ENOMEM;
     heap_off();
     assert_true(rc == BG_OK ? slice_eq(buf_slice(&terms), buf_slice(&want)) : rc == BG_ENOMEM && heap.failed);
     struct buf *const all[] = {&config, &terms, &message, &details, &want};

@@ -13,6 +13,7 @@
 
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
@@ -354,6 +355,15 @@ static void put_request_info(struct request *r, const struct asked *a)
     r->stream_pid = (struct span){(uint32_t)at, (uint32_t)(out->len - at)};
 }
 
+/* E-208: the library's text for what is no map does not say which argument is meant. */
+static void name_wrong_map(struct buf *message, struct slice name)
+{
+    if (name.len && slice_begins(buf_slice(message), SLICE_LIT("expected a map"))) {
+        buf_puts(message, " for argument ");
+        json_put_text(message, name);
+    }
+}
+
 /* E-208 */
 static void keep_wrong_args(struct request *r, const struct asked *a, const struct args_limits *lim)
 {
@@ -380,8 +390,10 @@ static int build_args(struct request *r, const struct asked *a, struct slice *wr
                            : args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
     if (rc == BG_EINVAL && count > 0)
         *wrong = fc->args[count - 1].name;
-    if (rc == BG_EINVAL && is_on(gw->o.set.typed_errors))
+    if (rc == BG_EINVAL && is_on(gw->o.set.typed_errors)) {
+        name_wrong_map(&gw->message, *wrong);
         keep_wrong_args(r, a, &lim);
+    }
     if (rc != BG_OK)
         return rc;
     if (fc->request_info)
@@ -579,6 +591,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     else
         a.f = (struct request_fields){0};
     r->override = rules->override_user_id;
+    r->null_is_absent = rules->null_is_absent;
     r->go_on = resume;
     request_take_session(r, &a);
     r->ref = request_keep(r, ref);

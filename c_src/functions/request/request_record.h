@@ -9,7 +9,7 @@
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   order, line, share, backlog       places and queues
  *   large                             results that are converted on another thread
- *   after, structs, hook, limit, native, nodes, spec, link    questions and checks
+ *   after, structs, hook, raised, limit, native, nodes, spec, link    questions and checks
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
  */
 #ifndef BEAMGATE_REQUEST_RECORD_H
@@ -154,6 +154,7 @@ struct request {
     bool producer_gone : 1;   /* before it has, or while its backlog waits */
     bool timed_out : 1;       /* while its backlog waits */
     bool stopped : 1;         /* a stream that its client has stopped before its turn */
+    bool null_is_absent : 1;  /* E-2302, the channel's rule */
     unsigned order : 2;       /* enum order */
     bool sent;                /* the function has been called on some node... */
     bool ran;                 /* ...and may have run there, although the call failed */

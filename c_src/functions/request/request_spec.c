@@ -1,9 +1,9 @@
 /*
  * request_spec.c: keeps the shapes of arguments for each node and module that is called. See request_spec.h.
  *
- * Invariants: no function is called on a node before that node has answered about its module. A request is refused only
- * by an answer to a question that was sent after the request came, since a node may load new code at any time; only if
- * the node is silent does its last answer hold.
+ * Invariants: no function is called on a node before that node has answered about its module, or has failed to in time.
+ * A request is refused only by an answer to a question that was sent after the request came, since a node may load new
+ * code at any time; only if the node is silent does its last answer hold. A dry run neither delays nor changes a call.
  */
 #include "request_spec.h"
 
@@ -16,14 +16,31 @@
 #include "functions/rules/breaker.h"
 #include "request_error.h"
 #include "request_link.h"
+#include "request_nodes.h"
+#include "request_report.h"
 
 enum {
     RENEW_US = 5000000,
     QUESTION_US = 5000000,
     PAUSE_US = 1000000, /* after a question without an answer */
+    REPLACED_SHOWN_US = 600000000, /* lifetime of a finding that only a further call could cure */
     ANSWER_BYTES_MAX = 1024 * 1024,
     CACHE_BYTES_MAX = 32 * 1024 * 1024,
     NAME_BYTES = 4 * 255
+};
+
+/* Why a node has no specs for a module, by the names of beamgate_docs_code.erl. */
+enum lack { LACK_NONE, LACK_ABSENT, LACK_NO_FILE, LACK_STRIPPED, LACK_REPLACED };
+
+static const struct {
+    const char *json;
+    const char *reason;
+} lacks[] = {
+    [LACK_NONE] = {"", NULL},
+    [LACK_ABSENT] = {"\"absent\"", NULL},
+    [LACK_NO_FILE] = {"\"no_file\"", "it was compiled in memory, so it has no file to read"},
+    [LACK_STRIPPED] = {"\"stripped\"", "it is stripped; keep Dbgi in strip_beams"},
+    [LACK_REPLACED] = {"\"replaced\"", "its file is not the code that runs"},
 };
 
 /* One module on one node. */
@@ -32,7 +49,8 @@ struct module_specs {
     struct buf json;   /* the last answer */
     uint64_t digest;   /* its hash; 0 before the first one */
     uint64_t as_of_us; /* when its question was sent */
-    bool absent;       /* whether it said that the node lacks the module */
+    enum lack lack;
+    bool is_passed_over; /* whether calls go out without waiting for an answer, since one was awaited in vain */
     handle_t call;     /* the question under way */
     uint64_t asked_us; /* when that was sent */
     uint64_t silent_until_us;
@@ -118,12 +136,26 @@ static bool ask(struct module_specs *m)
     return m->call != HANDLE_NONE;
 }
 
+static void warn_unchecked(const struct module_specs *m, const char *reason)
+{
+    log_limited(LOG_WARNING, "config", "the arguments of a module's functions are checked only as declared",
+                "node=%s module=%s reason=%s", log_text(m->node), log_text(m->module), log_text(slice_str(reason)));
+}
+
 static struct slice without_specs(const struct module_specs *m, const char *reason)
 {
     if (!m->digest || m->json.len)
-        log_limited(LOG_WARNING, "config", "the arguments of a module's functions are checked only as declared",
-                    "node=%s module=%s reason=%s", log_text(m->node), log_text(m->module), log_text(slice_str(reason)));
+        warn_unchecked(m, reason);
     return SLICE_LIT("");
+}
+
+static enum lack lack_of(struct slice json)
+{
+    struct slice said = json.len ? json_member(json, SLICE_LIT("$lack")) : SLICE_NONE;
+    for (size_t i = LACK_ABSENT; i < ARRAY_SIZE(lacks); i++)
+        if (slice_is(said, lacks[i].json))
+            return (enum lack)i;
+    return LACK_NONE;
 }
 
 static void take_answer(struct module_specs *m, struct slice json)
@@ -136,7 +168,11 @@ static void take_answer(struct module_specs *m, struct slice json)
     buf_add_slice(&m->json, json);
     gw->specs_bytes += m->json.len;
     m->digest = buf_ok(&m->json) ? hash_bytes(json.ptr, json.len) | 1 : 0;
-    m->absent = json.len && slice_is(json_member(json, SLICE_LIT("$lack")), "\"absent\"");
+    enum lack lack = lack_of(json);
+    if (lack != m->lack && lacks[lack].reason)
+        warn_unchecked(m, lacks[lack].reason);
+    m->lack = lack;
+    m->is_passed_over = false;
     m->as_of_us = m->asked_us;
 }
 
@@ -170,7 +206,14 @@ static void be_patient(struct request *r)
         r->link_until_us = 0;
 }
 
-/* Where the call itself cannot be sent either, the verdict leaves it to that to say why. */
+static bool may_wait(struct request *r)
+{
+    be_patient(r);
+    return r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+}
+
+/* The checks are only an aid, so a node that does not answer is called all the same. Where the call itself cannot be sent
+ * either, the verdict leaves it to that to say why. */
 static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
 {
     struct gateway *gw = r->gw;
@@ -178,15 +221,31 @@ static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
     enum call_outcome why;
     bool is_callable =
         breaker_allows(gw->breakers, m->node) && node_exports_may_call(gw->exports, m->node, m->module, &why);
-    if (is_callable && ask(m)) {
-        be_patient(r);
+    bool is_asked = is_callable && ask(m);
+    if (is_asked && (m->is_passed_over || specs_run_dry(gw)))
+        return SPEC_FITS;
+    if (is_asked && may_wait(r))
         return SPEC_ASKED;
-    }
     bool is_up = call->node_up(call->ctx, m->node);
-    bool was_silent = m->silent_until_us > 0;
-    if (!is_up && !was_silent)
+    if (is_callable && is_up && !m->is_passed_over) {
+        m->is_passed_over = true;
+        warn_unchecked(m, "the node has not answered about its @spec; is its code server or its disk stalled?");
+    }
+    if (!is_up && !is_asked && m->silent_until_us == 0)
         drop(m); /* No link will end it. */
-    return is_callable && (is_up || was_silent) ? SPEC_UNKNOWN : SPEC_FITS;
+    return SPEC_FITS;
+}
+
+bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchecked_module *out)
+{
+    const struct module_specs *m;
+    while (specs_are_wanted(gw) && (m = map_next(&gw->specs, pos, NULL)) != NULL) {
+        bool is_recent = gw->o.timers->now_us - m->as_of_us < REPLACED_SHOWN_US;
+        *out = (struct unchecked_module){m->node, m->module, m->lack == LACK_STRIPPED};
+        if (m->lack == LACK_STRIPPED || (m->lack == LACK_REPLACED && is_recent))
+            return true;
+    }
+    return false;
 }
 
 /* ---- checking ---- */
@@ -204,6 +263,35 @@ static const struct arg_shapes *shapes_of(struct fun_config *fc, const struct mo
     return fc->shapes;
 }
 
+static bool counts_as_refused(const struct request *r)
+{
+    const struct session *who = request_session(r);
+    struct client_limits *limits = r->gw->o.limits;
+    return !limits || limit_refuse(limits, LIMIT_SPEC_ARGUMENTS, who ? who->conn : 0, who ? who->ip_address : SLICE_NONE);
+}
+
+/* The log gets the message up to its path, since the rest shows the client's value. */
+static void check_dry(struct request *r, const struct arg_shapes *shapes)
+{
+    struct gateway *gw = r->gw;
+    struct buf terms = {0};
+    struct slice wrong;
+    struct log_line line;
+    uint64_t suppressed = 0;
+    buf_add_slice(&terms, buf_slice(&r->args));
+    buf_reset(&gw->message);
+    int rc = buf_ok(&terms) ? arg_shapes_check(shapes, r->fc, r->null_is_absent, &terms, &gw->message, &wrong, NULL) : 0;
+    buf_fini(&terms);
+    if (rc != BG_EINVAL || counts_as_refused(r) || !log_enabled(LOG_INFO) ||
+        !log_limit_pass(&r->fc->dry_run_log_limit, &suppressed))
+        return;
+    log_begin(&line, LOG_INFO, "request", "the @spec would refuse this call");
+    log_add(&line, "dry_run=true");
+    request_log_facts(&line, r, call_node_now(r));
+    log_add(&line, "argument=%s reason=%s", log_text(wrong), log_long_text(args_message_head(buf_slice(&gw->message))));
+    log_end(&line, suppressed);
+}
+
 static enum spec_verdict check(struct request *r, struct module_specs *m, const struct arg_shapes *shapes,
                                struct failure *f)
 {
@@ -212,7 +300,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     struct slice wrong;
     size_t before = r->args.len;
     buf_reset(&gw->message);
-    int rc = arg_shapes_check(shapes, r->fc, &r->args, &gw->message, &wrong,
+    int rc = arg_shapes_check(shapes, r->fc, r->null_is_absent, &r->args, &gw->message, &wrong,
                               is_on(gw->o.set.typed_errors) ? &details : NULL);
     if (rc != BG_EINVAL) {
         r->stream_pid.at += (uint32_t)(r->args.len - before); /* The pid stands behind the client's arguments. */
@@ -227,7 +315,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     if (!waits && details.len && buf_ok(&details))
         request_keep_details(r, buf_slice(&details), &r->error);
     buf_fini(&details);
-    return waits ? SPEC_WAITS : SPEC_WRONG;
+    return waits ? SPEC_WAITS : counts_as_refused(r) ? SPEC_WRONG : SPEC_FITS;
 }
 
 enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f)
@@ -238,12 +326,16 @@ enum spec_verdict spec_check(struct request *r, struct slice node, struct failur
     struct module_specs *m = find_or_add(r->gw, node, r->fc->mfa.module);
     if (!m)
         return SPEC_UNKNOWN;
-    if (!m->digest || (m->absent && m->as_of_us < r->since_us))
+    if (!m->digest || (m->lack == LACK_ABSENT && m->as_of_us < r->since_us))
         return ask_first(r, m);
     if (r->gw->o.timers->now_us - m->as_of_us > RENEW_US)
         (void)ask(m);
     const struct arg_shapes *shapes = shapes_of(r->fc, m);
     if (!shapes)
         return SPEC_UNKNOWN;
-    return shapes->narrow ? check(r, m, shapes, f) : SPEC_FITS;
+    if (shapes->narrow && !specs_run_dry(r->gw))
+        return check(r, m, shapes, f);
+    if (shapes->narrow)
+        check_dry(r, shapes);
+    return SPEC_FITS;
 }

@@ -9,8 +9,20 @@ enum spec_verdict {
     SPEC_WRONG,  /* refused, with the failure filled in and the details in the request */
     SPEC_ASKED,  /* the node's first answer under way; gateway_links_changed() follows it */
     SPEC_WAITS,  /* in link_wait(), for the node to confirm a refusal */
-    SPEC_UNKNOWN /* no word from the node, which must not be called now */
+    SPEC_UNKNOWN /* no memory for the check */
 };
+
+/* Tells whether limits.dry_run names the checks, which then only count and log (E-2301). */
+static inline bool specs_run_dry(const struct gateway *gw)
+{
+    return gw->o.limits && gw->o.limits->dry_run[LIMIT_SPEC_ARGUMENTS];
+}
+
+/* Tells whether spec_check() is to be called. */
+static inline bool specs_are_wanted(const struct gateway *gw)
+{
+    return is_on(gw->o.set.spec_arguments) || specs_run_dry(gw);
+}
 
 /* Is for a request that is about to be called on the node. It never ends the request. */
 enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f);

@@ -132,7 +132,7 @@ static void add_field(struct narrowing *n, struct draft *d, struct slice name, s
     d->shape.required_count += required;
 }
 
-/* A map's own options name keys too (E-127). */
+/* A map's own options name keys too (E-127). A key that they accept may have any value if the spec lacks it. */
 static void fill_object(struct narrowing *n, struct draft *d)
 {
     static const struct arg_spec no_options = {0};
@@ -141,7 +141,7 @@ static void fill_object(struct narrowing *n, struct draft *d)
     struct slice others = fields.len ? member(d->json, "others") : SLICE_LIT("{}");
     struct json_iter it;
     struct buf room = {0};
-    n->narrower |= !others.len;
+    n->narrower |= !others.len && !arg->accept_count;
     json_iter_init(&it, fields);
     while (n->source == ARG_NARROWED && it.object && json_iter_next(&it, &key, &value)) {
         struct slice name = json_string_in(key, &room);
@@ -156,7 +156,7 @@ static void fill_object(struct narrowing *n, struct draft *d)
     for (uint32_t i = 0; i < arg->required_count; i++)
         add_field(n, d, arg->required[i], others, true);
     for (uint32_t i = 0; i < arg->accept_count; i++)
-        add_field(n, d, arg->accept[i], others, false);
+        add_field(n, d, arg->accept[i], others.len ? others : SLICE_LIT("{}"), false);
     if (others.len && !arg->accept_count)
         d->shape.others = add(n, others, d->declared->parts, d->depth + 1);
 }

@@ -9,7 +9,7 @@
 #include "arg_value.h"
 #include "base/text.h"
 
-enum { INSPECT_MAX = 2048 };
+enum { INSPECT_MAX = 2048, MAP_HEAD_BYTES = 5 };
 
 /* Up to this, a float stands for one integer. */
 static const double exact_max = 9007199254740992.0;
@@ -31,6 +31,7 @@ struct check {
     struct buf *converted;
     const char *copied; /* the end of what converted has of the term */
     struct buf *message;
+    bool null_is_absent;
     unsigned depth;
     struct level levels[SHAPE_DEPTH_MAX];
 };
@@ -180,6 +181,36 @@ static bool is_struct(struct slice map)
     return term_map_get(map, "__struct__", &module);
 }
 
+static const struct arg_shape *shape_under(const struct arg_shape *object, struct slice key)
+{
+    struct slice name;
+    if (!term_text(key, &name))
+        return object->others;
+    for (const struct arg_shape *field = object->fields; field; field = field->next_field)
+        if (slice_eq(field->name, name))
+            return field;
+    return object->others;
+}
+
+static bool counts_as_absent(const struct check *c, const struct arg_shape *object, const struct arg_shape *part,
+                             struct slice value)
+{
+    return c->null_is_absent && part && part != object->others && !part->required && !(part->kinds & SHAPE_NULL) &&
+           term_is_nil(value);
+}
+
+/* The head of a map comes before its pairs, so those that will be removed are counted first. */
+static void shorten_map(struct check *c, const struct level *l)
+{
+    struct arg_items it = l->items;
+    struct slice key, value;
+    uint32_t kept = 0;
+    while (arg_terms_next(&it, &key, &value))
+        kept += !counts_as_absent(c, l->shape, shape_under(l->shape, key), value);
+    if (kept < l->items.left)
+        term_put_map(replace(c, slice_make(l->term.ptr, MAP_HEAD_BYTES)), kept);
+}
+
 static int open_level(struct check *c, const struct arg_shape *s, struct slice term)
 {
     struct level *l = &c->levels[c->depth];
@@ -189,6 +220,8 @@ static int open_level(struct check *c, const struct arg_shape *s, struct slice t
     arg_items_init(&l->items, true, term);
     if (l->items.kind != TERM_MAP && l->items.left == 0 && s->nonempty_list)
         return fail_value(c, s, term, wrong_value);
+    if (l->items.kind == TERM_MAP && c->null_is_absent)
+        shorten_map(c, l);
     c->depth++;
     return BG_OK;
 }
@@ -222,17 +255,6 @@ static int check_value(struct check *c, const struct arg_shape *s, struct slice 
     }
 }
 
-static const struct arg_shape *shape_under(const struct arg_shape *object, struct slice key)
-{
-    struct slice name;
-    if (!term_text(key, &name))
-        return object->others;
-    for (const struct arg_shape *field = object->fields; field; field = field->next_field)
-        if (slice_eq(field->name, name))
-            return field;
-    return object->others;
-}
-
 static int close_level(struct check *c)
 {
     const struct level *l = &c->levels[--c->depth];
@@ -258,12 +280,16 @@ static int check_next_part(struct check *c)
     l->part = l->key.ptr ? shape_under(l->shape, l->key) : l->shape->items;
     if (!l->part)
         return fail_key(c, l->key);
+    if (l->key.ptr && counts_as_absent(c, l->shape, l->part, value)) {
+        (void)replace(c, slice_make(l->key.ptr, l->key.len + value.len));
+        return BG_OK;
+    }
     l->required += l->part->required;
     return check_value(c, l->part, value);
 }
 
-int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, struct slice name, struct slice term,
-                    struct buf *converted, struct buf *message)
+static int check_term(const struct arg_shape *shape, const struct fun_config *fc, bool null_is_absent, struct slice name,
+                      struct slice term, struct buf *converted, struct buf *message)
 {
     struct check c; /* not zeroed: the levels are large, and are filled when they are opened */
     c.fc = fc;
@@ -271,6 +297,7 @@ int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, 
     c.converted = converted;
     c.copied = term.ptr;
     c.message = message;
+    c.null_is_absent = null_is_absent;
     c.depth = 0;
     int rc = check_value(&c, shape, term);
     while (rc == BG_OK && c.depth > 0)
@@ -278,6 +305,12 @@ int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, 
     if (c.copied != term.ptr)
         buf_add(converted, c.copied, (size_t)(slice_end(term) - c.copied));
     return rc;
+}
+
+int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, struct slice name, struct slice term,
+                    struct buf *converted, struct buf *message)
+{
+    return check_term(shape, fc, false, name, term, converted, message);
 }
 
 /* ---- the arguments of a call ---- */
@@ -289,6 +322,7 @@ struct verdict {
     struct buf *details;
     struct buf terms;
     const char *copied;
+    bool null_is_absent;
     bool is_wrong;
 };
 
@@ -312,7 +346,7 @@ static void check_argument(struct verdict *v, const struct arg_shape *shape, con
                            struct slice name, struct slice term)
 {
     struct buf converted = {0}, text = {0};
-    if (arg_shape_check(shape, fc, name, term, &converted, &text) != BG_OK) {
+    if (check_term(shape, fc, v->null_is_absent, name, term, &converted, &text) != BG_OK) {
         note_fault(v, name, buf_slice(&text));
     } else if (converted.len || !buf_ok(&converted)) {
         buf_add(&v->terms, v->copied, (size_t)(term.ptr - v->copied));
@@ -326,12 +360,12 @@ static void check_argument(struct verdict *v, const struct arg_shape *shape, con
     buf_fini(&text);
 }
 
-int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *fc, struct buf *terms,
-                     struct buf *message, struct slice *wrong, struct buf *details)
+int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *fc, bool null_is_absent,
+                     struct buf *terms, struct buf *message, struct slice *wrong, struct buf *details)
 {
     const struct slice all = buf_slice(terms);
     struct verdict v = {
-        .message = message, .wrong = wrong, .details = details, .terms.limit = terms->limit, .copied = all.ptr};
+        .message = message, .wrong = wrong, .details = details, .terms.limit = terms->limit, .copied = all.ptr, .null_is_absent = null_is_absent};
     struct term_reader t = term_reader(slice_drop(all, fc->mfa.args.len));
     struct slice key, term;
     bool in_order = !fc->order_map && fc->args_count > 1;

@@ -51,6 +51,77 @@ void arg_shape_put_words(struct buf *out, const struct arg_shape *shape)
     }
 }
 
+/* ---- places ---- */
+
+/* A shape whose parts are being named: its items, its fields, and then its other keys. */
+struct open_place {
+    const struct arg_shape *shape;
+    const struct arg_shape *field; /* the next one */
+    size_t path_len;
+    bool items_done;
+    bool others_done;
+};
+
+static struct open_place place_of(const struct arg_shape *shape, size_t path_len)
+{
+    return (struct open_place){shape, shape->fields, path_len, !shape->items, !(shape->kinds & SHAPE_OBJECT)};
+}
+
+/* Appends the path and the words of the next part, and returns its shape. A closed map's other keys have none. */
+static const struct arg_shape *next_part(struct open_place *o, struct buf *path, struct buf *words)
+{
+    const struct arg_shape *part = o->shape->others;
+    const char *suffix = "";
+    if (!o->items_done) {
+        o->items_done = true;
+        part = o->shape->items;
+        buf_puts(path, "[]");
+    } else if (o->field) {
+        part = o->field;
+        o->field = part->next_field;
+        suffix = part->required ? ", required" : ", optional";
+        buf_printf(path, ".%.*s", (int)part->name.len, part->name.ptr);
+    } else {
+        o->others_done = true;
+        buf_puts(path, ".*");
+    }
+    if (!part)
+        buf_puts(words, "no other keys");
+    else if (!arg_shape_is_any(part))
+        arg_shape_put_words(words, part);
+    else if (*suffix)
+        buf_puts(words, "any value");
+    buf_puts(words, suffix);
+    return part;
+}
+
+bool arg_shape_each_place(const struct arg_shape *shape, struct slice name, arg_place_fn *fn, void *ctx)
+{
+    struct open_place stack[SHAPE_DEPTH_MAX] = {place_of(shape, name.len)};
+    struct buf path = {0}, words = {0};
+    bool has_memory = true;
+    buf_add_slice(&path, name);
+    for (unsigned depth = 1; depth > 0 && has_memory && buf_ok(&path);) {
+        struct open_place *o = &stack[depth - 1];
+        if (o->items_done && o->others_done) {
+            depth--;
+            continue;
+        }
+        buf_truncate(&path, o->path_len);
+        buf_reset(&words);
+        const struct arg_shape *part = next_part(o, &path, &words);
+        has_memory = buf_ok(&path) && buf_ok(&words);
+        if (has_memory && words.len)
+            fn(ctx, buf_slice(&path), buf_slice(&words));
+        if (part && !arg_shape_is_any(part))
+            stack[depth++] = place_of(part, path.len);
+    }
+    has_memory = has_memory && buf_ok(&path);
+    buf_fini(&path);
+    buf_fini(&words);
+    return has_memory;
+}
+
 /* ---- JSON Schema ---- */
 
 /* A shape whose schema is being written. */
@@ -65,6 +136,7 @@ struct writer {
     struct buf *out;
     const struct arg_spec *arg;
     const struct args_limits *limits;
+    bool for_tool;
     unsigned depth;
     struct open_shape stack[SHAPE_DEPTH_MAX];
 };
@@ -96,13 +168,19 @@ static void put_declared(const struct writer *w, unsigned kind)
         put_limit(w->out, "maxProperties", arg->max_items, w->limits->map_max_items);
 }
 
-static void put_bounds(struct buf *out, const struct arg_shape *s)
+/* Gemini refuses all tools if one has an `enum` of numbers. A node sends the values in ascending order. */
+static void put_bounds(struct buf *out, const struct arg_shape *s, bool for_tool)
 {
     if (s->min != INT64_MIN)
         buf_printf(out, ",\"minimum\":%" PRId64, s->min);
     if (s->max != INT64_MAX)
         buf_printf(out, ",\"maximum\":%" PRId64, s->max);
-    if (s->values_count) {
+    if (s->values_count && for_tool) {
+        buf_printf(out, ",\"minimum\":%" PRId64 ",\"maximum\":%" PRId64 ",\"description\":\"", s->values[0],
+                   s->values[s->values_count - 1]);
+        put_integer_words(out, s);
+        buf_putc(out, '"');
+    } else if (s->values_count) {
         buf_puts(out, ",\"enum\":[");
         put_values(out, s, ",");
         buf_putc(out, ']');
@@ -138,7 +216,7 @@ static void open_alternative(struct writer *w, struct open_shape *o)
     if (o->kind == SHAPE_STRING && s->nonempty_string) {
         buf_puts(w->out, ",\"minLength\":1");
     } else if (o->kind == SHAPE_INTEGER) {
-        put_bounds(w->out, s);
+        put_bounds(w->out, s, w->for_tool);
     } else if (o->kind == SHAPE_ARRAY) {
         buf_puts(w->out, s->nonempty_list ? ",\"minItems\":1,\"items\":" : ",\"items\":");
         open_part(w, s->items);
@@ -170,9 +248,9 @@ static void put_next_property(struct writer *w, struct open_shape *o)
 }
 
 void arg_shape_put_schema(struct buf *out, const struct arg_shape *shape, const struct arg_spec *arg,
-                          const struct args_limits *limits)
+                          const struct args_limits *limits, bool for_tool)
 {
-    struct writer w = {.out = out, .arg = arg, .limits = limits, .depth = 1, .stack[0].shape = shape};
+    struct writer w = {.out = out, .arg = arg, .limits = limits, .for_tool = for_tool, .depth = 1, .stack[0].shape = shape};
     while (w.depth > 0) {
         struct open_shape *o = &w.stack[w.depth - 1];
         unsigned next = next_kind(o->shape, o->kind);

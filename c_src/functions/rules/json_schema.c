@@ -127,10 +127,10 @@ static void put_arg(struct buf *out, const struct arg_spec *arg, const struct ar
 }
 
 static void put_narrowed(struct buf *out, const struct arg_spec *arg, const struct arg_shape *shape,
-                         const struct args_limits *limits)
+                         const struct args_limits *limits, bool for_tool)
 {
     buf_putc(out, '{');
-    arg_shape_put_schema(out, shape, arg, limits);
+    arg_shape_put_schema(out, shape, arg, limits, for_tool);
     put_default(out, arg, ",");
     buf_putc(out, '}');
 }
@@ -157,7 +157,7 @@ static void put_args(struct buf *out, const struct fun_config *fc, struct slice 
         json_put_text(out, arg->name);
         buf_putc(out, ':');
         if (shapes && shapes->of[arg - fc->args].shape)
-            put_narrowed(out, arg, shapes->of[arg - fc->args].shape, limits);
+            put_narrowed(out, arg, shapes->of[arg - fc->args].shape, limits, single_types);
         else
             put_arg(out, arg, limits, single_types);
     }

@@ -1,6 +1,7 @@
 /*
  * function_docs.c: caches the documentation of functions. A round walks the store in pieces, queues each module that it
  * meets, and asks beamgate_docs.erl on a few nodes at a time. A module whose node does not answer keeps what it had.
+ * A round lasts while the first answer about some module is still expected.
  */
 #include "functions/services/function_docs.h"
 
@@ -16,6 +17,9 @@ enum {
     WAIT_US = 5000000,
     CALL_US = 5000000,
     AHEAD_US = 1000000,
+    CONNECT_US = 2000000, /* time for the first connection to a module's node */
+    PAUSE_US = 250000,    /* between two tries at that node */
+    RETRY_US = 60000000,  /* between two rounds for a node that is connected and silent */
     CALLS_MAX = 8,
     FIRST_TRIES = 3,
     CONFIGS_A_TURN = 1000,
@@ -34,6 +38,7 @@ struct module {
     struct buf json;           /* the node's answer */
     struct map index;          /* from "name/arity" to the start of that member's value in json */
     unsigned tries_left;       /* above 0 while the first answer is still expected */
+    uint64_t met_us;           /* when a round first met the module */
     bool answered;
     size_t bytes;
     size_t key_len;
@@ -56,6 +61,7 @@ struct function_docs {
     uint64_t changes;
     struct list waiters;
     struct list queue;
+    struct list paused; /* modules whose first answer is still expected, until their next try */
     struct question questions[CALLS_MAX];
     struct timer step;
     struct timer deadline; /* end of all waiting; armed only during a round */
@@ -65,6 +71,13 @@ struct function_docs {
     uint64_t round;
     uint64_t db_generation; /* state of the store at the start of the last round */
     uint64_t fresh_until_us;
+    bool with_arguments; /* whether nodes are asked for the shapes of parameters */
+    bool is_outdated;    /* whether the running round began without them */
+    uint64_t nodes_hash; /* of the connected nodes at the last look */
+    uint64_t retry_us;   /* when a silent node is asked again; 0: there is none */
+    struct map described; /* the services with a known function, at described_generation */
+    struct arena service_names; /* the keys of that map */
+    uint64_t described_generation;
     struct docs_options o;
 };
 
@@ -136,11 +149,29 @@ static struct slice node_for(const struct function_docs *d, const struct fun_con
     return fc->origin;
 }
 
-static void end_question(struct question *q)
+static void end_question(struct function_docs *d, struct question *q, bool timed_out)
 {
-    fun_config_unref(q->module->sample);
-    q->module->sample = NULL;
+    struct module *m = q->module;
     *q = (struct question){0};
+    if (timed_out && !m->answered)
+        d->retry_us = d->timers->now_us + RETRY_US;
+    if (m->tries_left) {
+        bool may_connect = d->timers->now_us < m->met_us + CONNECT_US;
+        m->tries_left = m->answered ? 0 : timed_out ? m->tries_left - 1 : may_connect ? m->tries_left : 0;
+        d->changes += m->tries_left == 0;
+    }
+    if (m->tries_left) {
+        list_append(&d->paused, &m->queued);
+        return;
+    }
+    fun_config_unref(m->sample);
+    m->sample = NULL;
+}
+
+static void set_answered(struct function_docs *d, struct module *m)
+{
+    d->changes += !m->answered;
+    m->answered = true;
 }
 
 static call_done_fn on_answer;
@@ -153,7 +184,7 @@ static void ask(struct function_docs *d, struct question *q)
     term_put_tuple(&name, 3);
     term_put_atom_slice(&name, q->module->sample->mfa.module);
     term_put_atom(&name, d->o.named_types ? "true" : "false");
-    term_put_atom(&name, d->o.spec_arguments ? "true" : "false");
+    term_put_atom(&name, d->with_arguments ? "true" : "false");
     const struct node_json_call call = {.kind = NODE_JSON_DOCS,
                                         .terms = buf_slice(&name),
                                         .timeout_us = CALL_US,
@@ -162,11 +193,11 @@ static void ask(struct function_docs *d, struct question *q)
                                         .tag = (uint64_t)(q - d->questions)};
     q->call = node.len && buf_ok(&name) ? node_json_ask(&d->call, node, &call, &q->json_step) : HANDLE_NONE;
     buf_fini(&name);
-    if (q->call == HANDLE_NONE) {
-        q->module->answered |= !node.len && !has_listed_nodes(q->module->sample); /* no node to ask */
-        q->module->tries_left = 0;
-        end_question(q);
-    }
+    if (q->call != HANDLE_NONE)
+        return;
+    if (!node.len && !has_listed_nodes(q->module->sample)) /* no node to ask */
+        set_answered(d, q->module);
+    end_question(d, q, false);
 }
 
 /* A node that lacks the module may be starting, or may not be one that runs the function. */
@@ -182,11 +213,10 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     struct slice json;
     struct err why;
     int rc = node_json_read(outcome, value, &q->json_step, &json, &why);
-    if (rc != BG_EMORE && q->module->tries_left)
-        q->module->tries_left = outcome == CALL_TIMEOUT ? q->module->tries_left - 1 : 0;
     /* A node that cannot run the gateway's module will say the same the next time. */
     bool is_final = rc == BG_OK ? !says_nothing_new(q, json) : rc != BG_EMORE && node_json_was_answered(outcome);
-    q->module->answered |= is_final;
+    if (is_final)
+        set_answered(d, q->module);
     if (rc == BG_OK && is_final)
         take_answer(d, q->module, json);
     else if (rc != BG_OK && rc != BG_EMORE)
@@ -195,7 +225,7 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     if (rc == BG_EMORE)
         ask(d, q);
     else
-        end_question(q);
+        end_question(d, q, outcome == CALL_TIMEOUT);
     timer_arm_in(d->timers, &d->step, 0);
 }
 
@@ -212,6 +242,7 @@ static void meet(struct function_docs *d, struct fun_config *fc)
             return;
         m->key_len = key.len;
         m->tries_left = FIRST_TRIES;
+        m->met_us = d->timers->now_us;
         memcpy(m->key, key.ptr, key.len);
         if (map_put(&d->modules, slice_make(m->key, key.len), m) != BG_OK) {
             free(m);
@@ -221,6 +252,8 @@ static void meet(struct function_docs *d, struct fun_config *fc)
     if (m->round == d->round)
         return;
     m->round = d->round;
+    if (m->sample) /* paused */
+        return;
     m->sample = fun_config_ref(fc);
     list_append(&d->queue, &m->queued);
 }
@@ -256,6 +289,27 @@ static void end_round(struct function_docs *d)
     release_waiters(&d->deadline);
 }
 
+static void begin_walk(struct function_docs *d)
+{
+    d->round++;
+    d->pos = 0;
+    d->db_generation = config_db_generation(d->db);
+    d->is_outdated = false;
+}
+
+/* Returns false if there is nothing to go on with. */
+static bool prolong_round(struct function_docs *d)
+{
+    bool is_paused = !list_empty(&d->paused);
+    if (!is_paused && !d->is_outdated)
+        return false;
+    if (d->is_outdated || d->db_generation != config_db_generation(d->db))
+        begin_walk(d);
+    list_append_all(&d->queue, &d->paused);
+    (void)timer_arm_in(d->timers, &d->step, is_paused ? PAUSE_US : 0); /* The timer has just left the heap. */
+    return true;
+}
+
 static void on_step(struct timer *t)
 {
     struct function_docs *d = container_of(t, struct function_docs, step);
@@ -273,7 +327,7 @@ static void on_step(struct timer *t)
     }
     if (d->pos < config_db_count(d->db) || (asked < CALLS_MAX && !list_empty(&d->queue)))
         timer_arm_in(d->timers, t, 0);
-    else if (asked == 0)
+    else if (asked == 0 && !prolong_round(d))
         end_round(d);
 }
 
@@ -283,9 +337,8 @@ static void begin_round(struct function_docs *d)
     if (!d->running)
         return;
     timer_arm_in(d->timers, &d->deadline, WAIT_US);
-    d->round++;
-    d->pos = 0;
-    d->db_generation = config_db_generation(d->db);
+    d->retry_us = 0;
+    begin_walk(d);
 }
 
 bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
@@ -302,12 +355,43 @@ bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
     return false;
 }
 
+void function_docs_want_arguments(struct function_docs *d)
+{
+    if (d->with_arguments)
+        return;
+    d->with_arguments = true;
+    d->is_outdated = d->running;
+    d->fresh_until_us = 0;
+}
+
+bool function_docs_lack_any(const struct function_docs *d)
+{
+    const struct module *m;
+    for (size_t pos = 0; (m = map_next(&d->modules, &pos, NULL));)
+        if (!m->answered && !m->tries_left)
+            return true;
+    return false;
+}
+
+/* Tells whether a node that has never answered may do so now. */
+static bool has_new_chance(struct function_docs *d)
+{
+    struct buf nodes = {0};
+    uint64_t before = d->nodes_hash;
+    if (!function_docs_lack_any(d))
+        return false;
+    (void)d->call.nodes(d->call.ctx, &nodes);
+    d->nodes_hash = nodes.len ? hash_bytes(nodes.data, nodes.len) : 0;
+    buf_fini(&nodes);
+    return d->nodes_hash != before || (d->retry_us && d->timers->now_us >= d->retry_us);
+}
+
 /* What is fetched while a node is up describes its functions while it is down. */
 static void on_ahead(struct timer *t)
 {
     struct function_docs *d = container_of(t, struct function_docs, ahead);
     (void)timer_arm_in(d->timers, t, AHEAD_US); /* The timer has just left the heap, so there is room. */
-    if (!d->running && d->db_generation != config_db_generation(d->db))
+    if (!d->running && (d->db_generation != config_db_generation(d->db) || has_new_chance(d)))
         begin_round(d);
 }
 
@@ -354,6 +438,32 @@ enum docs_state function_docs_state(const struct function_docs *d, const struct 
     return !m || m->tries_left ? DOCS_LATE : DOCS_UNREACHABLE;
 }
 
+static void find_described(struct function_docs *d)
+{
+    const struct fun_config *fc;
+    d->described_generation = function_docs_generation(d);
+    map_fini(&d->described);
+    map_init(&d->described);
+    arena_fini(&d->service_names);
+    d->service_names = (struct arena){0};
+    for (size_t pos = 0; (fc = config_db_next(d->db, &pos)) != NULL;) {
+        if (map_get(&d->described, fc->service) || function_docs_state(d, fc) != DOCS_KNOWN)
+            continue;
+        struct slice name = arena_copy(&d->service_names, fc->service);
+        if (d->service_names.failed || map_put(&d->described, name, d) != BG_OK)
+            return;
+    }
+}
+
+bool function_docs_leave_out(struct function_docs *d, const struct fun_config *fc)
+{
+    if (function_docs_state(d, fc) != DOCS_UNREACHABLE)
+        return false;
+    if (d->described_generation != function_docs_generation(d))
+        find_described(d);
+    return !map_get(&d->described, fc->service);
+}
+
 struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc)
 {
     char key[KEY_BYTES];
@@ -363,7 +473,8 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
     struct slice member = indexed(m, slice_str(name));
     doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
-    doc.parameters = member_of_kind(member, SLICE_LIT("arguments"), JSON_ARRAY);
+    doc.demanded = member_of_kind(member, SLICE_LIT("arguments"), JSON_ARRAY);
+    doc.parameters = d->o.spec_arguments ? doc.demanded : SLICE_NONE;
     doc.has_spec = member_of_kind(member, SLICE_LIT("spec"), JSON_TRUE).len > 0;
     doc.is_unread = m && m->answered && !m->json.len;
     doc.lack = indexed(m, SLICE_LIT("$lack"));
@@ -405,6 +516,9 @@ struct function_docs *function_docs_new(const struct call_ops *call, const struc
     map_init(&d->modules);
     list_init(&d->waiters);
     list_init(&d->queue);
+    list_init(&d->paused);
+    map_init(&d->described);
+    d->with_arguments = o.spec_arguments;
     d->ahead.fn = on_ahead;
     if (o.ahead && timer_arm_in(timers, &d->ahead, AHEAD_US) != BG_OK) {
         function_docs_free(d);
@@ -429,5 +543,7 @@ void function_docs_free(struct function_docs *d)
     for (size_t pos = 0; (m = map_next(&d->modules, &pos, NULL));)
         module_free(d, m);
     map_fini(&d->modules);
+    map_fini(&d->described);
+    arena_fini(&d->service_names);
     free(d);
 }

@@ -3,7 +3,9 @@
 
 #include <stdlib.h>
 
+#include "base/limit.h"
 #include "base/text.h"
+#include "config/config.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/config_walk.h"
 #include "functions/services/function_docs.h"
@@ -51,7 +53,21 @@ static const char *module_reason(const struct ctl_specs *s, const struct fun_con
         return "the node lacks the module";
     if (slice_is(doc->lack, "\"stripped\""))
         return "the module is stripped; keep Docs and Dbgi in strip_beams";
+    if (slice_is(doc->lack, "\"no_file\""))
+        return "the module was compiled in memory, so it has no file to read";
     return NULL;
+}
+
+static const char is_off[] = "requests.spec_arguments is off";
+
+/* Returns why a rule of a @spec refuses nothing, or NULL if it does. */
+static const char *unenforced(const struct ctl_specs *s)
+{
+    const struct limits_settings *limits = &s->job->o->facts->live->limits;
+    for (uint32_t i = 0; i < limits->dry_run_count; i++)
+        if (limit_by_option(slice_str(limits->dry_run[i])) == LIMIT_SPEC_ARGUMENTS)
+            return "requests.spec_arguments is in limits.dry_run";
+    return function_docs_options(s->job->o->docs).spec_arguments ? NULL : is_off;
 }
 
 static const char *argument_reason(const struct ctl_specs *s, enum arg_source source, const struct function_doc *doc,
@@ -64,29 +80,53 @@ static const char *argument_reason(const struct ctl_specs *s, enum arg_source so
         [ARG_DEFAULT_CONTRADICTED] = "the default value contradicts the @spec",
         [ARG_TOO_LARGE] = "the type in the @spec is too large",
     };
-    if (!function_docs_options(s->job->o->docs).spec_arguments)
-        return "requests.spec_arguments is off";
+    if (unenforced(s) == is_off)
+        return is_off;
     return doc->has_spec ? reasons[source] : no_spec;
+}
+
+/* The function whose arguments are being listed. */
+struct listing {
+    const struct ctl_specs *s;
+    const struct fun_config *fc;
+};
+
+static void put_place(void *ctx, struct slice path, struct slice words)
+{
+    const struct listing *l = ctx;
+    put_row(l->s, l->fc, path, "@spec", words, unenforced(l->s));
+}
+
+/* An argument's own row has the type that holds now. */
+static void put_argument(struct listing *l, const struct arg_spec *arg, const struct arg_shape *shape, const char *reason)
+{
+    const char *why_not = unenforced(l->s);
+    bool holds = shape && !why_not;
+    struct buf type = {0}, demand = {0};
+    if (holds)
+        arg_shape_put_words(&type, shape);
+    else
+        buf_printf(&type, ":%s", arg_type_name(arg->type));
+    if (shape && why_not) {
+        buf_printf(&demand, "%s; the @spec would demand: ", why_not);
+        arg_shape_put_words(&demand, shape);
+        buf_putc(&demand, '\0');
+        reason = buf_ok(&demand) ? (const char *)demand.data : why_not;
+    }
+    put_row(l->s, l->fc, arg->name, holds ? "@spec" : "FunConfig", buf_slice(&type), reason);
+    l->s->out->failed |= !buf_ok(&type) || (shape && !arg_shape_each_place(shape, arg->name, put_place, l));
+    buf_fini(&type);
+    buf_fini(&demand);
 }
 
 static void put_arguments(const struct ctl_specs *s, const struct fun_config *fc, const struct function_doc *doc,
                           const char *no_spec)
 {
-    struct arg_shapes *shapes = arg_shapes_new(fc, doc->parameters);
-    struct buf type = {0};
-    for (uint32_t i = 0; shapes && i < fc->args_count; i++) {
-        const struct narrowed_arg *of = &shapes->of[i];
-        buf_reset(&type);
-        if (of->shape)
-            arg_shape_put_words(&type, of->shape);
-        else
-            buf_printf(&type, ":%s", arg_type_name(fc->args[i].type));
-        put_row(s, fc, fc->args[i].name, of->shape ? "@spec" : "FunConfig", buf_slice(&type),
-                argument_reason(s, of->source, doc, no_spec));
-        s->out->failed |= !buf_ok(&type);
-    }
+    struct listing l = {s, fc};
+    struct arg_shapes *shapes = arg_shapes_new(fc, doc->demanded);
+    for (uint32_t i = 0; shapes && i < fc->args_count; i++)
+        put_argument(&l, &fc->args[i], shapes->of[i].shape, argument_reason(s, shapes->of[i].source, doc, no_spec));
     s->out->failed |= !shapes;
-    buf_fini(&type);
     arg_shapes_free(shapes);
 }
 
@@ -144,6 +184,7 @@ enum ctl_step ctl_step_specs(struct ctl_job *job, struct buf *out)
     if (!job->specs && (job->specs = calloc(1, sizeof(*job->specs))) != NULL) {
         *job->specs = (struct ctl_specs){.job = job, .waiter.ready = on_docs};
         job->end = end_specs;
+        function_docs_want_arguments(job->o->docs);
         if (!function_docs_refresh(job->o->docs, &job->specs->waiter))
             return CTL_WAIT;
     }

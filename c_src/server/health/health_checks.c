@@ -506,6 +506,8 @@ static const struct {
     {"refused_config", AT_ONCE, check_refused_configs},
     {"missing_hook", AT_ONCE, check_missing_hooks},
     {"function_node", SETTLED, check_function_nodes},
+    {"undescribed", SETTLED, check_undescribed},
+    {"spec", SETTLED, check_unchecked_specs},
     {"socket_function", SETTLED, check_socket_functions},
     {"code_node", SETTLED, check_code_nodes},
     {"mesh", SETTLED, check_mesh},

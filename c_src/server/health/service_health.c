@@ -6,6 +6,8 @@
 
 #include "../workers/worker.h"
 #include "health_checks.h"
+#include "api/api.h"
+#include "api/openapi.h"
 #include "base/map.h"
 
 #define MINUTE_US UINT64_C(60000000)
@@ -78,6 +80,38 @@ void check_function_nodes(const struct server *s, struct health *h)
                                                                      : "correct the FunConfig's nodes");
     }
     sound_version = reported.ptr ? 0 : version;
+}
+
+/* ---- what nodes have not told about their functions ---------------------------------------------------- */
+
+void check_undescribed(const struct server *s, struct health *h)
+{
+    const struct fun_config *fc;
+    struct slice reported = SLICE_NONE;
+    if (!s->api || !function_docs_lack_any(s->docs))
+        return;
+    for (size_t pos = 0; (fc = config_db_next(s->db, &pos)) != NULL;) {
+        if (fc->disabled || slice_eq(fc->service, reported) || !function_docs_leave_out(s->docs, fc) ||
+            !(api_offers_tool(s->api, fc) || (s->openapi && openapi_offers(s->openapi, fc))))
+            continue;
+        reported = fc->service;
+        health_warning(h, fc->service,
+                       "The OpenAPI document and the MCP tools leave out the service %.*s, because no node has described "
+                       "it. Start one of its nodes, or remove the service.",
+                       SLICE_ARGS(fc->service));
+    }
+}
+
+/* A release strips all modules or none, so one finding stands for all. */
+void check_unchecked_specs(const struct server *s, struct health *h)
+{
+    struct unchecked_module m;
+    size_t pos = 0;
+    if (s->gateway && gateway_next_unchecked(s->gateway, &pos, &m))
+        health_warning(h, SLICE_NONE, "Arguments are not checked by the @spec, since %.*s on %.*s %s, or turn off "
+                       "requests.spec_arguments.", SLICE_ARGS(m.module), SLICE_ARGS(m.node),
+                       m.is_stripped ? "is stripped. Keep \"Dbgi\" in the release's strip_beams"
+                                     : "is not the code in its file. Restart the node");
 }
 
 /* ---- the mesh ------------------------------------------------------------------------------------------ */

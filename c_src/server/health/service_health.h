@@ -7,6 +7,10 @@
 
 /* Reports each service with a function whose nodes are all away. */
 void check_function_nodes(const struct server *s, struct health *h);
+/* Reports each service that the OpenAPI document or the list of tools leaves out. */
+void check_undescribed(const struct server *s, struct health *h);
+/* Reports that a module which has been called has no @spec to check arguments by. */
+void check_unchecked_specs(const struct server *s, struct health *h);
 /* Reports nodes that should be connected to each other and are not. */
 void check_mesh(const struct server *s, struct health *h);
 

@@ -60,6 +60,7 @@ struct channel_rules {
     bool require_verified_user_id; /* E-003 */
     bool in_order;                 /* E-012: a request waits until those before it have had their reply */
     bool decoded;                  /* it comes as a Request struct: no field need be there */
+    bool null_is_absent;           /* E-2302: for an optional field of a @spec that may not be nil */
 };
 
 /* How a large push is built on another thread. It refers to nothing that the loop may change. */
@@ -264,6 +265,14 @@ bool gateway_stream_stop(struct request_list *waiting, struct slice request_id);
 const struct breakers *gateway_breakers(const struct gateway *gw);
 struct node_selector *gateway_node_selector(const struct gateway *gw);
 const struct function_times *gateway_times(const struct gateway *gw);
+/* A module whose arguments are checked only as declared. The slices are borrowed until the loop turns. */
+struct unchecked_module {
+    struct slice node;
+    struct slice module;
+    bool is_stripped; /* otherwise its file is not the code that runs */
+};
+/* Walks those that have been called although their @spec should be checked: start with *pos = 0. False at the end. */
+bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchecked_module *out);
 /* What a stream is about, for people; the slices are borrowed until the loop turns. False on a stale tag. */
 struct stream_view {
     handle_t channel;

@@ -80,18 +80,23 @@ int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, 
                     struct buf *converted, struct buf *message) MUST_CHECK;
 
 /* Checks the argument terms of a call, which begin with those of the MFA and have passed args_build(), and converts
- * their numbers. Returns BG_OK, BG_ENOMEM, or BG_EINVAL with the first fault in message, its argument's name in *wrong,
- * and terms unchanged. Unless details is NULL, it then gets a JSON object with one message for each wrong argument
- * (E-208). */
-int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *fc, struct buf *terms,
-                     struct buf *message, struct slice *wrong, struct buf *details) MUST_CHECK;
+ * their numbers. With null_is_absent, an optional field that may not be nil is removed if it is. Returns BG_OK,
+ * BG_ENOMEM, or BG_EINVAL with the first fault in message, its argument's name in *wrong, and terms unchanged. Unless
+ * details is NULL, it then gets a JSON object with one message for each wrong argument (E-208). */
+int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *fc, bool null_is_absent,
+                     struct buf *terms, struct buf *message, struct slice *wrong, struct buf *details) MUST_CHECK;
 
 /* Appends the members of the JSON Schema of a narrowed argument, without braces and without its default. limits may be
- * NULL for ARG_ANY, which has no sizes. */
+ * NULL for ARG_ANY, which has no sizes. With for_tool, a choice of integers is given by its bounds and in words. */
 void arg_shape_put_schema(struct buf *out, const struct arg_shape *shape, const struct arg_spec *arg,
-                          const struct args_limits *limits);
+                          const struct args_limits *limits, bool for_tool);
 
 /* Appends what a shape allows at its top in a few words, such as "integer from 1 to 100". */
 void arg_shape_put_words(struct buf *out, const struct arg_shape *shape);
+
+typedef void arg_place_fn(void *ctx, struct slice path, struct slice words);
+/* Calls fn for each place below the top of a shape that has a rule, with a path such as "lines[].sku" and words such as
+ * "string, required". The other keys of a map are "*". The slices last for the call. Returns false without memory. */
+bool arg_shape_each_place(const struct arg_shape *shape, struct slice name, arg_place_fn *fn, void *ctx) MUST_CHECK;
 
 #endif

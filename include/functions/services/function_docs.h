@@ -20,7 +20,7 @@ struct docs_options {
     bool ahead; /* whether nodes are asked after each change of the store, before anybody wants a description */
 };
 
-/* Whether a function can be described. No description may be given out unless it is DOCS_KNOWN. */
+/* What is known about a function's module. */
 enum docs_state {
     DOCS_KNOWN,
     DOCS_LATE,       /* first answer still expected */
@@ -40,9 +40,10 @@ struct function_doc {
     struct function_types plain; /* without references */
     struct function_types named; /* empty without named_types */
     struct slice parameters;     /* the shapes for arg_shapes_new(); empty without spec_arguments */
+    struct slice demanded;       /* the same whatever the option, after function_docs_want_arguments() */
     bool has_spec;
     bool is_unread;    /* whether the node could not run the gateway's module, or its answer was too large */
-    struct slice lack; /* why its module has no specs: "absent", "stripped" or "replaced", with the quotes */
+    struct slice lack; /* why its module has no specs: "absent", "stripped", "no_file" or "replaced", with quotes */
 };
 
 /* The caller embeds this in its own record, zeroed but for ready. */
@@ -60,11 +61,17 @@ void function_docs_free(struct function_docs *d);
 /* Returns true if the cache can be used now. Otherwise it asks the nodes and calls w->ready once, in a later turn of
  * the loop and within five seconds. Without w it only starts asking. */
 bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w);
+/* Has the nodes asked for the shapes of parameters from the next refresh on, also without spec_arguments. */
+void function_docs_want_arguments(struct function_docs *d);
 /* Takes a waiter back. It is harmless if w does not wait. */
 void function_docs_cancel(struct docs_waiter *w);
 
 /* Tells whether the cache has an answer about the function's module. */
 enum docs_state function_docs_state(const struct function_docs *d, const struct fun_config *fc);
+/* Tells whether some module is DOCS_UNREACHABLE. It is cheaper than a look at each function. */
+bool function_docs_lack_any(const struct function_docs *d);
+/* Tells whether lists leave the function out: it is DOCS_UNREACHABLE, and no function of its service is DOCS_KNOWN. */
+bool function_docs_leave_out(struct function_docs *d, const struct fun_config *fc);
 /* Returns what the cache has for a function. */
 struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc);
 /* Returns the schema that the types of a function know by this name, or an empty slice. */

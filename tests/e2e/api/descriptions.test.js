@@ -1,10 +1,10 @@
-// While a node is down, each description of its functions is whole or refused.
+// While a node is down, the services that are known are described, and a list that would be empty is refused.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
-const { BINARY, Run, eventually } = require("../harness");
+const { BINARY, Run, ctl, eventually } = require("../harness");
 const { post } = require("../support/http_client");
 
 const TEXT = "Adds two numbers.";
@@ -33,7 +33,7 @@ before(async () => {
 });
 after(() => run?.stop());
 
-it("refuses to describe a function whose node has never answered, but describes the others", async () => {
+it("refuses a list that would be empty, and types that would lack a service", async () => {
   const gateway = await start("partial", offering("lost"));
   const lost = 'TestPusher.fun("lost", "f", :f, [], mfa: {Elsewhere, :f, []}, nodes: [:"down@127.0.0.1"])';
   await svc.run(`{:ok, _} = TestPusher.push(:"${gateway.node}", TestPusher.config("lost", "1", [${lost}]))`);
@@ -43,6 +43,38 @@ it("refuses to describe a function whose node has never answered, but describes 
   assert.ok(code > 0 && stdout === "");
   assert.match(stderr, /no node has given the documentation of the service "lost"/);
   await gateway.stop();
+});
+
+it("leaves out only a service of which nothing is known, also after an upgrade (E-2303)", async () => {
+  let reports = await run.beam("reports");
+  const gateway = await start("upgraded", `workers: 2\n${offering("*")}`);
+  const fun = (service, name, module, node) =>
+    `TestPusher.fun("${service}", "${name}", :f, [], mfa: {${module}, :f, []}, nodes: [:"${node}@127.0.0.1"])`;
+  const push = (node, service, ...functions) =>
+    node.run(`{:ok, _} = TestPusher.push(:"${gateway.node}", TestPusher.config("${service}", "1", [${functions}]))`);
+  const offered = async () => {
+    const [paths, list] = [await document(gateway), await tools(gateway)];
+    assert.deepEqual([paths.status, list.status], [200, 200]);
+    const names = [Object.keys(JSON.parse(paths.body).paths).join(), list.json.result.tools.map((t) => t.name).join()];
+    const services = [/demo.add/, /reports.f/, /half.away/];
+    return names.map((text) => services.map((name) => +name.test(text)).join("")).join();
+  };
+  const findings = async () =>
+    (await ctl(gateway, "--json", "health")).json.checks.beamgate.findings.filter((f) => f.check === "undescribed");
+  await push(reports, "reports", fun("reports", "f", "Reports", "reports"));
+  await push(svc, "half", fun("half", "here", "Here", "svc"), fun("half", "away", "Away", "down"));
+  await eventually(async () => (await offered().catch(() => "")) === "111,111", "all are described");
+  await reports.kill();
+  assert.equal((await ctl(gateway, "upgrade")).code, 0);
+  for (let i = 0; i < 4; i++) assert.equal(await offered(), "101,101");
+  assert.match((await types("upgraded", "reports")).stderr, /no node has given the documentation/);
+  await eventually(async () => (await findings()).length > 0, "the finding");
+  assert.match((await findings()).map((f) => f.text).join(), /^[^,]* leave out the service reports, [^,]*, or remove/);
+  reports = await run.beam("reports");
+  await eventually(async () => (await findings()).length === 0, "the finding ends, although nobody asks for a list");
+  await eventually(async () => (await offered()) === "111,111", "the service is back");
+  await gateway.stop();
+  await reports.kill();
 });
 
 it("describes a stopped service from memory although nobody had asked, or not at all", async () => {

@@ -5,30 +5,37 @@ const { execFile } = require("node:child_process");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
-const { BINARY, ROOT, Run, eventually } = require("../harness");
+const { BINARY, ROOT, Run, ctl: control, eventually } = require("../harness");
 const { post } = require("../support/http_client");
 const { holdsToDocument } = require("../support/schema_requests");
 
 const LINES = '{"lines": [{"sku": "a", "count": 1}, {"sku": "b", "count": 1.5}]}';
 const WRONG_COUNT = 'invalid argument type for "lines[1].count", expected integer from 1 to 99, got 1.5';
+const ORDER_PLACES = [
+  ["lines[]", "@spec", "object"],
+  ["lines[].count", "@spec", "integer from 1 to 99, required"],
+  ["lines[].note", "@spec", "string or null, optional"],
+  ["lines[].sku", "@spec", "non-empty string, required"],
+  ["lines[].*", "@spec", "no other keys"],
+];
 let run, svc, gateway, document;
 
 // Types are read from the files of modules.
 const compile = (node, code) =>
   node.run(`for {module, beam} <- ${code}, do: File.write!("#{module}.beam", beam)
     Code.prepend_path("${run.dir}")`);
-const start = (name, more = "", way = "batch") =>
+const start = (name, more = "", way = "batch", dry = "") =>
   run.gateway(
     `defaults: 0.4
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, call_way: ${way}}
 listen: {address: 127.0.0.1, port: @PORT@}
-limits: {connects_per_s_per_address: 100000}
+limits: {connects_per_s_per_address: 100000, dry_run: [${dry}]}
 console: {enabled: true}
 control: {socket: ${run.dir}/${name}.sock}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 services: [{service: strict, nodes: ["svc@127.0.0.1"], module: Strict, function: get_config}]
 http_api: {path: /api}
-mcp: {path: /mcp, functions: ["strict/*"]}
+mcp: {path: /mcp, functions: ["strict/*", "Sparse/*"]}
 ${more}`,
     { name },
   );
@@ -39,6 +46,18 @@ const call = (name, body, to = gateway) => send(to, `/api/strict/${name}`, body)
 const mcp = async (method, params) =>
   (await send(gateway, "/mcp", { jsonrpc: "2.0", id: 1, method, params })).json.result;
 const argsOf = (name) => document.paths[`/api/strict/${name}`].post.requestBody.content["application/json"].schema;
+
+// Pushes a module as a service of its name. Each function has one argument v of its type, and inspects what it gets.
+async function offer(to, module, types) {
+  const functions = Object.entries(types);
+  const code = functions.map(([f, type]) => `@spec ${f}(${type}) :: term; def ${f}(v), do: inspect(v)`).join("\n");
+  await compile(svc, `Code.compile_string("defmodule ${module} do ${code} end")`);
+  const configs = functions.map(
+    ([f]) => `TestPusher.fun("${module}", "${f}", :${f}, [{"v", :any}], mfa: {${module}, :${f}, []},
+      timeout: 60_000)`,
+  );
+  await svc.run(`{:ok, _} = TestPusher.push(:"${to.node}", TestPusher.config("${module}", "1", [${configs}]))`);
+}
 
 before(async () => {
   run = await Run.start();
@@ -106,6 +125,45 @@ describe("checks", () => {
     assert.deepEqual([(await call("halve", { n: 4 })).text, (await call("halve", { n: 3 })).status], ["2", 400]);
   });
 
+  it("accept a key that the FunConfig accepts and the @spec lacks", async () => {
+    assert.deepEqual((await call("profile", { attrs: { name: "a", bio: "b" } })).json, ["bio", "name"]);
+    assert.equal((await call("profile", { attrs: { name: 1, bio: "b" } })).status, 400);
+    assert.equal((await call("profile", { attrs: "a" })).json.message, 'expected a map, got: "a" for argument "attrs"');
+  });
+
+  it("take an assistant's null for a default or an optional key as left out (E-2302)", async () => {
+    const tool = async (name, args) => (await mcp("tools/call", { name, arguments: args })).content[0].text;
+    assert.equal(await tool("strict_page", { size: null, page: 3 }), "[20,3]");
+    assert.equal((await call("page", { size: null })).status, 400);
+    await offer(gateway, "Sparse", { f: "[%{optional(:a) => 1..5, optional(:b) => 1..5 | nil, c: float}]" });
+    const v = [{ a: null, b: null, c: 1 }, { a: 2.0, c: 2 }]; // prettier-ignore
+    assert.equal(await tool("Sparse_f", { v }), '[%{"b" => nil, "c" => 1.0}, %{"a" => 2, "c" => 2.0}]');
+    assert.match(await tool("Sparse_f", { v: [{ c: null }] }), /invalid argument type/);
+    assert.equal((await send(gateway, "/api/Sparse/f", { v })).status, 400);
+  });
+
+  it("allow what a client sends for an atom, a tuple or a struct in a union", async () => {
+    const rows = [
+      ["%{optional(:price) => Decimal.t() | number}", { price: "19.99" }, { price: true }],
+      ["Decimal.t() | integer", 19.99, []],
+      ["DateTime.t() | integer", "2026-01-02T03:04:05Z", 1.5],
+      ["Date.t() | integer", { year: 2026, month: 1, day: 2 }, true],
+      ["pos_integer | :all", "all", 0],
+      ["timeout", "infinity", -1],
+      ["boolean | :digest", "digest", 1],
+      ["[:admin | :user] | :all", "all", 1],
+      ["{float, float} | String.t()", [1.5, 2.5], 1],
+      ["URI.t() | %{id: integer}", { host: "a", id: "b" }],
+      ["%{options: keyword, label: charlist}", { options: { a: 1 }, label: "a" }, { options: 1, label: "a" }],
+    ];
+    await offer(gateway, "Unions", Object.fromEntries(rows.map(([type], i) => [`f${i}`, type])));
+    for (const [i, [type, good, bad]] of rows.entries()) {
+      const status = async (v) => (await send(gateway, `/api/Unions/f${i}`, { v })).status;
+      assert.equal(await status(good), 200, type);
+      if (bad !== undefined) assert.equal(await status(bad), 400, type);
+    }
+  });
+
   it("leave an argument as declared where the @spec contradicts it or its default", async () => {
     assert.equal((await call("loose", '{"a": 1.0, "b": -1.0, "c": 1.0}')).json, "{1.0, -1.0, 1.0}");
   });
@@ -127,6 +185,8 @@ describe("descriptions", () => {
     assert.deepEqual(argsOf("order").properties, { lines });
     const { tools } = await mcp("tools/list");
     assert.deepEqual(tools.find((tool) => tool.name === "strict_order").inputSchema, argsOf("order"));
+    const size = { type: "integer", minimum: 10, maximum: 50, description: "one of 10, 20, 50", default: 20 };
+    assert.deepEqual(tools.find((tool) => tool.name === "strict_page").inputSchema.properties.size, size);
     const types = await ctl("beamgate", "types");
     assert.ok(types.includes('{ "lines": Array<{ "count": number; "note"?: string | null; "sku": string }> }'), types);
     assert.ok(types.includes('"size"?: 10 | 20 | 50'));
@@ -140,14 +200,89 @@ describe("descriptions", () => {
       ["b", "FunConfig", "the default value contradicts the @spec"],
       ["c", "FunConfig", "the @spec adds nothing that JSON can say"],
     ]);
+    assert.deepEqual(of("order").slice(2), [["lines", "@spec", "non-empty array"], ...ORDER_PLACES]);
+    assert.deepEqual(of("search").slice(2, 5), [
+      ["from", "@spec", "integer from -5 to 5"],
+      ["ids", "@spec", "array or null"],
+      ["ids[]", "@spec", "integer"],
+    ]);
+    assert.deepEqual(of("search").at(-1), ["scores.*", "@spec", "integer from 0"]);
     assert.deepEqual(of("plain")[1], ["(result)", "none", "the function has no @spec of this arity"]);
     assert.match(await ctl("beamgate", "specs"), /strict +later +\S+ +n +@spec +integer from 1/);
   });
 
   it("hold for 1,000 generated requests, and 500 spoilt ones", async () => {
-    const options = { seed: Number(process.env.SEED ?? 1), count: 1000, skip: (path) => path.endsWith("halve") };
+    const options = { seed: Number(process.env.SEED ?? 1), count: 1000, skip: (path) => /halve|Sparse|Unions/.test(path) };
     const statuses = await holdsToDocument(document, (path, body) => send(gateway, path, body), options);
     assert.ok(statuses[200] > 800 && statuses[202] > 50 && statuses[400] > 50, JSON.stringify(statuses));
+  });
+});
+
+describe("before the checks begin", () => {
+  const rowsOf = async (name) =>
+    JSON.parse(await ctl(name, "--json", "specs", "strict")).filter((row) => row.request_type === "order");
+
+  it("ctl specs shows what they would demand", async () => {
+    const off = await start("off", "requests: {spec_arguments: false}\n");
+    const schema = async () => JSON.parse((await off.get("/api/openapi.json", { ms: 30000 })).body).paths;
+    const before = await schema();
+    const [, , lines, ...places] = await rowsOf("off");
+    assert.deepEqual(
+      [lines.source, lines.type, lines.reason],
+      ["FunConfig", ":list_map", "requests.spec_arguments is off; the @spec would demand: non-empty array"],
+    );
+    assert.deepEqual(places.map((row) => [row.part, row.source, row.type]), ORDER_PLACES); // prettier-ignore
+    assert.deepEqual(await schema(), before);
+    await off.stop();
+  });
+
+  for (const isOn of [true])
+    it(`a dry run counts and logs, and changes no call, with the option ${isOn} (E-2301)`, async () => {
+      const dry = await start(`dry_${isOn}`, `requests: {spec_arguments: ${isOn}}\n`, "batch", "spec_arguments");
+      await offer(dry, "Tried", { f: "%{n: 1..5}" });
+      const answer = async (v) => (await send(dry, "/api/Tried/f", `{"v": ${v}}`)).json;
+      await eventually(async () => {
+        assert.equal(await answer('{"n": "secret"}'), '%{"n" => "secret"}');
+        return (await dry.metric("limit_spec_arguments_total")) > 0;
+      }, "a hit");
+      const line = await dry.waitLine(/the @spec would refuse this call/);
+      assert.match(String(line), /dry_run=true .* service="Tried" request_type="f" .* argument="v" .*type for \\"v\.n/);
+      assert.doesNotMatch(dry.log(1000), /secret/);
+      assert.equal(await answer('{"n": 1.0}'), '%{"n" => 1.0}');
+      assert.match((await rowsOf(`dry_${isOn}`)).at(-1).reason, /is in limits.dry_run/);
+      await dry.stop();
+    });
+});
+
+describe("a node that is held up", () => {
+  // The process is suspended for as long as the one that has suspended it lives.
+  const whileSuspended = async (name, work) => {
+    await svc.run(`test = self()
+      Process.register(spawn(fn -> send(test, :erlang.suspend_process(Process.whereis(:${name})))
+        Process.sleep(:infinity) end), :holder)
+      receive do: (true -> :ok)`);
+    try {
+      await work();
+    } finally {
+      await svc.run("Process.exit(Process.whereis(:holder), :kill)");
+    }
+  };
+  const status = async (module, v) => (await send(gateway, `/api/${module}/f`, { v })).status;
+
+  it("in its file server is checked all the same", async () => {
+    await offer(gateway, "Filed", { f: "1..5" });
+    await whileSuspended("file_server_2", async () => {
+      assert.deepEqual([await status("Filed", 1), await status("Filed", 6)], [200, 400]);
+    });
+  });
+
+  it("in reading code is called as declared, and the log says so", async () => {
+    await offer(gateway, "Stalled", { f: "1..5" });
+    await whileSuspended("erl_prim_loader", async () => {
+      assert.deepEqual([await status("Stalled", 1), await status("Stalled", 6)], [200, 200]);
+    });
+    await gateway.waitLine(/checked only as declared.*Stalled.*has not answered about its @spec/);
+    await eventually(async () => (await status("Stalled", 6)) === 400, "the checks begin");
   });
 });
 
@@ -155,6 +290,8 @@ describe("new code", () => {
   const source = (type) => `Code.compile_string("defmodule Moving do @spec f(${type}) :: term; def f(n), do: n end")`;
   const statuses = async (to, body) =>
     new Set(await Promise.all(Array.from({ length: 12 }, async () => (await send(to, "/api/moving/f", body)).status)));
+  const unchecked = async () =>
+    (await control(workers, "--json", "health")).json.checks.beamgate.findings.find((f) => f.check === "spec")?.text;
   let workers;
 
   before(async () => {
@@ -184,7 +321,12 @@ describe("new code", () => {
     await eventually(async () => /not the code that runs/.test(await reason()), "the first reason");
     await compile(svc, `for({m, beam} <- ${source("1..5")}, do: {m, elem(elem(:beam_lib.strip(beam), 1), 1)})`);
     await eventually(async () => /stripped/.test(await reason()), "the second reason");
-    assert.deepEqual(await statuses(workers, { n: 6 }), new Set([200]));
+    await eventually(async () => {
+      assert.deepEqual(await statuses(workers, { n: 6 }), new Set([200]));
+      return /Moving on svc@127.0.0.1 is stripped. Keep .*Dbgi/.test(await unchecked());
+    }, "the finding");
+    for (const why of ["its file is not the code", "it is stripped"])
+      await workers.waitLine(new RegExp(`level=warn.*checked only as declared.*Moving.*${why}`));
   });
 
   it("is checked by its own @spec from the first call after a restart", async () => {
@@ -193,5 +335,6 @@ describe("new code", () => {
     svc = await run.beam("svc", { main: `Code.prepend_path("${run.dir}"); TestNode.main()` });
     const first = async () => (await send(workers, "/api/moving/f", { n: 6 })).status;
     assert.equal(await eventually(async () => [await first()].find((status) => status !== 503), "an answer"), 400);
+    await eventually(async () => !(await unchecked()), "the finding ends");
   });
 });

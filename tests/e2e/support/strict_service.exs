@@ -50,6 +50,9 @@ defmodule Strict do
   @spec loose(String.t(), pos_integer, term) :: {:ok, String.t()}
   def loose(a, b, c), do: {:ok, inspect({a, b, c})}
 
+  @spec profile(%{name: String.t()}) :: [String.t()]
+  def profile(%{"name" => name} = attrs) when is_binary(name), do: Map.keys(attrs)
+
   def plain(n), do: {:ok, n}
 
   def halve(request, config), do: {:ok, %{request | args: %{n: request.args["n"] / 2}}, config}
@@ -70,6 +73,7 @@ defmodule Strict do
       {"tell", :tell, n, response_type: :none},
       {"halve", :tell, n, before_execute: {Strict, :halve}},
       {"loose", :loose, [{"a", :num}, {"b", [type: :num, default_value: 0]}, {"c", :num}], []},
+      {"profile", :profile, [{"attrs", [type: :map, accept: ["name", "bio"]]}], []},
       {"plain", :plain, n, []}
     ]
 

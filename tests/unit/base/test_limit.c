@@ -43,7 +43,8 @@ static void every_limit_is_an_option_with_the_same_default(void **state)
         struct config_option o;
         if (!find_option(limit_rows[i].option, &o))
             fail_msg("no option %s", limit_rows[i].option);
-        assert_string_equal(o.kind, "number");
+        if (i != LIMIT_SPEC_ARGUMENTS) /* the only switch */
+            assert_string_equal(o.kind, "number");
         if (limits.value[i] && strtoul(o.fallback, NULL, 10) != limits.value[i])
             fail_msg("%s: default %s, in the table %u", o.path, o.fallback, limits.value[i]);
     }

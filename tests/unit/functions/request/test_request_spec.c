@@ -103,13 +103,27 @@ static void the_last_answer_of_a_silent_node_holds(void **state)
     assert_answered("expected integer up to 5, got 6");
 }
 
-static void a_node_that_has_never_answered_is_not_called(void **state)
+static void a_node_that_does_not_answer_is_called_as_declared(void **state)
 {
     (void)state;
-    request("1");
+    request("1.5");
     fake_answer(&world, 0, CALL_TIMEOUT, NULL);
-    assert_int_equal(world.calls, 1);
-    assert_answered("\"can_retry\":true");
+    assert_call_args(&world, 1, "[1.5]");
+    pass(2000000);
+    request("2.5"); /* The node is asked again, but nobody waits for that. */
+    assert_call_args(&world, 3, "[2.5]");
+    say(2, SPEC(5));
+    request("3.0");
+    assert_call_args(&world, 4, "[3]");
+}
+
+static void a_request_with_a_short_timeout_does_not_wait_the_question_out(void **state)
+{
+    (void)state;
+    fake_function(&world, "f", ", arg_types: %{\"n\" => :num}, arg_orders: [\"n\"], timeout: 1000");
+    request("1.5");
+    pass(2000000);
+    assert_call_args(&world, 1, "[1.5]");
 }
 
 static void a_node_that_cannot_load_the_module_is_called_as_declared(void **state)
@@ -172,7 +186,8 @@ int main(void)
         CASE(first_calls_share_one_question),
         CASE(a_refusal_needs_a_question_sent_after_the_request),
         CASE(the_last_answer_of_a_silent_node_holds),
-        CASE(a_node_that_has_never_answered_is_not_called),
+        CASE(a_node_that_does_not_answer_is_called_as_declared),
+        CASE(a_request_with_a_short_timeout_does_not_wait_the_question_out),
         CASE(a_node_that_cannot_load_the_module_is_called_as_declared),
         CASE(a_new_link_and_a_missing_module_are_asked_again),
         CASE(each_node_checks_by_its_own_spec),
