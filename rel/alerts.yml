@@ -9,11 +9,14 @@ groups:
         annotations:
           summary: "The gateway {{ $labels.instance }} does not answer"
       - alert: BeamgateHealth
-        expr: beamgate_health_findings > 0
+        # A few clients with an old token are normal. Add further checks to the `unless` to leave them out.
+        expr: >-
+          beamgate_health_check_findings > 0
+          unless beamgate_health_check_findings{check="refusals",severity="warning"}
         for: 2m
         labels: {severity: '{{ if eq $labels.severity "error" }}critical{{ else }}warning{{ end }}'}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} findings of the severity {{ $labels.severity }}"
+          summary: "{{ $labels.instance }} has {{ $value }} findings of the check {{ $labels.check }} ({{ $labels.severity }})"
           description: "beamgate ctl health and the console say what is wrong, and what to do."
       - alert: BeamgateErrors
         expr: >-
@@ -33,6 +36,15 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the pages on {{ $labels.node }} fail"
           description: "The console lists them with their x-request-id; that node's log has the exceptions."
+      - alert: BeamgateChannelsCrash
+        expr: >-
+          sum by (job) (rate(beamgate_hosted_channel_crashes_total[5m]))
+          / sum by (job) (rate(beamgate_hosted_joins_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the applications' channels and LiveViews crash"
+          description: "The console names them; the application's log has the exceptions."
       - alert: BeamgateServiceMissing
         expr: beamgate_services_missing > 0
         for: 5m

@@ -27,17 +27,18 @@ function paths(values, top, className) {
 }
 
 // Returns {element, draw(history)}. Each of the lines turns a sample and its seconds into a value; format writes a
-// value, and readout the values of one sample. The chart covers the time for which there are samples.
-export function chart({ id, title, lines, format, readout = format }) {
+// value, and readout the values of one sample, which follows them.
+// The chart covers the time for which there are samples.
+export function chart({ id, title, lines, format, readout = (value) => format(value) }) {
   const [value, when, top, span] = [make("b"), make("small"), make("small", { className: "top" }), make("small")];
   const plot = svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img" });
   const cursor = svg("path", { class: "cursor" });
-  let series = [], history, pointed = null;
+  let series = [], shown = [], history, pointed = null;
 
   function read() {
     const last = series[0].length - 1, i = Math.round((pointed ?? 1) * last);
     const time = new Date(history.end_ms - (last - i) * history.step_s * 1000);
-    value.textContent = Number.isFinite(series[0][i]) ? readout(...series.map((values) => values[i])) : "–";
+    value.textContent = Number.isFinite(series[0][i]) ? readout(...series.map((values) => values[i]), shown[i]) : "–";
     when.textContent = pointed === null ? "now" : time.toLocaleTimeString();
     cursor.setAttribute("d", pointed === null ? "" : `M${(i / last) * WIDTH},0V${HEIGHT}`);
   }
@@ -45,7 +46,7 @@ export function chart({ id, title, lines, format, readout = format }) {
   function draw(newest) {
     history = newest;
     const { samples, step_s: step } = history, first = samples.findIndex(Boolean);
-    const shown = samples.slice(-Math.max(first < 0 ? 0 : samples.length - first, SHORTEST_S / step));
+    shown = samples.slice(-Math.max(first < 0 ? 0 : samples.length - first, SHORTEST_S / step));
     series = lines.map((line) => shown.map((sample) => (sample ? line(sample, step) : undefined)));
     const most = ceiling(Math.max(0, ...series.flat().filter(Number.isFinite)));
     const grid = svg("path", { class: "grid", d: [0, 0.5, 1].map((y) => `M0,${y * HEIGHT}H${WIDTH}`).join("") });

@@ -1,7 +1,7 @@
 // The console's Live tab, which only the admin port serves. It uses make() of console.html, so all texts stay text.
 import { chart } from "/chart.js";
 
-const LOOK_MS = 2000, LOOKS_KEPT = 15, FAILURES_SHOWN = 100, FUNCTIONS_SHOWN = 15, ROWS_MAX = 200;
+const LOOK_MS = 2000, LOOKS_KEPT = 15, FAILURES_SHOWN = 100, FUNCTIONS_SHOWN = 15, ROUTES_SHOWN = 10, ROWS_MAX = 200;
 const FAILED = ["internal", "timeout", "unavailable"];
 const REFUSED = ["invalid_request", "permission_denied", "rate_limited"];
 
@@ -73,7 +73,7 @@ const charts = [
   { id: "clients", title: "Clients", lines: [(sample) => sample.clients], format: round },
   { id: "requests", title: "Requests", ...counted("requests") },
   { id: "latency", title: "Latency", lines: [(s) => s.mean_us / 1000, (s) => s.p99_us / 1000], format: duration,
-    readout: (mean, most) => `${duration(mean)} · p99 ≤ ${duration(most)}` },
+    readout: (mean, most, sample) => `${duration(mean)} · p99 ${sample.p99_is_above ? ">" : "≤"} ${duration(most)}` },
   { id: "refusals", title: "Refusals", ...counted("refusals") },
   { id: "failures", title: "Failures", ...counted("failures") },
 ].map(chart);
@@ -83,15 +83,21 @@ const kind = make("select", { "aria-label": "Which calls to show", "data-testid"
   new Option("all", ""), new Option("failures", "failed"), new Option("refusals", "refused"));
 const search = make("input", { type: "search", placeholder: "Search", "aria-label": "Search the failures",
   "data-testid": "search-recent" });
+const orderChoice = (what) => make("select", { "aria-label": `Order of the ${what}`, "data-testid": `order-${what}` },
+  new Option("most used", "uses"), new Option("most failures", "failures"), new Option("slowest", "time"));
+const orders = { routes: orderChoice("routes"), views: orderChoice("views") };
 const tables = {
   applications: table("applications", "Applications", ["node", "state", "#pages/s", "#failed", "#in flight", "#mean",
     "#p99", "#clients", "#connects and joins/s", "#failed", "endpoint", "Phoenix", "Plug"]),
   recent: table("recent", "Last failures and refusals", ["time", "#times", "class", "what", "node", "request id",
     "reason"], make("span", { className: "controls" }, search, kind)),
+  routes: table("routes", "Routes", ["last 20 s", "#pages/s", "#refused", "#failed", "#mean"], orders.routes),
+  views: table("views", "LiveViews and channels", ["last 20 s", "#joins/s", "#failed", "#mean", "#events/s", "#mean",
+    "#crashes"], orders.views),
   functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean"]),
   nodes: table("nodes", "Nodes", ["name", "state", "#calls/s", "#failed", "#in flight", "#p99", "#KiB/s in", "#out"]),
   sockets: table("sockets", "Sockets", ["node", "path", "module", "origins"]),
-  channels: table("channels", "Channels", ["client", "topic", "state", "node"]),
+  channels: table("channels", "Channels", ["client", "topic", "LiveView", "state", "node"]),
   limits: table("limits", "Limits reached", ["since the start", "#times"]),
 };
 let page, timer, lastFailures;
@@ -148,6 +154,38 @@ function showFunctions() {
     sum(f.count) ? duration((sum(f.sum) / sum(f.count)) * 1000) : null]);
   tables.functions.hidden = rows.length + page.functionCount() === 0;
   tables.functions.fill(rows, rows.length ? "" : `${page.functionCount()} loaded, none called yet`);
+}
+
+const attempts = (row) => (row ? row.ok + row.refused + row.failed : 0);
+const mean = (row) => (row?.mean_us === undefined ? null : duration(row.mean_us / 1000));
+
+// Each of the things is {name, scope} with its rows by their kinds. The scope is shown where it tells two apart.
+function fillOrdered(id, things, cells) {
+  const measure = { uses: attempts, failures: (row) => row.failed, time: (row) => row.mean_us ?? 0 }[orders[id].value];
+  const weight = (thing) => Object.values(thing.rows).reduce((n, row) => n + measure(row), 0);
+  const label = ({ name, scope }) =>
+    make("span", null, code(name), things.some((it) => it.name === name && it.scope !== scope) ? ` ${scope}` : "");
+  const first = things.sort((a, b) => weight(b) - weight(a) || a.name.localeCompare(b.name)).slice(0, ROUTES_SHOWN);
+  const rest = things.length - first.length;
+  tables[id].hidden &&= things.length === 0;
+  tables[id].fill(first.map((thing) => [label(thing), ...cells(thing.rows)]),
+    rest ? `and ${rest} more` : first.length ? "" : "None in the last 20 s.");
+}
+
+function showRoutes({ seconds, rows }) {
+  const things = new Map();
+  for (const row of rows) {
+    const key = JSON.stringify([row.name, row.scope]);
+    if (!things.has(key)) things.set(key, { name: row.name, scope: row.scope, rows: {} });
+    things.get(key).rows[row.kind] = row;
+  }
+  const rate = (row) => round(attempts(row) / seconds), failed = (row) => share(row?.failed, attempts(row), "bad");
+  const all = [...things.values()];
+  fillOrdered("routes", all.filter((thing) => thing.rows.route), ({ route }) =>
+    [rate(route), share(route.refused, attempts(route), "warn"), failed(route), mean(route)]);
+  fillOrdered("views", all.filter((thing) => !thing.rows.route), ({ join, event, end }) =>
+    [rate(join), failed(join), mean(join), rate(event), mean(event),
+      make("span", { className: end?.failed ? "bad" : "soft" }, end?.failed ?? 0)]);
 }
 
 // The states are those of all workers, and the reasons those of the one that has answered.
@@ -232,19 +270,21 @@ async function get(path) {
 }
 
 async function show() {
-  const names = ["findings", "history", "failures", "nodes", "applications", "sockets", "channels"];
-  const [list, history, failures, nodes, ...hosted] = await Promise.all(names.map((name) => get(`/${name}.json`)));
+  const names = ["findings", "history", "failures", "routes", "nodes", "applications", "sockets", "channels"];
+  const [list, history, failures, routes, nodes, ...hosted] =
+    await Promise.all(names.map((name) => get(`/${name}.json`)));
   showFindings(list);
   for (const each of charts) each.draw(history);
   showRecent((lastFailures = failures));
   looks.push(parse(await get("/metrics")));
   while (looks.length > 2 && looks.at(-1).at - looks[0].at > (LOOKS_KEPT * LOOK_MS) / 1000) looks.shift();
   showVitals(looks.at(-1));
+  showRoutes(routes);
   showFunctions();
   showNodes(nodes);
   showApplications(hosted[0]);
   showHosted("sockets", hosted[1], ["node", "path", "module", "origins"]);
-  showHosted("channels", hosted[2], ["client", "topic", "state", "node"]);
+  showHosted("channels", hosted[2], ["client", "topic", "live_view", "state", "node"]);
 }
 
 // Shows the present state, and goes on doing so while the tab can be seen.
@@ -260,12 +300,12 @@ export async function look() {
 export function start({ element, formOf, functionCount }) {
   page = { element, formOf, functionCount };
   document.head.append(make("link", { rel: "stylesheet", href: "/live.css" }));
-  for (const name of ["applications", "sockets", "channels", "limits"]) tables[name].hidden = true;
+  for (const name of ["applications", "routes", "views", "sockets", "channels", "limits"]) tables[name].hidden = true;
   const gateway = make("section", null, gatewayName, vitals);
   element.append(findings, make("div", { className: "charts" }, ...charts.map((each) => each.element), gateway),
     make("div", { className: "tables" }, ...Object.values(tables)));
   search.oninput = () => lastFailures && showRecent(lastFailures);
-  kind.onchange = document.onvisibilitychange = look;
+  kind.onchange = orders.routes.onchange = orders.views.onchange = document.onvisibilitychange = look;
   tables.functions.onclick = (e) => {
     if (getSelection().isCollapsed && !e.target.closest("a")) e.target.closest("tr")?.querySelector("a")?.click();
   };

@@ -10,11 +10,6 @@
 
 #define SECOND_US UINT64_C(1000000)
 
-static void count_finding(void *metrics, const struct finding *f)
-{
-    metric_inc(metrics, f->is_error ? METRIC_HEALTH_ERRORS : METRIC_HEALTH_WARNINGS);
-}
-
 static bool is_first_responsive(const struct server *s)
 {
     for (uint32_t i = 0; s->worker && i < s->worker->slot; i++)
@@ -27,10 +22,12 @@ static bool is_first_responsive(const struct server *s)
 void server_update_health(struct server *s)
 {
     s->metrics.value[METRIC_HEALTH_ERRORS] = s->metrics.value[METRIC_HEALTH_WARNINGS] = 0;
-    if (is_first_responsive(s))
-        health_each(s->facts.health, count_finding, &s->metrics);
-    else
-        health_update(s->facts.health);
+    if (!s->facts.health)
+        return;
+    const struct finding_count *c;
+    health_recount(s->facts.health, is_first_responsive(s));
+    for (size_t at = 0; (c = health_count_at(s->facts.health, at)); at++)
+        metric_add(&s->metrics, c->is_error ? METRIC_HEALTH_ERRORS : METRIC_HEALTH_WARNINGS, c->count);
 }
 
 /* The timer keeps to whole seconds, so that each step of the activity gets as many samples. */

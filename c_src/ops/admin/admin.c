@@ -288,7 +288,8 @@ static void put_findings(const struct facts *f, struct buf *out)
 
 static bool is_report(struct slice path)
 {
-    return slice_is(path, "/findings.json") || slice_is(path, "/history.json") || slice_is(path, "/failures.json");
+    return slice_is(path, "/findings.json") || slice_is(path, "/history.json") || slice_is(path, "/failures.json") ||
+           slice_is(path, "/routes.json");
 }
 
 static void get_report(const struct admin *a, struct slice path, struct http_response *res)
@@ -297,6 +298,8 @@ static void get_report(const struct admin *a, struct slice path, struct http_res
     res->content_type = "application/json";
     if (slice_is(path, "/findings.json"))
         put_findings(a->f, &res->body);
+    else if (slice_is(path, "/routes.json"))
+        activity_put_routes(a->f, &res->body);
     else if (slice_is(path, "/history.json"))
         activity_put_history(a->f->activity, clock_now_us(), &res->body);
     else

@@ -12,6 +12,7 @@
 #include "cluster/dist/node_identity.h"
 #include "functions/rules/function_times.h"
 #include "ops/facts/usage.h"
+#include "ops/facts/health.h"
 
 enum { NAME_MAX_BYTES = 96, ROWS_A_STEP = 50, ROWS_MAX = 1000, FILES_A_STEP = 500 };
 
@@ -332,9 +333,24 @@ static bool put_files(struct metrics_page *p)
 
 /* ---- together ------------------------------------------------------------------------------------------ */
 
+/* A check without findings has no series. */
+static bool put_findings(struct metrics_page *p)
+{
+    static const struct slice name = SLICE_LIT("health_check_findings");
+    const struct finding_count *c;
+    exposition_family(&p->x, EXPOSED_GAUGE, name, "findings of each health check");
+    for (size_t at = 0; (c = health_count_at(p->f->health, at)); at++) {
+        buf_reset(&p->labels);
+        exposition_label(&p->labels, "check", slice_str(c->check));
+        exposition_label(&p->labels, "severity", slice_str(c->is_error ? "error" : "warning"));
+        exposition_number(&p->x, name, buf_slice(&p->labels), c->count);
+    }
+    return false;
+}
+
 static bool (*const parts[])(struct metrics_page *p) = {
     put_process, put_files, put_counters, put_times, put_tables, metrics_put_application_nodes, put_nodes,
-    put_node_failures, put_functions,
+    put_node_failures, put_findings, put_functions,
 };
 
 void metrics_page_init(struct metrics_page *p, const struct facts *f, bool open_metrics, struct slice chosen,

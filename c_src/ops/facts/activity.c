@@ -83,6 +83,8 @@ static void put_sample(const struct activity *a, uint64_t step, struct buf *out)
     if (timed)
         buf_printf(out, ",\"mean_us\":%" PRIu64 ",\"p99_us\":%" PRIu64, sum.latency.sum_us / timed,
                    histogram_percentile_us(&sum.latency, 99));
+    if (100 * sum.latency.bucket[HISTOGRAM_BOUNDS] > timed)
+        buf_puts(out, ",\"p99_is_above\":true");
     buf_putc(out, '}');
 }
 
@@ -137,5 +139,28 @@ void activity_put_failures(const struct activity *a, uint64_t now_us, struct buf
     put_newest(a, false, now_us, out);
     buf_puts(out, "],\"refused\":[");
     put_newest(a, true, now_us, out);
+    buf_puts(out, "]}");
+}
+
+void activity_put_routes(const struct facts *f, struct buf *out)
+{
+    enum { ROWS_MAX = 1000 };
+    static const char *const kinds[] = {
+        [ATTEMPT_ROUTE] = "route", [ATTEMPT_JOIN] = "join", [ATTEMPT_EVENT] = "event", [ATTEMPT_CHANNEL] = "end"};
+    const uint32_t wanted = 1U << ATTEMPT_ROUTE | 1U << ATTEMPT_JOIN | 1U << ATTEMPT_EVENT | 1U << ATTEMPT_CHANNEL;
+    const struct outcomes *all = f->metrics->outcomes;
+    struct outcome_row r;
+    buf_printf(out, "{\"seconds\":%.1f,\"rows\":[", all ? (double)outcome_window_us(all) / 1e6 : 0);
+    for (uint32_t pos = 0, n = 0; all && n < ROWS_MAX && outcome_next_row(all, wanted, &pos, &r); n++) {
+        buf_printf(out, "%s{\"kind\":\"%s\",\"name\":", n ? "," : "", kinds[r.kind]);
+        json_put_text(out, slice_str(r.name));
+        buf_puts(out, ",\"scope\":");
+        json_put_text(out, slice_str(r.scope));
+        buf_printf(out, ",\"ok\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"failed\":%" PRIu64, r.counts[OUTCOME_OK],
+                   r.counts[OUTCOME_REFUSED], r.counts[OUTCOME_FAILED]);
+        if (r.timed)
+            buf_printf(out, ",\"mean_us\":%" PRIu64, r.took_us / r.timed);
+        buf_putc(out, '}');
+    }
     buf_puts(out, "]}");
 }

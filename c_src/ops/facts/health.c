@@ -33,6 +33,8 @@ struct health {
     } counters[METRIC_COUNT];
     uint32_t count;
     struct report reports[FINDINGS_MAX];
+    uint32_t checks_count;
+    struct finding_count by_check[FINDINGS_MAX];
 };
 
 /* ---- the other workers --------------------------------------------------------------------------------- */
@@ -251,6 +253,36 @@ void health_each(struct health *h, finding_fn *fn, void *ctx)
     health_update(h);
     each_of_severity(h, true, fn, ctx);
     each_of_severity(h, false, fn, ctx);
+}
+
+static void count_finding(void *health, const struct finding *f)
+{
+    struct health *h = health;
+    struct finding_count *c = h->by_check, *end = c + h->checks_count;
+    while (c < end && (c->is_error != f->is_error || strcmp(c->check, f->check) != 0))
+        c++;
+    if (c == h->by_check + ARRAY_SIZE(h->by_check))
+        return;
+    if (c == end) {
+        *c = (struct finding_count){.is_error = f->is_error};
+        memcpy(c->check, f->check, sizeof(c->check));
+        h->checks_count++;
+    }
+    c->count++;
+}
+
+void health_recount(struct health *h, bool counts)
+{
+    h->checks_count = 0;
+    if (counts)
+        health_each(h, count_finding, h);
+    else
+        health_update(h);
+}
+
+const struct finding_count *health_count_at(const struct health *h, size_t at)
+{
+    return h && at < h->checks_count ? &h->by_check[at] : NULL;
 }
 
 struct health *health_new(const struct health_options *o)

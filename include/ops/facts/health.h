@@ -16,7 +16,7 @@ enum { FINDINGS_MAX = 128, FINDINGS_PER_CHECK = 20, FINDING_TEXT_BYTES = 600 };
 struct finding {
     uint64_t key;      /* hash of the check, the severity and the subject */
     uint64_t since_us; /* start of the time in which the check has reported it without a break */
-    bool is_error;     /* true: clients fail; false: a warning */
+    bool is_error;     /* true: many clients fail; false: a warning */
     char check[31];
     char text[FINDING_TEXT_BYTES];
 };
@@ -56,6 +56,18 @@ void health_freeze(struct health *h);
 typedef void finding_fn(void *ctx, const struct finding *f);
 /* Updates, and passes each finding of any worker to fn once, errors first. With h NULL there are none. */
 void health_each(struct health *h, finding_fn *fn, void *ctx);
+
+/* How many findings one check has of one severity. */
+struct finding_count {
+    char check[sizeof(((struct finding *)0)->check)];
+    bool is_error;
+    uint32_t count;
+};
+
+/* Updates, and with `counts` also counts the findings of all workers by check. Otherwise there are no counts. */
+void health_recount(struct health *h, bool counts);
+/* Returns the count at that place, or NULL at the end. h may be NULL. */
+const struct finding_count *health_count_at(const struct health *h, size_t at);
 
 /* Converts a finding's since_us to seconds since 1970. */
 int64_t health_wall_s(uint64_t at_us);

@@ -8,8 +8,9 @@ tests:
       - {series: 'up{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="ok"}', values: 0+6000x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="internal"}', values: 0+60x30}
-      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="error"}', values: 0x30}
-      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="warning"}', values: 0x30}
+      - {series: 'beamgate_health_check_findings{job="beamgate",instance="a",check="refusals",severity="warning"}', values: 1x30}
+      - {series: 'beamgate_hosted_joins_total{job="beamgate",instance="a"}', values: 0+100x30}
+      - {series: 'beamgate_hosted_channel_crashes_total{job="beamgate",instance="a"}', values: 0+1x30}
       - {series: 'beamgate_services_missing{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_applications_unavailable{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_node_patterns_unmatched{job="beamgate",instance="a"}', values: 0x30}
@@ -29,8 +30,10 @@ tests:
       - {series: 'up{job="beamgate",instance="a"}', values: 0x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="ok"}', values: 0+80x30}
       - {series: 'beamgate_requests_total{job="beamgate",instance="a",result="timeout"}', values: 0+20x30}
-      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="error"}', values: 1x30}
-      - {series: 'beamgate_health_findings{job="beamgate",instance="a",severity="warning"}', values: 1x30}
+      - {series: 'beamgate_health_check_findings{job="beamgate",instance="a",check="refusals",severity="error"}', values: 1x30}
+      - {series: 'beamgate_health_check_findings{job="beamgate",instance="a",check="pull",severity="warning"}', values: 1x30}
+      - {series: 'beamgate_hosted_joins_total{job="beamgate",instance="a"}', values: 0+100x30}
+      - {series: 'beamgate_hosted_channel_crashes_total{job="beamgate",instance="a"}', values: 0+20x30}
       - {series: 'beamgate_services_missing{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_applications_unavailable{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_node_patterns_unmatched{job="beamgate",instance="a"}', values: 1x30}
@@ -51,6 +54,7 @@ tests:
           - {labels: '{alertname="BeamgateHealth"}', value: 2}
           - {labels: '{alertname="BeamgateErrors"}', value: 1}
           - {labels: '{alertname="BeamgatePagesFail"}', value: 1}
+          - {labels: '{alertname="BeamgateChannelsCrash"}', value: 1}
           - {labels: '{alertname="BeamgateServiceMissing"}', value: 1}
           - {labels: '{alertname="BeamgateApplicationUnavailable"}', value: 1}
           - {labels: '{alertname="BeamgatePatternUnmatched"}', value: 1}
