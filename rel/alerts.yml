@@ -9,10 +9,10 @@ groups:
         annotations:
           summary: "The gateway {{ $labels.instance }} does not answer"
       - alert: BeamgateHealth
-        # A few clients with an old token are normal. Add further checks to the `unless` to leave them out.
+        # A few clients with an old token are normal. To leave out a check, add {check!="NAME"} to the first metric.
         expr: >-
-          beamgate_health_check_findings > 0
-          unless beamgate_health_check_findings{check="refusals",severity="warning"}
+          (beamgate_health_check_findings unless beamgate_health_check_findings{check="refusals",severity="warning"})
+          > 0
         for: 2m
         labels: {severity: '{{ if eq $labels.severity "error" }}critical{{ else }}warning{{ end }}'}
         annotations:

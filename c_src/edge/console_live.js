@@ -97,7 +97,7 @@ const tables = {
   functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean"]),
   nodes: table("nodes", "Nodes", ["name", "state", "#calls/s", "#failed", "#in flight", "#p99", "#KiB/s in", "#out"]),
   sockets: table("sockets", "Sockets", ["node", "path", "module", "origins"]),
-  channels: table("channels", "Channels", ["client", "topic", "LiveView", "state", "node"]),
+  channels: table("channels", "Channels", ["client", "topic", "state", "node"]),
   limits: table("limits", "Limits reached", ["since the start", "#times"]),
 };
 let page, timer, lastFailures;
@@ -284,7 +284,7 @@ async function show() {
   showNodes(nodes);
   showApplications(hosted[0]);
   showHosted("sockets", hosted[1], ["node", "path", "module", "origins"]);
-  showHosted("channels", hosted[2], ["client", "topic", "live_view", "state", "node"]);
+  showHosted("channels", hosted[2], ["client", "topic", "state", "node"]);
 }
 
 // Shows the present state, and goes on doing so while the tab can be seen.

@@ -203,3 +203,8 @@ int edge_set_socket_id(struct transport *t, struct slice id)
     socket_id_leave(s->px, s->extra);
     return socket_id_enter(s);
 }
+
+handle_t edge_client_process(const struct transport *t)
+{
+    return t->socket->process;
+}

@@ -6,6 +6,7 @@
 #include "topics.h"
 
 #include "codec/json.h"
+#include "hosted/hosted_work.h"
 
 enum { VIEWS_MAX = 1024, VIEW_NAME_BYTES = 96 };
 
@@ -50,4 +51,17 @@ const char *channel_view(const struct hosted_channel *ch)
 {
     const struct buf *views = &ch->client->x.host->app->views;
     return ch->view ? (const char *)views->data + (size_t)(ch->view - 1) * VIEW_NAME_BYTES : NULL;
+}
+
+void hosted_each_work(const struct hosted *h, uint32_t max, work_fn *fn, void *ctx)
+{
+    const struct hosted_channel *ch;
+    for (uint32_t pos = 0; h && max && (ch = slots_next(&h->topics, &pos, NULL)) != NULL; max--) {
+        const struct hosted_client *c = ch->client;
+        fn(ctx, &(struct work){.kind = WORK_CHANNEL,
+                               .id = ch->self,
+                               .parent = edge_client_process(c->transport),
+                               .name = ch->view ? slice_str(channel_view(ch)) : json_unquoted(channel_topic(ch)),
+                               .node = c->node ? slice_str(c->node->at.name) : SLICE_NONE});
+    }
 }

@@ -103,5 +103,7 @@ bool edge_is_draining(const struct edge *ed);
 int edge_set_socket_id(struct transport *t, struct slice id) MUST_CHECK;
 /* The application has replied to all of the client's pushes, so that the client may be moved now (P-085). */
 void edge_app_answered(const struct transport *t);
+/* Returns the process that stands for the client's socket. */
+handle_t edge_client_process(const struct transport *t);
 
 #endif

@@ -333,7 +333,6 @@ static bool put_files(struct metrics_page *p)
 
 /* ---- together ------------------------------------------------------------------------------------------ */
 
-/* A check without findings has no series. */
 static bool put_findings(struct metrics_page *p)
 {
     static const struct slice name = SLICE_LIT("health_check_findings");

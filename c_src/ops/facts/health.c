@@ -11,7 +11,7 @@
 #define SECOND_US UINT64_C(1000000)
 #define PAGE_VALID_US (5 * SECOND_US)
 
-enum { GROWTH_S = 10 };
+enum { GROWTH_S = 10, CHECKS_MAX = 100 };
 
 struct report {
     struct finding finding;
@@ -27,14 +27,14 @@ struct health {
     uint64_t after_us;
     uint64_t since_us; /* start of the next report's trouble, if health_since() was told one */
     uint32_t check_reports;
-    bool frozen;
+    bool frozen, has_run;
     struct {
         uint64_t value, recent_until_us;
     } counters[METRIC_COUNT];
     uint32_t count;
     struct report reports[FINDINGS_MAX];
     uint32_t checks_count;
-    struct finding_count by_check[FINDINGS_MAX];
+    struct finding_count by_check[2 * CHECKS_MAX];
 };
 
 /* ---- the other workers --------------------------------------------------------------------------------- */
@@ -176,8 +176,24 @@ static uint64_t seconds_us(const struct health *h, uint32_t seconds)
     return seconds * SECOND_US * (outcomes ? outcomes->step_us : OUTCOME_STEP_US) / OUTCOME_STEP_US;
 }
 
+/* Adds the count if it is new. Returns NULL if there is no room. */
+static struct finding_count *count_of(struct health *h, const char *check, bool is_error)
+{
+    for (struct finding_count *c = h->by_check; c < h->by_check + h->checks_count; c++)
+        if (c->is_error == is_error && strcmp(c->check, check) == 0)
+            return c;
+    if (h->checks_count == ARRAY_SIZE(h->by_check))
+        return NULL;
+    struct finding_count *added = &h->by_check[h->checks_count++];
+    added->is_error = is_error;
+    slice_cstr(slice_str(check), added->check, sizeof(added->check));
+    return added;
+}
+
 void health_begin(struct health *h, const char *check, uint32_t after_s)
 {
+    for (int is_error = 0; !h->has_run && is_error <= 1; is_error++)
+        (void)count_of(h, check, is_error);
     h->check = check;
     h->after_us = seconds_us(h, after_s);
     h->check_reports = 0;
@@ -200,6 +216,7 @@ void health_update(struct health *h)
         return;
     }
     h->o.run(h->o.ctx, h);
+    h->has_run = true;
     for (uint32_t i = 0; i < h->count; i++) {
         if (!h->reports[i].repeated)
             continue;
@@ -257,23 +274,15 @@ void health_each(struct health *h, finding_fn *fn, void *ctx)
 
 static void count_finding(void *health, const struct finding *f)
 {
-    struct health *h = health;
-    struct finding_count *c = h->by_check, *end = c + h->checks_count;
-    while (c < end && (c->is_error != f->is_error || strcmp(c->check, f->check) != 0))
-        c++;
-    if (c == h->by_check + ARRAY_SIZE(h->by_check))
-        return;
-    if (c == end) {
-        *c = (struct finding_count){.is_error = f->is_error};
-        memcpy(c->check, f->check, sizeof(c->check));
-        h->checks_count++;
-    }
-    c->count++;
+    struct finding_count *c = count_of(health, f->check, f->is_error);
+    if (c)
+        c->count++;
 }
 
 void health_recount(struct health *h, bool counts)
 {
-    h->checks_count = 0;
+    for (uint32_t i = 0; i < h->checks_count; i++)
+        h->by_check[i].count = 0;
     if (counts)
         health_each(h, count_finding, h);
     else

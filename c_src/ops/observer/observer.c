@@ -25,6 +25,8 @@ struct observer *observer_new(const struct facts *facts, struct process_table *p
     *o = (struct observer){.facts = facts, .processes = pt, .cluster = c, .timers = timers};
     list_init(&o->links);
     list_init(&o->workers);
+    list_init(&o->shown);
+    map_init(&o->shown_by_key);
     if (observer_start_parts(o) == BG_OK)
         return o;
     observer_free(o);
@@ -37,6 +39,7 @@ void observer_free(struct observer *o)
         return;
     observer_end_workers(o);
     observer_end_links(o);
+    observer_forget_work(o);
     free(o);
 }
 

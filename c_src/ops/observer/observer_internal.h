@@ -5,6 +5,7 @@
 #define BEAMGATE_OBSERVER_INTERNAL_H
 
 #include "base/list.h"
+#include "base/map.h"
 #include "cluster/otp/rpc_args.h"
 #include "codec/term_pairs.h"
 #include "ops/facts/fact_tables.h"
@@ -35,6 +36,9 @@ struct observer {
     struct list links;   /* their processes: observer_parts.c */
     struct list workers; /* observer_workers.c */
     uint32_t worker_count;
+    struct list shown; /* observer_work.c, with the next two */
+    struct map shown_by_key;
+    struct timer unwatched;
 };
 
 /* Registers the parts: 0, or a negative code when there is no room for them. */
@@ -42,6 +46,11 @@ int observer_start_parts(struct observer *o) MUST_CHECK;
 void observer_end_links(struct observer *o);
 /* The process of a link that is up; that of the cluster when it has none. */
 handle_t observer_link_process(const struct observer *o, const struct dist_link *l);
+
+/* Gives a process to the pages, calls and applications' channels of this moment, and ends those of the others. */
+void observer_look_at_work(struct observer *o);
+/* Ends all of these processes. */
+void observer_forget_work(struct observer *o);
 
 void observer_put_pid(const struct observer *o, struct buf *b, handle_t p);
 /* {beamgate, Function, 1}: there is no such module. */

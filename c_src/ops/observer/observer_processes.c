@@ -64,6 +64,7 @@ enum rpc_outcome observer_process_list(void *ctx, const struct rpc_call *call, s
     uint32_t pos = 0;
     handle_t p;
     (void)call;
+    observer_look_at_work(ctx);
     for (; m.count < PROCESSES_LISTED && (p = process_next(o->processes, &pos)) != HANDLE_NONE; m.count++)
         observer_put_pid(o, out, p);
     term_list_close(out, &m);

@@ -27,7 +27,8 @@ static enum observer_part part_of(const struct process_info *info)
         enum observer_part part;
     } places[] = {{"socket", PART_CLIENTS},      {"channel", PART_CLIENTS},    {"stream", PART_CLIENTS},
                   {"link", PART_CLUSTER},        {"net_kernel", PART_CLUSTER}, {"rex", PART_CLUSTER},
-                  {"remote_calls", PART_CLUSTER}};
+                  {"remote_calls", PART_CLUSTER}, {"page", PART_CLIENTS},     {"call", PART_CLIENTS},
+                  {"hosted", PART_CLUSTER},      {"pages", PART_CLUSTER}};
     static const char library[] = "Elixir.PhoenixGenApi.";
     for (size_t i = 0; i < ARRAY_SIZE(places); i++)
         if (strcmp(info->kind, places[i].kind) == 0)

@@ -208,6 +208,7 @@ enum rpc_outcome observer_procs_info(void *ctx, const struct rpc_call *call, str
 {
     if (call->self == HANDLE_NONE)
         return RPC_ERROR;
+    observer_look_at_work(ctx);
     return worker_new(ctx, &answer_ops, procs_step, call, call->argv[0], 0) ? RPC_RETURN : refuse(out);
 }
 
@@ -230,6 +231,7 @@ enum rpc_outcome observer_etop_collect(void *ctx, const struct rpc_call *call, s
     const struct observer *o = ctx;
     if (call->self == HANDLE_NONE)
         return RPC_ERROR;
+    observer_look_at_work(ctx);
     struct worker *w = worker_new(ctx, &answer_ops, etop_step, call, call->argv[0], 0);
     if (!w)
         return refuse(out);
@@ -320,6 +322,7 @@ static bool app_step(struct worker *w, struct dist_link *l)
     w->period_us = TREE_PERIOD_US;
     if (!w->tree_wanted)
         return true;
+    observer_look_at_work(w->o);
     struct buf *b = message_begin(w, "delivery", 5);
     term_put_atom(b, "app");
     term_put_atom(b, "beamgate");

@@ -64,7 +64,7 @@ struct finding_count {
     uint32_t count;
 };
 
-/* Updates, and with `counts` also counts the findings of all workers by check. Otherwise there are no counts. */
+/* Updates, and with `counts` also counts the findings of all workers by check. Otherwise all counts are 0. */
 void health_recount(struct health *h, bool counts);
 /* Returns the count at that place, or NULL at the end. h may be NULL. */
 const struct finding_count *health_count_at(const struct health *h, size_t at);
