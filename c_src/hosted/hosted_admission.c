@@ -9,7 +9,6 @@
 
 enum {
     TIMEOUT_MS = 60000,
-    FRAME_CEILING = 32 << 20, /* for a socket without a limit: half of what a link holds by default */
     FRAME_BYTES_MAX = 1 << 30,
     TIMEOUT_MAX_MS = (1 << 28) - 1,
     UPGRADE_HEADERS_MAX = 16 * 1024
@@ -151,7 +150,7 @@ static uint32_t size_limit(struct slice options, const char *key, uint32_t fallb
 static void take_limits(struct slice options, struct app_admission *a)
 {
     bool bandit = item_number(options, "timeout_code", CLOSE_PROTOCOL) == CLOSE_PROTOCOL;
-    uint32_t frame = size_limit(options, "max_frame_size", FRAME_CEILING);
+    uint32_t frame = size_limit(options, "max_frame_size", HOSTED_FRAME_CEILING);
     struct slice value;
     a->wire.limit = term_map_get(options, "max_frame_size", &value) ? LIMIT_FRAME_SIZE : LIMIT_FRAME_CEILING;
     a->max_message_bytes = frame;
@@ -159,8 +158,8 @@ static void take_limits(struct slice options, struct app_admission *a)
         return;
     uint32_t header = frame >= 65536 + 14 ? 14 : frame >= 126 + 8 ? 8 : 6;
     a->wire.frame_bytes = frame > header ? frame - header : frame;
-    a->wire.fragmented_bytes =
-        size_limit(options, "max_fragmented_message_size", frame > FRAME_CEILING ? frame : FRAME_CEILING);
+    uint32_t fallback = frame > HOSTED_FRAME_CEILING ? frame : HOSTED_FRAME_CEILING;
+    a->wire.fragmented_bytes = size_limit(options, "max_fragmented_message_size", fallback);
     a->wire.inflate_ratio = (uint16_t)bounded(item_number(options, "max_inflate_ratio", 0), UINT16_MAX);
     if (a->wire.fragmented_bytes > frame)
         a->max_message_bytes = a->wire.fragmented_bytes;

@@ -33,6 +33,7 @@ struct hosted_path *host_need(struct app *app, struct slice path)
     slice_cstr(path, host->path, path.len + 1);
     socket_config_default(&host->config);
     host->config.path = host->path;
+    host->config.max_frame_bytes = HOSTED_FRAME_CEILING;
     host->app = app;
     return *last = host;
 }

@@ -3,9 +3,8 @@
 
 -export([describe/1, stopping/0, listeners/1, minor_version/1, option/3, is_on/1, segments/1]).
 
--define(NEWEST_TESTED, [{phoenix, [1, 8]}, {plug, [1, 19]}]).
-
 -include("beamgate_endpoints.hrl").
+-include("beamgate_tested.hrl").
 
 -spec stopping() -> boolean().
 stopping() -> element(1, init:get_status()) =:= stopping.
@@ -33,6 +32,7 @@ describe(Endpoint) ->
 description(Endpoint) ->
     Listeners = listeners(Endpoint),
     Enabled = [option([websocket_options, enabled], Listener, true) || Listener <- Listeners],
+    Untested = [version_warning(Name, Tested) || {Name, Tested} <- ?NEWEST_TESTED, is_untested(Name)],
     #{endpoint => Endpoint, phoenix => version(phoenix), plug => version(plug),
       server => has_server(Endpoint:config(server)),
       private => is_private(endpoint(Endpoint, Endpoint:config(otp_app), true, fun Endpoint:config/1)),
@@ -42,8 +42,8 @@ description(Endpoint) ->
       client_cert => lists:any(fun demands_certificate/1, Listeners),
       pubsub => Endpoint:config(pubsub_server), host => Endpoint:host(),
       url_path => url_path(option([path], Endpoint:config(url), nil)),
-      warnings => lists:flatmap(fun version_warning/1, ?NEWEST_TESTED)
-                  ++ adapter_warning(beamgate_host_conn:adapter()),
+      untested => words(Untested),
+      warnings => Untested ++ adapter_warning(beamgate_host_conn:adapter()) ++ dispatch_warning(Listeners),
       sockets => [socket(Socket, Endpoint) || Socket <- lists:reverse(Endpoint:'__sockets__'())]}.
 
 url_path(Path) when is_binary(Path) -> iolist_to_binary([[$/, Segment] || Segment <- segments(Path)]);
@@ -57,7 +57,8 @@ socket({Path, Module, Options}, Endpoint) ->
               || {Name, Config} <- Transports],
     Keys = [case Key of {Name, _} -> Name; Name -> Name end || Key <- option([connect_info], First, [])],
     #{path => Path, module => Module, routes => [iolist_to_binary([$/ | lists:join($/, Route)]) || Route <- Routes],
-      timeout => option([timeout], First, 60000), max_frame_size => option([max_frame_size], First, infinity),
+      timeout => option([timeout], First, 60000),
+      max_frame_size => beamgate_host_socket:max_frame_size(Endpoint, First),
       origins => origins(option([check_origin], First, Endpoint:config(check_origin)), Endpoint),
       connect_info => words([atom_to_binary(Key) || Key <- Keys])}.
 
@@ -83,14 +84,14 @@ version(Application) ->
         undefined -> <<>>
     end.
 
-version_warning({Application, [Major, Minor] = Tested}) ->
-    [text("~s ~s is newer than ~b.~b, the newest that beamgate was tested with",
-          [Application, version(Application), Major, Minor]) || minor_version(Application) > Tested].
+version_warning(Application, [Major, Minor]) ->
+    Cost = [", so each page gets a connection of its own" || lists:member(Application, [bandit, thousand_island])],
+    text("~s ~s is newer than ~b.~b, the newest that beamgate was tested with~s.",
+         [Application, version(Application), Major, Minor, Cost]).
 
--spec minor_version(atom()) -> [integer() | error].
-minor_version(Application) ->
-    Parts = binary:split(version(Application), <<".">>, [global, trim_all]),
-    [element(1, string:to_integer(Part)) || Part <- lists:sublist(Parts, 2)].
+dispatch_warning(Listeners) ->
+    [<<"its listener has Cowboy's dispatch: WebSockets of the handlers there are not served, and get 404">>
+     || lists:any(fun(Listener) -> is_on(option([dispatch], Listener, nil)) end, Listeners)].
 
 adapter_warning(test) ->
     [<<"Plug's test adapter serves its requests, so validate_header_keys_during_test of :plug is set to false">>];

@@ -14,6 +14,10 @@
 
 struct hosted;
 
+/* The bytes of a client's message where neither the socket nor the web server has a limit: half of what a link holds by
+ * default (A-087). */
+enum { HOSTED_FRAME_CEILING = 32 << 20 };
+
 struct hosted_options {
     struct edge *edge;
     struct cluster *cluster;
@@ -79,6 +83,7 @@ struct hosted_node {
     struct slice endpoint; /* an atom's text; empty: not known yet */
     struct slice paths;    /* of its sockets, with blanks between them */
     struct slice phoenix, plug; /* their versions; empty: not known */
+    struct slice untested;      /* sentences on libraries that are newer than the tested ones, or empty */
     uint32_t clients;
     bool cordoned;
     bool is_out;              /* a connected member that should take clients, and does not */

@@ -256,6 +256,11 @@ defmodule HostTest do
       assert {:ok, %{warnings: ["phoenix 1.10.0-rc.1 is newer than 1.8" <> _]}} = :host_one.describe(:undefined)
     end
 
+    test "warns of Cowboy's dispatch" do
+      reconfigure(server: false, http: [dispatch: [_: []]])
+      assert {:ok, %{warnings: ["its listener has Cowboy's dispatch" <> _]}} = :host_one.describe(Host.Endpoint)
+    end
+
     test "an endpoint that does not run has no description, and runs no request", %{collector: collector} do
       Application.stop(:host)
       assert {:error, "no endpoint runs there"} = :host_one.describe(:undefined)

@@ -45,9 +45,9 @@ it("a denied permission has its reason in ctl call and in the log", async () => 
   assert.deepEqual([row.error, row.reason], ["Permission denied", cases[0][2]]);
 });
 
-it("ctl sockets says none where a socket sets no limit, and 0 in JSON", async () => {
-  assert.match((await ctl("sockets")).stdout, /UserSocket +\S+ ?\w* +none +any/);
-  assert.equal(JSON.parse((await ctl("--json", "sockets")).stdout)[0].max_frame_bytes, 0);
+it("ctl sockets shows the limit of the web server where a socket sets none", async () => {
+  assert.match((await ctl("sockets")).stdout, /UserSocket +\S+ ?\w* +7\.6 ?MiB +any/);
+  assert.equal(JSON.parse((await ctl("--json", "sockets")).stdout)[0].max_frame_bytes, 8000000);
 });
 
 it("the orderly stop of another gateway is no warning", async () => {
