@@ -19,7 +19,8 @@ const SAN = "SANITIZE=address,undefined";
 const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 
 // These end-to-end files need servers or namespaces, build the gateway again, run other releases, or take much CPU.
-const E2E_MORE = ["cut_off", "balancers",
+const E2E_MORE = ["hosted_limits", "pages_listener",
+  "cut_off", "balancers",
   "troubles", "broken_node",
   "interop", "mix_dependency", "discovery", "compat", "upgrade_from_release", "batches", "workers_seeded",
   "soak", "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "phoenix_guide",

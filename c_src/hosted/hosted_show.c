@@ -59,6 +59,8 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
                                .endpoint = n->learnt ? n->learnt->endpoint : SLICE_NONE,
                                .phoenix = n->learnt && n->learnt->phoenix.len ? n->learnt->phoenix : SLICE_NONE,
                                .plug = n->learnt && n->learnt->plug.len ? n->learnt->plug : SLICE_NONE,
+                               .untested = n->learnt && n->state == NODE_READY ? item_text(n->learnt->term, "untested")
+                                                                               : SLICE_NONE,
                                .paths = buf_slice(&h->text),
                                .clients = n->clients_count,
                                .asked = n->busy};

@@ -288,6 +288,16 @@ static void check_origins(const struct server *s, struct health *h)
                            SLICE_ARGS(n.name), n.refused->host, n.refused->allowed);
 }
 
+/* Nodes with the same versions share one finding. */
+static void check_versions(const struct server *s, struct health *h)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
+        if (n.untested.len)
+            health_warning(h, n.untested, "On %.*s, %.*s Upgrade beamgate.", SLICE_ARGS(n.name),
+                           SLICE_ARGS(n.untested));
+}
+
 static void check_cordons(const struct server *s, struct health *h)
 {
     struct hosted_node n;
@@ -517,6 +527,7 @@ static const struct {
     {"application_node", SETTLED, check_application_nodes},
     {"avoided", AT_ONCE, check_avoided},
     {"origin", AT_ONCE, check_origins},
+    {"version", AT_ONCE, check_versions},
     {"cordon", AT_ONCE, check_cordons},
     {"pages", AT_ONCE, check_pages},
     {"epmd", SETTLED, check_epmd},
