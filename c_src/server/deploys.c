@@ -50,6 +50,18 @@ static void on_node_stops(void *server, struct slice node)
     server_node_leaves(s, node);
 }
 
+static bool is_last_choice(void *server, struct slice node)
+{
+    const struct server *s = server;
+    return hosted_is_cordoned_or_silent(s->hosted, node);
+}
+
+static bool has_streams(void *server, struct slice node)
+{
+    const struct server *s = server;
+    return s->gateway && gateway_has_streams_on(s->gateway, node);
+}
+
 static bool is_known(void *server, struct slice node)
 {
     const struct server *s = server;
@@ -73,6 +85,7 @@ int server_start_deploys(struct server *s, struct err *e)
 {
     (void)e;
     s->facts.nodes = &s->nodes;
-    remote_calls_watch_stops(s->calls, on_node_stops, s);
+    const struct node_watcher watcher = {s, on_node_stops, is_last_choice, has_streams, s->live->drain.node_timeout_ms};
+    remote_calls_watch(s->calls, &watcher);
     return BG_OK;
 }

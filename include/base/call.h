@@ -54,17 +54,28 @@ struct call_ops {
     /* The next call that begins bears this text as the label of a seq_trace token, where its node and way allow it. NULL:
      * calls have none. */
     void (*label)(void *ctx, struct slice text);
-    /* Whether it is up and known to have finished starting (N-0491). NULL: every node that is up has. */
+    /* Whether it is in service and known to have finished starting (N-0491). NULL: every node that is up is ready. */
     bool (*node_ready)(void *ctx, struct slice node);
     /* Has a module of the gateway loaded into the node, as node_load() does. The handle is that of a call. */
     handle_t (*load)(void *ctx, struct slice node, const struct node_module *m, uint64_t timeout_us, call_done_fn *done,
                      void *owner, uint64_t tag);
+    /* Whether its applications are about to stop, so that a function that began now would be cut off (E-2212). NULL: no
+     * node is. */
+    bool (*node_closed)(void *ctx, struct slice node);
+    /* Whether it is up, and neither cordoned nor silent (E-2216). NULL: every node that is up is in service. */
+    bool (*node_in_service)(void *ctx, struct slice node);
 };
 
 /* Whether the node is a first choice for work: connected, started and not stopping. */
 static inline bool call_node_ready(const struct call_ops *call, struct slice node)
 {
     return call->node_ready ? call->node_ready(call->ctx, node) : call->node_up(call->ctx, node);
+}
+
+/* Whether the node is at least a second choice: it may still be starting. */
+static inline bool call_node_in_service(const struct call_ops *call, struct slice node)
+{
+    return call->node_in_service ? call->node_in_service(call->ctx, node) : call->node_up(call->ctx, node);
 }
 
 #endif

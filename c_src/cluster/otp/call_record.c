@@ -86,6 +86,7 @@ void call_drop(struct remote_calls *rc, struct call *call)
     timer_disarm(rc->timers, &call->timeout.timer);
     if (list_linked(&call->by_link)) {
         call->callee->in_flight -= !call->uncounted;
+        call->callee->drain.awaited -= call->awaited;
         rc->uncounted -= call->uncounted;
     }
     list_remove(&call->by_link);
@@ -188,8 +189,19 @@ void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome o
     }
     if (counters[outcome] >= 0 && !call->uncounted)
         metric_inc(rc->metrics, (enum metric)counters[outcome]);
+    handle_t outer = rc->following_up;
+    rc->following_up = call->awaited ? call->callee->link : HANDLE_NONE;
     call_drop(rc, call);
     fn(owner, tag, outcome, value);
+    rc->following_up = outer;
+}
+
+void call_count_stale(struct remote_calls *rc, const struct dist_link *l)
+{
+    struct callee *callee = peer_get(&rc->callees, dist_link_handle(l));
+    metric_inc(rc->metrics, METRIC_CALLS_STALE);
+    if (callee && callee->drain.abandoned > 0)
+        callee->drain.abandoned--;
 }
 
 /* ---- tags ---- */
@@ -226,10 +238,22 @@ void call_kill_worker(struct remote_calls *rc, struct dist_link *l, struct slice
     buf_fini(&ref);
 }
 
+/* A write should not be cut off because its client has left, so a stopping node waits for such a function too. */
+static void note_abandoned(const struct call *call)
+{
+    struct call_drain *drain = &call->callee->drain;
+    if (call->uncounted || (call->spawned && !call->left_to_run))
+        return;
+    drain->abandoned++;
+    if (call->timeout.timer.deadline_us > drain->abandoned_until_us)
+        drain->abandoned_until_us = call->timeout.timer.deadline_us;
+}
+
 /* Before the worker is known there is nothing to do: its SPAWN_REPLY will find no call, and that stops it. */
 static void stop_work(struct remote_calls *rc, const struct call *call)
 {
     struct dist_link *l = cluster_link_by_handle(rc->cluster, call->callee->link);
+    note_abandoned(call);
     if (!call->has_worker || !l)
         return;
     struct term_pid worker = call->worker;

@@ -7,7 +7,7 @@
  */
 #include "remote_call_internal.h"
 
-enum { PAUSE_US = 500 * 1000 };
+enum { PAUSE_US = 500 * 1000, LAST_CHOICE_US = 1000 };
 /* A node that hangs is not asked again: it answers when it recovers, or its link ends. */
 #define TIMEOUT_US (UINT64_C(3600) * 1000 * 1000)
 
@@ -25,6 +25,15 @@ static bool says_starting(const struct callee *callee, struct slice status)
     return term_as_pair(status, "starting", &progress) && (young || !term_is_atom(progress, "started"));
 }
 
+void call_status_stops(struct callee *callee, const struct dist_link *l)
+{
+    const struct node_watcher *watcher = &callee->code.calls->watcher;
+    if (callee->stopping)
+        return;
+    callee->stopping = true;
+    watcher->stops(watcher->ctx, dist_link_node(l));
+}
+
 /* A peer that does not have the function is no BEAM, and is not asked again. */
 static void on_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
@@ -37,12 +46,12 @@ static void on_status(void *owner, uint64_t tag, enum call_outcome outcome, stru
     callee->started = !says_starting(callee, value);
     if (!link || callee->down || outcome == CALL_EXIT)
         return;
-    if (outcome != CALL_RETURN || term_read_tagged(&r, "stopping", &arity) != BG_OK) {
-        ask_in(callee, PAUSE_US);
+    if (outcome == CALL_RETURN && term_read_tagged(&r, "stopping", &arity) == BG_OK) {
+        call_status_stops(callee, link);
         return;
     }
-    callee->stopping = true;
-    rc->stops(rc->stops_ctx, dist_link_node(link));
+    ask_in(callee, PAUSE_US);
+    call_drain_enlist(callee, link);
 }
 
 static void ask(struct timer *t)
@@ -68,6 +77,17 @@ void call_status_watch(struct remote_calls *rc, struct callee *callee)
     ask_in(callee, 0);
 }
 
+/* The watcher may have to search for the node, which is too slow for each node of each call. */
+bool call_status_in_service(const struct remote_calls *rc, struct callee *callee)
+{
+    if (rc->timers->now_us >= callee->last_choice_until_us) {
+        const struct dist_link *l = cluster_link_by_handle(rc->cluster, callee->link);
+        callee->last_choice = l && rc->watcher.is_last_choice(rc->watcher.ctx, dist_link_node(l));
+        callee->last_choice_until_us = rc->timers->now_us + LAST_CHOICE_US;
+    }
+    return !callee->stopping && !callee->last_choice;
+}
+
 bool call_status_ready(struct remote_calls *rc, struct callee *callee)
 {
     if (!callee->calls_of && !callee->down) {
@@ -75,11 +95,10 @@ bool call_status_ready(struct remote_calls *rc, struct callee *callee)
         timer_disarm(rc->timers, &callee->status_timer);
         ask(&callee->status_timer); /* The question goes before any call that the caller is about to make. */
     }
-    return callee->started && !callee->stopping && !callee->down;
+    return callee->started && !callee->down && call_status_in_service(rc, callee);
 }
 
-void remote_calls_watch_stops(struct remote_calls *rc, node_stops_fn *stops, void *ctx)
+void remote_calls_watch(struct remote_calls *rc, const struct node_watcher *watcher)
 {
-    rc->stops = stops;
-    rc->stops_ctx = ctx;
+    rc->watcher = *watcher;
 }

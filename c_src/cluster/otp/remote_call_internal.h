@@ -1,6 +1,7 @@
 /*
  * remote_call_internal.h: calls of functions on other nodes, as the files that make them see them. Each calls only
- * those below it, but for the call that remote_call.c offers to a batch:
+ * those below it, but for the call that remote_call.c offers to a batch, and for what the lower ones tell the drain:
+ *   call_drain.c   the wait of a stopping node for its calls
  *   call_batch.c   sending many as one message, to a runner on the node
  *   node_loader.c  the gateway's own code on nodes
  *   remote_call.c  sending them
@@ -22,7 +23,7 @@
 
 enum {
     POOL_CHUNK = 128,
-    REF_LEFT_TO_RUN = 1, /* the third word of such a call's reference, by which late news of it is known; else 0 */
+    REF_LEFT_TO_RUN = 1,    /* the third word of such a call's reference, by which late news of it is known; else 0 */
     ARGS_WHOLE = UINT32_MAX /* the caller appends one list term instead of elements */
 };
 
@@ -39,18 +40,20 @@ struct call {
     void *owner;
     uint64_t tag;
     uint64_t function;      /* what is called on a node that is starting; else 0 */
-    uint64_t at; /* its packet, by dist_link_position() */
+    uint64_t at;            /* its packet, by dist_link_position() */
     struct term_pid worker; /* SPAWN: who runs it, once the reply came; node is not kept */
     bool spawned : 1;       /* sent as SPAWN_REQUEST */
     bool process : 1;       /* of the function itself, not of erpc: it ends without a report */
     bool question : 1;      /* only what is returned is an answer */
     bool has_worker : 1;
-    bool left_to_run : 1;   /* its worker is never killed, and so need not be known */
-    bool evaluated : 1;     /* sent inside the expressions of beamgate_call.erl */
-    bool sends_result : 1;  /* its worker answers with a message, as rex does, unless the function fails */
-    bool uncounted : 1;     /* a question of call_status.c, or a runner: metrics and counts of calls leave it out */
-    bool batched : 1;       /* given to the runner */
-    bool is_runner : 1;     /* the runner's process, whose messages are lists of answers */
+    bool left_to_run : 1;  /* its worker is never killed, and so need not be known */
+    bool evaluated : 1;    /* sent inside the expressions of beamgate_call.erl */
+    bool sends_result : 1; /* its worker answers with a message, as rex does, unless the function fails */
+    bool uncounted : 1;    /* a question of call_status.c, or a runner: metrics and counts of calls leave it out */
+    bool batched : 1;      /* given to the runner */
+    bool is_runner : 1;    /* the runner's process, whose messages are lists of answers */
+    bool is_drain : 1;     /* the entry at beamgate_drain.erl, whose messages are the node's questions */
+    bool awaited : 1;      /* one for which its stopping node waits */
 };
 
 _Static_assert(sizeof(struct call) <= 168, "one for each request in flight: 100,000 take 17 MB, which the pool keeps");
@@ -93,6 +96,19 @@ struct call_batch {
     uint32_t unanswered; /* calls for which the runner owes an answer, also those that have timed out */
 };
 
+enum drain_phase { DRAIN_NONE, DRAIN_FINISH, DRAIN_CLOSE, DRAIN_OVER };
+
+/* What call_drain.c knows of a node. */
+struct call_drain {
+    enum drain_phase phase;
+    uint32_t awaited;            /* calls with that flag */
+    uint32_t abandoned;          /* functions that run on after their calls were cancelled or timed out */
+    uint64_t abandoned_until_us; /* the latest timeout of those calls */
+    uint64_t enlist_after_us; /* the earliest time for the next attempt; UINT64_MAX during and after one that works */
+    uint64_t since_us;        /* the time of the first question */
+    uint64_t closed_until_us; /* the end of the time in which the node gets no new request */
+};
+
 /* The node at the other end of a link, as far as it is called. */
 struct callee {
     handle_t link;
@@ -106,10 +122,13 @@ struct callee {
     bool down;
     bool started;                  /* it has said so, or has had its time (N-0491) */
     bool stopping;                 /* it has said so (N-049) */
+    bool last_choice;              /* the last answer of node_watcher.is_last_choice() */
+    uint64_t last_choice_until_us; /* the end of the time for which that holds */
     struct remote_calls *calls_of; /* NULL: nobody watches its status */
     struct timer status_timer;
     struct callee_code code;
     struct call_batch batch;
+    struct call_drain drain;
 };
 
 struct way_ctx {
@@ -127,17 +146,18 @@ struct remote_calls {
     struct pool_chunk *chunks;
     struct peer_table callees;
     struct way_ctx ways[CALL_WAYS];
-    node_stops_fn *stops; /* NULL: no node is asked for its status */
-    void *stops_ctx;
-    uint32_t uncounted; /* such calls in flight */
+    struct node_watcher watcher; /* all zero: no node is asked for its status */
+    uint64_t closed_until_us;    /* the latest of all nodes' drain.closed_until_us */
+    handle_t following_up;       /* the link of the awaited call whose callback runs, or HANDLE_NONE */
+    uint32_t uncounted;          /* such calls in flight */
     bool spawn_wanted; /* somebody has asked for a SPAWN_REQUEST: ask each new link for its user process at once */
 
-    struct buf pid;       /* our pid */
-    struct buf rex_head;  /* control message and message up to the tag */
-    size_t rex_control;   /* bytes of the control message */
-    char label[64];       /* of the next call; label_len 0: none */
+    struct buf pid;      /* our pid */
+    struct buf rex_head; /* control message and message up to the tag */
+    size_t rex_control;  /* bytes of the control message */
+    char label[64];      /* of the next call; label_len 0: none */
     size_t label_len;
-    struct buf ref_head;  /* a reference of ours, without its three words */
+    struct buf ref_head; /* a reference of ours, without its three words */
     struct buf scratch;
     struct buf worker;   /* holds ran_by over SPAWN_REQUEST */
     struct slice ran_by; /* see remote_call_ran_by() */
@@ -150,6 +170,13 @@ struct remote_calls {
     size_t open_elements;    /* where Tag, M, F and Args begin in open_buf; 0: not for a batch */
     struct slice open_label; /* of a call for a batch */
 };
+
+/* ---- call_drain.c ---- */
+
+/* Asks the node to wait for our calls when it stops, unless it has been asked or the watcher wants no wait. */
+void call_drain_enlist(struct callee *callee, const struct dist_link *l);
+/* Takes a message with the tag of the entry. False: it says that the node has refused the entry. */
+bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct slice message) MUST_CHECK;
 
 /* ---- call_batch.c ---- */
 
@@ -167,7 +194,11 @@ struct buf *remote_spawn_begin(struct remote_calls *rc, handle_t link, struct sl
 
 /* Asks the node for its status from now on. */
 void call_status_watch(struct remote_calls *rc, struct callee *callee);
-/* Whether the node has started and is not stopping. One that is not watched yet is asked now, and is not ready before it
+/* Notes that the node has begun to stop, and tells the watcher the first time. */
+void call_status_stops(struct callee *callee, const struct dist_link *l);
+/* Whether the node is neither stopping nor the watcher's last choice. There must be a watcher. */
+bool call_status_in_service(const struct remote_calls *rc, struct callee *callee);
+/* Whether the node has started and is in service. One that is not watched yet is asked now, and is not ready before it
  * has answered. No call may be open. */
 bool call_status_ready(struct remote_calls *rc, struct callee *callee);
 
@@ -185,6 +216,8 @@ bool callee_lacks(const struct remote_calls *rc, const struct callee *callee, ui
 struct call *call_new(struct remote_calls *rc, struct callee *callee, bool spawned);
 /* Undoes call_new() at any stage. */
 void call_drop(struct remote_calls *rc, struct call *call);
+/* Counts the end of a call that had been given up. */
+void call_count_stale(struct remote_calls *rc, const struct dist_link *l);
 /* The one way a committed call ends with its callback. */
 void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome outcome, struct slice value);
 /* The handle as a non-negative 63-bit integer: one bit of the generation is lost, two billion calls of the same slot

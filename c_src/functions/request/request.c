@@ -249,13 +249,24 @@ static bool node_ready(void *ctx, struct slice node)
     return call_node_ready(&gw->o.call, node);
 }
 
-/* N-0491: while none has started, nodes that are starting are chosen as if they had. */
-static bool any_ready(struct gateway *gw, const struct slice *nodes, uint32_t count)
+static bool node_in_service(void *ctx, struct slice node)
 {
-    for (uint32_t i = 0; i < count; i++)
-        if (node_ready(gw, nodes[i]))
-            return true;
-    return false;
+    const struct gateway *gw = ctx;
+    return call_node_in_service(&gw->o.call, node);
+}
+
+typedef bool node_test_fn(void *ctx, struct slice node);
+
+/* The strictest test that a node passes. While none has started, nodes that are starting are chosen as if they had
+ * (N-0491), and only then those that are cordoned or silent (E-2216). */
+static node_test_fn *first_choice(struct gateway *gw, const struct slice *nodes, uint32_t count)
+{
+    node_test_fn *const tests[] = {node_ready, node_in_service};
+    for (size_t k = 0; k < ARRAY_SIZE(tests); k++)
+        for (uint32_t i = 0; i < count; i++)
+            if (tests[k](gw, nodes[i]))
+                return tests[k];
+    return node_up;
 }
 
 static uint8_t choose_nodes(struct request *r, const struct asked *a)
@@ -280,7 +291,7 @@ static uint8_t choose_nodes(struct request *r, const struct asked *a)
         .nodes_count = r->nodes ? count : 0,
         .now_us = gw->o.timers->now_us,
         .asker = r->asker->id,
-        .node_up = any_ready(gw, nodes, count) ? node_ready : node_up,
+        .node_up = first_choice(gw, nodes, count),
         .ctx = gw,
     };
     return (uint8_t)node_selector_choose(gw->selector, r->fc, &choice, r->candidate, CANDIDATES_MAX);

@@ -309,6 +309,8 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     const struct call_ops *opener = r->stream != HANDLE_NONE ? &r->gw->o.stream_call : call;
     const struct fun_config *fc = r->fc;
     enum call_outcome why;
+    if (call->node_closed && call->node_closed(call->ctx, node))
+        return false;
     if (!breaker_allows(r->gw->breakers, node) || (r->stream != HANDLE_NONE && !stream_calling(r)))
         return false;
     struct buf *out = NULL;
@@ -418,5 +420,7 @@ void call_begin(struct request *r)
         stream_begin(r);
     else
         r->timer.fn = on_pause_over;
+    if (r->since_us != r->gw->o.timers->now_us) /* Its node may have begun to stop while it waited. */
+        nodes_prefer_ready(r);
     call_next(r, NULL);
 }

@@ -409,14 +409,20 @@ struct slice call_node_now(const struct request *r)
     return at < r->candidate_count ? call_node_name(r, at) : SLICE_NONE;
 }
 
-void nodes_prefer_ready(struct request *r)
+static void move_to_front(struct request *r, bool (*passes)(const struct call_ops *call, struct slice node))
 {
     uint8_t ready = 0;
     for (uint8_t i = 0; r->candidate_count > 1 && i < r->candidate_count; i++) {
         uint16_t node = r->candidate[i];
-        if (!call_node_ready(&r->gw->o.call, call_node_name(r, i)))
+        if (!passes(&r->gw->o.call, call_node_name(r, i)))
             continue;
         memmove(r->candidate + ready + 1, r->candidate + ready, (size_t)(i - ready) * sizeof(node));
         r->candidate[ready++] = node;
     }
+}
+
+void nodes_prefer_ready(struct request *r)
+{
+    move_to_front(r, call_node_in_service);
+    move_to_front(r, call_node_ready);
 }

@@ -281,6 +281,15 @@ void gateway_node_down(struct gateway *gw, struct slice node)
             gateway_stream_down(gw, r->self, "the stream's node went down");
 }
 
+bool gateway_has_streams_on(const struct gateway *gw, struct slice node)
+{
+    const struct request *r;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
+        if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
+            return true;
+    return false;
+}
+
 void stream_stop(struct request *r)
 {
     finish_stream(r, SLICE_NONE);

@@ -67,10 +67,20 @@ handle_t remote_spawn(struct remote_calls *rc, handle_t link, struct slice leade
                       const char *function, uint32_t arity, struct slice args, uint64_t timeout_us, call_done_fn *fn,
                       void *owner, uint64_t tag);
 
+struct node_watcher {
+    void *ctx;
+    /* Called once for a link. call_ops.node_up() is false for the rest of that link. */
+    void (*stops)(void *ctx, struct slice node);
+    /* Whether calls should prefer other nodes, although this one runs (E-2216). */
+    bool (*is_last_choice)(void *ctx, struct slice node);
+    /* Whether a stream that was begun on the node is still open. */
+    bool (*has_streams)(void *ctx, struct slice node);
+    uint32_t drain_ms; /* how long a stopping node waits for its calls and streams (E-2210); 0: not at all */
+};
+
 /* From now on each node that is called through begin() or ask() is asked twice a second whether it is stopping (N-049).
- * stops(ctx, node) is called once for a link, and call_ops.node_up() is false for the rest of that link. */
-typedef void node_stops_fn(void *ctx, struct slice node);
-void remote_calls_watch_stops(struct remote_calls *rc, node_stops_fn *stops, void *ctx);
+ * The watcher is copied. */
+void remote_calls_watch(struct remote_calls *rc, const struct node_watcher *watcher);
 
 /* The operations the rules use, over one way. */
 struct call_ops remote_calls_ops(struct remote_calls *rc, enum call_way way);

@@ -253,6 +253,8 @@ void gateway_node_up(struct gateway *gw, struct slice node);
 void gateway_node_down(struct gateway *gw, struct slice node);
 /* Some node has begun to stop or has gone: cached lists of nodes that name no usable one are asked for again. */
 void gateway_node_leaves(struct gateway *gw);
+/* Tells whether a stream whose function has returned on that node is still open. Looks at every request. */
+bool gateway_has_streams_on(const struct gateway *gw, struct slice node);
 /* While replacing(ctx, service) is true, a request whose function has no usable node waits for the FunConfig of another
  * node (N-048), and looks again at each gateway_links_changed(). NULL ends that. */
 void gateway_set_replacing(struct gateway *gw, bool (*replacing)(void *ctx, struct slice service), void *ctx);

@@ -1,0 +1,140 @@
+/*
+ * call_drain.c: has a node that stops in order wait for our calls (E-2210). beamgate_drain.erl has the protocol: the
+ * node asks again and again whether we are done, first in the phase `finish` and then in `close`.
+ *
+ * At the start of each phase, the calls in flight become awaited. So does a call that the callback of an awaited one
+ * makes to the same node, such as its after hook. A node that is nobody's last choice is done after the first phase.
+ * The second is for one that has got further calls: it gets no more, so that none is cut off.
+ */
+#include "remote_call_internal.h"
+
+#include "base/log.h"
+#include "cluster/dist/dist_send.h"
+
+extern const struct node_module beamgate_drain;
+
+enum {
+    START_PAUSE_US = 60 * 1000 * 1000,
+    CLOSED_US = 3 * 1000 * 1000 /* time after the last question in which an ordinary node has gone */
+};
+
+/* ---- enlisting ---- */
+
+static void give_up(struct callee *callee, struct slice reason)
+{
+    const struct remote_calls *rc = callee->code.calls;
+    const struct dist_link *l = cluster_link_by_handle(rc->cluster, callee->link);
+    callee->drain.enlist_after_us = rc->timers->now_us + START_PAUSE_US;
+    if (l && !callee->down && !callee->stopping)
+        node_code_warn(l, "a node cannot wait for its calls when it stops", reason,
+                       "a deploy fails the calls that are running there");
+}
+
+static void on_refused(void *owner, uint64_t tag, enum call_outcome outcome, struct slice reason)
+{
+    (void)tag;
+    (void)outcome;
+    give_up(owner, reason);
+}
+
+/* The call lasts as long as the link, since the node's questions bear its tag. */
+static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, struct slice reason)
+{
+    struct callee *callee = owner;
+    struct remote_calls *rc = callee->code.calls;
+    const struct dist_link *l = cluster_link_by_handle(rc->cluster, callee->link);
+    enum call_outcome why;
+    struct buf *args = NULL;
+    (void)tag;
+    if (l && outcome == CALL_RETURN)
+        args = remote_call_begin(rc, dist_link_node(l), CALL_REX, slice_str(beamgate_drain.name), SLICE_LIT("enlist"),
+                                 3, &why);
+    if (!args) {
+        give_up(callee, outcome == CALL_RETURN ? SLICE_NONE : reason);
+        return;
+    }
+    struct call *call = rc->open;
+    call->uncounted = call->is_drain = true;
+    term_put_raw(args, buf_slice(&rc->pid));
+    term_put_int(args, call_tag(call->self));
+    term_put_uint(args, rc->watcher.drain_ms);
+    if (remote_call_commit(rc, NODE_CODE_PATIENCE_US, on_refused, callee, 0) == HANDLE_NONE)
+        give_up(callee, SLICE_NONE);
+    else
+        timer_disarm(rc->timers, &call->timeout.timer);
+}
+
+void call_drain_enlist(struct callee *callee, const struct dist_link *l)
+{
+    struct remote_calls *rc = callee->code.calls;
+    if (rc->watcher.drain_ms == 0 || rc->timers->now_us < callee->drain.enlist_after_us || dist_link_is_gateway(l))
+        return;
+    callee->drain.enlist_after_us = UINT64_MAX;
+    if (node_load(rc, dist_link_node(l), &beamgate_drain, NODE_CODE_PATIENCE_US, on_loaded, callee, 0) == HANDLE_NONE)
+        give_up(callee, SLICE_NONE);
+}
+
+/* ---- the node's questions ---- */
+
+static void begin_phase(struct callee *callee, enum drain_phase phase)
+{
+    struct call_drain *drain = &callee->drain;
+    if (drain->phase == DRAIN_NONE)
+        drain->since_us = callee->code.calls->timers->now_us;
+    drain->phase = phase;
+    list_each (call, struct call, by_link, &callee->calls) {
+        drain->awaited += !call->awaited && !call->uncounted;
+        call->awaited = !call->uncounted;
+    }
+}
+
+static bool has_work(const struct callee *callee, struct slice node)
+{
+    const struct remote_calls *rc = callee->code.calls;
+    const struct call_drain *drain = &callee->drain;
+    return drain->awaited > 0 || (drain->abandoned > 0 && rc->timers->now_us < drain->abandoned_until_us) ||
+           rc->watcher.has_streams(rc->watcher.ctx, node);
+}
+
+/* The first phase may take half of the time. */
+static bool is_busy(struct callee *callee, struct slice node)
+{
+    const struct remote_calls *rc = callee->code.calls;
+    struct call_drain *drain = &callee->drain;
+    uint64_t allowed_us = (uint64_t)rc->watcher.drain_ms * (drain->phase == DRAIN_FINISH ? 500 : 1000);
+    if (drain->phase == DRAIN_OVER || !has_work(callee, node))
+        return false;
+    if (rc->timers->now_us - drain->since_us < allowed_us)
+        return true;
+    if (drain->phase == DRAIN_CLOSE) {
+        drain->phase = DRAIN_OVER;
+        log_warning("cluster", "a node stops although calls or streams are still running there",
+                    "node=%s calls=%u waited_ms=%u hint=\"to give them more time, raise drain.node_timeout_ms\"",
+                    log_text(node), drain->awaited, rc->watcher.drain_ms);
+    }
+    return false;
+}
+
+bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct slice message)
+{
+    struct remote_calls *rc = callee->code.calls;
+    struct term_reader r = term_reader(message);
+    struct slice word, pid, ref;
+    if (!term_read_tuple_of(&r, 3) || term_read_atom(&r, &word) != BG_OK || term_peek(&r) != TERM_PID ||
+        term_skip(&r, &pid) != BG_OK || term_read_last(&r, &ref) != BG_OK)
+        return term_is_atom(message, "ok");
+    enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
+    if (phase > callee->drain.phase)
+        begin_phase(callee, phase);
+    if (phase == DRAIN_CLOSE)
+        rc->closed_until_us = callee->drain.closed_until_us = rc->timers->now_us + CLOSED_US;
+    struct buf answer = {0};
+    term_put_tuple(&answer, 2);
+    term_put_raw(&answer, ref);
+    term_put_atom(&answer, is_busy(callee, dist_link_node(l)) ? "busy" : "done");
+    if (buf_ok(&answer))
+        (void)dist_send_pid(l, LINK_PROTOCOL, pid, buf_slice(&answer));
+    buf_fini(&answer);
+    call_status_stops(callee, l);
+    return true;
+}

@@ -1,0 +1,282 @@
+// A node that stops in order finishes its calls, and calls avoid a node that is cordoned or silent.
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { Child, ROOT, Run, config, ctl, eventually, promptly } = require("../harness");
+const { startWorkers } = require("../support/workers_rig");
+
+// The application `ledger` stands for a database: its process appends to a file, and stops with the node.
+const CODE = `
+defmodule Ledger do
+  def start(_, _), do: Agent.start_link(fn -> nil end, name: Ledger)
+  def stop(_), do: :ok
+  def write(id), do: Agent.update(Ledger, fn _ -> File.write!("ledger", id <> "\\n", [:append]) end) && node()
+  def slow(id), do: Process.sleep(150) && write(id)
+
+  def gated(id) do
+    :ets.insert(:waiting, {self()})
+    receive do: (:go -> write(id))
+  end
+
+  def stream(id, %{stream_pid: pid}), do: is_pid(spawn(fn -> send(pid, {:last_result, gated(id)}) end))
+  def before(request, config), do: {:ok, request, config}
+  def afterwards(request, _, response), do: slow("after " <> request.args["id"]) && response
+  def goodbye(reason), do: write("goodbye #{reason}")
+
+  def configs do
+    both = [:"old@127.0.0.1", :"svc@127.0.0.1"]
+    hooks = [before_execute: {Ledger, :before}, after_execute: {Ledger, :afterwards}]
+
+    rows = [
+      {"anywhere", :write, nodes: both, choose_node_mode: :round_robin},
+      {"slow", :slow, []},
+      {"sync", :gated, hooks},
+      {"async", :gated, response_type: :async},
+      {"none", :gated, response_type: :none},
+      {"stream", :stream, response_type: :stream, request_info: true}
+    ]
+
+    {:ok, for({name, function, more} <- rows, do: config(name, function, more))}
+  end
+
+  defp config(name, function, more) do
+    usual = [mfa: {Ledger, function, []}, nodes: [:"old@127.0.0.1"], timeout: 120_000]
+    TestService.Supporter.fun(name, :plain, [{"id", :string}], Keyword.merge(usual, more))
+  end
+end
+
+spawn(fn -> :ets.new(:waiting, [:public, :named_table]) && Process.sleep(:infinity) end)
+:ok = :application.load({:application, :ledger, mod: {Ledger, []}})
+:ok = Application.start(:ledger)`;
+
+const RELEASE = "for {pid} <- :ets.tab2list(:waiting), do: send(pid, :go)";
+const ENLISTED = `length(for {{:env, app, _}, {_, _, _}} <- :ets.tab2list(:ac_tab), "#{app}" =~ "drain", do: app)`;
+const STOPPING = /node is stopping.*node="old@/;
+const LONG = "drain: {node_timeout_ms: 600000}\n";
+const APIS = `http_api: {path: /api, socket: /socket}\nmcp: {path: /mcp, socket: /socket, functions: ["*/*"]}\n`;
+
+let run, svc;
+let requests = 0;
+
+const ledger = () => fs.readFileSync(path.join(run.dir, "ledger"), "utf8").split("\n").slice(0, -1).sort();
+const open = async (gateway) => (await Conn.open(gateway, `user_id=u${++requests}&vsn=2.0.0`)).join();
+const waiting = (node, count) =>
+  eventually(async () => Number(await node.run(":ets.info(:waiting, :size)")) === count, `${count} calls wait`);
+
+const forLedger = (text, way = "batch") =>
+  text
+    .replace("node:\n", `node:\n  call_way: ${way}\n`)
+    .replace(/ {4}module: [^]*?\n\n/, "    module: Ledger\n    function: configs\n    args: []\n\n");
+
+async function startNode(name, options) {
+  const node = await run.beam(name, options);
+  await node.run(CODE);
+  return node;
+}
+
+async function startOld(t, options) {
+  const old = await startNode("old", options);
+  fs.writeFileSync(path.join(run.dir, "ledger"), "");
+  t.after(() => old.kill());
+  return old;
+}
+
+async function startGateway(t, name, more, way) {
+  const gateway = await run.gateway(forLedger(config(), way) + more, { name });
+  t.after(() => gateway.exit || gateway.stop());
+  return gateway;
+}
+
+const enlisted = (node, count) =>
+  eventually(async () => Number(await node.run(ENLISTED)) >= count, `the node knows ${count} gateways`);
+
+async function ask(gateway, type, id) {
+  const conn = await open(gateway);
+  const request = { service: "user_service", request_type: type, request_id: id, args: { id } };
+  conn.send(["1", id, "api:lobby", "api", request]);
+  return conn;
+}
+
+// Skips replies, acknowledgements and the first chunks of a stream.
+async function lastAnswer(conn) {
+  for (;;) {
+    const [, , , event, push] = await conn.recvJson();
+    if (event === "api" && !push.has_more && (push.result || !push.success)) return conn.close().then(() => push);
+  }
+}
+
+function post(gateway, route, body) {
+  const headers = { "content-type": "application/json", accept: "application/json, text/event-stream" };
+  return gateway.get(`${route}?user_id=u${++requests}`, { method: "POST", headers, body: JSON.stringify(body) });
+}
+
+async function tool(gateway, id) {
+  const params = { name: "user_service.sync", arguments: { id } };
+  return post(gateway, "/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params });
+}
+
+async function whereCallsGo(gateway, count = 10) {
+  const conn = await open(gateway);
+  const nodes = new Set();
+  for (let i = 0; i < count; i++) nodes.add((await conn.call("anywhere", { id: "new" })).push.result);
+  await conn.close();
+  return [...nodes].sort();
+}
+
+before(async () => {
+  run = await Run.start();
+  svc = await startNode("svc");
+});
+after(() => run?.stop());
+
+it("finishes every kind of call of several gateways and workers, and gets no new one (E-2210)", async (t) => {
+  const old = await startOld(t);
+  const ways = await Promise.all(["erpc", "rex", "spawn"].map((way) => startGateway(t, way, LONG, way)));
+  const workers = await startWorkers(run, 2, { edit: forLedger, more: `defaults: 0.5\n${APIS}${LONG}` });
+  t.after(() => workers.stop());
+  const gateways = [...ways, workers];
+  const [ids, answers] = [[], []];
+  for (const gateway of gateways)
+    for (const type of ["sync", "async", "none", "stream"]) {
+      const id = `${gateway.name}-${type}`;
+      const conn = await ask(gateway, type, id);
+      ids.push(id, ...(type === "sync" ? [`after ${id}`] : []));
+      if (type === "none") t.after(() => conn.terminate());
+      else answers.push(() => lastAnswer(conn));
+    }
+  const responses = [post(workers, "/api/user_service/sync", { id: "http" }), tool(workers, "mcp")];
+  await waiting(old, 18);
+  await enlisted(old, 4);
+
+  old.process.kill("SIGTERM");
+  for (const gateway of gateways) {
+    await gateway.waitLine(STOPPING);
+    await eventually(async () => (await whereCallsGo(gateway)).join() === svc.node, "calls go to the other node");
+  }
+  const upgrade = workers.json("upgrade");
+  await eventually(() => workers.lines.filter((line) => /worker started/.test(line)).length > 2, "an upgrade runs");
+  await old.run(RELEASE);
+  for (const answer of answers) assert.equal((await answer()).result, old.node);
+  for (const response of await Promise.all(responses)) assert.match(response.body, /old@127/);
+  assert.equal((await old.exited).code, 0);
+  await upgrade;
+  const written = ledger().filter((id) => id !== "new");
+  assert.deepEqual(written, [...ids, "http", "after http", "mcp", "after mcp"].sort());
+});
+
+it("waits for a function whose client has left, and then runs the node's own shutdown_func (E-2211)", async (t) => {
+  const old = await startOld(t);
+  await old.run("Application.put_env(:kernel, :shutdown_func, {Ledger, :goodbye})");
+  const gateway = await startGateway(t, "left", LONG);
+  const conn = await ask(gateway, "sync", "left");
+  await waiting(old, 1);
+  await enlisted(old, 1);
+  await conn.close();
+  await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "the request has ended");
+  await old.run("System.stop()");
+  await gateway.waitLine(STOPPING);
+  await old.run(`Process.sleep(300); ${RELEASE}`);
+  await promptly(() => old.exit, "the node stops");
+  assert.deepEqual(ledger(), ["goodbye shutdown", "left"]);
+});
+
+it("the only node stops under load, and each call has either been answered or not run (E-2212)", async (t) => {
+  const old = await startOld(t);
+  const gateway = await startGateway(t, "alone", LONG);
+  const pushes = new Map();
+  async function client() {
+    const conn = await open(gateway);
+    while (!old.exit) {
+      const id = `call${++requests}`;
+      pushes.set(id, (await conn.call("slow", { id })).push);
+      if (!pushes.get(id).success) break;
+    }
+    await conn.close();
+  }
+  const clients = Promise.all(Array.from({ length: 20 }, client));
+  await enlisted(old, 1);
+  await eventually(() => pushes.size > 20, "calls are answered");
+  old.process.kill("SIGTERM");
+  await promptly(() => old.exit, "the node stops");
+  await clients;
+  assert.deepEqual(ledger(), [...pushes.keys()].filter((id) => pushes.get(id).success).sort());
+  assert.deepEqual([...pushes.values()].filter((push) => !push.success && !push.can_retry), []);
+});
+
+it("stops after the timeout, and a call and a stream that cannot finish are told so (E-2213)", async (t) => {
+  const old = await startOld(t);
+  const gateway = await startGateway(t, "bounded", "drain: {node_timeout_ms: 500}\n");
+  const conns = [await ask(gateway, "sync", "call"), await ask(gateway, "stream", "stream")];
+  await waiting(old, 2);
+  await enlisted(old, 1);
+  old.process.kill("SIGTERM");
+  await promptly(() => old.exit, "the node stops");
+  await gateway.waitLine(/a node stops although calls or streams are still running there.*calls=1 .*node_timeout_ms/);
+  for (const conn of conns) assert.equal((await lastAnswer(conn)).success, false);
+});
+
+it("is not held up by gateways that hang, die, or lack the option (E-2214)", async (t) => {
+  const old = await startOld(t);
+  const [hangs, dies, plain] = await Promise.all(
+    ["hangs", "dies", "plain"].map((name) => startGateway(t, name, name === "plain" ? "defaults: 0.4\n" : LONG)),
+  );
+  const conns = await Promise.all([hangs, dies, plain].map((gateway) => ask(gateway, "sync", gateway.name)));
+  await waiting(old, 3);
+  await enlisted(old, 2);
+  await hangs.freeze();
+  try {
+    old.process.kill("SIGTERM");
+    await dies.waitLine(STOPPING);
+    dies.stopping = true;
+    await dies.kill();
+    await promptly(() => old.exit, "the node stops");
+  } finally {
+    hangs.thaw();
+    for (const conn of conns) conn.terminate();
+  }
+});
+
+it("a node without Elixir finishes its calls (E-2210)", async (t) => {
+  fs.writeFileSync(
+    path.join(run.dir, "Elixir.Ledger.erl"),
+    `-module('Elixir.Ledger'). -export([slow/1]).
+     slow(_) -> io:format("running~n"), await_stop(), timer:sleep(2000), node().
+     await_stop() -> timer:sleep(10), element(1, init:get_status()) =:= stopping orelse await_stop().`,
+  );
+  const boot = `{ok, M, B} = compile:file("Elixir.Ledger.erl", [binary]), code:load_binary(M, "", B),
+    spawn(fun W() -> case application:get_env(kernel, shutdown_func) of
+      undefined -> timer:sleep(10), W(); _ -> io:format("enlisted~n") end end), io:format("up~n")`;
+  const args = ["-name", "old@127.0.0.1", "-start_epmd", "false", "-noshell", "-eval", boot];
+  const old = run.add(new Child("old", "erl", args, { env: run.env, cwd: run.dir }));
+  t.after(() => old.kill());
+  await old.waitLine(/^up/);
+  const conn = await ask(await startGateway(t, "erlang", LONG), "slow", "erlang");
+  await Promise.all([old.waitLine(/^running/), old.waitLine(/^enlisted/)]);
+  old.process.kill("SIGTERM");
+  assert.equal((await lastAnswer(conn)).result, "old@127.0.0.1");
+  assert.equal((await old.exited).code, 0);
+});
+
+it("a cordoned or silent node is the last choice for calls (E-2216)", async (t) => {
+  const old = await startOld(t, { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
+  const more = `applications: [{nodes: ["${old.node}"], paths: [/live]}]\ncontrol: {socket: ${run.dir}/cordon.sock}\n`;
+  const gateway = await startGateway(t, "cordon", more);
+  const both = () => eventually(async () => (await whereCallsGo(gateway)).length === 2, "both nodes get calls");
+  await both();
+  assert.equal((await ctl(gateway, "cordon", old.node)).code, 0);
+  assert.deepEqual(await whereCallsGo(gateway), [svc.node]);
+  assert.equal((await lastAnswer(await ask(gateway, "slow", "last choice"))).result, old.node);
+  assert.equal((await ctl(gateway, "uncordon", old.node)).code, 0);
+  await both();
+  await old.freeze();
+  try {
+    await eventually(async () => /silent/.test((await ctl(gateway, "applications")).out), "the node is silent");
+    assert.deepEqual(await whereCallsGo(gateway), [svc.node]);
+  } finally {
+    old.thaw();
+  }
+  await both();
+});
