@@ -351,10 +351,16 @@ static const char *check_claim(const char *text)
 /* Each release adds its number, which SINCE in options.def refers to. Those before 0.4 change nothing. */
 static const char *const releases[] = {"0.1", "0.2", "0.3", "0.4", "0.5"};
 
+/* --version prints a third number, which never changes a default. */
+static bool is_patch_or_empty(const char *text)
+{
+    return !text[0] || (text[0] == '.' && text[1] && !text[1 + strspn(text + 1, "0123456789")]);
+}
+
 unsigned config_release_rank(const char *release)
 {
     for (unsigned i = 0; release && i < ARRAY_SIZE(releases); i++)
-        if (strcmp(release, releases[i]) == 0)
+        if (strncmp(release, releases[i], strlen(releases[i])) == 0 && is_patch_or_empty(release + strlen(releases[i])))
             return i + 1;
     return 0;
 }

@@ -44,7 +44,7 @@ document(Flags) ->
     Needs = code_needs(Configs),
     Old = lists:usort([old || {Key, Nodes} <- entries(Served) ++ Needs, Key =/= note, is_list(Nodes), old <- Nodes]),
     [{comment, ["beamgate --import wrote this file from ", quoted(node()), ". See docs/moving.md."]},
-     {defaults, {verbatim, "0.4"}},
+     {defaults, {verbatim, "0.5"}},
      {node, {map, own_node(Flags, Old)}},
      {listen, {map, listen(Endpoint, Flags)}}
      | Served]
@@ -238,7 +238,8 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
         ++ [{result_event, E} || Served, E <- lists:sublist(Results, 1), [E] =/= Event]
         ++ [E || Served, [_ | _] = Own <- [map_get(unproven, C)],
                  E <- shut([lists:join(" and ", Own), " of ", Name, " may do more than the library's own code, and "
-                            "beamgate does not run it. Move its checks into hooks or permissions."])]
+                            "beamgate does not run it. Move its checks into hooks or permissions. If its `use` sets "
+                            "override_user_id or require_verified_user_id to false, add that to the channel."])]
         ++ [{in_order, true}, {broadcasts, Intercepts =:= []}]
         ++ [{override_user_id, false} || Served, not map_get(overrides, C)]
         ++ [{require_verified_user_id, false} || Served, not map_get(verifies, C)]

@@ -21,4 +21,28 @@ module.exports = [
     result: /\.Prefer\.schema\.const: string$/,
     why: "no break: an enum of one value says the same, and generators left out functions for the const",
   })),
+  {
+    release: "0.3.0",
+    probe: /^typed function \{:error, %\{"email"/,
+    result: /^(status 422|code invalid_argument)$/,
+    why: "a map of messages with string keys may be another server's answer, which is not for clients",
+  },
+  {
+    release: "0.3.0",
+    probe: /^typed (hook|callback) (true =|throw)/,
+    result: /^(status 403|code permission_denied)$/,
+    why: "a guard that crashes is a failure of the service, which a 403 hid from its operators",
+  },
+  {
+    release: "0.4.0",
+    probe: /^typed (hook|callback) raise .* 403$/,
+    result: /^(status 500|code internal)$/,
+    why: "no break: such a denial is a 403 again, as in 0.3.0",
+  },
+  {
+    release: "0.4.0",
+    probe: /^import /,
+    result: /^defaults: 0\.4$/,
+    why: "no break: a new file gets the newest defaults, and a file that was written earlier keeps its own",
+  },
 ];

@@ -1,4 +1,4 @@
-// The observers of probes.js that need a gateway or nodes of their own: pages, `run`, `--import`, and health with faults.
+// The observers of probes.js that need a gateway or nodes of their own: pages, `run`, `--import`, typed errors and health.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
@@ -13,6 +13,13 @@ const OLD_SETTINGS = `[
   push_token: "push-secret", mfa_allowlist: [{Shop, :get}], admin_actions: [:push_config],
   request: [max_payload_bytes: 500_000],
   rate_limiter: [global_limits: [%{key: :user_id, max_requests: 9, window_ms: 60_000}]]]`;
+
+const TYPED_SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {port: @PORT@}
+sockets: [{path: /api, user_id_param: user_id, channels: [{topic: "api:*"}]}]
+http_api: {path: /http}
+requests: {typed_errors: true}
+`;
 
 async function startByFlags(s, name, flags, env = {}) {
   const [port, admin] = [await freePort(), await freePort()];
@@ -77,6 +84,25 @@ async function importing(s, flags) {
   return [`exit ${code}`, `--check exit ${check.code}`, ...lines.filter((line) => !line.startsWith("#"))];
 }
 
+async function startTyped(s) {
+  const gateway = await s.run.gateway(TYPED_SETTINGS, { name: "typed", binary: s.binary });
+  const places = { function: "", hook: "before_execute: {Guard, :run}", callback: "permission_callback: {Guard, :run, []}" };
+  const functions = Object.entries(places).map(([name, field]) =>
+    `TestPusher.fun("typed", "${name}", :run, [{"code", :string}], [mfa: {TypedService, :run, []}, ${field}])`);
+  await s.svc.run(`defmodule Guard, do: def(run(request, _config \\\\ nil), do: TypedService.run(request.args["code"]))
+    {:ok, _} = TestPusher.push(:"${gateway.node}", TestPusher.config("typed", "1", [${functions}]))`);
+  return gateway;
+}
+
+// A call by HTTP with requests.typed_errors: "function", "hook" or "callback", and the Elixir that runs there.
+async function typed(s, line) {
+  const { port } = await (s.typed ??= startTyped(s));
+  const [, place, code] = /^(\S+) (.*)$/.exec(line);
+  const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ code }) };
+  const got = await httpGet(port, `/http/typed/${place}?user_id=ann`, request);
+  return [`status ${got.status}`, `code ${JSON.parse(got.body).code}`];
+}
+
 // The flags of a gateway that has a fault. The results tell how health reports it.
 async function health(s, flags, fields) {
   const env = { XDG_RUNTIME_DIR: fs.mkdtempSync(path.join(s.run.dir, "run-")) }; // so that ctl finds only this gateway
@@ -99,4 +125,4 @@ async function health(s, flags, fields) {
   ];
 }
 
-module.exports = { health, importing, page, supervised };
+module.exports = { health, importing, page, supervised, typed };

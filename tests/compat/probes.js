@@ -10,7 +10,7 @@ const { Client, StreamableHTTPClientTransport } = require("@modelcontextprotocol
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, atLast, eventually, freePort, httpGet } = require("../e2e/harness");
-const { health, importing, page, supervised } = require("./own_gateways");
+const { health, importing, page, supervised, typed } = require("./own_gateways");
 
 const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
 const SERVICE = "svc@127.0.0.1";
@@ -183,6 +183,7 @@ const REQUEST = ["1", "2", "api:lobby", "api", ECHO];
 const OBSERVERS = {
   page,
   supervised,
+  typed,
   import: importing,
   health: (s, flags) => health(s, flags, fields),
 

@@ -66,7 +66,7 @@ const MCP_PROBES = ["2025-11-25", "2026-07-28"].flatMap((revision) =>
   ["listTools {}", tool("echo", { msg: "m" }), tool("add", { a: 1, b: 2 }), tool("echo", {}), tool("stream", { n: 2 }),
     tool("fail_error", {}), tool("nothing", {})].map((call) => `mcp ${revision} ${call}`));
 
-// For releases that have --pages, --import and `ctl health --strict`.
+// For releases that have --pages, --import, typed errors and `ctl health --strict`.
 const PAGE_PROBES = [
   "GET /seen/a%20b?c=d Cookie:a=1", "GET /seen X-Forwarded-For:10.1.1.1 X-Forwarded-Proto:https", "POST /upload",
   "DELETE /seen", "GET /text", "HEAD /text", "GET /cookies", "GET /hints", "GET /status/204", "GET /status/302",
@@ -81,6 +81,14 @@ const HEALTH_PROBES = [
   "--service a=A.f --service-node nobody@127.0.0.1 --auth param:u", "--application nobody@127.0.0.1",
   "--service a=Absent.f --service-node svc@127.0.0.1 --auth param:u",
 ].map((flags) => `health ${flags}`);
+
+const TYPED_PROBES = [
+  "function {:error, :not_found}", 'function {:error, %{email: ["is taken"]}}',
+  'function {:error, %{"email" => ["is taken"]}}',
+  ...["function", "hook", "callback"].flatMap((place) =>
+    [`${place} raise TypedService.Gone, plug_status: 403`, `${place} true = false or false`]),
+  "hook throw :no",
+].map((line) => `typed ${line}`);
 
 // For releases that have `beamgate run`: its flags, and the kind of command behind them.
 const SUPERVISED_PROBES = [
@@ -113,7 +121,8 @@ async function runProbes(subject) {
   const lines = COMMAND_LINES.filter((line) => flags(line).every((flag) => flags(help).includes(flag)));
   const missing = flags(help).filter((flag) => !flags(`${lines} --json --socket --import`).includes(flag));
   if (missing.length) throw new Error(`no command line has ${missing}: see COMMAND_LINES in ${__filename}`);
-  const own = flags(help).includes("--import") ? [...PAGE_PROBES, ...IMPORT_PROBES, ...HEALTH_PROBES] : [];
+  const hasImport = flags(help).includes("--import");
+  const own = hasImport ? [...PAGE_PROBES, ...IMPORT_PROBES, ...HEALTH_PROBES, ...TYPED_PROBES] : [];
   return [...lines.map((line) => `run ${line}`), ...own, ...(help.includes("beamgate run") ? SUPERVISED_PROBES : [])];
 }
 

@@ -24,11 +24,13 @@ const KINDS = {
   page: "its pages are passed on alike",
   import: "its import writes the same settings",
   health: "its findings are reported alike",
+  typed: "its typed errors have the same status",
   supervised: "its `run` serves a release and a Mix project",
   defaults: "its number for `defaults` gives the same answers",
 };
 const SINCE = {
-  http: "0.2", mcp: "0.2", workers: "0.2", page: "0.3", import: "0.3", health: "0.3", supervised: "0.4", defaults: "0.4",
+  http: "0.2", mcp: "0.2", workers: "0.2", page: "0.3", import: "0.3", health: "0.3", typed: "0.3",
+  supervised: "0.4", defaults: "0.4",
 };
 
 // Something of each kind that no release has offered.
@@ -62,6 +64,8 @@ import --auth param:invented
   invented: true
 health --application invented@127.0.0.1
   error of invented
+typed function :ok
+  status 201
 workers ctl --json workers
   [].invented
 supervised --invented -- release

@@ -123,6 +123,9 @@ static void an_unknown_number_is_refused_once_with_the_known_ones(void **state)
 #define KNOWN " is not a release that this program knows; use 0.1, 0.2, 0.3, 0.4 or 0.5\n"
     expect("defaults: 0.10\n" BASE, NULL, "f.yml:1: defaults: \"0.10\"" KNOWN);
     expect("defaults: 0.40\n" BASE, NULL, "f.yml:1: defaults: \"0.40\"" KNOWN);
+    expect("defaults: 0.4.\n" BASE, NULL, "f.yml:1: defaults: \"0.4.\"" KNOWN);
+    expect("defaults: 0.4.x\n" BASE, NULL, "f.yml:1: defaults: \"0.4.x\"" KNOWN);
+    expect("defaults: 0.4.0\n" BASE, NULL, "defaults=0.4.0\n" DEFAULTS_0_4);
     expect("defaults: [0.4]\n" BASE, NULL, "f.yml:1: defaults: must be a string, not a list\n");
     expect(BASE, "9.9", "--defaults: \"9.9\"" KNOWN);
 }
