@@ -379,7 +379,7 @@ static void call_next(struct request *r, const struct failure *last)
     while (r->candidate_next < r->candidate_count) {
         bool again = r->candidate_next > 0;
         struct slice node = call_node_name(r, r->candidate_next++);
-        enum spec_verdict spec = is_on(r->gw->o.set.spec_arguments) ? check_arguments(r, node) : SPEC_FITS;
+        enum spec_verdict spec = specs_are_wanted(r->gw) ? check_arguments(r, node) : SPEC_FITS;
         if (spec == SPEC_WRONG || spec == SPEC_WAITS)
             return;
         coming = coming || spec == SPEC_ASKED;

@@ -236,7 +236,7 @@ describe("before the checks begin", () => {
     await off.stop();
   });
 
-  for (const isOn of [true])
+  for (const isOn of [true, false])
     it(`a dry run counts and logs, and changes no call, with the option ${isOn} (E-2301)`, async () => {
       const dry = await start(`dry_${isOn}`, `requests: {spec_arguments: ${isOn}}\n`, "batch", "spec_arguments");
       await offer(dry, "Tried", { f: "%{n: 1..5}" });
