@@ -39,6 +39,18 @@ struct slice http_trim(struct slice s)
     return s;
 }
 
+struct slice http_line_value(struct slice lines, struct slice name)
+{
+    while (lines.len) {
+        struct slice line = slice_split(&lines, '\n');
+        if (line.len > name.len && line.ptr[name.len] == ':' && slice_eq_nocase(slice_make(line.ptr, name.len), name)) {
+            line = slice_drop(line, name.len + 1);
+            return http_trim(slice_split(&line, '\r'));
+        }
+    }
+    return SLICE_NONE;
+}
+
 struct slice http_path_part(struct slice *path)
 {
     while (path->len && path->ptr[0] == '/')
@@ -83,6 +95,7 @@ static bool target_parse(struct slice target, struct http_head *h)
             return false;
     }
     h->target = target;
+    h->base = SLICE_NONE;
     target = origin_form(target, &h->authority);
     h->odd_target = slice_is(target, "*") && slice_is(h->method, "OPTIONS");
     if (!h->odd_target && (target.len == 0 || target.ptr[0] != '/'))

@@ -196,6 +196,12 @@ static void linger(struct http_exchange *x)
 void http1_finish(struct http_exchange *x)
 {
     bool keep = x->keep, proxied = x->proxied;
+    if (x->framing == FRAMING_END && x->response == RESPONSE_BROKEN) {
+        http_end(x);
+        return;
+    }
+    if (x->framing == FRAMING_END)
+        conn_reset_at_close(x->conn, false);
     timer_disarm(x->server->o.timers, &x->connection->probe);
     http_stop_waiting(x);
     http_fini(x);
@@ -214,7 +220,10 @@ void http1_close(struct http_exchange *x)
 {
     http2_free(x->connection->http2);
     http_connection_remove(x->connection);
-    conn_close(x->conn);
+    if (x->framing == FRAMING_END) /* The close_notify of TLS would say that the body is whole. */
+        conn_reset(x->conn);
+    else
+        conn_close(x->conn);
 }
 
 void http1_changed(struct http_exchange *x)

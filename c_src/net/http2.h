@@ -13,6 +13,8 @@
 
 enum {
     HTTP2_STREAMS_MAX = 100,
+    HTTP2_FRAME_HEAD = 9,
+    HTTP2_DATA_MAX = TLS_RECORD_MAX - HTTP2_FRAME_HEAD, /* so that a frame fills a record */
     HTTP2_BATCH = 5 * TLS_RECORD_MAX /* size of one write: a whole read from a node, with the heads of its frames */
 };
 
@@ -64,6 +66,7 @@ struct http2_stream {
         STREAM_RELEASED /* holding nothing but its place among the running streams */
     } life;
     bool has_length; /* a content-length in the request */
+    bool is_held;    /* a GET or HEAD that waits to see whether it has a body */
     bool started;
     bool eof;
     bool failed;

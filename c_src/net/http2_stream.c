@@ -4,9 +4,8 @@
 #include <nghttp2/nghttp2.h>
 
 enum {
-    FRAME_HEAD = 9,
-    DATA_MAX = TLS_RECORD_MAX - FRAME_HEAD, /* so that a frame fills a record */
-    DECODED_MAX = 4 * HTTP_HEAD_MAX,        /* of all heads in one read: a few bytes can stand for many */
+    HELD_US = 250000,
+    DECODED_MAX = 4 * HTTP_HEAD_MAX, /* of all heads in one read: a few bytes can stand for many */
     /* size below which output waits for the end of the turn, and leaves with other streams */
     SEND_AT_ONCE = HTTP2_BATCH / 2
 };
@@ -35,10 +34,19 @@ void http2_stream_fail(struct http2_stream *st)
     enqueue(st, &st->h2->woken);
 }
 
+static void let_start(struct http2_stream *st)
+{
+    st->is_held = false;
+    http_arrived(&st->x);
+    enqueue(st, &st->h2->waiting);
+}
+
 static void on_deadline(struct timer *t)
 {
     struct http2_stream *st = container_of(t, struct http2_stream, deadline);
-    if (st->deadline_limit == LIMIT_COUNT || http_refused(&st->x, st->deadline_limit))
+    if (st->is_held && !st->failed)
+        let_start(st);
+    else if (st->deadline_limit == LIMIT_COUNT || http_refused(&st->x, st->deadline_limit))
         http2_stream_fail(st);
     else
         http2_stream_deadline(st, t->deadline_us + LIMIT_HANDSHAKE_DRY_US, LIMIT_COUNT);
@@ -151,15 +159,19 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
     return 0;
 }
 
+/* Some clients end a GET with an empty DATA frame, and it would count as having a body if it started before that. */
 void http2_stream_received(struct http2 *h2, int32_t id, bool is_head, bool is_last)
 {
     struct http2_stream *st = find(h2->session, id);
     if (!st || st->failed)
         return;
     st->eof = is_last;
-    if (is_head) {
-        http_arrived(&st->x);
-        enqueue(st, &h2->waiting);
+    if (is_head && !is_last && !st->has_length &&
+        (slice_is(buf_slice(&st->method), "GET") || slice_is(buf_slice(&st->method), "HEAD"))) {
+        st->is_held = true;
+        http2_stream_deadline(st, st->x.server->o.timers->now_us + HELD_US, LIMIT_COUNT);
+    } else if (is_head || st->is_held) {
+        let_start(st);
     }
     http2_stream_wake(st);
 }
@@ -253,7 +265,7 @@ static ssize_t measure_data(nghttp2_session *session, int32_t id, uint8_t *unuse
     if (!waiting && st->output != OUTPUT_LAST)
         return NGHTTP2_ERR_DEFERRED;
     size_t n = waiting < room ? waiting : room;
-    n = n < DATA_MAX ? n : DATA_MAX;
+    n = n < HTTP2_DATA_MAX ? n : HTTP2_DATA_MAX;
     *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
     if (n == waiting && st->output == OUTPUT_LAST && st->x.response != RESPONSE_BROKEN)
         *flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -266,7 +278,7 @@ static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8
     struct http2_stream *st = find(session, frame->hd.stream_id);
     struct buf *frames = &st->x.server->frames;
     (void)source, (void)ctx;
-    buf_add(frames, head, FRAME_HEAD);
+    buf_add(frames, head, HTTP2_FRAME_HEAD);
     if (len)
         buf_add(frames, st->out.data + st->out_at, len);
     st->out_at += len;

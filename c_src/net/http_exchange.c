@@ -235,6 +235,31 @@ bool http_exchange_write(struct http_server *s, handle_t exchange, struct slice 
     return x && write_body(x, piece, last);
 }
 
+size_t http_exchange_write_some(struct http_server *s, handle_t exchange, struct slice piece)
+{
+    struct http_exchange *x = find(s, exchange);
+    size_t most = piece.len < CONN_BULK_MAX ? piece.len : CONN_BULK_MAX, done = 0;
+    if (!x)
+        return 0;
+    assert_always(x->response == RESPONSE_BODY && x->framing == FRAMING_LENGTH && piece.len <= x->left);
+    while (done < most && !http_unsent(x) && !http_has_failed(x))
+        done += http_send_some(x, slice_make(piece.ptr + done, most - done));
+    x->left -= done;
+    http_flush_watched(x, 0);
+    if (done < piece.len && !http_unsent(x)) { /* The next turn comes only when the socket takes more. */
+        http_expect_progress(x);
+        http_wake(x);
+    }
+    return done;
+}
+
+size_t http_exchange_piece_size(const struct http_server *s, handle_t exchange)
+{
+    const struct http_exchange *x = find(s, exchange);
+    size_t room = x && !http_unsent(x) ? http_send_room(x) : 0;
+    return room < HTTP_EXCHANGE_BUFFER ? HTTP_EXCHANGE_BUFFER : room > CONN_BULK_MAX ? CONN_BULK_MAX : room;
+}
+
 size_t http_exchange_unsent(const struct http_server *s, handle_t exchange)
 {
     const struct http_exchange *x = find(s, exchange);

@@ -215,8 +215,6 @@ void http_exchange_changed(struct http_exchange *x);
 
 /* ---- http_write.c: the one writer, which collects in the server's scratch buffer. ---- */
 
-/* Returns the value of the first of the header lines with that name, or SLICE_NONE. */
-struct slice http_line_value(struct slice lines, struct slice name);
 /* Puts a status line. An empty reason stands for the usual one. */
 void http_put_status(struct http_exchange *x, unsigned status, struct slice reason);
 /* Puts a final head, and decides the framing and whether the connection is kept. With length_follows the head stays

@@ -119,6 +119,22 @@ static inline void http_send(struct http_exchange *x, struct slice bytes)
         conn_write(x->conn, bytes);
 }
 
+/* Like conn_write_some(). A stream copies four frames. */
+static inline size_t http_send_some(struct http_exchange *x, struct slice bytes)
+{
+    if (!x->stream)
+        return conn_write_some(x->conn, bytes);
+    bytes.len = bytes.len < (size_t)4 * HTTP2_DATA_MAX ? bytes.len : (size_t)4 * HTTP2_DATA_MAX;
+    http2_stream_send(x->stream, bytes);
+    return bytes.len;
+}
+
+/* Returns how many bytes would leave at once. Frames and records are made in small batches, so with these it is 0. */
+static inline size_t http_send_room(const struct http_exchange *x)
+{
+    return x->stream || x->conn->tls ? 0 : tcp_send_room(x->conn->fd);
+}
+
 static inline size_t http_unsent(const struct http_exchange *x)
 {
     return x->stream ? x->stream->out.len - x->stream->out_at : conn_unsent(x->conn);
@@ -133,6 +149,13 @@ static inline bool http_has_failed(const struct http_exchange *x)
 static inline enum http_framing http_framing_without_length(const struct http_exchange *x)
 {
     return x->stream || x->is_http10 ? FRAMING_END : FRAMING_CHUNKS;
+}
+
+/* Makes sure that a body without length or chunks looks broken unless http_finish() ends it (U-2401). */
+static inline void http_guard_end(struct http_exchange *x)
+{
+    if (!x->stream)
+        conn_reset_at_close(x->conn, true);
 }
 
 /* Says that all of the response has been given to http_send(), or all that there will be of a broken one. */

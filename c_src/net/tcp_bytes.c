@@ -3,6 +3,8 @@
  */
 #include "net/tcp_bytes.h"
 
+#include <asm/socket.h>
+#include <linux/sock_diag.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <stdbool.h>
@@ -31,6 +33,16 @@ size_t tcp_unread_bytes(int fd)
 {
     int n = 0;
     return ioctl(fd, FIONREAD, &n) == 0 && n > 0 ? (size_t)n : 0;
+}
+
+size_t tcp_send_room(int fd)
+{
+    uint32_t memory[SK_MEMINFO_VARS] = {0};
+    socklen_t n = sizeof(memory);
+    if (getsockopt(fd, SOL_SOCKET, SO_MEMINFO, memory, &n) != 0 || n <= SK_MEMINFO_WMEM_QUEUED * sizeof(*memory))
+        return 0;
+    uint32_t all = memory[SK_MEMINFO_SNDBUF], used = memory[SK_MEMINFO_WMEM_QUEUED];
+    return all > used ? all - used : 0;
 }
 
 /* The kernel's tries are at least 200 ms apart, and that time doubles. */

@@ -4,7 +4,7 @@
  * Anybody can invent keys for an asset, by queries, hosts or headers, but these all bring the same body. So a body is
  * kept once, with its first key, and further keys are aliases with a pool of their own.
  *
- * Invariant: an answer that has had a hit in the last hour is never removed to make room.
+ * Invariant: a body is charged either to its first key or, without one, to loose_bytes.
  */
 #include "asset_cache.h"
 
@@ -19,35 +19,45 @@ enum { KEY_MAX = 4096, OVERHEAD_BYTES = 512, IN_USE_S = 3600, SECOND_US = 100000
 
 struct pool {
     struct list unused, used; /* answers without a hit and with one, oldest first */
-    size_t bytes, max_bytes;
+    size_t bytes, used_bytes, max_bytes;
 };
 
 /* What the answers for one URL share. */
 struct target {
     struct slice key, vary;
-    uint32_t count; /* of its answers */
+    struct list assets;
     char text[];
 };
 
+struct asset_body {
+    struct asset_cache *cache;
+    struct buf bytes;
+    struct list assets; /* the first of which is charged with the body */
+    size_t size;        /* its charge */
+    uint32_t holders;
+};
+
 struct asset {
-    struct list of_pool;
-    struct list aliases; /* ring of all answers with this body */
-    struct asset *first; /* of those, which owns the body */
+    struct list of_pool, of_body, of_target;
+    struct pool *pool;
     struct target *target;
-    struct blob *body;
+    struct asset_body *body;
     struct slice key, lines;
     size_t bytes; /* its charge in the pool */
     uint64_t number, hits, kept_us, used_us;
-    uint32_t age_s, max_age_s;
+    uint64_t origin, due_us, checking_until_us;
+    uint32_t application, age_s, max_age_s;
+    bool is_used, is_digested;
+    bool is_orphan; /* whether its last check was made without its origin */
     char text[];
 };
 
 struct asset_cache {
     const struct timers *timers;
     struct metrics *metrics;
-    struct map targets, assets, bodies; /* bodies: the first answer for each */
+    struct map targets, assets, bodies;
     struct pool firsts, aliases;
-    size_t filling_bytes;
+    size_t loose_bytes;
     uint64_t numbers, clearings;
     struct buf key; /* scratch space */
 };
@@ -55,64 +65,126 @@ struct asset_cache {
 struct asset_fill {
     struct asset_cache *cache;
     struct asset_terms terms;
-    struct buf key, body;
+    struct asset_body *body;
+    struct buf key;
     size_t target_len; /* of the key's beginning */
-    uint64_t clearings, begun_us;
-    bool is_too_large;
+    uint64_t clearings, begun_us, origin;
+    uint32_t application;
+    bool is_digested, is_too_large;
 };
 
-/* ---- removal ---- */
+/* ---- bodies ---- */
 
-static struct pool *pool_of(struct asset_cache *c, const struct asset *a)
+struct slice asset_body_bytes(const struct asset_body *body)
 {
-    return a->first == a ? &c->firsts : &c->aliases;
+    return buf_slice(&body->bytes);
 }
+
+static struct asset_body *hold(struct asset_body *body)
+{
+    body->holders++;
+    return body;
+}
+
+static void charge_loose(struct asset_body *body, size_t size)
+{
+    body->cache->loose_bytes += size - body->size;
+    body->size = size;
+}
+
+void asset_body_release(struct asset_body *body)
+{
+    if (!body || --body->holders > 0 || !list_empty(&body->assets))
+        return;
+    charge_loose(body, 0);
+    buf_fini(&body->bytes);
+    free(body);
+}
+
+static struct asset *first_of(const struct asset_body *body)
+{
+    return container_of(body->assets.next, struct asset, of_body);
+}
+
+/* ---- pools and removal ---- */
 
 static void show_size(struct asset_cache *c)
 {
     c->metrics->value[METRIC_ASSET_CACHE_BYTES] = c->firsts.bytes + c->aliases.bytes;
 }
 
-static void release_target(struct asset_cache *c, struct target *t)
+static void enter_pool(struct asset *a, struct pool *pool)
 {
-    if (--t->count > 0)
+    a->pool = pool;
+    list_append(a->is_used ? &pool->used : &pool->unused, &a->of_pool);
+    pool->bytes += a->bytes;
+    pool->used_bytes += a->is_used ? a->bytes : 0;
+}
+
+static void leave_pool(struct asset *a)
+{
+    list_remove(&a->of_pool);
+    a->pool->bytes -= a->bytes;
+    a->pool->used_bytes -= a->is_used ? a->bytes : 0;
+}
+
+static void drop_empty_target(struct asset_cache *c, struct target *t)
+{
+    if (!list_empty(&t->assets))
         return;
     map_del(&c->targets, t->key);
     free(t);
 }
 
-static void remove_one(struct asset_cache *c, struct asset *a)
+/* The body passes to its next key. */
+static void remove_asset(struct asset *a)
 {
-    pool_of(c, a)->bytes -= a->bytes;
-    list_remove(&a->of_pool);
-    list_remove(&a->aliases);
+    struct asset_body *body = hold(a->body);
+    struct asset_cache *c = body->cache;
+    leave_pool(a);
+    list_remove(&a->of_body);
+    list_remove(&a->of_target);
     map_del(&c->assets, a->key);
-    release_target(c, a->target);
+    drop_empty_target(c, a->target);
+    if (list_empty(&body->assets)) {
+        map_del(&c->bodies, asset_body_bytes(body));
+        c->loose_bytes += body->size;
+    } else if (a->pool == &c->firsts) {
+        struct asset *heir = first_of(body);
+        leave_pool(heir);
+        heir->bytes += body->size;
+        enter_pool(heir, &c->firsts);
+    }
     free(a);
+    asset_body_release(body);
     show_size(c);
 }
 
-static void remove_asset(struct asset_cache *c, struct asset *a)
+/* A first key takes its aliases along, or no room would become free. */
+static void evict_oldest(const struct asset_cache *c, struct list *of_pool)
 {
-    if (a->first == a) {
-        while (!list_empty(&a->aliases))
-            remove_one(c, container_of(list_pop(&a->aliases), struct asset, aliases));
-        map_del(&c->bodies, a->body->bytes);
-        blob_unref(a->body);
-    }
-    remove_one(c, a);
+    struct asset *a = container_of(list_pop(of_pool), struct asset, of_pool);
+    while (a->pool == &c->firsts && a->of_body.next != &a->body->assets)
+        remove_asset(container_of(list_pop(&a->of_body), struct asset, of_body));
+    remove_asset(a);
 }
 
-static bool make_room(struct asset_cache *c, struct pool *pool, size_t bytes)
+/* Answers without a hit may fill a quarter of the pool, so that new ones last until their first. */
+static void make_room(struct asset_cache *c, struct pool *pool, size_t bytes)
 {
     while (pool->bytes + bytes > pool->max_bytes) {
-        struct asset *oldest = list_empty(&pool->used) ? NULL : container_of(pool->used.next, struct asset, of_pool);
+        const struct asset *oldest =
+            list_empty(&pool->used) ? NULL : container_of(pool->used.next, struct asset, of_pool);
         bool is_idle = oldest && c->timers->now_us - oldest->used_us > (uint64_t)IN_USE_S * SECOND_US;
-        if (!is_idle && list_empty(&pool->unused))
-            return false;
-        remove_asset(c, container_of(list_pop(is_idle ? &pool->used : &pool->unused), struct asset, of_pool));
+        bool takes_used = is_idle || pool->used_bytes > pool->max_bytes / 4 * 3 || list_empty(&pool->unused);
+        evict_oldest(c, takes_used ? &pool->used : &pool->unused);
     }
-    return true;
+}
+
+static void remove_target(struct asset_cache *c, struct slice key)
+{
+    for (struct target *t; (t = map_get(&c->targets, key));)
+        remove_asset(container_of(list_pop(&t->assets), struct asset, of_target));
 }
 
 uint32_t asset_cache_clear(struct asset_cache *c)
@@ -120,9 +192,9 @@ uint32_t asset_cache_clear(struct asset_cache *c)
     uint32_t count = c->assets.count;
     c->clearings++;
     while (!list_empty(&c->firsts.unused))
-        remove_asset(c, container_of(list_pop(&c->firsts.unused), struct asset, of_pool));
+        evict_oldest(c, &c->firsts.unused);
     while (!list_empty(&c->firsts.used))
-        remove_asset(c, container_of(list_pop(&c->firsts.used), struct asset, of_pool));
+        evict_oldest(c, &c->firsts.used);
     return count;
 }
 
@@ -141,37 +213,60 @@ static void put_target(uint32_t application, const struct page_head *request, st
     buf_printf(out, "\n%zu\n", host_len);
 }
 
-static void touch(struct asset_cache *c, struct asset *a)
-{
-    a->used_us = c->timers->now_us;
-    list_remove(&a->of_pool);
-    list_append(&pool_of(c, a)->used, &a->of_pool);
-}
-
-struct blob *asset_cache_find(struct asset_cache *c, uint32_t application, const struct page_head *request,
-                              struct buf *lines)
+static struct target *find_target(struct asset_cache *c, uint32_t application, const struct page_head *request)
 {
     buf_reset(&c->key);
     put_target(application, request, &c->key);
-    const struct target *t = buf_ok(&c->key) ? map_get(&c->targets, buf_slice(&c->key)) : NULL;
+    return buf_ok(&c->key) ? map_get(&c->targets, buf_slice(&c->key)) : NULL;
+}
+
+static uint64_t now_of(const struct asset *a)
+{
+    return a->body->cache->timers->now_us;
+}
+
+static uint64_t age_of(const struct asset *a)
+{
+    return a->age_s + (now_of(a) - a->kept_us) / SECOND_US;
+}
+
+struct asset *asset_cache_find(struct asset_cache *c, uint32_t application, const struct page_head *request)
+{
+    const struct target *t = find_target(c, application, request);
     if (!t)
         return NULL;
     asset_put_variant(request, t->vary, &c->key);
     struct asset *a = buf_ok(&c->key) ? map_get(&c->assets, buf_slice(&c->key)) : NULL;
-    if (!a)
-        return NULL;
-    uint64_t age_s = a->age_s + (c->timers->now_us - a->kept_us) / SECOND_US;
-    if (age_s >= a->max_age_s) {
-        remove_asset(c, a);
-        return NULL;
-    }
+    if (!a || age_of(a) < a->max_age_s)
+        return a;
+    remove_asset(a);
+    return NULL;
+}
+
+static void touch(struct asset *a)
+{
+    leave_pool(a);
+    a->is_used = true;
+    a->used_us = now_of(a);
+    enter_pool(a, a->pool);
+}
+
+/* The first key of a body in use must outlast the others. */
+static void note_use(struct asset *a)
+{
+    touch(a);
+    if (first_of(a->body) != a)
+        touch(first_of(a->body));
+}
+
+struct asset_body *asset_hit(struct asset *a, struct buf *lines)
+{
     a->hits++;
-    touch(c, a);
-    touch(c, a->first);
-    metric_inc(c->metrics, METRIC_ASSET_CACHE_HITS);
+    note_use(a);
+    metric_inc(a->body->cache->metrics, METRIC_ASSET_CACHE_HITS);
     buf_add_slice(lines, a->lines);
-    buf_printf(lines, "age: %llu\r\n", (unsigned long long)age_s);
-    return a->body;
+    buf_printf(lines, "age: %llu\r\n", (unsigned long long)age_of(a));
+    return hold(a->body);
 }
 
 bool asset_cache_next(const struct asset_cache *c, size_t *pos, struct cached_asset *to)
@@ -179,11 +274,71 @@ bool asset_cache_next(const struct asset_cache *c, size_t *pos, struct cached_as
     const struct asset *a = map_next(&c->assets, pos, NULL);
     if (!a)
         return false;
-    struct slice key = a->key;
+    struct slice key = a->key, encoding = http_line_value(a->lines, SLICE_LIT("content-encoding"));
     slice_split(&key, ' ');
-    *to = (struct cached_asset){slice_split(&key, '\n'), a->number, a->body->bytes.len, a->hits,
-                                (c->timers->now_us - a->kept_us) / 1000};
+    *to = (struct cached_asset){.url = slice_split(&key, '\n'),
+                                .encoding = encoding.len ? encoding : SLICE_LIT("identity"),
+                                .application = a->application,
+                                .number = a->number,
+                                .bytes = a->body->size,
+                                .hits = a->hits,
+                                .age_ms = (c->timers->now_us - a->kept_us) / 1000};
     return true;
+}
+
+/* ---- checks ---- */
+
+uint64_t asset_origin(const struct asset *a)
+{
+    return a->origin;
+}
+
+enum asset_state asset_state(const struct asset *a, bool origin_is_ready)
+{
+    if (now_of(a) < a->due_us && (origin_is_ready || a->is_orphan))
+        return ASSET_FRESH;
+    return now_of(a) < a->checking_until_us ? ASSET_CHECKING : ASSET_DUE;
+}
+
+void asset_set_checking(struct asset *a, bool is_checking)
+{
+    a->checking_until_us = is_checking ? now_of(a) + ASSET_PATIENCE_US : 0;
+}
+
+/* A visitor can provoke these by a request's own headers, so they say nothing about the file. */
+static bool is_about_request(unsigned status)
+{
+    return status == 400 || status == 406 || status == 408 || status == 414 || status == 429 || status == 431;
+}
+
+bool asset_checked(struct asset *a, uint64_t node, unsigned status)
+{
+    bool has_failed = !status || status >= 500;
+    asset_set_checking(a, false);
+    if (is_about_request(status))
+        return false;
+    if (!a->is_digested || (!has_failed && (status != 404 || node == a->origin))) {
+        remove_asset(a);
+        return false;
+    }
+    if (node) {
+        a->due_us = now_of(a) + (has_failed ? ASSET_TRUST_US : DIGESTED_TRUST_US);
+        a->is_orphan = node != a->origin;
+    }
+    return true;
+}
+
+/* Many applications redirect every unknown request, so a redirect only makes the answers due. */
+void asset_cache_invalidate(struct asset_cache *c, uint32_t application, const struct page_head *request,
+                            unsigned status)
+{
+    struct target *t = status < 400 ? find_target(c, application, request) : NULL;
+    if (t && status < 300) {
+        remove_target(c, buf_slice(&c->key));
+    } else if (t) {
+        list_each (a, struct asset, of_target, &t->assets)
+            a->due_us = 0;
+    }
 }
 
 /* ---- new answers ---- */
@@ -195,101 +350,124 @@ static struct slice copy_to(char **room, struct slice bytes)
     return slice_make(*room - bytes.len, bytes.len);
 }
 
-/* Returns NULL without memory, or if the URL's other answers have another Vary. */
-static struct target *hold_target(struct asset_cache *c, struct slice key, struct slice vary)
+static struct slice target_key(const struct asset_fill *f)
 {
-    struct target *t = map_get(&c->targets, key);
-    if (!t && (t = malloc(sizeof(*t) + key.len + vary.len))) {
-        char *room = t->text;
-        t->key = copy_to(&room, key);
-        t->vary = copy_to(&room, vary);
-        t->count = 0;
-        if (map_put(&c->targets, t->key, t) != BG_OK) {
-            free(t);
-            return NULL;
-        }
-    }
-    if (!t || !slice_eq(t->vary, vary))
-        return NULL;
-    t->count++;
-    return t;
+    return slice_make(f->key.data, f->target_len);
 }
 
-/* Returns false without memory, and a has no body then. */
-static bool own_body(struct asset_cache *c, struct asset *a, struct slice body)
+/* Returns NULL without memory. */
+static struct target *need_target(const struct asset_fill *f)
 {
-    a->first = a;
-    a->body = blob_keep(NULL, &body);
-    if (a->body && map_put(&c->bodies, a->body->bytes, a) == BG_OK)
-        return true;
-    blob_unref(a->body);
-    return false;
+    struct target *t = map_get(&f->cache->targets, target_key(f));
+    if (t || !(t = malloc(sizeof(*t) + f->target_len + f->terms.vary.len)))
+        return t;
+    char *room = t->text;
+    t->key = copy_to(&room, target_key(f));
+    t->vary = copy_to(&room, buf_slice(&f->terms.vary));
+    list_init(&t->assets);
+    if (map_put(&f->cache->targets, t->key, t) == BG_OK)
+        return t;
+    free(t);
+    return NULL;
 }
 
-static void add_asset(const struct asset_fill *f, struct target *t, struct asset *first, size_t bytes)
+static void renew(struct asset *a, const struct asset_fill *f)
 {
-    struct asset_cache *c = f->cache;
-    struct asset *a = malloc(sizeof(*a) + f->key.len + f->terms.replayed.len);
-    if (!a) {
-        release_target(c, t);
-        return;
-    }
-    *a = (struct asset){.first = first, .target = t, .body = first ? first->body : NULL, .bytes = bytes};
-    char *room = a->text;
-    a->key = copy_to(&room, buf_slice(&f->key));
-    a->lines = copy_to(&room, buf_slice(&f->terms.replayed));
-    a->number = ++c->numbers;
     a->kept_us = f->begun_us;
     a->age_s = f->terms.age_s;
     a->max_age_s = f->terms.max_age_s;
-    list_init(&a->aliases);
-    if (first)
-        list_append(&first->aliases, &a->aliases);
-    bool has_body = first || own_body(c, a, buf_slice(&f->body));
-    list_append(&pool_of(c, a)->unused, &a->of_pool);
-    pool_of(c, a)->bytes += bytes;
-    show_size(c);
-    if (!has_body)
-        remove_one(c, a);
-    else if (map_put(&c->assets, a->key, a) != BG_OK)
-        remove_asset(c, a);
+    a->origin = f->origin;
+    a->due_us = f->begun_us + (f->is_digested ? DIGESTED_TRUST_US : ASSET_TRUST_US);
+    a->checking_until_us = 0;
+    a->is_orphan = false;
 }
 
-static void keep(const struct asset_fill *f)
+static void add_asset(const struct asset_fill *f, struct target *t, struct asset_body *body, size_t bytes)
 {
     struct asset_cache *c = f->cache;
-    if (map_get(&c->assets, buf_slice(&f->key)))
+    bool is_first = list_empty(&body->assets);
+    struct asset *a = malloc(sizeof(*a) + f->key.len + f->terms.replayed.len);
+    if (!a || (is_first && map_put(&c->bodies, asset_body_bytes(body), body) != BG_OK)) {
+        free(a);
+        drop_empty_target(c, t);
         return;
-    struct target *t = hold_target(c, slice_make(f->key.data, f->target_len), buf_slice(&f->terms.vary));
-    if (!t)
-        return;
-    struct asset *first = map_get(&c->bodies, buf_slice(&f->body));
-    size_t bytes = OVERHEAD_BYTES + f->key.len + f->terms.replayed.len + t->key.len + t->vary.len;
-    bytes += first ? 0 : f->body.len;
-    if (make_room(c, first ? &c->aliases : &c->firsts, bytes)) {
-        add_asset(f, t, first, bytes);
-    } else {
-        release_target(c, t);
-        log_limited(LOG_INFO, "pages", "the cache of assets is full of answers in use, and keeps no further one", "");
     }
+    *a = (struct asset){.target = t, .body = body, .bytes = bytes, .number = ++c->numbers};
+    char *room = a->text;
+    a->key = copy_to(&room, buf_slice(&f->key));
+    a->lines = copy_to(&room, buf_slice(&f->terms.replayed));
+    a->application = f->application;
+    a->is_digested = f->is_digested;
+    renew(a, f);
+    list_append(&body->assets, &a->of_body);
+    list_append(&t->assets, &a->of_target);
+    enter_pool(a, is_first ? &c->firsts : &c->aliases);
+    c->loose_bytes -= is_first ? body->size : 0;
+    show_size(c);
+    if (map_put(&c->assets, a->key, a) != BG_OK)
+        remove_asset(a);
+}
+
+/* Returns the body that the cache has for the answer, or else the fill's own. */
+static struct asset_body *keep(const struct asset_fill *f)
+{
+    struct asset_cache *c = f->cache;
+    struct slice bytes = asset_body_bytes(f->body);
+    struct asset *old = map_get(&c->assets, buf_slice(&f->key));
+    if (old && slice_eq(old->lines, buf_slice(&f->terms.replayed)) && slice_eq(asset_body_bytes(old->body), bytes)) {
+        renew(old, f);
+        note_use(old);
+        return old->body;
+    }
+    if (old)
+        remove_asset(old);
+    struct target *t = map_get(&c->targets, target_key(f));
+    if (t && !slice_eq(t->vary, buf_slice(&f->terms.vary)))
+        remove_target(c, target_key(f));
+    struct asset_body *equal = map_get(&c->bodies, bytes), *body = equal ? equal : f->body;
+    size_t charge = OVERHEAD_BYTES + f->key.len + f->terms.replayed.len + f->target_len + f->terms.vary.len;
+    charge += equal ? 0 : bytes.len;
+    make_room(c, equal ? &c->aliases : &c->firsts, charge);
+    t = need_target(f);
+    if (t)
+        add_asset(f, t, body, charge);
+    return body;
+}
+
+static bool make_body(struct asset_fill *f, int64_t length)
+{
+    size_t size = length > 0 ? (size_t)length : 0;
+    if (f->cache->loose_bytes + size > ASSET_LOOSE_BYTES || !(f->body = malloc(sizeof(*f->body))))
+        return false;
+    *f->body = (struct asset_body){.cache = f->cache, .holders = 1};
+    list_init(&f->body->assets);
+    buf_init(&f->body->bytes, size ? size : ASSET_BYTES_MAX);
+    charge_loose(f->body, size);
+    return !size || buf_reserve(&f->body->bytes, size);
 }
 
 struct asset_fill *asset_fill_begin(struct asset_cache *c, uint32_t application, const struct page_head *request,
-                                    struct slice lines, int64_t length)
+                                    uint64_t node, struct slice lines, int64_t length)
 {
-    struct asset_fill *f = length <= ASSET_BYTES_MAX ? calloc(1, sizeof(*f)) : NULL;
+    struct asset_fill *f = length && length <= ASSET_BYTES_MAX ? malloc(sizeof(*f)) : NULL;
     if (!f)
         return NULL;
-    *f = (struct asset_fill){.cache = c, .clearings = c->clearings, .begun_us = c->timers->now_us};
+    *f = (struct asset_fill){.cache = c, .clearings = c->clearings, .begun_us = c->timers->now_us, .origin = node};
     if (asset_judge(request, lines, &f->terms)) {
         put_target(application, request, &f->key);
         f->target_len = f->key.len;
         asset_put_variant(request, buf_slice(&f->terms.vary), &f->key);
+    } else if (f->terms.reflected.len) {
+        log_limited(LOG_INFO, "pages", "an asset is not cached, because its headers repeat one of the request's",
+                    "header=%s path=%s hint=\"name that header in Vary\"", log_text(f->terms.reflected),
+                    log_text(page_head_path(request)));
     }
-    if (!f->target_len || !buf_ok(&f->key) || f->key.len > KEY_MAX) {
-        asset_fill_end(f, false);
+    if (!f->target_len || !buf_ok(&f->key) || f->key.len > KEY_MAX || !make_body(f, length)) {
+        asset_fill_drop(f);
         return NULL;
     }
+    f->application = application;
+    f->is_digested = asset_is_digested(page_head_path(request));
     metric_inc(c->metrics, METRIC_ASSET_CACHE_MISSES);
     if (f->terms.omitted.len)
         log_limited(LOG_INFO, "pages", "the cache of assets leaves out a header that may belong to one request",
@@ -297,32 +475,54 @@ struct asset_fill *asset_fill_begin(struct asset_cache *c, uint32_t application,
     return f;
 }
 
-static void drop_body(struct asset_fill *f)
-{
-    f->cache->filling_bytes -= f->body.len;
-    buf_fini(&f->body);
-}
-
 void asset_fill_add(struct asset_fill *f, struct slice piece)
 {
     if (!f || f->is_too_large)
         return;
-    size_t before = f->body.len;
-    buf_add_slice(&f->body, piece);
-    f->cache->filling_bytes += f->body.len - before;
-    f->is_too_large =
-        !buf_ok(&f->body) || f->body.len > ASSET_BYTES_MAX || f->cache->filling_bytes > ASSET_FILLING_BYTES;
-    if (f->is_too_large)
-        drop_body(f);
+    struct asset_body *body = f->body;
+    buf_add_slice(&body->bytes, piece);
+    bool grows = body->bytes.len > body->size;
+    if (grows)
+        charge_loose(body, body->bytes.len);
+    f->is_too_large = !buf_ok(&body->bytes) || (grows && f->cache->loose_bytes > ASSET_LOOSE_BYTES);
+    if (f->is_too_large) {
+        buf_fini(&body->bytes);
+        charge_loose(body, 0);
+    }
 }
 
-void asset_fill_end(struct asset_fill *f, bool is_whole)
+struct slice asset_fill_bytes(const struct asset_fill *f)
+{
+    return asset_body_bytes(f->body);
+}
+
+/* A body of unknown length has grown by doubling. */
+static void trim(struct buf *bytes)
+{
+    uint8_t *data = bytes->cap > bytes->len ? realloc(bytes->data, bytes->len) : NULL;
+    if (data) {
+        bytes->data = data;
+        bytes->cap = bytes->len;
+    }
+}
+
+struct asset_body *asset_fill_keep(struct asset_fill *f)
+{
+    struct asset_body *body = f->body;
+    if (body->bytes.len && f->clearings == f->cache->clearings) {
+        trim(&body->bytes);
+        body = keep(f);
+    }
+    hold(body);
+    asset_fill_drop(f);
+    return body;
+}
+
+void asset_fill_drop(struct asset_fill *f)
 {
     if (!f)
         return;
-    if (is_whole && f->body.len && f->clearings == f->cache->clearings)
-        keep(f);
-    drop_body(f);
+    asset_body_release(f->body);
     buf_fini(&f->key);
     buf_fini(&f->terms.vary);
     buf_fini(&f->terms.replayed);
@@ -358,6 +558,7 @@ void asset_cache_free(struct asset_cache *c)
     if (!c)
         return;
     asset_cache_clear(c);
+    assert_always(c->loose_bytes == 0);
     map_fini(&c->targets);
     map_fini(&c->assets);
     map_fini(&c->bodies);

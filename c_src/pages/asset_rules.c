@@ -15,6 +15,7 @@ enum { YEAR_S = 365 * 24 * 3600, DIGEST_CHARS = 32, HASH_CHARS = 8, REFLECTED_MI
 
 /* Answers depend on these, though applications often leave them out of Vary. */
 #define ALWAYS_VARY "accept-encoding,origin,x-forwarded-host,"
+#define FOR_SHARED_CACHES "cdn-cache-control,surrogate-control"
 
 /* ---- paths ---- */
 
@@ -158,7 +159,13 @@ static void read_header(const struct http_header *h, struct freshness *f, struct
         "content-*,cache-control,etag,last-modified,expires,vary,accept-ranges,access-control-*,cross-origin-*,"
         "strict-transport-security,x-content-type-options,x-frame-options,x-xss-protection,x-download-options,"
         "x-permitted-cross-domain-policies,x-robots-tag,referrer-policy,permissions-policy,timing-allow-origin,"
-        "service-worker-allowed,sourcemap,server,alt-svc");
+        "service-worker-allowed,sourcemap,server,alt-svc,link,reporting-endpoints,report-to,nel,origin-agent-cluster,"
+        "document-policy,clear-site-data,surrogate-key," FOR_SHARED_CACHES);
+    if (is_listed(h->name, SLICE_LIT(FOR_SHARED_CACHES))) {
+        struct freshness shared = {0};
+        read_cache_control(h->value, &shared);
+        f->is_forbidden |= shared.is_forbidden;
+    }
     if (slice_eq_nocase(h->name, SLICE_LIT("cache-control")))
         read_cache_control(h->value, f);
     if (slice_eq_nocase(h->name, SLICE_LIT("vary")))
@@ -173,8 +180,9 @@ static void read_header(const struct http_header *h, struct freshness *f, struct
         to->omitted = h->name;
 }
 
-/* Browsers' Sec- headers have words, such as same-origin, that answers use too. */
-static bool reflects(const struct page_head *request, const struct asset_terms *terms)
+/* Returns the name of a header outside the key whose value the answer repeats, or SLICE_NONE. Browsers' Sec- headers
+ * have words, such as same-origin, that answers use too. */
+static struct slice find_reflected(const struct page_head *request, const struct asset_terms *terms)
 {
     struct http_header asked, told;
     for (struct slice lines = page_head_lines(request); next_header(&lines, &asked);) {
@@ -184,9 +192,9 @@ static bool reflects(const struct page_head *request, const struct asset_terms *
             if (asked.value.len >= REFLECTED_MIN
                     ? memmem(told.value.ptr, told.value.len, asked.value.ptr, asked.value.len) != NULL
                     : slice_eq(told.value, asked.value))
-                return true;
+                return asked.name;
     }
-    return false;
+    return SLICE_NONE;
 }
 
 bool asset_judge(const struct page_head *request, struct slice lines, struct asset_terms *to)
@@ -205,5 +213,8 @@ bool asset_judge(const struct page_head *request, struct slice lines, struct ass
         return false;
     to->age_s = (uint32_t)f.age_s;
     to->max_age_s = (uint32_t)f.max_age_s;
-    return buf_ok(&to->vary) && buf_ok(&to->replayed) && !reflects(request, to);
+    if (!buf_ok(&to->vary) || !buf_ok(&to->replayed))
+        return false;
+    to->reflected = find_reflected(request, to);
+    return !to->reflected.len;
 }

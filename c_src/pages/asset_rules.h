@@ -12,9 +12,10 @@ bool asset_is_plain_request(const struct page_head *request);
 
 struct asset_terms {
     uint32_t age_s, max_age_s;
-    struct buf vary;      /* names of request headers, each with a comma behind it */
-    struct buf replayed;  /* header lines that other clients get too */
-    struct slice omitted; /* name of a header that is unknown, and so is not among them; points into the input */
+    struct buf vary;        /* names of request headers, each with a comma behind it */
+    struct buf replayed;    /* header lines that other clients get too */
+    struct slice omitted;   /* name of a header that is unknown, and so is not among them; points into the input */
+    struct slice reflected; /* name of the request's header for which the answer is not kept */
 };
 
 /* Judges the header lines of an answer of 200 to that request. Returns true if it may be kept, on the terms in *to,

@@ -18,12 +18,17 @@ static bool was_asked(const struct asset_search *s, const struct page_node *n)
     return false;
 }
 
+static bool is_worth_asking(const struct asset_search *s, const struct page_node *n)
+{
+    return page_node_is_sound(n) && !was_asked(s, n);
+}
+
 /* In a rolling deploy the youngest node has the new version and the oldest the old one, so these ends take turns. */
-struct page_node *asset_search_next(const struct page_app *app, const struct asset_search *s)
+static struct page_node *further_node(const struct page_app *app, const struct asset_search *s)
 {
     struct page_node *best = NULL;
     list_each (n, struct page_node, of_app, &app->nodes) {
-        if (!page_node_is_ready(n) || was_asked(s, n))
+        if (!is_worth_asking(s, n))
             continue;
         if (!best || (s->count % 2 ? n->started_ms > best->started_ms : n->started_ms < best->started_ms))
             best = n;
@@ -31,28 +36,46 @@ struct page_node *asset_search_next(const struct page_app *app, const struct ass
     return best;
 }
 
+struct page_node *asset_search_next(const struct page_app *app, struct asset_search *s)
+{
+    struct page_node *further = s->is_over ? NULL : further_node(app, s);
+    if (further)
+        return further;
+    s->is_over = true;
+    list_each (n, struct page_node, of_app, &app->nodes)
+        if (n == s->asked[0] && page_node_is_ready(n))
+            return n;
+    return NULL;
+}
+
 static uint64_t *spent_by(struct asset_searches *all, uint64_t client)
 {
     return &all->address_spent_until_us[hash_bytes(&client, sizeof(client)) % ASSET_SEARCH_SLOTS];
 }
 
-bool asset_search_goes_on(struct page_app *app, struct asset_search *s, const struct page_node *n, struct slice path,
-                          uint64_t client)
+static bool is_allowed(struct pages *pages, struct slice path, uint64_t client)
 {
-    struct asset_searches *all = &app->all->searches;
-    uint64_t limit_us = app->all->o.timers->now_us + ALLOWANCE_US;
-    if (s->count == ASSET_SEARCH_NODES || (!s->count && !asset_is_digested(path)))
+    struct asset_searches *all = &pages->searches;
+    uint64_t limit_us = pages->o.timers->now_us + ALLOWANCE_US, hash = hash_bytes(path.ptr, path.len);
+    if (all->found[hash % ASSET_SEARCH_SLOTS] == hash ||
+        (all->spent_until_us <= limit_us && *spent_by(all, client) <= limit_us))
+        return true;
+    log_limited(LOG_INFO, "pages", "too many assets are on no node, so other nodes are not asked", "path=%s",
+                log_text(path));
+    return false;
+}
+
+/* No 404 is stored. If a search ends with a failure, the first node is asked for its 404 once more. */
+bool asset_search_goes_on(struct page_app *app, struct asset_search *s, const struct page_node *n, unsigned status,
+                          struct slice path, uint64_t client)
+{
+    bool has_failed = s->count && (!status || status == 429 || status >= 500);
+    if (s->is_over || (status != 404 && !has_failed) || (!s->count && !asset_is_digested(path)))
         return false;
     s->asked[s->count++] = n;
-    if (s->count == ASSET_SEARCH_NODES || !asset_search_next(app, s))
+    s->is_over = s->count == ASSET_SEARCH_NODES || !further_node(app, s) || !is_allowed(app->all, path, client);
+    if (s->is_over && !has_failed)
         return false;
-    uint64_t hash = hash_bytes(path.ptr, path.len);
-    if (all->found[hash % ASSET_SEARCH_SLOTS] != hash &&
-        (all->spent_until_us > limit_us || *spent_by(all, client) > limit_us)) {
-        log_limited(LOG_INFO, "pages", "too many assets are on no node, so other nodes are not asked", "path=%s",
-                    log_text(path));
-        return false;
-    }
     s->repeats++;
     return true;
 }

@@ -5,9 +5,9 @@
  *                  v
  *              WHOLE <--> SENT                                    no body, or one that leaves with the head
  *
- *   response:  AWAITED <--> HEAD --> BODY                         from a node
- *                  |          +----> ABANDONED
- *                  +---------------> CACHED
+ *   response:  AWAITED <--> HEAD --> BODY --> EARLY               passed on as it comes
+ *                  |          +----> COLLECTED --> KEPT           by way of the cache; a hit begins at KEPT
+ *                  +----------+----> ABANDONED
  *
  * An arrow to the left is a repeat on another connection. States may be skipped, and a page may end in any of them.
  */
@@ -28,9 +28,26 @@ enum page_request {
 enum page_response {
     PAGE_AWAITED,   /* no byte from the node */
     PAGE_HEAD,      /* some bytes from the node, but no final head */
-    PAGE_BODY,      /* final head passed on */
     PAGE_ABANDONED, /* client gone before the final head; the node still at work (U-022) */
-    PAGE_CACHED     /* answer from the cache */
+    PAGE_BODY,      /* final head passed on, as in all further states */
+    PAGE_EARLY,     /* all of the response passed on, while the request's body still comes (U-2402) */
+    PAGE_COLLECTED, /* body read into the cache at the node's pace, and sent from there */
+    PAGE_KEPT       /* whole body in memory; no connection to a node */
+};
+
+/* What the cache and the search have to do with a page. */
+struct page_asset {
+    enum {
+        ASSET_UNUSED, /* no cache, or no request for it */
+        ASSET_WAITS,  /* waiting for the check that another page makes */
+        ASSET_CHECKS, /* asking a node whether a kept answer still holds */
+        ASSET_MISSES, /* asking a node for an answer that may be kept */
+        ASSET_READS   /* a hit */
+    } role;
+    struct asset_fill *fill; /* NULL unless the response is collected */
+    struct asset_body *body; /* NULL until all of it is in memory */
+    struct asset_search search;
+    struct timer patience;
 };
 
 struct page {
@@ -44,9 +61,9 @@ struct page {
     struct page_head head;
     struct buf first; /* the piece of the body that goes with the head, kept for a repeat */
     struct http_reply reply;
-    struct asset_search search;
-    struct asset_fill *fill; /* NULL unless the response is collected for the cache */
-    uint64_t client;         /* hash of the client's address */
+    struct page_asset asset;
+    struct buf logged; /* end of its line in the access log, once a node has answered */
+    uint64_t client;   /* hash of the client's address */
     uint64_t begun_us, wait_until_us;
     uint64_t asked_us;    /* start of the wait for an answer, which an upload puts off */
     uint64_t head_us;     /* time that the head of the response has taken */
@@ -55,8 +72,7 @@ struct page {
     uint64_t bytes;       /* size of the response's body so far */
     unsigned status;      /* 0 until the client has got a final head */
     uint8_t tries, repeats;
-    bool reads_only; /* GET or HEAD */
-    bool uses_cache;
+    bool reads_only;     /* GET or HEAD */
     bool counted;        /* whether its outcome has been counted (O-162) */
     bool has_route;      /* whether the node has named its route */
     bool scheme_unknown; /* whether a trusted proxy has sent it without saying what the client spoke */
@@ -89,6 +105,24 @@ void page_refuse(struct page *p, unsigned status);
 /* Logs and counts a failure. The client gets the status, or its response breaks off. */
 void page_fail(struct page *p, unsigned status, const char *why);
 
+/* ---- page_asset.c ---- */
+
+/* Answers a new page from the cache, lets it wait for a check, or dispatches it. The page may be gone afterwards. */
+void page_asset_begin(struct page *p);
+/* Returns the node that a check or a search asks next, or NULL for any. */
+struct page_node *page_asset_node(struct page *p);
+/* Takes the node's final status, or 0 if it gives none or no node is ready. Returns true if the client is served by the
+ * cache or another node instead; the page may then be gone. */
+bool page_asset_turns_away(struct page *p, unsigned status);
+/* Takes the head that the client is about to get. The response may become PAGE_COLLECTED. */
+void page_asset_take_head(struct page *p, const struct http_exchange_head *head);
+/* Takes the orderly end of the node's response. */
+void page_asset_take_end(struct page *p);
+/* Goes on with a response that is PAGE_COLLECTED or PAGE_KEPT. The latter may be gone afterwards. */
+void page_send_kept(struct page *p);
+/* Gives up all that the page has of the cache. It may be called again. */
+void page_asset_end(struct page *p);
+
 /* ---- page_dispatch.c ---- */
 
 /* Gives a page without a connection to a node, or lets it wait for one. The page may be gone afterwards. */
@@ -98,6 +132,10 @@ void page_dispatch(struct page *p);
 
 /* Sends the node what it has not got of the request, as far as the node takes it. */
 void page_send_request(struct page *p);
+/* The same once the head is sent. A page whose response is PAGE_EARLY may be gone afterwards. */
+void page_progress_request(struct page *p);
+/* Gives the connection back, if there is one, so that the request can be made anew. */
+void page_leave_node(struct page *p, bool has_answered);
 /* Reads from the node unless the page is paused. */
 void page_adjust_reading(struct page *p);
 
@@ -113,7 +151,9 @@ void page_count_departure(struct page *p);
 void page_list_failure(const struct page *p, const char *class, const char *reason, struct slice request_id);
 /* Takes the status that the client gets. */
 void page_note_status(struct page *p, unsigned status);
+/* Keeps what the access log tells of the node and its response. */
+void page_note_response(struct page *p, struct slice headers);
 /* Writes the page's line of the access log. */
-void page_log_access(const struct page *p);
+void page_log_access(struct page *p);
 
 #endif

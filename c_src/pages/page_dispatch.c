@@ -10,9 +10,9 @@ static bool is_own_lack(int error)
     return error == EMFILE || error == ENFILE || error == ENOMEM || error == ENOBUFS || error == EADDRNOTAVAIL;
 }
 
-static struct page_node *choose_node(const struct page *p)
+static struct page_node *choose_node(struct page *p)
 {
-    struct page_node *n = p->search.count && !p->tries ? asset_search_next(p->app, &p->search) : NULL;
+    struct page_node *n = page_asset_node(p);
     return n ? n : page_node_choose(p->app, p->failed);
 }
 
@@ -63,7 +63,8 @@ void page_dispatch(struct page *p)
     if (try_nodes(p, false))
         return;
     hosted_hasten(app->all->o.hosted, app->index);
-    wait_for_node(p);
+    if (!page_asset_turns_away(p, 0))
+        wait_for_node(p);
 }
 
 void page_retry_waiting(struct timer *t)

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/map.h"
 #include "cluster/otp/node_loader.h"
 #include "codec/term_pairs.h"
 
@@ -27,6 +28,11 @@ static void retry_in(struct page_node *n, uint64_t us)
 bool page_node_is_ready(const struct page_node *n)
 {
     return n->state == LISTENER_READY && app_node_takes_clients(n->hosted);
+}
+
+bool page_node_is_sound(const struct page_node *n)
+{
+    return page_node_is_ready(n) && app_node_rank(n->hosted) < APP_NODE_RANKS - 2;
 }
 
 struct page_node *page_node_choose(struct page_app *app, const struct page_node *avoid)
@@ -151,6 +157,7 @@ static bool take_listener(struct page_node *n, struct dist_link *link, struct te
         term_read_binary(&r, &secret) != BG_OK || secret.len > PAGE_SECRET_MAX ||
         term_read_int(&r, &n->started_ms) != BG_OK || term_skip(&r, &reloads) != BG_OK)
         return false;
+    n->identity = (hash_bytes(n->name, strlen(n->name)) + 2ULL * dist_link_creation(link)) | 1;
     n->reloads_code = term_is_atom(reloads, "true");
     slice_cstr(secret, n->secret, sizeof(n->secret));
     n->port = (uint16_t)port;

@@ -94,6 +94,7 @@ static struct upstream *open_upstream(struct page_node *n, struct list *list, co
     }
     *u = (struct upstream){.conn = c, .node = n, .connecting = true};
     c->owner = u;
+    c->borrows = true;
     list_init(&u->link);
     metric_inc(part_of(u)->o.metrics, METRIC_PAGE_CONNECTIONS);
     enter(u, list, changed, CONNECT_US);

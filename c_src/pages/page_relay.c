@@ -21,8 +21,7 @@ static bool is_written(const struct page *p)
 
 static bool may_repeat(const struct page *p)
 {
-    if (p->request == PAGE_STREAMING || p->request == PAGE_STREAMED || p->response == PAGE_HEAD ||
-        p->response == PAGE_BODY)
+    if (p->request == PAGE_STREAMING || p->request == PAGE_STREAMED || p->response == PAGE_HEAD || p->status)
         return false;
     return p->tries < TRIES_MAX && (!is_written(p) || (p->reads_only && p->repeats < REPEATS_MAX));
 }
@@ -40,10 +39,16 @@ static const char *why_lost(const struct upstream *u)
     return u->conn->failure ? "the connection to the node broke" : "the node closed the connection";
 }
 
+static void fail_on_node(struct page *p, const char *why)
+{
+    if (p->status || !page_asset_turns_away(p, 0))
+        page_fail(p, 502, why);
+}
+
 static void lose_connection(struct page *p)
 {
     if (!may_repeat(p)) {
-        page_fail(p, 502, why_lost(p->upstream));
+        fail_on_node(p, why_lost(p->upstream));
         return;
     }
     metric_inc(part_of(p)->o.metrics, METRIC_PAGE_REPEATS);
@@ -55,10 +60,15 @@ static void lose_connection(struct page *p)
     page_dispatch(p);
 }
 
+static bool waits_for_client(const struct page *p)
+{
+    return p->paused && p->response != PAGE_COLLECTED;
+}
+
 void page_orphaned(struct page *p)
 {
     struct conn *c = p->upstream->conn;
-    if (p->paused)
+    if (waits_for_client(p))
         conn_arrived(c);
     else
         conn_deadline(c, part_of(p)->o.timers->now_us + (may_repeat(p) ? ORPHAN_REPEAT_US : ORPHAN_US), LIMIT_COUNT);
@@ -144,54 +154,56 @@ static bool has_all_output(const struct page *p)
     return !c->failure && (c->eof || (p->ends_at && c->received >= p->ends_at));
 }
 
-/* A response that ends with its connection may be cut short unnoticed. */
-static void begin_fill(struct page *p, const struct http_exchange_head *head)
-{
-    if (p->uses_cache && head->status == 200 && p->reply.framing != HTTP_REPLY_UNTIL_CLOSE &&
-        !p->upstream->node->reloads_code)
-        p->fill = asset_fill_begin(part_of(p)->assets, p->app->index, &p->head, head->headers, head->length);
-}
-
-static bool searches_on(struct page *p)
-{
-    return p->reply.status == 404 && p->reads_only && !p->head.has_body &&
-           asset_search_goes_on(p->app, &p->search, p->upstream->node, page_head_path(&p->head), p->client);
-}
-
-/* Passes on what *in holds of the response. Returns BG_OK at its end, BG_EMORE, BG_EGONE if another node is to be asked
- * for an asset, or an error. */
-static int pass_response(struct page *p, struct slice *in)
+/* Returns BG_OK with the final head in *head, BG_EMORE or an error. Informational heads are passed on. */
+static int take_head(struct page *p, struct slice *in, struct http_exchange_head *head)
 {
     struct pages *all = part_of(p);
-    struct http_exchange_head head = {0};
-    struct slice data;
-    while (p->response != PAGE_BODY && head.status < 200) {
+    for (;;) {
         buf_reset(&all->text);
         int rc = take_notice(p, in);
         if (rc == BG_OK)
             rc = http_reply_head(&p->reply, in, slice_is(page_head_method(&p->head), "HEAD"), &all->text);
         if (rc != BG_OK)
             return rc;
-        head = (struct http_exchange_head){p->reply.status, p->reply.reason, buf_slice(&all->text), p->reply.length};
-        if (head.status < 200)
-            p->paused = !http_exchange_inform(all->edge.http, p->exchange, &head);
+        *head = (struct http_exchange_head){p->reply.status, p->reply.reason, buf_slice(&all->text), p->reply.length};
+        if (head->status >= 200)
+            return BG_OK;
+        p->paused = !http_exchange_inform(all->edge.http, p->exchange, head);
     }
-    if (head.status && searches_on(p))
-        return BG_EGONE;
-    begin_fill(p, &head);
+}
+
+/* An application may accept a request first, and read its body afterwards. The client knows by the length that it has
+ * all of such an answer, so the exchange can stay open for the body (U-2402). */
+static bool is_early(const struct page *p)
+{
+    return !page_body_has_ended(p) && p->reply.status < 300 && p->reply.framing == HTTP_REPLY_COUNTED &&
+           (p->request == PAGE_STREAMING || !http_line_value(page_head_lines(&p->head), SLICE_LIT("expect")).ptr);
+}
+
+/* Passes on the head, if it has a status, and what *in holds of the body. Returns BG_OK at the end of the response,
+ * BG_EMORE or an error. */
+static int pass_response(struct page *p, const struct http_exchange_head *head, struct slice *in)
+{
+    struct pages *all = part_of(p);
+    struct slice data;
     int rc = http_reply_body(&p->reply, in, &all->room, &data);
     if (has_all_output(p) && p->reply.framing == HTTP_REPLY_UNTIL_CLOSE)
         rc = BG_OK;
-    p->bytes += data.len;
-    asset_fill_add(p->fill, data);
-    if (head.status) {
+    bool is_last = rc == BG_OK && !is_early(p);
+    if (head->status) {
         p->response = PAGE_BODY;
-        page_note_status(p, head.status);
-        page_count_response(p, head.headers);
-        p->paused = !http_exchange_respond(all->edge.http, p->exchange, &head, data, rc == BG_OK);
-    } else if (data.len || rc == BG_OK) {
-        p->paused = !http_exchange_write(all->edge.http, p->exchange, data, rc == BG_OK);
+        page_asset_take_head(p, head);
+        page_note_status(p, head->status);
+        page_note_response(p, head->headers);
+        page_count_response(p, head->headers);
+        p->paused = !http_exchange_respond(all->edge.http, p->exchange, head, data, is_last);
+    } else if (p->response == PAGE_BODY && (data.len || rc == BG_OK)) {
+        p->paused = !http_exchange_write(all->edge.http, p->exchange, data, is_last);
     }
+    p->bytes += head->status || p->response == PAGE_BODY ? data.len : 0;
+    asset_fill_add(p->asset.fill, data);
+    if (rc == BG_OK && !is_last)
+        p->response = PAGE_EARLY;
     return rc;
 }
 
@@ -204,16 +216,56 @@ static enum upstream_end end_of(const struct page *p)
                                                                                          : UPSTREAM_CLOSE;
 }
 
-static void ask_another_node(struct page *p)
+void page_leave_node(struct page *p, bool has_answered)
 {
-    metric_inc(part_of(p)->o.metrics, METRIC_PAGE_REPEATS);
+    if (!p->upstream)
+        return;
     conn_consume(p->upstream->conn, p->upstream->conn->in.len);
-    pool_release(p->upstream, end_of(p));
+    pool_release(p->upstream, has_answered ? end_of(p) : UPSTREAM_CLOSE);
     p->upstream = NULL;
     p->ends_at = p->tries = 0;
     p->paused = false;
     take_back_request(p);
-    page_dispatch(p);
+}
+
+/* The node is free again, however long the client takes. */
+static void go_on_from_memory(struct page *p)
+{
+    page_count(p, (struct attempt_end){.how = OUTCOME_OK});
+    pool_release(p->upstream, end_of(p));
+    p->upstream = NULL;
+    p->response = PAGE_KEPT;
+    page_send_kept(p);
+}
+
+void page_progress_request(struct page *p)
+{
+    page_send_request(p);
+    if (p->response == PAGE_EARLY && page_body_has_ended(p))
+        page_finish(p, UPSTREAM_SETTLE);
+}
+
+/* All of the response has come, so the end of the connection is no failure. */
+static void go_on_early(struct page *p)
+{
+    struct conn *c = p->upstream->conn;
+    conn_consume(c, c->in.len);
+    p->paused = false;
+    if (c->eof || c->failure)
+        page_finish(p, UPSTREAM_CLOSE);
+    else
+        page_progress_request(p);
+}
+
+static void end_response(struct page *p)
+{
+    page_asset_take_end(p);
+    if (p->response == PAGE_EARLY)
+        go_on_early(p);
+    else if (p->response == PAGE_COLLECTED && p->bytes < asset_body_bytes(p->asset.body).len)
+        go_on_from_memory(p);
+    else
+        page_finish(p, end_of(p));
 }
 
 /* A node that answers before it has read the body may reset the connection. Its answer can still be read. */
@@ -224,11 +276,56 @@ static void read_after_reset(struct conn *c)
     c->in.len += n > 0 ? (size_t)n : 0;
 }
 
+/* Large reads save system calls. They are made only for what the client takes at once, since the rest would wait here.
+ */
 void page_adjust_reading(struct page *p)
 {
-    conn_want(p->upstream->conn, p->paused ? 0 : HTTP_REPLY_HEAD_MAX);
+    struct conn *c = p->upstream->conn;
+    size_t piece = HTTP_EXCHANGE_BUFFER;
+    if (p->response == PAGE_COLLECTED)
+        piece = CONN_BULK_MAX;
+    else if (p->bytes >= CONN_BULK_MAX && !p->paused && !p->reply.is_event_stream)
+        piece = http_exchange_piece_size(part_of(p)->edge.http, p->exchange);
+    conn_want(c, waits_for_client(p) ? 0 : c->in.len + piece);
     if (p->upstream->orphan)
         page_orphaned(p);
+}
+
+static void reject_response(struct page *p, int rc)
+{
+    if (rc == BG_ELIMIT && !p->status) {
+        limit_report(part_of(p)->o.limits, LIMIT_PAGE_HEADERS, &(struct limit_hit){.peer = slice_str(p->peer)});
+        fail_on_node(p, "the response's headers exceed 256 KiB");
+    } else {
+        fail_on_node(p, rc == BG_ENOMEM ? "no memory" : "the response is malformed");
+    }
+}
+
+static void take_response(struct page *p)
+{
+    struct conn *c = p->upstream->conn;
+    struct slice in = buf_slice(&c->in);
+    struct http_exchange_head head = {0};
+    if (in.len && p->response == PAGE_AWAITED)
+        p->response = PAGE_HEAD;
+    int rc = p->status ? BG_OK : in.len && !page_head_is_sent(p) ? BG_EINVAL : take_head(p, &in, &head);
+    if (rc == BG_OK && head.status && page_asset_turns_away(p, head.status))
+        return;
+    if (rc == BG_OK)
+        rc = pass_response(p, &head, &in);
+    conn_consume(c, c->in.len - in.len);
+    if (rc == BG_OK) {
+        end_response(p);
+    } else if (rc != BG_EMORE) {
+        reject_response(p, rc);
+    } else if (has_all_output(p) || c->failure || (p->upstream->orphan && !page_head_is_sent(p))) {
+        lose_connection(p);
+    } else {
+        if (p->response == PAGE_COLLECTED && !p->paused)
+            page_send_kept(p);
+        page_send_request(p);
+        page_adjust_reading(p);
+    }
 }
 
 void page_progress(struct page *p)
@@ -236,31 +333,10 @@ void page_progress(struct page *p)
     struct conn *c = p->upstream->conn;
     if (c->failure && page_head_is_sent(p))
         read_after_reset(c);
-    struct slice in = buf_slice(&c->in);
-    if (p->response == PAGE_ABANDONED) {
-        if (in.len || c->eof || c->failure)
-            page_finish(p, UPSTREAM_CLOSE);
-        return;
-    }
-    if (in.len && p->response == PAGE_AWAITED)
-        p->response = PAGE_HEAD;
-    int rc = in.len && !page_head_is_sent(p) ? BG_EINVAL : pass_response(p, &in);
-    conn_consume(c, c->in.len - in.len);
-    if (rc == BG_OK) {
-        asset_fill_end(p->fill, true);
-        p->fill = NULL;
-        page_finish(p, end_of(p));
-    } else if (rc == BG_EGONE) {
-        ask_another_node(p);
-    } else if (rc == BG_ELIMIT && !page_head_is_sent(p)) {
-        limit_report(p->app->all->o.limits, LIMIT_PAGE_HEADERS, &(struct limit_hit){.peer = slice_str(p->peer)});
-        page_fail(p, 502, "the response's headers exceed 256 KiB");
-    } else if (rc != BG_EMORE) {
-        page_fail(p, 502, rc == BG_ENOMEM ? "no memory" : "the response is malformed");
-    } else if (has_all_output(p) || c->failure || (p->upstream->orphan && !page_head_is_sent(p))) {
-        lose_connection(p);
-    } else {
-        page_send_request(p);
-        page_adjust_reading(p);
-    }
+    if (p->response == PAGE_EARLY)
+        go_on_early(p);
+    else if (p->response != PAGE_ABANDONED)
+        take_response(p);
+    else if (c->in.len || c->eof || c->failure)
+        page_finish(p, UPSTREAM_CLOSE);
 }

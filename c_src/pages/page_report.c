@@ -42,22 +42,12 @@ void page_list_failure(const struct page *p, const char *class, const char *reas
     recent_failure_add(part_of(p)->o.metrics->failures, &texts);
 }
 
-static struct slice header_in(struct slice headers, const char *name)
-{
-    while (headers.len) {
-        struct slice line = slice_split(&headers, '\n');
-        if (slice_eq_nocase(slice_split(&line, ':'), slice_str(name)))
-            return http_trim(slice_make(line.ptr, line.len ? line.len - 1 : 0));
-    }
-    return SLICE_NONE;
-}
-
 /* force_ssl sends a client in circles if its proxy has ended TLS and does not say so. */
 static bool is_redirect_loop(const struct page *p, struct slice headers)
 {
     if (!p->scheme_unknown || (p->status != 301 && p->status != 307 && p->status != 308))
         return false;
-    struct slice url = header_in(headers, "location"), path = page_head_path(&p->head);
+    struct slice url = http_line_value(headers, SLICE_LIT("location")), path = page_head_path(&p->head);
     url = slice_split(&url, '?');
     return slice_is(slice_split(&url, ':'), "https") && url.len > path.len &&
            slice_eq(slice_drop(url, url.len - path.len), path);
@@ -66,7 +56,8 @@ static bool is_redirect_loop(const struct page *p, struct slice headers)
 static bool shows_credentials(const struct page *p)
 {
     const struct slice lines = page_head_lines(&p->head);
-    return p->head.has_certificate || header_in(lines, "cookie").len || header_in(lines, "authorization").len;
+    return p->head.has_certificate || http_line_value(lines, SLICE_LIT("cookie")).len ||
+           http_line_value(lines, SLICE_LIT("authorization")).len;
 }
 
 /* A page that was answered is no measure of a hang, however long it took. */
@@ -101,7 +92,7 @@ static void count_bad_response(struct page *p, struct slice headers)
     count_route(p, end);
     page_count(p, end);
     if (p->status >= 500)
-        page_list_failure(p, "internal", reason, header_in(headers, "x-request-id"));
+        page_list_failure(p, "internal", reason, http_line_value(headers, SLICE_LIT("x-request-id")));
 }
 
 /* Any other response is counted at its end, because it may break off. A stream of events may have none. */
@@ -183,13 +174,26 @@ void page_note_status(struct page *p, unsigned status)
     histogram_add(&o->metrics->time[TIME_PAGE], p->head_us);
 }
 
-void page_log_access(const struct page *p)
+void page_note_response(struct page *p, struct slice headers)
+{
+    if (!is_on(p->app->set->access_log))
+        return;
+    struct slice id = http_line_value(headers, SLICE_LIT("x-request-id"));
+    buf_printf(&p->logged, "node=%s", p->upstream->node->name);
+    if (id.len)
+        buf_printf(&p->logged, " request_id=%s", log_long_text(id));
+}
+
+void page_log_access(struct page *p)
 {
     struct slice method = page_head_method(&p->head);
-    const char *source = p->response == PAGE_CACHED ? "cache" : "none";
-    log_info("pages", "page", "peer=%s method=%.*s path=%s status=%u bytes=%llu duration_ms=%llu node=%s", p->peer,
+    const char *source = p->asset.role == ASSET_READS ? "cache" : "none";
+    if (!p->logged.len)
+        buf_printf(&p->logged, "node=%s", p->upstream ? p->upstream->node->name : source);
+    buf_printf(&p->logged, " host=%s", log_text(http_line_value(page_head_lines(&p->head), SLICE_LIT("host"))));
+    log_info("pages", "page", "peer=%s method=%.*s path=%s status=%u bytes=%llu duration_ms=%llu %.*s", p->peer,
              (int)method.len, method.ptr, log_long_text(page_head_path(&p->head)),
              p->status ? p->status : STATUS_CLIENT_LEFT, (unsigned long long)p->bytes,
-             (unsigned long long)(part_of(p)->o.timers->now_us - p->begun_us) / 1000,
-             p->upstream ? p->upstream->node->name : source);
+             (unsigned long long)(part_of(p)->o.timers->now_us - p->begun_us) / 1000, (int)p->logged.len,
+             (const char *)p->logged.data);
 }

@@ -100,7 +100,9 @@ struct pages *pages_new(const struct pages_options *o)
     *all = (struct pages){.o = *o, .ops = {.ctx = all, .takes = takes, .begin = page_begin}, .apps = apps};
     all->assets = assets;
     all->stalls.fn = pool_find_stalls;
+    all->checked.fn = page_asset_resume;
     list_init(&all->requests);
+    list_init(&all->awaiting_checks);
     lasting_init(&all->shares, o->limits->value[LIMIT_CONNECTIONS]);
     for (uint32_t i = 0; i < o->applications_count; i++) {
         apps[i] =
@@ -130,6 +132,7 @@ void pages_free(struct pages *all)
     page_end_all(all);
     timer_disarm(all->o.timers, &all->drain);
     timer_disarm(all->o.timers, &all->stalls);
+    timer_disarm(all->o.timers, &all->checked);
     for (uint32_t i = 0; i < all->o.applications_count; i++) {
         timer_disarm(all->o.timers, &all->apps[i].retry);
         while (!list_empty(&all->apps[i].nodes))

@@ -7,6 +7,7 @@
  *   page.c          the beginning and the end of one request; page.h has its states
  *   page_dispatch.c its wait for a node
  *   page_relay.c    its way to the node, and its response's way back
+ *   page_asset.c    its use of the cache and of the search
  *   page_report.c   its outcome, and its line in the access log
  *   page_head.c     its head as the node gets it
  *   asset_search.c  the other nodes that are asked for a digested asset
@@ -40,6 +41,8 @@ struct pages {
     struct list requests;
     struct lasting shares; /* requests by address */
     struct asset_cache *assets;
+    struct list awaiting_checks; /* requests that wait for another's check of a kept answer */
+    struct timer checked;        /* armed when a check has ended */
     struct asset_searches searches;
     struct timer drain;
     struct timer stalls;   /* running while there are requests */
@@ -50,8 +53,8 @@ struct page_app {
     struct pages *all;
     const struct application_settings *set;
     uint32_t index;
-    struct list nodes;   /* with the one that was chosen last at the end */
-    struct list waiting; /* requests that wait for a node, oldest first */
+    struct list nodes;                  /* with the one that was chosen last at the end */
+    struct list waiting;                /* requests that wait for a node, oldest first */
     uint64_t slowest_us, slowest_at_us; /* the longest wait for an answer of late, and its end */
     struct timer retry;
 };
@@ -84,11 +87,12 @@ struct page_node {
     char address[IP_TEXT_MAX];
     uint16_t port;
     int64_t started_ms; /* start of its emulator, since 1970 */
+    uint64_t identity;  /* hash of its name and that start; never 0 once it is ready */
     bool reloads_code;
     char secret[PAGE_SECRET_MAX + 1]; /* empty if the port is the endpoint's own */
     struct list busy, settling, idle; /* connections; see page_pool.c */
     uint32_t busy_count, settling_count, idle_count;
-    uint32_t answered_count; /* busy connections whose response has begun */
+    uint32_t answered_count;   /* busy connections whose response has begun */
     struct log_repeat trouble; /* with an empty reason while there is none */
     char name[NODE_NAME_MAX + 1];
 };
@@ -96,6 +100,8 @@ struct page_node {
 /* Implements hosted_watcher.event. */
 void page_nodes_event(void *pages, struct app_node *hosted, enum hosted_node_event event);
 bool page_node_is_ready(const struct page_node *n);
+/* Tells whether it is ready, and neither slow nor avoided. */
+bool page_node_is_sound(const struct page_node *n);
 /* Returns the ready node with the fewest requests that wait for their answer, or NULL. A slow node, and the one to
  * avoid, come last. */
 struct page_node *page_node_choose(struct page_app *app, const struct page_node *avoid);
@@ -109,15 +115,18 @@ void page_node_free(struct page_node *n);
 /* ---- asset_search.c ---- */
 
 struct asset_search {
-    const struct page_node *asked[ASSET_SEARCH_NODES]; /* nodes that have said 404, only to compare: they may be gone */
+    const struct page_node *asked[ASSET_SEARCH_NODES]; /* only to compare: they may be gone; the first has said 404 */
     uint8_t count, repeats;
+    bool is_over; /* whether the next answer goes to the client, whatever it is */
 };
 
-/* Takes n's 404 to a GET or HEAD of that path. Returns true if the request is to go to asset_search_next(). */
-bool asset_search_goes_on(struct page_app *app, struct asset_search *s, const struct page_node *n, struct slice path,
-                          uint64_t client);
-/* Returns a ready node that has not been asked, or NULL. */
-struct page_node *asset_search_next(const struct page_app *app, const struct asset_search *s);
+/* Takes n's status for a GET or HEAD of that path, or 0 if n gives none. Returns true if the request is to go to
+ * asset_search_next(). */
+bool asset_search_goes_on(struct page_app *app, struct asset_search *s, const struct page_node *n, unsigned status,
+                          struct slice path, uint64_t client);
+/* Returns a sound node that has not been asked. Without one the search is over, and the result is its first node, or
+ * NULL if that is not ready. */
+struct page_node *asset_search_next(const struct page_app *app, struct asset_search *s);
 /* Takes the status that the client has got, or 0, and charges a search that has failed. */
 void asset_search_end(struct pages *pages, const struct asset_search *s, struct slice path, uint64_t client,
                       unsigned status);
@@ -135,7 +144,7 @@ struct upstream {
     uint32_t stalled_s; /* time in which the node was seen to acknowledge nothing (U-034) */
     bool connecting;
     bool answered; /* whether it is among node->answered_count */
-    bool orphan; /* whether its listener is not watched any more */
+    bool orphan;   /* whether its listener is not watched any more */
 };
 
 /* Returns a busy connection for the request, which may still be connecting: a kept one unless `fresh`. With `verify`
@@ -152,7 +161,7 @@ void pool_close_idle(struct page_node *n);
 /* The callback of all->stalls. */
 void pool_find_stalls(struct timer *t);
 
-/* ---- page.c, page_dispatch.c and page_relay.c ---- */
+/* ---- page.c, and the files that page.h names ---- */
 
 /* Implements page_ops.begin. */
 void page_begin(void *pages, const struct http_head *h, const struct client_source *from);
@@ -164,6 +173,8 @@ void page_orphaned(struct page *p);
 void page_stalled(struct page *p);
 /* The callback of app->retry: it gives the waiting requests to nodes, or refuses those that are overdue. */
 void page_retry_waiting(struct timer *t);
+/* The callback of all->checked. */
+void page_asset_resume(struct timer *t);
 /* The callback of all->drain. */
 void page_end_event_streams(struct timer *t);
 /* Ends every request without an answer. */

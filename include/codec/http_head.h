@@ -20,6 +20,7 @@ struct http_head {
     struct slice target;    /* as sent */
     struct slice authority; /* of an absolute target, where it counts in place of Host; else empty */
     struct slice path;  /* begins with '/' or is the '*' of OPTIONS, not decoded */
+    struct slice base;  /* the application's sub-path, if that has been taken off `path`; else empty */
     struct slice query; /* behind the '?', not decoded; empty when there is none */
     int minor;          /* HTTP/1.minor: 0 or 1 */
     struct http_header headers[HTTP_HEADERS_MAX];
@@ -39,6 +40,8 @@ int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struc
 bool http_header_parse(struct slice line, struct http_header *out) MUST_CHECK;
 /* Without the blanks and tabs around it (OWS, RFC 9110 section 5.6.3). */
 struct slice http_trim(struct slice s);
+/* Returns the value of the first of the header lines with that name, or SLICE_NONE. */
+struct slice http_line_value(struct slice lines, struct slice name);
 /* Takes the next part off a path; empty at its end. As Plug reads paths: parts between slashes, of which empty ones do not
  * count, so that /a, //a and /a/ are the same. */
 struct slice http_path_part(struct slice *path);

@@ -15,7 +15,7 @@
 #include "net/gate.h"
 #include "net/poller.h"
 
-enum { CONN_READ_MAX = 64 * 1024, CONN_QUIET_US = 1000000 };
+enum { CONN_READ_MAX = 64 * 1024, CONN_BULK_MAX = 256 * 1024, CONN_QUIET_US = 1000000 };
 
 /* What the connections of one loop share. */
 struct conns {
@@ -97,11 +97,13 @@ void conn_close(struct conn *c);
 void conn_reset(struct conn *c);
 /* The same as conn_close(), but the socket stays open and is returned. */
 int conn_detach(struct conn *c) MUST_CHECK;
+/* Says whether the socket ends with a reset, however it is closed, even by the death of this process. */
+void conn_reset_at_close(const struct conn *c, bool resets);
 /* Fails the connection, for an owner that must not close it from where it is. Closing it then sends a reset. */
 void conn_abort(struct conn *c);
 
 /* Reads from the socket whenever `in` holds less than so many bytes. One read may go beyond that by a few KiB, or by a
- * TLS record. */
+ * TLS record. One read takes at most CONN_READ_MAX, or CONN_BULK_MAX on a plain connection that borrows. */
 void conn_want(struct conn *c, size_t bytes);
 /* Removes the first n bytes of `in`. An empty buffer holds no memory. */
 void conn_consume(struct conn *c, size_t n);
@@ -110,6 +112,9 @@ void conn_wake(struct conn *c);
 
 /* Sends the bytes, and keeps what the kernel does not take. The owner bounds that by conn_unsent(). */
 void conn_write(struct conn *c, struct slice bytes);
+/* Sends what the kernel takes of the bytes, and returns how many have been dealt with. If these are not all, a few of
+ * them wait, so that the owner hears when more can be sent. Nothing may be waiting yet. */
+size_t conn_write_some(struct conn *c, struct slice bytes);
 /* Ends our side when all has been sent: close_notify with TLS, then FIN. Later writes are ignored. */
 void conn_shutdown(struct conn *c);
 /* The bytes that wait for the kernel to take them. */

@@ -99,6 +99,12 @@ bool http_exchange_respond(struct http_server *s, handle_t exchange, const struc
  * no event follows. Returns false if the writer should pause until writable() or gone(). A client of request() that
  * lets more than max_unsent_bytes wait beside its largest piece is dropped. */
 bool http_exchange_write(struct http_server *s, handle_t exchange, struct slice piece, bool last);
+/* Sends a part of a long piece of a body with a length: what the client takes now, within one turn's share. Returns its
+ * size. The rest is not copied; if there is any, writable() or gone() follows. */
+size_t http_exchange_write_some(struct http_server *s, handle_t exchange, struct slice piece);
+/* Returns the best size for the next piece of a long body, from HTTP_EXCHANGE_BUFFER to CONN_BULK_MAX. More than the
+ * first is named only if the client would take it at once. It may cost a system call. */
+size_t http_exchange_piece_size(const struct http_server *s, handle_t exchange);
 /* Returns the bytes that wait for the client. If there are any, writable() or gone() follows. */
 size_t http_exchange_unsent(const struct http_server *s, handle_t exchange);
 /* Ends an exchange whose response is not complete. The client gets what was written, and then sees that the response

@@ -23,6 +23,9 @@ uint64_t tcp_silent_us(int fd);
 /* Bytes that have arrived on fd and wait to be read; 0 where the kernel does not say. */
 size_t tcp_unread_bytes(int fd);
 
+/* Returns about how many bytes a send() on fd would take now; 0 where the kernel does not say. */
+size_t tcp_send_room(int fd);
+
 /* What has become of the bytes that were written to fd. TCP_STALLED means that the other side's kernel has answered
  * nothing for about three seconds; a peer that merely does not read is TCP_UNDER_WAY. */
 enum tcp_delivery { TCP_DELIVERED, TCP_UNDER_WAY, TCP_STALLED };

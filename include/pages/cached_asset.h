@@ -5,8 +5,9 @@
 #include "base/base.h"
 
 struct cached_asset {
-    struct slice url; /* valid until the loop turns */
-    uint64_t number;  /* which tells the variants of a URL apart */
+    struct slice url, encoding; /* valid until the loop turns */
+    uint32_t application;       /* index in the configuration */
+    uint64_t number;            /* which tells the variants of a URL apart */
     uint64_t bytes, hits, age_ms;
 };
 

@@ -25,12 +25,14 @@ static void keep_and_find(const struct page_head *request, struct slice lines, s
     struct buf replayed = {0};
     struct asset_cache *cache = asset_cache_new(&timers, &metrics);
     assert_always(cache);
-    struct asset_fill *f = asset_fill_begin(cache, 0, request, lines, -1);
+    struct asset_fill *f = asset_fill_begin(cache, 0, request, 1, lines, -1);
     bool is_kept = f && body.len;
     asset_fill_add(f, body);
-    asset_fill_end(f, true);
-    const struct blob *found = asset_cache_find(cache, 0, request, &replayed);
-    assert_always(is_kept ? found && slice_eq(found->bytes, body) : !found);
+    asset_body_release(f ? asset_fill_keep(f) : NULL);
+    struct asset *kept = asset_cache_find(cache, 0, request);
+    struct asset_body *found = kept ? asset_hit(kept, &replayed) : NULL;
+    assert_always(is_kept ? found && slice_eq(asset_body_bytes(found), body) : !found);
+    asset_body_release(found);
     check_lines(buf_slice(&replayed));
     asset_cache_free(cache);
     assert_always(metrics.value[METRIC_ASSET_CACHE_BYTES] == 0);

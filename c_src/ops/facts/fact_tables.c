@@ -365,14 +365,16 @@ static bool step_sockets(struct fact_walk *w)
 
 static const struct fact_column asset_columns[] = {
     {"url", FACT_TEXT, "URL"},     {"number", FACT_NUMBER, NULL},       {"bytes", FACT_BYTES, "SIZE"},
-    {"hits", FACT_NUMBER, "HITS"}, {"age_ms", FACT_DURATION_MS, "AGE"}};
+    {"hits", FACT_NUMBER, "HITS"}, {"age_ms", FACT_DURATION_MS, "AGE"}, {"encoding", FACT_TEXT, "ENCODING"},
+    {"application", FACT_NUMBER, "APPLICATION"}};
 
 static bool step_assets(struct fact_walk *w)
 {
     struct cached_asset a;
     if (!pages_next_asset(w->f->pages, &w->pos.at, &a))
         return false;
-    GIVE(w, asset_columns, TEXT(a.url), NUMBER(a.number), NUMBER(a.bytes), NUMBER(a.hits), NUMBER(a.age_ms));
+    GIVE(w, asset_columns, TEXT(a.url), NUMBER(a.number), NUMBER(a.bytes), NUMBER(a.hits), NUMBER(a.age_ms),
+         TEXT(a.encoding), NUMBER(a.application));
     return true;
 }
 

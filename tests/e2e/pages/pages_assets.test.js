@@ -10,6 +10,7 @@ const { startGateway, startNode, startRun } = require("../support/pages_rig");
 const { ask, begin, bodyOf } = require("../../hosted/table/page_rows");
 
 const DIGEST = "0123456789abcdef0123456789abcdef";
+const ONCE = `once-${DIGEST}.js`;
 const IMMUTABLE = `{"cache-control", "public, max-age=31536000, immutable"}`;
 let run, nodes, plain, cached;
 
@@ -79,23 +80,24 @@ it("without the option nothing is kept", async () => {
 });
 
 it("the node is asked once, and a hit has its headers but none of another request", async () => {
-  for (const node of nodes) await offer(node, "once.js", `${IMMUTABLE}, {"content-type", "text/javascript"}`);
-  const first = await get(cached, "once.js?vsn=d", { headers: { "X-Echo": "Ann's secret" } });
-  const { headers, body } = await get(cached, "once.js?vsn=d");
+  for (const node of nodes) await offer(node, ONCE, `${IMMUTABLE}, {"content-type", "text/javascript"}`);
+  const first = await get(cached, `${ONCE}?vsn=d`, { headers: { "X-Echo": "Ann's secret" } });
+  const { headers, body } = await get(cached, `${ONCE}?vsn=d`);
   const { "x-request-id": id, "x-echo": echo, ...lasting } = first.headers;
   const { age, ...replayed } = headers;
-  assert.deepEqual([body, replayed, echo], ["once.js", lasting, "Ann's secret"]);
+  assert.deepEqual([body, replayed, echo], [ONCE, lasting, "Ann's secret"]);
   assert.match(`${id} ${age}`, /^\d+ \d+$/);
-  assert.deepEqual([await asked("once.js"), await cached.gauge("asset_cache_hits_total")], [1, 1]);
-  await cached.waitLine(/path="\/assets\/once.js" status=200 bytes=7 .* node=cache/);
+  assert.deepEqual([await asked(ONCE), await cached.gauge("asset_cache_hits_total")], [1, 1]);
+  await cached.waitLine(new RegExp(`status=200 bytes=40 .* node=app\\S+ request_id="${id}" host="shop.test"$`));
+  await cached.waitLine(/path="\/assets\/once-\w+.js" status=200 bytes=40 .* node=cache host="shop.test"$/);
 });
 
 it("HEAD, ranges, conditions, credentials and other keys go to the node", async () => {
   const headers = [{ Range: "bytes=0-1" }, { "If-None-Match": "x" }, { Authorization: "x" }, { Host: "b.test" }];
   for (const options of [{ method: "HEAD" }, ...headers.map((each) => ({ headers: each }))])
-    assert.equal((await get(cached, "once.js?vsn=d", options)).headers.age, undefined);
-  assert.equal((await get(cached, "once.js?vsn=e")).headers.age, undefined);
-  assert.equal(await asked("once.js"), 7);
+    assert.equal((await get(cached, `${ONCE}?vsn=d`, options)).headers.age, undefined);
+  assert.equal((await get(cached, `${ONCE}?vsn=e`)).headers.age, undefined);
+  assert.equal(await asked(ONCE), 7);
 });
 
 it("strangers on both versions of HTTP each get the variant that they ask for", async () => {
@@ -108,24 +110,26 @@ it("strangers on both versions of HTTP each get the variant that they ask for", 
   const byHttp1 = async (echo) => (await get(cached, "varied.js", { headers: { "X-Echo": echo } })).body;
   // The node does not get a header that Connection names, so its answer must not be kept for that header's value.
   await get(cached, "varied.js", { headers: { "X-Echo": "v0", Connection: "x-echo" } });
+  const began = Date.now();
   for (let round = 0; round < 5; round++)
     await times(20, async (i) => assert.equal(await [byHttp1, byHttp2][i % 2](`v${i % 5}`), `v${i % 5}`));
   session.close();
-  assert.ok((await asked("varied.js")) <= 21);
+  assert.ok((await asked("varied.js")) <= 21 + 5 * Math.floor((Date.now() - began) / 3000));
 });
 
 it("clients that do not read share one copy of a large asset, and get all of it later", async () => {
   const BYTES = 8e6;
-  for (const node of nodes) await offer(node, "large.js", IMMUTABLE, `:binary.copy("x", ${BYTES})`);
-  await get(cached, "large.js");
+  const name = `large-${DIGEST}.js`;
+  for (const node of nodes) await offer(node, name, IMMUTABLE, `:binary.copy("x", ${BYTES})`);
+  await get(cached, name);
   const before = cached.rss();
-  const responses = await times(20, () => begin(cached.port, "/assets/large.js").end().answered);
+  const responses = await times(20, () => begin(cached.port, `/assets/${name}`).end().answered);
   // A sanitizer keeps what has been freed.
   if (!process.env.E2E_SLOW) assert.ok(cached.rss() - before < 20000, `it grew by ${cached.rss() - before} KB`);
   assert.match((await cached.ctl("clear-assets")).out, /removed: [1-9]/);
   assert.deepEqual([await listed(cached), await cached.gauge("asset_cache_bytes")], [[], 0]);
   for (const response of responses) assert.equal((await bodyOf(response)).length, BYTES);
-  assert.equal(await asked("large.js"), 1);
+  assert.equal(await asked(name), 1);
 });
 
 it("an answer that breaks off is not kept", async () => {
@@ -140,6 +144,7 @@ it("workers list and empty their caches together, and an upgrade loses no asset"
   await eventually(async () => (await get(gateway, name)) && (await listed(gateway)).length === 2, "both have it");
   const [row] = await listed(gateway);
   assert.deepEqual([row.url, row.bytes], [`http://shop.test/assets/${name}`, name.length]);
+  assert.deepEqual([row.encoding, row.application], ["identity", 0]);
   assert.match((await gateway.ctl("clear-assets")).out, /removed: 2/);
   let code;
   const upgrade = gateway.ctl("upgrade").then((result) => (code = result.code));

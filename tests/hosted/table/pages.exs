@@ -46,6 +46,12 @@ defmodule Pages.Routes do
 
   def call(%{path_info: ["upload"]} = conn), do: upload(conn, 0, :erlang.md5_init())
 
+  def call(%{path_info: ["accept", name]} = conn) do
+    conn = send_resp(conn, 202, "accepted")
+    note(name, with({:ok, body, _} <- read_body(conn), do: "#{byte_size(body)}", else: (other -> inspect(other))))
+    conn
+  end
+
   # Drops the conn that has read the body, so Bandit reads that many bytes again.
   def call(%{path_info: ["stale"]} = conn), do: send_resp(conn, 200, elem(read_body(conn), 1))
 
@@ -113,6 +119,8 @@ defmodule Pages.Routes do
 
   def offer(name, headers, body), do: note({:asset, name}, {headers, body})
 
+  def withdraw(name), do: :ets.delete(:noted, {:asset, name})
+
   # Reflects X-Echo in a header, and in the body :echo.
   defp send_asset(conn, {headers, body}) do
     echo = get_req_header(conn, "x-echo")
@@ -120,6 +128,9 @@ defmodule Pages.Routes do
     conn = Enum.reduce(own ++ headers, conn, fn {name, value}, conn -> put_resp_header(conn, name, value) end)
 
     case body do
+      :hang -> Process.sleep(:infinity)
+      :die -> Process.exit(self(), :kill)
+      status when is_integer(status) -> send_resp(conn, status, "")
       :echo -> send_resp(conn, 200, List.first(echo) || "none")
       :broken -> conn |> send_chunked(200) |> chunk("a part") |> tap(fn _ -> Process.sleep(50) && exit(:normal) end)
       _ -> send_resp(conn, 200, body)

@@ -6,7 +6,7 @@
 #define YEAR "cache-control: public, max-age=31536000\r\n"
 #define DIGEST "0123456789abcdef0123456789abcdef"
 
-enum { SECOND_US = 1000000 };
+enum { SECOND_US = 1000000, ORIGIN = 1, OTHER = 2 };
 
 static struct timers timers;
 static struct metrics metrics;
@@ -48,18 +48,26 @@ static void answer(const char *target, const char *asked, const char *told, stru
 {
     struct page_head head = request(target, asked);
     struct asset_fill *f =
-        asset_is_plain_request(&head) ? asset_fill_begin(cache, 0, &head, slice_str(told), -1) : NULL;
+        asset_is_plain_request(&head) ? asset_fill_begin(cache, 0, &head, ORIGIN, slice_str(told), -1) : NULL;
     asset_fill_add(f, body);
-    asset_fill_end(f, true);
+    asset_body_release(f ? asset_fill_keep(f) : NULL);
     buf_fini(&head.text);
 }
 
-static struct blob *find(const char *target, const char *asked)
+static struct asset *kept(const char *target, const char *asked)
 {
     struct page_head head = request(target, asked);
-    buf_reset(&lines);
-    struct blob *body = asset_cache_find(cache, 0, &head, &lines);
+    struct asset *a = asset_cache_find(cache, 0, &head);
     buf_fini(&head.text);
+    return a;
+}
+
+static struct asset_body *find(const char *target, const char *asked)
+{
+    struct asset *a = kept(target, asked);
+    buf_reset(&lines);
+    struct asset_body *body = a ? asset_hit(a, &lines) : NULL;
+    asset_body_release(body);
     return body;
 }
 
@@ -104,6 +112,9 @@ static void only_public_and_lasting_answers_are_kept(void **state)
         {"", YEAR "cache-control: private\r\n", false},
         {"", YEAR "cache-control: no-cache=\"a\"\r\n", false},
         {"", YEAR "cache-control: no-store\r\n", false},
+        {"", YEAR "cdn-cache-control: no-store\r\n", false},
+        {"", YEAR "Surrogate-Control: no-store\r\n", false},
+        {"", YEAR "cdn-cache-control: max-age=60\r\n", true},
         {"", YEAR "Set-Cookie: a=1\r\n", false},
         {"", YEAR "vary: a, *\r\n", false},
         {"", YEAR "age: 99999999999999999999999\r\n", false},
@@ -142,7 +153,7 @@ static void the_key_holds_all_that_an_answer_depends_on(void **state)
     assert_null(find("/a", "A: 1\r\n"));
     assert_null(find("http://b/a?q", "A: 1\r\n"));
     struct page_head head = request("/a?q", "A: 1\r\n");
-    assert_null(asset_cache_find(cache, 1, &head, &lines));
+    assert_null(asset_cache_find(cache, 1, &head));
     buf_fini(&head.text);
     from.tls = true;
     assert_null(find("/a?q", "A: 1\r\n"));
@@ -159,7 +170,7 @@ static void an_answer_is_kept_no_longer_than_it_says(void **state)
     assert_null(find("/a", ""));
 }
 
-static void invented_queries_share_a_body_and_push_out_nothing(void **state)
+static void invented_queries_share_a_body_and_push_out_nothing_in_use(void **state)
 {
     char target[32];
     (void)state;
@@ -172,11 +183,15 @@ static void invented_queries_share_a_body_and_push_out_nothing(void **state)
         answer(target, "", YEAR, SLICE_LIT("x"));
         if (i % 2)
             find(target, "");
+        if (i % 10000 == 0)
+            assert_non_null(find("/a?vsn=d", ""));
     }
     assert_in_range(metrics.value[METRIC_ASSET_CACHE_BYTES], ASSET_ALIAS_BYTES - 2000, ASSET_ALIAS_BYTES + 2000);
     assert_true(find("/old", "") && find("/a?vsn=d", ""));
     answer("/new", "", YEAR, SLICE_LIT("new"));
     assert_non_null(find("/new", ""));
+    answer("/new?vsn=d", "", YEAR, SLICE_LIT("new"));
+    assert_non_null(find("/new?vsn=d", ""));
 }
 
 static void answer_large(int number, size_t bytes, bool hit)
@@ -191,31 +206,147 @@ static void answer_large(int number, size_t bytes, bool hit)
     assert_true(metrics.value[METRIC_ASSET_CACHE_BYTES] <= ASSET_CACHE_BYTES);
 }
 
-static void only_answers_that_are_not_in_use_make_room(void **state)
+static void answers_without_a_hit_make_room_first(void **state)
 {
     (void)state;
     answer_large(0, ASSET_BYTES_MAX + 1, false);
     assert_null(find("/0", ""));
-    for (int i = 1; i <= 8; i++)
-        answer_large(i, ASSET_BYTES_MAX, i != 7);
-    assert_null(find("/7", ""));
-    answer_large(9, ASSET_BYTES_MAX, false);
-    assert_null(find("/9", ""));
+    for (int i = 1; i <= 20; i++)
+        answer_large(i, ASSET_BYTES_MAX, i <= 5);
+    assert_true(kept("/1", "") && kept("/5", "") && !kept("/18", "") && kept("/19", ""));
     timers.now_us += 3601ULL * SECOND_US;
     assert_non_null(find("/1", ""));
-    answer_large(9, ASSET_BYTES_MAX, true);
-    assert_true(find("/1", "") && !find("/2", "") && find("/3", ""));
+    answer_large(21, ASSET_BYTES_MAX, true);
+    assert_true(kept("/1", "") && !kept("/2", "") && kept("/3", "") && kept("/19", ""));
+}
+
+static void a_full_cache_takes_new_files_that_are_asked_in_turn(void **state)
+{
+    (void)state;
+    for (int i = 1; i <= 70; i++)
+        answer_large(i, 1 << 20, true);
+    for (int i = 71; i <= 80; i++)
+        answer_large(i, 1 << 20, false);
+    assert_true(kept("/71", "") && kept("/80", "") && kept("/70", "") && !kept("/1", ""));
+}
+
+static void bodies_that_are_still_sent_stay_bounded(void **state)
+{
+    struct asset_body *held[ASSET_LOOSE_BYTES / ASSET_BYTES_MAX];
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(held); i++) {
+        answer_large(1, ASSET_BYTES_MAX, true);
+        held[i] = asset_hit(kept("/1", ""), &lines);
+        asset_cache_clear(cache);
+    }
+    answer("/a", "", YEAR, SLICE_LIT("x"));
+    assert_null(kept("/a", ""));
+    for (size_t i = 0; i < ARRAY_SIZE(held); i++) {
+        assert_int_equal(asset_body_bytes(held[i]).ptr[0], 1);
+        asset_body_release(held[i]);
+    }
+    answer("/a", "", YEAR, SLICE_LIT("x"));
+    assert_non_null(kept("/a", ""));
+}
+
+static void an_answer_is_due_after_a_while_or_without_its_node(void **state)
+{
+    (void)state;
+    answer("/a?vsn=d", "", YEAR, SLICE_LIT("x"));
+    answer("/a-" DIGEST, "", YEAR, SLICE_LIT("x"));
+    struct asset *plain = kept("/a?vsn=d", ""), *digested = kept("/a-" DIGEST, "");
+    assert_true(asset_state(plain, true) == ASSET_FRESH && asset_state(digested, false) == ASSET_DUE);
+    timers.now_us += 3ULL * SECOND_US;
+    assert_true(asset_state(plain, true) == ASSET_DUE && asset_state(digested, true) == ASSET_FRESH);
+    asset_set_checking(plain, true);
+    assert_int_equal(asset_state(plain, true), ASSET_CHECKING);
+    timers.now_us += 57ULL * SECOND_US;
+    assert_true(asset_state(plain, true) == ASSET_DUE && asset_state(digested, true) == ASSET_DUE);
+}
+
+static void a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied(void **state)
+{
+    enum { GONE = -1 };
+    static const struct {
+        const char *target;
+        uint64_t node;
+        unsigned status;
+        bool stands_in;
+        int fresh_s;
+    } rows[] = {
+        {"/a", ORIGIN, 404, false, GONE},
+        {"/a", OTHER, 404, false, GONE},
+        {"/a", OTHER, 500, false, GONE},
+        {"/a", 0, 0, false, GONE},
+        {"/a-" DIGEST, ORIGIN, 404, false, GONE},
+        {"/a-" DIGEST, OTHER, 403, false, GONE},
+        {"/a-" DIGEST, OTHER, 200, false, GONE},
+        {"/a-" DIGEST, OTHER, 404, true, 60},
+        {"/a-" DIGEST, OTHER, 500, true, 3},
+        {"/a-" DIGEST, ORIGIN, 0, true, 3},
+        {"/a-" DIGEST, 0, 0, true, 0},
+        {"/a-" DIGEST, OTHER, 431, false, 0},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        answer(rows[i].target, "", YEAR, SLICE_LIT("x"));
+        timers.now_us += 60ULL * SECOND_US;
+        assert_int_equal(asset_checked(kept(rows[i].target, ""), rows[i].node, rows[i].status), rows[i].stands_in);
+        const struct asset *a = kept(rows[i].target, "");
+        int fresh_s = a ? 0 : GONE;
+        for (; a && asset_state(a, rows[i].node == ORIGIN) == ASSET_FRESH; fresh_s++)
+            timers.now_us += SECOND_US;
+        assert_int_equal(fresh_s, rows[i].fresh_s);
+    }
+}
+
+static void a_new_answer_replaces_the_old_one_but_not_its_aliases(void **state)
+{
+    (void)state;
+    answer("/a?vsn=d", "", YEAR, SLICE_LIT("old"));
+    answer("/a-" DIGEST, "", YEAR, SLICE_LIT("old"));
+    answer("/a?vsn=d", "", YEAR, SLICE_LIT("new"));
+    assert_true(slice_is(asset_body_bytes(find("/a?vsn=d", "")), "new"));
+    assert_true(slice_is(asset_body_bytes(find("/a-" DIGEST, "")), "old"));
+    answer("/a?vsn=d", "Origin: o\r\n", YEAR "vary: b\r\n", SLICE_LIT("new"));
+    assert_true(!kept("/a?vsn=d", "") && kept("/a?vsn=d", "Origin: o\r\n"));
+}
+
+static void a_change_of_a_url_ends_all_its_variants(void **state)
+{
+    struct page_head head = request("/a", "");
+    (void)state;
+    answer("/a", "", YEAR, SLICE_LIT("x"));
+    answer("/a", "Accept-Encoding: br\r\n", YEAR, SLICE_LIT("y"));
+    asset_cache_invalidate(cache, 0, &head, 404);
+    assert_int_equal(asset_state(kept("/a", ""), true), ASSET_FRESH);
+    asset_cache_invalidate(cache, 0, &head, 302);
+    assert_int_equal(asset_state(kept("/a", ""), true), ASSET_DUE);
+    asset_cache_invalidate(cache, 0, &head, 204);
+    assert_int_equal(asset_cache_clear(cache), 0);
+    buf_fini(&head.text);
+}
+
+static void a_hit_has_the_standard_headers(void **state)
+{
+#define STANDARD                                                                                                       \
+    YEAR "link: a\r\nreporting-endpoints: b\r\norigin-agent-cluster: ?1\r\ndocument-policy: c\r\n"                     \
+         "clear-site-data: d\r\nsurrogate-control: e\r\n"
+    (void)state;
+    answer("/a", "", STANDARD, SLICE_LIT("x"));
+    assert_non_null(find("/a", ""));
+    assert_true(slice_is(buf_slice(&lines), STANDARD "age: 0\r\n"));
 }
 
 static void an_answer_on_its_way_is_not_kept_after_a_clearing(void **state)
 {
     struct page_head head = request("/a", "");
-    struct asset_fill *f = asset_fill_begin(cache, 0, &head, SLICE_LIT(YEAR), 1);
+    struct asset_fill *f = asset_fill_begin(cache, 0, &head, ORIGIN, SLICE_LIT(YEAR), 1);
     (void)state;
     assert_non_null(f);
     asset_fill_add(f, SLICE_LIT("x"));
     asset_cache_clear(cache);
-    asset_fill_end(f, true);
+    asset_body_release(asset_fill_keep(f));
     assert_null(find("/a", ""));
     buf_fini(&head.text);
 }
@@ -229,8 +360,15 @@ int main(void)
         CASE(only_public_and_lasting_answers_are_kept),
         CASE(the_key_holds_all_that_an_answer_depends_on),
         CASE(an_answer_is_kept_no_longer_than_it_says),
-        CASE(invented_queries_share_a_body_and_push_out_nothing),
-        CASE(only_answers_that_are_not_in_use_make_room),
+        CASE(invented_queries_share_a_body_and_push_out_nothing_in_use),
+        CASE(answers_without_a_hit_make_room_first),
+        CASE(a_full_cache_takes_new_files_that_are_asked_in_turn),
+        CASE(bodies_that_are_still_sent_stay_bounded),
+        CASE(an_answer_is_due_after_a_while_or_without_its_node),
+        CASE(a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied),
+        CASE(a_new_answer_replaces_the_old_one_but_not_its_aliases),
+        CASE(a_change_of_a_url_ends_all_its_variants),
+        CASE(a_hit_has_the_standard_headers),
         CASE(an_answer_on_its_way_is_not_kept_after_a_clearing),
     };
     return cmocka_run_group_tests_name("asset_cache", tests, NULL, NULL);
