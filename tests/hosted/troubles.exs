@@ -10,12 +10,14 @@ defmodule Trouble do
       nil -> result
       :raise -> raise "the secret database is away"
       :exit -> exit(:noproc)
+      {:raise, percent} -> if :rand.uniform(100) <= percent, do: raise("the secret database is away"), else: result
       :hang -> Process.sleep(100) && unless_broken(name, result)
       {:return, other} -> other
     end
   end
 
-  @functions ~w(plain raises exits tuple slow hooked guarded limited finds spread)
+  @functions ~w(plain raises exits tuple slow hooked guarded limited finds spread
+                hangs flaky pending)
 
   def offer(service), do: unless_broken(service, {:ok, Enum.map(@functions, &config(service, &1))})
 
@@ -41,14 +43,50 @@ defmodule Trouble.Channel do
     do: Trouble.unless_broken("event " <> socket.topic, {:reply, {Trouble.unless_broken("reply", :ok), %{}}, socket})
 end
 
+# It has the topics of a LiveView, and breaks in the way that its join names.
+defmodule Trouble.Live do
+  use Phoenix.Channel
+
+  def join(_topic, %{"as" => name}, socket) do
+    if name == "timer", do: Process.send_after(self(), :tick, 2000)
+    Trouble.unless_broken("mount " <> name, {:ok, socket})
+  end
+
+  def handle_in(event, _payload, socket), do: Trouble.unless_broken("live " <> event, {:reply, {:ok, %{}}, socket})
+  def handle_info(:tick, socket), do: Trouble.unless_broken("live tick", {:noreply, socket})
+end
+
+defmodule Trouble.Page do
+  def init(name), do: name
+  def call(conn, name), do: Plug.Conn.send_resp(conn, Trouble.unless_broken("route #{name}", 200), "#{node()}")
+end
+
+defmodule Trouble.Router do
+  use Phoenix.Router
+
+  put("/shop/basket/:id", Trouble.Page, :basket)
+  get("/shop/up", Trouble.Page, :up)
+  get("/shop/members/:id", Trouble.Page, :members)
+  get("/shop/cart", Trouble.Page, :cart, metadata: %{phoenix_live_view: {ShopWeb.CartLive, :show, [], %{}}})
+  for name <- ~w(a b c d), do: get("/shop/all/#{name}", Trouble.Page, :all)
+end
+
 defmodule Trouble.Socket do
   use Phoenix.Socket
 
   channel("room:*", Trouble.Channel)
   channel("hall:*", Trouble.Channel)
   channel("slow:*", Trouble.Channel)
+  channel("lv:*", Trouble.Live)
 
   def connect(params, socket, _info), do: Trouble.unless_broken("connect #{params["as"]}", {:ok, socket})
+  def id(_socket), do: nil
+end
+
+defmodule Trouble.Shut do
+  use Phoenix.Socket
+
+  def connect(_params, _socket, _info), do: :error
   def id(_socket), do: nil
 end
 
@@ -62,6 +100,7 @@ defmodule Trouble.Endpoint do
   socket("/app", Trouble.Socket, longpoll: true)
   socket("/raises", Trouble.Socket, [])
   socket("/refuses", Trouble.Socket, [])
+  socket("/shut", Trouble.Shut, [])
   socket("/hangs", Trouble.Socket, [])
   socket("/checked", Trouble.Socket, websocket: [check_origin: true])
 
@@ -74,6 +113,16 @@ defmodule Trouble.Endpoint do
     status = Trouble.unless_broken("page", 200)
     if status == 200, do: Process.sleep(String.to_integer("0" <> conn.query_string))
     Plug.Conn.send_resp(conn, status, "#{node()}")
+  end
+
+  defp page(%{path_info: ["shop" | _]} = conn, _), do: Trouble.Router.call(conn, [])
+  defp page(%{path_info: ["images", _]} = conn, _), do: Plug.Conn.send_resp(conn, 200, "#{node()}")
+
+  defp page(%{path_info: ["events"]} = conn, _) do
+    conn = conn |> Plug.Conn.put_resp_header("content-type", "text/event-stream") |> Plug.Conn.send_chunked(200)
+    {:ok, conn} = Plug.Conn.chunk(conn, "#{node()}")
+    Process.sleep(60_000)
+    conn
   end
 
   defp page(%{path_info: ["broken"]} = conn, _),

@@ -7,6 +7,7 @@ Application.put_env(:trouble, Trouble.Endpoint,
   check_origin: false,
   pubsub_server: :trouble_pubsub,
   secret_key_base: String.duplicate("trouble", 10),
+  live_view: [signing_salt: "troubles"],
   render_errors: [view: Trouble.ErrorView, accepts: ["html"]]
 )
 
@@ -22,7 +23,7 @@ if Code.ensure_loaded?(Phoenix.Token) do
   Process.unlink(pubsub)
 else
   Code.require_file("standin/load.exs", __DIR__)
-  StandIn.load([Path.join(__DIR__, "troubles.exs")])
+  StandIn.load([Path.join(__DIR__, "standin/router.exs"), Path.join(__DIR__, "troubles.exs")])
   StandIn.PubSub.start(:trouble_pubsub)
 end
 

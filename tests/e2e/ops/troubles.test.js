@@ -5,8 +5,10 @@ const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
 const http = require("node:http");
+const https = require("node:https");
 const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
+const { tlsListener } = require("../certs");
 const { eventually, freePort, sleep } = require("../harness");
 const { phoenixToken } = require("../support/http_client");
 const { startGateway, startRun } = require("../support/pages_rig");
@@ -26,11 +28,12 @@ sockets:
     channels:
       - {topic: "api:*", event: api}
       - {topic: "asked:*", join_module: Trouble, join_function: join, join_nodes: [a@127.0.0.1]}
+  - {path: /small, max_frame_bytes: 1024, channels: [{topic: "api:*"}]}
   - {path: /topics, channels: [{topic: "api:*"}]}
   - {path: /origins, origins: ["https://shop.test"], channels: [{topic: "api:*"}]}
   - {path: /remote, auth: [{type: remote, module: Trouble, function: connect, ${ON_A}}], channels: [{topic: "api:*"}]}
   - {path: /salt, auth: [{type: phoenix_token, secret: ${SECRET}, salt: user}], channels: [{topic: "api:*"}]}
-  - {path: /jwt, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
+  - {path: /jwt, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*", event: api}]}
   - {path: /clock, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
   - {path: /members, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
 services:
@@ -38,6 +41,7 @@ ${["shop", "empty", "raising"].map(service).join("\n")}
 pull: {interval_ms: 1000}
 push: {token: right, snapshot_file: ${run.dir}/${name}/pushes}
 http_api: {path: /api}
+mcp: {path: /mcp, socket: /jwt, functions: ["shop/plain"]}
 requests: {breaker_threshold: 1000}
 rate_limiter: {api_limits: [{service: shop, request_type: limited, key: user_id, max_requests: 1, window_ms: 600000}]}
 opentelemetry: {endpoint: "http://127.0.0.1:${collectorPort}", one_in: 5}
@@ -76,6 +80,7 @@ after(() => run?.stop());
 const join = (topic) => [topic, "phx_join", {}];
 const call = (from, request_type, service = "shop") =>
   talk(from, "/socket", "", [join("api:lobby"), ["api:lobby", "api", { service, request_type, request_id: "1" }]]);
+const POST = { method: "POST", headers: { "content-type": "application/json" }, body: "{}" };
 const page = (from) => request(from, "/page");
 
 function jwt(secret, claims = {}) {
@@ -110,6 +115,13 @@ it("the tests that cover omitted rows exist", () => {
     assert.ok(fs.readFileSync(`${__dirname}/${omitted[0]}.test.js`, "utf8").includes(`it("${omitted[1]}"`), name);
 });
 
+const hasCountedCrash = (gateway) =>
+  eventually(async () => {
+    const { body } = await gateway.admin("/metrics");
+    return /^beamgate_health_check_findings\{check="failures",severity="error"\} [1-9]/m.test(body) &&
+      /^beamgate_hosted_channel_crashes_total [1-9]/m.test(body);
+  }, "the metrics have the crash and its finding");
+
 // A row is [name, finding, attempt(from, isBroken), turn(isBroken)]. Either function may be missing.
 function trouble([name, finding, attempt, turn]) {
   it(name, async () => {
@@ -119,6 +131,7 @@ function trouble([name, finding, attempt, turn]) {
     try {
       await awaitFinding(gateways, finding);
       for (const gateway of gateways) assert.doesNotMatch((await findingsOf(gateway)).join(), /secret database/);
+      if (/with a crash/.test(finding.source)) await onEach(hasCountedCrash);
       isBroken = false;
       await turn?.(false);
       await awaitFinding(gateways, new RegExp(finding.source.replace(/^\S+ \w+: /, "")), false);
@@ -132,7 +145,7 @@ function trouble([name, finding, attempt, turn]) {
 const together = (title, rows) => describe(title, { concurrency: true }, () => rows.forEach(trouble));
 const inTurn = (title, rows) => describe(title, () => rows.forEach(trouble));
 const calls = (name, how, why) =>
-  new RegExp(`^\\w+ error: \\d+ % of the calls of ${name} of the service shop ${how} .*${why}`);
+  new RegExp(`^\\w+ error: \\d+ % of the calls of .shop/${name}. ${how} .*${why}`);
 const ofFunction = (name, part, how, why) => [
   `the function "${name}"`, calls(name, "fail", why), (from) => call(from, name), broken(part, how),
 ];
@@ -140,8 +153,7 @@ const ofFunction = (name, part, how, why) => [
 it("a hook or callback that raises is a failure by HTTP, without its text (E-043)", async () => {
   for (const [type, part] of [["hooked", "hook"], ["guarded", "callback"]]) {
     const post = () =>
-      request({ gateway: gateways[0] }, `/api/shop/${type}?user=u`, {
-        method: "POST", headers: { "content-type": "application/json" }, body: "{}", patience: 60000 });
+      request({ gateway: gateways[0] }, `/api/shop/${type}?user=u`, { ...POST, patience: 60000 });
     await eventually(async () => (await post()).status === 200, `${type} can be called`);
     await set([a], part, ":raise");
     const { status, body } = await post().finally(() => set([a], part, "nil"));
@@ -156,6 +168,10 @@ together("functions", [
   ofFunction("slow", "slow", ":hang", "timed out"),
   ofFunction("hooked", "hook", ":raise", "before_execute failed"),
   ofFunction("guarded", "callback", ":raise", "permission_callback failed"),
+  ["a function hangs, and its clients leave", calls("hangs", "are abandoned by their clients", "has not answered"),
+    (from) => request(from, "/api/shop/hangs?user=u", { ...POST, patience: 1000 }), broken("hangs", ":hang")],
+  ["35 % of the calls fail", calls("flaky", "fail", "RuntimeError"),
+    (from) => call(from, "flaky"), broken("flaky", "{:raise, 35}")],
   ["everybody is rate-limited", calls("limited", "are refused", "Rate limit"),
     (from, bad) => call(from, bad ? "limited" : "plain")],
 ]);
@@ -163,7 +179,7 @@ together("functions", [
 together("sockets of the gateway", [
   ["the connect function raises", /^failures error: .* connects to \/remote fail .*Trouble\.connect/,
     (from) => talk(from, "/remote"), broken("connect function", ":raise")],
-  ["the join function raises", /^failures error: .* joins of asked:\* on \/socket fail .*Trouble\.join/,
+  ["the join function raises", /^failures error: .* joins of `asked:\*` on \/socket fail .*Trouble\.join/,
     (from) => talk(from, "/socket", "", [join("asked:known")]), broken("join function", ":raise")],
   ["a wrong salt", /^refusals error: .* connects to \/salt are refused .*salt/,
     (from, bad) => withToken(from, "/salt", phoenixToken(SECRET, bad ? "other" : "user"))],
@@ -175,6 +191,8 @@ together("sockets of the gateway", [
     (from, bad) => talk(from, "/origins", "", [], { origin: bad ? "https://www.test" : "https://shop.test" })],
   ["the clients' topic is not listed", /^refusals error: .* joins on \/topics are refused .*unmatched topic/,
     (from, bad) => talk(from, "/topics", "", [join(bad ? `old:${Math.random()}` : "api:lobby")])],
+  ["every client is closed with 1009", /^refusals error: .* sockets on \/small are closed by the gateway .*1009/,
+    (from, bad) => talk(from, "/small", "", [["api:1", "phx_join", { text: "x".repeat(bad ? 2000 : 1) }]])],
   ["verified users share one address", /^refusals error: .* joins on \/members are refused .*unmatched topic/,
     ({ gateway, address: sub }, bad) =>
       withToken({ gateway, address: "127.0.0.4" }, "/members", jwt(SECRET, { sub }), [join(bad ? "old" : "api:1")])],
@@ -194,7 +212,7 @@ together("lasting states", [
       fs.writeFileSync(gateway.file, on ? `${text}nonsense: 1\n` : text.replace("nonsense: 1\n", ""));
       return process.kill(gateway.pids()[0], "SIGHUP");
     })],
-  ["a proxy is not trusted", /^untrusted_proxy warning: 127\.0\.0\.\d sends/,
+  ["a proxy is not trusted", /^untrusted_proxy warning: 127\.0\.1\.\d+ sends/,
     (from, bad) => request(from, "/page", { headers: bad ? { "x-forwarded-for": "192.0.2.1" } : {} })],
 ]);
 
@@ -208,7 +226,7 @@ together("more lasting states", [
     (from) => call(from, "plain"), (on) => (collector.status = on ? 500 : 200)],
 ]);
 
-describe("the files of a start", { concurrency: true }, () => {
+describe("files, names and certificates", { concurrency: true }, () => {
   const config = (name) => `listen: {port: @PORT@}
 sockets: [{path: /socket, channels: [{topic: "api:*"}]}]
 push: {token: right, snapshot_file: ${run.dir}/${name}.pushes}\n`;
@@ -220,6 +238,44 @@ push: {token: right, snapshot_file: ${run.dir}/${name}.pushes}\n`;
     await push("again", "right", torn);
     await awaitFinding(torn, /^snapshot/, false);
     await Promise.all(torn.map((gateway) => gateway.stop()));
+  });
+
+  it("a typo in pubsub.names, and one in mcp.functions", async () => {
+    const typos = await startBoth("typos", () => `listen: {port: @PORT@}
+sockets: [{path: /socket, channels: [{topic: "api:*", event: api}]}]
+services:\n${service("shop")}
+pubsub: {names: [Shop.PubSub, Shop.PubSbu]}
+mcp: {path: /mcp, functions: ["shop/pl*", "shpo/*"]}\n`);
+    await a.run(`:pg.join(Phoenix.PubSub, Shop.PubSub.Adapter, Process.whereis(:init))`);
+    const found = async (gateway) => (await findingsOf(gateway)).filter((text) => /^(pubsub|mcp_pattern)/.test(text));
+    await Promise.all(typos.map((gateway) => eventually(async () => {
+      assert.deepEqual((await found(gateway)).map((text) => text.split("`")[1]).sort(), ["Shop.PubSbu", "shpo/*"]);
+      return true;
+    }, "only the typos are found")));
+    await Promise.all(typos.map((gateway) => gateway.stop()));
+  });
+
+  it("every client rejects the certificate", async () => {
+    const { port, ca, settings: listener } = await tlsListener(run);
+    const secure = [await startGateway(run, config("secure") + listener, { name: "secure" })];
+    const finding = /^refusals error: .* new (TLS )?connections are refused .*certificate/;
+    let trusted;
+    const stop = keepTrying(secure, ({ address: localAddress }) => new Promise((resolve) =>
+      https.get({ host: "127.0.0.1", port, localAddress, ca: trusted, agent: false }, (res) => res.resume())
+        .on("error", () => {}).on("close", resolve)));
+    await awaitFinding(secure, finding).then(() => (trusted = ca)).then(() => awaitFinding(secure, finding, false))
+      .finally(stop);
+    assert.ok(secure[0].count(/TLS client has left without a request|TLS handshake failed/));
+    await secure[0].stop();
+  });
+
+  it("a page hangs, and its client keeps waiting", async () => {
+    await set([a, b], "route cart", ":hang");
+    const waits = onEach((gateway) => request({ gateway }, "/shop/cart", { patience: 600000 }));
+    await awaitFinding(gateways, /^page_wait warning: 1 page of .* GET "\/shop\/cart" on the node [ab]@/)
+      .finally(() => set([a, b], "route cart", "nil"));
+    await waits;
+    await awaitFinding(gateways, /^page_wait/, false);
   });
 
   it("an upgrade fails", async () => {
@@ -251,23 +307,69 @@ together("an application's sockets", [
   appConnect("raises", ":raise", /^failures error: .* connects to \/raises fail .*status 500/),
   appConnect("refuses", "{:return, :error}", /^refusals error: .* connects to \/refuses are refused .*status 403/),
   appConnect("hangs", ":hang", /^failures error: .* connects to \/hangs fail .*does not return/),
-  ["join/3 raises", /^failures error: .* joins of (other topics|hall:\*) on \/app fail .*crashed/,
+  ["join/3 raises", /^failures error: .* joins of `(other topics|hall:\*)` on \/app fail .*crashed/,
     (from) => talk(from, "/app", "", [join("hall:1")]), broken("join hall:1", ":raise")],
-  ["handle_in/3 raises", /^failures error: .* events of room:\* on \/app fail .*crashed/,
+  ["handle_in/3 raises", /^failures error: .* channels of `room:\*` on \/app end with a crash .*after an event/,
     (from) => talk(from, "/app", "", [join("room:1"), ["room:1", "click", {}]]), broken("event room:1", ":raise")],
 ]);
 
+// The session names the first LiveView of a page.
+const sessionOf = async (view) => JSON.parse(await a.run(
+  `Phoenix.LiveView.Static.sign_token(Trouble.Endpoint, %{view: ShopWeb.${view}, router: Trouble.Router})`));
+const sessions = {};
+async function live(from, view, params, events = [], options = {}) {
+  const topic = `lv:phx-${Math.random()}`, session = await (sessions[view] ??= sessionOf(view));
+  const messages = [[topic, "phx_join", { session, ...params }], ...events.map((event) => [topic, event, {}])];
+  return talk(from, "/app", "", messages, options);
+}
+const crashes = (view, when) =>
+  new RegExp(`^failures error: .* channels of .ShopWeb\\.${view}. on /app end with a crash .*${when} an event`);
+const basket = (from) => request(from, `/shop/basket/${Math.random()}`, { method: "PUT" });
+
+together("routes and LiveViews", [
+  ["one route always gives 500", /^failures error: 100 % of the requests for `PUT \/shop\/basket\/:id` fail/,
+    (from) => Promise.all([basket(from), page(from)]), broken("route basket", "{:return, 500}")],
+  ["a LiveView crashes on a timer's message", crashes("ClockLive", "without"),
+    (from) => live(from, "ClockLive", { as: "timer" }, [], { stayMs: 2500 }), broken("live tick", ":raise")],
+  ["every save crashes after some other events", crashes("FormLive", "after"),
+    (from) => live(from, "FormLive", { as: "form" }, [...Array(5).fill("validate"), "save"]),
+    broken("live save", ":raise")],
+  ["one LiveView crashes when it is navigated to", /^failures error: 100 % of the joins of `ShopWeb\.CartLive` on/,
+    (from) => Promise.all([{ as: "cart", redirect: "https://shop.test/shop/cart?x=1" }, { as: "home" }].map(
+      (params) => live(from, "HomeLive", params))), broken("mount cart", ":raise")],
+  ["all members get 403", /^refusals error: .* requests for `GET \/shop\/members\/:id` are refused/,
+    (from) => request(from, "/shop/members/7", { headers: { cookie: "session=1" } }),
+    broken("route members", "{:return, 403}")],
+]);
+
+it("the console has the rows of routes and LiveViews, and none for what clients invent (O-2703)", async () => {
+  const stop = keepTrying(gateways, (from) => Promise.all([
+    basket(from), live(from, "HomeLive", { as: "home" }, ["click"]), request(from, `/shop/${Math.random()}`),
+    live(from, "HomeLive", { as: "home", session: "forged" }), talk(from, "/app", "", [join(`${Math.random()}:1`)])]));
+  const wanted = ["end ShopWeb.HomeLive", "end lv:*", "event ShopWeb.HomeLive", "join ShopWeb.HomeLive", "join lv:*",
+    "route PUT /shop/basket/:id"];
+  await onEach((gateway) => eventually(async () => {
+    const { rows } = JSON.parse((await gateway.admin("/routes.json")).body);
+    assert.deepEqual(rows.map((row) => `${row.kind} ${row.name}`).sort(), wanted);
+    return rows.every((row) => row.ok > 0 && (row.kind === "end" || row.mean_us >= 0));
+  }, "the rows are there")).finally(stop);
+  const headers = await new Promise((resolve) =>
+    http.get(`http://127.0.0.1:${gateways[0].port}/shop/up`, { agent: false }, (res) => resolve(res.resume().headers)));
+  assert.equal(headers["beamgate-route"], undefined);
+});
+
 together("more of an application's sockets", [
-  ["join/3 hangs", /^failures error: .* joins of (other topics|slow:\*) on \/app fail .*no reply/,
+  ["join/3 hangs", /^failures error: .* joins of `(other topics|slow:\*)` on \/app fail .*no reply/,
     (from) => talk(from, "/app", "", [join("slow:1")]), broken("join slow:1", ":hang")],
   ["connect/3 raises for long polling", /^failures error: .* connects to \/app fail/,
     (from) => request(from, "/app/longpoll?vsn=2.0.0&as=poller"), broken("connect poller", ":raise")],
-  ["handle_in/3 always replies with an error", /^refusals error: .* events of room:\* on \/app are refused/,
+  ["handle_in/3 always replies with an error", /^refusals warning: .* events of `room:\*` on \/app are refused/,
     (from) => clickIn(from, `room:${Math.random()}`), broken("reply", "{:return, :error}")],
   ["a wrong PHX_HOST", /^refusals error: .* connects to \/checked are refused .*PHX_HOST/,
     (from, bad) => talk(from, "/checked", "", [], { origin: bad ? "https://www.test" : "https://shop.test" })],
 ]);
 
+let pagesAsked = 0;
 const pages = (why) => new RegExp(`^failures error: .* pages of applications\\[0\\] fail .*${why}`);
 const endpoints = (nodes) => (on) =>
   Promise.all(nodes().map((node) => node.run(`Trouble.Endpoint.${on ? "stop" : "start"}()`)));
@@ -275,7 +377,11 @@ const endpoints = (nodes) => (on) =>
 inTurn("pages", [
   ["every page raises", pages("status 500"), page, broken("page", ":raise")],
   ["the application answers 503", pages("status 503"), page, broken("page", "{:return, 503}")],
-  ["every page hangs", pages("does not answer"), page, broken("page", ":hang")],
+  ["every page hangs", /^failures error: .* pages of applications\[0\] are abandoned by their clients/,
+    (from) => request(from, "/page", { patience: 1000 }), broken("page", ":hang")],
+  ["every route fails, but the balancer's probes succeed", pages("status 500"),
+    (from) => Promise.all(["up", `all/${"abcd"[Math.floor(pagesAsked++ / 4) % 4]}`].map((path) => request(from, `/shop/${path}`))),
+    broken("route all", "{:return, 500}")],
   ["one of two nodes answers 500", /^avoided \w+: The node b@127\.0\.0\.1 is avoided/,
     page, broken("page", ":raise", () => [b])],
   ["one of two endpoints stops", /^application_node warning: The node b@127\.0\.0\.1 takes no clients/,
@@ -319,7 +425,7 @@ applications: [{nodes: [b@127.0.0.1], pages: true, wait_ms: 100}]\n`;
     outage("frozen", "spread", [NO_NODE, /^breaker error: The node b@/], (on) => (on ? b.freeze() : b.thaw())));
 
   it("the only node of an application and of a function is killed", () =>
-    outage("killed", "plain", [NO_NODE, /^function_node error: Functions of far/, /^failures error: .* calls of plain/],
+    outage("killed", "plain", [NO_NODE, /^function_node error: Functions of far/, /^failures error: .* calls of `far/],
       async (on) => (on ? b.kill() : (b = await rig.startNode(run, "b")))));
 });
 
@@ -403,6 +509,33 @@ describe("healthy use", () => {
     assert.deepEqual(await watch(uses), []);
   });
 
+  it("strangers without credentials, and pages that are slow by design, are none", async () => {
+    await set([a, b], "route members", "{:return, 403}");
+    const uses = [
+      [(from) => request(from, "/shop/members/7")],
+      [(from) => talk({ ...from, user: "" }, "/jwt")],
+      [(from) => request(from, "/mcp", POST)],
+      [(from) => talk({ ...from, user: "" }, "/shut")],
+      [(from) => request(from, `/page?${0.75 * WINDOW_MS}`, { patience: 60000 })],
+    ];
+    assert.deepEqual(await watch(uses).finally(() => set([a, b], "route members", "nil")), []);
+  });
+
+  it("forgotten tabs, scrapers, a monitor and polled errors are at most warnings", async () => {
+    const THREE = { addresses: rig.ADDRESSES.slice(0, 3) };
+    await Promise.all([set([a], "pending", "{:return, {:error, :pending}}"), set([a, b], "route up", "{:return, 503}")]);
+    const found = await watch([
+      [(from) => withToken(from, "/jwt", jwt(SECRET, { exp: 1 })), THREE],
+      [(from) => talk(from, "/shut", "token=old"), THREE],
+      [(from) => call(from, "limited"), { addresses: rig.ADDRESSES.slice(0, 2) }],
+      [(from) => request(from, "/shop/up"), ONE],
+      [(from) => call(from, "pending")],
+    ], () => Promise.all([/\/jwt .*3 clients/, /\/shut/, /limited/, /GET \/shop\/up/, /pending/].map(
+      (finding) => awaitFinding(gateways, finding))));
+    await set([a, b], "route up", "nil");
+    assert.deepEqual(found.filter((text) => /^(\w+ error|avoided)/.test(text)), []);
+  });
+
   // No other page succeeds meanwhile, so these would be most of the attempts if they counted as failures.
   it("aborted streams and uploads are none, nor are other gateways that stop or are killed", async () => {
     const config = `listen: {port: @PORT@}
@@ -436,13 +569,12 @@ sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\nservices:\n${service("
 
   it("one client that invents its user's names raises no error", async () => {
     const named = () => `user=${Math.random()}`;
-    const post = { method: "POST", headers: { "content-type": "application/json" }, body: "{}" };
     await set([a], "callback", "{:return, false}");
     const found = await watch([
       [(from) => talk({ ...from, user: named() }, "/socket", "", [join("asked:unknown")]), ONE],
       [(from) => call({ ...from, user: named() }, "guarded"), ONE],
-      [(from) => request(from, `/api/shop/guarded?${named()}`, post), ONE],
-    ], () => Promise.all([/joins of asked/, /calls of guarded/].map((finding) => awaitFinding(gateways, finding))));
+      [(from) => request(from, `/api/shop/guarded?${named()}`, POST), ONE],
+    ], () => Promise.all([/joins of `asked/, /calls of `shop\/guarded/].map((finding) => awaitFinding(gateways, finding))));
     await set([a], "callback", "nil");
     assert.deepEqual(found.filter((text) => /^\w+ error/.test(text)), []);
   });
@@ -455,7 +587,7 @@ sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\nservices:\n${service("
       [(from) => request(from, "/broken"), { ...ONE, everyMs: 50 }],
       [page],
     ]);
-    assert.ok(found.some((text) => /^failures warning: .* joins of asked:\*/.test(text)), found.join("\n"));
+    assert.ok(found.some((text) => /^failures warning: .* joins of `asked:\*`/.test(text)), found.join("\n"));
     assert.deepEqual(found.filter((text) => /^(\w+ error|avoided)/.test(text)), []);
   });
 });

@@ -1,6 +1,7 @@
 // One of two nodes fails at once: it is avoided (H-096), and an operator sees which one it is (O-164).
 "use strict";
 const assert = require("node:assert/strict");
+const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { eventually, sleep } = require("../harness");
 const { startGateway, startRun } = require("../support/pages_rig");
@@ -86,3 +87,38 @@ for (const workers of [1, 2]) {
     await gateway.stop();
   });
 }
+
+async function withGateway(name, use) {
+  const gateway = await startGateway(run, CONFIG, { name });
+  await eventually(() => gateway.count(/ready for pages/) === 2, "both nodes take pages");
+  await use(gateway, (path) => request({ gateway }, path, { patience: 60000 })).finally(() => gateway.stop());
+}
+
+it("twenty images after each page do not hide a node whose pages fail", () =>
+  withGateway("images", async (gateway, get) => {
+    let failed = 0;
+    await set([b], "page", "{:return, 500}");
+    for (let i = 0; i < 80; i++) {
+      if ((await get("/page")).status !== 200) failed++;
+      else await Promise.all(Array.from({ length: 21 }, (_, k) => get(`/images/${k}.png`)));
+    }
+    await set([b], "page", "nil");
+    assert.equal(gateway.count(/ is avoided/), 1, `${failed} pages have failed`);
+    assert.equal(gateway.count(/no longer avoided/), 0);
+  }));
+
+it("event streams that wait on one node are no load", () =>
+  withGateway("streams", async (gateway, get) => {
+    const open = () => new Promise((resolve) =>
+      http.get(`http://127.0.0.1:${gateway.port}/events`, { agent: false }, (stream) =>
+        stream.on("error", () => {}).once("data", (node) => resolve({ stream, node: String(node) }))));
+    const streams = [];
+    for (let i = 0; i < 12; i++) streams.push(await open());
+    for (const { stream } of streams.filter(({ node }) => node === b.node)) stream.destroy();
+    await eventually(async () => (await metric(gateway, "pages_in_flight", "b")) === 0, "only a has streams");
+    assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4);
+    const nodes = [];
+    for (let i = 0; i < 20; i++) nodes.push((await get("/page")).body);
+    for (const { stream } of streams) stream.destroy();
+    assert.equal(nodes.filter((node) => node === a.node).length, 10);
+  }));

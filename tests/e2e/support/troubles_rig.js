@@ -1,11 +1,11 @@
-// What the tests of troubles share: nodes with tests/hosted/troubles.exs, and clients of two networks that keep trying.
+// What the tests of troubles share: nodes with tests/hosted/troubles.exs, and clients of many networks that keep trying.
 "use strict";
 const http = require("node:http");
 const net = require("node:net");
 const { WebSocket } = require("ws");
 const { ROOT, eventually, sleep } = require("../harness");
 
-const ADDRESSES = ["127.0.0.2", "127.0.0.3"];
+const ADDRESSES = Array.from({ length: 20 }, (_, i) => `127.0.1.${i + 1}`);
 const PATIENCE_MS = 4000;
 
 const startNode = (run, name) =>
@@ -27,7 +27,8 @@ const request = (from, path, { patience = PATIENCE_MS, ...more } = {}) =>
     asked.on("error", () => resolve({ status: 0 })).end(more.body);
   });
 
-// Connects, and sends each message [topic, event, payload] after the reply to the one before.
+// Connects, and sends each message [topic, event, payload] after the reply to the one before. It then stays for
+// options.stayMs.
 const talk = (from, path, query = "", messages = [], options = {}) =>
   new Promise((resolve) => {
     const user = from.user ?? `user=${from.address}`;
@@ -36,7 +37,9 @@ const talk = (from, path, query = "", messages = [], options = {}) =>
     const timer = setTimeout(() => ws.terminate(), PATIENCE_MS);
     let sent = 0;
     const next = () =>
-      sent < messages.length ? ws.send(JSON.stringify(["1", `${sent + 1}`, ...messages[sent++]])) : ws.close();
+      sent < messages.length
+        ? ws.send(JSON.stringify(["1", `${sent + 1}`, ...messages[sent++]]))
+        : setTimeout(() => ws.close(), options.stayMs);
     ws.on("open", next).on("error", () => {});
     ws.on("message", (text) => /"phx_(reply|error)"/.test(text) && next());
     ws.on("close", () => resolve(clearTimeout(timer)));
@@ -48,11 +51,13 @@ const sendBytes = (from, bytes) =>
     socket.on("error", () => {}).on("close", resolve).resume().end(bytes);
   });
 
-// Starts an attempt of each address every so often, whether or not the last has ended. The result stops that.
+// Starts attempts of the next two addresses every so often, whether or not the last have ended. The result stops that.
 function keepTrying(gateways, attempt, { addresses = ADDRESSES, everyMs = 200 } = {}) {
   const running = new Set();
+  let next = 0;
   const timer = setInterval(() => {
-    for (const from of gateways.flatMap((gateway) => addresses.map((address) => ({ gateway, address })))) {
+    const some = addresses.slice(0, 2).map(() => addresses[next++ % addresses.length]);
+    for (const from of gateways.flatMap((gateway) => some.map((address) => ({ gateway, address })))) {
       const one = attempt(from).finally(() => running.delete(one));
       running.add(one);
     }

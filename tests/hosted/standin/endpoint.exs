@@ -265,6 +265,7 @@ defmodule Phoenix.Endpoint do
         do: (Application.get_env(unquote(otp_app), __MODULE__) ++ :persistent_term.get(__MODULE__, []))[key]
 
       def host, do: config(:url)[:host]
+      def script_name, do: String.split(config(:url)[:path] || "/", "/", trim: true)
       def subscribe(topic), do: StandIn.PubSub.subscribe(topic)
 
       def broadcast(topic, event, payload),

@@ -28,7 +28,7 @@ defmodule Plug.Exception do
 end
 
 defmodule Plug.Conn do
-  defstruct [:adapter, :owner, :remote_ip, :status, :resp_body] ++
+  defstruct [:adapter, :owner, :remote_ip, :status, :resp_body, script_name: []] ++
               [method: "GET", scheme: :http, host: "www.example.com", port: 0, request_path: "", path_info: []] ++
               [query_string: "", query_params: %{}, params: %{}, req_headers: [], private: %{}, halted: false] ++
               [state: :unset, resp_headers: [{"cache-control", "max-age=0, private, must-revalidate"}]]
