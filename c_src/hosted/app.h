@@ -36,6 +36,15 @@ struct hosted_path {
 
 enum { PUBSUBS_MAX = 4 };
 
+enum { ENDPOINT_BYTES = 256 };
+
+/* The names are empty until there is one. */
+struct endpoint_choice {
+    char served[ENDPOINT_BYTES];
+    char last_public[ENDPOINT_BYTES]; /* the last one seen that does not listen on loopback */
+    uint64_t since_us;                /* time of the first offer */
+};
+
 struct app {
     struct hosted *h;
     const struct application_settings *set;
@@ -54,6 +63,7 @@ struct app {
     uint64_t grace_until_us;   /* end of the wait for a successor of the node that was lost last */
     char *joined[PUBSUBS_MAX]; /* PubSubs that the gateway has joined; a deploy may rename one */
     char url_host[256];
+    struct endpoint_choice choice;
     struct hosted_path *hosts;
     struct hosted_path *router; /* with `pages`: the host that takes the WebSockets on all other paths */
     struct list waiting;        /* exchanges that wait for a node with room */

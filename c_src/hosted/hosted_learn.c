@@ -15,6 +15,11 @@ const struct node_socket *node_socket(const struct app_node *n, const struct hos
     return NULL;
 }
 
+struct slice node_other_endpoints(const struct app_node *n)
+{
+    return n->learnt && !n->app->set->endpoint ? item_text(n->learnt->term, "others") : SLICE_NONE;
+}
+
 static bool is_wanted(const struct application_settings *set, struct slice path)
 {
     for (uint32_t i = 0; i < set->paths_count; i++)
@@ -66,6 +71,10 @@ static void warn(const struct app_node *n, const struct node_description *l)
     for (uint32_t count = open_list(l->term, "warnings", &r); count > 0 && term_read_binary(&r, &text) == BG_OK;
          count--)
         log_warning("hosted", "a node of an application warns", "node=%s warning=%s", n->at.name, log_long_text(text));
+    if (node_other_endpoints(n).len)
+        log_warning("hosted", "a node has started a second endpoint", "node=%s served=%s others=%s hint=\"%s\"",
+                    n->at.name, n->offer.endpoints, log_text(node_other_endpoints(n)),
+                    "name one in applications[].endpoint, or with --endpoint");
     for (uint32_t i = 0; i < l->sockets_count; i++)
         if (l->sockets[i].host)
             host_check_taken(l->sockets[i].host);
@@ -134,12 +143,17 @@ const char *learn_take(struct app_node *n, struct slice answer)
     static char reason[256];
     struct slice value, text;
     n->bystander = node_by_pattern(n);
+    if (!n->learnt)
+        choice_note(n, OFFER_NONE, SLICE_NONE);
     if (term_as_pair(answer, "ok", &value)) {
         const char *why = why_unfit(n, value);
+        if (!why && term_map_get(value, "endpoint", &text) && term_as_atom(text, &text))
+            why = choice_offer(n, text, says(value, "private", "true"));
         return why || (n->learnt && slice_eq(n->learnt->term, value)) ? why : take_description(n, value);
     }
     if (term_as_pair(answer, "several", &value) && term_as_binary(value, &text)) {
         n->bystander = false; /* The operator has to know. */
+        choice_note(n, OFFER_SEVERAL, text);
         (void)snprintf(reason, sizeof(reason),
                        "it has several endpoints: name one in applications[].endpoint, or with --endpoint: %.*s",
                        (int)(text.len < 160 ? text.len : 160), text.ptr);

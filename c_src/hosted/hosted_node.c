@@ -16,6 +16,7 @@ extern const struct node_module beamgate_host;
 
 enum {
     LOOK_MS = 250,
+    CHOICE_MS = 25,
     PROBE_MS = 1000,
     SLOW_US = 1000000,
     SILENT_US = 6000000,
@@ -225,6 +226,8 @@ static void not_ready(struct app_node *n, const char *why)
     const struct hosted_options *o = options_of(n);
     bool idle = n->bystander && o->timers->now_us - n->up_us >= STARTING_US && o->round_ms > LOOK_MS;
     tell_closed(n, why);
+    if (n->offer.kind == OFFER_UNKNOWN)
+        choice_note(n, OFFER_NONE, SLICE_NONE);
     if (n->state != NODE_AWAY || n->learnt)
         enter(n, NODE_CLOSED);
     n->described_us = n->expected_until_us = 0;
@@ -364,8 +367,12 @@ static void on_description(void *owner, uint64_t tag, enum call_outcome outcome,
         const char *why = learn_take(n, value);
         n->described_us = options_of(n)->timers->now_us;
         look_in(n, 0);
-        if (why)
+        if (why == choice_pending) {
+            n->described_us = 0;
+            look_in(n, CHOICE_MS);
+        } else if (why) {
             not_ready(n, why);
+        }
     }
 }
 
@@ -469,6 +476,7 @@ static void forget_link(struct app_node *n)
     stop_collector(n, NODE_AWAY);
     free(n->learnt);
     n->learnt = NULL;
+    choice_note(n, OFFER_UNKNOWN, SLICE_NONE);
     n->described_us = n->refused.at_us = 0;
     n->admits_browsers = false;
     outlier_reset(&n->outlier);

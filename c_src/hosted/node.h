@@ -26,8 +26,26 @@ struct node_description {
 /* Takes the answer of the module's describe/1 into n->learnt. Returns NULL, or why the node cannot serve clients; that
  * text is valid until the next call. */
 const char *learn_take(struct app_node *n, struct slice answer);
+/* Returns the names of the endpoints that have started beside the one that the gateway has chosen by itself. */
+struct slice node_other_endpoints(const struct app_node *n);
 /* Returns the socket as that node serves it, or NULL. */
 const struct node_socket *node_socket(const struct app_node *n, const struct hosted_path *host);
+
+enum offer_kind { OFFER_UNKNOWN, OFFER_NONE, OFFER_ONE, OFFER_SEVERAL };
+
+/* What a node has said of its endpoints on this link. */
+struct endpoint_offer {
+    enum offer_kind kind;
+    bool is_refused; /* whether its endpoint differs from another node's */
+    char endpoints[ENDPOINT_BYTES];
+};
+
+/* Notes a node's answer, for the choice on other nodes. */
+void choice_note(struct app_node *n, enum offer_kind kind, struct slice endpoints);
+/* Notes that the node offers this endpoint, which may listen on loopback only. Returns NULL if that is the one to
+ * serve, choice_pending if the node must offer it again in a moment, or else the reason, valid until the next call. */
+const char *choice_offer(struct app_node *n, struct slice endpoint, bool is_private);
+extern const char choice_pending[];
 
 enum node_state {
     NODE_AWAY,   /* not connected, or not yet described */
@@ -56,6 +74,7 @@ struct app_node {
     handle_t starting; /* the call that loads the modules or starts the collector */
     struct known_frames *known;
     struct node_description *learnt;
+    struct endpoint_offer offer;
     uint64_t described_us;
     struct list exchanges; /* exchanges without an answer yet */
     struct list clients;
@@ -82,7 +101,7 @@ struct app_node {
     struct log_repeat trouble;
     struct outlier outlier;
     uint64_t pages_key; /* cached attempt_key() of its pages, or 0 */
-    bool told_avoided; /* what the log has said last */
+    bool told_avoided;  /* what the log has said last */
     struct node_traffic traffic;
 };
 

@@ -81,6 +81,8 @@ struct hosted_node {
     struct slice name;
     const char *state;
     struct slice endpoint; /* an atom's text; empty: not known yet */
+    struct slice other_endpoints; /* those that have started beside one that the gateway has chosen */
+    bool has_wrong_endpoint;      /* whether it is refused because another node has another endpoint */
     struct slice paths;    /* of its sockets, with blanks between them */
     struct slice phoenix, plug; /* their versions; empty: not known */
     struct slice untested;      /* sentences on libraries that are newer than the tested ones, or empty */

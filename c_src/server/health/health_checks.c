@@ -17,8 +17,8 @@
 #include "config/key_watch.h"
 #include "functions/rules/breaker.h"
 #include "health_checks.h"
-#include "ops/facts/health.h"
 #include "name_health.h"
+#include "ops/facts/health.h"
 #include "outcome_health.h"
 #include "service_health.h"
 
@@ -260,9 +260,22 @@ static void check_application_nodes(const struct server *s, struct health *h)
 {
     struct hosted_node n;
     for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
-        if (n.is_out && hosted_is_available(s->hosted, n.application))
+        if (n.is_out && !n.has_wrong_endpoint && hosted_is_available(s->hosted, n.application))
             health_warning(h, n.name, "The node %.*s takes no clients (%s), so the others carry its load. Check it.",
                            SLICE_ARGS(n.name), n.trouble ? n.trouble : n.state);
+}
+
+static void check_endpoints(const struct server *s, struct health *h)
+{
+    struct hosted_node n;
+    for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
+        if (n.has_wrong_endpoint && n.trouble && hosted_is_available(s->hosted, n.application))
+            health_error(h, n.name, "The node %.*s gets no clients: %s.", SLICE_ARGS(n.name), n.trouble);
+        else if (n.other_endpoints.len)
+            health_warning(h, n.name,
+                           "The node %.*s also runs %.*s, so a gateway that starts now would not serve it. Set "
+                           "applications[].endpoint or --endpoint.",
+                           SLICE_ARGS(n.name), SLICE_ARGS(n.other_endpoints));
 }
 
 static void check_avoided(const struct server *s, struct health *h)
@@ -525,6 +538,7 @@ static const struct {
     {"mcp_pattern", AFTER_RESTART, check_mcp_patterns},
     {"application", SETTLED, check_applications},
     {"application_node", SETTLED, check_application_nodes},
+    {"endpoint", SETTLED, check_endpoints},
     {"avoided", AT_ONCE, check_avoided},
     {"origin", AT_ONCE, check_origins},
     {"version", AT_ONCE, check_versions},
