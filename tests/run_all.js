@@ -27,7 +27,8 @@ const E2E_MORE = ["hosted_limits", "pages_listener",
   "soak", "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "phoenix_guide",
   "fuzz", "pages_deploys", "pages_network", "pages_ports", "pages_assets",
   "moving", "import_guards", "earlier_calls", "service_nodes", "node_code", "openapi",
-  "spec_arguments", "event_source", "run"];
+  "spec_arguments", "event_source", "run",
+  "run_alone", "endpoint_choice"];
 // Files with cases that need root or nginx, which `make test` skips without them.
 const E2E_AGAIN = ["nodes", "ctl", "ports"];
 // The files for the portable program. Together they use each library that is inside it, and libcurl.

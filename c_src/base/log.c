@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <termios.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -22,6 +23,7 @@ enum {
     LOG_BURST = 5,
     LOG_WINDOW_US = 10 * 1000 * 1000,
     LOG_REPEAT_US = 60 * 1000 * 1000,
+    LOG_QUIET_US = 30 * 1000 * 1000,
     LOG_TEXT_MAX = 120,
     LOG_FORM_MAX = 4000, /* of a line in another form; below PIPE_BUF, too */
     LOG_WORKER_ROOM = 24,
@@ -34,6 +36,8 @@ static int log_fd = 2;
 static int own_fd = -1; /* log_fd, when it was opened here */
 static bool to_journal;
 static bool to_socket;
+static bool to_terminal;
+static _Atomic uint64_t quiet_until_us;
 static log_form_fn *form_now;
 static uint32_t worker; /* 0: this process is none */
 static char texts[LOG_TEXTS][LOG_TEXT_MAX * 4 + 8], long_text[LOG_LONG_MAX * 4 + 8];
@@ -44,6 +48,11 @@ static const char *const level_name[] = {"debug", "info", "warning", "error"};
 void log_set_level(enum log_level level)
 {
     level_now = level;
+}
+
+void log_set_quiet(bool quiet)
+{
+    quiet_until_us = quiet ? clock_now_us() + LOG_QUIET_US : 0;
 }
 
 enum log_level log_level_now(void)
@@ -119,6 +128,7 @@ void log_open(int fd)
         close(own_fd);
     own_fd = -1;
     to_journal = to_socket = false;
+    to_terminal = isatty(fd);
     if (fstat(fd, &st) == 0) {
         to_journal = is_journal(&st);
         to_socket = S_ISSOCK(st.st_mode);
@@ -216,7 +226,10 @@ void log_add(struct log_line *line, const char *fmt, ...)
 
 void log_begin(struct log_line *line, enum log_level level, const char *part, const char *msg)
 {
+    if (level == LOG_INFO && quiet_until_us && clock_now_us() < quiet_until_us)
+        level = LOG_DEBUG;
     line->level = level;
+    line->stands_out = false;
     line->count = 0;
     line->room = sizeof(line->text) - LOG_WORKER_ROOM;
     line->len = to_journal ? 0 : put_time(line->text, line->room);
@@ -225,14 +238,29 @@ void log_begin(struct log_line *line, enum log_level level, const char *part, co
     log_add(line, "level=%s part=%s msg=\"%s\"", level_name[level], part, msg);
 }
 
+/* A program that shares the terminal, such as IEx, may have turned the carriage return off. */
+static size_t put_for_terminal(const struct log_line *l, struct slice line, char *out, size_t size)
+{
+    struct termios mode;
+    bool is_raw = tcgetattr(log_fd, &mode) == 0 && (!(mode.c_oflag & OPOST) || !(mode.c_oflag & ONLCR));
+    bool is_bold = l->stands_out && !form_now;
+    return (size_t)snprintf(out, size, "%s%s%.*s%s%s\n", is_raw ? "\r" : "", is_bold ? "\033[1m" : "", (int)line.len,
+                            line.ptr, is_bold ? "\033[0m" : "", is_raw ? "\r" : "");
+}
+
 /* Returns false when the line would have to wait, or nobody will ever read it. */
 static bool send_line(struct log_line *l)
 {
-    char other[LOG_FORM_MAX + 1];
+    char other[LOG_FORM_MAX + 1], shown[LOG_FORM_MAX + 16];
     size_t n = form_now ? form_now(l, other, LOG_FORM_MAX) : 0;
     char *line = n ? other : l->text;
     n = n ? n : l->len;
-    line[n++] = '\n';
+    if (to_terminal) {
+        n = put_for_terminal(l, slice_make(line, n), shown, sizeof(shown));
+        line = shown;
+    } else {
+        line[n++] = '\n';
+    }
     if (to_socket) /* poll() would call a Unix socket full at a quarter of its buffer. */
         return send(log_fd, line, n, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t)n;
     struct pollfd out = {.fd = log_fd, .events = POLLOUT};

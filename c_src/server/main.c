@@ -19,7 +19,6 @@
 #include "config/flag_config.h"
 #include "ops/import/import.h"
 #include "ops/ctl/ctl.h"
-#include "net/listener.h"
 #include "ops/run/run.h"
 #include "workers/parent.h"
 #include "process_setup.h"
@@ -406,7 +405,7 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     if (!names_cookie(c, cmd) && !cmd->worker)
         log_info("server", "using the default cookie file", "path=%s", log_text(slice_str(cmd->with.default_cookie_file)));
     if (cmd->run)
-        listener_defer(c->admin.port);
+        run_defer_ports(c, !cmd->worker || cmd->worker->slot == 0);
     if (c->workers && !cmd->worker)
         return parent_run(c, cmd->files, cmd->argv);
     struct server *s = process_start_threads(&e) == BG_OK ? server_new_process(c, cookie, cmd->worker, &e) : NULL;
@@ -451,7 +450,8 @@ static int supervise(struct command *cmd, struct environment *environment)
         print_report(&report);
     config_report_fini(&report);
     explicit_bzero(cookie, sizeof(cookie));
-    int rc = good ? run_supervise(cmd->run, c) : EXIT_BADCONF;
+    const struct run_options o = {cmd->run, c, good && flags_run_state_address(&cmd->flags, cmd->run_file)};
+    int rc = good ? run_supervise(&o) : EXIT_BADCONF;
     config_free(c);
     return rc;
 }

@@ -4,11 +4,12 @@ defmodule Mix.Tasks.Beamgate do
   Runs the gateway with the given arguments, and exits with its exit code.
 
       mix beamgate run -- mix phx.server
+      mix beamgate run -- iex -S mix phx.server
       mix beamgate --application myapp@127.0.0.1 --pages
       mix beamgate ctl health
       mix beamgate --help
 
-  The gateway stops gracefully when Mix ends.
+  The gateway stops gracefully when Mix ends. In a terminal, `run` takes the place of Mix if a C compiler is installed.
   """
   use Mix.Task
 
@@ -25,15 +26,58 @@ defmodule Mix.Tasks.Beamgate do
   exit "$status"
   """
 
+  @exec_source Path.join(__DIR__, "beamgate_exec.c")
+  @external_resource @exec_source
+  @exec_code File.read!(@exec_source)
+
   @impl true
   @spec run([String.t()]) :: :ok
   def run(args) do
-    command = ["-c", @supervisor, Mix.Tasks.Compile.Beamgate.program() | args]
+    program = Mix.Tasks.Compile.Beamgate.program()
+    if match?(["run" | _], args) and terminal?(), do: become(program, args)
+    command = ["-c", @supervisor, program | args]
     port = Port.open({:spawn_executable, "/bin/sh"}, [:nouse_stdio, :exit_status, args: command])
 
     receive do
       {^port, {:exit_status, 0}} -> :ok
       {^port, {:exit_status, status}} -> exit({:shutdown, status})
     end
+  end
+
+  # beamgate_exec.c replaces this function.
+  @doc false
+  @spec exec([binary()], [binary()]) :: :error
+  def exec(_arguments, _environment), do: :erlang.nif_error(:not_loaded)
+
+  @spec terminal?() :: boolean()
+  defp terminal? do
+    case File.read_link("/proc/self/fd/0") do
+      {:ok, device} -> String.starts_with?(device, ["/dev/pts/", "/dev/tty", "/dev/console"])
+      {:error, _} -> false
+    end
+  end
+
+  # Returns only if the VM cannot be replaced.
+  @spec become(String.t(), [String.t()]) :: :ok
+  defp become(program, args) do
+    if load_exec(Path.join(Path.dirname(program), "beamgate_exec-#{System.pid()}")) do
+      environment = for {name, value} <- System.get_env(), do: "#{name}=#{value}\0"
+      __MODULE__.exec(Enum.map([program | args], &(&1 <> "\0")), environment)
+    end
+
+    Mix.shell().error("Without a C compiler, the command cannot read the terminal. For IEx, use #{program} run")
+  end
+
+  @spec load_exec(Path.t()) :: boolean()
+  defp load_exec(base) do
+    compiler = System.find_executable("cc")
+    headers = Path.join(:code.root_dir(), "usr/include")
+    options = ["-shared", "-fPIC", "-I", headers, "-o", base <> ".so", base <> ".c"]
+
+    compiler != nil and File.write(base <> ".c", @exec_code) == :ok and
+      match?({_, 0}, System.cmd(compiler, options, stderr_to_stdout: true)) and
+      :erlang.load_nif(String.to_charlist(base), 0) == :ok
+  after
+    Enum.each([".c", ".so"], &File.rm(base <> &1))
   end
 end

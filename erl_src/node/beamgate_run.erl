@@ -1,6 +1,6 @@
 %% What `beamgate run` has each VM of its command evaluate at boot. c_src/ops/run/run_child.c is the other side.
 %%
-%% The agent reports the node once an endpoint serves, and holds SIGTERM back until the gateway has drained. The end of
+%% The agent reports the node once its endpoint serves, and holds SIGTERM back until the gateway has drained. The end of
 %% its input stops the VM, so the VM also stops when the supervisor is killed.
 -module(beamgate_run).
 
@@ -8,122 +8,212 @@
 -scripts([boot/0]).
 -export_type([to_supervisor/0]).
 
-%% The variables of `serves` become the gateway's environment.
--type to_supervisor() :: {started, OsPid :: integer()} | {serves, [{binary(), binary()}]} | {warning | error, binary()}
-                         | sigterm.
+%% The variables of `serves` become the gateway's environment. `sigterm` begins the drain.
+-type to_supervisor() :: {started, OsPid :: integer()} | {serves, [{binary(), binary()}]} | {own_handler, boolean()}
+                         | {warning | notice | error, binary()} | sigterm.
 
 -define(LOOK_MS, 25).
+-define(LOOK_AGAIN_MS, 500).
+
+-include("beamgate_endpoints.hrl").
+-include("beamgate_run_node.hrl").
+-include("beamgate_run_ports.hrl").
 
 %% A VM that the application starts inherits the variables, but not the descriptor. A release's other commands, such
 %% as a migration before the server, are left alone.
 -spec boot() -> term().
 boot() ->
-    [Fd, Socket, Port, Links] = string:lexemes(os:getenv("BEAMGATE_RUN"), " "),
+    [Fd, Socket | Words] = string:lexemes(os:getenv("BEAMGATE_RUN"), " "),
     {ok, Socket} = file:read_link("/proc/self/fd/" ++ Fd),
     Command = os:getenv("RELEASE_COMMAND"),
     false = lists:member(Command, ["eval", "rpc", "remote", "restart", "stop", "pid"]),
     undefined = whereis(beamgate_run),
-    register(beamgate_run, spawn(fun() -> agent(list_to_integer(Fd), Port, Links) end)),
-    is_alive() orelse Command =/= false orelse name_node().
+    Run = settings(Words),
+    Agent = spawn(fun() -> agent(list_to_integer(Fd), Run) end),
+    register(beamgate_run, Agent),
+    [Agent ! {tell, Message} || not is_alive(), Command =:= false, Message <- name_node(map_get(public, Run))],
+    ok = sys:install(application_controller, {fun(_, Event, _) -> before_start(Event, Run) end, none}),
+    spawn(fun() -> watch(Agent, Run, wait) end).
 
-%% Gives `mix phx.server` a name on loopback. The boot waits for it, because applications keep the name that they see.
-name_node() ->
-    _ = os:cmd("\"$BINDIR/epmd\" -daemon"),
-    await_epmd(200),
-    ok = application:set_env(kernel, inet_dist_use_interface, {127, 0, 0, 1}),
-    net_kernel:start([list_to_atom("app" ++ os:getpid() ++ "@127.0.0.1"), longnames]).
-
-await_epmd(Tries) ->
-    Tries =:= 0 orelse element(1, erl_epmd:names({127, 0, 0, 1})) =:= ok
-        orelse receive after ?LOOK_MS -> await_epmd(Tries - 1) end.
+%% A start script may have set PORT again.
+settings([Port, Reserved, Links, Scheme, Address, Sigterm | Named]) ->
+    Public = list_to_integer(Port),
+    Own = case to_port(os:getenv("PORT", "")) of
+              Other when Other =:= none; Other =:= Public -> list_to_integer(Reserved);
+              Other -> Other
+          end,
+    Wish = case Named of [] -> {ports, Own, Public}; _ -> {named, list_to_atom(lists:append(Named))} end,
+    #{public => Public, own => Own, wish => Wish, links => Links, scheme => Scheme, address => Address,
+      forwards => Sigterm =:= "forward"}.
 
 %%% Stopping
 
-agent(Fd, Port, Links) ->
+agent(Fd, #{forwards := Forwards}) ->
     Channel = open_port({fd, Fd, Fd}, [binary, eof]),
     Agent = self(),
-    ok = sys:install(erl_signal_server, {fun(_, Event, _) -> hold_sigterm(Event, Agent) end, none}),
+    ok = sys:install(erl_signal_server, {fun(_, Event, _) -> on_signal_event(Event, Agent, Forwards) end, none}),
     tell(Channel, {started, list_to_integer(os:getpid())}),
-    spawn(fun() -> watch(Channel, Port, Links, false) end),
+    _ = Forwards andalso ask_for_handlers(Agent),
+    serve(Channel, #{own_handler => false, endpoint => none, has_heard => false}).
+
+serve(Channel, #{own_handler := HasOwn, endpoint := Endpoint} = State) ->
     receive
-        sigterm ->
+        {tell, Message} ->
+            tell(Channel, Message),
+            serve(Channel, State);
+        {endpoint, Name} ->
+            serve(Channel, State#{endpoint := Name});
+        {handlers, Handlers} ->
+            IsOwn = not lists:member(erl_signal_handler, Handlers),
+            tell(Channel, {own_handler, IsOwn}),
+            serve(Channel, State#{own_handler := IsOwn});
+        {sigterm, Server} when HasOwn ->
+            Server ! {self(), pass},
+            spawn(fun() -> await_stop(Endpoint), tell(Channel, sigterm) end),
+            serve(Channel, State#{has_heard := true});
+        {sigterm, _} ->
             tell(Channel, sigterm),
             receive {Channel, eof} -> ok end;
         {Channel, eof} ->
-            gen_event:notify(erl_signal_server, sigterm)
+            map_get(has_heard, State) orelse gen_event:notify(erl_signal_server, sigterm)
     end.
 
-%% A debug function runs before the handlers, whichever the application has installed.
-hold_sigterm({in, {notify, sigterm}}, Agent) ->
+%% A debug function runs before the handlers, whichever the application has installed. Calls with a tuple change them.
+on_signal_event({in, {notify, sigterm}}, Agent, _) ->
     Monitor = monitor(process, Agent),
-    Agent ! sigterm,
-    receive {'DOWN', Monitor, _, _, _} -> done end;
-hold_sigterm(_, _) ->
+    Agent ! {sigterm, self()},
+    receive
+        {Agent, pass} -> demonitor(Monitor, [flush]);
+        {'DOWN', Monitor, _, _, _} -> done
+    end;
+on_signal_event({in, {_, _, Call}}, Agent, true) when is_tuple(Call) ->
+    ask_for_handlers(Agent);
+on_signal_event(_, _, _) ->
     none.
+
+%% The agent must not wait for the server, which may be waiting for the agent.
+ask_for_handlers(Agent) -> spawn(fun() -> Agent ! {handlers, gen_event:which_handlers(erl_signal_server)} end).
+
+await_stop(Endpoint) ->
+    whereis(Endpoint) =:= undefined orelse element(1, init:get_status()) =:= stopping
+        orelse receive after ?LOOK_MS -> await_stop(Endpoint) end.
 
 -spec tell(port(), to_supervisor()) -> term().
 tell(Channel, Message) -> catch port_command(Channel, term_to_binary(Message)).
 
 %%% The report
 
-watch(Channel, Port, Links, Warned) ->
-    Endpoints = [Name || Name <- registered(), erlang:function_exported(Name, '__sockets__', 0), has_started(Name)],
-    case [Endpoint || Endpoint <- Endpoints, serves(Endpoint:config(server))] of
-        [] ->
-            Warned orelse Endpoints =:= []
-                orelse tell(Channel, {warning, <<"its endpoint has no server: run bin/server, or set PHX_SERVER=true">>}),
-            receive after ?LOOK_MS -> watch(Channel, Port, Links, Warned orelse Endpoints =/= []) end;
-        Serving ->
-            tell(Channel, report(Serving, Port, Links))
+%% Nothing is looked at before an endpoint runs, since that would load modules while Mix compiles them.
+watch(Agent, Run, Told) ->
+    case running() =/= [] andalso look(Run) of
+        {serves, E, Variables} ->
+            report(Agent, Run, E, Variables),
+            follow(Agent, Run, E, Variables);
+        {error, _} = Error ->
+            Agent ! {tell, Error};
+        {warning, _} = Warning ->
+            _ = Warning =:= Told orelse (Agent ! {tell, Warning}),
+            receive after ?LOOK_AGAIN_MS -> watch(Agent, Run, Warning) end;
+        _ ->
+            receive after ?LOOK_MS -> watch(Agent, Run, Told) end
+    end.
+
+%% A node may take another name, and a script may start the endpoint for PORT after its boot.
+follow(Agent, #{wish := Wish} = Run, #{name := Name, port := Port} = E, Variables) ->
+    receive after ?LOOK_AGAIN_MS -> ok end,
+    IsLinked = nodes(hidden) =/= [],
+    IsCertain = element(1, Wish) =:= named orelse Port =:= map_get(own, Run),
+    case not (IsLinked andalso IsCertain) andalso element(1, init:get_status()) =/= stopping andalso look(Run) of
+        {serves, #{name := Now} = Next, Changed} when Now =/= Name; not IsLinked, Changed =/= Variables ->
+            report(Agent, Run, Next, Changed),
+            follow(Agent, Run, Next, Changed);
+        _ ->
+            follow(Agent, Run, E, Variables)
+    end.
+
+report(Agent, #{address := Address}, #{name := Name, ip := Ip} = E, Variables) ->
+    IsOpened = Address =:= "any" andalso not is_wildcard(address(E)) andalso not stays_private(E),
+    Notice = io_lib:format("its endpoint listens only on ~0tp, but the gateway on all addresses: give --address, or "
+                           "--defaults 0.5", [Ip]),
+    [Agent ! {tell, {notice, text(Notice)}} || IsOpened],
+    Agent ! {endpoint, Name},
+    Agent ! {tell, {serves, [{text(["BEAMGATE_", Key]), text(Value)} || {Key, Value} <- Variables]}}.
+
+look(#{wish := Wish} = Run) ->
+    HasBooted = has_booted(),
+    All = endpoints(),
+    case choose(All, Wish, HasBooted) of
+        {ok, #{runs := true, name := Name} = E} ->
+            has_started(Name) andalso look_at(Name, map_get(config, E), HasBooted, Run);
+        {several, Several} ->
+            {error, text(["it has several endpoints, and PORT does not single one out: name one with --endpoint: ",
+                          names(Several)])};
+        _ when HasBooted ->
+            {warning, text(["the endpoint to serve has not started; these have: ",
+                            names([E || #{runs := true} = E <- All])])};
+        _ ->
+            wait
     end.
 
 %% A supervisor answers when all its children have started.
 has_started(Endpoint) -> is_list(catch supervisor:which_children(Endpoint)).
 
-serves(nil) -> application:get_env(phoenix, serve_endpoints, false) =:= true;
-serves(Server) -> Server =:= true.
-
-report(Serving, Port, Links) ->
+look_at(Name, Config, HasBooted, #{wish := Wish, links := Links} = Run) ->
     Protocols = lists:append(case init:get_argument(proto_dist) of {ok, Lists} -> Lists; error -> [] end),
-    NeedsTls = Links =:= "plain" andalso lists:any(fun(Name) -> lists:suffix("_tls", Name) end, Protocols),
-    TakesPort = lists:any(fun(Endpoint) -> port_of(Endpoint) =:= Port end, Serving),
-    case {listeners(), [Endpoint || Endpoint <- Serving, port_of(Endpoint) =:= os:getenv("PORT")] ++ Serving} of
-        _ when TakesPort ->
-            {error, text(["its endpoint takes port ", Port, " whatever PORT says: in its http options, write port: "
-                          "String.to_integer(System.get_env(\"PORT\", \"4000\")), or give the gateway another --port"])};
-        {[], _} ->
+    NeedsTls = Links =:= "plain" andalso lists:any(fun(Protocol) -> lists:suffix("_tls", Protocol) end, Protocols),
+    Judges = case Wish of {named, _} -> running(); _ -> [Name] end,
+    HasServer = lists:any(fun(Judge) -> has_server(running_option(Judge, server)) end, Judges),
+    case listeners() of
+        _ when not HasServer ->
+            {warning, text(["its endpoint ", 'Elixir.Kernel':inspect(Name),
+                            " has no server: run bin/server, or set PHX_SERVER=true"])};
+        [] when HasBooted ->
             {error, <<"its node accepts no connections: set RELEASE_DISTRIBUTION to sname or name, not to none">>};
+        [] ->
+            wait;
         _ when NeedsTls ->
             {error, <<"its node uses TLS for distribution: give --config a file with node.tls_certificate">>};
-        {[Listener | _], [Endpoint | _]} ->
-            {serves, [{text(["BEAMGATE_", Name]), text(Value)} || {Name, Value} <- variables(Listener, Endpoint)]}
+        [Listener | _] ->
+            _ = correct(endpoint(Name, Config(otp_app), true, Config), endpoints(), Run),
+            offer(Listener, endpoint(Name, Config(otp_app), true, Config), Run)
+    end.
+
+offer(Listener, E, #{public := Public} = Run) ->
+    case [Other || #{server := true, runs := true, port := Port} = Other <- endpoints(), Port =:= Public, Port > 0] of
+        [] ->
+            {serves, E, variables(Listener, E, Run)};
+        Takers ->
+            {error, text([names(Takers), " takes port ", integer_to_list(Public), " whatever PORT says: in its http "
+                          "options, write port: String.to_integer(System.get_env(\"PORT\", \"4000\")), or pass PORT on "
+                          "as in sh -c 'MY_PORT=$PORT exec bin/server', or give the gateway another --port"])}
     end.
 
 %% The gateway's name is as unique as the node's, and fits no pattern of the application's nodes.
-variables({Ip, Port}, Endpoint) ->
+variables({Ip, Port}, #{name := Name} = E, #{public := Public, address := Address} = Run) ->
     [_, Host] = string:split(atom_to_list(node()), "@"),
     Loopback = maps:get(Ip, #{{0, 0, 0, 0} => {127, 0, 0, 1}, {0, 0, 0, 0, 0, 0, 0, 0} => {0, 0, 0, 0, 0, 0, 0, 1}}, Ip),
-    IsPrivate = Endpoint:config(code_reloader) =:= true andalso http_option(ip, Endpoint) =:= {127, 0, 0, 1},
     [{"NODE", atom_to_list(node())}, {"COOKIE", atom_to_list(erlang:get_cookie())},
-     {"RUN_NAME", io_lib:format("beamgate-~8.16.0b@~s", [erlang:phash2(node(), 1 bsl 32), Host])},
+     {"RUN_NAME", io_lib:format("beamgate-~b-~8.16.0b@~s", [Public, erlang:phash2(node(), 1 bsl 32), Host])},
      {"RUN_NODE_IP", inet:ntoa(Loopback)}, {"RUN_NODE_PORT", integer_to_list(Port)},
-     {"RUN_ENDPOINT", 'Elixir.Kernel':inspect(Endpoint)}]
-    ++ [{"RUN_NODE_ADDRESS", inet:ntoa(Ip)} || Ip =:= Loopback] ++ [{"RUN_ADDRESS", "127.0.0.1"} || IsPrivate].
+     {"RUN_ENDPOINT", 'Elixir.Kernel':inspect(Name)}, {"RUN_URL", url(E, Run)}]
+    ++ [{"RUN_NODE_ADDRESS", inet:ntoa(Ip)} || Ip =:= Loopback]
+    ++ [{"RUN_ADDRESS", inet:ntoa(address(E))} || Address =:= "endpoint" orelse stays_private(E)].
+
+stays_private(#{config := Config} = E) ->
+    is_private(E) andalso (Config(code_reloader) =:= true orelse
+                           is_pid(whereis('Elixir.Mix.State')) andalso lists:member('Elixir.Mix':env(), [dev, test])).
+
+address(#{ip := Ip} = E) ->
+    case is_private(E) of
+        _ when tuple_size(Ip) >= 4 -> Ip;
+        true -> {127, 0, 0, 1};
+        false -> {0, 0, 0, 0}
+    end.
+
+is_wildcard(Ip) -> lists:sum(tuple_to_list(Ip)) =:= 0.
 
 %% net_kernel owns the sockets on which the node accepts others.
 listeners() ->
-    [Address || Kernel <- [whereis(net_kernel)], is_pid(Kernel), {links, Links} <- [process_info(Kernel, links)],
-                Socket <- Links, is_port(Socket), {ok, Address} <- [catch inet:sockname(Socket)]].
-
-port_of(Endpoint) ->
-    case http_option(port, Endpoint) of
-        Port when is_integer(Port) -> integer_to_list(Port);
-        Text when is_binary(Text) -> binary_to_list(Text);
-        _ -> none
-    end.
-
-http_option(Key, Endpoint) ->
-    Options = Endpoint:config(http),
-    is_list(Options) andalso proplists:get_value(Key, Options).
-
-text(Characters) -> unicode:characters_to_binary(Characters).
+    [Address || is_alive(), Kernel <- [whereis(net_kernel)], is_pid(Kernel),
+                {links, Links} <- [process_info(Kernel, links)], Socket <- Links, is_port(Socket),
+                {ok, Address} <- [catch inet:sockname(Socket)]].

@@ -16,6 +16,8 @@ enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR };
 /* Lines below level are not written. Default LOG_INFO. */
 void log_set_level(enum log_level level);
 enum log_level log_level_now(void);
+/* While this is on, but for at most half a minute, lines of LOG_INFO count as LOG_DEBUG. */
+void log_set_quiet(bool quiet);
 const char *log_level_name(enum log_level level);
 /* Parses debug|info|warning|error. Returns 0 or BG_EINVAL. */
 int log_level_parse(struct slice name, enum log_level *level) MUST_CHECK;
@@ -33,6 +35,7 @@ struct log_field {
 
 struct log_line {
     enum log_level level;
+    bool stands_out;   /* whether a terminal shows it in bold */
     struct slice time; /* It is empty where the journal adds the time. */
     struct log_field fields[LOG_FIELDS_MAX];
     size_t count, len, room;

@@ -36,8 +36,9 @@ struct listener_sharing {
 
 /* It holds for all listeners that this process makes from now on. *s is borrowed. */
 void listener_share(const struct listener_sharing *s);
-/* From now on this process only binds its sockets, but for that of this port, so clients are refused. */
-void listener_defer(uint16_t except_port);
+/* From now on this process only binds its sockets, but for that of this port, so clients are refused. The
+ * first port that opens ends log_set_quiet(), and logs the URL unless that is NULL. url is borrowed. */
+void listener_defer(uint16_t except_port, const char *url);
 /* Ends that: the listeners open their ports within a moment. */
 void listener_end_deferral(void);
 /* Returns a listening socket for o's address and port, which may be systemd's, or a negative code with a text. */

@@ -2,7 +2,7 @@
  * run.c: the supervisor of `beamgate run`, which is process 1 of a container. It serves nobody, and has two children:
  * the application, and the gateway once the application serves.
  *
- * Invariant: the application is told to stop only when no gateway runs.
+ * Invariant: the application is told to stop only when no gateway runs, unless it handles SIGTERM itself (N-2104).
  */
 #include "ops/run/run.h"
 
@@ -20,6 +20,7 @@
 #include "base/file.h"
 #include "base/timers.h"
 #include "codec/term.h"
+#include "net/listener.h"
 #include "run_child.h"
 
 enum { TICK_MS = 100, SIGNAL_EXIT_BASE = 128 };
@@ -37,7 +38,10 @@ struct supervisor {
     bool channel_closed;
     bool stopping;
     bool child_told;
+    bool has_own_handler; /* whether the VM gets SIGTERM at once, and says when the drain begins */
+    bool has_reported;
     int child_code;
+    int child_signal; /* that has killed it, or 0 */
     int failure_code; /* exit code in place of the child's, if not 0 */
     uint64_t silence_deadline_us;
     uint64_t gateway_deadline_us;
@@ -66,20 +70,30 @@ static void fail(struct supervisor *s, int exit_code)
 
 /* ---- events -------------------------------------------------------------------------------------------- */
 
-/* The gateway decides whether a further SIGTERM is a repeat of the first. */
+/* The gateway decides whether a further SIGTERM is a repeat of the first. The VM gets a terminal's Ctrl-C itself, and
+ * asks its user what to do. */
+static void take_signal(struct supervisor *s, const struct signalfd_siginfo *info)
+{
+    int signum = (int)info->ssi_signo;
+    if (signum == SIGCHLD || (signum == SIGINT && info->ssi_code == SI_KERNEL && s->vm))
+        return;
+    if (signum == SIGTERM && s->has_own_handler && s->vm && s->gateway && !s->stopping) {
+        send_signal(s->vm, SIGTERM);
+        return;
+    }
+    send_signal(s->gateway, signum == SIGINT ? SIGTERM : signum);
+    if (signum == SIGTERM || signum == SIGINT)
+        s->stopping = true;
+}
+
 static void read_signals(struct supervisor *s)
 {
     struct signalfd_siginfo info;
-    while (read(s->signals, &info, sizeof(info)) == sizeof(info)) {
-        int signum = (int)info.ssi_signo;
-        if (signum != SIGCHLD)
-            send_signal(s->gateway, signum);
-        if (signum == SIGTERM || signum == SIGINT)
-            s->stopping = true;
-    }
+    while (read(s->signals, &info, sizeof(info)) == sizeof(info))
+        take_signal(s, &info);
 }
 
-/* A second report comes from a node that has restarted, and listens elsewhere. */
+/* A second report comes from a node that has restarted or has taken another name. */
 static void take_report(struct supervisor *s, struct slice variables)
 {
     if (!s->stopping && !s->variables.len)
@@ -87,6 +101,7 @@ static void take_report(struct supervisor *s, struct slice variables)
     file_wipe(&s->variables);
     buf_add_slice(&s->variables, variables);
     s->silence_deadline_us = 0;
+    s->has_reported = true;
 }
 
 static void on_message(void *ctx, struct slice message)
@@ -98,10 +113,16 @@ static void on_message(void *ctx, struct slice message)
         stop(s);
     } else if (term_as_pair(message, "started", &value) && term_as_int(value, &pid) && pid > 1 && pid <= INT32_MAX) {
         s->vm = (pid_t)pid;
+        s->has_own_handler = false;
+    } else if (term_as_pair(message, "own_handler", &value)) {
+        s->has_own_handler = term_is_atom(value, "true");
     } else if (term_as_pair(message, "serves", &value)) {
         take_report(s, value);
     } else if (term_as_pair(message, "warning", &value) && term_as_binary(value, &value)) {
         log_warning("run", "the port stays closed until the application serves", "reason=%s", log_long_text(value));
+        s->silence_deadline_us = 0;
+    } else if (term_as_pair(message, "notice", &value) && term_as_binary(value, &value)) {
+        log_warning("run", "this differs from a start without the gateway", "reason=%s", log_long_text(value));
     } else if (term_as_pair(message, "error", &value) && term_as_binary(value, &value)) {
         log_error("run", "cannot serve the application", "reason=%s", log_long_text(value));
         fail(s, EXIT_BADCONF);
@@ -132,6 +153,7 @@ static void reap(struct supervisor *s)
         } else if (pid == s->child.pid || pid == s->vm) {
             s->child.pid = pid == s->child.pid ? 0 : s->child.pid;
             s->child_code = code;
+            s->child_signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
             stop(s);
         }
     }
@@ -207,10 +229,27 @@ static bool fork_gateway(struct supervisor *s)
     return pid == 0;
 }
 
+/* The end of process 1 kills a migration whose shell has obeyed SIGTERM. That VM still holds the agent's socket. */
+static bool awaits_orphan(const struct supervisor *s)
+{
+    return getpid() == 1 && s->child_told && !s->failure_code && !s->has_reported && !s->channel_closed;
+}
+
+static int tell_end(const struct supervisor *s)
+{
+    int code = s->failure_code ? s->failure_code : s->child_code;
+    bool was_killed = s->child_signal == SIGKILL && !s->failure_code;
+    log_write(code ? LOG_WARNING : LOG_INFO, "run",
+              s->failure_code ? "application stopped because of the error above" : "application ended",
+              "exit_code=%d signal=\"%s\" hint=\"%s\"", code, s->child_signal ? strsignal(s->child_signal) : NULL,
+              was_killed ? "the kernel kills a process when memory runs out: check the container's limit" : NULL);
+    return code;
+}
+
 /* Signals are read before children are reaped: a gateway that got the same signal as we did has not failed. */
 static int supervise(struct supervisor *s)
 {
-    while (s->child.pid || s->vm || s->gateway) {
+    while (s->child.pid || s->vm || s->gateway || awaits_orphan(s)) {
         struct pollfd fds[] = {{s->signals, POLLIN, 0}, {s->channel_closed ? -1 : s->child.channel, POLLIN, 0}};
         (void)poll(fds, ARRAY_SIZE(fds), s->stopping || s->silence_deadline_us ? TICK_MS : -1);
         read_signals(s);
@@ -222,8 +261,7 @@ static int supervise(struct supervisor *s)
         if (s->stopping && !s->gateway && !s->child_told && (s->child.pid || s->vm))
             tell_child(s);
     }
-    log_write(s->child_code ? LOG_WARNING : LOG_INFO, "run", "application ended", "exit_code=%d", s->child_code);
-    return s->failure_code ? s->failure_code : s->child_code;
+    return tell_end(s);
 }
 
 /* An ignored SIGCHLD, which a process can inherit, would hide the exit codes. */
@@ -240,12 +278,12 @@ static int open_signals(struct supervisor *s, struct err *e)
     return s->signals >= 0 ? BG_OK : err_set(e, BG_ESYS, 0, "cannot receive signals: %s", strerror(errno));
 }
 
-int run_supervise(char **command, const struct server_config *c)
+int run_supervise(const struct run_options *o)
 {
     struct supervisor s = {.silence_deadline_us = clock_now_us() + SILENCE_US};
     struct err e = {0};
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
-    if (open_signals(&s, &e) != BG_OK || run_child_start(&s.child, command, c, &e) != BG_OK) {
+    if (open_signals(&s, &e) != BG_OK || run_child_start(&s.child, o, &e) != BG_OK) {
         log_error("run", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;
     }
@@ -261,6 +299,17 @@ int run_supervise(char **command, const struct server_config *c)
 bool run_is_gateway(void)
 {
     return getenv("BEAMGATE_RUN_NAME") != NULL;
+}
+
+bool run_ignores(int signum)
+{
+    return signum == SIGINT && run_is_gateway();
+}
+
+void run_defer_ports(const struct server_config *c, bool announces)
+{
+    log_set_quiet(true);
+    listener_defer(c->admin.port, announces ? getenv("BEAMGATE_RUN_URL") : NULL);
 }
 
 void run_pin_node(struct cluster *cluster, const char *node)

@@ -25,7 +25,7 @@ extern const struct node_script beamgate_run_boot;
 
 enum {
     CHANNEL_FD_MIN = 100, /* above the descriptors that shell scripts use by number */
-    SCRIPT_MAX = 8192,    /* bytes of the compressed script */
+    SCRIPT_MAX = 16384,   /* bytes of the compressed script */
     MESSAGE_MAX = 8192,
     TERM_VERSION_BYTE = 131,
     TERM_COMPRESSED_BYTE = 80,
@@ -74,22 +74,36 @@ static bool add_evaluation(const char *variable)
     return ok;
 }
 
-/* Mix never gets to ERL_ZFLAGS, and a release's env.sh often replaces ERL_AFLAGS. The script runs only once. */
-static bool export_agent(int channel, const struct server_config *c)
+/* An entry without an endpoint gets the one that the agent chooses. */
+static const char *named_endpoint(const struct server_config *c)
 {
-    char text[96];
+    for (uint32_t i = 0; i < c->applications_count; i++)
+        if (!c->applications[i].endpoint)
+            return "";
+    return c->applications_count ? c->applications[0].endpoint : "";
+}
+
+/* Mix never gets to ERL_ZFLAGS, and a release's env.sh often replaces ERL_AFLAGS. The script runs only once. */
+static bool export_agent(int channel, const struct run_options *o, uint16_t port)
+{
+    const struct server_config *c = o->config;
+    const char *address = is_on(c->listen.endpoint_address) ? "endpoint" : "any";
+    char text[512];
     struct stat st;
     int fd = fcntl(channel, F_DUPFD, CHANNEL_FD_MIN);
     if (fd < 0 || fstat(fd, &st) != 0)
         return false;
-    snprintf(text, sizeof(text), "%d socket:[%llu] %u %s", fd, (unsigned long long)st.st_ino, c->listen.port,
-             c->node.tls_certificate ? "tls" : "plain");
+    snprintf(text, sizeof(text), "%d socket:[%llu] %u %u %s %s %s %s %s", fd, (unsigned long long)st.st_ino,
+             c->listen.port, port, c->node.tls_certificate ? "tls" : "plain",
+             c->listen.tls_certificate ? "https" : "http", o->states_address ? "stated" : address,
+             is_on(c->drain.forward_sigterm) ? "forward" : "hold", named_endpoint(c));
     return setenv("BEAMGATE_RUN", text, 1) == 0 && export_script() && add_evaluation("ERL_AFLAGS") &&
            add_evaluation("ERL_ZFLAGS");
 }
 
-static _Noreturn void become_child(char **command, const struct server_config *c, int channel, uint16_t port)
+static _Noreturn void become_child(const struct run_options *o, int channel, uint16_t port)
 {
+    char **command = o->command;
     char number[8];
     sigset_t none;
     sigemptyset(&none);
@@ -97,15 +111,16 @@ static _Noreturn void become_child(char **command, const struct server_config *c
     sigprocmask(SIG_SETMASK, &none, NULL);
     snprintf(number, sizeof(number), "%u", port);
     unsetenv("BEAMGATE_NODE");
-    if (setenv("PORT", number, 1) == 0 && export_agent(channel, c))
+    if (setenv("PORT", number, 1) == 0 && export_agent(channel, o, port))
         execvp(command[0], command);
     int why = errno;
-    log_error("run", "cannot run the command", "command=%s reason=\"%s\"", log_text(slice_str(command[0])),
-              strerror(why));
+    log_error("run", "cannot run the command", "command=%s reason=\"%s\" hint=\"%s\"", log_text(slice_str(command[0])),
+              strerror(why),
+              strchr(command[0], ' ') ? "a command line needs a shell: beamgate run -- sh -c 'LINE'" : NULL);
     _exit(why == ENOENT ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE);
 }
 
-int run_child_start(struct run_child *child, char **command, const struct server_config *c, struct err *e)
+int run_child_start(struct run_child *child, const struct run_options *o, struct err *e)
 {
     int pair[2];
     pid_t parent = getpid();
@@ -118,12 +133,12 @@ int run_child_start(struct run_child *child, char **command, const struct server
     if (child->pid == 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent))
         _exit(EXIT_FAILURE);
     if (child->pid == 0)
-        become_child(command, c, pair[1], port);
+        become_child(o, pair[1], port);
     int rc = child->pid > 0 ? BG_OK : err_set(e, BG_ESYS, 0, "no process for the child: %s", strerror(errno));
     close(pair[1]);
     if (rc == BG_OK)
-        log_info("run", "application started", "command=%s pid=%d its_port=%u", log_text(slice_str(command[0])),
-                 (int)child->pid, port);
+        log_debug("run", "application started", "command=%s pid=%d its_port=%u", log_text(slice_str(o->command[0])),
+                  (int)child->pid, port);
     return rc;
 }
 

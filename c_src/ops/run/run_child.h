@@ -4,7 +4,7 @@
 
 #include <sys/types.h>
 
-#include "config/config.h"
+#include "ops/run/run.h"
 
 struct run_child {
     pid_t pid;   /* 0 once it is reaped */
@@ -12,9 +12,9 @@ struct run_child {
     int port_fd; /* a bound socket that keeps the child's PORT from being given away */
 };
 
-/* Starts the command, for a gateway with this configuration. The child is killed when this process dies. A command
+/* Starts the command. The child is killed when this process dies. A command
  * that cannot be executed ends with 126 or 127, as in a shell. Returns BG_OK, or BG_ESYS with a text. */
-int run_child_start(struct run_child *child, char **command, const struct server_config *c, struct err *e) MUST_CHECK;
+int run_child_start(struct run_child *child, const struct run_options *o, struct err *e) MUST_CHECK;
 /* Closes the descriptors. */
 void run_child_close(struct run_child *child);
 

@@ -20,6 +20,7 @@
 #include "codec/log_json.h"
 #include "codec/tls.h"
 #include "net/listener.h"
+#include "ops/run/run.h"
 #include "parent_state.h"
 #include "worker.h"
 
@@ -90,7 +91,7 @@ static void on_signal(uv_signal_t *h, int signum)
         for (uint32_t i = 0; i <= p->board->count; i++)
             if (p->children[i].pid)
                 kill(p->children[i].pid, signum);
-    } else if (process_signal_repeats()) {
+    } else if (run_ignores(signum) || process_signal_repeats()) {
         return;
     } else if (!p->board->stopping) {
         parent_stop(p);
@@ -112,6 +113,7 @@ static void watch_start(struct parent *p)
     if (!p->board->started && children_count(p, WORKER_READY, WORKER_READY) >= count) {
         p->board->started = true;
         log_info("workers", "all workers are ready", "workers=%u", count);
+        log_set_quiet(false);
     }
 }
 

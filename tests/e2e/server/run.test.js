@@ -8,21 +8,17 @@ const path = require("node:path");
 const { promisify } = require("node:util");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Child, Run, eventually, freePort, httpGet, sleep } = require("../harness");
-const { QUICK, buildRelease, descendants } = require("../support/run_rig");
+const { QUICK, buildRelease, connects, descendants } = require("../support/run_rig");
 
 let run, project, release;
 let started = 0;
 
 const isAlive = (pid) => fs.existsSync(`/proc/${pid}`) && !/\) Z /.test(fs.readFileSync(`/proc/${pid}/stat`, "utf8"));
-const connects = (port, host = "127.0.0.1") =>
-  new Promise((resolve) => {
-    const socket = net.connect(port, host, () => resolve(Boolean(socket.destroy()))).on("error", () => resolve(false));
-  });
 
 async function start({ flags = [], env = {}, command = [path.join(release, "bin/server")], cwd } = {}) {
   const port = await freePort();
   const own = { ...run.env, ...QUICK, PORT: `${port}`, RELEASE_NODE: `myapp${++started}`, ...env };
-  const app = run.add(new Child("run", BINARY, ["run", ...flags, "--", ...command], { env: own, cwd }));
+  const app = run.add(new Child("run", BINARY, ["run", "--log-level", "debug", ...flags, "--", ...command], { env: own, cwd }));
   const exec = async (program, ...args) => (await promisify(execFile)(program, args, { env: own })).stdout;
   const pidOf = async (pattern) => Number(pattern.exec(await app.waitLine(pattern))[1]);
   return Object.assign(app, {
@@ -145,7 +141,7 @@ describe("beamgate run", () => {
     fs.writeFileSync(file, text(77));
     const port = await freePort();
     const ENV_SH = "export RELEASE_DISTRIBUTION=name RELEASE_NODE=other@nowhere.invalid RELEASE_COOKIE=its ERL_AFLAGS=";
-    const flags = ["--config", file, "--port", `${port}`, "--trusted-proxy", "private"];
+    const flags = ["--config", file, "--port", `${port}`, "--trusted-proxy", "private", "--drain-delay-ms", "9"];
     const app = await (await start({ flags, env: { ENV_SH, FORCE_SSL: "true" } })).open();
     const headers = { "x-forwarded-proto": "https", "x-forwarded-for": "10.1.1.1, 203.0.113.7" };
     assert.match((await httpGet(port, "/seen", { headers })).body, /url: https:[^]*remote_ip: 203.0.113.7/);
@@ -153,7 +149,8 @@ describe("beamgate run", () => {
     app.process.kill("SIGHUP");
     await app.waitLine(/configuration reloaded/);
     const config = await app.ctl("config");
-    for (const value of [/timeout_ms\W+1234/, /batch\W+88/, /wait_ms\W+4321/]) assert.match(config, value);
+    for (const value of [/timeout_ms\W+1234/, /batch\W+88/, /wait_ms\W+4321/, /drain.delay_ms\W+9\b/])
+      assert.match(config, value);
     process.kill(await app.vm(), "SIGTERM");
     assert.equal((await app.exited).code, 0, app.log());
   });
@@ -164,6 +161,7 @@ describe("beamgate run", () => {
     assert.match((await app.get("/seen", { headers })).body, /url: http:[^]*remote_ip: 127.0.0.1/);
     process.kill(await app.vm(), "SIGKILL");
     assert.equal((await app.exited).code, 137);
+    assert.match(app.lines.at(-1), /application ended.* exit_code=137 signal="Killed" hint=.*memory/);
   });
 
   it("stops the application when the gateway dies", async () => {
@@ -171,6 +169,7 @@ describe("beamgate run", () => {
     process.kill(await app.gateway(), "SIGKILL");
     assert.equal((await app.exited).code, 137);
     assert.match(app.log(), /the gateway has failed[^]*stopped in order/);
+    assert.match(app.lines.at(-1), /because of the error above" exit_code=137/);
   });
 
   it("leaves nothing behind when it is killed, also behind a script that does not exec", async () => {
@@ -186,7 +185,7 @@ describe("beamgate run", () => {
     const env = { MIX_ENV: "prod", PHX_SERVER: "true", MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined };
     const app = await start({ command: ["mix", "phx.server"], cwd: project, env });
     assert.match(await app.waitLine(/the port is open/, 60000), /address=127\.0\.0\.1/);
-    assert.match((await app.get("/node")).body, /^app\d+@127\.0\.0\.1$/);
+    assert.match((await app.get("/node")).body, /^myapp-[0-9a-f]{12}@127\.0\.0\.1$/);
     await stops(app);
   });
 
@@ -212,6 +211,7 @@ describe("beamgate run", () => {
     const early = sync("--log-level", "error", "--", "sh", "-c", script, "--cookie");
     assert.deepEqual([early.status, early.stdout, early.stderr], [3, "in out", "err"]);
     assert.equal(sync("--", "/no/such/program").status, 127);
+    assert.match(JSON.parse(sync("--log-format", "json", "--", "true && true").stderr.split("\n")[0]).hint, /sh -c/);
     const app = await start({ command: ["sh", "-c", "(sh -c 'echo orphan $$' &); exec sleep 600"] });
     const [, orphan] = /^orphan (\d+)/.exec(await app.waitLine(/^orphan/));
     await eventually(() => !fs.existsSync(`/proc/${orphan}`), "the orphan is reaped");

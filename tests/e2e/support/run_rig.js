@@ -2,6 +2,7 @@
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
+const net = require("node:net");
 const path = require("node:path");
 const { ROOT } = require("../harness");
 const { write } = require("./manual");
@@ -29,6 +30,43 @@ function buildRelease(run) {
   return { project, release };
 }
 
+const umbrellaProject = (name, more) => `defmodule ${name}.MixProject do
+  use Mix.Project
+  def project, do: [version: "0.1.0", prune_code_paths: false, ${more}]
+`;
+const MIX = { MIX_ENV: "prod", MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined };
+
+// Builds an umbrella around tests/hosted/table/run_umbrella.exs. Returns how to start it with Mix and as a release.
+function buildUmbrella(run) {
+  const project = path.join(run.dir, "umbrella");
+  const releases = "releases: [both: [applications: [admin: :permanent, shop: :permanent], include_erts: false]]";
+  write(project, "mix.exs", `${umbrellaProject("Both", `apps_path: "apps", ${releases}`)}end\n`);
+  write(project, "config/config.exs", "import Config\n");
+  write(project, "config/runtime.exs", `Code.eval_file("${ROOT}/tests/hosted/table/run_umbrella.exs")\n`);
+  for (const [name, deps] of Object.entries({ Admin: "", Shop: "{:admin, in_umbrella: true}" })) {
+    const app = name.toLowerCase();
+    const head = umbrellaProject(name, `app: :${app}, build_path: "../../_build", deps: [${deps}]`);
+    const application = `def application, do: [extra_applications: [:logger, :crypto], mod: {${name}, []}]`;
+    write(project, `apps/${app}/mix.exs`, `${head}  ${application}\nend\n`);
+    const start = `def start(_, _), do: apply(Umbrella, :start, ["${name.toUpperCase()}"])`;
+    write(project, `apps/${app}/lib/${app}.ex`, `defmodule ${name} do\n  use Application\n  ${start}\nend\n`);
+  }
+  const env = { ...run.env, ...QUICK, ...MIX, RELEASE_COOKIE: run.cookie, RELEASE_DISTRIBUTION: "name" };
+  execFileSync("mix", ["release", "--quiet"], { cwd: project, env });
+  const mix = ["-S", "mix", "run", "--no-compile", "--no-halt"];
+  const release = [path.join(project, "_build/prod/rel/both/bin/both"), "start"];
+  const commands = {
+    Mix: (node) => ["elixir", ...(node ? ["--name", node] : []), ...mix],
+    "a release": () => release,
+  };
+  return { cwd: project, env, commands };
+}
+
+const connects = (port, host = "127.0.0.1") =>
+  new Promise((resolve) => {
+    const socket = net.connect(port, host, () => resolve(Boolean(socket.destroy()))).on("error", () => resolve(false));
+  });
+
 // Returns the pids of all processes below this one.
 function descendants(pid) {
   const list = (file) => (fs.existsSync(file) ? fs.readFileSync(file, "utf8").match(/\d+/g) : null) ?? [];
@@ -37,4 +75,4 @@ function descendants(pid) {
   return children.flatMap((child) => [child, ...descendants(child)]);
 }
 
-module.exports = { QUICK, buildRelease, descendants };
+module.exports = { QUICK, buildRelease, buildUmbrella, connects, descendants };

@@ -1,0 +1,86 @@
+%% The part of `beamgate run`'s agent that gives a VM without distribution a name on loopback (N-2102).
+
+%% The boot waits for the name, because applications keep the name that they see. Returns messages for the supervisor.
+name_node(Port) ->
+    _ = os:cmd("\"$BINDIR/epmd\" -daemon"),
+    Stable = stable_name(Port),
+    {Name, Messages} =
+        case lists:keymember(Stable, 1, epmd_names(200)) of
+            false -> {Stable, []};
+            true -> {Stable ++ "-" ++ os:getpid(),
+                     [{notice, text(["the node's name has a suffix, since ", Stable, " still runs"])}]}
+        end,
+    case with_cookie(fun() -> start_distribution(list_to_atom(Name ++ "@127.0.0.1")) end) of
+        {ok, Supervisor} ->
+            ok = sys:install(kernel_sup, {fun(_, Event, _) -> give_way(Event, Supervisor) end, none}),
+            Messages;
+        {error, Reason} ->
+            [{error, text(io_lib:format("its VM cannot become a node: ~0tP", [Reason, 14]))}]
+    end.
+
+epmd_names(Tries) ->
+    case erl_epmd:names({127, 0, 0, 1}) of
+        {ok, Names} -> Names;
+        _ when Tries =:= 0 -> [];
+        _ -> receive after ?LOOK_MS -> epmd_names(Tries - 1) end
+    end.
+
+%% Containers differ in their host's name, and machines with one name in their id.
+stable_name(Port) ->
+    {ok, Folder} = file:get_cwd(),
+    {ok, Host} = inet:gethostname(),
+    Machine = case file:read_file("/etc/machine-id") of {ok, Id} -> Id; _ -> <<>> end,
+    <<Hash:48, _/binary>> = erlang:md5(text([Host, 0, Machine, 0, Folder, 0, integer_to_list(Port)])),
+    Project = case [C || C <- string:lowercase(filename:basename(Folder)), C >= $a andalso C =< $z orelse C =:= $_] of
+                  [] -> "app";
+                  Letters -> lists:sublist(Letters, 40)
+              end,
+    lists:flatten(io_lib:format("~s-~12.16.0b", [Project, Hash])).
+
+%% This is what net_kernel:start/2 does, but the child is temporary, so that give_way/2 can stop it.
+start_distribution(Name) ->
+    Options = #{name => Name, name_domain => longnames, clean_halt => false, supervisor => net_sup_dynamic},
+    Before = application:get_env(kernel, inet_dist_use_interface),
+    ok = application:set_env(kernel, inet_dist_use_interface, {127, 0, 0, 1}),
+    Result = supervisor:start_child(kernel_sup, #{id => beamgate_run, type => supervisor, restart => temporary,
+                                                  start => {erl_distribution, start_link, [Options]}}),
+    ok = case Before of
+             {ok, Interface} -> application:set_env(kernel, inet_dist_use_interface, Interface);
+             undefined -> application:unset_env(kernel, inet_dist_use_interface)
+         end,
+    Result.
+
+%% A debug function runs before kernel_sup handles the application's own Node.start/2.
+give_way({in, {'$gen_call', _, {start_child, #{id := net_sup_dynamic}}}}, Supervisor) ->
+    ok = gen_server:stop(Supervisor),
+    done;
+give_way(_, _) ->
+    none.
+
+%% Erlang writes a cookie into HOME. Where it cannot, it gets one from the other folder in which it looks.
+with_cookie(Start) ->
+    File = filename:join(os:getenv("HOME", "/"), ".erlang.cookie"),
+    Trial = File ++ "." ++ os:getpid(),
+    Other = filename:join(filename:basedir(user_config, "erlang"), ".erlang.cookie"),
+    case filelib:is_file(File) orelse filelib:is_file(Other) orelse file:write_file(Trial, <<>>) of
+        true -> Start();
+        ok -> _ = file:delete(Trial), Start();
+        {error, _} -> with_temporary_cookie(Start, string:trim(os:cmd("mktemp -d 2>/dev/null")))
+    end.
+
+with_temporary_cookie(_, "") ->
+    {error, 'neither HOME nor TMPDIR can take a cookie'};
+with_temporary_cookie(Start, Folder) ->
+    File = filename:join([Folder, "erlang", ".erlang.cookie"]),
+    {ok, Random} = file:open("/dev/urandom", [read, raw, binary]),
+    {ok, Bytes} = file:read(Random, 20),
+    ok = file:close(Random),
+    ok = filelib:ensure_dir(File),
+    ok = file:write_file(File, binary:encode_hex(Bytes)),
+    ok = file:change_mode(File, 8#400),
+    Before = os:getenv("XDG_CONFIG_HOME"),
+    os:putenv("XDG_CONFIG_HOME", Folder),
+    Result = Start(),
+    _ = case Before of false -> os:unsetenv("XDG_CONFIG_HOME"); _ -> os:putenv("XDG_CONFIG_HOME", Before) end,
+    _ = file:del_dir_r(Folder),
+    Result.

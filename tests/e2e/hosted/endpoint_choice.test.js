@@ -1,0 +1,178 @@
+// Which endpoint is served, by `beamgate run` and by a separate gateway, for a table of applications (N-2100).
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, describe, it } = require("node:test");
+const { BINARY, Child, Run, ctl, eventually, freePort, httpGet } = require("../harness");
+const { buildUmbrella } = require("../support/run_rig");
+
+let run, umbrella;
+let count = 0;
+
+// Port 0 stands for a port of its own. tests/hosted/table/run_umbrella.exs explains the words.
+const SHOP = "Shop:any:PORT:true";
+const ADMIN = "Admin:loopback:0:true";
+const BOTH = `${ADMIN} ${SHOP}`;
+const SEVERAL = /several endpoints.*Admin.Endpoint Shop.Endpoint/;
+const TABLE = [
+  ["one endpoint", { ENDPOINTS: SHOP, SHOP: "Shop" }, "Shop", "Shop"],
+  ["a private one first", { ENDPOINTS: BOTH, SHOP: "Admin pause Shop" }, "Shop", SEVERAL],
+  ["a private one last", { ENDPOINTS: BOTH, SHOP: "Shop pause Admin" }, "Shop", SEVERAL],
+  ["a site that starts after the boot", { ENDPOINTS: BOTH, SHOP: "Admin late:Shop" }, "Shop", SEVERAL],
+  [
+    "a site with server: false",
+    { ENDPOINTS: `${ADMIN} Shop:any:PORT:false`, SHOP: "Admin pause Shop" },
+    /stays closed.*Shop.Endpoint has no server/,
+    SEVERAL,
+  ],
+  [
+    "an umbrella whose first application configures an endpoint when it starts",
+    { ENDPOINTS: "Shop:loopback:PORT:true", ADMIN: `configure:${ADMIN} Admin pause`, SHOP: "Shop" },
+    "Shop",
+    SEVERAL,
+  ],
+];
+
+function start(name, command, variables) {
+  const env = { ...umbrella.env, PORT: "0", RELEASE_NODE: `node${++count}@127.0.0.1`, ...variables };
+  return run.add(new Child(name, command[0], command.slice(1), { env, cwd: umbrella.cwd }));
+}
+
+const startNode = (way, node, variables) => start(node, umbrella.commands[way](node), { RELEASE_NODE: node, ...variables });
+
+async function underRun(way, variables, ...flags) {
+  const port = await freePort();
+  const command = [BINARY, "run", ...flags, "--", ...umbrella.commands[way]()];
+  return Object.assign(start("run", command, { PORT: `${port}`, ...variables }), { port });
+}
+
+const separate = (nodes, more = "", top = "") =>
+  run.gateway(
+    `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 100}\nlisten: {port: @PORT@}\n${top}\n` +
+      `control: {socket: ${run.dir}/choice${++count}.sock}\n` +
+      `applications: [{nodes: [${nodes.map((node) => `"${node}"`)}], pages: true, wait_ms: 0, ${more}}]\n`,
+    { name: `gateway${count}`, wait: false },
+  );
+
+const served = async ({ port }) => {
+  const { status, body } = await httpGet(port, "/");
+  return status === 200 ? body : status;
+};
+const finds = (gateway, pattern) =>
+  eventually(async () => pattern.test((await ctl(gateway, "--json", "health")).out), `health says ${pattern}`);
+const end = (...children) => Promise.all(children.map((child) => (child.stop ? child.stop() : child.kill())));
+
+async function expect(gateway, wanted, ready) {
+  if (typeof wanted === "string") {
+    await gateway.waitLine(ready);
+    return assert.equal(await served(gateway), `${wanted}.Endpoint`);
+  }
+  assert.match(await gateway.waitLine(new RegExp(`${wanted.source}|${ready.source}`)), wanted);
+  assert.ok([503, "ECONNREFUSED"].includes(await served(gateway).catch((error) => error.code)));
+}
+
+describe("the choice of an endpoint", () => {
+  before(async () => {
+    run = await Run.start();
+    umbrella = buildUmbrella(run);
+  });
+  after(() => run?.stop());
+
+  for (const way of ["Mix", "a release"]) {
+    for (const [what, variables, byRun, bySeparate] of TABLE) {
+      it(`run, ${way}: ${what}`, async () => {
+        const app = await underRun(way, variables);
+        await expect(app, byRun, /the port is open/);
+        await end(app);
+      });
+
+      it(`a separate gateway, ${way}: ${what} (N-2103)`, async () => {
+        const name = `node${++count}@127.0.0.1`;
+        const early = await separate([name]);
+        const node = startNode(way, name, variables);
+        await expect(early, bySeparate, /ready for pages/);
+        const late = await separate([name]);
+        await expect(late, bySeparate, /ready for pages/);
+        await end(early, late, node);
+      });
+    }
+  }
+
+  it("run ends with 78 where PORT singles out none, and serves the one that is named", async () => {
+    for (const ENDPOINTS of [`${ADMIN} Shop:any:0:false`, "Admin:loopback:PORT:true Shop:loopback3:PORT:true"]) {
+      const app = await underRun("Mix", { ENDPOINTS, SHOP: "Admin pause Shop" });
+      await expect(app, SEVERAL, /the port is open/);
+      assert.equal((await app.exited).code, 78);
+    }
+    const variables = { ENDPOINTS: "Admin:any:0:true Shop:loopback:0:true", SHOP: "Admin pause Shop", DEVELOPMENT: "1" };
+    const app = await underRun("Mix", variables, "--endpoint", "Shop.Endpoint");
+    await expect(app, "Shop", /the port is open.* address=127\.0\.0\.1/);
+    await end(app);
+  });
+
+  it("run serves a lone endpoint on a port of its own", async () => {
+    const app = await underRun("Mix", { ENDPOINTS: "Shop:any:0:true", SHOP: "Shop" });
+    await expect(app, "Shop", /the port is open/);
+    await end(app);
+  });
+
+  it("nodes with different endpoints are not one application (N-2105)", async () => {
+    const names = ["myapp@127.0.0.1", "myapp_admin@127.0.0.1"];
+    const startShop = () => startNode("a release", names[0], { ENDPOINTS: SHOP, SHOP: "Shop" });
+    let shop = startShop();
+    const early = await separate(["myapp*@*"], "", "discovery: {dns: [127.0.0.1], interval_ms: 200}");
+    await expect(early, "Shop", /ready for pages/);
+    const admin = startNode("a release", names[1], { ENDPOINTS: ADMIN, SHOP: "Admin" });
+    const differs = /runs Admin.Endpoint, but myapp@127.0.0.1 has Shop.Endpoint/;
+    assert.match(await early.waitLine(/runs Admin|ready for pages.*myapp_admin/), differs);
+    for (let i = 0; i < 10; i++) assert.equal(await served(early), "Shop.Endpoint");
+    await finds(early, new RegExp(`"error"[^}]*${differs.source}`));
+
+    const named = await separate(names, "endpoint: Shop.Endpoint", "defaults: 0.5");
+    await expect(named, "Shop", /ready for pages/);
+    for (const late of [await separate(names), await separate(["myapp*@*"], "", "discovery: {dns: [127.0.0.1]}")]) {
+      await expect(late, differs, /ready for clients/);
+      await end(late);
+    }
+
+    await shop.kill();
+    await early.waitLine(/runs Admin.Endpoint, but a node that has left has Shop.Endpoint/);
+    assert.equal(await served(early), 503);
+    shop = startShop();
+    await eventually(async () => (await served(early)) === "Shop.Endpoint", "the site is back");
+    await end(early, named, shop, admin);
+  });
+
+  it("an endpoint that a deploy has renamed is served when the last old node has left", async () => {
+    const names = ["old@127.0.0.1", "new@127.0.0.1"];
+    const old = startNode("a release", names[0], { ENDPOINTS: "Admin:any:0:true", SHOP: "Admin" });
+    const gateway = await separate(names);
+    await expect(gateway, "Admin", /ready for pages/);
+    const fresh = startNode("a release", names[1], { ENDPOINTS: SHOP, SHOP: "Shop" });
+    await gateway.waitLine(/runs Shop.Endpoint/);
+    await old.kill("SIGTERM");
+    await eventually(async () => (await served(gateway)) === "Shop.Endpoint", "the new endpoint is served");
+    await end(gateway, fresh);
+  });
+
+  it("a second endpoint that starts later is named, and the first stays", async () => {
+    const name = "later@127.0.0.1";
+    const node = startNode("a release", name, { ENDPOINTS: BOTH, SHOP: "Shop" });
+    const gateway = await separate([name]);
+    await expect(gateway, "Shop", /ready for pages/);
+    const [program] = umbrella.commands["a release"]();
+    await start("rpc", [program, "rpc", 'System.put_env("X", "Admin"); Umbrella.start("X")'], { RELEASE_NODE: name }).exited;
+    await gateway.waitLine(/second endpoint.*served=Shop.Endpoint others="Admin.Endpoint"/);
+    await finds(gateway, /also runs Admin.Endpoint/);
+    assert.equal(await served(gateway), "Shop.Endpoint");
+
+    const other = await separate([name], "endpoint: Umbrella.Listening");
+    await other.waitLine(/Umbrella.Listening is no Phoenix endpoint/);
+    await end(gateway, other, node);
+  });
+
+  it("a separate gateway with defaults 0.5 needs the endpoint", async () => {
+    const gateway = start("gateway", [BINARY, "--defaults", "0.5", "--application", "a@127.0.0.1", "--check"], {});
+    assert.equal((await gateway.exited).code, 78);
+    assert.match(gateway.log(), /needs its endpoint/);
+  });
+});

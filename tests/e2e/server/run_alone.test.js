@@ -1,0 +1,181 @@
+// The same application alone and under `beamgate run`, compared in what it sees and what a visitor gets.
+"use strict";
+const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { BINARY, Child, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { buildUmbrella, connects } = require("../support/run_rig");
+
+let run, umbrella;
+let count = 0;
+
+const NEWEST = ["--defaults", "0.5"];
+const UNSHARE = ["unshare", "--user", "--map-root-user"];
+const namespaces = spawnSync(UNSHARE[0], [...UNSHARE.slice(1), "--uts", "--pid", "--fork", "true"]).status === 0;
+const needsNamespaces = { skip: !namespaces && "needs user namespaces" };
+
+// Without flags the application runs alone. via is a command that runs the rest.
+function start(command, port, variables, { flags, via = [] } = {}) {
+  const defaults = { ENDPOINTS: "Shop:any:PORT:true", SHOP: "Shop", RELEASE_NODE: `node${++count}@127.0.0.1` };
+  const env = { ...umbrella.env, ...defaults, PORT: `${port}`, ...variables };
+  const [program, ...args] = [...via, ...(flags ? [BINARY, "run", ...flags, "--"] : []), ...command];
+  const app = run.add(new Child(flags ? "run" : "alone", program, args, { env, cwd: umbrella.cwd }));
+  app.get = async (target) => (await httpGet(port, target)).body;
+  app.open = () => app.waitLine(flags ? /the port is open/ : /SHOP has started/).then(() => app);
+  app.end = () => app.kill().then(() => eventually(async () => !(await connects(port)), "the port closes"));
+  return app;
+}
+
+// Asserts that `observe` gives the same with and without `run`, and returns that.
+async function same(way, variables, flags, observe) {
+  const port = await freePort();
+  const seen = [];
+  for (const how of [{}, { flags }]) {
+    const app = await start(umbrella.commands[way](), port, variables(port), how).open();
+    seen.push(await observe(app, port));
+    await app.end();
+  }
+  assert.deepEqual(seen[1], seen[0]);
+  return { ...seen[0], port };
+}
+
+const links = async (app, port) => ({ url: await app.get("/url"), fromOutside: await connects(port, "127.0.0.2") });
+const printed = async (app, port) => ({ ...(await links(app, port)), line: await app.waitLine(/^Access/) });
+
+// Runs the command in a terminal of its own.
+const inTerminal = (command) => ["script", "-qefc", `exec ${command.map((word) => `'${word}'`).join(" ")}`, "/dev/null"];
+
+describe("an application under beamgate run", () => {
+  before(async () => {
+    run = await Run.start();
+    umbrella = buildUmbrella(run);
+  });
+  after(() => run?.stop());
+
+  for (const [way, observe] of Object.entries({ Mix: printed, "a release": links })) {
+    const cases = {
+      "PORT": () => ({}),
+      "PORT, also in its url": () => ({ URL_HAS_PORT: "1" }),
+      "a fixed port": (port) => ({ ENDPOINTS: `Shop:any:${port}:true` }),
+    };
+    for (const [what, variables] of Object.entries(cases)) {
+      it(`links to the public port, as ${way} on ${what} (N-2101)`, async () => {
+        const { url, port } = await same(way, variables, [], observe);
+        assert.equal(url, `http://shop.test:${port}`);
+      });
+    }
+
+    it(`keeps serving after SIGTERM by its own handler, as ${way} (N-2104)`, async () => {
+      const stops = async (app) => {
+        app.process.kill("SIGTERM");
+        await app.waitLine(/the handler has SIGTERM/);
+        const page = await app.get("/").catch((error) => error.code);
+        await app.get("/stop").catch(() => {});
+        return { page, code: (await app.exited).code, heard: app.lines.filter((line) => /has SIGTERM/.test(line)).length };
+      };
+      const { page, code, heard } = await same(way, () => ({ SHOP: "handler Shop" }), NEWEST, stops);
+      assert.deepEqual([page, code, heard], ["Shop.Endpoint", 0, 1]);
+    });
+  }
+
+  it("stays on loopback in development, and with defaults 0.5", async () => {
+    const cases = [
+      ["Mix", { ENDPOINTS: "Shop:loopback3:PORT:true", DEVELOPMENT: "1" }, []],
+      ["a release", { ENDPOINTS: "Shop:loopback3:PORT:true" }, NEWEST],
+    ];
+    for (const [way, variables, flags] of cases) {
+      const observe = async (_, port) => ({ at: [await connects(port, "127.0.0.3"), await connects(port)] });
+      assert.deepEqual((await same(way, () => variables, flags, observe)).at, [true, false]);
+    }
+  });
+
+  it("is opened to all addresses with a warning, unless the address is stated", async () => {
+    for (const flags of [[], ["--address", "0.0.0.0"]]) {
+      const [port, variables] = [await freePort(), { ENDPOINTS: "Shop:loopback:PORT:true" }];
+      const app = await start(umbrella.commands["a release"](), port, variables, { flags }).open();
+      assert.ok(await connects(port, "127.0.0.2"));
+      assert.equal(/warning.*listens only on \{127,0,0,1\}/.test(app.log()), flags.length === 0);
+      await app.end();
+    }
+  });
+
+  it("can name its node itself (N-2102)", async () => {
+    const observe = async (app) => ({ node: await app.get("/node") });
+    const { node } = await same("Mix", () => ({ SHOP: "name:own@127.0.0.1 Shop" }), [], observe);
+    assert.equal(node, "own@127.0.0.1");
+  });
+
+  async function nodeName(port, variables, via) {
+    const app = await start(umbrella.commands.Mix(), port, variables, { flags: [], via }).open();
+    const name = await app.get("/node");
+    await app.kill("SIGTERM");
+    return name;
+  }
+
+  it("has the same node name at each start, also without a HOME to write to", async () => {
+    const port = await freePort();
+    assert.equal(await nodeName(port, { HOME: "/proc/none", MIX_HOME: run.dir }), await nodeName(port));
+  });
+
+  it("has another node name on another machine", needsNamespaces, async () => {
+    const port = await freePort();
+    const on = (host) => [...UNSHARE, "--uts", "sh", "-c", `hostname ${host} && exec "$@"`, "sh"];
+    const [first, second] = [await nodeName(port, {}, on("web1")), await nodeName(port, {}, on("web2"))];
+    assert.notEqual(first, second);
+    assert.equal(await nodeName(port, {}, on("web1")), first);
+  });
+
+  it("finishes a migration that SIGTERM meets in a container", needsNamespaces, async () => {
+    const script = "sh -c 'echo migrating; sleep 1; echo migrated' && echo server";
+    const app = start(["sh", "-c", script], await freePort(), {}, { flags: [], via: [...UNSHARE, "--pid", "--fork"] });
+    await app.waitLine(/^migrating/);
+    const { pid } = app.process;
+    process.kill(Number(fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8")), "SIGTERM");
+    await app.exited;
+    assert.match(app.log(), /migrated/);
+  });
+
+  for (const flags of [[], ["--workers", "2"]]) {
+    it(`gets one line from the gateway's start, with the URL ${flags.join(" ")}`, async () => {
+      const port = await freePort();
+      const app = await start(umbrella.commands["a release"](), port, {}, { flags }).open();
+      assert.equal(await app.get("/"), "Shop.Endpoint");
+      const said = app.lines.filter((line) => /level=info/.test(line));
+      assert.equal(said.length, 1, app.log());
+      assert.match(said[0], new RegExp(`the port is open" url="http://shop.test:${port}/"`));
+      await app.kill("SIGTERM");
+    });
+  }
+
+  // The task is the real one. Only the path of the program is given.
+  const asMixTask = () => {
+    const code = `defmodule Mix.Tasks.Compile.Beamgate, do: def(program, do: "${run.dir}/program")
+      Mix.start(); Code.require_file("${ROOT}/erl_src/mix/beamgate.ex"); Mix.Tasks.Beamgate.run(System.argv())`;
+    fs.copyFileSync(BINARY, path.join(run.dir, "program"));
+    return ["elixir", "-e", code, "--"];
+  };
+
+  for (const [how, program] of Object.entries({ "beamgate run": () => [BINARY], "mix beamgate run": asMixTask })) {
+    it(`has IEx, straight lines and Ctrl-C by ${how} (N-2106)`, async () => {
+      const port = await freePort();
+      const command = [...program(), "run", "--", "iex", "-S", "mix", "run", "--no-compile"];
+      const app = start(inTerminal(command), port, { TERM: "xterm", SHELL: "/bin/sh" });
+      let screen = "";
+      app.process.stdout.on("data", (text) => (screen += text));
+      const shows = (pattern) => eventually(() => pattern.test(screen), `${pattern} in ${app.log()}`);
+      const type = (text) => app.process.stdin.write(text);
+      assert.ok((await app.waitLine(/the port is open/)).endsWith("\x1b[0m\r"), app.log());
+      await shows(/iex\(/);
+      type("\x03");
+      await shows(/\(c\)ontinue/);
+      type("c\n");
+      await eventually(() => type("6 * 7000\n") && /42000/.test(screen), "IEx answers");
+      assert.equal(await app.get("/"), "Shop.Endpoint");
+      assert.doesNotMatch(screen, /closing clients/);
+      type("System.halt(3)\n");
+      assert.equal((await app.exited).code, 3);
+    });
+  }
+});

@@ -1,0 +1,93 @@
+# The endpoints of run_umbrella.exs. Like Phoenix's, they listen on their own port and remember their URL at the start.
+defmodule Phoenix.Config do
+  def put(endpoint, key, value), do: :persistent_term.put({endpoint, key}, value)
+end
+
+defmodule Umbrella.Listening do
+  defmacro __using__(options) do
+    quote do
+      use Phoenix.Endpoint, unquote(options)
+      plug(:page)
+      defp page(conn, _), do: send_resp(conn, 200, Umbrella.page(__MODULE__, conn.request_path))
+      def url, do: :persistent_term.get({__MODULE__, :warm_url})
+      def config_change(_changed, _removed), do: Umbrella.Listening.warm_up(__MODULE__)
+    end
+  end
+
+  def start_link(endpoint) do
+    http = endpoint.config(:http)
+    for key <- [:url, :http], do: Phoenix.Config.put(endpoint, key, endpoint.config(key))
+    warm_up(endpoint)
+    island = [transport_module: ThousandIsland.Transports.TCP, transport_options: [ip: http[:ip]]]
+    start = {Bandit, :start_link, [[plug: {endpoint, []}, thousand_island_options: island] ++ http]}
+    server = for true <- [endpoint.config(:server)], do: %{id: {endpoint, :http}, start: start}
+    result = Supervisor.start_link(server, strategy: :one_for_one, name: endpoint)
+    IO.puts("Access #{inspect(endpoint)} at #{endpoint.url()}")
+    result
+  end
+
+  def warm_up(endpoint) do
+    [url, http] = for key <- [:url, :http], do: :persistent_term.get({endpoint, key})
+    :persistent_term.put({endpoint, :warm_url}, "http://#{url[:host]}:#{url[:port] || http[:port]}")
+  end
+end
+
+defmodule Admin.Endpoint, do: use(Umbrella.Listening, otp_app: :admin)
+defmodule Shop.Endpoint, do: use(Umbrella.Listening, otp_app: :shop)
+
+# The usual recipe for Kubernetes: the application goes on serving after SIGTERM, here until the test says so.
+defmodule Umbrella.Handler do
+  def init(_), do: {:ok, nil}
+
+  def handle_event(:sigterm, state) do
+    IO.puts("the handler has SIGTERM")
+    {:ok, state}
+  end
+end
+
+defmodule Umbrella do
+  @ips %{"any" => {0, 0, 0, 0}, "loopback" => {127, 0, 0, 1}, "loopback3" => {127, 0, 0, 3}}
+
+  def configure(words) do
+    [name, ip, port, server] = String.split(words, ":")
+    port = String.to_integer(if port == "PORT", do: System.fetch_env!("PORT"), else: port)
+    endpoint = Module.concat(name, Endpoint)
+
+    config = [
+      adapter: Bandit.PhoenixAdapter,
+      server: server == "true",
+      http: [ip: Map.fetch!(@ips, ip), port: port],
+      code_reloader: System.get_env("DEVELOPMENT") != nil,
+      url: [host: "shop.test"] ++ if(System.get_env("URL_HAS_PORT"), do: [port: port], else: [])
+    ]
+
+    Application.put_env(endpoint.config(:otp_app), endpoint, config, persistent: true)
+  end
+
+  def start(variable) do
+    {:ok, supervisor} = Supervisor.start_link([], strategy: :one_for_one)
+    for word <- String.split(System.get_env(variable, "")), do: step(word, supervisor)
+    IO.puts("#{variable} has started")
+    {:ok, supervisor}
+  end
+
+  def page(endpoint, "/url"), do: endpoint.url()
+  def page(_, "/node"), do: "#{node()}"
+  def page(_, "/stop"), do: "#{:init.stop()}"
+  def page(endpoint, _), do: inspect(endpoint)
+
+  defp step("pause", _), do: Process.sleep(700)
+  defp step("configure:" <> words, _), do: configure(words)
+  defp step("name:" <> name, _), do: {:ok, _} = Node.start(String.to_atom(name), :longnames)
+
+  defp step("handler", _),
+    do: :ok = :gen_event.swap_handler(:erl_signal_server, {:erl_signal_handler, []}, {Umbrella.Handler, []})
+
+  defp step("late:" <> name, supervisor),
+    do: spawn(fn -> Enum.each(["pause", "pause", name], &step(&1, supervisor)) end)
+
+  defp step(name, supervisor) do
+    start = {Umbrella.Listening, :start_link, [Module.concat(name, Endpoint)]}
+    {:ok, _} = Supervisor.start_child(supervisor, %{id: name, start: start, type: :supervisor})
+  end
+end
