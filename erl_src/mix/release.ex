@@ -20,6 +20,8 @@ defmodule Beamgate.Release do
     program = Beamgate.Portable.for_foreign_runtime(Compiler.sources(), release.erts_source) || Compiler.program()
     File.cp!(program, target)
     File.chmod!(target, 0o755)
+    # Newer versions of Mix take the program's C headers for those of an Erlang application.
+    if app = release.applications[:beamgate], do: File.rm_rf!("#{release.path}/lib/beamgate-#{app[:vsn]}/include")
     Mix.shell().info([:green, "* copying ", :reset, Path.relative_to_cwd(target)])
     release
   end

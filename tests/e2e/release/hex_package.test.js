@@ -139,9 +139,9 @@ describe("the package as a Mix dependency", { skip }, () => {
     await mix(["release"]);
     assert.equal(checksum(released()), checksum(portable("amd64")));
     assert.equal(fs.statSync(released()).mode & 0o777, 0o755);
-    const library = execFileSync("find", ["_build/prod/rel/myapp/lib", "-path", "*/beamgate-*", "-size", "+100k"],
-      { cwd: project, encoding: "utf8" });
-    assert.equal(library, "", "the release has the program once");
+    const library = path.join(released(), "../../lib");
+    const own = fs.readdirSync(library).find((name) => name.startsWith("beamgate-"));
+    assert.deepEqual(fs.readdirSync(path.join(library, own)), ["ebin"], "neither headers nor further programs");
   });
 
   it("gives a release with the runtime of another machine that machine's program", async () => {
