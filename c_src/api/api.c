@@ -28,6 +28,7 @@ struct api *api_new(const struct api_options *o, struct err *e)
     }
     api->o = *o;
     api->keys.ttl_us = (uint64_t)c->http_api.idempotency_ttl_ms * 1000;
+    api->keys.sharing = o->sharing;
     api->keys.by_value = is_on(c->http_api.idempotency_by_value);
     if (c->http_api.path)
         api->keys.table = shared_table_open(o->memory, SHARED_IDEMPOTENCY, c->http_api.idempotency_max_bytes, e);
@@ -62,6 +63,16 @@ void api_drain(struct api *api)
     for (struct list *at = api->calls.next; at != &api->calls; at = at->next)
         if (container_of(at, struct api_call, all)->format->endless)
             api_call_end(container_of(at, struct api_call, all), API_OK, "null");
+}
+
+bool api_take_keys(const struct api *api, struct slice rows)
+{
+    return !api || !api->keys.table || idempotency_take(&api->keys, rows, api->o.timers->now_us);
+}
+
+uint32_t api_put_keys(const struct api *api, uint32_t cursor, struct buf *rows)
+{
+    return api && api->keys.table ? idempotency_page(&api->keys, cursor, api->o.timers->now_us, rows) : 0;
 }
 
 void api_free(struct api *api)

@@ -22,6 +22,14 @@ enum { UNIT_BYTES = 64, UNIT_BITS = 24 };
 #define RUNNING_US UINT64_C(3600000000)
 /* Until a key is answered, its LENGTH holds this bit and the pid of its worker. Workers of 0.2.0 leave it 0. */
 #define RUNS_IN_PID (UINT64_C(1) << 63)
+/* The same for a key that another member runs, with the number of its runner. */
+#define RUNS_ELSEWHERE (UINT64_C(1) << RUNNER_BITS)
+
+/* A row for other members is a kind, big-endian numbers, and then the code and the answer, unless they are too large.
+ */
+enum { ROW_RUNNING, ROW_ANSWERED, ROW_FORGOTTEN };
+enum { AT_NAME = 1, AT_OWNER = 9, AT_REQUEST = 17, AT_STATE = 25, AT_LEFT_MS = 33, AT_LENGTH = 37, ROW_HEAD = 41 };
+enum { TOLD_BYTES_MAX = 1024 * 1024, PAGE_BYTES = 256 * 1024, PAGE_STEPS = 8192 };
 
 static uint64_t hash_name(const struct idempotency *s, uint64_t seed, const struct idempotency_texts *texts)
 {
@@ -55,8 +63,10 @@ void idempotency_key_add(const struct idempotency *s, struct idempotency_key *ke
 }
 
 /* A pid that another process has taken since keeps the key running, which never lets a request run twice. */
-static bool is_abandoned(const struct shared_record *r)
+static bool is_abandoned(const struct idempotency *s, const struct shared_record *r)
 {
+    if (!r->state[ANSWERED] && (r->state[LENGTH] & RUNS_ELSEWHERE))
+        return s->sharing && !s->sharing->is_running(s->sharing->ctx, r->state[LENGTH] & ~RUNS_ELSEWHERE);
     return !r->state[ANSWERED] && (r->state[LENGTH] & RUNS_IN_PID) &&
            kill((pid_t)(r->state[LENGTH] & ~RUNS_IN_PID), 0) != 0;
 }
@@ -108,6 +118,47 @@ static void charge(const struct idempotency *s, uint64_t owner, size_t bytes, ui
         r->state[HELD] -= units * UNIT_BYTES;
 }
 
+/* The state of a row is ANSWERED of an answered key, and otherwise its runner. */
+static void put_row(const struct idempotency *s, const struct shared_record *r, uint64_t owner, uint64_t now_us,
+                    struct buf *rows)
+{
+    uint64_t length = r->state[LENGTH];
+    uint64_t runner = length & (RUNS_ELSEWHERE - 1);
+    uint8_t head[ROW_HEAD] = {r->state[ANSWERED] ? ROW_ANSWERED : ROW_RUNNING};
+    if (length & RUNS_IN_PID)
+        runner |= s->sharing->runner >> RUNNER_PID_BITS << RUNNER_PID_BITS;
+    length = r->state[ANSWERED] && length <= TOLD_BYTES_MAX ? length : 0;
+    put_be64(head + AT_NAME, r->key);
+    put_be64(head + AT_OWNER, owner);
+    put_be64(head + AT_REQUEST, r->state[REQUEST]);
+    put_be64(head + AT_STATE, r->state[ANSWERED] ? r->state[ANSWERED] : runner);
+    put_be32(head + AT_LEFT_MS, r->expires_us > now_us ? (uint32_t)((r->expires_us - now_us) / 1000) : 0);
+    put_be32(head + AT_LENGTH, (uint32_t)length);
+    buf_add(rows, head, sizeof(head));
+    uint8_t *to = length ? buf_reserve(rows, length) : NULL;
+    if (to) {
+        shared_table_read(s->table, r, 0, to, length);
+        rows->len += length;
+    }
+}
+
+/* Releases the lock, and tells the fleet about the record unless that is NULL. With forgets it is removed. */
+static void unlock_and_tell(const struct idempotency *s, struct shared_record *r, const struct idempotency_key *key,
+                            uint64_t now_us, bool forgets)
+{
+    struct buf row = {0};
+    if (r && s->sharing)
+        put_row(s, r, key->owner, now_us, &row);
+    if (r && forgets)
+        shared_table_remove(s->table, r);
+    shared_table_unlock(s->table);
+    if (row.len > 0 && buf_ok(&row) && s->sharing) {
+        row.data[0] = forgets ? ROW_FORGOTTEN : row.data[0];
+        s->sharing->tell(s->sharing->ctx, buf_slice(&row));
+    }
+    buf_fini(&row);
+}
+
 static enum idempotency_state recall(const struct idempotency *s, const struct shared_record *r,
                                      const struct idempotency_key *key, uint8_t *code, struct buf *answer)
 {
@@ -115,7 +166,7 @@ static enum idempotency_state recall(const struct idempotency *s, const struct s
     if (r->state[REQUEST] != key->request && !may_be_same)
         return IDEMPOTENCY_MISMATCH;
     if (!r->state[ANSWERED])
-        return is_abandoned(r) ? IDEMPOTENCY_ABANDONED : IDEMPOTENCY_RUNNING;
+        return is_abandoned(s, r) ? IDEMPOTENCY_ABANDONED : IDEMPOTENCY_RUNNING;
     if (!r->state[LENGTH])
         return IDEMPOTENCY_NOT_KEPT;
     size_t rest = r->state[LENGTH] - 1 - answer->len, n = rest < PIECE ? rest : PIECE;
@@ -147,7 +198,7 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, struct ide
     if (!shared_table_lock(s->table))
         return state;
     struct shared_record *r = find_live(s, key->name, now_us);
-    if (r && r->expires_us <= now_us + RUNNING_US && is_abandoned(r)) { /* The ttl counts from its beginning. */
+    if (r && r->expires_us <= now_us + RUNNING_US && is_abandoned(s, r)) { /* The ttl counts from its beginning. */
         shared_table_remove(s->table, r);
         r = NULL;
     }
@@ -163,14 +214,15 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, struct ide
             state = IDEMPOTENCY_NEW;
         }
     }
-    shared_table_unlock(s->table);
+    unlock_and_tell(s, state == IDEMPOTENCY_NEW ? r : NULL, key, now_us, false);
     return state;
 }
 
 static struct shared_record *find_running(const struct idempotency *s, const struct idempotency_key *key)
 {
     struct shared_record *r = shared_table_find(s->table, key->name);
-    return r && r->state[REQUEST] == key->request && !r->state[ANSWERED] ? r : NULL;
+    bool runs_here = r && !r->state[ANSWERED] && !(r->state[LENGTH] & RUNS_ELSEWHERE);
+    return runs_here && r->state[REQUEST] == key->request ? r : NULL;
 }
 
 /* The table appends whole words, so the code goes together with the first bytes. The owner is charged at once. */
@@ -207,7 +259,7 @@ bool idempotency_finish(const struct idempotency *s, const struct idempotency_ke
         r->state[ANSWERED] = key->value ? key->value : 1;
         r->expires_us = now_us + s->ttl_us;
     }
-    shared_table_unlock(s->table);
+    unlock_and_tell(s, finished ? r : NULL, key, now_us, false);
     return finished;
 }
 
@@ -215,8 +267,74 @@ void idempotency_forget(const struct idempotency *s, const struct idempotency_ke
 {
     if (!shared_table_lock(s->table))
         return;
-    struct shared_record *r = find_running(s, key);
-    if (r)
+    unlock_and_tell(s, find_running(s, key), key, 0, true);
+}
+
+/* ---- keys of other members ---- */
+
+/* A key is entered even beyond its owner's share, since its request must not run again. A copy names no owner. */
+static bool enter_row(const struct idempotency *s, const uint8_t *head, struct slice answer, uint64_t now_us)
+{
+    uint64_t owner = get_be64(head + AT_OWNER);
+    uint64_t state = get_be64(head + AT_STATE);
+    bool has_room = fits(s, owner, shared_table_cost(NULL, answer.len), now_us);
+    struct shared_record *r = shared_table_add(s->table, get_be64(head + AT_NAME));
+    if (!r)
+        return false;
+    r->state[REQUEST] = get_be64(head + AT_REQUEST);
+    if (head[0] == ROW_RUNNING) {
+        r->state[LENGTH] = RUNS_ELSEWHERE | (state & (RUNS_ELSEWHERE - 1));
+    } else {
+        r->state[LENGTH] = has_room && answer.len && shared_table_append(s->table, r, answer) ? answer.len : 0;
+        r->state[ANSWERED] = state ? state : 1;
+    }
+    r->expires_us = now_us + (uint64_t)get_be32(head + AT_LEFT_MS) * 1000;
+    if (owner && head[0] == ROW_ANSWERED)
+        charge(s, owner, shared_table_cost(NULL, r->state[LENGTH]), now_us);
+    return true;
+}
+
+/* An answer replaces a key that is running, also here: the request has then run twice, and the first answer holds. */
+static bool take_row(const struct idempotency *s, const uint8_t *head, struct slice answer, uint64_t now_us)
+{
+    struct shared_record *r = find_live(s, get_be64(head + AT_NAME), now_us);
+    bool runs = r && !r->state[ANSWERED];
+    bool is_freed =
+        runs && head[0] == ROW_FORGOTTEN && r->state[LENGTH] == (RUNS_ELSEWHERE | get_be64(head + AT_STATE));
+    if (is_freed || (runs && head[0] == ROW_ANSWERED)) {
         shared_table_remove(s->table, r);
+        r = NULL;
+    }
+    return r || head[0] >= ROW_FORGOTTEN || enter_row(s, head, answer, now_us);
+}
+
+bool idempotency_take(const struct idempotency *s, struct slice rows, uint64_t now_us)
+{
+    bool has_room = true;
+    if (!shared_table_lock(s->table))
+        return false;
+    while (rows.len >= ROW_HEAD) {
+        const uint8_t *head = (const uint8_t *)rows.ptr;
+        size_t length = get_be32(head + AT_LENGTH);
+        if (length > rows.len - ROW_HEAD || length > TOLD_BYTES_MAX)
+            break;
+        has_room = take_row(s, head, slice_make(head + ROW_HEAD, length), now_us) && has_room;
+        rows = slice_make(head + ROW_HEAD + length, rows.len - ROW_HEAD - length);
+    }
     shared_table_unlock(s->table);
+    return has_room;
+}
+
+/* The record of an owner has neither ANSWERED nor LENGTH. */
+uint32_t idempotency_page(const struct idempotency *s, uint32_t cursor, uint64_t now_us, struct buf *rows)
+{
+    if (!shared_table_lock(s->table))
+        return 0;
+    for (uint32_t steps = 0; steps == 0 || (cursor && steps < PAGE_STEPS && rows->len < PAGE_BYTES); steps++) {
+        const struct shared_record *r = shared_table_walk(s->table, &cursor);
+        if (r && r->expires_us > now_us && (r->state[ANSWERED] || r->state[LENGTH]))
+            put_row(s, r, 0, now_us, rows);
+    }
+    shared_table_unlock(s->table);
+    return cursor;
 }

@@ -6,6 +6,7 @@
 #ifndef BEAMGATE_IDEMPOTENCY_H
 #define BEAMGATE_IDEMPOTENCY_H
 
+#include "api/key_sharing.h"
 #include "base/buf.h"
 #include "base/shared_table.h"
 
@@ -13,7 +14,8 @@
 struct idempotency {
     struct shared_table *table;
     uint64_t ttl_us;
-    bool by_value; /* whether bodies are also compared as JSON values */
+    bool by_value;                     /* whether bodies are also compared as JSON values */
+    const struct key_sharing *sharing; /* NULL without a fleet */
 };
 
 /* Hashes under the table's secret. */
@@ -61,5 +63,10 @@ bool idempotency_finish(const struct idempotency *s, const struct idempotency_ke
                         struct slice answer);
 /* Frees a running key whose request has had no effect. */
 void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key);
+
+/* Enters rows of another member, which may be any bytes. Returns false if a key has found no room. */
+bool idempotency_take(const struct idempotency *s, struct slice rows, uint64_t now_us);
+/* Appends rows of the keys from cursor on, which is 0 at first. Returns the next cursor, or 0 at the end. */
+uint32_t idempotency_page(const struct idempotency *s, uint32_t cursor, uint64_t now_us, struct buf *rows);
 
 #endif

@@ -315,11 +315,15 @@ void shared_table_read(const struct shared_table *t, const struct shared_record 
 
 /* -- making room ----------------------------------------------------------------------------------------- */
 
+struct shared_record *shared_table_walk(const struct shared_table *t, uint32_t *cursor)
+{
+    *cursor = *cursor < t->h->used ? *cursor + 1 : 0;
+    return t->blocks[*cursor].record.next & IS_RECORD ? &t->blocks[*cursor].record : NULL;
+}
+
 struct shared_record *shared_table_step(struct shared_table *t)
 {
-    struct header *h = t->h;
-    h->hand = h->hand < h->used ? h->hand + 1 : 0;
-    return t->blocks[h->hand].record.next & IS_RECORD ? &t->blocks[h->hand].record : NULL;
+    return shared_table_walk(t, &t->h->hand);
 }
 
 unsigned shared_table_make_room(struct shared_table *t, size_t bytes, uint64_t now_us, bool evict)

@@ -301,6 +301,12 @@ static const char *check_workers(const char *text)
     return is_count || strcmp(text, "auto") == 0 ? NULL : "is neither auto nor a number from 1 to 128";
 }
 
+static const char *check_fleet(const char *text)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    return text[0] && !text[strspn(text, allowed)] ? NULL : "is not a name; use letters, digits, and . _ -";
+}
+
 static const char *check_rate_key(const char *text)
 {
     struct rate_key key;

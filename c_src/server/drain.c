@@ -89,6 +89,7 @@ static void close_clients(struct timer *t)
     if (s->retiring) /* Kept connections may ask once more, before a successor has run its checks. */
         health_freeze(s->facts.health);
     s->closing = true;
+    server_leave_fleet(s);
     server_notify("STOPPING=1"); /* For systemd there is no way back from here. */
     log_info("server", "closing clients with 1012, each when its requests are answered",
              "connections=%u in_flight=%u batch=%u "

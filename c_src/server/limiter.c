@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "codec/term.h"
-#include "workers/worker.h"
 #include "workers/worker_changes.h"
 
 enum { CLEANUP_STEP = 1000, CLEANUP_AGAIN_US = 10000 };
@@ -109,15 +108,19 @@ int server_start_limiter(struct server *s, struct err *e)
 
 /* Both lists or, when one has no place in memory, what could be taken: it is said, and the old list stays. Limits that
  * are the same as before keep what they have counted. */
-void limiter_reload(struct server *s, const struct server_config *before, const struct server_config *now)
+void server_reset_limits(struct server *s)
 {
     struct err e;
-    (void)before;
-    (void)now;
-    if (s->worker)
-        worker_changes_limits_reloaded(s->worker->changes);
     if (s->limiter && (set_global(s, &e) != BG_OK || set_api(s, &e) != BG_OK))
         log_error("config", "rate limits not changed", "reason=\"%s\"", e.text);
+}
+
+void limiter_reload(struct server *s, const struct server_config *before, const struct server_config *now)
+{
+    (void)before;
+    (void)now;
+    worker_changes_limits_reloaded(s->changes);
+    server_reset_limits(s);
 }
 
 void server_stop_limiter(struct server *s)

@@ -222,6 +222,7 @@ static int start_snapshot(struct server *s, struct err *e)
         .is_writer = writes_snapshot,
         .ctx = s,
     };
+    server_fleet_snapshot(s, &o);
     s->snapshot = o.path ? snapshot_file_open(&o) : NULL;
     return s->snapshot || !o.path ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the snapshot");
 }
@@ -322,6 +323,10 @@ bool server_is_ready(void *server, char *reason, size_t size)
     const struct server *s = server;
     if (!facts_ready(&s->facts, reason, size))
         return false;
+    if (!server_fleet_is_ready(s)) {
+        snprintf(reason, size, "the changes of the fleet have not come yet");
+        return false;
+    }
     if (!history_fetch_is_over(s->history_fetch)) {
         snprintf(reason, size, "the histories of other gateways have not come yet");
         return false;
@@ -554,6 +559,7 @@ static int start_api(struct server *s, struct err *e)
     if (!s->config->http_api.path && !s->config->mcp.path)
         return BG_OK;
     o.memory = server_shared_memory(s, e);
+    server_fleet_api(s, &o);
     s->api = o.memory ? api_new(&o, e) : NULL;
     return s->api ? BG_OK : BG_ESYS;
 }
@@ -696,11 +702,12 @@ static void fill_facts(struct server *s)
 
 /* After the cluster, in the order in which they need each other. */
 static int (*const parts[])(struct server *s, struct err *e) = {
+    server_prepare_fleet,
     start_processes, start_configs,      start_edge,          server_start_limiter,
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
     start_snapshot, server_start_deploys, server_start_status, start_api, start_functions,
-    server_start_cut_off, server_start_monitoring,
+    server_start_cut_off, server_start_monitoring, server_start_fleet,
 };
 
 static int start(struct server *s, const char *cookie, struct err *e)
@@ -724,6 +731,11 @@ static int reload_for_ctl(void *server, struct reload_report *r)
 static uint32_t disconnect_for_ctl(void *server, struct slice id)
 {
     return edge_disconnect(((struct server *)server)->edge, id);
+}
+
+static void disconnect_in_fleet(void *server, struct slice id, struct slice user)
+{
+    worker_changes_tell_call(((struct server *)server)->changes, id.len ? "disconnect" : "disconnect_user", id.len ? id : user);
 }
 
 static void stop_for_ctl(void *server)
@@ -750,6 +762,7 @@ static int start_ctl(struct server *s, struct err *e)
         .diagnostics = s->diagnostics,
         .reload = reload_for_ctl,
         .disconnect = disconnect_for_ctl,
+        .disconnect_in_fleet = disconnect_in_fleet,
         .stop = stop_for_ctl,
         .stay = server_stay,
         .puller = s->puller,
@@ -883,8 +896,7 @@ static void free_parts(struct server *s)
     otlp_free(s->otlp);
     server_stop_limiter(s);
     config_receiver_free(s->receiver);
-    if (s->worker)
-        worker_changes_free(s->worker->changes);
+    worker_changes_free(s->changes);
     config_puller_free(s->puller);
     function_checks_free(s->checks);
     function_docs_free(s->docs);
@@ -904,6 +916,7 @@ static void free_parts(struct server *s)
     access_fini(&s->access);
     node_identity_fini(&s->self);
     server_free_counters(s);
+    server_free_fleet(s);
 }
 
 void server_free(struct server *s)
@@ -915,6 +928,7 @@ void server_free(struct server *s)
     timer_disarm(&s->timers, &s->drain_timer);
     timer_disarm(&s->timers, &s->leave_timer);
     timer_disarm(&s->timers, &s->status_timer);
+    server_stop_fleet(s);
     server_stop_monitoring(s);
     timer_disarm(&s->timers, &s->deploy_timer);
     s->ending = true;

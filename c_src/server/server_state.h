@@ -23,6 +23,7 @@
 #include "edge/console.h"
 #include "edge/edge.h"
 #include "edge/probes.h"
+#include "fleet/change_set.h"
 #include "functions/services/executor.h"
 #include "messaging/pubsub/history_fetch.h"
 #include "hosted/hosted.h"
@@ -53,7 +54,7 @@ struct certificate {
 
 struct shared_counters {
     struct shared_memory memory;
-    struct shared_table *rates; /* NULL without workers */
+    struct shared_table *rates; /* NULL without workers or a fleet */
     struct timer retry;
     bool is_private; /* the memory is this process's own */
 };
@@ -76,6 +77,9 @@ struct server {
     struct server_config *reloaded;      /* the same when it is the server's own, else NULL */
     struct settings_source source;
     struct worker *worker; /* NULL: the gateway is one process; see worker.h */
+    struct membership *membership;  /* NULL: it is in no fleet */
+    struct worker_changes *changes; /* NULL without either */
+    struct change_set change_set;   /* of the fleet */
     uv_loop_t loop;
     uv_signal_t signals[SERVER_SIGNALS];
     bool has_signals;
@@ -250,7 +254,28 @@ void server_free_counters(struct server *s);
 /* limiter.c */
 /* Makes the rate limiter with the configured limits, if it is switched on. */
 int server_start_limiter(struct server *s, struct err *e);
+/* Puts the configured limits in place of those that hold. */
+void server_reset_limits(struct server *s);
 void server_stop_limiter(struct server *s);
+
+/* fleet_setup.c. Without `fleet` these do nothing, and the gateway is ready. */
+/* Gives the shared tables the secret of the fleet, before the parts that use them start. */
+int server_prepare_fleet(struct server *s, struct err *e) MUST_CHECK;
+/* These add what the fleet needs to the options of a part. */
+struct snapshot_file_options;
+void server_fleet_snapshot(const struct server *s, struct snapshot_file_options *o);
+void server_fleet_api(const struct server *s, struct api_options *o);
+/* Joins the other members, when s->rpc is filled. */
+int server_start_fleet(struct server *s, struct err *e) MUST_CHECK;
+/* Is called in each turn of the loop, if s->membership is set. */
+void server_fleet_turn(struct server *s);
+/* Returns whether this process has what the other members have, or has waited long enough. It then stays so. */
+bool server_fleet_is_ready(const struct server *s);
+/* Tells the members that this process goes in order. */
+void server_leave_fleet(struct server *s);
+/* The first comes before gateways_free(), and the second after all parts are freed. */
+void server_stop_fleet(struct server *s);
+void server_free_fleet(struct server *s);
 
 /* limit_setup.c: at the start, and whenever the configuration has changed. max_connections stays what the limit of open
  * files allows. */

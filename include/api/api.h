@@ -10,6 +10,7 @@ struct config_puller;
 struct executor;
 struct fun_config;
 struct function_docs;
+struct key_sharing;
 struct shared_memory;
 struct uv_loop_s;
 
@@ -24,6 +25,7 @@ struct api_options {
     const struct config_puller *puller;
     struct function_docs *docs;
     const struct shared_memory *memory; /* for the idempotency keys of the HTTP API */
+    const struct key_sharing *sharing;  /* for these keys; NULL without a fleet */
     struct uv_loop_s *loop;
     struct timers *timers;
     struct metrics *metrics;
@@ -38,6 +40,11 @@ struct api *api_new(const struct api_options *o, struct err *e) MUST_CHECK;
 bool api_offers_tool(const struct api *api, const struct fun_config *fc);
 /* Ends the subscriptions, and closes each connection after its answer from here on. NULL is allowed. */
 void api_drain(struct api *api);
+/* Enters idempotency keys of another member; rows may be any bytes. Returns false if a key has found no room. Without
+ * the HTTP API, or with NULL, this and the next do nothing. */
+bool api_take_keys(const struct api *api, struct slice rows);
+/* Appends such rows from cursor on, which is 0 at first. Returns the next cursor, or 0 at the end. */
+uint32_t api_put_keys(const struct api *api, uint32_t cursor, struct buf *rows);
 /* Drops all calls. Call it before edge_free(), with no turn of the loop in between. NULL is allowed. */
 void api_free(struct api *api);
 

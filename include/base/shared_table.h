@@ -65,5 +65,8 @@ size_t shared_table_free_bytes(const struct shared_table *t);
 unsigned shared_table_make_room(struct shared_table *t, size_t bytes, uint64_t now_us, bool evict);
 /* One step of a walk through the table that all processes share, and that never ends. Returns a record or NULL. */
 struct shared_record *shared_table_step(struct shared_table *t);
+/* One step of a walk of the caller's own. *cursor is 0 at the beginning, and again at the end. Returns a record or
+ * NULL. The lock may be released between two steps; a record that stays meanwhile is met once. */
+struct shared_record *shared_table_walk(const struct shared_table *t, uint32_t *cursor);
 
 #endif

@@ -43,7 +43,9 @@ struct hit {
 
 struct rate_limiter {
     struct rate_limiter_options o;
-    struct shared_table *shared; /* where all workers count together; NULL without workers */
+    struct shared_table *shared; /* where all workers count together; NULL without workers or a fleet */
+    rate_watch_fn *watch;        /* NULL without a fleet */
+    void *watch_ctx;
     struct limit_list global;
     struct limit_list api;
     struct limit **by_scope; /* api again: those of one function side by side, in list order */

@@ -14,6 +14,12 @@ void rate_limiter_share(struct rate_limiter *rl, struct shared_table *table)
     rl->shared = table;
 }
 
+void rate_limiter_watch(struct rate_limiter *rl, rate_watch_fn *fn, void *ctx)
+{
+    rl->watch = fn;
+    rl->watch_ctx = ctx;
+}
+
 /* Limits that count the same thing in the same window are told apart by their order. */
 static uint64_t name_of(const struct rate_limiter *rl, struct limit *l)
 {
@@ -104,6 +110,9 @@ enum rate_verdict rate_shared_count(struct rate_limiter *rl, size_t hits, struct
         return rl->o.fail_open ? RATE_ALLOWED : RATE_UNAVAILABLE;
     enum rate_verdict verdict = count_locked(rl, hits, res);
     shared_table_unlock(rl->shared);
+    for (size_t i = 0; rl->watch && verdict == RATE_ALLOWED && i < hits; i++)
+        if (rl->hits[i].limit)
+            rl->watch(rl->watch_ctx, rl->hits[i].shared_key, rl->hits[i].limit->set.window_ms);
     return verdict;
 }
 

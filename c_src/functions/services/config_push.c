@@ -127,6 +127,8 @@ struct push {
     bool replaces; /* a standby, or a push of the known version after its first node has left (N-048) */
     bool restored; /* from the snapshot, while no node is connected yet */
     bool joins;    /* restored, and the term is that of another node */
+    bool only_joins;       /* as in struct push_copy */
+    bool checks_downgrade; /* although it is forced */
     struct pushed *now; /* what stands for it once it is accepted */
     struct push_check check;
     struct config_offer offer;
@@ -393,7 +395,7 @@ static void answer_nobody(void *ctx, uint64_t tag, struct slice answer)
 /* S-034. */
 static bool is_downgrade(const struct push *p, const struct pushed *old)
 {
-    return p->r->o.rejects_downgrades && old && !p->force && !p->restored && !p->replaces &&
+    return p->r->o.rejects_downgrades && old && (!p->force || p->checks_downgrade) && !p->restored && !p->replaces &&
            version_is_downgrade(old->config.version, p->config.version);
 }
 
@@ -406,6 +408,10 @@ static void judge(struct push *p)
     if (p->done == answer_nobody && !(standby && slice_eq(standby->node, p->node) &&
                                       slice_eq(standby->version, p->config.version))) {
         p->state = PUSH_DONE; /* another push or a delete came first */
+        return;
+    }
+    if (p->only_joins && !is_same) {
+        p->state = PUSH_DONE;
         return;
     }
     p->replaces = standby || (is_same && !p->restored && !offer_store_node_serves(store, pushed_origin(old)) &&
@@ -629,6 +635,20 @@ bool config_receiver_waits(const struct config_receiver *r, struct slice config)
     return r->o.timers && (config.len > AT_ONCE_BYTES || r->jobs_count > 0);
 }
 
+static void take_later(struct push *p, size_t bytes, config_push_done_fn *done, void *ctx, uint64_t tag)
+{
+    struct config_receiver *r = p->r;
+    p->done = done;
+    p->ctx = ctx;
+    p->tag = tag;
+    p->bytes = bytes;
+    list_append(&r->jobs, &p->all);
+    r->jobs_count++;
+    r->jobs_bytes += p->bytes;
+    r->step.fn = on_step;
+    next_step(r);
+}
+
 bool config_receiver_push_later(struct config_receiver *r, struct slice config, struct slice options, struct slice node,
                                 struct buf *out, config_push_done_fn *done, void *ctx, uint64_t tag)
 {
@@ -641,17 +661,41 @@ bool config_receiver_push_later(struct config_receiver *r, struct slice config, 
     struct push *p = begin(r, config, options, node, out);
     if (!p)
         return false;
-    p->done = done;
-    p->ctx = ctx;
-    p->tag = tag;
-    p->bytes = config.len;
-    list_append(&r->jobs, &p->all);
-    r->jobs_count++;
-    r->jobs_bytes += p->bytes;
-    r->step.fn = on_step;
     p->token_good = p->token_good || done == answer_nobody; /* it was good when the push was skipped */
-    next_step(r);
+    take_later(p, config.len, done, ctx, tag);
     return true;
+}
+
+/* ---- pushes of a fleet ---- */
+
+void config_receiver_put_copy(const struct config_receiver *r, struct slice config, struct slice options, struct buf *out)
+{
+    struct push_config from, copy;
+    if (push_config_read(&from, config))
+        push_config_put(&from, out, &copy);
+    term_put_atom(out, r->o.rejects_downgrades || reads_force(options) ? "true" : "false");
+}
+
+bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy *copy, config_push_done_fn *done, void *ctx)
+{
+    struct buf refusal = {0}; /* it is in the log */
+    struct push *p = begin(r, copy->config, SLICE_NONE, copy->node, &refusal);
+    buf_fini(&refusal);
+    if (!p)
+        return false;
+    p->token_good = true;
+    p->restored = copy->is_restored;
+    p->only_joins = copy->only_joins;
+    p->force = !copy->only_joins;
+    p->checks_downgrade = !copy->may_downgrade;
+    if (!copy->is_restored && config_receiver_waits(r, copy->config)) {
+        take_later(p, copy->config.len, done, ctx, 0);
+        return r->jobs_count > 0;
+    }
+    config_push_finish(r);
+    run_to_end(p);
+    push_free(p);
+    return false;
 }
 
 /* ---- following the nodes ---- */

@@ -19,7 +19,7 @@
 #include "base/file.h"
 #include "base/conditions.h"
 #include "base/log.h"
-#include "functions/services/push_snapshot.h"
+#include "base/text.h"
 
 enum { DEBOUNCE_US = 1000000, RETRY_US = 5000000 };
 
@@ -29,6 +29,7 @@ struct snapshot {
     struct buf body;
     struct buf nodes; /* of the service that is gathered */
     size_t pos;      /* in the receiver's services */
+    size_t fleet_pos;
     bool gathering;
     bool changed;    /* since what is being gathered or written was begun */
     bool writing;
@@ -160,7 +161,7 @@ static bool gather(struct snapshot *n, struct buf *body)
     struct slice term;
     buf_reset(&n->nodes);
     if (!config_receiver_next_stored(n->o.receiver, &n->pos, &n->nodes, &term))
-        return false;
+        return n->o.fleet.save && n->o.fleet.save(n->o.fleet.ctx, &n->fleet_pos, body);
     snapshot_put(body, buf_slice(&n->nodes), term);
     return true;
 }
@@ -168,7 +169,7 @@ static bool gather(struct snapshot *n, struct buf *body)
 static void begin_gathering(struct snapshot *n)
 {
     buf_reset(&n->body);
-    n->pos = 0;
+    n->pos = n->fleet_pos = 0;
     n->gathering = true;
     n->changed = false;
 }
@@ -215,6 +216,7 @@ void snapshot_file_changed(struct snapshot *n)
 
 struct restored {
     struct config_receiver *receiver;
+    const struct snapshot_fleet *fleet;
     unsigned refused;
 };
 
@@ -222,14 +224,16 @@ struct restored {
 static void restore(void *ctx, struct slice nodes, struct slice term)
 {
     struct restored *r = ctx;
-    if (!config_receiver_restore(r->receiver, term, nodes, false))
-        r->refused++;
+    if (!slice_begins(nodes, SLICE_LIT(SNAPSHOT_FLEET_PREFIX)) || memchr(nodes.ptr, '@', nodes.len))
+        r->refused += !config_receiver_restore(r->receiver, term, nodes, false);
+    else if (r->fleet->restore)
+        r->fleet->restore(r->fleet->ctx, nodes, term);
 }
 
 /* A file that cannot be used is said and left: the start goes on, and the next push replaces it. */
 static void read_snapshot(struct snapshot *n)
 {
-    struct restored r = {.receiver = n->o.receiver};
+    struct restored r = {.receiver = n->o.receiver, .fleet = &n->o.fleet};
     struct err e = {.text = ""};
     struct buf file = {0};
     int rc = file_read_disk(n->o.path, SNAPSHOT_HEAD + SNAPSHOT_BODY_MAX, &file, NULL, &e);
@@ -273,7 +277,7 @@ void snapshot_file_close(struct snapshot *n)
     timer_disarm(n->o.timers, &n->timer);
     n->ended = true;
     n->changed = (n->changed || n->gathering) && n->o.is_writer(n->o.ctx);
-    n->pos = 0;
+    n->pos = n->fleet_pos = 0;
     buf_init(&n->last, SNAPSHOT_BODY_MAX);
     while ((n->changed || n->writing) && gather(n, &n->last))
         ;

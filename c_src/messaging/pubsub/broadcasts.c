@@ -280,6 +280,18 @@ static enum rpc_outcome disconnect(void *ctx, const struct rpc_call *call, struc
     return rpc_put_count(out, n);
 }
 
+/* 'Elixir.Beamgate':disconnect_user(UserId): likewise. */
+static enum rpc_outcome disconnect_user(void *ctx, const struct rpc_call *call, struct buf *out)
+{
+    const struct broadcasts *b = ctx;
+    struct slice user;
+    if (!term_as_binary(call->argv[0], &user) || user.len == 0)
+        return RPC_ERROR;
+    uint32_t n = edge_disconnect_clients(b->o.edge, user, 0);
+    log_info("server", "disconnected by rpc", "user=%s sockets=%u", log_text(user), n);
+    return rpc_put_count(out, n);
+}
+
 /* 'Elixir.Beamgate':position(): the newest, for other gateways. */
 static enum rpc_outcome position(void *ctx, const struct rpc_call *call, struct buf *out)
 {
@@ -298,6 +310,7 @@ struct rpc_group rpc_broadcasts(struct broadcasts *b)
     static const struct rpc_entry entries[] = {
         {"Elixir.Beamgate", "broadcast", 3, broadcast},
         {"Elixir.Beamgate", "disconnect", 1, disconnect},
+        {"Elixir.Beamgate", "disconnect_user", 1, disconnect_user},
         {"Elixir.Beamgate", "position", 0, position},
     };
     return (struct rpc_group){entries, ARRAY_SIZE(entries), b};

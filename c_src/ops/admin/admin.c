@@ -249,7 +249,7 @@ static void put_row(void *ctx, const struct fact_cell *row)
 static const struct fact_table *table_at(struct slice path)
 {
     static const char *const paths[] = {"/failed.json", "/applications.json", "/sockets.json", "/channels.json",
-                                        "/nodes.json"};
+                                        "/nodes.json", "/fleet.json"};
     if (!slice_among(path, paths, ARRAY_SIZE(paths)))
         return NULL;
     return fact_table_find(slice_make(path.ptr + 1, path.len - strlen("/.json")));

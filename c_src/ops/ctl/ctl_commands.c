@@ -280,6 +280,8 @@ static enum ctl_step step_disconnect(struct ctl_job *job, struct buf *out)
         closed = job->o->disconnect(job->o->ctx, id);
     else
         closed = edge_disconnect_clients(job->o->edge, user, (uint32_t)conn);
+    if (conn == 0 && job->o->disconnect_in_fleet)
+        job->o->disconnect_in_fleet(job->o->ctx, id, user);
     log_info("ctl", "sockets closed by the command line", "id=%s user=%s conn=%u closed=%u", log_text(id), log_text(user),
              (uint32_t)conn, closed);
     buf_printf(out, "{\"value\":{\"closed\":%u}}\n", closed);
@@ -518,6 +520,9 @@ const struct ctl_command ctl_commands[] = {
             .help = "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer, and FOUND BY\n"
                     "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.\n"
                     "Under a node stand this gateway's processes there, and the modules of all gateways."),
+    COMMAND("fleet", "", CLUSTER, ANY_WORKER,
+            "the members of the fleet, with their load and findings", TABLE,
+            .help = "The option `fleet` joins gateways. Under a member stand the first five of its findings."),
     COMMAND("links", "", CLUSTER, ROWS_BY_KEY(RUNNING, "bytes_in bytes_out unsent_bytes"),
             "traffic on the connections to other nodes", TABLE),
     COMMAND("cluster", "", CLUSTER, ANY_WORKER,

@@ -6,8 +6,10 @@
  */
 #include "ops/facts/fact_tables.h"
 
+#include "base/text.h"
 #include "cluster/discovery/seen_nodes.h"
 #include "cluster/otp/node_loader.h"
+#include "fleet/fleet.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
 #include "functions/rules/node_selector.h"
@@ -590,6 +592,32 @@ static uint64_t groups_size(const struct facts *f)
     return f->relay->count;
 }
 
+/* ---- the fleet ----------------------------------------------------------------------------------------- */
+
+static const struct fact_column member_columns[] = {
+    {"member", FACT_TEXT, "MEMBER"},     {"state", FACT_ATOM, "STATE"},
+    {"version", FACT_TEXT, "VERSION"},   {"clients", FACT_NUMBER, "CLIENTS"},
+    {"requests_per_s", FACT_NUMBER, "REQUESTS/S"}, {"errors", FACT_NUMBER, "ERRORS"},
+    {"warnings", FACT_NUMBER, "WARNINGS"}, {"differs_in", FACT_TEXT, "DIFFERS IN"},
+    {"findings", FACT_TEXTS, ""},
+};
+
+static bool step_members(struct fact_walk *w)
+{
+    struct fleet_member m;
+    struct slice findings[5];
+    size_t n = 0;
+    if (!fleet_next_member(w->f->fleet, &w->pos.at, &m))
+        return false;
+    for (struct slice rest = m.report.findings; m.is_heard && rest.len > 0 && n < ARRAY_SIZE(findings);)
+        findings[n++] = slice_split(&rest, '\n');
+    uint64_t unknown = m.is_heard ? 0 : FACT_UNKNOWN;
+    GIVE(w, member_columns, TEXT(m.name), WORD(m.state), TEXT(m.version), NUMBER(m.report.clients | unknown),
+         NUMBER(m.report.requests_per_s | unknown), NUMBER(m.report.errors | unknown), NUMBER(m.report.warnings | unknown),
+         TEXT(m.other_service), TEXTS(findings, n));
+    return true;
+}
+
 /* ---- all of them ---------------------------------------------------------------------------------------- */
 
 #define COLUMNS(columns) columns, ARRAY_SIZE(columns)
@@ -620,6 +648,7 @@ const struct fact_table fact_tables[] = {
     {"pools", "beamgate_pools", COLUMNS(pool_columns), 1, 6, PART(gateway), step_pools, NULL, NULL},
     {"nodes", "beamgate_nodes", COLUMNS(node_columns), 1, 8, PART(cluster), step_nodes, NULL, NULL},
     {"top", "beamgate_functions", COLUMNS(top_columns), 2, 7, PART(gateway), step_top, NULL, NULL},
+    {"fleet", "beamgate_fleet", COLUMNS(member_columns), 1, 7, PART(fleet), step_members, NULL, NULL},
     {"config", "beamgate_config", COLUMNS(config_columns), 1, 3, PART(live), step_config, NULL, NULL},
 };
 const size_t fact_tables_count = ARRAY_SIZE(fact_tables);

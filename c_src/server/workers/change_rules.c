@@ -1,6 +1,7 @@
 /* change_rules.c: the table of rpc functions that change a gateway. */
 #include "change_rules.h"
 
+#include "base/text.h"
 #include "functions/rules/fun_config.h"
 
 #define LIBRARY "Elixir.PhoenixGenApi"
@@ -14,6 +15,7 @@ static const struct {
     enum change_kind kind;
 } rules[] = {
     {"Elixir.Beamgate", "disconnect", CHANGE_COUNTING},
+    {"Elixir.Beamgate", "disconnect_user", CHANGE_COUNTING},
     {"Elixir.Beamgate", "cordon", CHANGE_CORDON},
     {"Elixir.Beamgate", "uncordon", CHANGE_CORDON},
     {LIBRARY ".ConfigReceiver", "push", CHANGE_PUSH},
@@ -62,6 +64,11 @@ enum change_kind change_kind_of(const struct rpc_entry *e)
     return CHANGE_NONE;
 }
 
+bool change_passes(enum change_kind kind)
+{
+    return kind == CHANGE_PASSING || kind == CHANGE_COUNTING;
+}
+
 bool change_is_refusal(struct slice answer)
 {
     struct term_reader r = term_reader(answer);
@@ -108,7 +115,7 @@ void change_settle(struct shared_journal *j, const struct shared_memory *m, enum
                    const struct rpc_call *call, struct slice answer)
 {
     struct slice service = SLICE_NONE;
-    if (kind == CHANGE_PASSING || kind == CHANGE_COUNTING || answer.len == 0 || change_is_refusal(answer))
+    if (change_passes(kind) || answer.len == 0 || change_is_refusal(answer))
         shared_journal_remove(j, number);
     else if (kind == CHANGE_PUSH)
         settle_push(j, m, number, fun_config_field_text(call->argv[0], "service"), call->caller_node,
@@ -124,4 +131,101 @@ void change_settle(struct shared_journal *j, const struct shared_memory *m, enum
 void change_forget_limits(struct shared_journal *j)
 {
     shared_journal_file(j, LIMITS_SUBJECT, 0, 0);
+}
+
+/* ---- topics in a fleet --------------------------------------------------------------------------------- */
+
+/* Nodes of different releases encode an atom differently, and a service may be named by an atom or a binary. */
+static struct slice text_or_term(struct slice term)
+{
+    struct slice text;
+    return term_text(term, &text) ? text : term;
+}
+
+static void descend(struct change_topic *t, struct slice part)
+{
+    t->path[t->depth++] = change_hash(0, part);
+    t->subject = change_hash(t->subject, part);
+}
+
+static void add_arguments(struct change_topic *t, const struct rpc_call *call, unsigned count)
+{
+    t->subject = change_hash(t->subject, call->function);
+    for (unsigned i = 0; i < call->argc && i < count; i++)
+        t->subject = change_hash(t->subject, text_or_term(call->argv[i]));
+}
+
+static bool is_version(struct slice text)
+{
+    return text.len > 0 && !slice_is(text, "nil") && !slice_is(text, "0.0.0");
+}
+
+/* The path is that of a function: service, type and version, as far as the call names them. */
+static struct change_topic topic_of_functions(enum change_kind kind, const struct rpc_call *call, bool is_skipped)
+{
+    static const char *const fields[] = {"service", "request_type", "version"};
+    struct slice first = call->argc > 0 ? call->argv[0] : SLICE_NONE;
+    struct change_topic t = {.role = ROLE_DELETE, .subject = kind == CHANGE_DISABLE || kind == CHANGE_ENABLE};
+    descend(&t, SLICE_LIT("functions"));
+    if (kind == CHANGE_PUSH) {
+        t.role = is_skipped ? ROLE_JOIN : ROLE_PUSH;
+        t.detail = change_hash(change_hash(0, call->caller_node), fun_config_field_text(first, "config_version"));
+        descend(&t, fun_config_field_text(first, "service"));
+    } else if (slice_is(call->function, "batch_add")) {
+        t.role = ROLE_SET;
+        add_arguments(&t, call, 1);
+    } else if (slice_is(call->function, "add") || slice_is(call->function, "update")) {
+        t.role = ROLE_SET;
+        for (size_t i = 0; i < ARRAY_SIZE(fields); i++)
+            descend(&t, fun_config_field_text(first, fields[i]));
+    } else {
+        t.role = kind == CHANGE_DISABLE ? ROLE_DISABLE : kind == CHANGE_ENABLE ? ROLE_ENABLE : ROLE_DELETE;
+        for (unsigned i = 0; i < call->argc && (i < 2 || is_version(text_or_term(call->argv[i]))); i++)
+            descend(&t, text_or_term(call->argv[i]));
+    }
+    return t;
+}
+
+/* A global limit replaces the one with the same key. */
+static void name_limits(struct change_topic *t, const struct rpc_call *call)
+{
+    descend(t, SLICE_LIT("limits"));
+    if (slice_is(call->function, "add_global_limit"))
+        t->subject = change_hash(t->subject, fun_config_field_text(call->argv[0], "key"));
+    else if (slice_is(call->function, "remove_global_limit"))
+        t->subject = change_hash(t->subject, text_or_term(call->argv[0]));
+    else
+        add_arguments(t, call, slice_is(call->function, "set_global_limits") ? 0 : call->argc);
+}
+
+struct change_topic change_topic_of(enum change_kind kind, const struct rpc_call *call, bool is_skipped)
+{
+    struct change_topic t = {.role = ROLE_SET};
+    if (kind == CHANGE_PUSH || kind == CHANGE_UNPUSH || slice_is(call->module, LIBRARY ".ConfigDb"))
+        return topic_of_functions(kind, call, is_skipped);
+    if (kind == CHANGE_LIMITS) {
+        name_limits(&t, call);
+    } else if (kind == CHANGE_CORDON) {
+        t.role = slice_is(call->function, "cordon") ? ROLE_DISABLE : ROLE_ENABLE;
+        descend(&t, SLICE_LIT("cordons"));
+        descend(&t, text_or_term(call->argv[0]));
+    } else if (slice_is(call->function, "attach_default_logger") || slice_is(call->function, "detach_default_logger")) {
+        descend(&t, SLICE_LIT("logger"));
+        add_arguments(&t, call, 0);
+    } else if (kind == CHANGE_HANDLER || slice_begins(call->function, SLICE_LIT("detach_"))) {
+        descend(&t, SLICE_LIT("handlers"));
+        descend(&t, call->argc > 0 ? text_or_term(call->argv[0]) : SLICE_NONE);
+        add_arguments(&t, call, 0);
+    } else {
+        t.role = slice_is(call->function, "delete") ? ROLE_DELETE : ROLE_SET;
+        descend(&t, call->module);
+        add_arguments(&t, call, kind == CHANGE_SETTING ? 0 : call->argc);
+    }
+    return t;
+}
+
+bool change_is_saved(const struct change_topic *t)
+{
+    enum { DEPTH_OF_SERVICE = 2 };
+    return t->role == ROLE_PUSH || (t->role == ROLE_DELETE && t->depth == DEPTH_OF_SERVICE);
 }

@@ -5,6 +5,7 @@
 
 #include "base/shared_journal.h"
 #include "cluster/otp/rpc_server.h"
+#include "fleet/change_set.h"
 
 enum change_kind {
     CHANGE_NONE,
@@ -28,6 +29,12 @@ void change_settle(struct shared_journal *j, const struct shared_memory *m, enum
                    const struct rpc_call *call, struct slice answer);
 /* Removes the changes of rate limits. */
 void change_forget_limits(struct shared_journal *j);
+/* Returns whether calls of this kind are only for those that run now. */
+bool change_passes(enum change_kind kind);
+/* Returns what a call that does not pass is about, for a fleet (W-2601). is_skipped: a push of a known version. */
+struct change_topic change_topic_of(enum change_kind kind, const struct rpc_call *call, bool is_skipped);
+/* Returns whether the snapshot keeps such a change: an accepted push, or the deletion of a pushed service. */
+bool change_is_saved(const struct change_topic *t);
 /* Whether an answer is {error, _}. */
 bool change_is_refusal(struct slice answer);
 /* Returns whether the answer to a push says that its version was known. */

@@ -290,7 +290,7 @@ int worker_start(struct server *s, struct err *e)
     for (uint32_t i = 0; i < w->board->sockets_count; i++)
         if (!w->taken[i])
             return err_set(e, BG_EINVAL, 0, "closing port %u needs a restart", w->board->sockets[i].port);
-    w->changes = worker_changes_new(s, e);
+    s->changes = w->changes = worker_changes_new(s, e);
     w->holdings = w->changes ? holdings_new(s, e) : NULL;
     if (!w->holdings)
         return BG_ENOMEM;

@@ -4,48 +4,30 @@
  * An entry is the term {Module, Function, Node, GroupLeader, Arg1, ...}; the first four are binaries. Functions are
  * named, not numbered, since the workers of two releases share the journal during an upgrade.
  */
-#include "worker_changes.h"
+#include "changes_internal.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include "../server_state.h"
-#include "change_rules.h"
 #include "cluster/otp/rpc_args.h"
 #include "worker.h"
 
 enum {
     JOURNAL_BYTES = 256 << 20,
     HEAD_FIELDS = 4,
-    ARGS_MAX = 4,
     POLL_US = 1000,
-    RETRY_US = 100000,
     RETRIES_MAX = 10000,
     TURN_US = 2000,
     ANSWER_WITHIN_US =
         3000000, /* below the five seconds that a pusher waits; a later worker applies the entry when it wakes */
-    CONNECT_WITHIN_US = 10000000,
 };
 #define PART "changes"
-
-/* A function of the rpc table, as it was before the journal took its place. */
-struct original {
-    struct worker_changes *changes;
-    enum change_kind kind;
-    rpc_fn *fn;
-    void *ctx;
-};
-
-struct entry {
-    struct rpc_call call;
-    struct slice argv[ARGS_MAX];
-    const struct original *original;
-};
 
 /* An entry that this worker has written. */
 struct own {
     struct list all;
     uint64_t number;
+    uint64_t change; /* the entry that stands for it in a fleet, or 0 */
     uint64_t deadline_us;
     handle_t waiter;
     enum rpc_outcome outcome;
@@ -63,24 +45,9 @@ struct retry {
 /* The sum of a push in the journal tells how it was answered. A worker of 0.2.0 writes 1 for both. */
 enum { PUSH_SKIPPED = 1, PUSH_ACCEPTED = 2 };
 
-struct worker_changes {
-    struct server *s;
-    struct shared_journal *journal;
-    struct original *originals; /* one for each entry of the rpc table */
-    struct list own;
-    struct list retries;
-    uint32_t retries_count;
-    struct timer timer;
-    uint64_t applied;
-    uint64_t history; /* last entry that was written before this worker started */
-    uint64_t retry_at_us;
-    uint64_t db_generation; /* at the last retry */
-    bool pushing;           /* whether the entry after `applied` is a push that takes several turns */
-};
-
 /* -- entries --------------------------------------------------------------------------------------------- */
 
-static void put_entry(struct buf *out, const struct rpc_call *call)
+void entry_put(struct buf *out, const struct rpc_call *call)
 {
     term_put_tuple(out, HEAD_FIELDS + call->argc);
     term_put_binary(out, call->module);
@@ -91,8 +58,7 @@ static void put_entry(struct buf *out, const struct rpc_call *call)
         term_put_raw(out, call->argv[i]);
 }
 
-/* False means that this release has no such change. */
-static bool read_entry(const struct worker_changes *c, struct slice text, struct entry *e)
+bool entry_read(const struct worker_changes *c, struct slice text, struct entry *e)
 {
     struct term_reader r = term_reader(text);
     struct rpc_call *call = &e->call;
@@ -115,17 +81,21 @@ static bool read_entry(const struct worker_changes *c, struct slice text, struct
 static void set_applied(struct worker_changes *c, uint64_t number)
 {
     c->applied = number;
-    *shared_journal_progress(c->journal, c->s->worker->slot) = number;
+    *shared_journal_progress(c->journal, c->s->worker ? c->s->worker->slot : 0) = number;
 }
 
 static void keep_answer(struct worker_changes *c, uint64_t number, enum rpc_outcome outcome, struct slice answer)
 {
+    bool has_succeeded = outcome == RPC_RETURN && !change_is_refusal(answer);
+    c->last_run = has_succeeded ? number : 0;
     list_each (o, struct own, all, &c->own) {
-        if (o->number >= number) {
-            o->outcome = o->number == number ? outcome : o->outcome;
-            buf_add_slice(&o->answer, o->number == number ? answer : SLICE_NONE);
-            return;
+        if (o->number == number) {
+            o->outcome = outcome;
+            buf_add_slice(&o->answer, answer);
+            o->change = has_succeeded ? fleet_changes_make(c, number, buf_slice(&o->text), answer) : 0;
         }
+        if (o->number >= number)
+            return;
     }
 }
 
@@ -178,6 +148,12 @@ static bool run(struct worker_changes *c, uint64_t number, const struct entry *e
     return kind != CHANGE_DISABLE || !change_is_refusal(buf_slice(out));
 }
 
+/* The calls that the journal had before this worker started are older than the changes of its fleet. */
+static bool may_run_fleet_changes(const struct worker_changes *c, uint64_t number)
+{
+    return number > c->history || !c->s->facts.fleet;
+}
+
 /* Applies the first entry from *number up to last. Returns what shared_journal_read() does. */
 static int apply_first(struct worker_changes *c, uint64_t *number, uint64_t last, bool *again, enum change_kind *kind)
 {
@@ -187,9 +163,13 @@ static int apply_first(struct worker_changes *c, uint64_t *number, uint64_t last
     buf_init(&text, 0);
     buf_init(&out, 0);
     int rc = shared_journal_read(c->journal, number, last, &text);
-    *kind = rc == BG_OK && read_entry(c, buf_slice(&text), &e) ? e.original->kind : CHANGE_NONE;
-    bool is_over = (*kind == CHANGE_PASSING || *kind == CHANGE_COUNTING) && *number <= c->history;
-    *again = *kind != CHANGE_NONE && !is_over && !run(c, *number, &e, &out);
+    *kind = rc == BG_OK && entry_read(c, buf_slice(&text), &e) ? e.original->kind : CHANGE_NONE;
+    if (rc == BG_OK && *kind == CHANGE_NONE)
+        fleet_changes_merge(c, *number, &e.call);
+    else if (rc == BG_OK && may_run_fleet_changes(c, *number) && !fleet_changes_run(c))
+        rc = BG_EMORE;
+    bool is_over = change_passes(*kind) && *number <= c->history;
+    *again = rc == BG_OK && *kind != CHANGE_NONE && !is_over && !run(c, *number, &e, &out);
     buf_fini(&text);
     buf_fini(&out);
     return rc;
@@ -222,6 +202,8 @@ static void apply_new(struct worker_changes *c)
         if (again)
             retry_later(c, number);
     }
+    if (may_run_fleet_changes(c, c->applied + 1))
+        (void)fleet_changes_run(c);
 }
 
 /* A handler whose node does not answer is gone for all workers. */
@@ -252,8 +234,8 @@ static void retry_all(struct worker_changes *c)
 /* A worker whose loop does not turn yet has no clients, and catches up before it gets any. */
 static bool all_have_applied(const struct worker_changes *c, uint64_t number)
 {
-    const struct worker_board *b = c->s->worker->board;
-    for (uint32_t i = 0; i <= b->count; i++)
+    const struct worker_board *b = c->s->worker ? c->s->worker->board : NULL;
+    for (uint32_t i = 0; b && i <= b->count; i++)
         if (b->entries[i].state >= WORKER_UNREADY && *shared_journal_progress(c->journal, i) < number)
             return false;
     return true;
@@ -271,7 +253,7 @@ static void own_free(struct own *o)
 static void finish(struct worker_changes *c, struct own *o)
 {
     struct entry e;
-    bool known = read_entry(c, buf_slice(&o->text), &e);
+    bool known = entry_read(c, buf_slice(&o->text), &e);
     assert_always(known);
     enum change_kind kind = e.original->kind;
     if (kind == CHANGE_COUNTING && o->outcome == RPC_RETURN) {
@@ -283,8 +265,11 @@ static void finish(struct worker_changes *c, struct own *o)
     struct slice answer = buf_slice(&o->answer);
     if (kind == CHANGE_PUSH && !change_is_refusal(answer))
         shared_journal_sum(c->journal, o->number, change_is_skip(answer) ? PUSH_SKIPPED : PUSH_ACCEPTED);
-    change_settle(c->journal, &c->s->counters.memory, kind, o->number, &e.call,
-                  o->outcome == RPC_RETURN ? answer : SLICE_NONE);
+    if (o->change || !c->s->worker)
+        shared_journal_remove(c->journal, o->number);
+    else
+        change_settle(c->journal, &c->s->counters.memory, kind, o->number, &e.call,
+                      o->outcome == RPC_RETURN ? answer : SLICE_NONE);
     rpc_later_answer(c->s->later, o->waiter, o->outcome, answer);
     own_free(o);
 }
@@ -293,8 +278,9 @@ static void answer_callers(struct worker_changes *c)
 {
     for (struct list *it = c->own.next; it != &c->own;) {
         struct own *o = container_of(it, struct own, all);
+        uint64_t awaited = o->change ? o->change : o->number;
         it = it->next;
-        if (o->number > c->applied || (c->s->timers.now_us < o->deadline_us && !all_have_applied(c, o->number)))
+        if (awaited > c->applied || (c->s->timers.now_us < o->deadline_us && !all_have_applied(c, awaited)))
             return;
         finish(c, o);
     }
@@ -309,6 +295,7 @@ void worker_changes_turn(struct worker_changes *c)
     if (c->retries_count > 0 && !c->pushing &&
         (c->s->timers.now_us >= c->retry_at_us || c->db_generation != config_db_generation(c->s->db)))
         retry_all(c);
+    fleet_changes_retry(c);
     answer_callers(c);
     if ((!list_empty(&c->own) || !worker_changes_caught_up(c)) && !timer_armed(&c->timer) &&
         timer_arm_in(&c->s->timers, &c->timer, POLL_US) != BG_OK)
@@ -328,10 +315,10 @@ static void on_wake(void *ctx, struct slice node, struct slice message)
     worker_changes_turn(ctx);
 }
 
-static void wake_siblings(const struct worker_changes *c)
+void wake_siblings(const struct worker_changes *c)
 {
     const struct worker *w = c->s->worker;
-    for (uint32_t i = 0; i <= w->board->count; i++)
+    for (uint32_t i = 0; w && i <= w->board->count; i++)
         if (w->siblings[i].generation)
             gateways_send_to(c->s->gateways, slice_str(w->siblings[i].node), PART, SLICE_LIT("j")); /* [] */
 }
@@ -348,8 +335,8 @@ static enum rpc_outcome through_journal(void *ctx, const struct rpc_call *call, 
     if (!o)
         return rpc_put_error(out, "workers_unavailable");
     list_append(&c->own, &o->all);
-    put_entry(&o->text, call);
-    bool persistent = original->kind != CHANGE_PASSING && original->kind != CHANGE_COUNTING;
+    entry_put(&o->text, call);
+    bool persistent = !change_passes(original->kind);
     o->number = buf_ok(&o->text) ? shared_journal_add(c->journal, buf_slice(&o->text), persistent) : 0;
     if (o->number == 0) {
         own_free(o);
@@ -373,7 +360,7 @@ static enum rpc_outcome through_journal(void *ctx, const struct rpc_call *call, 
 
 bool worker_changes_caught_up(const struct worker_changes *c)
 {
-    return !c || c->applied >= shared_journal_last(c->journal);
+    return !c || (c->applied >= shared_journal_last(c->journal) && !change_set_is_due(&c->s->change_set));
 }
 
 uint64_t worker_changes_applied(const struct worker_changes *c)
@@ -384,8 +371,10 @@ uint64_t worker_changes_applied(const struct worker_changes *c)
 /* A worker that starts repeats the last reload of the others, which is older than what the journal holds. */
 void worker_changes_limits_reloaded(struct worker_changes *c)
 {
-    if (c && c->s->worker->entry->state >= WORKER_UNREADY)
-        change_forget_limits(c->journal);
+    if (!c || (c->s->worker && c->s->worker->entry->state < WORKER_UNREADY))
+        return;
+    change_forget_limits(c->journal);
+    fleet_changes_reset_limits(c);
 }
 
 struct worker_changes *worker_changes_new(struct server *s, struct err *e)
@@ -403,6 +392,8 @@ struct worker_changes *worker_changes_new(struct server *s, struct err *e)
     }
     *c = (struct worker_changes){.s = s, .journal = journal, .originals = originals, .timer.fn = on_timer};
     c->history = shared_journal_last(journal);
+    s->change_set.dropped = fleet_changes_dropped;
+    s->change_set.ctx = c;
     list_init(&c->own);
     list_init(&c->retries);
     set_applied(c, 0);

@@ -78,6 +78,9 @@ struct rate_limiter *rate_limiter_new(const struct rate_limiter_options *o) MUST
 void rate_limiter_free(struct rate_limiter *rl);
 /* From now on the limits hold for all processes that share this table, which is borrowed. */
 void rate_limiter_share(struct rate_limiter *rl, struct shared_table *table);
+/* From now on fn hears of each call that is counted in that table, once for each limit, with the key of its record. */
+typedef void rate_watch_fn(void *ctx, uint64_t key, uint32_t window_ms);
+void rate_limiter_watch(struct rate_limiter *rl, rate_watch_fn *fn, void *ctx);
 
 /* -- requests -------------------------------------------------------------------------------------------- */
 

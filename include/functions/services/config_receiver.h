@@ -67,6 +67,18 @@ bool config_receiver_push_later(struct config_receiver *r, struct slice config, 
 /* What was accepted before a restart, as config_receiver_next_stored() gave it: taken as a push whose token is good.
  * False when it is refused now. Any checked term, any nodes. With force, it replaces a push of the same version. */
 bool config_receiver_restore(struct config_receiver *r, struct slice config, struct slice nodes, bool force);
+/* A push that another member of the fleet has taken. Its token was good there; all other rules are asked again. */
+struct push_copy {
+    struct slice config; /* any checked term */
+    struct slice node;   /* who has pushed */
+    bool may_downgrade;  /* it was forced, or that member has checked that it is no downgrade */
+    bool only_joins;     /* It adds its node if its version is the one here, and otherwise does nothing. */
+    bool is_restored;    /* as in config_receiver_restore(), and at once */
+};
+/* Appends two terms for a push that was let in: its config without the token, and the boolean may_downgrade. */
+void config_receiver_put_copy(const struct config_receiver *r, struct slice config, struct slice options, struct buf *out);
+/* Takes a copy. True: that needs several turns, after which done is called. A refusal is logged like any other. */
+bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy *copy, config_push_done_fn *done, void *ctx);
 /* The node has begun to stop or has gone. Functions that it pushed are replaced, in later turns of the loop, by the last
  * push of another node (N-048). */
 void config_receiver_node_leaves(struct config_receiver *r, struct slice node);

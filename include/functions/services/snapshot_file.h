@@ -6,8 +6,18 @@
 
 #include "base/timers.h"
 #include "functions/services/config_receiver.h"
+#include "functions/services/push_snapshot.h"
 
 struct snapshot;
+
+/* The changes of a fleet are records too. In the place of nodes they have this prefix and the fleet's name. */
+#define SNAPSHOT_FLEET_PREFIX "fleet:"
+struct snapshot_fleet {
+    /* Appends the next such record: start with *pos = 0; false at the end. */
+    bool (*save)(void *ctx, size_t *pos, struct buf *body);
+    snapshot_fn *restore;
+    void *ctx;
+};
 
 /* Everything is borrowed. The path must live until the loop has ended. */
 struct snapshot_file_options {
@@ -18,6 +28,7 @@ struct snapshot_file_options {
     struct config_receiver *receiver;
     bool (*is_writer)(void *ctx); /* false while another worker writes the file */
     void *ctx;
+    struct snapshot_fleet fleet; /* all zero without one */
 };
 
 /* Restores the file's pushes into the receiver. A file that cannot be used is only logged. NULL without memory. */

@@ -74,6 +74,8 @@ struct ctl_options {
     /* What can be done to the gateway. */
     int (*reload)(void *ctx, struct reload_report *r);
     uint32_t (*disconnect)(void *ctx, struct slice id); /* how many sockets it has closed */
+    /* Has the other members close the sockets with this id, or else of this user. It may be NULL. */
+    void (*disconnect_in_fleet)(void *ctx, struct slice id, struct slice user);
     void (*stop)(void *ctx);
     bool (*stay)(void *ctx); /* takes stop() back; false: it is too late, or there was none */
     void *ctx;

@@ -35,6 +35,7 @@ struct facts {
     struct process_table *processes;
     struct remote_calls *calls;
     struct edge *edge;
+    struct fleet *fleet; /* NULL: the gateway is in none */
     struct health *health;
     const struct activity *activity;
     struct hosted *hosted; /* NULL: no application is configured */
