@@ -494,6 +494,8 @@ int main(int argc, char **argv)
             run_other(first + i, one, "relay groups", sim_groups_run);
         if (one || (first + i) % 8 == 2)
             run_other(first + i, one, "hosted application", sim_hosted_run);
+        if (one || (first + i) % 4 == 1)
+            run_other(first + i, one, "fleet", sim_fleet_run);
         if (i % SEEDS_PER_CHECK == SEEDS_PER_CHECK - 1 || i == seeds - 1)
             check_leaks(first + i - i % SEEDS_PER_CHECK, first + i);
     }

@@ -314,6 +314,8 @@ uint32_t oracle_unreplied_in_order(const struct sim *s, const struct sim_client 
 
 /* sim_groups.c: a run of its own, in an empty world. */
 void sim_groups_run(struct sim *s);
+/* sim_fleet.c: the changes of a fleet. */
+void sim_fleet_run(struct sim *s);
 /* What its gateways take for the time. */
 int64_t sim_groups_clock(int64_t now_us);
 
