@@ -95,6 +95,7 @@ const tables = {
   views: table("views", "LiveViews and channels", ["last 20 s", "#joins/s", "#failed", "#mean", "#events/s", "#mean",
     "#crashes"], orders.views),
   functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean"]),
+  fleet: table("fleet", "Fleet", ["member", "state", "version", "#clients", "#requests/s", "findings"]),
   nodes: table("nodes", "Nodes", ["name", "state", "#calls/s", "#failed", "#in flight", "#p99", "#KiB/s in", "#out"]),
   sockets: table("sockets", "Sockets", ["node", "path", "module", "origins"]),
   channels: table("channels", "Channels", ["client", "topic", "state", "node"]),
@@ -227,6 +228,21 @@ function showApplications(nodes) {
   tables.applications.fill(rows, "");
 }
 
+// A member sends the texts of its first few findings.
+function showFleet(members) {
+  const rows = members.map((m) => {
+    const tone = { ready: "good", missing: "bad", incompatible: "bad" }[m.state] ?? "warn";
+    const note = m.differs_in ? ` differs in ${m.differs_in}` : "";
+    const texts = m.findings.map((text, i) =>
+      make("div", null, i < m.errors ? pill("error", "bad") : pill("warning", "warn"), ` ${text}`));
+    const more = m.errors + m.warnings - texts.length;
+    return [m.member, make("span", null, pill(m.state, tone), note), m.version, m.clients, m.requests_per_s,
+      texts.length ? make("div", null, ...texts, more > 0 ? `and ${more} more` : "") : null];
+  });
+  tables.fleet.hidden = rows.length === 0;
+  tables.fleet.fill(rows, "");
+}
+
 function age(seconds) {
   const [size, unit] = [[86400, "d"], [3600, "h"], [60, "min"]].find(([size]) => seconds >= 2 * size) ?? [1, "s"];
   return `${Math.max(0, Math.floor(seconds / size))} ${unit}`;
@@ -270,8 +286,8 @@ async function get(path) {
 }
 
 async function show() {
-  const names = ["findings", "history", "failures", "routes", "nodes", "applications", "sockets", "channels"];
-  const [list, history, failures, routes, nodes, ...hosted] =
+  const names = ["findings", "history", "failures", "routes", "nodes", "fleet", "applications", "sockets", "channels"];
+  const [list, history, failures, routes, nodes, fleet, ...hosted] =
     await Promise.all(names.map((name) => get(`/${name}.json`)));
   showFindings(list);
   for (const each of charts) each.draw(history);
@@ -282,6 +298,7 @@ async function show() {
   showRoutes(routes);
   showFunctions();
   showNodes(nodes);
+  showFleet(fleet);
   showApplications(hosted[0]);
   showHosted("sockets", hosted[1], ["node", "path", "module", "origins"]);
   showHosted("channels", hosted[2], ["client", "topic", "state", "node"]);
@@ -300,7 +317,8 @@ export async function look() {
 export function start({ element, formOf, functionCount }) {
   page = { element, formOf, functionCount };
   document.head.append(make("link", { rel: "stylesheet", href: "/live.css" }));
-  for (const name of ["applications", "routes", "views", "sockets", "channels", "limits"]) tables[name].hidden = true;
+  for (const name of ["applications", "routes", "views", "sockets", "channels", "limits", "fleet"])
+    tables[name].hidden = true;
   const gateway = make("section", null, gatewayName, vitals);
   element.append(findings, make("div", { className: "charts" }, ...charts.map((each) => each.element), gateway),
     make("div", { className: "tables" }, ...Object.values(tables)));

@@ -67,8 +67,6 @@ static void warn_of_missing(struct server *s)
 
 void server_watch_start(struct server *s)
 {
-    if (s->membership)
-        server_fleet_turn(s);
     if (!s->started_told && (cluster_registered(s->cluster) || !facts_patient(&s->facts)))
         s->started_told = server_notify("READY=1");
     if (!s->facts.ready && facts_ready(&s->facts, NULL, 0))

@@ -511,7 +511,7 @@ const struct ctl_command ctl_commands[] = {
             .min_args = 1, .max_args = 1, .changes = true,
             .help = "It keeps its clients and finishes its requests, but gets no new ones from this gateway. That holds "
                     "for its name\n"
-                    "until `uncordon`, or until the gateway is restarted."),
+                    "until `uncordon`, or until the gateway is restarted. In a fleet it holds for all members."),
     COMMAND("uncordon", "NODE", APPLICATIONS, EACH(RUNNING),
             "put a node back into service", .view = VIEW_TREE, .step = step_cordon, .function = "uncordon", .min_args = 1,
             .max_args = 1, .changes = true),

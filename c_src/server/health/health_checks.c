@@ -19,6 +19,7 @@
 #include "health_checks.h"
 #include "name_health.h"
 #include "ops/facts/health.h"
+#include "fleet_health.h"
 #include "outcome_health.h"
 #include "service_health.h"
 
@@ -548,6 +549,8 @@ static const struct {
     {"name", AT_ONCE, check_name},
     {"cut_off", AT_ONCE, check_cut_off},
     {"pattern", SETTLED, check_patterns},
+    {"fleet_member", SETTLED, check_fleet_members},
+    {"fleet_functions", AFTER_RESTART, check_fleet_functions},
     {"gateway_link", AFTER_RESTART, check_gateways},
     {"node", AFTER_RESTART, check_nodes},
     {"breaker", AT_ONCE, check_breakers},
