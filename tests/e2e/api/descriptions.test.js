@@ -10,14 +10,15 @@ const { post } = require("../support/http_client");
 const TEXT = "Adds two numbers.";
 let run, svc;
 
-const start = (name, more) =>
+const start = (name, more, services = "") =>
   run.gateway(
     `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/${name}.sock}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]
-services: [{service: demo, nodes: ["svc@127.0.0.1"], module: DemoService.Supporter, function: get_config, args: [a]}]
-${more}`,
+services:
+  - {service: demo, nodes: ["svc@127.0.0.1"], module: DemoService.Supporter, function: get_config, args: [a]}
+${services}${more}`,
     { name },
   );
 const offering = (service) => `http_api: {path: /api, functions: ["${service}/*"], openapi: {public: true}}
@@ -45,9 +46,11 @@ it("refuses a list that would be empty, and types that would lack a service", as
   await gateway.stop();
 });
 
-it("leaves out only a service of which nothing is known, also after an upgrade (E-2303)", async () => {
+it("leaves out only a service of which nothing is known, also after an upgrade or a restart (E-2303)", async () => {
   let reports = await run.beam("reports");
-  const gateway = await start("upgraded", `workers: 2\n${offering("*")}`);
+  const settings = `workers: 2\npush: {snapshot_file: ${run.dir}/pushed}\n${offering("*")}`;
+  const pulled = '  - {service: typed, nodes: ["reports@127.0.0.1"], module: TypedService, function: get_config}\n';
+  let gateway = await start("upgraded", settings, pulled);
   const fun = (service, name, module, node) =>
     `TestPusher.fun("${service}", "${name}", :f, [], mfa: {${module}, :f, []}, nodes: [:"${node}@127.0.0.1"])`;
   const push = (node, service, ...functions) =>
@@ -56,25 +59,29 @@ it("leaves out only a service of which nothing is known, also after an upgrade (
     const [paths, list] = [await document(gateway), await tools(gateway)];
     assert.deepEqual([paths.status, list.status], [200, 200]);
     const names = [Object.keys(JSON.parse(paths.body).paths).join(), list.json.result.tools.map((t) => t.name).join()];
-    const services = [/demo.add/, /reports.f/, /half.away/];
+    const services = [/demo.add/, /reports.f/, /typed.pair/, /half.away/];
     return names.map((text) => services.map((name) => +name.test(text)).join("")).join();
   };
   const findings = async () =>
     (await ctl(gateway, "--json", "health")).json.checks.beamgate.findings.filter((f) => f.check === "undescribed");
   await push(reports, "reports", fun("reports", "f", "Reports", "reports"));
   await push(svc, "half", fun("half", "here", "Here", "svc"), fun("half", "away", "Away", "down"));
-  await eventually(async () => (await offered().catch(() => "")) === "111,111", "all are described");
+  await eventually(async () => (await offered().catch(() => "")) === "1111,1111", "all are described");
   await reports.kill();
   assert.equal((await ctl(gateway, "upgrade")).code, 0);
-  for (let i = 0; i < 4; i++) assert.equal(await offered(), "101,101");
+  for (let i = 0; i < 4; i++) assert.equal(await offered(), "1001,1001");
   assert.match((await types("upgraded", "reports")).stderr, /no node has given the documentation/);
-  await eventually(async () => (await findings()).length > 0, "the finding");
-  assert.match((await findings()).map((f) => f.text).join(), /^[^,]* leave out the service reports, [^,]*, or remove/);
+  const named = async () => (await findings()).map((f) => /leave out the service (\w+)/.exec(f.text)[1]).sort();
+  await eventually(async () => (await named()).join() === "reports,typed", "both services are named");
   reports = await run.beam("reports");
   await eventually(async () => (await findings()).length === 0, "the finding ends, although nobody asks for a list");
-  await eventually(async () => (await offered()) === "111,111", "the service is back");
+  await eventually(async () => (await offered()) === "1111,1111", "the service is back");
   await gateway.stop();
   await reports.kill();
+  gateway = await start("upgraded", settings);
+  await eventually(async () => (await gateway.get("/ready")).status === 200, "the restart");
+  assert.equal(await offered(), "1001,1001");
+  await gateway.stop();
 });
 
 it("describes a stopped service from memory although nobody had asked, or not at all", async () => {
