@@ -276,8 +276,7 @@ static bool tools_have_changed(struct api *api)
     if (inputs == api->tools_inputs)
         return false;
     for (size_t pos = 0; (fc = config_db_next(api->o.db, &pos)) != NULL;)
-        if (!fc->disabled && is_listed(api, fc->service, fc->request_type) &&
-            !function_docs_leave_out(api->o.docs, fc))
+        if (!fc->disabled && is_listed(api, fc->service, fc->request_type) && !function_docs_leave_out(api->o.docs, fc))
             hash += hash_bytes(fc->term_head.ptr, fc->term_head.len);
     bool changed = hash != api->tools_hash;
     api->tools_inputs = inputs;

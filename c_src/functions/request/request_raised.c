@@ -1,6 +1,6 @@
 /*
- * request_raised.c: see request_raised.h. Only a node knows its implementations of Plug.Exception. The reason is kept in
- * request.args, since a request whose hook has raised never gets arguments.
+ * request_raised.c: see request_raised.h. Only a node knows its implementations of Plug.Exception. The reason is kept
+ * in request.args, since a request whose hook has raised never gets arguments.
  */
 #include "request_raised.h"
 
@@ -58,6 +58,7 @@ int raised_read(struct request *r, enum call_outcome outcome, struct slice value
     double status = json_iter_next(&it, &key, &item) && json_kind(item) == JSON_NUMBER ? json_number_double(item) : 0;
     if (status < 400 || status > 499)
         return BG_EINVAL;
-    r->error = (struct error_type){.status = (unsigned)status & 0x3ff, .code = api_code_of_status((unsigned)status) & 0x1f};
+    r->error =
+        (struct error_type){.status = (unsigned)status & 0x3ff, .code = api_code_of_status((unsigned)status) & 0x1f};
     return BG_OK;
 }

@@ -22,7 +22,7 @@
 enum {
     RENEW_US = 5000000,
     QUESTION_US = 5000000,
-    PAUSE_US = 1000000, /* after a question without an answer */
+    PAUSE_US = 1000000,            /* after a question without an answer */
     REPLACED_SHOWN_US = 600000000, /* lifetime of a finding that only a further call could cure */
     ANSWER_BYTES_MAX = 1024 * 1024,
     CACHE_BYTES_MAX = 32 * 1024 * 1024,
@@ -51,8 +51,8 @@ struct module_specs {
     uint64_t as_of_us; /* when its question was sent */
     enum lack lack;
     bool is_passed_over; /* whether calls go out without waiting for an answer, since one was awaited in vain */
-    handle_t call;     /* the question under way */
-    uint64_t asked_us; /* when that was sent */
+    handle_t call;       /* the question under way */
+    uint64_t asked_us;   /* when that was sent */
     uint64_t silent_until_us;
     enum node_json_step step;
     struct slice node, module; /* parts of key */
@@ -212,8 +212,8 @@ static bool may_wait(struct request *r)
     return r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
 }
 
-/* The checks are only an aid, so a node that does not answer is called all the same. Where the call itself cannot be sent
- * either, the verdict leaves it to that to say why. */
+/* The checks are only an aid, so a node that does not answer is called all the same. Where the call itself cannot be
+ * sent either, the verdict leaves it to that to say why. */
 static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
 {
     struct gateway *gw = r->gw;
@@ -267,7 +267,8 @@ static bool counts_as_refused(const struct request *r)
 {
     const struct session *who = request_session(r);
     struct client_limits *limits = r->gw->o.limits;
-    return !limits || limit_refuse(limits, LIMIT_SPEC_ARGUMENTS, who ? who->conn : 0, who ? who->ip_address : SLICE_NONE);
+    return !limits ||
+           limit_refuse(limits, LIMIT_SPEC_ARGUMENTS, who ? who->conn : 0, who ? who->ip_address : SLICE_NONE);
 }
 
 /* The log gets the message up to its path, since the rest shows the client's value. */
@@ -280,7 +281,8 @@ static void check_dry(struct request *r, const struct arg_shapes *shapes)
     uint64_t suppressed = 0;
     buf_add_slice(&terms, buf_slice(&r->args));
     buf_reset(&gw->message);
-    int rc = buf_ok(&terms) ? arg_shapes_check(shapes, r->fc, r->null_is_absent, &terms, &gw->message, &wrong, NULL) : 0;
+    int rc =
+        buf_ok(&terms) ? arg_shapes_check(shapes, r->fc, r->null_is_absent, &terms, &gw->message, &wrong, NULL) : 0;
     buf_fini(&terms);
     if (rc != BG_EINVAL || counts_as_refused(r) || !log_enabled(LOG_INFO) ||
         !log_limit_pass(&r->fc->dry_run_log_limit, &suppressed))

@@ -288,8 +288,8 @@ static int check_next_part(struct check *c)
     return check_value(c, l->part, value);
 }
 
-static int check_term(const struct arg_shape *shape, const struct fun_config *fc, bool null_is_absent, struct slice name,
-                      struct slice term, struct buf *converted, struct buf *message)
+static int check_term(const struct arg_shape *shape, const struct fun_config *fc, bool null_is_absent,
+                      struct slice name, struct slice term, struct buf *converted, struct buf *message)
 {
     struct check c; /* not zeroed: the levels are large, and are filled when they are opened */
     c.fc = fc;
@@ -364,8 +364,12 @@ int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *f
                      struct buf *terms, struct buf *message, struct slice *wrong, struct buf *details)
 {
     const struct slice all = buf_slice(terms);
-    struct verdict v = {
-        .message = message, .wrong = wrong, .details = details, .terms.limit = terms->limit, .copied = all.ptr, .null_is_absent = null_is_absent};
+    struct verdict v = {.message = message,
+                        .wrong = wrong,
+                        .details = details,
+                        .terms.limit = terms->limit,
+                        .copied = all.ptr,
+                        .null_is_absent = null_is_absent};
     struct term_reader t = term_reader(slice_drop(all, fc->mfa.args.len));
     struct slice key, term;
     bool in_order = !fc->order_map && fc->args_count > 1;

@@ -250,7 +250,8 @@ static void put_next_property(struct writer *w, struct open_shape *o)
 void arg_shape_put_schema(struct buf *out, const struct arg_shape *shape, const struct arg_spec *arg,
                           const struct args_limits *limits, bool for_tool)
 {
-    struct writer w = {.out = out, .arg = arg, .limits = limits, .for_tool = for_tool, .depth = 1, .stack[0].shape = shape};
+    struct writer w = {
+        .out = out, .arg = arg, .limits = limits, .for_tool = for_tool, .depth = 1, .stack[0].shape = shape};
     while (w.depth > 0) {
         struct open_shape *o = &w.stack[w.depth - 1];
         unsigned next = next_kind(o->shape, o->kind);

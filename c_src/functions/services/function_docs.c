@@ -71,11 +71,11 @@ struct function_docs {
     uint64_t round;
     uint64_t db_generation; /* state of the store at the start of the last round */
     uint64_t fresh_until_us;
-    bool with_arguments; /* whether nodes are asked for the shapes of parameters */
-    bool is_outdated;    /* whether the running round began without them */
-    uint64_t nodes_hash; /* of the connected nodes at the last look */
-    uint64_t retry_us;   /* when a silent node is asked again; 0: there is none */
-    struct map described; /* the services with a known function, at described_generation */
+    bool with_arguments;        /* whether nodes are asked for the shapes of parameters */
+    bool is_outdated;           /* whether the running round began without them */
+    uint64_t nodes_hash;        /* of the connected nodes at the last look */
+    uint64_t retry_us;          /* when a silent node is asked again; 0: there is none */
+    struct map described;       /* the services with a known function, at described_generation */
     struct arena service_names; /* the keys of that map */
     uint64_t described_generation;
     struct docs_options o;

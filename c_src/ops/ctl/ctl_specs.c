@@ -98,7 +98,8 @@ static void put_place(void *ctx, struct slice path, struct slice words)
 }
 
 /* An argument's own row has the type that holds now. */
-static void put_argument(struct listing *l, const struct arg_spec *arg, const struct arg_shape *shape, const char *reason)
+static void put_argument(struct listing *l, const struct arg_spec *arg, const struct arg_shape *shape,
+                         const char *reason)
 {
     const char *why_not = unenforced(l->s);
     bool holds = shape && !why_not;

@@ -5,10 +5,10 @@
 #include "service_health.h"
 
 #include "../workers/worker.h"
-#include "health_checks.h"
 #include "api/api.h"
 #include "api/openapi.h"
 #include "base/map.h"
+#include "health_checks.h"
 
 #define MINUTE_US UINT64_C(60000000)
 
@@ -95,10 +95,11 @@ void check_undescribed(const struct server *s, struct health *h)
             !(api_offers_tool(s->api, fc) || (s->openapi && openapi_offers(s->openapi, fc))))
             continue;
         reported = fc->service;
-        health_warning(h, fc->service,
-                       "The OpenAPI document and the MCP tools leave out the service %.*s, because no node has described "
-                       "it. Start one of its nodes, or remove the service.",
-                       SLICE_ARGS(fc->service));
+        health_warning(
+            h, fc->service,
+            "The OpenAPI document and the MCP tools leave out the service %.*s, because no node has described "
+            "it. Start one of its nodes, or remove the service.",
+            SLICE_ARGS(fc->service));
     }
 }
 
@@ -108,8 +109,10 @@ void check_unchecked_specs(const struct server *s, struct health *h)
     struct unchecked_module m;
     size_t pos = 0;
     if (s->gateway && gateway_next_unchecked(s->gateway, &pos, &m))
-        health_warning(h, SLICE_NONE, "Arguments are not checked by the @spec, since %.*s on %.*s %s, or turn off "
-                       "requests.spec_arguments.", SLICE_ARGS(m.module), SLICE_ARGS(m.node),
+        health_warning(h, SLICE_NONE,
+                       "Arguments are not checked by the @spec, since %.*s on %.*s %s, or turn off "
+                       "requests.spec_arguments.",
+                       SLICE_ARGS(m.module), SLICE_ARGS(m.node),
                        m.is_stripped ? "is stripped. Keep \"Dbgi\" in the release's strip_beams"
                                      : "is not the code in its file. Restart the node");
 }
