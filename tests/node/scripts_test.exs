@@ -26,7 +26,8 @@ defmodule MembersTest do
   test "the watcher reports members of other nodes, also of a scope that starts later, and ends with the gateway" do
     test = self()
     gateway = spawn(fn -> receive do: (report -> send(test, report)) end)
-    {_, monitor} = spawn_monitor(:beamgate_members, :watch, [gateway, :members_test])
+    {watcher, monitor} = spawn_monitor(:beamgate_members, :watch, [gateway, :members_test])
+    assert :sys.get_state(watcher, 60_000) == %{gateway: node()}
     arguments = [~c"-setcookie", to_charlist(Node.get_cookie()), ~c"-start_epmd", ~c"false"]
     {:ok, peer, other} = :peer.start_link(%{name: :member, host: ~c"127.0.0.1", args: arguments, wait_boot: 60_000})
     start_supervised!(%{id: :pg, start: {:pg, :start_link, [:members_test]}})
