@@ -1,4 +1,4 @@
-// The observers of probes.js that need a gateway or nodes of their own: pages, `run`, `--import`, typed errors and health.
+// The observers of probes.js that need a gateway or nodes of their own: pages, `run`, `--import`, errors and health.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
@@ -86,7 +86,11 @@ async function importing(s, flags) {
 
 async function startTyped(s) {
   const gateway = await s.run.gateway(TYPED_SETTINGS, { name: "typed", binary: s.binary });
-  const places = { function: "", hook: "before_execute: {Guard, :run}", callback: "permission_callback: {Guard, :run, []}" };
+  const places = {
+    function: "",
+    hook: "before_execute: {Guard, :run}",
+    callback: "permission_callback: {Guard, :run, []}",
+  };
   const functions = Object.entries(places).map(([name, field]) =>
     `TestPusher.fun("typed", "${name}", :run, [{"code", :string}], [mfa: {TypedService, :run, []}, ${field}])`);
   await s.svc.run(`defmodule Guard, do: def(run(request, _config \\\\ nil), do: TypedService.run(request.args["code"]))

@@ -136,7 +136,7 @@ describe("checks", () => {
     assert.equal(await tool("strict_page", { size: null, page: 3 }), "[20,3]");
     assert.equal((await call("page", { size: null })).status, 400);
     await offer(gateway, "Sparse", { f: "[%{optional(:a) => 1..5, optional(:b) => 1..5 | nil, c: float}]" });
-    const v = [{ a: null, b: null, c: 1 }, { a: 2.0, c: 2 }]; // prettier-ignore
+    const v = [{ a: null, b: null, c: 1 }, { a: 2, c: 2 }];
     assert.equal(await tool("Sparse_f", { v }), '[%{"b" => nil, "c" => 1.0}, %{"a" => 2, "c" => 2.0}]');
     assert.match(await tool("Sparse_f", { v: [{ c: null }] }), /invalid argument type/);
     assert.equal((await send(gateway, "/api/Sparse/f", { v })).status, 400);
@@ -212,7 +212,8 @@ describe("descriptions", () => {
   });
 
   it("hold for 1,000 generated requests, and 500 spoilt ones", async () => {
-    const options = { seed: Number(process.env.SEED ?? 1), count: 1000, skip: (path) => /halve|Sparse|Unions/.test(path) };
+    const skip = (path) => /halve|Sparse|Unions/.test(path);
+    const options = { seed: Number(process.env.SEED ?? 1), count: 1000, skip };
     const statuses = await holdsToDocument(document, (path, body) => send(gateway, path, body), options);
     assert.ok(statuses[200] > 800 && statuses[202] > 50 && statuses[400] > 50, JSON.stringify(statuses));
   });
@@ -231,7 +232,7 @@ describe("before the checks begin", () => {
       [lines.source, lines.type, lines.reason],
       ["FunConfig", ":list_map", "requests.spec_arguments is off; the @spec would demand: non-empty array"],
     );
-    assert.deepEqual(places.map((row) => [row.part, row.source, row.type]), ORDER_PLACES); // prettier-ignore
+    assert.deepEqual(places.map((row) => [row.part, row.source, row.type]), ORDER_PLACES);
     assert.deepEqual(await schema(), before);
     await off.stop();
   });
