@@ -67,6 +67,7 @@ push:
 # The gateway can also be the front of a Phoenix application, for its sockets and its pages.
 # applications:
 #   - nodes: [my_app@127.0.0.1]
+#     endpoint: MyAppWeb.Endpoint
 #     pages: true
 #     # Immutable assets are kept in memory. Plugs before Plug.Static do not see a hit.
 #     asset_cache: true

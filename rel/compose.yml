@@ -15,7 +15,7 @@ services:
   web:
     image: myapp
     # With --asset-cache, plugs before Plug.Static do not see a hit.
-    command: [/app/bin/beamgate, run, --asset-cache, --, /app/bin/server]
+    command: [/app/bin/beamgate, run, --defaults=0.5, --asset-cache, --, /app/bin/server]
     environment:
       <<: *secrets
       PHX_HOST: localhost

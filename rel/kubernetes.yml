@@ -1,5 +1,5 @@
 # Two gateways for the Phoenix application of a Deployment whose pods have the label app=myapp. Change that label, the
-# release's name in --application, the image and the range of your ingress, then:
+# release's name in --application, the endpoint, the image and the range of your ingress, then:
 #   kubectl create secret generic myapp --from-literal=cookie=THE-RELEASE_COOKIE-OF-THE-APPLICATION
 #   kubectl apply -f kubernetes.yml
 # Route all paths of your ingress to the service beamgate. See "Containers" in docs/deploy.md.
@@ -45,6 +45,7 @@ spec:
           args:
             - --defaults=0.5
             - --application=myapp*@*
+            - --endpoint=MyappWeb.Endpoint
             - --pages
             # Plugs before Plug.Static do not see an asset that comes from this cache.
             - --asset-cache

@@ -117,7 +117,7 @@ static uint32_t limit_files(const struct server_config *c)
                   "the limit of open files allows fewer clients than limits.max_connections",
                   "max_connections=%llu open_files=%llu hint=\"%s\"",
                   (unsigned long long)(files < clients ? files : clients), (unsigned long long)want,
-                  "raise LimitNOFILE in the systemd unit, or ulimit -n");
+                  "raise ulimit -n: LimitNOFILE in a systemd unit, --ulimit nofile for a container");
     }
     r.rlim_cur = want + for_discovery + for_pages < r.rlim_max ? want + for_discovery + for_pages : r.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &r) < 0)

@@ -29,9 +29,9 @@ Depends: $depends, ca-certificates
 Recommends: erlang-base
 Section: net
 Priority: optional
-Description: native gateway between Phoenix-channel clients and an Elixir cluster
- beamgate joins a running Elixir or Erlang cluster as a hidden node, learns from
- the service nodes which functions they offer, and serves Phoenix-channel clients
- over WebSocket itself. It takes the place of a gateway that runs on the BEAM.
+Description: native gateway for Phoenix applications and Elixir clusters
+ beamgate joins a running Elixir or Erlang cluster as a hidden node. It is the
+ front of Phoenix applications, for their pages, LiveViews and channels. It also
+ offers the functions of service nodes by WebSocket, HTTP and MCP.
 CONTROL
 dpkg-deb --root-owner-group --build "$root" "$dir/beamgate_${version}_$arch.deb"

@@ -37,7 +37,8 @@ function start(name, command, variables) {
   return run.add(new Child(name, command[0], command.slice(1), { env, cwd: umbrella.cwd }));
 }
 
-const startNode = (way, node, variables) => start(node, umbrella.commands[way](node), { RELEASE_NODE: node, ...variables });
+const startNode = (way, node, variables) =>
+  start(node, umbrella.commands[way](node), { RELEASE_NODE: node, ...variables });
 
 async function underRun(way, variables, ...flags) {
   const port = await freePort();
@@ -103,7 +104,8 @@ describe("the choice of an endpoint", () => {
       await expect(app, SEVERAL, /the port is open/);
       assert.equal((await app.exited).code, 78);
     }
-    const variables = { ENDPOINTS: "Admin:any:0:true Shop:loopback:0:true", SHOP: "Admin pause Shop", DEVELOPMENT: "1" };
+    const ENDPOINTS = "Admin:any:0:true Shop:loopback:0:true";
+    const variables = { ENDPOINTS, SHOP: "Admin pause Shop", DEVELOPMENT: "1" };
     const app = await underRun("Mix", variables, "--endpoint", "Shop.Endpoint");
     await expect(app, "Shop", /the port is open.* address=127\.0\.0\.1/);
     await end(app);
@@ -160,7 +162,8 @@ describe("the choice of an endpoint", () => {
     const gateway = await separate([name]);
     await expect(gateway, "Shop", /ready for pages/);
     const [program] = umbrella.commands["a release"]();
-    await start("rpc", [program, "rpc", 'System.put_env("X", "Admin"); Umbrella.start("X")'], { RELEASE_NODE: name }).exited;
+    const code = 'System.put_env("X", "Admin"); spawn(fn -> Umbrella.start("X"); Process.sleep(:infinity) end)';
+    await start("rpc", [program, "rpc", code], { RELEASE_NODE: name }).exited;
     await gateway.waitLine(/second endpoint.*served=Shop.Endpoint others="Admin.Endpoint"/);
     await finds(gateway, /also runs Admin.Endpoint/);
     assert.equal(await served(gateway), "Shop.Endpoint");

@@ -17,7 +17,8 @@ const { block, output } = require("../support/manual");
 const { QUICK, buildRelease } = require("../support/run_rig");
 
 const STANDIN = `Code.require_file(${JSON.stringify(path.join(ROOT, "tests/hosted/standin.exs"))}); TestNode.main()`;
-const example = (name) => fs.readFileSync(path.join(ROOT, "rel", name), "utf8");
+const example = (name) =>
+  fs.readFileSync(path.join(ROOT, "rel", name), "utf8").replace("MyappWeb.Endpoint", "App.Endpoint");
 let platform, release;
 
 // The image is a tmpfs on /run. It has the program and epmd on the PATH, and in /run/app as a release has them. A user

@@ -64,12 +64,11 @@ describe("the guide for a Phoenix application", () => {
     const edit = (line) => `PORT=${port} ${line}${REAL ? " --no-deps-check --no-compile" : ""}`;
     const front = next("beamgate run", edit, REAL ? real : undefined);
     t.after(() => front.kill("SIGTERM"));
-    await front.waitLine(/the port is open/);
-    assert.match(await front.waitLine(/ready for clients/), new RegExp(`sockets="/.* page=http://localhost:${port}/`));
+    assert.match(await front.waitLine(/the port is open/), new RegExp(`url="http://localhost:${port}/"`));
     assert.equal((await httpGet(port, REAL ? "/" : "/page")).status, 200);
     const conn = await joined({ port });
     t.after(() => conn.terminate());
-    assert.match(await output(next("beamgate ctl applications")), /app\d+@127\.0\.0\.1 +ready/);
+    assert.match(await output(next("beamgate ctl applications")), /app-\w+@127\.0\.0\.1 +ready/);
     assert.match(await output(next("beamgate ctl channels")), /room:1/);
   });
 
@@ -90,7 +89,8 @@ describe("the guide for a Phoenix application", () => {
     write(run.dir, "etc/privkey.pem", fs.readFileSync(pair.key));
     write(run.dir, "etc/cookie", run.cookie);
     const ports = { "port: 443": `port: ${https.port}`, "port: 9568": `port: ${await freePort()}` };
-    write(run.dir, "etc/beamgate.yml", local(fill(block("phoenix.md", "yaml"), { ...ports, "10.0.0.4": "127.0.0.1" })));
+    const names = { "10.0.0.4": "127.0.0.1", MyappWeb: "App" };
+    write(run.dir, "etc/beamgate.yml", local(fill(block("phoenix.md", "yaml"), { ...ports, ...names })));
     await output(next("beamgate --check", local));
     gateway = next("beamgate /etc", local);
     for (const node of ["myapp5", "myapp6"]) await gateway.waitLine(new RegExp(`ready for pages.*node=${node}@`));

@@ -18,7 +18,8 @@ const isAlive = (pid) => fs.existsSync(`/proc/${pid}`) && !/\) Z /.test(fs.readF
 async function start({ flags = [], env = {}, command = [path.join(release, "bin/server")], cwd } = {}) {
   const port = await freePort();
   const own = { ...run.env, ...QUICK, PORT: `${port}`, RELEASE_NODE: `myapp${++started}`, ...env };
-  const app = run.add(new Child("run", BINARY, ["run", "--log-level", "debug", ...flags, "--", ...command], { env: own, cwd }));
+  const args = ["run", "--log-level", "debug", ...flags, "--", ...command];
+  const app = run.add(new Child("run", BINARY, args, { env: own, cwd }));
   const exec = async (program, ...args) => (await promisify(execFile)(program, args, { env: own })).stdout;
   const pidOf = async (pattern) => Number(pattern.exec(await app.waitLine(pattern))[1]);
   return Object.assign(app, {

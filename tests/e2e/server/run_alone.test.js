@@ -45,7 +45,7 @@ const links = async (app, port) => ({ url: await app.get("/url"), fromOutside: a
 const printed = async (app, port) => ({ ...(await links(app, port)), line: await app.waitLine(/^Access/) });
 
 // Runs the command in a terminal of its own.
-const inTerminal = (command) => ["script", "-qefc", `exec ${command.map((word) => `'${word}'`).join(" ")}`, "/dev/null"];
+const inTerminal = (words) => ["script", "-qefc", `exec '${words.join("' '")}'`, "/dev/null"];
 
 describe("an application under beamgate run", () => {
   before(async () => {
@@ -73,7 +73,8 @@ describe("an application under beamgate run", () => {
         await app.waitLine(/the handler has SIGTERM/);
         const page = await app.get("/").catch((error) => error.code);
         await app.get("/stop").catch(() => {});
-        return { page, code: (await app.exited).code, heard: app.lines.filter((line) => /has SIGTERM/.test(line)).length };
+        const { code } = await app.exited;
+        return { page, code, heard: app.lines.filter((line) => /has SIGTERM/.test(line)).length };
       };
       const { page, code, heard } = await same(way, () => ({ SHOP: "handler Shop" }), NEWEST, stops);
       assert.deepEqual([page, code, heard], ["Shop.Endpoint", 0, 1]);

@@ -8,7 +8,10 @@ Application.put_env(:table, Pages.SecureEndpoint, url: [host: "shop.test"])
 Application.put_env(:table, Pages.Endpoint,
   adapter: Bandit.PhoenixAdapter,
   server: System.get_env("PHX_SERVER") == "true",
-  http: [ip: {127, 0, 0, 1}, port: String.to_integer(System.get_env("FIXED_PORT") || System.fetch_env!("PORT"))],
+  http: [
+    ip: if(System.get_env("RELEASE_NAME"), do: {0, 0, 0, 0, 0, 0, 0, 0}, else: {127, 0, 0, 1}),
+    port: String.to_integer(System.get_env("FIXED_PORT") || System.fetch_env!("PORT"))
+  ],
   code_reloader: System.get_env("RELEASE_NAME") == nil,
   force_ssl: System.get_env("FORCE_SSL") && [rewrite_on: [:x_forwarded_proto]],
   url: [host: "shop.test"],
