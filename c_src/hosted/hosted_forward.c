@@ -179,7 +179,7 @@ static void on_server_down(void *owner, handle_t self, handle_t monitor, struct 
 
 static void watch_server(struct poll_session *s, const struct app_node *n, struct remote_pid server)
 {
-    static const struct process_ops ops = {.kind = "hosted", .exit = process_stay, .down = on_server_down};
+    static const struct process_ops ops = {.kind = "poll_session", .exit = process_stay, .down = on_server_down};
     const struct hosted_options *o = &s->h->o;
     struct dist_link *l = cluster_link_by_handle(o->cluster, n->link);
     struct buf *pid = &s->h->text;

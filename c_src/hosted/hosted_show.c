@@ -135,7 +135,7 @@ bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to)
     buf_reset(&h->text);
     json_string_text(channel_topic(ch), &h->text);
     *to = (struct hosted_topic){c->transport->id, buf_slice(&h->text), channel_state(ch),
-                                c->node ? slice_str(c->node->at.name) : SLICE_NONE};
+                                c->node ? slice_str(c->node->at.name) : SLICE_NONE, channel_view(ch)};
     return true;
 }
 

@@ -9,6 +9,7 @@
 
 #include "base/map.h"
 #include "cluster/otp/node_loader.h"
+#include "cluster/otp/process_state.h"
 #include "codec/term_pairs.h"
 
 extern const struct node_module beamgate_pages;
@@ -191,8 +192,17 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
     stop_listener(owner);
 }
 
+static void put_row(void *owner, handle_t self, struct process_row *row)
+{
+    const struct page_node *n = owner;
+    (void)self;
+    row->group = slice_str(n->name);
+    row->waiting = n->busy_count;
+    process_row_about(row, row->group);
+}
+
 static const struct process_ops owner_ops = {
-    .kind = "pages", .exit = process_stay, .message = on_message, .down = on_down};
+    .kind = "pages", .exit = process_stay, .message = on_message, .down = on_down, .row = put_row};
 
 /* The listener's owner reports success itself, so that `leaving` cannot overtake it. */
 static void on_started(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)

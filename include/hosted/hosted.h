@@ -115,6 +115,7 @@ struct hosted_topic {
     struct slice topic; /* a text */
     const char *state;  /* joining, joined or leaving */
     struct slice node;  /* empty: on none now */
+    const char *view;   /* the module of its LiveView, or NULL */
 };
 /* Walks them: start with *pos = 0; false at the end. */
 bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to);

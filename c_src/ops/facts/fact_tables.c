@@ -14,6 +14,7 @@
 #include "functions/rules/function_times.h"
 #include "functions/rules/node_selector.h"
 #include "ops/facts/facts.h"
+#include "ops/facts/health.h"
 
 struct fact_walk {
     const struct facts *f;
@@ -382,14 +383,15 @@ static bool step_assets(struct fact_walk *w)
 
 static const struct fact_column channel_columns[] = {
     {"client", FACT_NUMBER, "CLIENT"}, {"topic", FACT_TEXT, "TOPIC"}, {"state", FACT_ATOM, "STATE"},
-    {"node", FACT_ATOM, "NODE"}};
+    {"node", FACT_ATOM, "NODE"}, {"live_view", FACT_TEXT, "LIVEVIEW"}};
 
 static bool step_channels(struct fact_walk *w)
 {
     struct hosted_topic t;
     if (!hosted_next_topic(w->f->hosted, &w->pos.id, &t))
         return false;
-    GIVE(w, channel_columns, NUMBER(t.client), TEXT(t.topic), WORD(t.state), TEXT(t.node.len ? t.node : SLICE_NONE));
+    GIVE(w, channel_columns, NUMBER(t.client), TEXT(t.topic), WORD(t.state), TEXT(t.node.len ? t.node : SLICE_NONE),
+         TEXT(t.view ? slice_str(t.view) : SLICE_NONE));
     return true;
 }
 
@@ -618,6 +620,26 @@ static bool step_members(struct fact_walk *w)
     return true;
 }
 
+/* ---- findings ------------------------------------------------------------------------------------------ */
+
+static const struct fact_column finding_columns[] = {
+    {"number", FACT_NUMBER, NULL}, {"severity", FACT_ATOM, "SEVERITY"}, {"check", FACT_ATOM, "CHECK"},
+    {"text", FACT_TEXT, ""}};
+
+static void give_finding(void *walk, const struct finding *f)
+{
+    struct fact_walk *w = walk;
+    GIVE(w, finding_columns, NUMBER(++w->pos.counter), WORD(f->is_error ? "error" : "warning"), WORD(f->check),
+         WORD(f->text));
+}
+
+/* The findings are few, and one run of the checks gives them all. */
+static bool step_findings(struct fact_walk *w)
+{
+    health_each(w->f->health, give_finding, w);
+    return false;
+}
+
 /* ---- all of them ---------------------------------------------------------------------------------------- */
 
 #define COLUMNS(columns) columns, ARRAY_SIZE(columns)
@@ -649,6 +671,7 @@ const struct fact_table fact_tables[] = {
     {"nodes", "beamgate_nodes", COLUMNS(node_columns), 1, 8, PART(cluster), step_nodes, NULL, NULL},
     {"top", "beamgate_functions", COLUMNS(top_columns), 2, 7, PART(gateway), step_top, NULL, NULL},
     {"fleet", "beamgate_fleet", COLUMNS(member_columns), 1, 7, PART(fleet), step_members, NULL, NULL},
+    {"findings", "beamgate_findings", COLUMNS(finding_columns), 1, 4, PART(health), step_findings, NULL, NULL},
     {"config", "beamgate_config", COLUMNS(config_columns), 1, 3, PART(live), step_config, NULL, NULL},
 };
 const size_t fact_tables_count = ARRAY_SIZE(fact_tables);

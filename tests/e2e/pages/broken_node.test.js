@@ -114,7 +114,7 @@ it("event streams that wait on one node are no load", () =>
         stream.on("error", () => {}).once("data", (node) => resolve({ stream, node: String(node) }))));
     const streams = [];
     for (let i = 0; i < 12; i++) streams.push(await open());
-    for (const { stream } of streams.filter(({ node }) => node === b.node)) stream.destroy();
+    for (const { stream } of streams.filter(({ node }) => node === b.node)) stream.socket.resetAndDestroy();
     await eventually(async () => (await metric(gateway, "pages_in_flight", "b")) === 0, "only a has streams");
     assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4);
     const nodes = [];
