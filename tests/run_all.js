@@ -26,6 +26,7 @@ const E2E_MORE = ["hosted_limits", "pages_listener",
   "node_stop",
   "soak", "observer_clicks", "observer_gui", "reverse_proxies", "metrics", "examples", "phoenix_guide",
   "fuzz", "pages_deploys", "pages_network", "pages_ports", "pages_assets",
+  "pages_cache", "pages_endings", "pages_nginx",
   "moving", "import_guards", "earlier_calls", "service_nodes", "node_code", "openapi",
   "spec_arguments", "event_source", "run",
   "run_alone", "endpoint_choice"];

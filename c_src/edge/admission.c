@@ -419,6 +419,21 @@ static bool route_explains(void *ctx, const struct http_head *h)
     return http_routes_is_call(&ed->routes, h);
 }
 
+/* All that follows sees the path as the application does, so a sub-path leads past no check (U-2403). */
+static void strip_base(void *ctx, struct http_head *h, const struct client_source *from)
+{
+    const struct edge *ed = ctx;
+    const struct guest_ops *app_ops = ed->paths.app_ops;
+    struct slice rest;
+    if (!app_ops || from->admin)
+        return;
+    struct slice base = app_ops->find_base(app_ops->ctx, h, from->local_port, &rest);
+    if (!base.len || http_routes_keep(&ed->routes, h) || is_socket_path(&ed->paths, h->path))
+        return;
+    h->base = base;
+    h->path = rest.len ? rest : SLICE_LIT("/");
+}
+
 /* Every upgrade and every poll goes as it does without pages (U-008). */
 static bool is_page(void *ctx, const struct http_head *h, const struct client_source *from)
 {
@@ -459,6 +474,7 @@ bool admission_start(struct edge *ed)
         .gzip = o->gzip,
         .strict = o->strict_http,
         .handlers = {.ctx = ed,
+                     .rewrite = strip_base,
                      .identify = on_identify,
                      .is_proxied = is_page,
                      .proxy = on_page,
@@ -473,7 +489,8 @@ bool admission_start(struct edge *ed)
     const struct origin_check_options origins = {
         .call = o->call, .timers = o->timers, .metrics = o->metrics, .done = on_origin, .ctx = ed};
     ed->paths.options = o;
-    http_routes_add(&ed->routes, (struct http_route){.handle = on_request, .max_body = on_body}, ed, false);
+    http_routes_add(&ed->routes, (struct http_route){.handle = on_request, .max_body = on_body, .is_below_bases = true},
+                    ed, false);
     ed->http = http_server_new(&http);
     ed->connects = connects_new(&connects);
     ed->origins = origin_checks_new(&origins);

@@ -21,10 +21,15 @@ void http_routes_add(struct http_routes *r, struct http_route route, void *ctx, 
     r->entries[r->count++] = (struct http_route_entry){route, ctx, admin_only};
 }
 
+static bool may_get(const struct http_route_entry *e, const struct http_head *h)
+{
+    return !h->base.len || e->route.is_below_bases;
+}
+
 static enum route_result try_route(const struct http_route_entry *e, const struct http_request *req,
                                    struct http_response *res)
 {
-    if ((e->admin_only && !req->from->admin) || (req->too_long && !e->route.is_call))
+    if ((e->admin_only && !req->from->admin) || (req->too_long && !e->route.is_call) || !may_get(e, req->head))
         return ROUTE_NEXT;
     if (e->route.handle)
         return e->route.handle(e->ctx, req, res);
@@ -61,7 +66,7 @@ size_t http_routes_max_body(const struct http_routes *r, const struct http_head 
 {
     size_t max = 0;
     for (uint32_t i = 0; i < r->count && max == 0; i++)
-        if (r->entries[i].route.max_body)
+        if (r->entries[i].route.max_body && may_get(&r->entries[i], h))
             max = r->entries[i].route.max_body(r->entries[i].ctx, h);
     return max;
 }
@@ -69,7 +74,8 @@ size_t http_routes_max_body(const struct http_routes *r, const struct http_head 
 bool http_routes_is_call(const struct http_routes *r, const struct http_head *h)
 {
     for (uint32_t i = 0; i < r->count; i++)
-        if (r->entries[i].route.is_call && r->entries[i].route.is_call(r->entries[i].ctx, h))
+        if (r->entries[i].route.is_call && may_get(&r->entries[i], h) &&
+            r->entries[i].route.is_call(r->entries[i].ctx, h))
             return true;
     return false;
 }
@@ -77,7 +83,7 @@ bool http_routes_is_call(const struct http_routes *r, const struct http_head *h)
 bool http_routes_keep(const struct http_routes *r, const struct http_head *h)
 {
     for (uint32_t i = 0; i < r->count; i++)
-        if (r->entries[i].route.keeps && r->entries[i].route.keeps(r->entries[i].ctx, h))
+        if (r->entries[i].route.keeps && may_get(&r->entries[i], h) && r->entries[i].route.keeps(r->entries[i].ctx, h))
             return true;
     return http_routes_is_call(r, h);
 }

@@ -63,6 +63,7 @@ struct app {
     uint64_t grace_until_us;   /* end of the wait for a successor of the node that was lost last */
     char *joined[PUBSUBS_MAX]; /* PubSubs that the gateway has joined; a deploy may rename one */
     char url_host[256];
+    char base[256]; /* path of its URL, as in "/shop"; empty without one, or unless it is stripped */
     struct endpoint_choice choice;
     struct hosted_path *hosts;
     struct hosted_path *router; /* with `pages`: the host that takes the WebSockets on all other paths */
@@ -95,6 +96,8 @@ struct hosted_path *host_need(struct app *app, struct slice path);
 /* Implements guest_ops.find. */
 struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t port,
                               const struct socket_config **config);
+/* Implements guest_ops.find_base. */
+struct slice host_find_base(void *hosted, const struct http_head *h, uint16_t port, struct slice *rest);
 /* Implements guest_ops.find_router. */
 struct hosted_path *host_find_router(void *hosted, const struct http_head *h, uint16_t port,
                                      const struct socket_config **config);

@@ -157,6 +157,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
     h->ops = (struct guest_ops){.ctx = h,
                                 .find = host_find,
                                 .find_router = host_find_router,
+                                .find_base = host_find_base,
                                 .may_be_ours = may_be_ours,
                                 .expects_node = expects_node,
                                 .polls = forward_polls,

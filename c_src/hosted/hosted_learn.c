@@ -106,6 +106,17 @@ static void join_pubsub(struct app *app, struct slice name)
         log_warning("hosted", "cannot join the application's PubSub", "name=%s", log_text(name));
 }
 
+static void take_base(const struct app_node *n, struct slice path)
+{
+    struct app *app = n->app;
+    bool strips = is_on(app->set->strip_url_path) && path.len < sizeof(app->base);
+    slice_cstr(strips ? path : SLICE_LIT(""), app->base, sizeof(app->base));
+    if (path.len && !strips)
+        log_info("hosted", "the application's URL has a path, which a proxy in front must take off",
+                 "node=%s path=%s hint=\"without such a proxy, set applications[].strip_url_path, or defaults: 0.5\"",
+                 n->at.name, log_text(path));
+}
+
 static const char *take_description(struct app_node *n, struct slice map)
 {
     struct term_reader r;
@@ -133,6 +144,7 @@ static const char *take_description(struct app_node *n, struct slice map)
     n->app->described = true;
     n->app->has_pubsub = item_text(map, "pubsub").len > 0;
     slice_cstr(item_text(map, "host"), n->app->url_host, sizeof(n->app->url_host));
+    take_base(n, item_text(map, "url_path"));
     join_pubsub(n->app, item_text(map, "pubsub"));
     warn(n, l);
     return NULL;

@@ -123,9 +123,9 @@ static void tell_ready(const struct app_node *n)
     struct buf paths;
     buf_init(&paths, 1024);
     node_put_paths(n, &paths);
-    log_info("hosted", "the application is ready for clients", "node=%s endpoint=%.*s sockets=%s page=%s%s://%s:%u%s",
+    log_info("hosted", "the application is ready for clients", "node=%s endpoint=%.*s sockets=%s page=%s%s://%s:%u%s%s",
              n->at.name, (int)n->learnt->endpoint.len, n->learnt->endpoint.ptr, log_text(buf_slice(&paths)),
-             n->app->router ? "http" : "ws", edge_port_has_tls(edge, port) ? "s" : "", host, port,
+             n->app->router ? "http" : "ws", edge_port_has_tls(edge, port) ? "s" : "", host, port, n->app->base,
              n->app->router ? "/" : n->app->hosts->path);
     buf_fini(&paths);
 }

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "edge/connect_info.h"
+#include "edge/http_routes.h"
 
 enum { HOSTS_MAX = 64 };
 
@@ -154,7 +155,7 @@ static bool is_name(struct slice name, const char *wanted)
 }
 
 /* Returns 0 if the application does not serve that name and port, and more the better it fits (H-011). */
-static unsigned app_fit(const struct app *app, struct slice name, uint16_t port)
+static unsigned host_fit(const struct app *app, struct slice name, uint16_t port)
 {
     const struct application_settings *set = app->set;
     bool named = false;
@@ -165,10 +166,48 @@ static unsigned app_fit(const struct app *app, struct slice name, uint16_t port)
     return 1 + (named ? 4u : 0) + (set->port ? 2u : 0) + is_name(name, app->url_host);
 }
 
+/* The same for a request. Of two applications on one host, the one without a sub-path gets what is below none. */
+static unsigned app_fit(const struct app *app, const struct http_head *h, struct slice name, uint16_t port)
+{
+    unsigned fit = h->base.len && !slice_is(h->base, app->base) ? 0 : host_fit(app, name, port);
+    return fit ? 2 * fit + !app->base[0] : 0;
+}
+
 static struct slice host_name(const struct http_head *h)
 {
     int64_t port;
     return remote_host(h, &(const struct client_source){0}, &port);
+}
+
+bool hosted_take_base(const struct hosted *h, uint32_t application, struct slice *path)
+{
+    const char *base = h->apps[application].base;
+    struct slice rest = *path;
+    if (!base[0] || !http_path_take(&rest, base) || hosted_is_socket_route(h, application, *path))
+        return false;
+    *path = rest;
+    return true;
+}
+
+/* A sub-path takes no request from an application that fits the host or the port better (U-2403). */
+struct slice host_find_base(void *hosted, const struct http_head *h, uint16_t port, struct slice *rest)
+{
+    const struct hosted *all = hosted;
+    struct slice best = SLICE_NONE;
+    unsigned best_fit = 0;
+    for (uint32_t i = 0; i < all->o.applications_count; i++) {
+        struct slice path = h->path, base = slice_str(all->apps[i].base);
+        unsigned fit = hosted_take_base(all, i, &path) ? host_fit(&all->apps[i], host_name(h), port) : 0;
+        if (fit > best_fit || (fit && fit == best_fit && base.len > best.len)) {
+            best = base;
+            best_fit = fit;
+            *rest = path;
+        }
+    }
+    for (uint32_t i = 0; best_fit && i < all->o.applications_count; i++)
+        if (all->apps[i].router && host_fit(&all->apps[i], host_name(h), port) > best_fit)
+            return SLICE_NONE;
+    return best;
 }
 
 int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port)
@@ -177,7 +216,7 @@ int hosted_application_for(const struct hosted *h, const struct http_head *head,
     unsigned best_fit = 0;
     int best = -1;
     for (uint32_t i = 0; i < h->o.applications_count; i++) {
-        unsigned fit = h->apps[i].router ? app_fit(&h->apps[i], name, port) : 0;
+        unsigned fit = h->apps[i].router ? app_fit(&h->apps[i], head, name, port) : 0;
         if (fit > best_fit) {
             best = (int)i;
             best_fit = fit;
@@ -194,7 +233,7 @@ struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t 
     unsigned best_fit = 0;
     struct slice name = host_name(h);
     for (uint32_t i = 0; i < all->o.applications_count; i++) {
-        unsigned fit = 2 * app_fit(&all->apps[i], name, port);
+        unsigned fit = 2 * app_fit(&all->apps[i], h, name, port);
         for (struct hosted_path *host = all->apps[i].hosts; fit && host; host = host->next) {
             struct slice rest = h->path;
             if (host == host->app->router || !take_pattern(&rest, slice_str(host->path)))
@@ -226,7 +265,7 @@ struct hosted_path *host_find_router(void *hosted, const struct http_head *h, ui
 static bool are_told_apart(const struct app *a, const struct app *b)
 {
     return a->set->hosts_count || b->set->hosts_count || a->set->port != b->set->port ||
-           strcasecmp(a->url_host, b->url_host) != 0;
+           strcasecmp(a->url_host, b->url_host) != 0 || strcmp(a->base, b->base) != 0;
 }
 
 void host_check_taken(struct hosted_path *host)

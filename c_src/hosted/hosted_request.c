@@ -49,27 +49,36 @@ static bool is_of_polling(struct slice name)
     return false;
 }
 
+static void put_header(struct buf *out, const struct http_header *header, struct saved_request *head)
+{
+    term_put_tuple(out, 2);
+    term_put_binary(out, header->name);
+    for (size_t k = 1; buf_ok(out) && k <= header->name.len; k++)
+        out->data[out->len - k] = (uint8_t)tolower(out->data[out->len - k]);
+    term_put_binary(out, header->value);
+    head->headers_count++;
+}
+
 /* An application with pages relies on the gateway's filter, and any of its routes can be reached this way (U-008). */
 static void put_headers(struct buf *out, const struct app_request *req, struct saved_request *head)
 {
     const struct app *app = req->host->app;
+    bool adds = is_on(app->set->forwarded_headers), filters = adds || is_on(app->set->pages);
+    struct http_header made[FORWARDING_HEADERS];
     for (uint32_t i = 0; i < req->head->headers_count; i++) {
         const struct http_header *header = &req->head->headers[i];
         if (req->wish == APP_POLLING && is_of_polling(header->name))
             continue;
-        if (is_on(app->set->pages) && forwarding_is_untrusted(header->name, req->from, app->h->o.client_address_header))
+        if (filters && forwarding_is_untrusted(header->name, req->from, app->h->o.client_address_header))
             continue;
-        term_put_tuple(out, 2);
-        term_put_binary(out, header->name);
-        for (size_t k = 1; buf_ok(out) && k <= header->name.len; k++)
-            out->data[out->len - k] = (uint8_t)tolower(out->data[out->len - k]);
-        term_put_binary(out, header->value);
-        head->headers_count++;
+        put_header(out, header, head);
         if (header->name.len == 6 && strncasecmp(header->name.ptr, "origin", 6) == 0) {
             head->origin_len = (uint32_t)header->value.len;
             head->origin_at = (uint32_t)out->len - head->origin_len;
         }
     }
+    for (uint32_t i = 0, count = adds ? forwarding_make(req->head, req->from, made) : 0; i < count; i++)
+        put_header(out, &made[i], head);
 }
 
 uint64_t request_address(const struct app_request *req)

@@ -202,7 +202,7 @@ void http_return_to_gate(struct http_exchange *x);
  * the size of the head so far. */
 bool http_refuses_head(struct http_exchange *x, const struct http_head *h, size_t len, int rc);
 /* Begins a request whose head, in x->head, has passed that check. */
-void http_begin_request(struct http_exchange *x, const struct http_head *h);
+void http_begin_request(struct http_exchange *x, struct http_head *h);
 /* Goes on with the input that is there, while the request is BUFFERING. */
 void http_read_body(struct http_exchange *x);
 /* Parses the head again, and calls http_handle(). */

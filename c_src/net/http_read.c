@@ -18,15 +18,30 @@ static void refuse(struct http_exchange *x, unsigned status)
     http_answer(x, &res);
 }
 
+static void rewrite(const struct http_exchange *x, struct http_head *h)
+{
+    const struct http_handlers *on = &x->server->o.handlers;
+    if (on->rewrite)
+        on->rewrite(on->ctx, h, x->from);
+}
+
+static bool parse_stored(const struct http_exchange *x, struct http_head *h)
+{
+    struct err e;
+    size_t used;
+    if (http_head_parse(buf_slice(&x->head), h, &used, &e) != BG_OK)
+        return false;
+    rewrite(x, h);
+    return true;
+}
+
 /* --- the body ----------------------------------------------------------------------------------------------------- */
 
 static enum limit body_limit(const struct http_exchange *x)
 {
     const struct http_handlers *on = &x->server->o.handlers;
     struct http_head h;
-    struct err e;
-    size_t used;
-    bool is_known = on->body_limit && http_head_parse(buf_slice(&x->head), &h, &used, &e) == BG_OK;
+    bool is_known = on->body_limit && parse_stored(x, &h);
     return is_known ? on->body_limit(on->ctx, &h) : LIMIT_MESSAGE_BYTES;
 }
 
@@ -45,13 +60,10 @@ static bool route_explains(struct http_exchange *x)
 {
     const struct http_options *o = &x->server->o;
     struct http_head h;
-    struct err e;
-    size_t used;
     x->keep = false;
     x->request = REQUEST_TOO_LONG;
     buf_fini(&x->body);
-    return o->strict && o->handlers.explains && http_head_parse(buf_slice(&x->head), &h, &used, &e) == BG_OK &&
-           o->handlers.explains(o->handlers.ctx, &h);
+    return o->strict && o->handlers.explains && parse_stored(x, &h) && o->handlers.explains(o->handlers.ctx, &h);
 }
 
 static int collect(struct http_exchange *x, struct slice *in)
@@ -89,9 +101,7 @@ static int take_body(struct http_exchange *x)
 void http_handle_stored(struct http_exchange *x, bool again)
 {
     struct http_head h;
-    struct err e;
-    size_t used;
-    assert_always(http_head_parse(buf_slice(&x->head), &h, &used, &e) == BG_OK);
+    assert_always(parse_stored(x, &h));
     http_handle(x, &h, again);
 }
 
@@ -186,9 +196,10 @@ static void begin_buffered(struct http_exchange *x, const struct http_head *h, b
         await_body(x, h);
 }
 
-void http_begin_request(struct http_exchange *x, const struct http_head *h)
+void http_begin_request(struct http_exchange *x, struct http_head *h)
 {
     const struct http_options *o = &x->server->o;
+    rewrite(x, h);
     x->proxied = o->handlers.is_proxied && o->handlers.is_proxied(o->handlers.ctx, h, x->from);
     if (h->odd_target && !x->proxied) {
         refuse_no_http(x);

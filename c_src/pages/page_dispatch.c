@@ -16,14 +16,22 @@ static struct page_node *choose_node(struct page *p)
     return n ? n : page_node_choose(p->app, p->failed);
 }
 
-/* Returns false if no node is ready. Otherwise p may have ended. The sockets are looked at again, because they are not
- * known before the first node is. */
+/* The sub-path and the sockets are not known before the first node is. Returns false if the path is a socket's. */
+static bool review_path(struct page *p)
+{
+    struct slice path = page_head_path(&p->head), rest = path;
+    if (!p->head.is_below_base && hosted_take_base(part_of(p)->o.hosted, p->app->index, &rest))
+        page_head_strip(&p->head, (uint32_t)(path.len - rest.len));
+    return !pages_is_socket(p->app, page_head_path(&p->head));
+}
+
+/* Returns false if no node is ready. Otherwise p may have ended. */
 static bool try_nodes(struct page *p, bool waited)
 {
     struct page_node *n;
     while ((n = choose_node(p))) {
         list_remove(&p->waiting);
-        if (waited && pages_is_socket(p->app, page_head_path(&p->head))) {
+        if (waited && !review_path(p)) {
             page_refuse(p, 503);
         } else if (!p->head.has_certificate && app_node_info(n->hosted).demands_certificate) { /* */
             log_limited(LOG_WARNING, "pages", "the endpoint demands a client certificate, refusing",

@@ -31,6 +31,21 @@ static struct slice join_hops(const struct http_head *h, char *room, size_t size
     return slice_make(room, len);
 }
 
+static void put_header(struct buf *out, const struct http_header *header)
+{
+    buf_add_slice(out, header->name);
+    buf_puts(out, ": ");
+    buf_add_slice(out, header->value);
+    buf_puts(out, "\r\n");
+}
+
+static void put_forwarding(struct buf *out, const struct http_head *h, const struct client_source *from)
+{
+    struct http_header made[FORWARDING_HEADERS];
+    for (uint32_t i = 0, count = forwarding_make(h, from, made); i < count; i++)
+        put_header(out, &made[i]);
+}
+
 /* The host and the length are never dropped, whatever Connection names. */
 static void put_headers(struct buf *out, const struct http_head *h, const struct client_source *from,
                         const char *address_header)
@@ -47,10 +62,7 @@ static void put_headers(struct buf *out, const struct http_head *h, const struct
                          slice_eq_nocase(it->name, SLICE_LIT(CLIENT_HEADER)) ||
                          forwarding_is_untrusted(it->name, from, address_header))
             continue;
-        buf_add_slice(out, it->name);
-        buf_puts(out, ": ");
-        buf_add_slice(out, it->value);
-        buf_puts(out, "\r\n");
+        put_header(out, it);
     }
 }
 
@@ -68,7 +80,7 @@ static void put_client(struct buf *out, const struct client_source *from)
 }
 
 bool page_head_make(struct page_head *out, const struct http_head *h, const struct client_source *from,
-                    const char *address_header)
+                    const char *address_header, bool adds_forwarding)
 {
     enum { USUAL_BYTES = 1024 };
     struct buf *text = &out->text;
@@ -76,6 +88,7 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
     *out = (struct page_head){.method_len = (uint32_t)h->method.len, .path_len = (uint32_t)h->path.len};
     out->chunked = http_body_length(h, &length) == BG_EMORE;
     out->has_body = out->chunked || length > 0;
+    out->is_below_base = h->base.len > 0;
     out->is_secure = from->tls;
     out->has_certificate = from->certificate.len > 0;
     if (!buf_reserve(text, USUAL_BYTES))
@@ -89,16 +102,33 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
     buf_puts(text, h->minor ? " HTTP/1.1\r\n" : " HTTP/1.0\r\n");
     out->lines_at = (uint32_t)text->len;
     put_headers(text, h, from, address_header);
+    if (adds_forwarding)
+        put_forwarding(text, h, from);
     buf_puts(text, out->chunked ? "transfer-encoding: chunked\r\n" : "");
     out->client_at = (uint32_t)text->len;
     put_client(text, from);
     out->forwarded_at = (uint32_t)text->len;
-    if (!from->forwarded) {
+    if (!from->forwarded && !adds_forwarding) {
         buf_puts(text, "x-forwarded-for: ");
         buf_puts(text, from->text);
         buf_puts(text, from->tls ? "\r\nx-forwarded-proto: https\r\n" : "\r\nx-forwarded-proto: http\r\n");
     }
     return buf_ok(text);
+}
+
+void page_head_strip(struct page_head *head, uint32_t len)
+{
+    uint8_t *path = head->text.data + head->method_len + 1;
+    len -= len == head->path_len;
+    memmove(path, path + len, head->text.len - head->method_len - 1 - len);
+    path[0] = '/';
+    head->text.len -= len;
+    head->path_len -= len;
+    head->target_len -= len;
+    head->lines_at -= len;
+    head->client_at -= len;
+    head->forwarded_at -= len;
+    head->is_below_base = true;
 }
 
 void page_head_put(const struct page_head *head, const char *secret, struct buf *out)

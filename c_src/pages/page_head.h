@@ -15,12 +15,15 @@ struct page_head {
     bool chunked;                     /* whether the body is sent in chunks */
     bool has_body;
     bool is_secure, has_certificate;
+    bool is_below_base; /* whether the application's sub-path has been taken off */
 };
 
 /* Fills *out, whose text the caller frees in any case. address_header is listen.client_address_header. h must have a
  * valid length. Returns false without memory. */
 bool page_head_make(struct page_head *out, const struct http_head *h, const struct client_source *from,
-                    const char *address_header) MUST_CHECK;
+                    const char *address_header, bool adds_forwarding) MUST_CHECK;
+/* Takes the first len bytes off the path, of which at least "/" is left. */
+void page_head_strip(struct page_head *head, uint32_t len);
 /* Appends the whole head for the listener with that secret, or for the endpoint's own port if the secret is empty. */
 void page_head_put(const struct page_head *head, const char *secret, struct buf *out);
 /* Appends the request that a listener answers with 204 if the secret is its own. */

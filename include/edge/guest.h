@@ -41,6 +41,8 @@ struct guest_ops {
     /* The same for a WebSocket on a path that nothing else has, which an application with `pages` may upgrade. */
     struct hosted_path *(*find_router)(void *ctx, const struct http_head *h, uint16_t port,
                                        const struct socket_config **config);
+    /* Returns the sub-path of the application that the request is for, with what follows it in *rest; or nothing. */
+    struct slice (*find_base)(void *ctx, const struct http_head *h, uint16_t port, struct slice *rest);
     /* Tells whether a path that find() does not know may be one that an application has not told yet. */
     bool (*may_be_ours)(void *ctx);
     /* Tells whether the path's application has no node, but will probably have one in a moment. NULL stands for the

@@ -28,6 +28,7 @@ struct http_route {
     bool (*is_call)(void *ctx, const struct http_head *h);
     /* Tells whether it keeps this request, although it is no call, from an application with `pages`. May be NULL. */
     bool (*keeps)(void *ctx, const struct http_head *h);
+    bool is_below_bases; /* whether it also gets the requests below an application's sub-path */
 };
 
 enum { HTTP_ROUTES_MAX = 32 };

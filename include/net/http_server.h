@@ -18,6 +18,8 @@
 
 struct http_handlers {
     void *ctx;
+    /* May change the path of a head that has just been parsed, before any other handler sees it. It may be NULL. */
+    void (*rewrite)(void *ctx, struct http_head *h, const struct client_source *from);
     /* Whether the request is for proxy(), in place of body() and request(). It is asked first, and may be NULL. */
     bool (*is_proxied)(void *ctx, const struct http_head *h, const struct client_source *from);
     /* A request has been read: from may be changed to what it tells of the client. 0, or the status to refuse it

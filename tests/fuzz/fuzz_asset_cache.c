@@ -53,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (http_head_parse(in, &h, &used, &e) != BG_OK || http_body_length(&h, &length) == BG_EINVAL)
         return 0;
     in = slice_drop(in, used);
-    assert_always(page_head_make(&request, &h, &from, NULL));
+    assert_always(page_head_make(&request, &h, &from, NULL, false));
     if (asset_is_plain_request(&request) && http_reply_head(&reply, &in, false, &lines) == BG_OK)
         keep_and_find(&request, buf_slice(&lines), in);
     buf_fini(&lines);

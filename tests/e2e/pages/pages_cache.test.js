@@ -11,6 +11,7 @@ const { release, startGateway, startNode, startRun, waiting: isWaiting } = requi
 const { ask, begin, bodyOf } = require("../../hosted/table/page_rows");
 
 const TRUST_MS = 3000;
+const SEED = Number(process.env.SEED ?? 1);
 const LARGE = 8e6;
 const IMMUTABLE = `{"cache-control", "public, max-age=31536000, immutable"}`;
 let run, nodes;
@@ -101,7 +102,8 @@ it("a slow first client holds up neither the node nor the cache, and a crowd cau
   const crowd = await times(20, () => stall(gateway, "crowd.js"));
   const [checks, hasWaited] = [(await asked(node, "crowd.js")) - 1, Date.now() - began >= TRUST_MS];
   assert.ok(checks === 1 || (hasWaited && checks > 1), `${checks} checks`);
-  for (const response of [first, crowd[0], crowd[19]]) assert.ok((await bodyOf(response)).equals(Buffer.alloc(LARGE, "z")));
+  for (const response of [first, crowd[0], crowd[19]])
+    assert.ok((await bodyOf(response)).equals(Buffer.alloc(LARGE, "z")));
   for (const response of crowd) response.destroy();
 });
 
@@ -142,13 +144,14 @@ it("a search does not ask a node that is avoided", async () => {
   const gateway = await start(nodes, { cache: false });
   await offer([nodes[0]], "failing", "500");
   await offer(nodes.slice(1), "failing", `"fine"`);
-  await eventually(async () => (await times(10, () => get(gateway, "failing"))) && gateway.count(/is avoided/), "avoided");
+  const visit = () => times(10, () => get(gateway, "failing"));
+  await eventually(async () => (await visit()) && gateway.count(/is avoided/), "the node is avoided");
   const name = digested("nowhere");
   for (let i = 0; i < 12; i++) assert.equal((await get(gateway, name)).status, 404);
   assert.ok((await asked(nodes[0], name)) <= 3);
 });
 
-it("a GET by HTTP/2 that ends with a later empty frame is searched for, and one that stays open is answered", async () => {
+it("a GET by HTTP/2 that ends with an empty frame is searched for, and one that stays open is answered", async () => {
   const [gateway, name] = [await start(nodes, { cache: false }), digested("late")];
   await offer([nodes[2]], name, `"late"`);
   const session = connect(gateway);
@@ -166,7 +169,7 @@ it("a GET by HTTP/2 that ends with a later empty frame is searched for, and one 
 });
 
 it("the same visitors get the same answers with the cache and without, through changes and deploys", async () => {
-  let seed = Number(process.env.SEED ?? 1);
+  let seed = SEED;
   const draw = (n) => (seed = (seed * 48271) % 2147483647) % n;
   const uploads = Array.from({ length: 8 }, (_, i) => `upload${i}.jpg`);
   const versions = [0, 1, 2];
@@ -194,7 +197,7 @@ it("the same visitors get the same answers with the cache and without, through c
         const isEarlier = url.startsWith("app-") && plain.startsWith("404") && everGiven.has(cached);
         if (url.startsWith("app-") && cached.startsWith("200")) everGiven.add(cached);
         if (isEarlier) everGiven.add("an earlier file");
-        else assert.equal(versionless(cached), versionless(plain), `${url} on ${running}, SEED=${process.env.SEED ?? 1}`);
+        else assert.equal(versionless(cached), versionless(plain), `${url} on ${running}, SEED=${SEED}`);
       };
       await Promise.all(visitors.slice(from, from + 20).map(check));
     }

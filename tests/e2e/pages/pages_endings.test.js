@@ -48,7 +48,9 @@ const clients = {
 async function endOf(open, from, end) {
   const name = `stream${count++}`;
   const body = await open(from.port, `/stream/${name}?text%2Fplain`);
-  const closed = new Promise((resolve) => body.on("error", () => resolve("broken")).on("close", () => resolve("whole")));
+  const closed = new Promise((resolve) => {
+    body.on("error", () => resolve("broken")).on("close", () => resolve("whole"));
+  });
   const arrived = once(body, "data");
   await ask(gateway.port, `/go/${name}/half`);
   await arrived;
@@ -68,9 +70,9 @@ for (const [version, open] of Object.entries(clients)) {
 
 it("an application that answers first gets all of the body afterwards", async () => {
   const [PART, session] = [Buffer.alloc(150000), http2.connect(`http://127.0.0.1:${gateway.port}`)];
-  const headers = { "content-length": 2 * PART.length };
+  const [headers, kept] = [{ "content-length": 2 * PART.length }, { connection: "keep-alive" }];
   const requests = {
-    first: () => begin(gateway.port, "/accept/first", { method: "POST", headers: { ...headers, connection: "keep-alive" } }),
+    first: () => begin(gateway.port, "/accept/first", { method: "POST", headers: { ...headers, ...kept } }),
     second: () => session.request({ ":method": "POST", ":path": "/accept/second", ...headers }),
   };
   try {
@@ -80,7 +82,7 @@ it("an application that answers first gets all of the body afterwards", async ()
       const [response] = await once(request, "response");
       await new Promise((resolve) => request.end(PART, resolve));
       assert.equal(String(await bodyOf(name === "first" ? response : request)), "accepted");
-      const noted = await eventually(async () => (await ask(gateway.port, `/noted/${name}`)).body, "the read has ended");
+      const noted = await eventually(async () => (await ask(gateway.port, `/noted/${name}`)).body, "it has read");
       assert.equal(noted, String(2 * PART.length));
     }
   } finally {

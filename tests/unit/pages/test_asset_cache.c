@@ -40,7 +40,7 @@ static struct page_head request(const char *target, const char *headers)
     size_t used;
     snprintf(text, sizeof(text), "GET %s HTTP/1.1\r\nHost: a\r\n%s\r\n", target, headers);
     assert_int_equal(http_head_parse(slice_str(text), &h, &used, &e), BG_OK);
-    assert_true(page_head_make(&head, &h, &from, NULL));
+    assert_true(page_head_make(&head, &h, &from, NULL, false));
     return head;
 }
 

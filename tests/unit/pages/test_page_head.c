@@ -8,6 +8,7 @@
 #define FORWARDING "Forwarded: for=x\r\nX-Forwarded-Host: x\r\nX-Real-IP: x\r\nX-Client-IP: x\r\nfly-client-ip: x\r\n"
 
 static const struct client_source plain = {.text = "192.0.2.1", .port = 4711, .local_port = 80};
+static bool adds_forwarding;
 
 static void check(const char *sent, const struct client_source *from, const char *secret, const char *wanted)
 {
@@ -17,7 +18,7 @@ static void check(const char *sent, const struct client_source *from, const char
     struct err e;
     size_t used;
     assert_int_equal(http_head_parse(slice_str(sent), &h, &used, &e), BG_OK);
-    assert_true(page_head_make(&head, &h, from, "Fly-Client-IP"));
+    assert_true(page_head_make(&head, &h, from, "Fly-Client-IP", adds_forwarding));
     assert_true(slice_eq(page_head_method(&head), h.method) && slice_eq(page_head_path(&head), h.path));
     page_head_put(&head, secret, &out);
     buf_putc(&out, '\0');
@@ -64,12 +65,27 @@ static void the_client_is_described_to_each_kind_of_listener(void **state)
           GET "x-forwarded-for: 2001:db8::1\r\nx-forwarded-proto: https\r\nconnection: close\r\n\r\n");
 }
 
+static void forwarding_headers_are_added_once_unless_a_trusted_proxy_has_sent_them(void **state)
+{
+#define ADDED "x-forwarded-for: 192.0.2.1\r\nx-forwarded-proto: http\r\n"
+    struct client_source from = plain;
+    (void)state;
+    adds_forwarding = true;
+    check(GET FORWARDING "\r\n", &from, "AB", GET ADDED "x-forwarded-host: a\r\n" CLIENT);
+    check(GET "\r\n", &from, "", GET ADDED "x-forwarded-host: a\r\nconnection: close\r\n\r\n");
+    check("GET / HTTP/1.0\r\n\r\n", &from, "AB", "GET / HTTP/1.0\r\n" ADDED CLIENT);
+    from.forwarded = true;
+    check(GET FORWARDING "\r\n", &from, "AB", GET FORWARDING ADDED CLIENT);
+    adds_forwarding = false;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_head_is_written_anew),
         cmocka_unit_test(a_trusted_proxy_keeps_its_headers_but_not_the_gateways),
         cmocka_unit_test(the_client_is_described_to_each_kind_of_listener),
+        cmocka_unit_test(forwarding_headers_are_added_once_unless_a_trusted_proxy_has_sent_them),
     };
     return cmocka_run_group_tests_name("page_head", tests, NULL, NULL);
 }
