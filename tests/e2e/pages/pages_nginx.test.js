@@ -2,6 +2,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
+const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { eventually } = require("../harness");
 const { startGateway, startNode, startRun } = require("../support/pages_rig");
@@ -79,15 +80,17 @@ it("a sub-path leads neither past the list of sockets nor to the gateway's own r
     assert.equal((await ask(sockets.port, target)).status, 404);
 });
 
-it("two applications share a host in either order, but a sub-path takes nothing from a named host", async () => {
+it("two applications share a host in either order, but a sub-path takes nothing from a named host", async (t) => {
+  const second = http.createServer((_, response) => response.end("second")).listen(run.ownPort, "127.0.0.1");
+  t.after(() => second.close());
   const [shop, secure] = [entry("pages: true, strip_url_path: true"), entry("pages: true", "Pages.SecureEndpoint")];
   for (const entries of [[shop, secure], [secure, shop]]) {
     const gateway = await start(entries);
     assert.equal(await urlOf(gateway, "/eu/shop/seen"), "/seen?");
-    assert.equal((await ask(gateway.port, "/seen")).status, 301);
+    assert.equal((await ask(gateway.port, "/seen")).body, "second");
   }
   const gateway = await start([shop, entry("pages: true, hosts: [shop.test]", "Pages.SecureEndpoint")]);
-  assert.equal((await ask(gateway.port, "/eu/shop/seen")).status, 301);
+  assert.equal((await ask(gateway.port, "/eu/shop/seen")).body, "second");
 });
 
 it("a page that waits for the first node loses its prefix too", async () => {
