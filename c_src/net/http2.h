@@ -32,6 +32,7 @@ struct http2 {
     struct timer timer;        /* for the idle time, and for the answer to the first GOAWAY */
     uint32_t running;          /* streams that have started, abandoned ones too */
     uint32_t live;             /* streams that are not abandoned */
+    uint32_t resets;           /* RST_STREAM frames of the client */
     size_t decoded;            /* bytes of heads in this read */
     enum { HTTP2_SERVING, HTTP2_WARNED, HTTP2_CLOSING } phase;
     bool serving; /* within a turn, which ends with a flush */

@@ -85,7 +85,7 @@ conceal() ->
 
 drop_messages() ->
     receive
-        {beamgate, _, Data} when is_binary(Data) -> drop_messages();
+        {beamgate, _, _} -> drop_messages();
         {request, _, _, #{req_headers := _}} -> drop_messages()
     after 0 -> ok
     end.

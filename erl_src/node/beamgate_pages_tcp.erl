@@ -219,7 +219,7 @@ send(#socket{port = Port} = Socket, Data) ->
     case turn(Socket) of
         #turn{unread = 0, next = head} -> send_last(Socket, Data);
         #turn{unread = 0, next = whole} -> send_whole(Socket, erlang:iolist_to_iovec(Data));
-        #turn{unread = 0, next = file} -> expect({file, Data}), ok;
+        #turn{unread = 0, next = file} -> expect({file, iolist_to_binary(Data)}), ok;
         over -> drop(Socket);
         _ -> ?TCP:send(Port, Data)
     end.

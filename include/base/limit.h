@@ -58,6 +58,7 @@ enum limit_notice {
     X(SLOW_HEAD, HANDSHAKE, "listen.handshake_timeout_ms", "dropped", LISTS, NULL) \
     X(URL_BYTES, OTHER, "10,000 bytes for a URL", "414", WARNS, "Send the data in a header or a body.") \
     X(HEADER_BYTES, HEAD_BYTES, "96 KiB for a header", "431", WARNS, "Send the data in a body.") \
+    X(RESETS, OTHER, "200 cancelled requests of an HTTP/2 connection", "closed", WARNS, "Have the client cancel fewer.") \
     X(MEMORY, OTHER, "a share of 512 MiB for unfinished messages", "turned away", WARNS, "Add workers or gateways.") \
     X(FRAME_SIZE, MESSAGE_BYTES, "max_frame_size", "closed with 1009", LISTS, \
       "Raise it in the options of the application's socket.") \

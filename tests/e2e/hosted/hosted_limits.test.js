@@ -1,6 +1,7 @@
 // What the gateway refuses to an application's clients is named in the log, the console and health (O-2500).
 "use strict";
 const assert = require("node:assert/strict");
+const http2 = require("node:http2");
 const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
@@ -127,9 +128,23 @@ it("the body of a poll is named by Phoenix's limit", async () => {
   await gateway.stop();
 });
 
+it("the requests of a long-polling session are named", async () => {
+  const gateway = await start("polls", "");
+  const { token } = JSON.parse((await httpGet(gateway.port, "/socket/longpoll?vsn=2.0.0")).body);
+  const join = JSON.stringify(["1", "1", "room:slow", "phx_join", { gate: "polls" }]);
+  const post = () => ask(gateway.port, `/socket/longpoll?vsn=2.0.0&token=${token}`, { method: "POST", body: join });
+  await app.run("App.Gate.shut(:polls)");
+  const all = Array.from({ length: 17 }, post);
+  assert.equal((await Promise.race(all)).status, 503);
+  await app.run("App.Gate.open(:polls)");
+  await Promise.all(all);
+  await isNamed(gateway, "16 requests of a long-polling session");
+  await gateway.stop();
+});
+
 it("the limits of pages are named", async () => {
   await startNode(run, "pages");
-  const config = `listen: {port: @PORT@, handshake_timeout_ms: 2000}
+  const config = `listen: {port: @PORT@, handshake_timeout_ms: 2000, http2: true}
 applications: [{nodes: [pages@127.0.0.1], endpoint: Pages.Endpoint, pages: true}]\n`;
   const gateway = await startGateway(run, config, { name: "front" });
   await gateway.waitLine(/ready for pages/);
@@ -143,6 +158,14 @@ applications: [{nodes: [pages@127.0.0.1], endpoint: Pages.Endpoint, pages: true}
     assert.equal((await ask(gateway.port, target, { headers })).status, status);
     await isNamed(gateway, setting);
   }
+  const session = http2.connect(`http://127.0.0.1:${gateway.port}`).on("error", () => {});
+  for (let i = 0; i < 2000 && !session.closed && !session.destroyed; i++) {
+    const stream = session.request({ ":method": "POST", ":path": "/upload" }).on("error", () => {});
+    stream.write("x", () => stream.close(http2.constants.NGHTTP2_CANCEL));
+    await new Promise((resolve) => stream.on("close", resolve));
+  }
+  session.destroy();
+  await isNamed(gateway, "200 cancelled requests of an HTTP/2 connection");
   await isNamed(gateway, "listen.handshake_timeout_ms", { warns: false });
   slow.destroy();
   await gateway.stop();

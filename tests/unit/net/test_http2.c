@@ -142,6 +142,7 @@ static void requests_that_are_reset_at_once_never_start(void **state)
     flush();
     WAIT_FOR(heard(NGHTTP2_GOAWAY, 0).count);
     assert_int_equal(w.count, 1);
+    assert_int_equal(w.limits.refusals[LIMIT_RESETS].count, 1);
 }
 
 static void a_reset_stream_counts_until_its_handler_is_done(void **state)
