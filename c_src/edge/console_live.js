@@ -98,7 +98,7 @@ const tables = {
   fleet: table("fleet", "Fleet", ["member", "state", "version", "#clients", "#requests/s", "findings"]),
   nodes: table("nodes", "Nodes", ["name", "state", "#calls/s", "#failed", "#in flight", "#p99", "#KiB/s in", "#out"]),
   sockets: table("sockets", "Sockets", ["node", "path", "module", "origins"]),
-  channels: table("channels", "Channels", ["client", "topic", "state", "node"]),
+  channels: table("channels", "Channels", ["client", "topic", "LiveView", "state", "node"]),
   limits: table("limits", "Limits reached", ["since the start", "#times"]),
 };
 let page, timer, lastFailures;
@@ -301,7 +301,7 @@ async function show() {
   showFleet(fleet);
   showApplications(hosted[0]);
   showHosted("sockets", hosted[1], ["node", "path", "module", "origins"]);
-  showHosted("channels", hosted[2], ["client", "topic", "state", "node"]);
+  showHosted("channels", hosted[2], ["client", "topic", "live_view", "state", "node"]);
 }
 
 // Shows the present state, and goes on doing so while the tab can be seen.

@@ -11,6 +11,7 @@
 
 #include "cluster/dist/dist_send.h"
 #include "cluster/otp/node_loader.h"
+#include "cluster/otp/process_state.h"
 
 extern const struct node_module beamgate_host;
 
@@ -275,8 +276,21 @@ static void on_down(void *owner, handle_t self, handle_t monitor, struct slice r
         node_restart(owner, "the gateway's process there has ended");
 }
 
-static const struct process_ops node_ops = {
-    .kind = "hosted", .exit = process_stay, .message = on_message, .unread = on_unread, .down = on_down};
+static void put_row(void *owner, handle_t self, struct process_row *row)
+{
+    const struct app_node *n = owner;
+    (void)self;
+    row->group = slice_str(n->at.name);
+    row->waiting = n->busy;
+    process_row_about(row, row->group);
+}
+
+static const struct process_ops node_ops = {.kind = "hosted",
+                                            .exit = process_stay,
+                                            .message = on_message,
+                                            .unread = on_unread,
+                                            .down = on_down,
+                                            .row = put_row};
 
 static void on_started(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {

@@ -338,7 +338,8 @@ void count_crash(struct hosted_channel *ch)
     bool is_after_event = ch->has_event && idle_us(ch) < outcome_late_us(outcomes_of_channel(ch));
     ch->has_event = false;
     metric_inc(client_part(ch->client)->o.metrics, METRIC_HOSTED_CRASHES);
-    add_end(ch, OUTCOME_FAILED, is_after_event ? "after an event of the client" : "without an event of the client");
+    add_end(ch, OUTCOME_FAILED,
+            is_after_event ? "it crashes after an event of the client" : "it crashes without an event of the client");
     list_for_console(ch, "channel", OUTCOME_FAILED, "the channel has crashed");
 }
 

@@ -178,7 +178,7 @@ describe("the console of a gateway with only applications", () => {
     for (const [name, columns] of Object.entries({
       applications: ["node", "state", "clients", "endpoint", "phoenix", "plug"],
       sockets: ["node", "path", "module", "origins"],
-      channels: ["client", "topic", "state", "node"],
+      channels: ["client", "topic", "live_view", "state", "node"],
     })) {
       const rows = JSON.parse((await exec(BINARY, ["ctl", "-s", control, "--json", name])).stdout);
       assert.ok(rows.length > 0 && columns.every((column) => column in rows[0]), JSON.stringify(rows));

@@ -358,6 +358,31 @@ it("the console has the rows of routes and LiveViews, and none for what clients 
   assert.equal(headers["beamgate-route"], undefined);
 });
 
+it("Observer has pages, calls and LiveViews with their nodes, and the findings (O-2704)", async () => {
+  const [gateway] = gateways, from = { gateway }, rpc = (call) => `:rpc.call(:"${gateway.node}", ${call})`;
+  const processes = () => a.run(`for(pid <- ${rpc(":erlang, :processes, []")},
+    [initial_call: {_, kind, _}, label: label] <- [${rpc(":erlang, :process_info, [pid, [:initial_call, :label]]")}],
+    do: "#{kind}: #{label}") |> Enum.join("; ")`);
+  const WORK = [/page [ab]@\S+ GET \/shop\/cart on [ab]@/, /call a@\S+ shop\/hangs on a@\S+ for 127/];
+  const turn = (how) => Promise.all(["route cart", "hangs"].map((name) => set([a, b], name, how)));
+  await turn(":hang");
+  const stop = keepTrying([gateway], () => Promise.all([
+    request(from, "/shop/cart"), request(from, "/api/shop/hangs?user=u", POST),
+    live(from, "HomeLive", { as: "home" }, [], { stayMs: 1000 })]), { everyMs: 400 });
+  try {
+    const wanted = [...WORK, /app_channel [ab]@\S+ ShopWeb\.HomeLive on/, /hosted b@/, /pages b@/];
+    await eventually(() => processes().then((text) => wanted.every((one) => assert.match(text, one) ?? true)), "all");
+    await eventually(async () => {
+      const rows = await a.run(`pid = ${rpc(":observer_backend, :get_table, [self(), :beamgate_findings, :ets]")}
+        receive do {^pid, rows} -> for [{_, _, :failures, text}] <- List.wrap(rows), into: "", do: text end`);
+      return /calls of `shop\/hangs` are abandoned/.test(rows);
+    }, "the table has the finding");
+  } finally {
+    await turn("nil").then(stop);
+  }
+  await eventually(() => processes().then((text) => !WORK.some((one) => one.test(text))), "their processes have ended");
+});
+
 together("more of an application's sockets", [
   ["join/3 hangs", /^failures error: .* joins of `(other topics|slow:\*)` on \/app fail .*no reply/,
     (from) => talk(from, "/app", "", [join("slow:1")]), broken("join slow:1", ":hang")],
