@@ -82,8 +82,8 @@ it("shuts and names each channel whose requests or results meet code of the appl
 });
 
 it("lets clients name their user, or have none, only where the library's options say so", () => {
-  assert.deepEqual(topicsWith("override_user_id"), ["public"]);
-  assert.deepEqual(topicsWith("require_verified_user_id"), ["public"]);
+  assert.deepEqual(topicsWith("override_user_id:"), ["public"]);
+  assert.deepEqual(topicsWith("require_verified_user_id:"), ["public"]);
 });
 
 it("names the channels that it has not understood", () => {
