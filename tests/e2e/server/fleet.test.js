@@ -1,0 +1,356 @@
+// Gateways that name one fleet share changes, disconnects, rate limits and idempotency keys (W-2600 to W-2606). Member a
+// is one process, b has two workers, and c is the one that comes and goes.
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { chromium } = require("playwright-core");
+const { BINARY, Run, atLast, config, ctl, eventually, freePort, httpGet, sleep } = require("../harness");
+const { Conn } = require("../client");
+const { RELEASES } = require("../support/releases");
+const { install } = require("../support/workers_rig");
+
+const OLD = RELEASES.find(({ version }) => version === "0.4.0");
+const CLOSED = '[check_permission: {:role, ["admin"]}]';
+const SHARED_MS = 100;
+let run, svc, a, b, c;
+
+async function start(name, { fleet = "fleet: shop", push = "", ...options } = {}) {
+  const adminPort = await freePort();
+  const text = `${config().replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n')}${fleet}
+${name === "b" ? "workers: 2" : ""}
+admin: {port: ${adminPort}}
+control: {socket: ${run.dir}/${name}.sock}
+push: {snapshot_file: ${path.join(run.dir, `${name}.pushed`)}${push}}
+http_api: {path: /api}
+applications: [{nodes: [svc@127.0.0.1]}]
+security: {admin_actions: [update_rate_limit_config]}
+rate_limiter:
+  api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
+  const env = { BEAMGATE_TEST_HEALTH_STEP_MS: "100" };
+  return Object.assign(await run.gateway(text, { name, env, ...options }), { adminPort });
+}
+
+const rpc = (gateway, module, fn, args = "") =>
+  svc.run(`:rpc.call(:"${gateway.node ?? gateway}", ${module}, :${fn}, [${args}])`);
+const library = (gateway, module, ...rest) => rpc(gateway, `PhoenixGenApi.${module}`, ...rest);
+const push = (gateway, service, version, more = "[]", count = 1) =>
+  svc.run(`TestPusher.push(:"${gateway.node}", TestPusher.config(:${service}, "${version}",
+    for(i <- 1..${count}, do: TestPusher.fun(:${service}, "f#{i}", :echo, [{"msg", :string}], ${more}))))`);
+const post = (gateway, name, args, { user = "ann", key } = {}) =>
+  httpGet(gateway.port, `/api/${name}?user_id=${user}`, {
+    method: "POST",
+    headers: { "content-type": "application/json", ...(key && { "idempotency-key": key }) },
+    body: JSON.stringify(args),
+  });
+const statusOf = async (gateway, name) => (await post(gateway, name, { msg: "m" })).status;
+const members = async (gateway) => (await ctl(gateway, "--json", "fleet")).json;
+const findings = async (gateway) => (await httpGet(gateway.adminPort, "/findings.json")).body;
+
+// Waits until each gateway, and each worker of b, answers a call with this status.
+async function allAnswer(name, status, gateways = [a, b, c]) {
+  const [service, type] = name.split("/");
+  const state = async (node) => (await library(node, "ConfigDb", "get", `"${service}", "${type}"`)).replace(/@\S+/g, "");
+  for (const gateway of gateways)
+    await eventually(async () => (await statusOf(gateway, name)) === status, `${gateway.name}: ${status} for ${name}`);
+  await eventually(async () => (await state(b)) === (await state("b-w2@127.0.0.1")), "the workers agree");
+}
+
+const allReady = (count) =>
+  Promise.all([a, b, c].filter((g) => !g.exit).map((gateway) =>
+    eventually(async () => (await members(gateway)).filter((m) => m.state === "ready").length === count, "all have met"),
+  ));
+
+async function restart(options) {
+  if (!c.exit) await c.stop();
+  c = await start("c", options);
+}
+
+before(async () => {
+  run = await Run.start();
+  svc = await run.beam("svc");
+  a = await start("a");
+  b = await start("b");
+  c = await start("c");
+  await allReady(3);
+});
+after(() => run?.stop());
+
+describe("changes in a fleet", () => {
+  it("gives all members a push that one is told, also a large one", async () => {
+    for (const [i, gateway] of [a, b, c].entries()) {
+      assert.equal(await push(gateway, "all", i, i % 2 ? CLOSED : "[]", i ? 200 : 1), "{:ok, :accepted}");
+      await allAnswer("all/f1", i % 2 ? 403 : 200);
+    }
+    assert.equal(await push(a, "all", 2, "[]", 200), "{:ok, :skipped, :version_matches}");
+  });
+
+  it("lets no old snapshot undo a push, a deletion or a disabling that a member has missed", async () => {
+    for (const service of ["closed", "deleted", "disabled"]) await push(c, service, 2);
+    await allAnswer("disabled/f1", 200);
+    await c.stop();
+    await push(b, "closed", 3, CLOSED);
+    await library(a, "ConfigReceiver", "delete_pushed_service", ":deleted");
+    await library(b, "ConfigDb", "disable", '"disabled", "f1"');
+    await library(a, "ConfigDb", "disable", '"user_service", "echo"');
+    await restart();
+    const expected = { "closed/f1": 403, "deleted/f1": 404, "disabled/f1": 404, "user_service/echo": 404 };
+    for (const [name, status] of Object.entries(expected)) assert.equal(await statusOf(c, name), status, name);
+    for (const [name, status] of Object.entries(expected)) await allAnswer(name, status);
+    await library(c, "ConfigDb", "enable", '"user_service", "echo"');
+    await push(c, "deleted", 2);
+    await allAnswer("user_service/echo", 200);
+    await allAnswer("deleted/f1", 200);
+  });
+
+  it("keeps the newest when all stop, and the member with the oldest snapshot starts first", async () => {
+    for (const service of ["late", "gone"]) await push(c, service, 2);
+    await allAnswer("gone/f1", 200);
+    await c.stop();
+    await push(a, "late", 3, CLOSED);
+    await library(a, "ConfigReceiver", "delete_pushed_service", ":gone");
+    await allAnswer("gone/f1", 404, [b]);
+    await Promise.all([a.stop(), b.stop()]);
+    await restart();
+    assert.equal(await statusOf(c, "late/f1"), 200);
+    b = await start("b");
+    a = await start("a");
+    await allAnswer("late/f1", 403);
+    await allAnswer("gone/f1", 404);
+  });
+
+  it("lets no deletion in an old snapshot undo a push to a fleet that has started anew", async () => {
+    await push(c, "again", 1);
+    await library(c, "ConfigReceiver", "delete_pushed_service", ":again");
+    await Promise.all([a.stop(), b.stop(), c.stop()]);
+    for (const name of ["a", "b"]) fs.rmSync(path.join(run.dir, `${name}.pushed`));
+    a = await start("a");
+    await push(a, "again", 2);
+    await restart();
+    b = await start("b");
+    await allAnswer("late/f1", 403);
+    await allAnswer("again/f1", 200);
+  });
+
+  it("cordons a node on all members, also on one that starts later", async () => {
+    const cordoned = async (gateway) => (await findings(gateway)).includes(`${svc.node} is out of service`);
+    assert.equal((await ctl(a, "cordon", svc.node)).code, 0);
+    await restart();
+    for (const gateway of [a, b, c]) await eventually(() => cordoned(gateway), `${gateway.name} has the cordon`);
+    assert.equal((await ctl(b, "uncordon", svc.node)).code, 0);
+    for (const gateway of [a, b, c]) await eventually(async () => !(await cordoned(gateway)), "the cordon is gone");
+  });
+
+  it("ends the same everywhere when all members are told at once", async () => {
+    const versions = () =>
+      Promise.all([a, b, "b-w2@127.0.0.1", c].map((g) => library(g, "ConfigReceiver", "verify", ':race, ""')));
+    await svc.run(`for({n, v} <- Enum.zip(Stream.cycle([:"a@127.0.0.1", :"b-w2@127.0.0.1", :"c@127.0.0.1"]), 1..30),
+      do: Task.async(fn -> TestPusher.push(n, TestPusher.config(:race, "#{v}", [TestPusher.fun(:race, "f", :echo)])) end))
+      |> Task.await_many(30000)`);
+    await eventually(async () => new Set(await versions()).size === 1, "one version");
+    assert.match((await versions())[0], /:mismatch, "\d+"/);
+  });
+
+  it("gives successors of workers what other members were told, and limits until a reload", async () => {
+    const limits = async (g) => (await library(g, "RateLimiter", "get_global_limits")) !== "[]";
+    const limit = "[%{key: :device_id, max_requests: 5, window_ms: 1000}]";
+    assert.equal(await library(a, "RateLimiter", "set_global_limits", limit), ":ok");
+    await push(c, "kept", 1);
+    await library(c, "ConfigDb", "disable", '"kept", "f1"');
+    await eventually(() => limits(b), "b has the limit");
+    assert.equal((await ctl(b, "upgrade")).code, 0);
+    assert.equal(await library(b, "ConfigDb", "get", '"kept", "f1"'), "{:error, :disabled}");
+    assert.ok(await limits("b-w2@127.0.0.1"));
+    fs.writeFileSync(c.file, fs.readFileSync(c.file, "utf8").replace("max_requests: 10,", "max_requests: 11,"));
+    assert.equal((await ctl(c, "reload")).code, 0);
+    for (const gateway of [a, b, c]) await eventually(async () => !(await limits(gateway)), "the limit is gone");
+  });
+
+  it("leaves each member its own rules, and health names the difference", async () => {
+    await restart({ push: ', allow: [{service: "*", nodes: ["other@*"]}]' });
+    assert.equal(await push(a, "all", 9), "{:ok, :accepted}");
+    await c.waitLine(/push refused.*service="all".*push_not_allowed/);
+    assert.equal(await statusOf(c, "all/f1"), 404);
+    await eventually(async () => /member c@127.0.0.1 has other functions .* service a\w+ /.test(await findings(a)), "named");
+    await restart();
+    assert.equal(await statusOf(c, "all/f1"), 200);
+    await eventually(async () => !/fleet_/.test(await findings(a)), "the finding is gone");
+  });
+});
+
+describe("disconnects in a fleet", () => {
+  const ways = {
+    "ctl by id": () => ctl(b, "disconnect", "users:bob"),
+    "ctl by user": () => ctl(a, "disconnect", "--user=bob"),
+    "rpc by id": () => rpc(c, "Beamgate", "disconnect", '"users:bob"'),
+    "rpc by user": () => rpc("b-w2@127.0.0.1", "Beamgate", "disconnect_user", '"bob"'),
+  };
+  for (const [way, disconnect] of Object.entries(ways)) {
+    it(`closes a user's sockets on all members: ${way}`, async () => {
+      await allReady(3);
+      const open = (user) => Promise.all([a, b, b, c].map((g) => Conn.open(g, `user_id=${user}&vsn=2.0.0`)));
+      const [bobs, others] = [await open("bob"), await open("eve")];
+      await disconnect();
+      for (const conn of bobs) assert.equal((await conn.closed).code, 1001);
+      for (const conn of others) await conn.join().then(() => conn.close());
+    });
+  }
+});
+
+describe("rate limits in a fleet", () => {
+  const add = async (gateway, user) => (await post(gateway, "user_service/add", { a: 1, b: 2 }, { user })).status;
+  const counted = (gateway, user, n) =>
+    eventually(async () => {
+      const args = `"${user}", {"user_service", "add"}, :user_id`;
+      return (await library(gateway, "RateLimiter", "get_rate_limit_status", args)).includes(`current_requests: ${n},`);
+    }, `${gateway.name} has counted ${n}`);
+
+  it("counts each user's calls on all members together, also on one that is new", async () => {
+    await allReady(3);
+    for (let n = 0; n < 10; n++) {
+      await counted([a, b, c][n % 3], "ann", n);
+      assert.equal(await add([a, b, c][n % 3], "ann"), 200);
+    }
+    for (const gateway of [a, b, c]) {
+      await counted(gateway, "ann", 10);
+      assert.deepEqual([await add(gateway, "ann"), await add(gateway, "bob")], [429, 200]);
+    }
+    await restart();
+    assert.equal(await add(c, "ann"), 429);
+    await library(b, "RateLimiter", "reset_rate_limit", '"ann", {"user_service", "add"}, :user_id');
+    for (const gateway of [a, b, c]) await counted(gateway, "ann", 0);
+  });
+});
+
+describe("idempotency keys in a fleet", () => {
+  const ask = (gateway, key, { user = "ann", msg = key } = {}) =>
+    post(gateway, "user_service/echo", { msg }, { user, key });
+  const isReplay = ({ status, headers }) => status === 200 && headers["idempotent-replayed"] === "true";
+
+  it("replays each stranger's own answer on every member, also after the first has stopped", async () => {
+    await allReady(3);
+    const users = Array.from({ length: 30 }, (_, i) => ({ user: `u${i}`, msg: `answer ${i}` }));
+    for (const answer of await Promise.all(users.map((who) => ask(c, "k", who)))) assert.ok(!isReplay(answer));
+    await c.stop();
+    await sleep(SHARED_MS);
+    await restart();
+    for (const gateway of [a, b, c]) {
+      for (const [i, answer] of (await Promise.all(users.map((who) => ask(gateway, "k", who)))).entries())
+        assert.ok(isReplay(answer) && answer.body.includes(`"answer ${i}"`), `${gateway.name}: ${answer.body}`);
+      assert.equal((await ask(gateway, "k", { user: "u1", msg: "other" })).status, 422);
+    }
+  });
+
+  it("frees a key whose request was refused, and never repeats one with a large answer", async () => {
+    const big = (gateway) => post(gateway, "user_service/big", { n: 1500000 }, { key: "big" });
+    assert.equal((await ask(a, "free", { msg: 1 })).status, 400);
+    assert.equal((await big(a)).status, 200);
+    await eventually(async () => (await ask(b, "free")).status === 200, "the key is free");
+    await sleep(SHARED_MS);
+    await eventually(async () => {
+      const { status, body } = await big(b);
+      assert.equal(status, 409);
+      return body.includes("too large to keep");
+    }, "it is refused");
+  });
+
+  it("says that a key is running elsewhere, and that its outcome is unknown after a crash", async () => {
+    const slow = (gateway) => post(gateway, "user_service/slow", { ms: 4000 }, { key: "slow" });
+    await allReady(3);
+    const first = slow(c).catch(() => {});
+    await eventually(async () => (await ctl(c, "--json", "stats")).json.beamgate.requests_in_flight > 0, "it runs");
+    await sleep(SHARED_MS);
+    assert.match((await slow(a)).body, /still running.*"can_retry":true/);
+    c.stopping = true;
+    await Promise.all([c.kill(), first]);
+    await a.waitLine(/a member is lost.*member="c@/);
+    assert.match((await slow(a)).body, /outcome of this request is unknown/);
+  });
+});
+
+describe("the view of a fleet", () => {
+  it("names a member that has crashed, and not one that has stopped", async () => {
+    c.stopping = true;
+    await c.kill();
+    await eventually(async () => /The member c@127.0.0.1 is missing/.test(await findings(b)), "the finding");
+    assert.equal((await members(a)).find(({ member }) => member === c.node).state, "missing");
+    const shown = async () => (await members(a)).find(({ member }) => member === b.node).findings.join();
+    await eventually(async () => /c@127.0.0.1 is missing/.test(await shown()), "a shows the finding of b");
+    await restart();
+    await allReady(3);
+    await c.stop();
+    await eventually(async () => (await members(b)).length === 2, "c is forgotten");
+  });
+
+  it("shows each member's version, clients and requests, summed over its workers", async () => {
+    const conns = await Promise.all(Array.from({ length: 5 }, () => Conn.open(b)));
+    const row = async () => JSON.parse((await httpGet(a.adminPort, "/fleet.json")).body)[1];
+    await eventually(async () => (await row()).clients === 5, "five clients");
+    await eventually(async () => (await statusOf(b, "user_service/echo")) && (await row()).requests_per_s > 0, "a rate");
+    assert.match((await ctl(a, "fleet")).out, /^b@127.0.0.1 +ready +\d+\.\d+\.\d+ +5 /m);
+    await Promise.all(conns.map((conn) => conn.close()));
+  });
+
+  it("is in the console", async () => {
+    const args = ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update"];
+    const executablePath = process.env.CHROMIUM || "/usr/bin/chromium";
+    const browser = await chromium.launch({ executablePath, args, timeout: atLast(120000) });
+    try {
+      const page = await browser.newPage();
+      await page.goto(`http://127.0.0.1:${a.adminPort}/`);
+      const text = () => page.getByTestId("table-fleet").innerText();
+      await eventually(async () => /b@127.0.0.1\s+ready\s+\d+\.\d+\.\d+\s+0\s/.test(await text()), "the row of b");
+    } finally {
+      await browser.close();
+    }
+  });
+});
+
+describe("gateways beside a fleet", () => {
+  const strangers = [
+    ["of another fleet", { fleet: "fleet: other" }],
+    ["of none", { fleet: "" }],
+    ["of 0.4.0", { fleet: "", binary: OLD.program }, OLD.skip],
+  ];
+  for (const [i, [what, options, skip]] of strangers.entries()) {
+    it(`shares nothing with one ${what}`, { skip }, async () => {
+      const other = await start(`other${i}`, options);
+      await a.waitLine(new RegExp(`link up.*other${i}@`));
+      await push(other, `theirs${i}`, 1);
+      await push(a, `ours${i}`, 1);
+      await allAnswer(`ours${i}/f1`, 200, [b]);
+      assert.deepEqual([await statusOf(other, `ours${i}/f1`), await statusOf(a, `theirs${i}/f1`)], [404, 404]);
+      assert.ok((await members(a)).every(({ member }) => member !== other.node));
+      await other.stop();
+    });
+  }
+
+  it("takes in a snapshot of 0.4.0, which loses against the fleet and gives it what it lacks", { skip: OLD.skip }, async () => {
+    const old = await start("joins", { fleet: "", binary: OLD.program });
+    await push(a, "both", 3, CLOSED);
+    for (const service of ["both", "only"]) await push(old, service, 2);
+    await old.stop();
+    const member = await start("joins");
+    assert.equal(await statusOf(member, "both/f1"), 403);
+    await allAnswer("only/f1", 200, [a, b, member]);
+    await allAnswer("both/f1", 403, [a, b, member]);
+    await member.stop();
+    const back = await start("joins", { fleet: "", binary: OLD.program });
+    assert.equal(await statusOf(back, "both/f1"), 403);
+    await back.stop();
+  });
+
+  it("takes in workers of 0.4.0 by an upgrade, with their pushes", { skip: OLD.skip }, async () => {
+    const binary = path.join(run.dir, "program");
+    install(OLD.program, binary);
+    const old = await start("upgraded", { fleet: "workers: 2", binary });
+    await push(old, "before", 1);
+    await push(a, "meanwhile", 1);
+    install(BINARY, binary);
+    fs.appendFileSync(old.file, "fleet: shop\n");
+    assert.equal((await ctl(old, "upgrade")).code, 0);
+    assert.equal(await statusOf(old, "meanwhile/f1"), 200);
+    await allAnswer("before/f1", 200, [a, b, old]);
+  });
+});

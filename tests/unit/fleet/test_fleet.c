@@ -1,0 +1,144 @@
+/* test_fleet.c: what a member does with messages of other releases, and how long it waits (W-2600, W-2602, W-2603). */
+#include "unit.h"
+
+#include "base/log.h"
+#include "fleet/fleet.h"
+#include "codec/term.h"
+
+enum { START_US = 1000000, SECOND_US = 1000000 };
+
+static struct timers timers;
+static struct change_set changes;
+static struct fleet *fleet;
+static bool serves;
+
+static void on_send(void *ctx, struct slice node, struct slice message, bool is_owed)
+{
+    (void)ctx;
+    (void)is_owed;
+    assert_true(node.len > 0 && message.len > 0);
+}
+
+static void report(void *ctx, struct fleet_report *r)
+{
+    (void)ctx;
+    r->state = FLEET_READY;
+}
+
+static bool can_serve(void *ctx)
+{
+    (void)ctx;
+    return serves;
+}
+
+static bool has_met_all(void *ctx)
+{
+    (void)ctx;
+    return false;
+}
+
+static int begin(void **state)
+{
+    static const struct fleet_ops ops = {on_send, report, can_serve, has_met_all, NULL, NULL, NULL, NULL};
+    (void)state;
+    log_set_level(LOG_ERROR);
+    serves = false;
+    timers_init(&timers, START_US);
+    fleet = fleet_new(&(struct fleet_options){"a@h", "1", 1, true, &timers, &changes, &ops, NULL});
+    return fleet ? 0 : -1;
+}
+
+static int end(void **state)
+{
+    (void)state;
+    fleet_free(fleet);
+    timers_fini(&timers);
+    return 0;
+}
+
+static void pass_seconds(unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++)
+        timers_run(&timers, timers.now_us + SECOND_US, 0);
+}
+
+/* A status of the member b@h with 7 clients, and with further fields. */
+static void hear_status(const char *node, int protocol, enum fleet_state state, uint32_t more)
+{
+    const int64_t numbers[] = {state, 7, 0, 0, 0, 2, 0};
+    struct buf m = {0};
+    term_put_tuple(&m, 4 + ARRAY_SIZE(numbers) + more);
+    term_put_int(&m, protocol);
+    term_put_atom(&m, "status");
+    for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
+        term_put_int(&m, numbers[i]);
+    term_put_text(&m, "b@h");
+    term_put_text(&m, "9.0.0");
+    while (more-- > 0)
+        term_put_nil(&m);
+    fleet_hear(fleet, slice_str(node), buf_slice(&m));
+    buf_fini(&m);
+}
+
+static struct fleet_member other(void)
+{
+    struct fleet_member m;
+    return fleet_next_member(fleet, &(size_t){1}, &m) ? m : (struct fleet_member){.state = "none"};
+}
+
+static void a_later_release_may_add_fields_and_kinds(void **state)
+{
+    (void)state;
+    hear_status("b@h", 1, FLEET_READY, 3);
+    hear_status("b-w2@h", 1, FLEET_READY, 0);
+    fleet_hear(fleet, SLICE_LIT("b@h"), SLICE_LIT("h\2a\1w\5later"));
+    assert_string_equal(other().state, "ready");
+    assert_int_equal(other().report.clients, 14);
+}
+
+static void another_protocol_is_named_and_not_read(void **state)
+{
+    (void)state;
+    hear_status("b@h", 2, FLEET_READY, 0);
+    assert_string_equal(other().state, "incompatible");
+    assert_int_equal(other().report.clients, 0);
+}
+
+static void a_silent_member_is_missing_and_a_lost_one_is_forgotten_after_an_hour(void **state)
+{
+    (void)state;
+    hear_status("b@h", 1, FLEET_READY, 0);
+    pass_seconds(4);
+    assert_string_equal(other().state, "ready");
+    pass_seconds(1);
+    assert_string_equal(other().state, "missing");
+    fleet_meet(fleet, SLICE_LIT("b@h"), false);
+    pass_seconds(3590);
+    assert_string_equal(other().state, "missing");
+    pass_seconds(10);
+    assert_string_equal(other().state, "none");
+}
+
+static void the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends(void **state)
+{
+    (void)state;
+    pass_seconds(60);
+    serves = true;
+    pass_seconds(5);
+    assert_false(fleet_has_caught_up(fleet));
+    pass_seconds(1);
+    assert_true(fleet_has_caught_up(fleet));
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_later_release_may_add_fields_and_kinds),
+        TEST(another_protocol_is_named_and_not_read),
+        TEST(a_silent_member_is_missing_and_a_lost_one_is_forgotten_after_an_hour),
+        TEST(the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends),
+    };
+    return cmocka_run_group_tests_name("fleet", tests, NULL, NULL);
+}
