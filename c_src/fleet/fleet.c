@@ -213,6 +213,8 @@ static void hear_status(struct fleet *f, struct peer *p, const struct message *m
         log_info("fleet", "a member has joined", "member=%s version=%s", log_text(m->text[0]), log_text(m->text[1]));
         p->has_new_keys = f->has_caught_up && n[STATUS_STATE] != FLEET_STARTING;
     }
+    if (!p->member[0]) /* It may have dropped the first report, if it did not know this process yet. */
+        send_report(f, p, true, true);
     memcpy(p->member, member, sizeof(member));
     slice_cstr(m->text[1], p->version, sizeof(p->version));
     p->report.state = n[STATUS_STATE] <= FLEET_LEAVING ? (enum fleet_state)n[STATUS_STATE] : FLEET_READY;
@@ -252,7 +254,6 @@ static void on_look(struct timer *t)
 
 /* ---- hearing ------------------------------------------------------------------------------------------- */
 
-/* A message of the peer may come before the news that it is there. */
 static struct peer *peer_up(struct fleet *f, struct slice node)
 {
     struct peer *p = peer_find(f, node);
