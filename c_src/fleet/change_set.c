@@ -275,7 +275,7 @@ struct change change_for_snapshot(const struct change_set *s, const struct chang
     if (!stands_last(c))
         return saved;
     saved.lifted = true;
-    saved.origin = UINT64_MAX;
+    saved.origin = ~(c->origin & UINT32_MAX); /* high, to follow a change with the same stamp */
     for (uint32_t i = 0; i < s->count; i++)
         if (s->at[i]->topic.subject == c->topic.subject && s->at[i]->stamp > saved.stamp)
             saved.stamp = s->at[i]->stamp;

@@ -4,12 +4,21 @@
 const { execFile } = require("node:child_process");
 const { promisify } = require("node:util");
 const { ctl, eventually, sleep } = require("../e2e/harness");
-const { ROUNDS, certificate, loadCommand, measure, median, publish, startBeamgate, startService } = require("./call_rig");
+const rig = require("./call_rig");
+
+const { ROUNDS, certificate, loadCommand, measure, median, publish, startBeamgate, startService } = rig;
 
 const SIZES = (process.env.MEMBERS || "3 20").split(" ").map(Number);
 const LIMIT = "rate_limiter: {global_limits: [{key: user_id, max_requests: 1000000, window_ms: 1000}]}";
 const USERS = ["--path", "/socket/websocket?vsn=2.0.0&user_id=u%d"];
 const IDLE_MS = 3000;
+const ROWS = [
+  "CPU of a busy call on its member, to that of a gateway alone",
+  "the same, with what it costs all other members",
+  "an idle member sends",
+  "a member sends for each call, if all are of different users",
+  "memory of a member without clients",
+];
 
 async function load(gateway, watched, ...args) {
   const more = watched.flatMap((other) => ["--pid", `other=${other.process.pid}`]);
@@ -58,7 +67,6 @@ measure(async (run) => {
     await eventually(async () => (await ctl(members[0], "--json", "fleet")).json.length === size, "all have met");
     columns.push(await figures(alone, members));
   }
-  const names = ["CPU of a busy call on its member, to that alone", "the same with the share of all other members",
-    "an idle member sends", "each call makes it send, if all are of different users", "memory of a member without clients"];
-  publish(["in a fleet", ...SIZES.map((size) => `of ${size}`)], names.map((name, i) => [name, ...columns.map((c) => c[i])]));
+  const rows = ROWS.map((name, i) => [name, ...columns.map((column) => column[i])]);
+  publish(["in a fleet", ...SIZES.map((size) => `of ${size}`)], rows);
 });

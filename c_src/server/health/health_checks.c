@@ -15,11 +15,11 @@
 #include "codec/tls.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
+#include "fleet_health.h"
 #include "functions/rules/breaker.h"
 #include "health_checks.h"
 #include "name_health.h"
 #include "ops/facts/health.h"
-#include "fleet_health.h"
 #include "outcome_health.h"
 #include "service_health.h"
 

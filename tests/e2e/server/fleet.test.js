@@ -1,5 +1,5 @@
-// Gateways that name one fleet share changes, disconnects, rate limits and idempotency keys (W-2600 to W-2606). Member a
-// is one process, b has two workers, and c is the one that comes and goes.
+// Gateways that name one fleet share changes, disconnects, rate limits and idempotency keys (W-2600 to W-2606). Member
+// a is one process, b has two workers, and c is the one that comes and goes.
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -51,7 +51,7 @@ const findings = async (gateway) => (await httpGet(gateway.adminPort, "/findings
 // Waits until each gateway, and each worker of b, answers a call with this status.
 async function allAnswer(name, status, gateways = [a, b, c]) {
   const [service, type] = name.split("/");
-  const state = async (node) => (await library(node, "ConfigDb", "get", `"${service}", "${type}"`)).replace(/@\S+/g, "");
+  const state = (node) => library(node, "ConfigDb", "get", `"${service}", "${type}"`);
   for (const gateway of gateways)
     await eventually(async () => (await statusOf(gateway, name)) === status, `${gateway.name}: ${status} for ${name}`);
   await eventually(async () => (await state(b)) === (await state("b-w2@127.0.0.1")), "the workers agree");
@@ -59,7 +59,7 @@ async function allAnswer(name, status, gateways = [a, b, c]) {
 
 const allReady = (count) =>
   Promise.all([a, b, c].filter((g) => !g.exit).map((gateway) =>
-    eventually(async () => (await members(gateway)).filter((m) => m.state === "ready").length === count, "all have met"),
+    eventually(async () => (await members(gateway)).filter((m) => m.state === "ready").length === count, "all meet"),
   ));
 
 async function restart(options) {
@@ -146,7 +146,8 @@ describe("changes in a fleet", () => {
     const versions = () =>
       Promise.all([a, b, "b-w2@127.0.0.1", c].map((g) => library(g, "ConfigReceiver", "verify", ':race, ""')));
     await svc.run(`for({n, v} <- Enum.zip(Stream.cycle([:"a@127.0.0.1", :"b-w2@127.0.0.1", :"c@127.0.0.1"]), 1..30),
-      do: Task.async(fn -> TestPusher.push(n, TestPusher.config(:race, "#{v}", [TestPusher.fun(:race, "f", :echo)])) end))
+      config = TestPusher.config(:race, "#{v}", [TestPusher.fun(:race, "f", :echo)]),
+      do: Task.async(fn -> TestPusher.push(n, config) end))
       |> Task.await_many(30000)`);
     await eventually(async () => new Set(await versions()).size === 1, "one version");
     assert.match((await versions())[0], /:mismatch, "\d+"/);
@@ -172,7 +173,8 @@ describe("changes in a fleet", () => {
     assert.equal(await push(a, "all", 9), "{:ok, :accepted}");
     await c.waitLine(/push refused.*service="all".*push_not_allowed/);
     assert.equal(await statusOf(c, "all/f1"), 404);
-    await eventually(async () => /member c@127.0.0.1 has other functions .* service a\w+ /.test(await findings(a)), "named");
+    const difference = /member c@127.0.0.1 has other functions .* service a\w+ /;
+    await eventually(async () => difference.test(await findings(a)), "the finding");
     await restart();
     assert.equal(await statusOf(c, "all/f1"), 200);
     await eventually(async () => !/fleet_/.test(await findings(a)), "the finding is gone");
@@ -287,7 +289,7 @@ describe("the view of a fleet", () => {
     const conns = await Promise.all(Array.from({ length: 5 }, () => Conn.open(b)));
     const row = async () => JSON.parse((await httpGet(a.adminPort, "/fleet.json")).body)[1];
     await eventually(async () => (await row()).clients === 5, "five clients");
-    await eventually(async () => (await statusOf(b, "user_service/echo")) && (await row()).requests_per_s > 0, "a rate");
+    await eventually(async () => (await statusOf(b, "user_service/echo")) && (await row()).requests_per_s, "a rate");
     assert.match((await ctl(a, "fleet")).out, /^b@127.0.0.1 +ready +\d+\.\d+\.\d+ +5 /m);
     await Promise.all(conns.map((conn) => conn.close()));
   });
@@ -326,7 +328,7 @@ describe("gateways beside a fleet", () => {
     });
   }
 
-  it("takes in a snapshot of 0.4.0, which loses against the fleet and gives it what it lacks", { skip: OLD.skip }, async () => {
+  it("takes from a snapshot of 0.4.0 only what the fleet lacks", { skip: OLD.skip }, async () => {
     const old = await start("joins", { fleet: "", binary: OLD.program });
     await push(a, "both", 3, CLOSED);
     for (const service of ["both", "only"]) await push(old, service, 2);

@@ -1,5 +1,5 @@
-// Three members on hosts of their own, behind the HAProxy of docs/proxies.md, go through a rolling upgrade, a split and a
-// member that is cut off, under load (W-2601, W-2606). Ticks are short, so that links end while the network is broken.
+// Three members on hosts of their own, behind the HAProxy of docs/proxies.md, go through a rolling upgrade, a split and
+// a member that is cut off, under load (W-2601, W-2606). Ticks are short, so links end while the network is broken.
 "use strict";
 const { Platform, enterNamespaces } = require("../support/platform");
 
@@ -24,7 +24,8 @@ listen: {address: ${host.ipv4}, port: 4000, ready_path: /gateway/ready, trusted_
 control: {socket: ${platform.run.dir}/${host.name}.sock}
 drain: {delay_ms: 700}
 push: {snapshot_file: ${platform.run.dir}/${host.name}.pushed}
-services: [{service: user_service, nodes: [${app.node}], module: TestService.Supporter, function: get_config, args: [a]}]
+services:
+  - {service: user_service, nodes: [${app.node}], module: TestService.Supporter, function: get_config, args: [a]}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 limits: {messages_per_s: 100000}
 http_api: {path: /api}\n`;
@@ -53,10 +54,11 @@ async function start(host, i) {
 const rpc = (member, module, fn, args) =>
   app.run(`:rpc.call(:"${member.node}", PhoenixGenApi.${module}, :${fn}, [${args}])`);
 const push = (member, service, version, more = "") =>
-  app.run(`TestPusher.push(:"${member.node}", TestPusher.config(:${service}, "${version}", for name <- ["pay", "other"] do
+  app.run(`TestPusher.push(:"${member.node}", TestPusher.config(:${service}, "${version}", for name <- ~w(pay other) do
     %{TestPusher.fun(:${service}, name, :echo, [{"msg", :string}], [${more}]) | mfa: {Bank, :pay, []}} end))`);
 const view = async (member) => (await ctl(member.socket, "--json", "fleet")).json;
-const isWhole = async (member) => (await view(member)).filter((m) => m.state === "ready" && !m.differs_in).length === 3;
+const isWhole = async (member) =>
+  (await view(member)).filter((m) => m.state === "ready" && !m.differs_in).length === 3;
 const healed = () => Promise.all(members.map((m) => eventually(() => isWhole(m), "each member sees three like itself")));
 
 async function allAnswer(expected) {
@@ -65,8 +67,8 @@ async function allAnswer(expected) {
       await eventually(async () => (await post(urlOf(member), name)).status === status, `${status} for ${name}`);
 }
 
-// Clients that pay through the balancer, and try again with the same key until they have an answer. A key is in doubt if
-// an attempt has failed while the network was broken.
+// Clients that pay through the balancer, and try again with the same key until they have an answer. A key is in doubt
+// if it was tried while the network was broken.
 class Load {
   constructor() {
     Object.assign(this, { running: true, isBroken: false, answers: new Map(), inDoubt: new Set(), failures: [] });
@@ -98,7 +100,8 @@ class Load {
   }
 }
 
-const repeatedKeys = async () => JSON.parse(await app.run("for {key, runs} <- :ets.tab2list(:runs), runs > 1, key != \"m\", do: key"));
+const repeatedKeys = async () =>
+  JSON.parse(await app.run("for {key, runs} <- :ets.tab2list(:runs), runs > 1, key != \"m\", do: key"));
 
 describe("a fleet behind HAProxy", { skip: noNamespaces || lacking("haproxy") }, () => {
   before(async () => {
@@ -111,9 +114,11 @@ describe("a fleet behind HAProxy", { skip: noNamespaces || lacking("haproxy") },
     assert.equal(await push(members[1], "bank", 1), "{:ok, :accepted}");
     await healed();
     balancerPort = await freePort();
-    const servers = (line) => members.map((m, i) => line.replace("10.0.0.5", m.host.ipv4).replace("gw1", `gw${i}`)).join("");
+    const servers = (line) =>
+      members.map((m, i) => line.replace("10.0.0.5", m.host.ipv4).replace("gw1", `gw${i}`)).join("");
     const text = example("haproxy").replace(/.*10\.0\.0\.6:4000.*\n/, "").replace(/.*10\.0\.0\.5:4000.*\n/, servers);
-    startHaproxy(platform.run, text.replace("bind :80", `bind 127.0.0.1:${balancerPort}`).replaceAll("inter 2s", "inter 200ms"));
+    const quick = text.replaceAll("inter 2s", "inter 200ms");
+    startHaproxy(platform.run, quick.replace("bind :80", `bind 127.0.0.1:${balancerPort}`));
     await eventually(async () => (await httpGet(balancerPort, "/gateway/ready")).status === 200, "haproxy serves");
     load = new Load();
   });
@@ -177,7 +182,8 @@ describe("a fleet behind HAProxy", { skip: noNamespaces || lacking("haproxy") },
 
   it("ends with the same functions everywhere, and replays each key on every member", async (t) => {
     await load.stop();
-    const flows = async (member) => (await ctl(member.socket, "--json", "flows")).json.map((f) => JSON.stringify(f)).sort();
+    const flows = async (member) =>
+      (await ctl(member.socket, "--json", "flows")).json.map((f) => JSON.stringify(f)).sort();
     for (const member of members) assert.deepEqual(await flows(member), await flows(members[0]));
     const repeated = await repeatedKeys();
     assert.deepEqual(repeated.filter((key) => !load.inDoubt.has(key)), []);

@@ -2,8 +2,8 @@
 #include "unit.h"
 
 #include "base/log.h"
-#include "fleet/fleet.h"
 #include "codec/term.h"
+#include "fleet/fleet.h"
 
 enum { START_US = 1000000, SECOND_US = 1000000 };
 
