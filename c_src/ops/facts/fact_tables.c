@@ -361,6 +361,13 @@ static bool step_sockets(struct fact_walk *w)
     struct hosted_socket s;
     if (!hosted_next_socket(w->f->hosted, &w->pos.at, &w->pos.then, &s))
         return false;
+    for (uint32_t i = 0; w->f->config && i < w->f->config->sockets_count; i++) {
+        const struct socket_settings *own = &w->f->config->sockets[i];
+        if (slice_is(s.path, own->path)) { /* The gateway's socket has the connection, so its limits hold. */
+            s.timeout_ms = own->timeout_ms;
+            s.max_frame_bytes = own->max_frame_bytes;
+        }
+    }
     GIVE(w, socket_columns, TEXT(s.node), TEXT(s.path), TEXT(s.module), NUMBER(s.timeout_ms),
          NUMBER(s.max_frame_bytes), TEXT(s.origins), TEXT(s.connect_info.len ? s.connect_info : SLICE_NONE));
     return true;

@@ -406,7 +406,7 @@ describe("what operators see", () => {
     assert.deepEqual([app2.state, app2.endpoint, app2.sockets], ["away", null, null]);
     const [socket] = await ctl("sockets");
     assert.deepEqual(socket, {
-      node, path: "/socket", module: "Elixir.App.UserSocket", timeout_ms: 60000, max_frame_bytes: 8000000, origins: "any", connect_info: "session",
+      node, path: "/socket", module: "Elixir.App.UserSocket", timeout_ms: 60000, max_frame_bytes: 10000000, origins: "any", connect_info: "session",
     });
     const { stdout } = await promisify(execFile)(BINARY, ["--check", gateway.file]);
     assert.match(stdout, /: good\napplications\[0\]: .* learned from app1@127.0.0.1, app2@127.0.0.1; see `beamgate ctl applications`/);
