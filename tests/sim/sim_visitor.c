@@ -272,6 +272,12 @@ void edge_resume_delayed(struct edge *ed)
     (void)ed;
 }
 
+handle_t edge_client_process(const struct transport *t)
+{
+    (void)t;
+    return HANDLE_NONE;
+}
+
 bool edge_is_draining(const struct edge *ed)
 {
     (void)ed;
