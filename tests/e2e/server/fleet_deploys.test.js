@@ -59,7 +59,7 @@ const push = (member, service, version, more = "") =>
 const view = async (member) => (await ctl(member.socket, "--json", "fleet")).json;
 const isWhole = async (member) =>
   (await view(member)).filter((m) => m.state === "ready" && !m.differs_in).length === 3;
-const healed = () => Promise.all(members.map((m) => eventually(() => isWhole(m), "each member sees three like itself")));
+const healed = () => Promise.all(members.map((m) => eventually(() => isWhole(m), "three members are alike")));
 
 async function allAnswer(expected) {
   for (const member of members)
