@@ -5,7 +5,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { Child, ROOT, Run, config, ctl, eventually, promptly } = require("../harness");
+const { BINARY, BeamNode, Child, ROOT, Run, config, ctl, eventually, freePort, promptly } = require("../harness");
 const { startWorkers } = require("../support/workers_rig");
 
 // The application `ledger` stands for a database: its process appends to a file, and stops with the node.
@@ -17,7 +17,7 @@ defmodule Ledger do
   def slow(id), do: Process.sleep(150) && write(id)
 
   def gated(id) do
-    :ets.insert(:waiting, {self()})
+    :ets.insert(:ledger_gates, {self()})
     receive do: (:go -> write(id))
   end
 
@@ -48,11 +48,11 @@ defmodule Ledger do
   end
 end
 
-spawn(fn -> :ets.new(:waiting, [:public, :named_table]) && Process.sleep(:infinity) end)
+spawn(fn -> :ets.new(:ledger_gates, [:public, :named_table]) && Process.sleep(:infinity) end)
 :ok = :application.load({:application, :ledger, mod: {Ledger, []}})
 :ok = Application.start(:ledger)`;
 
-const RELEASE = "for {pid} <- :ets.tab2list(:waiting), do: send(pid, :go)";
+const RELEASE = "for {pid} <- :ets.tab2list(:ledger_gates), do: send(pid, :go)";
 const ENLISTED = `length(for {{:env, app, _}, {_, _, _}} <- :ets.tab2list(:ac_tab), "#{app}" =~ "drain", do: app)`;
 const STOPPING = /node is stopping.*node="old@/;
 const LONG = "drain: {node_timeout_ms: 600000}\n";
@@ -62,9 +62,9 @@ let run, svc;
 let requests = 0;
 
 const ledger = () => fs.readFileSync(path.join(run.dir, "ledger"), "utf8").split("\n").slice(0, -1).sort();
-const open = async (gateway) => (await Conn.open(gateway, `user_id=u${++requests}&vsn=2.0.0`)).join();
+const open = async (gateway, options) => (await Conn.open(gateway, `user_id=u${++requests}&vsn=2.0.0`, options)).join();
 const waiting = (node, count) =>
-  eventually(async () => Number(await node.run(":ets.info(:waiting, :size)")) === count, `${count} calls wait`);
+  eventually(async () => Number(await node.run(":ets.info(:ledger_gates, :size)")) === count, `${count} calls wait`);
 
 const forLedger = (text, way = "batch") =>
   text
@@ -93,8 +93,8 @@ async function startGateway(t, name, more, way) {
 const enlisted = (node, count) =>
   eventually(async () => Number(await node.run(ENLISTED)) >= count, `the node knows ${count} gateways`);
 
-async function ask(gateway, type, id) {
-  const conn = await open(gateway);
+async function ask(gateway, type, id, options) {
+  const conn = await open(gateway, options);
   const request = { service: "user_service", request_type: type, request_id: id, args: { id } };
   conn.send(["1", id, "api:lobby", "api", request]);
   return conn;
@@ -259,6 +259,39 @@ it("a node without Elixir finishes its calls (E-2210)", async (t) => {
   assert.equal((await lastAnswer(conn)).result, "old@127.0.0.1");
   assert.equal((await old.exited).code, 0);
 });
+
+const OWN_HANDLER = `defmodule Handler do
+  def init(_), do: {:ok, nil}
+  def handle_event(_, state), do: {System.stop(), state}
+end
+:gen_event.swap_handler(:erl_signal_server, {:erl_signal_handler, []}, {Handler, []})`;
+
+for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
+  it(`an application under beamgate run finishes its calls, with ${whose} handler of SIGTERM (E-2210)`, async (t) => {
+    const [port, file] = [await freePort(), path.join(run.dir, "run.yml")];
+    const functions = forLedger(config()).match(/^sockets:[^]*?(?=^pull:)/m)[0];
+    fs.writeFileSync(file, functions.replace("path: /socket", "path: /calls").replace("svc@", "old@") + LONG);
+    fs.writeFileSync(path.join(run.dir, "ledger.exs"), `${CODE}\n${code}`);
+    fs.writeFileSync(path.join(run.dir, "ledger"), "");
+    const application = `Code.eval_file("ledger.exs"); Code.eval_file("${ROOT}/tests/hosted/table/run_node.exs")`;
+    const main = `${application}; TestNode.main()`;
+    const command = ["elixir", "--name", "old@127.0.0.1", "-pa", path.join(ROOT, "build/erl"), "-e", main];
+    const options = { env: { ...run.env, PORT: `${port}`, PHX_SERVER: "true" }, cwd: run.dir };
+    const args = ["run", "--defaults", "0.5", "--drain-timeout-ms", "600000", "--config", file, "--", ...command];
+    const app = run.add(new BeamNode("run", BINARY, args, options));
+    t.after(() => app.kill());
+    await app.waitLine(/=> ready/);
+    await app.waitLine(/the port is open/);
+    const conn = await ask({ port }, "sync", "run", { path: "/calls/websocket" });
+    await waiting(app, 1);
+    await enlisted(app, 1);
+    app.process.kill("SIGTERM");
+    await app.waitLine(code ? STOPPING : /closing clients/);
+    await app.run(`Process.sleep(500); ${RELEASE}`);
+    assert.equal((await lastAnswer(conn)).result, "old@127.0.0.1");
+    await promptly(() => app.exit, "the application stops");
+    assert.deepEqual([app.exit.code, ledger()], [0, ["after run", "run"]]);
+  });
 
 it("a cordoned or silent node is the last choice for calls (E-2216)", async (t) => {
   const old = await startOld(t, { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
