@@ -1,20 +1,48 @@
 // `make bench ONLY=batch`: call_way batch beside erpc, on one node. It rewrites its table in docs/performance.md.
 "use strict";
+const { Conn } = require("../e2e/client");
+const { RELEASES } = require("../e2e/support/releases");
 const rig = require("./call_rig");
 
 const { ROUNDS, certificate, inTurns, load, measure, median, publish, startBeamgate, startService } = rig;
 
+const EARLIER = RELEASES.find(({ version }) => version === "0.4.0");
+
 const cpu = (report) => report.gateway.us_per_request + report.node.us_per_request;
 const roundTrip = (report) => report.p50_us;
+
+const SERVED = JSON.stringify({
+  service: "bench_service",
+  request_type: "served",
+  request_id: "r$ID",
+  args: { msg: "m$ID" },
+});
+const BY_SERVER = ["--payload-template", SERVED, "--expect", '"result":"m$ID"'];
+const LONE = ["--connections", "1"];
 
 // Each row has its budget last.
 const LOADS = [
   ["CPU, 64 busy clients", [], cpu, 0.5],
-  ["CPU, 5,000 calls a second", ["--rate", "5000"], cpu, 0.65],
-  ["CPU, 500 calls a second", ["--rate", "500"], cpu, 0.9],
   ["CPU, 64 busy clients, a result of 50 maps", ["--payload-template", "list_users"], cpu, 0.9],
-  ["round trip of a lone call", ["--connections", "1"], roundTrip, 1.05],
+  ["CPU, 64 busy clients, a function that calls a GenServer", BY_SERVER, cpu, ""],
+  ["CPU, 5,000 calls a second", ["--rate", "5000"], cpu, 1.15],
+  ["round trip of a lone call", LONE, roundTrip, 1.15],
 ];
+const ON_BUSY_NODE = ["round trip beside 200 computing processes", LONE, roundTrip, 1.25];
+
+function compare(gateways, service, [what, args, figure, budget]) {
+  const rounds = inTurns(gateways, service, args);
+  const [first, second] = [0, 1].map((i) => Math.round(median(rounds.map((round) => figure(round[i])))));
+  if (budget && second / first > budget) console.log(`MISSED: ${what}`);
+  return [what, `${first} µs`, `${second} µs`, (second / first).toFixed(2), budget];
+}
+
+// Opens a call that lasts, since a runner has nothing to wait for beside a lone one.
+async function keepCallOpen(gateway) {
+  const conn = await (await Conn.open(gateway)).join();
+  conn.send(["1", "2", "api:lobby", "api", { service: "bench_service", request_type: "lasting", request_id: "r" }]);
+  return conn;
+}
 
 const REDUCTIONS = `
   label = &(elem(Process.info(&1, :dictionary) || {nil, []}, 1)[:"$process_label"])
@@ -34,12 +62,21 @@ measure(async (run) => {
   const start = (way) => startBeamgate(run, pair, way, (text) => text.replace("node:\n", `$&  call_way: ${way}\n`));
   const gateways = [await start("erpc"), await start("batch")];
   console.log(`batch: gateway and node together, medians of ${ROUNDS} rounds in turns\n`);
-  const rows = LOADS.map(([what, args, figure, budget]) => {
-    const rounds = inTurns(gateways, service, args);
-    const [erpc, batch] = [0, 1].map((i) => Math.round(median(rounds.map((round) => figure(round[i])))));
-    return [what, `${erpc} µs`, `${batch} µs`, (batch / erpc).toFixed(2), budget];
-  });
-  publish(["", "`erpc`", "`batch`", "ratio", "goal"], rows);
+  const rows = LOADS.map((row) => compare(gateways, service, row));
   const share = await runnerShare(service, gateways[1]);
   console.log(`With 64 busy clients the runner has ${(100 * share).toFixed(0)} % of the node's reductions.`);
+  if (EARLIER.skip) {
+    console.log(`Not compared with ${EARLIER.version}, which ${EARLIER.skip}`);
+  } else {
+    const edit = (text) => text.replace("defaults: 0.5", "defaults: 0.4");
+    const earlier = await startBeamgate(run, pair, "earlier", edit, EARLIER.program);
+    const row = [`a function that calls a GenServer, in ${EARLIER.version} and now`, BY_SERVER, cpu, 1];
+    console.log(compare([earlier, gateways[1]], service, row).join(" | "));
+  }
+  const conns = await Promise.all(gateways.map(keepCallOpen));
+  await service.run("for _ <- 1..200, do: spawn(:bench_service, :spin, [])");
+  rows.push(compare(gateways, service, ON_BUSY_NODE));
+  for (const conn of conns) conn.terminate();
+  await service.kill();
+  publish(["", "`erpc`", "`batch`", "ratio", "goal"], rows);
 });

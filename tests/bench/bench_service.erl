@@ -4,15 +4,29 @@
 %% The gateway pulls configs/1; its argument is how many functions to return in all. list_users answers 50 maps, built
 %% once, because it is the gateway that is measured. Runs until it is killed; prints "ready" when it can be called.
 -module(bench_service).
--export([main/0, configs/1, echo/1, checked/5, list_users/0, count/0]).
+-export([main/0, configs/1, echo/1, checked/5, list_users/0, count/0, served/1, lasting/0, spin/0]).
+-export([init/1, handle_call/3]).
 
 main() ->
     persistent_term:put(?MODULE, [user(N) || N <- lists:seq(1, 50)]),
     {module, _} = 'Elixir.Code':ensure_loaded(?MODULE),
+    _ = gen_server:start({local, ?MODULE}, ?MODULE, none, []),
     io:format("ready~n"),
     receive stop -> ok end.
 
 echo(Msg) -> {ok, Msg}.
+
+%% An echo by way of a GenServer, as most functions ask some process.
+served(Msg) -> gen_server:call(?MODULE, Msg).
+
+init(State) -> {ok, State}.
+
+handle_call(Msg, _From, State) -> {reply, {ok, Msg}, State}.
+
+lasting() -> timer:sleep(infinity).
+
+%% Keeps the node busy.
+spin() -> spin().
 
 -spec checked(nonempty_binary(), 1..100, [binary(), ...], map(), binary()) -> {ok, binary()}.
 checked(Msg, _N, _Tags, _At, _Id) -> {ok, Msg}.
@@ -25,8 +39,10 @@ count() -> 3.
 configs(Count) ->
     Echo = fun_config(<<"echo">>, echo, #{<<"msg">> => string}, [<<"msg">>]),
     List = fun_config(<<"list_users">>, list_users, nil, nil),
-    More = [fun_config(name(N), echo, #{<<"msg">> => string}, [<<"msg">>]) || N <- lists:seq(4, Count)],
-    {ok, [Echo, List, checked_config() | More] ++ anywhere_configs(Echo)}.
+    More = [fun_config(name(N), echo, #{<<"msg">> => string}, [<<"msg">>]) || N <- lists:seq(6, max(Count, 5))],
+    Served = fun_config(<<"served">>, served, #{<<"msg">> => string}, [<<"msg">>]),
+    Lasting = (fun_config(<<"lasting">>, lasting, nil, nil))#{timeout => 300000},
+    {ok, lists:sublist([Echo, List, checked_config(), Served, Lasting], max(Count, 3)) ++ More ++ anywhere_configs(Echo)}.
 
 %% Replicas are called PREFIX_N, and offer an echo that runs on any node with the same prefix.
 anywhere_configs(Echo) ->

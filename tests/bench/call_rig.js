@@ -4,7 +4,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { Certs } = require("../e2e/certs");
-const { ROOT, Run, freePort } = require("../e2e/harness");
+const { Child, ROOT, Run, freePort } = require("../e2e/harness");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const ROUNDS = Number(process.env.ROUNDS || 5);
@@ -33,9 +33,9 @@ function loadCommand(server, args) {
 const load = (server, ...args) => JSON.parse(execFileSync(...loadCommand(server, args), { encoding: "utf8" }));
 
 // Returns each round's reports, in the order of the servers. The load generator fails on a wrong answer.
-function inTurns(servers, service, args) {
+function inTurns(servers, service, args, rounds = ROUNDS) {
   const once = (s) => load(s, "--seconds", "1", "--warmup", "0.2", "--pid", `node=${service.process.pid}`, ...args);
-  return Array.from({ length: ROUNDS }, (_, n) =>
+  return Array.from({ length: rounds }, (_, n) =>
     n % 2 ? [...servers].reverse().map(once).reverse() : servers.map(once),
   );
 }
@@ -47,13 +47,27 @@ async function startService(run) {
   return service;
 }
 
+// Starts the release of tests/gen_api by its script, without busy waiting.
+function startRelease(run, script, name, more) {
+  const env = {
+    ...run.env,
+    RELEASE_NODE: `${name}@127.0.0.1`,
+    RELEASE_DISTRIBUTION: "name",
+    RELEASE_COOKIE: run.cookie,
+    RELEASE_TMP: run.dir,
+    ERL_FLAGS: "-start_epmd false +sbwt none +sbwtdcpu none +sbwtdio none",
+    ...more,
+  };
+  return run.add(new Child(name, script, ["start"], { env, cwd: run.dir }));
+}
+
 function certificate(run) {
   const certs = new Certs(run);
   return certs.leaf("bench", certs.authority());
 }
 
-// The gateway has `defaults: 0.4`, and what edit makes of its settings.
-async function startBeamgate(run, pair, name, edit = (text) => text) {
+// The gateway has `defaults: 0.5`, and what edit makes of its settings.
+async function startBeamgate(run, pair, name, edit = (text) => text, binary = undefined) {
   const securePort = await freePort();
   const text = fs
     .readFileSync(path.join(__dirname, "beamgate-bench.yml"), "utf8")
@@ -61,10 +75,11 @@ async function startBeamgate(run, pair, name, edit = (text) => text) {
     .replace("beamgate_bench@127.0.0.1", "@NAME@")
     .replace("  call_way: @CALL_WAY@\n", "")
     .replace("@NODES@", "bench_service@127.0.0.1")
-    .replace("@FUNCTIONS@", "3")
+    .replace("@FUNCTIONS@", "5")
     .replace("level: warning", "level: info");
   const listeners = `listeners: [{port: ${securePort}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
-  return Object.assign(await run.gateway(edit(`defaults: 0.4\n${text}${listeners}`), { name }), { securePort });
+  const gateway = await run.gateway(edit(`defaults: 0.5\n${text}${listeners}`), { name, binary });
+  return Object.assign(gateway, { securePort });
 }
 
 function measure(main) {
@@ -86,5 +101,6 @@ module.exports = {
   median,
   publish,
   startBeamgate,
+  startRelease,
   startService,
 };

@@ -4,7 +4,7 @@
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
-const { Child, ROOT, eventually, freePort } = require("../e2e/harness");
+const { ROOT, eventually, freePort } = require("../e2e/harness");
 const rig = require("./call_rig");
 const { chart } = require("./chart");
 
@@ -29,18 +29,37 @@ function callCosts(servers, service, args) {
   return ["beamgate", "Elixir gateway"].map((name, i) => ({ name, gateway: of(i, "gateway"), node: of(i, "node") }));
 }
 
+const atRandom = (rate) => ["--rate", `${rate}`, "--random", "--connections", "256"];
+
+// Bisects between rates that differ a hundredfold, to a fourteenth. A rate passes if most of three rounds do.
+function highestRate(server, service) {
+  const passes = (rate) => {
+    const once = () => inTurns([server], service, atRandom(rate), 1)[0][0].p99_us < 10000;
+    const first = once();
+    return first === once() ? first : once();
+  };
+  let [low, high] = [1000, 100000];
+  while (high / low > 1.08) {
+    const rate = Math.round(Math.sqrt(low * high));
+    [low, high] = passes(rate) ? [rate, high] : [low, rate];
+  }
+  return low > 1000 ? Number(low.toPrecision(2)).toLocaleString("en-US") : "1,000 or less";
+}
+
+function publishTimes(servers, service) {
+  const rows = [1000, 5000].map((rate) => {
+    const rounds = inTurns(servers, service, atRandom(rate));
+    const ms = (i, key) => (median(rounds.map((round) => round[i][key])) / 1000).toFixed(2);
+    const cells = servers.map((_, i) => `${ms(i, "p50_us")}; ${ms(i, "p99_us")} ms`);
+    return [`p50; p99 at ${rate.toLocaleString("en-US")} calls a second`, ...cells];
+  });
+  rows.push(["the most calls a second with a p99 below 10 ms", ...servers.map((s) => highestRate(s, service))]);
+  publish(["random arrivals", "beamgate", "Elixir"], rows);
+}
+
 async function startElixir(run, service, pair, name) {
   const elixir = `:"${name}@127.0.0.1"`;
-  const env = {
-    ...run.env,
-    RELEASE_NODE: `${name}@127.0.0.1`,
-    RELEASE_DISTRIBUTION: "name",
-    RELEASE_COOKIE: run.cookie,
-    RELEASE_TMP: run.dir,
-    ERL_FLAGS: "-start_epmd false +sbwt none +sbwtdcpu none +sbwtdio none",
-    BENCH_SERVICE_NODE: service.node,
-  };
-  const node = run.add(new Child(name, process.argv[2], ["start"], { env, cwd: run.dir }));
+  const node = rig.startRelease(run, process.argv[2], name, { BENCH_SERVICE_NODE: service.node });
   [node.port, node.securePort] = [await freePort(), await freePort()];
   const find = `:rpc.call(${elixir}, PhoenixGenApi.ConfigDb, :get, ["bench_service", "list_users"])`;
   const has = async () => (await service.run(find)).startsWith("{:ok");
@@ -67,7 +86,7 @@ async function main(run) {
     ...[ours, theirs].map((value) => `${value.toFixed(value < 10 && unit !== "µs" ? 1 : 0)} ${unit}`),
     (theirs / ours).toFixed(1),
   ];
-  console.log(`gen_api: beamgate (defaults: 0.4) and the Elixir gateway as a release, medians of ${ROUNDS} rounds\n`);
+  console.log(`gen_api: beamgate (defaults: 0.5) and the Elixir gateway as a release, medians of ${ROUNDS} rounds\n`);
   const groups = [...LOADS, MAPS].map(([what, args]) => ({ load: what, bars: callCosts(servers, service, args) }));
   const costs = groups.map(({ load: what, bars }) => {
     const [alone, whole] = [bars.map((bar) => bar.gateway), bars.map((bar) => bar.gateway + bar.node)];
@@ -83,6 +102,9 @@ async function main(run) {
     ["the same with TLS", secure, "us_per_join", 1, "µs"],
   ].map(([what, results, key, divisor, unit]) => [what, ...both(results.map((r) => r[key] / divisor), unit)]);
   publish(["", "beamgate", "Elixir", "ratio"], others);
+  const [ours, theirs] = groups[0].bars.map((bar) => bar.gateway + bar.node);
+  console.log(`A busy call: ${(theirs / ours).toFixed(1)} (budget 8 or more${theirs < 8 * ours ? ": MISSED" : ""})\n`);
+  publishTimes(servers, service);
   console.log(`The chart is ${CHART}.`);
 }
 

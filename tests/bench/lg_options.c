@@ -37,6 +37,7 @@ static const struct option OPTIONS[] = {
     {"--pid", OPT_PROC, 0, 0, 0, "[NAME=]PID to account CPU and memory of; the first is the gateway; up to 4"},
     {"--sources", OPT_UINT, AT(sources), 0, 250, "spread over so many source addresses from 127.0.0.1 on (0: off)"},
     {"--label", OPT_TEXT, AT(label), 0, 0, "name of this run in the report"},
+    {"--random", OPT_FLAG, AT(random), 0, 0, "with --rate: requests arrive at random, and are timed from when they were due"},
     {"--tls", OPT_FLAG, AT(tls), 0, 0, "speak TLS; any certificate is taken"},
     {"--get", OPT_FLAG, AT(get), 0, 0, "with --mode http: GET, with msg behind the query of --path"},
     {"--json", OPT_FLAG, AT(json), 0, 0, "report as one JSON object"},

@@ -6,18 +6,22 @@
  * read at the two ends of the measured window and nowhere else, so connecting and warming up cost nothing in the
  * figures. The load is a closed loop: each connection keeps --inflight requests outstanding and sends the next one
  * when an answer is complete. Latency is therefore that of a client who waits, not of an arrival rate. With --rate the
- * connections take turns instead: for servers of different speed, whose cost is compared.
+ * connections take turns instead: for servers of different speed, whose cost is compared. With --random as well, no request
+ * is left out when the server is late, and the time that it waits for a free connection counts.
  *
  * It ends by itself: every phase has a time limit, and the exit status is 0 only when no answer was wrong, no
  * connection was lost and something was measured.
  */
+#define _GNU_SOURCE /* ppoll() */
 #include <errno.h>
 #include <math.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -75,10 +79,21 @@ static void send_due(struct run *r)
         if (c->state != CONN_READY || c->slots[0].state != SLOT_FREE)
             continue;
         conn_start(r, c);
-        r->due_ns += NS_PER_S / r->opt.rate;
+        if (r->opt.random)
+            c->slots[0].sent_ns = r->due_ns;
+        r->due_ns += (uint64_t)((r->opt.random ? -log(1 - drand48()) : 1) * NS_PER_S / r->opt.rate);
     }
-    if (r->due_ns <= now)
+    if (r->due_ns <= now && !r->opt.random)
         r->due_ns = now;
+}
+
+/* epoll_wait() counts in milliseconds, which would be added to each request's time. */
+static void turn_until_due(struct run *r)
+{
+    uint64_t now = now_ns(), left_ns = r->due_ns > now ? r->due_ns - now : 20000;
+    const struct timespec left = {(time_t)(left_ns / NS_PER_S), (long)(left_ns % NS_PER_S)};
+    if (ppoll(&(struct pollfd){.fd = r->epoll_fd, .events = POLLIN}, 1, &left, NULL) > 0)
+        turn(r, 0);
 }
 
 static void loop_until(struct run *r, uint64_t deadline_ns)
@@ -87,7 +102,10 @@ static void loop_until(struct run *r, uint64_t deadline_ns)
     while (now_ns() < deadline_ns && !(broken(r) && r->ready + r->connecting == 0)) {
         if (paced)
             send_due(r);
-        turn(r, paced ? now_ns() + NS_PER_MS : deadline_ns);
+        if (paced && r->opt.random)
+            turn_until_due(r);
+        else
+            turn(r, paced ? now_ns() + NS_PER_MS : deadline_ns);
     }
 }
 
@@ -382,6 +400,8 @@ static int prepare(struct run *r)
     size_t n = r->opt.connections;
     if (raise_descriptor_limit(r->opt.connections + 32) != 0)
         return -1;
+    if (r->opt.random)
+        prctl(PR_SET_TIMERSLACK, 1);
     r->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     r->conns = calloc(n, sizeof(*r->conns));
     r->slots = calloc(n * r->opt.inflight, sizeof(*r->slots));

@@ -46,6 +46,7 @@ struct options {
     double seconds;
     double warmup;
     enum mode mode;
+    bool random; /* with a rate: arrivals are a Poisson process, and are timed from when they were due */
     bool json;
     bool tls;
     bool get; /* MODE_HTTP appends msg to the path's query instead */

@@ -6,7 +6,6 @@
 const assert = require("node:assert/strict");
 const { execFile, spawn } = require("node:child_process");
 const fs = require("node:fs");
-const http = require("node:http");
 const os = require("node:os");
 const path = require("node:path");
 const tls = require("node:tls");
@@ -219,7 +218,7 @@ async function visits(world) {
   }
 }
 
-// ---- channels beside transfers, and deploys ----
+// ---- channels beside transfers ----
 
 // Four downloads take 200 Mbit/s in all.
 async function roundTripMs({ port }) {
@@ -248,31 +247,6 @@ async function roundTrip({ own, fronts: [gateway] }) {
   const [direct, ours] = [await roundTripMs(own), await roundTripMs(gateway)];
   console.log(`  a round trip beside four transfers: own ${direct.toFixed(2)} ms, beamgate ${ours.toFixed(2)} ms`);
   console.log(`    to own ${verdict(ours / direct, 2)}`);
-}
-
-async function deploys({ call, fronts: [{ port }] }) {
-  const agent = new http.Agent({ keepAlive: true });
-  let [going, sent, lost] = [true, 0, 0];
-  const post = () =>
-    new Promise((resolve) => {
-      const answered = (response) => resolve(response.resume().statusCode);
-      const options = { host: "127.0.0.1", port, path: "/large", method: "POST", agent };
-      http.request(options, answered).on("error", resolve).end("x");
-    });
-  const clients = Array.from({ length: 6 }, async () => {
-    for (; going; sent++) if ((await post()) !== 200) lost++;
-  });
-  const count = 20 * SHARE;
-  for (let i = 0; i < count; i++) {
-    await call("Application, :stop, [:demo]");
-    await call("Application, :start, [:demo]");
-    const from = sent;
-    await eventually(() => sent > from + 50, "the application answers again");
-  }
-  going = false;
-  await Promise.all(clients);
-  agent.destroy();
-  console.log(`  POSTs lost in ${count} restarts: ${lost} of ${sent} (budget 0${lost ? ": MISSED" : ""})`);
 }
 
 // ---- memory ----
@@ -325,8 +299,6 @@ async function main() {
     await visits(world);
     if (PART.test("a round trip")) await roundTrip(world);
   });
-  // Caddy may keep a connection on which it has sent nothing, and Bandit waits 15 s for each of those when it stops.
-  if (PART.test("deploys")) await withWorld(["beamgate"], deploys);
   if (!PART.test("LiveViews")) return;
   console.log(`  ${BROWSERS} open LiveView pages with TLS, ${HIBERNATED_MS / 1000} s after the last has opened:`);
   const ours = await withWorld(["beamgate"], openPages);

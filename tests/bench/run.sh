@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare and edge measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers micro http batch specs memory gen_api phoenix pages
+#                start broadcast tls crowds edge large workers micro http batch specs memory gen_api deploys phoenix pages
 #   PEER=program  with ONLY=peer: another server to compare with (docs/performance.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -26,7 +26,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http batch specs memory gen_api phoenix pages}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http batch specs memory gen_api deploys phoenix pages}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -534,17 +534,18 @@ gen_api_release() (
     cd "$here/../gen_api" || exit 1
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
 )
-if wants gen_api; then
+for each in gen_api deploys; do
+    wants $each || continue
     echo
     gen_api=$(dirname "$build")/phoenix-gen-api
     if gen_api_release > "$dir/release.txt" 2>&1; then
-        BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/gen_api.js" "$gen_api/release/bin/compatibility" ||
-            die "case gen_api failed"
+        BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/$each.js" "$gen_api/release/bin/compatibility" ||
+            die "case $each failed"
     else
-        echo "gen_api: not measured, since the release cannot be built; it needs Elixir 1.18, and hex or DEPS_DIR:"
+        echo "$each: not measured, since the release cannot be built; it needs Elixir 1.18, and hex or DEPS_DIR:"
         tail -n 3 "$dir/release.txt"
     fi
-fi
+done
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo
     phoenix_case || die "case phoenix failed"

@@ -12,3 +12,16 @@ if node = System.get_env("BENCH_SERVICE_NODE") do
 
   config :phoenix_gen_api, :gen_api, service_configs: [service]
 end
+
+# `make bench ONLY=deploys` runs it as the gateway of deployed nodes, and as those nodes.
+if System.get_env("DEPLOYED_GATEWAY") do
+  service = %{service: "deployed", nodes: {Deployed, :nodes, []}, module: Deployed, function: :configs, args: []}
+  config :phoenix_gen_api, :gen_api, service_configs: [service]
+end
+
+if port = System.get_env("DEPLOYED_PORT") do
+  config :compatibility, Deployed.Endpoint,
+    adapter: Bandit.PhoenixAdapter,
+    http: [ip: {127, 0, 0, 1}, port: String.to_integer(port)],
+    server: true
+end
