@@ -173,7 +173,7 @@ static bool is_in_totals(enum attempt_kind kind, enum outcome how)
         return kind == ATTEMPT_CALL || kind == ATTEMPT_PAGE;
     return kind == ATTEMPT_CONNECT || kind == ATTEMPT_JOIN ||
            (how != OUTCOME_OK && (kind == ATTEMPT_CONNECTION || kind == ATTEMPT_TOPIC || kind == ATTEMPT_EVENT ||
-                                  kind == ATTEMPT_CHANNEL || kind == ATTEMPT_SOCKET));
+                                  kind == ATTEMPT_CHANNEL || kind == ATTEMPT_SOCKET || kind == ATTEMPT_SESSION));
 }
 
 /* Kept out of line, so that the usual case below saves no registers. Returns NULL if the table has no room. */

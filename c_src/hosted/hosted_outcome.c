@@ -255,7 +255,6 @@ static struct attempt_end end_of_join(struct slice response)
         enum outcome how;
     } known[] = {
         {"join crashed", "the join has crashed", OUTCOME_FAILED},
-        {"stale", "LiveView finds the page stale; all nodes need the same secret_key_base", OUTCOME_REFUSED},
         {"unauthorized", "the application answers unauthorized", OUTCOME_REFUSED},
     };
     struct slice reason = json_unquoted(json_skim(response, SLICE_LIT("reason")));
@@ -267,6 +266,19 @@ static struct attempt_end end_of_join(struct slice response)
     return (struct attempt_end){.how = OUTCOME_REFUSED, .reason = "the application has refused it"};
 }
 
+/* A stale session names no module, so it is measured against the joins of all LiveViews. Returns whether it is one. */
+static bool count_session(const struct hosted_channel *ch, struct slice reason)
+{
+    static const char stale[] = "LiveView finds the page stale";
+    const struct attempt a = {
+        .kind = ATTEMPT_SESSION, .name = slice_str(ch->client->x.host->path), .client = client_of(ch->client)};
+    bool is_stale = slice_is(reason, "stale");
+    outcome_add(outcomes_of_channel(ch), &a, is_stale ? OUTCOME_FAILED : OUTCOME_OK, stale);
+    if (is_stale)
+        list_for_console(ch, "join", OUTCOME_REFUSED, stale);
+    return is_stale;
+}
+
 void count_join(struct hosted_channel *ch, bool ok, struct slice response)
 {
     static const char unmatched[] = "unmatched topic";
@@ -274,12 +286,13 @@ void count_join(struct hosted_channel *ch, bool ok, struct slice response)
     const struct hosted_path *host = ch->client->x.host;
     const struct attempt a = {.kind = ATTEMPT_TOPIC, .name = slice_str(host->path), .client = client_of(ch->client)};
     response = response.len ? response : SLICE_LIT("{}");
-    bool is_known = ok || !slice_is(json_unquoted(json_skim(response, SLICE_LIT("reason"))), unmatched);
+    const struct slice reason = ok ? SLICE_NONE : json_unquoted(json_skim(response, SLICE_LIT("reason")));
+    bool is_known = !slice_is(reason, unmatched);
     outcome_add(outcomes_of(host->app), &a, is_known ? OUTCOME_OK : OUTCOME_REFUSED, unmatched);
-    if (is_known)
-        add_join(ch, ok ? joined : end_of_join(response));
-    else
+    if (!is_known)
         list_for_console(ch, "join", OUTCOME_REFUSED, unmatched);
+    else if (!channel_is_live_view(ch) || !count_session(ch, reason))
+        add_join(ch, ok ? joined : end_of_join(response));
 }
 
 void count_joins_failed(const struct hosted_client *c, const char *reason)

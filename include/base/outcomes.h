@@ -37,7 +37,8 @@ enum attempt_kind {
     ATTEMPT_FILE,          /* a request for a static file; name: the application */
     ATTEMPT_CHANNEL,       /* whether a joined channel ends without a crash; name and scope: as for joins */
     ATTEMPT_SOCKET,        /* whether a socket ends without the gateway closing it for an error; name: its path */
-    ATTEMPT_HANDSHAKE      /* whether a connection that has begun TLS brings a request */
+    ATTEMPT_HANDSHAKE, /* whether a connection that has begun TLS brings a request */
+    ATTEMPT_SESSION /* whether LiveView accepts the signed session of a join; name: the socket's path */
 };
 
 enum { OUTCOME_NAME_BYTES = 128, OUTCOME_REASON_BYTES = 240, OUTCOME_STEPS = 10 };

@@ -324,6 +324,7 @@ async function live(from, view, params, events = [], options = {}) {
 }
 const crashes = (view, when) =>
   new RegExp(`^failures error: .* channels of .ShopWeb\\.${view}. on /app end with a crash .*${when} an event`);
+const STALE = '{:return, {:error, %{reason: "stale"}}}';
 const basket = (from) => request(from, `/shop/basket/${Math.random()}`, { method: "PUT" });
 
 together("routes and LiveViews", [
@@ -384,6 +385,9 @@ it("Observer has pages, calls and LiveViews with their nodes, and the findings (
 });
 
 together("more of an application's sockets", [
+  ["a node has another secret_key_base", /^failures error: .* joins of LiveViews on \/app fail .*secret_key_base/,
+    (from) => Promise.all(["home", "home", "old"].map((as) => live(from, "HomeLive", { as }))),
+    broken("mount old", STALE)],
   ["join/3 hangs", /^failures error: .* joins of `(other topics|slow:\*)` on \/app fail .*no reply/,
     (from) => talk(from, "/app", "", [join("slow:1")]), broken("join slow:1", ":hang")],
   ["connect/3 raises for long polling", /^failures error: .* connects to \/app fail/,
@@ -521,8 +525,11 @@ describe("healthy use", () => {
   }
   const ONE = { addresses: ["127.0.0.4"] };
 
-  it("scanners, aborted pages, old names, typed errors and some expired tokens are no findings", async () => {
+  it("scanners, aborted pages, old names, typed errors, some expired tokens and stale tabs are no findings", async () => {
     await set([a], "finds", "{:return, {:error, :not_found}}");
+    await set([a, b], "mount asleep", STALE);
+    const tabs = (from) => Promise.all([...Array(6).fill({ as: "home" }), { as: "asleep", session: "old" }].map(
+      (params) => live(from, "HomeLive", params)));
     const expired = () => jwt(SECRET, Math.random() < 0.3 ? { exp: 1 } : {});
     const uses = [
       [(from) => request(from, `/wp-${Math.random()}/setup.php`)],
@@ -530,6 +537,7 @@ describe("healthy use", () => {
       [(from) => call(from, "finds")],
       [(from) => call(from, "plain", Math.random() < 0.1 ? "old" : "shop")],
       [(from) => withToken(from, "/jwt", expired())],
+      [tabs, { everyMs: 400 }],
     ];
     assert.deepEqual(await watch(uses), []);
   });
