@@ -49,12 +49,12 @@ struct exchange {
     uint64_t sent_us; /* time at which an admission went to its node */
     struct timer timer;
     uint8_t tries, waited;
-    bool admits;   /* whether the request runs the socket's connect, and so needs one of the node's places */
-    bool placed;   /* whether it holds such a place */
-    bool counted;  /* whether the admission's outcome has been counted */
+    bool admits;    /* whether the request runs the socket's connect, and so needs one of the node's places */
+    bool placed;    /* whether it holds such a place */
+    bool counted;   /* whether the admission's outcome has been counted */
     bool anonymous; /* whether the request shows no credentials */
-    bool pinned;   /* bound to one node */
-    bool upgraded; /* embedded in a client as its x, and receiving frames */
+    bool pinned;    /* bound to one node */
+    bool upgraded;  /* embedded in a client as its x, and receiving frames */
 };
 
 void exchange_init(struct exchange *x, const struct exchange_ops *ops, struct hosted_path *host, uint64_t address);

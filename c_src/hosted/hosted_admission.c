@@ -7,12 +7,7 @@
 #include "base/recent_failures.h"
 #include "codec/origin.h"
 
-enum {
-    TIMEOUT_MS = 60000,
-    FRAME_BYTES_MAX = 1 << 30,
-    TIMEOUT_MAX_MS = (1 << 28) - 1,
-    UPGRADE_HEADERS_MAX = 16 * 1024
-};
+enum { TIMEOUT_MS = 60000, FRAME_BYTES_MAX = 1 << 30, TIMEOUT_MAX_MS = (1 << 28) - 1, UPGRADE_HEADERS_MAX = 16 * 1024 };
 
 static bool asks_for_quick_rejoin(struct hosted *h, struct slice query)
 {

@@ -220,7 +220,8 @@ static void list_for_console(const struct hosted_channel *ch, const char *class,
 {
     const struct hosted_client *c = ch->client;
     const struct failure_texts texts = {.class = slice_str(class),
-                                        .function = ch->view ? slice_str(channel_view(ch)) : json_unquoted(channel_topic(ch)),
+                                        .function =
+                                            ch->view ? slice_str(channel_view(ch)) : json_unquoted(channel_topic(ch)),
                                         .node = slice_str(c->node ? c->node->at.name : ""),
                                         .reason = slice_str(reason)};
     (how == OUTCOME_FAILED ? recent_failure_add : recent_refusal_add)(client_part(c)->o.metrics->failures, &texts);

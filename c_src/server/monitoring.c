@@ -3,8 +3,8 @@
 #include <sys/mman.h>
 
 #include "base/log.h"
-#include "ops/facts/health.h"
 #include "health/health_checks.h"
+#include "ops/facts/health.h"
 #include "server_state.h"
 #include "workers/worker.h"
 

@@ -20,25 +20,25 @@ enum outcome {
 
 /* Releases share these numbers during an upgrade, so a new kind goes to the end. */
 enum attempt_kind {
-    ATTEMPT_CONNECTION,    /* new connections and requests at the ports */
-    ATTEMPT_CONNECT,       /* name: the socket's path */
-    ATTEMPT_CALLER,        /* admission to the HTTP API or MCP; name: the socket's path */
-    ATTEMPT_POLL,          /* name: the socket's path */
-    ATTEMPT_TOPIC,         /* whether a join names a known topic; name: the socket's path */
-    ATTEMPT_JOIN,          /* name: the pattern, or a LiveView's module; scope: the socket's path */
-    ATTEMPT_EVENT,         /* the same */
-    ATTEMPT_REQUEST,       /* whether a request names a known function */
-    ATTEMPT_CALL,          /* name: the function; scope: its service */
-    ATTEMPT_PAGE,          /* name: the application */
-    ATTEMPT_CALL_ON_NODE,  /* name: the node */
-    ATTEMPT_PAGE_ON_NODE,  /* name: the node; scope: the application */
+    ATTEMPT_CONNECTION,     /* new connections and requests at the ports */
+    ATTEMPT_CONNECT,        /* name: the socket's path */
+    ATTEMPT_CALLER,         /* admission to the HTTP API or MCP; name: the socket's path */
+    ATTEMPT_POLL,           /* name: the socket's path */
+    ATTEMPT_TOPIC,          /* whether a join names a known topic; name: the socket's path */
+    ATTEMPT_JOIN,           /* name: the pattern, or a LiveView's module; scope: the socket's path */
+    ATTEMPT_EVENT,          /* the same */
+    ATTEMPT_REQUEST,        /* whether a request names a known function */
+    ATTEMPT_CALL,           /* name: the function; scope: its service */
+    ATTEMPT_PAGE,           /* name: the application */
+    ATTEMPT_CALL_ON_NODE,   /* name: the node */
+    ATTEMPT_PAGE_ON_NODE,   /* name: the node; scope: the application */
     ATTEMPT_SOCKET_ON_NODE, /* the same */
-    ATTEMPT_ROUTE,         /* name: the method and the route's pattern; scope: the application */
-    ATTEMPT_FILE,          /* a request for a static file; name: the application */
-    ATTEMPT_CHANNEL,       /* whether a joined channel ends without a crash; name and scope: as for joins */
-    ATTEMPT_SOCKET,        /* whether a socket ends without the gateway closing it for an error; name: its path */
-    ATTEMPT_HANDSHAKE, /* whether a connection that has begun TLS brings a request */
-    ATTEMPT_SESSION /* whether LiveView accepts the signed session of a join; name: the socket's path */
+    ATTEMPT_ROUTE,          /* name: the method and the route's pattern; scope: the application */
+    ATTEMPT_FILE,           /* a request for a static file; name: the application */
+    ATTEMPT_CHANNEL,        /* whether a joined channel ends without a crash; name and scope: as for joins */
+    ATTEMPT_SOCKET,         /* whether a socket ends without the gateway closing it for an error; name: its path */
+    ATTEMPT_HANDSHAKE,      /* whether a connection that has begun TLS brings a request */
+    ATTEMPT_SESSION         /* whether LiveView accepts the signed session of a join; name: the socket's path */
 };
 
 enum { OUTCOME_NAME_BYTES = 128, OUTCOME_REASON_BYTES = 240, OUTCOME_STEPS = 10 };

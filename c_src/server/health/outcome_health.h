@@ -5,8 +5,8 @@
 #include "../server_state.h"
 #include "ops/facts/health.h"
 
-/* Reports each socket, channel, function, route, application and node whose attempts fail or are abandoned too often. It
- * first has the connects and joins counted that are late. */
+/* Reports each socket, channel, function, route, application and node whose attempts fail or are abandoned too often.
+ * It first has the connects and joins counted that are late. */
 void check_failures(const struct server *s, struct health *h);
 /* Reports the pages that seem to hang. */
 void check_waiting_pages(const struct server *s, struct health *h);

@@ -41,8 +41,8 @@ void activity_sample(struct activity *a, const struct facts *f, uint64_t at_us);
 void activity_put_history(const struct activity *a, uint64_t now_us, struct buf *out);
 /* Appends a JSON object with the newest of all workers under `failed` and `refused`, the newest first. */
 void activity_put_failures(const struct activity *a, uint64_t now_us, struct buf *out);
-/* Appends a JSON object with `seconds` and `rows`: what all workers have counted in that time for each route, and for the
- * joins, events and ends of each application's channel. It has at most 1,000 rows. */
+/* Appends a JSON object with `seconds` and `rows`: what all workers have counted in that time for each route, and for
+ * the joins, events and ends of each application's channel. It has at most 1,000 rows. */
 void activity_put_routes(const struct facts *f, struct buf *out);
 
 #endif
