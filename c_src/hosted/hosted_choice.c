@@ -31,6 +31,8 @@ static bool is_dialling(const struct app *app)
 static bool awaits_others(struct app *app)
 {
     uint64_t now_us = app->h->o.timers->now_us;
+    if (app->nodes_count == 1 && !app->members->patterns_count)
+        return false;
     if (!app->choice.since_us)
         app->choice.since_us = now_us;
     uint64_t waited_us = now_us - app->choice.since_us;

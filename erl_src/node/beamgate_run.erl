@@ -122,7 +122,7 @@ watch(Agent, Run, Told) ->
 follow(Agent, #{wish := Wish} = Run, #{name := Name, port := Port} = E, Variables) ->
     receive after ?LOOK_AGAIN_MS -> ok end,
     IsLinked = nodes(hidden) =/= [],
-    IsCertain = element(1, Wish) =:= named orelse Port =:= map_get(own, Run),
+    IsCertain = element(1, Wish) =:= named orelse Port =:= map_get(own, Run) orelse running() =:= [Name],
     case not (IsLinked andalso IsCertain) andalso element(1, init:get_status()) =/= stopping andalso look(Run) of
         {serves, #{name := Now} = Next, Changed} when Now =/= Name; not IsLinked, Changed =/= Variables ->
             report(Agent, Run, Next, Changed),
