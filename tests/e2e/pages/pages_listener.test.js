@@ -47,7 +47,8 @@ describe("with a tested Bandit", BANDIT, () => {
 
   it("a head that takes many reads arrives whole", async () => {
     const headers = Object.fromEntries([1, 2, 3, 4, 5, 6, 7, 8].map((n) => [`x-${n}`, `${n}`.repeat(9000)]));
-    const { body } = await ask(gateway.port, "/seen", { method: "POST", headers, body: "\r\nbeamgate-client: x\r\n\r\n" });
+    const post = { method: "POST", headers, body: "\r\nbeamgate-client: x\r\n\r\n" };
+    const { body } = await ask(gateway.port, "/seen", post);
     for (const [name, value] of Object.entries(headers)) assert.ok(body.includes(`> ${name}: ${value}\n`), name);
     assert.match(body, /remote_ip: 127\.0\.0\.2/);
   });
