@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "base/text.h"
+#include "codec/json.h"
 
 enum { KEY_MAX = 4096, OVERHEAD_BYTES = 512, IN_USE_S = 3600, SECOND_US = 1000000 };
 
@@ -203,14 +204,17 @@ uint32_t asset_cache_clear(struct asset_cache *c)
 /* The first line is "APPLICATION URL". The second has the host's length, since a client may put a slash there. */
 static void put_target(uint32_t application, const struct page_head *request, struct buf *out)
 {
-    buf_printf(out, "%u %s://", application, request->is_secure ? "https" : "http");
+    json_put_int(out, application);
+    buf_puts(out, request->is_secure ? " https://" : " http://");
     size_t host_at = out->len;
     asset_put_variant(request, SLICE_LIT("host"), out);
     while (buf_ok(out) && out->len > host_at && out->data[out->len - 1] < ' ')
         out->len--;
     size_t host_len = out->len - host_at;
     buf_add_slice(out, page_head_target(request));
-    buf_printf(out, "\n%zu\n", host_len);
+    buf_putc(out, '\n');
+    json_put_int(out, (int64_t)host_len);
+    buf_putc(out, '\n');
 }
 
 static struct target *find_target(struct asset_cache *c, uint32_t application, const struct page_head *request)
@@ -265,7 +269,9 @@ struct asset_body *asset_hit(struct asset *a, struct buf *lines)
     note_use(a);
     metric_inc(a->body->cache->metrics, METRIC_ASSET_CACHE_HITS);
     buf_add_slice(lines, a->lines);
-    buf_printf(lines, "age: %llu\r\n", (unsigned long long)age_of(a));
+    buf_puts(lines, "age: ");
+    json_put_int(lines, (int64_t)age_of(a));
+    buf_puts(lines, "\r\n");
     return hold(a->body);
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "codec/http_reply.h"
+#include "codec/json.h"
 #include "net/forwarding.h"
 
 #define CLIENT_HEADER "beamgate-client"
@@ -69,8 +70,13 @@ static void put_headers(struct buf *out, const struct http_head *h, const struct
 static void put_client(struct buf *out, const struct client_source *from)
 {
     struct slice der = from->certificate;
-    buf_printf(out, " %s %u %s %u %u", from->text, from->port, from->tls ? "https" : "http", from->local_port,
-               from->http2 ? 2U : 1U);
+    buf_putc(out, ' ');
+    buf_puts(out, from->text);
+    buf_putc(out, ' ');
+    json_put_int(out, from->port);
+    buf_puts(out, from->tls ? " https " : " http ");
+    json_put_int(out, from->local_port);
+    buf_puts(out, from->http2 ? " 2" : " 1");
     uint8_t *room = der.len ? buf_reserve(out, der.len / 3 * 4 + 6) : NULL;
     if (room) {
         room[0] = ' ';

@@ -176,8 +176,10 @@ static int take_head(struct page *p, struct slice *in, struct http_exchange_head
  * all of such an answer, so the exchange can stay open for the body (U-2402). */
 static bool is_early(const struct page *p)
 {
-    return !page_body_has_ended(p) && p->reply.status < 300 && p->reply.framing == HTTP_REPLY_COUNTED &&
-           (p->request == PAGE_STREAMING || !http_line_value(page_head_lines(&p->head), SLICE_LIT("expect")).ptr);
+    if (page_body_has_ended(p) || p->reply.status >= 300 || p->reply.framing != HTTP_REPLY_COUNTED)
+        return false;
+    return p->request == PAGE_STREAMING ||
+           (!p->head.chunked && !http_line_value(page_head_lines(&p->head), SLICE_LIT("expect")).ptr);
 }
 
 /* Passes on the head, if it has a status, and what *in holds of the body. Returns BG_OK at the end of the response,
@@ -250,6 +252,7 @@ static void go_on_early(struct page *p)
 {
     struct conn *c = p->upstream->conn;
     conn_consume(c, c->in.len);
+    conn_want(c, CONN_READ_MAX);
     p->paused = false;
     if (c->eof || c->failure)
         page_finish(p, UPSTREAM_CLOSE);

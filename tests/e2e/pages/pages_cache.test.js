@@ -162,7 +162,9 @@ it("a GET by HTTP/2 that ends with an empty frame is searched for, and one that 
       await new Promise((resolve) => session.ping(resolve) || session.once("connect", resolve));
       assert.equal(String(await bodyOf(stream.end())), "late");
     }
-    assert.equal((await once(open("/text"), "response"))[0][":status"], 200);
+    const began = Date.now();
+    assert.match(String(await bodyOf(open("/node"))), /^app/);
+    assert.ok(Date.now() - began < 14000, "the answer does not wait until the node gives up on the body");
   } finally {
     session.destroy();
   }
