@@ -399,6 +399,7 @@ together("more of an application's sockets", [
 ]);
 
 let pagesAsked = 0;
+const nextRoute = () => `/shop/all/${"abcd"[Math.floor(pagesAsked++ / 4) % 4]}`;
 const pages = (why) => new RegExp(`^failures error: .* pages of applications\\[0\\] fail .*${why}`);
 const endpoints = (nodes) => (on) =>
   Promise.all(nodes().map((node) => node.run(`Trouble.Endpoint.${on ? "stop" : "start"}()`)));
@@ -409,7 +410,7 @@ inTurn("pages", [
   ["every page hangs", /^failures error: .* pages of applications\[0\] are abandoned by their clients/,
     (from) => request(from, "/page", { patience: 1000 }), broken("page", ":hang")],
   ["every route fails, but the balancer's probes succeed", pages("status 500"),
-    (from) => Promise.all(["up", `all/${"abcd"[Math.floor(pagesAsked++ / 4) % 4]}`].map((path) => request(from, `/shop/${path}`))),
+    (from) => Promise.all([request(from, "/shop/up"), request(from, nextRoute())]),
     broken("route all", "{:return, 500}")],
   ["one of two nodes answers 500", /^avoided \w+: The node b@127\.0\.0\.1 is avoided/,
     page, broken("page", ":raise", () => [b])],
@@ -525,7 +526,7 @@ describe("healthy use", () => {
   }
   const ONE = { addresses: ["127.0.0.4"] };
 
-  it("scanners, aborted pages, old names, typed errors, some expired tokens and stale tabs are no findings", async () => {
+  it("scanners, aborted pages, old names, typed errors, some old tokens and stale tabs are no findings", async () => {
     await set([a], "finds", "{:return, {:error, :not_found}}");
     await set([a, b], "mount asleep", STALE);
     const tabs = (from) => Promise.all([...Array(6).fill({ as: "home" }), { as: "asleep", session: "old" }].map(
@@ -556,7 +557,8 @@ describe("healthy use", () => {
 
   it("forgotten tabs, scrapers, a monitor and polled errors are at most warnings", async () => {
     const THREE = { addresses: rig.ADDRESSES.slice(0, 3) };
-    await Promise.all([set([a], "pending", "{:return, {:error, :pending}}"), set([a, b], "route up", "{:return, 503}")]);
+    await set([a], "pending", "{:return, {:error, :pending}}");
+    await set([a, b], "route up", "{:return, 503}");
     const found = await watch([
       [(from) => withToken(from, "/jwt", jwt(SECRET, { exp: 1 })), THREE],
       [(from) => talk(from, "/shut", "token=old"), THREE],
@@ -607,7 +609,7 @@ sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\nservices:\n${service("
       [(from) => talk({ ...from, user: named() }, "/socket", "", [join("asked:unknown")]), ONE],
       [(from) => call({ ...from, user: named() }, "guarded"), ONE],
       [(from) => request(from, `/api/shop/guarded?${named()}`, POST), ONE],
-    ], () => Promise.all([/joins of `asked/, /calls of `shop\/guarded/].map((finding) => awaitFinding(gateways, finding))));
+    ], () => Promise.all([/joins of `asked/, /shop\/guarded/].map((finding) => awaitFinding(gateways, finding))));
     await set([a], "callback", "nil");
     assert.deepEqual(found.filter((text) => /^\w+ error/.test(text)), []);
   });

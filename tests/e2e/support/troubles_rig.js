@@ -1,4 +1,4 @@
-// What the tests of troubles share: nodes with tests/hosted/troubles.exs, and clients of many networks that keep trying.
+// What the tests of troubles share: nodes with tests/hosted/troubles.exs, and many clients that keep trying.
 "use strict";
 const http = require("node:http");
 const net = require("node:net");
