@@ -277,9 +277,9 @@ describe("a node that is held up", () => {
     });
   });
 
-  it("in reading code is called as declared, and the log says so", async () => {
+  it("in its code server is called as declared, and the log says so", async () => {
     await offer(gateway, "Stalled", { f: "1..5" });
-    await whileSuspended("erl_prim_loader", async () => {
+    await whileSuspended("code_server", async () => {
       assert.deepEqual([await status("Stalled", 1), await status("Stalled", 6)], [200, 200]);
     });
     await gateway.waitLine(/checked only as declared.*Stalled.*has not answered about its @spec/);
