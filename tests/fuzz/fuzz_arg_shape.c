@@ -17,6 +17,12 @@ static bool is_json(struct slice text)
     return json_value(&reader, &json_limits_checked, &text, NULL) == BG_OK && json_finish(&reader, NULL) == BG_OK;
 }
 
+static void on_place(void *ctx, struct slice path, struct slice words)
+{
+    (void)ctx;
+    assert_always(path.len > 1 && words.len > 0);
+}
+
 static void check(const struct fun_config *fc, struct slice parameters, struct slice args)
 {
     struct buf schema = {0}, terms = {0}, again = {0}, message = {0}, details = {0};
@@ -26,6 +32,10 @@ static void check(const struct fun_config *fc, struct slice parameters, struct s
     size_t used;
     json_schema_put_args(&schema, fc, parameters, &limits, false);
     assert_always(is_json(buf_slice(&schema)));
+    buf_reset(&schema);
+    json_schema_put_tool_args(&schema, fc, parameters, &limits);
+    assert_always(is_json(buf_slice(&schema)));
+    assert_always(!shapes->of[0].shape || arg_shape_each_place(shapes->of[0].shape, SLICE_LIT("a"), on_place, NULL));
     if (args_build(fc, args, &limits, &terms, &count, &message) == BG_OK) {
         if (arg_shapes_check(shapes, fc, args.len % 2 == 1, &terms, &message, &wrong, &details) == BG_OK) {
             assert_always(term_check(terms.data, terms.len, TERM_DEPTH_DEFAULT, &used, NULL) == BG_OK &&
