@@ -65,6 +65,12 @@ uint32_t edge_disconnect(struct edge *ed, struct slice id)
     return 0;
 }
 
+uint32_t edge_disconnect_clients(struct edge *ed, struct slice user, uint32_t conn)
+{
+    (void)conn;
+    return edge_disconnect(ed, user);
+}
+
 uint32_t edge_disconnect_by_broadcast(struct edge *ed, struct slice id, bool on_pubsub)
 {
     (void)on_pubsub;
