@@ -49,7 +49,7 @@ async function figures(alone, [first, second, ...others]) {
     median(rounds.map(([a, b]) => b.gateway.us_per_request / a.gateway.us_per_request)).toFixed(2),
     median(rounds.map(([a, b]) => cost(b) / a.gateway.us_per_request)).toFixed(2),
     `${(idle / IDLE_MS).toFixed(1)} kB/s`,
-    `${Math.round(busy / report.requests)} bytes`,
+    `${Math.round(busy / report.completed)} bytes`,
     `${(second.rss() / 1024).toFixed(1)} MiB`,
   ];
 }
