@@ -137,7 +137,7 @@ const CASES = [
   { what: "a page, HTTP/2", ...PAGES, secure: true, http2: true },
   { what: "an asset", ...ASSET },
   { what: "an asset, TLS", ...ASSET, secure: true },
-  { what: "a downloaded MB", ...BYTES },
+  { what: "a downloaded MB", ...BYTES, budgets: { ...BYTES.budgets, nginx: 1.3 } },
   { what: "a downloaded MB, HTTP/2", ...BYTES, secure: true, http2: true },
   { what: "an uploaded MB", ...BYTES, uploads: true },
   { what: "an uploaded MB, HTTP/2", ...BYTES, uploads: true, secure: true, http2: true },

@@ -136,7 +136,7 @@ it("a node that fails, dies or hangs neither ends a search nor replaces its 404"
     assert.deepEqual(seen, ["200 found", "200 found", "404 no such asset"], how);
     assert.ok((await asked(broken, missing)) > 0);
   }
-  await release(broken, "busy");
+  for (const name of ["busy", "hang"]) await release(broken, name);
   await waiting;
 });
 

@@ -53,7 +53,7 @@ it("with defaults 0.5, pages, sockets and polls are served below the path of the
   for (const prefix of ["/eu/shop", "//eu//shop", ""]) {
     assert.equal(await urlOf(gateway, `${prefix}/seen/a%20b?x=1`), "/seen/a%20b?x=1");
     for (const socket of ["/live/websocket", "/upgrade"]) assert.equal(await upgrade(gateway, prefix + socket), 101);
-    assert.match((await ask(gateway.port, `${prefix}/live/longpoll`)).body, /"token"/);
+    assert.match((await ask(gateway.port, `${prefix}/guarded/longpoll`)).body, /"status":403/);
   }
   for (const target of ["/eu/shop", "/eu/shopseen", "/eu/seen", "/eu/shop/eu/shop/seen"])
     assert.equal((await ask(gateway.port, target)).body, "no such page");

@@ -128,7 +128,7 @@ defmodule Pages.Routes do
     conn = Enum.reduce(own ++ headers, conn, fn {name, value}, conn -> put_resp_header(conn, name, value) end)
 
     case body do
-      :hang -> Process.sleep(:infinity)
+      :hang -> send_resp(conn, 500, wait("hang"))
       :die -> Process.exit(self(), :kill)
       status when is_integer(status) -> send_resp(conn, status, "")
       :echo -> send_resp(conn, 200, List.first(echo) || "none")
