@@ -1,6 +1,9 @@
 %% Finds a node's endpoints, and chooses the one to serve (N-2100). `beamgate run` and a separate gateway share this.
 %% The agent of `run` is a script, so there are no records.
 
+%% Each module passes only some wishes, but the contract has them all.
+-export([choose/3]).
+
 %% `config` gives an option. The port is that of plain HTTP, and the address that of any listener.
 -type endpoint() :: #{name := module(), app := atom(), runs := boolean(), server := boolean(), port := integer() | none,
                       ip := term(), config := fun((atom()) -> term())}.

@@ -160,9 +160,11 @@ take_head({Bytes, End}, #socket{port = Port, state = State, hash = Hash}) ->
 take_client_line(Bytes, End) ->
     case binary:match(Bytes, ?CLIENT_LINE, [{scope, {0, End}}]) of
         {At, Length} ->
-            <<Before:At/binary, _:Length/binary, Rest/binary>> = Bytes,
+            % OTP 29 refuses the bytecode that OTP 25 makes of a pattern for this.
+            {Before, Line} = split_binary(Bytes, At),
+            {_, Rest} = split_binary(Line, Length),
             {ValueBytes, _} = binary:match(Rest, <<"\r">>),
-            <<Value:ValueBytes/binary, After/binary>> = Rest,
+            {Value, After} = split_binary(Rest, ValueBytes),
             {Value, iolist_to_binary([Before, After])};
         nomatch ->
             {<<>>, Bytes}
