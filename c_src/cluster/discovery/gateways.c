@@ -464,7 +464,7 @@ bool gateways_all_met(const struct gateways *g, const char *name)
 {
     const struct hidden_node *n;
     for (uint32_t pos = 0; (n = slots_next(&g->hidden, &pos, NULL));)
-        if (n->is_gateway && !n->has_left && !gateways_has(g, name_of(n), name))
+        if (n->is_gateway && !n->has_left && !slice_is(name_of(n), g->o.self->name) && !gateways_has(g, name_of(n), name))
             return false;
     return g->questions == 0 && (g->has_asked || g->hidden.count);
 }

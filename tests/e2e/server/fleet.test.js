@@ -16,7 +16,7 @@ const CLOSED = '[check_permission: {:role, ["admin"]}]';
 const SHARED_MS = 100;
 let run, svc, a, b, c;
 
-async function start(name, { fleet = "fleet: shop", push = "", ...options } = {}) {
+async function start(name, { fleet = "fleet: shop", push = "", node = "", ...options } = {}) {
   const adminPort = await freePort();
   const text = `${config().replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n')}${fleet}
 ${name === "b" ? "workers: 2" : ""}
@@ -29,7 +29,8 @@ security: {admin_actions: [update_rate_limit_config]}
 rate_limiter:
   api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
   const env = { BEAMGATE_TEST_HEALTH_STEP_MS: "100" };
-  return Object.assign(await run.gateway(text, { name, env, ...options }), { adminPort });
+  const gateway = await run.gateway(text.replace("node:\n", `$&${node}`), { name, env, ...options });
+  return Object.assign(gateway, { adminPort });
 }
 
 const rpc = (gateway, module, fn, args = "") =>
@@ -166,6 +167,11 @@ describe("changes in a fleet", () => {
     fs.writeFileSync(c.file, fs.readFileSync(c.file, "utf8").replace("max_requests: 10,", "max_requests: 11,"));
     assert.equal((await ctl(c, "reload")).code, 0);
     for (const gateway of [a, b, c]) await eventually(async () => !(await limits(gateway)), "the limit is gone");
+  });
+
+  it("does not wait for itself if node.gateways lists all members", async () => {
+    await restart({ node: "  gateways: [a@127.0.0.1, c@127.0.0.1]\n" });
+    assert.match(await c.waitLine(/caught up with|starting without an answer/), /caught up/);
   });
 
   it("leaves each member its own rules, and health names the difference", async () => {
