@@ -29,7 +29,10 @@ defmodule Beamgate.Portable do
     end
   end
 
-  @doc "Returns the program for the Erlang runtime in a folder, if that runtime is for another machine than this one."
+  @doc """
+  Returns the program for the Erlang runtime in a folder, if that runtime is for another machine than this one. Warns if
+  there is no such program.
+  """
   @spec for_foreign_runtime(Path.t(), Path.t() | charlist() | nil) :: Path.t() | nil
   def for_foreign_runtime(_sources, nil), do: nil
 
@@ -38,9 +41,10 @@ defmodule Beamgate.Portable do
          {:ok, <<"\dELF", 2, 1, _::binary-size(12), code::little-16, rest::binary>>} <-
            File.open(Path.join(erts, "bin/beam.smp"), [:read], &IO.binread(&1, 4096)),
          machine = @elf_machines[code],
-         true <- machine != own_machine() or :os.type() != {:unix, :linux},
-         true <- String.contains?(rest, "/ld-linux") do
-      path(sources, machine)
+         true <- machine != own_machine() or :os.type() != {:unix, :linux} do
+      program = if String.contains?(rest, "/ld-linux"), do: path(sources, machine)
+      program || Mix.shell().error("warning: bin/beamgate is for this machine, and will not run beside #{erts}")
+      program
     else
       _ -> nil
     end
