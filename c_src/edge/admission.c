@@ -248,7 +248,7 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     if (up->config || !up->admin)
         upgrade_find_host(&ed->paths, h, from->local_port, up);
     bool upgrade = up->forwards || (up->config && (up->polls ? poll_check : upgrade_check)(&ed->paths, h, res, up));
-    if (upgrade && ((from->admin && ed->drain.fn) || (ed->refuses_sockets && !up->polls))) {
+    if (upgrade && ((from->admin && ed->drain.fn) || (ed->refuses_clients && !up->polls))) {
         res->status = 503;
         upgrade = false;
     }
@@ -271,7 +271,7 @@ static void serve_poller(struct edge *ed, const struct http_head *h, const struc
         long_poll_fetch(ed->polls, up->config, &up->session, res);
     else if (up->wish == POLL_SEND)
         long_poll_send(ed->polls, up->config, &up->session, has_lines(h), from, res);
-    else if (ed->drain.fn || ed->refuses_sockets)
+    else if (ed->drain.fn || ed->refuses_clients)
         http_poll_answer(res, 500);
     else
         open_poller(ed, from, res);
@@ -392,11 +392,32 @@ static unsigned on_upgrade(void *ctx, struct conn *conn, const struct http_head 
     return refused;
 }
 
+static bool is_for_pages(const struct edge *ed, const struct http_head *h, const struct client_source *from);
+
+/* Returns true if res is the refusal of a page or a call. Sockets are refused by their route, and probes are answered.
+ */
+static bool refuse_at_once(const struct edge *ed, const struct http_head *h, const struct client_source *from,
+                           struct http_response *res)
+{
+    bool is_call = http_routes_is_call(&ed->routes, h);
+    if (!is_call && !is_for_pages(ed, h, from))
+        return false;
+    res->status = 503;
+    res->content_type = is_call ? "application/json" : "text/plain; charset=utf-8";
+    buf_puts(&res->headers, "Retry-After: 1\r\n");
+    buf_puts(&res->body, is_call ? "{\"code\":\"unavailable\",\"message\":\"Service temporarily unavailable\","
+                                   "\"can_retry\":true}"
+                                 : "this gateway cannot reach the application");
+    return true;
+}
+
 static bool route_request(void *ctx, const struct http_head *h, const struct client_source *from, bool again,
                           struct http_response *res)
 {
     const struct edge *ed = ctx;
     const struct http_request req = {h, from, again, ed->http, http_server_body_is_too_long(ed->http)};
+    if (ed->refuses_clients && !again && refuse_at_once(ed, h, from, res))
+        return false;
     return http_routes_answer(&ed->routes, &req, res);
 }
 
@@ -435,14 +456,19 @@ static void strip_base(void *ctx, struct http_head *h, const struct client_sourc
 }
 
 /* Every upgrade and every poll goes as it does without pages (U-008). */
-static bool is_page(void *ctx, const struct http_head *h, const struct client_source *from)
+static bool is_for_pages(const struct edge *ed, const struct http_head *h, const struct client_source *from)
 {
-    const struct edge *ed = ctx;
     const struct socket_config *config;
     return ed->pages && !from->admin && !http_header_has(h, "upgrade", "websocket") &&
            !http_routes_keep(&ed->routes, h) && !is_socket_path(&ed->paths, h->path) && !may_be_unknown_socket(ed, h) &&
            !ed->paths.app_ops->find(ed->paths.app_ops->ctx, h, from->local_port, &config) &&
            ed->pages->takes(ed->pages->ctx, h, from->local_port);
+}
+
+static bool is_page(void *ctx, const struct http_head *h, const struct client_source *from)
+{
+    const struct edge *ed = ctx;
+    return !ed->refuses_clients && is_for_pages(ed, h, from);
 }
 
 static void on_page(void *ctx, const struct http_head *h, const struct client_source *from)

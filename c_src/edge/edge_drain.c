@@ -22,9 +22,9 @@ void edge_send_away(struct edge *ed, bool on)
     http_server_drain(ed->http, on);
 }
 
-void edge_refuse_sockets(struct edge *ed, bool on)
+void edge_refuse_clients(struct edge *ed, bool on)
 {
-    ed->refuses_sockets = on;
+    ed->refuses_clients = on;
 }
 
 void edge_shed(struct edge *ed, uint32_t batch)

@@ -44,7 +44,7 @@ struct edge {
     bool accepted;                /* that function's answer */
     const struct caller_watch *caller_watch;
     struct yes_cache verified; /* callers' tokens that were valid a moment ago */
-    bool refuses_sockets;
+    bool refuses_clients;
     struct timer drain;
     uint32_t drain_batch;
     uint32_t drain_interval_ms;

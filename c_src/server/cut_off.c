@@ -32,6 +32,7 @@ struct cut_off {
     struct server *s;
     struct timer second;
     struct timer shed;
+    bool is_aside;
     struct buf question;
     uint64_t node_bytes, gateway_bytes;       /* sums of the input of the links, a second ago */
     uint32_t nodes_silent_s, others_silent_s; /* seconds without input from any node; from any other gateway */
@@ -177,7 +178,7 @@ static void on_message(void *ctx, struct slice gateway, struct slice msg)
 static void shed_clients(struct timer *t)
 {
     struct server *s = container_of(t, struct cut_off, shed)->s;
-    if (!s->facts.is_cut_off || s->closing)
+    if (!container_of(t, struct cut_off, shed)->is_aside || s->closing)
         return;
     edge_send_away(s->edge, true);
     edge_shed(s->edge, s->live->drain.batch);
@@ -186,19 +187,25 @@ static void shed_clients(struct timer *t)
 
 static void set_cut_off(struct cut_off *c, bool is_cut_off)
 {
-    struct server *s = c->s;
-    if (is_cut_off == s->facts.is_cut_off)
-        return;
-    s->facts.is_cut_off = is_cut_off;
-    edge_refuse_sockets(s->edge, is_cut_off);
-    if (is_cut_off) {
+    if (is_cut_off && !c->s->facts.is_cut_off)
         log_error("server", "cut off from the nodes: not ready, and closing clients with 1012", "reached_by=%s",
                   c->last_witness_s ? log_text(slice_str(c->witness)) : NULL);
-        shed_clients(&c->shed);
-    } else {
+    else if (!is_cut_off && c->s->facts.is_cut_off)
         log_info("server", "not cut off any more", "");
-        edge_send_away(s->edge, s->facts.draining);
-    }
+    c->s->facts.is_cut_off = is_cut_off;
+}
+
+/* A gateway that waits for its name has no use for clients either. */
+static void step_aside(struct cut_off *c, bool is_aside)
+{
+    if (is_aside == c->is_aside)
+        return;
+    c->is_aside = is_aside;
+    edge_refuse_clients(c->s->edge, is_aside);
+    if (is_aside)
+        shed_clients(&c->shed);
+    else
+        edge_send_away(c->s->edge, c->s->facts.draining);
 }
 
 /* Counts a second of silence for the nodes and for the other gateways. A gateway that is alone counts none. */
@@ -215,10 +222,11 @@ static void listen_to_links(struct cut_off *c)
         node_bytes += is_node(l) ? stats.bytes_in : 0;
         gateway_bytes += is_other_gateway(c, l) ? stats.bytes_in : 0;
     }
-    if (node_bytes > c->node_bytes) {
+    if (node_bytes > c->node_bytes)
         c->heard_us = c->s->timers.now_us;
-        c->gateway_lost_us = c->gateway_lost_us + LOST_S * SECOND_US > c->heard_us ? c->gateway_lost_us : 0;
-    }
+    if ((node_bytes > c->node_bytes || gateway_bytes > c->gateway_bytes) &&
+        c->gateway_lost_us + LOST_S * SECOND_US <= c->s->timers.now_us)
+        c->gateway_lost_us = 0;
     bool is_alone = !has_others && !c->gateway_lost_us;
     c->nodes_silent_s = node_bytes > c->node_bytes || is_alone ? 0 : c->nodes_silent_s + 1;
     c->others_silent_s = gateway_bytes > c->gateway_bytes || !c->nodes_silent_s ? 0 : c->others_silent_s + 1;
@@ -235,11 +243,8 @@ static void ping_all(struct cut_off *c)
             ping(c, l, on_sign_of_life, 0);
 }
 
-static void on_second(struct timer *t)
+static void judge(struct cut_off *c)
 {
-    struct cut_off *c = container_of(t, struct cut_off, second);
-    if (c->s->closing)
-        return;
     listen_to_links(c);
     if (!c->nodes_silent_s || c->nodes_silent_s > c->last_witness_s + WITNESS_S)
         c->first_witness_s = c->last_witness_s = 0;
@@ -251,6 +256,16 @@ static void on_second(struct timer *t)
     c->shown_s = is_shown ? c->nodes_silent_s : c->nodes_silent_s ? c->shown_s : 0;
     /* When the network returns, the gateways often answer before the nodes do. */
     set_cut_off(c, c->shown_s && c->nodes_silent_s <= c->shown_s + LOST_S);
+}
+
+static void on_second(struct timer *t)
+{
+    struct cut_off *c = container_of(t, struct cut_off, second);
+    if (c->s->closing)
+        return;
+    if (is_on(c->s->config->drain.when_cut_off))
+        judge(c);
+    step_aside(c, facts_stands_aside(&c->s->facts) != NULL);
     if (timer_arm_in(&c->s->timers, t, SECOND_US) != BG_OK)
         log_error("server", "no memory for a timer: a gateway that is cut off stays ready", "");
 }
@@ -267,7 +282,7 @@ int server_start_cut_off(struct server *s, struct err *e)
     if (c)
         *c = (struct cut_off){.s = s, .second.fn = on_second, .shed.fn = shed_clients};
     if (!c || gateways_listen(s->gateways, PART, on_message, NULL, c) != BG_OK ||
-        (is_on(s->config->drain.when_cut_off) && timer_arm_in(&s->timers, &c->second, SECOND_US) != BG_OK))
+        timer_arm_in(&s->timers, &c->second, SECOND_US) != BG_OK)
         return err_set(e, BG_ENOMEM, 0, "no memory to watch the links");
     return BG_OK;
 }

@@ -84,8 +84,8 @@ void edge_hear_gateway(struct edge *ed, struct slice node, struct slice msg);
 void edge_flush(struct edge *ed);
 /* While this is on, the answer to a page or a call is the last of its connection. edge_drain() turns it on. */
 void edge_send_away(struct edge *ed, bool on);
-/* While this is on, new sockets get 503, so that a proxy tries another gateway. */
-void edge_refuse_sockets(struct edge *ed, bool on);
+/* While this is on, new sockets, pages and calls get 503 at once, so that a proxy tries another gateway. */
+void edge_refuse_clients(struct edge *ed, bool on);
 /* Has up to batch more clients closed with 1012, each when its requests are answered. */
 void edge_shed(struct edge *ed, uint32_t batch);
 /* Refuses new clients, closes the others with 1012 in batches of batch every interval_ms (P-083, P-074 want), each when

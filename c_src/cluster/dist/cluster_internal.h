@@ -35,6 +35,7 @@ struct peer {
     bool is_up;
     uint64_t down_us;          /* when it last was; 0: never */
     unsigned clashes;          /* attempts in a row that met another link under our name */
+    bool has_broken_tie;       /* one of those attempts has replaced that link by breaks_tie() */
     bool may_hold_our_link;    /* its last link was ended by this side */
     struct log_repeat failing; /* since it was last up */
     bool unreachable;          /* the last attempt came to nothing */
@@ -57,6 +58,7 @@ struct cluster {
     uint32_t on_demand; /* of them */
     bool doubted;       /* the operator has been told about 127.0.0.1 */
     uint64_t linked_since_us; /* first link since the start, or since this node last gave way; 0: none */
+    bool has_started;         /* see cluster_has_started() */
     enum name_clash clash;    /* the last one */
     uint64_t clash_us;
     char clash_node[NODE_NAME_MAX + 1];

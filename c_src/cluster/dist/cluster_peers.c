@@ -20,6 +20,7 @@ enum {
     ASK_AGAIN_US = 20 * 1000,
     RESTART_US = 60 * 1000 * 1000,
     OWNER_US = 30 * 1000 * 1000, /* time with links after which this node insists on its name */
+    TIE_US = 10 * 1000 * 1000,   /* age of a link that a twin which came first would have taken back */
     GIVING_WAY_US = 3 * 1000 * 1000,
     GIVING_WAY_RETRIES = 3 /* bound of the backoff meanwhile, since the other link may be a dead one */
 };
@@ -162,6 +163,18 @@ static void doubt_name(const struct peer *p)
                 "is another node called like this one? Each takes the other's connections; node.name must differ in a cluster");
 }
 
+/* Twins that start together may each get some of the nodes. The one that has the first node by name takes the others, once
+ * each, so that a twin with other nodes does not fight for ever. */
+static bool breaks_tie(struct peer *p)
+{
+    uint32_t pos = 0;
+    const struct dist_link *l;
+    while (!p->has_broken_tie && (l = cluster_next_link(p->c, &pos)) != NULL)
+        if (!l->gateway && strcmp(l->node, p->name) < 0 && cluster_now_us(p->c) - l->stats.up_since_us >= TIE_US)
+            return p->has_broken_tie = true;
+    return false;
+}
+
 /* After this side has ended a link, the other may hold on to it for any time: it may have been frozen or cut off. Any
  * other link under our name is of an earlier run, or of a twin. Of two twins, the one that came first keeps the name. A
  * single `alive` may also have crossed the end of a link, so only the second in a row counts (D-2901). */
@@ -172,7 +185,7 @@ bool peer_takes_over(struct peer *p)
     struct cluster *c = p->c;
     uint64_t now = cluster_now_us(c);
     bool is_owner = c->linked_since_us && now - c->linked_since_us >= OWNER_US;
-    bool takes = is_owner || (c->o.takes_over && p->clashes == 0);
+    bool takes = is_owner || (c->o.takes_over && (p->clashes == 0 || !c->has_started)) || breaks_tie(p);
     if (++p->clashes > 1 || !p->down_us)
         doubt_name(p);
     if (p->clashes > 1) {
@@ -187,6 +200,11 @@ bool peer_takes_over(struct peer *p)
         report_failure(p, "it is connected to another node of our name", "");
     }
     return takes;
+}
+
+void cluster_has_started(struct cluster *c)
+{
+    c->has_started = true;
 }
 
 enum name_clash cluster_name_clash(const struct cluster *c, const char **node)
@@ -294,7 +312,7 @@ void peer_up(struct peer *p, struct dist_link *l)
         p->opening = NULL;
     peer_attempt_abandon(p);
     p->is_up = true;
-    if (!p->c->linked_since_us)
+    if (!p->c->linked_since_us && !l->gateway)
         p->c->linked_since_us = cluster_now_us(p->c);
     p->unreachable = p->doubts_cookie = p->stops = p->is_filtered = false;
     p->failing = (struct log_repeat){0};
@@ -317,8 +335,10 @@ void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us, const 
         p->wanted_us = p->down_us;
     if (p->c->stopping)
         return;
-    if (up_us >= OWNER_US || !l->was_taken_over)
+    if (up_us >= OWNER_US || !l->was_taken_over) {
         p->clashes = 0;
+        p->has_broken_tie = false;
+    }
     /* A node that comes up and goes down at once keeps its backoff. */
     if (up_us >= (uint64_t)p->c->o.reconnect_max_ms * 1000u)
         p->retries = 0;

@@ -147,6 +147,8 @@ enum name_clash {
     NAME_TAKEN,    /* A node is connected to another of our name, to which this one gives way. */
     NAME_CONTESTED /* Another of our name keeps taking a link, which this one takes back. */
 };
+/* Ends the start, during which takes_over replaces links as often as it takes. */
+void cluster_has_started(struct cluster *c);
 /* Returns whether another node uses this one's name (D-2901). If so, *node is the node at which that shows. */
 enum name_clash cluster_name_clash(const struct cluster *c, const char **node);
 

@@ -48,6 +48,8 @@ describe("several gateways", { skip }, () => {
       for (const conn of conns.slice(0, 3)) assert.equal((await conn.closed).code, 1012);
       for (const gateway of [alone, workers]) await eventually(() => isCutOff(gateway), "it is not ready");
       await assert.rejects(client(alone), /503/);
+      assert.match((await alone.get("/order/a", { method: "POST", body: "x" })).body, /cannot reach the application/);
+      assert.equal(JSON.parse((await call(alone.port, "echo", { msg: "m" })).body).can_retry, true);
       await healthSays(alone, /cut off.*no other gateway answers/);
       await healthSays(workers, new RegExp(`cut off.*beamgate@${sound.host.ipv4} reaches`));
       assert.deepEqual([await sound.isReady(), await plain.isReady(), count(plain, /cut off/)], [true, true, 0]);
@@ -62,21 +64,45 @@ describe("several gateways", { skip }, () => {
     }
   });
 
-  for (const [defaults, losses] of [["0.5", 0], ["0.4", 1]])
-    it(`let a newcomer with a copied name give way, with defaults: ${defaults}`, async () => {
-      const name = `twin${losses}@${sound.host.ipv4}`;
-      const first = await addGateway(platform, { name, more: `defaults: ${defaults}` });
-      const twin = await addGateway(platform, { name, more: `defaults: ${defaults}`, wait: false });
-      await healthSays(twin, /is connected to another gateway named twin/);
-      assert.equal(await twin.isReady(), false);
-      await eventually(async () => (await call(first.port, "echo", { msg: "m" })).status === 200, "the first serves");
-      for (let i = 0; i < 40; i++) assert.equal((await call(first.port, "echo", { msg: "m" })).status, 200);
-      assert.equal(count(first, new RegExp(`link down.*${platform.app.node}`)), losses);
-      assert.equal(count(sound, /our name/), 0);
-      first.stopping = true;
-      await first.kill();
-      await eventually(twin.isReady, "the twin is ready when the name is free");
-      twin.stopping = true;
-      await twin.kill();
-    });
+  const end = (gateway) => Object.assign(gateway, { stopping: true }).kill();
+  const serves = async (gateway) => (await call(gateway.port, "echo", { msg: "m" })).status === 200;
+
+  it("let a newcomer with a copied name wait, and do no harm", async () => {
+    const name = `twin@${sound.host.ipv4}`;
+    const first = await addGateway(platform, { name });
+    const twin = await addGateway(platform, { name, wait: false });
+    await healthSays(twin, /is connected to another gateway named twin/);
+    assert.equal(await twin.isReady(), false);
+    await eventually(() => client(twin).then((conn) => conn.terminate(), ({ status }) => status === 503), "a refusal");
+    for (let i = 0; i < 40; i++) assert.ok(await serves(first));
+    assert.deepEqual([count(first, /link down.*myapp@/), count(sound, /our name/)], [0, 0]);
+    await end(first);
+    await eventually(twin.isReady, "the twin is ready when the name is free");
+    await end(twin);
+  });
+
+  it("let such a newcomer become ready without defaults: 0.5, for a deploy that waits for that", async () => {
+    const settings = { name: `early@${sound.host.ipv4}`, more: "defaults: 0.4" };
+    const twins = [await addGateway(platform, settings), await addGateway(platform, { ...settings, wait: false })];
+    await eventually(twins[1].isReady, "the newcomer is ready");
+    await Promise.any(twins.map((twin) => healthSays(twin, /is connected to another gateway named early/)));
+    await end(twins[0]);
+    await eventually(() => serves(twins[1]), "the newcomer serves");
+    await end(twins[1]);
+  });
+
+  it("leave the name to one of two twins that have each got a node", async () => {
+    const second = await platform.node("kubernetes");
+    const more = `defaults: 0.5\ndiscovery: {nodes: [${second.node}]}`;
+    const settings = { name: `tie@${sound.host.ipv4}`, more };
+    const hosts = [await platform.host(), await platform.host()];
+    const cures = [await separate(hosts[0], [second.host]), await separate(hosts[1], [platform.app.host])];
+    const twins = await Promise.all(hosts.map((host) => addGateway(platform, { ...settings, host, wait: false })));
+    await Promise.all(twins.map((twin) => twin.waitLine(/link up.*myapp@/)));
+    for (const cure of cures) await cure();
+    const [winner, loser] = second.node < platform.app.node ? [twins[1], twins[0]] : twins;
+    await eventually(() => count(winner, /link up.*myapp@/) >= 2, "the twin with the first node has both");
+    await eventually(async () => (await winner.isReady()) && !(await loser.isReady()), "only that twin is ready");
+    await Promise.all(twins.map(end));
+  });
 });

@@ -298,6 +298,8 @@ static void another_gateway_of_our_name_is_noticed(void **state)
     (void)state;
     struct rig_node *svc = rig_start(&rig, "svc@127.0.0.1", "secret");
     struct rig_node *first = rig_start(&rig, "gw@127.0.0.1", "secret"), *second = rig_start(&rig, "gw@127.0.0.1", "secret");
+    cluster_has_started(first->cluster);
+    cluster_has_started(second->cluster);
     log_catch(LOG_WARNING);
     rig_connect(&rig, first, svc);
     assert_null(strstr(log_caught(), "have our name"));
