@@ -1,6 +1,7 @@
 // `make bench ONLY=batch`: call_way batch beside erpc, on one node. It rewrites its table in docs/performance.md.
 "use strict";
 const { Conn } = require("../e2e/client");
+const { sleep } = require("../e2e/harness");
 const { RELEASES } = require("../e2e/support/releases");
 const rig = require("./call_rig");
 
@@ -75,6 +76,7 @@ measure(async (run) => {
   }
   const conns = await Promise.all(gateways.map(keepCallOpen));
   await service.run("for _ <- 1..200, do: spawn(:bench_service, :spin, [])");
+  await sleep(2000); // The schedulers first share these out.
   rows.push(compare(gateways, service, ON_BUSY_NODE));
   for (const conn of conns) conn.terminate();
   await service.kill();

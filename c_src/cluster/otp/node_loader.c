@@ -155,8 +155,8 @@ static void finish_with_atom(struct callee *callee, const struct node_module *m,
 static enum step next_step(struct callee *callee, enum step step, struct slice answer)
 {
     bool may_use_bytecode = !callee->code.bytecode_refused;
-    if (step == STEP_ASK && may_use_bytecode && term_is_atom(answer, "bytecode"))
-        return STEP_BYTECODE;
+    if (step == STEP_ASK && term_is_atom(answer, "bytecode")) /* The node may have refused another module meanwhile. */
+        return may_use_bytecode ? STEP_BYTECODE : STEP_ASK;
     if (step == STEP_ASK && term_is_atom(answer, "source"))
         return STEP_SOURCE;
     if (step != STEP_BYTECODE || !term_is_atom(answer, "bytecode_refused"))

@@ -355,6 +355,14 @@ static bool awaits_own_node(const struct request *r)
            call->node_up(call->ctx, call_node_name(r, 0));
 }
 
+/* E-2215: a node that will soon take the call is better than one that stops. */
+static bool is_worse_than_waiting(const struct request *r, struct slice node)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    bool may_wait = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+    return may_wait && !r->ran && !call->node_up(call->ctx, node);
+}
+
 /* E-1292: a wrong argument is answered as in stage_arguments(). */
 static enum spec_verdict check_arguments(struct request *r, struct slice node)
 {
@@ -379,6 +387,8 @@ static void call_next(struct request *r, const struct failure *last)
     while (r->candidate_next < r->candidate_count) {
         bool again = r->candidate_next > 0;
         struct slice node = call_node_name(r, r->candidate_next++);
+        if (coming && is_worse_than_waiting(r, node))
+            continue;
         enum spec_verdict spec = specs_are_wanted(r->gw) ? check_arguments(r, node) : SPEC_FITS;
         if (spec == SPEC_WRONG || spec == SPEC_WAITS)
             return;
