@@ -6,7 +6,7 @@ const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { eventually } = require("../harness");
 const { startGateway, startNode, startRun } = require("../support/pages_rig");
-const { ask, begin } = require("../../hosted/table/page_rows");
+const { ask } = require("../../hosted/table/page_rows");
 
 const UPGRADE = {
   Connection: "Upgrade",
@@ -29,8 +29,9 @@ async function start(entries, { top = "", listen = "", ready = entries.length, l
   return gateway;
 }
 
-async function upgrade(gateway, target, headers) {
-  const request = begin(gateway.port, target, { headers: { ...UPGRADE, ...headers } }).end();
+async function upgrade(gateway, path) {
+  const headers = { ...UPGRADE, Host: "shop.test" };
+  const request = http.get({ host: "127.0.0.1", port: gateway.port, path, headers, agent: false });
   const [response, socket] = await Promise.race([once(request, "upgrade"), once(request, "response")]);
   (socket ?? response).destroy();
   return response.statusCode;
