@@ -10,8 +10,6 @@ const { startWorkers } = require("../support/workers_rig");
 
 // The application `ledger` stands for a database: its process appends to a file, and stops with the node.
 const CODE = `
-defmodule Uncalled, do: def(where(_), do: node())
-
 defmodule Ledger do
   def start(_, _), do: Agent.start_link(fn -> nil end, name: Ledger)
   def stop(_), do: :ok
@@ -34,7 +32,6 @@ defmodule Ledger do
 
     rows = [
       {"anywhere", :write, nodes: both, choose_node_mode: :round_robin},
-      {"uncalled", :where, nodes: both, mfa: {Uncalled, :where, []}},
       {"slow", :slow, []},
       {"sync", :gated, hooks},
       {"async", :gated, response_type: :async},
@@ -209,18 +206,17 @@ it("the only node stops under load, and each call has either been answered or no
   assert.deepEqual([...pushes.values()].filter((push) => !push.success && !push.can_retry), []);
 });
 
-it("a call waits for a node that is being prepared, rather than go to one that stops (E-2215)", async (t) => {
+it("a call waits for a node that is asked for its @spec, rather than go to one that stops (E-2215)", async (t) => {
   const old = await startOld(t);
-  const gateway = await startGateway(t, "patient", LONG);
+  const gateway = await startGateway(t, "patient", `requests: {spec_arguments: true}\n${LONG}`);
   const running = await ask(gateway, "sync", "running");
   await waiting(old, 1);
   await enlisted(old, 1);
   await svc.freeze();
   t.after(() => svc.thaw());
-  await lastAnswer(await ask(gateway, "uncalled", "first"));
   old.process.kill("SIGTERM");
   await gateway.waitLine(STOPPING);
-  const conn = await ask(gateway, "uncalled", "new");
+  const conn = await ask(gateway, "anywhere", "new");
   await open(gateway).then((other) => other.close()).finally(() => svc.thaw());
   assert.equal((await lastAnswer(conn)).result, svc.node);
   running.terminate();
