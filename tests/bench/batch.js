@@ -34,8 +34,8 @@ const ON_BUSY_NODE = ["round trip beside 200 computing processes", LONE, roundTr
 function compare(gateways, service, [what, args, figure, budget]) {
   const rounds = inTurns(gateways, service, args);
   const [first, second] = [0, 1].map((i) => Math.round(median(rounds.map((round) => figure(round[i])))));
-  if (budget && second / first > budget) console.log(`MISSED: ${what}`);
-  return [what, `${first} µs`, `${second} µs`, (second / first).toFixed(2), budget];
+  if (budget && second / first > budget) console.log(`MISSED: ${what} has a budget of ${budget}`);
+  return [what, `${first} µs`, `${second} µs`, (second / first).toFixed(2)];
 }
 
 // Opens a call that lasts, since a runner has nothing to wait for beside a lone one.
@@ -80,5 +80,5 @@ measure(async (run) => {
   rows.push(compare(gateways, service, ON_BUSY_NODE));
   for (const conn of conns) conn.terminate();
   await service.kill();
-  publish(["", "`erpc`", "`batch`", "ratio", "goal"], rows);
+  publish(["", "`erpc`", "`batch`", "ratio"], rows);
 });

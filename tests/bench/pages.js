@@ -98,8 +98,8 @@ async function startFront(world, name) {
   return { name, child, port, secure };
 }
 
-// Runs the work with a fresh node and fresh fronts.
-async function withWorld(names, work) {
+// Runs the work with a fresh node and fresh fronts. The node gets the further variables.
+async function withWorld(names, work, variables = {}) {
   const run = await Run.start();
   try {
     const certs = new Certs(run);
@@ -108,7 +108,7 @@ async function withWorld(names, work) {
     const [pair, secure] = [certs.leaf("live", ca), await freePort()];
     writeAssets(run.dir);
     const env = { ...run.env, PORT: `${port}`, CHECK_ORIGIN: "false", LOG_LEVEL: "warning", LARGE_FILE: file };
-    Object.assign(env, { TLS_PORT: `${secure}`, TLS_CERT: pair.crt, TLS_KEY: pair.key });
+    Object.assign(env, { TLS_PORT: `${secure}`, TLS_CERT: pair.crt, TLS_KEY: pair.key }, variables);
     env.ASSETS_DIR = path.join(run.dir, "assets");
     const node = ["--name", "app@127.0.0.1", "--erl", `-start_epmd false +Q 200000 ${QUIET}`];
     const mix = ["-S", "mix", "run", "--no-deps-check", "--no-compile", "--no-halt"];
@@ -304,6 +304,8 @@ async function main() {
   const ours = await withWorld(["beamgate"], openPages);
   const theirs = await withWorld(Array(GROUPS).fill("nginx"), openPages);
   console.log(`    together, to the node behind nginx ${verdict(ours / theirs, 0.5)}`);
+  const tuned = await withWorld(Array(GROUPS).fill("nginx"), openPages, { HIBERNATE_AFTER: "5000" });
+  console.log(`    together, to a node behind nginx whose Bandit hibernates ${(ours / tuned).toFixed(2)}`);
 }
 
 main().catch((e) => {
