@@ -383,7 +383,7 @@ describe("what operators see", () => {
     await conn.join("api:fence", "6"); // The gateway has read what came before.
 
     const [{ id }] = await ctl("clients", "--user=ops");
-    const row = (topic, state) => ({ client: id, topic, state, node: "app1@127.0.0.1" });
+    const row = (topic, state) => ({ client: id, topic, state, node: "app1@127.0.0.1", live_view: null });
     const rows = (await ctl("channels", `--client=${id}`)).sort((a, b) => (a.topic < b.topic ? -1 : 1));
     assert.deepEqual(rows, [row('room:"é', "joined"), row("room:raw", "leaving"), row("room:slow", "joining")]);
     assert.deepEqual(await ctl("channels", `--client=${id}`, "--topic=room:slow", "--node=app1@127.0.0.1"), [row("room:slow", "joining")]);

@@ -202,6 +202,7 @@ static const struct valid {
     {"Elixir.Code", "ensure_loaded?", "[PhoenixGenApi.ConfigDb]", RETURNS, "true"},
     {"Elixir.Code", "loaded?", "[:lists]", RETURNS, "false"},
     {"Elixir.Beamgate", "disconnect", "[\"users:1\"]", RETURNS, "0"},
+    {"Elixir.Beamgate", "disconnect_user", "[\"1\"]", RETURNS, "0"},
     {"Elixir.Beamgate", "cordon", "[:app@h]", RETURNS, "{:error, :no_applications}"},
     {"Elixir.Beamgate", "uncordon", "[\"app@h\"]", RETURNS, "{:error, :no_applications}"},
     {"Elixir.Beamgate", "position", "[]", RETURNS, NULL},
