@@ -59,6 +59,7 @@ struct app {
     struct timer hasten; /* see app_hasten() */
     bool described;      /* whether a node has told its paths */
     bool has_pubsub;
+    bool warned_of_path;       /* whether the log has named strip_url_path */
     bool delays;               /* whether the edge holds requests until a node is ready */
     uint64_t grace_until_us;   /* end of the wait for a successor of the node that was lost last */
     char *joined[PUBSUBS_MAX]; /* PubSubs that the gateway has joined; a deploy may rename one */

@@ -106,15 +106,20 @@ static void join_pubsub(struct app *app, struct slice name)
         log_warning("hosted", "cannot join the application's PubSub", "name=%s", log_text(name));
 }
 
+/* Whether a proxy has taken the path off cannot be known, and taking it off twice leads past that proxy's guards. */
 static void take_base(const struct app_node *n, struct slice path)
 {
     struct app *app = n->app;
     bool strips = is_on(app->set->strip_url_path) && path.len < sizeof(app->base);
     slice_cstr(strips ? path : SLICE_LIT(""), app->base, sizeof(app->base));
-    if (path.len && !strips)
-        log_info("hosted", "the application's URL has a path, which a proxy in front must take off",
-                 "node=%s path=%s hint=\"without such a proxy, set applications[].strip_url_path, or defaults: 0.5\"",
-                 n->at.name, log_text(path));
+    if (!path.len || strips || app->set->strip_url_path == TOGGLE_OFF || app->warned_of_path)
+        return;
+    app->warned_of_path = true;
+    log_warning("hosted", "the application's URL has a path, which the gateway does not take off",
+                "node=%s path=%s hint=\"%s\"", n->at.name, log_text(path),
+                is_on(app->set->strip_url_path) ? "the path is too long"
+                                                : "set applications[].strip_url_path in the configuration file: "
+                                                  "true without a proxy, false behind a proxy that strips the path");
 }
 
 static const char *take_description(struct app_node *n, struct slice map)

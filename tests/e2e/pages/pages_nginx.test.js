@@ -48,8 +48,8 @@ before(async () => {
 
 after(() => run?.stop());
 
-it("with defaults 0.5, pages, sockets and polls are served below the path of the URL, and without it", async () => {
-  const gateway = await start([entry("pages: true")], { top: "defaults: 0.5\nworkers: 2\n", ready: 2 });
+it("with strip_url_path, pages, sockets and polls are served below the path of the URL, and without it", async () => {
+  const gateway = await start([entry("pages: true, strip_url_path: true")], { top: "workers: 2\n", ready: 2 });
   await gateway.waitLine(/ready for clients.* page=http:\/\/shop.test:\d+\/eu\/shop\//);
   for (const prefix of ["/eu/shop", "//eu//shop", ""]) {
     assert.equal(await urlOf(gateway, `${prefix}/seen/a%20b?x=1`), "/seen/a%20b?x=1");
@@ -60,10 +60,14 @@ it("with defaults 0.5, pages, sockets and polls are served below the path of the
     assert.equal((await ask(gateway.port, target)).body, "no such page");
 });
 
-it("without the option the path is passed on, and the log names the option", async () => {
-  const gateway = await start([entry("pages: true")]);
-  assert.equal((await ask(gateway.port, "/eu/shop/seen")).status, 404);
-  await gateway.waitLine(/URL has a path.* path="\/eu\/shop" .*strip_url_path/);
+it("no default takes a prefix off, since a proxy may have taken one, and the log asks for the option", async () => {
+  const warning = /level=warn.*URL has a path.* path="\/eu\/shop" .*strip_url_path.*true without.*false behind/;
+  for (const [option, warnings] of [["", 1], ["strip_url_path: false", 0]]) {
+    const gateway = await start([entry(`pages: true, ${option}`)], { top: "defaults: 0.5\n" });
+    assert.equal((await ask(gateway.port, "/eu/shop/seen")).status, 404);
+    assert.equal(await upgrade(gateway, "/eu/shop/live/websocket"), 404);
+    assert.equal(gateway.count(warning), warnings);
+  }
 });
 
 it("a sub-path leads neither past the list of sockets nor to the gateway's own routes", async () => {

@@ -138,7 +138,8 @@ describe("beamgate run", () => {
 
   it("takes a file and flags, and reaches a node whose name leads elsewhere", async () => {
     const file = path.join(run.dir, "run.yml");
-    const text = (n) => `drain: {timeout_ms: 1234, batch: ${n}}\napplications: [{wait_ms: 4321}]\nlisten: {port: 1}\n`;
+    const entry = "{wait_ms: 4321, strip_url_path: true}";
+    const text = (n) => `drain: {timeout_ms: 1234, batch: ${n}}\napplications: [${entry}]\nlisten: {port: 1}\n`;
     fs.writeFileSync(file, text(77));
     const port = await freePort();
     const ENV_SH = "export RELEASE_DISTRIBUTION=name RELEASE_NODE=other@nowhere.invalid RELEASE_COOKIE=its ERL_AFLAGS=";
@@ -152,6 +153,7 @@ describe("beamgate run", () => {
     const config = await app.ctl("config");
     for (const value of [/timeout_ms\W+1234/, /batch\W+88/, /wait_ms\W+4321/, /drain.delay_ms\W+9\b/])
       assert.match(config, value);
+    assert.match(config, /strip_url_path\W+true/);
     process.kill(await app.vm(), "SIGTERM");
     assert.equal((await app.exited).code, 0, app.log());
   });
