@@ -1,13 +1,15 @@
 %% The transport of the listener for pages: Thousand Island's TCP, whose peer is the gateway's client (U-006).
 %%
-%% The handshake reads the request's head, and takes off the header with the secret and the client (U-002). So Bandit
-%% sees only requests of the gateway, knows the client from the start, and never has the secret.
+%% The acceptor collects the request's head, and takes off the header with the secret and the client (U-002). So Bandit
+%% sees only requests of the gateway, knows the client from the start, and never has the secret. The #socket{} that
+%% accept/1 returns is final, because Thousand Island up to 1.3.6 drops the one that the handshake returns.
 %%
 %% Each request gets a fresh process, to which the socket looks like a new connection (U-031). With the write that is
 %% its whole response, the process gives the socket back to its acceptor, which accepts it again when the next request
 %% comes. In every other case the socket is closed.
 %%
 %% Invariant: once a request's socket has been given back, no call with its #socket{} reads, writes or closes the port.
+%% So each callback that does asks turn/1 first.
 -module(beamgate_pages_tcp).
 
 -export([client/0, expect_body/1, expect/1]).
@@ -16,9 +18,11 @@
          setopts/2, shutdown/2, close/1, sockname/1, peername/1, peercert/1, 'secure?'/0, getstat/1,
          negotiated_protocol/1, connection_information/1]).
 
-%% `early` is what the acceptor has read, and `hash` that of the secret. The handshake trades both for the client.
+%% `hash` is that of the secret, in a listener. `request` returns what the acceptor has read and the size of its head. A
+%% function shows none of that in a crash report.
 -record(socket, {port :: inet:socket(), acceptor :: pid() | undefined, state :: atomics:atomics_ref() | undefined,
-                 early = <<>> :: binary(), hash = <<>> :: binary(), client :: client() | undefined}).
+                 hash = <<>> :: binary(), client :: client() | {refused, Status :: binary()} | undefined,
+                 request :: fun(() -> {binary(), pos_integer()}) | undefined}).
 %% The request's process keeps this. `unread` counts the bytes of the request that Bandit has yet to get.
 -record(turn, {state :: atomics:atomics_ref(), early :: binary(), unread :: integer() | unknown,
                next = other :: form()}).
@@ -32,19 +36,21 @@
 
 -define(TCP, 'Elixir.ThousandIsland.Transports.TCP').
 %% The states of a socket. Old versions of Bandit let any process use it, and it is never given back after that.
--define(OWN, 0).
--define(SHARED, 1).
--define(GIVEN_BACK, 2).
--define(ANSWERED_TWICE, 3).
+-define(ACCEPTED, 0).
+-define(OWN, 1).
+-define(SHARED, 2).
+-define(GIVEN_BACK, 3).
+-define(ANSWERED_TWICE, 4).
 %% A file of up to this size is sent in one write with its head.
 -define(SMALL_FILE_BYTES, 262144).
 -define(REFUSED_LINGER_MS, 5000).
 -define(CLIENT_LINE, <<"\r\nbeamgate-client: ">>).
+-define(FORBIDDEN, <<"403 Forbidden\r\ncontent-length: 0">>).
 -define(HEAD_BYTES, 1048576).
 -define(HEAD_MS, 60000).
 
 %% Returns the client of the calling process's request.
--spec client() -> client() | refused | undefined.
+-spec client() -> client() | undefined.
 client() -> get(beamgate_client).
 
 %% Says how long the request's body is. With `unknown`, the socket is never given back.
@@ -76,15 +82,31 @@ listen(Port, Options) ->
 
 %% Idle sockets wait here, since Bandit's first read would hold up a shutdown.
 -spec accept(socket()) -> {ok, socket()} | {error, term()}.
-accept(#socket{port = Listener} = Socket) ->
+accept(#socket{port = Listener, hash = Hash} = Socket) ->
     Self = self(),
     _ = put(beamgate_accepts, true) =:= undefined andalso spawn_link(fun() -> start_accepting(Listener, Self) end),
     receive
-        {tcp, Port, Early} ->
-            {ok, Socket#socket{port = Port, acceptor = Self, state = atomics:new(1, []), early = Early}};
-        {tcp_closed, Port} -> reset(Port), accept(Socket);
-        {error, _} = Error -> Error;
-        _ -> accept(Socket)
+        {tcp, Port, Data} ->
+            case collect_head(Port, Data) of
+                {Bytes, End} ->
+                    Accepted = #socket{port = Port, acceptor = Self, state = atomics:new(1, [])},
+                    {ok, take_head(Bytes, End, Hash, Accepted)};
+                none ->
+                    accept(Socket)
+            end;
+        {tcp_closed, Port} ->
+            abandon(Port),
+            accept(Socket);
+        {timeout, Timer, Port} ->
+            case get({beamgate_head, Port}) of
+                {_, Timer} -> abandon(Port);
+                _ -> ok
+            end,
+            accept(Socket);
+        {error, _} = Error ->
+            Error;
+        _ ->
+            accept(Socket)
     end.
 
 start_accepting(Listener, Acceptor) ->
@@ -105,55 +127,50 @@ accept_new(Listener, Acceptor) ->
             accept_new(Listener, Acceptor)
     end.
 
-%%% The handshake
-
--spec handshake(socket()) -> {ok, socket()} | {error, closed}.
-handshake(Socket) ->
-    case identify(Socket) of
-        refused -> {error, closed};
-        Client -> {ok, Socket#socket{early = <<>>, hash = <<>>, client = Client}}
-    end.
-
-%% Thousand Island asks for the peer before the handshake, so whichever comes first reads the head.
-identify(#socket{port = Port, early = Early} = Socket) ->
-    case get(beamgate_client) of
-        undefined ->
-            Client = take_head(read_head(Port, Early, 0), Socket),
-            put(beamgate_client, Client),
-            Client;
-        Known ->
-            Known
-    end.
-
-%% Returns what has come, and the place of the head's last line end.
-read_head(Port, Bytes, From) ->
-    Size = byte_size(Bytes),
-    case binary:match(Bytes, <<"\r\n\r\n">>, [{scope, {From, Size - From}}]) of
+%% Returns what has come and the place of the head's last line end, once the head is whole. Never waits.
+collect_head(Port, Data) ->
+    {Bytes, Timer} = case erase({beamgate_head, Port}) of
+                         undefined -> {Data, none};
+                         {Before, Running} -> {<<(Before())/binary, Data/binary>>, Running}
+                     end,
+    From = max(0, byte_size(Bytes) - byte_size(Data) - 3),
+    case binary:match(Bytes, <<"\r\n\r\n">>, [{scope, {From, byte_size(Bytes) - From}}]) of
         {End, _} ->
+            cancel(Timer),
             {Bytes, End};
         nomatch ->
-            case Size < ?HEAD_BYTES andalso ?TCP:recv(Port, 0, ?HEAD_MS) of
-                {ok, More} -> read_head(Port, <<Bytes/binary, More/binary>>, max(0, Size - 3));
-                _ -> none
-            end
+            Deadline = case Timer of none -> erlang:start_timer(?HEAD_MS, self(), Port); _ -> Timer end,
+            put({beamgate_head, Port}, {fun() -> Bytes end, Deadline}),
+            case byte_size(Bytes) < ?HEAD_BYTES andalso ?TCP:setopts(Port, [{active, once}]) of
+                ok -> ok;
+                _ -> abandon(Port)
+            end,
+            none
     end.
 
+abandon(Port) ->
+    case erase({beamgate_head, Port}) of
+        {_, Timer} -> cancel(Timer);
+        undefined -> ok
+    end,
+    _ = reset(Port),
+    ok.
+
+cancel(none) -> ok;
+cancel(Timer) -> ok = erlang:cancel_timer(Timer, [{async, true}, {info, false}]).
+
 %% Comparing hashes takes a time that tells nothing about the secret. The secret alone checks the port.
-take_head(none, _) ->
-    refused;
-take_head({Bytes, End}, #socket{port = Port, state = State, hash = Hash}) ->
+take_head(Bytes, End, Hash, Socket) ->
     {Value, Request} = take_client_line(Bytes, End),
     [Secret | Words] = binary:split(Value, <<" ">>, [global]),
     case crypto:hash(sha256, Secret) of
         Hash when Words =:= [] ->
-            refuse(Port, <<"204 No Content">>);
+            Socket#socket{client = {refused, <<"204 No Content">>}};
         Hash ->
-            Client = client_of(Words),
             HeadBytes = End + 4 - (byte_size(Bytes) - byte_size(Request)),
-            put(beamgate_turn, #turn{state = State, early = Request, unread = HeadBytes}),
-            Client;
+            Socket#socket{client = client_of(Words), request = fun() -> {Request, HeadBytes} end};
         _ ->
-            refuse(Port, <<"403 Forbidden\r\ncontent-length: 0">>)
+            Socket#socket{client = {refused, ?FORBIDDEN}}
     end.
 
 %% The request is a copy, so no part of it keeps the secret in memory.
@@ -170,16 +187,34 @@ take_client_line(Bytes, End) ->
             {<<>>, Bytes}
     end.
 
-client_of([Text, Port, Scheme, GatewayPort, Version | Certificate]) ->
-    {ok, Address} = inet:parse_strict_address(binary_to_list(Text)),
-    #{peer => {Address, binary_to_integer(Port)}, gateway_port => binary_to_integer(GatewayPort), scheme => Scheme,
-      version => Version, certificate => Certificate}.
-
-refuse(Port, Status) ->
-    _ = ?TCP:send(Port, [<<"HTTP/1.1 ">>, Status, <<"\r\nconnection: close\r\n\r\n">>]),
-    refused.
+%% An acceptor that crashed would take its idle sockets with it.
+client_of(Words) ->
+    try
+        [Text, Port, Scheme, GatewayPort, Version | Certificate] = Words,
+        {ok, Address} = inet:parse_strict_address(binary_to_list(Text)),
+        #{peer => {Address, binary_to_integer(Port)}, gateway_port => binary_to_integer(GatewayPort), scheme => Scheme,
+          version => Version, certificate => Certificate}
+    catch
+        error:_ -> {refused, ?FORBIDDEN}
+    end.
 
 %%% A request
+
+%% Makes the first caller the request's process.
+-spec handshake(socket()) -> {ok, socket()} | {error, closed}.
+handshake(#socket{port = Port, state = State, client = Client, request = Request} = Socket) ->
+    case {atomics:compare_exchange(State, 1, ?ACCEPTED, ?OWN), Client} of
+        {ok, {refused, Status}} ->
+            _ = ?TCP:send(Port, [<<"HTTP/1.1 ">>, Status, <<"\r\nconnection: close\r\n\r\n">>]),
+            {error, closed};
+        {ok, _} ->
+            {Early, HeadBytes} = Request(),
+            put(beamgate_client, Client),
+            put(beamgate_turn, #turn{state = State, early = Early, unread = HeadBytes}),
+            {ok, Socket#socket{request = undefined}};
+        _ ->
+            {error, closed}
+    end.
 
 %% Returns `shared` for another process than the request's, and `over` if the socket has been given back.
 turn(#socket{state = State}) ->
@@ -188,7 +223,7 @@ turn(#socket{state = State}) ->
             Turn;
         _ ->
             case atomics:compare_exchange(State, 1, ?OWN, ?SHARED) of
-                Before when Before =:= ok; Before =:= ?SHARED -> shared;
+                Before when Before =:= ok; Before =:= ?SHARED; Before =:= ?ACCEPTED -> shared;
                 _ -> over
             end
     end.
@@ -282,8 +317,8 @@ with_length(Error, _) -> Error.
 -spec close(socket()) -> term().
 close(#socket{port = Port, acceptor = undefined}) ->
     ?TCP:close(Port);
-close(#socket{port = Port, client = Client} = Socket) ->
-    Ms = case Client of undefined -> ?REFUSED_LINGER_MS; _ -> infinity end,
+close(#socket{port = Port, acceptor = Acceptor, client = Client} = Socket) ->
+    Ms = case is_map(Client) andalso Acceptor =/= self() of true -> infinity; false -> ?REFUSED_LINGER_MS end,
     case turn(Socket) of
         over ->
             ok;
@@ -305,13 +340,8 @@ reset(Port) ->
 %%% The client
 
 -spec peername(socket()) -> {ok, tuple()} | {error, term()}.
-peername(#socket{client = #{peer := Peer}}) ->
-    {ok, Peer};
-peername(#socket{port = Port, acceptor = Acceptor} = Socket) ->
-    case is_pid(Acceptor) andalso Acceptor =/= self() andalso identify(Socket) of
-        #{peer := Peer} -> {ok, Peer};
-        _ -> ?TCP:peername(Port)
-    end.
+peername(#socket{client = #{peer := Peer}}) -> {ok, Peer};
+peername(#socket{port = Port}) -> ?TCP:peername(Port).
 
 -spec sockname(socket()) -> {ok, tuple()} | {error, term()}.
 sockname(#socket{port = Socket, client = Client}) ->
@@ -339,8 +369,8 @@ setopts(_, _) -> ok.
 getstat(_) -> {error, enotsup}.
 -spec shutdown(socket(), atom()) -> term().
 shutdown(Socket, _) -> close(Socket).
--spec upgrade(socket(), term()) -> term().
-upgrade(#socket{port = Port}, Options) -> ?TCP:upgrade(Port, Options).
+-spec upgrade(socket(), term()) -> {error, unsupported_upgrade}.
+upgrade(_, _) -> {error, unsupported_upgrade}.
 -spec controlling_process(socket(), pid()) -> term().
 controlling_process(#socket{port = Port}, Pid) -> ?TCP:controlling_process(Port, Pid).
 -spec getopts(socket(), list()) -> term().

@@ -4,8 +4,8 @@
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
 const { tlsListener } = require("../certs");
-const { ctl } = require("../harness");
-const { COWBOY, startGateway, startNode, startRun } = require("../support/pages_rig");
+const { ctl, eventually } = require("../harness");
+const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { BALANCER, visitAsStrangers } = require("../support/strangers");
 const { ask } = require("../../hosted/table/page_rows");
 
@@ -34,6 +34,7 @@ describe("with a tested Bandit", BANDIT, () => {
 
   it("the conn in Bandit's log has the visitor's address and scheme, and not the secret (U-002)", async () => {
     await node.run(":logger.add_handler(:conns, Pages, %{})");
+    await ask(gateway.port, "/status/200");
     await ask(tls.port, "/raise", { tls: { ca: tls.ca } });
     await node.waitLine(/an intended crash/);
     const logged = (code) => node.run(`event = :persistent_term.get(:logged); conn = event.meta.conn; ${code}`);
@@ -43,6 +44,20 @@ describe("with a tested Bandit", BANDIT, () => {
 
   it("get_peer_data/1 gives the visitor in another process too (U-006)", async () => {
     assert.equal((await ask(gateway.port, "/task")).body, "127.0.0.2");
+  });
+
+  it("a task that outlives its request gets its own visitor, and leaves the next one alone (U-006)", async (t) => {
+    // The first request comes on a new connection, and the second one reuses that.
+    const gateway = await start("audit");
+    t.after(() => gateway.stop());
+    await ask(gateway.port, "/audit/first");
+    await waiting(node, "first");
+    const next = ask(gateway.port, "/wait/next", { localAddress: "127.0.0.3" });
+    await waiting(node, "next");
+    await release(node, "first");
+    await eventually(async () => /"127\.0\.0\.2"/.test(await node.run('Pages.Routes.noted("first")')), "the address");
+    await release(node, "next");
+    assert.equal((await next).status, 200);
   });
 
   it("a head that takes many reads arrives whole", async () => {

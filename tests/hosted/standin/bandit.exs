@@ -77,8 +77,9 @@ defmodule Bandit.Adapter do
     Process.flag(:trap_exit, true)
     transport.peername(socket)
 
+    # Thousand Island up to 1.3.6 drops the socket that the handshake returns.
     case transport.handshake(socket) do
-      {:ok, socket} ->
+      {:ok, _} ->
         with {:ok, data} <- transport.recv(socket, 3, 60_000), do: serve(socket, server, data, 1)
         transport.close(socket)
 

@@ -17,6 +17,11 @@ defmodule Pages.Routes do
   def call(%{path_info: ["task"]} = conn), do: send_resp(conn, 200, Task.await(Task.async(fn -> peer(conn) end)))
   def call(%{path_info: ["too_large"]} = conn), do: send_resp(conn, 413, "too large")
 
+  def call(%{path_info: ["audit", name]} = conn) do
+    Task.start(fn -> wait(name) && note(name, peer(conn)) end)
+    send_resp(conn, 200, "at once")
+  end
+
   def call(%{path_info: ["refused"]} = conn),
     do: send_resp(conn, 403, Enum.map_join(conn.req_headers, " ", &elem(&1, 0)))
 
