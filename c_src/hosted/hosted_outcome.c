@@ -292,6 +292,8 @@ void count_join(struct hosted_channel *ch, bool ok, struct slice response)
     outcome_add(outcomes_of(host->app), &a, is_known ? OUTCOME_OK : OUTCOME_REFUSED, unmatched);
     if (!is_known)
         list_for_console(ch, "join", OUTCOME_REFUSED, unmatched);
+    else if (ch->navigates && slice_is(reason, "unauthorized")) /* The client then loads the page by HTTP. */
+        add_join(ch, (struct attempt_end){.how = OUTCOME_OK, .reason = "a redirect"});
     else if (!channel_is_live_view(ch) || !count_session(ch, reason))
         add_join(ch, ok ? joined : end_of_join(response));
 }

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "codec/json.h"
 #include "codec/json_skim.h"
 #include "codec/topic.h"
 
@@ -263,8 +264,11 @@ static void note_join(struct hosted_client *c, const struct channel_frame *f, st
     if (f->binary)
         return;
     keep_join(ch, message);
-    if (channel_is_live_view(ch))
-        view_ask(ch, payload_member(f, SLICE_LIT("session")), payload_member(f, SLICE_LIT("redirect")));
+    if (!channel_is_live_view(ch))
+        return;
+    const struct slice redirect = payload_member(f, SLICE_LIT("redirect"));
+    ch->navigates = json_kind(redirect) == JSON_STRING;
+    view_ask(ch, payload_member(f, SLICE_LIT("session")), redirect);
 }
 
 /* A channel replies in the order of the pushes, so only the last one is remembered. */

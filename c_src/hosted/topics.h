@@ -24,6 +24,7 @@ struct hosted_channel {
     bool is_late : 1;     /* whether its join has been counted as late */
     bool has_replied : 1; /* whether the application has replied to a push on this channel */
     bool is_running : 1;  /* whether it has been joined, and its end has yet to be counted */
+    bool navigates : 1;   /* whether its join is a LiveView's live navigation */
     char text[];          /* topic, join_ref and ref, as JSON */
 };
 

@@ -555,6 +555,12 @@ describe("healthy use", () => {
     assert.deepEqual(await watch(uses).finally(() => set([a, b], "route members", "nil")), []);
   });
 
+  it("links that navigate to a controller or to another live_session are none", async () => {
+    await set([a, b], "mount away", '{:return, {:error, %{reason: "unauthorized"}}}');
+    const follow = (path) => [(from) => live(from, "HomeLive", { as: "away", redirect: `https://shop.test${path}` })];
+    assert.deepEqual(await watch([follow("/shop/up"), follow("/shop/cart")]), []);
+  });
+
   it("forgotten tabs, scrapers, a monitor and polled errors are at most warnings", async () => {
     const THREE = { addresses: rig.ADDRESSES.slice(0, 3) };
     await set([a], "pending", "{:return, {:error, :pending}}");
