@@ -309,6 +309,11 @@ static uint64_t total_of(const struct sum *sum)
     return total;
 }
 
+bool outcome_has_success(const struct outcomes *o, const struct attempt *a)
+{
+    return sum_of(o, attempt_key(a), OUTCOME_FAILED).counts[OUTCOME_OK] > 0;
+}
+
 /* ---- the rule ---- */
 
 static bool is_too_many(enum outcome how, uint64_t bad, uint64_t all)

@@ -125,7 +125,7 @@ static void count(struct outliers *all, struct outlier *n, const struct outlier_
 {
     all->first_client = all->first_client ? all->first_client : a->client;
     all->has_others = all->has_others || a->client != all->first_client;
-    if (a->end == OUTLIER_FAILURE) {
+    if (a->end != OUTLIER_SUCCESS) {
         n->failures++;
         n->leader = n->lead ? n->leader : a->client;
         n->lead = a->client == n->leader ? n->lead + 1 : n->lead - 1;
@@ -139,12 +139,12 @@ static void count(struct outliers *all, struct outlier *n, const struct outlier_
 
 void outlier_ended(struct outliers *all, struct outlier *n, const struct outlier_attempt *a, uint64_t now_us)
 {
-    bool failed = a->end == OUTLIER_FAILURE;
+    bool is_late = a->end == OUTLIER_TIMEOUT, failed = is_late || a->end == OUTLIER_FAILURE;
     n->probe_due = n->avoided && !failed;
     if (a->end == OUTLIER_NEUTRAL)
         return;
     n->failed_us = failed ? now_us : n->failed_us;
-    n->recent = (uint16_t)(n->recent << 1 | failed);
+    n->recent = (uint16_t)(n->recent << 1 | (failed && !is_late));
     n->fails_all = (n->recent & 0xff) == 0xff;
     if (n->avoided) {
         n->successes = failed ? 0 : (uint8_t)(n->successes + 1);
@@ -155,7 +155,7 @@ void outlier_ended(struct outliers *all, struct outlier *n, const struct outlier
     if (all->draws && a->begun_us <= all->draws_since_us)
         return;
     count(all, n, a);
-    if (!failed || !all->draws || !stands_out(all, n, now_us))
+    if (!failed || (!all->draws && !is_late) || !stands_out(all, n, now_us))
         return;
     n->avoided = true;
     n->percent = (uint8_t)(100 * n->failures / n->attempts);

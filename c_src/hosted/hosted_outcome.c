@@ -112,6 +112,20 @@ void hosted_count_page(struct hosted *h, uint32_t application, struct app_node *
     judge_node(n, end);
 }
 
+void hosted_note_late_page(struct app_node *n, uint64_t client, uint64_t begun_us)
+{
+    const struct outlier_attempt a = {OUTLIER_TIMEOUT, client, begun_us};
+    outlier_ended(&n->app->outliers, &n->outlier, &a, now_of(n->app));
+    tell_avoidance(n);
+}
+
+bool hosted_pages_succeed(const struct hosted *h, uint32_t application)
+{
+    const struct app *app = &h->apps[application];
+    const struct attempt a = {.kind = ATTEMPT_PAGE, .name = slice_str(app->name)};
+    return !outcomes_of(app) || outcome_has_success(outcomes_of(app), &a);
+}
+
 /* The key is made of the application's index, which costs less than its name. */
 void hosted_count_route(struct hosted *h, uint32_t application, struct slice route, const struct attempt_end *end)
 {

@@ -74,6 +74,7 @@ struct page {
     uint8_t tries, repeats;
     bool reads_only;     /* GET or HEAD */
     bool counted;        /* whether its outcome has been counted (O-162) */
+    bool is_late;        /* whether its wait has been counted against a node */
     bool has_route;      /* whether the node has named its route */
     bool scheme_unknown; /* whether a trusted proxy has sent it without saying what the client spoke */
     bool paused;         /* whether the client has yet to take what it was given */

@@ -64,10 +64,10 @@ static bool shows_credentials(const struct page *p)
 static void note_slow_answer(struct page *p)
 {
     struct page_app *app = p->app;
-    uint64_t now_us = part_of(p)->o.timers->now_us, waited_us = now_us - p->asked_us;
-    if (2 * waited_us < app->slowest_us && now_us - app->slowest_at_us < SLOWEST_KEPT_US)
+    uint64_t now_us = part_of(p)->o.timers->now_us, took_us = now_us - p->asked_us;
+    if (2 * took_us < app->slowest_us && now_us - app->slowest_at_us < SLOWEST_KEPT_US)
         return;
-    app->slowest_us = waited_us > app->slowest_us || 2 * waited_us < app->slowest_us ? waited_us : app->slowest_us;
+    app->slowest_us = took_us > app->slowest_us || 2 * took_us < app->slowest_us ? took_us : app->slowest_us;
     app->slowest_at_us = now_us;
 }
 
@@ -126,6 +126,38 @@ void page_count_departure(struct page *p)
     page_list_failure(p, "timeout", "the client has left after a long wait", SLICE_NONE);
 }
 
+static uint64_t waited_us(const struct page *p, const struct page_app *app)
+{
+    return p->app != app || p->status || !p->upstream ? 0 : app->all->o.timers->now_us - p->asked_us;
+}
+
+/* A page may be slow by design, so its wait is a failure only if no page at all has succeeded for a window (O-2750). */
+void pages_review(struct pages *all, uint32_t application)
+{
+    static const char reason[] = "the application answers no page";
+    const struct page_app *app = &all->apps[application];
+    const struct outcomes *o = all->o.metrics->outcomes;
+    bool is_silent = false;
+    list_each (p, struct page, of_all, &all->requests) {
+        if (!page_body_has_ended(p))
+            p->asked_us = all->o.timers->now_us;
+        if (!o || waited_us(p, app) < outcome_late_us(o))
+            continue;
+        is_silent = is_silent || waited_us(p, app) >= OUTCOME_STEPS * o->step_us;
+        if (!p->is_late && p->upstream->node->hosted)
+            hosted_note_late_page(p->upstream->node->hosted, p->client, p->begun_us);
+        p->is_late = true;
+    }
+    if (!is_silent || hosted_pages_succeed(all->o.hosted, application))
+        return;
+    list_each (p, struct page, of_all, &all->requests) {
+        if (p->counted || waited_us(p, app) < outcome_late_us(o))
+            continue;
+        page_count(p, (struct attempt_end){.how = OUTCOME_FAILED, .reason = reason, .late = true});
+        page_list_failure(p, "timeout", reason, SLICE_NONE);
+    }
+}
+
 /* Pages that take long by design, such as long polls, set the measure. */
 bool pages_find_overdue(struct pages *all, uint32_t application, struct overdue_pages *to)
 {
@@ -134,9 +166,7 @@ bool pages_find_overdue(struct pages *all, uint32_t application, struct overdue_
     const uint64_t usual_us = now_us - app->slowest_at_us < SLOWEST_KEPT_US ? app->slowest_us : 0;
     *to = (struct overdue_pages){.after_us = 2 * usual_us > least_us ? 2 * usual_us : least_us};
     list_each (p, struct page, of_all, &all->requests) {
-        if (!page_body_has_ended(p))
-            p->asked_us = now_us;
-        if (p->app != app || p->status || !p->upstream || now_us - p->asked_us < to->after_us || to->count++)
+        if (waited_us(p, app) < to->after_us || to->count++)
             continue;
         to->method = page_head_method(&p->head);
         to->path = page_head_path(&p->head);

@@ -111,6 +111,8 @@ struct outcome_row {
 /* Walks the rows of all workers whose kind has its bit in `kinds`, each once. Start with *pos = 0. Returns false at the
  * end. */
 bool outcome_next_row(const struct outcomes *o, uint32_t kinds, uint32_t *pos, struct outcome_row *to);
+/* Tells whether any worker has counted a success in that row within the window. */
+bool outcome_has_success(const struct outcomes *o, const struct attempt *a);
 /* Returns the time that the counts of such a row cover at this moment. */
 uint64_t outcome_window_us(const struct outcomes *o);
 

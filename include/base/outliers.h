@@ -3,8 +3,8 @@
  * (H-096). Each worker decides by its own attempts, within seconds.
  *
  * The load decides where work goes, so a client can steer its own failures to one node. Failures therefore only make a
- * node suspect. Work is then dealt out at random, and only that work can get a node avoided. An avoided node gets a
- * trickle until it recovers.
+ * node suspect. Work is then dealt out at random, and only that work can get a node avoided. Timeouts count without
+ * a draw, since the load steers work away from a node that holds it. An avoided node gets a trickle until it recovers.
  *
  * Invariant: after outliers_rank(), at most half of the ready nodes are avoided.
  */
@@ -46,7 +46,8 @@ struct outliers {
 enum outlier_end {
     OUTLIER_SUCCESS,
     OUTLIER_FAILURE,
-    OUTLIER_NEUTRAL /* no sign of the node's state, such as a static file that it has served */
+    OUTLIER_TIMEOUT, /* no answer in time; counted without a draw, which would send more clients into the wait */
+    OUTLIER_NEUTRAL  /* no sign of the node's state, such as a static file that it has served */
 };
 
 struct outlier_attempt {

@@ -57,6 +57,10 @@ struct attempt_end {
 
 /* Counts the end of a page, for the application and for its node. n is NULL if no node has had it. */
 void hosted_count_page(struct hosted *h, uint32_t application, struct app_node *n, const struct attempt_end *end);
+/* Counts a page that still has no answer against its node, for the choice of nodes alone. */
+void hosted_note_late_page(struct app_node *n, uint64_t client, uint64_t begun_us);
+/* Tells whether any page but a static one has succeeded within the window of health, in any worker. */
+bool hosted_pages_succeed(const struct hosted *h, uint32_t application);
 /* Counts the head of a page's response for the route that the node has named. */
 void hosted_count_route(struct hosted *h, uint32_t application, struct slice route, const struct attempt_end *end);
 

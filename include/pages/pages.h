@@ -35,6 +35,9 @@ bool pages_are_lacking(const struct pages *all, uint32_t application);
 /* Returns how many pages of that application are on the node. */
 uint32_t pages_in_flight_on(const struct pages *all, uint32_t application, struct slice node);
 
+/* Counts the application's pages that wait too long (O-2750). It is to be called each second; all must not be NULL. */
+void pages_review(struct pages *all, uint32_t application);
+
 /* The pages that have waited far longer than any that was answered of late. The texts are those of the oldest, and are
  * valid until the loop turns. */
 struct overdue_pages {
@@ -44,7 +47,7 @@ struct overdue_pages {
     const char *node;
 };
 
-/* Returns false if that application has none. It is to be called each second, and all must not be NULL. */
+/* Returns false if that application has none. It is to be called after pages_review(). */
 bool pages_find_overdue(struct pages *all, uint32_t application, struct overdue_pages *to);
 
 /* A page in flight. The texts are valid during the call. */

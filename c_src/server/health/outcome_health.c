@@ -174,6 +174,8 @@ static void check_outcomes(const struct server *s, struct health *h, enum outcom
 void check_failures(const struct server *s, struct health *h)
 {
     hosted_review(s->hosted);
+    for (uint32_t i = 0; s->pages && i < s->config->applications_count; i++)
+        pages_review(s->pages, i);
     check_outcomes(s, h, OUTCOME_FAILED);
     check_outcomes(s, h, OUTCOME_ABANDONED);
 }
