@@ -60,6 +60,12 @@ static bool shows_credentials(const struct page *p)
            http_line_value(lines, SLICE_LIT("authorization")).len;
 }
 
+/* A cookie is not enough: scripts ask whether a visitor is logged in, and most are not. */
+static bool rejects_token(const struct page *p)
+{
+    return p->status == 401 && http_line_value(page_head_lines(&p->head), SLICE_LIT("authorization")).len;
+}
+
 /* A page that was answered is no measure of a hang, however long it took. */
 static void note_slow_answer(struct page *p)
 {
@@ -102,7 +108,7 @@ void page_count_response(struct page *p, struct slice headers)
     p->has_route = p->reply.route.len > 0;
     p->upstream->answered = true;
     p->upstream->node->answered_count++;
-    if (p->status >= 500 || p->status == 403 || p->status == 429) {
+    if (p->status >= 500 || p->status == 403 || p->status == 429 || rejects_token(p)) {
         count_bad_response(p, headers);
         return;
     }

@@ -65,6 +65,7 @@ defmodule Trouble.Router do
   use Phoenix.Router
 
   put("/shop/basket/:id", Trouble.Page, :basket)
+  get("/shop/orders", Trouble.Page, :orders)
   get("/shop/up", Trouble.Page, :up)
   get("/shop/members/:id", Trouble.Page, :members)
   get("/shop/cart", Trouble.Page, :cart, metadata: %{phoenix_live_view: {ShopWeb.CartLive, :show, [], %{}}})

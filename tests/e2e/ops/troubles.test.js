@@ -338,6 +338,9 @@ together("routes and LiveViews", [
   ["one LiveView crashes when it is navigated to", /^failures error: 100 % of the joins of `ShopWeb\.CartLive` on/,
     (from) => Promise.all([{ as: "cart", redirect: "https://shop.test/shop/cart?x=1" }, { as: "home" }].map(
       (params) => live(from, "HomeLive", params))), broken("mount cart", ":raise")],
+  ["every token gets 401", /^refusals error: .* requests for `GET \/shop\/orders` are refused .*status 401/,
+    (from) => request(from, "/shop/orders", { headers: { authorization: "Bearer old" } }),
+    broken("route orders", "{:return, 401}")],
   ["all members get 403", /^refusals error: .* requests for `GET \/shop\/members\/:id` are refused/,
     (from) => request(from, "/shop/members/7", { headers: { cookie: "session=1" } }),
     broken("route members", "{:return, 403}")],
@@ -552,7 +555,9 @@ describe("healthy use", () => {
 
   it("strangers without credentials, and pages that are slow by design, are none", async () => {
     await set([a, b], "route members", "{:return, 403}");
+    await set([a, b], "route orders", "{:return, 401}");
     const uses = [
+      [(from) => request(from, "/shop/orders", { headers: { cookie: "consent=1" } })],
       [(from) => request(from, "/shop/members/7")],
       [(from) => talk({ ...from, user: "" }, "/jwt")],
       [(from) => request(from, "/mcp", POST)],
