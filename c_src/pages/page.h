@@ -63,6 +63,7 @@ struct page {
     struct http_reply reply;
     struct page_asset asset;
     struct buf logged; /* end of its line in the access log, once a node has answered */
+    struct buf route;  /* name of its route, while that awaits the end of the response */
     uint64_t client;   /* hash of the client's address */
     uint64_t begun_us, wait_until_us;
     uint64_t asked_us;    /* start of the wait for an answer, which an upload puts off */
@@ -144,8 +145,9 @@ void page_adjust_reading(struct page *p);
 
 /* Counts the page's outcome, unless it has one. */
 void page_count(struct page *p, struct attempt_end end);
-/* Takes the head of the node's response: counts it for its route, and as the outcome if it decides that. */
-void page_count_response(struct page *p, struct slice headers);
+/* Takes the head of the node's response: counts it as the outcome if it decides that. is_whole tells whether all of
+ * the body has come with it. */
+void page_count_response(struct page *p, struct slice headers, bool is_whole);
 /* Counts a page whose client leaves, if that has waited long for the head of the response. */
 void page_count_departure(struct page *p);
 /* Lists a failure in the console. */

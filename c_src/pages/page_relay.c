@@ -197,7 +197,7 @@ static int pass_response(struct page *p, const struct http_exchange_head *head, 
         page_asset_take_head(p, head);
         page_note_status(p, head->status);
         page_note_response(p, head->headers);
-        page_count_response(p, head->headers);
+        page_count_response(p, head->headers, rc == BG_OK);
         p->paused = !http_exchange_respond(all->edge.http, p->exchange, head, data, is_last);
     } else if (p->response == PAGE_BODY && (data.len || rc == BG_OK)) {
         p->paused = !http_exchange_write(all->edge.http, p->exchange, data, is_last);

@@ -27,6 +27,8 @@ void page_count(struct page *p, struct attempt_end end)
     end.took_us = p->status ? p->head_us : all->o.timers->now_us - p->begun_us;
     end.is_static = end.is_static || (!p->has_route && (p->status == 404 || names_file(page_head_path(&p->head))));
     hosted_count_page(all->o.hosted, p->app->index, p->upstream ? p->upstream->node->hosted : NULL, &end);
+    if (p->route.len)
+        hosted_count_route(all->o.hosted, p->app->index, buf_slice(&p->route), &end);
 }
 
 void page_list_failure(const struct page *p, const char *class, const char *reason, struct slice request_id)
@@ -102,7 +104,7 @@ static void count_bad_response(struct page *p, struct slice headers)
 }
 
 /* Any other response is counted at its end, because it may break off. A stream of events may have none. */
-void page_count_response(struct page *p, struct slice headers)
+void page_count_response(struct page *p, struct slice headers, bool is_whole)
 {
     static const char loop[] = "a redirect to the same page by HTTPS; let the proxy send X-Forwarded-Proto";
     p->has_route = p->reply.route.len > 0;
@@ -114,7 +116,10 @@ void page_count_response(struct page *p, struct slice headers)
     }
     if (p->head_us >= OUTCOME_STEP_US)
         note_slow_answer(p);
-    count_route(p, (struct attempt_end){.how = OUTCOME_OK});
+    if (is_whole || p->counted)
+        count_route(p, (struct attempt_end){.how = OUTCOME_OK});
+    else if (p->has_route)
+        buf_add(&p->route, p->reply.route.ptr, p->reply.route.len);
     if (is_redirect_loop(p, headers))
         page_count(p, (struct attempt_end){.how = OUTCOME_REFUSED, .reason = loop});
     else if (p->reply.is_event_stream)

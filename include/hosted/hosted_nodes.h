@@ -61,7 +61,7 @@ void hosted_count_page(struct hosted *h, uint32_t application, struct app_node *
 void hosted_note_late_page(struct app_node *n, uint64_t client, uint64_t begun_us);
 /* Tells whether any page but a static one has succeeded within the window of health, in any worker. */
 bool hosted_pages_succeed(const struct hosted *h, uint32_t application);
-/* Counts the head of a page's response for the route that the node has named. */
+/* Counts a page for the route that the node has named. */
 void hosted_count_route(struct hosted *h, uint32_t application, struct slice route, const struct attempt_end *end);
 
 /* Returns the index of the application that fits the request's host name and the port best, or -1 (H-011). Only those

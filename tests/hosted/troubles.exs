@@ -61,11 +61,22 @@ defmodule Trouble.Page do
   def call(conn, name), do: Plug.Conn.send_resp(conn, Trouble.unless_broken("route #{name}", 200), "#{node()}")
 end
 
+defmodule Trouble.Export do
+  def init(name), do: name
+
+  def call(conn, name) do
+    {:ok, conn} = conn |> Plug.Conn.send_chunked(200) |> Plug.Conn.chunk("a,b")
+    Process.sleep(50)
+    Trouble.unless_broken("route #{name}", conn)
+  end
+end
+
 defmodule Trouble.Router do
   use Phoenix.Router
 
   put("/shop/basket/:id", Trouble.Page, :basket)
   get("/shop/orders", Trouble.Page, :orders)
+  get("/shop/export", Trouble.Export, :export)
   get("/shop/up", Trouble.Page, :up)
   get("/shop/members/:id", Trouble.Page, :members)
   get("/shop/cart", Trouble.Page, :cart, metadata: %{phoenix_live_view: {ShopWeb.CartLive, :show, [], %{}}})

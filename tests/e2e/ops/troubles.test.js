@@ -346,6 +346,11 @@ together("routes and LiveViews", [
     broken("route members", "{:return, 403}")],
 ]);
 
+together("more routes", [
+  ["a download always breaks off", /^failures error: 100 % of the requests for `GET \/shop\/export` fail/,
+    (from) => Promise.all([request(from, "/shop/export"), page(from)]), broken("route export", ":raise")],
+]);
+
 it("the console has the rows of routes and LiveViews, and none for what clients invent (O-2703)", async () => {
   const stop = keepTrying(gateways, (from) => Promise.all([
     basket(from), live(from, "HomeLive", { as: "home" }, ["click"]), request(from, `/shop/${Math.random()}`),
