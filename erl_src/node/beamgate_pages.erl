@@ -10,6 +10,8 @@
 -export([start_link/3, owner/4, system_continue/3, system_terminate/4, system_code_change/4]).
 %% Bandit calls these: they are a plug.
 -export([init/1, call/2]).
+%% Phoenix's routers call this, by telemetry.
+-export([routed/4]).
 -export_type([to_gateway/0]).
 
 %% The gateway's process ends when it has no request left, and the owner ends with it. An empty secret means that the
@@ -32,6 +34,8 @@
 %% The first three lie above all that the gateway passes on. The plug applies the endpoint's limits.
 -define(LISTENER_LIMITS, [{max_request_line_length, 100000}, {max_header_length, 100000}, {max_header_count, 110},
                           {max_requests, 1}]).
+%% The key of the routes that a request has taken, as [{length of script_name, pattern}] with the innermost first.
+-define(ROUTES, beamgate_routes).
 -define(RELOAD_PLUG, 'Elixir.Phoenix.Endpoint.SyncCodeReloadPlug').
 
 -include("beamgate_tested.hrl").
@@ -131,6 +135,7 @@ tell(Gateway, Message) ->
 listen(Endpoint, Node, Options) ->
     case Endpoint:config(adapter) of
         'Elixir.Bandit.PhoenixAdapter' ->
+            watch_routers(),
             Secret = binary:encode_hex(crypto:strong_rand_bytes(16)),
             case 'Elixir.Bandit':start_link(bandit_options(Endpoint, Secret, Node, Options)) of
                 {ok, Listener} ->
@@ -259,6 +264,7 @@ call(#{req_headers := Headers} = Conn, {Reuses, Limits, Plug, Options}) ->
     end.
 
 serve(#{method := Method} = Conn, {Plug, Options}) ->
+    put(?ROUTES, []),
     Expect = fun(Response) -> beamgate_pages_tcp:expect(form(Method, Response)), with_route(Response) end,
     try Plug:call('Elixir.Plug.Conn':register_before_send(Conn, Expect), Options) of
         #{state := set} = Unsent -> 'Elixir.Plug.Conn':send_resp(Unsent);
@@ -268,26 +274,39 @@ serve(#{method := Method} = Conn, {Plug, Options}) ->
 
 %% The gateway takes this header off again, and counts the page for its route (U-2700).
 with_route(#{method := Method, resp_headers := Headers} = Conn) ->
-    try route(Conn) of
-        #{route := Route} when is_binary(Route) ->
-            Conn#{resp_headers := [{<<"beamgate-route">>, <<(known(Method))/binary, " ", Route/binary>>} | Headers]};
-        _ ->
-            Conn
-    catch _:_ -> Conn
+    case route(get(?ROUTES), Conn) of
+        none -> Conn;
+        Name -> Conn#{resp_headers := [{<<"beamgate-route">>, <<(known(Method))/binary, " ", Name/binary>>} | Headers]}
     end.
 
-%% A forward has moved the first segments of the router's path to script_name.
-route(#{private := #{phoenix_router := Router} = Private, script_name := Script} = Conn) ->
-    #{method := Method, path_info := Path, host := Host} = Conn,
-    Outer = case Private of
-                #{Router := {Segments, _}} -> Segments;
-                #{Router := Segments} -> Segments
-            end,
-    'Elixir.Phoenix.Router':route_info(Router, Method, lists:nthtail(length(Outer), Script) ++ Path, Host);
-route(#{private := #{plug_route := {Route, _}}}) ->
-    #{route => Route};
-route(_) ->
+route([{_, Route}], _) ->
+    Route;
+route([_ | _] = Routes, _) ->
+    Segments = [binary:split(Route, <<"/">>, [global, trim_all]) || {_, Route} <- lists:reverse(Routes)],
+    iolist_to_binary([$/ | lists:join($/, lists:append(Segments))]);
+route(_, #{private := #{plug_route := {Route, _}}}) when is_binary(Route) ->
+    Route;
+route(_, _) ->
     none.
+
+%% The conn cannot tell the route: after an exit, the endpoint answers with a conn that no router has seen. All gateways
+%% share one handler, which stays, as this module does.
+watch_routers() ->
+    _ = try telemetry:attach(?MODULE, [phoenix, router_dispatch, start], fun ?MODULE:routed/4, nil)
+        catch _:_ -> no_telemetry
+        end,
+    ok.
+
+%% A forward makes script_name longer, so its pattern stays in front of the inner router's.
+-spec routed([atom()], map(), map(), nil) -> term().
+routed(_, _, #{route := Route, conn := #{script_name := Script}}, _) when is_binary(Route), is_list(Script) ->
+    Depth = length(Script),
+    case get(?ROUTES) of
+        undefined -> ok;
+        Routes -> put(?ROUTES, [{Depth, Route} | [Outer || {Above, _} = Outer <- Routes, Above < Depth]])
+    end;
+routed(_, _, _, _) ->
+    ok.
 
 %% A route may take any method, and a client may invent one.
 known(Method) ->

@@ -71,12 +71,27 @@ defmodule Trouble.Export do
   end
 end
 
+defmodule Trouble.V1 do
+  use Phoenix.Router
+
+  get("/users/:id", Trouble.Page, :v1)
+end
+
+defmodule Trouble.V2 do
+  use Phoenix.Router
+
+  get("/users/:id", Trouble.Page, :v2)
+end
+
 defmodule Trouble.Router do
   use Phoenix.Router
 
   put("/shop/basket/:id", Trouble.Page, :basket)
   get("/shop/orders", Trouble.Page, :orders)
   get("/shop/export", Trouble.Export, :export)
+  get("/shop/stock/:id", Trouble.Page, :stock)
+  forward("/shop/v1", Trouble.V1)
+  forward("/shop/v2", Trouble.V2)
   get("/shop/up", Trouble.Page, :up)
   get("/shop/members/:id", Trouble.Page, :members)
   get("/shop/cart", Trouble.Page, :cart, metadata: %{phoenix_live_view: {ShopWeb.CartLive, :show, [], %{}}})

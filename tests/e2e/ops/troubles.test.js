@@ -347,6 +347,11 @@ together("routes and LiveViews", [
 ]);
 
 together("more routes", [
+  ["a route exits", /^failures error: 100 % of the requests for `GET \/shop\/stock\/:id` fail/,
+    (from) => request(from, "/shop/stock/1.5"), broken("route stock", ":exit")],
+  ["one of two forwarded routers fails", /^failures error: 100 % of the requests for `GET \/shop\/v2\/users\/:id`/,
+    (from) => Promise.all(["v1", "v2"].map((name) => request(from, `/shop/${name}/users/7`))),
+    broken("route v2", "{:return, 500}")],
   ["a download always breaks off", /^failures error: 100 % of the requests for `GET \/shop\/export` fail/,
     (from) => Promise.all([request(from, "/shop/export"), page(from)]), broken("route export", ":raise")],
 ]);

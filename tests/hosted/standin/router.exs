@@ -1,9 +1,19 @@
 # Phoenix's router, for routes to plugs, and the signed session of a LiveView's page.
 
+# It keeps one handler for each event.
+defmodule :telemetry do
+  def attach(_id, event, function, config), do: :persistent_term.put({:telemetry, event}, {function, config})
+
+  def execute(event, measurements, metadata) do
+    with {function, config} <- :persistent_term.get({:telemetry, event}, :ok),
+         do: function.(event, measurements, metadata, config)
+  end
+end
+
 defmodule Phoenix.Router do
   defmacro __using__(_) do
     quote do
-      import Phoenix.Router, only: [get: 3, get: 4, put: 3]
+      import Phoenix.Router, only: [get: 3, get: 4, put: 3, forward: 2]
       Module.register_attribute(__MODULE__, :routes, accumulate: true)
       @before_compile Phoenix.Router
       def init(options), do: options
@@ -17,11 +27,15 @@ defmodule Phoenix.Router do
   defmacro put(path, plug, argument),
     do: quote(do: @routes({"PUT", unquote(path), unquote(plug), unquote(argument), []}))
 
+  defmacro forward(path, plug), do: quote(do: @routes({:*, unquote(path), unquote(plug), [], []}))
+
   defmacro __before_compile__(_), do: quote(do: def(__routes__, do: Enum.reverse(@routes)))
 
   def route_info(router, method, segments, _host) do
     Enum.find_value(router.__routes__(), :error, fn {verb, path, plug, argument, options} ->
-      if verb == method and fits?(String.split(path, "/", trim: true), segments),
+      pattern = String.split(path, "/", trim: true)
+
+      if (verb == method and fits?(pattern, segments)) or (verb == :* and List.starts_with?(segments, pattern)),
         do: Map.merge(options[:metadata] || %{}, %{route: path, plug: plug, plug_opts: argument})
     end)
   end
@@ -30,8 +44,14 @@ defmodule Phoenix.Router do
     conn = conn |> Plug.Conn.put_private(:phoenix_router, router) |> Plug.Conn.put_private(router, conn.script_name)
 
     case route_info(router, conn.method, conn.path_info, conn.host) do
-      %{plug: plug, plug_opts: argument} -> plug.call(conn, plug.init(argument))
-      :error -> Plug.Conn.send_resp(conn, 404, "404.html")
+      %{plug: plug, plug_opts: argument, route: route} = info ->
+        :telemetry.execute([:phoenix, :router_dispatch, :start], %{}, Map.put(info, :conn, conn))
+        forwards? = Enum.any?(router.__routes__(), &match?({:*, ^route, _, _, _}, &1))
+        {base, rest} = Enum.split(conn.path_info, if(forwards?, do: length(String.split(route, "/")) - 1, else: 0))
+        plug.call(%{conn | script_name: conn.script_name ++ base, path_info: rest}, plug.init(argument))
+
+      :error ->
+        Plug.Conn.send_resp(conn, 404, "404.html")
     end
   end
 
