@@ -64,6 +64,8 @@ void client_leave_node(struct hosted_client *c)
 static void on_close(struct hosted_client *c, const struct item *it)
 {
     bool valid = it->number >= CLOSE_NORMAL && it->number < 5000;
+    if (it->is_crash && c->transport->state == TRANSPORT_OPEN)
+        c->transport->end = TRANSPORT_CRASHED;
     transport_close_with(c->transport, valid ? (unsigned)it->number : CLOSE_SERVER_ERROR, it->bytes);
 }
 

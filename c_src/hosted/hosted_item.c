@@ -9,6 +9,8 @@
 
 enum { POLL_TOKEN_MAX = 2048 };
 
+enum { CODE_PROCESS_ENDED = 1006, CODE_CRASHED = 1011 };
+
 static bool read_number(struct term_reader *r, int64_t lowest, int64_t highest, int64_t *to)
 {
     return term_read_int(r, to) == BG_OK && *to >= lowest && *to <= highest;
@@ -64,8 +66,10 @@ static bool read_tagged(struct term_reader *r, struct item *to)
                (term_read_is_atom(r, "nil") || term_read_binary(r, &to->bytes) == BG_OK);
     }
     to->kind = ITEM_CLOSE;
-    return arity == 3 && slice_is(tag, "close") && read_number(r, 0, INT64_MAX, &to->number) &&
-           term_read_binary(r, &to->bytes) == BG_OK;
+    if (arity != 3 || !slice_is(tag, "close") || !read_number(r, 0, INT64_MAX, &to->number))
+        return false;
+    to->is_crash = to->number == CODE_PROCESS_ENDED;
+    return term_read_binary(r, &to->bytes) == BG_OK;
 }
 
 bool item_read(struct term_reader *r, struct item *to)
@@ -89,6 +93,10 @@ bool item_read(struct term_reader *r, struct item *to)
         to->kind = ITEM_REPEAT;
         return read_number(r, 0, UINT32_MAX, &to->number);
     case TERM_ATOM:
+        if (term_read_is_atom(r, "crashed")) {
+            *to = (struct item){.kind = ITEM_CLOSE, .id = to->id, .number = CODE_CRASHED, .is_crash = true};
+            return true;
+        }
         to->kind = term_read_is_atom(r, "too_large") ? ITEM_TOO_LARGE : ITEM_IDLE;
         if (to->kind == ITEM_TOO_LARGE || term_read_is_atom(r, "idle"))
             return true;

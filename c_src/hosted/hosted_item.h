@@ -28,6 +28,7 @@ struct item {
     handle_t id, channel;
     int64_t number; /* never negative */
     enum frame_type type;
+    bool is_crash; /* whether an ITEM_CLOSE comes of a crash of the client's process */
     struct slice bytes;
     struct term_pid pid;
     struct slice headers, options; /* terms */

@@ -173,7 +173,7 @@ void transport_close_with(struct transport *t, unsigned code, struct slice reaso
         transport_close(t, CLOSE_NORMAL);
         return;
     }
-    t->end = TRANSPORT_CLOSED_BY_US;
+    t->end = t->end == TRANSPORT_CRASHED ? t->end : TRANSPORT_CLOSED_BY_US;
     t->ops->close_with(t, code, reason);
     transport_ended(t);
 }

@@ -45,6 +45,7 @@
 -type last() :: {response, 100..999, headers(), binary()}
               | unavailable                                     % Nothing has run, so another node may be asked.
               | {close, 1000..4999, binary()}                   % 1006: no close frame, or status 500 before `upgraded`.
+              | crashed                                         % As a close with 1011, but the handler has raised.
               | leaving.                                        % The endpoint stops.
 -type options() :: #{handler := module(), timeout => timeout(), timeout_code := 1000 | 1002, compress := boolean(),
                      validate_text := boolean(), max_frame_size => limit(), max_fragmented_message_size => limit(),

@@ -132,7 +132,7 @@ terminate(Reason, C) ->
     _ = case Reason of
             _ when C =:= finished -> ok;
             {shutdown, _} -> finish({error, closed}, close(1006), C);
-            _ -> finish({error, Reason}, close(1011), C)
+            _ -> finish({error, Reason}, crashed, C)
         end,
     beamgate_host_owner:conceal().
 

@@ -111,6 +111,7 @@ enum transport_end {
     TRANSPORT_CLOSED_BY_US,
     TRANSPORT_CLOSED_BY_PEER,
     TRANSPORT_TIMED_OUT,
+    TRANSPORT_CRASHED, /* closed by us, since its process in the application has crashed */
     /* With the others, we have closed it for an error. */
     TRANSPORT_REFUSED,
     TRANSPORT_BAD_TEXT,

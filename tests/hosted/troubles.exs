@@ -117,6 +117,15 @@ defmodule Trouble.Shut do
   def id(_socket), do: nil
 end
 
+defmodule Trouble.Raw do
+  def child_spec(_), do: :ignore
+  def connect(_), do: {:ok, nil}
+  def init(state), do: {:ok, state}
+  def handle_in(_frame, state), do: Trouble.unless_broken("raw", {:stop, {:shutdown, :done}, state})
+  def handle_info(_message, state), do: {:ok, state}
+  def terminate(_reason, _state), do: :ok
+end
+
 defmodule Trouble.ErrorView do
   def render(template, _assigns), do: template
 end
@@ -127,6 +136,7 @@ defmodule Trouble.Endpoint do
   socket("/app", Trouble.Socket, longpoll: true)
   socket("/raises", Trouble.Socket, [])
   socket("/refuses", Trouble.Socket, [])
+  socket("/raw", Trouble.Raw, [])
   socket("/shut", Trouble.Shut, [])
   socket("/hangs", Trouble.Socket, [])
   socket("/checked", Trouble.Socket, websocket: [check_origin: true])

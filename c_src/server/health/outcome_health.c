@@ -28,14 +28,14 @@ static const struct {
     [ATTEMPT_ROUTE] = {"requests for ", " of ", "The console lists them, and the application's log may say why.", true},
     [ATTEMPT_FILE] = {"static files of ", "", "The console lists them, and the application's log may say why.", false},
     [ATTEMPT_CHANNEL] = {"channels of ", " on ", "The application's log has the exceptions.", true},
-    [ATTEMPT_SOCKET] = {"sockets on ", "", "The log has the details.", false},
+    [ATTEMPT_SOCKET] = {"sockets on ", "", "The log of the gateway or the application says more.", false},
     [ATTEMPT_HANDSHAKE] = {"new TLS connections", "", "Check the certificate's names, dates and chain.", false},
     [ATTEMPT_SESSION] = {"joins of LiveViews on ", "", "All nodes need the same secret_key_base.", false},
 };
 
 static const char *verb_of(enum outcome how, enum attempt_kind kind)
 {
-    if (kind == ATTEMPT_CHANNEL)
+    if (kind == ATTEMPT_CHANNEL || (kind == ATTEMPT_SOCKET && how == OUTCOME_FAILED))
         return "end with a crash";
     if (kind == ATTEMPT_SOCKET)
         return "are closed by the gateway";

@@ -131,7 +131,7 @@ function trouble([name, finding, attempt, turn]) {
     try {
       await awaitFinding(gateways, finding);
       for (const gateway of gateways) assert.doesNotMatch((await findingsOf(gateway)).join(), /secret database/);
-      if (/with a crash/.test(finding.source)) await onEach(hasCountedCrash);
+      if (/channels .* with a crash/.test(finding.source)) await onEach(hasCountedCrash);
       isBroken = false;
       await turn?.(false);
       await awaitFinding(gateways, new RegExp(finding.source.replace(/^\S+ \w+: /, "")), false);
@@ -398,6 +398,9 @@ it("Observer has pages, calls and LiveViews with their nodes, and the findings (
 });
 
 together("more of an application's sockets", [
+  // Once cured, the handler stops on purpose, which closes with the same code.
+  ["a socket's handler raises", /^failures error: .* sockets on \/raw end with a crash/,
+    (from) => talk(from, "/raw", "", [["hello"]]), broken("raw", ":raise")],
   ["a node has another secret_key_base", /^failures error: .* joins of LiveViews on \/app fail .*secret_key_base/,
     (from) => Promise.all(["home", "home", "old"].map((as) => live(from, "HomeLive", { as }))),
     broken("mount old", STALE)],
