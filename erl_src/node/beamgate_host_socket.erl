@@ -218,7 +218,8 @@ view({_, #{endpoint := Endpoint}}, Session, Url) ->
     'Elixir.Kernel':inspect(View).
 
 routed_view(Endpoint, Router, #{host := Host, path := Path}) ->
-    Segments = binary:split(Path, <<"/">>, [global, trim_all]) -- Endpoint:script_name(),
+    Parts = binary:split(Path, <<"/">>, [global, trim_all]) -- Endpoint:script_name(),
+    Segments = ['Elixir.URI':decode(Part) || Part <- Parts],
     #{phoenix_live_view := Live} = 'Elixir.Phoenix.Router':route_info(Router, <<"GET">>, Segments, Host),
     element(1, Live).
 

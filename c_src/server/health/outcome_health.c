@@ -30,7 +30,9 @@ static const struct {
     [ATTEMPT_CHANNEL] = {"channels of ", " on ", "The application's log has the exceptions.", true},
     [ATTEMPT_SOCKET] = {"sockets on ", "", "The log of the gateway or the application says more.", false},
     [ATTEMPT_HANDSHAKE] = {"new TLS connections", "", "Check the certificate's names, dates and chain.", false},
-    [ATTEMPT_SESSION] = {"joins of LiveViews on ", "", "All nodes need the same secret_key_base.", false},
+    [ATTEMPT_SESSION] = {"joins of LiveViews on ", "",
+                         "Check that all nodes have one secret_key_base, and that cookie and CSRF token arrive.",
+                         false},
 };
 
 static const char *verb_of(enum outcome how, enum attempt_kind kind)

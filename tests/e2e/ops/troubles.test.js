@@ -336,7 +336,7 @@ together("routes and LiveViews", [
     (from) => live(from, "FormLive", { as: "form" }, [...Array(5).fill("validate"), "save"]),
     broken("live save", ":raise")],
   ["one LiveView crashes when it is navigated to", /^failures error: 100 % of the joins of `ShopWeb\.CartLive` on/,
-    (from) => Promise.all([{ as: "cart", redirect: "https://shop.test/shop/cart?x=1" }, { as: "home" }].map(
+    (from) => Promise.all([{ as: "cart", redirect: "https://shop.test/shop/c%61rt?x=1" }, { as: "home" }].map(
       (params) => live(from, "HomeLive", params))), broken("mount cart", ":raise")],
   ["every token gets 401", /^refusals error: .* requests for `GET \/shop\/orders` are refused .*status 401/,
     (from) => request(from, "/shop/orders", { headers: { authorization: "Bearer old" } }),
