@@ -476,7 +476,7 @@ defmodule HostTest do
                  monitor = Process.monitor(pid)
                  send(pid, {:close, detail})
                  assert_receive {1, item}
-                 assert item == {:close, 1011, ""}
+                 assert item == :crashed
                  assert_receive {:DOWN, ^monitor, _, _, _}
                end) =~ "bad_close_detail"
       end
@@ -585,7 +585,7 @@ defmodule HostTest do
       [large, wrong, other] = for id <- 1..3, do: open(collector, id)
       push(large, {:binary, :binary.copy("x", @max_bytes + 1)})
       push(wrong, {:text, [:atom]})
-      for id <- 1..2, do: assert_receive({^id, {:close, 1011, ""}})
+      for id <- 1..2, do: assert_receive({^id, :crashed})
       assert_received {1, :too_large}
       push(other, {:text, "alive"})
       assert_receive {3, :text, "alive"}
