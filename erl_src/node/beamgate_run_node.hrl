@@ -4,19 +4,35 @@
 name_node(Port) ->
     _ = os:cmd("\"$BINDIR/epmd\" -daemon"),
     Stable = stable_name(Port),
-    {Name, Messages} =
-        case lists:keymember(Stable, 1, epmd_names(200)) of
-            false -> {Stable, []};
-            true -> {Stable ++ "-" ++ os:getpid(),
-                     [{notice, text(["the node's name has a suffix, since ", Stable, " still runs"])}]}
-        end,
-    case with_cookie(fun() -> start_distribution(list_to_atom(Name ++ "@127.0.0.1")) end) of
-        {ok, Supervisor} ->
-            ok = sys:install(kernel_sup, {fun(_, Event, _) -> give_way(Event, Supervisor) end, none}),
-            Messages;
-        {error, Reason} ->
-            [{error, text(io_lib:format("its VM cannot become a node: ~0tP", [Reason, 14]))}]
+    Kernel = whereis(kernel_sup),
+    Start = fun() -> take_name(Kernel, Stable) end,
+    Messages = Start(),
+    Ours = whereis(net_sup),
+    Front = spawn(fun() -> front(Kernel, Ours, Start) end),
+    unregister(kernel_sup),
+    register(kernel_sup, Front),
+    Messages.
+
+%% Another VM of the command may take the name between the question and the start.
+take_name(Kernel, Stable) ->
+    Start = fun(Name) -> with_cookie(fun() -> start_distribution(Kernel, list_to_atom(Name ++ "@127.0.0.1")) end) end,
+    case lists:keymember(Stable, 1, epmd_names(200)) orelse quietly(fun() -> Start(Stable) end) of
+        {ok, _} ->
+            [];
+        _ ->
+            case Start(Stable ++ "-" ++ os:getpid()) of
+                {ok, _} -> [{notice, text(["the node's name has a suffix, since ", Stable, " still runs"])}];
+                {error, Reason} -> [{error, text(io_lib:format("its VM cannot become a node: ~0tP", [Reason, 14]))}]
+            end
     end.
+
+%% The processes of a failed start write their reports a moment after they have answered.
+quietly(Start) ->
+    ok = logger:add_primary_filter(beamgate_run, {fun logger_filters:level/2, {stop, lteq, error}}),
+    Result = Start(),
+    _ = element(1, Result) =:= ok orelse receive after 4 * ?LOOK_MS -> true end,
+    ok = logger:remove_primary_filter(beamgate_run),
+    Result.
 
 epmd_names(Tries) ->
     case erl_epmd:names({127, 0, 0, 1}) of
@@ -37,25 +53,37 @@ stable_name(Port) ->
               end,
     lists:flatten(io_lib:format("~s-~12.16.0b", [Project, Hash])).
 
-%% This is what net_kernel:start/2 does, but the child is temporary, so that give_way/2 can stop it.
-start_distribution(Name) ->
+%% This is what net_kernel:start/2 does, so Node.stop/0 works. That function would call front/3.
+start_distribution(Kernel, Name) ->
     Options = #{name => Name, name_domain => longnames, clean_halt => false, supervisor => net_sup_dynamic},
     Before = application:get_env(kernel, inet_dist_use_interface),
     ok = application:set_env(kernel, inet_dist_use_interface, {127, 0, 0, 1}),
-    Result = supervisor:start_child(kernel_sup, #{id => beamgate_run, type => supervisor, restart => temporary,
-                                                  start => {erl_distribution, start_link, [Options]}}),
+    Result = supervisor:start_child(Kernel, #{id => net_sup_dynamic, type => supervisor, shutdown => 1000,
+                                              start => {erl_distribution, start_link, [Options]}}),
     ok = case Before of
              {ok, Interface} -> application:set_env(kernel, inet_dist_use_interface, Interface);
              undefined -> application:unset_env(kernel, inet_dist_use_interface)
          end,
     Result.
 
-%% A debug function runs before kernel_sup handles the application's own Node.start/2.
-give_way({in, {'$gen_call', _, {start_child, #{id := net_sup_dynamic}}}}, Supervisor) ->
-    ok = gen_server:stop(Supervisor),
-    done;
-give_way(_, _) ->
-    none.
+%% Has the name kernel_sup, and passes all messages on. For the application's own Node.start/2, our distribution gives
+%% way, and comes back if that call fails. A debug function could not remove the supervisor's child.
+front(Kernel, Ours, Start) ->
+    receive
+        {'$gen_call', From, {start_child, #{id := net_sup_dynamic} = Child}} ->
+            _ = whereis(net_sup) =:= Ours andalso supervisor:terminate_child(Kernel, net_sup_dynamic) =:= ok
+                andalso supervisor:delete_child(Kernel, net_sup_dynamic),
+            Result = supervisor:start_child(Kernel, Child),
+            Next = case whereis(net_sup) of
+                       undefined -> _ = (catch Start()), whereis(net_sup);
+                       _ -> Ours
+                   end,
+            gen_server:reply(From, Result),
+            front(Kernel, Next, Start);
+        Message ->
+            Kernel ! Message,
+            front(Kernel, Ours, Start)
+    end.
 
 %% Erlang writes a cookie into HOME. Where it cannot, it gets one from the other folder in which it looks.
 with_cookie(Start) ->

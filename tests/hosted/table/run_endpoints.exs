@@ -79,6 +79,9 @@ defmodule Umbrella do
   defp step("pause", _), do: Process.sleep(700)
   defp step("configure:" <> words, _), do: configure(words)
   defp step("name:" <> name, _), do: {:ok, _} = Node.start(String.to_atom(name), :longnames)
+  defp step("misname", _), do: {:error, _} = Node.start(:"no name@127.0.0.1", :longnames)
+  defp step("unname", _), do: if(Node.alive?(), do: :ok = Node.stop())
+  defp step("client", _), do: Application.put_env(:shop, Client, [url: "http://api.test"], persistent: true)
 
   defp step("handler", _),
     do: :ok = :gen_event.swap_handler(:erl_signal_server, {:erl_signal_handler, []}, {Umbrella.Handler, []})
