@@ -9,7 +9,7 @@ defmodule Mix.Tasks.Beamgate do
       mix beamgate ctl health
       mix beamgate --help
 
-  The gateway stops gracefully when Mix ends. In a terminal, `run` takes the place of Mix if a C compiler is installed.
+  The gateway stops gracefully when Mix ends. In a terminal, `run` takes the place of Mix.
   """
   use Mix.Task
 
@@ -57,26 +57,41 @@ defmodule Mix.Tasks.Beamgate do
     end
   end
 
-  # Returns only if the VM cannot be replaced.
+  # Returns only if the VM cannot be replaced, and the command can do without the terminal.
   @spec become(String.t(), [String.t()]) :: :ok
   defp become(program, args) do
-    if load_exec(Path.join(Path.dirname(program), "beamgate_exec-#{System.pid()}")) do
+    base = Path.join(Path.dirname(program), "beamgate_exec")
+
+    if load(base) or compile_and_load("#{base}-#{System.pid()}") do
       environment = for {name, value} <- System.get_env(), do: "#{name}=#{value}\0"
       __MODULE__.exec(Enum.map([program | args], &(&1 <> "\0")), environment)
     end
 
-    Mix.shell().error("Without a C compiler, the command cannot read the terminal. For IEx, use #{program} run")
+    if Enum.any?(args, &(&1 =~ ~r{(^|[\s/])iex(\s|$)})) do
+      command = Enum.map_join([program | args], " ", &shell_word/1)
+      Mix.raise("Mix cannot hand the terminal to IEx on this machine. Type this instead:\n\n    #{command}\n")
+    end
+
+    :ok
   end
 
-  @spec load_exec(Path.t()) :: boolean()
-  defp load_exec(base) do
+  @spec shell_word(String.t()) :: String.t()
+  defp shell_word(word) do
+    if word =~ ~r{\A[\w/.:@=,+-]+\z}, do: word, else: "'" <> String.replace(word, "'", "'\\''") <> "'"
+  end
+
+  # The Hex package brings the NIF built.
+  @spec load(Path.t()) :: boolean()
+  defp load(base), do: :erlang.load_nif(String.to_charlist(base), 0) == :ok
+
+  @spec compile_and_load(Path.t()) :: boolean()
+  defp compile_and_load(base) do
     compiler = System.find_executable("cc")
     headers = Path.join(:code.root_dir(), "usr/include")
     options = ["-shared", "-fPIC", "-I", headers, "-o", base <> ".so", base <> ".c"]
 
     compiler != nil and File.write(base <> ".c", @exec_code) == :ok and
-      match?({_, 0}, System.cmd(compiler, options, stderr_to_stdout: true)) and
-      :erlang.load_nif(String.to_charlist(base), 0) == :ok
+      match?({_, 0}, System.cmd(compiler, options, stderr_to_stdout: true)) and load(base)
   after
     Enum.each([".c", ".so"], &File.rm(base <> &1))
   end

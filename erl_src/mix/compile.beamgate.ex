@@ -60,7 +60,7 @@ defmodule Mix.Tasks.Compile.Beamgate do
     with {:ok, portable} <- Beamgate.Portable.find(sources),
          :ok <- install(portable, program),
          :ok <- Beamgate.Portable.try_to_run(program) do
-      :ok
+      install(Beamgate.Portable.exec_nif(sources), Path.join(app, "bin/beamgate_exec.so"))
     else
       :none ->
         build(sources, Path.join(app, "make"), program)

@@ -20,6 +20,10 @@ defmodule Beamgate.Portable do
     end
   end
 
+  @doc "Returns the built beamgate_exec.c for a machine that `find/1` has a program for."
+  @spec exec_nif(Path.t()) :: Path.t()
+  def exec_nif(sources), do: Path.join([sources, "programs", "exec", "#{@folders[own_machine()]}.so"])
+
   @doc "Starts a program once. An error is a sentence with what the shell or the dynamic linker has said."
   @spec try_to_run(Path.t()) :: :ok | {:error, String.t()}
   def try_to_run(program) do

@@ -27,7 +27,9 @@ describe("the portable programs", { skip }, () => {
 
   for (const [machine, elf] of [["amd64", "X86-64"], ["arm64", "AArch64"]]) {
     it(`${machine}: needs only glibc 2.34, OpenSSL 3 and zlib, and is stripped`, () => {
-      assert.match(readelf("--file-header", portable(machine)), new RegExp(`Machine: .*${elf}`));
+      for (const file of [portable(machine), portable("exec", `${machine}.so`)]) {
+        assert.match(readelf("--file-header", file), new RegExp(`Machine: .*${elf}`));
+      }
       const needed = readelf("--dynamic", portable(machine)).match(/(?<=NEEDED.*\[)lib.*(?=\])/g).sort();
       assert.deepEqual(needed, ["libc.so.6", "libcrypto.so.3", "libm.so.6", "libssl.so.3", "libz.so.1"]);
       const versions = readelf("--version-info", portable(machine));
@@ -136,6 +138,8 @@ describe("the package as a Mix dependency", { skip }, () => {
   it("compiles, runs and is released without a C compiler", async () => {
     assert.doesNotMatch(await mix(["compile"]), /warning|cannot| CC /);
     assert.match(await mix(["beamgate", "--version"]), /^beamgate \d/m);
+    const nif = path.join(project, "_build/prod/lib/beamgate/bin/beamgate_exec.so");
+    assert.equal(checksum(nif), checksum(portable("exec", "amd64.so")));
     await mix(["release"]);
     assert.equal(checksum(released()), checksum(portable("amd64")));
     assert.equal(fs.statSync(released()).mode & 0o777, 0o755);

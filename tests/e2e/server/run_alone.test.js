@@ -3,9 +3,11 @@
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
+const net = require("node:net");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Child, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { write } = require("../support/manual");
 const { buildUmbrella, connects } = require("../support/run_rig");
 
 let run, umbrella;
@@ -108,6 +110,42 @@ describe("an application under beamgate run", () => {
     assert.equal(node, "own@127.0.0.1");
   });
 
+  it("can stop distribution before it names its node (N-2102)", async () => {
+    const observe = async (app) => ({ node: await app.get("/node") });
+    const { node } = await same("Mix", () => ({ SHOP: "unname name:own@127.0.0.1 Shop" }), [], observe);
+    assert.equal(node, "own@127.0.0.1");
+  });
+
+  it("is served after its own Node.start/2 has failed (N-2102)", async () => {
+    const app = await start(umbrella.commands.Mix(), await freePort(), { SHOP: "misname Shop" }, { flags: [] }).open();
+    assert.match(await app.get("/node"), /^umbrella-\w{12}@127/);
+    await app.end();
+  });
+
+  it("takes the suffix when another VM is quicker to take the name (N-2102)", async (t) => {
+    const port = await freePort();
+    // This epmd lists no names, as if each had been taken a moment after the question.
+    const late = net.createServer((client) =>
+      client.on("error", () => {}).once("data", (request) => {
+        if (request.toString("latin1", 2) === "n") return client.end(Buffer.alloc(4));
+        const epmd = net.connect(run.epmdPort, "127.0.0.1").on("error", () => client.destroy());
+        epmd.write(request);
+        client.on("close", () => epmd.destroy()).pipe(epmd).pipe(client);
+      }),
+    );
+    const latePort = await freePort();
+    await new Promise((resolve) => late.listen(latePort, "127.0.0.1", resolve));
+    t.after(() => late.close());
+    const first = "elixir -e 'IO.puts(node()); File.touch!(System.get_env(~s(MARK))); Process.sleep(:infinity)'";
+    const script = `${first} & until [ -e "$MARK" ]; do sleep 0.1; done; ERL_EPMD_PORT=${latePort} exec "$@"`;
+    const command = ["sh", "-c", script, "sh", ...umbrella.commands.Mix()];
+    const app = await start(command, port, { MARK: path.join(run.dir, "named") }, { flags: [] }).open();
+    const [stable] = (await app.waitLine(/^umbrella-/)).split("@");
+    assert.match(await app.get("/node"), new RegExp(`^${stable}-\\d+@`));
+    assert.doesNotMatch(app.log(), /nodistribution|in use|REPORT/);
+    await app.kill("SIGTERM");
+  });
+
   async function nodeName(port, variables, via) {
     const app = await start(umbrella.commands.Mix(), port, variables, { flags: [], via }).open();
     const name = await app.get("/node");
@@ -158,7 +196,35 @@ describe("an application under beamgate run", () => {
     return ["elixir", "-e", code, "--"];
   };
 
-  for (const [how, program] of Object.entries({ "beamgate run": () => [BINARY], "mix beamgate run": asMixTask })) {
+  const withoutCompiler = () => {
+    const failing = write(run.dir, "no-cc/cc", "#!/bin/sh\nexit 1\n");
+    fs.chmodSync(failing, 0o755);
+    return ["env", `PATH=${path.dirname(failing)}:${process.env.PATH}`, ...asMixTask()];
+  };
+
+  const asPackage = () => {
+    const built = spawnSync("sh", ["rel/exec_nif.sh", "cc", path.join(run.dir, "beamgate_exec.so")], { cwd: ROOT });
+    assert.equal(built.status, 0, `${built.stderr}`);
+    return withoutCompiler();
+  };
+
+  it("names the command for IEx where Mix cannot hand over the terminal, and runs others quietly", async () => {
+    const task = async (...command) => {
+      const words = [...withoutCompiler(), "run", "--", ...command];
+      const app = start(inTerminal(words), await freePort(), { SHELL: "/bin/sh" });
+      return { code: (await app.exited).code, log: app.log() };
+    };
+    const iex = await task("iex", "-e", "IO.puts(6 * 7000)");
+    assert.equal(iex.code, 1, iex.log);
+    assert.ok(iex.log.includes(`${run.dir}/program run -- iex -e 'IO.puts(6 * 7000)'`), iex.log);
+    assert.doesNotMatch(iex.log, /42000/);
+    const other = await task("echo", "has run");
+    assert.match(other.log, /has run/);
+    assert.doesNotMatch(other.log, /terminal|compiler/);
+  });
+
+  const ways = { "beamgate run": () => [BINARY], "mix beamgate run": asMixTask, "the package's NIF": asPackage };
+  for (const [how, program] of Object.entries(ways)) {
     it(`has IEx, straight lines and Ctrl-C by ${how} (N-2106)`, async () => {
       const port = await freePort();
       const command = [...program(), "run", "--", "iex", "-S", "mix", "run", "--no-compile"];
