@@ -154,9 +154,9 @@ it("a stream that never ends holds up a stopping endpoint only for its shutdown_
 
 it("a repeated request gets the part of its body that came while it waited", async () => {
   const repeats = await gateway.gauge("page_repeats_total");
-  const request = begin(port, "/upload", { headers: { "Content-Length": 2 } });
+  const request = begin(port, "/upload/repeated", { headers: { "Content-Length": 2 } });
   request.write("a");
-  await eventually(async () => (await gateway.gauge("pages_in_flight")) === 1, "the node has it");
+  await eventually(async () => (await noted(b, "repeated")) === "begun", "the node has it");
   const before = readyCount(b);
   await b.run("Application.stop(:table)");
   await eventually(async () => (await gateway.gauge("page_repeats_total")) > repeats, "it waits");

@@ -50,6 +50,7 @@ defmodule Pages.Routes do
     do: conn |> inform(103, [{"link", "</app.css>; rel=preload"}]) |> send_resp(200, "after hints")
 
   def call(%{path_info: ["upload"]} = conn), do: upload(conn, 0, :erlang.md5_init())
+  def call(%{path_info: ["upload", name]} = conn), do: note(name, "begun") && upload(conn, 0, :erlang.md5_init())
 
   def call(%{path_info: ["accept", name]} = conn) do
     conn = send_resp(conn, 202, "accepted")
