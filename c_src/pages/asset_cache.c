@@ -323,7 +323,7 @@ bool asset_checked(struct asset *a, uint64_t node, unsigned status)
     asset_set_checking(a, false);
     if (is_about_request(status))
         return false;
-    if (!a->is_digested || (!has_failed && (status != 404 || node == a->origin))) {
+    if (!a->is_digested || (!has_failed && node == a->origin)) {
         remove_asset(a);
         return false;
     }
@@ -332,6 +332,13 @@ bool asset_checked(struct asset *a, uint64_t node, unsigned status)
         a->is_orphan = node != a->origin;
     }
     return true;
+}
+
+/* An answer of the same length is probably the same, and only lacks the room to be compared. */
+void asset_superseded(struct asset *a, int64_t length)
+{
+    if (length != (int64_t)a->body->bytes.len)
+        remove_asset(a);
 }
 
 /* Many applications redirect every unknown request, so a redirect only makes the answers due. */

@@ -50,9 +50,11 @@ uint64_t asset_origin(const struct asset *a);
 enum asset_state asset_state(const struct asset *a, bool origin_is_ready);
 /* Makes a due answer ASSET_CHECKING for at most ASSET_PATIENCE_US, or due again. */
 void asset_set_checking(struct asset *a, bool is_checking);
-/* Ends a check whose answer does not become a fill. status is 0 if the node gave none, and node is 0 if none was ready.
+/* Ends a check whose answer is not immutable. status is 0 if the node gave none, and node is 0 if none was ready.
  * Returns true if the client gets the kept answer in place of the node's. Otherwise a may have been removed. */
 bool asset_checked(struct asset *a, uint64_t node, unsigned status);
+/* Takes the length, or -1, of a check's immutable answer that is not collected. a is removed or stays due. */
+void asset_superseded(struct asset *a, int64_t length);
 /* Takes the status with which a node has answered a request that may change its URL (RFC 9111 section 4.4). */
 void asset_cache_invalidate(struct asset_cache *c, uint32_t application, const struct page_head *request,
                             unsigned status);

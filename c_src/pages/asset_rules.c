@@ -218,3 +218,13 @@ bool asset_judge(const struct page_head *request, struct slice lines, struct ass
     to->reflected = find_reflected(request, to);
     return !to->reflected.len;
 }
+
+/* A visitor can provoke a reflection, so one says nothing about the file. */
+bool asset_is_immutable(const struct page_head *request, struct slice lines)
+{
+    struct asset_terms terms = {0};
+    bool is_immutable = asset_judge(request, lines, &terms) || terms.reflected.len;
+    buf_fini(&terms.vary);
+    buf_fini(&terms.replayed);
+    return is_immutable;
+}

@@ -24,5 +24,7 @@ bool asset_judge(const struct page_head *request, struct slice lines, struct ass
 
 /* Appends the values that the request has for the names in `vary`, so that other values give other bytes. */
 void asset_put_variant(const struct page_head *request, struct slice vary, struct buf *out);
+/* Tells whether a 200 with these header lines is of the kind that is kept. */
+bool asset_is_immutable(const struct page_head *request, struct slice lines);
 
 #endif

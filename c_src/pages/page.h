@@ -113,9 +113,9 @@ void page_fail(struct page *p, unsigned status, const char *why);
 void page_asset_begin(struct page *p);
 /* Returns the node that a check or a search asks next, or NULL for any. */
 struct page_node *page_asset_node(struct page *p);
-/* Takes the node's final status, or 0 if it gives none or no node is ready. Returns true if the client is served by the
- * cache or another node instead; the page may then be gone. */
-bool page_asset_turns_away(struct page *p, unsigned status);
+/* Takes the node's final head, or NULL if it gives none or no node is ready. Returns true if the client is served by
+ * the cache or another node instead; the page may then be gone. */
+bool page_asset_turns_away(struct page *p, const struct http_exchange_head *head);
 /* Takes the head that the client is about to get. The response may become PAGE_COLLECTED. */
 void page_asset_take_head(struct page *p, const struct http_exchange_head *head);
 /* Takes the orderly end of the node's response. */

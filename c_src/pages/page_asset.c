@@ -162,10 +162,12 @@ struct page_node *page_asset_node(struct page *p)
     return origin && page_node_is_sound(origin) ? origin : NULL;
 }
 
-bool page_asset_turns_away(struct page *p, unsigned status)
+bool page_asset_turns_away(struct page *p, const struct http_exchange_head *head)
 {
     const struct page_node *n = p->upstream ? p->upstream->node : NULL;
-    struct asset *a = status != 200 ? end_check(p) : NULL;
+    unsigned status = head ? head->status : 0;
+    bool is_version = p->asset.role == ASSET_CHECKS && status == 200 && asset_is_immutable(&p->head, head->headers);
+    struct asset *a = is_version ? NULL : end_check(p);
     if (a && asset_checked(a, n ? n->identity : 0, status)) {
         page_leave_node(p, status != 0);
         answer_from(p, a);
@@ -187,7 +189,7 @@ static void on_patience(struct timer *t)
 {
     struct page *p = container_of(t, struct page, asset.patience);
     if (p->asset.role != ASSET_WAITS) {
-        page_asset_turns_away(p, 0);
+        page_asset_turns_away(p, NULL);
         return;
     }
     struct asset *a = asset_is_digested(page_head_path(&p->head)) ? find(p) : NULL;
@@ -223,7 +225,7 @@ void page_asset_take_head(struct page *p, const struct http_exchange_head *head)
     }
     struct asset *a = end_check(p);
     if (a)
-        asset_checked(a, n->identity, head->status);
+        asset_superseded(a, n->reloads_code ? -1 : head->length);
 }
 
 void page_asset_take_end(struct page *p)

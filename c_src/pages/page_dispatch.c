@@ -71,7 +71,7 @@ void page_dispatch(struct page *p)
     if (try_nodes(p, false))
         return;
     hosted_hasten(app->all->o.hosted, app->index);
-    if (!page_asset_turns_away(p, 0))
+    if (!page_asset_turns_away(p, NULL))
         wait_for_node(p);
 }
 

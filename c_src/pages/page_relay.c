@@ -41,7 +41,7 @@ static const char *why_lost(const struct upstream *u)
 
 static void fail_on_node(struct page *p, const char *why)
 {
-    if (p->status || !page_asset_turns_away(p, 0))
+    if (p->status || !page_asset_turns_away(p, NULL))
         page_fail(p, 502, why);
 }
 
@@ -312,7 +312,7 @@ static void take_response(struct page *p)
     if (in.len && p->response == PAGE_AWAITED)
         p->response = PAGE_HEAD;
     int rc = p->status ? BG_OK : in.len && !page_head_is_sent(p) ? BG_EINVAL : take_head(p, &in, &head);
-    if (rc == BG_OK && head.status && page_asset_turns_away(p, head.status))
+    if (rc == BG_OK && head.status && page_asset_turns_away(p, &head))
         return;
     if (rc == BG_OK)
         rc = pass_response(p, &head, &in);

@@ -119,6 +119,21 @@ it("a successful DELETE ends an answer at once, and the log says why another is 
   await gateway.waitLine(/an asset is not cached.* header="X-Mine"/);
 });
 
+it("a catch-all route of the next version replaces no digested file", async (t) => {
+  const [old, next] = nodes;
+  const answers = { index: `"<html>"`, login: "302", guard: "401" };
+  const names = Object.keys(answers).map((name) => digested(name));
+  const gateway = await start([old, next]);
+  for (const name of names) await offer([old], name, `"script"`);
+  for (const name of names) assert.equal(told(await get(gateway, name)), "200 script");
+  for (const [name, body] of Object.entries(answers))
+    await next.run(`Pages.Routes.offer("${digested(name)}", [], ${body})`);
+  t.after(() => old.run("Application.start(:table)"));
+  await old.run("Application.stop(:table)");
+  for (const name of [...names, ...names]) assert.equal(told(await get(gateway, name)), "200 script", name);
+  assert.ok((await asked(next, names[0])) > 0);
+});
+
 it("a node that fails, dies or hangs neither ends a search nor replaces its 404", async () => {
   const gateway = await start(nodes, { cache: false });
   const [broken, old] = [nodes[0], nodes[1]];

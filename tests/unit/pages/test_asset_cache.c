@@ -279,8 +279,10 @@ static void a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied(
         {"/a", OTHER, 500, false, GONE},
         {"/a", 0, 0, false, GONE},
         {"/a-" DIGEST, ORIGIN, 404, false, GONE},
-        {"/a-" DIGEST, OTHER, 403, false, GONE},
-        {"/a-" DIGEST, OTHER, 200, false, GONE},
+        {"/a-" DIGEST, ORIGIN, 403, false, GONE},
+        {"/a-" DIGEST, ORIGIN, 200, false, GONE},
+        {"/a-" DIGEST, OTHER, 403, true, 60},
+        {"/a-" DIGEST, OTHER, 200, true, 60},
         {"/a-" DIGEST, OTHER, 404, true, 60},
         {"/a-" DIGEST, OTHER, 500, true, 3},
         {"/a-" DIGEST, ORIGIN, 0, true, 3},
@@ -298,6 +300,16 @@ static void a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied(
             timers.now_us += SECOND_US;
         assert_int_equal(fresh_s, rows[i].fresh_s);
     }
+}
+
+static void an_answer_without_room_ends_only_one_of_another_length(void **state)
+{
+    (void)state;
+    answer("/a", "", YEAR, SLICE_LIT("old"));
+    asset_superseded(kept("/a", ""), 3);
+    assert_non_null(kept("/a", ""));
+    asset_superseded(kept("/a", ""), 4);
+    assert_null(kept("/a", ""));
 }
 
 static void a_new_answer_replaces_the_old_one_but_not_its_aliases(void **state)
@@ -366,6 +378,7 @@ int main(void)
         CASE(bodies_that_are_still_sent_stay_bounded),
         CASE(an_answer_is_due_after_a_while_or_without_its_node),
         CASE(a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied),
+        CASE(an_answer_without_room_ends_only_one_of_another_length),
         CASE(a_new_answer_replaces_the_old_one_but_not_its_aliases),
         CASE(a_change_of_a_url_ends_all_its_variants),
         CASE(a_hit_has_the_standard_headers),
