@@ -179,6 +179,11 @@ static struct slice host_name(const struct http_head *h)
     return remote_host(h, &(const struct client_source){0}, &port);
 }
 
+struct slice hosted_base(const struct hosted *h, uint32_t application)
+{
+    return slice_str(h->apps[application].base);
+}
+
 bool hosted_take_base(const struct hosted *h, uint32_t application, struct slice *path)
 {
     const char *base = h->apps[application].base;

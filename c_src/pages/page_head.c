@@ -137,6 +137,32 @@ void page_head_strip(struct page_head *head, uint32_t len)
     head->is_below_base = true;
 }
 
+static struct slice without_port(struct slice host)
+{
+    size_t len = host.len;
+    while (len && host.ptr[len - 1] >= '0' && host.ptr[len - 1] <= '9')
+        len--;
+    return len && host.ptr[len - 1] == ':' ? slice_make(host.ptr, len - 1) : host;
+}
+
+/* Plug.SSL repeats the path that it has got. Any other redirect may mean another application of the host. */
+void page_head_mend_redirect(const struct page_head *head, struct slice base, struct buf *lines)
+{
+    struct slice url = http_line_value(buf_slice(lines), SLICE_LIT("location")), target = page_head_target(head);
+    struct slice host = without_port(http_line_value(page_head_lines(head), SLICE_LIT("host")));
+    if (head->is_secure || !slice_take(&url, SLICE_LIT("https://")) || url.len <= target.len)
+        return;
+    struct slice path = slice_drop(url, url.len - target.len);
+    if (!slice_eq(path, target) || !slice_eq_nocase(without_port(slice_make(url.ptr, url.len - target.len)), host))
+        return;
+    size_t at = (size_t)(path.ptr - (const char *)lines->data);
+    if (!buf_reserve(lines, base.len))
+        return;
+    memmove(lines->data + at + base.len, lines->data + at, lines->len - at);
+    memcpy(lines->data + at, base.ptr, base.len);
+    lines->len += base.len;
+}
+
 void page_head_put(const struct page_head *head, const char *secret, struct buf *out)
 {
     const uint8_t *text = head->text.data;

@@ -24,6 +24,9 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
                     const char *address_header, bool adds_forwarding) MUST_CHECK;
 /* Takes the first len bytes off the path, of which at least "/" is left. */
 void page_head_strip(struct page_head *head, uint32_t len);
+/* Takes the header lines of a redirect for a head that has lost base. Puts base back if the redirect only leads from
+ * http to https (U-2450). */
+void page_head_mend_redirect(const struct page_head *head, struct slice base, struct buf *lines);
 /* Appends the whole head for the listener with that secret, or for the endpoint's own port if the secret is empty. */
 void page_head_put(const struct page_head *head, const char *secret, struct buf *out);
 /* Appends the request that a listener answers with 204 if the secret is its own. */

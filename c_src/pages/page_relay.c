@@ -165,6 +165,8 @@ static int take_head(struct page *p, struct slice *in, struct http_exchange_head
             rc = http_reply_head(&p->reply, in, slice_is(page_head_method(&p->head), "HEAD"), &all->text);
         if (rc != BG_OK)
             return rc;
+        if (p->head.is_below_base && p->reply.status / 100 == 3)
+            page_head_mend_redirect(&p->head, hosted_base(all->o.hosted, p->app->index), &all->text);
         *head = (struct http_exchange_head){p->reply.status, p->reply.reason, buf_slice(&all->text), p->reply.length};
         if (head->status >= 200)
             return BG_OK;

@@ -67,6 +67,8 @@ void hosted_count_route(struct hosted *h, uint32_t application, struct slice rou
 /* Returns the index of the application that fits the request's host name and the port best, or -1 (H-011). Only those
  * with `pages` count. */
 int hosted_application_for(const struct hosted *h, const struct http_head *head, uint16_t port);
+/* Returns the sub-path that is taken off that application's requests, which may be empty. */
+struct slice hosted_base(const struct hosted *h, uint32_t application);
 /* Takes that application's sub-path off the path, which may become empty. Returns false if the path is not below it. */
 bool hosted_take_base(const struct hosted *h, uint32_t application, struct slice *path);
 /* Tells whether a path, as it is spelled, is a route of one of that application's sockets. This includes the sockets

@@ -6,7 +6,7 @@ const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { eventually } = require("../harness");
 const { startGateway, startNode, startRun } = require("../support/pages_rig");
-const { ask } = require("../../hosted/table/page_rows");
+const { ask, begin } = require("../../hosted/table/page_rows");
 
 const UPGRADE = {
   Connection: "Upgrade",
@@ -83,6 +83,22 @@ it("a sub-path leads neither past the list of sockets nor to the gateway's own r
   assert.equal(await upgrade(sockets, "/eu/shop/live/websocket"), 101);
   for (const target of ["/eu/shop/seen", "/eu/shop/health"])
     assert.equal((await ask(sockets.port, target)).status, 404);
+});
+
+it("a redirect to https gets its prefix back, and no other does (U-2450)", async () => {
+  const gateway = await start([entry("pages: true, strip_url_path: true")]);
+  async function redirected(target, to) {
+    await node.run(`Pages.Routes.offer("a", [{"location", "${to}"}], 301)`);
+    const response = await begin(gateway.port, target).end().answered;
+    response.destroy();
+    return response.headers.location;
+  }
+  for (const site of ["https://shop.test", "https://shop.test:8443"])
+    assert.equal(await redirected("/eu/shop/assets/a?b", `${site}/assets/a?b`), `${site}/eu/shop/assets/a?b`);
+  const others = ["", "http://shop.test", "https://other.test", "https://shop.test/eu/shop"];
+  for (const to of [...others.map((site) => `${site}/assets/a?b`), "https://shop.test/assets/a"])
+    assert.equal(await redirected("/eu/shop/assets/a?b", to), to);
+  assert.equal(await redirected("/assets/a", "https://shop.test/assets/a"), "https://shop.test/assets/a");
 });
 
 it("two applications share a host in either order, but a sub-path takes nothing from a named host", async (t) => {
