@@ -39,17 +39,18 @@ struct asset_body {
 };
 
 struct asset {
-    struct list of_pool, of_body, of_target;
+    struct list of_pool, of_body, of_target, of_audits;
     struct pool *pool;
     struct target *target;
     struct asset_body *body;
     struct slice key, lines;
     size_t bytes; /* its charge in the pool */
     uint64_t number, hits, kept_us, used_us;
-    uint64_t origin, due_us, checking_until_us;
+    uint64_t origin, due_us, checking_until_us, audit_us;
     uint32_t application, age_s, max_age_s;
     bool is_used, is_digested;
     bool is_orphan; /* whether its last check was made without its origin */
+    bool is_former; /* whether an audit has found that another node lacks it */
     char text[];
 };
 
@@ -58,6 +59,7 @@ struct asset_cache {
     struct metrics *metrics;
     struct map targets, assets, bodies;
     struct pool firsts, aliases;
+    struct list audits; /* digested answers, by audit_us */
     size_t loose_bytes;
     uint64_t numbers, clearings;
     struct buf key; /* scratch space */
@@ -145,6 +147,7 @@ static void remove_asset(struct asset *a)
     leave_pool(a);
     list_remove(&a->of_body);
     list_remove(&a->of_target);
+    list_remove(&a->of_audits);
     map_del(&c->assets, a->key);
     drop_empty_target(c, a->target);
     if (list_empty(&body->assets)) {
@@ -354,6 +357,90 @@ void asset_cache_invalidate(struct asset_cache *c, uint32_t application, const s
     }
 }
 
+/* ---- audits ---- */
+
+static void plan_audit(struct asset *a)
+{
+    list_remove(&a->of_audits);
+    list_append(&a->body->cache->audits, &a->of_audits);
+    a->audit_us = now_of(a) + DIGESTED_TRUST_US;
+}
+
+bool asset_cache_has_audits(const struct asset_cache *c)
+{
+    return !list_empty(&c->audits);
+}
+
+/* Invented keys are aliases, so these go first when there are more answers than audits. */
+static bool is_overdue(const struct asset *a)
+{
+    return now_of(a) - a->audit_us > (first_of(a->body) == a ? DIGESTED_TRUST_US : DIGESTED_TRUST_US / 6);
+}
+
+bool asset_audit_next(struct asset_cache *c, struct asset_audit *to)
+{
+    struct asset *a = list_empty(&c->audits) ? NULL : container_of(c->audits.next, struct asset, of_audits);
+    if (!a || now_of(a) < a->audit_us)
+        return false;
+    *to = (struct asset_audit){.application = a->application, .origin = a->origin, .is_former = a->is_former};
+    if (is_overdue(a) && !a->is_former) {
+        remove_asset(a);
+        return true;
+    }
+    to->key = a->key;
+    plan_audit(a);
+    return true;
+}
+
+static void put_varying(struct slice vary, struct slice values, struct buf *out)
+{
+    while (vary.len) {
+        struct slice name = slice_split(&vary, ',');
+        for (struct slice all = slice_split(&values, '\n'); all.len;) {
+            struct slice value = slice_split(&all, '\r');
+            if (!slice_eq_nocase(name, SLICE_LIT("host")))
+                buf_printf(out, "%.*s: %.*s\r\n", (int)name.len, name.ptr, (int)value.len, value.ptr);
+        }
+    }
+}
+
+bool asset_audit_put_request(const struct asset_cache *c, struct slice key, struct buf *out)
+{
+    const struct asset *a = map_get(&c->assets, key);
+    struct slice url = slice_split(&key, '\n'), digits = slice_split(&key, '\n');
+    size_t host_len = 0;
+    for (size_t i = 0; i < digits.len; i++)
+        host_len = host_len * 10 + (size_t)(digits.ptr[i] - '0');
+    slice_split(&url, ' ');
+    bool is_secure = slice_is(slice_split(&url, ':'), "https");
+    url = slice_drop(url, strlen("//"));
+    buf_puts(out, "HEAD ");
+    buf_add_slice(out, slice_drop(url, host_len));
+    if (host_len)
+        buf_printf(out, " HTTP/1.1\r\nhost: %.*s\r\n", (int)host_len, url.ptr);
+    else
+        buf_puts(out, " HTTP/1.0\r\n");
+    put_varying(a->target->vary, key, out);
+    buf_puts(out, "\r\n");
+    return is_secure;
+}
+
+/* A node that takes the origin's place may have other content, so the next request is a check. */
+void asset_audited(struct asset_cache *c, const struct asset_audit *audit, uint64_t node, unsigned status,
+                   bool is_immutable)
+{
+    struct asset *a = map_get(&c->assets, audit->key);
+    if (!a || a->origin != audit->origin || status < 200 || status >= 500 || is_about_request(status))
+        return;
+    a->is_former = status != 200 || !is_immutable;
+    if (a->is_former && node == a->origin) {
+        remove_asset(a);
+    } else if (!a->is_former && node != a->origin) {
+        a->origin = node;
+        a->due_us = 0;
+    }
+}
+
 /* ---- new answers ---- */
 
 static struct slice copy_to(char **room, struct slice bytes)
@@ -392,7 +479,9 @@ static void renew(struct asset *a, const struct asset_fill *f)
     a->origin = f->origin;
     a->due_us = f->begun_us + (f->is_digested ? DIGESTED_TRUST_US : ASSET_TRUST_US);
     a->checking_until_us = 0;
-    a->is_orphan = false;
+    a->is_orphan = a->is_former = false;
+    if (a->is_digested)
+        plan_audit(a);
 }
 
 static void add_asset(const struct asset_fill *f, struct target *t, struct asset_body *body, size_t bytes)
@@ -411,6 +500,7 @@ static void add_asset(const struct asset_fill *f, struct target *t, struct asset
     a->lines = copy_to(&room, buf_slice(&f->terms.replayed));
     a->application = f->application;
     a->is_digested = f->is_digested;
+    list_init(&a->of_audits);
     renew(a, f);
     list_append(&body->assets, &a->of_body);
     list_append(&t->assets, &a->of_target);
@@ -558,6 +648,7 @@ struct asset_cache *asset_cache_new(const struct timers *timers, struct metrics 
         return NULL;
     c->timers = timers;
     c->metrics = metrics;
+    list_init(&c->audits);
     map_init(&c->targets);
     map_init(&c->assets);
     map_init(&c->bodies);

@@ -59,6 +59,25 @@ void asset_superseded(struct asset *a, int64_t length);
 void asset_cache_invalidate(struct asset_cache *c, uint32_t application, const struct page_head *request,
                             unsigned status);
 
+/* ---- audits: checks of digested answers that no request has caused (U-2451) ---- */
+
+struct asset_audit {
+    struct slice key; /* valid like a pointer to an answer; empty if the answer was overdue, and has been removed */
+    uint64_t origin;
+    uint32_t application;
+    bool is_former; /* whether another node is known to lack the file */
+};
+
+/* Tells whether any answer will need an audit. */
+bool asset_cache_has_audits(const struct asset_cache *c);
+/* Takes the answer whose turn has come, and plans its next audit. Returns false if there is none. */
+bool asset_audit_next(struct asset_cache *c, struct asset_audit *to);
+/* Appends a HEAD request with all that the valid key holds. Returns whether its scheme is https. */
+bool asset_audit_put_request(const struct asset_cache *c, struct slice key, struct buf *out);
+/* Takes the node's answer. audit->key is a copy, since the answer may have been removed. */
+void asset_audited(struct asset_cache *c, const struct asset_audit *audit, uint64_t node, unsigned status,
+                   bool is_immutable);
+
 /* ---- new answers ---- */
 
 /* Begins to collect the node's answer of 200 to a plain request, with these header lines and that length, or -1. The

@@ -230,8 +230,10 @@ void page_asset_take_head(struct page *p, const struct http_exchange_head *head)
 
 void page_asset_take_end(struct page *p)
 {
-    if (p->asset.fill)
+    if (p->asset.fill) {
         p->asset.body = asset_fill_keep(p->asset.fill);
+        asset_audits_start(part_of(p));
+    }
     p->asset.fill = NULL;
     end_check(p);
 }

@@ -1,6 +1,6 @@
 /*
  * page_pool.c: the connections to a node's listener. One is busy with a request, settles, or is idle. The check of the
- * port also counts as settling, since it has no request.
+ * port and a probe also count as settling, since they have no page.
  */
 #include "pages_internal.h"
 
@@ -41,6 +41,8 @@ static void enter(struct upstream *u, struct list *list, conn_fn *changed, uint6
 /* A reset leaves no port in TIME_WAIT, on either side (U-036). */
 static void close_upstream(struct upstream *u)
 {
+    if (u->probe)
+        asset_probe_end(u->probe, 0, SLICE_NONE);
     metric_dec(part_of(u)->o.metrics, METRIC_PAGE_CONNECTIONS);
     list_remove(&u->link);
     conn_reset(u->conn);
@@ -319,4 +321,45 @@ void pool_check(struct page_node *n)
         n->settling_count++;
     else
         page_node_reached(n, strerror(errno));
+}
+
+/* ---- the probe of an asset ---- */
+
+static void on_probing(struct conn *c)
+{
+    struct upstream *u = c->owner;
+    struct buf *text = &part_of(u)->text;
+    struct slice in = buf_slice(&c->in);
+    struct http_reply reply;
+    int rc;
+    buf_reset(text);
+    if (u->connecting && !c->failure) {
+        u->connecting = false;
+        page_head_put(&u->probe->head, u->node->secret, text);
+        if (buf_ok(text))
+            conn_write(c, buf_slice(text));
+        return;
+    }
+    if (in.len && !in.ptr[0])
+        in = slice_drop(in, in.len < PAGE_NOTICE_BYTES ? in.len : PAGE_NOTICE_BYTES);
+    do {
+        buf_reset(text);
+        rc = http_reply_head(&reply, &in, true, text);
+    } while (rc == BG_OK && reply.status < 200);
+    if (rc == BG_EMORE && !has_ended(c))
+        return;
+    asset_probe_end(u->probe, rc == BG_OK ? reply.status : 0, buf_slice(text));
+    u->probe = NULL;
+    close_settling(u);
+}
+
+bool pool_probe(struct page_node *n, struct asset_probe *probe)
+{
+    bool has_room = entrance_has_descriptor(n->app->all->edge.entrance);
+    struct upstream *u = has_room ? open_upstream(n, &n->settling, on_probing) : NULL;
+    if (!u)
+        return false;
+    u->probe = probe;
+    n->settling_count++;
+    return true;
 }

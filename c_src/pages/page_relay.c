@@ -137,13 +137,12 @@ void page_send_request(struct page *p)
  * write. What the gateway sends after these goes to a fresh process (U-031). */
 static int take_notice(struct page *p, struct slice *in)
 {
-    enum { NOTICE_BYTES = 9 };
     if (!in->len || in->ptr[0] || p->ends_at || !p->upstream->node->secret[0])
         return BG_OK;
-    if (in->len < NOTICE_BYTES)
+    if (in->len < PAGE_NOTICE_BYTES)
         return BG_EMORE;
     uint64_t left = get_be64((const uint8_t *)in->ptr + 1);
-    *in = slice_drop(*in, NOTICE_BYTES);
+    *in = slice_drop(*in, PAGE_NOTICE_BYTES);
     p->ends_at = p->upstream->conn->received - in->len + left;
     return BG_OK;
 }

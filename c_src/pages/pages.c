@@ -130,6 +130,7 @@ void pages_free(struct pages *all)
     hosted_watch(all->o.hosted, NULL);
     edge_set_pages(all->o.edge, NULL);
     page_end_all(all);
+    timer_disarm(all->o.timers, &all->audits);
     timer_disarm(all->o.timers, &all->drain);
     timer_disarm(all->o.timers, &all->stalls);
     timer_disarm(all->o.timers, &all->checked);

@@ -11,8 +11,9 @@
  *   page_report.c   its outcome, and its line in the access log
  *   page_head.c     its head as the node gets it
  *   asset_search.c  the other nodes that are asked for a digested asset
+ *   asset_audit.c   the questions whether nodes still have the digested assets that are kept
  *   asset_cache.c   the immutable answers that are kept
- *   asset_rules.c   what these two read in paths and headers
+ *   asset_rules.c   what these read in paths and headers
  */
 #ifndef BEAMGATE_PAGES_INTERNAL_H
 #define BEAMGATE_PAGES_INTERNAL_H
@@ -24,7 +25,16 @@
 #include "page_head.h"
 #include "pages/pages.h"
 
-enum { ASSET_SEARCH_NODES = 8, ASSET_SEARCH_SLOTS = 1024 };
+enum { ASSET_SEARCH_NODES = 8, ASSET_SEARCH_SLOTS = 1024, ASSET_PROBES = 16 };
+
+/* The request of an audit. */
+struct asset_probe {
+    struct pages *all; /* NULL while the slot is free */
+    struct asset_audit audit;
+    struct buf key;
+    struct page_head head;
+    uint64_t node;
+};
 
 /* What the searches for assets share. An allowance is used up until the time that stands here. */
 struct asset_searches {
@@ -44,6 +54,8 @@ struct pages {
     struct list awaiting_checks; /* requests that wait for another's check of a kept answer */
     struct timer checked;        /* armed when a check has ended */
     struct asset_searches searches;
+    struct asset_probe probes[ASSET_PROBES];
+    struct timer audits; /* running while digested answers are kept */
     struct timer drain;
     struct timer stalls;   /* running while there are requests */
     struct buf text, room; /* scratch space */
@@ -131,9 +143,18 @@ struct page_node *asset_search_next(const struct page_app *app, struct asset_sea
 void asset_search_end(struct pages *pages, const struct asset_search *s, struct slice path, uint64_t client,
                       unsigned status);
 
+/* ---- asset_audit.c ---- */
+
+/* Called when an answer has been kept. */
+void asset_audits_start(struct pages *all);
+/* Takes the node's status and header lines, or 0 without an answer, and frees the slot. */
+void asset_probe_end(struct asset_probe *probe, unsigned status, struct slice lines);
+
 /* ---- page_pool.c ---- */
 
 struct page;
+
+enum { PAGE_NOTICE_BYTES = 9 }; /* what a listener may put before a status line (U-031) */
 
 struct upstream {
     struct conn *conn;
@@ -142,6 +163,7 @@ struct upstream {
     struct page *page;  /* NULL unless the connection is busy */
     uint64_t delivered; /* lower bound of the bytes that the node has acknowledged */
     uint32_t stalled_s; /* time in which the node was seen to acknowledge nothing (U-034) */
+    struct asset_probe *probe; /* NULL unless the connection is an audit's */
     bool connecting;
     bool answered; /* whether it is among node->answered_count */
     bool orphan;   /* whether its listener is not watched any more */
@@ -156,6 +178,8 @@ enum upstream_end { UPSTREAM_CLOSE, UPSTREAM_SETTLE, UPSTREAM_KEEP };
 void pool_release(struct upstream *u, enum upstream_end end);
 /* Tries the node's port. page_node_reached() follows, perhaps at once, unless pool_close_idle() comes first. */
 void pool_check(struct page_node *n);
+/* Sends the probe's request on a connection of its own. If this returns true, asset_probe_end() follows. */
+bool pool_probe(struct page_node *n, struct asset_probe *probe) MUST_CHECK;
 /* Closes all connections that have no request. */
 void pool_close_idle(struct page_node *n);
 /* The callback of all->stalls. */

@@ -134,6 +134,24 @@ it("a catch-all route of the next version replaces no digested file", async (t) 
   assert.ok((await asked(next, names[0])) > 0);
 });
 
+it("a deleted file goes without a request, and so does not come back in a deploy (U-2451)", async (t) => {
+  const [old, next] = nodes;
+  const [script, upload] = [digested("quiet"), "passport-Scan0001.jpg"];
+  const gateway = await start([old, next]);
+  const listed = async () => (await gateway.ctl("assets", "--json")).out.includes(upload);
+  for (const name of [script, upload]) await offer([old], name, `"${name}"`);
+  for (const name of [script, upload]) assert.equal((await get(gateway, `${name}?vsn=d`)).body, name);
+  await withdraw([old], upload);
+  assert.ok(await listed());
+  await sleep(60000);
+  await eventually(async () => !(await listed()), "the upload has gone", 20000);
+  assert.equal(await asked(old, script), 2);
+  t.after(() => old.run("Application.start(:table)"));
+  await old.run("Application.stop(:table)");
+  assert.equal((await get(gateway, `${upload}?vsn=d`)).status, 404);
+  assert.equal((await get(gateway, `${script}?vsn=d`)).body, script);
+});
+
 it("a node that fails, dies or hangs neither ends a search nor replaces its 404", async () => {
   const gateway = await start(nodes, { cache: false });
   const [broken, old] = [nodes[0], nodes[1]];

@@ -312,6 +312,46 @@ static void an_answer_without_room_ends_only_one_of_another_length(void **state)
     assert_null(kept("/a", ""));
 }
 
+/* Returns whether the answer is still kept. */
+static bool audit(uint64_t node, unsigned status, bool is_immutable)
+{
+    struct asset_audit next;
+    assert_false(asset_audit_next(cache, &next));
+    timers.now_us += DIGESTED_TRUST_US;
+    assert_true(asset_audit_next(cache, &next));
+    asset_audited(cache, &next, node, status, is_immutable);
+    return asset_cache_has_audits(cache);
+}
+
+static void an_audit_ends_what_the_last_node_that_had_it_denies(void **state)
+{
+    (void)state;
+    answer("/a-" DIGEST, "", YEAR, SLICE_LIT("x"));
+    assert_true(audit(ORIGIN, 200, true) && audit(ORIGIN, 503, false) && audit(OTHER, 404, false));
+    assert_false(audit(ORIGIN, 200, false));
+    answer("/a-" DIGEST, "", YEAR, SLICE_LIT("x"));
+    assert_true(audit(OTHER, 200, true));
+    assert_int_equal(asset_state(kept("/a-" DIGEST, ""), true), ASSET_DUE);
+    assert_false(audit(OTHER, 404, false));
+}
+
+static void an_audit_asks_with_the_key_and_aliases_give_way_in_a_backlog(void **state)
+{
+    struct asset_audit next;
+    (void)state;
+    answer("/a-" DIGEST "?b", "Cookie: c\r\nX-A: 1\r\nX-A: 2\r\n", YEAR "vary: x-a\r\n", SLICE_LIT("x"));
+    answer("/a-" DIGEST "?c", "", YEAR, SLICE_LIT("x"));
+    timers.now_us += DIGESTED_TRUST_US + 11 * SECOND_US;
+    assert_true(asset_audit_next(cache, &next));
+    assert_false(asset_audit_put_request(cache, next.key, &lines));
+    assert_true(slice_is(buf_slice(&lines), "HEAD /a-" DIGEST "?b HTTP/1.1\r\nhost: a\r\nx-a: 1\r\nx-a: 2\r\n\r\n"));
+    assert_true(asset_audit_next(cache, &next) && !next.key.len);
+    assert_null(kept("/a-" DIGEST "?c", ""));
+    timers.now_us += 2 * DIGESTED_TRUST_US + SECOND_US;
+    assert_true(asset_audit_next(cache, &next));
+    assert_false(asset_cache_has_audits(cache));
+}
+
 static void a_new_answer_replaces_the_old_one_but_not_its_aliases(void **state)
 {
     (void)state;
@@ -379,6 +419,8 @@ int main(void)
         CASE(an_answer_is_due_after_a_while_or_without_its_node),
         CASE(a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied),
         CASE(an_answer_without_room_ends_only_one_of_another_length),
+        CASE(an_audit_ends_what_the_last_node_that_had_it_denies),
+        CASE(an_audit_asks_with_the_key_and_aliases_give_way_in_a_backlog),
         CASE(a_new_answer_replaces_the_old_one_but_not_its_aliases),
         CASE(a_change_of_a_url_ends_all_its_variants),
         CASE(a_hit_has_the_standard_headers),
