@@ -47,9 +47,9 @@ static void put_forwarding(struct buf *out, const struct http_head *h, const str
         put_header(out, &made[i]);
 }
 
-/* The host and the length are never dropped, whatever Connection names. */
+/* The host and the length are never dropped, whatever Connection names. Nor is a proxy's header that would be missed. */
 static void put_headers(struct buf *out, const struct http_head *h, const struct client_source *from,
-                        const char *address_header)
+                        const char *address_header, bool adds_forwarding)
 {
     char room[256];
     struct slice hops = join_hops(h, room, sizeof(room));
@@ -58,8 +58,10 @@ static void put_headers(struct buf *out, const struct http_head *h, const struct
     for (const struct http_header *it = h->headers; it < h->headers + h->headers_count; it++) {
         bool is_host = slice_eq_nocase(it->name, SLICE_LIT("host"));
         bool needed = is_host || slice_eq_nocase(it->name, SLICE_LIT("content-length"));
+        bool is_promised = adds_forwarding &&
+                           list_names(SLICE_LIT("x-forwarded-for,x-forwarded-proto,x-forwarded-host"), it->name);
         if (needed ? is_host && h->authority.len
-                   : http_is_hop_header(it->name) || list_names(hops, it->name) ||
+                   : http_is_hop_header(it->name) || (list_names(hops, it->name) && !is_promised) ||
                          slice_eq_nocase(it->name, SLICE_LIT(CLIENT_HEADER)) ||
                          forwarding_is_untrusted(it->name, from, address_header))
             continue;
@@ -107,7 +109,7 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
     out->target_len = (uint32_t)text->len - out->method_len - 1;
     buf_puts(text, h->minor ? " HTTP/1.1\r\n" : " HTTP/1.0\r\n");
     out->lines_at = (uint32_t)text->len;
-    put_headers(text, h, from, address_header);
+    put_headers(text, h, from, address_header, adds_forwarding);
     if (adds_forwarding)
         put_forwarding(text, h, from);
     buf_puts(text, out->chunked ? "transfer-encoding: chunked\r\n" : "");

@@ -76,6 +76,7 @@ static void forwarding_headers_are_added_once_unless_a_trusted_proxy_has_sent_th
     check("GET / HTTP/1.0\r\n\r\n", &from, "AB", "GET / HTTP/1.0\r\n" ADDED CLIENT);
     from.forwarded = true;
     check(GET FORWARDING "\r\n", &from, "AB", GET FORWARDING ADDED CLIENT);
+    check(GET "Connection: x-forwarded-for\r\n" ADDED "\r\n", &from, "AB", GET ADDED "x-forwarded-host: a\r\n" CLIENT);
     adds_forwarding = false;
 }
 
