@@ -47,7 +47,8 @@ static void put_forwarding(struct buf *out, const struct http_head *h, const str
         put_header(out, &made[i]);
 }
 
-/* The host and the length are never dropped, whatever Connection names. Nor is a proxy's header that would be missed. */
+/* The host and the length are never dropped, whatever Connection names. Nor is a proxy's header that would be missed.
+ */
 static void put_headers(struct buf *out, const struct http_head *h, const struct client_source *from,
                         const char *address_header, bool adds_forwarding)
 {
@@ -58,8 +59,8 @@ static void put_headers(struct buf *out, const struct http_head *h, const struct
     for (const struct http_header *it = h->headers; it < h->headers + h->headers_count; it++) {
         bool is_host = slice_eq_nocase(it->name, SLICE_LIT("host"));
         bool needed = is_host || slice_eq_nocase(it->name, SLICE_LIT("content-length"));
-        bool is_promised = adds_forwarding &&
-                           list_names(SLICE_LIT("x-forwarded-for,x-forwarded-proto,x-forwarded-host"), it->name);
+        bool is_promised =
+            adds_forwarding && list_names(SLICE_LIT("x-forwarded-for,x-forwarded-proto,x-forwarded-host"), it->name);
         if (needed ? is_host && h->authority.len
                    : http_is_hop_header(it->name) || (list_names(hops, it->name) && !is_promised) ||
                          slice_eq_nocase(it->name, SLICE_LIT(CLIENT_HEADER)) ||

@@ -159,10 +159,10 @@ enum { PAGE_NOTICE_BYTES = 9 }; /* what a listener may put before a status line 
 struct upstream {
     struct conn *conn;
     struct page_node *node;
-    struct list link;   /* in one of the node's three lists */
-    struct page *page;  /* NULL unless the connection is busy */
-    uint64_t delivered; /* lower bound of the bytes that the node has acknowledged */
-    uint32_t stalled_s; /* time in which the node was seen to acknowledge nothing (U-034) */
+    struct list link;          /* in one of the node's three lists */
+    struct page *page;         /* NULL unless the connection is busy */
+    uint64_t delivered;        /* lower bound of the bytes that the node has acknowledged */
+    uint32_t stalled_s;        /* time in which the node was seen to acknowledge nothing (U-034) */
     struct asset_probe *probe; /* NULL unless the connection is an audit's */
     bool connecting;
     bool answered; /* whether it is among node->answered_count */
