@@ -14,6 +14,7 @@
 extern const struct node_module beamgate_drain;
 
 enum {
+    ABANDONED_MAX = 4096,
     START_PAUSE_US = 60 * 1000 * 1000,
     CLOSED_US = 3 * 1000 * 1000 /* time after the last question in which an ordinary node has gone */
 };
@@ -74,6 +75,59 @@ void call_drain_enlist(struct callee *callee, const struct dist_link *l)
         give_up(callee, SLICE_NONE);
 }
 
+/* ---- functions whose clients have left ---- */
+
+struct abandoned_call {
+    int64_t tag;
+    uint64_t until_us;
+};
+
+static struct abandoned_call *abandoned_calls(const struct callee *callee, size_t *count)
+{
+    *count = callee->drain.abandoned.len / sizeof(struct abandoned_call);
+    return (void *)callee->drain.abandoned.data;
+}
+
+static uint32_t count_abandoned(const struct callee *callee)
+{
+    size_t count;
+    const struct abandoned_call *calls = abandoned_calls(callee, &count);
+    uint32_t running = 0;
+    for (size_t i = 0; i < count; i++)
+        running += calls[i].until_us > callee->code.calls->timers->now_us;
+    return running;
+}
+
+/* A write should not be cut off because its client has left. In a full list, the call that times out first gives way. */
+void call_drain_abandon(const struct call *call)
+{
+    if (call->calls->watcher.drain_ms == 0 || call->uncounted || (call->spawned && !call->left_to_run))
+        return;
+    const struct abandoned_call added = {call_tag(call->self), call->timeout.timer.deadline_us};
+    size_t count, first = 0;
+    struct abandoned_call *calls = abandoned_calls(call->callee, &count);
+    if (count < ABANDONED_MAX) {
+        buf_add(&call->callee->drain.abandoned, &added, sizeof(added));
+        return;
+    }
+    for (size_t i = 1; i < count; i++)
+        if (calls[i].until_us < calls[first].until_us)
+            first = i;
+    calls[first] = added;
+}
+
+void call_drain_on_stale(struct callee *callee, int64_t tag)
+{
+    size_t count;
+    struct abandoned_call *calls = abandoned_calls(callee, &count);
+    for (size_t i = 0; i < count; i++)
+        if (calls[i].tag == tag) {
+            calls[i] = calls[count - 1];
+            buf_truncate(&callee->drain.abandoned, (count - 1) * sizeof(*calls));
+            return;
+        }
+}
+
 /* ---- the node's questions ---- */
 
 static void begin_phase(struct callee *callee, enum drain_phase phase)
@@ -91,9 +145,7 @@ static void begin_phase(struct callee *callee, enum drain_phase phase)
 static bool has_work(const struct callee *callee, struct slice node)
 {
     const struct remote_calls *rc = callee->code.calls;
-    const struct call_drain *drain = &callee->drain;
-    return drain->awaited > 0 || (drain->abandoned > 0 && rc->timers->now_us < drain->abandoned_until_us) ||
-           rc->watcher.has_streams(rc->watcher.ctx, node);
+    return callee->drain.awaited > 0 || count_abandoned(callee) > 0 || rc->watcher.has_streams(rc->watcher.ctx, node);
 }
 
 /* The first phase may take half of the time. */
@@ -110,7 +162,7 @@ static bool is_busy(struct callee *callee, struct slice node)
         drain->phase = DRAIN_OVER;
         log_warning("cluster", "a node stops although calls or streams are still running there",
                     "node=%s calls=%u waited_ms=%u hint=\"to give them more time, raise drain.node_timeout_ms\"",
-                    log_text(node), drain->awaited, rc->watcher.drain_ms);
+                    log_text(node), drain->awaited + count_abandoned(callee), rc->watcher.drain_ms);
     }
     return false;
 }

@@ -23,6 +23,7 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
         buf_init(&callee->code.modules, 0);
         list_init(&callee->code.waiting);
         buf_init(&callee->batch.calls, 0);
+        buf_init(&callee->drain.abandoned, 0);
     }
     return callee;
 }
@@ -32,6 +33,7 @@ static void callee_free(struct remote_calls *rc, struct callee *callee)
     timer_disarm(rc->timers, &callee->status_timer);
     timer_disarm(rc->timers, &callee->batch.turn_end);
     buf_fini(&callee->batch.calls);
+    buf_fini(&callee->drain.abandoned);
     buf_fini(&callee->code.modules);
     free(callee->user);
     free(callee);
@@ -196,12 +198,12 @@ void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome o
     rc->following_up = outer;
 }
 
-void call_count_stale(struct remote_calls *rc, const struct dist_link *l)
+void call_count_stale(struct remote_calls *rc, const struct dist_link *l, int64_t tag)
 {
     struct callee *callee = peer_get(&rc->callees, dist_link_handle(l));
     metric_inc(rc->metrics, METRIC_CALLS_STALE);
-    if (callee && callee->drain.abandoned > 0)
-        callee->drain.abandoned--;
+    if (callee)
+        call_drain_on_stale(callee, tag);
 }
 
 /* ---- tags ---- */
@@ -238,22 +240,10 @@ void call_kill_worker(struct remote_calls *rc, struct dist_link *l, struct slice
     buf_fini(&ref);
 }
 
-/* A write should not be cut off because its client has left, so a stopping node waits for such a function too. */
-static void note_abandoned(const struct call *call)
-{
-    struct call_drain *drain = &call->callee->drain;
-    if (call->uncounted || (call->spawned && !call->left_to_run))
-        return;
-    drain->abandoned++;
-    if (call->timeout.timer.deadline_us > drain->abandoned_until_us)
-        drain->abandoned_until_us = call->timeout.timer.deadline_us;
-}
-
 /* Before the worker is known there is nothing to do: its SPAWN_REPLY will find no call, and that stops it. */
 static void stop_work(struct remote_calls *rc, const struct call *call)
 {
     struct dist_link *l = cluster_link_by_handle(rc->cluster, call->callee->link);
-    note_abandoned(call);
     if (!call->has_worker || !l)
         return;
     struct term_pid worker = call->worker;
@@ -280,6 +270,7 @@ void remote_call_cancel(struct remote_calls *rc, handle_t h)
     struct call *call = slots_get(&rc->slots, h);
     if (!call || call == rc->open)
         return;
+    call_drain_abandon(call);
     stop_work(rc, call);
     call_drop(rc, call);
 }

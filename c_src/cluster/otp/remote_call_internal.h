@@ -101,9 +101,8 @@ enum drain_phase { DRAIN_NONE, DRAIN_FINISH, DRAIN_CLOSE, DRAIN_OVER };
 /* What call_drain.c knows of a node. */
 struct call_drain {
     enum drain_phase phase;
-    uint32_t awaited;            /* calls with that flag */
-    uint32_t abandoned;          /* functions that run on after their calls were cancelled or timed out */
-    uint64_t abandoned_until_us; /* the latest timeout of those calls */
+    uint32_t awaited;         /* calls with that flag */
+    struct buf abandoned;     /* functions that run on after their calls were cancelled, as struct abandoned_call */
     uint64_t enlist_after_us; /* the earliest time for the next attempt; UINT64_MAX during and after one that works */
     uint64_t since_us;        /* the time of the first question */
     uint64_t closed_until_us; /* the end of the time in which the node gets no new request */
@@ -175,6 +174,10 @@ struct remote_calls {
 
 /* Asks the node to wait for our calls when it stops, unless it has been asked or the watcher wants no wait. */
 void call_drain_enlist(struct callee *callee, const struct dist_link *l);
+/* Notes a call that is being cancelled. If its function runs on, it is awaited until the call's timeout (E-2211). */
+void call_drain_abandon(const struct call *call);
+/* Takes the late answer of a call that was cancelled or has timed out. */
+void call_drain_on_stale(struct callee *callee, int64_t tag);
 /* Takes a message with the tag of the entry. False: it says that the node has refused the entry. */
 bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct slice message) MUST_CHECK;
 
@@ -217,7 +220,7 @@ struct call *call_new(struct remote_calls *rc, struct callee *callee, bool spawn
 /* Undoes call_new() at any stage. */
 void call_drop(struct remote_calls *rc, struct call *call);
 /* Counts the end of a call that had been given up. */
-void call_count_stale(struct remote_calls *rc, const struct dist_link *l);
+void call_count_stale(struct remote_calls *rc, const struct dist_link *l, int64_t tag);
 /* The one way a committed call ends with its callback. */
 void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome outcome, struct slice value);
 /* The handle as a non-negative 63-bit integer: one bit of the generation is lost, two billion calls of the same slot

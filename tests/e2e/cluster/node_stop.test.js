@@ -33,6 +33,7 @@ defmodule Ledger do
     rows = [
       {"anywhere", :write, nodes: both, choose_node_mode: :round_robin},
       {"slow", :slow, []},
+      {"brief", :gated, timeout: 100},
       {"sync", :gated, hooks},
       {"async", :gated, response_type: :async},
       {"none", :gated, response_type: :none},
@@ -118,6 +119,11 @@ async function tool(gateway, id) {
   return post(gateway, "/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params });
 }
 
+async function leave(gateway, conn) {
+  await conn.close();
+  await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "the request has ended");
+}
+
 async function whereCallsGo(gateway, count = 10) {
   const conn = await open(gateway);
   const nodes = new Set();
@@ -174,8 +180,7 @@ it("waits for a function whose client has left, and then runs the node's own shu
   const conn = await ask(gateway, "sync", "left");
   await waiting(old, 1);
   await enlisted(old, 1);
-  await conn.close();
-  await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "the request has ended");
+  await leave(gateway, conn);
   await old.run("System.stop()");
   await gateway.waitLine(STOPPING);
   await old.run(`Process.sleep(300); ${RELEASE}`);
@@ -254,6 +259,26 @@ it("is not held up by gateways that hang, die, or lack the option (E-2214)", asy
     for (const conn of conns) conn.terminate();
   }
 });
+
+for (const ends of ["left", "late"])
+  it(`tells a function that has timed out from one whose client has left: ${ends} ends (E-2211)`, async (t) => {
+    const old = await startOld(t);
+    const gateway = await startGateway(t, ends, LONG);
+    assert.equal((await lastAnswer(await ask(gateway, "brief", "late"))).success, false);
+    await waiting(old, 1);
+    await old.run(":persistent_term.put(:late, :ets.first(:ledger_gates)); :ets.delete_all_objects(:ledger_gates)");
+    const conn = await ask(gateway, "async", "left");
+    await waiting(old, 1);
+    await enlisted(old, 1);
+    await leave(gateway, conn);
+    await old.run(ends === "left" ? RELEASE : "send(:persistent_term.get(:late), :go)");
+    await eventually(() => ledger().includes(ends), "one function ends");
+    old.process.kill("SIGTERM");
+    await gateway.waitLine(STOPPING);
+    if (ends === "late") await old.run(`Process.sleep(300); ${RELEASE}`);
+    await promptly(() => old.exit, "the node stops");
+    assert.ok(ledger().includes("left"));
+  });
 
 it("a node without Elixir finishes its calls (E-2210)", async (t) => {
   fs.writeFileSync(
