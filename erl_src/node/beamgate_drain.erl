@@ -1,11 +1,14 @@
 %% Makes a node that stops in order wait for the gateways' calls, before its applications stop (E-2210).
 %% call_drain.c is the other side.
 %%
-%% The wait is the kernel's shutdown_func, so it covers SIGTERM and init:stop/0 and needs no process. The environment of
-%% an application with this module's name has an entry for each gateway, and the functions that this one has replaced.
+%% The wait is the kernel's shutdown_func, which covers each way to init:stop/0. But that runs in the application
+%% controller, which then answers nobody. So after SIGTERM the node waits earlier, before OTP's handler runs (E-2250).
+%%
+%% The environment of an application with this module's name has an entry for each gateway, and the functions that this
+%% one has replaced.
 -module(beamgate_drain).
 
--export([enlist/3, stop/1]).
+-export([enlist/3, stop/1, on_signal_event/3]).
 -export_type([to_gateway/0, to_node/0]).
 
 %% The gateway answers each question at once. During `finish` it still sends calls that no other node can take.
@@ -13,21 +16,22 @@
 -type to_node() :: {reference(), busy | done}.
 -type phase() :: finish | close.
 -type tag() :: non_neg_integer().
--type gateway() :: {pid(), tag(), TimeoutMs :: pos_integer()}.
+-type gateway() :: {pid(), tag(), TimeoutMs :: pos_integer(), link()}.
+-type link() :: {node(), Controller :: pid() | port()} | false.
 
 -define(PAUSE_MS, 20).
 -define(SILENT_MS, 2000).
 
 -spec enlist(pid(), tag(), TimeoutMs :: pos_integer()) -> ok.
 enlist(Gateway, Tag, TimeoutMs) ->
-    _ = [application:unset_env(?MODULE, node(Pid))
-         || {Pid, _, _} <- gateways(), not lists:member(node(Pid), nodes(connected))],
-    application:set_env(?MODULE, node(Gateway), {Gateway, Tag, TimeoutMs}),
+    _ = [application:unset_env(?MODULE, node(Pid)) || {Pid, _, _, _} <- entries() -- gateways()],
     case application:get_env(kernel, shutdown_func, none) of
         {?MODULE, stop} -> ok;
         {_, _} = Other -> install(lists:usort([Other | replaced()]));
         _ -> install(replaced())
-    end.
+    end,
+    watch_signals(),
+    application:set_env(?MODULE, node(Gateway), {Gateway, Tag, TimeoutMs, link_to(Gateway)}).
 
 install(Replaced) ->
     application:set_env(?MODULE, replaced, Replaced),
@@ -36,7 +40,46 @@ install(Replaced) ->
 replaced() -> application:get_env(?MODULE, replaced, []).
 
 -spec gateways() -> [gateway()].
-gateways() -> [Gateway || {_, {_, _, _} = Gateway} <- application:get_all_env(?MODULE)].
+gateways() -> [Gateway || {Pid, _, _, Link} = Gateway <- entries(), Link =:= link_to(Pid), Link =/= false].
+
+entries() -> [Gateway || {_, {_, _, _, _} = Gateway} <- application:get_all_env(?MODULE)].
+
+%% Another gateway may have taken the name of one that has gone.
+-spec link_to(pid()) -> link().
+link_to(Pid) -> lists:keyfind(node(Pid), 1, erlang:system_info(dist_ctrl)).
+
+%%% SIGTERM
+
+%% The agent of `beamgate run` holds the signal back for a drain that has to come first.
+watch_signals() ->
+    try
+        undefined = whereis(beamgate_run),
+        ok = sys:install(erl_signal_server, {?MODULE, fun ?MODULE:on_signal_event/3, none}),
+        note_handlers()
+    catch _:_ -> ok
+    end.
+
+%% A handler of the application's own may want the node to serve on, so only OTP's are known to stop it at once.
+note_handlers() ->
+    try
+        Handlers = gen_event:which_handlers(erl_signal_server) -- [prim_tty_sighandler],
+        application:set_env(?MODULE, stops_at_sigterm, Handlers =:= [erl_signal_handler])
+    catch exit:_ -> ok
+    end.
+
+%% A debug function of erl_signal_server, which runs before the handlers. Calls with a tuple change them.
+-spec on_signal_event(none, term(), term()) -> none.
+on_signal_event(_, {in, {notify, sigterm}}, _) ->
+    _ = application:get_env(?MODULE, stops_at_sigterm, false) andalso element(1, init:get_status()) =/= stopping
+        andalso application:set_env(?MODULE, has_waited, wait() =:= ok),
+    none;
+on_signal_event(_, {in, {_, _, Call}}, _) when is_tuple(Call) ->
+    _ = spawn(fun note_handlers/0),
+    none;
+on_signal_event(_, _, _) ->
+    none.
+
+%%% The wait
 
 %% Runs in the application controller. A replaced function may be this one of another release, and call this one back.
 %% Any other reason than shutdown means that a permanent application has ended, which is no orderly stop.
@@ -44,34 +87,42 @@ gateways() -> [Gateway || {_, {_, _, _} = Gateway} <- application:get_all_env(?M
 stop(Reason) ->
     case put(?MODULE, has_run) of
         undefined ->
-            _ = Reason =:= shutdown andalso drain(gateways()),
+            _ = Reason =:= shutdown andalso not application:get_env(?MODULE, has_waited, false) andalso wait(),
             lists:foreach(fun({M, F}) -> try M:F(Reason) catch _:_ -> ok end end, replaced());
         has_run ->
             ok
     end.
 
-%% Each gateway keeps to its own timeout, so the deadline is only a safeguard.
--spec drain([gateway()]) -> [gateway()].
-drain(Gateways) ->
-    Deadline = now_ms() + lists:max([0 | [Ms || {_, _, Ms} <- Gateways]]) + 10 * ?PAUSE_MS,
-    await(close, await(finish, Gateways, Deadline), Deadline).
+%% A process of its own keeps late answers out of the caller's mailbox.
+-spec wait() -> ok.
+wait() ->
+    try spawn_monitor(fun drain/0) of {_, Monitor} -> receive {'DOWN', Monitor, _, _, _} -> ok end
+    catch error:system_limit -> drain()
+    end.
 
-%% Asks until no gateway is busy, and returns those that still answer.
--spec await(phase(), [gateway()], Deadline :: integer()) -> [gateway()].
-await(Phase, Gateways, Deadline) ->
-    Asked = [{Gateway, Ref} || Gateway <- Gateways, Ref <- [make_ref()], ask(Phase, Gateway, Ref)],
+%% Each gateway keeps to its own timeout, so the deadline is only a safeguard.
+-spec drain() -> ok.
+drain() ->
+    Deadline = now_ms() + lists:max([0 | [Ms || {_, _, Ms, _} <- gateways()]]) + 10 * ?PAUSE_MS,
+    _ = await(close, await(finish, [], Deadline), Deadline),
+    ok.
+
+%% Asks until no gateway is busy, and returns those that have fallen silent. Gateways may enlist meanwhile.
+-spec await(phase(), Silent :: [gateway()], Deadline :: integer()) -> [gateway()].
+await(Phase, Silent, Deadline) ->
+    Asked = [{Gateway, Ref} || Gateway <- gateways() -- Silent, Ref <- [make_ref()], ask(Phase, Gateway, Ref)],
     Until = min(now_ms() + ?SILENT_MS, Deadline),
     Answers = [{Gateway, receive {Ref, Answer} -> Answer after max(Until - now_ms(), 0) -> silent end}
                || {Gateway, Ref} <- Asked],
-    Left = [Gateway || {Gateway, Answer} <- Answers, Answer =/= silent],
+    Lost = [Gateway || {Gateway, silent} <- Answers] ++ Silent,
     case lists:keymember(busy, 2, Answers) andalso now_ms() < Deadline of
-        true -> receive after ?PAUSE_MS -> await(Phase, Left, Deadline) end;
-        false -> Left
+        true -> receive after ?PAUSE_MS -> await(Phase, Lost, Deadline) end;
+        false -> Lost
     end.
 
 %% Another process waits for a busy link.
 -spec ask(phase(), gateway(), reference()) -> boolean().
-ask(Phase, {Pid, Tag, _}, Ref) ->
+ask(Phase, {Pid, Tag, _, _}, Ref) ->
     Question = {Tag, {Phase, self(), Ref}},
     case erlang:send(Pid, Question, [noconnect, nosuspend]) of
         nosuspend ->

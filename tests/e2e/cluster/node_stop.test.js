@@ -21,6 +21,7 @@ defmodule Ledger do
     receive do: (:go -> write(id))
   end
 
+  def configure(id), do: gated(id) && Application.put_env(:ledger, :id, id) && node()
   def stream(id, %{stream_pid: pid}), do: is_pid(spawn(fn -> send(pid, {:last_result, gated(id)}) end))
   def before(request, config), do: {:ok, request, config}
   def afterwards(request, _, response), do: slow("after " <> request.args["id"]) && response
@@ -34,6 +35,7 @@ defmodule Ledger do
       {"anywhere", :write, nodes: both, choose_node_mode: :round_robin},
       {"slow", :slow, []},
       {"brief", :gated, timeout: 100},
+      {"configure", :configure, []},
       {"sync", :gated, hooks},
       {"async", :gated, response_type: :async},
       {"none", :gated, response_type: :none},
@@ -54,7 +56,7 @@ spawn(fn -> :ets.new(:ledger_gates, [:public, :named_table]) && Process.sleep(:i
 :ok = Application.start(:ledger)`;
 
 const RELEASE = "for {pid} <- :ets.tab2list(:ledger_gates), do: send(pid, :go)";
-const ENLISTED = `length(for {{:env, app, _}, {_, _, _}} <- :ets.tab2list(:ac_tab), "#{app}" =~ "drain", do: app)`;
+const ENLISTED = `length(for {{:env, a, _}, e} <- :ets.tab2list(:ac_tab), is_tuple(e), "#{a}" =~ "drain", do: a)`;
 const STOPPING = /node is stopping.*node="old@/;
 const LONG = "drain: {node_timeout_ms: 600000}\n";
 const APIS = `http_api: {path: /api, socket: /socket}\nmcp: {path: /mcp, socket: /socket, functions: ["*/*"]}\n`;
@@ -279,6 +281,47 @@ for (const ends of ["left", "late"])
     await promptly(() => old.exit, "the node stops");
     assert.ok(ledger().includes("left"));
   });
+
+it("after SIGTERM, a function can still use the application controller (E-2250)", async (t) => {
+  const old = await startOld(t);
+  const gateway = await startGateway(t, "controller", LONG);
+  const conn = await ask(gateway, "configure", "configure");
+  await waiting(old, 1);
+  await enlisted(old, 1);
+  old.process.kill("SIGTERM");
+  await gateway.waitLine(STOPPING);
+  await old.run(RELEASE);
+  assert.equal((await lastAnswer(conn)).result, old.node);
+  await promptly(() => old.exit, "the node stops");
+});
+
+it("a node serves on while a trap of SIGTERM runs, and waits afterwards (E-2250)", async (t) => {
+  const old = await startOld(t);
+  const gateway = await startGateway(t, "trap", LONG);
+  await lastAnswer(await ask(gateway, "slow", "first"));
+  await enlisted(old, 1);
+  await old.run(`System.trap_signal(:sigterm, fn -> Ledger.gated("trap") && :ok end)`);
+  old.process.kill("SIGTERM");
+  await waiting(old, 1);
+  const conn = await ask(gateway, "async", "second");
+  await waiting(old, 2);
+  await old.run("send(Process.whereis(:erl_signal_server), :go)");
+  await gateway.waitLine(STOPPING);
+  await old.run(RELEASE);
+  assert.equal((await lastAnswer(conn)).result, old.node);
+  await promptly(() => old.exit, "the node stops");
+});
+
+it("does not wait for a gateway that another of its name has replaced (E-2214)", async (t) => {
+  const old = await startOld(t);
+  const first = await startGateway(t, "same", LONG);
+  await lastAnswer(await ask(first, "slow", "first"));
+  await enlisted(old, 1);
+  await first.stop();
+  await lastAnswer(await ask(await startGateway(t, "same", "defaults: 0.4\n"), "slow", "second"));
+  const timed = "{m, f} = Application.get_env(:kernel, :shutdown_func); elem(:timer.tc(m, f, [:shutdown]), 0)";
+  assert.ok(Number(await old.run(timed)) < 2000000, "less than the time for a silent gateway");
+});
 
 it("a node without Elixir finishes its calls (E-2210)", async (t) => {
   fs.writeFileSync(
