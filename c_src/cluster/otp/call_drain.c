@@ -13,11 +13,7 @@
 
 extern const struct node_module beamgate_drain;
 
-enum {
-    ABANDONED_MAX = 4096,
-    START_PAUSE_US = 60 * 1000 * 1000,
-    CLOSED_US = 3 * 1000 * 1000 /* time after the last question in which an ordinary node has gone */
-};
+enum { ABANDONED_MAX = 4096, START_PAUSE_US = 60 * 1000 * 1000 };
 
 /* ---- enlisting ---- */
 
@@ -136,6 +132,7 @@ static void begin_phase(struct callee *callee, enum drain_phase phase)
     if (drain->phase == DRAIN_NONE)
         drain->since_us = callee->code.calls->timers->now_us;
     drain->phase = phase;
+    callee->code.calls->closed += phase == DRAIN_CLOSE;
     list_each (call, struct call, by_link, &callee->calls) {
         drain->awaited += !call->awaited && !call->uncounted;
         call->awaited = !call->uncounted;
@@ -169,7 +166,6 @@ static bool is_busy(struct callee *callee, struct slice node)
 
 bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct slice message)
 {
-    struct remote_calls *rc = callee->code.calls;
     struct term_reader r = term_reader(message);
     struct slice word, pid, ref;
     if (!term_read_tuple_of(&r, 3) || term_read_atom(&r, &word) != BG_OK || term_peek(&r) != TERM_PID ||
@@ -178,8 +174,6 @@ bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct sl
     enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
     if (phase > callee->drain.phase)
         begin_phase(callee, phase);
-    if (phase == DRAIN_CLOSE)
-        rc->closed_until_us = callee->drain.closed_until_us = rc->timers->now_us + CLOSED_US;
     struct buf answer = {0};
     term_put_tuple(&answer, 2);
     term_put_raw(&answer, ref);

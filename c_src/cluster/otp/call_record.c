@@ -30,6 +30,7 @@ struct callee *callee_get(struct remote_calls *rc, handle_t link)
 
 static void callee_free(struct remote_calls *rc, struct callee *callee)
 {
+    rc->closed -= callee->drain.phase >= DRAIN_CLOSE;
     timer_disarm(rc->timers, &callee->status_timer);
     timer_disarm(rc->timers, &callee->batch.turn_end);
     buf_fini(&callee->batch.calls);

@@ -105,7 +105,6 @@ struct call_drain {
     struct buf abandoned;     /* functions that run on after their calls were cancelled, as struct abandoned_call */
     uint64_t enlist_after_us; /* the earliest time for the next attempt; UINT64_MAX during and after one that works */
     uint64_t since_us;        /* the time of the first question */
-    uint64_t closed_until_us; /* the end of the time in which the node gets no new request */
 };
 
 /* The node at the other end of a link, as far as it is called. */
@@ -146,7 +145,7 @@ struct remote_calls {
     struct peer_table callees;
     struct way_ctx ways[CALL_WAYS];
     struct node_watcher watcher; /* all zero: no node is asked for its status */
-    uint64_t closed_until_us;    /* the latest of all nodes' drain.closed_until_us */
+    uint32_t closed;             /* nodes that have reached DRAIN_CLOSE, and get no new request */
     handle_t following_up;       /* the link of the awaited call whose callback runs, or HANDLE_NONE */
     uint32_t uncounted;          /* such calls in flight */
     bool spawn_wanted; /* somebody has asked for a SPAWN_REQUEST: ask each new link for its user process at once */

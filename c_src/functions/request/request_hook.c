@@ -20,9 +20,15 @@
 
 /* -- asking ------------------------------------------------------------------------------------ */
 
-/* An after hook cannot wait while a new node is asked for its module, so it is called at once. */
+/* An after hook cannot wait while a new node is asked for its module, so it is called at once. It is also the
+ * only one that a closed node still gets (E-2212). */
 static bool may_call(const struct request *r, struct slice node, struct slice module, enum call_outcome *why)
 {
+    const struct call_ops *call = &r->gw->o.call;
+    if (!r->after_asked && call->node_closed && call->node_closed(call->ctx, node)) {
+        *why = CALL_NODEDOWN;
+        return false;
+    }
     return node_exports_may_call(r->gw->exports, node, module, why) || (r->after_asked && *why == CALL_CONNECTING);
 }
 

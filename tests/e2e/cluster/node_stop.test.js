@@ -12,6 +12,7 @@ const { startWorkers } = require("../support/workers_rig");
 const CODE = `
 defmodule Ledger do
   def start(_, _), do: Agent.start_link(fn -> nil end, name: Ledger)
+  def prep_stop(_), do: :persistent_term.get(:slow_stop, false) && gated("prep_stop")
   def stop(_), do: :ok
   def write(id), do: Agent.update(Ledger, fn _ -> File.write!("ledger", id <> "\\n", [:append]) end) && node()
   def slow(id), do: Process.sleep(150) && write(id)
@@ -23,7 +24,7 @@ defmodule Ledger do
 
   def configure(id), do: gated(id) && Application.put_env(:ledger, :id, id) && node()
   def stream(id, %{stream_pid: pid}), do: is_pid(spawn(fn -> send(pid, {:last_result, gated(id)}) end))
-  def before(request, config), do: {:ok, request, config}
+  def before(request, config), do: :persistent_term.put(:hooked, true) && {:ok, request, config}
   def afterwards(request, _, response), do: slow("after " <> request.args["id"]) && response
   def goodbye(reason), do: write("goodbye #{reason}")
 
@@ -321,6 +322,22 @@ it("does not wait for a gateway that another of its name has replaced (E-2214)",
   await lastAnswer(await ask(await startGateway(t, "same", "defaults: 0.4\n"), "slow", "second"));
   const timed = "{m, f} = Application.get_env(:kernel, :shutdown_func); elem(:timer.tc(m, f, [:shutdown]), 0)";
   assert.ok(Number(await old.run(timed)) < 2000000, "less than the time for a silent gateway");
+});
+
+it("the only node gets no call or hook after its wait, however long it takes to stop (E-2212)", async (t) => {
+  const old = await startOld(t);
+  const gateway = await startGateway(t, "closed", LONG);
+  await lastAnswer(await ask(gateway, "slow", "first"));
+  await enlisted(old, 1);
+  await old.run(":persistent_term.put(:slow_stop, true)");
+  old.process.kill("SIGTERM");
+  await waiting(old, 1);
+  await old.run("Process.sleep(3200)");
+  for (const type of ["slow", "sync"]) {
+    const push = await lastAnswer(await ask(gateway, type, type));
+    assert.deepEqual([push.success, push.can_retry], [false, true]);
+  }
+  assert.equal(await old.run(":persistent_term.get(:hooked, false)"), "false");
 });
 
 it("a node without Elixir finishes its calls (E-2210)", async (t) => {
