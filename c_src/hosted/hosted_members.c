@@ -192,7 +192,10 @@ void hosted_node_stops(struct hosted *h, struct slice node)
         if (!n || n->link == HANDLE_NONE)
             continue;
         n->stopping = true;
-        node_closes(n, "it is stopping");
+        if (node_has_retired(n))
+            node_closes(n, "it is stopping");
+        else
+            node_serves_on(n);
     }
 }
 

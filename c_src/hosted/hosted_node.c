@@ -212,6 +212,22 @@ void node_hasten(struct app_node *n)
         look_in(n, 0);
 }
 
+bool node_has_retired(const struct app_node *n)
+{
+    if (!n->stopping)
+        return false;
+    for (uint32_t i = 0; i < n->app->nodes_count; i++)
+        if (!n->app->nodes[i]->stopping && app_node_takes_clients(n->app->nodes[i]))
+            return true;
+    return !remote_calls_node_waits(options_of(n)->calls, n->link);
+}
+
+void node_serves_on(struct app_node *n)
+{
+    app_hasten(n->app);
+    look_in(n, LOOK_MS);
+}
+
 void node_closes(struct app_node *n, const char *why)
 {
     app_hasten(n->app);
@@ -419,13 +435,13 @@ void node_probed(struct app_node *n, bool ready)
     set_slow(n, options_of(n)->timers->now_us - n->asked_us >= SLOW_US);
     if (!n->described_us) /* The node's description is due, or does not let it serve. */
         return;
-    if (n->stopping || !ready) {
+    if (!ready || node_has_retired(n)) {
         not_ready(n, n->stopping ? "it is stopping" : "its endpoint does not run");
         return;
     }
     n->confirmed_us = n->asked_us;
     enter(n, NODE_READY);
-    look_in(n, n->pollers ? LOOK_MS : PROBE_MS);
+    look_in(n, n->pollers || n->stopping ? LOOK_MS : PROBE_MS);
 }
 
 static void probe(struct app_node *n)

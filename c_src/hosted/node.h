@@ -115,6 +115,10 @@ void node_link_down(struct app_node *n);
 void node_probed(struct app_node *n, bool ready);
 /* Asks a connected node that is not ready at once whether it is now. */
 void node_hasten(struct app_node *n);
+/* Whether the node stops, and gets no more clients. While it waits for its calls, it is the last choice (E-2251). */
+bool node_has_retired(const struct app_node *n);
+/* Looks out for the end of that wait, and for a successor. */
+void node_serves_on(struct app_node *n);
 /* Gives it no new clients until it says again that it is ready. */
 void node_closes(struct app_node *n, const char *why);
 /* Ends the collector, so that all clients lose the node, and starts another soon. */

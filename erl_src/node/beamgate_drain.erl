@@ -96,9 +96,13 @@ stop(Reason) ->
 %% A process of its own keeps late answers out of the caller's mailbox.
 -spec wait() -> ok.
 wait() ->
-    try spawn_monitor(fun drain/0) of {_, Monitor} -> receive {'DOWN', Monitor, _, _, _} -> ok end
+    try spawn_monitor(fun() -> take_name(), drain() end) of
+        {_, Monitor} -> receive {'DOWN', Monitor, _, _, _} -> ok end
     catch error:system_limit -> drain()
     end.
+
+%% The name tells beamgate_host_endpoint that the endpoint still serves.
+take_name() -> try register(beamgate_awaits_calls, self()) catch error:badarg -> false end.
 
 %% Each gateway keeps to its own timeout, so the deadline is only a safeguard.
 -spec drain() -> ok.

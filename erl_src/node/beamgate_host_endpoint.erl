@@ -6,13 +6,14 @@
 -include("beamgate_endpoints.hrl").
 -include("beamgate_tested.hrl").
 
+%% While beamgate_drain waits for calls, no application has begun to stop (E-2251).
 -spec stopping() -> boolean().
-stopping() -> element(1, init:get_status()) =:= stopping.
+stopping() -> element(1, init:get_status()) =:= stopping andalso whereis(beamgate_awaits_calls) =:= undefined.
 
 %% Describes this endpoint, or the only one that runs when the boot has ended (N-2103).
 -spec describe(module() | undefined) -> {ok, map()} | {error | several, binary()}.
 describe(undefined) ->
-    HasBooted = running() =/= [] andalso not stopping() andalso has_booted(),
+    HasBooted = running() =/= [] andalso element(1, init:get_status()) =/= stopping andalso has_booted(),
     case running() =/= [] andalso choose([E || HasBooted, E <- endpoints()], running, HasBooted) of
         false -> {error, <<"no endpoint runs there">>};
         {ok, #{name := Endpoint}} -> describe(Endpoint);

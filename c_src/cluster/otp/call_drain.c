@@ -13,7 +13,7 @@
 
 extern const struct node_module beamgate_drain;
 
-enum { ABANDONED_MAX = 4096, START_PAUSE_US = 60 * 1000 * 1000 };
+enum { ABANDONED_MAX = 4096, NEXT_QUESTION_US = 500 * 1000, START_PAUSE_US = 60 * 1000 * 1000 };
 
 /* ---- enlisting ---- */
 
@@ -174,6 +174,7 @@ bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct sl
     enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
     if (phase > callee->drain.phase)
         begin_phase(callee, phase);
+    callee->drain.waits_until_us = callee->code.calls->timers->now_us + NEXT_QUESTION_US;
     struct buf answer = {0};
     term_put_tuple(&answer, 2);
     term_put_raw(&answer, ref);
@@ -183,4 +184,10 @@ bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct sl
     buf_fini(&answer);
     call_status_stops(callee, l);
     return true;
+}
+
+bool remote_calls_node_waits(const struct remote_calls *rc, handle_t link)
+{
+    const struct callee *callee = peer_get(&rc->callees, link);
+    return callee && rc->timers->now_us < callee->drain.waits_until_us;
 }

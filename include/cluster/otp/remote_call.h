@@ -81,6 +81,8 @@ struct node_watcher {
 /* From now on each node that is called through begin() or ask() is asked twice a second whether it is stopping (N-049).
  * The watcher is copied. */
 void remote_calls_watch(struct remote_calls *rc, const struct node_watcher *watcher);
+/* Whether the node has begun to stop, but keeps its applications running while it waits for calls (E-2210). */
+bool remote_calls_node_waits(const struct remote_calls *rc, handle_t link);
 
 /* The operations the rules use, over one way. */
 struct call_ops remote_calls_ops(struct remote_calls *rc, enum call_way way);

@@ -5,7 +5,8 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { BINARY, BeamNode, Child, ROOT, Run, config, ctl, eventually, freePort, promptly } = require("../harness");
+const { BINARY, BeamNode, Child, ROOT, config, ctl, eventually, freePort, promptly } = require("../harness");
+const pagesRig = require("../support/pages_rig");
 const { startWorkers } = require("../support/workers_rig");
 
 // The application `ledger` stands for a database: its process appends to a file, and stops with the node.
@@ -136,7 +137,7 @@ async function whereCallsGo(gateway, count = 10) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await pagesRig.startRun();
   svc = await startNode("svc");
 });
 after(() => run?.stop());
@@ -339,6 +340,29 @@ it("the only node gets no call or hook after its wait, however long it takes to 
   }
   assert.equal(await old.run(":persistent_term.get(:hooked, false)"), "false");
 });
+
+for (const how of ["SIGTERM", "System.stop()"])
+  it(`the only node serves pages and sockets while it waits after ${how} (E-2251)`, async (t) => {
+    const old = await pagesRig.startNode(run, "old");
+    t.after(() => old.kill());
+    await old.run(CODE);
+    const application = `applications: [{nodes: ["${old.node}"], pages: true, endpoint: Pages.Endpoint}]\n`;
+    const text = forLedger(config()).replace("path: /socket", "path: /calls") + application + LONG;
+    const gateway = await run.gateway(text, { name: "pages" });
+    t.after(() => gateway.stop());
+    await eventually(async () => (await gateway.get("/nothing")).status === 404, "pages are served");
+    const conn = await ask(gateway, "async", "long", { path: "/calls/websocket" });
+    await waiting(old, 1);
+    await enlisted(old, 1);
+    await (how === "SIGTERM" ? old.process.kill(how) : old.run(how));
+    await gateway.waitLine(STOPPING);
+    await old.run("Process.sleep(1200)"); // The gateway probes the node meanwhile.
+    assert.equal((await gateway.get("/nothing")).status, 404);
+    await (await Conn.open(gateway, "vsn=2.0.0", { path: "/live/websocket" })).close();
+    await old.run(RELEASE);
+    assert.equal((await lastAnswer(conn)).result, old.node);
+    await promptly(() => old.exit, "the node stops");
+  });
 
 it("a node without Elixir finishes its calls (E-2210)", async (t) => {
   fs.writeFileSync(
