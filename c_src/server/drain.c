@@ -18,14 +18,20 @@ static void on_left_cluster(void *ctx)
     server_finish(s, s->cut_short ? EXIT_FORCED : EXIT_STOPPED);
 }
 
-/* The node stays in the cluster until the requests of other nodes are answered and the spans are exported. */
+/* The node stays in the cluster until the requests of other nodes are answered and the spans are exported.
+ * It also waits for functions whose clients have left, since their nodes can ask nobody afterwards (E-2252). */
 static void leave_when_idle(struct timer *t)
 {
-    enum { LOOK_US = 50000 };
+    enum { LOOK_US = 50000, LEAVING_US = 2000000 };
     struct server *s = container_of(t, struct server, leave_timer);
     bool busy = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway) || (s->otlp && !otlp_finish(s->otlp));
+    uint32_t abandoned = remote_calls_abandoned(s->calls);
+    busy = busy || (abandoned > 0 && s->timers.now_us + LEAVING_US < s->drain_timer.deadline_us);
     if (busy && timer_arm_in(&s->timers, t, LOOK_US) == BG_OK)
         return;
+    if (abandoned > 0)
+        log_warning("server", "leaving although functions whose clients have left are still running",
+                    "calls=%u hint=\"to give them more time, raise drain.timeout_ms\"", abandoned);
     log_info("server", "all requests answered, leaving the cluster", "");
     presences_goodbye(s->presences);
     relay_groups_goodbye(s->relay_groups);

@@ -112,6 +112,14 @@ void call_drain_abandon(const struct call *call)
     calls[first] = added;
 }
 
+uint32_t remote_calls_abandoned(const struct remote_calls *rc)
+{
+    uint32_t running = 0, pos = 0;
+    for (const struct callee *callee; (callee = peer_next(&rc->callees, &pos));)
+        running += count_abandoned(callee);
+    return running;
+}
+
 void call_drain_on_stale(struct callee *callee, int64_t tag)
 {
     size_t count;

@@ -364,6 +364,23 @@ for (const how of ["SIGTERM", "System.stop()"])
     await promptly(() => old.exit, "the node stops");
   });
 
+it("a gateway that stops waits for a function whose client has left, but not to its timeout (E-2252)", async (t) => {
+  const old = await startOld(t);
+  const patient = await startGateway(t, "patient", LONG);
+  const hasty = await startGateway(t, "hasty", "drain: {node_timeout_ms: 600000, timeout_ms: 3000}\n");
+  const conns = [await ask(patient, "async", "patient"), await ask(hasty, "async", "hasty")];
+  await waiting(old, 2);
+  await Promise.all([leave(patient, conns[0]), leave(hasty, conns[1])]);
+  const stopped = patient.stop();
+  await hasty.stop();
+  assert.equal(hasty.exit.code, 0);
+  assert.match(hasty.lines.join("\n"), /functions whose clients have left are still running.*calls=1/);
+  assert.ok(!patient.exit);
+  await old.run(RELEASE);
+  await stopped;
+  assert.doesNotMatch(patient.lines.join("\n"), /still running/);
+});
+
 it("a node without Elixir finishes its calls (E-2210)", async (t) => {
   fs.writeFileSync(
     path.join(run.dir, "Elixir.Ledger.erl"),
