@@ -41,7 +41,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e) MUST_CH
 void hosted_free(struct hosted *h);
 /* The link to that node has gone. The node sets tell only of their members. */
 void hosted_node_down(struct hosted *h, struct slice node);
-/* The node has begun to stop: it gets no new client on this link (N-049). */
+/* The node has begun to stop: it gets no new client on this link (N-049), except as in E-2251. */
 void hosted_node_stops(struct hosted *h, struct slice node);
 /* Tells whether an operator has taken the node out of service, or it does not answer. h may be NULL. */
 bool hosted_is_cordoned_or_silent(const struct hosted *h, struct slice node);
