@@ -94,7 +94,8 @@ static uint32_t count_abandoned(const struct callee *callee)
     return running;
 }
 
-/* A write should not be cut off because its client has left. In a full list, the call that times out first gives way. */
+/* A write should not be cut off because its client has left. In a full list, the call that times out first gives way.
+ */
 void call_drain_abandon(const struct call *call)
 {
     if (call->calls->watcher.drain_ms == 0 || call->uncounted || (call->spawned && !call->left_to_run))
