@@ -18,10 +18,9 @@ choose(All, {ports, Own, Public}, HasBooted) ->
         [Found | _] -> on_one_port(Found, HasBooted);
         [] -> only(All, HasBooted)
     end;
-choose(All, running, HasBooted) -> % A private endpoint is not published in place of a public one that starts late.
-    Late = [E || #{runs := false, server := true, port := Port} = E <- All, Port =/= none, not is_private(E)],
+choose(All, running, HasBooted) -> % A private endpoint is not published in place of one that is down (N-2150).
     case [E || #{runs := true} = E <- All] of
-        [E] -> only([E | [Rival || is_private(E), Rival <- Late]], HasBooted);
+        [E] -> only([E | [Rival || is_private(E), #{runs := false} = Rival <- All]], HasBooted);
         Running -> only(Running, HasBooted)
     end.
 
@@ -45,16 +44,22 @@ is_private(#{ip := Ip}) -> Ip =:= {0, 0, 0, 0, 0, 0, 0, 1} orelse Ip =:= loopbac
 
 names(Endpoints) -> lists:join($\s, lists:sort(['Elixir.Kernel':inspect(Name) || #{name := Name} <- Endpoints])).
 
-%% Mix starts applications after the boot script, with pauses in which none is starting.
-has_booted() ->
-    element(2, init:get_status()) =:= started andalso
+has_booted() -> element(2, init:get_status()) =:= started andalso is_settled(applications(), 20).
+
+%% Mix starts applications after the boot script, with pauses in which none is starting. An application may also never
+%% start, so a pause of 20 looks, which is a second, ends the boot.
+is_settled(#{starting := [_ | _]}, _) ->
+    false;
+is_settled(#{loaded := Loaded, started := Started}, Looks) ->
+    Due = [App || Looks > 0, is_pid(whereis('Elixir.Mix.State')), {App, Name, _} <- configured('_'),
+                  whereis(Name) =:= undefined, lists:keymember(App, 1, Loaded), not lists:keymember(App, 1, Started)],
+    Due =:= [] orelse
         begin
-            Info = maps:from_list(application:info()),
-            Due = [App || is_pid(whereis('Elixir.Mix.State')), {App, _, _} <- configured('_'),
-                          lists:keymember(App, 1, map_get(loaded, Info)),
-                          not lists:keymember(App, 1, map_get(started, Info))],
-            map_get(starting, Info) ++ Due =:= []
+            Next = receive after 50 -> applications() end,
+            map_get(started, Next) =:= Started andalso is_settled(Next, Looks - 1)
         end.
+
+applications() -> maps:from_list(application:info()).
 
 -spec endpoints() -> [endpoint()].
 endpoints() ->
@@ -75,7 +80,19 @@ configured(App) ->
      || {{env, Of, Name}, Config} <- ets:match_object(ac_tab, {{env, App, '_'}, '_'}), is_atom(Name),
         length(Config) > 0, lists:prefix("Elixir.", atom_to_list(Name)),
         lists:any(fun(Key) -> lists:keymember(Key, 1, Config) end, [http, https, server, url, secret_key_base]),
-        code:ensure_loaded(Name) =:= {module, Name}, erlang:function_exported(Name, '__sockets__', 0)].
+        is_endpoint(Name)].
+
+%% The module is not loaded for this, since Mix may be about to compile it.
+is_endpoint(Name) ->
+    case erlang:module_loaded(Name) orelse code:get_object_code(Name) of
+        true -> erlang:function_exported(Name, '__sockets__', 0);
+        {_, Beam, _} ->
+            case beam_lib:chunks(Beam, [exports]) of
+                {ok, {_, [{exports, Exports}]}} -> lists:member({'__sockets__', 0}, Exports);
+                _ -> false
+            end;
+        error -> false
+    end.
 
 endpoint(Name, App, Runs, Config) ->
     Listener = hd([Options || Scheme <- [http, https], Options <- [Config(Scheme)], is_list(Options)] ++ [[]]),

@@ -144,7 +144,11 @@ look(#{wish := Wish} = Run) ->
     All = endpoints(),
     case choose(All, Wish, HasBooted) of
         {ok, #{runs := true, name := Name} = E} ->
-            has_started(Name) andalso look_at(Name, map_get(config, E), HasBooted, Run);
+            case is_guess(E, Run) of
+                true -> {error, text([names([E]), " listens on loopback, and something else on PORT: only Phoenix "
+                                      "endpoints can be served; to publish this one, name it with --endpoint"])};
+                false -> has_started(Name) andalso look_at(Name, map_get(config, E), HasBooted, Run)
+            end;
         {several, Several} ->
             {error, text(["it has several endpoints, and PORT does not single one out: name one with --endpoint: ",
                           names(Several)])};
@@ -154,6 +158,18 @@ look(#{wish := Wish} = Run) ->
         _ ->
             wait
     end.
+
+%% The site may be a bare plug, beside an endpoint for its operators (N-2151).
+is_guess(#{name := Name, port := Port} = E, #{wish := {ports, Own, Public}}) when Port =/= Own, Port =/= Public ->
+    is_private(E) andalso
+        [] =/= [Socket || Socket <- erlang:ports(), erlang:port_info(Socket, name) =:= {name, "tcp_inet"},
+                          {ok, {_, Bound}} <- [inet:sockname(Socket)], Bound =:= Own,
+                          {error, _} <- [inet:peername(Socket)],
+                          {connected, Owner} <- [erlang:port_info(Socket, connected)],
+                          {dictionary, Keys} <- [process_info(Owner, dictionary)],
+                          not lists:member(Name, option(['$ancestors'], Keys, []))];
+is_guess(_, _) ->
+    false.
 
 %% A supervisor answers when all its children have started.
 has_started(Endpoint) -> is_list(catch supervisor:which_children(Endpoint)).

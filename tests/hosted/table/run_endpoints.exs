@@ -77,6 +77,10 @@ defmodule Umbrella do
   def page(endpoint, _), do: inspect(endpoint)
 
   defp step("pause", _), do: Process.sleep(700)
+  defp step("await:" <> file, s), do: File.exists?(file) or (Process.sleep(50) && step("await:" <> file, s))
+  defp step("say:" <> word, _), do: IO.puts(word)
+  defp step("stop:" <> name, supervisor), do: :ok = Supervisor.terminate_child(supervisor, name)
+  defp step("listen", _), do: {:ok, _} = :gen_tcp.listen(String.to_integer(System.get_env("PORT")), reuseaddr: true)
   defp step("configure:" <> words, _), do: configure(words)
   defp step("name:" <> name, _), do: {:ok, _} = Node.start(String.to_atom(name), :longnames)
   defp step("misname", _), do: {:error, _} = Node.start(:"no name@127.0.0.1", :longnames)
@@ -86,8 +90,8 @@ defmodule Umbrella do
   defp step("handler", _),
     do: :ok = :gen_event.swap_handler(:erl_signal_server, {:erl_signal_handler, []}, {Umbrella.Handler, []})
 
-  defp step("late:" <> name, supervisor),
-    do: spawn(fn -> Enum.each(["pause", "pause", name], &step(&1, supervisor)) end)
+  defp step("late:" <> words, supervisor),
+    do: spawn(fn -> Enum.each(["pause", "pause" | String.split(words, ",")], &step(&1, supervisor)) end)
 
   defp step(name, supervisor) do
     start = {Umbrella.Listening, :start_link, [Module.concat(name, Endpoint)]}
