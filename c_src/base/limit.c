@@ -15,10 +15,11 @@
 enum { SHOWN_WINDOWS = 3, MANY_ADDRESSES = 10 };
 
 const struct limit_row limit_rows[LIMIT_END] = {
-#define X(id, option, value, answer, notice) {option, value, METRIC_LIMIT_##id, answer, LIMIT_##id, LIMIT_##notice, NULL},
+#define X(id, option, value, answer, notice)                                                                           \
+    {option, value, METRIC_LIMIT_##id, answer, LIMIT_##id, LIMIT_##notice, NULL},
     LIMIT_ROWS(X)
 #undef X
-#define X(id, like, setting, answer, notice, remedy) \
+#define X(id, like, setting, answer, notice, remedy)                                                                   \
     [LIMIT_##id] = {setting, 0, METRIC_LIMIT_##like, answer, LIMIT_##like, LIMIT_##notice, remedy},
         LIMIT_OTHER_ROWS(X)
 #undef X
@@ -76,18 +77,34 @@ static uint64_t hash_of_peer(struct slice peer)
     return len ? hash_bytes(peer.ptr, len) : 0;
 }
 
+/* seen has size bytes, and a bit for each address of the window. */
+static void count_address(struct limit_window *w, uint64_t window, uint8_t *seen, size_t size, uint64_t hash)
+{
+    uint64_t now_us = clock_now_us();
+    size_t bit = hash % (size * 8);
+    if (now_us - w->start_us >= window) {
+        *w = (struct limit_window){now_us, 0, now_us - w->start_us < 2 * window ? w->addresses : 0};
+        memset(seen, 0, size);
+    }
+    w->addresses += !(seen[bit / 8] & 1U << bit % 8);
+    seen[bit / 8] |= (uint8_t)(1U << bit % 8);
+}
+
+static uint32_t addresses_of(const struct limit_window *w, uint64_t window, uint64_t now_us)
+{
+    uint32_t before = now_us - w->start_us < window ? w->addresses_before : 0;
+    return w->addresses > before ? w->addresses : before;
+}
+
+void limit_note_client(struct client_limits *l, struct slice peer)
+{
+    count_address(&l->clients, window_us(l), l->clients_seen, sizeof(l->clients_seen), hash_of_peer(peer));
+}
+
 static void remember(struct limit_refusals *r, uint64_t window, const struct limit_hit *hit)
 {
     uint64_t now_us = clock_now_us();
-    size_t bit = (hit->peer.len ? hash_of_peer(hit->peer) : hit->address) % LIMIT_ADDRESS_BITS;
-    if (now_us - r->window_us >= window) {
-        r->addresses_before = now_us - r->window_us < 2 * window ? r->addresses : 0;
-        r->addresses = 0;
-        r->window_us = now_us;
-        memset(r->seen, 0, sizeof(r->seen));
-    }
-    r->addresses += !(r->seen[bit / 8] & 1U << bit % 8);
-    r->seen[bit / 8] |= (uint8_t)(1U << bit % 8);
+    count_address(&r->window, window, r->seen, sizeof(r->seen), hit->peer.len ? hash_of_peer(hit->peer) : hit->address);
     r->count = now_us - r->last_us < SHOWN_WINDOWS * window ? r->count + 1 : 1;
     r->last_us = now_us;
     slice_cstr(hit->subject, r->subject, sizeof(r->subject));
@@ -99,15 +116,16 @@ bool limit_judge(const struct client_limits *l, enum limit which, struct limit_v
     uint64_t now_us = clock_now_us(), window = window_us(l);
     if (!r->last_us || now_us - r->last_us >= SHOWN_WINDOWS * window)
         return false;
-    uint32_t before = now_us - r->window_us < window ? r->addresses_before : 0;
-    *to = (struct limit_verdict){r->count, r->addresses > before ? r->addresses : before, false, r->subject};
+    uint64_t held = l->metrics->value[METRIC_CLIENT_ADDRESSES];
+    uint64_t came = now_us - l->clients.start_us < 2 * window ? addresses_of(&l->clients, window, now_us) : 0;
+    *to = (struct limit_verdict){r->count, addresses_of(&r->window, window, now_us), false, r->subject};
     to->hits_most = now_us - r->last_us < window && to->addresses >= MANY_ADDRESSES &&
-                    UINT64_C(4) * to->addresses >= 3 * l->metrics->value[METRIC_CLIENT_ADDRESSES];
+                    UINT64_C(4) * to->addresses >= 3 * (held > came ? held : came);
     return true;
 }
 
-/* The options that answer with a status refuse a connection. No client is told from another there, so one address cannot
- * raise an error. */
+/* The options that answer with a status refuse a connection. No client is told from another there, so one address
+ * cannot raise an error. */
 static void count_refusal(const struct metrics *m, enum limit which, const struct limit_hit *hit)
 {
     const struct limit_row *row = &limit_rows[which];

@@ -184,6 +184,7 @@ static bool may_enter(struct gate *g, struct gate_address *a, struct slice ip, u
 
 static bool enter(struct gate *g, struct client_source *from, uint64_t now_us, bool anew)
 {
+    limit_note_client(g->limits, slice_str(from->text));
     struct gate_address *a = address_get(g, from, now_us);
     if (!a)
         return false;

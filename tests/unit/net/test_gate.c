@@ -49,6 +49,36 @@ static bool enter(struct client_source *from, const char *text)
     return gate_enter(gate, from, now);
 }
 
+/* Each of these addresses comes and leaves, and is then forgotten. */
+static void visit(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        char text[32];
+        struct client_source from;
+        snprintf(text, sizeof(text), "10.0.%u.%u", i >> 8, i & 255);
+        assert_true(enter(&from, text));
+        gate_leave(gate, &from, now += 10000000);
+    }
+}
+
+/* O-2500 */
+static void clients_that_have_left_count_against_those_that_a_limit_has_refused(void **state)
+{
+    (void)state;
+    struct limit_verdict v;
+    for (unsigned i = 0; i < 12; i++) {
+        char text[32];
+        snprintf(text, sizeof(text), "10.0.0.%u", i);
+        assert_true(limit_refuse(&limits, LIMIT_SLOW_HEAD, 0, slice_str(text)));
+    }
+    for (int again = 0; again < 5; again++)
+        visit(12);
+    assert_true(limit_judge(&limits, LIMIT_SLOW_HEAD, &v) && v.hits_most);
+    visit(340);
+    assert_int_equal(metrics.value[METRIC_CLIENT_ADDRESSES], 0);
+    assert_true(limit_judge(&limits, LIMIT_SLOW_HEAD, &v) && !v.hits_most);
+}
+
 static void an_address_has_so_many_connections_and_no_more(void **state)
 {
     (void)state;
@@ -212,6 +242,7 @@ int main(void)
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(an_address_has_so_many_connections_and_no_more),
+        TEST(clients_that_have_left_count_against_those_that_a_limit_has_refused),
         TEST(an_ipv6_network_counts_as_one),
         TEST(connections_for_pages_count_apart_and_six_to_one),
         TEST(an_address_that_connects_too_often_waits),
