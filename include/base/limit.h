@@ -30,8 +30,8 @@ enum limit_notice {
     X(CONNECTS, "limits.connects_per_s", 5000, "accepting waits", LOGS)                                                \
     X(PENDING, "listen.max_pending", 4096, "the oldest is dropped", WARNS)                                             \
     X(HANDSHAKE, "listen.handshake_timeout_ms", 10000, "dropped", LOGS)                                                \
-    X(HEAD_BYTES, "listen.max_head_bytes", 524288, "431", WARNS)                                                       \
-    X(HEADERS, "listen.max_headers", 100, "431", WARNS)                                                                \
+    X(HEAD_BYTES, "listen.max_head_bytes", 524288, "431", LISTS)                                                       \
+    X(HEADERS, "listen.max_headers", 100, "431", LISTS)                                                                \
     X(USER_CONNECTIONS, "limits.max_connections_per_user", 100, "429", WARNS)                                          \
     X(MESSAGES, "limits.messages_per_s", 500, "delayed", LOGS)                                                         \
     X(BYTES, "limits.bytes_per_s", 4194304, "delayed", LOGS)                                                           \
@@ -41,7 +41,7 @@ enum limit_notice {
     X(CHANNELS, "sockets[].max_channels", 0, "join refused", LOGS)                                                     \
     X(TOPIC_BYTES, "sockets[].max_topic_bytes", 0, "join refused", LOGS)                                               \
     X(MESSAGE_BYTES, "sockets[].max_frame_bytes", 0, "closed with 1009", WARNS)                                        \
-    X(MESSAGE_TIME, "limits.message_timeout_ms", 60000, "closed with 1008", WARNS)                                     \
+    X(MESSAGE_TIME, "limits.message_timeout_ms", 60000, "closed with 1008", LISTS)                                     \
     X(DEPTH, "requests.max_depth", 0, "closed with 1011", LISTS)                                                       \
     X(KEYS, "requests.max_keys", 0, "closed with 1011", LISTS)                                                         \
     X(IDLE, "sockets[].timeout_ms", 0, "closed with 1002", LOGS)                                                       \
@@ -49,15 +49,15 @@ enum limit_notice {
     X(KEPT_BYTES, "requests.max_kept_bytes", 0, "request refused", LOGS)                                               \
     X(CLIENT_IN_FLIGHT, "requests.max_in_flight_per_client", 1000, "request refused", LOGS)                            \
     X(SPEC_ARGUMENTS, "requests.spec_arguments", 0, "request refused", LOGS)                                           \
-    X(BUFFERED, "limits.max_buffered_bytes", 0, "closed with 1008", WARNS)                                             \
+    X(BUFFERED, "limits.max_buffered_bytes", 0, "closed with 1008", LISTS)                                             \
     X(UNREAD, "limits.max_unread_ms", 0, "closed with 1008", LISTS)
 
 /* The limits that limits.dry_run cannot name: settings of an application, options of the links, and fixed bounds.
  * X(id, the limit whose counter and dry run it shares or OTHER, setting, what happens, notice, remedy). */
 #define LIMIT_OTHER_ROWS(X)                                                                                            \
     X(SLOW_HEAD, HANDSHAKE, "listen.handshake_timeout_ms", "dropped", LISTS, NULL)                                     \
-    X(URL_BYTES, OTHER, "10,000 bytes for a URL", "414", WARNS, "Send the data in a header or a body.")                \
-    X(HEADER_BYTES, HEAD_BYTES, "96 KiB for a header", "431", WARNS, "Send the data in a body.")                       \
+    X(URL_BYTES, OTHER, "10,000 bytes for a URL", "414", LISTS, "Send the data in a header or a body.")                \
+    X(HEADER_BYTES, HEAD_BYTES, "96 KiB for a header", "431", LISTS, "Send the data in a body.")                       \
     X(RESETS, OTHER, "200 cancelled requests of an HTTP/2 connection", "closed", WARNS,                                \
       "Have the client cancel fewer.")                                                                                 \
     X(MEMORY, OTHER, "a share of 512 MiB for unfinished messages", "turned away", WARNS, "Add workers or gateways.")   \

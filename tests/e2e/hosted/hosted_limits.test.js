@@ -30,7 +30,8 @@ async function isNamed(gateway, setting, { warns = true } = {}) {
   await eventually(() => gateway.lines.some(has), `the log names ${setting}`);
   assert.ok((await gateway.admin("/failures.json")).body.includes(`${setting} is reached`), "the console names it");
   const isFound = async () => (await findings(gateway)).includes(`The limit "${setting}" has refused`);
-  await eventually(async () => (await isFound()) === warns, `health ${warns ? "names" : "leaves out"} ${setting}`);
+  if (warns) await eventually(isFound, `health names ${setting}`);
+  else assert.equal(await isFound(), false, `health leaves out ${setting}`);
   return gateway.lines.find(has);
 }
 
@@ -152,11 +153,12 @@ applications: [{nodes: [pages@127.0.0.1], endpoint: Pages.Endpoint, pages: true}
   slow.write("GET / HTTP/1.1\r\n");
   for (const [setting, status, target, headers] of [
     ["10,000 bytes for a URL", 414, `/${"x".repeat(11000)}`],
+    ["listen.max_headers", 431, "/", Object.fromEntries(Array.from({ length: 110 }, (_, i) => [`x-${i}`, "1"]))],
     ["96 KiB for a header", 431, "/", { cookie: "x".repeat(100000) }],
     ["256 KiB for the headers of a page", 502, "/header/300000"],
   ]) {
     assert.equal((await ask(gateway.port, target, { headers })).status, status);
-    await isNamed(gateway, setting);
+    await isNamed(gateway, setting, { warns: status === 502 });
   }
   const session = http2.connect(`http://127.0.0.1:${gateway.port}`).on("error", () => {});
   for (let i = 0; i < 2000 && !session.closed && !session.destroyed; i++) {
@@ -167,6 +169,7 @@ applications: [{nodes: [pages@127.0.0.1], endpoint: Pages.Endpoint, pages: true}
   session.destroy();
   await isNamed(gateway, "200 cancelled requests of an HTTP/2 connection");
   await isNamed(gateway, "listen.handshake_timeout_ms", { warns: false });
+  assert.doesNotMatch(await findings(gateway), /for a URL|max_headers|for a header"/);
   slow.destroy();
   await gateway.stop();
 });
