@@ -500,12 +500,14 @@ static void check_limits(const struct server *s, struct health *h)
         if (which == LIMIT_CONNECTIONS || !limit_judge(&s->limits, which, &v) ||
             !(v.hits_most || (row->notice == LIMIT_WARNS && s->config->applications_count)))
             continue;
+        const char *remedy = row->remedy ? row->remedy : "The console lists them. Raise it if they are sound.";
+        if (which == LIMIT_USER_CONNECTIONS && s->config->applications_count && s->limits.users_are_ids)
+            remedy = "An application's sockets count by their id/1. Return nil there for guests, or raise the limit.";
         (v.hits_most ? health_error : health_warning)(
             h, slice_str(row->option), "The limit \"%s\" has refused %llu client%s (%s)%s%s%s. %s", row->option,
             (unsigned long long)v.count, v.count == 1 ? "" : "s", row->answer,
             v.hits_most ? ", which is most of them" : "", v.subject[0] ? ", the last for " : "",
-            v.subject[0] ? log_text(slice_str(v.subject)) : "",
-            row->remedy ? row->remedy : "The console lists them. Raise it if they are sound.");
+            v.subject[0] ? log_text(slice_str(v.subject)) : "", remedy);
     }
 }
 

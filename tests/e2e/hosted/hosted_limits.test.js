@@ -66,7 +66,7 @@ describe("sockets that share an id", () => {
       const gateway = await start(`old${workers}`, workers > 1 ? `workers: ${workers}` : "");
       assert.equal(await guests(gateway, 101), 1);
       assert.match(await isNamed(gateway, "limits.max_connections_per_user"), /peer="127.0.1.101" subject="user:\*"/);
-      assert.match(await findings(gateway), /warning.* has refused 1 client \(429\), the last for "user:\*"/);
+      assert.match(await findings(gateway), /warning.* has refused 1 client \(429\), the last for "user:\*".* id\/1/);
       assert.equal(gateway.count(/a-token/), 0);
       await gateway.stop();
     });
