@@ -84,6 +84,17 @@ static bool has_heard_all(const struct fleet *f)
     return f->o.ops->has_met_all(f->o.ctx);
 }
 
+/* A worker that does not copy is ready only after a sibling is, so the first ready one has copied. */
+static bool waits_for_sibling(const struct fleet *f)
+{
+    for (uint32_t i = 1; i < f->count; i++) {
+        const struct peer *p = f->peers[i];
+        if (p->is_up && p->report.state != FLEET_STARTING && strcmp(p->member, f->o.member) == 0)
+            return false;
+    }
+    return !f->o.copies;
+}
+
 static void finish(struct fleet *f, bool is_whole)
 {
     f->has_caught_up = true;
@@ -112,8 +123,9 @@ void catch_up_look(struct fleet *f)
     p = f->question.peer || waits_to_meet ? NULL : next_to_ask(f, has_unknown_rows);
     if (p)
         ask_for_page(f, p, FLEET_KEYS, 0);
-    if (!f->has_caught_up && !waits_to_meet && (!f->question.peer || waited_us > FETCH_WITHIN_US))
-        finish(f, knows_all && !f->question.peer);
+    bool has_all = !f->question.peer && !waits_for_sibling(f);
+    if (!f->has_caught_up && !waits_to_meet && (has_all || waited_us > FETCH_WITHIN_US))
+        finish(f, knows_all && has_all);
 }
 
 bool fleet_has_caught_up(const struct fleet *f)

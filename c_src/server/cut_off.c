@@ -195,13 +195,18 @@ static void set_cut_off(struct cut_off *c, bool is_cut_off)
     c->s->facts.is_cut_off = is_cut_off;
 }
 
+void cut_off_admit_clients(const struct cut_off *c)
+{
+    edge_refuse_clients(c->s->edge, c->is_aside || !server_fleet_is_ready(c->s));
+}
+
 /* A gateway that waits for its name has no use for clients either. */
 static void step_aside(struct cut_off *c, bool is_aside)
 {
     if (is_aside == c->is_aside)
         return;
     c->is_aside = is_aside;
-    edge_refuse_clients(c->s->edge, is_aside);
+    cut_off_admit_clients(c);
     if (is_aside)
         shed_clients(&c->shed);
     else
@@ -284,6 +289,7 @@ int server_start_cut_off(struct server *s, struct err *e)
     if (!c || gateways_listen(s->gateways, PART, on_message, NULL, c) != BG_OK ||
         timer_arm_in(&s->timers, &c->second, SECOND_US) != BG_OK)
         return err_set(e, BG_ENOMEM, 0, "no memory to watch the links");
+    cut_off_admit_clients(c);
     return BG_OK;
 }
 

@@ -13,6 +13,8 @@ struct cut_off;
 /* Answers other gateways' questions, and with drain.when_cut_off watches this one and sets s->facts.is_cut_off. It
  * needs s->gateways. Returns BG_OK, or BG_ENOMEM with *e. */
 int server_start_cut_off(struct server *s, struct err *e) MUST_CHECK;
+/* Lets clients in, unless the gateway stands aside or has not caught up with its fleet (W-2650). */
+void cut_off_admit_clients(const struct cut_off *c);
 /* Frees s->cut_off, which may be NULL. No message of a gateway may be delivered afterwards. */
 void server_stop_cut_off(struct server *s);
 /* Notes the end of a link, before the process table hears of it. c may be NULL. */

@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/dist/dist_link.h"
+#include "cut_off.h"
 #include "functions/services/snapshot_file.h"
 #include "workers/change_rules.h"
 #include "workers/worker.h"
@@ -93,9 +95,17 @@ static void on_met(void *server, struct slice node, bool up)
         fleet_meet(s->facts.fleet, node, up);
 }
 
+/* Clients are refused until the member has caught up, so one service that stays away must not put that off for ever. */
 static bool can_serve(void *membership)
 {
-    return ((struct membership *)membership)->s->facts.ready;
+    const struct server *s = ((struct membership *)membership)->s;
+    if (s->facts.ready || facts_patient(&s->facts))
+        return s->facts.ready;
+    const struct dist_link *l;
+    for (uint32_t pos = 0; (l = cluster_next_link(s->cluster, &pos));)
+        if (!worker_is_sibling(s->worker, dist_link_node(l)))
+            return true;
+    return false;
 }
 
 /* Gateways of all releases with histories have the part "broadcasts", and show all their parts at once. */
@@ -178,14 +188,16 @@ void server_fleet_turn(struct server *s)
 {
     struct membership *m = s->membership;
     worker_changes_turn(s->changes);
-    if (m->is_ready || !worker_changes_caught_up(s->changes))
+    if (m->is_ready || s->ending || !worker_changes_caught_up(s->changes))
         return;
     if (!m->has_adopted)
         worker_changes_adopt_pushes(s->changes, stamp_of_earlier_pushes(s));
     m->has_adopted = true;
     m->is_ready = fleet_has_caught_up(s->facts.fleet) && !pulls_again(s);
-    if (m->is_ready)
-        fleet_report_now(s->facts.fleet);
+    if (!m->is_ready)
+        return;
+    cut_off_admit_clients(s->cut_off);
+    fleet_report_now(s->facts.fleet);
 }
 
 bool server_fleet_is_ready(const struct server *s)

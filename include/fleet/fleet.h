@@ -33,7 +33,7 @@ struct fleet_ops {
     void (*send)(void *ctx, struct slice node, struct slice message, bool is_owed);
     /* Fills *r, whose slices stay valid until the next call. */
     void (*report)(void *ctx, struct fleet_report *r);
-    /* Returns whether the gateway has all else that it needs to be ready. */
+    /* Returns whether the gateway has all else that it needs to serve. */
     bool (*can_serve)(void *ctx);
     /* Returns whether all other gateways have been met. */
     bool (*has_met_all)(void *ctx);

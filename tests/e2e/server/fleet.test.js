@@ -250,6 +250,29 @@ describe("idempotency keys in a fleet", () => {
     }
   });
 
+  it("runs no call on a member that has not caught up (W-2650)", async () => {
+    await push(b, "early", 1);
+    await ask(a, "early");
+    await b.stop();
+    await push(a, "early", 2, CLOSED);
+    process.kill(c.process.pid, "SIGSTOP"); // The new member waits for this one.
+    try {
+      b = await start("b", { wait: false });
+      const first = await eventually(() => ask(b, "early").catch(() => false), "b listens");
+      assert.match(`${first.status} ${first.body}`, /^503 .*"can_retry":true/);
+      const wrong = [];
+      await eventually(async () => {
+        const [again, closed] = await Promise.all([ask(b, "early"), statusOf(b, "early/f1")]);
+        if ((again.status !== 503 && !isReplay(again)) || closed === 200) wrong.push([again.status, closed]);
+        return isReplay(again) && closed === 403;
+      }, "b serves");
+      assert.deepEqual(wrong, []);
+    } finally {
+      process.kill(c.process.pid, "SIGCONT");
+    }
+    await b.ready();
+  });
+
   it("frees a key whose request was refused, and never repeats one with a large answer", async () => {
     const big = (gateway) => post(gateway, "user_service/big", { n: 1500000 }, { key: "big" });
     assert.equal((await ask(a, "free", { msg: 1 })).status, 400);

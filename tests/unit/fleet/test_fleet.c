@@ -37,9 +37,10 @@ static bool has_met_all(void *ctx)
     return false;
 }
 
+static const struct fleet_ops ops = {on_send, report, can_serve, has_met_all, NULL, NULL, NULL, NULL};
+
 static int begin(void **state)
 {
-    static const struct fleet_ops ops = {on_send, report, can_serve, has_met_all, NULL, NULL, NULL, NULL};
     (void)state;
     log_set_level(LOG_ERROR);
     serves = false;
@@ -130,6 +131,19 @@ static void the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends(voi
     assert_true(fleet_has_caught_up(fleet));
 }
 
+static void a_worker_waits_for_the_sibling_that_copies(void **state)
+{
+    (void)state;
+    fleet_free(fleet);
+    fleet = fleet_new(&(struct fleet_options){"b@h", "1", 1, false, &timers, &changes, &ops, NULL});
+    serves = true;
+    hear_status("b@h", 1, FLEET_STARTING, 0);
+    pass_seconds(10);
+    assert_false(fleet_has_caught_up(fleet));
+    hear_status("b@h", 1, FLEET_READY, 0);
+    assert_true(fleet_has_caught_up(fleet));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void)
@@ -139,6 +153,7 @@ int main(void)
         TEST(another_protocol_is_named_and_not_read),
         TEST(a_silent_member_is_missing_and_a_lost_one_is_forgotten_after_an_hour),
         TEST(the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends),
+        TEST(a_worker_waits_for_the_sibling_that_copies),
     };
     return cmocka_run_group_tests_name("fleet", tests, NULL, NULL);
 }
