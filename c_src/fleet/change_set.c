@@ -25,6 +25,11 @@ uint64_t change_hash(uint64_t seed, struct slice bytes)
     return hash_keyed((const uint64_t[]){seed, 0}, bytes.len ? bytes.ptr : "", bytes.len);
 }
 
+uint64_t change_detail(struct slice node, struct slice version)
+{
+    return change_hash(0, version) << 32 | change_hash(0, node) >> 32;
+}
+
 /* ---- order --------------------------------------------------------------------------------------------- */
 
 static bool closes(const struct change *c)
@@ -213,14 +218,36 @@ static bool has_joined(const struct change_set *s, const struct change_topic *t)
     return false;
 }
 
+/* A member skips a version that is not the last one pushed when it has gone back to a standby. Returns the push that it
+ * has given up, or NULL. Adopted pushes have no order, so each of them may be the last. */
+static const struct change *given_up(const struct change_set *s, const struct change_topic *t)
+{
+    for (uint32_t i = s->count; t->role == ROLE_JOIN && i-- > 0;) {
+        const struct change *c = s->at[i];
+        if (c->topic.subject != t->subject || c->topic.role != ROLE_PUSH)
+            continue;
+        if (c->topic.detail >> 32 != t->detail >> 32)
+            return c;
+        if (c->stamp != STAMP_ADOPTED)
+            break;
+    }
+    return NULL;
+}
+
 enum merge_result change_set_make(struct change_set *s, const struct change *c, uint64_t wall_us, change_news_fn *news,
                                   void *ctx)
 {
     struct change made = {.origin = c->origin, .topic = c->topic, .entry = c->entry};
     struct change *kept = NULL;
-    if (c->topic.role == ROLE_JOIN && has_joined(s, &c->topic))
+    const struct change *undone = given_up(s, &c->topic);
+    if (!undone && c->topic.role == ROLE_JOIN && has_joined(s, &c->topic))
         return MERGE_KNOWN;
     made.stamp = wall_us > s->clock ? wall_us : s->clock + 1;
+    if (undone) { /* The time of day would also beat a push that this member has not heard of. */
+        made.stamp = undone->stamp + 1;
+        made.topic.role = ROLE_PUSH;
+        made.due = true;
+    }
     for (uint32_t i = 0; i < s->count; i++) {
         struct change *beaten = s->at[i];
         if (beats(&c->topic, beaten)) {

@@ -13,6 +13,9 @@
 
 enum { CHANGE_PATH_MAX = 4, CHANGE_ID_BYTES = 17, CHANGES_MAX = 20000, CHANGES_BYTES_MAX = 128 * 1024 * 1024 };
 
+/* The stamp of a push from before the fleet, which any change in the fleet beats. */
+enum { STAMP_ADOPTED = 1 };
+
 /* Members send these numbers to each other. */
 enum change_role {
     ROLE_SET,
@@ -28,7 +31,7 @@ enum change_role {
 struct change_topic {
     enum change_role role;
     uint64_t subject;               /* the same for changes that replace each other */
-    uint64_t detail;                /* of a push: its node and version */
+    uint64_t detail;                /* of a push: the result of change_detail() */
     uint64_t path[CHANGE_PATH_MAX]; /* Two changes overlap if one path begins with the other. */
     uint8_t depth;                  /* length of the path */
 };
@@ -69,6 +72,8 @@ enum merge_result {
 
 /* A hash that is the same on all members and in all releases. */
 uint64_t change_hash(uint64_t seed, struct slice bytes);
+/* Returns the detail of a push. Its upper half stands for the version. */
+uint64_t change_detail(struct slice node, struct slice version);
 /* Frees all changes, without calling dropped. */
 void change_set_fini(struct change_set *s);
 /* Merges a copy of *c, which is due if c->due. *kept becomes the set's own, or NULL. */
@@ -77,7 +82,8 @@ enum merge_result change_set_merge(struct change_set *s, const struct change *c,
 /* Is given each change that has become news to the other members. It must not merge. */
 typedef void change_news_fn(void *ctx, struct change *c);
 /* Adds a change that this process has just run, with c->origin, c->topic and c->entry, and lifts what it beats. A
- * ROLE_JOIN that says nothing new gives MERGE_KNOWN. */
+ * ROLE_JOIN that says nothing new gives MERGE_KNOWN. One of another version than the last push becomes a ROLE_PUSH
+ * right behind that, which lifts nothing and is due (W-2651). */
 enum merge_result change_set_make(struct change_set *s, const struct change *c, uint64_t wall_us, change_news_fn *news,
                                   void *ctx);
 

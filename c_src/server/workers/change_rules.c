@@ -169,7 +169,7 @@ static struct change_topic topic_of_functions(enum change_kind kind, const struc
     descend(&t, SLICE_LIT("functions"));
     if (kind == CHANGE_PUSH) {
         t.role = is_skipped ? ROLE_JOIN : ROLE_PUSH;
-        t.detail = change_hash(change_hash(0, call->caller_node), fun_config_field_text(first, "config_version"));
+        t.detail = change_detail(call->caller_node, fun_config_field_text(first, "config_version"));
         descend(&t, fun_config_field_text(first, "service"));
     } else if (slice_is(call->function, "batch_add")) {
         t.role = ROLE_SET;

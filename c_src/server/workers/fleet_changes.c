@@ -103,7 +103,7 @@ void worker_changes_pass(struct worker_changes *c, struct slice text)
 static void on_news(void *changes, struct change *change)
 {
     struct worker_changes *c = changes;
-    write_change(c, change, change->lifted ? 0 : c->ran_as);
+    write_change(c, change, change->lifted || change->due ? 0 : c->ran_as);
     fleet_tell_change(c->s->facts.fleet, change);
 }
 

@@ -36,8 +36,9 @@ rate_limiter:
 const rpc = (gateway, module, fn, args = "") =>
   svc.run(`:rpc.call(:"${gateway.node ?? gateway}", ${module}, :${fn}, [${args}])`);
 const library = (gateway, module, ...rest) => rpc(gateway, `PhoenixGenApi.${module}`, ...rest);
-const push = (gateway, service, version, more = "[]", count = 1) =>
-  svc.run(`TestPusher.push(:"${gateway.node}", TestPusher.config(:${service}, "${version}",
+const push = (...rest) => pushFrom(svc, ...rest);
+const pushFrom = (node, gateway, service, version, more = "[]", count = 1) =>
+  node.run(`TestPusher.push(:"${gateway.node}", TestPusher.config(:${service}, "${version}",
     for(i <- 1..${count}, do: TestPusher.fun(:${service}, "f#{i}", :echo, [{"msg", :string}], ${more}))))`);
 const post = (gateway, name, args, { user = "ann", key } = {}) =>
   httpGet(gateway.port, `/api/${name}?user_id=${user}`, {
@@ -62,6 +63,11 @@ const allReady = (count) =>
   Promise.all([a, b, c].filter((g) => !g.exit).map((gateway) =>
     eventually(async () => (await members(gateway)).filter((m) => m.state === "ready").length === count, "all meet"),
   ));
+
+function crash(node) {
+  node.stopping = true;
+  return node.kill("SIGKILL");
+}
 
 async function restart(options) {
   if (!c.exit) await c.stop();
@@ -132,6 +138,20 @@ describe("changes in a fleet", () => {
     b = await start("b");
     await allAnswer("late/f1", 403);
     await allAnswer("again/f1", 200);
+  });
+
+  it("does not bring back a version that was rolled back (W-2651)", async () => {
+    const canary = await run.beam("canary");
+    await push(a, "rolled", 1, CLOSED);
+    await pushFrom(canary, a, "rolled", 2);
+    await allAnswer("rolled/f1", 200);
+    await crash(canary);
+    await allAnswer("rolled/f1", 403);
+    const again = await run.beam("canary");
+    assert.match(await pushFrom(again, b, "rolled", 1, CLOSED), /:skipped/);
+    await restart();
+    assert.equal(await statusOf(c, "rolled/f1"), 403);
+    await allAnswer("rolled/f1", 403);
   });
 
   it("cordons a node on all members, also on one that starts later", async () => {

@@ -53,6 +53,7 @@ static int end(void **state)
 {
     (void)state;
     fleet_free(fleet);
+    change_set_fini(&changes);
     timers_fini(&timers);
     return 0;
 }
@@ -79,6 +80,21 @@ static void hear_status(const char *node, int protocol, enum fleet_state state, 
         term_put_nil(&m);
     fleet_hear(fleet, slice_str(node), buf_slice(&m));
     buf_fini(&m);
+}
+
+static void on_news(void *ctx, struct change *c)
+{
+    *(struct change **)ctx = c;
+}
+
+/* Makes a change of one service, and returns it as the set has it. */
+static struct change *make(enum change_role role, const char *node, const char *version, uint64_t wall_us)
+{
+    const struct change_topic topic = {role, 1, change_detail(slice_str(node), slice_str(version)), {1}, 1};
+    struct change *made = NULL;
+    const struct change c = {.origin = wall_us, .topic = topic, .entry = SLICE_LIT("j")};
+    assert_int_equal(change_set_make(&changes, &c, wall_us, on_news, &made), MERGE_NEW);
+    return made;
 }
 
 static struct fleet_member other(void)
@@ -144,6 +160,19 @@ static void a_worker_waits_for_the_sibling_that_copies(void **state)
     assert_true(fleet_has_caught_up(fleet));
 }
 
+static void a_skip_of_an_older_version_beats_only_the_push_that_it_undoes(void **state)
+{
+    (void)state;
+    make(ROLE_PUSH, "n1", "1", 100);
+    assert_int_equal(make(ROLE_JOIN, "n2", "1", 200)->topic.role, ROLE_JOIN);
+    make(ROLE_PUSH, "n2", "2", 300);
+    const struct change *deletion = make(ROLE_DELETE, "", "", 400);
+    const struct change *skip = make(ROLE_JOIN, "n2", "1", 500);
+    assert_true(skip->topic.role == ROLE_PUSH && skip->due && !deletion->lifted);
+    assert_int_equal(skip->stamp, 301);
+    assert_int_equal(make(ROLE_JOIN, "n3", "1", 600)->topic.role, ROLE_JOIN);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void)
@@ -154,6 +183,7 @@ int main(void)
         TEST(a_silent_member_is_missing_and_a_lost_one_is_forgotten_after_an_hour),
         TEST(the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends),
         TEST(a_worker_waits_for_the_sibling_that_copies),
+        TEST(a_skip_of_an_older_version_beats_only_the_push_that_it_undoes),
     };
     return cmocka_run_group_tests_name("fleet", tests, NULL, NULL);
 }
