@@ -286,12 +286,20 @@ void change_set_retry(struct change_set *s)
     }
 }
 
-bool change_set_has(const struct change_set *s, uint64_t subject)
+bool change_set_has(const struct change_set *s, const struct change_topic *t)
 {
     for (uint32_t i = 0; i < s->count; i++)
-        if (s->at[i]->topic.subject == subject)
+        if (s->at[i]->topic.subject == t->subject && s->at[i]->topic.detail == t->detail)
             return true;
     return false;
+}
+
+uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject)
+{
+    for (uint32_t i = s->count; i-- > 0;)
+        if (s->at[i]->topic.subject == subject && s->at[i]->topic.role != ROLE_JOIN)
+            return s->at[i]->stamp;
+    return 0;
 }
 
 /* ---- as bytes ------------------------------------------------------------------------------------------ */

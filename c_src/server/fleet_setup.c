@@ -4,7 +4,6 @@
 #include <openssl/hmac.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cluster/dist/dist_link.h"
@@ -164,14 +163,6 @@ void server_fleet_snapshot(const struct server *s, struct snapshot_file_options 
         o->fleet = (struct snapshot_fleet){save_change, restore_change, s->membership};
 }
 
-/* Seconds lie far below the stamps of changes, so any change in the fleet beats a push from before it. */
-static uint64_t stamp_of_earlier_pushes(const struct server *s)
-{
-    struct stat st;
-    const char *path = s->config->push.snapshot_file;
-    return path && stat(path, &st) == 0 && st.st_mtime > 0 ? (uint64_t)st.st_mtime : 1;
-}
-
 /* ---- life ---------------------------------------------------------------------------------------------- */
 
 /* A deletion that is repeated at the start takes pulled functions away, until they are pulled again. */
@@ -191,7 +182,7 @@ void server_fleet_turn(struct server *s)
     if (m->is_ready || s->ending || !worker_changes_caught_up(s->changes))
         return;
     if (!m->has_adopted)
-        worker_changes_adopt_pushes(s->changes, stamp_of_earlier_pushes(s));
+        worker_changes_adopt_pushes(s->changes);
     m->has_adopted = true;
     m->is_ready = fleet_has_caught_up(s->facts.fleet) && !pulls_again(s);
     if (!m->is_ready)

@@ -94,8 +94,10 @@ struct change *change_set_next(struct change_set *s, bool *is_replaced);
 void change_set_ran(struct change_set *s, const struct change *c);
 /* Makes the changes that wait due. */
 void change_set_retry(struct change_set *s);
-/* Returns whether any change has this subject. */
-bool change_set_has(const struct change_set *s, uint64_t subject);
+/* Returns whether any change has the subject and the detail of this topic. */
+bool change_set_has(const struct change_set *s, const struct change_topic *t);
+/* Returns the stamp of the last change of this subject that is no ROLE_JOIN, or 0. */
+uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject);
 
 /* False if nothing is due. True says that change_set_next() has to look. */
 static inline bool change_set_is_due(const struct change_set *s)

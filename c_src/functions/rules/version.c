@@ -155,3 +155,21 @@ bool version_is_downgrade(struct slice stored, struct slice offered)
     struct version v;
     return version_parse(stored, &v) && version_parse(offered, &v) && version_compare(offered, stored) < 0;
 }
+
+static bool differ_only_in_numbers(struct slice a, struct slice b)
+{
+    while (a.len > 0 && b.len > 0) {
+        struct slice x = take_part(&a), y = take_part(&b);
+        if (!(is_number(x) && is_number(y)) && !slice_eq(x, y))
+            return false;
+    }
+    return a.len == 0 && b.len == 0;
+}
+
+bool version_is_upgrade(struct slice stored, struct slice offered)
+{
+    struct version v;
+    if (version_parse(stored, &v) && version_parse(offered, &v))
+        return version_compare(offered, stored) > 0;
+    return differ_only_in_numbers(stored, offered) && compare_naturally(offered, stored) > 0;
+}

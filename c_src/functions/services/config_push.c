@@ -127,7 +127,8 @@ struct push {
     bool replaces; /* a standby, or a push of the known version after its first node has left (N-048) */
     bool restored; /* from the snapshot, while no node is connected yet */
     bool joins;    /* restored, and the term is that of another node */
-    bool only_joins;       /* as in struct push_copy */
+    bool only_joins;       /* as in struct push_copy, like the next */
+    bool only_upgrades;
     bool checks_downgrade; /* although it is forced */
     struct pushed *now; /* what stands for it once it is accepted */
     struct push_check check;
@@ -404,6 +405,10 @@ static void judge(struct push *p)
     struct pushed *old = old_of(p);
     const struct offer_store *store = p->r->o.store;
     const struct standby *standby = old && p->done == answer_nobody ? standby_needed(old) : NULL;
+    if (p->only_upgrades && old && !version_is_upgrade(old->config.version, p->config.version)) {
+        p->only_joins = true;
+        p->force = false;
+    }
     bool is_same = old && !p->force && slice_eq(old->config.version, p->config.version);
     if (p->done == answer_nobody && !(standby && slice_eq(standby->node, p->node) &&
                                       slice_eq(standby->version, p->config.version))) {
@@ -686,6 +691,7 @@ bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy
     p->token_good = true;
     p->restored = copy->is_restored;
     p->only_joins = copy->only_joins;
+    p->only_upgrades = copy->only_upgrades;
     p->force = !copy->only_joins;
     p->checks_downgrade = !copy->may_downgrade;
     if (!copy->is_restored && config_receiver_waits(r, copy->config)) {

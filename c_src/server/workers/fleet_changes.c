@@ -10,6 +10,7 @@
 
 #include "cluster/discovery/node_set.h"
 #include "fleet/fleet.h"
+#include "functions/rules/fun_config.h"
 #include "functions/services/snapshot_file.h"
 #include "worker.h"
 
@@ -175,35 +176,49 @@ void worker_changes_tell_call(struct worker_changes *c, const char *function, st
     buf_fini(&text);
 }
 
-static void adopt(struct worker_changes *c, struct slice service, uint64_t stamp)
+static void adopt(struct worker_changes *c, struct slice config, struct slice node, bool joins)
 {
-    struct buf name = {0};
-    struct buf config = {0};
+    struct change_set *set = &c->s->change_set;
+    const struct slice argv[] = {config, SLICE_LIT("w\4true")};
+    const struct rpc_call call = {SLICE_LIT("Elixir.PhoenixGenApi.ConfigReceiver"), SLICE_LIT("push"), argv, 2,
+                                  .caller_node = node};
+    const struct change_topic topic = change_topic_of(CHANGE_PUSH, &call, joins);
+    uint64_t last = change_set_last_stamp(set, topic.subject);
+    if (change_set_has(set, &topic) || (!joins && last > STAMP_ADOPTED))
+        return;
     struct buf text = {0};
     struct change *kept = NULL;
-    term_put_binary(&name, service);
-    config_receiver_put_config(c->s->receiver, buf_slice(&name), &config);
-    const struct slice argv[] = {buf_slice(&config), SLICE_LIT("w\4true")};
-    const struct rpc_call call = {SLICE_LIT("Elixir.PhoenixGenApi.ConfigReceiver"), SLICE_LIT("push"), argv, 2,
-                                  .caller_node = config_receiver_nodes(c->s->receiver, service)->nodes[0]};
     entry_put(&text, &call);
-    if (buf_ok(&name) && buf_ok(&config) && buf_ok(&text)) {
-        const struct change_topic topic = change_topic_of(CHANGE_PUSH, &call, false);
-        const struct change change = {stamp, topic.subject ^ topic.detail, .topic = topic, .entry = buf_slice(&text)};
-        if (!change_set_has(&c->s->change_set, topic.subject) &&
-            change_set_merge(&c->s->change_set, &change, &kept) == MERGE_NEW)
-            write_change(c, kept, 0);
-    }
-    buf_fini(&name);
-    buf_fini(&config);
+    const struct change change = {joins ? last + 1 : STAMP_ADOPTED, topic.subject ^ topic.detail, .topic = topic,
+                                  .entry = buf_slice(&text)};
+    if (buf_ok(&text) && change_set_merge(set, &change, &kept) == MERGE_NEW)
+        write_change(c, kept, 0);
     buf_fini(&text);
 }
 
-void worker_changes_adopt_pushes(struct worker_changes *c, uint64_t stamp)
+/* The records of a service have the accepted push ahead of the standbys of its version. */
+void worker_changes_adopt_pushes(struct worker_changes *c)
 {
-    struct config_receiver_status status;
-    for (size_t pos = 0; config_receiver_next(c->s->receiver, &pos, &status);)
-        adopt(c, status.service, stamp);
+    const struct node_set *accepted = NULL;
+    struct slice accepted_version = SLICE_NONE;
+    struct slice config;
+    struct buf names = {0};
+    for (size_t pos = 0; config_receiver_next_stored(c->s->receiver, &pos, &names, &config); buf_reset(&names)) {
+        const struct node_set *nodes = config_receiver_nodes(c->s->receiver, fun_config_field_text(config, "service"));
+        struct slice version = fun_config_field_text(config, "config_version");
+        struct slice rest = buf_slice(&names);
+        if (!nodes || !buf_ok(&names))
+            continue;
+        struct slice node = slice_split(&rest, ' ');
+        bool joins = !slice_eq(node, nodes->nodes[0]);
+        if (!joins) {
+            accepted = nodes;
+            accepted_version = version;
+        }
+        if (accepted == nodes && slice_eq(version, accepted_version))
+            adopt(c, config, node, joins);
+    }
+    buf_fini(&names);
 }
 
 /* ---- running changes ----------------------------------------------------------------------------------- */
@@ -228,6 +243,7 @@ static bool run_push(struct worker_changes *c, const struct change *change, cons
                                    .node = e->call.caller_node,
                                    .may_downgrade = e->call.argc > 1 && term_is_atom(e->argv[1], "true"),
                                    .only_joins = change->topic.role == ROLE_JOIN || is_replaced,
+                                   .only_upgrades = change->stamp == STAMP_ADOPTED,
                                    .is_restored = is_starting(c->s)};
     c->pushing = config_receiver_take_copy(c->s->receiver, &copy, on_pushed, c);
     return !copy.only_joins;
@@ -261,7 +277,9 @@ static bool run(struct worker_changes *c, struct change *change, bool is_replace
 {
     struct entry e;
     bool is_known = entry_read(c, change->entry, &e) && !change_passes(e.original->kind);
-    if (is_starting(c->s) && change_is_saved(&change->topic))
+    bool has_no_order = change->stamp == STAMP_ADOPTED &&
+                        change_set_last_stamp(&c->s->change_set, change->topic.subject) == STAMP_ADOPTED;
+    if (has_no_order || (is_starting(c->s) && change_is_saved(&change->topic)))
         is_replaced = false;
     if (is_known && e.original->kind == CHANGE_PUSH)
         return run_push(c, change, &e, is_replaced);

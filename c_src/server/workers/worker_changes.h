@@ -36,7 +36,7 @@ void worker_changes_tell_call(struct worker_changes *c, const char *function, st
 void worker_changes_keep(struct worker_changes *c, struct change *change);
 /* Writes another member's call there, if it is one that passes. text is a checked term. */
 void worker_changes_pass(struct worker_changes *c, struct slice text);
-/* Makes a change with this stamp of each pushed service that has none, since it was pushed before the fleet. */
-void worker_changes_adopt_pushes(struct worker_changes *c, uint64_t stamp);
+/* Makes changes of the pushes that the fleet does not know, as those from before it (W-2652). */
+void worker_changes_adopt_pushes(struct worker_changes *c);
 
 #endif

@@ -14,4 +14,7 @@ int version_compare(struct slice a, struct slice b);
 /* Whether both are semantic versions, and the offered one goes below the stored one. */
 bool version_is_downgrade(struct slice stored, struct slice offered);
 
+/* Whether the offered one is known to be higher: both are semantic versions, or they differ only in their numbers. */
+bool version_is_upgrade(struct slice stored, struct slice offered);
+
 #endif

@@ -377,6 +377,27 @@ describe("gateways beside a fleet", () => {
     });
   }
 
+  it("takes the higher version of pushes from before the fleet, and never guesses (W-2652)", async () => {
+    const [right, stale] = [await start("right", { fleet: "" }), await start("stale", { fleet: "" })];
+    const second = await run.beam("second");
+    const versions = { plain: [9, 10], semantic: ["1.0.0-rc.1", "1.0.0"], hashed: ["f00d", "beef"] };
+    for (const [service, [old, newer]] of Object.entries(versions)) {
+      await push(right, service, newer, CLOSED);
+      await push(stale, service, old);
+    }
+    for (const node of [second, svc]) await pushFrom(node, right, "twice", 1);
+    await Promise.all([right.stop(), stale.stop()]);
+    fs.utimesSync(path.join(run.dir, "right.pushed"), 1000, 1000);
+    const joined = [await start("right", { fleet: "fleet: new" }), await start("stale", { fleet: "fleet: new" })];
+    for (const name of ["plain/f1", "semantic/f1"]) await allAnswer(name, 403, joined);
+    await eventually(async () => /other functions .* service hashed /.test(await findings(joined[0])), "the finding");
+    assert.deepEqual(await Promise.all(joined.map((member) => statusOf(member, "hashed/f1"))), [403, 200]);
+    await crash(second);
+    await joined[1].waitLine(/functions pushed.*service="twice".*node="svc@/);
+    await allAnswer("twice/f1", 200, joined);
+    await Promise.all(joined.map((member) => member.stop()));
+  });
+
   it("takes from a snapshot of 0.4.0 only what the fleet lacks", { skip: OLD.skip }, async () => {
     const old = await start("joins", { fleet: "", binary: OLD.program });
     await push(a, "both", 3, CLOSED);
