@@ -47,9 +47,15 @@ static bool is_older(const struct change *a, const struct change *b)
     return a->stamp != b->stamp ? a->stamp < b->stamp : a->origin < b->origin;
 }
 
+/* A deletion makes a gateway forget what was disabled, so the disablings run after it. */
+static unsigned tier_of(const struct change *c)
+{
+    return stands_last(c) ? 1 + (c->topic.role == ROLE_DISABLE) : 0;
+}
+
 static bool stands_before(const struct change *a, const struct change *b)
 {
-    return stands_last(a) != stands_last(b) ? stands_last(b) : is_older(a, b);
+    return tier_of(a) != tier_of(b) ? tier_of(a) < tier_of(b) : is_older(a, b);
 }
 
 static bool overlap(const struct change_topic *a, const struct change_topic *b)

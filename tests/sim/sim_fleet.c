@@ -125,6 +125,12 @@ static void make_change(struct member *m)
     const struct change made = {.origin = number, .topic = c->topic, .entry = buf_slice(&entry)};
     sim_rule(w->s, change_set_make(&m->set, &made, w->s->timers.now_us + m->ahead_us, tell, m) == MERGE_NEW,
              "no change");
+    for (uint32_t i = 0; c->topic.role == ROLE_DELETE && i < m->set.count; i++) {
+        const struct change *other = m->set.at[i];
+        const struct call *disabling = &w->calls[number_of(other)];
+        bool holds = other->topic.role == ROLE_DISABLE && !other->lifted && touches(disabling, c->service, c->function);
+        sim_rule(w->s, !holds || other->due, "call %u ends the disabling %u", number, number_of(other));
+    }
     run_due(m);
     for (uint32_t f = 0; f < FUNCTIONS; f++) {
         uint32_t is = (c->kind < DISABLE ? m->cells.function : m->cells.disabled)[c->service][f];

@@ -154,6 +154,19 @@ describe("changes in a fleet", () => {
     await allAnswer("rolled/f1", 403);
   });
 
+  it("keeps a function disabled that is deleted and pulled again", async () => {
+    await library(a, "ConfigDb", "disable", '"user_service", "echo"');
+    await library(a, "ConfigDb", "delete", '"user_service", "echo"');
+    await library(a, "ConfigPuller", "force_pull");
+    const state = () => library(a, "ConfigDb", "get", '"user_service", "echo"');
+    await eventually(async () => (await state()) !== "{:error, :not_found}", "the pull");
+    const pulled = await state();
+    await library(a, "ConfigDb", "enable", '"user_service", "echo"');
+    assert.equal(pulled, "{:error, :disabled}");
+    await library(a, "ConfigPuller", "force_pull");
+    await allAnswer("user_service/echo", 200);
+  });
+
   it("cordons a node on all members, also on one that starts later", async () => {
     const cordoned = async (gateway) => (await findings(gateway)).includes(`${svc.node} is out of service`);
     assert.equal((await ctl(a, "cordon", svc.node)).code, 0);
