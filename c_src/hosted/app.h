@@ -41,8 +41,8 @@ enum { ENDPOINT_BYTES = 256 };
 /* The names are empty until there is one. */
 struct endpoint_choice {
     char served[ENDPOINT_BYTES];
-    char last_public[ENDPOINT_BYTES]; /* the last one seen that does not listen on loopback */
-    uint64_t since_us;                /* time of the first offer */
+    char seen[2][ENDPOINT_BYTES]; /* the first two different answers, each with one name or several */
+    uint64_t since_us;            /* time of the first offer */
 };
 
 struct app {

@@ -155,26 +155,44 @@ static const char *take_description(struct app_node *n, struct slice map)
     return NULL;
 }
 
+static const char *take_endpoint(struct app_node *n, struct slice map)
+{
+    struct slice name;
+    const char *why = why_unfit(n, map);
+    if (term_map_get(map, "endpoint", &name) && term_as_atom(name, &name)) {
+        if (!why)
+            why = choice_offer(n, name, says(map, "private", "true"));
+        else if (!n->learnt)
+            choice_note(n, OFFER_NONE, name);
+    }
+    return why || (n->learnt && slice_eq(n->learnt->term, map)) ? why : take_description(n, map);
+}
+
 const char *learn_take(struct app_node *n, struct slice answer)
 {
     static char reason[256];
     struct slice value, text;
+    if (term_as_pair(answer, "several", &value) && term_as_binary(value, &text))
+        choice_note(n, OFFER_SEVERAL, text);
+    if (n->offer.kind == OFFER_SEVERAL) { /* This holds for the link, since one of them may only be restarting. */
+        n->bystander = false;             /* The operator has to know. */
+        (void)snprintf(reason, sizeof(reason),
+                       "it has several endpoints: name one in applications[].endpoint, or with --endpoint: %.160s",
+                       n->offer.endpoints);
+        return reason;
+    }
     n->bystander = node_by_pattern(n);
     if (!n->learnt)
         choice_note(n, OFFER_NONE, SLICE_NONE);
-    if (term_as_pair(answer, "ok", &value)) {
-        const char *why = why_unfit(n, value);
-        if (!why && term_map_get(value, "endpoint", &text) && term_as_atom(text, &text))
-            why = choice_offer(n, text, says(value, "private", "true"));
-        return why || (n->learnt && slice_eq(n->learnt->term, value)) ? why : take_description(n, value);
+    if (term_as_pair(answer, "ok", &value))
+        return take_endpoint(n, value);
+    if (term_is_atom(answer, "booting")) {
+        choice_note(n, OFFER_BOOTING, SLICE_NONE);
+        return "its applications are starting";
     }
-    if (term_as_pair(answer, "several", &value) && term_as_binary(value, &text)) {
-        n->bystander = false; /* The operator has to know. */
-        choice_note(n, OFFER_SEVERAL, text);
-        (void)snprintf(reason, sizeof(reason),
-                       "it has several endpoints: name one in applications[].endpoint, or with --endpoint: %.*s",
-                       (int)(text.len < 160 ? text.len : 160), text.ptr);
-        return reason;
+    if (term_as_pair(answer, "configured", &value) && term_as_binary(value, &text)) {
+        choice_note(n, OFFER_NONE, text);
+        return "no endpoint runs there";
     }
     if (term_as_pair(answer, "error", &value) && term_as_binary(value, &text))
         return slice_cstr(text, reason, sizeof(reason));

@@ -31,7 +31,7 @@ struct slice node_other_endpoints(const struct app_node *n);
 /* Returns the socket as that node serves it, or NULL. */
 const struct node_socket *node_socket(const struct app_node *n, const struct hosted_path *host);
 
-enum offer_kind { OFFER_UNKNOWN, OFFER_NONE, OFFER_ONE, OFFER_SEVERAL };
+enum offer_kind { OFFER_UNKNOWN, OFFER_BOOTING, OFFER_NONE, OFFER_ONE, OFFER_SEVERAL };
 
 /* What a node has said of its endpoints on this link. */
 struct endpoint_offer {
@@ -40,7 +40,7 @@ struct endpoint_offer {
     char endpoints[ENDPOINT_BYTES];
 };
 
-/* Notes a node's answer, for the choice on other nodes. */
+/* Notes a node's answer, for the choice on other nodes. The endpoints count as seen, whatever the kind. */
 void choice_note(struct app_node *n, enum offer_kind kind, struct slice endpoints);
 /* Notes that the node offers this endpoint, which may listen on loopback only. Returns NULL if that is the one to
  * serve, choice_pending if the node must offer it again in a moment, or else the reason, valid until the next call. */

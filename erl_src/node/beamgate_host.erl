@@ -70,7 +70,7 @@
 start(Gateway, #{max_frame_bytes := MaxBytes}) ->
     proc_lib:spawn_opt(?MODULE, collect, [Gateway, MaxBytes], [{message_queue_data, off_heap}]).
 
--spec describe(module() | undefined) -> {ok, map()} | {error | several, binary()}.
+-spec describe(module() | undefined) -> {ok, map()} | {error | several | configured, binary()} | booting.
 describe(Endpoint) -> beamgate_host_endpoint:describe(Endpoint).
 
 -spec collect(pid(), pos_integer()) -> no_return().

@@ -11,19 +11,25 @@
 stopping() -> element(1, init:get_status()) =:= stopping andalso whereis(beamgate_awaits_calls) =:= undefined.
 
 %% Describes this endpoint, or the only one that runs when the boot has ended (N-2103).
--spec describe(module() | undefined) -> {ok, map()} | {error | several, binary()}.
+-spec describe(module() | undefined) -> {ok, map()} | {error | several | configured, binary()} | booting.
 describe(undefined) ->
-    HasBooted = running() =/= [] andalso element(1, init:get_status()) =/= stopping andalso has_booted(),
-    case running() =/= [] andalso choose([E || HasBooted, E <- endpoints()], running, HasBooted) of
-        false -> {error, <<"no endpoint runs there">>};
-        {ok, #{name := Endpoint}} -> describe(Endpoint);
-        {several, Several} -> {several, text(names(Several))};
-        wait -> {error, <<"its applications are starting or stopping">>}
+    case element(1, init:get_status()) =:= stopping orelse has_booted() andalso endpoints() of
+        true -> {error, <<"it is stopping">>};
+        false -> booting;
+        [] -> {error, <<"no endpoint runs there">>};
+        All ->
+            case choose(All, running, true) of
+                {ok, #{app := nil}} -> booting; % Its options cannot be read yet.
+                {ok, #{name := Endpoint}} -> describe(Endpoint);
+                {several, Several} -> {several, text(names(Several))};
+                wait -> {configured, text(names(All))}
+            end
     end;
 describe(Endpoint) ->
     IsOther = code:ensure_loaded(Endpoint) =:= {module, Endpoint}
               andalso not erlang:function_exported(Endpoint, '__sockets__', 0),
-    try not IsOther andalso is_pid(whereis(Endpoint)) andalso not stopping() andalso description(Endpoint) of
+    Runs = is_pid(whereis(Endpoint)) andalso running_option(Endpoint, otp_app) =/= nil,
+    try not IsOther andalso Runs andalso not stopping() andalso description(Endpoint) of
         false when IsOther -> {error, text([inspect(Endpoint), " is no Phoenix endpoint; only those can be served"])};
         false -> {error, <<"its endpoint does not run">>};
         Description -> {ok, Description}

@@ -263,7 +263,7 @@ defmodule HostTest do
 
     test "an endpoint that does not run has no description, and runs no request", %{collector: collector} do
       Application.stop(:host)
-      assert {:error, "no endpoint runs there"} = :host_one.describe(:undefined)
+      assert {:configured, "Host.Endpoint"} = :host_one.describe(:undefined)
       assert {:error, "its endpoint does not run"} = :host_one.describe(Host.Endpoint)
       assert probe(collector) == :not_ready
       request(collector, 1, "/raw/websocket")

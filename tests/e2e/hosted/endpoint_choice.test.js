@@ -1,6 +1,7 @@
 // Which endpoint is served, by `beamgate run` and by a separate gateway, for a table of applications (N-2100).
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Child, Run, ctl, eventually, freePort, httpGet } = require("../harness");
 const { buildUmbrella } = require("../support/run_rig");
@@ -12,6 +13,8 @@ let count = 0;
 const SHOP = "Shop:any:PORT:true";
 const ADMIN = "Admin:loopback:0:true";
 const BOTH = `${ADMIN} ${SHOP}`;
+const LOCAL_SHOP = "Shop:loopback:0:true";
+const ALSO_SEEN = /runs Admin.Endpoint on loopback, but the gateway has also seen Shop.Endpoint/;
 const SEVERAL = /several endpoints.*Admin.Endpoint Shop.Endpoint/;
 const TABLE = [
   ["one endpoint", { ENDPOINTS: SHOP, SHOP: "Shop" }, "Shop", "Shop"],
@@ -137,11 +140,85 @@ describe("the choice of an endpoint", () => {
     }
 
     await shop.kill();
-    await early.waitLine(/runs Admin.Endpoint, but a node that has left has Shop.Endpoint/);
+    await early.waitLine(ALSO_SEEN);
     assert.equal(await served(early), 503);
     shop = startShop();
     await eventually(async () => (await served(early)) === "Shop.Endpoint", "the site is back");
     await end(early, named, shop, admin);
+  });
+
+  it("loopback: a node with several endpoints stays refused while one is down (N-2150)", async () => {
+    const [name, file] = ["restarts@127.0.0.1", `${run.dir}/restart`];
+    const steps = `Admin Shop late:await:${file},stop:Shop,say:down`;
+    const node = startNode("a release", name, { ENDPOINTS: `${ADMIN} ${LOCAL_SHOP}`, SHOP: steps });
+    const early = await separate([name]);
+    await expect(early, SEVERAL, /ready for pages/);
+    fs.writeFileSync(file, "");
+    await node.waitLine(/^down/);
+    const late = await separate([name]);
+    await expect(late, SEVERAL, /ready for pages/);
+    assert.equal(await served(early), 503);
+    await end(early, late, node);
+  });
+
+  for (const [what, SHOP, said] of [
+    ["has no server", "Shop", /its endpoint has server: false/],
+    ["is only configured", "", /no endpoint runs there/],
+  ]) {
+    it(`loopback: a site that ${what} counts, also when it has left (N-2150)`, async () => {
+      const prefix = `unfit${++count}`;
+      const shop = startNode("a release", `${prefix}@127.0.0.1`, { ENDPOINTS: "Shop:any:0:false", SHOP });
+      await shop.waitLine(/SHOP has started/);
+      const gateway = await separate([`${prefix}*@*`], "", "discovery: {dns: [127.0.0.1], interval_ms: 200}");
+      await eventually(async () => said.test((await ctl(gateway, "--json", "applications")).out), `${said}`);
+      await shop.kill();
+      const admin = startNode("a release", `${prefix}_admin@127.0.0.1`, { ENDPOINTS: ADMIN, SHOP: "Admin" });
+      await expect(gateway, ALSO_SEEN, /ready for pages/);
+      await end(gateway, admin);
+    });
+  }
+
+  it("loopback: a sibling is not served while the site restarts or boots (N-2150)", async () => {
+    const [names, file] = [["site@127.0.0.1", "sibling@127.0.0.1"], `${run.dir}/boot`];
+    let shop = startNode("a release", names[0], { ENDPOINTS: LOCAL_SHOP, SHOP: "Shop" });
+    const early = await separate(names);
+    await expect(early, "Shop", /ready for pages/);
+    const admin = startNode("a release", names[1], { ENDPOINTS: ADMIN, SHOP: "Admin" });
+    await early.waitLine(/runs Admin.Endpoint/);
+    await shop.kill();
+    await expect(early, ALSO_SEEN, /ready for pages.*sibling/);
+
+    shop = startNode("a release", names[0], { ENDPOINTS: LOCAL_SHOP, SHOP: `say:boots await:${file} Shop` });
+    await shop.waitLine(/^boots/);
+    const late = await separate(names);
+    await expect(late, /on loopback, and site@127.0.0.1 is still starting/, /ready for pages/);
+    fs.writeFileSync(file, "");
+    await expect(late, /runs Admin.Endpoint, but site@127.0.0.1 has Shop/, /ready for pages/);
+    await eventually(async () => (await served(early)) === "Shop.Endpoint", "the site is back");
+    await end(early, late, shop, admin);
+  });
+
+  it("under Mix, an application that never starts does not keep the endpoint from being served (N-2103)", async () => {
+    const name = "partly@127.0.0.1";
+    const command = [...umbrella.commands.Mix(name), "--no-start", "-e", "Application.ensure_all_started(:admin)"];
+    for (const variables of [
+      { ENDPOINTS: SHOP, ADMIN: "Shop" },
+      { ENDPOINTS: `Admin:any:0:true ${SHOP}`, ADMIN: "Admin" },
+    ]) {
+      const node = start("partly", command, variables);
+      const gateway = await separate([name]);
+      await expect(gateway, variables.ADMIN, /ready for pages/);
+      await end(gateway, node);
+    }
+  });
+
+  it("loopback: run does not guess while something else listens on PORT (N-2151)", async () => {
+    const app = await underRun("Mix", { ENDPOINTS: ADMIN, SHOP: "listen Admin" });
+    await expect(app, /only Phoenix endpoints can be served/, /the port is open/);
+    assert.equal((await app.exited).code, 78);
+    const alone = await underRun("Mix", { ENDPOINTS: ADMIN, SHOP: "Admin" });
+    await expect(alone, "Admin", /the port is open/);
+    await end(alone);
   });
 
   it("an endpoint that a deploy has renamed is served when the last old node has left", async () => {
