@@ -66,6 +66,13 @@ handle_t remote_call_commit(struct remote_calls *rc, uint64_t timeout_us, call_d
     return handle_make(rig.starts, 1);
 }
 
+bool remote_calls_node_waits(const struct remote_calls *rc, handle_t link)
+{
+    (void)rc;
+    (void)link;
+    return false;
+}
+
 void remote_call_cancel(struct remote_calls *rc, handle_t call)
 {
     (void)rc;
