@@ -146,6 +146,17 @@ describe("an application under beamgate run", () => {
     await app.kill("SIGTERM");
   });
 
+  it("boots beside a configured module whose @on_load calls the application controller", async () => {
+    const [folder, port] = [path.join(run.dir, "on_load"), await freePort()];
+    const source = `-module('Elixir.Client'). -on_load(init/0).
+      init() -> application:set_env(shop, loaded, true, [{timeout, infinity}]).\n`;
+    assert.equal(spawnSync("erlc", ["-o", folder, write(folder, "Elixir.Client.erl", source)]).status, 0);
+    const variables = { ERL_AFLAGS: `-pa ${folder}`, ADMIN: "client" };
+    const app = await start(umbrella.commands.Mix(), port, variables, { flags: [] }).open();
+    assert.equal(await app.get("/url"), `http://shop.test:${port}`);
+    await app.end();
+  });
+
   async function nodeName(port, variables, via) {
     const app = await start(umbrella.commands.Mix(), port, variables, { flags: [], via }).open();
     const name = await app.get("/node");
