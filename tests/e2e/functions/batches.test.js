@@ -232,8 +232,9 @@ describe("both ways give the same (E-188)", () => {
     }
   }
 
-  // The gateways are asked in turn, and each has a call open.
-  async function medianTimes(gateways) {
+  // The gateways are asked in turn, and each has a call open. Every call waits for a whole round of the node's run queue,
+  // and a busy machine only adds to that, so the quickest call tells how many rounds it takes.
+  async function quickestTimes(gateways) {
     const conns = await Promise.all(gateways.map((gateway) => open(gateway)));
     const took = conns.map(() => []);
     for (const gateway of gateways) askAll(await open(gateway), [["gated", { bytes: 1 }]]);
@@ -243,7 +244,7 @@ describe("both ways give the same (E-188)", () => {
         await conn.call("echo", { msg: "x" });
         took[k].push(performance.now() - start);
       }
-    return took.map((list) => list.sort((a, b) => a - b)[30]);
+    return took.map((list) => Math.min(...list));
   }
 
   it("on an idle node", () => onNode("idle", "", (...parts) => compare(...parts, ENDS)));
@@ -256,7 +257,7 @@ describe("both ways give the same (E-188)", () => {
       await node.run("for _ <- 1..10, do: spawn(Batches, :spin, [])");
       await compare(node, theirs, ours, ENDS.filter((how) => !["heap", "task"].includes(how)));
       await node.run("for _ <- 1..1000, do: spawn(Batches, :spin, [])");
-      const [byErpc, byBatch] = await medianTimes([theirs, ours]);
+      const [byErpc, byBatch] = await quickestTimes([theirs, ours]);
       assert.ok(byBatch < 1.5 * byErpc, `${byBatch} ms against ${byErpc} ms`);
     }));
 });
