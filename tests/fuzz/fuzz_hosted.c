@@ -16,6 +16,12 @@
 
 static const struct node_identity self = {.name = "gw@127.0.0.1", .creation = 77, .flags = DIST_FLAGS_DEFAULT};
 
+bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
+{
+    (void)c, (void)pos, (void)m;
+    return false;
+}
+
 static void link_up(void)
 {
     cluster.link.up = true;
