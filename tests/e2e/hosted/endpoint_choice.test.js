@@ -234,13 +234,11 @@ describe("the choice of an endpoint", () => {
   });
 
   it("a second endpoint that starts later is named, and the first stays", async () => {
-    const name = "later@127.0.0.1";
-    const node = startNode("a release", name, { ENDPOINTS: BOTH, SHOP: "Shop" });
+    const [name, file] = ["later@127.0.0.1", `${run.dir}/later`];
+    const node = startNode("a release", name, { ENDPOINTS: BOTH, SHOP: `Shop late:await:${file},Admin` });
     const gateway = await separate([name]);
     await expect(gateway, "Shop", /ready for pages/);
-    const [program] = umbrella.commands["a release"]();
-    const code = 'System.put_env("X", "Admin"); spawn(fn -> Umbrella.start("X"); Process.sleep(:infinity) end)';
-    await start("rpc", [program, "rpc", code], { RELEASE_NODE: name }).exited;
+    fs.writeFileSync(file, "");
     await gateway.waitLine(/second endpoint.*served=Shop.Endpoint others="Admin.Endpoint"/);
     await finds(gateway, /also runs Admin.Endpoint/);
     assert.equal(await served(gateway), "Shop.Endpoint");
