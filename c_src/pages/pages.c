@@ -52,6 +52,16 @@ bool pages_are_lacking(const struct pages *all, uint32_t application)
     return true;
 }
 
+bool pages_node_is_ready(const struct pages *all, uint32_t application, struct slice node)
+{
+    if (!all)
+        return false;
+    list_each (n, struct page_node, of_app, &all->apps[application].nodes)
+        if (slice_is(node, n->name) && page_node_is_ready(n))
+            return true;
+    return false;
+}
+
 uint32_t pages_in_flight_on(const struct pages *all, uint32_t application, struct slice node)
 {
     uint32_t count = 0;

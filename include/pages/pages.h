@@ -32,6 +32,8 @@ void pages_free(struct pages *all);
 void pages_drain(struct pages *all, uint32_t after_ms);
 /* Tells whether the application with this index has `pages`, and no node that takes them. */
 bool pages_are_lacking(const struct pages *all, uint32_t application);
+/* Tells whether that node takes the pages of the application with this index. all may be NULL. */
+bool pages_node_is_ready(const struct pages *all, uint32_t application, struct slice node);
 /* Returns how many pages of that application are on the node. */
 uint32_t pages_in_flight_on(const struct pages *all, uint32_t application, struct slice node);
 

@@ -182,12 +182,28 @@ static void list_applications(const struct walk *w)
     }
 }
 
+/* During a deploy, an asset may be on one node only. The wait is short, since the other nodes serve all else. */
+static void list_page_nodes(const struct walk *w)
+{
+    enum { WAIT_US = 3000000 };
+    static const struct holding_kind kind = {.what = "the pages of", .guess = guess_lacked};
+    struct hosted_node n;
+    if (!w->s->pages || (!w->s->worker->was_ready && facts_uptime_us(&w->s->facts) > WAIT_US))
+        return;
+    for (size_t pos = 0; hosted_next_node(w->s->hosted, &pos, &n);) {
+        bool held = pages_node_is_ready(w->s->pages, n.application, n.name);
+        if (is_on(w->s->config->applications[n.application].pages) && (held || !w->s->worker->was_ready))
+            w->fn(w->h, &(struct holding){.kind = &kind, .name = n.name, .held = held});
+    }
+}
+
 void holdings_each(struct server *s, holding_fn *fn, struct holdings *h)
 {
     const struct walk w = {s, fn, h};
     list_sockets(&w);
     list_services(&w);
     list_applications(&w);
+    list_page_nodes(&w);
     if (s->pubsub_nodes && s->pubsub_nodes->count + s->pubsub_nodes->patterns_count > 0)
         list_nodes(&w, SLICE_LIT("pubsub.nodes"), s->pubsub_nodes);
     if (s->code_nodes && s->code_nodes->count + s->code_nodes->patterns_count > 0)
