@@ -78,7 +78,7 @@ const MORE = [
   {
     name: "e2e-more", lane: "nodes", what: "other releases, proxies, namespaces, Observer's window, Mix", minutes: 60,
     ...e2e([...E2E_MORE, ...E2E_AGAIN]), prepare: "make released",
-    env: { ...jobs(2), E2E_TIMEOUT: "900" },
+    env: { ...jobs(3), E2E_TIMEOUT: "900" },
   },
   {
     name: "e2e-san", lane: "nodes", what: "end-to-end tests of a build with ASan and UBSan", prepare: `make ${SAN}`,
