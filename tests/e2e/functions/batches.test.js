@@ -165,13 +165,13 @@ after(() => run?.stop());
 
 describe("both ways give the same (E-188)", () => {
   const ENDS = "return error throw raise exit normal kill link undef badrpc deep heap task parent".split(" ");
-  const kindOf = (line) => /msg="[^"]*"/.exec(line)[0];
+  const keyOf = (line) => `${/msg="[^"]*"/.exec(line)} ${/request_id="[^"]*"/.exec(line)}`;
 
-  // The log allows each kind of line only so often in a second, so the first of each is compared.
-  function firstWarnings(lines) {
+  // Returns the warnings by their message and request.
+  function warningsOf(lines) {
     const warnings = lines.filter((line) => /level=(warning|error)/.test(line)).reverse();
-    const firsts = new Map(warnings.map((line) => [kindOf(line), line]));
-    return [...firsts].sort().map(([, line]) => line.replace(/^\S+|\b(conn|\w+_ms|operation)=\S+/g, ""));
+    const varying = /^\S+|\b(conn|\w+_ms|operation)=\S+| suppressed=\d+/g;
+    return new Map(warnings.map((line) => [keyOf(line), line.replace(varying, "")]));
   }
 
   // Eight clients each take their own lock again as soon as they have their answer.
@@ -201,16 +201,20 @@ describe("both ways give the same (E-188)", () => {
     const strangerIsServed = allSucceed(await answers(stranger, 20));
     await gateway.state();
     await Promise.all([conn.close(), stranger.close()]);
-    return { pushes, locks, runs, strangerIsServed, lines: firstWarnings(gateway.lines.slice(from)) };
+    return { pushes, locks, runs, strangerIsServed, lines: warningsOf(gateway.lines.slice(from)) };
   }
 
   async function compare(node, theirs, ours, ends) {
     await (await openBatched(ours)).close();
     const runner = await node.run(runnersOf(ours.name));
-    const expected = await observe(node, theirs, ends);
+    const { lines: theirLines, ...expected } = await observe(node, theirs, ends);
     assert.deepEqual([expected.runs, expected.strangerIsServed, expected.locks], [20, true, times(8, 0)]);
-    assert.ok(expected.lines.length >= 3, expected.lines.join("\n"));
-    assert.deepEqual(await observe(node, ours, ends), expected);
+    const { lines: ourLines, ...got } = await observe(node, ours, ends);
+    assert.deepEqual(got, expected);
+    // The log allows only so many lines in ten seconds, so time decides which of the later ones appear.
+    const common = [...theirLines.keys()].filter((key) => ourLines.has(key));
+    assert.ok(common.length >= 5, common.join("\n"));
+    for (const key of common) assert.equal(ourLines.get(key), theirLines.get(key));
     assert.equal(await node.run(runnersOf(ours.name)), runner);
     const bytes = await node.run(`[runner] = ${runnersOf(ours.name)}
       [memory: memory, binary: binaries] = Process.info(runner, [:memory, :binary])
