@@ -236,8 +236,8 @@ describe("both ways give the same (E-188)", () => {
     }
   }
 
-  // The gateways are asked in turn, and each has a call open. Every call waits for a whole round of the node's run queue,
-  // and a busy machine only adds to that, so the quickest call tells how many rounds it takes.
+  // The gateways are asked in turn, and each has a call open. Every call waits for a whole round of the node's run
+  // queue, and a busy machine only adds to that, so the quickest call tells how many rounds it takes.
   async function quickestTimes(gateways) {
     const conns = await Promise.all(gateways.map((gateway) => open(gateway)));
     const took = conns.map(() => []);
