@@ -7,7 +7,7 @@
 #include "pages_internal.h"
 
 enum {
-    PACE_US = 20000,   /* least time between two requests */
+    PACE_US = 100000,  /* least time between two requests */
     IDLE_US = 1000000, /* wait while no answer has its turn */
     PASSED_MAX = 256   /* answers that are passed over in one turn */
 };

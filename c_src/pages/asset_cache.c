@@ -18,6 +18,12 @@
 
 enum { KEY_MAX = 4096, OVERHEAD_BYTES = 512, IN_USE_S = 3600, SECOND_US = 1000000 };
 
+enum {
+    EARLY_KEYS = 4,             /* keys of a body that browsers and hosts bring without anybody's invention */
+    BUNDLED_IDLE_S = 24 * 3600, /* time after its last request for which such a key of a bundled file is audited */
+    OTHER_IDLE_S = 600          /* the same for any other answer that has had a hit */
+};
+
 struct pool {
     struct list unused, used; /* answers without a hit and with one, oldest first */
     size_t bytes, used_bytes, max_bytes;
@@ -48,7 +54,7 @@ struct asset {
     uint64_t number, hits, kept_us, used_us;
     uint64_t origin, due_us, checking_until_us, audit_us;
     uint32_t application, age_s, max_age_s;
-    bool is_used, is_digested;
+    bool is_used, is_digested, is_bundled;
     bool is_orphan; /* whether its last check was made without its origin */
     bool is_former; /* whether an audit has found that another node lacks it */
     char text[];
@@ -73,7 +79,7 @@ struct asset_fill {
     size_t target_len; /* of the key's beginning */
     uint64_t clearings, begun_us, origin;
     uint32_t application;
-    bool is_digested, is_too_large;
+    bool is_digested, is_bundled, is_too_large;
 };
 
 /* ---- bodies ---- */
@@ -179,8 +185,8 @@ static void make_room(struct asset_cache *c, struct pool *pool, size_t bytes)
     while (pool->bytes + bytes > pool->max_bytes) {
         const struct asset *oldest =
             list_empty(&pool->used) ? NULL : container_of(pool->used.next, struct asset, of_pool);
-        bool is_idle = oldest && c->timers->now_us - oldest->used_us > (uint64_t)IN_USE_S * SECOND_US;
-        bool takes_used = is_idle || pool->used_bytes > pool->max_bytes / 4 * 3 || list_empty(&pool->unused);
+        bool is_stale = oldest && c->timers->now_us - oldest->used_us > (uint64_t)IN_USE_S * SECOND_US;
+        bool takes_used = is_stale || pool->used_bytes > pool->max_bytes / 4 * 3 || list_empty(&pool->unused);
         evict_oldest(c, takes_used ? &pool->used : &pool->unused);
     }
 }
@@ -320,13 +326,19 @@ static bool is_about_request(unsigned status)
     return status == 400 || status == 406 || status == 408 || status == 414 || status == 429 || status == 431;
 }
 
+/* A node that merely lacks the file says 404, or what its catch-all route says. */
+static bool is_denial(unsigned status)
+{
+    return status == 401 || status == 403 || status == 410 || status == 451;
+}
+
 bool asset_checked(struct asset *a, uint64_t node, unsigned status)
 {
     bool has_failed = !status || status >= 500;
     asset_set_checking(a, false);
     if (is_about_request(status))
         return false;
-    if (!a->is_digested || (!has_failed && node == a->origin)) {
+    if (!a->is_digested || is_denial(status) || (!has_failed && node == a->origin)) {
         remove_asset(a);
         return false;
     }
@@ -371,10 +383,27 @@ bool asset_cache_has_audits(const struct asset_cache *c)
     return !list_empty(&c->audits);
 }
 
-/* Invented keys are aliases, so these go first when there are more answers than audits. */
+static bool is_early_key(const struct asset *a)
+{
+    const struct list *it = a->body->assets.next;
+    for (int i = 1; i < EARLY_KEYS && it != &a->of_body; i++)
+        it = it->next;
+    return it == &a->of_body;
+}
+
+/* Invented keys are late ones, so these go first when there are more answers than audits. */
 static bool is_overdue(const struct asset *a)
 {
-    return now_of(a) - a->audit_us > (first_of(a->body) == a ? DIGESTED_TRUST_US : DIGESTED_TRUST_US / 6);
+    return now_of(a) - a->audit_us > (is_early_key(a) ? DIGESTED_TRUST_US : DIGESTED_TRUST_US / 6);
+}
+
+/* Audits must end without visitors. The answer ends with them, or a deleted file could outlive its node. */
+static bool is_idle(const struct asset *a)
+{
+    uint64_t idle_s = (now_of(a) - (a->used_us > a->kept_us ? a->used_us : a->kept_us)) / SECOND_US;
+    if (a->is_bundled && is_early_key(a))
+        return idle_s > BUNDLED_IDLE_S;
+    return !a->is_used || idle_s > OTHER_IDLE_S;
 }
 
 bool asset_audit_next(struct asset_cache *c, struct asset_audit *to)
@@ -383,7 +412,7 @@ bool asset_audit_next(struct asset_cache *c, struct asset_audit *to)
     if (!a || now_of(a) < a->audit_us)
         return false;
     *to = (struct asset_audit){.application = a->application, .origin = a->origin, .is_former = a->is_former};
-    if (is_overdue(a) && !a->is_former) {
+    if (age_of(a) >= a->max_age_s || (!a->is_former && (is_overdue(a) || is_idle(a)))) {
         remove_asset(a);
         return true;
     }
@@ -433,7 +462,7 @@ void asset_audited(struct asset_cache *c, const struct asset_audit *audit, uint6
     if (!a || a->origin != audit->origin || status < 200 || status >= 500 || is_about_request(status))
         return;
     a->is_former = status != 200 || !is_immutable;
-    if (a->is_former && node == a->origin) {
+    if (is_denial(status) || (a->is_former && node == a->origin)) {
         remove_asset(a);
     } else if (!a->is_former && node != a->origin) {
         a->origin = node;
@@ -500,6 +529,7 @@ static void add_asset(const struct asset_fill *f, struct target *t, struct asset
     a->lines = copy_to(&room, buf_slice(&f->terms.replayed));
     a->application = f->application;
     a->is_digested = f->is_digested;
+    a->is_bundled = f->is_bundled;
     list_init(&a->of_audits);
     renew(a, f);
     list_append(&body->assets, &a->of_body);
@@ -571,6 +601,7 @@ struct asset_fill *asset_fill_begin(struct asset_cache *c, uint32_t application,
     }
     f->application = application;
     f->is_digested = asset_is_digested(page_head_path(request));
+    f->is_bundled = asset_is_bundled(page_head_path(request));
     metric_inc(c->metrics, METRIC_ASSET_CACHE_MISSES);
     if (f->terms.omitted.len)
         log_limited(LOG_INFO, "pages", "the cache of assets leaves out a header that may belong to one request",

@@ -59,10 +59,10 @@ void asset_superseded(struct asset *a, int64_t length);
 void asset_cache_invalidate(struct asset_cache *c, uint32_t application, const struct page_head *request,
                             unsigned status);
 
-/* ---- audits: checks of digested answers that no request has caused (U-2451) ---- */
+/* ---- audits: checks of digested answers that no request has caused (U-2451, U-2480) ---- */
 
 struct asset_audit {
-    struct slice key; /* valid like a pointer to an answer; empty if the answer was overdue, and has been removed */
+    struct slice key; /* valid like a pointer to an answer; empty if the answer has been removed instead */
     uint64_t origin;
     uint32_t application;
     bool is_former; /* whether another node is known to lack the file */

@@ -57,6 +57,13 @@ bool asset_is_digested(struct slice path)
     return false;
 }
 
+bool asset_is_bundled(struct slice path)
+{
+    static const char *const extensions[] = {".js", ".mjs", ".wasm", ".css", ".woff", ".woff2", ".ttf"};
+    const char *dot = path.len ? memrchr(path.ptr, '.', path.len) : NULL;
+    return dot && slice_among(slice_drop(path, (size_t)(dot - path.ptr)), extensions, ARRAY_SIZE(extensions));
+}
+
 /* ---- headers ---- */
 
 /* The lines are valid, and each ends in CRLF. */

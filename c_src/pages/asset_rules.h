@@ -6,6 +6,8 @@
 
 /* Tells whether the path's last part has a digest of Phoenix, or a hash of esbuild or Vite. */
 bool asset_is_digested(struct slice path);
+/* Tells whether the path's extension is that of a script, a style sheet or a font, which old tabs depend on. */
+bool asset_is_bundled(struct slice path);
 
 /* Tells whether the cache may answer the request, and keep the answer to it. */
 bool asset_is_plain_request(const struct page_head *request);

@@ -119,7 +119,7 @@ it("a successful DELETE ends an answer at once, and the log says why another is 
   await gateway.waitLine(/an asset is not cached.* header="X-Mine"/);
 });
 
-it("a catch-all route of the next version replaces no digested file", async (t) => {
+it("a catch-all route of the next version replaces no digested file, but a guard ends one", async (t) => {
   const [old, next] = nodes;
   const answers = { index: `"<html>"`, login: "302", guard: "401" };
   const names = Object.keys(answers).map((name) => digested(name));
@@ -130,22 +130,26 @@ it("a catch-all route of the next version replaces no digested file", async (t) 
     await next.run(`Pages.Routes.offer("${digested(name)}", [], ${body})`);
   t.after(() => old.run("Application.start(:table)"));
   await old.run("Application.stop(:table)");
+  const guarded = names.pop();
   for (const name of [...names, ...names]) assert.equal(told(await get(gateway, name)), "200 script", name);
+  for (const name of [guarded, guarded]) assert.equal((await get(gateway, name)).status, 401);
   assert.ok((await asked(next, names[0])) > 0);
 });
 
 it("a deleted file goes without a request, and so does not come back in a deploy (U-2451)", async (t) => {
   const [old, next] = nodes;
-  const [script, upload] = [digested("quiet"), "passport-Scan0001.jpg"];
+  const [script, upload, thumbnail] = [digested("quiet"), "passport-Scan0001.jpg", "thumb-Scan0002.jpg"];
   const gateway = await start([old, next]);
   const listed = async () => (await gateway.ctl("assets", "--json")).out.includes(upload);
-  for (const name of [script, upload]) await offer([old], name, `"${name}"`);
-  for (const name of [script, upload]) assert.equal((await get(gateway, `${name}?vsn=d`)).body, name);
+  for (const name of [thumbnail, script, upload]) await offer([old], name, `"${name}"`);
+  for (const name of [thumbnail, script, upload, upload])
+    assert.equal((await get(gateway, `${name}?vsn=d`)).body, name);
   await withdraw([old], upload);
   assert.ok(await listed());
   await sleep(60000);
   await eventually(async () => !(await listed()), "the upload has gone", 20000);
   assert.equal(await asked(old, script), 2);
+  assert.equal(await asked(old, thumbnail), 1, "a picture without a hit is not audited (U-2480)");
   t.after(() => old.run("Application.start(:table)"));
   await old.run("Application.stop(:table)");
   assert.equal((await get(gateway, `${upload}?vsn=d`)).status, 404);

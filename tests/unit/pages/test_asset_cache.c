@@ -5,8 +5,9 @@
 
 #define YEAR "cache-control: public, max-age=31536000\r\n"
 #define DIGEST "0123456789abcdef0123456789abcdef"
+#define SCRIPT "/a-" DIGEST ".js"
 
-enum { SECOND_US = 1000000, ORIGIN = 1, OTHER = 2 };
+enum { SECOND_US = 1000000, DAY_MINUTES = 24 * 60, ORIGIN = 1, OTHER = 2 };
 
 static struct timers timers;
 static struct metrics metrics;
@@ -73,7 +74,7 @@ static struct asset_body *find(const char *target, const char *asked)
 
 static void digests_and_hashes_are_told_from_words(void **state)
 {
-    static const char *const digested[] = {"/a/app-" DIGEST ".js",  "/app.js-" DIGEST ".map", "/LICENSE-" DIGEST,
+    static const char *const digested[] = {"/a/app-" DIGEST ".js",  "/app.js-" DIGEST ".map", ("/LICENSE-" DIGEST),
                                            "/a/chunk-ABCDEFGH.js",  "/index-Bx_3-a9d.js",     "/index-aBcdefgh.js.map",
                                            "/a/vendor.0a1b2c3d.css"};
     static const char *const others[] = {"/",
@@ -281,7 +282,7 @@ static void a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied(
         {"/a-" DIGEST, ORIGIN, 404, false, GONE},
         {"/a-" DIGEST, ORIGIN, 403, false, GONE},
         {"/a-" DIGEST, ORIGIN, 200, false, GONE},
-        {"/a-" DIGEST, OTHER, 403, true, 60},
+        {"/a-" DIGEST, OTHER, 302, true, 60},
         {"/a-" DIGEST, OTHER, 200, true, 60},
         {"/a-" DIGEST, OTHER, 404, true, 60},
         {"/a-" DIGEST, OTHER, 500, true, 3},
@@ -326,29 +327,107 @@ static bool audit(uint64_t node, unsigned status, bool is_immutable)
 static void an_audit_ends_what_the_last_node_that_had_it_denies(void **state)
 {
     (void)state;
-    answer("/a-" DIGEST, "", YEAR, SLICE_LIT("x"));
+    answer(SCRIPT, "", YEAR, SLICE_LIT("x"));
     assert_true(audit(ORIGIN, 200, true) && audit(ORIGIN, 503, false) && audit(OTHER, 404, false));
     assert_false(audit(ORIGIN, 200, false));
-    answer("/a-" DIGEST, "", YEAR, SLICE_LIT("x"));
+    answer(SCRIPT, "", YEAR, SLICE_LIT("x"));
     assert_true(audit(OTHER, 200, true));
-    assert_int_equal(asset_state(kept("/a-" DIGEST, ""), true), ASSET_DUE);
+    assert_int_equal(asset_state(kept(SCRIPT, ""), true), ASSET_DUE);
     assert_false(audit(OTHER, 404, false));
+}
+
+static void a_denial_of_any_node_ends_an_answer(void **state)
+{
+    static const unsigned denials[] = {401, 403, 410, 451};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(denials); i++) {
+        answer(SCRIPT, "", YEAR, SLICE_LIT("x"));
+        assert_false(asset_checked(kept(SCRIPT, ""), OTHER, denials[i]));
+        assert_null(kept(SCRIPT, ""));
+        answer(SCRIPT, "", YEAR, SLICE_LIT("x"));
+        assert_false(audit(OTHER, denials[i], false));
+    }
+}
+
+/* Lets two days pass without a visitor. Returns how many requests the node got, which confirms each. */
+static unsigned count_audits(void)
+{
+    unsigned count = 0;
+    for (int minute = 0; minute < 2 * DAY_MINUTES; minute++) {
+        timers.now_us += DIGESTED_TRUST_US;
+        for (struct asset_audit next; asset_audit_next(cache, &next); count += next.key.len > 0)
+            if (next.key.len)
+                asset_audited(cache, &next, ORIGIN, 200, true);
+    }
+    return count;
+}
+
+/* U-2480 */
+static void audits_end_without_visitors_and_take_the_answer_along(void **state)
+{
+    static const struct {
+        const char *target, *told;
+        bool has_hit;
+        unsigned audits;
+    } rows[] = {
+        {"/p-" DIGEST ".jpg", YEAR, false, 0},
+        {"/p-" DIGEST ".jpg?a.js", YEAR, true, 10},
+        {SCRIPT "?vsn=d", YEAR, false, DAY_MINUTES},
+        {SCRIPT, "cache-control: public, max-age=150, immutable\r\n", true, 2},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        answer(rows[i].target, "", rows[i].told, SLICE_LIT("x"));
+        assert_true(!rows[i].has_hit || find(rows[i].target, ""));
+        assert_int_equal(count_audits(), rows[i].audits);
+        assert_int_equal(asset_cache_clear(cache), 0);
+    }
+}
+
+static void answer_with_queries(int count)
+{
+    for (int i = 0; i < count; i++) {
+        char target[64];
+        snprintf(target, sizeof(target), SCRIPT "?%d", i);
+        answer(target, "", YEAR, SLICE_LIT("x"));
+    }
+}
+
+static void invented_keys_are_not_audited(void **state)
+{
+    (void)state;
+    answer_with_queries(300);
+    assert_int_equal(count_audits(), 4 * DAY_MINUTES);
+}
+
+static void a_hit_prolongs_the_audits_and_an_earlier_version_outlasts_them(void **state)
+{
+    (void)state;
+    answer("/p-" DIGEST ".jpg", "", YEAR, SLICE_LIT("x"));
+    for (int minute = 0; minute < 30; minute++)
+        assert_true(find("/p-" DIGEST ".jpg", "") && audit(ORIGIN, 200, true));
+    for (int minute = 0; minute < 2 * DAY_MINUTES; minute++)
+        assert_true(audit(OTHER, 404, false));
 }
 
 static void an_audit_asks_with_the_key_and_aliases_give_way_in_a_backlog(void **state)
 {
     struct asset_audit next;
     (void)state;
-    answer("/a-" DIGEST "?b", "Cookie: c\r\nX-A: 1\r\nX-A: 2\r\n", YEAR "vary: x-a\r\n", SLICE_LIT("x"));
-    answer("/a-" DIGEST "?c", "", YEAR, SLICE_LIT("x"));
+    answer(SCRIPT "?b", "Cookie: c\r\nX-A: 1\r\nX-A: 2\r\n", YEAR "vary: x-a\r\n", SLICE_LIT("x"));
+    answer_with_queries(4);
+    assert_non_null(find(SCRIPT "?3", ""));
     timers.now_us += DIGESTED_TRUST_US + 11 * SECOND_US;
     assert_true(asset_audit_next(cache, &next));
+    buf_reset(&lines);
     assert_false(asset_audit_put_request(cache, next.key, &lines));
-    assert_true(slice_is(buf_slice(&lines), "HEAD /a-" DIGEST "?b HTTP/1.1\r\nhost: a\r\nx-a: 1\r\nx-a: 2\r\n\r\n"));
-    assert_true(asset_audit_next(cache, &next) && !next.key.len);
-    assert_null(kept("/a-" DIGEST "?c", ""));
+    assert_true(slice_is(buf_slice(&lines), "HEAD " SCRIPT "?b HTTP/1.1\r\nhost: a\r\nx-a: 1\r\nx-a: 2\r\n\r\n"));
+    for (int i = 0; i < 4; i++)
+        assert_true(asset_audit_next(cache, &next) && (next.key.len > 0) == (i < 3));
+    assert_null(kept(SCRIPT "?3", ""));
     timers.now_us += 2 * DIGESTED_TRUST_US + SECOND_US;
-    assert_true(asset_audit_next(cache, &next));
+    for (int i = 0; i < 4; i++)
+        assert_true(asset_audit_next(cache, &next));
     assert_false(asset_cache_has_audits(cache));
 }
 
@@ -420,6 +499,10 @@ int main(void)
         CASE(a_check_keeps_only_a_digested_file_that_its_own_node_has_not_denied),
         CASE(an_answer_without_room_ends_only_one_of_another_length),
         CASE(an_audit_ends_what_the_last_node_that_had_it_denies),
+        CASE(a_denial_of_any_node_ends_an_answer),
+        CASE(audits_end_without_visitors_and_take_the_answer_along),
+        CASE(invented_keys_are_not_audited),
+        CASE(a_hit_prolongs_the_audits_and_an_earlier_version_outlasts_them),
         CASE(an_audit_asks_with_the_key_and_aliases_give_way_in_a_backlog),
         CASE(a_new_answer_replaces_the_old_one_but_not_its_aliases),
         CASE(a_change_of_a_url_ends_all_its_variants),
