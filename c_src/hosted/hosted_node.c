@@ -350,7 +350,11 @@ static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, stru
         pair_uint(out, "max_frame_bytes", packet > 2 * BATCH_OVERHEAD ? packet - BATCH_OVERHEAD : packet / 2);
         n->starting = remote_call_commit(o->calls, LOADING_US, on_started, n, 0);
     } else if (term_as_pair(value, "missing", &missing) && term_is_atom(missing, "Elixir.Phoenix.Endpoint")) {
+        choice_note(n, OFFER_NONE, SLICE_NONE);
         not_ready(n, "no endpoint runs there");
+    } else if (term_as_pair(value, "booting", &missing)) {
+        choice_note(n, OFFER_BOOTING, SLICE_NONE);
+        not_ready(n, "its applications are starting");
     } else if (value.len && outcome != CALL_RETURN && outcome != CALL_NODEDOWN) {
         not_ready_because(n, "it cannot load the gateway's module", value);
     }

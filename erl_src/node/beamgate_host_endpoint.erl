@@ -4,6 +4,7 @@
 -export([describe/1, stopping/0, listeners/1, minor_version/1, option/3, is_on/1, segments/1]).
 
 -include("beamgate_endpoints.hrl").
+-include("beamgate_mix.hrl").
 -include("beamgate_tested.hrl").
 
 %% While beamgate_drain waits for calls, no application has begun to stop (E-2251).
@@ -16,7 +17,7 @@ describe(undefined) ->
     case element(1, init:get_status()) =:= stopping orelse has_booted() andalso endpoints() of
         true -> {error, <<"it is stopping">>};
         false -> booting;
-        [] -> {error, <<"no endpoint runs there">>};
+        [] -> case mix_is_starting() of true -> booting; false -> {error, <<"no endpoint runs there">>} end;
         All ->
             case choose(All, running, true) of
                 {ok, #{app := nil}} -> booting; % Its options cannot be read yet.

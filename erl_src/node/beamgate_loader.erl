@@ -6,6 +6,7 @@
 -scripts([load/4, list/0]).
 
 -include("beamgate_lock.hrl").
+-include("beamgate_mix.hrl").
 
 %% Required has the modules without which the set is useless. The bytecode was compiled by the OTP release BuiltWith.
 %% The calling process must end afterwards, which releases the lock.
@@ -25,6 +26,8 @@ wanted(Required, BuiltWith) ->
     case [Module || Module <- Required ++ [compile || not Fits], code:ensure_loaded(Module) =/= {module, Module}] of
         [] when Fits -> bytecode;
         [] -> source;
+        ['Elixir.Phoenix.Endpoint' = Module | _] ->
+            {error, {case mix_is_starting() of true -> booting; false -> missing end, Module}};
         [Module | _] -> {error, {missing, Module}}
     end.
 

@@ -9,8 +9,9 @@
 -export_type([to_supervisor/0]).
 
 %% The variables of `serves` become the gateway's environment. `sigterm` begins the drain.
--type to_supervisor() :: {started, OsPid :: integer()} | {serves, [{binary(), binary()}]} | {own_handler, boolean()}
-                         | {warning | notice | error, binary()} | sigterm.
+-type to_supervisor() :: {started, OsPid :: integer()} | {serves, {rank(), [{binary(), binary()}]}}
+                         | {own_handler, boolean()} | {warning | notice | error, binary()} | sigterm.
+-type rank() :: private | other | certain.
 
 -define(LOOK_MS, 25).
 -define(LOOK_AGAIN_MS, 500).
@@ -44,7 +45,7 @@ settings([Port, Reserved, Links, Scheme, Address, Sigterm | Named]) ->
           end,
     Wish = case Named of [] -> {ports, Own, Public}; _ -> {named, list_to_atom(lists:append(Named))} end,
     #{public => Public, own => Own, wish => Wish, links => Links, scheme => Scheme, address => Address,
-      forwards => Sigterm =:= "forward"}.
+      forwards => Sigterm =:= "forward", reserved => list_to_integer(Reserved), has_siblings => false}.
 
 %%% Stopping
 
@@ -105,7 +106,10 @@ tell(Channel, Message) -> catch port_command(Channel, term_to_binary(Message)).
 
 %% Nothing is looked at before an endpoint runs, since that would load modules while Mix compiles them.
 watch(Agent, Run, Told) ->
-    case running() =/= [] andalso look(Run) of
+    case running() =/= [] andalso unless_shared(look(Run), Run) of
+        {shared, Text} ->
+            _ = map_get(has_siblings, Run) orelse (Agent ! {tell, {warning, Text}}),
+            receive after ?LOOK_AGAIN_MS -> watch(Agent, Run#{has_siblings := true}, Told) end;
         {serves, E, Variables} ->
             report(Agent, Run, E, Variables),
             follow(Agent, Run, E, Variables);
@@ -117,6 +121,32 @@ watch(Agent, Run, Told) ->
         _ ->
             receive after ?LOOK_MS -> watch(Agent, Run, Told) end
     end.
+
+%% The site may be in another VM, which may also have failed by now (N-2161).
+unless_shared({serves, E, _} = Found, Run) ->
+    case rank(E, Run) =:= private andalso (map_get(has_siblings, Run) orelse has_siblings()) of
+        true -> {shared, text([names([E]), " listens on loopback and not on the PORT that run has set, and the command "
+                               "has another VM: to publish this endpoint, name it with --endpoint"])};
+        false -> Found
+    end;
+unless_shared(Other, _) ->
+    Other.
+
+%% The supervisor cannot tell, since a release's agent is silent until its boot has ended.
+has_siblings() ->
+    [Fd, Socket | _] = string:lexemes(os:getenv("BEAMGATE_RUN"), " "),
+    {ok, Self} = file:read_link("/proc/self"),
+    Pids = case file:list_dir("/proc") of {ok, Names} -> Names -- [Self]; _ -> [] end,
+    [] =/= [Pid || [Digit | _] = Pid <- Pids, Digit =< $9,
+                   file:read_link("/proc/" ++ Pid ++ "/fd/" ++ Fd) =:= {ok, Socket},
+                   {ok, Program} <- [file:read_link("/proc/" ++ Pid ++ "/exe")],
+                   lists:prefix("beam.", filename:basename(Program))].
+
+%% A script that sets PORT again may do so for the VM that is not the site.
+-spec rank(endpoint(), map()) -> rank().
+rank(_, #{wish := {named, _}}) -> certain;
+rank(#{port := Port}, #{reserved := Port}) -> certain;
+rank(E, _) -> case is_private(E) of true -> private; false -> other end.
 
 %% A node may take another name, and a script may start the endpoint for PORT after its boot.
 follow(Agent, #{wish := Wish} = Run, #{name := Name, port := Port} = E, Variables) ->
@@ -131,13 +161,13 @@ follow(Agent, #{wish := Wish} = Run, #{name := Name, port := Port} = E, Variable
             follow(Agent, Run, E, Variables)
     end.
 
-report(Agent, #{address := Address}, #{name := Name, ip := Ip} = E, Variables) ->
+report(Agent, #{address := Address} = Run, #{name := Name, ip := Ip} = E, Variables) ->
     IsOpened = Address =:= "any" andalso not is_wildcard(address(E)) andalso not stays_private(E),
     Notice = io_lib:format("its endpoint listens only on ~0tp, but the gateway on all addresses: give --address, or "
                            "--defaults 0.5", [Ip]),
     [Agent ! {tell, {notice, text(Notice)}} || IsOpened],
     Agent ! {endpoint, Name},
-    Agent ! {tell, {serves, [{text(["BEAMGATE_", Key]), text(Value)} || {Key, Value} <- Variables]}}.
+    Agent ! {tell, {serves, {rank(E, Run), [{text(["BEAMGATE_", Key]), text(Value)} || {Key, Value} <- Variables]}}}.
 
 look(#{wish := Wish} = Run) ->
     HasBooted = has_booted(),

@@ -28,6 +28,9 @@ enum { TICK_MS = 100, SIGNAL_EXIT_BASE = 128 };
 #define FAREWELL_US UINT64_C(1500000)   /* for the gateway to close its clients when the VM is gone */
 #define LAST_STOP_US UINT64_C(30000000) /* for the application after a failure, when no platform's deadline runs */
 
+/* How sure the agent is that its endpoint is the site, in rising order (N-2160). */
+enum rank { RANK_PRIVATE, RANK_OTHER, RANK_CERTAIN };
+
 /* A deadline is 0 while it is not set. */
 struct supervisor {
     struct run_child child;
@@ -35,6 +38,7 @@ struct supervisor {
     pid_t gateway; /* 0 if none runs */
     int signals;
     struct buf variables; /* the node's report, until a gateway is started for it */
+    enum rank rank;       /* the highest of all reports */
     bool channel_closed;
     bool stopping;
     bool child_told;
@@ -93,9 +97,23 @@ static void read_signals(struct supervisor *s)
         take_signal(s, &info);
 }
 
-/* A second report comes from a node that has restarted or has taken another name. */
-static void take_report(struct supervisor *s, struct slice variables)
+/* A second report comes from a node that has restarted or has taken another name, or from another VM. */
+static void take_report(struct supervisor *s, struct slice report)
 {
+    struct slice variables;
+    enum rank rank = RANK_PRIVATE;
+    if (term_as_pair(report, "certain", &variables))
+        rank = RANK_CERTAIN;
+    else if (term_as_pair(report, "other", &variables))
+        rank = RANK_OTHER;
+    else if (!term_as_pair(report, "private", &variables))
+        return;
+    if (rank < s->rank) {
+        log_warning("run", "another VM's endpoint is not served", "hint=\"%s\"",
+                    "to serve it, name it with --endpoint");
+        return;
+    }
+    s->rank = rank;
     if (!s->stopping && !s->variables.len)
         send_signal(s->gateway, SIGTERM);
     file_wipe(&s->variables);
@@ -119,7 +137,9 @@ static void on_message(void *ctx, struct slice message)
     } else if (term_as_pair(message, "serves", &value)) {
         take_report(s, value);
     } else if (term_as_pair(message, "warning", &value) && term_as_binary(value, &value)) {
-        log_warning("run", "the port stays closed until the application serves", "reason=%s", log_long_text(value));
+        log_warning("run",
+                    s->gateway ? "an endpoint is not served" : "the port stays closed until the application serves",
+                    "reason=%s", log_long_text(value));
         s->silence_deadline_us = 0;
     } else if (term_as_pair(message, "notice", &value) && term_as_binary(value, &value)) {
         log_warning("run", "this differs from a start without the gateway", "reason=%s", log_long_text(value));

@@ -15,7 +15,8 @@
 
 /* Makes sure that the node has the module and all that it calls. The node is asked each time, so a caller that meets
  * `undef` calls this again. done gets CALL_RETURN with the atom m->name, or another outcome with the reason, such as
- * {missing, Module} for the compiler or a module that -requires names. The loading goes on after a timeout. */
+ * {missing, Module} for the compiler or a module that -requires names. Where Mix may yet compile Phoenix, that
+ * is {booting, Module}. The loading goes on after a timeout. */
 handle_t node_load(struct remote_calls *rc, struct slice node, const struct node_module *m, uint64_t timeout_us,
                    call_done_fn *done, void *owner, uint64_t tag);
 

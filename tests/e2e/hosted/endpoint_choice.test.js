@@ -3,7 +3,8 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, Run, ctl, eventually, freePort, httpGet } = require("../harness");
+const { BINARY, Child, ROOT, Run, ctl, eventually, freePort, httpGet } = require("../harness");
+const { write } = require("../support/manual");
 const { buildUmbrella } = require("../support/run_rig");
 
 let run, umbrella;
@@ -219,6 +220,85 @@ describe("the choice of an endpoint", () => {
     const alone = await underRun("Mix", { ENDPOINTS: ADMIN, SHOP: "Admin" });
     await expect(alone, "Admin", /the port is open/);
     await end(alone);
+  });
+
+  // Runs a shell's line, in which "$@" starts a VM of the umbrella.
+  async function runScript(line) {
+    const port = await freePort();
+    const command = [BINARY, "run", "--", "sh", "-c", line, "sh", ...umbrella.commands.Mix()];
+    return Object.assign(start("run", command, { PORT: `${port}` }), { port });
+  }
+  const vm = (endpoints, steps) => `env ENDPOINTS=${endpoints} SHOP='${steps}' "$@"`;
+  const HELD = /Admin.Endpoint listens on loopback.*another VM.*--endpoint/;
+
+  it("two VMs: an endpoint on a third port does not replace the one on PORT (N-2160)", async () => {
+    for (const [ip, said] of Object.entries({ loopback: HELD, any: /another VM's endpoint is not served/ })) {
+      const file = `${run.dir}/second_${ip}`;
+      const app = await runScript(`${vm(`Admin:${ip}:0:true`, `await:${file} Admin`)} & exec ${vm(SHOP, "Shop")}`);
+      await expect(app, "Shop", /the port is open/);
+      fs.writeFileSync(file, "");
+      await app.waitLine(said);
+      assert.equal(await served(app), "Shop.Endpoint");
+      await app.kill("SIGTERM");
+    }
+  });
+
+  it("two VMs: an endpoint on loopback waits for the site, also with a PORT of its own (N-2161)", async () => {
+    const file = `${run.dir}/site`;
+    const admin = `PORT=${await freePort()} ${vm("Admin:loopback:PORT:true", "Admin")}`;
+    const app = await runScript(`${admin} & exec ${vm(SHOP, `await:${file} Shop`)}`);
+    await expect(app, HELD, /the port is open/);
+    fs.writeFileSync(file, "");
+    await expect(app, "Shop", /the port is open/);
+    await app.kill("SIGTERM");
+  });
+
+  it("two VMs: an endpoint on loopback is not served when the site's VM has ended (N-2161)", async () => {
+    const site = vm(SHOP, `await:${run.dir}/never`);
+    const app = await runScript(`${site} & echo site=$!; exec ${vm(ADMIN, "Admin")}`);
+    await expect(app, HELD, /the port is open/);
+    process.kill(Number((await app.waitLine(/^site=/)).slice(5)), "SIGKILL");
+    await new Promise((resolve) => setTimeout(resolve, 2000)); // Four looks of the agent.
+    await assert.rejects(served(app), { code: "ECONNREFUSED" });
+    await app.kill("SIGTERM");
+  });
+
+  it("two VMs: a lone endpoint on loopback is served after a migration (N-2161)", async () => {
+    const app = await runScript(`elixir -e :ok && ${vm(ADMIN, "Admin")}; true`);
+    await expect(app, "Admin", /the port is open/);
+    await app.kill("SIGTERM");
+  });
+
+  for (const [what, before] of Object.entries({
+    "with Phoenix": ["-r", `${ROOT}/tests/hosted/table/run_umbrella.exs`],
+    "before Phoenix": [],
+  })) {
+    it(`loopback: a node that Mix compiles counts as starting, ${what} (N-2162)`, async () => {
+      const names = [`compiles${++count}@127.0.0.1`, `admin${count}@127.0.0.1`];
+      const cwd = `${run.dir}/compiles${count}`;
+      const project = 'def project, do: [app: :slow, version: "0.1.0", prune_code_paths: false]';
+      write(cwd, "mix.exs", `defmodule Slow.MixProject do\n  use Mix.Project\n  ${project}\nend\n`);
+      write(cwd, "lib/slow.ex", 'IO.puts("waits")\nEnum.find(Stream.interval(50), fn _ -> File.exists?("go") end)\n');
+      const words = ["--name", names[0], ...before, "-S", "mix", "run", "--no-halt"];
+      const slow = run.add(new Child("slow", "elixir", words, { env: umbrella.env, cwd }));
+      const admin = startNode("a release", names[1], { ENDPOINTS: ADMIN, SHOP: "Admin" });
+      await slow.waitLine(/^waits/);
+      const gateway = await separate(names);
+      await expect(gateway, /on loopback, and compiles\d+@127.0.0.1 is still starting/, /ready for pages/);
+      write(cwd, "go", "");
+      await expect(gateway, "Admin", /ready for pages/);
+      await end(gateway, slow, admin);
+    });
+  }
+
+  it("loopback: a second endpoint that never starts is named, with the cure (N-2150)", async () => {
+    const name = "dormant@127.0.0.1";
+    const node = startNode("a release", name, { ENDPOINTS: `Admin:any:0:false ${LOCAL_SHOP}`, SHOP: "Shop" });
+    const gateway = await separate([name]);
+    await expect(gateway, /--endpoint: Admin.Endpoint Shop.Endpoint/, /ready for pages/);
+    const named = await separate([name], "endpoint: Shop.Endpoint");
+    await expect(named, "Shop", /ready for pages/);
+    await end(gateway, named, node);
   });
 
   it("an endpoint that a deploy has renamed is served when the last old node has left", async () => {
