@@ -18,7 +18,8 @@ enum { AT_PATH = AT_DETAIL + 8, HEAD_BYTES = AT_PATH + 8 * CHANGE_PATH_MAX, BINA
 
 /* Earlier pushes serve when the nodes of the last one are lost (N-048). Each side of a split may delete or disable. */
 static const uint32_t kept_of[ROLE_COUNT] = {
-    [ROLE_SET] = 1, [ROLE_PUSH] = 4, [ROLE_JOIN] = 20, [ROLE_ENABLE] = 1, [ROLE_DELETE] = 16, [ROLE_DISABLE] = 16};
+    [ROLE_SET] = 1,     [ROLE_PUSH] = 4,     [ROLE_JOIN] = 20,   [ROLE_ENABLE] = 1,
+    [ROLE_DELETE] = 16, [ROLE_DISABLE] = 16, [ROLE_STANDBY] = 32};
 
 uint64_t change_hash(uint64_t seed, struct slice bytes)
 {
@@ -31,6 +32,16 @@ uint64_t change_detail(struct slice node, struct slice version)
 }
 
 /* ---- order --------------------------------------------------------------------------------------------- */
+
+static bool is_skip(const struct change *c)
+{
+    return c->topic.role == ROLE_JOIN || c->topic.role == ROLE_STANDBY;
+}
+
+static bool have_one_node(const struct change_topic *a, const struct change_topic *b)
+{
+    return (uint32_t)a->detail == (uint32_t)b->detail;
+}
 
 static bool closes(const struct change *c)
 {
@@ -115,7 +126,7 @@ static void take_out(struct change_set *s, const struct change *c)
 
 void change_set_ran(struct change_set *s, const struct change *c)
 {
-    for (uint32_t i = position_of(s, c) + 1; c->topic.role != ROLE_JOIN && i < s->count; i++) {
+    for (uint32_t i = position_of(s, c) + 1; !is_skip(c) && i < s->count; i++) {
         if (overlap(&c->topic, &s->at[i]->topic)) {
             s->at[i]->due = true;
             look_from(s, i);
@@ -213,31 +224,25 @@ static bool beats(const struct change_topic *t, const struct change *c)
     return opens && stands_last(c) && overlap(t, &c->topic);
 }
 
-/* A node pushes to each member, and all but the first of them skip it. */
-static bool has_joined(const struct change_set *s, const struct change_topic *t)
+/* Returns the role of a skipped push, or ROLE_COUNT if it is no news: a node pushes to each member. A member skips
+ * another version than the last one pushed when it has gone back to a standby. Adopted pushes have no order, so each of
+ * them may be the last. */
+static enum change_role role_of_skip(const struct change_set *s, const struct change_topic *t)
 {
     for (uint32_t i = s->count; i-- > 0;) {
-        const struct change_topic *other = &s->at[i]->topic;
-        if (other->subject == t->subject && (other->detail == t->detail || other->role != ROLE_JOIN))
-            return other->detail == t->detail;
-    }
-    return false;
-}
-
-/* A member skips a version that is not the last one pushed when it has gone back to a standby. Returns the push that it
- * has given up, or NULL. Adopted pushes have no order, so each of them may be the last. */
-static const struct change *given_up(const struct change_set *s, const struct change_topic *t)
-{
-    for (uint32_t i = s->count; t->role == ROLE_JOIN && i-- > 0;) {
         const struct change *c = s->at[i];
-        if (c->topic.subject != t->subject || c->topic.role != ROLE_PUSH)
+        if (c->topic.subject != t->subject || (is_skip(c) && !have_one_node(&c->topic, t)))
             continue;
+        if (c->topic.detail == t->detail && c->stamp != STAMP_ADOPTED)
+            return ROLE_COUNT;
+        if (c->topic.role == ROLE_DELETE)
+            break;
         if (c->topic.detail >> 32 != t->detail >> 32)
-            return c;
+            return ROLE_STANDBY;
         if (c->stamp != STAMP_ADOPTED)
             break;
     }
-    return NULL;
+    return ROLE_JOIN;
 }
 
 enum merge_result change_set_make(struct change_set *s, const struct change *c, uint64_t wall_us, change_news_fn *news,
@@ -245,15 +250,11 @@ enum merge_result change_set_make(struct change_set *s, const struct change *c, 
 {
     struct change made = {.origin = c->origin, .topic = c->topic, .entry = c->entry};
     struct change *kept = NULL;
-    const struct change *undone = given_up(s, &c->topic);
-    if (!undone && c->topic.role == ROLE_JOIN && has_joined(s, &c->topic))
+    if (c->topic.role == ROLE_JOIN)
+        made.topic.role = role_of_skip(s, &c->topic);
+    if (made.topic.role == ROLE_COUNT)
         return MERGE_KNOWN;
     made.stamp = wall_us > s->clock ? wall_us : s->clock + 1;
-    if (undone) { /* The time of day would also beat a push that this member has not heard of. */
-        made.stamp = undone->stamp + 1;
-        made.topic.role = ROLE_PUSH;
-        made.due = true;
-    }
     for (uint32_t i = 0; i < s->count; i++) {
         struct change *beaten = s->at[i];
         if (beats(&c->topic, beaten)) {
@@ -269,6 +270,13 @@ enum merge_result change_set_make(struct change_set *s, const struct change *c, 
 
 /* ---- running ------------------------------------------------------------------------------------------- */
 
+static bool withdraws(const struct change *later, const struct change *c)
+{
+    return later->topic.role == ROLE_STANDBY && have_one_node(&later->topic, &c->topic) &&
+           later->topic.detail != c->topic.detail;
+}
+
+/* A push that was withdrawn still runs once, since it replaces the earlier ones and other nodes may have joined it. */
 struct change *change_set_next(struct change_set *s, bool *is_replaced)
 {
     while (s->first_due < s->count && !s->at[s->first_due]->due)
@@ -277,8 +285,13 @@ struct change *change_set_next(struct change_set *s, bool *is_replaced)
         return NULL;
     struct change *c = s->at[s->first_due++];
     c->due = c->waits = *is_replaced = false;
-    for (uint32_t i = s->first_due; i < s->count && !*is_replaced; i++)
-        *is_replaced = s->at[i]->topic.subject == c->topic.subject && s->at[i]->topic.role != ROLE_JOIN;
+    for (uint32_t i = s->first_due; i < s->count && !*is_replaced; i++) {
+        struct change *later = s->at[i];
+        if (later->topic.subject != c->topic.subject)
+            continue;
+        *is_replaced = !is_skip(later) || (withdraws(later, c) && (c->has_run || is_skip(c)));
+        later->came_first = later->came_first || (withdraws(later, c) && !*is_replaced);
+    }
     return c;
 }
 
@@ -303,7 +316,7 @@ bool change_set_has(const struct change_set *s, const struct change_topic *t)
 uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject)
 {
     for (uint32_t i = s->count; i-- > 0;)
-        if (s->at[i]->topic.subject == subject && s->at[i]->topic.role != ROLE_JOIN)
+        if (s->at[i]->topic.subject == subject && !is_skip(s->at[i]))
             return s->at[i]->stamp;
     return 0;
 }

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "cluster/dist/dist_link.h"
 #include "cut_off.h"
 #include "functions/services/snapshot_file.h"
 #include "workers/change_rules.h"
@@ -94,17 +93,11 @@ static void on_met(void *server, struct slice node, bool up)
         fleet_meet(s->facts.fleet, node, up);
 }
 
-/* Clients are refused until the member has caught up, so one service that stays away must not put that off for ever. */
+/* Clients are refused until the member has caught up, so nodes that stay away must not put that off for ever. */
 static bool can_serve(void *membership)
 {
     const struct server *s = ((struct membership *)membership)->s;
-    if (s->facts.ready || facts_patient(&s->facts))
-        return s->facts.ready;
-    const struct dist_link *l;
-    for (uint32_t pos = 0; (l = cluster_next_link(s->cluster, &pos));)
-        if (!worker_is_sibling(s->worker, dist_link_node(l)))
-            return true;
-    return false;
+    return s->facts.ready || !facts_patient(&s->facts);
 }
 
 /* Gateways of all releases with histories have the part "broadcasts", and show all their parts at once. */

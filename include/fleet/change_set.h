@@ -24,6 +24,7 @@ enum change_role {
     ROLE_ENABLE,  /* as ROLE_SET, but it also lifts ROLE_DISABLE */
     ROLE_DELETE,  /* lifted by any of ROLE_SET, ROLE_PUSH and ROLE_ENABLE that overlaps it */
     ROLE_DISABLE, /* lifted by ROLE_ENABLE only */
+    ROLE_STANDBY, /* as ROLE_JOIN, but its version is not the last one pushed, or not its node's last one */
     ROLE_COUNT
 };
 
@@ -45,8 +46,9 @@ struct change {
     /* state of this process */
     uint64_t number; /* the caller's: its place in the journal, or 0 */
     bool due;
-    bool waits;   /* for change_set_retry() */
-    bool has_run; /* the caller's, but set for a change that is merged without being due */
+    bool waits;      /* for change_set_retry() */
+    bool has_run;    /* the caller's, but set for a change that is merged without being due */
+    bool came_first; /* of a ROLE_STANDBY: it was here before the push that it withdraws had run */
 };
 
 /* All zero is an empty set. Pointers to changes are valid until the next merge. */
@@ -72,7 +74,7 @@ enum merge_result {
 
 /* A hash that is the same on all members and in all releases. */
 uint64_t change_hash(uint64_t seed, struct slice bytes);
-/* Returns the detail of a push. Its upper half stands for the version. */
+/* Returns the detail of a push. Its upper half stands for the version, and its lower half for the node. */
 uint64_t change_detail(struct slice node, struct slice version);
 /* Frees all changes, without calling dropped. */
 void change_set_fini(struct change_set *s);
@@ -82,13 +84,12 @@ enum merge_result change_set_merge(struct change_set *s, const struct change *c,
 /* Is given each change that has become news to the other members. It must not merge. */
 typedef void change_news_fn(void *ctx, struct change *c);
 /* Adds a change that this process has just run, with c->origin, c->topic and c->entry, and lifts what it beats. A
- * ROLE_JOIN that says nothing new gives MERGE_KNOWN. One of another version than the last push becomes a ROLE_PUSH
- * right behind that, which lifts nothing and is due (W-2651). */
+ * ROLE_JOIN that says nothing new gives MERGE_KNOWN. One that tells of a fall back becomes a ROLE_STANDBY (W-2651). */
 enum merge_result change_set_make(struct change_set *s, const struct change *c, uint64_t wall_us, change_news_fn *news,
                                   void *ctx);
 
-/* Returns the first change that is due, which then is not any more, or NULL. *is_replaced says that a later one has the
- * same subject, so that it need not run. */
+/* Returns the first change that is due, which then is not any more, or NULL. *is_replaced says that a later one
+ * replaces or withdraws it, so that it need not run. */
 struct change *change_set_next(struct change_set *s, bool *is_replaced);
 /* The change has run and taken effect, so the later ones that overlap it become due. */
 void change_set_ran(struct change_set *s, const struct change *c);
@@ -96,7 +97,7 @@ void change_set_ran(struct change_set *s, const struct change *c);
 void change_set_retry(struct change_set *s);
 /* Returns whether any change has the subject and the detail of this topic. */
 bool change_set_has(const struct change_set *s, const struct change_topic *t);
-/* Returns the stamp of the last change of this subject that is no ROLE_JOIN, or 0. */
+/* Returns the stamp of the last change of this subject that is no skipped push, or 0. */
 uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject);
 
 /* False if nothing is due. True says that change_set_next() has to look. */

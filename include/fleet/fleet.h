@@ -33,7 +33,7 @@ struct fleet_ops {
     void (*send)(void *ctx, struct slice node, struct slice message, bool is_owed);
     /* Fills *r, whose slices stay valid until the next call. */
     void (*report)(void *ctx, struct fleet_report *r);
-    /* Returns whether the gateway has all else that it needs to serve. */
+    /* Returns whether the gateway has all else that it needs to serve, or has given up waiting for it. */
     bool (*can_serve)(void *ctx);
     /* Returns whether all other gateways have been met. */
     bool (*has_met_all)(void *ctx);

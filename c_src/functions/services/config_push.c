@@ -10,6 +10,7 @@
  */
 #include "config_receiver_internal.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #include "base/conditions.h"
@@ -24,6 +25,7 @@ enum {
     NODES_TIMEOUT_US = 5000000,
     SETTLE_US = 1000000,        /* what the node of a push that was restored or passed on may take to connect */
     NODE_ATOM_MAX = 256,
+    COUNTER_DIGITS_MAX = 5,     /* A longer number may be a hash. */
     JOBS_MAX = 64,              /* pushes that wait */
     JOBS_BYTES_MAX = 128 * 1024 * 1024
 };
@@ -127,7 +129,8 @@ struct push {
     bool replaces; /* a standby, or a push of the known version after its first node has left (N-048) */
     bool restored; /* from the snapshot, while no node is connected yet */
     bool joins;    /* restored, and the term is that of another node */
-    bool only_joins;       /* as in struct push_copy, like the next */
+    bool only_joins;       /* as in struct push_copy, like the next two */
+    bool is_standby;
     bool only_upgrades;
     bool checks_downgrade; /* although it is forced */
     struct pushed *now; /* what stands for it once it is accepted */
@@ -285,7 +288,7 @@ static void take_over(const struct push *p, struct pushed *old)
         return;
     standbys_take_over(now, old);
     now->settle.fn = on_settled;
-    if (p->r->o.timers && now->standbys && now->standbys->rank < now->rank)
+    if (p->r->o.timers && now->standbys && (now->standbys->rank < now->rank || p->is_standby))
         timer_arm_in(p->r->o.timers, &now->settle, SETTLE_US);
     if (now->rank < old->rank)
         log_warning("config", "an older push serves, since the functions of the last one have no node",
@@ -396,8 +399,40 @@ static void answer_nobody(void *ctx, uint64_t tag, struct slice answer)
 /* S-034. */
 static bool is_downgrade(const struct push *p, const struct pushed *old)
 {
-    return p->r->o.rejects_downgrades && old && (!p->force || p->checks_downgrade) && !p->restored && !p->replaces &&
+    return p->r->o.rejects_downgrades && old && (!p->force || p->checks_downgrade) && !p->restored &&
+           (!p->replaces || (p->is_standby && p->checks_downgrade)) &&
            version_is_downgrade(old->config.version, p->config.version);
+}
+
+static bool may_be_hash(struct slice version)
+{
+    for (size_t i = 0; i < version.len; i++)
+        if (!isxdigit((unsigned char)version.ptr[i]))
+            return false;
+    return version.len > COUNTER_DIGITS_MAX;
+}
+
+/* W-2652. */
+static bool is_upgrade(const struct push *p, const struct pushed *old)
+{
+    return !may_be_hash(old->config.version) && !may_be_hash(p->config.version) &&
+           version_is_upgrade(old->config.version, p->config.version);
+}
+
+/* W-2651. The push takes the place of its own node's last one, and of no other. */
+static void judge_standby(struct push *p, struct pushed *old)
+{
+    p->now->rank = standby_rank(old, p->config.version);
+    p->replaces = slice_eq(p->node, pushed_origin(old));
+    const char *why = sender_refusal(p);
+    if (!why && p->replaces)
+        why = is_downgrade(p, old) ? "version_downgrade" : room_refusal(p, old);
+    if (why)
+        refuse(p, why, false);
+    else if (p->replaces)
+        begin_store(p);
+    else
+        skip(p, old);
 }
 
 static void judge(struct push *p)
@@ -405,7 +440,7 @@ static void judge(struct push *p)
     struct pushed *old = old_of(p);
     const struct offer_store *store = p->r->o.store;
     const struct standby *standby = old && p->done == answer_nobody ? standby_needed(old) : NULL;
-    if (p->only_upgrades && old && !version_is_upgrade(old->config.version, p->config.version)) {
+    if (p->only_upgrades && old && !is_upgrade(p, old)) {
         p->only_joins = true;
         p->force = false;
     }
@@ -413,6 +448,10 @@ static void judge(struct push *p)
     if (p->done == answer_nobody && !(standby && slice_eq(standby->node, p->node) &&
                                       slice_eq(standby->version, p->config.version))) {
         p->state = PUSH_DONE; /* another push or a delete came first */
+        return;
+    }
+    if (p->is_standby && old && !old->pulled && !is_same) {
+        judge_standby(p, old);
         return;
     }
     if (p->only_joins && !is_same) {
@@ -691,6 +730,7 @@ bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy
     p->token_good = true;
     p->restored = copy->is_restored;
     p->only_joins = copy->only_joins;
+    p->is_standby = copy->is_standby;
     p->only_upgrades = copy->only_upgrades;
     p->force = !copy->only_joins;
     p->checks_downgrade = !copy->may_downgrade;
@@ -700,6 +740,11 @@ bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy
     }
     config_push_finish(r);
     run_to_end(p);
+    const struct pushed *now = copy->is_standby && p->accepted ? old_of(p) : NULL;
+    if (now) { /* Another node may have the later version, or this one may be the only one that is connected. */
+        config_push_replace(r, now);
+        config_push_finish(r);
+    }
     push_free(p);
     return false;
 }

@@ -93,6 +93,8 @@ void standbys_take_over(struct pushed *now, struct pushed *old);
 void standbys_free(struct pushed *p);
 /* Returns whether the node's last push has a higher rank than this. */
 bool standby_outranks(const struct pushed *p, struct slice node, uint64_t rank);
+/* Returns the rank of a version that does not serve. One that is not kept stands right below the one that serves. */
+uint64_t standby_rank(const struct pushed *p, struct slice version);
 /* Is told when the link of a node of the service comes up or ends. */
 void standbys_note_link(struct pushed *p, struct slice node, bool up, uint32_t creation);
 /* Removes the nodes that are away and have pushed an older version. */

@@ -102,6 +102,14 @@ bool standby_outranks(const struct pushed *p, struct slice node, uint64_t rank)
     return slice_eq(node, pushed_origin(p)) ? p->rank > rank : s && s->rank > rank;
 }
 
+uint64_t standby_rank(const struct pushed *p, struct slice version)
+{
+    for (const struct standby *s = p->standbys; s; s = s->next)
+        if (slice_eq(s->version, version))
+            return s->rank;
+    return p->rank > 0 ? p->rank - 1 : 0;
+}
+
 /* A node that has restarted may run another release, so its newer push does not come back with it. */
 void standbys_note_link(struct pushed *p, struct slice node, bool up, uint32_t creation)
 {

@@ -227,5 +227,5 @@ struct change_topic change_topic_of(enum change_kind kind, const struct rpc_call
 bool change_is_saved(const struct change_topic *t)
 {
     enum { DEPTH_OF_SERVICE = 2 };
-    return t->role == ROLE_PUSH || (t->role == ROLE_DELETE && t->depth == DEPTH_OF_SERVICE);
+    return t->role == ROLE_PUSH || t->role == ROLE_STANDBY || (t->role == ROLE_DELETE && t->depth == DEPTH_OF_SERVICE);
 }

@@ -104,7 +104,7 @@ void worker_changes_pass(struct worker_changes *c, struct slice text)
 static void on_news(void *changes, struct change *change)
 {
     struct worker_changes *c = changes;
-    write_change(c, change, change->lifted || change->due ? 0 : c->ran_as);
+    write_change(c, change, change->lifted ? 0 : c->ran_as);
     fleet_tell_change(c->s->facts.fleet, change);
 }
 
@@ -237,14 +237,18 @@ static void on_pushed(void *changes, uint64_t tag, struct slice answer)
 
 /* A gateway that serves must not go back to a replaced push, even for a moment. One that starts repeats it, so that it
  * has the same standbys as the others. Returns whether the push may have changed the functions. */
-static bool run_push(struct worker_changes *c, const struct change *change, const struct entry *e, bool is_replaced)
+static bool run_push(struct worker_changes *c, struct change *change, const struct entry *e, bool is_replaced)
 {
+    enum change_role role = change->topic.role;
+    bool is_checked = e->call.argc > 1 && term_is_atom(e->argv[1], "true");
     const struct push_copy copy = {.config = e->argv[0],
                                    .node = e->call.caller_node,
-                                   .may_downgrade = e->call.argc > 1 && term_is_atom(e->argv[1], "true"),
-                                   .only_joins = change->topic.role == ROLE_JOIN || is_replaced,
+                                   .may_downgrade = role == ROLE_STANDBY ? change->came_first : is_checked,
+                                   .only_joins = role != ROLE_PUSH || is_replaced,
+                                   .is_standby = role == ROLE_STANDBY && !is_replaced,
                                    .only_upgrades = change->stamp == STAMP_ADOPTED,
                                    .is_restored = is_starting(c->s)};
+    change->has_run = true;
     c->pushing = config_receiver_take_copy(c->s->receiver, &copy, on_pushed, c);
     return !copy.only_joins;
 }

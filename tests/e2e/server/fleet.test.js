@@ -16,10 +16,10 @@ const CLOSED = '[check_permission: {:role, ["admin"]}]';
 const SHARED_MS = 100;
 let run, svc, a, b, c;
 
-async function start(name, { fleet = "fleet: shop", push = "", node = "", ...options } = {}) {
+async function start(name, { fleet = "fleet: shop", push = "", node = "", svcName = "svc", ...options } = {}) {
   const adminPort = await freePort();
   const text = `${config().replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n')}${fleet}
-${name === "b" ? "workers: 2" : ""}
+${name.startsWith("b") ? "workers: 2" : ""}
 admin: {port: ${adminPort}}
 control: {socket: ${run.dir}/${name}.sock}
 push: {snapshot_file: ${path.join(run.dir, `${name}.pushed`)}${push}}
@@ -29,7 +29,8 @@ security: {admin_actions: [update_rate_limit_config]}
 rate_limiter:
   api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
   const env = { BEAMGATE_TEST_HEALTH_STEP_MS: "100" };
-  const gateway = await run.gateway(text.replace("node:\n", `$&${node}`), { name, env, ...options });
+  const edited = text.replace("node:\n", `$&${node}`).replaceAll("svc@", `${svcName}@`);
+  const gateway = await run.gateway(edited, { name, env, ...options });
   return Object.assign(gateway, { adminPort });
 }
 
@@ -154,6 +155,58 @@ describe("changes in a fleet", () => {
     await allAnswer("rolled/f1", 403);
   });
 
+  it("keeps a rollback to nodes of other names, and by a node that was not the first (W-2651)", async () => {
+    const [old, first, later] = await Promise.all(["old", "first", "later"].map((name) => run.beam(name)));
+    await pushFrom(old, a, "pods", 1, CLOSED);
+    for (const node of [first, later]) await pushFrom(node, a, "pods", 2);
+    await allAnswer("pods/f1", 200);
+    await Promise.all([crash(first), crash(later)]);
+    await allAnswer("pods/f1", 403);
+    const again = await run.beam("later");
+    assert.match(await pushFrom(again, b, "pods", 1, CLOSED), /:skipped/);
+    await crash(old);
+    await c.stop();
+    fs.rmSync(path.join(run.dir, "c.pushed"));
+    await restart();
+    await allAnswer("pods/f1", 403);
+    await library(a, "ConfigReceiver", "delete_pushed_service", ":pods");
+  });
+
+  it("lets no skip on a member that has lost a node undo that node's push (W-2651)", async () => {
+    const newer = await run.beam("newer");
+    await push(a, "blip", "1.0.0");
+    await pushFrom(newer, a, "blip", "2.0.0", CLOSED);
+    await allAnswer("blip/f1", 403);
+    await eventually(async () => (await newer.run(`:"${c.node}" in Node.list(:connected)`)) === "true", "the link");
+    await newer.run(`Node.set_cookie(:"${c.node}", :away); Node.disconnect(:"${c.node}")`);
+    await allAnswer("blip/f1", 200, [c]);
+    assert.match(await push(c, "blip", "1.0.0"), /:skipped/);
+    await push(c, "after_blip", 1);
+    await allAnswer("after_blip/f1", 200);
+    assert.deepEqual([await statusOf(a, "blip/f1"), await statusOf(b, "blip/f1")], [403, 403]);
+    await newer.run(`Node.set_cookie(:"${c.node}", Node.get_cookie()); Node.connect(:"${c.node}")`);
+    await allAnswer("blip/f1", 403);
+    await restart();
+    assert.equal(await statusOf(c, "blip/f1"), 403);
+  });
+
+  it("lets no skip pass push.reject_downgrades (W-2651)", async () => {
+    const fleet = "fleet: strict";
+    const rejects = ", reject_downgrades: true";
+    const strict = await start("strict", { fleet, push: rejects });
+    const lagging = await start("lagging", { fleet, push: `${rejects}, allow: [{service: "*", nodes: ["svc@*"]}]` });
+    const pushOn = (gateway, version, more, nodes) =>
+      svc.run(`TestPusher.push(:"${gateway.node}", %{TestPusher.config(:strict, "${version}",
+        [TestPusher.fun(:strict, "f1", :echo, [{"msg", :string}], ${more})]) | nodes: [node()${nodes}]})`);
+    await pushOn(strict, "1.0.0", "[]", "");
+    await pushOn(strict, "2.0.0", CLOSED, ', :"other@127.0.0.1"');
+    await lagging.waitLine(/push refused.*push_not_allowed/);
+    assert.match(await pushOn(lagging, "1.0.0", "[]", ""), /:skipped/);
+    await strict.waitLine(/push refused.*version_downgrade/);
+    assert.equal(await statusOf(strict, "strict/f1"), 403);
+    await Promise.all([strict.stop(), lagging.stop()]);
+  });
+
   it("keeps a function disabled that is deleted and pulled again", async () => {
     await library(a, "ConfigDb", "disable", '"user_service", "echo"');
     await library(a, "ConfigDb", "delete", '"user_service", "echo"');
@@ -210,7 +263,7 @@ describe("changes in a fleet", () => {
   it("leaves each member its own rules, and health names the difference", async () => {
     await restart({ push: ', allow: [{service: "*", nodes: ["other@*"]}]' });
     assert.equal(await push(a, "all", 9), "{:ok, :accepted}");
-    await c.waitLine(/push refused.*service="all".*push_not_allowed/);
+    await c.waitLine(/push refused.*push_not_allowed/); // The log is limited, so it names only some of the services.
     assert.equal(await statusOf(c, "all/f1"), 404);
     const difference = /member c@127.0.0.1 has other functions .* service a\w+ /;
     await eventually(async () => difference.test(await findings(a)), "the finding");
@@ -390,10 +443,21 @@ describe("gateways beside a fleet", () => {
     });
   }
 
+  it("lets sockets in after a bounded wait if it has no node (W-2650)", async () => {
+    const letsIn = async (name) => {
+      const member = await start(name, { fleet: "fleet: alone", svcName: "nobody", wait: false });
+      const conn = await eventually(() => Conn.open(member).catch(() => false), `${name} lets a socket in`, 25000);
+      await conn.close();
+      await member.stop();
+    };
+    await Promise.all(["alone", "both_alone"].map(letsIn));
+  });
+
   it("takes the higher version of pushes from before the fleet, and never guesses (W-2652)", async () => {
     const [right, stale] = [await start("right", { fleet: "" }), await start("stale", { fleet: "" })];
     const second = await run.beam("second");
     const versions = { plain: [9, 10], semantic: ["1.0.0-rc.1", "1.0.0"], hashed: ["f00d", "beef"] };
+    versions.numbered = [98765432, 12345678];
     for (const [service, [old, newer]] of Object.entries(versions)) {
       await push(right, service, newer, CLOSED);
       await push(stale, service, old);
@@ -403,8 +467,9 @@ describe("gateways beside a fleet", () => {
     fs.utimesSync(path.join(run.dir, "right.pushed"), 1000, 1000);
     const joined = [await start("right", { fleet: "fleet: new" }), await start("stale", { fleet: "fleet: new" })];
     for (const name of ["plain/f1", "semantic/f1"]) await allAnswer(name, 403, joined);
-    await eventually(async () => /other functions .* service hashed /.test(await findings(joined[0])), "the finding");
-    assert.deepEqual(await Promise.all(joined.map((member) => statusOf(member, "hashed/f1"))), [403, 200]);
+    await eventually(async () => /other functions .* service (hashed|numbered) /.test(await findings(joined[0])), "it");
+    for (const name of ["hashed/f1", "numbered/f1"])
+      assert.deepEqual(await Promise.all(joined.map((member) => statusOf(member, name))), [403, 200], name);
     await crash(second);
     await joined[1].waitLine(/functions pushed.*service="twice".*node="svc@/);
     await allAnswer("twice/f1", 200, joined);

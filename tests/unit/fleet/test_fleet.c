@@ -160,17 +160,30 @@ static void a_worker_waits_for_the_sibling_that_copies(void **state)
     assert_true(fleet_has_caught_up(fleet));
 }
 
-static void a_skip_of_an_older_version_beats_only_the_push_that_it_undoes(void **state)
+static void a_skip_of_an_older_version_withdraws_only_the_push_of_its_node(void **state)
 {
     (void)state;
+    bool is_replaced = false;
     make(ROLE_PUSH, "n1", "1", 100);
     assert_int_equal(make(ROLE_JOIN, "n2", "1", 200)->topic.role, ROLE_JOIN);
-    make(ROLE_PUSH, "n2", "2", 300);
-    const struct change *deletion = make(ROLE_DELETE, "", "", 400);
-    const struct change *skip = make(ROLE_JOIN, "n2", "1", 500);
-    assert_true(skip->topic.role == ROLE_PUSH && skip->due && !deletion->lifted);
-    assert_int_equal(skip->stamp, 301);
-    assert_int_equal(make(ROLE_JOIN, "n3", "1", 600)->topic.role, ROLE_JOIN);
+    struct change *newer = make(ROLE_PUSH, "n2", "2", 300);
+    assert_int_equal(make(ROLE_JOIN, "n1", "1", 400)->topic.role, ROLE_STANDBY);
+    change_set_ran(&changes, changes.at[0]);
+    while (change_set_next(&changes, &is_replaced) != newer)
+        assert_true(is_replaced);
+    assert_false(is_replaced);
+    assert_int_equal(make(ROLE_JOIN, "n2", "1", 500)->topic.role, ROLE_STANDBY);
+    change_set_ran(&changes, changes.at[0]);
+    while (change_set_next(&changes, &is_replaced) != newer)
+        assert_true(is_replaced);
+    assert_true(is_replaced);
+    newer->has_run = false;
+    change_set_ran(&changes, changes.at[0]);
+    while (change_set_next(&changes, &is_replaced) != newer)
+        assert_true(is_replaced);
+    assert_true(!is_replaced && changes.at[changes.count - 1]->came_first);
+    assert_int_equal(make(ROLE_JOIN, "n2", "2", 600)->topic.role, ROLE_STANDBY);
+    assert_int_equal(change_set_last_stamp(&changes, 1), 300);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
@@ -183,7 +196,7 @@ int main(void)
         TEST(a_silent_member_is_missing_and_a_lost_one_is_forgotten_after_an_hour),
         TEST(the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends),
         TEST(a_worker_waits_for_the_sibling_that_copies),
-        TEST(a_skip_of_an_older_version_beats_only_the_push_that_it_undoes),
+        TEST(a_skip_of_an_older_version_withdraws_only_the_push_of_its_node),
     };
     return cmocka_run_group_tests_name("fleet", tests, NULL, NULL);
 }
