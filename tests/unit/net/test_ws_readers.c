@@ -347,16 +347,18 @@ static void only_libwebsockets_departs_from_rfc_6455(void **state)
 {
     const struct slice refused = SLICE_LIT("\x88\x02\x03\xea");
     struct buf stream = {0};
+    char refusal[16];
     (void)state;
+    snprintf(refusal, sizeof(refusal), "ended %d", TRANSPORT_REFUSED);
     for (enum flaw flaw = UNMASKED; flaw <= LONG_LENGTH; flaw++) {
         put_frame(&stream, FIN | FRAME_TEXT, SLICE_LIT("a"), flaw);
         expect(false, &stream, "text 1 aended 0", SLICE_LIT(""));
-        expect(true, &stream, "ended 4", refused);
+        expect(true, &stream, refusal, refused);
         buf_reset(&stream);
     }
     put_frame(&stream, FIN | 0x40 | FRAME_PING, SLICE_LIT("a"), NO_FLAW);
     expect(false, &stream, "ended 0", SLICE_LIT("\x8a\001a"));
-    expect(true, &stream, "ended 4", refused);
+    expect(true, &stream, refusal, refused);
     buf_reset(&stream);
     put_frame(&stream, FIN | FRAME_PING, SLICE_LIT("a"), NO_FLAW);
     put_frame(&stream, FIN | FRAME_PING, SLICE_LIT("b"), NO_FLAW);
