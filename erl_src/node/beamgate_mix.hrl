@@ -5,7 +5,7 @@
 mix_is_starting() ->
     IsMix = lists:any(fun(Word) -> is_list(Word) andalso filename:basename(Word) =:= "mix" end,
                       init:get_plain_arguments()),
-    IsMix andalso (catch mix_has_started('Elixir.Mix.Project':config())) =/= true.
+    IsMix andalso try not mix_has_started('Elixir.Mix.Project':config()) catch _:_ -> true end.
 
 %% While a dependency compiles, the project is that dependency. An umbrella has a folder for each application.
 mix_has_started(Project) ->

@@ -10,7 +10,7 @@
 
 %% The variables of `serves` become the gateway's environment. `sigterm` begins the drain.
 -type to_supervisor() :: {started, OsPid :: integer()} | {serves, {rank(), [{binary(), binary()}]}}
-                         | {own_handler, boolean()} | {warning | notice | error, binary()} | sigterm.
+                         | {own_handler, boolean()} | {warning | shared | notice | error, binary()} | sigterm.
 -type rank() :: private | other | certain.
 
 -define(LOOK_MS, 25).
@@ -108,7 +108,7 @@ tell(Channel, Message) -> catch port_command(Channel, term_to_binary(Message)).
 watch(Agent, Run, Told) ->
     case running() =/= [] andalso unless_shared(look(Run), Run) of
         {shared, Text} ->
-            _ = map_get(has_siblings, Run) orelse (Agent ! {tell, {warning, Text}}),
+            _ = map_get(has_siblings, Run) orelse (Agent ! {tell, {shared, Text}}),
             receive after ?LOOK_AGAIN_MS -> watch(Agent, Run#{has_siblings := true}, Told) end;
         {serves, E, Variables} ->
             report(Agent, Run, E, Variables),

@@ -122,6 +122,19 @@ static void take_report(struct supervisor *s, struct slice report)
     s->has_reported = true;
 }
 
+static void refuse(struct supervisor *s, struct slice reason)
+{
+    log_error("run", "cannot serve the application", "reason=%s", log_long_text(reason));
+    fail(s, EXIT_BADCONF);
+}
+
+static void warn(struct supervisor *s, struct slice reason)
+{
+    log_warning("run", s->gateway ? "an endpoint is not served" : "the port stays closed until the application serves",
+                "reason=%s", log_long_text(reason));
+    s->silence_deadline_us = 0;
+}
+
 static void on_message(void *ctx, struct slice message)
 {
     struct supervisor *s = ctx;
@@ -137,15 +150,14 @@ static void on_message(void *ctx, struct slice message)
     } else if (term_as_pair(message, "serves", &value)) {
         take_report(s, value);
     } else if (term_as_pair(message, "warning", &value) && term_as_binary(value, &value)) {
-        log_warning("run",
-                    s->gateway ? "an endpoint is not served" : "the port stays closed until the application serves",
-                    "reason=%s", log_long_text(value));
-        s->silence_deadline_us = 0;
+        warn(s, value);
+    } else if (term_as_pair(message, "shared", &value) && term_as_binary(value, &value)) {
+        /* An endpoint that is held back is as likely the site as a served one of the lowest rank (N-2161). */
+        (s->has_reported && s->rank == RANK_PRIVATE ? refuse : warn)(s, value);
     } else if (term_as_pair(message, "notice", &value) && term_as_binary(value, &value)) {
         log_warning("run", "this differs from a start without the gateway", "reason=%s", log_long_text(value));
     } else if (term_as_pair(message, "error", &value) && term_as_binary(value, &value)) {
-        log_error("run", "cannot serve the application", "reason=%s", log_long_text(value));
-        fail(s, EXIT_BADCONF);
+        refuse(s, value);
     }
 }
 

@@ -263,6 +263,16 @@ describe("the choice of an endpoint", () => {
     await app.kill("SIGTERM");
   });
 
+  it("two VMs: a later endpoint on loopback is a tie with the one that is served (N-2161)", async () => {
+    const file = `${run.dir}/later_vm`;
+    const site = vm("Shop:loopback:0:true", "Shop");
+    const app = await runScript(`${vm(ADMIN, "Admin")} & until [ -e ${file} ]; do sleep 0.1; done; exec ${site}`);
+    await expect(app, "Admin", /the port is open/);
+    fs.writeFileSync(file, "");
+    await app.waitLine(/cannot serve the application.*Shop.Endpoint listens on loopback/);
+    assert.equal((await app.exited).code, 78);
+  });
+
   it("two VMs: a lone endpoint on loopback is served after a migration (N-2161)", async () => {
     const app = await runScript(`elixir -e :ok && ${vm(ADMIN, "Admin")}; true`);
     await expect(app, "Admin", /the port is open/);
