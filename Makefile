@@ -254,7 +254,7 @@ test-more: ## the rest of CI: linters, sanitizers, fuzzers, simulator, soak, oth
 	$(Q)node tests/run_all.js more
 
 # The earlier releases, from the history of this clone, for the tests of upgrades and of calls that they answered.
-RELEASED := f8d4e60 8d92644 db14daa fbce4b81
+RELEASED := f8d4e60 8d92644 db14daa fbce4b81 c27ffc74
 released: $(RELEASED:%=build/released/%/beamgate)
 build/released/%/beamgate:
 	$(Q)mkdir -p $(@D) && git archive $* | tar -x -C $(@D)
