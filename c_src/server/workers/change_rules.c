@@ -224,8 +224,10 @@ struct change_topic change_topic_of(enum change_kind kind, const struct rpc_call
     return t;
 }
 
+/* A start repeats the saved pushes. Without the skipped ones, a node's earlier push would become its standby again. */
 bool change_is_saved(const struct change_topic *t)
 {
     enum { DEPTH_OF_SERVICE = 2 };
-    return t->role == ROLE_PUSH || t->role == ROLE_STANDBY || (t->role == ROLE_DELETE && t->depth == DEPTH_OF_SERVICE);
+    bool is_push = t->role == ROLE_PUSH || t->role == ROLE_JOIN || t->role == ROLE_STANDBY;
+    return is_push || (t->role == ROLE_DELETE && t->depth == DEPTH_OF_SERVICE);
 }

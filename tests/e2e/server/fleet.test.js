@@ -172,6 +172,24 @@ describe("changes in a fleet", () => {
     await library(a, "ConfigReceiver", "delete_pushed_service", ":pods");
   });
 
+  it("falls back by one version on members that have restarted (W-2604)", async () => {
+    const [stays, tries] = await Promise.all(["stays", "tries"].map((name) => run.beam(name)));
+    const pushes = [[stays, 1, "[]"], [tries, 1, "[]"], [tries, 2, CLOSED], [stays, 2, CLOSED], [tries, 3, CLOSED]];
+    const serves = async (gateway, version) =>
+      !(await library(gateway, "ConfigReceiver", "verify", `:third, "${version}"`)).match(/mismatch|error/);
+    for (const [node, version, more] of pushes) await pushFrom(node, c, "third", version, more);
+    for (const gateway of [a, b]) await eventually(() => serves(gateway, 3), "the canary serves");
+    await b.stop();
+    b = await start("b");
+    await restart();
+    await crash(tries);
+    for (const gateway of [a, b, c]) {
+      await eventually(async () => !(await serves(gateway, 3)), `${gateway.name} falls back`);
+      assert.deepEqual([await serves(gateway, 2), await statusOf(gateway, "third/f1")], [true, 403], gateway.name);
+    }
+    await library(a, "ConfigReceiver", "delete_pushed_service", ":third");
+  });
+
   it("lets no skip on a member that has lost a node undo that node's push (W-2651)", async () => {
     const newer = await run.beam("newer");
     await push(a, "blip", "1.0.0");
