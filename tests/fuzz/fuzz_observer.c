@@ -53,6 +53,13 @@ uint16_t cluster_port(const struct cluster *c)
     return 4711;
 }
 
+enum name_clash cluster_name_clash(const struct cluster *c, const char **node)
+{
+    (void)c;
+    *node = "";
+    return NAME_OURS;
+}
+
 bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
 {
     (void)c;
