@@ -386,7 +386,7 @@ it("a node without Elixir finishes its calls (E-2210)", async (t) => {
     path.join(run.dir, "Elixir.Ledger.erl"),
     `-module('Elixir.Ledger'). -export([slow/1]).
      slow(_) -> io:format("running~n"), await_stop(), timer:sleep(2000), node().
-     await_stop() -> timer:sleep(10), element(1, init:get_status()) =:= stopping orelse await_stop().`,
+     await_stop() -> timer:sleep(10), is_pid(whereis(beamgate_awaits_calls)) orelse await_stop().`,
   );
   const boot = `{ok, M, B} = compile:file("Elixir.Ledger.erl", [binary]), code:load_binary(M, "", B),
     spawn(fun W() -> case application:get_env(kernel, shutdown_func) of
