@@ -389,8 +389,8 @@ it("a node without Elixir finishes its calls (E-2210)", async (t) => {
      await_stop() -> timer:sleep(10), is_pid(whereis(beamgate_awaits_calls)) orelse await_stop().`,
   );
   const boot = `{ok, M, B} = compile:file("Elixir.Ledger.erl", [binary]), code:load_binary(M, "", B),
-    spawn(fun W() -> case application:get_env(kernel, shutdown_func) of
-      undefined -> timer:sleep(10), W(); _ -> io:format("enlisted~n") end end), io:format("up~n")`;
+    spawn(fun W() -> case [E || {{env, _, 'erlang@127.0.0.1'}, E} <- ets:tab2list(ac_tab)] of
+      [] -> timer:sleep(10), W(); _ -> io:format("enlisted~n") end end), io:format("up~n")`;
   const args = ["-name", "old@127.0.0.1", "-start_epmd", "false", "-noshell", "-eval", boot];
   const old = run.add(new Child("old", "erl", args, { env: run.env, cwd: run.dir }));
   t.after(() => old.kill());

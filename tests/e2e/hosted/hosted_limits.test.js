@@ -58,12 +58,14 @@ describe("sockets that share an id", () => {
     const all = [];
     for (let i = 1; i <= count; i++) all.push(await open(gateway, "user=a-token", `127.0.1.${i}`).catch((e) => e));
     all.forEach((conn) => conn.terminate?.());
+    assert.deepEqual(all.filter((conn) => conn instanceof Error && conn.status !== 429), []);
     return all.filter((conn) => conn.status === 429).length;
   }
 
   for (const workers of [1, 2])
     it(`are limited to 100, which is named at the first refusal, with ${workers} workers (H-030)`, async () => {
       const gateway = await start(`old${workers}`, workers > 1 ? `workers: ${workers}` : "");
+      if (workers > 1) await gateway.waitLine(/all workers are ready/);
       assert.equal(await guests(gateway, 101), 1);
       assert.match(await isNamed(gateway, "limits.max_connections_per_user"), /peer="127.0.1.101" subject="user:\*"/);
       assert.match(await findings(gateway), /warning.* has refused 1 client \(429\), the last for "user:\*".* id\/1/);
