@@ -321,11 +321,11 @@ struct file_watch {
 
 static void on_file_watch(struct timer *t)
 {
-    enum { EVERY_US = 200 * 1000, CHANGES_MAX = 20 };
+    enum { EVERY_US = 200 * 1000, WRITES_MAX = 20 };
     struct file_watch *w = container_of(t, struct file_watch, timer);
     bool there = access(w->path, F_OK) == 0;
     snapshot_file_changed(w->server->snapshot);
-    if (there || ++w->changes == CHANGES_MAX)
+    if (there || ++w->changes == WRITES_MAX)
         server_stop(w->server);
     else
         assert_int_equal(timer_arm_in(&w->server->timers, t, EVERY_US), BG_OK);
