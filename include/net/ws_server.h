@@ -23,7 +23,7 @@ struct ws_wire_limits {
     uint32_t frame_bytes;      /* This bounds the payload of each frame. */
     uint32_t fragmented_bytes; /* This bounds the sum of the payloads, if there are several frames. */
     uint16_t inflate_ratio;    /* A compressed message may grow so many times, even beyond max_message_bytes. */
-    uint8_t limit;             /* This enum limit sets the size of a frame; 0 stands for LIMIT_MESSAGE_BYTES. */
+    uint8_t limit;             /* the enum limit on the size of a frame; 0 for LIMIT_MESSAGE_BYTES */
 };
 
 struct ws_client {

@@ -72,9 +72,9 @@ struct push_copy {
     struct slice config; /* any checked term */
     struct slice node;   /* who has pushed */
     bool may_downgrade;  /* it was forced, or that member has checked that it is no downgrade */
-    bool only_joins;     /* It adds its node if its version is the one here, and otherwise does nothing. */
-    bool is_standby;     /* With only_joins: another version is kept as its node's last push, and gets no new rank. */
-    bool only_upgrades;  /* It only joins, unless its version is known to be higher than the one here. */
+    bool only_joins;     /* no effect but to add its node, and that only if its version is the one here */
+    bool is_standby;     /* with only_joins: another version is kept as its node's last push, with no new rank */
+    bool only_upgrades;  /* as only_joins, unless its version is known to be higher than the one here */
     bool is_restored;    /* as in config_receiver_restore(), and at once */
 };
 /* Appends two terms for a push that was let in: its config without the token, and the boolean may_downgrade. */
