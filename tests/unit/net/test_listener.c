@@ -10,18 +10,30 @@ enum { SOCKETS = 3 };
 
 static struct sockaddr_in at[SOCKETS];
 
+/* A port that is free at every address: clients of other tests take ports at 127.0.0.2 too. */
+static in_port_t port_free_everywhere(void)
+{
+    struct sockaddr_in any = {.sin_family = AF_INET};
+    socklen_t len = sizeof(any);
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    assert_always(fd >= 0 && bind(fd, (struct sockaddr *)&any, len) == 0);
+    assert_always(getsockname(fd, (struct sockaddr *)&any, &len) == 0);
+    close(fd);
+    return any.sin_port;
+}
+
 /* Opens 127.0.0.1 to 127.0.0.3 with one port, and announces them as systemd does. */
 static void inherit(void)
 {
     char number[16];
     int fd = -1;
+    in_port_t port = port_free_everywhere();
     for (unsigned i = 0; i < SOCKETS; i++) {
         socklen_t len = sizeof(at[i]);
         at[i] = (struct sockaddr_in){
-            .sin_family = AF_INET, .sin_port = at[0].sin_port, .sin_addr.s_addr = htonl(INADDR_LOOPBACK + i)};
+            .sin_family = AF_INET, .sin_port = port, .sin_addr.s_addr = htonl(INADDR_LOOPBACK + i)};
         fd = socket(AF_INET, SOCK_STREAM, 0);
         assert_always(fd >= 0 && bind(fd, (struct sockaddr *)&at[i], len) == 0 && listen(fd, 1) == 0);
-        assert_always(getsockname(fd, (struct sockaddr *)&at[i], &len) == 0);
     }
     assert_true(snprintf(number, sizeof(number), "%d", fd - 2) > 0);
     setenv("LISTEN_FDS", number, 1);
