@@ -53,10 +53,10 @@ uint16_t cluster_port(const struct cluster *c)
     return 4711;
 }
 
-enum name_clash cluster_name_clash(const struct cluster *c, const char **node)
+enum name_clash cluster_name_clash(const struct cluster *c, const char **witness)
 {
     (void)c;
-    *node = "";
+    *witness = "";
     return NAME_OURS;
 }
 
