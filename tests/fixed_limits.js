@@ -24,21 +24,25 @@ const [PUSH, RECEIVER] = ["c_src/functions/services/config_push.c", "include/fun
 const ROWS = {
   "URL":
     [count("include/codec/http_head.h", "HTTP_TARGET_MAX"), count("include/codec/query_term.h", "QUERY_PAIRS_MAX")],
-  "token": [KiB("include/auth/token.h", "TOKEN_MAX"), count(IDENTITY, "ROLES_MAX"), count(IDENTITY, "USER_ID_MAX")],
+  "a client's token":
+    [KiB("include/auth/token.h", "TOKEN_MAX"), count(IDENTITY, "ROLES_MAX"), count(IDENTITY, "USER_ID_MAX")],
   "JWT key set": [count("include/auth/jwt.h", "JWKS_KEYS_MAX"), KiB("include/auth/jwt.h", "JWKS_BYTES_MAX")],
-  "assigns of a connect or join function": [KiB(IDENTITY, "ASSIGNS_MAX")],
-  "messages that wait for a join function": [count(JOIN, "QUEUE_MESSAGES_MAX"), KiB(JOIN, "QUEUE_BYTES_MAX")],
-  "Origins and connects being decided": [count("c_src/edge/client_question.c", "WAITING_MAX")],
-  "joins being decided": [count(JOIN, "PENDING_MAX")],
-  "cached answers about Origins and connects":
+  "the assigns that a connect function or join function returns": [KiB(IDENTITY, "ASSIGNS_MAX")],
+  "messages that a client sends to a topic before the join function has answered":
+    [count(JOIN, "QUEUE_MESSAGES_MAX"), KiB(JOIN, "QUEUE_BYTES_MAX")],
+  "clients that wait for a connect function, or for a function that checks their Origin":
+    [count("c_src/edge/client_question.c", "WAITING_MAX")],
+  "joins that wait for a join function": [count(JOIN, "PENDING_MAX")],
+  "cached answers of connect functions, or of functions that check an Origin":
     [count("include/edge/yes_cache.h", "YES_CACHE_MAX"), KiB("include/edge/yes_cache.h", "YES_ABOUT_MAX")],
-  "FunConfig": [KiB("include/functions/rules/fun_config.h", "FUN_CONFIG_TERM_MAX")],
+  "one FunConfig": [KiB("include/functions/rules/fun_config.h", "FUN_CONFIG_TERM_MAX")],
   "pushes": [count(RECEIVER, "PUSH_FUNCTIONS_MAX"), count(PUSH, "JOBS_MAX"), MiB(PUSH, "JOBS_BYTES_MAX"),
     MiB(RECEIVER, "PUSH_KEPT_BYTES_MAX")],
-  "a client of a Phoenix application": [KiB("c_src/hosted/hosted_client.c", "KEPT_REQUEST_MAX")],
-  "a node of a Phoenix application": [count("c_src/hosted/hosted_learn.c", "SOCKETS_MAX")],
+  "the HTTP request that opened a WebSocket to an application":
+    [KiB("c_src/hosted/hosted_client.c", "KEPT_REQUEST_MAX")],
+  "`socket` declarations in an application's endpoint": [count("c_src/hosted/hosted_learn.c", "SOCKETS_MAX")],
   // The answer of the node and {:ok, result} take a level each.
-  "nesting of a result": [`${constant("include/codec/term.h", "TERM_DEPTH_DEFAULT") - 2}`],
+  "nesting of a function's result": [`${constant("include/codec/term.h", "TERM_DEPTH_DEFAULT") - 2}`],
 };
 
 const section = read("docs/limits.md").split("\n## Fixed limits\n")[1].split("\n## ")[0];
