@@ -42,6 +42,9 @@ void api_count_refusal(const struct api *api, const struct api_visit *v, enum ap
 {
     struct failure_texts texts = {.class = slice_str(api_code_name(code)), .reason = slice_str(reason)};
     metric_inc(api->o.metrics, METRIC_API_REFUSED);
+    /* MCP clients ask for an event stream in each session, and the protocol lets a server decline with 405. */
+    if (v && code == API_METHOD && v->endpoint == &api->mcp && api_gets_events(v->req->head))
+        return;
     if (v) {
         texts.function = v->tool.len ? v->tool : v->req->head->path;
         texts.request_id = v->id;

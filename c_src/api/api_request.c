@@ -119,6 +119,11 @@ static bool read_version(struct slice text, struct api_request *r, struct buf *v
     return api_is_id(text, KEY_MAX) && buf_ok(version);
 }
 
+bool api_gets_events(const struct http_head *h)
+{
+    return slice_is(h->method, "GET") && lists(api_header(h, "accept"), "text/event-stream");
+}
+
 const char *api_request_read(const struct http_head *h, struct api_request *r, struct buf *version)
 {
     *r = (struct api_request){0};

@@ -124,6 +124,23 @@ applications: [{nodes: [app@127.0.0.1]}]\n`,
   ]);
 });
 
+it("an MCP client's GET for an event stream is counted, but not listed as a refusal", async () => {
+  const alone = await startGateway(
+    run,
+    `listen: {port: @PORT@}
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]\n${MORE}`,
+    { name: "alone" },
+  );
+  const get = (path, accept, id) => httpGet(alone.port, path, { headers: { accept, "x-request-id": id } });
+  const { status, headers, body } = await get("/mcp", "text/event-stream", "routine");
+  assert.deepEqual([status, headers.allow, JSON.parse(body).message], [405, "POST, OPTIONS", "use POST"]);
+  await get("/mcp", "text/html", "browser");
+  await get("/api/user_service/add", "text/event-stream", "function");
+  const { refused } = JSON.parse((await alone.admin("/failures.json")).body);
+  assert.deepEqual(refused.map((f) => f.request_id), ["function", "browser"]);
+  assert.equal(await alone.metric("api_refused_total"), 3);
+});
+
 it("the port for clients serves none of it", async () => {
   for (const page of ["/failures.json", "/history.json", "/findings.json", "/nodes.json", "/live.js"])
     assert.equal((await gateway.get(page)).status, 404, page);
