@@ -9,12 +9,12 @@ defmodule Mix.Tasks.Beamgate do
       mix beamgate ctl health
       mix beamgate --help
 
-  The gateway stops gracefully when Mix ends. In a terminal, `run` takes the place of Mix.
+  The gateway stops gracefully when Mix ends. At SIGTERM, Mix waits for that. In a terminal, `run` takes the place of Mix.
   """
   use Mix.Task
 
   # The VM starts a port's program in a session of its own, where Ctrl-C does not reach it. Descriptor 3 is the port's
-  # input, which closes however the VM ends.
+  # input, which gets a line at SIGTERM, and closes however the VM ends.
   @supervisor ~S"""
   "$0" "$@" 3<&- 4>&- &
   gateway=$!
@@ -37,10 +37,23 @@ defmodule Mix.Tasks.Beamgate do
     if match?(["run" | _], args) and terminal?(), do: become(program, args)
     command = ["-c", @supervisor, program | args]
     port = Port.open({:spawn_executable, "/bin/sh"}, [:nouse_stdio, :exit_status, args: command])
+    owner = self()
+    _ = System.trap_signal(:sigterm, fn -> stop(port, owner) end)
 
     receive do
       {^port, {:exit_status, 0}} -> :ok
       {^port, {:exit_status, status}} -> exit({:shutdown, status})
+    end
+  end
+
+  # Holds up the VM's own stop until the gateway has ended. Unlike Port.command/2, a message is harmless to a closed port.
+  @spec stop(port(), pid()) :: :ok
+  defp stop(port, owner) do
+    monitor = Port.monitor(port)
+    send(port, {owner, {:command, "\n"}})
+
+    receive do
+      {:DOWN, ^monitor, :port, _, _} -> :ok
     end
   end
 

@@ -234,6 +234,17 @@ describe("an application under beamgate run", () => {
     assert.doesNotMatch(other.log, /terminal|compiler/);
   });
 
+  it("lets the Mix task end after its command, on SIGTERM without a terminal (N-2106)", async () => {
+    const ended = path.join(run.dir, "ended");
+    const slow = `trap 'sleep 2; touch ${ended}; exit' TERM; echo has started; while sleep 0.1; do :; done`;
+    const app = start([...asMixTask(), "run", "--", "sh", "-c", slow], await freePort());
+    await app.waitLine(/has started/);
+    // The harness waits for the pipes, which the children hold too.
+    const exit = new Promise((resolve) => app.process.once("exit", (code) => resolve([code, fs.existsSync(ended)])));
+    await app.kill("SIGTERM");
+    assert.deepEqual(await exit, [0, true], app.log());
+  });
+
   const ways = { "beamgate run": () => [BINARY], "mix beamgate run": asMixTask, "the package's NIF": asPackage };
   for (const [how, program] of Object.entries(ways)) {
     it(`has IEx, straight lines and Ctrl-C by ${how} (N-2106)`, async () => {
