@@ -8,9 +8,6 @@ const path = require("node:path");
 const { test } = require("node:test");
 const { BINARY, ROOT } = require("../harness");
 
-// Only the sources have what these links lead to.
-const SOURCES = /^\.\.\/(erl_src|tests)\//;
-
 test("make install brings the pages that messages name, with their links, and make uninstall takes them", (t) => {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-install-"));
   t.after(() => fs.rmSync(root, { recursive: true }));
@@ -27,7 +24,7 @@ test("make install brings the pages that messages name, with their links, and ma
   for (const page of new Set(pages.filter((name) => name.endsWith(".md")))) {
     for (const [, link] of fs.readFileSync(path.join(docs, page), "utf8").matchAll(/\]\(([\w./-]+)[#)]/g)) {
       const isThere = fs.existsSync(path.join(docs, path.dirname(page), link));
-      assert.ok(isThere || SOURCES.test(link), `${page} links to ${link}`);
+      assert.ok(isThere, `${page} links to ${link}`);
     }
   }
 
