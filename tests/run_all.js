@@ -21,7 +21,7 @@ const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 // These end-to-end files need servers or namespaces, build the gateway again, run other releases, or take much CPU.
 const E2E_MORE = ["hosted_limits", "pages_listener",
   "cut_off", "balancers",
-  "fleet", "fleet_deploys",
+  "fleet", "fleet_deploys", "fleet_pushes",
   "troubles", "broken_node",
   "interop", "mix_dependency", "discovery", "compat", "upgrade_from_release", "batches", "workers_seeded",
   "node_stop",

@@ -15,6 +15,7 @@
 enum { AT_ROLE = 1, AT_DEPTH, AT_ID, AT_SUBJECT = AT_ID + CHANGE_ID_BYTES, AT_DETAIL = AT_SUBJECT + 8 };
 enum { AT_PATH = AT_DETAIL + 8, HEAD_BYTES = AT_PATH + 8 * CHANGE_PATH_MAX, BINARY_EXT = 109 };
 #define STAMP_MAX (UINT64_C(1) << 62)
+#define REPEAT_US UINT64_C(500000)
 
 /* Earlier pushes serve when the nodes of the last one are lost (N-048). Each side of a split may delete or disable. */
 static const uint32_t kept_of[ROLE_COUNT] = {
@@ -124,14 +125,38 @@ static void take_out(struct change_set *s, const struct change *c)
     look_from(s, at);
 }
 
-void change_set_ran(struct change_set *s, const struct change *c)
+static bool is_switch(const struct change *c)
 {
-    for (uint32_t i = position_of(s, c) + 1; !is_skip(c) && i < s->count; i++) {
-        if (overlap(&c->topic, &s->at[i]->topic)) {
+    return c->topic.role == ROLE_ENABLE || c->topic.role == ROLE_DISABLE;
+}
+
+/* A push that runs again undoes the pulls and the fallbacks since, so nothing runs again without need. A disabling
+ * outlasts pushes, and a service keeps its nodes when single functions change. */
+static bool overrules(const struct change *c, const struct change *later)
+{
+    return overlap(&c->topic, &later->topic) && (!is_switch(c) || is_switch(later)) &&
+           (!is_skip(later) || later->topic.subject == c->topic.subject);
+}
+
+static void repeat_after(struct change_set *s, const struct change *c, bool spares_own_subject)
+{
+    for (uint32_t i = position_of(s, c) + 1; i < s->count; i++) {
+        if (overrules(c, s->at[i]) && !(spares_own_subject && s->at[i]->topic.subject == c->topic.subject)) {
             s->at[i]->due = true;
             look_from(s, i);
         }
     }
+}
+
+void change_set_ran(struct change_set *s, const struct change *c)
+{
+    if (!is_skip(c))
+        repeat_after(s, c, false);
+}
+
+void change_set_copied(struct change_set *s, const struct change *last)
+{
+    repeat_after(s, last, true);
 }
 
 /* The change moves ahead of those that it has overruled so far, so these have to run again. */
@@ -224,17 +249,19 @@ static bool beats(const struct change_topic *t, const struct change *c)
     return opens && stands_last(c) && overlap(t, &c->topic);
 }
 
-/* Returns the role of a skipped push, or ROLE_COUNT if it is no news: a node pushes to each member. A member skips
- * another version than the last one pushed when it has gone back to a standby. Adopted pushes have no order, so each of
- * them may be the last. */
-static enum change_role role_of_skip(const struct change_set *s, const struct change_topic *t)
+/* Returns the role of a skipped push, or ROLE_COUNT if it is no news: a node pushes to each member in turn. A later
+ * repeat is news, since the members forget a node that has been away. A member skips another version than the last one
+ * pushed when it has gone back to a standby. Adopted pushes have no order, so each of them may be the last. */
+static enum change_role role_of_skip(const struct change_set *s, const struct change_topic *t, uint64_t wall_us)
 {
     for (uint32_t i = s->count; i-- > 0;) {
         const struct change *c = s->at[i];
         if (c->topic.subject != t->subject || (is_skip(c) && !have_one_node(&c->topic, t)))
             continue;
-        if (c->topic.detail == t->detail && c->stamp != STAMP_ADOPTED)
+        if (c->topic.detail == t->detail && c->stamp + REPEAT_US > wall_us && c->stamp < wall_us + REPEAT_US)
             return ROLE_COUNT;
+        if (c->topic.detail == t->detail && c->topic.role == ROLE_STANDBY)
+            return ROLE_STANDBY;
         if (c->topic.role == ROLE_DELETE)
             break;
         if (c->topic.detail >> 32 != t->detail >> 32)
@@ -251,7 +278,7 @@ enum merge_result change_set_make(struct change_set *s, const struct change *c, 
     struct change made = {.origin = c->origin, .topic = c->topic, .entry = c->entry};
     struct change *kept = NULL;
     if (c->topic.role == ROLE_JOIN)
-        made.topic.role = role_of_skip(s, &c->topic);
+        made.topic.role = role_of_skip(s, &c->topic, wall_us);
     if (made.topic.role == ROLE_COUNT)
         return MERGE_KNOWN;
     made.stamp = wall_us > s->clock ? wall_us : s->clock + 1;
@@ -313,12 +340,34 @@ bool change_set_has(const struct change_set *s, const struct change_topic *t)
     return false;
 }
 
-uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject)
+const struct change *change_set_last(const struct change_set *s, uint64_t subject)
 {
     for (uint32_t i = s->count; i-- > 0;)
         if (s->at[i]->topic.subject == subject && !is_skip(s->at[i]))
-            return s->at[i]->stamp;
-    return 0;
+            return s->at[i];
+    return NULL;
+}
+
+uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject)
+{
+    const struct change *last = change_set_last(s, subject);
+    return last ? last->stamp : 0;
+}
+
+bool change_set_repeats_last_push(const struct change_set *s, const struct change *c)
+{
+    const struct change *last = change_set_last(s, c->topic.subject);
+    return last && last->topic.role == ROLE_PUSH && last->stamp != STAMP_ADOPTED &&
+           last->topic.detail >> 32 == c->topic.detail >> 32;
+}
+
+uint64_t change_set_digest_of(const struct change_set *s, uint64_t subject)
+{
+    uint64_t digest = 0;
+    for (uint32_t i = 0; i < s->count; i++)
+        if (s->at[i]->topic.subject == subject)
+            digest += digest_of(s->at[i]);
+    return digest;
 }
 
 /* ---- as bytes ------------------------------------------------------------------------------------------ */

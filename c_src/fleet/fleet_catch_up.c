@@ -64,6 +64,12 @@ static bool has_unknown_rows(const struct fleet *f, const struct peer *p)
     return f->o.copies && is_source && (p->has_new_keys || (!f->has_tables && !f->has_caught_up));
 }
 
+/* Workers share no pushes, so each process copies them, also from a sibling. */
+static bool has_unknown_pushes(const struct fleet *f, const struct peer *p)
+{
+    return p->report.state != FLEET_STARTING && !f->has_pushes && !f->has_caught_up;
+}
+
 /* The peer that was asked longest ago, so that one that does not answer holds up no other. */
 static struct peer *next_to_ask(const struct fleet *f, bool (*has_more)(const struct fleet *f, const struct peer *p))
 {
@@ -123,6 +129,9 @@ void catch_up_look(struct fleet *f)
     p = f->question.peer || waits_to_meet ? NULL : next_to_ask(f, has_unknown_rows);
     if (p)
         ask_for_page(f, p, FLEET_KEYS, 0);
+    p = f->question.peer || waits_to_meet ? NULL : next_to_ask(f, has_unknown_pushes);
+    if (p)
+        ask_for_page(f, p, FLEET_PUSHES, 0);
     bool has_all = !f->question.peer && !waits_for_sibling(f);
     if (!f->has_caught_up && !waits_to_meet && (has_all || waited_us > FETCH_WITHIN_US))
         finish(f, knows_all && has_all);
@@ -149,6 +158,8 @@ static void hear_answer(struct fleet *f, struct peer *p, const struct message *m
     } else if (!q->is_copy) {
         p->was_fetched = true;
         p->fetched = q->digest;
+    } else if (q->table == FLEET_PUSHES && (!has_more || f->has_caught_up)) {
+        f->has_pushes = true;
     } else if (has_more) {
         ask_for_page(f, p, q->table, m->number[1]);
     } else if (q->table == FLEET_KEYS && !f->has_caught_up) {

@@ -73,6 +73,7 @@ struct fleet {
     struct question question;
     uint64_t serves_since_us; /* 0 until can_serve() has said so */
     bool has_tables;
+    bool has_pushes;
     bool has_caught_up;
 };
 

@@ -12,9 +12,9 @@
 #include "workers/worker.h"
 #include "workers/worker_changes.h"
 
-enum { FLUSH_US = 25000 };
+enum { FLUSH_US = 25000, NODE_WITHIN_US = 1000000, PULL_WITHIN_US = 5000000 };
 
-/* ---- rate limits and keys ------------------------------------------------------------------------------ */
+/* ---- tables -------------------------------------------------------------------------------------------- */
 
 static void flush_calls(struct timer *t)
 {
@@ -51,6 +51,8 @@ static bool is_running(void *membership, uint64_t runner)
 static void take_rows(void *membership, enum fleet_table table, struct slice rows, bool is_copy)
 {
     struct server *s = ((struct membership *)membership)->s;
+    if (table == FLEET_PUSHES && is_copy && !server_fleet_is_ready(s))
+        worker_changes_take_pushes(s->changes, rows);
     bool may_evict = is_on(s->config->rate_limiter.fail_open);
     if (table == FLEET_KEYS && !api_take_keys(s->api, rows))
         log_limited(LOG_WARNING, "fleet", "no room for idempotency keys of another member", "hint=\"%s\"",
@@ -63,6 +65,8 @@ static void take_rows(void *membership, enum fleet_table table, struct slice row
 static uint32_t put_page(void *membership, enum fleet_table table, uint32_t cursor, struct buf *rows)
 {
     const struct server *s = ((struct membership *)membership)->s;
+    if (table == FLEET_PUSHES)
+        return worker_changes_put_pushes(s->changes, cursor, rows);
     if (table == FLEET_KEYS)
         return api_put_keys(s->api, cursor, rows);
     return rate_rows_page(s->counters.rates, cursor, s->timers.now_us, rows);
@@ -168,6 +172,18 @@ static bool pulls_again(const struct server *s)
     return false;
 }
 
+/* A pull may have closed a function since its service was pushed. The service's node may still be connecting. */
+static bool pulls_pushed_service(const struct server *s)
+{
+    struct config_puller_status status;
+    uint64_t waited_us = s->timers.now_us - s->membership->caught_up_us;
+    for (size_t pos = 0; config_puller_next(s->puller, &pos, &status);)
+        if (status.config->start == PULL_PUSHED && status.node.len == 0 &&
+            waited_us < (status.next_pull_us == 0 ? PULL_WITHIN_US : NODE_WITHIN_US))
+            return true;
+    return false;
+}
+
 void server_fleet_turn(struct server *s)
 {
     struct membership *m = s->membership;
@@ -177,7 +193,9 @@ void server_fleet_turn(struct server *s)
     if (!m->has_adopted)
         worker_changes_adopt_pushes(s->changes);
     m->has_adopted = true;
-    m->is_ready = fleet_has_caught_up(s->facts.fleet) && !pulls_again(s);
+    if (!m->caught_up_us && fleet_has_caught_up(s->facts.fleet))
+        m->caught_up_us = s->timers.now_us;
+    m->is_ready = m->caught_up_us && !pulls_again(s) && !pulls_pushed_service(s);
     if (!m->is_ready)
         return;
     cut_off_admit_clients(s->cut_off);

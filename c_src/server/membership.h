@@ -16,6 +16,7 @@ struct membership {
     struct rate_batch calls;
     struct timer flush;
     struct buf rows;
+    uint64_t caught_up_us; /* time at which it had what the others have, or 0 */
     bool has_adopted;
     bool is_ready;
     /* of fleet_report.c */

@@ -4,7 +4,7 @@
  * the caller runs the changes.
  *
  * Changes are ordered by their stamps, but a deletion or a disabling stands last until a change that has seen it lifts
- * it. A change that arrives late makes the later ones that overlap it due again.
+ * it. A change that arrives late makes the later ones that it may undo due again.
  */
 #ifndef BEAMGATE_CHANGE_SET_H
 #define BEAMGATE_CHANGE_SET_H
@@ -91,14 +91,22 @@ enum merge_result change_set_make(struct change_set *s, const struct change *c, 
 /* Returns the first change that is due, which then is not any more, or NULL. *is_replaced says that a later one
  * replaces or withdraws it, so that it need not run. */
 struct change *change_set_next(struct change_set *s, bool *is_replaced);
-/* The change has run and taken effect, so the later ones that overlap it become due. */
+/* The change has run and taken effect, so the later ones that it may have undone become due. */
 void change_set_ran(struct change_set *s, const struct change *c);
+/* The same for the result of change_set_last(), when a copy has replaced the effect of all changes of its subject. */
+void change_set_copied(struct change_set *s, const struct change *last);
 /* Makes the changes that wait due. */
 void change_set_retry(struct change_set *s);
 /* Returns whether any change has the subject and the detail of this topic. */
 bool change_set_has(const struct change_set *s, const struct change_topic *t);
-/* Returns the stamp of the last change of this subject that is no skipped push, or 0. */
+/* Returns the last change of this subject that is no skipped push, or NULL. */
+const struct change *change_set_last(const struct change_set *s, uint64_t subject);
+/* Returns the stamp of that change, or 0. */
 uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject);
+/* Returns whether that change is a push to the fleet, and has the version of this skipped push. */
+bool change_set_repeats_last_push(const struct change_set *s, const struct change *c);
+/* Returns a number that is the same in sets with the same changes of this subject. */
+uint64_t change_set_digest_of(const struct change_set *s, uint64_t subject);
 
 /* False if nothing is due. True says that change_set_next() has to look. */
 static inline bool change_set_is_due(const struct change_set *s)

@@ -13,7 +13,7 @@
 struct fleet;
 
 /* Members send these numbers to each other. */
-enum fleet_table { FLEET_KEYS, FLEET_RATES, FLEET_TABLES };
+enum fleet_table { FLEET_KEYS, FLEET_RATES, FLEET_PUSHES, FLEET_TABLES };
 enum fleet_state { FLEET_STARTING, FLEET_READY, FLEET_DRAINING, FLEET_LEAVING };
 
 /* What a peer tells the others each second. */
@@ -52,7 +52,7 @@ struct fleet_options {
     const char *member;  /* node name of the gateway, the same for its workers */
     const char *version; /* of the program */
     uint64_t runner;     /* number of this process in the rows of running keys */
-    bool copies;         /* whether this process fetches the tables for its member */
+    bool copies;         /* whether this process fetches the keys and the rates for its member */
     struct timers *timers;
     struct change_set *changes;
     const struct fleet_ops *ops;

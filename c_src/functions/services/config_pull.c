@@ -354,6 +354,7 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
     struct service_config *to = &s->config;
     struct arena *a = &s->memory;
     to->start = from->start;
+    to->is_stale = from->is_stale;
     to->required = from->required;
     to->service = arena_copy(a, from->service);
     to->nodes_function = arena_copy(a, from->nodes_function);

@@ -137,7 +137,7 @@ static int check_config(const struct service_config *s, const struct mfa_rules *
 static uint64_t first_pull_ms(const struct config_puller *p, const struct pulled_service *s)
 {
     if (s->config.start == PULL_PUSHED)
-        return p->o.pull_interval_ms;
+        return s->config.is_stale ? 0 : p->o.pull_interval_ms;
     if (s->nodes_function) /* The first node that it names is asked at once. Until then a start waits. */
         return p->o.pull_timeout_ms;
     return pulled_service_has_node(s) ? 0 : PULL_FIRST_MS;

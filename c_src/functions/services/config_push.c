@@ -24,6 +24,7 @@ enum {
     AT_ONCE_BYTES = 32 * 1024,  /* of a push that is taken without waiting: some 0.5 ms */
     NODES_TIMEOUT_US = 5000000,
     SETTLE_US = 1000000,        /* what the node of a push that was restored or passed on may take to connect */
+    DIAL_US = 10000000,         /* and for how long it is not forgotten */
     NODE_ATOM_MAX = 256,
     COUNTER_DIGITS_MAX = 5,     /* A longer number may be a hash. */
     JOBS_MAX = 64,              /* pushes that wait */
@@ -129,7 +130,9 @@ struct push {
     bool replaces; /* a standby, or a push of the known version after its first node has left (N-048) */
     bool restored; /* from the snapshot, while no node is connected yet */
     bool joins;    /* restored, and the term is that of another node */
-    bool only_joins;       /* as in struct push_copy, like the next two */
+    bool is_copy;  /* of another member's push */
+    bool only_joins;       /* as in struct push_copy, like the next three */
+    bool is_late;
     bool is_standby;
     bool only_upgrades;
     bool checks_downgrade; /* although it is forced */
@@ -158,6 +161,14 @@ static bool reads_force(struct slice options)
             return term_read_is_atom(&pair, "true");
     }
     return false;
+}
+
+/* The end of a push that the gateway makes itself, of a standby. */
+static void answer_nobody(void *ctx, uint64_t tag, struct slice answer)
+{
+    (void)ctx;
+    (void)tag;
+    (void)answer;
 }
 
 static size_t kept_without(const struct push *p, const struct pushed *old)
@@ -202,6 +213,9 @@ static void tell_accepted(const struct push *p)
 
 static void refuse(struct push *p, const char *reason, bool answered)
 {
+    struct pushed *old = p->is_copy ? old_of(p) : NULL;
+    if (old)
+        old->has_refused = true;
     if (!answered)
         push_put_pair(&p->answer, "error", reason);
     metric_inc(p->r->o.store->metrics, METRIC_PUSHES_REFUSED);
@@ -287,8 +301,9 @@ static void take_over(const struct push *p, struct pushed *old)
     if (!old)
         return;
     standbys_take_over(now, old);
+    now->has_refused = p->replaces && old->has_refused;
     now->settle.fn = on_settled;
-    if (p->r->o.timers && now->standbys && (now->standbys->rank < now->rank || p->is_standby))
+    if (p->r->o.timers && now->standbys && (now->standbys->rank < now->rank || p->is_standby || p->is_late))
         timer_arm_in(p->r->o.timers, &now->settle, SETTLE_US);
     if (now->rank < old->rank)
         log_warning("config", "an older push serves, since the functions of the last one have no node",
@@ -307,6 +322,7 @@ static void accepted(struct push *p)
         return;
     }
     now->taking = false;
+    now->is_stale = p->is_late || p->done == answer_nobody;
     if (old) { /* one goes before the other comes: takes no memory */
         map_del(&r->services, old->config.service);
         int rc = map_put(&r->services, now->config.service, now);
@@ -388,14 +404,6 @@ static const char *room_refusal(struct push *p, struct pushed *old)
     return reserve_place(p, old) ? NULL : "out_of_memory";
 }
 
-/* The end of a push that the gateway makes itself, of a standby. */
-static void answer_nobody(void *ctx, uint64_t tag, struct slice answer)
-{
-    (void)ctx;
-    (void)tag;
-    (void)answer;
-}
-
 /* S-034. */
 static bool is_downgrade(const struct push *p, const struct pushed *old)
 {
@@ -440,6 +448,8 @@ static void judge(struct push *p)
     struct pushed *old = old_of(p);
     const struct offer_store *store = p->r->o.store;
     const struct standby *standby = old && p->done == answer_nobody ? standby_needed(old) : NULL;
+    if ((p->restored || p->is_copy) && p->r->o.timers)
+        p->now->dial_until_us = p->r->o.timers->now_us + DIAL_US;
     if (p->only_upgrades && old && !is_upgrade(p, old)) {
         p->only_joins = true;
         p->force = false;
@@ -712,12 +722,26 @@ bool config_receiver_push_later(struct config_receiver *r, struct slice config, 
 
 /* ---- pushes of a fleet ---- */
 
-void config_receiver_put_copy(const struct config_receiver *r, struct slice config, struct slice options, struct buf *out)
+void config_receiver_put_copy(const struct config_receiver *r, struct slice config, struct slice options, struct slice node,
+                              struct buf *out)
 {
-    struct push_config from, copy;
-    if (push_config_read(&from, config))
-        push_config_put(&from, out, &copy);
+    config_receiver_put_shared(r, config, node, out);
     term_put_atom(out, r->o.rejects_downgrades || reads_force(options) ? "true" : "false");
+}
+
+void config_push_restore_record(struct config_receiver *r, struct slice config, struct slice nodes, uint32_t creation)
+{
+    struct buf refusal = {0}; /* it is in the log */
+    struct push *p = begin(r, config, SLICE_NONE, take_name(&nodes), &refusal);
+    if (p) {
+        p->token_good = p->restored = p->is_copy = p->is_late = true;
+        p->now->creation = creation;
+        run_to_end(p);
+        while (p->accepted && nodes.len > 0)
+            restore(r, config, take_name(&nodes), true, false, &refusal);
+        push_free(p);
+    }
+    buf_fini(&refusal);
 }
 
 bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy *copy, config_push_done_fn *done, void *ctx)
@@ -727,9 +751,10 @@ bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy
     buf_fini(&refusal);
     if (!p)
         return false;
-    p->token_good = true;
+    p->token_good = p->is_copy = true;
     p->restored = copy->is_restored;
-    p->only_joins = copy->only_joins;
+    p->is_late = copy->is_late;
+    p->only_joins = copy->only_joins && !copy->may_be_accepted;
     p->is_standby = copy->is_standby;
     p->only_upgrades = copy->only_upgrades;
     p->force = !copy->only_joins;

@@ -147,12 +147,8 @@ void config_receiver_delete(struct config_receiver *r, struct slice service)
     struct pushed *p = find(r, service);
     if (!p)
         return;
-    map_del(&r->services, p->config.service);
-    r->kept_bytes -= p->term.len;
-    pushed_stop_pull(r, p->config.service);
-    uint32_t removed = pushed_remove_functions(r, p->config.service, p->pulled);
+    uint32_t removed = pushed_remove(r, p);
     log_info("config", "pushed service deleted", "service=%s removed=%u", log_text(p->config.service), removed);
-    pushed_changed(r);
     pushed_free(p);
 }
 
@@ -208,11 +204,7 @@ bool config_receiver_next_stored(const struct config_receiver *r, size_t *pos, s
         *term = standby->term;
         return true;
     }
-    buf_add_slice(nodes, p->nodes->nodes[0]);
-    for (uint32_t i = p->named; i < p->nodes->count; i++) {
-        buf_putc(nodes, ' ');
-        buf_add_slice(nodes, p->nodes->nodes[i]);
-    }
+    pushed_put_pushers(p, nodes);
     *term = buf_slice(&p->term);
     return true;
 }

@@ -4,6 +4,7 @@
  *   config_push.c      how a push is taken
  *   pushed_service.c   one service: who serves it, and whether it is pulled
  *   pushed_standby.c   the last push of each of its nodes
+ *   pushed_copy.c      pushes as other gateways get them
  */
 #ifndef BEAMGATE_CONFIG_RECEIVER_INTERNAL_H
 #define BEAMGATE_CONFIG_RECEIVER_INTERNAL_H
@@ -22,6 +23,7 @@ struct standby {
     struct slice version;
     uint64_t rank;
     uint32_t creation; /* of the node when its link ended; 0: not known */
+    uint64_t dial_until_us; /* end of the wait for a node that has not pushed to this process itself; 0: none */
 };
 
 /* One service that was pushed. */
@@ -33,12 +35,15 @@ struct pushed {
     struct node_set *nodes;
     uint32_t named; /* without the later ones */
     struct standby *standbys; /* at most one for each of these nodes, by rising rank, and in a rank the newest first */
-    uint64_t rank;            /* as in a standby, like the next one */
+    uint64_t rank;            /* as in a standby, like the next two */
     uint32_t creation;
+    uint64_t dial_until_us;
     struct timer settle; /* While it is armed, its node may still be connecting, and no older version takes over. */
     struct config_receiver *r;
     handle_t question; /* for its nodes, where a function names them */
     bool pulled;               /* its functions are in the store as the puller's: see pushed_source_key() */
+    bool is_stale;             /* as in struct service_config */
+    bool has_refused;          /* a later push that another member has taken */
     bool taking;               /* in its place, but the push is not accepted yet: to others it is not there */
 };
 
@@ -62,6 +67,8 @@ struct config_receiver {
 void pushed_free(struct pushed *p);
 /* The node whose push was accepted. */
 struct slice pushed_origin(const struct pushed *p);
+/* Appends that node and the later ones, with blanks between. */
+void pushed_put_pushers(const struct pushed *p, struct buf *out);
 /* A service that is pulled because it was pushed offers one and the same set both ways, so it has one source; what it
  * pushes beside a pull of the operator's is a set of its own. */
 struct slice pushed_source_key(struct slice service, bool pulled, char out[PUSH_SOURCE_MAX]);
@@ -73,10 +80,14 @@ bool pushed_may_pull(const struct pushed *p);
 void pushed_follow_pull(struct config_receiver *r, const struct pushed *now);
 /* Ends the pull that a push has begun; one that an operator has set up stays. */
 void pushed_stop_pull(struct config_receiver *r, struct slice service);
+/* Returns whether the config has this gateway among its nodes (K-033). */
+bool pushed_names_gateway(const struct config_receiver *r, const struct push_config *pc);
+/* Takes the service and its functions out; the caller frees p. Returns how many functions it had. */
+uint32_t pushed_remove(struct config_receiver *r, struct pushed *p);
 /* Finds out who serves it. False without memory. */
 bool pushed_find_nodes(const struct config_receiver *r, struct pushed *p, struct slice pusher);
 /* Nodes that served the old one (NULL: none) and are up do so still, perhaps with an older release. Those with a newer
- * push are waited for, and with keeps_all so are the others. */
+ * push and those being dialled are waited for, and with keeps_all so are the others. */
 void pushed_take_over(struct pushed *now, const struct pushed *old, bool keeps_all);
 /* Another node has pushed what is here already. */
 void pushed_join(struct config_receiver *r, struct pushed *p, struct slice pusher);
@@ -93,6 +104,8 @@ void standbys_take_over(struct pushed *now, struct pushed *old);
 void standbys_free(struct pushed *p);
 /* Returns whether the node's last push has a higher rank than this. */
 bool standby_outranks(const struct pushed *p, struct slice node, uint64_t rank);
+/* Returns whether the node's last push was restored or passed on just now, so that its link may still be to come. */
+bool standby_is_dialled(const struct pushed *p, struct slice node);
 /* Returns the rank of a version that does not serve. One that is not kept stands right below the one that serves. */
 uint64_t standby_rank(const struct pushed *p, struct slice version);
 /* Is told when the link of a node of the service comes up or ends. */
@@ -104,6 +117,8 @@ const struct standby *standby_needed(const struct pushed *p);
 
 /* ---- config_push.c ---- */
 
+/* Is config_receiver_restore() for a record of another gateway. creation is that of the first of the nodes. */
+void config_push_restore_record(struct config_receiver *r, struct slice config, struct slice nodes, uint32_t creation);
 /* Replaces the functions by those of a standby, in later turns of the loop, if that is needed. */
 void config_push_replace(struct config_receiver *r, const struct pushed *p);
 /* If a function names the nodes of the service, asks one of its nodes for them (F-091). */

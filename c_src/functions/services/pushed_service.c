@@ -4,9 +4,11 @@
  */
 #include "config_receiver_internal.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/text.h"
 
 void pushed_free(struct pushed *p)
 {
@@ -27,6 +29,15 @@ struct slice pushed_origin(const struct pushed *p)
     return p->nodes->nodes[0];
 }
 
+void pushed_put_pushers(const struct pushed *p, struct buf *out)
+{
+    buf_add_slice(out, pushed_origin(p));
+    for (uint32_t i = p->named; i < p->nodes->count; i++) {
+        buf_putc(out, ' ');
+        buf_add_slice(out, p->nodes->nodes[i]);
+    }
+}
+
 void pushed_changed(const struct config_receiver *r)
 {
     if (r->o.changed)
@@ -44,8 +55,25 @@ static bool next_name(struct term_reader *r, uint32_t *left, struct slice *name)
     return term_skip(r, &item) == BG_OK && term_text(item, name);
 }
 
+/* A worker's name is the gateway's with -w and its number. Returns the name before the @, without these. */
+static struct slice gateway_of(struct slice name)
+{
+    size_t end = name.len;
+    while (end > 0 && isdigit((unsigned char)name.ptr[end - 1]))
+        end--;
+    bool is_worker = end > 2 && end < name.len && memcmp(name.ptr + end - 2, "-w", 2) == 0;
+    return is_worker ? slice_make(name.ptr, end - 2) : name;
+}
+
+static bool are_one_gateway(struct slice a, struct slice b)
+{
+    struct slice name_a = slice_split(&a, '@');
+    struct slice name_b = slice_split(&b, '@');
+    return slice_eq(a, b) && slice_eq(gateway_of(name_a), gateway_of(name_b));
+}
+
 /* AshPhoenixGenApi writes the gateways into nodes, where the service's own nodes belong (K-033). */
-static bool names_gateways(const struct config_receiver *r, const struct push_config *pc)
+bool pushed_names_gateway(const struct config_receiver *r, const struct push_config *pc)
 {
     struct term_reader t = term_reader(pc->field[PUSH_NODES]);
     struct slice name;
@@ -53,7 +81,7 @@ static bool names_gateways(const struct config_receiver *r, const struct push_co
     if (term_read_list(&t, &n) != BG_OK)
         return false;
     while (next_name(&t, &n, &name))
-        if (slice_eq(name, r->o.self))
+        if (are_one_gateway(name, r->o.self))
             return true;
     return false;
 }
@@ -63,7 +91,7 @@ bool pushed_find_nodes(const struct config_receiver *r, struct pushed *p, struct
     struct term_reader t = term_reader(p->config.field[PUSH_NODES]);
     struct slice name;
     uint32_t n;
-    if (names_gateways(r, &p->config) || term_read_list(&t, &n) != BG_OK)
+    if (pushed_names_gateway(r, &p->config) || term_read_list(&t, &n) != BG_OK)
         n = 0;
     p->nodes = node_set_new(p->config.service);
     bool good = p->nodes && node_set_add(p->nodes, pusher) == BG_OK;
@@ -77,7 +105,8 @@ void pushed_take_over(struct pushed *now, const struct pushed *old, bool keeps_a
 {
     for (uint32_t i = 0; old && i < old->nodes->count && now->nodes->count - now->named < PUSHERS_MAX; i++) {
         struct slice node = old->nodes->nodes[i];
-        bool stays = keeps_all || standby_outranks(old, node, now->rank) || offer_store_node_serves(now->r->o.store, node);
+        bool stays = keeps_all || standby_outranks(old, node, now->rank) || standby_is_dialled(old, node) ||
+                     offer_store_node_serves(now->r->o.store, node);
         if (stays && node_set_add(now->nodes, node) != BG_OK)
             return; /* without memory: the others will do */
     }
@@ -158,6 +187,16 @@ uint32_t pushed_remove_functions(struct config_receiver *r, struct slice service
     return (uint32_t)config_db_sweep(r->o.store->db, source);
 }
 
+uint32_t pushed_remove(struct config_receiver *r, struct pushed *p)
+{
+    map_del(&r->services, p->config.service);
+    r->kept_bytes -= p->term.len;
+    pushed_stop_pull(r, p->config.service);
+    uint32_t removed = pushed_remove_functions(r, p->config.service, p->pulled);
+    pushed_changed(r);
+    return removed;
+}
+
 /* An optional name: nil and what has no text give nothing. */
 static struct slice name_of(struct slice term)
 {
@@ -180,6 +219,7 @@ static int start_pull(struct config_receiver *r, const struct pushed *p, struct 
         .version_function = name_of(pc->field[PUSH_VERSION_FUNCTION]),
         .version_args = term_is_nil(pc->field[PUSH_VERSION_ARGS]) ? SLICE_NONE : pc->field[PUSH_VERSION_ARGS],
         .start = PULL_PUSHED,
+        .is_stale = p->is_stale,
     };
     return config_puller_add(r->o.puller, &s, e); /* it copies */
 }

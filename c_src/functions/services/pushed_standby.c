@@ -76,6 +76,7 @@ void standby_keep(struct pushed *p, struct slice node, const struct pushed *push
     s->version = slice_keep(&bytes, push->config.version);
     s->rank = slice_eq(s->version, p->config.version) ? p->rank : push->rank;
     s->creation = push->creation;
+    s->dial_until_us = push->dial_until_us;
     standby_insert(p, s, true);
     p->r->standby_bytes += term.len;
 }
@@ -102,6 +103,13 @@ bool standby_outranks(const struct pushed *p, struct slice node, uint64_t rank)
     return slice_eq(node, pushed_origin(p)) ? p->rank > rank : s && s->rank > rank;
 }
 
+bool standby_is_dialled(const struct pushed *p, struct slice node)
+{
+    const struct standby *s = standby_of(p, node);
+    uint64_t until_us = slice_eq(node, pushed_origin(p)) ? p->dial_until_us : s ? s->dial_until_us : 0;
+    return until_us && p->r->o.timers->now_us < until_us;
+}
+
 uint64_t standby_rank(const struct pushed *p, struct slice version)
 {
     for (const struct standby *s = p->standbys; s; s = s->next)
@@ -114,10 +122,14 @@ uint64_t standby_rank(const struct pushed *p, struct slice version)
 void standbys_note_link(struct pushed *p, struct slice node, bool up, uint32_t creation)
 {
     struct standby *s = standby_of(p, node);
-    if (!up && slice_eq(node, pushed_origin(p)))
+    if (!up && slice_eq(node, pushed_origin(p))) {
         p->creation = creation;
-    if (!up && s)
+        p->dial_until_us = 0;
+    }
+    if (!up && s) {
         s->creation = creation;
+        s->dial_until_us = 0;
+    }
     if (up && s && s->rank > p->rank && s->creation && s->creation != creation) {
         standbys_prune(p, node);
         pushed_changed(p->r);
@@ -128,7 +140,8 @@ void standbys_forget_old(struct pushed *p)
 {
     for (uint32_t i = p->nodes->count; i-- > p->named;) {
         const struct standby *s = standby_of(p, p->nodes->nodes[i]);
-        if (s && s->rank < p->rank && !offer_store_node_serves(p->r->o.store, s->node))
+        if (s && s->rank < p->rank && !offer_store_node_serves(p->r->o.store, s->node) &&
+            !standby_is_dialled(p, s->node))
             node_set_remove(p->nodes, i);
     }
     standbys_prune(p, SLICE_NONE);

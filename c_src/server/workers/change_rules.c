@@ -186,6 +186,14 @@ static struct change_topic topic_of_functions(enum change_kind kind, const struc
     return t;
 }
 
+uint64_t change_subject_of_service(struct slice service)
+{
+    struct change_topic t = {.role = ROLE_PUSH};
+    descend(&t, SLICE_LIT("functions"));
+    descend(&t, service);
+    return t.subject;
+}
+
 /* A global limit replaces the one with the same key. */
 static void name_limits(struct change_topic *t, const struct rpc_call *call)
 {

@@ -33,6 +33,8 @@ void change_forget_limits(struct shared_journal *j);
 bool change_passes(enum change_kind kind);
 /* Returns what a call that does not pass is about, for a fleet (W-2601). is_skipped: a push of a known version. */
 struct change_topic change_topic_of(enum change_kind kind, const struct rpc_call *call, bool is_skipped);
+/* Returns the subject that the pushes of this service have there. */
+uint64_t change_subject_of_service(struct slice service);
 /* Returns whether the snapshot keeps such a change: an accepted or skipped push, or the deletion of a pushed service.
  */
 bool change_is_saved(const struct change_topic *t);

@@ -1,7 +1,8 @@
 /*
- * changes_internal.h: what the two files behind worker_changes.h share.
+ * changes_internal.h: what the files behind worker_changes.h share.
  *   worker_changes.c   writes calls into the journal, applies it, and answers the callers
  *   fleet_changes.c    turns a call that has succeeded into a change of the fleet, and runs those of other members
+ *   fleet_pushes.c     gives a process that starts the pushed services as a running one has them
  */
 #ifndef BEAMGATE_CHANGES_INTERNAL_H
 #define BEAMGATE_CHANGES_INTERNAL_H

@@ -17,7 +17,7 @@
 #define MODULE "fleet"
 #define RESET_LIMITS "reset_limits"
 
-enum { RUN_US = 5000 };
+enum { RUN_US = 5000, LATE_US = 2000000 };
 
 /* ---- the journal --------------------------------------------------------------------------------------- */
 
@@ -125,7 +125,7 @@ static bool make(struct worker_changes *c, const struct change_topic *topic, con
 /* Gives the call of a push the arguments of config_receiver_put_copy(), which lie in *terms. */
 static bool copy_push(const struct server *s, struct entry *e, struct buf *terms)
 {
-    config_receiver_put_copy(s->receiver, e->argv[0], e->call.argc > 1 ? e->argv[1] : SLICE_NONE, terms);
+    config_receiver_put_copy(s->receiver, e->argv[0], e->call.argc > 1 ? e->argv[1] : SLICE_NONE, e->call.caller_node, terms);
     struct term_reader r = term_reader(buf_slice(terms));
     e->call.argc = 2;
     return buf_ok(terms) && term_skip(&r, &e->argv[0]) == BG_OK && term_skip(&r, &e->argv[1]) == BG_OK;
@@ -203,6 +203,7 @@ void worker_changes_adopt_pushes(struct worker_changes *c)
     struct slice accepted_version = SLICE_NONE;
     struct slice config;
     struct buf names = {0};
+    struct buf shared = {0};
     for (size_t pos = 0; config_receiver_next_stored(c->s->receiver, &pos, &names, &config); buf_reset(&names)) {
         const struct node_set *nodes = config_receiver_nodes(c->s->receiver, fun_config_field_text(config, "service"));
         struct slice version = fun_config_field_text(config, "config_version");
@@ -215,9 +216,12 @@ void worker_changes_adopt_pushes(struct worker_changes *c)
             accepted = nodes;
             accepted_version = version;
         }
-        if (accepted == nodes && slice_eq(version, accepted_version))
-            adopt(c, config, node, joins);
+        buf_reset(&shared);
+        config_receiver_put_shared(c->s->receiver, config, node, &shared);
+        if (accepted == nodes && slice_eq(version, accepted_version) && buf_ok(&shared))
+            adopt(c, buf_slice(&shared), node, joins);
     }
+    buf_fini(&shared);
     buf_fini(&names);
 }
 
@@ -241,12 +245,16 @@ static bool run_push(struct worker_changes *c, struct change *change, const stru
 {
     enum change_role role = change->topic.role;
     bool is_checked = e->call.argc > 1 && term_is_atom(e->argv[1], "true");
+    bool is_first_join = role == ROLE_JOIN && !is_replaced && !change->has_run;
+    bool is_late = change->has_run || is_starting(c->s) || change->stamp + LATE_US < (uint64_t)clock_wall_us();
     const struct push_copy copy = {.config = e->argv[0],
                                    .node = e->call.caller_node,
                                    .may_downgrade = role == ROLE_STANDBY ? change->came_first : is_checked,
                                    .only_joins = role != ROLE_PUSH || is_replaced,
+                                   .may_be_accepted = is_first_join && change_set_repeats_last_push(&c->s->change_set, change),
                                    .is_standby = role == ROLE_STANDBY && !is_replaced,
                                    .only_upgrades = change->stamp == STAMP_ADOPTED,
+                                   .is_late = is_late,
                                    .is_restored = is_starting(c->s)};
     change->has_run = true;
     c->pushing = config_receiver_take_copy(c->s->receiver, &copy, on_pushed, c);

@@ -9,6 +9,7 @@
 
 #include "base/base.h"
 
+struct buf;
 struct change;
 struct server;
 struct worker_changes;
@@ -38,5 +39,9 @@ void worker_changes_keep(struct worker_changes *c, struct change *change);
 void worker_changes_pass(struct worker_changes *c, struct slice text);
 /* Makes changes of the pushes that the fleet does not know, as those from before it (W-2652). */
 void worker_changes_adopt_pushes(struct worker_changes *c);
+/* Appends a page of the pushed services for a peer that starts, as `page` of struct fleet_ops does (W-2653). */
+uint32_t worker_changes_put_pushes(const struct worker_changes *c, uint32_t cursor, struct buf *rows);
+/* Takes such a page, which may be any bytes. Only for a process that does not serve yet. */
+void worker_changes_take_pushes(struct worker_changes *c, struct slice rows);
 
 #endif

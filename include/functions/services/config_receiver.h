@@ -73,12 +73,24 @@ struct push_copy {
     struct slice node;   /* who has pushed */
     bool may_downgrade;  /* it was forced, or that member has checked that it is no downgrade */
     bool only_joins;     /* no effect but to add its node, and that only if its version is the one here */
+    bool may_be_accepted; /* with only_joins: an unforced push, so another version here gives way to it */
     bool is_standby;     /* with only_joins: another version is kept as its node's last push, with no new rank */
     bool only_upgrades;  /* as only_joins, unless its version is known to be higher than the one here */
+    bool is_late;        /* an old push, whose node may be gone and whose service may offer other functions by now */
     bool is_restored;    /* as in config_receiver_restore(), and at once */
 };
-/* Appends two terms for a push that was let in: its config without the token, and the boolean may_downgrade. */
-void config_receiver_put_copy(const struct config_receiver *r, struct slice config, struct slice options, struct buf *out);
+/* Appends the config of a push of this node for other gateways. It has no token, and if it names this gateway (K-033), it
+ * names the node instead. */
+void config_receiver_put_shared(const struct config_receiver *r, struct slice config, struct slice node, struct buf *out);
+/* Appends two terms for a push that was let in: that config, and the boolean may_downgrade. */
+void config_receiver_put_copy(const struct config_receiver *r, struct slice config, struct slice options, struct slice node,
+                              struct buf *out);
+/* Appends a term with the last push of each node of a service (W-2653). False if that would mislead another gateway. */
+bool config_receiver_put_records(const struct config_receiver *r, struct slice service, struct buf *out);
+/* Puts such records, which may be any checked term, in place of the service's own, at once and by the rules here. With
+ * needs_own_version, only if they have the version that serves here. Returns whether it has. */
+bool config_receiver_take_records(struct config_receiver *r, struct slice service, struct slice records,
+                                  bool needs_own_version);
 /* Takes a copy. True: that needs several turns, after which done is called. A refusal is logged like any other. */
 bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy *copy, config_push_done_fn *done, void *ctx);
 /* The node has begun to stop or has gone. Functions that it pushed are replaced, in later turns of the loop, by the last

@@ -37,7 +37,13 @@ static bool has_met_all(void *ctx)
     return false;
 }
 
-static const struct fleet_ops ops = {on_send, report, can_serve, has_met_all, NULL, NULL, NULL, NULL};
+static void take(void *ctx, enum fleet_table table, struct slice rows, bool is_copy)
+{
+    (void)ctx;
+    assert_true(table == FLEET_PUSHES && rows.len == 0 && is_copy);
+}
+
+static const struct fleet_ops ops = {on_send, report, can_serve, has_met_all, NULL, NULL, take, NULL};
 
 static int begin(void **state)
 {
@@ -147,7 +153,7 @@ static void the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends(voi
     assert_true(fleet_has_caught_up(fleet));
 }
 
-static void a_worker_waits_for_the_sibling_that_copies(void **state)
+static void a_worker_waits_for_the_sibling_that_copies_and_for_its_pushes(void **state)
 {
     (void)state;
     fleet_free(fleet);
@@ -157,6 +163,8 @@ static void a_worker_waits_for_the_sibling_that_copies(void **state)
     pass_seconds(10);
     assert_false(fleet_has_caught_up(fleet));
     hear_status("b@h", 1, FLEET_READY, 0);
+    assert_false(fleet_has_caught_up(fleet));
+    fleet_hear(fleet, SLICE_LIT("b@h"), SLICE_LIT("h\5a\1w\4pagea\1a\0m\0\0\0\0")); /* {1, page, 1, 0, <<>>} */
     assert_true(fleet_has_caught_up(fleet));
 }
 
@@ -186,6 +194,18 @@ static void a_skip_of_an_older_version_withdraws_only_the_push_of_its_node(void 
     assert_int_equal(change_set_last_stamp(&changes, 1), 300);
 }
 
+static void a_repeated_skip_is_news_unless_it_comes_at_once(void **state)
+{
+    (void)state;
+    const struct change again = {.topic = {ROLE_JOIN, 1, change_detail(SLICE_LIT("n1"), SLICE_LIT("1")), {1}, 1}};
+    make(ROLE_PUSH, "n1", "1", 100);
+    assert_int_equal(change_set_make(&changes, &again, 100000, on_news, NULL), MERGE_KNOWN);
+    assert_int_equal(make(ROLE_JOIN, "n1", "1", SECOND_US)->topic.role, ROLE_JOIN);
+    make(ROLE_PUSH, "n2", "2", 2 * SECOND_US);
+    for (uint64_t second = 3; second <= 4; second++)
+        assert_int_equal(make(ROLE_JOIN, "n1", "1", second * SECOND_US)->topic.role, ROLE_STANDBY);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void)
@@ -195,8 +215,9 @@ int main(void)
         TEST(another_protocol_is_named_and_not_read),
         TEST(a_silent_member_is_missing_and_a_lost_one_is_forgotten_after_an_hour),
         TEST(the_wait_for_other_gateways_begins_when_nodes_are_there_and_ends),
-        TEST(a_worker_waits_for_the_sibling_that_copies),
+        TEST(a_worker_waits_for_the_sibling_that_copies_and_for_its_pushes),
         TEST(a_skip_of_an_older_version_withdraws_only_the_push_of_its_node),
+        TEST(a_repeated_skip_is_news_unless_it_comes_at_once),
     };
     return cmocka_run_group_tests_name("fleet", tests, NULL, NULL);
 }

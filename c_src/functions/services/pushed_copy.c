@@ -1,0 +1,130 @@
+/*
+ * pushed_copy.c: pushes as other gateways get them.
+ *
+ * The records of a service are a list of {Nodes, Creation, PushConfig}, in the order of a snapshot (W-2653). So to
+ * restore them is to repeat the last push of each node.
+ */
+#include "config_receiver_internal.h"
+
+void config_receiver_put_shared(const struct config_receiver *r, struct slice config, struct slice node,
+                                struct buf *out)
+{
+    struct push_config from;
+    struct push_config copy;
+    struct buf nodes = {0};
+    if (!push_config_read(&from, config)) {
+        out->failed = true;
+        return;
+    }
+    term_put_list(&nodes, 1);
+    term_put_atom_slice(&nodes, node);
+    term_put_nil(&nodes);
+    if (pushed_names_gateway(r, &from))
+        from.field[PUSH_NODES] = buf_slice(&nodes);
+    push_config_put(&from, out, &copy);
+    out->failed = out->failed || !buf_ok(&nodes);
+    buf_fini(&nodes);
+}
+
+/* ---- giving records ------------------------------------------------------------------------------------ */
+
+static void put_standby(const struct config_receiver *r, const struct standby *s, struct buf *out)
+{
+    term_put_tuple(out, 3);
+    term_put_binary(out, s->node);
+    term_put_uint(out, s->creation);
+    config_receiver_put_shared(r, s->term, s->node, out);
+}
+
+static void put_accepted(const struct pushed *p, struct buf *out)
+{
+    struct buf names = {0};
+    pushed_put_pushers(p, &names);
+    term_put_tuple(out, 3);
+    term_put_binary(out, buf_slice(&names));
+    term_put_uint(out, p->creation);
+    config_receiver_put_shared(p->r, buf_slice(&p->term), pushed_origin(p), out);
+    out->failed = out->failed || !buf_ok(&names);
+    buf_fini(&names);
+}
+
+static bool has_node(const struct pushed *p)
+{
+    for (uint32_t i = 0; i < p->nodes->count; i++)
+        if (offer_store_node_serves(p->r->o.store, p->nodes->nodes[i]))
+            return true;
+    return false;
+}
+
+/* A gateway that has refused a push lags, and one without a node of the service may know fewer than the other does. */
+bool config_receiver_put_records(const struct config_receiver *r, struct slice service, struct buf *out)
+{
+    const struct pushed *p = map_get(&r->services, service);
+    if (!p || p->taking || p->has_refused || !has_node(p))
+        return false;
+    uint32_t count = 1;
+    for (const struct standby *s = p->standbys; s; s = s->next)
+        count++;
+    term_put_list(out, count);
+    const struct standby *s = p->standbys;
+    for (; s && s->rank < p->rank && buf_ok(out); s = s->next)
+        put_standby(r, s, out);
+    put_accepted(p, out);
+    for (; s && buf_ok(out); s = s->next)
+        put_standby(r, s, out);
+    term_put_nil(out);
+    return true;
+}
+
+/* ---- taking records ------------------------------------------------------------------------------------ */
+
+struct record {
+    struct slice nodes;
+    int64_t creation;
+    struct slice config;
+};
+
+/* Further fields are for later releases. */
+static bool read_record(struct term_reader *list, struct slice service, struct record *record)
+{
+    struct slice term;
+    uint32_t arity = 0;
+    if (term_skip(list, &term) != BG_OK)
+        return false;
+    struct term_reader t = term_reader(term);
+    return term_read_tuple(&t, &arity) == BG_OK && arity >= 3 && term_read_binary(&t, &record->nodes) == BG_OK &&
+           record->nodes.len > 0 && record->nodes.ptr[0] != ' ' && term_read_int(&t, &record->creation) == BG_OK &&
+           term_skip(&t, &record->config) == BG_OK &&
+           slice_eq(fun_config_field_text(record->config, "service"), service);
+}
+
+bool config_receiver_take_records(struct config_receiver *r, struct slice service, struct slice records,
+                                  bool needs_own_version)
+{
+    struct term_reader list = term_reader(records);
+    struct record record;
+    uint32_t count = 0;
+    config_push_finish(r);
+    struct pushed *own = map_get(&r->services, service);
+    if ((own && own->has_refused) || term_read_list(&list, &count) != BG_OK || count == 0)
+        return false;
+    bool may_take = !own || !needs_own_version;
+    struct term_reader checked = list;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!read_record(&checked, service, &record))
+            return false;
+        may_take = may_take || slice_eq(fun_config_field_text(record.config, "config_version"), own->config.version);
+    }
+    if (!may_take)
+        return false;
+    if (own)
+        (void)pushed_remove(r, own);
+    pushed_free(own);
+    for (; count > 0 && read_record(&list, service, &record); count--)
+        config_push_restore_record(r, record.config, record.nodes, (uint32_t)record.creation);
+    const struct pushed *now = map_get(&r->services, service);
+    if (now) /* The link of another node may be up already. */
+        config_push_replace(r, now);
+    config_push_finish(r);
+    return true;
+}

@@ -1,0 +1,195 @@
+// A pushed service through the life of its nodes: all members of a fleet know the nodes that one is told of, and a new
+// member serves what the running ones do (W-2601, W-2653). Member b has two workers.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { Run, config, ctl, eventually, httpGet } = require("../harness");
+
+const CLOSED = '[check_permission: {:role, ["admin"]}]';
+const PULLED = "[module: Supporter, function: :get]";
+let run, svc, a, b;
+
+const start = (name, more = "") =>
+  run.gateway(
+    `${config().replace("interval_ms: 1000", "interval_ms: 600000")}${more}
+${name === "single" ? "" : "fleet: shop"}
+control: {socket: ${run.dir}/${name}.sock}
+push: {allow: [{service: "*", nodes: ["svc@*", "n*@*"]}]}
+http_api: {path: /api}\n`,
+    { name },
+  );
+const functions = (service, more = "[]") =>
+  `for(i <- 1..2, do: TestPusher.fun(:${service}, "f#{i}", :echo, [{"msg", :string}], ${more}))`;
+const push = (node, gateway, service, version, more = "[]", fields = "[]") =>
+  node.run(`TestPusher.push(:"${gateway.node}",
+    TestPusher.config(:${service}, "${version}", ${functions(service, more)}, ${fields}))`);
+const library = (node, module, fn, args) => svc.run(`:rpc.call(:"${node}", PhoenixGenApi.${module}, :${fn}, [${args}])`);
+const supports = (node, service, more) =>
+  node.run(`Code.put_compiler_option(:ignore_module_conflict, true)
+    defmodule Supporter, do: def(get, do: {:ok, ${functions(service, more)}})`);
+
+async function statusOf(gateway, name) {
+  const options = { method: "POST", headers: { "content-type": "application/json" }, body: '{"msg":"m"}' };
+  return (await httpGet(gateway.port, `/api/${name}?user_id=ann`, options)).status;
+}
+
+async function allAnswer(name, status, gateways = [a, b]) {
+  for (const gateway of gateways)
+    await eventually(async () => (await statusOf(gateway, name)) === status, `${gateway.name}: ${status} for ${name}`);
+}
+
+// Changes arrive in their order, so all members have the earlier ones when they have a later push.
+let marks = 0;
+async function allHaveHeard() {
+  await push(svc, a, `mark${++marks}`, 1);
+  await allAnswer(`mark${marks}/f1`, 200);
+}
+
+async function firstAnswerOfNewMember(name, more) {
+  const member = await start("c", more);
+  const status = await statusOf(member, name);
+  await member.stop();
+  return status;
+}
+
+function crash(node) {
+  node.stopping = true;
+  return node.kill("SIGKILL");
+}
+
+const linked = (node, gateway) =>
+  eventually(async () => (await node.run(`:"${gateway.node}" in Node.list(:connected)`)) === "true", "the link");
+
+before(async () => {
+  run = await Run.start();
+  svc = await run.beam("svc");
+  a = await start("a");
+  b = await start("b", "workers: 2");
+});
+after(() => run?.stop());
+
+it("serves through a rolling restart of nodes that keep their names and their version", async () => {
+  const nodes = await Promise.all(["n1", "n2"].map((name) => run.beam(name)));
+  for (const node of nodes) await push(node, a, "same", 1);
+  for (const i of [0, 1, 0]) {
+    await allHaveHeard();
+    await linked(nodes[1 - i], b);
+    await crash(nodes[i]);
+    await allAnswer("same/f1", 200);
+    nodes[i] = await run.beam(nodes[i].name);
+    assert.match(await push(nodes[i], a, "same", 1), /:skipped/);
+  }
+  await Promise.all(nodes.map(crash));
+});
+
+it("keeps a node whose link comes later than that of the next one to push", async () => {
+  const slow = await run.beam("n3");
+  await slow.run(`Node.set_cookie(:"${b.node}", :later)`);
+  const quick = await run.beam("n4");
+  for (const node of [slow, quick]) await push(node, a, "links", 1);
+  await allAnswer("links/f1", 200);
+  await slow.run(`Node.set_cookie(:"${b.node}", Node.get_cookie()); Node.connect(:"${b.node}")`);
+  await crash(quick);
+  await allAnswer("links/f1", 200);
+  await crash(slow);
+});
+
+it("gives a new member the node that has outlasted 25 later ones, also after an enabling", async () => {
+  const first = await run.beam("n5");
+  await push(first, a, "churn", 1);
+  await library(a.node, "ConfigDb", "disable", '"churn", "f2"');
+  for (const node of [first, svc]) await push(node, a, "churn", 2);
+  await crash(first);
+  await svc.run(
+    `for i <- 1..25 do
+      {:ok, peer, name} = :peer.start(%{name: :"n_pod#{i}", host: ~c"127.0.0.1", longnames: true,
+        connection: :standard_io, args: Enum.map(~w(-start_epmd false +S 1 +sbwt none -connect_all false), &to_charlist/1)})
+      config = TestPusher.config(:churn, "2", ${functions("churn", "[nodes: [name]]")}, nodes: [name])
+      {:ok, :skipped, _} = :peer.call(peer, :rpc, :call, [:"${a.node}", PhoenixGenApi.ConfigReceiver, :push, [config, []]])
+      :peer.stop(peer)
+    end`,
+    120000,
+  );
+  await allAnswer("churn/f1", 200);
+  for (const more of ["", "workers: 2"]) assert.equal(await firstAnswerOfNewMember("churn/f1", more), 200, more);
+  await library(a.node, "ConfigDb", "enable", '"churn", "f2"');
+  await allAnswer("churn/f2", 200);
+});
+
+it("gives a new member no version that was withdrawn without a push", async () => {
+  await push(svc, a, "silent", 1, CLOSED);
+  const canary = await run.beam("n6");
+  await push(canary, a, "silent", 2);
+  await allAnswer("silent/f1", 200);
+  await crash(canary);
+  await allAnswer("silent/f1", 403);
+  const again = await run.beam("n6");
+  for (const node of [a.node, b.node, "b-w2@127.0.0.1"]) await again.run(`Node.connect(:"${node}")`);
+  assert.equal(await firstAnswerOfNewMember("silent/f1"), 403);
+  await crash(again);
+});
+
+it("keeps a function that was changed by rpc since the push on a new member", async () => {
+  await push(svc, a, "updated", 1);
+  await library(a.node, "ConfigDb", "update", `hd(${functions("updated", CLOSED)})`);
+  await allAnswer("updated/f1", 403);
+  assert.equal(await firstAnswerOfNewMember("updated/f1"), 403);
+});
+
+it("lets no old push open what a pull has closed since", async () => {
+  await supports(svc, "pulled", CLOSED);
+  await push(svc, a, "pulled", 1, "[]", PULLED);
+  await library(a.node, "ConfigDb", "disable", '"pulled", "f2"');
+  await push(svc, a, "pulled", 2, "[]", PULLED);
+  await allHaveHeard();
+  for (const member of [a, b]) await ctl(member, "pull", "pulled");
+  await allAnswer("pulled/f1", 403);
+  await library(a.node, "ConfigDb", "enable", '"pulled", "f2"');
+  await allHaveHeard();
+  assert.deepEqual([await statusOf(a, "pulled/f1"), await statusOf(b, "pulled/f1")], [403, 403]);
+  for (const more of ["", "workers: 2"]) assert.equal(await firstAnswerOfNewMember("pulled/f1", more), 403, more);
+});
+
+it("pulls at once when another node's old push takes over, also without a fleet", async () => {
+  const single = await start("single");
+  const first = await run.beam("n7");
+  for (const node of [first, svc]) {
+    await supports(node, "taken", CLOSED);
+    await push(node, single, "taken", 1, "[]", PULLED);
+  }
+  await ctl(single, "pull", "taken");
+  await allAnswer("taken/f1", 403, [single]);
+  await crash(first);
+  await single.waitLine(/functions pushed.*service="taken".*node="svc@/);
+  await allAnswer("taken/f1", 403, [single]);
+  await single.stop();
+});
+
+it("takes a push that names the gateway which is told on all members and workers (K-033)", async () => {
+  for (const [version, told] of [a, b].entries()) {
+    assert.equal(await push(svc, told, "named", version, CLOSED, `[nodes: [:"${told.node}"]]`), "{:ok, :accepted}");
+    for (const node of [a.node, b.node, "b-w2@127.0.0.1"]) {
+      const verify = () => library(node, "ConfigReceiver", "verify", `:named, "${version}"`);
+      await eventually(async () => (await verify()) === "{:ok, :matched}", `${node} has version ${version}`);
+    }
+  }
+  assert.equal(await firstAnswerOfNewMember("named/f1"), 403);
+});
+
+it("takes a later node's push on a member that has refused the first, and copies nothing from it until then", async () => {
+  const strict = await run.gateway(`${config()}fleet: strict\nhttp_api: {path: /api}
+push: {allow: [{service: "*", nodes: ["svc@*"]}]}\n`, { name: "strict" });
+  const lenient = () => run.gateway(`${config()}fleet: strict\nhttp_api: {path: /api}
+push: {snapshot_file: ${run.dir}/lenient.pushed}\n`, { name: "lenient" });
+  let told = await lenient();
+  const first = await run.beam("n8");
+  await push(svc, told, "rules", 1);
+  await push(first, told, "rules", 2, CLOSED);
+  await strict.waitLine(/push refused.*push_not_allowed/);
+  await told.stop();
+  told = await lenient();
+  assert.deepEqual([await statusOf(told, "rules/f1"), await statusOf(strict, "rules/f1")], [403, 200]);
+  assert.match(await push(svc, told, "rules", 2, CLOSED), /:skipped/);
+  await allAnswer("rules/f1", 403, [strict]);
+  await Promise.all([strict.stop(), told.stop()]);
+});
