@@ -1,5 +1,5 @@
-/* fuzz_fleet.c: any terms as messages of two other members, and any bytes as a change and as rows of both tables. What
- * a member sends in return is a term, and the changes that it keeps can be read again. */
+/* fuzz_fleet.c: any terms as messages of two other members, and any bytes as a change and as rows of keys and rates.
+ * What a member sends in return is a term, and the changes that it keeps can be read again. */
 #define _GNU_SOURCE /* memfd_create */
 #include <sys/mman.h>
 
@@ -94,7 +94,7 @@ static void take_raw(struct change_set *set, const uint8_t *data, size_t size)
     for (size_t at = 0; at < size && data[at] < size - at; at += data[at] + 1U)
         if (change_read(slice_make(data + at + 1, data[at]), &c) && change_set_merge(set, &c, &kept) == MERGE_NEW)
             changed(NULL, kept);
-    for (int table = 0; table < FLEET_TABLES; table++) {
+    for (int table = FLEET_KEYS; table <= FLEET_RATES; table++) {
         take(NULL, (enum fleet_table)table, slice_make(data, size), false);
         buf_reset(&rows);
         (void)page(NULL, (enum fleet_table)table, 0, &rows);

@@ -1,7 +1,7 @@
 /*
  * fuzz_push.c: any checked term as a pushed PushConfig, twice. The answer is always one of the three that callers know
  * (S-012), what is shown is a good term without the token, what is refused changes nothing, and a deleted service leaves
- * no function behind.
+ * no function behind. The term is also taken as the records that another member of a fleet copies, and as one of them.
  */
 #define _GNU_SOURCE /* memmem */
 #include <stdlib.h>
@@ -98,6 +98,37 @@ static void push(struct config_receiver *r, struct config_db *db, struct timers 
     buf_fini(&out);
 }
 
+/* Records that are refused leave the service as it was. */
+static void take_records(struct config_receiver *r, struct config_db *db, struct slice service, struct slice records)
+{
+    for (int needs_own_version = 0; needs_own_version < 2; needs_own_version++) {
+        uint64_t generation = config_db_generation(db);
+        assert_always(config_receiver_take_records(r, service, records, needs_own_version) ||
+                      config_db_generation(db) == generation);
+    }
+}
+
+static void copy(struct config_receiver *r, struct config_db *db, struct slice term)
+{
+    static const char *const pushers[] = {"n@h", "m@h o@h"};
+    struct slice service = fun_config_field_text(term, "service");
+    struct buf out = {0};
+    take_records(r, db, SLICE_LIT("user"), term);
+    term_put_list(&out, ARRAY_SIZE(pushers));
+    for (size_t i = 0; i < ARRAY_SIZE(pushers); i++) {
+        term_put_tuple(&out, 3);
+        term_put_binary(&out, slice_str(pushers[i]));
+        term_put_uint(&out, i);
+        term_put_raw(&out, term);
+    }
+    term_put_nil(&out);
+    take_records(r, db, service, buf_slice(&out));
+    buf_reset(&out);
+    config_receiver_put_status(r, &out);
+    check_whole(&out);
+    buf_fini(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct timers timers;
@@ -118,6 +149,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t *input = malloc(used);
     memcpy(input, data, used);
     push(r, db, &timers, slice_make(input, used));
+    copy(r, db, slice_make(input, used));
     free(input);
     config_receiver_free(r);
     config_puller_free(puller);

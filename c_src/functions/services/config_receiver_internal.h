@@ -78,8 +78,6 @@ uint32_t pushed_remove_functions(struct config_receiver *r, struct slice service
 bool pushed_may_pull(const struct pushed *p);
 /* Begins to pull what was pushed, or ends it. */
 void pushed_follow_pull(struct config_receiver *r, const struct pushed *now);
-/* Ends the pull that a push has begun; one that an operator has set up stays. */
-void pushed_stop_pull(struct config_receiver *r, struct slice service);
 /* Returns whether the config has this gateway among its nodes (K-033). */
 bool pushed_names_gateway(const struct config_receiver *r, const struct push_config *pc);
 /* Takes the service and its functions out; the caller frees p. Returns how many functions it had. */

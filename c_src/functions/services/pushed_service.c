@@ -187,11 +187,18 @@ uint32_t pushed_remove_functions(struct config_receiver *r, struct slice service
     return (uint32_t)config_db_sweep(r->o.store->db, source);
 }
 
+/* A pull that an operator has set up is not the push's to end. */
+static void stop_pull(struct config_receiver *r, struct slice service)
+{
+    if (is_pushers(r, service, false))
+        config_puller_delete(r->o.puller, service);
+}
+
 uint32_t pushed_remove(struct config_receiver *r, struct pushed *p)
 {
     map_del(&r->services, p->config.service);
     r->kept_bytes -= p->term.len;
-    pushed_stop_pull(r, p->config.service);
+    stop_pull(r, p->config.service);
     uint32_t removed = pushed_remove_functions(r, p->config.service, p->pulled);
     pushed_changed(r);
     return removed;
@@ -224,19 +231,12 @@ static int start_pull(struct config_receiver *r, const struct pushed *p, struct 
     return config_puller_add(r->o.puller, &s, e); /* it copies */
 }
 
-/* A pull that an operator has set up is not the push's to end. */
-void pushed_stop_pull(struct config_receiver *r, struct slice service)
-{
-    if (is_pushers(r, service, false))
-        config_puller_delete(r->o.puller, service);
-}
-
 /* The push stands even if pulling cannot begin: the functions are there. */
 void pushed_follow_pull(struct config_receiver *r, const struct pushed *now)
 {
     struct err e = {0};
     if (!now->pulled)
-        pushed_stop_pull(r, now->config.service);
+        stop_pull(r, now->config.service);
     else if (start_pull(r, now, &e) != BG_OK)
         log_warning("config", "a pushed service will not be pulled", "service=%s reason=%s",
                     log_text(now->config.service), log_text(slice_str(e.text)));

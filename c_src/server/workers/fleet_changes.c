@@ -125,7 +125,8 @@ static bool make(struct worker_changes *c, const struct change_topic *topic, con
 /* Gives the call of a push the arguments of config_receiver_put_copy(), which lie in *terms. */
 static bool copy_push(const struct server *s, struct entry *e, struct buf *terms)
 {
-    config_receiver_put_copy(s->receiver, e->argv[0], e->call.argc > 1 ? e->argv[1] : SLICE_NONE, e->call.caller_node, terms);
+    config_receiver_put_copy(s->receiver, e->argv[0], e->call.argc > 1 ? e->argv[1] : SLICE_NONE, e->call.caller_node,
+                             terms);
     struct term_reader r = term_reader(buf_slice(terms));
     e->call.argc = 2;
     return buf_ok(terms) && term_skip(&r, &e->argv[0]) == BG_OK && term_skip(&r, &e->argv[1]) == BG_OK;
@@ -251,7 +252,8 @@ static bool run_push(struct worker_changes *c, struct change *change, const stru
                                    .node = e->call.caller_node,
                                    .may_downgrade = role == ROLE_STANDBY ? change->came_first : is_checked,
                                    .only_joins = role != ROLE_PUSH || is_replaced,
-                                   .may_be_accepted = is_first_join && change_set_repeats_last_push(&c->s->change_set, change),
+                                   .may_be_accepted =
+                                       is_first_join && change_set_repeats_last_push(&c->s->change_set, change),
                                    .is_standby = role == ROLE_STANDBY && !is_replaced,
                                    .only_upgrades = change->stamp == STAMP_ADOPTED,
                                    .is_late = is_late,

@@ -410,8 +410,12 @@ describe("the view of a fleet", () => {
     await c.kill();
     await eventually(async () => /The member c@127.0.0.1 is missing/.test(await findings(b)), "the finding");
     assert.equal((await members(a)).find(({ member }) => member === c.node).state, "missing");
-    const shown = async () => (await members(a)).find(({ member }) => member === b.node).findings.join();
-    await eventually(async () => /c@127.0.0.1 is missing/.test(await shown()), "a shows the finding of b");
+    const isShown = async () => {
+      const { errors, warnings, findings: shown } = (await members(a)).find(({ member }) => member === b.node);
+      const own = JSON.parse(await findings(b)).map(({ text }) => text);
+      return errors + warnings === own.length && shown.length === Math.min(own.length, 5) && shown[0] === own[0];
+    };
+    await eventually(isShown, "a shows the number of b's findings, and the first five");
     await restart();
     await allReady(3);
     await c.stop();
@@ -420,7 +424,8 @@ describe("the view of a fleet", () => {
 
   it("shows each member's version, clients and requests, summed over its workers", async () => {
     const conns = await Promise.all(Array.from({ length: 5 }, () => Conn.open(b)));
-    const row = async () => JSON.parse((await httpGet(a.adminPort, "/fleet.json")).body)[1];
+    const row = async () =>
+      JSON.parse((await httpGet(a.adminPort, "/fleet.json")).body).find(({ member }) => member === b.node);
     await eventually(async () => (await row()).clients === 5, "five clients");
     await eventually(async () => (await statusOf(b, "user_service/echo")) && (await row()).requests_per_s, "a rate");
     assert.match((await ctl(a, "fleet")).out, /^b@127.0.0.1 +ready +\d+\.\d+\.\d+ +5 /m);

@@ -23,7 +23,8 @@ const functions = (service, more = "[]") =>
 const push = (node, gateway, service, version, more = "[]", fields = "[]") =>
   node.run(`TestPusher.push(:"${gateway.node}",
     TestPusher.config(:${service}, "${version}", ${functions(service, more)}, ${fields}))`);
-const library = (node, module, fn, args) => svc.run(`:rpc.call(:"${node}", PhoenixGenApi.${module}, :${fn}, [${args}])`);
+const library = (node, module, fn, args) =>
+  svc.run(`:rpc.call(:"${node}", PhoenixGenApi.${module}, :${fn}, [${args}])`);
 const supports = (node, service, more) =>
   node.run(`Code.put_compiler_option(:ignore_module_conflict, true)
     defmodule Supporter, do: def(get, do: {:ok, ${functions(service, more)}})`);
@@ -103,9 +104,11 @@ it("gives a new member the node that has outlasted 25 later ones, also after an 
   await svc.run(
     `for i <- 1..25 do
       {:ok, peer, name} = :peer.start(%{name: :"n_pod#{i}", host: ~c"127.0.0.1", longnames: true,
-        connection: :standard_io, args: Enum.map(~w(-start_epmd false +S 1 +sbwt none -connect_all false), &to_charlist/1)})
+        connection: :standard_io,
+        args: Enum.map(~w(-start_epmd false +S 1 +sbwt none -connect_all false), &to_charlist/1)})
       config = TestPusher.config(:churn, "2", ${functions("churn", "[nodes: [name]]")}, nodes: [name])
-      {:ok, :skipped, _} = :peer.call(peer, :rpc, :call, [:"${a.node}", PhoenixGenApi.ConfigReceiver, :push, [config, []]])
+      {:ok, :skipped, _} =
+        :peer.call(peer, :rpc, :call, [:"${a.node}", PhoenixGenApi.ConfigReceiver, :push, [config, []]])
       :peer.stop(peer)
     end`,
     120000,
@@ -176,7 +179,7 @@ it("takes a push that names the gateway which is told on all members and workers
   assert.equal(await firstAnswerOfNewMember("named/f1"), 403);
 });
 
-it("takes a later node's push on a member that has refused the first, and copies nothing from it until then", async () => {
+it("takes a later push on a member that has refused the first, and copies nothing from it until then", async () => {
   const strict = await run.gateway(`${config()}fleet: strict\nhttp_api: {path: /api}
 push: {allow: [{service: "*", nodes: ["svc@*"]}]}\n`, { name: "strict" });
   const lenient = () => run.gateway(`${config()}fleet: strict\nhttp_api: {path: /api}
