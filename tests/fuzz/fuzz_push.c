@@ -116,10 +116,11 @@ static void copy(struct config_receiver *r, struct config_db *db, struct slice t
     take_records(r, db, SLICE_LIT("user"), term);
     term_put_list(&out, ARRAY_SIZE(pushers));
     for (size_t i = 0; i < ARRAY_SIZE(pushers); i++) {
-        term_put_tuple(&out, 3);
+        term_put_tuple(&out, 4);
         term_put_binary(&out, slice_str(pushers[i]));
         term_put_uint(&out, i);
         term_put_raw(&out, term);
+        term_put_atom(&out, i ? "true" : "false");
     }
     term_put_nil(&out);
     take_records(r, db, service, buf_slice(&out));

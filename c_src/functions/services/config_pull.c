@@ -36,6 +36,7 @@
 
 enum {
     LIST_MAX = 32 * 1024 * 1024, /* bytes of one service's configs */
+    PUSHER_FIRST_US = 10000000,  /* after a push that was restored or passed on */
     YOUNG_TRIES = 7              /* in the first minute of a node */
 };
 
@@ -203,17 +204,26 @@ void pull_unchanged(struct pulled_service *s, const char *by)
 
 enum { STARTING_POLL_US = 100 * 1000 };
 
+/* W-2654: at a start, links come up in any order, and the other nodes may run an older release than the one that pushed. */
+static bool is_pusher_first(const struct pulled_service *s)
+{
+    return s->o->timers->now_us < s->pusher_first_until_us && s->nodes->count > 0 &&
+           (s->config.is_stale || serves(s, s->nodes->nodes[0]));
+}
+
 /* Who has answered before does so again, unless somebody may bring something new. Nodes that are starting come later, and
  * those that are stopping or away last (N-049). NULL without memory. */
 static struct node_set *nodes_in_order(const struct pulled_service *s)
 {
     const struct node_set *all = s->nodes;
-    uint32_t first = node_set_find(all, slice_str(s->newcomer[0] ? s->newcomer : s->delivered_by));
+    bool has_pusher = is_pusher_first(s);
+    uint32_t first = has_pusher ? 0 : node_set_find(all, slice_str(s->newcomer[0] ? s->newcomer : s->delivered_by));
     struct node_set *order = node_set_new(s->config.service);
     for (uint32_t i = 0; order && i < 3 * all->count; i++) {
         struct slice node = all->nodes[(first + i) % all->count];
         bool its_turn = i < all->count ? call_node_ready(&s->o->store->call, node)
                                        : i >= 2 * all->count || offer_store_node_serves(s->o->store, node);
+        its_turn = its_turn || (has_pusher && i == 0);
         if (its_turn && (s->is_listed_in_file || pull_allows(s->o, node)) && node_set_add(order, node) != BG_OK) {
             node_set_free(order);
             return NULL;
@@ -297,7 +307,9 @@ static void on_node(void *owner, struct slice node)
     struct pulled_service *s = owner;
     if (s->state == PULL_IDLE && !timer_armed(&s->timer))
         return; /* it is being added, and has nodes that are up already */
-    if (waits_for_start(s, node))
+    if (is_pusher_first(s))
+        node = s->nodes->nodes[0];
+    else if (waits_for_start(s, node))
         return;
     slice_cstr(node, s->newcomer, sizeof(s->newcomer));
     s->young = 0;
@@ -355,6 +367,7 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
     struct arena *a = &s->memory;
     to->start = from->start;
     to->is_stale = from->is_stale;
+    s->pusher_first_until_us = from->is_restored ? s->o->timers->now_us + PUSHER_FIRST_US : 0;
     to->required = from->required;
     to->service = arena_copy(a, from->service);
     to->nodes_function = arena_copy(a, from->nodes_function);

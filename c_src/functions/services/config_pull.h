@@ -42,6 +42,7 @@ struct pulled_service {
     const struct node_set *nodes; /* those of them that may be asked */
     struct pull_nodes *nodes_function; /* NULL: the nodes are a list */
     bool is_listed_in_file;            /* Its nodes need not be in the allowlist. */
+    uint64_t pusher_first_until_us;    /* end of the time in which the first node is asked first; 0: none */
     struct call_args args;
     struct call_args version_args;
     struct arena memory;

@@ -24,7 +24,7 @@ enum {
     AT_ONCE_BYTES = 32 * 1024,  /* of a push that is taken without waiting: some 0.5 ms */
     NODES_TIMEOUT_US = 5000000,
     SETTLE_US = 1000000,        /* what the node of a push that was restored or passed on may take to connect */
-    DIAL_US = 10000000,         /* and for how long it is not forgotten */
+    DIAL_US = 10000000,         /* time for which the node of another member's push is not forgotten */
     NODE_ATOM_MAX = 256,
     COUNTER_DIGITS_MAX = 5,     /* A longer number may be a hash. */
     JOBS_MAX = 64,              /* pushes that wait */
@@ -131,6 +131,7 @@ struct push {
     bool restored; /* from the snapshot, while no node is connected yet */
     bool joins;    /* restored, and the term is that of another node */
     bool is_copy;  /* of another member's push */
+    bool is_later; /* with is_standby: a later push than the one that serves */
     bool only_joins;       /* as in struct push_copy, like the next three */
     bool is_late;
     bool is_standby;
@@ -292,6 +293,24 @@ static void on_settled(struct timer *t)
     config_push_replace(p->r, p);
 }
 
+static void on_dialled(struct timer *t)
+{
+    struct pushed *p = container_of(t, struct pushed, dialled);
+    if (offer_store_node_serves(p->r->o.store, pushed_origin(p)))
+        standbys_forget_old(p);
+}
+
+void config_push_settle(struct pushed *p)
+{
+    if (!p->r->o.timers)
+        return;
+    p->settle.fn = on_settled;
+    p->dialled.fn = on_dialled;
+    timer_arm_in(p->r->o.timers, &p->settle, SETTLE_US);
+    if (standbys_are_dialled(p))
+        timer_arm_in(p->r->o.timers, &p->dialled, DIAL_US);
+}
+
 static void take_over(const struct push *p, struct pushed *old)
 {
     struct pushed *now = p->now;
@@ -302,9 +321,8 @@ static void take_over(const struct push *p, struct pushed *old)
         return;
     standbys_take_over(now, old);
     now->has_refused = p->replaces && old->has_refused;
-    now->settle.fn = on_settled;
-    if (p->r->o.timers && now->standbys && (now->standbys->rank < now->rank || p->is_standby || p->is_late))
-        timer_arm_in(p->r->o.timers, &now->settle, SETTLE_US);
+    if (now->standbys && (now->standbys->rank < now->rank || p->is_standby || p->is_late))
+        config_push_settle(now);
     if (now->rank < old->rank)
         log_warning("config", "an older push serves, since the functions of the last one have no node",
                     "service=%s version=%s node=%s lost_version=%s lost_node=%s", log_text(now->config.service),
@@ -323,6 +341,7 @@ static void accepted(struct push *p)
     }
     now->taking = false;
     now->is_stale = p->is_late || p->done == answer_nobody;
+    now->is_restored = p->restored || p->is_copy;
     if (old) { /* one goes before the other comes: takes no memory */
         map_del(&r->services, old->config.service);
         int rc = map_put(&r->services, now->config.service, now);
@@ -431,6 +450,8 @@ static bool is_upgrade(const struct push *p, const struct pushed *old)
 static void judge_standby(struct push *p, struct pushed *old)
 {
     p->now->rank = standby_rank(old, p->config.version);
+    if (p->is_later && p->now->rank < old->rank)
+        p->now->rank = ++p->r->last_rank;
     p->replaces = slice_eq(p->node, pushed_origin(old));
     const char *why = sender_refusal(p);
     if (!why && p->replaces)
@@ -448,7 +469,7 @@ static void judge(struct push *p)
     struct pushed *old = old_of(p);
     const struct offer_store *store = p->r->o.store;
     const struct standby *standby = old && p->done == answer_nobody ? standby_needed(old) : NULL;
-    if ((p->restored || p->is_copy) && p->r->o.timers)
+    if (p->is_copy && p->r->o.timers)
         p->now->dial_until_us = p->r->o.timers->now_us + DIAL_US;
     if (p->only_upgrades && old && !is_upgrade(p, old)) {
         p->only_joins = true;
@@ -729,12 +750,14 @@ void config_receiver_put_copy(const struct config_receiver *r, struct slice conf
     term_put_atom(out, r->o.rejects_downgrades || reads_force(options) ? "true" : "false");
 }
 
-void config_push_restore_record(struct config_receiver *r, struct slice config, struct slice nodes, uint32_t creation)
+void config_push_restore_record(struct config_receiver *r, struct slice config, struct slice nodes, uint32_t creation,
+                                bool is_later)
 {
     struct buf refusal = {0}; /* it is in the log */
     struct push *p = begin(r, config, SLICE_NONE, take_name(&nodes), &refusal);
     if (p) {
         p->token_good = p->restored = p->is_copy = p->is_late = true;
+        p->is_standby = p->is_later = is_later;
         p->now->creation = creation;
         run_to_end(p);
         while (p->accepted && nodes.len > 0)

@@ -39,10 +39,13 @@ struct pushed {
     uint32_t creation;
     uint64_t dial_until_us;
     struct timer settle; /* While it is armed, its node may still be connecting, and no older version takes over. */
+    struct timer dialled; /* end of the wait for the nodes of its standbys */
     struct config_receiver *r;
     handle_t question; /* for its nodes, where a function names them */
     bool pulled;               /* its functions are in the store as the puller's: see pushed_source_key() */
-    bool is_stale;             /* as in struct service_config */
+    bool is_stale;             /* as in struct service_config, like the next one */
+    bool is_restored;
+    bool is_peers_choice;      /* the push that serves on the peer from which it was copied */
     bool has_refused;          /* a later push that another member has taken */
     bool taking;               /* in its place, but the push is not accepted yet: to others it is not there */
 };
@@ -102,8 +105,10 @@ void standbys_take_over(struct pushed *now, struct pushed *old);
 void standbys_free(struct pushed *p);
 /* Returns whether the node's last push has a higher rank than this. */
 bool standby_outranks(const struct pushed *p, struct slice node, uint64_t rank);
-/* Returns whether the node's last push was restored or passed on just now, so that its link may still be to come. */
+/* Returns whether another member has passed on the node's last push just now, so that its link may still be to come. */
 bool standby_is_dialled(const struct pushed *p, struct slice node);
+/* Returns whether that holds for any standby. */
+bool standbys_are_dialled(const struct pushed *p);
 /* Returns the rank of a version that does not serve. One that is not kept stands right below the one that serves. */
 uint64_t standby_rank(const struct pushed *p, struct slice version);
 /* Is told when the link of a node of the service comes up or ends. */
@@ -115,8 +120,12 @@ const struct standby *standby_needed(const struct pushed *p);
 
 /* ---- config_push.c ---- */
 
-/* Is config_receiver_restore() for a record of another gateway. creation is that of the first of the nodes. */
-void config_push_restore_record(struct config_receiver *r, struct slice config, struct slice nodes, uint32_t creation);
+/* Is config_receiver_restore() for a record of another gateway. creation is that of the first of the nodes. With is_later,
+ * the record is kept as a later push than the one that serves. */
+void config_push_restore_record(struct config_receiver *r, struct slice config, struct slice nodes, uint32_t creation,
+                                bool is_later);
+/* Begins the second in which the node of the push may still be connecting. */
+void config_push_settle(struct pushed *p);
 /* Replaces the functions by those of a standby, in later turns of the loop, if that is needed. */
 void config_push_replace(struct config_receiver *r, const struct pushed *p);
 /* If a function names the nodes of the service, asks one of its nodes for them (F-091). */

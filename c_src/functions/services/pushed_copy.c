@@ -1,8 +1,8 @@
 /*
  * pushed_copy.c: pushes as other gateways get them.
  *
- * The records of a service are a list of {Nodes, Creation, PushConfig}, in the order of a snapshot (W-2653). So to
- * restore them is to repeat the last push of each node.
+ * The records of a service are a list of {Nodes, Creation, PushConfig, IsLater}, in the order of a snapshot (W-2653).
+ * IsLater is true for those after the one that serves.
  */
 #include "config_receiver_internal.h"
 
@@ -28,22 +28,24 @@ void config_receiver_put_shared(const struct config_receiver *r, struct slice co
 
 /* ---- giving records ------------------------------------------------------------------------------------ */
 
-static void put_standby(const struct config_receiver *r, const struct standby *s, struct buf *out)
+static void put_standby(const struct config_receiver *r, const struct standby *s, bool is_later, struct buf *out)
 {
-    term_put_tuple(out, 3);
+    term_put_tuple(out, 4);
     term_put_binary(out, s->node);
     term_put_uint(out, s->creation);
     config_receiver_put_shared(r, s->term, s->node, out);
+    term_put_atom(out, is_later ? "true" : "false");
 }
 
 static void put_accepted(const struct pushed *p, struct buf *out)
 {
     struct buf names = {0};
     pushed_put_pushers(p, &names);
-    term_put_tuple(out, 3);
+    term_put_tuple(out, 4);
     term_put_binary(out, buf_slice(&names));
     term_put_uint(out, p->creation);
     config_receiver_put_shared(p->r, buf_slice(&p->term), pushed_origin(p), out);
+    term_put_atom(out, "false");
     out->failed = out->failed || !buf_ok(&names);
     buf_fini(&names);
 }
@@ -68,10 +70,10 @@ bool config_receiver_put_records(const struct config_receiver *r, struct slice s
     term_put_list(out, count);
     const struct standby *s = p->standbys;
     for (; s && s->rank < p->rank && buf_ok(out); s = s->next)
-        put_standby(r, s, out);
+        put_standby(r, s, false, out);
     put_accepted(p, out);
     for (; s && buf_ok(out); s = s->next)
-        put_standby(r, s, out);
+        put_standby(r, s, true, out);
     term_put_nil(out);
     return true;
 }
@@ -82,6 +84,7 @@ struct record {
     struct slice nodes;
     int64_t creation;
     struct slice config;
+    struct slice is_later;
 };
 
 /* Further fields are for later releases. */
@@ -92,9 +95,9 @@ static bool read_record(struct term_reader *list, struct slice service, struct r
     if (term_skip(list, &term) != BG_OK)
         return false;
     struct term_reader t = term_reader(term);
-    return term_read_tuple(&t, &arity) == BG_OK && arity >= 3 && term_read_binary(&t, &record->nodes) == BG_OK &&
+    return term_read_tuple(&t, &arity) == BG_OK && arity >= 4 && term_read_binary(&t, &record->nodes) == BG_OK &&
            record->nodes.len > 0 && record->nodes.ptr[0] != ' ' && term_read_int(&t, &record->creation) == BG_OK &&
-           term_skip(&t, &record->config) == BG_OK &&
+           term_skip(&t, &record->config) == BG_OK && term_skip(&t, &record->is_later) == BG_OK &&
            slice_eq(fun_config_field_text(record->config, "service"), service);
 }
 
@@ -121,10 +124,14 @@ bool config_receiver_take_records(struct config_receiver *r, struct slice servic
         (void)pushed_remove(r, own);
     pushed_free(own);
     for (; count > 0 && read_record(&list, service, &record); count--)
-        config_push_restore_record(r, record.config, record.nodes, (uint32_t)record.creation);
-    const struct pushed *now = map_get(&r->services, service);
-    if (now) /* The link of another node may be up already. */
-        config_push_replace(r, now);
+        config_push_restore_record(r, record.config, record.nodes, (uint32_t)record.creation,
+                                   term_is_atom(record.is_later, "true"));
+    struct pushed *now = map_get(&r->services, service);
+    if (now && now->standbys) {
+        now->is_peers_choice = true;
+        config_push_settle(now);
+        config_push_replace(r, now); /* The node of a later push may be connected here. */
+    }
     config_push_finish(r);
     return true;
 }

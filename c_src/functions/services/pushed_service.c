@@ -16,8 +16,10 @@ void pushed_free(struct pushed *p)
         return;
     if (p->question != HANDLE_NONE)
         p->r->o.store->call.cancel(p->r->o.store->call.ctx, p->question);
-    if (p->r->o.timers)
+    if (p->r->o.timers) {
         timer_disarm(p->r->o.timers, &p->settle);
+        timer_disarm(p->r->o.timers, &p->dialled);
+    }
     standbys_free(p);
     buf_fini(&p->term);
     node_set_free(p->nodes);
@@ -227,6 +229,7 @@ static int start_pull(struct config_receiver *r, const struct pushed *p, struct 
         .version_args = term_is_nil(pc->field[PUSH_VERSION_ARGS]) ? SLICE_NONE : pc->field[PUSH_VERSION_ARGS],
         .start = PULL_PUSHED,
         .is_stale = p->is_stale,
+        .is_restored = p->is_restored,
     };
     return config_puller_add(r->o.puller, &s, e); /* it copies */
 }

@@ -110,6 +110,14 @@ bool standby_is_dialled(const struct pushed *p, struct slice node)
     return until_us && p->r->o.timers->now_us < until_us;
 }
 
+bool standbys_are_dialled(const struct pushed *p)
+{
+    const struct standby *s = p->standbys;
+    while (s && !standby_is_dialled(p, s->node))
+        s = s->next;
+    return s != NULL;
+}
+
 uint64_t standby_rank(const struct pushed *p, struct slice version)
 {
     for (const struct standby *s = p->standbys; s; s = s->next)
@@ -190,7 +198,7 @@ const struct standby *standby_needed(const struct pushed *p)
             best = s;
     if (!best || best->rank > p->rank)
         return best;
-    if (offer_store_node_serves(p->r->o.store, pushed_origin(p)))
+    if (offer_store_node_serves(p->r->o.store, pushed_origin(p)) || (p->is_peers_choice && timer_armed(&p->settle)))
         return NULL;
     return best->rank == p->rank || (!timer_armed(&p->settle) && has_lost_functions(p)) ? best : NULL;
 }

@@ -258,6 +258,12 @@ describe("changes in a fleet", () => {
     assert.match((await versions())[0], /:mismatch, "\d+"/);
   });
 
+  // This case comes before the upgrade, since a start waits for a worker that has left just before it was met.
+  it("does not wait for itself if node.gateways lists all members", async () => {
+    await restart({ node: "  gateways: [a@127.0.0.1, c@127.0.0.1]\n" });
+    assert.match(await c.waitLine(/caught up with|starting without an answer/), /caught up/);
+  });
+
   it("gives successors of workers what other members were told, and limits until a reload", async () => {
     const limits = async (g) => (await library(g, "RateLimiter", "get_global_limits")) !== "[]";
     const limit = "[%{key: :device_id, max_requests: 5, window_ms: 1000}]";
@@ -271,11 +277,6 @@ describe("changes in a fleet", () => {
     fs.writeFileSync(c.file, fs.readFileSync(c.file, "utf8").replace("max_requests: 10,", "max_requests: 11,"));
     assert.equal((await ctl(c, "reload")).code, 0);
     for (const gateway of [a, b, c]) await eventually(async () => !(await limits(gateway)), "the limit is gone");
-  });
-
-  it("does not wait for itself if node.gateways lists all members", async () => {
-    await restart({ node: "  gateways: [a@127.0.0.1, c@127.0.0.1]\n" });
-    assert.match(await c.waitLine(/caught up with|starting without an answer/), /caught up/);
   });
 
   it("leaves each member its own rules, and health names the difference", async () => {

@@ -3,10 +3,13 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
-const { Run, config, ctl, eventually, httpGet } = require("../harness");
+const { Run, config, ctl, eventually, httpGet, sleep } = require("../harness");
 
 const CLOSED = '[check_permission: {:role, ["admin"]}]';
 const PULLED = "[module: Supporter, function: :get]";
+// A node has one second to connect, before another one's push takes over.
+const LATE_MS = 400;
+const SETTLED_MS = 1300;
 let run, svc, a, b;
 
 const start = (name, more = "") =>
@@ -137,6 +140,74 @@ it("keeps a function that was changed by rpc since the push on a new member", as
   await library(a.node, "ConfigDb", "update", `hd(${functions("updated", CLOSED)})`);
   await allAnswer("updated/f1", 403);
   assert.equal(await firstAnswerOfNewMember("updated/f1"), 403);
+});
+
+it("gives a new member at once the version that serves after a failed canary, with its changes by rpc", async () => {
+  const canary = await run.beam("n9");
+  await push(svc, a, "failed", 1);
+  await push(canary, a, "failed", 2, CLOSED);
+  await allAnswer("failed/f2", 403);
+  await crash(canary);
+  await allAnswer("failed/f2", 200);
+  await library(a.node, "ConfigDb", "update", `hd(${functions("failed", CLOSED)})`);
+  const member = await start("c");
+  assert.equal(await statusOf(member, "failed/f2"), 200);
+  await sleep(SETTLED_MS);
+  assert.equal(await statusOf(member, "failed/f1"), 403);
+  await member.stop();
+});
+
+// The link of a node that is stopped comes up when the node continues.
+async function whileStopped(node, action) {
+  node.process.kill("SIGSTOP");
+  const [result] = await Promise.all([action(), sleep(LATE_MS).then(() => node.process.kill("SIGCONT"))]);
+  await sleep(SETTLED_MS);
+  return result;
+}
+
+it("keeps a change by rpc on a new member whose link to the first node comes last", async () => {
+  const first = await run.beam("n10");
+  for (const node of [first, svc]) await push(node, a, "order", 1);
+  await library(a.node, "ConfigDb", "update", `hd(${functions("order", CLOSED)})`);
+  const member = await whileStopped(first, () => start("c"));
+  assert.equal(await statusOf(member, "order/f1"), 403);
+  await Promise.all([member.stop(), crash(first)]);
+});
+
+it("pulls from the node that has pushed when a start finds an older release last (W-2654)", async () => {
+  const snapshot = (name) => `${config()}http_api: {path: /api}\npush: {snapshot_file: ${run.dir}/${name}.pushed}\n`;
+  const single = await run.gateway(snapshot("mixed"), { name: "mixed" });
+  const [older, newer] = await Promise.all(["n11", "n12"].map((name) => run.beam(name)));
+  for (const [node, version, more] of [[older, 1, "[]"], [newer, 2, CLOSED]]) {
+    await supports(node, "mixed", more);
+    for (const gateway of [a, single]) await push(node, gateway, "mixed", version, more, PULLED);
+  }
+  await single.stop();
+  for (const begin of [() => start("c"), () => run.gateway(snapshot("mixed"), { name: "mixed" })]) {
+    const gateway = await whileStopped(older, begin);
+    await linked(older, gateway);
+    assert.equal(await statusOf(gateway, "mixed/f1"), 403, gateway.name);
+    await gateway.stop();
+  }
+  await Promise.all([older, newer].map(crash));
+});
+
+it("forgets the dead node of an older version, without a fleet and on a new member", async () => {
+  const text = `${config()}control: {socket: ${run.dir}/alone.sock}\npush: {snapshot_file: ${run.dir}/alone.pushed}\n`;
+  const alone = await run.gateway(text, { name: "alone" });
+  const older = await run.beam("n13");
+  for (const gateway of [a, alone]) {
+    await push(older, gateway, "forgets", 1);
+    await push(svc, gateway, "forgets", 2);
+  }
+  await allHaveHeard();
+  await Promise.all([crash(older), alone.stop()]);
+  for (const gateway of [await run.gateway(text, { name: "alone" }), await start("c")]) {
+    const served = () => library(gateway.node, "ConfigReceiver", "verify", ':forgets, "2"');
+    await eventually(async () => !(await ctl(gateway, "nodes")).out.includes("n13@"), `${gateway.name} forgets it`);
+    assert.equal(await served(), "{:ok, :matched}");
+    await gateway.stop();
+  }
 });
 
 it("lets no old push open what a pull has closed since", async () => {
