@@ -36,7 +36,7 @@
 
 enum {
     LIST_MAX = 32 * 1024 * 1024, /* bytes of one service's configs */
-    PUSHER_FIRST_US = 10000000,  /* after a push that was restored or passed on */
+    PUSHER_FIRST_US = 10000000,  /* after another member's push */
     YOUNG_TRIES = 7              /* in the first minute of a node */
 };
 
@@ -367,7 +367,7 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
     struct arena *a = &s->memory;
     to->start = from->start;
     to->is_stale = from->is_stale;
-    s->pusher_first_until_us = from->is_restored ? s->o->timers->now_us + PUSHER_FIRST_US : 0;
+    s->pusher_first_until_us = from->is_copy ? s->o->timers->now_us + PUSHER_FIRST_US : 0;
     to->required = from->required;
     to->service = arena_copy(a, from->service);
     to->nodes_function = arena_copy(a, from->nodes_function);

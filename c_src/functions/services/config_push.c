@@ -341,7 +341,7 @@ static void accepted(struct push *p)
     }
     now->taking = false;
     now->is_stale = p->is_late || p->done == answer_nobody;
-    now->is_restored = p->restored || p->is_copy;
+    now->is_copy = p->is_copy;
     if (old) { /* one goes before the other comes: takes no memory */
         map_del(&r->services, old->config.service);
         int rc = map_put(&r->services, now->config.service, now);

@@ -44,7 +44,7 @@ struct pushed {
     handle_t question; /* for its nodes, where a function names them */
     bool pulled;               /* its functions are in the store as the puller's: see pushed_source_key() */
     bool is_stale;             /* as in struct service_config, like the next one */
-    bool is_restored;
+    bool is_copy;
     bool is_peers_choice;      /* the push that serves on the peer from which it was copied */
     bool has_refused;          /* a later push that another member has taken */
     bool taking;               /* in its place, but the push is not accepted yet: to others it is not there */

@@ -32,7 +32,7 @@ struct service_config {
     struct slice version_args;
     enum pull_start start;
     bool is_stale; /* with PULL_PUSHED: an old push, so the first pull is at once */
-    bool is_restored; /* with PULL_PUSHED: a push that was restored or passed on, so its node is asked first */
+    bool is_copy;  /* with PULL_PUSHED: another member's push, so its node is asked first */
     bool required; /* the gateway is not ready before it was loaded */
     struct slice nodes_function; /* {Module, Function, Args}, or empty. It names the nodes, and nodes say where it runs. */
     struct slice added_by;       /* the node that added the service by rpc, on which that is called first */

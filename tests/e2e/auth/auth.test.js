@@ -293,7 +293,8 @@ describe("an Origin function of a service (P-009)", () => {
     const down = await gateway.metric("calls_nodedown_total");
     await pages.kill();
     await waiting;
-    assert.equal(await gateway.metric("calls_nodedown_total"), down + 1, "the question has ended with the node");
+    // Another call to that node may have been under way too.
+    assert.ok((await gateway.metric("calls_nodedown_total")) > down, "the question has ended with the node");
     await refused(page("https://shop.example"));
     await allowed("https://shop.example", "", "pages/kept");
     await refused(page("https://other.example", "", "pages/kept"));

@@ -174,22 +174,16 @@ it("keeps a change by rpc on a new member whose link to the first node comes las
   await Promise.all([member.stop(), crash(first)]);
 });
 
-it("pulls from the node that has pushed when a start finds an older release last (W-2654)", async () => {
-  const snapshot = (name) => `${config()}http_api: {path: /api}\npush: {snapshot_file: ${run.dir}/${name}.pushed}\n`;
-  const single = await run.gateway(snapshot("mixed"), { name: "mixed" });
+it("pulls from the node that has pushed when a new member finds an older release last (W-2654)", async () => {
   const [older, newer] = await Promise.all(["n11", "n12"].map((name) => run.beam(name)));
   for (const [node, version, more] of [[older, 1, "[]"], [newer, 2, CLOSED]]) {
     await supports(node, "mixed", more);
-    for (const gateway of [a, single]) await push(node, gateway, "mixed", version, more, PULLED);
+    await push(node, a, "mixed", version, more, PULLED);
   }
-  await single.stop();
-  for (const begin of [() => start("c"), () => run.gateway(snapshot("mixed"), { name: "mixed" })]) {
-    const gateway = await whileStopped(older, begin);
-    await linked(older, gateway);
-    assert.equal(await statusOf(gateway, "mixed/f1"), 403, gateway.name);
-    await gateway.stop();
-  }
-  await Promise.all([older, newer].map(crash));
+  const member = await whileStopped(older, () => start("c"));
+  await linked(older, member);
+  assert.equal(await statusOf(member, "mixed/f1"), 403);
+  await Promise.all([member.stop(), crash(older), crash(newer)]);
 });
 
 it("forgets the dead node of an older version, without a fleet and on a new member", async () => {
