@@ -13,6 +13,7 @@ enum {
     TRICKLE_MIN_US = 1000000,
     TRICKLE_MAX_US = 10000000,
     RECOVERED_SUCCESSES = 12,
+    RECOVERED_ONE_IN = 4,   /* share of earlier failures from which a recovery begins a new comparison */
     FORGOTTEN_US = 25000000 /* more than the trickle's longest pause plus the time after which an attempt is late */
 };
 
@@ -137,6 +138,14 @@ static void count(struct outliers *all, struct outlier *n, const struct outlier_
     }
 }
 
+/* A node that has failed often does not succeed twelve times in a row by chance. Its old failures would hide those of
+ * another node for minutes. */
+static bool has_recovered(const struct outlier *n)
+{
+    return (n->recent & ((1U << RECOVERED_SUCCESSES) - 1)) == 0 && n->failures >= SUSPECT_FAILURES &&
+           RECOVERED_ONE_IN * n->failures + RECOVERED_SUCCESSES >= n->attempts;
+}
+
 void outlier_ended(struct outliers *all, struct outlier *n, const struct outlier_attempt *a, uint64_t now_us)
 {
     bool is_late = a->end == OUTLIER_TIMEOUT, failed = is_late || a->end == OUTLIER_FAILURE;
@@ -155,6 +164,7 @@ void outlier_ended(struct outliers *all, struct outlier *n, const struct outlier
     if (all->draws && a->begun_us <= all->draws_since_us)
         return;
     count(all, n, a);
+    all->draws = all->draws && (failed || !has_recovered(n));
     if (!failed || (!all->draws && !is_late) || !stands_out(all, n, now_us))
         return;
     n->avoided = true;

@@ -162,6 +162,20 @@ static void a_route_that_fails_everywhere_changes_nothing(void **state)
     }
 }
 
+static void a_route_that_has_just_failed_everywhere_does_not_hide_a_broken_node(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        start(2, seed);
+        w.route_fails = true;
+        run(20);
+        w.route_fails = false;
+        w.fail_percent[1] = 100;
+        run(5);
+        assert_true(w.nodes[1].avoided);
+    }
+}
+
 static void half_of_the_ready_nodes_stay_in_use(void **state)
 {
     (void)state;
@@ -211,6 +225,7 @@ int main(void)
         cmocka_unit_test(failures_that_were_dealt_out_by_load_get_no_node_avoided),
         cmocka_unit_test(a_visitor_who_fails_only_on_one_node_does_not_get_it_avoided),
         cmocka_unit_test(a_route_that_fails_everywhere_changes_nothing),
+        cmocka_unit_test(a_route_that_has_just_failed_everywhere_does_not_hide_a_broken_node),
         cmocka_unit_test(half_of_the_ready_nodes_stay_in_use),
         cmocka_unit_test(the_avoidance_ends_when_the_others_fail_too_or_nobody_comes),
     };
