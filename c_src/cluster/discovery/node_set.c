@@ -147,6 +147,12 @@ static struct connected_node *find_connected(const struct node_registry *r, fits
     return NULL;
 }
 
+struct dist_link *node_registry_link(const struct node_registry *r, struct slice node)
+{
+    const struct connected_node *n = find_connected(r, slice_eq, node, true);
+    return n ? n->link : NULL;
+}
+
 uint32_t node_registry_unmatched(const struct node_registry *r, node_unmatched_fn *fn, void *ctx)
 {
     uint32_t count = 0;

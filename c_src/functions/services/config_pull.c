@@ -36,7 +36,6 @@
 
 enum {
     LIST_MAX = 32 * 1024 * 1024, /* bytes of one service's configs */
-    PUSHER_FIRST_US = 10000000,  /* after another member's push */
     YOUNG_TRIES = 7              /* in the first minute of a node */
 };
 
@@ -204,26 +203,21 @@ void pull_unchanged(struct pulled_service *s, const char *by)
 
 enum { STARTING_POLL_US = 100 * 1000 };
 
-/* W-2654: at a start, links come up in any order, and the other nodes may run an older release than the one that pushed. */
-static bool is_pusher_first(const struct pulled_service *s)
-{
-    return s->o->timers->now_us < s->pusher_first_until_us && s->nodes->count > 0 &&
-           (s->config.is_stale || serves(s, s->nodes->nodes[0]));
-}
-
 /* Who has answered before does so again, unless somebody may bring something new. Nodes that are starting come later, and
  * those that are stopping or away last (N-049). NULL without memory. */
-static struct node_set *nodes_in_order(const struct pulled_service *s)
+static struct node_set *nodes_in_order(struct pulled_service *s)
 {
     const struct node_set *all = s->nodes;
-    bool has_pusher = is_pusher_first(s);
-    uint32_t first = has_pusher ? 0 : node_set_find(all, slice_str(s->newcomer[0] ? s->newcomer : s->delivered_by));
+    uint32_t first = node_set_find(all, slice_str(s->newcomer[0] ? s->newcomer : s->delivered_by));
     struct node_set *order = node_set_new(s->config.service);
+    if (order && !pull_preference_put(s, order)) {
+        node_set_free(order);
+        return NULL;
+    }
     for (uint32_t i = 0; order && i < 3 * all->count; i++) {
         struct slice node = all->nodes[(first + i) % all->count];
         bool its_turn = i < all->count ? call_node_ready(&s->o->store->call, node)
                                        : i >= 2 * all->count || offer_store_node_serves(s->o->store, node);
-        its_turn = its_turn || (has_pusher && i == 0);
         if (its_turn && (s->is_listed_in_file || pull_allows(s->o, node)) && node_set_add(order, node) != BG_OK) {
             node_set_free(order);
             return NULL;
@@ -245,6 +239,11 @@ static void fail_without_nodes(struct pulled_service *s)
 
 static void start_round(struct pulled_service *s)
 {
+    uint64_t wait_us = pull_preference_wait_us(s);
+    if (wait_us > 0) {
+        pull_step_in(s, wait_us / 1000 + 1);
+        return;
+    }
     metric_inc(s->o->store->metrics, METRIC_PULL_ROUNDS);
     tell_began(s);
     if (!serves(s, slice_str(s->newcomer)))
@@ -307,10 +306,13 @@ static void on_node(void *owner, struct slice node)
     struct pulled_service *s = owner;
     if (s->state == PULL_IDLE && !timer_armed(&s->timer))
         return; /* it is being added, and has nodes that are up already */
-    if (is_pusher_first(s))
-        node = s->nodes->nodes[0];
-    else if (waits_for_start(s, node))
+    if (pull_preference_ignores(s, node)) {
+        pulled_service_pull(s, false);
         return;
+    }
+    if (waits_for_start(s, node))
+        return;
+    pull_preference_end(s);
     slice_cstr(node, s->newcomer, sizeof(s->newcomer));
     s->young = 0;
     if (s->state == PULL_IDLE)
@@ -342,6 +344,7 @@ void pulled_service_node_leaves(struct pulled_service *s, struct slice node)
 {
     bool pushed_there = !s->source[0] && s->config.start == PULL_PUSHED && node_set_find(s->nodes, node) < s->nodes->count;
     bool being_asked = s->state != PULL_IDLE && slice_eq(node, pull_node(s));
+    pull_preference_node_leaves(s, node);
     if (!(slice_is(node, s->source) || pushed_there || being_asked) || !pulled_service_has_node(s))
         return;
     s->replacing = true;
@@ -367,7 +370,6 @@ static bool copy_config(struct pulled_service *s, const struct service_config *f
     struct arena *a = &s->memory;
     to->start = from->start;
     to->is_stale = from->is_stale;
-    s->pusher_first_until_us = from->is_copy ? s->o->timers->now_us + PUSHER_FIRST_US : 0;
     to->required = from->required;
     to->service = arena_copy(a, from->service);
     to->nodes_function = arena_copy(a, from->nodes_function);
@@ -438,6 +440,7 @@ void pulled_service_free(struct pulled_service *s)
     buf_fini(&s->version);
     buf_fini(&s->list);
     node_set_free(s->asked);
+    pull_preference_end(s);
     pull_nodes_free(s->nodes_function);
     function_nodes_fini(&s->supporters);
     arena_fini(&s->memory);

@@ -35,6 +35,15 @@ struct call_args {
     bool turned; /* for the node whose turn it is */
 };
 
+/* The nodes that are asked first while the links of a pushed service come up. All zero is none. */
+struct pull_preference {
+    struct node_set *nodes; /* best first; at least one */
+    struct node_set *away;  /* nodes whose return is news */
+    uint64_t until_us;
+    uint64_t wait_until_us; /* end of the wait for the link of the best one */
+    uint32_t starting;      /* a bit for each of the nodes that had not started when the last round began */
+};
+
 struct pulled_service {
     const struct config_puller_options *o;
     struct service_config config; /* slices in memory */
@@ -42,7 +51,8 @@ struct pulled_service {
     const struct node_set *nodes; /* those of them that may be asked */
     struct pull_nodes *nodes_function; /* NULL: the nodes are a list */
     bool is_listed_in_file;            /* Its nodes need not be in the allowlist. */
-    uint64_t pusher_first_until_us;    /* end of the time in which the first node is asked first; 0: none */
+    struct pull_preference preference;
+    struct timer preference_timer;
     struct call_args args;
     struct call_args version_args;
     struct arena memory;
@@ -148,6 +158,23 @@ void pull_succeed(struct pulled_service *s, uint32_t stored);
 void pull_delivered(struct pulled_service *s);
 /* Ends a round that has brought nothing new. by says what has shown that. */
 void pull_unchanged(struct pulled_service *s, const char *by);
+
+/* ---- pull_preference.c ---- */
+
+/* Are config_puller_prefer() and config_puller_prefer_also() for one service. */
+void pull_preference_begin(struct pulled_service *s, struct slice node, struct slice away, uint64_t wait_us);
+void pull_preference_add(struct pulled_service *s, struct slice node, bool is_dialled);
+/* Frees the preference, so that the usual order holds. */
+void pull_preference_end(struct pulled_service *s);
+/* Makes the node's return count as news, and ends the wait for it. */
+void pull_preference_node_leaves(struct pulled_service *s, struct slice node);
+/* Returns whether a link of this node that comes up gives no reason to ask it first. */
+bool pull_preference_ignores(const struct pulled_service *s, struct slice node);
+/* Returns how long a round has to wait for the link of the best node, or 0. */
+uint64_t pull_preference_wait_us(const struct pulled_service *s);
+/* Appends the preferred nodes that serve, those that have started first. Another round follows when one of the others
+ * has started. Returns false without memory. */
+bool pull_preference_put(struct pulled_service *s, struct node_set *order);
 
 /* ---- pull_error.c ---- */
 

@@ -176,6 +176,10 @@ int config_puller_add(struct config_puller *p, const struct service_config *conf
         pulled_service_free(s);
         return rc;
     }
+    if (at < p->count && config->start == PULL_PUSHED) {
+        s->preference = p->services[at]->preference;
+        p->services[at]->preference = (struct pull_preference){0};
+    }
     if (at < p->count)
         pulled_service_free(p->services[at]);
     else
@@ -195,6 +199,35 @@ int config_puller_delete(struct config_puller *p, struct slice service)
     p->count--;
     memmove(&p->services[at], &p->services[at + 1], (p->count - at) * sizeof(struct pulled_service *));
     return BG_OK;
+}
+
+static struct pulled_service *find_pushed(const struct config_puller *p, struct slice service)
+{
+    uint32_t at = find(p, service);
+    return at < p->count && p->services[at]->config.start == PULL_PUSHED ? p->services[at] : NULL;
+}
+
+void config_puller_prefer(struct config_puller *p, struct slice service, struct slice node, struct slice away,
+                          uint64_t wait_us)
+{
+    struct pulled_service *s = find_pushed(p, service);
+    if (s && node.len > 0)
+        pull_preference_begin(s, node, away, wait_us);
+    else if (s)
+        pull_preference_end(s);
+}
+
+void config_puller_prefer_also(struct config_puller *p, struct slice service, struct slice node, bool is_dialled)
+{
+    struct pulled_service *s = find_pushed(p, service);
+    if (s)
+        pull_preference_add(s, node, is_dialled);
+}
+
+struct slice config_puller_source(const struct config_puller *p, struct slice service)
+{
+    const struct pulled_service *s = find_pushed(p, service);
+    return s && !pull_source_has_left(s) ? slice_str(s->source) : SLICE_NONE;
 }
 
 /* ---- events ---- */
@@ -315,6 +348,7 @@ bool config_puller_next(const struct config_puller *p, size_t *pos, struct confi
     if (*pos >= p->count)
         return false;
     const struct pulled_service *s = p->services[(*pos)++];
+    bool is_idle = s->state == PULL_IDLE && pull_preference_wait_us(s) == 0;
     *status = (struct config_puller_status){
         .config = &s->config,
         .nodes = s->nodes,
@@ -327,7 +361,7 @@ bool config_puller_next(const struct config_puller *p, size_t *pos, struct confi
         .refused = s->refused,
         .pulled_at_us = s->pulled_at_us,
         .stored_at_us = s->stored_at_us,
-        .next_pull_us = s->state == PULL_IDLE && timer_armed(&s->timer) ? s->timer.deadline_us : 0,
+        .next_pull_us = is_idle && timer_armed(&s->timer) ? s->timer.deadline_us : 0,
     };
     return true;
 }

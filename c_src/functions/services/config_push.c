@@ -330,6 +330,18 @@ static void take_over(const struct push *p, struct pushed *old)
                     log_text(pushed_origin(old)));
 }
 
+/* W-2654. The node of an old push may be gone for good. */
+static void prefer_pusher(const struct push *p)
+{
+    if (!p->now->pulled)
+        return;
+    if (p->replaces)
+        config_puller_prefer_also(p->r->o.puller, p->config.service, p->node, false);
+    else
+        config_puller_prefer(p->r->o.puller, p->config.service, p->is_copy ? p->node : SLICE_NONE, SLICE_NONE,
+                             p->is_late || p->restored ? SETTLE_US : PUSH_LINK_WAIT_US);
+}
+
 /* S-026, S-027. The functions are in the store; the new record stands in the place of the old one. */
 static void accepted(struct push *p)
 {
@@ -341,7 +353,6 @@ static void accepted(struct push *p)
     }
     now->taking = false;
     now->is_stale = p->is_late || p->done == answer_nobody;
-    now->is_copy = p->is_copy;
     if (old) { /* one goes before the other comes: takes no memory */
         map_del(&r->services, old->config.service);
         int rc = map_put(&r->services, now->config.service, now);
@@ -352,6 +363,7 @@ static void accepted(struct push *p)
     if (old && old->pulled != now->pulled)
         p->offer.removed += pushed_remove_functions(r, now->config.service, old->pulled);
     pushed_follow_pull(r, now);
+    prefer_pusher(p);
     now->nodes->is_pushed = true;
     node_set_start(now->nodes, r->o.nodes, NULL);
     node_set_watch(now->nodes, on_node, now);
@@ -376,6 +388,9 @@ static void accepted(struct push *p)
 static void skip(struct push *p, struct pushed *old)
 {
     pushed_join(p->r, old, p->node);
+    if (old->pulled && !p->joins)
+        config_puller_prefer_also(p->r->o.puller, p->config.service, p->node,
+                                  p->is_copy && !offer_store_node_serves(p->r->o.store, p->node));
     if (!p->joins && !slice_eq(p->node, pushed_origin(old))) {
         standby_keep(old, p->node, p->now);
         pushed_changed(p->r);

@@ -15,6 +15,8 @@
 
 enum { PUSH_SOURCE_MAX = 5 + FUN_CONFIG_NAME_MAX, PUSHERS_MAX = 16 /* later ones */ };
 
+enum { PUSH_LINK_WAIT_US = 4000000 /* what a node may take to connect, if another member is connected to it */ };
+
 /* The last push of a node, while that of another node serves. */
 struct standby {
     struct standby *next;
@@ -43,8 +45,7 @@ struct pushed {
     struct config_receiver *r;
     handle_t question; /* for its nodes, where a function names them */
     bool pulled;               /* its functions are in the store as the puller's: see pushed_source_key() */
-    bool is_stale;             /* as in struct service_config, like the next one */
-    bool is_copy;
+    bool is_stale;             /* as in struct service_config */
     bool is_peers_choice;      /* the push that serves on the peer from which it was copied */
     bool has_refused;          /* a later push that another member has taken */
     bool taking;               /* in its place, but the push is not accepted yet: to others it is not there */

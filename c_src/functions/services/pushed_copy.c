@@ -2,9 +2,12 @@
  * pushed_copy.c: pushes as other gateways get them.
  *
  * The records of a service are a list of {Nodes, Creation, PushConfig, IsLater}, in the order of a snapshot (W-2653).
- * IsLater is true for those after the one that serves.
+ * IsLater is true for those after the one that serves. That one has two more fields: the node from which the service is
+ * pulled, if any, and the nodes that are away (W-2654).
  */
 #include "config_receiver_internal.h"
+
+#include "cluster/dist/dist_link.h"
 
 void config_receiver_put_shared(const struct config_receiver *r, struct slice config, struct slice node,
                                 struct buf *out)
@@ -37,17 +40,40 @@ static void put_standby(const struct config_receiver *r, const struct standby *s
     term_put_atom(out, is_later ? "true" : "false");
 }
 
+/* Until the first pull, the functions are those of the push. */
+static struct slice pull_source(const struct pushed *p)
+{
+    struct slice node = p->pulled ? config_puller_source(p->r->o.puller, p->config.service) : SLICE_NONE;
+    bool has_origin = p->pulled && offer_store_node_serves(p->r->o.store, pushed_origin(p));
+    return node.len == 0 && has_origin ? pushed_origin(p) : node;
+}
+
+static void put_away(const struct pushed *p, struct buf *names)
+{
+    for (uint32_t i = 0; p->pulled && i < p->nodes->count; i++) {
+        if (offer_store_node_serves(p->r->o.store, p->nodes->nodes[i]))
+            continue;
+        buf_add_slice(names, p->nodes->nodes[i]);
+        buf_putc(names, ' ');
+    }
+}
+
 static void put_accepted(const struct pushed *p, struct buf *out)
 {
     struct buf names = {0};
+    struct buf away = {0};
     pushed_put_pushers(p, &names);
-    term_put_tuple(out, 4);
+    put_away(p, &away);
+    term_put_tuple(out, 6);
     term_put_binary(out, buf_slice(&names));
     term_put_uint(out, p->creation);
     config_receiver_put_shared(p->r, buf_slice(&p->term), pushed_origin(p), out);
     term_put_atom(out, "false");
-    out->failed = out->failed || !buf_ok(&names);
+    term_put_binary(out, pull_source(p));
+    term_put_binary(out, buf_slice(&away));
+    out->failed = out->failed || !buf_ok(&names) || !buf_ok(&away);
     buf_fini(&names);
+    buf_fini(&away);
 }
 
 static bool has_node(const struct pushed *p)
@@ -85,6 +111,8 @@ struct record {
     int64_t creation;
     struct slice config;
     struct slice is_later;
+    struct slice pull_source;
+    struct slice away;
 };
 
 /* Further fields are for later releases. */
@@ -95,10 +123,23 @@ static bool read_record(struct term_reader *list, struct slice service, struct r
     if (term_skip(list, &term) != BG_OK)
         return false;
     struct term_reader t = term_reader(term);
+    *record = (struct record){0};
     return term_read_tuple(&t, &arity) == BG_OK && arity >= 4 && term_read_binary(&t, &record->nodes) == BG_OK &&
            record->nodes.len > 0 && record->nodes.ptr[0] != ' ' && term_read_int(&t, &record->creation) == BG_OK &&
            term_skip(&t, &record->config) == BG_OK && term_skip(&t, &record->is_later) == BG_OK &&
-           slice_eq(fun_config_field_text(record->config, "service"), service);
+           slice_eq(fun_config_field_text(record->config, "service"), service) &&
+           (arity < 6 ||
+            (term_read_binary(&t, &record->pull_source) == BG_OK && term_read_binary(&t, &record->away) == BG_OK));
+}
+
+/* A node that has restarted may have connected here before its record came. */
+static void note_links(struct pushed *p)
+{
+    for (uint32_t i = 0; i < p->nodes->count; i++) {
+        const struct dist_link *link = node_registry_link(p->r->o.nodes, p->nodes->nodes[i]);
+        if (link)
+            standbys_note_link(p, p->nodes->nodes[i], true, dist_link_creation(link));
+    }
 }
 
 bool config_receiver_take_records(struct config_receiver *r, struct slice service, struct slice records,
@@ -123,11 +164,17 @@ bool config_receiver_take_records(struct config_receiver *r, struct slice servic
     if (own)
         (void)pushed_remove(r, own);
     pushed_free(own);
-    for (; count > 0 && read_record(&list, service, &record); count--)
+    struct record serving = {0};
+    for (; count > 0 && read_record(&list, service, &record); count--) {
         config_push_restore_record(r, record.config, record.nodes, (uint32_t)record.creation,
                                    term_is_atom(record.is_later, "true"));
+        serving = record.pull_source.len > 0 ? record : serving;
+    }
     struct pushed *now = map_get(&r->services, service);
+    if (now && now->pulled && node_set_find(now->nodes, serving.pull_source) < now->nodes->count)
+        config_puller_prefer(r->o.puller, service, serving.pull_source, serving.away, PUSH_LINK_WAIT_US);
     if (now && now->standbys) {
+        note_links(now);
         now->is_peers_choice = true;
         config_push_settle(now);
         config_push_replace(r, now); /* The node of a later push may be connected here. */

@@ -229,7 +229,6 @@ static int start_pull(struct config_receiver *r, const struct pushed *p, struct 
         .version_args = term_is_nil(pc->field[PUSH_VERSION_ARGS]) ? SLICE_NONE : pc->field[PUSH_VERSION_ARGS],
         .start = PULL_PUSHED,
         .is_stale = p->is_stale,
-        .is_copy = p->is_copy,
     };
     return config_puller_add(r->o.puller, &s, e); /* it copies */
 }

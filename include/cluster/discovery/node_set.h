@@ -65,6 +65,8 @@ void node_registry_fini(struct node_registry *r);
 void node_registry_notify(struct node_registry *r, struct slice node, bool up, struct dist_link *link);
 /* Asks for a round of discovery at once, because a node that fits a pattern is lost or begins to stop (N-041). */
 void node_registry_look_again(const struct node_registry *r);
+/* Returns the link of the node, or NULL if it is not connected. */
+struct dist_link *node_registry_link(const struct node_registry *r, struct slice node);
 /* Returns whether any set has the node by its name. */
 bool node_registry_names(const struct node_registry *r, struct slice node);
 /* Returns the same, but leaves out the sets of pushes. */

@@ -32,7 +32,6 @@ struct service_config {
     struct slice version_args;
     enum pull_start start;
     bool is_stale; /* with PULL_PUSHED: an old push, so the first pull is at once */
-    bool is_copy;  /* with PULL_PUSHED: another member's push, so its node is asked first */
     bool required; /* the gateway is not ready before it was loaded */
     struct slice nodes_function; /* {Module, Function, Args}, or empty. It names the nodes, and nodes say where it runs. */
     struct slice added_by;       /* the node that added the service by rpc, on which that is called first */
@@ -69,6 +68,15 @@ int config_puller_add(struct config_puller *p, const struct service_config *s, s
 /* S-061: forgets the service; its functions stay in the store. BG_EGONE when there is none of that name. */
 int config_puller_delete(struct config_puller *p, struct slice service);
 
+/* W-2654: for 10 s a pushed service is pulled from this node first, and a pull waits up to wait_us for its link. away has
+ * the nodes, with blanks between, whose coming up ends that. An empty node ends it at once. Other services ignore it. */
+void config_puller_prefer(struct config_puller *p, struct slice service, struct slice node, struct slice away,
+                          uint64_t wait_us);
+/* Makes the node a further choice in those 10 s. With is_dialled, they begin if they do not run. */
+void config_puller_prefer_also(struct config_puller *p, struct slice service, struct slice node, bool is_dialled);
+/* Returns the node whose pulled functions a pushed service has, if it still serves; otherwise an empty text. */
+struct slice config_puller_source(const struct config_puller *p, struct slice service);
+
 /* What is known of one service, for status and diagnostics (S-060). Borrowed until the loop turns. */
 struct config_puller_status {
     const struct service_config *config;
@@ -82,7 +90,7 @@ struct config_puller_status {
     uint32_t refused;       /* functions refused by it */
     uint64_t pulled_at_us;  /* timers' clock; 0: never */
     uint64_t stored_at_us;  /* when a pull last stored a list; 0: none did */
-    uint64_t next_pull_us;  /* timers' clock; 0: a pull is under way */
+    uint64_t next_pull_us;  /* timers' clock; 0: a pull is under way, or waits for a link */
 };
 /* Every service, in the order they were added: start with *pos = 0. False at the end. */
 bool config_puller_next(const struct config_puller *p, size_t *pos, struct config_puller_status *s);

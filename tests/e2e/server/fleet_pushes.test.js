@@ -10,11 +10,14 @@ const PULLED = "[module: Supporter, function: :get]";
 // A node has one second to connect, before another one's push takes over.
 const LATE_MS = 400;
 const SETTLED_MS = 1300;
+// A node that repeats its push sooner makes no change (W-2601).
+const REPEAT_MS = 500;
 let run, svc, a, b;
 
+const rarePulls = () => config().replace("interval_ms: 1000", "interval_ms: 600000");
 const start = (name, more = "") =>
   run.gateway(
-    `${config().replace("interval_ms: 1000", "interval_ms: 600000")}${more}
+    `${rarePulls()}${more}
 ${name === "single" ? "" : "fleet: shop"}
 control: {socket: ${run.dir}/${name}.sock}
 push: {allow: [{service: "*", nodes: ["svc@*", "n*@*"]}]}
@@ -80,7 +83,7 @@ it("serves through a rolling restart of nodes that keep their names and their ve
     await linked(nodes[1 - i], b);
     await crash(nodes[i]);
     await allAnswer("same/f1", 200);
-    nodes[i] = await run.beam(nodes[i].name);
+    [nodes[i]] = await Promise.all([run.beam(nodes[i].name), sleep(REPEAT_MS)]);
     assert.match(await push(nodes[i], a, "same", 1), /:skipped/);
   }
   await Promise.all(nodes.map(crash));
@@ -174,16 +177,80 @@ it("keeps a change by rpc on a new member whose link to the first node comes las
   await Promise.all([member.stop(), crash(first)]);
 });
 
-it("pulls from the node that has pushed when a new member finds an older release last (W-2654)", async () => {
+// The answer at the moment when the member is ready, and the one after all its links are up.
+async function answersOfNewMember(name, late, more) {
+  const [member, first] = await whileStopped(late, async () => {
+    const member = await start("c", more);
+    return [member, await statusOf(member, name)];
+  });
+  await linked(late, member);
+  const later = await statusOf(member, name);
+  await member.stop();
+  return [first, later];
+}
+
+it("pulls from the node of the newer release on a new member, whichever link is late (W-2654)", async () => {
   const [older, newer] = await Promise.all(["n11", "n12"].map((name) => run.beam(name)));
   for (const [node, version, more] of [[older, 1, "[]"], [newer, 2, CLOSED]]) {
     await supports(node, "mixed", more);
     await push(node, a, "mixed", version, more, PULLED);
   }
-  const member = await whileStopped(older, () => start("c"));
-  await linked(older, member);
-  assert.equal(await statusOf(member, "mixed/f1"), 403);
-  await Promise.all([member.stop(), crash(older), crash(newer)]);
+  for (const late of [older, newer])
+    assert.deepEqual(await answersOfNewMember("mixed/f1", late), [403, 403], late.name);
+  assert.deepEqual(await answersOfNewMember("mixed/f1", newer, "workers: 2"), [403, 403]);
+  await Promise.all([crash(older), crash(newer)]);
+});
+
+it("pulls from the node that the running members pull from, when a deploy keeps its version (W-2654)", async () => {
+  const [older, replaced] = await Promise.all(["n14", "n15"].map((name) => run.beam(name)));
+  for (const node of [older, replaced]) {
+    await supports(node, "kept", "[]");
+    await push(node, a, "kept", 1, "[]", PULLED);
+  }
+  for (const node of [b.node, "b-w2@127.0.0.1"]) await linked(replaced, { node });
+  await allHaveHeard();
+  await crash(replaced);
+  const newer = await run.beam(replaced.name);
+  await supports(newer, "kept", CLOSED);
+  for (const node of [a.node, b.node, "b-w2@127.0.0.1"]) await newer.run(`Node.connect(:"${node}")`);
+  await allAnswer("kept/f1", 403);
+  for (const late of [older, newer])
+    assert.deepEqual(await answersOfNewMember("kept/f1", late), [403, 403], late.name);
+  await Promise.all([crash(older), crash(newer)]);
+});
+
+it("pulls from a node that has started, when the whole fleet and the first node restart (N-0491)", async () => {
+  const text = `${rarePulls()}fleet: whole\nhttp_api: {path: /api}\npush: {snapshot_file: ${run.dir}/whole.pushed}\n`;
+  const main = "System.no_halt(true); spawn(&TestNode.main/0)";
+  const [first, started] = await Promise.all([run.beam("n16"), run.beam("n17", { main })]);
+  await eventually(async () => (await started.run(":init.get_status()")) === "{:started, :started}", "its start");
+  let gateway = await run.gateway(text, { name: "whole" });
+  for (const [node, more] of [[first, "[]"], [started, CLOSED]]) {
+    await supports(node, "whole", more);
+    await push(node, gateway, "whole", 1, "[]", PULLED);
+  }
+  assert.match(await first.run(":init.get_status()"), /:starting/);
+  await gateway.stop();
+  gateway = await whileStopped(started, () => run.gateway(text, { name: "whole" }));
+  await linked(started, gateway);
+  await allAnswer("whole/f1", 403, [gateway]);
+  await Promise.all([gateway.stop(), crash(first), crash(started)]);
+});
+
+it("gives a new member no withdrawn version while only it is connected to the node that has returned", async () => {
+  await push(svc, a, "returned", 1, CLOSED);
+  const canary = await run.beam("n18");
+  await push(canary, a, "returned", 2);
+  await allAnswer("returned/f1", 200);
+  for (const node of [b.node, "b-w2@127.0.0.1"]) await linked(canary, { node });
+  await crash(canary);
+  await allAnswer("returned/f1", 403);
+  const flags = ["a", "b", "b-w2"].map((name) => `-setcookie ${name}@127.0.0.1 later`).join(" ");
+  const again = await run.beam("n18", { flags });
+  await again.run(`spawn(fn -> for _ <- 1..1000, do: {Node.connect(:"c@127.0.0.1"), Process.sleep(20)} end)`);
+  for (const late of [svc, again])
+    assert.deepEqual(await answersOfNewMember("returned/f1", late), [403, 403], late.name);
+  await crash(again);
 });
 
 it("forgets the dead node of an older version, without a fleet and on a new member", async () => {
