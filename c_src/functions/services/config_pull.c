@@ -313,6 +313,7 @@ static void on_node(void *owner, struct slice node)
     if (waits_for_start(s, node))
         return;
     pull_preference_end(s);
+    pull_forget_loss(s, node);
     slice_cstr(node, s->newcomer, sizeof(s->newcomer));
     s->young = 0;
     if (s->state == PULL_IDLE)
@@ -344,7 +345,7 @@ void pulled_service_node_leaves(struct pulled_service *s, struct slice node)
 {
     bool pushed_there = !s->source[0] && s->config.start == PULL_PUSHED && node_set_find(s->nodes, node) < s->nodes->count;
     bool being_asked = s->state != PULL_IDLE && slice_eq(node, pull_node(s));
-    pull_preference_node_leaves(s, node);
+    pull_note_loss(s, node);
     if (!(slice_is(node, s->source) || pushed_there || being_asked) || !pulled_service_has_node(s))
         return;
     s->replacing = true;
@@ -441,6 +442,7 @@ void pulled_service_free(struct pulled_service *s)
     buf_fini(&s->list);
     node_set_free(s->asked);
     pull_preference_end(s);
+    node_set_free(s->lost);
     pull_nodes_free(s->nodes_function);
     function_nodes_fini(&s->supporters);
     arena_fini(&s->memory);

@@ -38,7 +38,6 @@ struct call_args {
 /* The nodes that are asked first while the links of a pushed service come up. All zero is none. */
 struct pull_preference {
     struct node_set *nodes; /* best first; at least one */
-    struct node_set *away;  /* nodes whose return is news */
     uint64_t until_us;
     uint64_t wait_until_us; /* end of the wait for the link of the best one */
     uint32_t starting;      /* a bit for each of the nodes that had not started when the last round began */
@@ -53,6 +52,7 @@ struct pulled_service {
     bool is_listed_in_file;            /* Its nodes need not be in the allowlist. */
     struct pull_preference preference;
     struct timer preference_timer;
+    struct node_set *lost; /* nodes of a pushed service that have left and not returned; may be NULL */
     struct call_args args;
     struct call_args version_args;
     struct arena memory;
@@ -166,8 +166,12 @@ void pull_preference_begin(struct pulled_service *s, struct slice node, struct s
 void pull_preference_add(struct pulled_service *s, struct slice node, bool is_dialled);
 /* Frees the preference, so that the usual order holds. */
 void pull_preference_end(struct pulled_service *s);
-/* Makes the node's return count as news, and ends the wait for it. */
-void pull_preference_node_leaves(struct pulled_service *s, struct slice node);
+/* Makes the node's return count as news, and ends a wait for it. */
+void pull_note_loss(struct pulled_service *s, struct slice node);
+/* Undoes that. */
+void pull_forget_loss(struct pulled_service *s, struct slice node);
+/* Takes the preference and the losses of the service that s replaces. */
+void pull_preference_inherit(struct pulled_service *s, struct pulled_service *old);
 /* Returns whether a link of this node that comes up gives no reason to ask it first. */
 bool pull_preference_ignores(const struct pulled_service *s, struct slice node);
 /* Returns how long a round has to wait for the link of the best node, or 0. */

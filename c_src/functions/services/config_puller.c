@@ -176,10 +176,8 @@ int config_puller_add(struct config_puller *p, const struct service_config *conf
         pulled_service_free(s);
         return rc;
     }
-    if (at < p->count && config->start == PULL_PUSHED) {
-        s->preference = p->services[at]->preference;
-        p->services[at]->preference = (struct pull_preference){0};
-    }
+    if (at < p->count && config->start == PULL_PUSHED)
+        pull_preference_inherit(s, p->services[at]);
     if (at < p->count)
         pulled_service_free(p->services[at]);
     else
@@ -228,6 +226,17 @@ struct slice config_puller_source(const struct config_puller *p, struct slice se
 {
     const struct pulled_service *s = find_pushed(p, service);
     return s && !pull_source_has_left(s) ? slice_str(s->source) : SLICE_NONE;
+}
+
+void config_puller_put_lost(const struct config_puller *p, struct slice service, struct buf *names)
+{
+    const struct pulled_service *s = find_pushed(p, service);
+    for (uint32_t i = 0; s && s->lost && i < s->lost->count; i++) {
+        if (offer_store_node_serves(p->o.store, s->lost->nodes[i]))
+            continue;
+        buf_add_slice(names, s->lost->nodes[i]);
+        buf_putc(names, ' ');
+    }
 }
 
 /* ---- events ---- */

@@ -3,10 +3,12 @@
  *
  * A node that comes up is usually asked first, since it may bring a new release. But a member that has got a push from
  * another one dials all nodes of the service, and their links come in any order. For some seconds such a link is
- * therefore no news, and the nodes that are known to run the release which serves go first.
+ * therefore no news, and the nodes that are known to run the release which serves go first. The return of a node
+ * whose link was lost stays news.
  */
 #include "config_pull.h"
 
+#include "base/log.h"
 #include "base/text.h"
 #include "pull_nodes.h"
 
@@ -14,7 +16,7 @@ enum { PREFERS_US = 10000000, PREFERRED_MAX = 32 /* bits of a mask */, POLL_US =
 
 static bool has(const struct node_set *set, struct slice node)
 {
-    return node_set_find(set, node) < set->count;
+    return set && node_set_find(set, node) < set->count;
 }
 
 static bool is_on(const struct pulled_service *s)
@@ -26,7 +28,6 @@ void pull_preference_end(struct pulled_service *s)
 {
     timer_disarm(s->o->timers, &s->preference_timer);
     node_set_free(s->preference.nodes);
-    node_set_free(s->preference.away);
     s->preference = (struct pull_preference){0};
 }
 
@@ -36,20 +37,17 @@ static bool begin(struct pulled_service *s)
     struct pull_preference *p = &s->preference;
     pull_preference_end(s);
     p->nodes = node_set_new(s->config.service);
-    p->away = node_set_new(s->config.service);
-    p->until_us = p->nodes && p->away ? s->o->timers->now_us + PREFERS_US : 0;
+    p->until_us = p->nodes ? s->o->timers->now_us + PREFERS_US : 0;
     return is_on(s);
 }
 
 void pull_preference_begin(struct pulled_service *s, struct slice node, struct slice away, uint64_t wait_us)
 {
     struct pull_preference *p = &s->preference;
-    bool good = begin(s) && node_set_add(p->nodes, node) == BG_OK;
-    while (good && away.len > 0) {
-        struct slice name = slice_split(&away, ' ');
-        good = !has(s->nodes, name) || node_set_add(p->away, name) == BG_OK;
-    }
-    if (good)
+    while (away.len > 0)
+        pull_note_loss(s, slice_split(&away, ' '));
+    pull_forget_loss(s, node);
+    if (begin(s) && node_set_add(p->nodes, node) == BG_OK)
         p->wait_until_us = s->o->timers->now_us + wait_us;
     else
         pull_preference_end(s);
@@ -65,16 +63,33 @@ void pull_preference_add(struct pulled_service *s, struct slice node, bool is_di
         pull_preference_end(s);
 }
 
-void pull_preference_node_leaves(struct pulled_service *s, struct slice node)
+/* Without memory the node's return is no news for some seconds. */
+void pull_note_loss(struct pulled_service *s, struct slice node)
 {
-    struct pull_preference *p = &s->preference;
-    if (is_on(s) && has(s->nodes, node) && node_set_add(p->away, node) != BG_OK)
-        pull_preference_end(s);
+    if (s->config.start != PULL_PUSHED || !has(s->nodes, node))
+        return;
+    s->lost = s->lost ? s->lost : node_set_new(s->config.service);
+    if (!s->lost || node_set_add(s->lost, node) != BG_OK)
+        log_limited(LOG_ERROR, "config", "no memory for a node", "node=%s", log_text(node));
+}
+
+void pull_forget_loss(struct pulled_service *s, struct slice node)
+{
+    if (has(s->lost, node))
+        node_set_remove(s->lost, node_set_find(s->lost, node));
+}
+
+void pull_preference_inherit(struct pulled_service *s, struct pulled_service *old)
+{
+    s->preference = old->preference;
+    old->preference = (struct pull_preference){0};
+    for (uint32_t i = 0; old->lost && i < old->lost->count; i++)
+        pull_note_loss(s, old->lost->nodes[i]);
 }
 
 bool pull_preference_ignores(const struct pulled_service *s, struct slice node)
 {
-    return is_on(s) && !has(s->preference.away, node);
+    return is_on(s) && !has(s->lost, node);
 }
 
 uint64_t pull_preference_wait_us(const struct pulled_service *s)
@@ -84,7 +99,7 @@ uint64_t pull_preference_wait_us(const struct pulled_service *s)
     if (now_us >= p->wait_until_us)
         return 0;
     struct slice node = p->nodes->nodes[0];
-    bool may_come = has(s->nodes, node) && !has(p->away, node) && pull_allows(s->o, node);
+    bool may_come = has(s->nodes, node) && !has(s->lost, node) && pull_allows(s->o, node);
     return may_come && !offer_store_node_serves(s->o->store, node) ? p->wait_until_us - now_us : 0;
 }
 

@@ -3,7 +3,7 @@
  *
  * The records of a service are a list of {Nodes, Creation, PushConfig, IsLater}, in the order of a snapshot (W-2653).
  * IsLater is true for those after the one that serves. That one has two more fields: the node from which the service is
- * pulled, if any, and the nodes that are away (W-2654).
+ * pulled, if any, and the nodes that have left (W-2654).
  */
 #include "config_receiver_internal.h"
 
@@ -48,22 +48,13 @@ static struct slice pull_source(const struct pushed *p)
     return node.len == 0 && has_origin ? pushed_origin(p) : node;
 }
 
-static void put_away(const struct pushed *p, struct buf *names)
-{
-    for (uint32_t i = 0; p->pulled && i < p->nodes->count; i++) {
-        if (offer_store_node_serves(p->r->o.store, p->nodes->nodes[i]))
-            continue;
-        buf_add_slice(names, p->nodes->nodes[i]);
-        buf_putc(names, ' ');
-    }
-}
-
 static void put_accepted(const struct pushed *p, struct buf *out)
 {
     struct buf names = {0};
     struct buf away = {0};
     pushed_put_pushers(p, &names);
-    put_away(p, &away);
+    if (p->pulled)
+        config_puller_put_lost(p->r->o.puller, p->config.service, &away);
     term_put_tuple(out, 6);
     term_put_binary(out, buf_slice(&names));
     term_put_uint(out, p->creation);

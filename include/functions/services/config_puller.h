@@ -76,6 +76,8 @@ void config_puller_prefer(struct config_puller *p, struct slice service, struct 
 void config_puller_prefer_also(struct config_puller *p, struct slice service, struct slice node, bool is_dialled);
 /* Returns the node whose pulled functions a pushed service has, if it still serves; otherwise an empty text. */
 struct slice config_puller_source(const struct config_puller *p, struct slice service);
+/* Appends the nodes of a pushed service that have left and not returned, each with a blank after it. */
+void config_puller_put_lost(const struct config_puller *p, struct slice service, struct buf *names);
 
 /* What is known of one service, for status and diagnostics (S-060). Borrowed until the loop turns. */
 struct config_puller_status {

@@ -219,6 +219,42 @@ it("pulls from the node that the running members pull from, when a deploy keeps 
   await Promise.all([crash(older), crash(newer)]);
 });
 
+it("pulls on all members from a node that returns just after another one's push (W-2654)", async () => {
+  const [older, replaced] = await Promise.all(["n19", "n20"].map((name) => run.beam(name)));
+  const fields = `${PULLED} ++ [nodes: [:"${older.node}", :"${replaced.node}"]]`;
+  for (const node of [older, replaced]) await supports(node, "lost", "[]");
+  await push(older, a, "lost", 1, "[]", fields);
+  for (const node of [a.node, b.node, "b-w2@127.0.0.1"]) await linked(replaced, { node });
+  await crash(replaced);
+  const losses = (member) => member.lines.filter((line) => /link down.*n20@/.test(line)).length;
+  await eventually(() => losses(a) >= 1 && losses(b) >= 2, "the end of all its links");
+  await push(older, a, "lost", 2, "[]", fields);
+  await allHaveHeard();
+  const newer = await run.beam(replaced.name);
+  await supports(newer, "lost", CLOSED);
+  await allAnswer("lost/f1", 403);
+  await Promise.all([crash(older), crash(newer)]);
+});
+
+it("keeps the newer release on a member that copies from one which still dials an older node (W-2654)", async () => {
+  const text = `${rarePulls()}fleet: chain\nhttp_api: {path: /api}\n`;
+  const [older, newer] = await Promise.all(["n21", "n22"].map((name) => run.beam(name)));
+  const told = await run.gateway(text, { name: "told" });
+  for (const [node, version, more] of [[older, 1, "[]"], [newer, 2, CLOSED]]) {
+    await supports(node, "chain", more);
+    await push(node, told, "chain", version, more, PULLED);
+  }
+  for (const name of ["second", "third"]) await older.run(`Node.set_cookie(:"${name}@127.0.0.1", :later)`);
+  const second = await run.gateway(text, { name: "second" });
+  await told.stop();
+  const third = await run.gateway(text, { name: "third" });
+  await older.run(`Node.set_cookie(:"${third.node}", Node.get_cookie()); Node.connect(:"${third.node}")`);
+  await linked(older, third);
+  await sleep(SETTLED_MS);
+  assert.equal(await statusOf(third, "chain/f1"), 403);
+  await Promise.all([second.stop(), third.stop(), crash(older), crash(newer)]);
+});
+
 it("pulls from a node that has started, when the whole fleet and the first node restart (N-0491)", async () => {
   const text = `${rarePulls()}fleet: whole\nhttp_api: {path: /api}\npush: {snapshot_file: ${run.dir}/whole.pushed}\n`;
   const main = "System.no_halt(true); spawn(&TestNode.main/0)";
