@@ -76,7 +76,9 @@ describe("three gateways behind a balancer", { skip: noNamespaces || lacking("ng
     } finally {
       await cure();
     }
-    await eventually(async () => (await failures({ port: vanished.port })).length === 0, "it serves again");
+    // The first requests may wait for the link while the gateway steps aside. Only later ones show that it is back.
+    for (const what of ["its node answers", "it serves again"])
+      await eventually(async () => (await failures({ port: vanished.port })).length === 0, what);
   });
 
   it("loses nothing when a gateway stops", async () => {
