@@ -446,9 +446,11 @@ it("a cordoned or silent node is the last choice for calls (E-2216)", async (t) 
   assert.equal((await lastAnswer(await ask(gateway, "slow", "last choice"))).result, old.node);
   assert.equal((await ctl(gateway, "uncordon", old.node)).code, 0);
   await both();
+  const shows = (state) => eventually(async () => state.test((await ctl(gateway, "applications")).out), `${state}`);
+  await shows(/ready/); // only a node that was ready becomes silent
   await old.freeze();
   try {
-    await eventually(async () => /silent/.test((await ctl(gateway, "applications")).out), "the node is silent");
+    await shows(/silent/);
     assert.deepEqual(await whereCallsGo(gateway), [svc.node]);
   } finally {
     old.thaw();
