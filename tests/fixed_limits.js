@@ -1,16 +1,16 @@
-// Holds the table of fixed limits in docs/limits.md against the constants of the sources. Each row of the table needs a
-// row here.
+// Holds the fixed limits of docs/limits.md against the constants of the sources. Each row of its table of fixed limits
+// needs a row here, and so does each further limit whose name has a number.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
 
 const read = (file) => fs.readFileSync(path.join(__dirname, "..", file), "utf8");
 
-// The value of a constant that is written as a product of numbers.
+// The value of a constant that is written as a product of numbers, which may be shifted by 20.
 function constant(file, name) {
-  const product = new RegExp(`\\b${name} = (\\d[\\d *]*)[,\\n}/]`).exec(read(file));
+  const product = new RegExp(`\\b${name} = (?:\\(size_t\\))?(\\d[\\d *]*)(<< 20 )?[,\\n}/]`).exec(read(file));
   if (!product) throw new Error(`${file} has no constant ${name}`);
-  return product[1].split("*").reduce((value, factor) => value * factor, 1);
+  return product[1].split("*").reduce((value, factor) => value * factor, product[2] ? 1 << 20 : 1);
 }
 
 const count = (file, name) => constant(file, name).toLocaleString("en");
@@ -53,4 +53,39 @@ for (const what of new Set([...Object.keys(table), ...Object.keys(ROWS)])) {
   if (stated === actual) continue;
   console.log(`docs/limits.md: the fixed limit "${what}" has ${stated}, and the sources have ${actual}`);
   process.exitCode = 1;
+}
+
+const [EXCHANGE, FORWARD] = ["c_src/hosted/hosted_exchange.c", "c_src/hosted/hosted_forward.c"];
+const HEAD = "include/codec/http_head.h";
+
+// The names that the log and the manual give to the further limits.
+const NAMES = [
+  `${MiB("include/hosted/hosted.h", "HOSTED_FRAME_CEILING")} for a socket without max_frame_size`,
+  `Phoenix's ${count("c_src/edge/admission.c", "LINES_BYTES")} bytes for the body of a poll`,
+  `${MiB("c_src/hosted/hosted_flow.c", "HELD_MAX")} of messages that wait for a node`,
+  `a share of ${MiB("c_src/edge/edge.c", "max_held_bytes")} for unfinished messages`,
+  `${count("c_src/hosted/node.h", "NODE_BUSY_MAX")} connects at a time on a node`,
+  `${(constant(EXCHANGE, "ANSWER_WAITS") * constant(EXCHANGE, "WAIT_US")) / 1e6} s for connect/3`,
+  `${count(FORWARD, "SESSION_REQUESTS_MAX")} requests of a long-polling session`,
+  `${count("c_src/net/http2.c", "RESETS_AT_ONCE")} cancelled requests of an HTTP/2 connection`,
+  `${count(HEAD, "HTTP_TARGET_MAX")} bytes for a URL`,
+  `${KiB(HEAD, "HTTP_LINE_MAX")} for a header`,
+  `${KiB("c_src/hosted/hosted_admission.c", "UPGRADE_HEADERS_MAX")} for the headers of a 101`,
+  `${KiB(FORWARD, "RESPONSE_HEADERS_MAX")} for the headers of a socket's response`,
+  `${KiB("include/codec/http_reply.h", "HTTP_REPLY_HEAD_MAX")} for the headers of a page`,
+];
+
+const further = read("docs/limits.md").split("\n### Further limits")[1].split("\n## ")[0];
+const namesIn = {
+  "docs/limits.md": further.matchAll(/^\| ([^|]*\d[^|]*) \|/gm),
+  "include/base/limit.h": read("include/base/limit.h").split("define LIMIT_OTHER_ROWS")[1]
+    .matchAll(/X\(\w+, \w+, "([^"]*\d[^"]*)"/g),
+};
+for (const [file, matches] of Object.entries(namesIn)) {
+  const names = [...matches].map((match) => match[1]);
+  for (const name of new Set([...names, ...NAMES])) {
+    if (names.includes(name) && NAMES.includes(name)) continue;
+    console.log(`${file}: the limit "${name}" ${NAMES.includes(name) ? "is missing" : "does not fit the constants"}`);
+    process.exitCode = 1;
+  }
 }
