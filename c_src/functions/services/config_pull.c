@@ -300,20 +300,21 @@ static bool waits_for_start(struct pulled_service *s, struct slice node)
     return timer_arm_in(s->o->timers, &s->starting_timer, STARTING_POLL_US) == BG_OK;
 }
 
-/* A node that comes up is asked before the others. A running round is left alone: it may be asking that node. */
-static void on_node(void *owner, struct slice node)
+/* A running round is left alone: it may be asking that node. */
+void pulled_service_node_comes(struct pulled_service *s, struct slice node)
 {
-    struct pulled_service *s = owner;
+    pull_note_link(s, node);
     if (s->state == PULL_IDLE && !timer_armed(&s->timer))
         return; /* it is being added, and has nodes that are up already */
     if (pull_preference_ignores(s, node)) {
+        pull_note_loss(s, node, false);
         pulled_service_pull(s, false);
         return;
     }
     if (waits_for_start(s, node))
         return;
-    pull_preference_end(s);
-    pull_forget_loss(s, node);
+    pull_preference_promote(s, node);
+    pull_note_loss(s, node, false);
     slice_cstr(node, s->newcomer, sizeof(s->newcomer));
     s->young = 0;
     if (s->state == PULL_IDLE)
@@ -322,13 +323,18 @@ static void on_node(void *owner, struct slice node)
         s->came_up = true;
 }
 
+static void on_node(void *owner, struct slice node)
+{
+    pulled_service_node_comes(owner, node);
+}
+
 static void on_starting_timer(struct timer *t)
 {
     struct pulled_service *s = container_of(t, struct pulled_service, starting_timer);
     char node[PULL_NAME_MAX];
     memcpy(node, s->starting, sizeof(node));
     if (serves(s, slice_str(node)))
-        on_node(s, slice_str(node));
+        pulled_service_node_comes(s, slice_str(node));
 }
 
 bool pulled_service_has_node(const struct pulled_service *s)
@@ -345,7 +351,7 @@ void pulled_service_node_leaves(struct pulled_service *s, struct slice node)
 {
     bool pushed_there = !s->source[0] && s->config.start == PULL_PUSHED && node_set_find(s->nodes, node) < s->nodes->count;
     bool being_asked = s->state != PULL_IDLE && slice_eq(node, pull_node(s));
-    pull_note_loss(s, node);
+    pull_note_loss(s, node, true);
     if (!(slice_is(node, s->source) || pushed_there || being_asked) || !pulled_service_has_node(s))
         return;
     s->replacing = true;
@@ -423,7 +429,7 @@ struct pulled_service *pulled_service_new(const struct config_puller_options *o,
     buf_init(&s->new_version, PULL_VERSION_MAX);
     buf_init(&s->version, PULL_VERSION_MAX);
     buf_init(&s->list, LIST_MAX);
-    if (copy_config(s, config) && copy_nodes(s, config))
+    if (copy_config(s, config) && copy_nodes(s, config) && pull_seen_init(s))
         return s;
     pulled_service_free(s);
     return NULL;
@@ -442,7 +448,7 @@ void pulled_service_free(struct pulled_service *s)
     buf_fini(&s->list);
     node_set_free(s->asked);
     pull_preference_end(s);
-    node_set_free(s->lost);
+    free(s->seen);
     pull_nodes_free(s->nodes_function);
     function_nodes_fini(&s->supporters);
     arena_fini(&s->memory);

@@ -37,10 +37,18 @@ struct call_args {
 
 /* The nodes that are asked first while the links of a pushed service come up. All zero is none. */
 struct pull_preference {
-    struct node_set *nodes; /* best first; at least one */
+    struct node_set *nodes; /* at least one; a pull waits for the link of the first */
+    uint32_t best;          /* index of the one that is asked first */
     uint64_t until_us;
-    uint64_t wait_until_us; /* end of the wait for the link of the best one */
+    uint64_t wait_until_us; /* end of that wait */
     uint32_t starting;      /* a bit for each of the nodes that had not started when the last round began */
+};
+
+/* What is known of a node of a pushed service. */
+struct seen_node {
+    uint32_t creation; /* of its last link; 0: none yet */
+    bool is_lost;      /* a link that has ended, and no return since */
+    bool is_outdated;  /* no restart and no push since another node's push of a new version */
 };
 
 struct pulled_service {
@@ -52,7 +60,7 @@ struct pulled_service {
     bool is_listed_in_file;            /* Its nodes need not be in the allowlist. */
     struct pull_preference preference;
     struct timer preference_timer;
-    struct node_set *lost; /* nodes of a pushed service that have left and not returned; may be NULL */
+    struct seen_node *seen; /* one for each of the nodes of a pushed service; otherwise NULL */
     struct call_args args;
     struct call_args version_args;
     struct arena memory;
@@ -118,6 +126,8 @@ struct pulled_service *pulled_service_new(const struct config_puller_options *o,
 void pulled_service_free(struct pulled_service *s);
 /* Begins a round, or, during one, asks for another. */
 void pulled_service_pull(struct pulled_service *s, bool force);
+/* The node's link is up. It is asked before the others, if it may bring something new. */
+void pulled_service_node_comes(struct pulled_service *s, struct slice node);
 /* The node has begun to stop or has gone. If it delivered the functions, they are pulled from another one (N-048). */
 void pulled_service_node_leaves(struct pulled_service *s, struct slice node);
 /* Whether one of its nodes is connected and not stopping. */
@@ -166,19 +176,33 @@ void pull_preference_begin(struct pulled_service *s, struct slice node, struct s
 void pull_preference_add(struct pulled_service *s, struct slice node, bool is_dialled);
 /* Frees the preference, so that the usual order holds. */
 void pull_preference_end(struct pulled_service *s);
-/* Makes the node's return count as news, and ends a wait for it. */
-void pull_note_loss(struct pulled_service *s, struct slice node);
-/* Undoes that. */
-void pull_forget_loss(struct pulled_service *s, struct slice node);
-/* Takes the preference and the losses of the service that s replaces. */
+/* Makes the node the first choice, if there is a preference. */
+void pull_preference_promote(struct pulled_service *s, struct slice node);
+/* Takes the preference of the service that s replaces, and what that knew of its nodes. */
 void pull_preference_inherit(struct pulled_service *s, struct pulled_service *old);
 /* Returns whether a link of this node that comes up gives no reason to ask it first. */
 bool pull_preference_ignores(const struct pulled_service *s, struct slice node);
-/* Returns how long a round has to wait for the link of the best node, or 0. */
+/* Returns how long a round has to wait for the link of the first node, or 0. */
 uint64_t pull_preference_wait_us(const struct pulled_service *s);
 /* Appends the preferred nodes that serve, those that have started first. Another round follows when one of the others
  * has started. Returns false without memory. */
 bool pull_preference_put(struct pulled_service *s, struct node_set *order);
+
+/* ---- pull_returns.c ---- */
+
+/* Begins to follow the nodes, if the service is pushed. Returns false without memory. */
+bool pull_seen_init(struct pulled_service *s) MUST_CHECK;
+/* Copies what the service that s replaces knew of the nodes that s has too. */
+void pull_seen_inherit(struct pulled_service *s, const struct pulled_service *old);
+/* Notes that the node's link is up. A node that has restarted is not outdated. */
+void pull_note_link(struct pulled_service *s, struct slice node);
+/* Notes that the node has left, or that its return has been dealt with. */
+void pull_note_loss(struct pulled_service *s, struct slice node, bool is_lost);
+/* Is config_puller_note_push() for one service. */
+void pull_note_push(struct pulled_service *s, struct slice node, bool is_new_version);
+/* Return the members of that name in struct seen_node, or false for a node that is not followed. */
+bool pull_is_lost(const struct pulled_service *s, struct slice node);
+bool pull_is_outdated(const struct pulled_service *s, struct slice node);
 
 /* ---- pull_error.c ---- */
 

@@ -222,19 +222,27 @@ void config_puller_prefer_also(struct config_puller *p, struct slice service, st
         pull_preference_add(s, node, is_dialled);
 }
 
+void config_puller_note_push(struct config_puller *p, struct slice service, struct slice node, bool is_new_version)
+{
+    struct pulled_service *s = find_pushed(p, service);
+    if (s)
+        pull_note_push(s, node, is_new_version);
+}
+
 struct slice config_puller_source(const struct config_puller *p, struct slice service)
 {
     const struct pulled_service *s = find_pushed(p, service);
     return s && !pull_source_has_left(s) ? slice_str(s->source) : SLICE_NONE;
 }
 
-void config_puller_put_lost(const struct config_puller *p, struct slice service, struct buf *names)
+void config_puller_put_awaited(const struct config_puller *p, struct slice service, struct buf *names)
 {
     const struct pulled_service *s = find_pushed(p, service);
-    for (uint32_t i = 0; s && s->lost && i < s->lost->count; i++) {
-        if (offer_store_node_serves(p->o.store, s->lost->nodes[i]))
+    for (uint32_t i = 0; s && i < s->nodes->count; i++) {
+        struct slice node = s->nodes->nodes[i];
+        if (!slice_is(node, s->newcomer) && (!pull_is_lost(s, node) || pull_is_outdated(s, node)))
             continue;
-        buf_add_slice(names, s->lost->nodes[i]);
+        buf_add_slice(names, node);
         buf_putc(names, ' ');
     }
 }

@@ -331,10 +331,12 @@ static void take_over(const struct push *p, struct pushed *old)
 }
 
 /* W-2654. The node of an old push may be gone for good. */
-static void prefer_pusher(const struct push *p)
+static void prefer_pusher(const struct push *p, const struct pushed *old)
 {
     if (!p->now->pulled)
         return;
+    config_puller_note_push(p->r->o.puller, p->config.service, p->node,
+                            old && !slice_eq(old->config.version, p->config.version));
     if (p->replaces)
         config_puller_prefer_also(p->r->o.puller, p->config.service, p->node, false);
     else
@@ -363,7 +365,7 @@ static void accepted(struct push *p)
     if (old && old->pulled != now->pulled)
         p->offer.removed += pushed_remove_functions(r, now->config.service, old->pulled);
     pushed_follow_pull(r, now);
-    prefer_pusher(p);
+    prefer_pusher(p, old);
     now->nodes->is_pushed = true;
     node_set_start(now->nodes, r->o.nodes, NULL);
     node_set_watch(now->nodes, on_node, now);
@@ -388,6 +390,8 @@ static void accepted(struct push *p)
 static void skip(struct push *p, struct pushed *old)
 {
     pushed_join(p->r, old, p->node);
+    if (!p->joins)
+        config_puller_note_push(p->r->o.puller, p->config.service, p->node, false);
     if (old->pulled && !p->joins)
         config_puller_prefer_also(p->r->o.puller, p->config.service, p->node,
                                   p->is_copy && !offer_store_node_serves(p->r->o.store, p->node));

@@ -4,11 +4,10 @@
  * A node that comes up is usually asked first, since it may bring a new release. But a member that has got a push from
  * another one dials all nodes of the service, and their links come in any order. For some seconds such a link is
  * therefore no news, and the nodes that are known to run the release which serves go first. The return of a node
- * whose link was lost stays news.
+ * whose link was lost stays news, unless that node is outdated.
  */
 #include "config_pull.h"
 
-#include "base/log.h"
 #include "base/text.h"
 #include "pull_nodes.h"
 
@@ -16,7 +15,7 @@ enum { PREFERS_US = 10000000, PREFERRED_MAX = 32 /* bits of a mask */, POLL_US =
 
 static bool has(const struct node_set *set, struct slice node)
 {
-    return set && node_set_find(set, node) < set->count;
+    return node_set_find(set, node) < set->count;
 }
 
 static bool is_on(const struct pulled_service *s)
@@ -44,13 +43,17 @@ static bool begin(struct pulled_service *s)
 void pull_preference_begin(struct pulled_service *s, struct slice node, struct slice away, uint64_t wait_us)
 {
     struct pull_preference *p = &s->preference;
-    while (away.len > 0)
-        pull_note_loss(s, slice_split(&away, ' '));
-    pull_forget_loss(s, node);
+    pull_note_loss(s, node, false);
     if (begin(s) && node_set_add(p->nodes, node) == BG_OK)
         p->wait_until_us = s->o->timers->now_us + wait_us;
     else
         pull_preference_end(s);
+    while (away.len > 0) {
+        struct slice lost = slice_split(&away, ' ');
+        pull_note_loss(s, lost, !slice_eq(lost, node));
+        if (pull_is_lost(s, lost) && offer_store_node_serves(s->o->store, lost))
+            pulled_service_node_comes(s, lost);
+    }
 }
 
 void pull_preference_add(struct pulled_service *s, struct slice node, bool is_dialled)
@@ -63,33 +66,26 @@ void pull_preference_add(struct pulled_service *s, struct slice node, bool is_di
         pull_preference_end(s);
 }
 
-/* Without memory the node's return is no news for some seconds. */
-void pull_note_loss(struct pulled_service *s, struct slice node)
+void pull_preference_promote(struct pulled_service *s, struct slice node)
 {
-    if (s->config.start != PULL_PUSHED || !has(s->nodes, node))
-        return;
-    s->lost = s->lost ? s->lost : node_set_new(s->config.service);
-    if (!s->lost || node_set_add(s->lost, node) != BG_OK)
-        log_limited(LOG_ERROR, "config", "no memory for a node", "node=%s", log_text(node));
-}
-
-void pull_forget_loss(struct pulled_service *s, struct slice node)
-{
-    if (has(s->lost, node))
-        node_set_remove(s->lost, node_set_find(s->lost, node));
+    struct pull_preference *p = &s->preference;
+    pull_preference_add(s, node, false);
+    if (is_on(s) && has(p->nodes, node))
+        p->best = node_set_find(p->nodes, node);
+    else
+        pull_preference_end(s);
 }
 
 void pull_preference_inherit(struct pulled_service *s, struct pulled_service *old)
 {
     s->preference = old->preference;
     old->preference = (struct pull_preference){0};
-    for (uint32_t i = 0; old->lost && i < old->lost->count; i++)
-        pull_note_loss(s, old->lost->nodes[i]);
+    pull_seen_inherit(s, old);
 }
 
 bool pull_preference_ignores(const struct pulled_service *s, struct slice node)
 {
-    return is_on(s) && !has(s->lost, node);
+    return pull_is_outdated(s, node) || (is_on(s) && !pull_is_lost(s, node));
 }
 
 uint64_t pull_preference_wait_us(const struct pulled_service *s)
@@ -99,7 +95,7 @@ uint64_t pull_preference_wait_us(const struct pulled_service *s)
     if (now_us >= p->wait_until_us)
         return 0;
     struct slice node = p->nodes->nodes[0];
-    bool may_come = has(s->nodes, node) && !has(s->lost, node) && pull_allows(s->o, node);
+    bool may_come = has(s->nodes, node) && !pull_is_lost(s, node) && pull_allows(s->o, node);
     return may_come && !offer_store_node_serves(s->o->store, node) ? p->wait_until_us - now_us : 0;
 }
 
@@ -132,7 +128,7 @@ bool pull_preference_put(struct pulled_service *s, struct node_set *order)
     if (s->preference.starting && nodes->count > 1)
         timer_arm_in(s->o->timers, &s->preference_timer, POLL_US);
     for (uint32_t i = 0; is_on(s) && i < 2 * nodes->count; i++) {
-        struct slice node = nodes->nodes[i % nodes->count];
+        struct slice node = nodes->nodes[(s->preference.best + i) % nodes->count];
         bool its_turn =
             i < nodes->count ? call_node_ready(&s->o->store->call, node) : offer_store_node_serves(s->o->store, node);
         if (its_turn && has(s->nodes, node) && pull_allows(s->o, node) && node_set_add(order, node) != BG_OK)

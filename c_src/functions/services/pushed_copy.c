@@ -3,7 +3,7 @@
  *
  * The records of a service are a list of {Nodes, Creation, PushConfig, IsLater}, in the order of a snapshot (W-2653).
  * IsLater is true for those after the one that serves. That one has two more fields: the node from which the service is
- * pulled, if any, and the nodes that have left (W-2654).
+ * pulled, if any, and the nodes that may bring something new (W-2654).
  */
 #include "config_receiver_internal.h"
 
@@ -54,7 +54,7 @@ static void put_accepted(const struct pushed *p, struct buf *out)
     struct buf away = {0};
     pushed_put_pushers(p, &names);
     if (p->pulled)
-        config_puller_put_lost(p->r->o.puller, p->config.service, &away);
+        config_puller_put_awaited(p->r->o.puller, p->config.service, &away);
     term_put_tuple(out, 6);
     term_put_binary(out, buf_slice(&names));
     term_put_uint(out, p->creation);

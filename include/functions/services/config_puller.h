@@ -69,15 +69,20 @@ int config_puller_add(struct config_puller *p, const struct service_config *s, s
 int config_puller_delete(struct config_puller *p, struct slice service);
 
 /* W-2654: for 10 s a pushed service is pulled from this node first, and a pull waits up to wait_us for its link. away has
- * the nodes, with blanks between, whose coming up ends that. An empty node ends it at once. Other services ignore it. */
+ * the nodes, with blanks between, that go before it once they are up. An empty node ends that at once. Other services
+ * ignore it. */
 void config_puller_prefer(struct config_puller *p, struct slice service, struct slice node, struct slice away,
                           uint64_t wait_us);
 /* Makes the node a further choice in those 10 s. With is_dialled, they begin if they do not run. */
 void config_puller_prefer_also(struct config_puller *p, struct slice service, struct slice node, bool is_dialled);
+/* W-2655: the node has pushed the version that serves. With is_new_version, the links of the service's other nodes are
+ * no reason to ask them first, until they push too or restart. */
+void config_puller_note_push(struct config_puller *p, struct slice service, struct slice node, bool is_new_version);
 /* Returns the node whose pulled functions a pushed service has, if it still serves; otherwise an empty text. */
 struct slice config_puller_source(const struct config_puller *p, struct slice service);
-/* Appends the nodes of a pushed service that have left and not returned, each with a blank after it. */
-void config_puller_put_lost(const struct config_puller *p, struct slice service, struct buf *names);
+/* Appends the nodes of a pushed service that may bring something new, each with a blank after it: those that have left
+ * and are not outdated, and the one that has come up and not answered yet. */
+void config_puller_put_awaited(const struct config_puller *p, struct slice service, struct buf *names);
 
 /* What is known of one service, for status and diagnostics (S-060). Borrowed until the loop turns. */
 struct config_puller_status {

@@ -255,6 +255,98 @@ it("keeps the newer release on a member that copies from one which still dials a
   await Promise.all([second.stop(), third.stop(), crash(older), crash(newer)]);
 });
 
+// A node and a gateway cannot connect while they disagree about the cookie.
+const cut = (node, gateway) =>
+  node.run(`Node.set_cookie(:"${gateway.node}", :later); Node.disconnect(:"${gateway.node}")`);
+const heal = (node, gateway) =>
+  node.run(`Node.set_cookie(:"${gateway.node}", Node.get_cookie()); Node.connect(:"${gateway.node}")`);
+const memberOf = (fleet, name) => run.gateway(`${rarePulls()}fleet: ${fleet}\nhttp_api: {path: /api}\n`, { name });
+const lossesOf = (gateway, node) => gateway.lines.filter((line) => /link down/.test(line) && line.includes(node.node));
+
+it("keeps the newer release when the link of an older node returns after the push (W-2655)", async () => {
+  const [older, newer] = await Promise.all(["n23", "n24"].map((name) => run.beam(name)));
+  const [told, parted] = [await memberOf("split", "told"), await memberOf("split", "parted")];
+  const single = await start("single");
+  const gateways = [told, parted, single];
+  const fields = `${PULLED} ++ [nodes: [:"${older.node}", :"${newer.node}"]]`;
+  await supports(older, "split", "[]");
+  await supports(newer, "split", CLOSED);
+  for (const gateway of [told, single]) await push(older, gateway, "split", 1, "[]", fields);
+  for (const [node, member] of [[older, told], [older, parted], [newer, parted]]) {
+    await linked(node, member);
+    await cut(node, member);
+    await eventually(() => lossesOf(member, node).length > 0, `${member.name} loses ${node.name}`);
+  }
+  for (const gateway of [told, single]) await push(newer, gateway, "split", 2, CLOSED, fields);
+  await allAnswer("split/f1", 403, gateways);
+  await cut(older, single);
+  await eventually(() => lossesOf(single, older).length > 0, "a loss after the push");
+  await heal(newer, parted);
+  for (const gateway of gateways) await heal(older, gateway);
+  await sleep(SETTLED_MS);
+  for (const gateway of gateways) assert.equal(await statusOf(gateway, "split/f1"), 403, gateway.name);
+  await Promise.all([...gateways.map((gateway) => gateway.stop()), crash(older), crash(newer)]);
+});
+
+// Returns a node that has the newer release under the name of this one, and that the gateway has not got back.
+async function restartUnseen(node, gateway, service, flags = "") {
+  await crash(node);
+  await eventually(() => lossesOf(gateway, node).length > 0, `${gateway.name} loses ${node.name}`);
+  const again = await run.beam(node.name, { flags: `-setcookie ${gateway.node} later ${flags}` });
+  await supports(again, service, CLOSED);
+  return again;
+}
+
+it("keeps the newer release on a new member whose link to an older node follows a node's return (W-2654)", async () => {
+  const [older, newer, replaced] = await Promise.all(["n25", "n26", "n27"].map((name) => run.beam(name)));
+  const peer = await memberOf("three", "peer");
+  for (const [node, version, more] of [[older, 1, "[]"], [replaced, 1, "[]"], [newer, 2, CLOSED]]) {
+    await supports(node, "three", more);
+    await push(node, peer, "three", version, more, PULLED);
+  }
+  const again = await restartUnseen(replaced, peer, "three", "-setcookie joiner@127.0.0.1 later");
+  await cut(older, { node: "joiner@127.0.0.1" });
+  const joiner = await memberOf("three", "joiner");
+  for (const node of [again, older]) {
+    await heal(node, joiner);
+    await sleep(SETTLED_MS);
+    assert.equal(await statusOf(joiner, "three/f1"), 403, node.name);
+  }
+  await Promise.all([peer.stop(), joiner.stop(), crash(older), crash(newer), crash(again)]);
+});
+
+it("pulls on a new member from a restarted node that it reaches before its peer does (W-2654)", async () => {
+  const [older, replaced] = await Promise.all(["n28", "n29"].map((name) => run.beam(name)));
+  const peer = await memberOf("early", "peer");
+  for (const node of [older, replaced]) {
+    await supports(node, "early", "[]");
+    await push(node, peer, "early", 1, "[]", PULLED);
+  }
+  const again = await restartUnseen(replaced, peer, "early");
+  await again.run(`spawn(fn -> for _ <- 1..1000, do: {Node.connect(:"joiner@127.0.0.1"), Process.sleep(20)} end)`);
+  const joiner = await whileStopped(peer, () => memberOf("early", "joiner"));
+  await heal(again, peer);
+  await allAnswer("early/f1", 403, [peer, joiner]);
+  await Promise.all([peer.stop(), joiner.stop(), crash(older), crash(again)]);
+});
+
+it("pulls on a new member from a restarted node that has not answered its peer yet (W-2654)", async () => {
+  const [older, replaced] = await Promise.all(["n30", "n31"].map((name) => run.beam(name)));
+  const peer = await memberOf("booting", "peer");
+  for (const node of [older, replaced]) {
+    await supports(node, "booting", "[]");
+    await push(node, peer, "booting", 1, "[]", PULLED);
+  }
+  await crash(replaced);
+  const again = await run.beam(replaced.name);
+  await heal(again, peer);
+  const joiner = await memberOf("booting", "joiner");
+  await linked(again, joiner);
+  await supports(again, "booting", CLOSED);
+  await allAnswer("booting/f1", 403, [peer, joiner]);
+  await Promise.all([peer.stop(), joiner.stop(), crash(older), crash(again)]);
+});
+
 it("pulls from a node that has started, when the whole fleet and the first node restart (N-0491)", async () => {
   const text = `${rarePulls()}fleet: whole\nhttp_api: {path: /api}\npush: {snapshot_file: ${run.dir}/whole.pushed}\n`;
   const main = "System.no_halt(true); spawn(&TestNode.main/0)";
