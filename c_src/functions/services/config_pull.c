@@ -204,11 +204,12 @@ void pull_unchanged(struct pulled_service *s, const char *by)
 enum { STARTING_POLL_US = 100 * 1000 };
 
 /* Who has answered before does so again, unless somebody may bring something new. Nodes that are starting come later, and
- * those that are stopping or away last (N-049). NULL without memory. */
+ * those that are stopping, away (N-049) or outdated (W-2655) last. NULL without memory. */
 static struct node_set *nodes_in_order(struct pulled_service *s)
 {
     const struct node_set *all = s->nodes;
     uint32_t first = node_set_find(all, slice_str(s->newcomer[0] ? s->newcomer : s->delivered_by));
+    bool has_current = pull_source_is_current(s);
     struct node_set *order = node_set_new(s->config.service);
     if (order && !pull_preference_put(s, order)) {
         node_set_free(order);
@@ -218,6 +219,7 @@ static struct node_set *nodes_in_order(struct pulled_service *s)
         struct slice node = all->nodes[(first + i) % all->count];
         bool its_turn = i < all->count ? call_node_ready(&s->o->store->call, node)
                                        : i >= 2 * all->count || offer_store_node_serves(s->o->store, node);
+        its_turn = its_turn && (i >= 2 * all->count || !has_current || !pull_is_outdated(s, node));
         if (its_turn && (s->is_listed_in_file || pull_allows(s->o, node)) && node_set_add(order, node) != BG_OK) {
             node_set_free(order);
             return NULL;
@@ -301,26 +303,30 @@ static bool waits_for_start(struct pulled_service *s, struct slice node)
 }
 
 /* A running round is left alone: it may be asking that node. */
-void pulled_service_node_comes(struct pulled_service *s, struct slice node)
+static void ask_first(struct pulled_service *s, struct slice node)
 {
-    pull_note_link(s, node);
-    if (s->state == PULL_IDLE && !timer_armed(&s->timer))
-        return; /* it is being added, and has nodes that are up already */
-    if (pull_preference_ignores(s, node)) {
-        pull_note_loss(s, node, false);
-        pulled_service_pull(s, false);
-        return;
-    }
     if (waits_for_start(s, node))
         return;
     pull_preference_promote(s, node);
-    pull_note_loss(s, node, false);
     slice_cstr(node, s->newcomer, sizeof(s->newcomer));
     s->young = 0;
     if (s->state == PULL_IDLE)
         pulled_service_pull(s, false);
     else
         s->came_up = true;
+}
+
+void pulled_service_node_comes(struct pulled_service *s, struct slice node)
+{
+    if (s->state == PULL_IDLE && !timer_armed(&s->timer))
+        return; /* it is being added, and has nodes that are up already */
+    pull_note_link(s, node);
+    bool is_news = !pull_preference_ignores(s, node);
+    pull_note_loss(s, node, false);
+    if (is_news)
+        ask_first(s, node);
+    else
+        pulled_service_pull(s, false);
 }
 
 static void on_node(void *owner, struct slice node)
@@ -334,7 +340,7 @@ static void on_starting_timer(struct timer *t)
     char node[PULL_NAME_MAX];
     memcpy(node, s->starting, sizeof(node));
     if (serves(s, slice_str(node)))
-        pulled_service_node_comes(s, slice_str(node));
+        ask_first(s, slice_str(node));
 }
 
 bool pulled_service_has_node(const struct pulled_service *s)

@@ -196,13 +196,15 @@ bool pull_seen_init(struct pulled_service *s) MUST_CHECK;
 void pull_seen_inherit(struct pulled_service *s, const struct pulled_service *old);
 /* Notes that the node's link is up. A node that has restarted is not outdated. */
 void pull_note_link(struct pulled_service *s, struct slice node);
-/* Notes that the node has left, or that its return has been dealt with. */
+/* Notes that the node has left, or that it is back. */
 void pull_note_loss(struct pulled_service *s, struct slice node, bool is_lost);
 /* Is config_puller_note_push() for one service. */
 void pull_note_push(struct pulled_service *s, struct slice node, bool is_new_version);
 /* Return the members of that name in struct seen_node, or false for a node that is not followed. */
 bool pull_is_lost(const struct pulled_service *s, struct slice node);
 bool pull_is_outdated(const struct pulled_service *s, struct slice node);
+/* Returns whether the service is pushed, and has its functions from a node that serves and is not outdated. */
+bool pull_source_is_current(const struct pulled_service *s);
 
 /* ---- pull_error.c ---- */
 

@@ -240,7 +240,8 @@ void config_puller_put_awaited(const struct config_puller *p, struct slice servi
     const struct pulled_service *s = find_pushed(p, service);
     for (uint32_t i = 0; s && i < s->nodes->count; i++) {
         struct slice node = s->nodes->nodes[i];
-        if (!slice_is(node, s->newcomer) && (!pull_is_lost(s, node) || pull_is_outdated(s, node)))
+        bool is_new = slice_is(node, s->newcomer) || (timer_armed(&s->starting_timer) && slice_is(node, s->starting));
+        if (!is_new && (!pull_is_lost(s, node) || pull_is_outdated(s, node)))
             continue;
         buf_add_slice(names, node);
         buf_putc(names, ' ');

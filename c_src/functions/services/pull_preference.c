@@ -85,7 +85,9 @@ void pull_preference_inherit(struct pulled_service *s, struct pulled_service *ol
 
 bool pull_preference_ignores(const struct pulled_service *s, struct slice node)
 {
-    return pull_is_outdated(s, node) || (is_on(s) && !pull_is_lost(s, node));
+    if (is_on(s))
+        return pull_is_outdated(s, node) || !pull_is_lost(s, node);
+    return pull_is_outdated(s, node) && pull_source_is_current(s);
 }
 
 uint64_t pull_preference_wait_us(const struct pulled_service *s)

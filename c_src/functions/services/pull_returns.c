@@ -72,3 +72,12 @@ bool pull_is_outdated(const struct pulled_service *s, struct slice node)
     const struct seen_node *n = find(s, node);
     return n && n->is_outdated;
 }
+
+/* Until the first pull, the functions are those of the push, whose node is the first. */
+bool pull_source_is_current(const struct pulled_service *s)
+{
+    if (!s->seen || s->nodes->count == 0)
+        return false;
+    struct slice source = s->source[0] ? slice_str(s->source) : s->nodes->nodes[0];
+    return !pull_is_outdated(s, source) && offer_store_node_serves(s->o->store, source);
+}

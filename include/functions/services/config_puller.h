@@ -81,7 +81,7 @@ void config_puller_note_push(struct config_puller *p, struct slice service, stru
 /* Returns the node whose pulled functions a pushed service has, if it still serves; otherwise an empty text. */
 struct slice config_puller_source(const struct config_puller *p, struct slice service);
 /* Appends the nodes of a pushed service that may bring something new, each with a blank after it: those that have left
- * and are not outdated, and the one that has come up and not answered yet. */
+ * and are not outdated, and those that have come up and not answered yet. */
 void config_puller_put_awaited(const struct config_puller *p, struct slice service, struct buf *names);
 
 /* What is known of one service, for status and diagnostics (S-060). Borrowed until the loop turns. */

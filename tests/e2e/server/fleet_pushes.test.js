@@ -260,7 +260,10 @@ const cut = (node, gateway) =>
   node.run(`Node.set_cookie(:"${gateway.node}", :later); Node.disconnect(:"${gateway.node}")`);
 const heal = (node, gateway) =>
   node.run(`Node.set_cookie(:"${gateway.node}", Node.get_cookie()); Node.connect(:"${gateway.node}")`);
-const memberOf = (fleet, name) => run.gateway(`${rarePulls()}fleet: ${fleet}\nhttp_api: {path: /api}\n`, { name });
+const memberOf = (fleet, name) =>
+  run.gateway(`${rarePulls()}fleet: ${fleet}\ncontrol: {socket: ${run.dir}/${name}.sock}\nhttp_api: {path: /api}\n`, {
+    name,
+  });
 const lossesOf = (gateway, node) => gateway.lines.filter((line) => /link down/.test(line) && line.includes(node.node));
 
 it("keeps the newer release when the link of an older node returns after the push (W-2655)", async () => {
@@ -347,11 +350,74 @@ it("pulls on a new member from a restarted node that has not answered its peer y
   await Promise.all([peer.stop(), joiner.stop(), crash(older), crash(again)]);
 });
 
+// Other nodes of the harness never finish their start.
+async function startedNode(name) {
+  const node = await run.beam(name, { main: "System.no_halt(true); spawn(&TestNode.main/0)" });
+  await eventually(async () => (await node.run(":init.get_status()")) === "{:started, :started}", "its start");
+  return node;
+}
+
+it("does not name a node as lost that has returned and pushed while it starts (W-2654)", async () => {
+  const [source, replaced] = await Promise.all(["n32", "n33"].map(startedNode));
+  const peer = await memberOf("stale", "peer");
+  for (const node of [source, replaced]) {
+    await supports(node, "stale", "[]");
+    await push(node, peer, "stale", 1, "[]", PULLED);
+  }
+  await ctl(peer, "pull", "stale");
+  await crash(replaced);
+  await eventually(() => lossesOf(peer, replaced).length > 0, "the loss");
+  const main = `System.no_halt(true); spawn(&TestNode.main/0); Process.register(self(), :boot); receive do: (_ -> :ok)`;
+  const again = await run.beam(replaced.name, { main });
+  await supports(again, "stale", "[]");
+  await push(again, peer, "stale", 2, "[]", PULLED);
+  await again.run("send(:boot, :go)");
+  await crash(source);
+  const newer = await startedNode(source.name);
+  await supports(newer, "stale", CLOSED);
+  await heal(newer, peer);
+  await allAnswer("stale/f1", 403, [peer]);
+  const joiner = await memberOf("stale", "joiner");
+  await linked(again, joiner);
+  await sleep(SETTLED_MS);
+  assert.equal(await statusOf(joiner, "stale/f1"), 403);
+  await Promise.all([peer.stop(), joiner.stop(), crash(newer), crash(again)]);
+});
+
+it("pulls from an outdated node that returns, once the last pusher is gone (W-2655)", async () => {
+  const [kept, undone, wrong] = await Promise.all(["n34", "n35", "n36"].map((name) => run.beam(name)));
+  const single = await start("single");
+  for (const [node, version, more] of [[kept, 1, CLOSED], [undone, 2, "[]"], [wrong, 2, "[]"], [undone, 1, CLOSED]]) {
+    await supports(node, "undone", more);
+    await push(node, single, "undone", version, more, PULLED);
+  }
+  await cut(kept, single);
+  await eventually(() => lossesOf(single, kept).length > 0, "the loss");
+  await crash(undone);
+  await allAnswer("undone/f1", 200, [single]);
+  await heal(kept, single);
+  await allAnswer("undone/f1", 403, [single]);
+  await Promise.all([single.stop(), crash(kept), crash(wrong)]);
+});
+
+it("keeps the release of a pusher that still starts, when an older node ends (W-2655)", async () => {
+  const [ending, older, newer] = await Promise.all([startedNode("n37"), startedNode("n38"), run.beam("n39")]);
+  const single = await start("single");
+  for (const [node, version, more] of [[ending, 1, "[]"], [older, 1, "[]"], [newer, 2, CLOSED]]) {
+    await supports(node, "slow", more);
+    await push(node, single, "slow", version, more, PULLED);
+  }
+  await crash(ending);
+  await single.waitLine(/functions pulled.*service="slow"/);
+  assert.equal(await statusOf(single, "slow/f1"), 403);
+  await ctl(single, "pull", "slow");
+  assert.equal(await statusOf(single, "slow/f1"), 403);
+  await Promise.all([single.stop(), crash(older), crash(newer)]);
+});
+
 it("pulls from a node that has started, when the whole fleet and the first node restart (N-0491)", async () => {
   const text = `${rarePulls()}fleet: whole\nhttp_api: {path: /api}\npush: {snapshot_file: ${run.dir}/whole.pushed}\n`;
-  const main = "System.no_halt(true); spawn(&TestNode.main/0)";
-  const [first, started] = await Promise.all([run.beam("n16"), run.beam("n17", { main })]);
-  await eventually(async () => (await started.run(":init.get_status()")) === "{:started, :started}", "its start");
+  const [first, started] = await Promise.all([run.beam("n16"), startedNode("n17")]);
   let gateway = await run.gateway(text, { name: "whole" });
   for (const [node, more] of [[first, "[]"], [started, CLOSED]]) {
     await supports(node, "whole", more);
