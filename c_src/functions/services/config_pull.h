@@ -61,6 +61,7 @@ struct pulled_service {
     struct pull_preference preference;
     struct timer preference_timer;
     struct seen_node *seen; /* one for each of the nodes of a pushed service; otherwise NULL */
+    uint64_t pushed_at_us;
     struct call_args args;
     struct call_args version_args;
     struct arena memory;
@@ -203,7 +204,8 @@ void pull_note_push(struct pulled_service *s, struct slice node, bool is_new_ver
 /* Return the members of that name in struct seen_node, or false for a node that is not followed. */
 bool pull_is_lost(const struct pulled_service *s, struct slice node);
 bool pull_is_outdated(const struct pulled_service *s, struct slice node);
-/* Returns whether the service is pushed, and has its functions from a node that serves and is not outdated. */
+/* Returns whether the service is pushed, and has its functions from a node that serves and is not outdated. From one pull
+ * interval after the push, that node must also have started. */
 bool pull_source_is_current(const struct pulled_service *s);
 
 /* ---- pull_error.c ---- */

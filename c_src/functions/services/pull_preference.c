@@ -83,11 +83,13 @@ void pull_preference_inherit(struct pulled_service *s, struct pulled_service *ol
     pull_seen_inherit(s, old);
 }
 
+/* The first link of the preferred node is no news, so an outdated node must not get ahead of it. */
 bool pull_preference_ignores(const struct pulled_service *s, struct slice node)
 {
-    if (is_on(s))
-        return pull_is_outdated(s, node) || !pull_is_lost(s, node);
-    return pull_is_outdated(s, node) && pull_source_is_current(s);
+    if (is_on(s) && !pull_is_lost(s, node))
+        return true;
+    bool has_preferred = is_on(s) && !pull_is_lost(s, s->preference.nodes->nodes[0]);
+    return pull_is_outdated(s, node) && (has_preferred || pull_source_is_current(s));
 }
 
 uint64_t pull_preference_wait_us(const struct pulled_service *s)

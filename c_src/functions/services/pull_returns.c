@@ -21,6 +21,7 @@ bool pull_seen_init(struct pulled_service *s)
 {
     if (s->config.start != PULL_PUSHED || s->nodes_function)
         return true;
+    s->pushed_at_us = s->o->timers->now_us;
     s->seen = calloc(s->nodes->count + 1, sizeof(*s->seen));
     for (uint32_t i = 0; i < s->nodes->count; i++)
         pull_note_link(s, s->nodes->nodes[i]);
@@ -73,11 +74,14 @@ bool pull_is_outdated(const struct pulled_service *s, struct slice node)
     return n && n->is_outdated;
 }
 
-/* Until the first pull, the functions are those of the push, whose node is the first. */
+/* Until the first pull, the functions are those of the push, whose node is the first. A node that hangs in its start
+ * must not keep the service from those that have started (N-0491). */
 bool pull_source_is_current(const struct pulled_service *s)
 {
     if (!s->seen || s->nodes->count == 0)
         return false;
     struct slice source = s->source[0] ? slice_str(s->source) : s->nodes->nodes[0];
-    return !pull_is_outdated(s, source) && offer_store_node_serves(s->o->store, source);
+    bool may_be_starting = s->o->timers->now_us < s->pushed_at_us + (uint64_t)s->o->pull_interval_ms * 1000;
+    return !pull_is_outdated(s, source) && offer_store_node_serves(s->o->store, source) &&
+           (may_be_starting || call_node_ready(&s->o->store->call, source));
 }

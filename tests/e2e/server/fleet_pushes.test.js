@@ -415,6 +415,35 @@ it("keeps the release of a pusher that still starts, when an older node ends (W-
   await Promise.all([single.stop(), crash(older), crash(newer)]);
 });
 
+it("goes back to a node that has started, when a pusher hangs in its start for a pull interval (W-2655)", async () => {
+  const main = "spawn(&TestNode.main/0); Process.sleep(:infinity)";
+  const [older, hanging] = await Promise.all([startedNode("n40"), run.beam("n41", { main })]);
+  const gateway = await run.gateway(`${config()}http_api: {path: /api}\n`, { name: "often" });
+  for (const [node, version, more] of [[older, 1, CLOSED], [hanging, 2, "[]"]]) {
+    await supports(node, "hung", more);
+    assert.equal(await push(node, gateway, "hung", version, more, PULLED), "{:ok, :accepted}");
+  }
+  await allAnswer("hung/f1", 403, [gateway]);
+  await Promise.all([gateway.stop(), crash(older), crash(hanging)]);
+});
+
+it("pulls on all members from an outdated node that returns just after the pusher has gone (W-2655)", async () => {
+  const [older, pusher, quiet] = await Promise.all(["n42", "n43", "n44"].map((name) => run.beam(name)));
+  const members = [await memberOf("quiet", "told"), await memberOf("quiet", "other")];
+  const fields = `${PULLED} ++ [nodes: [:"${older.node}", :"${pusher.node}", :"${quiet.node}"]]`;
+  for (const [node, more] of [[older, "[]"], [pusher, CLOSED], [quiet, CLOSED]]) await supports(node, "quiet", more);
+  await push(older, members[0], "quiet", 1, "[]", fields);
+  for (const member of members) for (const node of [older, pusher, quiet]) await linked(node, member);
+  await push(pusher, members[0], "quiet", 2, CLOSED, fields);
+  await allAnswer("quiet/f1", 403, members);
+  for (const member of members) await cut(quiet, member);
+  await crash(pusher);
+  await allAnswer("quiet/f1", 200, members);
+  for (const member of members) await heal(quiet, member);
+  await allAnswer("quiet/f1", 403, members);
+  await Promise.all([...members.map((member) => member.stop()), crash(older), crash(quiet)]);
+});
+
 it("pulls from a node that has started, when the whole fleet and the first node restart (N-0491)", async () => {
   const text = `${rarePulls()}fleet: whole\nhttp_api: {path: /api}\npush: {snapshot_file: ${run.dir}/whole.pushed}\n`;
   const [first, started] = await Promise.all([run.beam("n16"), startedNode("n17")]);
