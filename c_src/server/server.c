@@ -81,6 +81,12 @@ static void on_unreachable(void *ctx)
         gateway_links_changed(s->gateway);
 }
 
+static bool is_gateway(void *ctx, struct slice node)
+{
+    const struct server *s = ctx;
+    return s->gateways && gateways_listing(s->gateways, node) != LISTING_UNKNOWN;
+}
+
 static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
 {
     struct server *s = ctx;
@@ -148,7 +154,8 @@ static int start_cluster(struct server *s, const char *cookie, struct err *e)
     o.timers = &s->timers;
     o.metrics = &s->metrics;
     o.self = &s->self;
-    o.events = (struct cluster_events){on_packet, on_packet_head, on_link_up, on_link_down, s, on_unreachable};
+    o.events =
+        (struct cluster_events){on_packet, on_packet_head, on_link_up, on_link_down, s, on_unreachable, is_gateway};
     o.listen_address = n->listen_address;
     o.listen_port = n->listen_port;
     o.epmd = is_on(n->epmd);

@@ -163,16 +163,42 @@ static void doubt_name(const struct peer *p)
                 "is another node called like this one? Each takes the other's connections; node.name must differ in a cluster");
 }
 
-/* Twins that start together may each get some of the nodes. The one that has the first node by name takes the others, once
- * each, so that a twin with other nodes does not fight for ever. */
-static bool breaks_tie(struct peer *p)
+static bool peer_is_gateway(const struct peer *p)
+{
+    const struct cluster_events *events = &p->c->o.events;
+    return p->was_gateway || (events->is_gateway && events->is_gateway(events->ctx, slice_str(p->name)));
+}
+
+/* Returns the first node by name whose link is old enough for a tie, or NULL. */
+static const char *first_own_node(const struct cluster *c)
 {
     uint32_t pos = 0;
-    const struct dist_link *l;
-    while (!p->has_broken_tie && (l = cluster_next_link(p->c, &pos)) != NULL)
-        if (!l->gateway && strcmp(l->node, p->name) < 0 && cluster_now_us(p->c) - l->stats.up_since_us >= TIE_US)
-            return p->has_broken_tie = true;
+    const char *first = NULL;
+    for (const struct dist_link *l = cluster_next_link(c, &pos); l; l = cluster_next_link(c, &pos))
+        if (!l->gateway && cluster_now_us(c) - l->stats.up_since_us >= TIE_US && (!first || strcmp(l->node, first) < 0))
+            first = l->node;
+    return first;
+}
+
+static bool gives_way_before(const struct cluster *c, const char *node)
+{
+    size_t pos = 0;
+    for (const struct peer *p = map_next(&c->peers, &pos, NULL); p; p = map_next(&c->peers, &pos, NULL))
+        if (!p->is_up && p->gave_way_us && cluster_now_us(c) - p->gave_way_us <= GIVING_WAY_US &&
+            strcmp(p->name, node) < 0 && !peer_is_gateway(p))
+            return true;
     return false;
+}
+
+/* Twins that start together may each get some of the nodes and gateways. The one that has the first node by name takes the
+ * others, once each, so that a twin with other nodes does not fight for ever. */
+static bool breaks_tie(struct peer *p)
+{
+    const char *first = p->has_broken_tie ? NULL : first_own_node(p->c);
+    if (!first || (!peer_is_gateway(p) && strcmp(first, p->name) > 0) || gives_way_before(p->c, first))
+        return false;
+    p->has_broken_tie = true;
+    return true;
 }
 
 /* After this side has ended a link, the other may hold on to it for any time: it may have been frozen or cut off. Any
@@ -194,7 +220,9 @@ bool peer_takes_over(struct peer *p)
         memcpy(c->clash_node, p->name, sizeof(c->clash_node));
     }
     if (!takes && p->clashes > 1) {
-        c->linked_since_us = 0;
+        p->gave_way_us = now;
+        if (!peer_is_gateway(p) || p->has_broken_tie) /* The tie at a gateway brings no new link to a node. */
+            c->linked_since_us = 0;
         p->retries = p->retries < GIVING_WAY_RETRIES ? p->retries : GIVING_WAY_RETRIES;
         p->unreachable = true;
         report_failure(p, "it is connected to another node of our name", "");

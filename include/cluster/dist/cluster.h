@@ -29,6 +29,8 @@ struct cluster_events {
     void *ctx;
     /* NULL, or hears that an attempt to connect to a node has failed. */
     void (*unreachable)(void *ctx);
+    /* NULL, or returns whether the node is known to be a gateway. A handshake shows that too late for D-2901. */
+    bool (*is_gateway)(void *ctx, struct slice node);
 };
 
 struct cluster_options {

@@ -91,6 +91,24 @@ describe("several gateways", { skip }, () => {
     await end(twins[1]);
   });
 
+  it("let such a newcomer wait if it dials only gateways", async () => {
+    const start = async () => {
+      const host = await platform.host();
+      const gateway = await platform.gateway(host, `defaults: 0.5
+listen: {address: "@IP@", port: @PORT@, ready_path: /ready}
+node: {name: "pushed@${sound.host.ipv4}", cookie_file: "@COOKIE_FILE@", gateways: [beamgate@${sound.host.ipv4}]}
+control: {socket: ${platform.run.dir}/${host.name}.sock}
+push: {allow: [{service: "*", nodes: ["myapp@*"]}]}
+sockets: [{path: /socket, channels: [{topic: "api:*", event: api}]}]\n`, { name: host.name, wait: false });
+      await gateway.waitLine(/link up|cannot connect/);
+      return gateway;
+    };
+    const [first, twin] = [await start(), await start()];
+    await healthSays(twin, /is connected to another gateway named pushed/);
+    assert.deepEqual([(await first.get("/ready")).status, (await twin.get("/ready")).status], [200, 503]);
+    await Promise.all([first, twin].map(end));
+  });
+
   it("leave the name to one of two twins that have each got a node", async () => {
     const second = await platform.node("kubernetes");
     const more = `defaults: 0.5\ndiscovery: {nodes: [${second.node}]}`;
@@ -102,7 +120,37 @@ describe("several gateways", { skip }, () => {
     for (const cure of cures) await cure();
     const [winner, loser] = second.node < platform.app.node ? [twins[1], twins[0]] : twins;
     await eventually(() => count(winner, /link up.*myapp@/) >= 2, "the twin with the first node has both");
+    for (const { host } of [sound, alone, workers, plain])
+      await eventually(() => count(winner, new RegExp(`link up.*beamgate@${host.ipv4}"`)), "it has the gateways too");
     await eventually(async () => (await winner.isReady()) && !(await loser.isReady()), "only that twin is ready");
+    await eventually(() => serves(winner), "it serves");
+    assert.deepEqual([await winner.isReady(), await loser.isReady()], [true, false]);
     await Promise.all(twins.map(end));
+  });
+
+  // The order in which the winner dials is by lot, so several pairs try it.
+  it("leave the name to the twin with the first node, also if an older one has two nodes", async () => {
+    const nodes = [platform.app, await platform.node("kubernetes"), await platform.node("kubernetes")];
+    const more = `defaults: 0.5\ndiscovery: {nodes: [${nodes[1].node}, ${nodes[2].node}]}`;
+    const [first, ...others] = nodes.sort((x, y) => (x.node < y.node ? -1 : 1)).map((node) => node.host);
+    const start = async (name, unreached) => {
+      const host = await platform.host();
+      const cure = await separate(host, unreached);
+      const twin = await addGateway(platform, { name, more, host, wait: false });
+      await eventually(() => count(twin, /link up.*myapp@/) === 3 - unreached.length, "it has its nodes");
+      return Object.assign(twin, { cure });
+    };
+    const names = [1, 2, 3].map((n) => `trio${n}@${sound.host.ipv4}`);
+    const losers = await Promise.all(names.map((name) => start(name, [first])));
+    await sleep(1500); // Their links are to be old enough for the tie before those of the winners are.
+    const winners = await Promise.all(names.map((name) => start(name, others)));
+    for (const twin of [...losers, ...winners]) await twin.cure();
+    for (const winner of winners) {
+      await eventually(() => count(winner, /link up.*myapp@/) >= 3, "the twin with the first node has all");
+      await eventually(() => serves(winner), "it serves");
+    }
+    for (const loser of losers) assert.equal(await loser.isReady(), false);
+    assert.deepEqual(winners.map((winner) => count(winner, /link down.*myapp@/)), [0, 0, 0]);
+    await Promise.all([...losers, ...winners].map(end));
   });
 });
