@@ -5,8 +5,8 @@
 -module(beamgate_host_owner).
 
 -export([first_probe/2, server/3, start_owner/2, dismiss/2, conceal/0]).
-%% sys calls these.
--export([system_continue/3, system_terminate/4, system_code_change/4]).
+%% proc_lib and sys call these.
+-export([own/3, system_continue/3, system_terminate/4, system_code_change/4]).
 -include("beamgate_host.hrl").
 
 -define(SHUTDOWN_MS, 15000).
@@ -49,15 +49,17 @@ add_owner(Supervisor, Role, Collector) ->
         {error, {already_started, Pid}} -> Pid
     end.
 
--spec start_owner(owner | sentinel, pid()) -> {ok, pid()}.
-start_owner(Role, Collector) ->
-    Parent = self(),
-    {ok, proc_lib:spawn_link(fun() -> own(Parent, Role, Collector) end)}.
+%% Returns once the owner traps exits. Before that, the crash of one client would end the owner and all other clients.
+-spec start_owner(owner | sentinel, pid()) -> {ok, pid()} | {error, term()}.
+start_owner(Role, Collector) -> proc_lib:start_link(?MODULE, own, [self(), Role, Collector]).
 
+-spec own(pid(), owner | sentinel, pid()) -> ok.
 own(Parent, Role, Collector) ->
     process_flag(trap_exit, true),
     put('$process_label', {beamgate, case Role of owner -> socket_owner; sentinel -> sentinel end, Collector}),
-    watch(Parent, monitor(process, Collector)).
+    Monitor = monitor(process, Collector),
+    proc_lib:init_ack({ok, self()}),
+    watch(Parent, Monitor).
 
 watch(Parent, Monitor) ->
     receive

@@ -118,7 +118,7 @@ defmodule HostTest do
   use ExUnit.Case
   import ExUnit.CaptureLog
 
-  @compile {:no_warn_undefined, [:host_one, :host_two]}
+  @compile {:no_warn_undefined, [:host_one, :host_one_owner, :host_two]}
   @max_bytes 2_000_000
   @borrowed [Bandit.HTTP2.Adapter, Plug.Cowboy.Conn]
 
@@ -361,6 +361,14 @@ defmodule HostTest do
       text = reports(pid, fn -> send(pid, :go) end)
       assert text =~ "no page"
       refute text =~ "hunter2"
+    end
+  end
+
+  test "an owner survives a client's crash from the moment that it is started (A-075)", %{collector: collector} do
+    for _ <- 1..100 do
+      {:ok, owner} = :host_one_owner.start_owner(:owner, collector)
+      assert Process.info(owner, :trap_exit) == {:trap_exit, true}
+      Process.unlink(owner)
     end
   end
 
