@@ -3,6 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
+const net = require("node:net");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Run, atLast, config, eventually, patience, sleep, within, promptly } = require("../harness");
@@ -183,10 +184,20 @@ describe("a gateway that has run short of memory", () => {
   if (/-san\//.test(BINARY)) return; // A sanitizer has an allocator of its own; the plain build runs this case.
   const skip = !fs.existsSync(library) && "needs short_memory.so: make e2e T=faults";
 
+  // libuv aborts if it cannot enlarge its table of descriptors, so the table grows beforehand. The gateway drops the
+  // oldest of these connections when it has accepted more than 256.
+  async function enlargeTable(gateway) {
+    const port = Number(/port=(\d+)/.exec(await gateway.waitLine(/listening for nodes/))[1]);
+    const sockets = Array.from({ length: 257 }, () => net.connect(port, "127.0.0.1").on("error", () => {}).resume());
+    await Promise.any(sockets.map((socket) => new Promise((resolve) => socket.once("close", resolve))));
+    for (const socket of sockets) socket.destroy();
+  }
+
   it("answers with errors, closes clients, and still ends in good order", { skip }, async () => {
     for (let round = 0; round < 4; round++) {
       const flag = path.join(run.dir, `short${round}`);
       const poor = await run.gateway(config(), { name: `poor${round}`, env: { LD_PRELOAD: library, SHORT_MEMORY: flag } });
+      await enlargeTable(poor);
       const conns = await Promise.all(Array.from({ length: 20 }, async () => (await Conn.open(poor)).join()));
       fs.writeFileSync(flag, "");
       for (let i = 0; i < 40; i++) {
