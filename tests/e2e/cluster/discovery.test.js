@@ -341,11 +341,16 @@ describe("discovery", { skip }, () => {
       await sender.run(`:rpc.call(:"beamgate@${hosts[0].ipv4}", Beamgate, :broadcast, ["news:1", "e", %{}])`);
       return conn.inbox.items.length > 0;
     }, "a broadcast passes between the gateways");
-    // When both dial at once, the slower one may give up before it has said its name.
+    // A gateway gives up its own attempt, perhaps before it has said its name, whenever the other probes or dials it.
+    // How often that happens depends on timing, but it ends with the link.
+    const failuresOf = (gateway) => gateway.lines.filter((line) => line.includes("handshake failed"));
+    await rounds(2);
+    const untilLinked = [one, two].map(failuresOf);
+    await rounds(6);
+    assert.deepEqual([one, two].map(failuresOf), untilLinked);
     for (const [gateway, other] of [[one, hosts[1]], [two, hosts[0]]]) {
-      const failures = gateway.lines.filter((line) => line.includes("handshake failed"));
       const isGivenUp = (line) => line.includes(`address=${other.ipv4}:`) && line.includes('node=""');
-      assert.ok(failures.length <= 1 && failures.every(isGivenUp), gateway.log());
+      assert.ok(failuresOf(gateway).every(isGivenUp), gateway.log());
     }
   });
 

@@ -89,9 +89,20 @@ const guards = async (svc) => Number(await svc.run(`length((${GUARDS}))`));
 
 async function hearsBroadcasts(gateway, svc) {
   const conn = await (await Conn.open(gateway)).join("news:1");
-  await svc.run('TestPubSub.broadcast("news:1", "back", %{})');
-  assert.equal((await conn.recvJson())[3], "back");
+  const members = await svc.run(`TestPubSub.broadcast("news:1", "back", %{})
+    TestPubSub.members(MyApp.PubSub.Adapter)`);
+  const frame = await conn.recv().catch(String);
+  assert.match(frame, /"news:1","back"/, `${frame}\nmembers: ${members}\n${gateway.log(100)}`);
   await conn.close();
+}
+
+// Outside Linux the node keeps the old link until the gateway dials, so its pg may still list the member of that link.
+// That member is gone once pg has answered the gateway's new greeting.
+async function comesBack(gateway, svc) {
+  const lost = gateway.lines.indexOf(await gateway.waitLine(/link down/));
+  await gateway.waitLine(/node is a member of PubSub/, 10000, lost);
+  await eventually(async () => (await gateway.metric("link_ups_total")) > 1 && isMember(svc), "it is back");
+  await hearsBroadcasts(gateway, svc);
 }
 
 describe("links", { concurrency: true }, () => {
@@ -102,10 +113,7 @@ describe("links", { concurrency: true }, () => {
       const longest = await broadcast(svc, 2000).finally(() => gateway.thaw());
       assert.ok(Number(longest) > 2000 && Number(longest) < 10000, `the longest broadcast: ${longest}`);
       t.diagnostic(`stalled for ${longest} ms`);
-      const lost = gateway.lines.indexOf(await gateway.waitLine(/link down/));
-      await gateway.waitLine(/link up/, 10000, lost);
-      await eventually(async () => (await gateway.metric("link_ups_total")) > 1 && isMember(svc), "it is back");
-      await hearsBroadcasts(gateway, svc);
+      await comesBack(gateway, svc);
       assert.doesNotMatch(gateway.log(1000), /cannot set a timeout/);
     });
 
@@ -118,8 +126,7 @@ describe("links", { concurrency: true }, () => {
       const total = await fanOut(svc).finally(() => gateway.thaw());
       assert.ok(Number(total) > 2000 && Number(total) < 10000, `all sends: ${total}`);
       t.diagnostic(`stalled for ${total} ms`);
-      await eventually(async () => (await gateway.metric("link_ups_total")) > 1 && isMember(svc), "it is back");
-      await hearsBroadcasts(gateway, svc);
+      await comesBack(gateway, svc);
       await eventually(async () => (await guards(svc)) === 1, "only the new link has a guard");
       assert.doesNotMatch(svc.lines.slice(from).join("\n"), /error|crash|warning/i);
     });

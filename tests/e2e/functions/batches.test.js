@@ -236,19 +236,31 @@ describe("both ways give the same (E-188)", () => {
     }
   }
 
-  // The gateways are asked in turn, and each has a call open. Every call waits for a whole round of the node's run
-  // queue, and a busy machine only adds to that, so the quickest call tells how many rounds it takes.
-  async function quickestTimes(gateways) {
-    const conns = await Promise.all(gateways.map((gateway) => open(gateway)));
-    const took = conns.map(() => []);
-    for (const gateway of gateways) askAll(await open(gateway), [["gated", { bytes: 1 }]]);
-    for (let i = 0; i < 61; i++)
-      for (const [k, conn] of conns.entries()) {
-        const start = performance.now();
-        await conn.call("echo", { msg: "x" });
-        took[k].push(performance.now() - start);
-      }
-    return took.map((list) => Math.min(...list));
+  // Returns the rounds of the run queue that each of 30 calls takes on a busy node with one scheduler. A process that
+  // spins gets one turn in each round. With erpc a call takes one round, in which its process waits for its turn.
+  async function roundsOfCalls(node, gateway) {
+    const conn = await openBatched(gateway);
+    askAll(await open(gateway), [["gated", { bytes: 1 }]]);
+    await eventually(async () => (await seen(node)) === 1, "a call is open");
+    const ask = async (count) => {
+      for (let i = 0; i < count; i++) await conn.call("echo", { msg: "x" });
+    };
+    await ask(10); // The runner needs a few calls to notice that the node is busy.
+    await node.run(`[runner] = ${runnersOf(gateway.name)}
+      Process.register(tracer = spawn(Process, :sleep, [:infinity]), :tracer)
+      :erlang.trace(spawn(Batches, :spin, []), true, [:running, :strict_monotonic_timestamp, tracer: tracer])
+      :erlang.trace(runner, true, [:receive, :send, :strict_monotonic_timestamp, tracer: tracer])`);
+    await ask(30);
+    const events = await node.run(`ref = :erlang.trace_delivered(:all)
+      receive do: ({:trace_delivered, _, ^ref} -> :ok)
+      {:messages, traces} = Process.info(Process.whereis(:tracer), :messages)
+      Enum.map_join(Enum.sort_by(traces, &elem(&1, tuple_size(&1) - 1)), fn
+        {_, _, :receive, {_, [_ | _]}, _} -> "<"
+        {_, _, :in, _, _} -> "."
+        {_, _, :send, {_, [_ | _]}, _, _} -> ">"
+        _ -> ""
+      end)`);
+    return [...events.matchAll(/<(\.*)>/g)].map(([, turns]) => turns.length);
   }
 
   it("on an idle node", () => onNode("idle", "", (...parts) => compare(...parts, ENDS)));
@@ -260,9 +272,7 @@ describe("both ways give the same (E-188)", () => {
     onNode("busy", "+S 1", async (node, theirs, ours) => {
       await node.run("for _ <- 1..10, do: spawn(Batches, :spin, [])");
       await compare(node, theirs, ours, ENDS.filter((how) => !["heap", "task"].includes(how)));
-      await node.run("for _ <- 1..1000, do: spawn(Batches, :spin, [])");
-      const [byErpc, byBatch] = await quickestTimes([theirs, ours]);
-      assert.ok(byBatch < 1.5 * byErpc, `${byBatch} ms against ${byErpc} ms`);
+      assert.deepEqual(await roundsOfCalls(node, ours), times(30, 1));
     }));
 });
 

@@ -98,12 +98,16 @@ it("twenty images after each page do not hide a node whose pages fail", () =>
   withGateway("images", async (gateway, get) => {
     let failed = 0;
     await set([b], "page", "{:return, 500}");
-    for (let i = 0; i < 80; i++) {
+    // Idle nodes take turns, so after an odd number of images the next page would go to the same node again.
+    const visit = async () => {
       if ((await get("/page")).status !== 200) failed++;
-      else await Promise.all(Array.from({ length: 21 }, (_, k) => get(`/images/${k}.png`)));
-    }
+      else await Promise.all(Array.from({ length: 20 }, (_, k) => get(`/images/${k}.png`)));
+    };
+    for (let i = 0; i < 400 && failed < 20 && !gateway.count(/ is avoided/); i++) await visit();
+    for (let i = 0; i < 40; i++) await visit();
     await set([b], "page", "nil");
-    assert.equal(gateway.count(/ is avoided/), 1, `${failed} pages have failed`);
+    assert.ok(failed < 25, `${failed} pages have failed`);
+    assert.equal(gateway.count(/ is avoided/), 1);
     assert.equal(gateway.count(/no longer avoided/), 0);
   }));
 

@@ -217,6 +217,7 @@ describe("changes in a fleet", () => {
       svc.run(`TestPusher.push(:"${gateway.node}", %{TestPusher.config(:strict, "${version}",
         [TestPusher.fun(:strict, "f1", :echo, [{"msg", :string}], ${more})]) | nodes: [node()${nodes}]})`);
     await pushOn(strict, "1.0.0", "[]", "");
+    await eventually(async () => (await statusOf(lagging, "strict/f1")) === 200, "the lagging member has 1.0.0");
     await pushOn(strict, "2.0.0", CLOSED, ', :"other@127.0.0.1"');
     await lagging.waitLine(/push refused.*push_not_allowed/);
     assert.match(await pushOn(lagging, "1.0.0", "[]", ""), /:skipped/);
