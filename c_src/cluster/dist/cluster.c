@@ -158,8 +158,9 @@ static void handshake_failed(struct cluster *c, struct dist_link *l, const char 
     l->peer = NULL;
     leave_pending(c, l);
     metric_inc(c->o.metrics, METRIC_LINK_HANDSHAKES_REFUSED);
-    /* A node that we call while it calls us drops its own connection without a word. */
-    bool is_wordless = l->hs && l->hs->step == HS_WAIT_NAME && !dist_tls_to_blame(l->tls) && strcmp(why, "closed by peer") == 0;
+    /* A node that we call while it calls us drops its own connection without a word, before or after its name. */
+    bool is_wordless = l->hs && (l->hs->step == HS_WAIT_NAME || l->hs->step == HS_WAIT_ALIVE) &&
+                       !dist_tls_to_blame(l->tls) && dist_link_closed_by_peer(why);
     if (!l->outgoing)
         log_limited(is_wordless ? LOG_INFO : LOG_WARNING, "cluster", "handshake failed",
                     "address=%s node=%s reason=\"%s\" hint=\"%s\"", l->stats.address,

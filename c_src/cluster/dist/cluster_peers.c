@@ -346,16 +346,10 @@ void peer_up(struct peer *p, struct dist_link *l)
     p->failing = (struct log_repeat){0};
 }
 
-static bool is_closed_by_peer(const char *reason)
-{
-    return strcmp(reason, "closed by peer") == 0 || strcmp(reason, uv_strerror(UV_ECONNRESET)) == 0 ||
-           strcmp(reason, uv_strerror(UV_EPIPE)) == 0;
-}
-
 /* The first attempt comes almost at once: within reconnect_min_ms. */
 void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us, const char *reason)
 {
-    p->may_hold_our_link = !is_closed_by_peer(reason);
+    p->may_hold_our_link = !dist_link_closed_by_peer(reason);
     p->was_gateway = l->gateway;
     p->is_up = false;
     p->down_us = cluster_now_us(p->c);

@@ -436,6 +436,12 @@ const char *dist_link_hint(const struct dist_link *l)
     return l->hs ? dist_handshake_hint(l->hs) : "";
 }
 
+bool dist_link_closed_by_peer(const char *reason)
+{
+    return strcmp(reason, "closed by peer") == 0 || strcmp(reason, uv_strerror(UV_ECONNRESET)) == 0 ||
+           strcmp(reason, uv_strerror(UV_EPIPE)) == 0;
+}
+
 /* Beginning */
 
 static void put_address(struct dist_link *l)

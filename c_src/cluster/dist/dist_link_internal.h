@@ -151,6 +151,8 @@ void dist_link_drain(struct dist_link *l, uint64_t delay_us);
 void dist_links_flush(struct link_host *host);
 /* What it most likely means for the operator that the peer ended it, or said nothing more, before it was up. */
 const char *dist_link_hint(const struct dist_link *l);
+/* Returns whether the reason of a link's end says that the peer has closed or reset the connection. */
+bool dist_link_closed_by_peer(const char *reason);
 
 /* ---- dist_output.c, which calls nothing of the above ---- */
 

@@ -349,7 +349,7 @@ describe("discovery", { skip }, () => {
     await rounds(6);
     assert.deepEqual([one, two].map(failuresOf), untilLinked);
     for (const [gateway, other] of [[one, hosts[1]], [two, hosts[0]]]) {
-      const isGivenUp = (line) => line.includes(`address=${other.ipv4}:`) && line.includes('node=""');
+      const isGivenUp = (line) => line.includes(`address=${other.ipv4}:`) && line.includes("level=info");
       assert.ok(failuresOf(gateway).every(isGivenUp), gateway.log());
     }
   });

@@ -159,6 +159,27 @@ static void both_sides_connecting_at_once_end_with_one_link(void **state) /* D-0
     }
 }
 
+/* Whichever of the two connections is up first, the other one ends at the step that it has reached. */
+static void a_connection_that_its_node_gives_up_is_no_warning(void **state) /* D-03 */
+{
+    (void)state;
+    struct rig_node *a = rig_start(&rig, "a@127.0.0.1", "secret"), *b = rig_start(&rig, "b@127.0.0.1", "secret");
+    rig_connect(&rig, b, a);
+    log_catch(LOG_WARNING);
+    for (unsigned i = 0; i < 4; i++) {
+        const struct linger reset = {.l_onoff = i % 2 != 0};
+        struct raw second;
+        raw_begin(&second, b, &a->id);
+        if (i < 2)
+            rig_until(&rig, 1000, (raw_turn(&second), second.alive_asked));
+        assert_int_equal(setsockopt(second.fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)), 0);
+        raw_end(&second);
+        rig_until(&rig, 1000, b->metrics.value[METRIC_LINK_HANDSHAKES_REFUSED] == i + 1);
+    }
+    assert_string_equal(log_caught(), "");
+    assert_int_equal(b->downs, 0);
+}
+
 static void a_wrong_cookie_connects_nobody(void **state) /* D-04 */
 {
     (void)state;
@@ -730,6 +751,7 @@ int main(void)
         RIG_TEST(two_nodes_connect_and_exchange_packets),
         RIG_TEST(a_closed_link_is_not_found_any_more),
         RIG_TEST(both_sides_connecting_at_once_end_with_one_link),
+        RIG_TEST(a_connection_that_its_node_gives_up_is_no_warning),
         RIG_TEST(a_wrong_cookie_connects_nobody),
         RIG_TEST(idle_connections_disturb_nobody),
         RIG_TEST(handshakes_in_progress_are_bounded_and_newcomers_win),
