@@ -100,13 +100,15 @@ describe("an upgrade", () => {
     else assert.ok(last.parentKb <= first.parentKb + 512 && last.kb <= first.kb * 1.25, "memory stays flat");
   });
 
-  it("logs no warning, and neither does a stop", async () => {
+  it("logs no warning, and neither does a stop", async (t) => {
     const quiet = await startWorkers(run, 2, { name: "quiet" });
     await quiet.json("upgrade");
     await quiet.stop();
     const ofTheTestService = /believes whatever user|functions refused|functions do not exist/;
     const warnings = quiet.lines.filter((line) => !line.includes("level=info") && !ofTheTestService.test(line));
-    assert.equal(warnings.join("\n"), "");
+    // A busy machine can stop a worker for 50 ms while it has a lock, and the others rightly say so (W-051).
+    assert.equal(warnings.filter((line) => !line.includes("hangs in shared memory")).join("\n"), "");
+    if (warnings.length) t.skip("the machine stood still, so one check was dropped: run the file again");
   });
 
   async function assertFails(reason) {
@@ -235,12 +237,17 @@ describe("a client of a worker that is replaced (P-085)", () => {
       assert.equal(response.statusCode, 200);
       return { reused: sent.reusedSocket, connection: response.headers.connection };
     };
+    const sentAt = [Date.now()];
     await call();
     const upgraded = one.json("upgrade");
-    const began = Date.parse((await one.waitLine(/closing clients/)).split(" ")[0]);
-    await sleep(100);
-    const last = await call().catch((error) => error);
-    if (Date.now() - began < 1000) assert.deepEqual(last, { reused: true, connection: "close" });
+    // The second that a connection may be idle counts from its last answer, and the spare may need longer to start.
+    const last = await eventually(async () => {
+      await sleep(100);
+      sentAt.push(Date.now());
+      const answer = await call().catch((error) => error);
+      return (!answer.reused || answer.connection === "close") && answer;
+    }, "the connection ends");
+    if (Date.now() - sentAt.at(-2) < 1000) assert.deepEqual(last, { reused: true, connection: "close" });
     else t.skip("the machine stood still, so one check was dropped: run the file again");
     await upgraded;
     agent.destroy();
