@@ -164,8 +164,9 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1]}]\n`);
   it("the node keeps no process for a gateway that stays away (D-27)", async (t) => {
     const { svc, gateway } = await start(t, "plain");
     await gateway.stop();
+    // The guard counts its looks, so a busy machine stretches its ten seconds.
     const reasons = await svc.run(`for pid <- (${GUARDS}), ref = Process.monitor(pid) do
-      receive do: ({:DOWN, ^ref, _, _, reason} -> reason), after: (20_000 -> :alive) end`);
+      receive do: ({:DOWN, ^ref, _, _, reason} -> reason), after: (60_000 -> :alive) end`, 90000);
     assert.equal(reasons, "[:normal]");
   });
 
