@@ -123,9 +123,10 @@ UNIT_LD := $(if $(shell command -v ld.lld),-fuse-ld=lld)
 $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 	$(Q)$(CC) $(LDFLAGS_ALL) $(UNIT_LD) -o $@ $< $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
 
-# This test counts how often a head is parsed.
+# These tests count calls, or skip time.
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 $(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=epoll_ctl
+$(BUILD)/unit/cluster/dist/test_cluster: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 

@@ -169,6 +169,20 @@ static bool peer_is_gateway(const struct peer *p)
     return p->was_gateway || (events->is_gateway && events->is_gateway(events->ctx, slice_str(p->name)));
 }
 
+static bool owns_name(const struct cluster *c)
+{
+    return c->linked_since_us && cluster_now_us(c) - c->linked_since_us >= OWNER_US;
+}
+
+static bool has_node(const struct cluster *c)
+{
+    uint32_t pos = 0;
+    for (const struct dist_link *l = cluster_next_link(c, &pos); l; l = cluster_next_link(c, &pos))
+        if (!l->gateway && cluster_find_peer(c, l->node))
+            return true;
+    return false;
+}
+
 /* Returns the first node by name whose link is old enough for a tie, or NULL. */
 static const char *first_own_node(const struct cluster *c)
 {
@@ -210,8 +224,7 @@ bool peer_takes_over(struct peer *p)
         return true;
     struct cluster *c = p->c;
     uint64_t now = cluster_now_us(c);
-    bool is_owner = c->linked_since_us && now - c->linked_since_us >= OWNER_US;
-    bool takes = is_owner || (c->o.takes_over && (p->clashes == 0 || !c->has_started)) || breaks_tie(p);
+    bool takes = owns_name(c) || (c->o.takes_over && (p->clashes == 0 || !c->has_started)) || breaks_tie(p);
     if (++p->clashes > 1 || !p->down_us)
         doubt_name(p);
     if (p->clashes > 1) {
@@ -357,6 +370,8 @@ void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us, const 
         p->wanted_us = p->down_us;
     if (p->c->stopping)
         return;
+    if (!l->gateway && !owns_name(p->c) && !has_node(p->c)) /* Time without nodes could make both twins owners. */
+        p->c->linked_since_us = 0;
     if (up_us >= OWNER_US || !l->was_taken_over) {
         p->clashes = 0;
         p->has_broken_tie = false;

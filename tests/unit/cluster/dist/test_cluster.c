@@ -10,6 +10,15 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 
+/* The linker leads the clock here, so that a test can skip time. */
+static uint64_t skipped_us;
+uint64_t __real_clock_now_us(void);
+
+uint64_t __wrap_clock_now_us(void)
+{
+    return __real_clock_now_us() + skipped_us;
+}
+
 /* A plain socket connected to a node's port, and perhaps a handshake on it. */
 struct raw {
     int fd;
@@ -335,6 +344,39 @@ static void another_gateway_of_our_name_is_noticed(void **state)
     assert_int_equal(first->downs, 1);
     assert_non_null(rig_link(first, svc));
     assert_int_equal(cluster_name_clash(first->cluster, &at), NAME_OURS);
+}
+
+/* Returns how a gateway meets its twin a minute after a link to another node, which lasted for linked_s. */
+static enum name_clash clash_after_a_link_of(uint64_t linked_s)
+{
+    const char *at;
+    struct rig_node *gone = rig_start(&rig, "gone@127.0.0.1", "secret"), *gw = rig_new_node(&rig);
+    struct cluster_options o = rig_options(&rig, gw, "gw@127.0.0.1", "secret");
+    o.takes_over = false;
+    rig_start_with(gw, &o);
+    gone->id.flags |= DIST_FLAG_NATIVE_RECORDS; /* With our own flags it would count as a gateway. */
+    rig_connect(&rig, gw, gone);
+    skipped_us += linked_s * 1000000;
+    rig_stop(&rig, gone);
+    rig_until(&rig, 1000, gw->downs == 1);
+    skipped_us += 60 * 1000000;
+    struct rig_node *svc = rig_start(&rig, "svc@127.0.0.1", "secret");
+    rig_connect(&rig, rig_start(&rig, "gw@127.0.0.1", "secret"), svc);
+    rig_add_peer(gw, svc);
+    rig_until(&rig, 5000, cluster_name_clash(gw->cluster, &at) != NAME_OURS);
+    return cluster_name_clash(gw->cluster, &at);
+}
+
+static void a_short_link_long_ago_gives_no_right_to_the_name(void **state) /* D-2901 */
+{
+    (void)state;
+    assert_int_equal(clash_after_a_link_of(2), NAME_TAKEN);
+}
+
+static void the_right_to_the_name_outlasts_the_nodes(void **state) /* D-2901 */
+{
+    (void)state;
+    assert_int_equal(clash_after_a_link_of(31), NAME_CONTESTED);
 }
 
 static void a_stranger_with_a_borrowed_name_takes_nothing_down(void **state) /* D-04 */
@@ -758,6 +800,8 @@ int main(void)
         RIG_TEST(garbage_on_the_port_is_closed_at_once),
         RIG_TEST(a_node_that_came_back_replaces_its_old_link),
         RIG_TEST(another_gateway_of_our_name_is_noticed),
+        RIG_TEST(a_short_link_long_ago_gives_no_right_to_the_name),
+        RIG_TEST(the_right_to_the_name_outlasts_the_nodes),
         RIG_TEST(a_stranger_with_a_borrowed_name_takes_nothing_down),
         RIG_TEST(a_stranger_with_a_borrowed_name_keeps_nobody_apart),
         RIG_TEST(of_two_proved_connections_that_of_the_greater_name_stays),
