@@ -418,12 +418,15 @@ describe("the runner", () => {
     askAll(conn, times(50, ["gated", { bytes: 15000 }]));
     await eventually(async () => (await seen()) === 50, "all wait");
     await batch.freeze();
-    // The kernel's buffers cannot take these 50 MB.
+    // The kernel's buffers cannot take these 50 MB. Once the port holds them, the next message keeps the link busy.
     const busy = `{runner, nobody} = {${RUNNER}, {:nobody, :"${batch.node}"}}
       refs = for pid <- Agent.get(:seen, & &1), do: Process.monitor(pid)
       megabyte = :binary.copy(<<0::8000>>, 1000)
-      for _ <- 1..50, do: spawn(fn -> send(nobody, megabyte) end)
+      port = :erlang.system_info(:dist_ctrl)[elem(nobody, 1)]
       until = &Enum.find(Stream.interval(1), fn _ -> &1.() end)
+      spawn(fn -> send(nobody, List.duplicate(megabyte, 50)) end)
+      until.(fn -> elem(Port.info(port, :queue_size), 1) > 1_000_000 end)
+      spawn(fn -> send(nobody, [megabyte, megabyte]) end)
       until.(fn -> :erlang.send(nobody, :probe, [:nosuspend]) == :nosuspend end)
       ${RELEASE_ALL}
       for ref <- refs, do: receive(do: ({:DOWN, ^ref, _, _, _} -> :ok))
