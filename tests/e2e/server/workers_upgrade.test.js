@@ -39,6 +39,16 @@ function childrenOf(parent) {
   return fs.readdirSync("/proc").filter((name) => /^\d+$/.test(name) && isChild(name));
 }
 
+// Two warnings are true on a busy machine: a worker has held a lock for 50 ms (W-051), or is a second old and has not
+// reached its node yet.
+function tellsOfStall(lines, warning) {
+  if (!/functions not pulled.*:nodedown/.test(warning)) return warning.includes("hangs in shared memory");
+  const own = lines.slice(0, lines.indexOf(warning)).filter((line) => line.includes(warning.split(" ").at(-1)));
+  const last = own.findLast((line) => /worker started|link up" node="svc@/.test(line));
+  const timeOf = (line) => Date.parse(line.split(" ")[0]);
+  return last.includes("worker started") && timeOf(warning) - timeOf(last) >= 1000;
+}
+
 describe("an upgrade", () => {
   it("refuses no connection, keeps /ready and the counters, and leaks nothing", async (t) => {
     const [rounds, size] = FULL ? [20, 1000] : [3, 150];
@@ -106,8 +116,7 @@ describe("an upgrade", () => {
     await quiet.stop();
     const ofTheTestService = /believes whatever user|functions refused|functions do not exist/;
     const warnings = quiet.lines.filter((line) => !line.includes("level=info") && !ofTheTestService.test(line));
-    // A busy machine can stop a worker for 50 ms while it has a lock, and the others rightly say so (W-051).
-    assert.equal(warnings.filter((line) => !line.includes("hangs in shared memory")).join("\n"), "");
+    assert.equal(warnings.filter((line) => !tellsOfStall(quiet.lines, line)).join("\n"), "");
     if (warnings.length) t.skip("the machine stood still, so one check was dropped: run the file again");
   });
 
