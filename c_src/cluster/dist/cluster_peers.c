@@ -21,6 +21,7 @@ enum {
     RESTART_US = 60 * 1000 * 1000,
     OWNER_US = 30 * 1000 * 1000, /* time with links after which this node insists on its name */
     TIE_US = 10 * 1000 * 1000,   /* age of a link that a twin which came first would have taken back */
+    TAKEOVERS_MAX = 4,           /* takeovers of one link in a row by a node that has given way before */
     GIVING_WAY_US = 3 * 1000 * 1000,
     GIVING_WAY_RETRIES = 3 /* bound of the backoff meanwhile, since the other link may be a dead one */
 };
@@ -169,20 +170,6 @@ static bool peer_is_gateway(const struct peer *p)
     return p->was_gateway || (events->is_gateway && events->is_gateway(events->ctx, slice_str(p->name)));
 }
 
-static bool owns_name(const struct cluster *c)
-{
-    return c->linked_since_us && cluster_now_us(c) - c->linked_since_us >= OWNER_US;
-}
-
-static bool has_node(const struct cluster *c)
-{
-    uint32_t pos = 0;
-    for (const struct dist_link *l = cluster_next_link(c, &pos); l; l = cluster_next_link(c, &pos))
-        if (!l->gateway && cluster_find_peer(c, l->node))
-            return true;
-    return false;
-}
-
 /* Returns the first node by name whose link is old enough for a tie, or NULL. */
 static const char *first_own_node(const struct cluster *c)
 {
@@ -215,6 +202,14 @@ static bool breaks_tie(struct peer *p)
     return true;
 }
 
+/* After a partition both twins may have had nodes for long. The one that once had to wait ends their fight. */
+static bool insists(const struct peer *p)
+{
+    const struct cluster *c = p->c;
+    bool is_owner = c->linked_since_us && cluster_now_us(c) - c->linked_since_us >= OWNER_US;
+    return is_owner && (c->o.takes_over || !c->has_given_way || p->clashes < TAKEOVERS_MAX);
+}
+
 /* After this side has ended a link, the other may hold on to it for any time: it may have been frozen or cut off. Any
  * other link under our name is of an earlier run, or of a twin. Of two twins, the one that came first keeps the name. A
  * single `alive` may also have crossed the end of a link, so only the second in a row counts (D-2901). */
@@ -224,7 +219,7 @@ bool peer_takes_over(struct peer *p)
         return true;
     struct cluster *c = p->c;
     uint64_t now = cluster_now_us(c);
-    bool takes = owns_name(c) || (c->o.takes_over && (p->clashes == 0 || !c->has_started)) || breaks_tie(p);
+    bool takes = insists(p) || (c->o.takes_over && (p->clashes == 0 || !c->has_started)) || breaks_tie(p);
     if (++p->clashes > 1 || !p->down_us)
         doubt_name(p);
     if (p->clashes > 1) {
@@ -234,8 +229,8 @@ bool peer_takes_over(struct peer *p)
     }
     if (!takes && p->clashes > 1) {
         p->gave_way_us = now;
-        if (!peer_is_gateway(p) || p->has_broken_tie) /* The tie at a gateway brings no new link to a node. */
-            c->linked_since_us = 0;
+        c->has_given_way = true;
+        c->linked_since_us = 0;
         p->retries = p->retries < GIVING_WAY_RETRIES ? p->retries : GIVING_WAY_RETRIES;
         p->unreachable = true;
         report_failure(p, "it is connected to another node of our name", "");
@@ -370,8 +365,6 @@ void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us, const 
         p->wanted_us = p->down_us;
     if (p->c->stopping)
         return;
-    if (!l->gateway && !owns_name(p->c) && !has_node(p->c)) /* Time without nodes could make both twins owners. */
-        p->c->linked_since_us = 0;
     if (up_us >= OWNER_US || !l->was_taken_over) {
         p->clashes = 0;
         p->has_broken_tie = false;

@@ -193,8 +193,10 @@ static void a_wrong_cookie_connects_nobody(void **state) /* D-04 */
 {
     (void)state;
     struct rig_node *a = rig_start(&rig, "a@127.0.0.1", "secret"), *b = rig_start(&rig, "b@127.0.0.1", "Secret");
+    log_catch(LOG_WARNING);
     rig_add_peer(a, b);
     rig_until(&rig, 3000, a->metrics.value[METRIC_LINK_HANDSHAKES_REFUSED] >= 2);
+    assert_non_null(strstr(log_caught(), "handshake failed"));
     assert_true(b->metrics.value[METRIC_LINK_HANDSHAKES_REFUSED] >= 1);
     assert_int_equal(a->ups + b->ups, 0);
 }
@@ -346,37 +348,47 @@ static void another_gateway_of_our_name_is_noticed(void **state)
     assert_int_equal(cluster_name_clash(first->cluster, &at), NAME_OURS);
 }
 
-/* Returns how a gateway meets its twin a minute after a link to another node, which lasted for linked_s. */
-static enum name_clash clash_after_a_link_of(uint64_t linked_s)
+static struct rig_node *start_service(const char *name)
 {
-    const char *at;
-    struct rig_node *gone = rig_start(&rig, "gone@127.0.0.1", "secret"), *gw = rig_new_node(&rig);
-    struct cluster_options o = rig_options(&rig, gw, "gw@127.0.0.1", "secret");
+    struct rig_node *n = rig_start(&rig, name, "secret");
+    n->id.flags |= DIST_FLAG_NATIVE_RECORDS; /* With our own flags it would count as a gateway. */
+    return n;
+}
+
+static struct rig_node *start_twin(void)
+{
+    struct rig_node *n = rig_new_node(&rig);
+    struct cluster_options o = rig_options(&rig, n, "gw@127.0.0.1", "secret");
     o.takes_over = false;
-    rig_start_with(gw, &o);
-    gone->id.flags |= DIST_FLAG_NATIVE_RECORDS; /* With our own flags it would count as a gateway. */
-    rig_connect(&rig, gw, gone);
-    skipped_us += linked_s * 1000000;
-    rig_stop(&rig, gone);
-    rig_until(&rig, 1000, gw->downs == 1);
-    skipped_us += 60 * 1000000;
-    struct rig_node *svc = rig_start(&rig, "svc@127.0.0.1", "secret");
-    rig_connect(&rig, rig_start(&rig, "gw@127.0.0.1", "secret"), svc);
-    rig_add_peer(gw, svc);
-    rig_until(&rig, 5000, cluster_name_clash(gw->cluster, &at) != NAME_OURS);
-    return cluster_name_clash(gw->cluster, &at);
+    return rig_start_with(n, &o);
 }
 
-static void a_short_link_long_ago_gives_no_right_to_the_name(void **state) /* D-2901 */
+static void of_two_owners_the_one_that_has_waited_gives_way(void **state) /* D-2901 */
 {
     (void)state;
-    assert_int_equal(clash_after_a_link_of(2), NAME_TAKEN);
+    const char *at;
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin(), *second = start_twin();
+    rig_connect(&rig, first, svc);
+    rig_add_peer(second, svc);
+    rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN);
+    cluster_remove_peer(second->cluster, slice_str(svc->id.name));
+    rig_connect(&rig, second, start_service("web@127.0.0.1"));
+    skipped_us += 31 * 1000000;
+    rig_add_peer(second, svc);
+    rig_until(&rig, 5000, first->downs > 0);
+    rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN || first->downs > 4);
+    assert_int_equal(first->downs, 4);
+    rig_until(&rig, 5000, rig_link(first, svc));
 }
 
-static void the_right_to_the_name_outlasts_the_nodes(void **state) /* D-2901 */
+static void an_owner_that_has_never_waited_keeps_its_name(void **state) /* D-2901 */
 {
     (void)state;
-    assert_int_equal(clash_after_a_link_of(31), NAME_CONTESTED);
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin();
+    rig_connect(&rig, first, svc);
+    skipped_us += 31 * 1000000;
+    rig_add_peer(rig_start(&rig, "gw@127.0.0.1", "secret"), svc);
+    rig_until(&rig, 5000, first->ups > 8);
 }
 
 static void a_stranger_with_a_borrowed_name_takes_nothing_down(void **state) /* D-04 */
@@ -800,8 +812,8 @@ int main(void)
         RIG_TEST(garbage_on_the_port_is_closed_at_once),
         RIG_TEST(a_node_that_came_back_replaces_its_old_link),
         RIG_TEST(another_gateway_of_our_name_is_noticed),
-        RIG_TEST(a_short_link_long_ago_gives_no_right_to_the_name),
-        RIG_TEST(the_right_to_the_name_outlasts_the_nodes),
+        RIG_TEST(of_two_owners_the_one_that_has_waited_gives_way),
+        RIG_TEST(an_owner_that_has_never_waited_keeps_its_name),
         RIG_TEST(a_stranger_with_a_borrowed_name_takes_nothing_down),
         RIG_TEST(a_stranger_with_a_borrowed_name_keeps_nobody_apart),
         RIG_TEST(of_two_proved_connections_that_of_the_greater_name_stays),
