@@ -396,6 +396,11 @@ static void entry_set(struct config_db *db, struct entry *e, struct fun_config *
     bool was_disabled = e->fc && e->fc->disabled;
     if (e->fc != fc)
         e->declared_disabled = fc->disabled;
+    if (e->fc) { /* A service without a version is stored anew at each pull. */
+        fc->log_limit = e->fc->log_limit;
+        fc->report_limit = e->fc->report_limit;
+        fc->dry_run_log_limit = e->fc->dry_run_log_limit;
+    }
     db->relays += is_relay(fc);
     db->relays -= is_relay(e->fc);
     fun_config_ref(fc);

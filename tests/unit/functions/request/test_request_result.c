@@ -187,6 +187,7 @@ static void a_struct_without_json_is_an_error(void **state)
         {CALL_RETURN, "{:ok, \"[1]\"}", "valid JSON"},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        config_db_clear(w->db); /* One function gets only five lines in the log. */
         log_catch(LOG_INFO);
         calls(w, "get", "", "[" USER("1") "]");
         if (rows[i].outcome == CALL_EXIT || rows[i].outcome == CALL_BADRPC)

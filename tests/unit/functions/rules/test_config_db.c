@@ -75,6 +75,21 @@ static void expect(struct fixture *f, const char *service, const char *type, con
         assert_slice_is(fc->version.ptr ? fc->version : SLICE_LIT("nil"), want);
 }
 
+/* E-209 */
+static void a_pull_does_not_reset_the_limits_of_reports(void **state)
+{
+    struct fixture *f = *state;
+    for (unsigned i = 0; i <= 5; i++) {
+        struct fun_config *fc = NULL;
+        uint64_t suppressed;
+        put(f, "user", "get", "");
+        (void)config_db_find(f->db, SLICE_LIT("user"), SLICE_LIT("get"), SLICE_NONE, &fc);
+        assert_int_equal(log_limit_pass(&fc->report_limit, &suppressed), i < 5);
+        assert_int_equal(log_limit_pass(&fc->log_limit, &suppressed), i < 5);
+        assert_int_equal(log_limit_pass(&fc->dry_run_log_limit, &suppressed), i < 5);
+    }
+}
+
 /* E-030, E-034, E-036 want. */
 static void exact_version_and_service_by_text(void **state)
 {
@@ -397,6 +412,7 @@ static void random_walk_agrees_with_a_plain_model(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(a_pull_does_not_reset_the_limits_of_reports),
         TEST(exact_version_and_service_by_text),
         TEST(lookup_without_version_finds_the_greatest),
         TEST(equal_precedence_is_decided_by_the_text),
