@@ -46,10 +46,10 @@ function distFlags(run, name, pair, ca) {
 }
 
 // A further port with TLS: the line for a gateway's configuration, and what the clients of client.js need.
-async function tlsListener(run) {
+async function tlsListener(run, leafOptions) {
   const certs = new Certs(run);
   const ca = certs.authority();
-  const { crt, key } = certs.leaf("live", ca);
+  const { crt, key } = certs.leaf("live", ca, leafOptions);
   const port = await freePort();
   return { port, ca: ca.pem, settings: `listeners: [{port: ${port}, tls_certificate: ${crt}, tls_key: ${key}}]\n` };
 }

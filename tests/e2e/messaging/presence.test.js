@@ -6,7 +6,7 @@ const { after, before, it } = require("node:test");
 const { Presence } = require("phoenix");
 const { Witness } = require("../support/attack");
 const { RawConn } = require("../client");
-const { ROOT, Run, config, eventually, patience, sleep } = require("../harness");
+const { ROOT, Run, config, eventually, patience, promptly, sleep } = require("../harness");
 const { settled, spySocket } = require("../support/phoenix_client");
 
 const PRESENCE = `presence:
@@ -198,19 +198,17 @@ it("lets thousands leave at once, while others and the nodes are served (T-055, 
       {if(Enum.any?(${rooms}, &(TestApp.Presence.list(&1) != [])), do: :cont, else: :halt), max(us, most)}
     end) |> div(1000)`, 60000);
   await svc.waitLine(/measuring/);
-  const from = Date.now();
   while (crowd.length) {
     for (const raw of crowd.splice(-100)) raw.destroy();
     await sleep(0); // the witness lives in this process, too
   }
+  await promptly(() => slowest, "all are gone");
   const busy = Number(await slowest);
-  const gone = Date.now() - from;
   await witness.answered(5);
   const waited = witness.p99();
   await witness.stop();
   assert.ok(busy < patience(1000), `the node's tracker was busy for ${busy} ms`);
   assert.ok(waited < patience(1000), `another client waited ${waited} ms`);
-  assert.ok(gone < patience(10000), `all were gone after ${gone} ms`);
 });
 
 it("takes its clients along when it stops (T-058)", async () => {

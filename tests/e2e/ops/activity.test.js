@@ -2,6 +2,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
+const { tlsListener } = require("../certs");
 const { Conn } = require("../client");
 const { ROOT, Run, eventually, httpGet, sleep } = require("../harness");
 const { startGateway } = require("../support/pages_rig");
@@ -24,7 +25,8 @@ const tool = (name, args, id) =>
 before(async () => {
   run = await Run.start();
   await run.beam("svc");
-  gateway = await rig.startWorkers(run, 2, { more: MORE });
+  const expiring = await tlsListener(run, { days: 3 });
+  gateway = await rig.startWorkers(run, 2, { more: MORE + expiring.settings });
   conns = [];
   await eventually(async () => {
     conns.push(await (await Conn.open(gateway)).join());
@@ -71,17 +73,19 @@ it("the last 100 refusals of all workers are kept in order, and push out no fail
 });
 
 it("the figures add up all workers, and they and the failures outlast an upgrade without findings", async () => {
-  // A quick upgrade may give a finding a new start.
-  const found = async () => (await read("findings")).map(({ check, severity, text }) => [check, severity, text]);
-  const findings = await found();
+  // A new worker knows its certificate at once, and the service's mistakes only when its node has answered.
+  const ofService = ["refused_config", "missing_hook"];
+  const found = async () => (await read("findings")).map(({ check }) => check);
+  const ownFindings = async () => (await found()).filter((check) => !ofService.includes(check));
   for (const conn of conns) await conn.call("add", { a: 1, b: 2 });
   const latest = async () => sleep(200).then(async () => (await read("history")).samples.at(-1));
   await eventually(async () => (await latest())?.clients === conns.length, "all clients are counted");
   for (const conn of conns) await conn.call("add", { a: 1, b: 2 }).then(() => conn.close());
   let upgraded;
   const upgrade = gateway.json("upgrade").finally(() => (upgraded = true));
-  while (!upgraded) assert.deepEqual(await sleep(20).then(found), findings);
+  while (!upgraded) assert.deepEqual(await sleep(20).then(ownFindings), ["certificate"]);
   await upgrade;
+  await eventually(async () => `${await found()}` === `${ofService},certificate`, "each finding is there once");
   await eventually(async () => (await latest())?.clients === 0, "the last step has ended");
   const { samples, step_s } = await read("history");
   const total = (key) => samples.reduce((sum, sample) => sum + (sample?.[key] ?? 0), 0);
