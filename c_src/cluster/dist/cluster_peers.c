@@ -21,7 +21,7 @@ enum {
     RESTART_US = 60 * 1000 * 1000,
     OWNER_US = 30 * 1000 * 1000, /* time with links after which this node insists on its name */
     TIE_US = 10 * 1000 * 1000,   /* age of a link that a twin which came first would have taken back */
-    TAKEOVERS_MAX = 4,           /* takeovers of one link in a row by a node that has given way before */
+    TAKEOVERS_MAX = 64,          /* bound in insists(), far above what a twin with takes_over needs to start */
     GIVING_WAY_US = 3 * 1000 * 1000,
     GIVING_WAY_RETRIES = 3 /* bound of the backoff meanwhile, since the other link may be a dead one */
 };

@@ -355,11 +355,12 @@ static struct rig_node *start_service(const char *name)
     return n;
 }
 
-static struct rig_node *start_twin(void)
+static struct rig_node *start_twin(bool takes_over)
 {
     struct rig_node *n = rig_new_node(&rig);
     struct cluster_options o = rig_options(&rig, n, "gw@127.0.0.1", "secret");
-    o.takes_over = false;
+    o.takes_over = takes_over;
+    o.reconnect_min_ms = o.reconnect_max_ms = 2;
     return rig_start_with(n, &o);
 }
 
@@ -367,7 +368,7 @@ static void of_two_owners_the_one_that_has_waited_gives_way(void **state) /* D-2
 {
     (void)state;
     const char *at;
-    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin(), *second = start_twin();
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin(false), *second = start_twin(false);
     rig_connect(&rig, first, svc);
     rig_add_peer(second, svc);
     rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN);
@@ -376,19 +377,19 @@ static void of_two_owners_the_one_that_has_waited_gives_way(void **state) /* D-2
     skipped_us += 31 * 1000000;
     rig_add_peer(second, svc);
     rig_until(&rig, 5000, first->downs > 0);
-    rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN || first->downs > 4);
-    assert_int_equal(first->downs, 4);
+    rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN || first->downs > 64);
+    assert_int_equal(first->downs, 64);
     rig_until(&rig, 5000, rig_link(first, svc));
 }
 
 static void an_owner_that_has_never_waited_keeps_its_name(void **state) /* D-2901 */
 {
     (void)state;
-    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin();
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin(false);
     rig_connect(&rig, first, svc);
     skipped_us += 31 * 1000000;
-    rig_add_peer(rig_start(&rig, "gw@127.0.0.1", "secret"), svc);
-    rig_until(&rig, 5000, first->ups > 8);
+    rig_add_peer(start_twin(true), svc);
+    rig_until(&rig, 5000, first->ups > 70);
 }
 
 static void a_stranger_with_a_borrowed_name_takes_nothing_down(void **state) /* D-04 */
