@@ -36,7 +36,8 @@ struct peer {
     uint64_t down_us;          /* when it last was; 0: never */
     unsigned clashes;          /* attempts in a row that met another link under our name */
     uint64_t gave_way_us;      /* time of the last such attempt that left the link alone; 0: none */
-    bool has_broken_tie;       /* one of those attempts has replaced that link by breaks_tie() */
+    bool has_taken_over;       /* whether one of those attempts has replaced that link */
+    bool has_broken_tie;       /* whether one has done so by breaks_tie() */
     bool may_hold_our_link;    /* its last link was ended by this side */
     struct log_repeat failing; /* since it was last up */
     bool unreachable;          /* the last attempt came to nothing */

@@ -222,7 +222,7 @@ bool peer_takes_over(struct peer *p)
     bool takes = insists(p) || (c->o.takes_over && (p->clashes == 0 || !c->has_started)) || breaks_tie(p);
     if (++p->clashes > 1 || !p->down_us)
         doubt_name(p);
-    if (p->clashes > 1) {
+    if (p->clashes > 1 && (!takes || p->has_taken_over)) {
         c->clash = takes ? NAME_CONTESTED : NAME_TAKEN;
         c->clash_us = now;
         memcpy(c->clash_node, p->name, sizeof(c->clash_node));
@@ -235,6 +235,7 @@ bool peer_takes_over(struct peer *p)
         p->unreachable = true;
         report_failure(p, "it is connected to another node of our name", "");
     }
+    p->has_taken_over = p->has_taken_over || takes;
     return takes;
 }
 
@@ -367,7 +368,7 @@ void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us, const 
         return;
     if (up_us >= OWNER_US || !l->was_taken_over) {
         p->clashes = 0;
-        p->has_broken_tie = false;
+        p->has_broken_tie = p->has_taken_over = false;
     }
     /* A node that comes up and goes down at once keeps its backoff. */
     if (up_us >= (uint64_t)p->c->o.reconnect_max_ms * 1000u)

@@ -390,6 +390,23 @@ static void an_owner_that_has_never_waited_keeps_its_name(void **state) /* D-290
     skipped_us += 31 * 1000000;
     rig_add_peer(start_twin(true), svc);
     rig_until(&rig, 5000, first->ups > 70);
+    const char *at;
+    assert_int_equal(cluster_name_clash(first->cluster, &at), NAME_CONTESTED);
+}
+
+static void a_link_that_is_taken_once_is_no_contest(void **state) /* D-2901 */
+{
+    (void)state;
+    const char *at;
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *gone = start_twin(false), *next = start_twin(false);
+    rig_connect(&rig, gone, svc);
+    cluster_remove_peer(gone->cluster, slice_str(svc->id.name));
+    rig_add_peer(next, svc);
+    rig_until(&rig, 5000, cluster_name_clash(next->cluster, &at) == NAME_TAKEN);
+    rig_connect(&rig, next, start_service("a@127.0.0.1"));
+    skipped_us += UINT64_C(11000000);
+    rig_until(&rig, 5000, rig_link(next, svc));
+    assert_int_equal(cluster_name_clash(next->cluster, &at), NAME_OURS);
 }
 
 static void a_stranger_with_a_borrowed_name_takes_nothing_down(void **state) /* D-04 */
@@ -815,6 +832,7 @@ int main(void)
         RIG_TEST(another_gateway_of_our_name_is_noticed),
         RIG_TEST(of_two_owners_the_one_that_has_waited_gives_way),
         RIG_TEST(an_owner_that_has_never_waited_keeps_its_name),
+        RIG_TEST(a_link_that_is_taken_once_is_no_contest),
         RIG_TEST(a_stranger_with_a_borrowed_name_takes_nothing_down),
         RIG_TEST(a_stranger_with_a_borrowed_name_keeps_nobody_apart),
         RIG_TEST(of_two_proved_connections_that_of_the_greater_name_stays),
