@@ -22,9 +22,9 @@ const post = (path, body, id) =>
 const tool = (name, args, id) =>
   post("/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name, arguments: args } }, id);
 
-before(async () => {
-  run = await Run.start();
-  await run.beam("svc");
+// A case that counts calls this to get a gateway without a past.
+async function startAnew() {
+  await gateway?.stop();
   const expiring = await tlsListener(run, { days: 3 });
   gateway = await rig.startWorkers(run, 2, { more: MORE + expiring.settings });
   conns = [];
@@ -32,6 +32,20 @@ before(async () => {
     conns.push(await (await Conn.open(gateway)).join());
     return (await gateway.whole()).every((worker) => worker.connections > 0);
   }, "both workers have clients");
+}
+
+// Returns the ids of 210 refused calls, which follow two that fail.
+async function failAndRefuse() {
+  for (const conn of [conns[0], conns.at(-1)]) await conn.call("fail_raise", {});
+  const ids = Array.from({ length: 210 }, (_, i) => `r${i}`);
+  for (const [i, request_id] of ids.entries()) await conns[i % conns.length].call("add", {}, { request_id });
+  return ids;
+}
+
+before(async () => {
+  run = await Run.start();
+  await run.beam("svc");
+  await startAnew();
 });
 after(() => run?.stop());
 
@@ -65,14 +79,16 @@ it("failures and refusals by channel, HTTP and MCP are kept without their values
 });
 
 it("the last 100 refusals of all workers are kept in order, and push out no failure", async () => {
-  const ids = Array.from({ length: 210 }, (_, i) => `r${i}`);
-  for (const [i, request_id] of ids.entries()) await conns[i % conns.length].call("add", {}, { request_id });
+  await startAnew();
+  const ids = await failAndRefuse();
   const { failed, refused } = await read("failures");
   assert.deepEqual(refused.map((f) => f.request_id), ids.reverse().slice(0, 100));
   assert.equal(failed.length, 2);
 });
 
 it("the figures add up all workers, and they and the failures outlast an upgrade without findings", async () => {
+  await startAnew();
+  await failAndRefuse();
   // A new worker knows its certificate at once, and the service's mistakes only when its node has answered.
   const ofService = ["refused_config", "missing_hook"];
   const found = async () => (await read("findings")).map(({ check }) => check);
@@ -90,7 +106,7 @@ it("the figures add up all workers, and they and the failures outlast an upgrade
   const { samples, step_s } = await read("history");
   const total = (key) => samples.reduce((sum, sample) => sum + (sample?.[key] ?? 0), 0);
   // Each client has connected, joined and called twice.
-  assert.deepEqual(["requests", "refusals", "failures"].map(total), [218 + 4 * conns.length, 216, 2]);
+  assert.deepEqual(["requests", "refusals", "failures"].map(total), [212 + 4 * conns.length, 210, 2]);
   assert.ok(total("mean_us") > 0 && total("p99_us") > 0);
   assert.deepEqual([samples.length * step_s, samples[0]], [15 * 60, null]);
   assert.equal((await read("failures")).failed.length, 2);

@@ -110,14 +110,16 @@ describe("an upgrade", () => {
     else assert.ok(last.parentKb <= first.parentKb + 512 && last.kb <= first.kb * 1.25, "memory stays flat");
   });
 
-  it("logs no warning, and neither does a stop", async (t) => {
-    const quiet = await startWorkers(run, 2, { name: "quiet" });
-    await quiet.json("upgrade");
-    await quiet.stop();
+  it("logs no warning, and neither does a stop", async () => {
     const ofTheTestService = /believes whatever user|functions refused|functions do not exist/;
-    const warnings = quiet.lines.filter((line) => !line.includes("level=info") && !ofTheTestService.test(line));
-    assert.equal(warnings.filter((line) => !tellsOfStall(quiet.lines, line)).join("\n"), "");
-    if (warnings.length) t.skip("the machine stood still, so one check was dropped: run the file again");
+    for (let attempt = 1; ; attempt++) {
+      const quiet = await startWorkers(run, 2, { name: `quiet${attempt}` });
+      await quiet.json("upgrade");
+      await quiet.stop();
+      const warnings = quiet.lines.filter((line) => !line.includes("level=info") && !ofTheTestService.test(line));
+      if (warnings.length === 0) return;
+      assert.ok(attempt < 5 && warnings.every((line) => tellsOfStall(quiet.lines, line)), warnings.join("\n"));
+    }
   });
 
   async function assertFails(reason) {
