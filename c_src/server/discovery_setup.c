@@ -47,17 +47,26 @@ static void look_again(void *server)
 
 /* The address of a node that has gone may belong to another cluster by now (N-055). A hidden node may be a worker,
  * which does not listen on discovery.port (N-052). */
-static enum dial_verdict filter_dial(void *server, struct slice node)
+static enum dial_verdict filter_dial(void *server, struct slice node, uint16_t *port)
 {
     const struct server *s = server;
     if (node_registry_configures(&s->nodes, node) || siblings_of_others_have(s->siblings, node))
         return DIAL_ALLOWED;
+    if (s->live->discovery.port && siblings_port(s->siblings, node))
+        *port = siblings_port(s->siblings, node);
     enum listing found = discovery_listing(s->discovery, node);
     enum listing gateway = gateways_listing(s->gateways, node);
     if ((found > gateway ? found : gateway) == LISTING_DROPPED)
         return DIAL_REFUSED;
     bool needs_port = s->live->discovery.port && found == LISTING_UNKNOWN;
     return needs_port && gateways_is_asking(s->gateways, node) ? DIAL_LATER : DIAL_ALLOWED;
+}
+
+void server_check_member(void *server, struct slice node, const struct dist_link *lister)
+{
+    const struct server *s = server;
+    if (s->live->discovery.port && !cluster_knows(s->cluster, node))
+        gateways_ask_if_hidden(s->gateways, node, lister);
 }
 
 int server_start_discovery(struct server *s, struct err *e)

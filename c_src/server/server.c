@@ -608,7 +608,8 @@ static int start_pubsub(struct server *s, struct err *e)
         .timers = &s->timers,
         .calls = s->calls,
         .look_again = s->nodes.look_again,
-        .look_again_ctx = s,
+        .check_member = server_check_member,
+        .ctx = s,
     };
     s->pubsub = pubsub_new(&o, e);
     return s->pubsub ? BG_OK : BG_EINVAL;

@@ -134,7 +134,7 @@ static void world_new(void)
     remote_calls_set_pid(node.calls, process_start(node.processes, &calls_ops, NULL));
     const struct gateways_options go = {
         .self = &node.self, .cluster = &cluster, .processes = node.processes, .timers = &node.timers, .calls = node.calls};
-    const struct pubsub_options po = {&set, &node.self, &cluster, node.processes, &node.timers, node.calls, NULL, NULL};
+    const struct pubsub_options po = {&set, &node.self, &cluster, node.processes, &node.timers, node.calls, NULL, NULL, NULL};
     node.gateways = gateways_new(&go, NULL);
     node.pubsub = pubsub_new(&po, NULL);
     const struct broadcasts_options bo = {&set, NULL, node.pubsub, node.gateways, &cluster, &node.timers, node.calls, &node.metrics,

@@ -218,19 +218,56 @@ static void on_list(void *owner, uint64_t tag, enum call_outcome outcome, struct
         on_listed(g, name, l);
 }
 
-/* erlang:nodes(hidden) */
-static void ask_for_hidden(struct gateways *g, const struct dist_link *l)
+/* Calls erlang:nodes(hidden). Returns whether done will be called. */
+static bool call_for_hidden(struct gateways *g, const struct dist_link *l, call_done_fn *done, uint64_t tag)
 {
     buf_reset(&g->args);
     term_put_list(&g->args, 1);
     term_put_atom(&g->args, "hidden");
     term_put_nil(&g->args);
-    if (!dist_link_is_hidden(l) && buf_ok(&g->args) &&
-        remote_call(g->o.calls, dist_link_node(l), CALL_REX, "erlang", "nodes", buf_slice(&g->args), ANSWER_US, on_list, g,
-                    dist_link_handle(l)) != HANDLE_NONE) {
-        g->questions++;
-        g->has_asked = true;
-    }
+    if (dist_link_is_hidden(l) || !buf_ok(&g->args) ||
+        remote_call(g->o.calls, dist_link_node(l), CALL_REX, "erlang", "nodes", buf_slice(&g->args), ANSWER_US, done, g,
+                    tag) == HANDLE_NONE)
+        return false;
+    g->questions++;
+    g->has_asked = true;
+    return true;
+}
+
+static void ask_for_hidden(struct gateways *g, const struct dist_link *l)
+{
+    (void)call_for_hidden(g, l, on_list, dist_link_handle(l));
+}
+
+/* The entry of gateways_ask_if_hidden() is only a guess until a list has its name. */
+static bool is_guess(const struct hidden_node *n)
+{
+    return !n->listed_round && !n->is_gateway;
+}
+
+static void on_list_for_guess(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct gateways *g = owner;
+    struct hidden_node *n = slots_get(&g->hidden, tag);
+    on_list(g, n ? n->listed_by : HANDLE_NONE, outcome, value);
+    n = slots_get(&g->hidden, tag);
+    if (!n)
+        return;
+    n->questions--;
+    if (is_guess(n))
+        hidden_free(g, n);
+}
+
+void gateways_ask_if_hidden(struct gateways *g, struct slice node, const struct dist_link *lister)
+{
+    struct hidden_node *n = map_get(&g->by_name, node) ? NULL : hidden_new(g, node);
+    if (!n)
+        return;
+    n->listed_by = dist_link_handle(lister);
+    n->listed_us = g->o.timers->now_us;
+    n->questions = 1;
+    if (!call_for_hidden(g, lister, on_list_for_guess, n->self))
+        hidden_free(g, n);
 }
 
 /* A gateway that is connected needs nobody to list it. */
@@ -386,7 +423,7 @@ void gateways_call_others(struct gateways *g, const char *name, const char *func
     const struct hidden_node *n;
     handle_t h;
     for (uint32_t pos = 0; (n = slots_next(&g->hidden, &pos, &h));)
-        if (!n->is_other && !gateways_has(g, name_of(n), name) && !call_hidden(g, n, function, args))
+        if (!n->is_other && !is_guess(n) && !gateways_has(g, name_of(n), name) && !call_hidden(g, n, function, args))
             log_limited(LOG_WARNING, "cluster", "cannot call a node that may be a gateway", "node=%s function=%s",
                         log_text(name_of(n)), function);
 }

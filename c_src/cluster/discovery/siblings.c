@@ -111,6 +111,12 @@ void siblings_remove(struct siblings *s, struct slice node)
     send_list_to_all(s);
 }
 
+uint16_t siblings_port(const struct siblings *s, struct slice node)
+{
+    const struct named_gateway *g = find(&s->own, node);
+    return g ? g->port : 0;
+}
+
 uint32_t siblings_ping(const struct siblings *s, uint64_t timeout_us, call_done_fn *done, void *owner)
 {
     uint32_t count = 0;

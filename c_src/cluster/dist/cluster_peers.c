@@ -292,7 +292,7 @@ static void attempt_begin(struct peer *p)
         return;
     if (peer_is_calling(p) && peer_attempt_yield(p))
         return;
-    enum dial_verdict verdict = c->filter ? c->filter(c->filter_ctx, slice_str(p->name)) : DIAL_ALLOWED;
+    enum dial_verdict verdict = c->filter ? c->filter(c->filter_ctx, slice_str(p->name), &p->port) : DIAL_ALLOWED;
     p->is_filtered = verdict == DIAL_REFUSED;
     if (verdict == DIAL_LATER) {
         schedule(p, ASK_AGAIN_US);

@@ -362,7 +362,7 @@ static void on_member(struct pubsub *p, const struct pubsub_name *n, struct slic
     struct dist_link *l = cluster_link(p->o.cluster, node);
     (void)cluster_want(p->o.cluster, node, !l);
     if (!l && news == PUBSUB_ANNOUNCED && p->o.look_again) /* Discovery may have dropped its name (N-055). */
-        p->o.look_again(p->o.look_again_ctx);
+        p->o.look_again(p->o.ctx);
     if (l && node_groups(p, n, node))
         return;
     if (l)
@@ -380,18 +380,23 @@ static void on_report(struct pubsub *p, struct slice msg)
         on_member(p, n, node, PUBSUB_ANNOUNCED);
 }
 
-static void on_members(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+static void on_members(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
 {
     struct pubsub_name *name = owner;
+    struct pubsub *p = name->of;
     struct term_reader r = term_reader(value);
     struct term_pid pid;
     uint32_t n;
-    (void)tag;
     if (outcome != CALL_RETURN || term_read_list(&r, &n) != BG_OK)
         return;
-    for (; n > 0 && term_read_pid(&r, &pid) == BG_OK; n--)
-        if (!slice_is(pid.node, name->of->o.self->name))
-            on_member(name->of, name, pid.node, PUBSUB_LISTED);
+    for (; n > 0 && term_read_pid(&r, &pid) == BG_OK; n--) {
+        if (slice_is(pid.node, p->o.self->name))
+            continue;
+        const struct dist_link *lister = cluster_link_by_handle(p->o.cluster, link);
+        if (lister && p->o.check_member)
+            p->o.check_member(p->o.ctx, pid.node, lister);
+        on_member(p, name, pid.node, PUBSUB_LISTED);
+    }
 }
 
 /* Other gateways are members, too, but have no pg to call. */
@@ -419,7 +424,9 @@ static bool get_members(struct pubsub *p, struct slice node, const struct list *
 
 static void ask_for_members(struct pubsub *p, struct pubsub_name *n, struct slice node)
 {
-    (void)get_members(p, node, n->groups.next, on_members, n, 0);
+    const struct dist_link *l = cluster_link(p->o.cluster, node);
+    if (l)
+        (void)get_members(p, node, n->groups.next, on_members, n, dist_link_handle(l));
 }
 
 /* ---- nodes that have just become members ---------------------------------------------------------------- */

@@ -38,7 +38,9 @@ void gateways_remove(struct gateways *g, struct slice node);
 int gateways_introduce(struct gateways *g, struct slice node) MUST_CHECK;
 /* Returns what the nodes' lists of hidden nodes say about a gateway. One of gateways_add() is always listed. */
 enum listing gateways_listing(const struct gateways *g, struct slice node);
-/* Returns whether a hidden node has yet to say if it is a gateway, or which port it has. */
+/* Asks the node on lister whether a node that it has named is one of its hidden ones. A known hidden node is left out. */
+void gateways_ask_if_hidden(struct gateways *g, struct slice node, const struct dist_link *lister);
+/* Returns whether it is still open if a node is hidden, if it is a gateway, or which port it has. */
 bool gateways_is_asking(const struct gateways *g, struct slice node);
 /* 'Elixir.Beamgate':gateway/0, by which gateways are told from other hidden nodes, and port/0. */
 struct rpc_group rpc_gateways(struct gateways *g);

@@ -26,6 +26,8 @@ void siblings_free(struct siblings *s);
 int siblings_add(struct siblings *s, struct slice node, uint16_t port) MUST_CHECK;
 /* Takes that back. An unknown name is allowed. */
 void siblings_remove(struct siblings *s, struct slice node);
+/* Returns the port of a worker of siblings_add(), or 0 for any other node. */
+uint16_t siblings_port(const struct siblings *s, struct slice node);
 /* Returns whether a connected gateway names the node as its sibling. */
 bool siblings_of_others_have(const struct siblings *s, struct slice node);
 /* Calls each connected sibling. One that answers has handled all that was sent to it before. Returns how often done

@@ -106,7 +106,8 @@ enum dial_verdict {
     DIAL_LATER,  /* The question is repeated in a moment. */
     DIAL_REFUSED /* The attempt has failed. The next comes as usual, or at once after cluster_found(). */
 };
-typedef enum dial_verdict dial_filter_fn(void *ctx, struct slice node);
+/* A filter that knows the node's port may set *port, which then holds as after cluster_set_port(). */
+typedef enum dial_verdict dial_filter_fn(void *ctx, struct slice node, uint16_t *port);
 /* Has the filter asked before each attempt to connect (N-055). NULL allows all. */
 void cluster_filter_dials(struct cluster *c, dial_filter_fn *filter, void *ctx);
 /* Notes that a connected node is stopping, so that the end of its link is not logged as a warning, nor are the failed

@@ -18,7 +18,9 @@ struct pubsub_options {
     struct timers *timers;
     struct remote_calls *calls;
     void (*look_again)(void *ctx); /* NULL, or is asked for a round of discovery when a member without a link appears */
-    void *look_again_ctx;
+    /* NULL, or the callback for each member in the list of a connected node, before the member is dialled */
+    void (*check_member)(void *ctx, struct slice node, const struct dist_link *lister);
+    void *ctx;
 };
 
 /* All is borrowed. NULL: e says why. */

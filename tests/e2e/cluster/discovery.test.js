@@ -256,6 +256,35 @@ describe("discovery", { skip }, () => {
     for (const gateway of both) assert.equal(count(gateway, /have our name|than the wanted one/), 0, gateway.log(200));
   });
 
+  // Nobody can dial the first gateway, so it learns of the workers from the members of the PubSub alone.
+  it("asks for the port of a worker that it first sees as a member of a PubSub (N-057)", async () => {
+    const hosts = await Promise.all([1, 2].map(() => platform.host({ epmd: false })));
+    await startNode("no epmd");
+    const node = `epmd: false, listen_port: ${COMMON_PORT}`;
+    const options = { name: "beamgate@@IP@", node, discovery: `${DNS}, port: ${COMMON_PORT}` };
+    const first = await startGateway({ ...options, node: `${node}, listen_address: 127.0.0.1` }, hosts[0]);
+    await startGateway({ ...options, more: "workers: 2" }, hosts[1]);
+    for (const alive of ["beamgate", "beamgate-w2"]) await linked(first, `${alive}@${hosts[1].ipv4}`);
+    assert.equal(count(first, /cannot connect/), 0, first.log(200));
+  });
+
+  // The second worker, which usually dials the first, is kept from doing so.
+  it("dials a worker of its own at that worker's port (N-057)", async () => {
+    const host = await platform.host({ epmd: false });
+    const beam = await startNode("no epmd", { listed: false });
+    await shell(`ip rule add pref 2 lookup local; ip rule delete pref 0
+      ip rule add pref 1 to 127.0.0.1 ipproto tcp dport ${COMMON_PORT} prohibit`, host.via);
+    const node = `epmd: false, listen_port: ${COMMON_PORT}`;
+    const options = { name: "beamgate@@IP@", node, discovery: `${DNS}, port: ${COMMON_PORT}`, more: "workers: 2" };
+    const gateway = await platform.gateway(host, settings(options, `${platform.run.dir}/apart.sock`), { wait: false });
+    gateways.push(gateway);
+    const second = Number(/ pid=(\d+)/.exec(await gateway.waitLine(/msg="started".* worker=2$/))[1]);
+    process.kill(second, "SIGSTOP"); // The node's hidden nodes must not name it yet.
+    platform.dns.add(SERVICE, beam.address);
+    await gateway.waitLine(/member of PubSub.* worker=1$/).finally(() => process.kill(second, "SIGCONT"));
+    assert.match(await gateway.waitLine(/(link up|cannot connect).*node="beamgate-w2@.* worker=1$/), /link up/);
+  });
+
   it("links once to a node with two addresses, and shows the names that do not fit (N-025, N-045, N-054)", async () => {
     const [node, container] = await Promise.all([startNode("fly"), startNode("container")]);
     platform.dns.add(SERVICE, node.host.ipv4);

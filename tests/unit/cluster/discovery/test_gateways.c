@@ -127,6 +127,33 @@ static void one_that_was_gone_is_asked_about_when_it_is_listed_again(void **stat
     gateways_free(g);
 }
 
+static void a_named_node_is_in_question_until_it_is_visible_or_has_answered(void **state) /* N-057 */
+{
+    (void)state;
+    struct gateways *g = new_gateways();
+    gateways_ask_if_hidden(g, SLICE_LIT("app@h"), world.l);
+    gateways_ask_if_hidden(g, SLICE_LIT("app@h"), world.l);
+    gateways_call_others(g, "part", "f", SLICE_LIT("j"));
+    assert_true(gateways_is_asking(g, SLICE_LIT("app@h")));
+    expect_call(world.l, "erlang,nodes,[hidden]", "[]");
+    expect_nothing(world.l);
+    assert_false(gateways_is_asking(g, SLICE_LIT("app@h")));
+
+    gateways_ask_if_hidden(g, SLICE_LIT("gw2@h"), world.l);
+    expect_call(world.l, "erlang,nodes,[hidden]", "['gw2@h']");
+    assert_true(gateways_is_asking(g, SLICE_LIT("gw2@h")));
+    expect_call(world.l, "rpc,call,[gw2@h", "true");
+    assert_false(gateways_is_asking(g, SLICE_LIT("gw2@h")));
+    assert_int_equal(gateways_listing(g, SLICE_LIT("gw2@h")), LISTING_CURRENT);
+
+    gateways_ask_if_hidden(g, SLICE_LIT("app@h"), world.l);
+    assert_true(gateways_is_asking(g, SLICE_LIT("app@h")));
+    link_down(world.l);
+    wait_us(10000000);
+    assert_false(gateways_is_asking(g, SLICE_LIT("app@h")));
+    gateways_free(g);
+}
+
 static void a_gateway_that_nobody_lists_any_more_is_forgotten(void **state)
 {
     (void)state;
@@ -210,6 +237,7 @@ int main(void)
         TEST(a_hidden_node_that_is_a_gateway_is_connected_to_and_greeted),
         TEST(other_hidden_nodes_are_asked_about_rarely_and_left_alone),
         TEST(one_that_was_gone_is_asked_about_when_it_is_listed_again),
+        TEST(a_named_node_is_in_question_until_it_is_visible_or_has_answered),
         TEST(a_gateway_that_nobody_lists_any_more_is_forgotten),
         TEST(questions_are_taken_back_when_nobody_waits_any_more),
         TEST(nonsense_in_place_of_a_list_does_no_harm),

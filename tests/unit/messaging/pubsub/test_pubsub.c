@@ -34,7 +34,7 @@ static struct pubsub *new_pubsub(void)
 {
     static char mine[] = "MyApp.PubSub", others[] = "Other.PubSub", *names[] = {mine, others};
     static const struct pubsub_settings set = {.names = names, .names_count = 2};
-    const struct pubsub_options o = {&set, &fake_self, &fake_cluster, world.pt, &world.timers, world.rc, NULL, NULL};
+    const struct pubsub_options o = {&set, &fake_self, &fake_cluster, world.pt, &world.timers, world.rc, NULL, NULL, NULL};
     struct err e = {0};
     struct pubsub *p = pubsub_new(&o, &e);
     if (!p)
