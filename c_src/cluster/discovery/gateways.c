@@ -245,15 +245,30 @@ static bool is_guess(const struct hidden_node *n)
     return !n->listed_round && !n->is_gateway;
 }
 
+static bool has_name(struct slice list, struct slice name)
+{
+    struct term_reader r = term_reader(list);
+    struct slice each;
+    uint32_t count = 0;
+    if (term_read_list(&r, &count) != BG_OK)
+        return false;
+    for (; count > 0 && term_read_atom(&r, &each) == BG_OK; count--)
+        if (slice_eq(each, name))
+            return true;
+    return false;
+}
+
 static void on_list_for_guess(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct gateways *g = owner;
     struct hidden_node *n = slots_get(&g->hidden, tag);
-    on_list(g, n ? n->listed_by : HANDLE_NONE, outcome, value);
-    n = slots_get(&g->hidden, tag);
+    g->questions--;
     if (!n)
         return;
     n->questions--;
+    const struct dist_link *lister = cluster_link_by_handle(g->o.cluster, n->listed_by);
+    if (is_guess(n) && lister && outcome == CALL_RETURN && has_name(value, name_of(n)))
+        on_listed(g, name_of(n), lister);
     if (is_guess(n))
         hidden_free(g, n);
 }
