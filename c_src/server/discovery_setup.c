@@ -50,10 +50,12 @@ static void look_again(void *server)
 static enum dial_verdict filter_dial(void *server, struct slice node, uint16_t *port)
 {
     const struct server *s = server;
-    if (node_registry_configures(&s->nodes, node) || siblings_of_others_have(s->siblings, node))
+    if (node_registry_configures(&s->nodes, node))
         return DIAL_ALLOWED;
     if (s->live->discovery.port && siblings_port(s->siblings, node))
         *port = siblings_port(s->siblings, node);
+    if (siblings_of_others_have(s->siblings, node))
+        return DIAL_ALLOWED;
     enum listing found = discovery_listing(s->discovery, node);
     enum listing gateway = gateways_listing(s->gateways, node);
     if ((found > gateway ? found : gateway) == LISTING_DROPPED)

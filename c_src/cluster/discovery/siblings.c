@@ -97,6 +97,7 @@ int siblings_add(struct siblings *s, struct slice node, uint16_t port)
     struct named_gateway *g = need(&s->own, node);
     if (!g)
         return BG_ENOMEM;
+    named_free(find(&s->others, node));
     if (g->port != port) {
         g->port = port;
         send_list_to_all(s);
@@ -186,10 +187,11 @@ static void on_renew(struct timer *t)
         (void)timer_arm_in(s->o.timers, t, RENEW_US); /* The timer has just left the heap, so there is room. */
 }
 
+/* A sibling that has not met us yet takes us for another gateway. That list would never be updated. */
 static void on_list(void *ctx, struct slice node, struct slice msg)
 {
     struct siblings *s = ctx;
-    struct named_gateway *g = node.len ? need(&s->others, node) : NULL;
+    struct named_gateway *g = node.len && !find(&s->own, node) ? need(&s->others, node) : NULL;
     if (!g)
         return;
     buf_reset(&g->list);
