@@ -40,7 +40,7 @@ const SERVICE = `defmodule Shop do
   def explain(_request, _config, response, error), do: %{response | success: false, error: error}
   def ok(_request, _config), do: :ok
   def other(_request, _config), do: false
-  def raises, do: raise("card 4111")
+  def raises, do: raise("secret card")
   def clause, do: only(String.upcase("private"))
   def only(:this), do: :ok
   def exits, do: GenServer.call(:nobody, "private")
@@ -133,13 +133,13 @@ it("the gateway's log names the exception and its top frame, and hides the messa
   await plain.waitLine(/request_id="unreported".* exception="RuntimeError" at="Shop.raises\/0 /);
   await call(plain, "clause");
   await plain.waitLine(/exception="function_clause" at="Shop.only\/1 /);
-  assert.doesNotMatch(plain.log(1000), /4111|PRIVATE/);
+  assert.doesNotMatch(plain.log(1000), /secret card|PRIVATE/);
 });
 
 it("the node's Logger reports an exception with crash_reason and the request's id", async () => {
   await call(moved, "refuses", { id: "refused" });
-  assert.match(await report("raises", "r\n1"), /^\{%RuntimeError\{message: "card 4111"\}, \[\{Shop, :raises, 0,/);
-  await svc.waitLine(/\*\* \(RuntimeError\) card 4111/);
+  assert.match(await report("raises", "r\n1"), /^\{%RuntimeError\{message: "secret card"\}, \[\{Shop, :raises, 0,/);
+  await svc.waitLine(/\*\* \(RuntimeError\) secret card/);
   assert.deepEqual([await count('"unreported"'), await count('"refused"')], [0, 0]);
 });
 

@@ -225,10 +225,10 @@ describe("an application under beamgate run", () => {
       const app = start(inTerminal(words), await freePort(), { SHELL: "/bin/sh" });
       return { code: (await app.exited).code, log: app.log() };
     };
-    const iex = await task("iex", "-e", "IO.puts(6 * 7000)");
+    const iex = await task("iex", "-e", "IO.puts(6 * 7000.5)");
     assert.equal(iex.code, 1, iex.log);
-    assert.ok(iex.log.includes(`${run.dir}/program run -- iex -e 'IO.puts(6 * 7000)'`), iex.log);
-    assert.doesNotMatch(iex.log, /42000/);
+    assert.ok(iex.log.includes(`${run.dir}/program run -- iex -e 'IO.puts(6 * 7000.5)'`), iex.log);
+    assert.doesNotMatch(iex.log, /42003\.0/);
     const other = await task("echo", "has run");
     assert.match(other.log, /has run/);
     assert.doesNotMatch(other.log, /terminal|compiler/);
