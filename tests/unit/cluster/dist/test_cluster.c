@@ -564,9 +564,9 @@ static void a_call_brings_the_next_attempt_forward(void **state)
     o = rig_options(&rig, b, "b@127.0.0.1", "secret");
     o.listen_port = port;
     rig_start_with(b, &o);
-    uint64_t began = clock_now_us();
-    rig_until(&rig, 2000, (cluster_want(a->cluster, SLICE_LIT("b@127.0.0.1"), true), a->ups == 2));
-    assert_in_range(clock_now_us() - began, 0, 250000);
+    cluster_want(a->cluster, SLICE_LIT("b@127.0.0.1"), true);
+    assert_in_range(timers_next(&rig.timers), 0, clock_now_us() + o.reconnect_min_ms * UINT64_C(1000));
+    rig_until(&rig, 2000, a->ups == 2);
 }
 
 /* What no connection can be made to is no peer, and nothing to wait for. */

@@ -1,8 +1,6 @@
 /* test_metrics_page.c: the page as a whole: every family once, with all of its samples, in pieces. */
 #include "unit.h"
 
-#include <time.h>
-
 #include "c_src/ops/admin/metrics_page.h"
 #include "fake_world.h"
 #include "functions/rules/function_times.h"
@@ -28,15 +26,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static uint64_t cpu_us(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
-/* Of the last page: the processor time of its longest step. */
-static uint64_t longest_us;
+/* The most bytes that one step of the last page wrote. */
+static size_t largest_step;
 
 static struct slice chosen;
 
@@ -48,11 +39,11 @@ static unsigned make_page(struct buf *out)
     bool more = true;
     buf_init(out, 0);
     metrics_page_init(&p, &facts, false, chosen, out);
-    for (longest_us = 0; more; steps++) {
-        uint64_t began = cpu_us();
+    for (largest_step = 0; more; steps++) {
+        size_t before = out->len;
         more = metrics_page_step(&p);
-        uint64_t took = cpu_us() - began;
-        longest_us = took > longest_us ? took : longest_us;
+        if (out->len - before > largest_step)
+            largest_step = out->len - before;
     }
     metrics_page_fini(&p);
     buf_putc(out, '\0');
@@ -138,8 +129,7 @@ static void requests_and_calls_are_timed(void **state)
     buf_fini(&page);
 }
 
-/* Names beyond the first 200 are counted together, and a step writes one function at most: no turn of the loop takes longer
- * than 5 ms, of which other steps may have taken 1. */
+/* Names beyond the first 200 are counted together, and each step writes a small part, so that the loop goes on. */
 static void functions_by_name_are_bounded(void **state)
 {
     enum { ALL = 10000 };
@@ -157,8 +147,8 @@ static void functions_by_name_are_bounded(void **state)
             free(world.frame[--world.frames]);
     }
     assert_true(make_page(&page) > TIMED_FUNCTIONS_MAX);
-    print_message("%d functions: %zu bytes, longest step %llu us\n", ALL, page.len, (unsigned long long)longest_us);
-    assert_true(longest_us < 4000 || getenv("UNDER_VALGRIND") || getenv("UNDER_EMULATOR")); /* many times slower */
+    print_message("%d functions: %zu bytes, largest step %zu bytes\n", ALL, page.len, largest_step);
+    assert_in_range(largest_step, 1, 8 * 1024);
     for (const char *p = (const char *)page.data; (p = strstr(p, "request_duration_seconds_count{")) != NULL; p++)
         functions++;
     assert_int_equal(functions, TIMED_FUNCTIONS_MAX + 1);
