@@ -50,7 +50,8 @@ describe("the OpenAPI document of a gateway that starts", () => {
       await eventually(async () => (await post(early, `/api/${name}`)).status !== 503, "all services are pulled");
     await svc.freeze();
     const late = early.get(path, { ms: 60000 });
-    await early.waitLine(/has not given the documentation/).finally(() => svc.thaw());
+    // The gateway may have fetched the documentation by itself just before the node froze.
+    await Promise.race([late, early.waitLine(/has not given the documentation/)]).finally(() => svc.thaw());
     const { status, body } = await late;
     assert.ok(status === 503 || body.includes("Waits, and says"), "the document has no descriptions");
     await early.stop();

@@ -25,7 +25,8 @@ const FORMS = {
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
-  gateway = await run.gateway(config());
+  // The shared client sends no heartbeats, and a node's start can take minutes.
+  gateway = await run.gateway(config().replace("user_id_param: user_id", "$&\n    timeout_ms: 3600000"));
   conn = await (await Conn.open(gateway)).join();
 });
 after(() => run?.stop());

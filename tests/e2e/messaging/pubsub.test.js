@@ -368,7 +368,8 @@ describe("whatever comes and goes", () => {
       const late = await run.beam(`late${pool}`);
       await late.run(`for node <- ~w(svc one two), do: Node.connect(:"#{node}@127.0.0.1"); Process.sleep(200); TestPubSub.start(${pool})`);
       const last = `TestPubSub.group(${pool})`;
-      await eventually(async () => (await membersOf(late, last)).includes("one"), `the gateway is in ${last}`);
+      for (const name of withWorkers("one"))
+        await eventually(async () => (await membersOf(late, last)).includes(name), `${name} is in ${last}`);
       await reaches(one, late);
       await late.kill();
     }

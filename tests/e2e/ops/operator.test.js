@@ -60,6 +60,7 @@ it("the orderly stop of another gateway is no warning", async () => {
   const view = `:rpc.call(:"${second.node}", PhoenixGenApi.Diagnostics, :cluster_view, [])`;
   const answered = `Map.has_key?(${view}.registered_processes, :"${first.node}")`;
   await eventually(async () => (await svc.run(answered)) === "true", "the first answers the second");
+  for (const each of [first, second]) await each.waitLine(/functions do not exist/); // the last warning of a start
   const from = [first.lines.length, second.lines.length];
   await first.stop();
   await second.waitLine(/cannot connect.*first@/, 10000, from[1]);

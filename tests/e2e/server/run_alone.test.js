@@ -178,11 +178,14 @@ describe("an application under beamgate run", () => {
   });
 
   it("finishes a migration that SIGTERM meets in a container", needsNamespaces, async () => {
-    const script = "sh -c 'echo migrating; sleep 1; echo migrated' && echo server";
+    const signalled = path.join(run.dir, "signalled");
+    const migration = `echo migrating; until [ -e ${signalled} ]; do sleep 0.1; done; sleep 1; echo migrated`;
+    const script = `sh -c '${migration}' && echo server`;
     const app = start(["sh", "-c", script], await freePort(), {}, { flags: [], via: [...UNSHARE, "--pid", "--fork"] });
     await app.waitLine(/^migrating/);
     const { pid } = app.process;
     process.kill(Number(fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8")), "SIGTERM");
+    fs.writeFileSync(signalled, "");
     await app.exited;
     assert.match(app.log(), /migrated/);
   });

@@ -196,7 +196,7 @@ defmodule TestService do
   def named, do: ["svc2@127.0.0.1"]
 
   # permission and hooks
-  def before_slow(_request, _config), do: Process.sleep(2_000)
+  def before_slow(_request, _config), do: Process.sleep(30_000)
   def before_raise(_request, _config), do: raise("no luck")
   def allowed?(%{user_id: user_id}), do: user_id == "u1"
   def before(request, config), do: {:ok, put_in(request.args["msg"], "[before]" <> request.args["msg"]), config}
