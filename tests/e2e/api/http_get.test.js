@@ -38,11 +38,12 @@ async function start() {
 }
 
 describe("the OpenAPI document of a gateway that starts", () => {
-  it("is refused before the first pull, and waits for a node that is late with its documentation", async () => {
+  // Returns false if the gateway had fetched the documentation before the node froze.
+  async function meetsLateNode(attempt) {
     const text = settings("http_api: {path: /api}\nconsole: {enabled: true}\npull: {interval_ms: 1000}");
     const path = "/api/openapi.json";
     await svc.freeze();
-    const early = await run.gateway(text, { name: "early", wait: false });
+    const early = await run.gateway(text, { name: `early${attempt}`, wait: false });
     const first = await eventually(() => early.get(path), "the gateway listens").finally(() => svc.thaw());
     assert.deepEqual([first.status, first.headers["retry-after"]], [503, "1"]);
 
@@ -50,11 +51,18 @@ describe("the OpenAPI document of a gateway that starts", () => {
       await eventually(async () => (await post(early, `/api/${name}`)).status !== 503, "all services are pulled");
     await svc.freeze();
     const late = early.get(path, { ms: 60000 });
-    // The gateway may have fetched the documentation by itself just before the node froze.
-    await Promise.race([late, early.waitLine(/has not given the documentation/)]).finally(() => svc.thaw());
+    const missed = early.waitLine(/has not given the documentation/);
+    const wasLate = await Promise.race([late.then(({ status }) => status !== 200 && missed), missed])
+      .finally(() => svc.thaw());
     const { status, body } = await late;
     assert.ok(status === 503 || body.includes("Waits, and says"), "the document has no descriptions");
     await early.stop();
+    return Boolean(wasLate);
+  }
+
+  it("is refused before the first pull, and waits for a node that is late with its documentation", async () => {
+    for (let attempt = 1; !(await meetsLateNode(attempt)); attempt++)
+      assert.ok(attempt < 3, "the gateway never misses the documentation");
   });
 });
 

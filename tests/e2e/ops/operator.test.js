@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { BINARY, ROOT, Run, config, eventually } = require("../harness");
+const { BINARY, ROOT, Run, WORKERS, config, eventually } = require("../harness");
 
 const STANDIN = path.join(ROOT, "tests/hosted/standin.exs");
 let run, gateway, app, svc;
@@ -60,7 +60,9 @@ it("the orderly stop of another gateway is no warning", async () => {
   const view = `:rpc.call(:"${second.node}", PhoenixGenApi.Diagnostics, :cluster_view, [])`;
   const answered = `Map.has_key?(${view}.registered_processes, :"${first.node}")`;
   await eventually(async () => (await svc.run(answered)) === "true", "the first answers the second");
-  for (const each of [first, second]) await each.waitLine(/functions do not exist/); // the last warning of a start
+  const hasStarted = ({ lines }) =>
+    lines.filter((line) => /functions do not exist/.test(line)).length >= (WORKERS || 1);
+  await eventually(() => [first, second].every(hasStarted), "each worker has logged the last warning of its start");
   const from = [first.lines.length, second.lines.length];
   await first.stop();
   await second.waitLine(/cannot connect.*first@/, 10000, from[1]);

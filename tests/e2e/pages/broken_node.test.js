@@ -120,12 +120,9 @@ it("event streams that wait on one node are no load", () =>
     for (let i = 0; i < 12; i++) streams.push(await open());
     for (const { stream } of streams.filter(({ node }) => node === b.node)) stream.socket.resetAndDestroy();
     await eventually(async () => (await metric(gateway, "pages_in_flight", "b")) === 0, "only a has streams");
-    // A node that has answered a probe late gets no pages until its next probe.
-    await eventually(async () => {
-      const nodes = [];
-      for (let i = 0; i < 20; i++) nodes.push((await get("/page")).body);
-      return nodes.filter((node) => node === a.node).length === 10;
-    }, "both nodes take turns");
-    assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4, "the streams still wait");
+    assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4);
+    const nodes = [];
+    for (let i = 0; i < 20; i++) nodes.push((await get("/page")).body);
     for (const { stream } of streams) stream.destroy();
+    assert.equal(nodes.filter((node) => node === a.node).length, 10);
   }));

@@ -179,7 +179,8 @@ describe("an application under beamgate run", () => {
 
   it("finishes a migration that SIGTERM meets in a container", needsNamespaces, async () => {
     const signalled = path.join(run.dir, "signalled");
-    const migration = `echo migrating; until [ -e ${signalled} ]; do sleep 0.1; done; sleep 1; echo migrated`;
+    const wait = `for i in $(seq 600); do [ -e ${signalled} ] && break; sleep 0.1; done`;
+    const migration = `echo migrating; ${wait}; sleep 1; echo migrated`;
     const script = `sh -c '${migration}' && echo server`;
     const app = start(["sh", "-c", script], await freePort(), {}, { flags: [], via: [...UNSHARE, "--pid", "--fork"] });
     await app.waitLine(/^migrating/);

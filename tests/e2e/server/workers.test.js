@@ -26,18 +26,6 @@ async function closeAll(conns) {
   await eventually(async () => (await gateway.json("clients")).length === 0, "no client is left");
 }
 
-// A worker that stands still for 300 ms is left no connection, so a stall of the machine costs another attempt.
-async function openSpread(openAll, isFairShare) {
-  for (let attempt = 1; ; attempt++) {
-    const conns = await openAll();
-    const clients = await gateway.json("clients");
-    const shares = [1, 2, 3].map((worker) => clients.filter((c) => c.worker === worker).length);
-    if (shares.every(isFairShare)) return conns;
-    await closeAll(conns);
-    assert.ok(attempt < 3, `the workers have ${shares.join(", ")} clients`);
-  }
-}
-
 // Kills a worker and resolves with all workers once its successor is ready.
 async function replace(worker, signal = "SIGKILL") {
   process.kill(worker.pid, signal);
@@ -69,7 +57,7 @@ describe("three workers", () => {
   });
 
   it("share connections evenly, and ctl and /metrics count all of them", async () => {
-    const conns = await openSpread(() => openMany(300), (share) => share >= 90 && share <= 110);
+    const conns = await openMany(300);
     const top = gateway.json("top", "--seconds=1");
     const before = await gateway.scrape();
     for (const { push } of await Promise.all(conns.map((conn) => conn.call("echo", { msg: "x" }))))
@@ -78,6 +66,10 @@ describe("three workers", () => {
     assert.equal(new Set(clients.map((c) => c.id)).size, 300);
     const table = spawnSync(BINARY, ["ctl", "-s", gateway.socket, "clients"], { encoding: "utf8" }).stdout;
     assert.match(table, /^.* WORKER\n(.* [123]\n){300}$/);
+    for (const worker of [1, 2, 3]) {
+      const own = clients.filter((c) => c.worker === worker).length;
+      assert.ok(own >= 90 && own <= 110, `worker ${worker} has ${own} of 300`);
+    }
     const metrics = await gateway.scrape();
     assert.equal(metrics.get("beamgate_client_connected"), 300);
     assert.equal(metrics.get(OK) - before.get(OK), 300);
@@ -109,8 +101,10 @@ describe("three workers", () => {
   });
 
   it("answer call, trace and disconnect wherever the client is", async () => {
-    const openSix = () => Promise.all([1, 2, 3, 4, 5, 6].map(() => open("alice")));
-    const conns = await openSpread(openSix, (share) => share > 0);
+    const conns = await Promise.all([1, 2, 3, 4, 5, 6].map(() => open("alice")));
+    // A worker that stands still gets no new connections.
+    while (new Set((await gateway.json("clients")).map((c) => c.worker)).size < 3)
+      assert.ok(conns.push(await open("alice")) < 100, "a worker gets no clients");
     const call = await gateway.json("call", "user_service", "echo", '{"msg":"once"}', "--user=bob");
     assert.equal(call.success, true);
     const trace = spawn(BINARY, ["ctl", "-s", gateway.socket, "--json", "trace", "--user=alice"]);
@@ -122,7 +116,7 @@ describe("three workers", () => {
     }, "a trace of each worker").finally(() => trace.kill());
     const { id } = (await gateway.json("clients")).at(-1);
     assert.deepEqual(await gateway.json("disconnect", `--conn=${id}`), { closed: 1 });
-    assert.deepEqual(await gateway.json("disconnect", "--user=alice"), { closed: 5 });
+    assert.deepEqual(await gateway.json("disconnect", "--user=alice"), { closed: conns.length - 1 });
     for (const conn of conns) assert.equal((await conn.closed).code, 1001);
     assert.match((await gateway.ctl("disconnect")).err, /whom\?/);
   });

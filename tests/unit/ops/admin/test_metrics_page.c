@@ -1,6 +1,8 @@
 /* test_metrics_page.c: the page as a whole: every family once, with all of its samples, in pieces. */
 #include "unit.h"
 
+#include <time.h>
+
 #include "c_src/ops/admin/metrics_page.h"
 #include "fake_world.h"
 #include "functions/rules/function_times.h"
@@ -26,7 +28,15 @@ static int teardown(void **state)
     return 0;
 }
 
-/* The most bytes that one step of the last page wrote. */
+static uint64_t cpu_us(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+/* Of the last page: the processor time of its longest step, and the bytes of its largest. */
+static uint64_t longest_us;
 static size_t largest_step;
 
 static struct slice chosen;
@@ -39,9 +49,12 @@ static unsigned make_page(struct buf *out)
     bool more = true;
     buf_init(out, 0);
     metrics_page_init(&p, &facts, false, chosen, out);
-    for (largest_step = 0; more; steps++) {
+    for (longest_us = largest_step = 0; more; steps++) {
         size_t before = out->len;
+        uint64_t began = cpu_us();
         more = metrics_page_step(&p);
+        uint64_t took = cpu_us() - began;
+        longest_us = took > longest_us ? took : longest_us;
         if (out->len - before > largest_step)
             largest_step = out->len - before;
     }
@@ -129,10 +142,11 @@ static void requests_and_calls_are_timed(void **state)
     buf_fini(&page);
 }
 
-/* Names beyond the first 200 are counted together, and each step writes a small part, so that the loop goes on. */
+/* Names beyond the first 200 are counted together, and a step writes one function at most: no turn of the loop takes longer
+ * than 5 ms, of which other steps may have taken 1. */
 static void functions_by_name_are_bounded(void **state)
 {
-    enum { ALL = 10000 };
+    enum { ALL = 10000, STEP_MAX_US = 4000, TRIES = 5 };
     char type[16], payload[96];
     struct buf page;
     unsigned functions = 0;
@@ -147,8 +161,14 @@ static void functions_by_name_are_bounded(void **state)
             free(world.frame[--world.frames]);
     }
     assert_true(make_page(&page) > TIMED_FUNCTIONS_MAX);
-    print_message("%d functions: %zu bytes, largest step %zu bytes\n", ALL, page.len, largest_step);
-    assert_in_range(largest_step, 1, 8 * 1024);
+    assert_in_range(largest_step, 1, 8 * 1024); /* less than four functions */
+    /* A stall of a shared core can count as processor time, so only a lasting excess fails. */
+    for (int tries = 1; longest_us >= STEP_MAX_US && tries < TRIES; tries++) {
+        buf_fini(&page);
+        make_page(&page);
+    }
+    print_message("%d functions: %zu bytes, longest step %llu us\n", ALL, page.len, (unsigned long long)longest_us);
+    assert_true(longest_us < STEP_MAX_US || getenv("UNDER_VALGRIND") || getenv("UNDER_EMULATOR")); /* many times slower */
     for (const char *p = (const char *)page.data; (p = strstr(p, "request_duration_seconds_count{")) != NULL; p++)
         functions++;
     assert_int_equal(functions, TIMED_FUNCTIONS_MAX + 1);
