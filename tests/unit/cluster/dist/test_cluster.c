@@ -348,9 +348,15 @@ static void another_gateway_of_our_name_is_noticed(void **state)
     assert_int_equal(cluster_name_clash(first->cluster, &at), NAME_OURS);
 }
 
+/* A skip of the clock must not end a handshake that is under way: a tie is broken by one attempt only. */
+enum { LONG_HANDSHAKE_S = 600 };
+
 static struct rig_node *start_service(const char *name)
 {
-    struct rig_node *n = rig_start(&rig, name, "secret");
+    struct rig_node *n = rig_new_node(&rig);
+    struct cluster_options o = rig_options(&rig, n, name, "secret");
+    o.handshake_timeout_s = LONG_HANDSHAKE_S;
+    rig_start_with(n, &o);
     n->id.flags |= DIST_FLAG_NATIVE_RECORDS; /* With our own flags it would count as a gateway. */
     return n;
 }
@@ -360,6 +366,7 @@ static struct rig_node *start_twin(bool takes_over)
     struct rig_node *n = rig_new_node(&rig);
     struct cluster_options o = rig_options(&rig, n, "gw@127.0.0.1", "secret");
     o.takes_over = takes_over;
+    o.handshake_timeout_s = LONG_HANDSHAKE_S;
     o.reconnect_min_ms = o.reconnect_max_ms = 2;
     return rig_start_with(n, &o);
 }
