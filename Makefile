@@ -123,10 +123,10 @@ UNIT_LD := $(if $(shell command -v ld.lld),-fuse-ld=lld)
 $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 	$(Q)$(CC) $(LDFLAGS_ALL) $(UNIT_LD) -o $@ $< $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
 
-# These tests count calls, or skip time.
+# These tests count calls, or lead the clock.
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 $(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=epoll_ctl
-$(BUILD)/unit/cluster/dist/test_cluster: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
+$(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 

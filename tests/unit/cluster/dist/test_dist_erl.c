@@ -551,12 +551,17 @@ static void slow_function_times_out_and_its_answer_is_dropped(void **state)
     (void)state;
     struct result res;
     uint64_t stale = gw->metrics.value[METRIC_CALLS_STALE];
-    start_call(SVC, CALL_REX, "timer", "sleep", "[200]", 50, &res);
+    eval("register(keeper, self())");
+    start_call(SVC, CALL_REX, "gen", "call", "[keeper,'$stay',late,infinity]", 50, &res);
     rig_until(&rig, 1000, res.count == 1);
     assert_int_equal(res.outcome, CALL_TIMEOUT);
+    eval("receive {'$stay', From, late} -> gen:reply(From, ok), unregister(keeper) end");
     rig_until(&rig, 2000, gw->metrics.value[METRIC_CALLS_STALE] == stale + 1);
     assert_int_equal(res.count, 1);
 }
+
+/* Erlang code that says whether the process P still lives after a wait shorter than the calls' timeout of 5 s. */
+#define SURVIVES "M = monitor(process, P), receive {'DOWN', M, _, _, _} -> false after 4000 -> true end"
 
 /* D-18: timeout and cancel stop the remote work. The function registers itself, so that it can be looked for. */
 static void abandoned_spawned_work_is_killed(void **state)
@@ -567,15 +572,15 @@ static void abandoned_spawned_work_is_killed(void **state)
     start_call(SVC, CALL_SPAWN, "gen", "call", "[keeper,'$stay',x,infinity]", 100, &res);
     rig_until(&rig, 2000, res.count == 1);
     assert_int_equal(res.outcome, CALL_TIMEOUT);
-    expect("receive {'$stay', {P, _}, x} -> timer:sleep(50), is_process_alive(P) after 2000 -> none end", "false");
+    expect("receive {'$stay', {P, _}, x} -> " SURVIVES " after 2000 -> none end", "false");
     handle_t h = start_call(SVC, CALL_SPAWN, "gen", "call", "[keeper,'$stay',y,infinity]", 5000, &res);
     rig_run(&rig, 50);
     remote_call_cancel(calls, h);
-    expect("receive {'$stay', {P, _}, y} -> timer:sleep(50), is_process_alive(P) after 2000 -> none end", "false");
+    expect("receive {'$stay', {P, _}, y} -> " SURVIVES " after 2000 -> none end", "false");
     /* Cancelled in the same turn: the worker dies when it reports that it has begun. */
     h = start_call(SVC, CALL_SPAWN, "gen", "call", "[keeper,'$stay',z,infinity]", 5000, &res);
     remote_call_cancel(calls, h);
-    expect("receive {'$stay', {P, _}, z} -> timer:sleep(50), is_process_alive(P) after 200 -> false end", "false");
+    expect("receive {'$stay', {P, _}, z} -> " SURVIVES " after 200 -> false end", "false");
     eval("unregister(keeper)");
     assert_int_equal(res.count, 0);
     assert_int_equal(remote_calls_in_flight(calls), 0);

@@ -15,6 +15,15 @@
 #include "base/log.h"
 #include "base/map.h"
 
+/* The linker leads the clock here. While a test holds the clock, a stall of the machine takes no time. */
+static uint64_t held_us;
+uint64_t __real_clock_now_us(void);
+
+uint64_t __wrap_clock_now_us(void)
+{
+    return held_us ? held_us : __real_clock_now_us();
+}
+
 /* The link under test, and fd: the peer's end. */
 struct bench {
     uv_loop_t loop;
@@ -106,9 +115,9 @@ static void before_wait(uv_prepare_t *p)
 
 #define until(b, ms, cond)                                                                                             \
     do {                                                                                                               \
-        uint64_t began_ = clock_now_us(), patience_ = unit_patience_us(ms);                                            \
+        uint64_t began_ = __real_clock_now_us(), patience_ = unit_patience_us(ms);                                     \
         while (!(cond)) {                                                                                              \
-            if (clock_now_us() - began_ > patience_)                                                                   \
+            if (__real_clock_now_us() - began_ > patience_)                                                            \
                 fail_msg("not within %d s: %s", (int)(patience_ / 1000000), #cond);                                    \
             uv_run(&(b)->loop, UV_RUN_ONCE);                                                                           \
         }                                                                                                              \
@@ -121,9 +130,18 @@ static void run_ms(struct bench *b, unsigned ms)
         uv_run(&b->loop, UV_RUN_ONCE);
 }
 
+/* Moves the held clock on by ms, and writes what the timers have queued by then. */
+static void pass_ms(struct bench *b, unsigned ms)
+{
+    held_us += ms * 1000u;
+    timers_run(&b->timers, held_us, 0);
+    dist_links_flush(&b->host);
+}
+
 static void bench_loop(struct bench *b, uint64_t tick_us)
 {
     memset(b, 0, sizeof(*b));
+    held_us = 0;
     signal(SIGPIPE, SIG_IGN);
     uv_loop_init(&b->loop);
     uv_timer_init(&b->loop, &b->wake);
@@ -573,10 +591,12 @@ static void no_tick_is_sent_while_packets_are(void **state) /* D-06 */
     struct bench b;
     uint8_t got[512];
     bench_init(&b, 200 * 1000);
-    for (int i = 0; i < 30; i++) {
+    held_us = b.timers.now_us;
+    for (unsigned i = 0; i < 30; i++) {
         send_block(b.l, LINK_DATA, 1);
         say(&b, "\0\0\0\2px", 6, 100);
-        run_ms(&b, 20);
+        until(&b, 1000, b.packets == i + 1);
+        pass_ms(&b, 20);
     }
     assert_int_equal(hear(&b, got, sizeof(got)), 30 * 6);
     bench_fini(&b);
@@ -588,14 +608,18 @@ static void a_tick_is_answered_but_not_in_a_storm(void **state) /* D-06 */
     struct bench b;
     uint8_t got[512];
     bench_init(&b, 60u * 1000000u);
-    run_ms(&b, 120); /* the gap since the last write */
-    for (int i = 0; i < 50; i++)
+    held_us = b.timers.now_us;
+    pass_ms(&b, 120); /* the gap since the last write */
+    for (unsigned i = 1; i <= 50; i++) {
         say(&b, "\0\0\0\0", 4, 4);
-    run_ms(&b, 20);
+        until(&b, 1000, b.l->stats.bytes_in == 4u * i);
+        pass_ms(&b, 1);
+    }
     assert_int_equal(hear(&b, got, sizeof(got)), 4);
-    run_ms(&b, 120);
+    pass_ms(&b, 120);
     say(&b, "\0\0\0\0", 4, 4);
-    run_ms(&b, 20);
+    until(&b, 1000, b.l->stats.bytes_in == 4u * 51);
+    pass_ms(&b, 1);
     assert_int_equal(hear(&b, got, sizeof(got)), 4);
     bench_fini(&b);
 }
