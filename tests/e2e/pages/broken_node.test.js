@@ -121,8 +121,12 @@ it("event streams that wait on one node are no load", () =>
     for (const { stream } of streams.filter(({ node }) => node === b.node)) stream.socket.resetAndDestroy();
     await eventually(async () => (await metric(gateway, "pages_in_flight", "b")) === 0, "only a has streams");
     assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4);
-    const nodes = [];
-    for (let i = 0; i < 20; i++) nodes.push((await get("/page")).body);
+    // A stall puts a node last for a while (H-090). Only strict turns pass, which chance does not give.
+    await eventually(async () => {
+      const nodes = [];
+      for (let i = 0; i < 20; i++) nodes.push((await get("/page")).body);
+      return nodes.every((node, i) => [a.node, b.node].includes(node) && node !== nodes[i - 1]);
+    }, "the nodes take turns for 20 pages");
+    assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4);
     for (const { stream } of streams) stream.destroy();
-    assert.equal(nodes.filter((node) => node === a.node).length, 10);
   }));

@@ -416,6 +416,21 @@ static void a_link_that_is_taken_once_is_no_contest(void **state) /* D-2901 */
     assert_int_equal(cluster_name_clash(next->cluster, &at), NAME_OURS);
 }
 
+static void a_tie_is_broken_only_once(void **state) /* D-2901 */
+{
+    (void)state;
+    const char *at;
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *owner = start_twin(true), *next = start_twin(false);
+    rig_connect(&rig, owner, svc);
+    skipped_us += UINT64_C(20000000);
+    rig_connect(&rig, next, start_service("a@127.0.0.1"));
+    skipped_us += UINT64_C(11000000);
+    rig_add_peer(next, svc);
+    rig_until(&rig, 5000, cluster_name_clash(next->cluster, &at) == NAME_TAKEN || owner->downs > 1);
+    assert_int_equal(owner->downs, 1);
+    assert_non_null(rig_link(owner, svc));
+}
+
 static void a_stranger_with_a_borrowed_name_takes_nothing_down(void **state) /* D-04 */
 {
     (void)state;
@@ -840,6 +855,7 @@ int main(void)
         RIG_TEST(of_two_owners_the_one_that_has_waited_gives_way),
         RIG_TEST(an_owner_that_has_never_waited_keeps_its_name),
         RIG_TEST(a_link_that_is_taken_once_is_no_contest),
+        RIG_TEST(a_tie_is_broken_only_once),
         RIG_TEST(a_stranger_with_a_borrowed_name_takes_nothing_down),
         RIG_TEST(a_stranger_with_a_borrowed_name_keeps_nobody_apart),
         RIG_TEST(of_two_proved_connections_that_of_the_greater_name_stays),

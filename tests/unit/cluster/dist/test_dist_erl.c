@@ -343,10 +343,9 @@ static void caller_that_gave_up_finds_its_mailbox_empty(void **state)
 {
     (void)state;
     eval("rpc:call(" GW ", m, start, [])");
-    expect("begin R = (catch gen_server:call({actor, " GW "}, slow, 1)), {element(1, R), "
-           "receive X -> X after 300 -> nothing end} end",
-           "{'EXIT',nothing}");
-    assert_int_equal(late.sent, 1);
+    expect("element(1, catch gen_server:call({actor, " GW "}, slow, 1))", "'EXIT'");
+    rig_until(&rig, 2000, late.sent == 1);
+    expect("receive X -> X after 300 -> nothing end", "nothing");
     expect("gen_server:call({actor, " GW "}, slow, 2000)", "late");
 }
 
