@@ -127,6 +127,6 @@ it("event streams that wait on one node are no load", () =>
       for (let i = 0; i < 20; i++) nodes.push((await get("/page")).body);
       return nodes.every((node, i) => [a.node, b.node].includes(node) && node !== nodes[i - 1]);
     }, "the nodes take turns for 20 pages");
-    assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4);
+    assert.ok((await metric(gateway, "pages_in_flight", "a")) >= 4, "the turns began only when the streams had ended");
     for (const { stream } of streams) stream.destroy();
   }));
