@@ -160,6 +160,14 @@ class Gaps {
         await sleep(1000 + random.below(over() ? 1 : 7000));
         await events[this.counts.events % events.length].call(this, random);
       }
+      // With few events, a loss may have met no reader.
+      for (let more = 0; more < 5 && !this.counts.told; more++) {
+        await this.restartNode(random);
+        this.counts.events++;
+        await sleep(1000);
+        await this.cutLink(random);
+        await sleep(3500);
+      }
       await this.settle();
     } finally {
       reading = false;
