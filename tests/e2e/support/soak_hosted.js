@@ -55,8 +55,8 @@ class Visit {
       this.counts.closed++;
       throw new Lost();
     }
-    this.openAt = this.sentAt;
     const [joinRef, ref, topic, event, payload] = JSON.parse(text);
+    if (event === "flood" || payload.status === "ok") this.openAt = this.sentAt;
     if (topic === "beamgate") {
       assert.ok(this.kind.quick && event === "moved", text);
       this.moved = true;
