@@ -6,7 +6,7 @@ version=$1 dir=$2
 root=$dir/deb
 arch=$(dpkg --print-architecture)
 rm -rf "$root"
-make -s install DESTDIR="$root" PREFIX=/usr UNITDIR=/lib/systemd/system
+make -s install DESTDIR="$root" PREFIX=/usr BINDIR=/usr/bin MANDIR=/usr/share/man/man1 UNITDIR=/lib/systemd/system
 strip --strip-unneeded "$root/usr/bin/beamgate"
 gzip -9n "$root"/usr/share/man/man1/*.1
 install -D -m 644 LICENSE "$root/usr/share/doc/beamgate/copyright"

@@ -12,7 +12,8 @@ test("make install brings the pages that messages name, with their links, and ma
   const root = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-install-"));
   t.after(() => fs.rmSync(root, { recursive: true }));
   const build = path.relative(ROOT, path.dirname(BINARY));
-  const env = { ...process.env, MAKEFLAGS: undefined };
+  // Some tools export PREFIX, which `make install` would follow.
+  const env = { ...process.env, MAKEFLAGS: undefined, PREFIX: undefined };
   const args = ["-s", "-o", `${build}/beamgate`, `BUILD=${build}`, `DESTDIR=${root}`];
   const make = (target) => execFileSync("make", [...args, target], { cwd: ROOT, env });
   make("install");
