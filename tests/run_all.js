@@ -68,6 +68,7 @@ const TEST = [
   { name: "demo", lane: "units", what: "the demo, once", run: "make demo ONCE=1", isDemo: true },
 ];
 
+// The three lanes take about the same time, so that no core is idle at the end.
 const MORE = [
   BUILD,
   BUILD_TESTS,
@@ -96,14 +97,10 @@ const MORE = [
     name: "phoenix-gen-api", lane: "nodes", what: "the real PhoenixGenApi",
     run: "make phoenix-gen-api", needs: realPeers,
   },
+  { name: "systemd", lane: "nodes", what: "the Debian package in a booted systemd", run: "make systemd", read: checks },
   { name: "layers", lane: "units", what: "layers of the sources", run: "make layers" },
   { name: "tidy", lane: "units", what: "nothing that nobody needs", run: "make tidy" },
   { name: "citations", lane: "units", what: "cited numbers and metrics are documented", run: "make citations" },
-  { name: "systemd", lane: "units", what: "the Debian package in a booted systemd", run: "make systemd", read: checks },
-  {
-    name: "unit-san", lane: "units", what: "unit tests under ASan and UBSan",
-    run: `make unit ${SAN}`, read: cmocka(`make unit ${SAN}`),
-  },
   {
     name: "unit-valgrind", lane: "units", what: "unit tests under valgrind", minutes: 60,
     run: "make valgrind", read: cmocka("make valgrind"),
@@ -126,6 +123,10 @@ const MORE = [
     name: "portable", lane: "units", what: "the Hex package's files, and end-to-end tests of its program",
     ...e2e(E2E_PORTABLE), prepare: "nice make package",
     env: { ...jobs(2), E2E_TIMEOUT: "900", BEAMGATE: "build/package/programs/amd64/beamgate" },
+  },
+  {
+    name: "unit-san", lane: "computes", what: "unit tests under ASan and UBSan",
+    run: `make unit ${SAN}`, read: cmocka(`make unit ${SAN}`),
   },
   { name: "sim", lane: "computes", what: "the simulator", run: "nice make sim", read: simulator },
   {
