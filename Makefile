@@ -242,7 +242,7 @@ demo: ## install what is missing, build, start a demo cluster and make some call
 	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node rel/demo/demo.js
 
 .PHONY: screenshots
-screenshots: ## run the demo under traffic for TRAFFIC_S=180 seconds, and write docs/images/console.png
+screenshots: ## install what is missing, run the demo under traffic for TRAFFIC_S=180 seconds, and write docs/images/console.png
 	$(Q)sh tests/setup.sh test
 	$(Q)$(MAKE) -s all erl_src
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/screenshots.js

@@ -68,7 +68,7 @@ const TEST = [
   { name: "demo", lane: "units", what: "the demo, once", run: "make demo ONCE=1", isDemo: true },
 ];
 
-// The three lanes take about the same time, so that no core is idle at the end.
+// The lanes are balanced for a run as root without the real Phoenix, so that no core is idle at the end of CI.
 const MORE = [
   BUILD,
   BUILD_TESTS,
@@ -217,7 +217,9 @@ function chooseSteps(list) {
   const all = [...MORE, ...TEST.filter((step) => !MORE.some(({ name }) => name === step.name))];
   const unknown = only.filter((name) => !all.some((step) => step.name === name));
   if (unknown.length) throw new Error(`no step ${unknown} among: ${all.map(({ name }) => name).join(" ")}`);
-  return only.length ? all.filter(({ name }) => only.includes(name)) : list;
+  // Chosen steps may still have to build what they share, so they run one at a time.
+  const chosen = all.filter(({ name }) => only.includes(name)).map((step) => ({ ...step, lane: undefined }));
+  return only.length ? chosen : list;
 }
 
 async function main(isMore) {
