@@ -154,13 +154,15 @@ static int take_flag(struct flags *flags, enum flag kind)
     return -1;
 }
 
-/* True for the cookie flags of elixir and erl. getopt would take --cookie for --cookie-file, or print the value. */
-static bool gives_cookie(const char *word)
+/* True for the cookie flags of elixir and erl. getopt would take --cookie for --cookie-file, or print the value.
+ * With a file that exists, --cookie is that abbreviation. */
+static bool gives_cookie(const char *word, const char *next)
 {
     size_t len = strcspn(word, "=");
     struct slice name = slice_make(word, len);
-    return (len >= strlen("--coo") && strncmp(word, "--cookie", len) == 0) || slice_is(name, "-cookie") ||
-           slice_is(name, "--setcookie") || slice_is(name, "-setcookie");
+    if (len >= strlen("--coo") && strncmp(word, "--cookie", len) == 0)
+        return access(word[len] ? word + len + 1 : next, F_OK) != 0;
+    return slice_is(name, "-cookie") || slice_is(name, "--setcookie") || slice_is(name, "-setcookie");
 }
 
 /* One option. -1 to go on, else what to exit with. */
@@ -219,7 +221,7 @@ static int take_options(struct command *cmd, int argc, char **argv)
     int opt, rc;
     argc = find_run_command(cmd, argc, argv);
     for (int i = 1; i < argc; i++)
-        if (gives_cookie(argv[i]))
+        if (gives_cookie(argv[i], i + 1 < argc ? argv[i + 1] : ""))
             return wrong_usage("other users could read a cookie on the command line; "
                                "set BEAMGATE_COOKIE, or give --cookie-file FILE");
     for (int kind = 0; kind < FLAG_KINDS; kind++) {

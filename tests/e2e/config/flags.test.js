@@ -109,6 +109,13 @@ describe("the cookie", () => {
     }
   });
 
+  it("comes from a file that follows an abbreviation of --cookie-file", () => {
+    for (const words of [["--cookie", run.cookieFile], [`--cook=${run.cookieFile}`]]) {
+      const { status, stderr } = once(["--check", "--application", "a@127.0.0.1", ...words]);
+      assert.equal(status, 0, stderr);
+    }
+  });
+
   it("of the home folder is named in the log, and the other ways when it is missing", async () => {
     await (await startDemo()).waitLine(/default cookie file.*\.erlang\.cookie/);
     const { status, stderr } = once(["--check", "--application", "a@127.0.0.1"], { HOME: freshFolder() });
