@@ -30,6 +30,7 @@ static const char by_seed[] = "seed";
 struct leaver {
     char name[NODE_NAME_MAX + 1];
     uint64_t until_us; /* the end of the hurry for its patterns */
+    bool is_replaced;  /* whether they have had a usable node since */
 };
 
 struct discovery {
@@ -268,14 +269,22 @@ static void schedule(struct discovery *d, uint64_t at_us)
         log_error("cluster", "no memory for a timer: nodes are not looked for until the next reload", "");
 }
 
-/* N-0411: DNS may list the successor of a node only seconds after that node's signal. */
+static bool is_usable(void *discovery, struct slice node)
+{
+    const struct discovery *d = discovery;
+    const struct call_ops call = remote_calls_ops(d->o.calls, CALL_REX);
+    const struct dist_link *l = cluster_link(d->o.cluster, node);
+    return l && (dist_link_is_gateway(l) || call_node_state(&call, node).rank < NODE_RANK_WAITING);
+}
+
+/* N-0411: DNS may list the successor of a node only seconds after that node's signal. A leaver is kept although it is
+ * replaced, since the other node may turn out to be silent. */
 static uint64_t pause_us(struct discovery *d)
 {
-    const struct call_ops call = remote_calls_ops(d->o.calls, CALL_REX);
     for (struct leaver *l = d->leavers; l < d->leavers + LEAVERS_MAX; l++) {
-        if (now_us(d) < l->until_us && node_registry_misses(d->o.registry, slice_str(l->name), call.node_up, call.ctx))
+        if (now_us(d) < l->until_us && node_registry_misses(d->o.registry, slice_str(l->name), is_usable, d))
             return d->interval_us < HURRIED_US ? d->interval_us : HURRIED_US;
-        l->until_us = 0;
+        l->is_replaced = true;
     }
     return d->interval_us;
 }
@@ -313,12 +322,13 @@ void discovery_node_leaves(struct discovery *d, struct slice node)
     discovery_look_again(d);
     struct leaver *oldest = d->leavers;
     for (struct leaver *l = d->leavers; l < d->leavers + LEAVERS_MAX; l++) {
-        if (now_us(d) < l->until_us && slice_is(node, l->name))
+        if (now_us(d) < l->until_us && !l->is_replaced && slice_is(node, l->name))
             return;
         oldest = l->until_us < oldest->until_us ? l : oldest;
     }
     slice_cstr(node, oldest->name, sizeof(oldest->name));
     oldest->until_us = now_us(d) + HURRY_US;
+    oldest->is_replaced = false;
 }
 
 /* The whole */

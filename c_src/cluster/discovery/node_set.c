@@ -204,7 +204,8 @@ bool node_registry_lists(const struct node_registry *r, struct slice node)
 static bool has_usable(const struct node_set *set, const char *pattern, node_usable_fn *is_usable, void *ctx)
 {
     for (uint32_t i = 0; i < set->count; i++)
-        if (node_pattern_fits(slice_str(pattern), set->nodes[i]) && is_usable(ctx, set->nodes[i]))
+        if (node_pattern_fits(slice_str(pattern), set->nodes[i]) && is_usable(ctx, set->nodes[i]) &&
+            (!set->serves || set->serves(set->owner, set->nodes[i])))
             return true;
     return false;
 }

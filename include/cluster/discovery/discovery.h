@@ -38,7 +38,7 @@ int discovery_configure(struct discovery *d, const struct discovery_sources *sou
 /* Begins a round now, or 100 ms after the last one if that is later. NULL is allowed. */
 void discovery_look_again(struct discovery *d);
 /* Takes a node that has begun to stop or is lost. If it fits a pattern, a round begins, and further ones follow every
- * 250 ms while that pattern has no other node, for 30 s at most (N-0411). NULL is allowed. */
+ * 250 ms while that pattern has no usable node, for 30 s at most (N-0411). NULL is allowed. */
 void discovery_node_leaves(struct discovery *d, struct slice node);
 /* Returns what DNS, the seeds and the connected nodes say about a name. Only names that fit a pattern are known. */
 enum listing discovery_listing(const struct discovery *d, struct slice node);

@@ -44,7 +44,7 @@ ${more}`;
 async function startGateway(options = {}, host = undefined) {
   const socket = `${platform.run.dir}/ctl${++sockets}.sock`;
   const text = settings(options, socket);
-  const gateway = await (host ? platform.gateway(host, text) : platform.run.gateway(text));
+  const gateway = await (host ? platform.gateway(host, text) : platform.run.gateway(text, options.start));
   gateways.push(Object.assign(gateway, { socket }));
   return gateway;
 }
@@ -199,6 +199,25 @@ describe("discovery", { skip }, () => {
     assert.ok(times.length > 100 && times.length < 125, `${times.length} rounds`);
     assert.ok(Math.abs(times.at(-1) - times[0] - 30000) < 1000, `for ${times.at(-1) - times[0]} ms`);
   });
+
+  // The node that hangs does so only as the other leaves, so the gateway learns of it some rounds later.
+  for (const [state, spoil, more] of [
+    ["is cordoned", (gateway, other) => ctl(gateway, "cordon", other.node)],
+    ["hangs", (_, other) => other.process.kill("SIGSTOP")],
+    ["lacks the service", () => {}, 'services: [{service: s, nodes: ["myapp*@*"], module: None, function: f}]'],
+    ["has no endpoint", () => {}, 'applications: [{nodes: ["myapp*@*"], endpoint: None.Endpoint}]'],
+  ]) {
+    it(`looks four times a second also if a node is left that ${state} (N-0411)`, async () => {
+      const [leaver, other] = await Promise.all([startNode("kubernetes"), startNode("kubernetes")]);
+      const gateway = await startGateway({ interval: 2000, more, start: { wait: false } });
+      for (const { node } of [leaver, other]) await gateway.waitLine(new RegExp(`link up.*${node}"`));
+      await rounds(1);
+      await spoil(gateway, other);
+      await platform.remove(leaver);
+      const lately = () => platform.dns.rounds.filter((at) => at > Date.now() - 3000).length;
+      await eventually(() => lately() >= 10, "ten rounds in three seconds");
+    });
+  }
 
   // The node is behind a listener that counts who calls. A push still names it when DNS has dropped it.
   it("dials a node only while a source lists it, or while DNS fails (N-055)", async () => {
