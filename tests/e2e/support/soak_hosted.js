@@ -12,21 +12,6 @@ const KINDS = [
   { topic: "lv:alone", query: "&quick_rejoin=true", stays: true, quick: true },
 ];
 const [ABNORMAL, RESTART] = [1006, 1012];
-const [CLOSE_TIMEOUT_MS, STALL_MS] = [3000, 1000];
-
-// The gateway resets a connection that has not ended 3 s after its close, so a stalled test can miss the code.
-let [tickedAt, stalledAt] = [Date.now(), 0];
-function tick() {
-  if (Date.now() - tickedAt > STALL_MS) stalledAt = Date.now();
-  tickedAt = Date.now();
-}
-setInterval(tick, 100).unref();
-
-// openAt is a time before the gateway began to close.
-function mayHaveMissedClose(openAt) {
-  tick();
-  return stalledAt > openAt && Date.now() - openAt >= CLOSE_TIMEOUT_MS;
-}
 
 // A visit throws this when the gateway has told it of a loss in the right way.
 class Lost extends Error {}
@@ -34,13 +19,12 @@ class Lost extends Error {}
 class Visit {
   count = 0;
 
-  constructor(conn, kind, counts, wasKilled, openAt) {
-    Object.assign(this, { conn, kind, counts, wasKilled, openAt });
+  constructor(conn, kind, counts, wasKilled) {
+    Object.assign(this, { conn, kind, counts, wasKilled });
   }
 
   send(event, payload) {
     const ref = `${++this.count}`;
-    this.sentAt = Date.now();
     if (event === "phx_join") this.joinRef = ref;
     this.conn.send([this.joinRef, ref, this.kind.topic, event, payload]);
     return ref;
@@ -51,12 +35,11 @@ class Visit {
     const text = await this.conn.recv(patience(30000), "a frame of the application");
     if (text.startsWith("(WS close")) {
       const { code } = await this.conn.closed;
-      if (code !== ABNORMAL || !(this.wasKilled() || mayHaveMissedClose(this.openAt))) assert.equal(code, RESTART);
+      if (code !== ABNORMAL || !this.wasKilled()) assert.equal(code, RESTART);
       this.counts.closed++;
       throw new Lost();
     }
     const [joinRef, ref, topic, event, payload] = JSON.parse(text);
-    if (event === "flood" || payload.status === "ok") this.openAt = this.sentAt;
     if (topic === "beamgate") {
       assert.ok(this.kind.quick && event === "moved", text);
       this.moved = true;
@@ -113,7 +96,7 @@ async function visitApplication(ledger, counts, which, r, over) {
   const kind = KINDS[which % KINDS.length];
   while (!over()) {
     const query = `user_id=alone${which}&vsn=2.0.0${kind.query}`;
-    const [wasKilled, openAt] = [ledger.watchKills(), Date.now()];
+    const wasKilled = ledger.watchKills();
     let conn;
     try {
       conn = await Conn.open(r.pick(ledger.gateways), query, { perMessageDeflate: r.chance(0.5) });
@@ -121,7 +104,7 @@ async function visitApplication(ledger, counts, which, r, over) {
       await sleep(200);
       continue;
     }
-    const visit = new Visit(conn, kind, counts, wasKilled, openAt);
+    const visit = new Visit(conn, kind, counts, wasKilled);
     for (let again = true; again; ) {
       again = await visit.work(r, over).catch((e) => {
         if (!(e instanceof Lost)) ledger.violations.push(`${query}, ${kind.topic}: ${e.message.slice(0, 600)}`);
