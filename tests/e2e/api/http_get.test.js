@@ -38,31 +38,29 @@ async function start() {
 }
 
 describe("the OpenAPI document of a gateway that starts", () => {
-  // Returns false if the gateway had fetched the documentation before the node froze.
-  async function meetsLateNode(attempt) {
+  // Documentation needs the node's code server. Pulls do not, once an earlier gateway has had their modules loaded.
+  it("is refused before the first pull, and waits for a node that is late with its documentation", async (t) => {
     const text = settings("http_api: {path: /api}\nconsole: {enabled: true}\npull: {interval_ms: 1000}");
     const path = "/api/openapi.json";
+    const earlier = await run.gateway(text, { name: "earlier" });
+    await eventually(async () => (await earlier.get(path)).status === 200, "all services are pulled");
+    await earlier.stop();
+    const resume = () => svc.run(":sys.resume(:code_server)");
+    await resume();
+    await svc.run(":sys.suspend(:code_server)");
+    t.after(resume);
     await svc.freeze();
-    const early = await run.gateway(text, { name: `early${attempt}`, wait: false });
+    const early = await run.gateway(text, { name: "early", wait: false });
     const first = await eventually(() => early.get(path), "the gateway listens").finally(() => svc.thaw());
     assert.deepEqual([first.status, first.headers["retry-after"]], [503, "1"]);
 
-    for (const name of ["web/table", "demo/add", "kinds/sync"])
-      await eventually(async () => (await post(early, `/api/${name}`)).status !== 503, "all services are pulled");
-    await svc.freeze();
+    for (const name of ["web", "demo", "kinds"]) await early.waitLine(new RegExp(`functions pulled.*"${name}"`));
     const late = early.get(path, { ms: 60000 });
-    const missed = early.waitLine(/has not given the documentation/);
-    const wasLate = await Promise.race([late.then(({ status }) => status !== 200 && missed), missed])
-      .finally(() => svc.thaw());
+    await early.waitLine(/has not given the documentation/);
+    await resume();
     const { status, body } = await late;
     assert.ok(status === 503 || body.includes("Waits, and says"), "the document has no descriptions");
     await early.stop();
-    return Boolean(wasLate);
-  }
-
-  it("is refused before the first pull, and waits for a node that is late with its documentation", async () => {
-    for (let attempt = 1; !(await meetsLateNode(attempt)); attempt++)
-      assert.ok(attempt < 3, "the gateway never misses the documentation");
   });
 });
 
