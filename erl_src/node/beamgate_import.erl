@@ -122,19 +122,15 @@ listen(Endpoint, Flags) ->
 endpoints() -> [Name || Name <- lists:sort(registered()), erlang:function_exported(Name, '__sockets__', 0)].
 
 %% Returns the first endpoint that has a channel of the library, as a list of one, and the entries for its sockets.
-%% If no channel is recognised, any socket that is not Phoenix's own may be the library's.
+%% Those with a recognised channel come first, for --auth.
+%% If there is none, any socket that is not Phoenix's own may be the library's.
 -spec sockets(flags()) -> {[module()], [entry()]}.
 sockets(Flags) ->
-    Read = fun(MayExecute) ->
-                   [{Endpoint, Path, Module, Options, topics(Module, flag(topic, Flags), MayExecute)}
-                    || Endpoint <- endpoints(), {Path, Module, Options} <- lists:reverse(Endpoint:'__sockets__'())]
-           end,
-    All = Read(false),
-    Ours = case [Socket || {_, _, _, _, Topics} = Socket <- All, [T || {T, #{event := [_]}, true} <- Topics] =/= []] of
-               [] -> [Socket || {_, _, Module, _, _} = Socket <- Read(true),
-                                string:prefix(name(Module), "Phoenix.") =:= nomatch];
-               Found -> Found
-           end,
+    All = [{Endpoint, Path, Module, Options, topics(Module, flag(topic, Flags))}
+           || Endpoint <- endpoints(), {Path, Module, Options} <- lists:reverse(Endpoint:'__sockets__'())],
+    {Known, Others} = lists:partition(fun(S) -> [C || #{is_guess := false} = C <- served(element(5, S))] =/= [] end, All),
+    Ours = Known ++ [Socket || {_, _, Module, _, Topics} = Socket <- Others, not is_phoenix(Module),
+                               Known =:= [] orelse served(Topics) =/= []],
     Endpoint = lists:sublist([E || {E, _, _, _, _} <- Ours] ++ endpoints(), 1),
     Taken = [Socket || {E, _, _, _, _} = Socket <- Ours, [E] =:= Endpoint],
     Unknown = [unknown_socket(Flags) || Taken =:= []],
@@ -150,6 +146,9 @@ sockets(Flags) ->
                  "application, or list it in `applications`.", channel_names(Topics)]}
          || {E, Path, _, _, Topics} <- All, [E] =/= Endpoint orelse not lists:keymember(Path, 2, Taken)]]}.
 
+-spec served([{binary(), map(), boolean()}]) -> [map()].
+served(Topics) -> [Channel || {_, #{event := [_]} = Channel, true} <- Topics].
+
 %% Returns a socket for the user to fill in. The channel that it replaces may check anything, so it is shut.
 -spec unknown_socket(flags()) -> [entry()].
 unknown_socket(Flags) ->
@@ -159,10 +158,13 @@ unknown_socket(Flags) ->
     [{path, <<"/socket">>} | auth(Flags)]
     ++ [{channels, {maps, [[{topic, Topic} | Shut] ++ [{in_order, true}] || Topic <- Topics]}}].
 
--spec unknown_channel(Where :: iodata()) -> [entry()].
-unknown_channel(Where) ->
+-spec unknown_channel(Where :: iodata(), IsCovered :: boolean()) -> [entry()].
+unknown_channel(Where, IsCovered) ->
+    Else = if IsCovered -> "keep it without `event`, since its join function keeps a later wildcard off its topics";
+              true -> "delete the channel, and a socket that has no other"
+           end,
     shut(["No way from an event to PhoenixGenApi was found in ", Where, ". If there is one, check the channel's `topic` "
-          "and `event`; if not, delete the channel. ", ?LOST]).
+          "and `event`; if not, ", Else, ". ", ?LOST]).
 
 -spec channel_names([{binary(), map(), boolean()}]) -> iodata().
 channel_names([]) -> [];
@@ -192,8 +194,8 @@ socket({Endpoint, Path, Module, Options, Topics}, Auth) ->
     ++ [{max_frame_bytes, max(1024, min(Bytes, 1 bsl 30))} || Bytes <- WebSocket(max_frame_size)]
     ++ [{compress, true} || true <- WebSocket(compress)]
     ++ [{channels, {maps, [channel_entry(Topic, Topics) || Topic <- Topics]
-                          ++ [[{topic, blank} | unknown_channel(["the socket ", quoted(Path)])]
-                              || not lists:keymember(true, 3, Topics)]}}]
+                          ++ [[{topic, blank} | unknown_channel(["the socket ", quoted(Path)], false)]
+                              || served(Topics) =:= []]}}]
     ++ [{note, ["id/1 of ", quoted(name(Module)), " is not carried over. Set the socket's `id`."]}
         || Id =/= nil, not HasId]
     ++ [{note, ["The option ", quoted(Key), " of the socket ", quoted(Path), " is not carried over. See `sockets` in "
@@ -255,7 +257,7 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
     Results = map_get(results, C) ++ map_get(later_results, C),
     Entry = [{topic, Topic} | [{event, E} || E <- Event]]
         ++ [{result_event, E} || Served, E <- lists:sublist(Results, 1), [E] =/= Event]
-        ++ [E || Served, map_get(is_guess, C), E <- unknown_channel(Name)]
+        ++ [E || Served, map_get(is_guess, C), E <- unknown_channel(Name, Covered)]
         ++ [E || Served, not map_get(is_guess, C), [_ | _] = Own <- [map_get(unproven, C)],
                  E <- shut([lists:join(" and ", Own), " of ", Name, " may do more than the library's own code, and "
                             "beamgate does not run it. Move its checks into hooks or permissions. If its `use` sets "
@@ -263,7 +265,7 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
         ++ [{in_order, true}, {broadcasts, Intercepts =:= []}]
         ++ [{override_user_id, false} || Served, not map_get(overrides, C)]
         ++ [{require_verified_user_id, false} || Served, not map_get(verifies, C)]
-        ++ [E || not (Plain andalso Served),
+        ++ [E || not (Plain andalso Served) orelse (Covered andalso map_get(is_guess, C)),
                  E <- [{join_module, name(Module)}, {join_function, ?JOIN_FUNCTION}, {join_nodes, [old]},
                        {join_roles_path, <<"user_roles">>}]],
     [E || Served orelse Covered, E <- Entry]
@@ -382,12 +384,15 @@ changes(Configs, Pushed, Allowlist) ->
 changes(Service, Held, Taken, {ok, Offered}, Allowlist) when is_list(Offered) ->
     Guards = [disabled, check_permission, permission_callback, before_execute, after_execute, result_encoder,
               arg_types, mfa],
-    Version = fun(#{version := V}) when is_binary(V), V =/= <<>>, V =/= <<"0.0.0">> -> V; (_) -> nil end,
-    Key = fun(C) -> {map_get(request_type, C), Version(C)} end,
+    Key = fun(C) -> {map_get(request_type, C), version(C)} end,
     Ours = maps:from_list([{Key(C), C} || C <- Held]),
     Refused = fun(C) -> not (is_list(Taken) andalso lists:member(map_get(request_type, C), Taken) andalso was_taken(C))
               end,
-    Compare = fun(C, error) -> [why_absent(C, Allowlist) || not Refused(C)];
+    Evicted = fun(#{request_type := Type}) ->
+                      Count = length([T || {T, _} <- maps:keys(Ours), T =:= Type]),
+                      Count > 0 andalso env([max_configs_per_service]) =:= [Count]
+              end,
+    Compare = fun(C, error) -> [why_absent(C, Allowlist) || not Refused(C), not Evicted(C)];
                  (C, {ok, Own}) ->
                       [{case Keys -- Guards of Keys -> harmless; _ -> guard end,
                         ["has another ", lists:join(", ", [text(K) || K <- Keys]), " on the gateway."]}
@@ -401,9 +406,15 @@ changes(Service, Held, _, _, _) ->
     [{guard, ["The service ", quoted(Service), " does not answer, so changes on the gateway cannot be found."]}
      || Held =/= []].
 
-%% The library leaves out a FunConfig that it finds invalid.
+-spec version(map()) -> binary() | nil.
+version(#{version := Version}) when is_binary(Version), Version =/= <<>>, Version =/= <<"0.0.0">> -> Version;
+version(_) -> nil.
+
+%% The library leaves out a FunConfig that it finds invalid once it has corrected its service and version.
 -spec was_taken(map()) -> boolean().
-was_taken(Config) -> try 'Elixir.PhoenixGenApi.Structs.FunConfig':'valid?'(Config) catch _:_ -> true end.
+was_taken(Config) ->
+    Corrected = Config#{service => any, version => version(Config)},
+    try 'Elixir.PhoenixGenApi.Structs.FunConfig':'valid?'(Corrected) catch _:_ -> true end.
 
 %% The file's allowlist also has the hooks and nodes functions, so it may let a client call what the library's does not.
 %% From 2.25 on, the library refuses a FunConfig for those functions too.
@@ -538,33 +549,37 @@ limit(#{key := Key} = Limit) when Key =:= user_id; Key =:= device_id; Key =:= ip
 limit(#{key := Key}) ->
     [{note, ["The rate limit by ", quoted(Key), " has no effect in the library, and is left out."]}].
 
+%% The library ignores relay_limits that are not a map.
 -spec relay_groups() -> [entry()].
 relay_groups() ->
     [{trust_mode, <<"strict">>} || strict <- env([relay_trust_mode])]
-    ++ [E || Key <- [max_group_size, max_message_bytes, max_recipients], E <- option(Key, [relay_limits, Key])].
+    ++ [E || #{} <- env([relay_limits]), Key <- [max_group_size, max_message_bytes, max_recipients],
+             E <- option(Key, [relay_limits, Key])].
 
 -spec requests() -> [entry()].
 requests() ->
     [{comment, "These make beamgate behave as the library does."},
      {fallback_on_exit, true}, {retry_on_error, true}, {before_hook_ok, true}, {report_exceptions, true},
      {typed_errors, false}, {spec_arguments, false}]
+    ++ [{max_function_versions, min(Most, 127)} || Most <- env([max_configs_per_service]), is_integer(Most)]
     ++ lists:append([option(Key, Path) || {Key, Path} <- request_options()]).
 
 -spec request_options() -> [{atom(), [atom()]}].
 request_options() ->
     [{detail_error, [detail_error]}, {allow_client_version, [allow_client_version]},
-     {max_function_versions, [max_configs_per_service]}, {max_payload_bytes, [request, max_payload_bytes]},
+     {max_payload_bytes, [request, max_payload_bytes]},
      {async_limit, [worker_pool, async_pool_size]}, {async_queue, [worker_pool, max_queue_size]}
      | [{Key, [argument_handler, Key]} || Key <- [string_max_bytes, list_max_items, map_max_items]]].
 
 -spec other_notes([map()], [old]) -> [entry()].
 other_notes(Configs, Old) ->
     Carried = [[client_mode], [push_token], [admin_actions], [mfa_allowlist], [pull_node_allowlist],
-               [reject_config_downgrades], [relay_trust_mode], [relay_limits] | [Path || {_, Path} <- request_options()]]
+               [reject_config_downgrades], [relay_trust_mode], [relay_limits], [max_configs_per_service]
+               | [Path || {_, Path} <- request_options()]]
         ++ [[gen_api, Key] || Key <- [service_configs, pull_timeout, pull_interval]]
         ++ [[rate_limiter, Key] || Key <- [enabled, fail_open, global_limits, api_limits, ip_address_source]],
     Paths = lists:append([case Value of
-                              [{_, _} | _] when Key =/= mfa_allowlist, Key =/= relay_limits ->
+                              [{_, _} | _] when Key =/= mfa_allowlist ->
                                   [[Key, K] || {K, _} <- Value, is_atom(K)];
                               _ -> [[Key] || Value =/= []]
                           end || {Key, Value} <- lists:sort(application:get_all_env(phoenix_gen_api))]),

@@ -112,11 +112,15 @@ pushed([]) -> [].
 executes(Code) ->
     [I || I <- Code, tuple_size(I) >= 3, {extfunc, 'Elixir.PhoenixGenApi.Executor', _, _} <- [element(3, I)]] =/= [].
 
+-spec is_phoenix(module()) -> boolean().
+is_phoenix(Module) -> string:prefix(name(Module), "Phoenix.") =/= nomatch.
+
 %% Describes a channel module. Its event is one that reaches the library's Executor. It is proven if that event and the
 %% results that come later meet only the library's own code, in which the options of `use` show by what they leave out.
-%% A channel that may reach the Executor in a way that we cannot follow is unproven, and its event is a guess.
--spec channel(module(), MayExecute :: boolean()) -> map().
-channel(Module, MayExecute) ->
+%% Any other channel that takes events may reach the Executor through another module, so its event is a guess.
+-spec channel(module()) -> map().
+channel(Module) ->
+    MayExecute = not is_phoenix(Module) andalso has(node(), Module, handle_in),
     Functions = bytecode(Module),
     Lines = library_lines(Functions),
     Reached = fun(Parts) -> [I || {Is, _, _} <- Parts, I <- Is, is_tuple(I)] end,
@@ -132,8 +136,9 @@ channel(Module, MayExecute) ->
                              [] -> {true, [case Events of [Only] -> Only; _ -> blank end
                                            || MayExecute orelse executes(lists:append(maps:values(Functions)))], []}
                          end,
+    Relayed = [relay_message || code:which('Elixir.PhoenixGenApi.Relay') =/= non_existing],
     Later = [parts(Functions, {handle_info, 2}, {Tag, result})
-             || Event =/= [], Tag <- [push, async_call, stream_response]],
+             || Event =/= [], Tag <- [push, async_call, stream_response | Relayed]],
     #{module => Module, event => Event, is_guess => Calls =:= [], own_events => Events -- Event,
       topics => heads(Join),
       plain => join_is_plain(Join), intercepts => try Module:'__intercepts__'() catch _:_ -> [] end,
@@ -145,12 +150,12 @@ channel(Module, MayExecute) ->
 
 %% Returns the socket's topics in the order in which they must be tried, each with its channel and whether clients may
 %% join it. The bytecode only suggests them; the socket and plain joins are asked about each.
--spec topics(module(), [binary()], MayExecute :: boolean()) -> [{binary(), map(), boolean()}].
-topics(Socket, Given, MayExecute) ->
+-spec topics(module(), [binary()]) -> [{binary(), map(), boolean()}].
+topics(Socket, Given) ->
     Route = fun(Topic) -> try element(1, Socket:'__channel__'(Topic)) catch _:_ -> nil end end,
     Own = [<<>> | heads(maps:get({'__channel__', 1}, bytecode(Socket), []))]
         ++ [string:trim(T, trailing, "*") || T <- Given],
-    Channels = maps:from_list([{M, channel(M, MayExecute)} || M <- lists:usort([Route(T) || T <- Own]), M =/= nil]),
+    Channels = maps:from_list([{M, channel(M)} || M <- lists:usort([Route(T) || T <- Own]), M =/= nil]),
     Heads = lists:usort(Own ++ [T || #{plain := true, topics := Topics} <- maps:values(Channels), T <- Topics]),
     Ask = fun(Topic) ->
                   case maps:find(Route(Topic), Channels) of

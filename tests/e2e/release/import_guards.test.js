@@ -13,6 +13,7 @@ const { GUARDED, channelsOf, compileOdd, compileOld, startOld, topicsOf } = requ
 const { realNode } = require("../../gen_api/service");
 
 const REAL = Boolean(process.env.PHOENIX_GEN_API);
+const NEEDS_REAL = !REAL && "needs the real PhoenixGenApi: make phoenix";
 const SHUT = "remove_this_line_when_done";
 const SETTINGS = `[gen_api: [pull_interval: 3_600_000,
   service_configs: [%{service: "bank", nodes: [:"svc@127.0.0.1"], module: Bank, function: :configs, args: []}]]]`;
@@ -23,7 +24,8 @@ const SERVICE = `defmodule Bank do
     base = %PhoenixGenApi.Structs.FunConfig{service: "bank", nodes: [node()], mfa: {Bank, :balance, []},
       timeout: 30_000, choose_node_mode: :random, arg_types: %{"user_id" => :string}, arg_orders: ["user_id"],
       check_permission: {:arg, "user_id"}, response_type: :sync}
-    {:ok, [%{base | request_type: "balance"}, %{base | request_type: "later", response_type: :async},
+    balances = for v <- Application.get_env(:bank, :versions, [nil]), do: %{base | request_type: "balance", version: v}
+    {:ok, balances ++ [%{base | request_type: "later", response_type: :async},
       %{base | request_type: "pid", mfa: {:os, :getpid, []}}]}
   end
 end; :ok`;
@@ -74,7 +76,7 @@ after(() => run?.stop());
 it("shuts and names each channel whose requests or results meet code of the application", async () => {
   assert.deepEqual(topicsWith(SHUT), GUARDED);
   assert.deepEqual(topicsWith("event: api\n"), [...GUARDED, "other_clauses", "plain", "public"].sort());
-  assert.equal(imported.err.match(/may do more than the library|No way .* "Odd.Deferred"/g).length, GUARDED.length);
+  assert.equal(imported.err.match(/may do more than the library|No way from an event/g).length, GUARDED.length);
   assert.match(imported.err, /^- handle_in\/3 of "Odd.Wrapped" .* refused until you remove/m);
   assert.match(imported.err, /^- handle_info\/2 of "Odd.Masks"/m);
   const { code, err } = await check(imported.out);
@@ -102,9 +104,40 @@ it("shuts the file if its allowlist would let clients call a function that the l
   assert.match(await note("--auth", "remote:Bank.balance"), /refused until you remove/);
 });
 
-it("names the channels that it has not understood", () => {
-  assert.match(imported.err, /The channel "Odd.Elsewhere" .* not carried over.* checks .* would be lost/);
-  assert.match(imported.err, /socket "\/lost" .* not carried over.* "Odd.Elsewhere"/);
+it("leaves out and names the channels that take no events", () => {
+  assert.match(imported.err, /The channel "Odd.Listens" .* not carried over.* checks .* would be lost/);
+  assert.match(imported.err, /socket "\/news" .* not carried over.* "Odd.Listens"/);
+});
+
+it("shuts a channel with a helper on any socket, and gives it neither --auth nor a wildcard's joins", async (t) => {
+  t.after(() => old.run("Application.delete_env(:odd, :sockets)"));
+  await old.run('Application.put_env(:odd, :sockets, [{"/socket", Odd.Wildcard, []}, {"/lost", Odd.Lost, []}])');
+  const [, known, lost] = (await importOld()).out.split("  - path: ");
+  assert.match(known, /^\/socket\n +auth:\n +- type: param/);
+  assert.match(channelsOf(known).elsewhere, new RegExp(`if not, keep.*\n +${SHUT}[^]*join_function`));
+  assert.match(channelsOf(lost).elsewhere, new RegExp(`if not, delete.*\n +${SHUT}`));
+  assert.doesNotMatch(lost, /type: param/);
+});
+
+it("tells a deleted version from one that the library has evicted", async (t) => {
+  t.after(async () => {
+    await svc.run("Application.delete_env(:bank, :versions)");
+    await old.run(`Application.delete_env(:phoenix_gen_api, :max_configs_per_service)
+      :ets.delete_all_objects(${DB}); ${RESET}`);
+  });
+  await svc.run('Application.put_env(:bank, :versions, ["2.0.0", "3.0.0", "1.0.0"])');
+  await old.run(`:ets.match_delete(${DB}, {{"bank", "balance", :_}, :_}); ${RESET}`);
+  for (const most of [2, 3]) {
+    await old.run(`Application.put_env(:phoenix_gen_api, :max_configs_per_service, ${most})`);
+    assert.equal(/was deleted/.test((await importOld()).err), most === 3);
+  }
+});
+
+it("finds a deleted function whose version the library has corrected", { skip: NEEDS_REAL }, async (t) => {
+  t.after(() => svc.run("Application.delete_env(:bank, :versions)").then(() => old.run(RESET)));
+  await svc.run('Application.put_env(:bank, :versions, ["0.0.0"])');
+  await old.run(`${DB}.delete("bank", "balance", nil)`);
+  assert.match((await importOld()).err, /"balance" of the service "bank" was deleted/);
 });
 
 it("writes all but the confirmation when all calls go through a helper", async (t) => {
@@ -182,7 +215,7 @@ it("shuts the file for a guard that only the gateway's FunConfig has, and names 
   assert.ok(isShut(out));
 });
 
-it("names telemetry handlers", { skip: !REAL && "needs the real PhoenixGenApi: make phoenix" }, async () => {
+it("names telemetry handlers", { skip: NEEDS_REAL }, async () => {
   assert.doesNotMatch(imported.err, /telemetry/);
   await old.run('PhoenixGenApi.attach_telemetry("mine", &Odd.Endpoint.handle_event/4)');
   assert.match((await importOld()).err, /telemetry handler of "Odd.Endpoint"/);

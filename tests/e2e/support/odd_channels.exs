@@ -70,6 +70,18 @@ defmodule Odd.Masks do
   def join(_, _, s), do: {:ok, s}
 end
 
+defmodule Odd.Mutes do
+  use Phoenix.Channel
+  def handle_info({:relay_message, _}, %{assigns: %{banned: true}} = s), do: {:noreply, s}
+  use PhoenixGenApi, event: "api"
+  def join(_, _, s), do: {:ok, s}
+end
+
+defmodule Odd.Listens do
+  use Phoenix.Channel
+  def join(_, _, s), do: {:ok, s}
+end
+
 defmodule Odd.SetsUser do
   use Phoenix.Channel
 
@@ -125,7 +137,7 @@ end
 
 defmodule Odd.Socket do
   for name <- ~w(plain public other_clauses head any_event prefix wrapped
-                 inner masks sets_user body two_events closure deferred elsewhere) do
+                 inner masks mutes listens sets_user body two_events closure deferred elsewhere) do
     def __channel__(unquote(name)), do: {unquote(Module.concat(Odd, Macro.camelize(name))), []}
   end
 
@@ -139,8 +151,18 @@ defmodule Odd.Lost do
   def __channel__(_), do: nil
 end
 
+defmodule Odd.News do
+  def __channel__("listens"), do: {Odd.Listens, []}
+  def __channel__(_), do: nil
+end
+
+defmodule Odd.Wildcard do
+  def __channel__("elsewhere"), do: {Odd.Elsewhere, []}
+  def __channel__(_), do: {Odd.Plain, []}
+end
+
 defmodule Odd.Endpoint do
-  def __sockets__, do: [{"/socket", Odd.Socket, []}, {"/lost", Odd.Lost, []}]
+  def __sockets__, do: Application.get_env(:odd, :sockets, [{"/socket", Odd.Socket, []}, {"/news", Odd.News, []}])
   def config(key), do: %{check_origin: false}[key]
   def handle_event(_event, _measurements, _metadata, _config), do: :ok
 end

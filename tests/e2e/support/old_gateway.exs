@@ -47,6 +47,10 @@ defmodule PhoenixGenApi.Executor do
   def execute_params!(params), do: execute!(params)
 end
 
+defmodule PhoenixGenApi.Relay do
+  def table, do: :phoenix_gen_api_relay_groups
+end
+
 defmodule PhoenixGenApi.LogContext do
   def with_context(_context, work), do: work.()
 end
@@ -86,7 +90,7 @@ defmodule PhoenixGenApi do
         PhoenixGenApi.Executor.execute!(payload)
       end
 
-      def handle_info({tag, result}, socket) when tag in [:push, :stream_response, :async_call],
+      def handle_info({tag, result}, socket) when tag in [:push, :stream_response, :async_call, :relay_message],
         do: push(socket, @event, result)
     end
   end

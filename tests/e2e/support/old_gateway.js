@@ -46,7 +46,8 @@ async function startOld(run, name, settings) {
 }
 
 // The topics of odd_channels.exs whose requests or results meet code of the application.
-const GUARDED = "any_event body closure deferred head inner masks prefix sets_user two_events wrapped".split(" ");
+const GUARDED =
+  "any_event body closure deferred elsewhere head inner masks mutes prefix sets_user two_events wrapped".split(" ");
 
 // The lines of each channel of an imported file, by its topic.
 const channelsOf = (file) =>
