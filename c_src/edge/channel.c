@@ -154,10 +154,9 @@ void channel_end(struct channel *ch, enum channel_exit how)
 static bool reason_is_orderly(struct slice reason)
 {
     struct term_reader r = term_reader(reason);
-    uint32_t arity;
     if (term_is_atom(reason, "normal") || term_is_atom(reason, "shutdown"))
         return true;
-    return term_read_tagged(&r, "shutdown", &arity) == BG_OK && arity == 2;
+    return term_read_tagged_of(&r, "shutdown", 2);
 }
 
 static void on_exit_signal(void *owner, handle_t self, struct slice from_pid, struct slice reason, bool kill)
@@ -178,11 +177,9 @@ static struct slice result_event(const struct channel *ch)
 /* {relay_message, Response}: a node knows this process as a member of a relay group. */
 static bool push_relayed(struct channel *ch, struct slice msg)
 {
-    struct term_reader r = term_reader(msg);
     struct slice response;
     struct buf json;
-    uint32_t arity;
-    if (term_read_tagged(&r, "relay_message", &arity) != BG_OK || arity != 2 || term_skip(&r, &response) != BG_OK)
+    if (!term_as_pair(msg, "relay_message", &response))
         return false;
     buf_init(&json, 0);
     bool is_json = term_to_json(response, &json, NULL, NULL) == BG_OK && buf_ok(&json);

@@ -33,12 +33,6 @@ static bool read_number(struct term_reader *r, uint64_t *n)
     return ok;
 }
 
-static bool read_tuple_of(struct term_reader *r, uint32_t arity)
-{
-    uint32_t found;
-    return term_read_tuple(r, &found) == BG_OK && found == arity;
-}
-
 /* The number of that age; 0 is no number. */
 static uint64_t before(uint64_t now, uint64_t age)
 {
@@ -108,8 +102,7 @@ static void put_page(struct topics *ts, size_t cursor, struct buf *out)
     for (; buf_ok(&topics) && topics.len < PAGE_BYTES && (h = topics_next_history(ts, &cursor, &name)); list.count++)
         put_topic(&topics, h, name, now);
     term_list_close(&topics, &list);
-    term_put_tuple(out, 5);
-    term_put_atom(out, "page");
+    term_put_tagged(out, "page", 5);
     put_number(out, h ? cursor : 0);
     put_number(out, now);
     put_clocks(out, &ts->histories, now);
@@ -125,7 +118,7 @@ bool history_copy_answer(struct topics *ts, struct slice question, struct buf *o
     const struct histories *all = &ts->histories;
     struct term_reader r = term_reader(question);
     uint64_t cursor, members, gap_age;
-    if (!read_tuple_of(&r, 4) || !term_read_is_atom(&r, "fetch") || !read_number(&r, &cursor) ||
+    if (!term_read_tuple_of(&r, 4) || !term_read_is_atom(&r, "fetch") || !read_number(&r, &cursor) ||
         !read_number(&r, &members) || !read_number(&r, &gap_age))
         return false;
     /* We must hear the same nodes, and have got everything that they broadcast before the other's gap. */
@@ -141,8 +134,7 @@ bool history_copy_answer(struct topics *ts, struct slice question, struct buf *o
 void history_copy_ask(struct topics *ts, uint64_t cursor, struct buf *out)
 {
     struct histories *all = &ts->histories;
-    term_put_tuple(out, 4);
-    term_put_atom(out, "fetch");
+    term_put_tagged(out, "fetch", 4);
     put_number(out, cursor);
     put_number(out, all->members);
     put_number(out, histories_now(all).number - all->gap);
@@ -166,7 +158,7 @@ static bool take_clocks(const struct page *p, struct slice list)
         return false;
     for (; n > 0; n--) {
         struct other_clock c;
-        if (!read_tuple_of(&r, 5) || !read_number(&r, &c.epoch) || !read_number(&r, &c.lacks) ||
+        if (!term_read_tuple_of(&r, 5) || !read_number(&r, &c.epoch) || !read_number(&r, &c.lacks) ||
             !read_number(&r, &c.since) || !read_number(&r, &c.asked) || !read_number(&r, &c.answered))
             return false;
         c.lacks += p->asked - p->theirs;
@@ -190,7 +182,7 @@ static bool is_json(struct slice text, enum json_kind kind)
 static bool read_message(struct term_reader *r, struct slice name, uint64_t *age, struct message *m)
 {
     struct slice kind;
-    if (!read_tuple_of(r, 5) || !read_number(r, age) || term_read_atom(r, &kind) != BG_OK ||
+    if (!term_read_tuple_of(r, 5) || !read_number(r, age) || term_read_atom(r, &kind) != BG_OK ||
         term_read_binary(r, &m->topic) != BG_OK || term_read_binary(r, &m->event) != BG_OK ||
         term_read_binary(r, &m->payload) != BG_OK)
         return false;
@@ -233,7 +225,7 @@ static bool take_topics(struct page *p, struct term_reader *r)
     if (term_read_list(r, &n) != BG_OK)
         return false;
     for (; n > 0 && !p->invalid; n--) {
-        if (!read_tuple_of(r, 3) || term_read_binary(r, &p->name) != BG_OK || !is_json(p->name, JSON_STRING) ||
+        if (!term_read_tuple_of(r, 3) || term_read_binary(r, &p->name) != BG_OK || !is_json(p->name, JSON_STRING) ||
             !read_number(r, &p->start_age) || term_skip(r, &p->messages) != BG_OK)
             return false;
         topics_fill(p->ts, p->name, fill_history, p);
@@ -249,7 +241,7 @@ enum history_page history_copy_take(struct topics *ts, struct slice answer, uint
     struct slice clocks;
     if (term_is_atom(answer, "early") || all->gap > p.asked) /* the question did not name that gap */
         return PAGE_EARLY;
-    if (!read_tuple_of(&r, 5) || !term_read_is_atom(&r, "page") || !read_number(&r, cursor) ||
+    if (!term_read_tuple_of(&r, 5) || !term_read_is_atom(&r, "page") || !read_number(&r, cursor) ||
         !read_number(&r, &p.theirs) || term_skip(&r, &clocks) != BG_OK || !take_clocks(&p, clocks) ||
         !take_topics(&p, &r))
         return PAGE_INVALID;

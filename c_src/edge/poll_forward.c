@@ -109,8 +109,7 @@ static int read_message(struct slice term, struct message *m)
 {
     struct term_reader r = term_reader(term);
     struct slice kind, ref;
-    uint32_t arity;
-    if (term_read_tuple(&r, &arity) != BG_OK || arity != 5 || term_read_atom(&r, &kind) != BG_OK ||
+    if (!term_read_tuple_of(&r, 5) || term_read_atom(&r, &kind) != BG_OK ||
         term_read_binary(&r, &ref) != BG_OK || ref.len != 8 || term_read_binary(&r, &m->path) != BG_OK ||
         term_read_binary(&r, &m->token) != BG_OK || term_read_binary(&r, &m->body) != BG_OK)
         return BG_EINVAL;

@@ -5,14 +5,6 @@
 #include "request_code.h"
 #include "request_nodes.h"
 
-/* {tag, Inner} */
-static bool is_tagged(struct slice value, const char *tag, struct slice *inner)
-{
-    struct term_reader t = term_reader(value);
-    uint32_t arity;
-    return term_read_tagged(&t, tag, &arity) == BG_OK && arity == 2 && term_skip(&t, inner) == BG_OK;
-}
-
 /* {ok, X} counts as X. When it fails its failure is the answer, never what it was there to change. */
 static void on_encoder_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
@@ -26,11 +18,11 @@ static void on_encoder_done(void *owner, uint64_t tag, enum call_outcome outcome
         if (!value.len)
             value = outcome == CALL_TIMEOUT ? SLICE_LIT("w\7timeout") : SLICE_LIT("w\10nodedown");
         finish_detailed(r, &f, value, DETAIL_ENCODER);
-    } else if (is_tagged(value, "error", &inner)) {
+    } else if (term_as_pair(value, "error", &inner)) {
         f.what = "result_encoder returned an error";
         finish_detailed(r, &f, inner, DETAIL_ENCODER);
     } else {
-        finish_response(r, &(struct response){.result_term = is_tagged(value, "ok", &inner) ? inner : value});
+        finish_response(r, &(struct response){.result_term = term_as_pair(value, "ok", &inner) ? inner : value});
     }
 }
 

@@ -82,8 +82,7 @@ static enum stream_word read_message(struct slice msg, struct slice *value)
         [STREAM_RESULT] = "result", [STREAM_LAST_RESULT] = "last_result", [STREAM_ERROR] = "error"};
     for (size_t i = 0; i < ARRAY_SIZE(tags); i++) {
         struct term_reader t = term_reader(msg);
-        uint32_t arity;
-        if (term_read_tagged(&t, tags[i], &arity) == BG_OK && arity == 2 && term_read_last(&t, value) == BG_OK)
+        if (term_read_tagged_of(&t, tags[i], 2) && term_read_last(&t, value) == BG_OK)
             return (enum stream_word)i;
     }
     return STREAM_OTHER;
@@ -100,8 +99,7 @@ static struct slice value_of(struct slice msg)
 static bool is_stop(struct slice msg)
 {
     struct term_reader t = term_reader(msg);
-    uint32_t arity;
-    return term_read_tagged(&t, "$gen_cast", &arity) == BG_OK && arity == 2 && term_read_is_atom(&t, "stop");
+    return term_read_tagged_of(&t, "$gen_cast", 2) && term_read_is_atom(&t, "stop");
 }
 
 static enum delivery push_message(struct request *r, struct slice msg)

@@ -217,8 +217,7 @@ static void put_permission_mode(const struct fun_config *fc, struct buf *b)
     (void)fun_config_field(fc->term, "check_permission", &mode);
     term_put_atom(b, "permission_mode");
     if (!fc->callback_of_args && fun_config_field(fc->term, "permission_callback", &callback) && !term_is_nil(callback)) {
-        term_put_tuple(b, 2);
-        term_put_atom(b, "callback");
+        term_put_tagged(b, "callback", 2);
         mode = callback;
     }
     if (mode.len)

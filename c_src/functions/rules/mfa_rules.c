@@ -72,9 +72,8 @@ bool mfa_read(struct slice term, struct arena *memory, struct mfa *mfa)
 {
     struct term_reader r = term_reader(term);
     struct slice args;
-    uint32_t arity;
     *mfa = (struct mfa){.present = true};
-    return term_read_tuple(&r, &arity) == BG_OK && arity == 3 && term_read_atom(&r, &mfa->module) == BG_OK &&
+    return term_read_tuple_of(&r, 3) && term_read_atom(&r, &mfa->module) == BG_OK &&
            term_read_atom(&r, &mfa->function) == BG_OK && term_skip(&r, &args) == BG_OK &&
            fun_config_args(memory, args, &mfa->args, &mfa->args_count) == BG_OK;
 }

@@ -143,8 +143,7 @@ void config_receiver_verify(const struct config_receiver *r, struct slice servic
     } else if (term_equal(pushed_serving(p)->config.field[PUSH_CONFIG_VERSION], version)) {
         push_put_pair(out, "ok", "matched");
     } else {
-        term_put_tuple(out, 3);
-        term_put_atom(out, "ok");
+        term_put_tagged(out, "ok", 3);
         term_put_atom(out, "mismatch");
         term_put_raw(out, pushed_serving(p)->config.field[PUSH_CONFIG_VERSION]);
     }

@@ -96,8 +96,7 @@ static void end_unchanged(struct node_pull *p, const char *by)
 static bool ok_list(struct slice value, struct slice *list)
 {
     struct term_reader r = term_reader(value);
-    uint32_t arity;
-    if (term_read_tagged(&r, "ok", &arity) != BG_OK || arity != 2 || term_skip(&r, list) != BG_OK)
+    if (!term_read_tagged_of(&r, "ok", 2) || term_skip(&r, list) != BG_OK)
         return false;
     r = term_reader(*list);
     enum term_kind kind = term_peek(&r);

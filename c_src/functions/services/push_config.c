@@ -132,8 +132,7 @@ static bool version_is_good(const struct push_config *p, struct slice item)
 {
     struct slice value, text;
     if (fun_config_field(item, "version", &value)) {
-        struct term_reader r = term_reader(value);
-        if (term_read_binary(&r, &text) == BG_OK && text.len > 0)
+        if (term_as_binary(value, &text) && text.len > 0)
             return true;
     }
     struct fun_config_reasons why;
@@ -197,7 +196,6 @@ bool push_check_step(struct push_check *c, uint32_t max)
 
 void push_check_begin(struct push_check *c, struct push_config *p)
 {
-    struct term_reader r = term_reader(p->field[PUSH_CONFIG_VERSION]);
     *c = (struct push_check){.p = p};
     if (term_is_nil(p->field[PUSH_SERVICE]))
         c->problems[c->count++] = "service must not be nil";
@@ -206,7 +204,7 @@ void push_check_begin(struct push_check *c, struct push_config *p)
         c->problems[c->count++] = "service must be an atom or a string of 1 to 512 bytes";
     if (!nodes_are_good(p->field[PUSH_NODES]) && !nodes_are_function(p))
         c->problems[c->count++] = "nodes must be a non-empty list of atoms or strings";
-    if (term_read_binary(&r, &p->version) != BG_OK || p->version.len == 0)
+    if (!term_as_binary(p->field[PUSH_CONFIG_VERSION], &p->version) || p->version.len == 0)
         c->problems[c->count++] = "config_version must be a non-empty string";
     else if (p->version.len > FUN_CONFIG_NAME_MAX)
         c->problems[c->count++] = "config_version must not be longer than 512 bytes";

@@ -452,11 +452,10 @@ static void put_ref(struct buf *out)
 /* A value of the configured meta; texts may have {user_id} and {device_id}, or be {joined_at}. */
 static void put_value(struct slice value, const struct session *who, struct buf *out)
 {
-    struct term_reader t = term_reader(value);
     struct buf text = {0};
     struct slice bytes;
     char *template = NULL;
-    if (term_read_binary(&t, &bytes) != BG_OK)
+    if (!term_as_binary(value, &bytes))
         term_put_raw(out, value);
     else if (slice_is(bytes, "{joined_at}"))
         term_put_int(out, clock_wall_ms() / 1000);

@@ -28,14 +28,13 @@ static void look_for_end(struct broadcast_delay *d)
 static void on_answer(void *owner, uint64_t asked_us, enum call_outcome outcome, struct slice value)
 {
     struct broadcast_delay *d = owner;
-    struct term_reader r = term_reader(value);
     struct position theirs;
     struct slice text;
     if (asked_us != d->asked_us || outcome == CALL_TIMEOUT)
         return;
     if (outcome == CALL_RETURN && term_is_atom(value, "ok"))
         d->broadcast++;
-    if (outcome == CALL_RETURN && term_read_binary(&r, &text) == BG_OK && position_read(text, &theirs))
+    if (outcome == CALL_RETURN && term_as_binary(value, &text) && position_read(text, &theirs))
         histories_compare(d->histories, &theirs, asked_us);
     d->waiting--;
     look_for_end(d);
@@ -98,9 +97,8 @@ void broadcast_delay_count_members(const struct broadcast_delay *d)
 static void on_time(void *owner, uint64_t link, enum call_outcome outcome, struct slice value)
 {
     const struct broadcast_delay *d = owner;
-    struct term_reader r = term_reader(value);
     int64_t time;
-    if (outcome != CALL_RETURN || term_read_int(&r, &time) != BG_OK)
+    if (outcome != CALL_RETURN || !term_as_int(value, &time))
         return;
     const struct position theirs = {UINT64_C(1) << 63 | link << 1, (uint64_t)time, 0}; /* no gateway's epoch is that high */
     histories_compare(d->histories, &theirs, d->asked_us);

@@ -55,11 +55,10 @@ static void deliver(void *ctx, const struct broadcast *m)
 static int read_payload(struct broadcasts *b, struct slice term, struct broadcast *m, struct err *e)
 {
     struct term_reader r = term_reader(term);
-    uint32_t arity;
     size_t max = b->o.settings->max_broadcast_bytes;
     if (term.len > max)
         return err_set(e, BG_ELIMIT, 0, "%zu bytes are more than pubsub.max_broadcast_bytes", term.len);
-    m->binary = term_read_tagged(&r, "binary", &arity) == BG_OK && arity == 2;
+    m->binary = term_read_tagged_of(&r, "binary", 2);
     if (m->binary && (m->topic.len > BINARY_NAME_MAX || m->event.len > BINARY_NAME_MAX))
         return err_set(e, BG_ELIMIT, 0, "topic and event of a binary payload have at most %d bytes", BINARY_NAME_MAX);
     if (m->binary)
@@ -79,8 +78,7 @@ static bool read_event(struct slice message, struct slice *event)
     if (!term_map_get(message, "__struct__", &of) || !term_is_atom(of, "Elixir.Phoenix.Socket.Broadcast") ||
         !term_map_get(message, "event", &term))
         return false;
-    struct term_reader r = term_reader(term);
-    return term_read_binary(&r, event) == BG_OK;
+    return term_as_binary(term, event);
 }
 
 static void refuse(void *ctx, struct slice node, const struct broadcast *m, const char *why)
@@ -149,12 +147,11 @@ static void on_gateway_message(void *ctx, struct slice node, struct slice msg)
     struct broadcasts *b = ctx;
     struct pubsub_message in = {.own = true, .node = node, .dispatcher = SLICE_LIT(DISPATCHER)};
     struct term_reader r = term_reader(msg);
-    uint32_t arity;
     if (node.len)
         broadcast_sources_gateway_sent(&b->sources, node);
     if (!msg.len || term_is_atom(msg, MISSED))
         histories_gap(&b->o.topics->histories);
-    else if (term_read_tuple(&r, &arity) == BG_OK && arity == 2 && term_read_binary(&r, &in.topic) == BG_OK &&
+    else if (term_read_tuple_of(&r, 2) && term_read_binary(&r, &in.topic) == BG_OK &&
              term_skip(&r, &in.message) == BG_OK)
         on_broadcast(b, &in);
 }
@@ -196,8 +193,7 @@ static int put_message(struct buf *out, const struct broadcast *m)
     pair_key(out, "payload");
     if (!m->binary)
         return json_to_term(m->payload, out, &json_limits_checked, NULL);
-    term_put_tuple(out, 2);
-    term_put_atom(out, "binary");
+    term_put_tagged(out, "binary", 2);
     term_put_binary(out, m->payload);
     return BG_OK;
 }
@@ -242,8 +238,7 @@ static bool send_all(struct broadcasts *b, const struct broadcast *m)
 
 static bool read_text(struct slice term, struct slice *text)
 {
-    struct term_reader r = term_reader(term);
-    return term_read_binary(&r, text) == BG_OK && text->len && utf8_valid_prefix(text->ptr, text->len) == text->len;
+    return term_as_binary(term, text) && text->len && utf8_valid_prefix(text->ptr, text->len) == text->len;
 }
 
 /* 'Elixir.Beamgate':broadcast(Topic, Event, Payload): ok, or {error, Why} for a payload that clients cannot be sent. */
@@ -261,8 +256,7 @@ static enum rpc_outcome broadcast(void *ctx, const struct rpc_call *call, struct
         deliver(b, &m);
         return rpc_put_atom(out, "ok");
     }
-    term_put_tuple(out, 2);
-    term_put_atom(out, "error");
+    term_put_tagged(out, "error", 2);
     term_put_text(out, e.text);
     return RPC_RETURN;
 }
@@ -271,9 +265,8 @@ static enum rpc_outcome broadcast(void *ctx, const struct rpc_call *call, struct
 static enum rpc_outcome disconnect(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct broadcasts *b = ctx;
-    struct term_reader r = term_reader(call->argv[0]);
     struct slice id;
-    if (term_read_binary(&r, &id) != BG_OK)
+    if (!term_as_binary(call->argv[0], &id))
         return RPC_ERROR;
     uint32_t n = edge_disconnect(b->o.edge, id);
     log_info("server", "disconnected by rpc", "id=%s sockets=%u", log_text(id), n);

@@ -72,7 +72,6 @@ void member_watch_start(struct member_watch *w, const struct dist_link *l)
 bool member_watch_read(struct slice msg, struct slice *group, struct slice *node)
 {
     struct term_reader r = term_reader(msg);
-    uint32_t arity;
-    return term_read_tagged(&r, "member", &arity) == BG_OK && arity == 3 && term_read_atom(&r, group) == BG_OK &&
+    return term_read_tagged_of(&r, "member", 3) && term_read_atom(&r, group) == BG_OK &&
            term_read_atom(&r, node) == BG_OK;
 }

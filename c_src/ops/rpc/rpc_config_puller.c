@@ -95,10 +95,8 @@ static bool refuses_nodes(const struct config_api *a, struct slice term, struct 
         if (!term_text(item, &node) || config_puller_allows(a->puller, node))
             continue;
         if (refused++ == 0) {
-            term_put_tuple(out, 2);
-            term_put_atom(out, "error");
-            term_put_tuple(out, 2);
-            term_put_atom(out, "node_not_allowed");
+            term_put_tagged(out, "error", 2);
+            term_put_tagged(out, "node_not_allowed", 2);
         }
         term_put_list(out, 1); /* Each cell is the tail of the one before. */
         term_put_raw(out, item);
