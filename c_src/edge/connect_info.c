@@ -6,6 +6,7 @@
 
 #include "codec/origin.h"
 #include "codec/term.h"
+#include "codec/term_pairs.h"
 
 /* An IPv4 address has four numbers, any other has eight. */
 void remote_put_address(struct buf *out, const struct client_source *from)
@@ -25,8 +26,7 @@ static void put_peer_data(struct buf *out, const struct client_source *from)
     remote_put_address(out, from);
     term_put_atom(out, "port");
     term_put_int(out, 0);
-    term_put_atom(out, "ssl_cert");
-    term_put_atom(out, "nil");
+    pair_atom(out, "ssl_cert", "nil");
 }
 
 static bool begins_with(struct slice name, const char *prefix)
@@ -66,10 +66,7 @@ static void put_headers(struct buf *out, const struct http_head *h, const char *
 
 static void put_value_or_nil(struct buf *out, struct slice text)
 {
-    if (text.len)
-        term_put_binary(out, text);
-    else
-        term_put_atom(out, "nil");
+    term_put_optional(out, text.len ? text : SLICE_NONE);
 }
 
 static void put_text_or_nil(struct buf *out, const char *key, struct slice text)
@@ -103,8 +100,7 @@ static struct slice split_host(struct slice host, int64_t *port)
 static void put_uri_head(struct buf *out, struct slice scheme, struct slice host, struct slice authority, int64_t port)
 {
     term_put_map(out, 9);
-    term_put_atom(out, "__struct__");
-    term_put_atom(out, "Elixir.URI");
+    pair_atom(out, "__struct__", "Elixir.URI");
     put_text_or_nil(out, "scheme", scheme);
     put_text_or_nil(out, "userinfo", SLICE_NONE);
     put_text_or_nil(out, "host", host);

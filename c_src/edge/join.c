@@ -12,6 +12,7 @@
 
 #include "base/log.h"
 #include "base/slots.h"
+#include "codec/term_pairs.h"
 #include "codec/transcode.h"
 #include "edge/remote_ask.h"
 
@@ -243,11 +244,7 @@ static struct pending_join *pending_new(struct joins *j, struct join_list *l, co
 
 static void put_text(struct buf *out, const char *key, struct slice text)
 {
-    term_put_atom(out, key);
-    if (text.len)
-        term_put_binary(out, text);
-    else
-        term_put_atom(out, "nil");
+    pair_binary(out, key, text.len ? text : SLICE_NONE);
 }
 
 /* What stands for the socket: who is behind it, and what connecting has left. */

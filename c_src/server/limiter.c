@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "codec/term.h"
+#include "codec/term_pairs.h"
 #include "workers/worker_changes.h"
 
 enum { CLEANUP_STEP = 1000, CLEANUP_AGAIN_US = 10000 };
@@ -28,15 +29,11 @@ static void tell_cleanup(struct server *s, uint64_t since_us, size_t before)
     if (!b)
         return;
     term_put_map(b, 2);
-    term_put_atom(b, "duration_us");
-    term_put_uint(b, clock_now_us() - since_us);
-    term_put_atom(b, "cleaned_entries");
-    term_put_uint(b, before - rate_limiter_values(s->limiter));
+    pair_uint(b, "duration_us", clock_now_us() - since_us);
+    pair_uint(b, "cleaned_entries", before - rate_limiter_values(s->limiter));
     term_put_map(b, 2);
-    term_put_atom(b, "global_limits_count");
-    term_put_uint(b, count_limits(s, true));
-    term_put_atom(b, "api_limits_count");
-    term_put_uint(b, count_limits(s, false));
+    pair_uint(b, "global_limits_count", count_limits(s, true));
+    pair_uint(b, "api_limits_count", count_limits(s, false));
     telemetry_end(&s->telemetry);
 }
 

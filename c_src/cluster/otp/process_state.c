@@ -7,6 +7,7 @@
 #include "cluster/otp/process_state.h"
 
 #include "codec/json.h"
+#include "codec/term_pairs.h"
 
 void process_row_about(struct process_row *row, struct slice text)
 {
@@ -46,10 +47,7 @@ struct buf *process_state_value(struct process_state *st, const char *key)
 void process_state_text(struct process_state *st, const char *key, struct slice text)
 {
     put_key(st, key);
-    if (text.ptr)
-        term_put_binary(st->out, text);
-    else
-        term_put_atom(st->out, "nil");
+    term_put_optional(st->out, text);
 }
 
 void process_state_uint(struct process_state *st, const char *key, uint64_t v)

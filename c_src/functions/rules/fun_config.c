@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "codec/json.h"
+#include "codec/term_pairs.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/arg_spec.h"
 
@@ -241,8 +242,7 @@ static bool rewrite(struct compiler *c, struct slice service, struct slice unkno
     size_t start[FIELD_COUNT], end[FIELD_COUNT];
     buf_init(&b, FUN_CONFIG_TERM_MAX + 4096);
     term_put_map(&b, FIELD_COUNT + 1 + unknown_pairs);
-    term_put_atom(&b, "__struct__");
-    term_put_atom(&b, struct_name);
+    pair_atom(&b, "__struct__", struct_name);
     buf_add_slice(&b, unknown);
     for (int i = 0; i < FIELD_COUNT; i++) {
         term_put_atom(&b, fields[i].name);

@@ -73,7 +73,6 @@ void rate_put_verdict(enum rate_verdict verdict, const struct rate_result *res, 
         term_put_tagged(out, "error", 3);
         term_put_atom(out, "rate_limiter_error");
         term_put_map(out, 1);
-        term_put_atom(out, "message");
-        term_put_text(out, "no room to count the request");
+        pair_text(out, "message", "no room to count the request");
     }
 }

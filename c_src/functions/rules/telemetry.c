@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "codec/term.h"
+#include "codec/term_pairs.h"
 
 /* Each behind phoenix_gen_api. */
 static const char *const names[TELEMETRY_EVENTS] = {
@@ -151,8 +152,7 @@ void telemetry_put_nothing(struct buf *b)
 void telemetry_put_number(struct buf *b, const char *key, uint64_t n)
 {
     term_put_map(b, 1);
-    term_put_atom(b, key);
-    term_put_uint(b, n);
+    pair_uint(b, key, n);
 }
 
 void telemetry_put_system_time(struct buf *b)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "codec/term_pairs.h"
 
 enum { SERVICES_DEFAULT = 1000 };
 
@@ -182,8 +183,7 @@ void config_receiver_put_status(const struct config_receiver *r, struct buf *out
 {
     const struct pushed *p;
     term_put_map(out, 3);
-    term_put_atom(out, "status");
-    term_put_atom(out, "ok");
+    pair_atom(out, "status", "ok");
     term_put_atom(out, "pushed_services");
     config_receiver_put_services(r, out);
     term_put_atom(out, "pushed_configs");

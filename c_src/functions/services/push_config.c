@@ -11,6 +11,7 @@
 
 #include <stdio.h>
 
+#include "codec/term_pairs.h"
 #include "functions/services/config_receiver.h"
 
 static const char not_fun_configs[] = "fun_configs must be a non-empty list of FunConfig structs";
@@ -223,8 +224,7 @@ void push_config_put(const struct push_config *p, struct buf *out, struct push_c
 {
     size_t start[PUSH_FIELD_COUNT], end[PUSH_FIELD_COUNT];
     term_put_map(out, PUSH_FIELD_COUNT + 1);
-    term_put_atom(out, "__struct__");
-    term_put_atom(out, struct_name);
+    pair_atom(out, "__struct__", struct_name);
     for (unsigned i = 0; i < PUSH_FIELD_COUNT; i++) {
         term_put_atom(out, names[i]);
         start[i] = out->len;

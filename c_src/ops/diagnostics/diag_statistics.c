@@ -119,8 +119,7 @@ static void put_part(const struct diagnostics *d, const char *key, const char *m
     term_put_map(out, 2);
     pair_atom(out, "status", runs ? "ok" : "error");
     if (runs) {
-        pair_key(out, "data");
-        term_put_raw(out, buf_slice(&status));
+        pair_term(out, "data", buf_slice(&status));
     } else {
         pair_atom(out, "reason", "not_started");
     }

@@ -185,8 +185,7 @@ static void tell_reset(const struct limiter_api *a, const struct rpc_call *call)
     telemetry_put_nothing(b);
     term_put_map(b, ARRAY_SIZE(keys));
     for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
-        pair_key(b, keys[i]);
-        term_put_raw(b, call->argv[i]);
+        pair_term(b, keys[i], call->argv[i]);
     }
     telemetry_end(a->telemetry);
 }
@@ -222,8 +221,7 @@ static enum rpc_outcome status_of(void *ctx, const struct rpc_call *call, struct
         pair_uint(out, "current_requests", st.current_requests);
         pair_uint(out, "window_ms", st.limit->window_ms);
         pair_uint(out, "remaining", st.remaining);
-        pair_key(out, "scope");
-        term_put_raw(out, call->argv[1]);
+        pair_term(out, "scope", call->argv[1]);
     }
     term_list_close(out, &m);
     return RPC_RETURN;

@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "codec/term_pairs.h"
 #include "codec/transcode.h"
 
 enum { ROLES_MAX = FUN_CONFIG_LIST_MAX };
@@ -19,10 +20,8 @@ bool rpc_is_struct(struct slice term, const char *module)
 void rpc_put_exception(struct buf *out, const char *module, struct slice message, uint32_t more)
 {
     term_put_map(out, 3 + more);
-    term_put_atom(out, "__struct__");
-    term_put_atom(out, module);
-    term_put_atom(out, "__exception__");
-    term_put_atom(out, "true");
+    pair_atom(out, "__struct__", module);
+    pair_atom(out, "__exception__", "true");
     term_put_atom(out, "message");
     term_put_binary(out, message);
 }

@@ -482,10 +482,7 @@ static void put_trace(const struct trace_info *t, struct buf *out)
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
         const struct slice *text = (const struct slice *)((const char *)t->filter + texts[i].at);
         pair_key(out, texts[i].name);
-        if (text->ptr)
-            term_put_binary(out, *text);
-        else
-            term_put_atom(out, "nil");
+        term_put_optional(out, *text);
     }
     pair_flag(out, "channel", t->filter->channel != HANDLE_NONE);
     pair_uint(out, "messages", t->messages);
