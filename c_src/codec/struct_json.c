@@ -33,13 +33,6 @@ static bool field_int(struct slice map, const char *name, int64_t min, int64_t m
     return true;
 }
 
-/* Used for `calendar`: the others print in ways of their own. */
-static bool field_is_atom(struct slice map, const char *name, const char *atom)
-{
-    struct slice value;
-    return term_map_get(map, name, &value) && term_is_atom(value, atom);
-}
-
 /* ---- dates and times ---- */
 
 enum { TEXT_MAX = 64, YEAR_MAX = 9999999 };
@@ -61,7 +54,8 @@ static void add_date(struct clock_text *t, int year, int month, int day)
 static bool date_text(struct slice map, struct clock_text *t)
 {
     int year, month, day;
-    bool ok = field_is_atom(map, "calendar", "Elixir.Calendar.ISO") &&
+    /* Other calendars print in ways of their own. */
+    bool ok = term_map_has_atom(map, "calendar", "Elixir.Calendar.ISO") &&
               field_int(map, "year", -YEAR_MAX, YEAR_MAX, &year) && field_int(map, "month", 1, 12, &month) &&
               field_int(map, "day", 1, 31, &day);
     if (ok)
@@ -92,7 +86,7 @@ static bool fraction_text(struct slice map, struct clock_text *t)
 static bool time_text(struct slice map, struct clock_text *t)
 {
     int hour, minute, second;
-    if (!field_is_atom(map, "calendar", "Elixir.Calendar.ISO") || !field_int(map, "hour", 0, 23, &hour) ||
+    if (!term_map_has_atom(map, "calendar", "Elixir.Calendar.ISO") || !field_int(map, "hour", 0, 23, &hour) ||
         !field_int(map, "minute", 0, 59, &minute) || !field_int(map, "second", 0, 60, &second))
         return false;
     t->len += (size_t)snprintf(t->text + t->len, TEXT_MAX - t->len, "%02d:%02d:%02d", hour, minute, second);

@@ -405,6 +405,12 @@ bool term_map_get(struct slice map, const char *atom_key, struct slice *value)
     return false;
 }
 
+bool term_map_has_atom(struct slice map, const char *atom_key, const char *atom)
+{
+    struct slice value;
+    return term_map_get(map, atom_key, &value) && term_is_atom(value, atom);
+}
+
 bool term_read_tuple_of(struct term_reader *r, uint32_t arity)
 {
     uint32_t n;

@@ -155,6 +155,8 @@ bool term_as_pair(struct slice term, const char *tag, struct slice *value) MUST_
 bool term_map_find(struct slice map, struct slice key, struct slice *value);
 /* The value under an atom key of a map term, e.g. a struct's field. False when absent or not a map. */
 bool term_map_get(struct slice map, const char *atom_key, struct slice *value);
+/* Whether term_map_get() finds that atom. */
+bool term_map_has_atom(struct slice map, const char *atom_key, const char *atom);
 /* A term that is one atom: compares its text. */
 bool term_is_atom_slice(struct slice term, struct slice name);
 static inline bool term_is_atom(struct slice term, const char *name)

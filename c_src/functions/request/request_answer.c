@@ -230,10 +230,10 @@ static bool read_response(struct slice value, struct response *resp)
 {
     struct slice field;
     *resp = (struct response){0};
-    if (!term_map_get(value, "__struct__", &field) || !term_is_atom(field, "Elixir.PhoenixGenApi.Structs.Response"))
+    if (!term_map_has_atom(value, "__struct__", "Elixir.PhoenixGenApi.Structs.Response"))
         return false;
-    resp->can_retry = term_map_get(value, "can_retry", &field) && term_is_atom(field, "true");
-    if (term_map_get(value, "success", &field) && term_is_atom(field, "true"))
+    resp->can_retry = term_map_has_atom(value, "can_retry", "true");
+    if (term_map_has_atom(value, "success", "true"))
         (void)term_map_get(value, "result", &resp->result_term);
     else if (!term_map_get(value, "error", &field) || term_is_nil(field) || !term_text(field, &resp->error))
         resp->error = slice_str(failure_rows[FAILURE_INTERNAL].text);

@@ -21,15 +21,9 @@ struct reason {
 
 static const char invalid_fields[] = "Validation failed";
 
-static bool has_field(struct slice term, const char *key, const char *atom)
-{
-    struct slice value;
-    return term_map_get(term, key, &value) && term_is_atom(value, atom);
-}
-
 static bool is_changeset(struct slice term)
 {
-    return has_field(term, "__struct__", "Elixir.Ecto.Changeset");
+    return term_map_has_atom(term, "__struct__", "Elixir.Ecto.Changeset");
 }
 
 /* Returns how many elements a tuple has left, or 0 if they are too many. */
@@ -106,7 +100,7 @@ static struct reason reason_of_term(struct slice term)
     struct slice parts[PARTS_MAX] = {term};
     struct slice module;
     uint32_t count = 1;
-    if (has_field(term, "__exception__", "true"))
+    if (term_map_has_atom(term, "__exception__", "true"))
         return (struct reason){.details = term, .is_exception = true};
     if (is_changeset(term) || is_field_errors(term))
         return (struct reason){API_UNPROCESSABLE, SLICE_LIT(invalid_fields), term, false};
@@ -129,7 +123,7 @@ static struct reason reason_of(enum error_origin origin, struct slice value)
     uint32_t count;
     if (origin == ERROR_RAISED) {
         bool raised = term_read_tuple_of(&t, 2) && term_skip(&t, &parts[0]) == BG_OK &&
-                      has_field(parts[0], "__exception__", "true");
+                      term_map_has_atom(parts[0], "__exception__", "true");
         return raised ? reason_of_term(parts[0]) : (struct reason){0};
     }
     count = term_read_tagged(&t, "error", &count) == BG_OK ? read_parts(&t, count - 1, parts) : 0;

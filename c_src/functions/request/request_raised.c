@@ -9,9 +9,8 @@
 static bool read_exception(struct slice reason, struct slice *exception)
 {
     struct term_reader t = term_reader(reason);
-    struct slice mark;
     return term_read_tuple_of(&t, 2) && term_skip(&t, exception) == BG_OK &&
-           term_map_get(*exception, "__exception__", &mark) && term_is_atom(mark, "true");
+           term_map_has_atom(*exception, "__exception__", "true");
 }
 
 static bool keep_reason(struct request *r, struct slice reason)

@@ -74,8 +74,8 @@ static int read_payload(struct broadcasts *b, struct slice term, struct broadcas
 /* The fields of the struct but its topic, which is known. */
 static bool read_event(struct slice message, struct slice *event)
 {
-    struct slice of, term;
-    if (!term_map_get(message, "__struct__", &of) || !term_is_atom(of, "Elixir.Phoenix.Socket.Broadcast") ||
+    struct slice term;
+    if (!term_map_has_atom(message, "__struct__", "Elixir.Phoenix.Socket.Broadcast") ||
         !term_map_get(message, "event", &term))
         return false;
     return term_as_binary(term, event);

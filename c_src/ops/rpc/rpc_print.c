@@ -218,7 +218,7 @@ static enum rpc_outcome ask(const struct print_api *a, const struct rpc_call *ca
 static enum rpc_outcome ask_user_limits(const struct print_api *a, const struct rpc_call *call, struct buf *out)
 {
     struct slice args[] = {call->argv[0], SLICE_LIT("w\6global"), SLICE_LIT("w\7user_id")};
-    struct slice api, limit, key, service, type;
+    struct slice api, limit, service, type;
     struct buf configured, scope;
     uint32_t n = 0;
     if (term_kind(call->argv[0]) != TERM_BINARY)
@@ -237,7 +237,7 @@ static enum rpc_outcome ask_user_limits(const struct print_api *a, const struct 
     if (api.len == 0 || term_read_list(&r, &n) != BG_OK)
         n = 0;
     for (; n > 0 && term_skip(&r, &limit) == BG_OK; n--) {
-        if (!term_map_get(limit, "key", &key) || !term_is_atom(key, "user_id") ||
+        if (!term_map_has_atom(limit, "key", "user_id") ||
             !term_map_get(limit, "service", &service) || !term_map_get(limit, "request_type", &type))
             continue;
         buf_reset(&scope);

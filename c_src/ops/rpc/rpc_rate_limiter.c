@@ -94,12 +94,12 @@ static bool read_number(struct slice map, const char *key, uint32_t *v)
 
 static bool read_limit(struct slice map, bool global, struct rate_limit *l)
 {
-    struct slice key, service, type, dry;
+    struct slice key, service, type;
     *l = (struct rate_limit){.scope = RATE_GLOBAL};
     if (!term_map_get(map, "key", &key) || !read_key(key, &l->key) ||
         !read_number(map, "max_requests", &l->max_requests) || !read_number(map, "window_ms", &l->window_ms))
         return false;
-    l->dry_run = term_map_get(map, "dry_run", &dry) && term_is_atom(dry, "true");
+    l->dry_run = term_map_has_atom(map, "dry_run", "true");
     return global || (term_map_get(map, "service", &service) && term_text(service, &l->scope.service) &&
                       term_map_get(map, "request_type", &type) && term_text(type, &l->scope.request_type));
 }

@@ -13,8 +13,7 @@ enum { ROLES_MAX = FUN_CONFIG_LIST_MAX };
 
 bool rpc_is_struct(struct slice term, const char *module)
 {
-    struct slice name;
-    return term_map_get(term, "__struct__", &name) && term_is_atom(name, module);
+    return term_map_has_atom(term, "__struct__", module);
 }
 
 void rpc_put_exception(struct buf *out, const char *module, struct slice message, uint32_t more)
