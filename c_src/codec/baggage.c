@@ -4,15 +4,6 @@
 #include "base/text.h"
 #include "codec/http_head.h"
 
-static struct slice trim(struct slice s)
-{
-    while (s.len && s.ptr[0] == ' ')
-        s = slice_make(s.ptr + 1, s.len - 1);
-    while (s.len && s.ptr[s.len - 1] == ' ')
-        s.len--;
-    return s;
-}
-
 static bool is_key(struct slice s)
 {
     for (size_t i = 0; i < s.len; i++)
@@ -37,8 +28,8 @@ int baggage_next(struct slice *text, struct slice *key, struct buf *value)
     if (!text->len)
         return BG_EGONE;
     struct slice written = slice_split(text, ',');
-    *key = trim(slice_split(&written, '='));
-    return written.ptr && is_key(*key) ? decode(trim(written), value) : BG_EINVAL;
+    *key = slice_trim(slice_split(&written, '='));
+    return written.ptr && is_key(*key) ? decode(slice_trim(written), value) : BG_EINVAL;
 }
 
 bool baggage_get(struct slice text, struct slice key, struct buf *value)

@@ -1,6 +1,8 @@
 /* http_chunks.c: parses a chunked body. Every line ends in CRLF and has no other control character than a tab. */
 #include "codec/http_chunks.h"
 
+#include "base/text.h"
+
 enum state {
     SIZE,
     BLANKS, /* between the size and an extension */
@@ -19,14 +21,6 @@ enum state {
 };
 
 enum { DIGITS_MAX = 16 };
-
-static int hex_value(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 static bool is_text(uint8_t c)
 {
@@ -47,7 +41,7 @@ static enum state before_extension(uint8_t c)
 
 static enum state in_size(struct http_chunks *d, uint8_t c)
 {
-    int digit = hex_value(c);
+    int digit = hex_digit(c);
     if (digit >= 0 && d->digits < DIGITS_MAX) {
         d->digits++;
         d->left = d->left << 4 | (unsigned)digit;

@@ -265,14 +265,6 @@ int http_body_length(const struct http_head *h, size_t *len)
     return http_header_next(h, "content-length", &pos, &value) ? BG_EINVAL : BG_OK;
 }
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 int http_url_decode(struct slice s, struct buf *out)
 {
     size_t start = out->len;

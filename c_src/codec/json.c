@@ -13,6 +13,7 @@
 
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "text_scan.h"
 
 const struct json_limits json_limits_default = {.max_depth = 64, .max_keys = 0};
@@ -51,15 +52,6 @@ static const char *fail_limit(struct scan *s, const char *at, const char *what)
 }
 
 /* ---- strings ---- */
-
-/* Value of a hexadecimal digit of either case, or -1. */
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 /* The code unit of four hex digits, or -1. */
 static int hex4(const char *p, const char *end)
@@ -220,15 +212,6 @@ struct slice json_string_in(struct slice raw, struct buf *room)
     return buf_slice(room);
 }
 
-/* True and steps *text on when it begins with the n bytes at p. */
-static bool eat(struct slice *text, const void *p, size_t n)
-{
-    if (text->len < n || memcmp(text->ptr, p, n) != 0)
-        return false;
-    *text = slice_make(text->ptr + n, text->len - n);
-    return true;
-}
-
 /* The text of p..end, which may have escapes. Run by run, so that nothing is copied. */
 static bool unescaped_is(const char *p, const char *end, struct slice text)
 {
@@ -236,13 +219,13 @@ static bool unescaped_is(const char *p, const char *end, struct slice text)
         const char *slash = memchr(p, '\\', (size_t)(end - p));
         size_t run = (size_t)((slash ? slash : end) - p);
         uint8_t c[4];
-        if (run && !eat(&text, p, run))
+        if (run && !slice_take(&text, slice_make(p, run)))
             return false;
         p += run;
         if (!slash)
             break;
         size_t len = take_escape(&p, end, c);
-        if (!eat(&text, c, len))
+        if (!slice_take(&text, slice_make(c, len)))
             return false;
     }
     return text.len == 0;

@@ -35,15 +35,6 @@ static int fail(const struct reader *r, const char *why)
     return err_set(r->e, BG_EINVAL, r->line, "TOON: %s", why);
 }
 
-static struct slice trim(struct slice s)
-{
-    while (s.len > 0 && s.ptr[0] == ' ')
-        s = slice_drop(s, 1);
-    while (s.len > 0 && s.ptr[s.len - 1] == ' ')
-        s.len--;
-    return s;
-}
-
 /* Takes off *s what precedes the first of the stops outside quotes, or all of it. */
 static struct slice take_until(struct slice *s, const char *stops)
 {
@@ -76,7 +67,7 @@ static int next_line(struct reader *r, struct slice *text, unsigned *indent)
         struct slice line = slice_split(&r->rest, '\n');
         r->line++;
         line.len -= line.len > 0 && line.ptr[line.len - 1] == '\r';
-        *text = trim(line);
+        *text = slice_trim(line);
         if (text->len == 0 || text->ptr[0] == '#')
             continue;
         size_t spaces = (size_t)(text->ptr - line.ptr);
@@ -128,7 +119,7 @@ static int put_string(const struct reader *r, struct slice token, struct buf *ou
 /* Numbers, true, false and null are spelled as in JSON. */
 static int put_scalar(const struct reader *r, struct slice token)
 {
-    token = trim(token);
+    token = slice_trim(token);
     enum json_kind kind = json_kind(token);
     struct json_reader json = json_reader(token);
     struct slice raw;
@@ -141,7 +132,7 @@ static int put_scalar(const struct reader *r, struct slice token)
 
 static int put_key(const struct reader *r, struct slice token, struct buf *out)
 {
-    int rc = put_string(r, trim(token), out);
+    int rc = put_string(r, slice_trim(token), out);
     buf_putc(out, ':');
     return rc;
 }
@@ -189,7 +180,7 @@ static int read_fields(struct reader *r, struct slice *text, char delimiter)
     buf_reset(&r->row);
     buf_putc(&r->row, '{');
     for (unsigned depth = 1; depth > 0;) {
-        struct slice name = trim(take_until(text, ",|\t{}"));
+        struct slice name = slice_trim(take_until(text, ",|\t{}"));
         if (name.len == 0)
             return fail(r, "a field has no name");
         if (put_key(r, name, &r->row) != BG_OK)
@@ -201,7 +192,7 @@ static int read_fields(struct reader *r, struct slice *text, char delimiter)
             return err_set(r->e, BG_ELIMIT, r->line, "%s", json_too_deep);
         for (; !is_group && depth > 0 && take_char(text, '}'); depth--) {
             buf_putc(&r->row, '}');
-            *text = trim(*text);
+            *text = slice_trim(*text);
         }
         if (is_group || depth == 0)
             continue;
@@ -305,7 +296,7 @@ static int put_member(struct reader *r, struct slice text)
         return BG_EINVAL;
     if (!take_char(&text, ':'))
         return put_array(r, text, object->indent + 1);
-    return text.len ? put_simple(r, trim(text)) : open_scope(r, (struct scope){.indent = object->indent + 1});
+    return text.len ? put_simple(r, slice_trim(text)) : open_scope(r, (struct scope){.indent = object->indent + 1});
 }
 
 /* Reads the root, or what follows a hyphen. The members of an object and the items of an array have these indents. */
@@ -334,7 +325,7 @@ static int put_line(struct reader *r, struct slice text, unsigned indent)
     if (!take_char(&text, '-') || (text.len > 0 && text.ptr[0] != ' '))
         return fail(r, "an item of a list must begin with a hyphen");
     buf_puts(r->out, s->count++ ? "," : "");
-    return put_value(r, trim(text), indent + 1, indent + 1);
+    return put_value(r, slice_trim(text), indent + 1, indent + 1);
 }
 
 static int put_document(struct reader *r)

@@ -126,9 +126,8 @@ static const char *check_algorithm(const char *text)
 static const char *check_origin(const char *text)
 {
     static const char *const words[] = {"true", "false", "conn", "remote"};
-    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-        if (strcmp(text, words[i]) == 0)
-            return NULL;
+    if (slice_among(slice_str(text), words, ARRAY_SIZE(words)))
+        return NULL;
     return "is neither true, false, conn nor remote; a list of origins goes into origins";
 }
 
@@ -209,9 +208,8 @@ static const char *check_admin_action(const char *text)
 {
     static const char *const actions[] = {"change_detail_error", "update_rate_limit_config", "push_config",
                                           "enable_tracing", "disable_tracing", "relay"};
-    for (size_t i = 0; i < ARRAY_SIZE(actions); i++)
-        if (strcmp(text, actions[i]) == 0)
-            return NULL;
+    if (slice_among(slice_str(text), actions, ARRAY_SIZE(actions)))
+        return NULL;
     return "is no admin action; use change_detail_error, update_rate_limit_config, push_config, enable_tracing, "
            "disable_tracing or relay";
 }
@@ -329,9 +327,8 @@ static const char *check_trust_mode(const char *text)
 
 static const char *check_relay_type(const char *text)
 {
-    for (int i = 0; i < RELAY_TYPES; i++)
-        if (strcmp(text, relay_type_names[i]) == 0)
-            return NULL;
+    if (slice_among(slice_str(text), relay_type_names, RELAY_TYPES))
+        return NULL;
     return "is no type of relay groups; use public, private or strict_private";
 }
 

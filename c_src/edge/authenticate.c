@@ -8,7 +8,6 @@
 #include "edge/authenticate.h"
 
 #include <stdio.h>
-#include <strings.h>
 
 #include "base/log.h"
 #include "base/recent_failures.h"
@@ -155,12 +154,6 @@ static struct slice take_element(struct slice *list)
     return http_trim(element);
 }
 
-static bool has_prefix(struct slice s, const char *prefix)
-{
-    size_t n = strlen(prefix);
-    return s.len >= n && strncasecmp(s.ptr, prefix, n) == 0;
-}
-
 struct offers {
     unsigned bearers, phoenix, others;
     struct slice token; /* of the last bearer, encoded */
@@ -175,7 +168,7 @@ static void count_offers(const struct http_head *h, struct offers *o)
     while (http_header_next(h, "sec-websocket-protocol", &pos, &list)) {
         while (list.len) {
             struct slice one = take_element(&list);
-            if (has_prefix(one, bearer)) {
+            if (slice_begins_nocase(one, bearer)) {
                 o->bearers++;
                 o->token = slice_make(one.ptr + sizeof(bearer) - 1, one.len - (sizeof(bearer) - 1));
             } else if (slice_is(one, "phoenix")) {
@@ -240,7 +233,7 @@ static bool find_token(struct inquiry *q, const char *param)
     if (param && http_query_get(q->h->query, param, &q->token) != BG_EGONE)
         return true;
     buf_reset(&q->token);
-    if (only_value(q->h, "authorization", &value, &twice) && !twice && has_prefix(value, "Bearer "))
+    if (only_value(q->h, "authorization", &value, &twice) && !twice && slice_begins_nocase(value, "Bearer "))
         buf_add_slice(&q->token, http_trim(slice_make(value.ptr + 7, value.len - 7)));
     else
         buf_add_slice(&q->token, buf_slice(&q->offered));

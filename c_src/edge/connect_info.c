@@ -2,8 +2,7 @@
  * so that nobody fills the atom table of a node by connecting (E-235). */
 #include "edge/connect_info.h"
 
-#include <strings.h>
-
+#include "base/text.h"
 #include "codec/origin.h"
 #include "codec/term.h"
 #include "codec/term_pairs.h"
@@ -29,12 +28,6 @@ static void put_peer_data(struct buf *out, const struct client_source *from)
     pair_atom(out, "ssl_cert", "nil");
 }
 
-static bool begins_with(struct slice name, const char *prefix)
-{
-    size_t n = strlen(prefix);
-    return name.len >= n && strncasecmp(name.ptr, prefix, n) == 0;
-}
-
 /* Plug has header names in lower case, and Elixir has schemes so. room must hold the name. */
 static struct slice lower(struct slice name, char *room)
 {
@@ -51,10 +44,10 @@ static void put_headers(struct buf *out, const struct http_head *h, const char *
     char name[HTTP_LINE_MAX];
     uint32_t n = 0;
     for (uint32_t i = 0; i < h->headers_count; i++)
-        n += begins_with(h->headers[i].name, prefix) || begins_with(h->headers[i].name, other);
+        n += slice_begins_nocase(h->headers[i].name, prefix) || slice_begins_nocase(h->headers[i].name, other);
     term_put_list(out, n);
     for (uint32_t i = 0; i < h->headers_count; i++) {
-        if (!begins_with(h->headers[i].name, prefix) && !begins_with(h->headers[i].name, other))
+        if (!slice_begins_nocase(h->headers[i].name, prefix) && !slice_begins_nocase(h->headers[i].name, other))
             continue;
         term_put_tuple(out, 2);
         term_put_binary(out, lower(h->headers[i].name, name));

@@ -2,8 +2,8 @@
 #include "hosted_item.h"
 
 #include <ctype.h>
-#include <strings.h>
 
+#include "base/text.h"
 #include "codec/base64.h"
 #include "codec/json.h"
 
@@ -123,18 +123,13 @@ static bool is_header_value(struct slice text)
     return true;
 }
 
-static bool has_name(struct slice name, const char *wanted)
-{
-    return name.len == strlen(wanted) && strncasecmp(name.ptr, wanted, name.len) == 0;
-}
-
 static bool belongs_to_connection(struct slice name)
 {
     static const char *const names[] = {
         "connection",        "content-length", "date", "keep-alive", "sec-websocket-accept", "sec-websocket-extensions",
         "transfer-encoding", "upgrade"};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-        if (has_name(name, names[i]))
+        if (slice_eq_nocase(name, slice_str(names[i])))
             return true;
     return false;
 }

@@ -465,13 +465,6 @@ void asset_audited(struct asset_cache *c, const struct asset_audit *audit, uint6
 
 /* ---- new answers ---- */
 
-static struct slice copy_to(char **room, struct slice bytes)
-{
-    memcpy(*room, bytes.ptr, bytes.len);
-    *room += bytes.len;
-    return slice_make(*room - bytes.len, bytes.len);
-}
-
 static struct slice target_key(const struct asset_fill *f)
 {
     return slice_make(f->key.data, f->target_len);
@@ -484,8 +477,8 @@ static struct target *need_target(const struct asset_fill *f)
     if (t || !(t = malloc(sizeof(*t) + f->target_len + f->terms.vary.len)))
         return t;
     char *room = t->text;
-    t->key = copy_to(&room, target_key(f));
-    t->vary = copy_to(&room, buf_slice(&f->terms.vary));
+    t->key = slice_keep(&room, target_key(f));
+    t->vary = slice_keep(&room, buf_slice(&f->terms.vary));
     list_init(&t->assets);
     if (map_put(&f->cache->targets, t->key, t) == BG_OK)
         return t;
@@ -518,8 +511,8 @@ static void add_asset(const struct asset_fill *f, struct target *t, struct asset
     }
     *a = (struct asset){.target = t, .body = body, .bytes = bytes, .number = ++c->numbers};
     char *room = a->text;
-    a->key = copy_to(&room, buf_slice(&f->key));
-    a->lines = copy_to(&room, buf_slice(&f->terms.replayed));
+    a->key = slice_keep(&room, buf_slice(&f->key));
+    a->lines = slice_keep(&room, buf_slice(&f->terms.replayed));
     a->application = f->application;
     a->is_digested = f->is_digested;
     a->is_bundled = f->is_bundled;

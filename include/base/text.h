@@ -18,6 +18,16 @@ static inline struct slice slice_drop(struct slice s, size_t n)
     return n ? slice_make(s.ptr + n, s.len - n) : s;
 }
 
+/* Returns s without the blanks around it; tabs stay. */
+static inline struct slice slice_trim(struct slice s)
+{
+    while (s.len > 0 && s.ptr[0] == ' ')
+        s = slice_drop(s, 1);
+    while (s.len > 0 && s.ptr[s.len - 1] == ' ')
+        s.len--;
+    return s;
+}
+
 static inline bool slice_begins(struct slice s, struct slice prefix)
 {
     return s.len >= prefix.len && slice_eq(slice_make(s.ptr, prefix.len), prefix);
@@ -46,12 +56,28 @@ static inline bool slice_eq_nocase(struct slice a, struct slice b)
     return a.len == b.len && (a.len == 0 || strncasecmp(a.ptr, b.ptr, a.len) == 0);
 }
 
+/* Tells whether s begins with the prefix, in either case. */
+static inline bool slice_begins_nocase(struct slice s, const char *prefix)
+{
+    size_t n = strlen(prefix);
+    return s.len >= n && strncasecmp(s.ptr, prefix, n) == 0;
+}
+
 /* Tells whether s is one of the count words. */
 static inline bool slice_among(struct slice s, const char *const *words, size_t count)
 {
     while (count > 0 && !slice_is(s, words[count - 1]))
         count--;
     return count > 0;
+}
+
+/* Returns the value of a hexadecimal digit of either case, or -1. */
+static inline int hex_digit(int c)
+{
+    if (c >= '0' && c <= '9')
+        return c - '0';
+    c |= 0x20;
+    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
 /* Reads all of s as a decimal number of at most max, which has no sign and no leading zero. */

@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/text.h"
 
 enum {
     NAMES_REQ = 110,
@@ -114,15 +115,6 @@ int epmd_parse_alive(struct slice in)
     return BG_OK;
 }
 
-static bool take_text(struct slice *in, const char *text)
-{
-    size_t len = strlen(text);
-    if (in->len < len || memcmp(in->ptr, text, len) != 0)
-        return false;
-    *in = slice_make(in->ptr + len, in->len - len);
-    return true;
-}
-
 static struct slice take_word(struct slice *in, char lowest, char highest)
 {
     struct slice word = slice_make(in->ptr, 0);
@@ -141,10 +133,10 @@ int epmd_next_name(struct slice *names, struct slice *alive, uint16_t *port)
             return BG_EINVAL;
         struct slice line = slice_make(names->ptr, (size_t)(end - names->ptr));
         *names = slice_make(end + 1, names->len - line.len - 1);
-        if (!take_text(&line, "name "))
+        if (!slice_take(&line, SLICE_LIT("name ")))
             continue;
         *alive = take_word(&line, '!', '~');
-        struct slice digits = take_text(&line, " at port ") ? take_word(&line, '0', '9') : SLICE_NONE;
+        struct slice digits = slice_take(&line, SLICE_LIT(" at port ")) ? take_word(&line, '0', '9') : SLICE_NONE;
         unsigned number = 0;
         for (size_t i = 0; i < digits.len && number <= UINT16_MAX; i++)
             number = number * 10 + (unsigned)(digits.ptr[i] - '0');
@@ -163,7 +155,7 @@ int epmd_parse_names(struct slice in, struct slice *names)
         return BG_EINVAL;
     *names = slice_make(in.ptr + 4, in.len - 4);
     struct slice first = *names;
-    return first.len == 0 || (take_text(&first, "name ") && in.ptr[in.len - 1] == '\n') ? BG_OK : BG_EINVAL;
+    return first.len == 0 || (slice_take(&first, SLICE_LIT("name ")) && in.ptr[in.len - 1] == '\n') ? BG_OK : BG_EINVAL;
 }
 
 /* A connection to an epmd */

@@ -14,9 +14,7 @@ static struct slice copy_text(char **at, struct slice text)
     if (text.len == 0) {
         return text.ptr ? SLICE_LIT("") : SLICE_NONE;
     }
-    memcpy(*at, text.ptr, text.len);
-    *at += text.len;
-    return slice_make(*at - text.len, text.len);
+    return slice_keep(at, text);
 }
 
 static struct line *line_new(const struct session *who)

@@ -5,6 +5,7 @@
  */
 #include "functions/rules/mfa_rules.h"
 
+#include "base/text.h"
 #include "codec/term.h"
 
 static const char *const never[] = {"os", "file", "code", "erlang", "net", "rpc", "global", "inet"};
@@ -22,20 +23,12 @@ static const char *const unless_listed[] = {
     "socket", "supervisor", "sys", "zip",
 };
 
-static bool stands_in(const char *const *modules, size_t count, struct slice module)
-{
-    for (size_t i = 0; i < count; i++)
-        if (slice_is(module, modules[i]))
-            return true;
-    return false;
-}
-
 bool mfa_rules_allow(const struct mfa_rules *rules, struct slice module, struct slice function)
 {
-    if (stands_in(never, ARRAY_SIZE(never), module))
+    if (slice_among(module, never, ARRAY_SIZE(never)))
         return false;
     if (!rules || !rules->restricted)
-        return !stands_in(unless_listed, ARRAY_SIZE(unless_listed), module);
+        return !slice_among(module, unless_listed, ARRAY_SIZE(unless_listed));
     for (size_t i = 0; i < rules->allow_count; i++) {
         const struct mfa_rule *r = &rules->allow[i];
         if (slice_eq(r->module, module) && (r->function.len == 0 || slice_eq(r->function, function)))
