@@ -48,15 +48,6 @@ bool api_query_reserves(const struct socket_config *socket, struct slice name)
            slice_is(name, "traceparent");
 }
 
-/* A connect function gets the whole query, so no name can be called unknown. */
-static bool has_connect_function(const struct socket_config *socket)
-{
-    for (uint32_t i = 0; i < socket->auth_count; i++)
-        if (socket->auth[i].type == AUTH_REMOTE)
-            return true;
-    return false;
-}
-
 static int refuse(const struct query *q, struct slice name, const char *cause)
 {
     return err_set(q->e, BG_EINVAL, 0, "the parameter %.*s %s", (int)(name.len < NAME_SHOWN ? name.len : NAME_SHOWN),
@@ -199,7 +190,8 @@ int api_query_read(struct slice query, const struct fun_config *fc, const struct
             break;
         if (p.reserved && fun_config_arg(fc, p.name, &p.index))
             shadowed[p.index] = true;
-        else if (p.arg || (!p.reserved && (p.name.len || p.value.ptr) && !has_connect_function(socket)))
+        /* A connect function gets the whole query, so no name can be called unknown. */
+        else if (p.arg || (!p.reserved && (p.name.len || p.value.ptr) && !socket_has_auth(socket, AUTH_REMOTE)))
             rc = put_member(&q, &p, query, &members);
     }
     buf_putc(out, '}');

@@ -10,12 +10,17 @@ void channel_config_default(struct channel_config *c)
     };
 }
 
-bool socket_config_believes_users(const struct socket_config *c)
+bool socket_has_auth(const struct socket_config *c, enum auth_type type)
 {
     for (uint32_t i = 0; i < c->auth_count; i++)
-        if (c->auth[i].type == AUTH_PARAM)
+        if (c->auth[i].type == type)
             return true;
-    return c->user_id_param != NULL;
+    return false;
+}
+
+bool socket_config_believes_users(const struct socket_config *c)
+{
+    return socket_has_auth(c, AUTH_PARAM) || c->user_id_param != NULL;
 }
 
 void socket_config_default(struct socket_config *c)

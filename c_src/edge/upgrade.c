@@ -157,15 +157,6 @@ bool upgrade_check(const struct socket_paths *r, const struct http_head *h, stru
     return false;
 }
 
-/* A connect function and an application cannot both decide about one connection. */
-static bool has_connect_function(const struct socket_config *config)
-{
-    for (uint32_t i = 0; i < config->auth_count; i++)
-        if (config->auth[i].type == AUTH_REMOTE)
-            return true;
-    return false;
-}
-
 /* The path is that of the socket followed by the transport's name (P-002). */
 static const struct socket_config *socket_with(const struct socket_paths *r, struct slice path, const char *transport)
 {
@@ -222,7 +213,8 @@ void upgrade_find_host(const struct socket_paths *r, const struct http_head *h, 
         up->forwards = true;
         up->serializer = SERIALIZER_OWN;
         take_handshake(h, up);
-    } else if (up->host && has_connect_function(up->config)) {
+    } else if (up->host && socket_has_auth(up->config, AUTH_REMOTE)) {
+        /* A connect function and an application cannot both decide about one connection. */
         log_limited(LOG_WARNING, "edge",
                     "a path of an application is not served for it: the socket has a connect function",
                     "path=%s hint=\"give the socket in the configuration another path, or no auth of type remote\"",

@@ -112,6 +112,8 @@ struct socket_config {
 
 /* Tells whether a client of the socket can name its own user, by a parameter. */
 bool socket_config_believes_users(const struct socket_config *c);
+/* Whether one of the entries of `auth` is of that type. */
+bool socket_has_auth(const struct socket_config *c, enum auth_type type);
 
 /* Fill in the defaults (P-150). */
 void socket_config_default(struct socket_config *c);
