@@ -250,7 +250,6 @@ void pages_each(const struct pages *all, uint32_t max, shown_page_fn *fn, void *
                                      .path = page_head_path(&p->head),
                                      .peer = p->peer,
                                      .node = p->upstream ? p->upstream->node->name : NULL,
-                                     .status = p->status,
                                      .begun_us = p->begun_us});
     }
 }

@@ -58,7 +58,6 @@ struct shown_page {
     struct slice method, path;
     const char *peer;
     const char *node; /* NULL while the page waits for one */
-    unsigned status;  /* 0 before the head of the response */
     uint64_t begun_us;
 };
 

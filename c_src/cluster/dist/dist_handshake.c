@@ -394,7 +394,7 @@ static const struct {
 void dist_handshake_init(struct dist_handshake *h, enum handshake_role role, enum handshake_head head,
                          const struct node_identity *self, struct slice peer, struct buf *out)
 {
-    *h = (struct dist_handshake){.self = self, .role = role, .head = head, .step = HS_WAIT_NAME};
+    *h = (struct dist_handshake){.self = self, .head = head, .step = HS_WAIT_NAME};
     random_bytes(&h->challenge, sizeof(h->challenge));
     if (role == HS_DIALLING) {
         slice_cstr(peer, h->peer, sizeof(h->peer));
@@ -440,7 +440,6 @@ enum handshake_result dist_handshake_status(struct dist_handshake *h, enum hands
                                             struct err *e)
 {
     assert_always(h->step == HS_WAIT_DECISION);
-    h->status = status;
     if (status == HS_STATUS_OK && h->peer_flags & DIST_FLAG_NAME_ME)
         send_named(h, out);
     else

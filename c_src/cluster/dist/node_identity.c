@@ -142,7 +142,6 @@ int node_identity_init(struct node_identity *id, struct slice name, struct slice
     slice_cstr(host, id->host, sizeof(id->host));
     slice_cstr(cookie, id->cookie, sizeof(id->cookie));
     id->creation = new_creation();
-    id->long_names = strpbrk(id->host, ".:") != NULL;
     id->ei = calloc(1, sizeof(*id->ei));
     if (!id->ei)
         return err_set(e, BG_ENOMEM, 0, "no memory");

@@ -17,10 +17,8 @@
  * OTP 26 added and OTP 24 had, because our pids and references need V4_NC. */
 #define DIST_FLAGS_MANDATORY_25 UINT64_C(0x1070f94)
 #define DIST_FLAG_MANDATORY_25_DIGEST UINT64_C(0x4000000)
-#define DIST_FLAG_HANDSHAKE_23 UINT64_C(0x1000000)
 #define DIST_FLAG_UNLINK_ID UINT64_C(0x2000000)
 #define DIST_FLAG_V4_NC UINT64_C(0x400000000)
-#define DIST_FLAG_SPAWN UINT64_C(0x100000000)
 #define DIST_FLAG_NAME_ME UINT64_C(0x200000000)
 #define DIST_FLAG_NATIVE_RECORDS UINT64_C(0x4000000000) /* offered from OTP 29 on, and not by us */
 #define DIST_FLAG_PUBLISHED UINT64_C(0x1)
@@ -68,10 +66,8 @@ enum handshake_step {
 
 struct dist_handshake {
     const struct node_identity *self;
-    enum handshake_role role;
     enum handshake_head head;
     enum handshake_step step;
-    enum handshake_status status; /* accepting: what was answered */
     bool old_name;                /* accepting: the peer sent 'n': high flags and creation come later */
     bool was_alive;               /* the peer (dialling) or we (accepting) believed an older connection up */
     char peer[NODE_NAME_MAX + 1]; /* dialling: whom we want; accepting: who calls, from HS_NAMED on */

@@ -560,7 +560,6 @@ static void own_names_and_cookies_are_checked(void **state)
     assert_int_equal(node_identity_init(&id, SLICE_LIT("gw@h"), slice_make("a\0b", 3), &e), BG_EINVAL);
     assert_int_equal(node_identity_init(&id, SLICE_LIT("gw@h"), slice_make(longer, 513), &e), BG_EINVAL);
     assert_int_equal(node_identity_init(&id, SLICE_LIT("gw@h.example.org"), slice_make(longer, 512), &e), BG_OK);
-    assert_true(id.long_names);
     assert_true(id.creation >= 4);
     assert_string_equal(id.alive, "gw");
     assert_string_equal(id.host, "h.example.org");
