@@ -639,11 +639,6 @@ struct server_config *config_parse(const char *name, struct slice text, struct c
     return config_parse_with(name, text, NULL, report);
 }
 
-struct server_config *config_load(const char *path, struct config_report *report)
-{
-    return config_load_with(path, NULL, report);
-}
-
 struct server_config *config_load_with(const char *path, const char *defaults, struct config_report *report)
 {
     return config_load_between(path, SLICE_NONE, SLICE_NONE, defaults, report);

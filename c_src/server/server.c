@@ -314,7 +314,7 @@ static int make_trusted(struct server *s, struct err *e)
     if (!s->trusted)
         return err_set(e, BG_ENOMEM, 0, "no memory for the trusted proxies");
     for (uint32_t i = 0; i < l->trusted_proxies_count; i++)
-        if (ip_range_parse(slice_str(l->trusted_proxies[i]), &s->trusted[i]) != BG_OK) /* checked by config_load() */
+        if (ip_range_parse(slice_str(l->trusted_proxies[i]), &s->trusted[i]) != BG_OK) /* checked by config_load_with() */
             return err_set(e, BG_EINVAL, 0, "%s is no range of addresses", l->trusted_proxies[i]);
     return BG_OK;
 }

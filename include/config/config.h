@@ -2,7 +2,7 @@
  * config.h: the configuration file (YAML) as one checked struct, and the cookie from wherever it is
  * kept. The option table is options.def; docs/configuration.md explains every option.
  *
- * After config_load() every number is inside its range, every default is filled in and every text has
+ * After config_load_with() every number is inside its range, every default is filled in and every text has
  * passed its check: readers of the struct check nothing again.
  */
 #ifndef BEAMGATE_CONFIG_H
@@ -62,15 +62,14 @@ void config_report_fini(struct config_report *r);
 void config_note(struct config_report *r, bool error, const char *name, const char *text);
 
 /* Reads and checks the file, with ${NAME} taken from the environment. NULL when it is not usable: then report says
- * why, all problems at once up to a bound. The caller frees the result with config_free(). */
-struct server_config *config_load(const char *path, struct config_report *report) MUST_CHECK;
-/* The same for text in memory; name stands for the file in messages. */
-struct server_config *config_parse(const char *name, struct slice text, struct config_report *report) MUST_CHECK;
-/* The same two with the defaults of that release, such as "0.4", whatever the file's `defaults` says. NULL leaves the
- * choice to the file. */
+ * why, all problems at once up to a bound. The caller frees the result with config_free(). The defaults are those
+ * of that release, such as "0.4", whatever the file's `defaults` says. NULL leaves the choice to the file. */
 struct server_config *config_load_with(const char *path, const char *defaults, struct config_report *report) MUST_CHECK;
+/* The same for text in memory; name stands for the file in messages. */
 struct server_config *config_parse_with(const char *name, struct slice text, const char *defaults,
                                         struct config_report *report) MUST_CHECK;
+/* The same with the text's own choice of defaults. */
+struct server_config *config_parse(const char *name, struct slice text, struct config_report *report) MUST_CHECK;
 /* The same for a file whose values win over the YAML below and lose to that above. Without a path there are only
  * those two, and messages name CONFIG_RUN_NAME. */
 struct server_config *config_load_between(const char *path, struct slice below, struct slice above, const char *defaults,
@@ -148,7 +147,7 @@ bool config_next_values(const struct server_config *start, const struct server_c
 
 /* What a reload has to say; paths of options, one a line. */
 struct reload_report {
-    struct config_report messages; /* as of config_load() */
+    struct config_report messages; /* as of config_load_with() */
     struct buf changed;            /* taken */
     struct buf restart;            /* of the file, but not taken before a restart */
     unsigned changed_count;

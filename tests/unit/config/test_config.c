@@ -417,10 +417,10 @@ static void names_are_written_as_an_elixir_developer_writes_them(void **state)
 static void a_missing_file_is_told_by_its_name(void **state)
 {
     (void)state;
-    assert_null(config_load("/nonexistent/beamgate.yml", &report));
+    assert_null(config_load_with("/nonexistent/beamgate.yml", NULL, &report));
     assert_string_equal(report_text(), "/nonexistent/beamgate.yml: cannot be read: No such file or directory\n");
     reset_report();
-    assert_null(config_load("/", &report));
+    assert_null(config_load_with("/", NULL, &report));
     assert_string_equal(report_text(), "/: cannot be read: Is a directory\n");
 }
 
@@ -839,7 +839,7 @@ static void the_documentation_names_every_option_with_its_range_and_default(void
 static void the_example_configuration_loads_without_a_warning(void **state)
 {
     (void)state;
-    struct server_config *c = config_load("rel/beamgate.yml", &report);
+    struct server_config *c = config_load_with("rel/beamgate.yml", NULL, &report);
     if (!c || report.warnings || report.advice.len)
         fail_msg("%s", report_text());
     assert_false(is_on(c->console.enabled));
