@@ -5,7 +5,6 @@
 
 #include <stdlib.h>
 
-#include "base/text.h"
 #include "codec/toon.h"
 #include "mcp_request.h"
 #include "net/gate.h"

@@ -12,7 +12,6 @@
 
 #include "base/file.h"
 #include "base/log.h"
-#include "base/timers.h"
 
 struct key_watch {
     uv_fs_poll_t poll;

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "base/text.h"
 
 #define CHALLENGES "/.well-known/acme-challenge"
 

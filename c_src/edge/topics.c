@@ -8,8 +8,6 @@
 
 #include <stdlib.h>
 
-#include "base/log.h"
-
 #define SWEEP_US UINT64_C(10000000)
 
 struct topic {

@@ -9,7 +9,6 @@
 
 #include <stdlib.h>
 
-#include "cluster/dist/dist_send.h"
 #include "cluster/otp/node_loader.h"
 #include "cluster/otp/process_state.h"
 

@@ -9,9 +9,6 @@
  */
 #include "remote_call_internal.h"
 
-#include "base/log.h"
-#include "cluster/dist/dist_send.h"
-
 extern const struct node_module beamgate_runner;
 
 enum {

@@ -6,7 +6,6 @@
 
 #include <stdlib.h>
 
-#include "base/map.h"
 #include "cluster/dist/dist_send.h"
 
 /* ---- the node ---- */

@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/text.h"
 #include "cluster/discovery/node_exports.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/breaker.h"

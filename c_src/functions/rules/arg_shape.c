@@ -3,8 +3,6 @@
 
 #include <stdlib.h>
 
-#include "base/text.h"
-
 enum { SHAPES_MAX = 2000, SCALAR = SHAPE_STRING | SHAPE_NUMBER | SHAPE_BOOLEAN };
 
 /* What args.c lets into one place. */

@@ -16,7 +16,6 @@
 #include "codec/json.h"
 #include "config/config.h"
 #include "metrics_page.h"
-#include "net/http_server.h"
 #include "ops/admin/metrics_sum.h"
 #include "ops/facts/activity.h"
 #include "ops/facts/fact_json.h"

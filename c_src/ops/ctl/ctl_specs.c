@@ -5,7 +5,6 @@
 
 #include "base/limit.h"
 #include "base/text.h"
-#include "config/config.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/config_walk.h"
 #include "functions/services/function_docs.h"
