@@ -13,6 +13,7 @@
  * order. A client gets each one between its join and its end; who comes back, to any gateway, gets those that it has missed, or is
  * told that it cannot.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -23,6 +24,7 @@
 
 enum { GATEWAYS = 3, CHANNELS = 160, MESSAGES = 160, USERS = 5, GROUPS = 2, EVENTS = 300, HISTORY = 8, NODES = 2 };
 #define DELAY_US UINT64_C(2000000)
+enum { CLOCK_SKEW_US = 20000000 };
 
 /* Broadcasts that are on their way to a gateway. */
 struct news {
@@ -55,6 +57,12 @@ struct chan {
     struct position position; /* of the last; number 0: there was none */
 };
 
+/* The last deletion of a group of the application. */
+struct deletion {
+    uint64_t at_us, counter;
+    uint32_t gateway;
+};
+
 struct groups {
     struct sim *s;
     struct node_identity self[GATEWAYS];
@@ -71,6 +79,8 @@ struct groups {
     bool sender_known[MESSAGES]; /* all gateways know a channel of its sender, which is open */
     bool made[GROUPS];          /* by the application, and not deleted */
     uint8_t made_at[GROUPS];    /* on which gateways, as bits; it may end with each of them */
+    struct deletion deletion[GROUPS];
+    bool restarted[GATEWAYS];   /* since all was settled */
     uint32_t news;              /* broadcasts so far */
     uint8_t topic[EVENTS];      /* a group for each of them */
     uint64_t no_delay_us;       /* when none was on its way */
@@ -81,7 +91,7 @@ static struct groups *world;
 /* Of each gateway the clock may be wrong: each call may be another's. */
 int64_t sim_groups_clock(int64_t now_us)
 {
-    return world ? now_us + 1767225600000000 + sim_random(world->s, 20000000) : now_us;
+    return world ? now_us + 1767225600000000 + sim_random(world->s, CLOCK_SKEW_US) : now_us;
 }
 
 /* ---- what stands around a gateway ---- */
@@ -447,6 +457,31 @@ static void forgive_group(struct groups *w, uint32_t group)
         }
 }
 
+/* Whether any gateway still has the record of the last deletion. */
+static bool is_deletion_known(struct groups *w, uint32_t group)
+{
+    for (uint32_t i = 0; i < GATEWAYS; i++) {
+        const struct relay_group *g = map_get(&relay_groups_rules(w->rg[i])->by_id[0], group_id(group));
+        if (g && g->deleted.counter == w->deletion[group].counter)
+            return true;
+    }
+    return false;
+}
+
+/* A new group loses to an earlier deletion only if its gateway has not heard of that and its clock is behind. */
+static bool loses_to_deletion(struct groups *w, uint32_t gateway, uint32_t group)
+{
+    const struct relay_group *g = relay_group(relay_groups_rules(w->rg[gateway]), group_id(group));
+    const struct deletion *d = &w->deletion[group];
+    uint64_t counter = g->created.counter, ago_us = w->s->timers.now_us - d->at_us;
+    if (counter > d->counter || (counter == d->counter && gateway > d->gateway) || !is_deletion_known(w, group))
+        return false;
+    sim_trace(w->s, "its stamp is %" PRIu64 " ms behind the deletion of %" PRIu64 " ms ago", d->counter - counter, ago_us / 1000);
+    sim_rule(w->s, w->restarted[gateway] && g->deleted.counter < d->counter && ago_us < CLOCK_SKEW_US + EVENTS * 1000,
+             "g%u is created with a stamp before its deletion", group);
+    return true;
+}
+
 static void event_create(struct groups *w)
 {
     static const struct relay_new new = {.type = RELAY_STRICT_PRIVATE};
@@ -459,6 +494,8 @@ static void event_create(struct groups *w)
     if (a != RELAY_OK)
         return;
     forgive_group(w, group);
+    if (loses_to_deletion(w, gateway, group))
+        return;
     w->made_at[group] |= (uint8_t)(1u << gateway);
     w->made[group] = true;
 }
@@ -612,7 +649,7 @@ static void event_restart(struct groups *w)
             w->made[group] = false;
     relay_groups_free(w->rg[at]);
     w->edge[at].phoenix.watches = 0;
-    w->has_failed = true;
+    w->has_failed = w->restarted[at] = true;
     start_groups(w, at);
 }
 
@@ -673,6 +710,7 @@ static void settle(struct groups *w)
         w->made_at[group] = 0;
     }
     w->has_failed = false;
+    memset(w->restarted, 0, sizeof(w->restarted));
     for (uint32_t i = 0; i < w->chans; i++) {
         struct chan *c = &w->chan[i];
         for (uint32_t n = 0; n < w->messages; n++)
@@ -695,8 +733,13 @@ static void event_delete(struct groups *w)
     uint32_t gateway = sim_random(w->s, GATEWAYS), group = sim_random(w->s, GROUPS);
     settle(w);
     sim_trace(w->s, "the application deletes g%u on gateway %u", group, gateway);
-    if (relay_delete(relay_groups_rules(w->rg[gateway]), group_id(group), SLICE_NONE) != RELAY_OK)
+    struct relay *r = relay_groups_rules(w->rg[gateway]);
+    const struct relay_group *g = relay_group(r, group_id(group));
+    bool is_ours = g && g->origin == RELAY_BY_APPLICATION;
+    if (relay_delete(r, group_id(group), SLICE_NONE) != RELAY_OK)
         return;
+    if (is_ours)
+        w->deletion[group] = (struct deletion){.at_us = w->s->timers.now_us, .counter = r->clock, .gateway = gateway};
     w->made[group] = false;
     forgive_group(w, group);
     settle(w);
