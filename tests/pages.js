@@ -14,7 +14,7 @@ const WORD_BUDGETS = {
 // A topic's page has about 1,500 words. The count includes the bars of its tables.
 const TOPIC_BUDGET = 1650;
 const REFERENCE = /\/(compatibility|configuration|limits-reference|metrics|performance|upgrading)\.md$/;
-// These say what older defaults do, or with which a figure was measured.
+// The pages that say what older defaults do, or with which a figure was measured.
 const NAMES_OLDER_DEFAULTS = /\/(configuration|performance|upgrading)\.md$/;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST

@@ -89,7 +89,7 @@ struct call_ops {
     bool (*node_closed)(void *ctx, struct slice node);
     /* The rank of a node that is not ready. NULL: every such node that is up is starting. */
     enum node_rank (*node_rank)(void *ctx, struct slice node);
-    /* Its state, for which it is not dialled. NULL: a node that is up has always been there. */
+    /* A node's state, for which it is not dialled. NULL: a node that is up has always been there. */
     struct node_state (*node_state)(void *ctx, struct slice node);
 };
 

@@ -161,7 +161,7 @@ static uint32_t count_awaited(const struct callee *callee, bool with_streams)
     return count;
 }
 
-/* Our first phase ends by our own time, although the node may stay in it for a gateway that has more. */
+/* The first phase ends by this gateway's time, although the node may stay in it for a gateway that has more. */
 static bool is_busy(struct callee *callee, struct slice node, enum drain_phase asked)
 {
     const struct remote_calls *rc = callee->code.calls;

@@ -226,7 +226,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r))
         return STEP_AGAIN;
     if (found == CONFIG_FOUND && r->fc)
-        fun_config_unref(r->fc); /* that of a request which begins again */
+        fun_config_unref(r->fc); /* left from before the request began again */
     if (found == CONFIG_FOUND)
         r->fc = fun_config_ref(fc);
     if (gw->traces_on && r->fc)

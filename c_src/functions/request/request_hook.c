@@ -261,7 +261,7 @@ static const char *judge_config(const struct request *r, struct fun_config *fc)
     if (!fc || fun_config_set_origin(fc, r->fc->origin) != BG_OK)
         return config_not_valid;
     if (r->dispatched && fc->response_type != r->fc->response_type)
-        return config_not_valid; /* It has begun again, and the client has had its acknowledgement. */
+        return config_not_valid; /* The request has begun again, and the client has had its acknowledgement. */
     return mfa_rules_refused(r->gw->o.rules, fc) ? config_not_allowed : NULL;
 }
 

@@ -248,7 +248,7 @@ struct gateway {
     struct gateway_pool pools[2]; /* the same by kind: async and none, stream */
     go_on_fn *resume;             /* the way back into the state machine */
     struct map node_lists;        /* answers of {M, F, A}, see request_nodes.c */
-    struct map node_questions;    /* those that are under way */
+    struct map node_questions;    /* the questions that are under way */
     struct map specs;             /* by node and module, see request_spec.c */
     size_t specs_bytes;
     struct list lines;

@@ -400,7 +400,7 @@ static void on_node(void *owner, struct slice node)
 {
     struct pulled_service *s = owner;
     if (s->offers->puller != s)
-        return; /* It is being added, and has nodes that are up already. */
+        return; /* The service is being added, and has nodes that are up already. */
     match_pulls(s);
     struct node_pull *p = find_pull(s, node);
     if (p) {

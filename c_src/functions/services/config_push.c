@@ -93,7 +93,7 @@ struct push {
     struct config_receiver *r;
     enum push_state state;
     struct kept_push *kept;    /* NULL once a list has it */
-    struct push_config config; /* its fields, in that */
+    struct push_config config; /* the fields, which point into kept */
     struct push_event event;
     struct push_copy copy; /* how it came; its config and node do not last */
     struct slice holders;  /* of a record, which is taken at once */
@@ -496,7 +496,7 @@ bool config_receiver_restore(struct config_receiver *r, struct slice config, str
 {
     const struct push_copy copy = {config, slice_split(&nodes, ' '), r->replay_clock + 1, .may_downgrade = true,
                                    .is_replaced = !force, .is_late = true, .is_restored = true};
-    struct buf refusal = {0}; /* it is in the log */
+    struct buf refusal = {0}; /* unread, since the log has the reason */
     config_push_finish(r);
     struct push *p = begin(r, &copy, force, &refusal);
     buf_fini(&refusal);
@@ -561,7 +561,7 @@ void config_receiver_put_copy(const struct config_receiver *r, struct slice conf
 
 bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy *copy, config_push_done_fn *done, void *ctx)
 {
-    struct buf refusal = {0}; /* it is in the log */
+    struct buf refusal = {0}; /* unread, since the log has the reason */
     struct push *p = begin(r, copy, !copy->was_skipped, &refusal);
     buf_fini(&refusal);
     if (!p)

@@ -34,8 +34,8 @@ struct push_event {
 struct pushed {
     struct config_receiver *r;
     struct offer_service *offers;
-    struct node_set *nodes; /* those that the gateway stays connected to */
-    struct node_set *named; /* those that its nodes function has named */
+    struct node_set *nodes; /* the nodes that the gateway stays connected to */
+    struct node_set *named; /* the nodes that its nodes function has named */
     struct timer watcher;
     handle_t question;   /* for its nodes, where a function names them */
     uint64_t added_us;   /* time of day at which this process learnt of the service */

@@ -71,7 +71,7 @@ struct push_copy {
     struct slice node;   /* who has pushed */
     uint64_t stamp;      /* for a config without one; never 0 */
     bool was_skipped;
-    bool may_downgrade; /* it was forced, or that member has checked that it is no downgrade */
+    bool may_downgrade; /* a forced push, or one that the member has found to be no downgrade */
     bool is_adopted;    /* a push from before the fleet, which replaces only a lower version */
     bool is_replaced;   /* by a later push, so that it undoes no change of an operator's */
     bool is_late;       /* an old push, whose node may be gone and whose service may offer other functions by now */

@@ -170,7 +170,7 @@ describe("pushed functions", () => {
   const SKIPPED = "{:ok, :skipped, :version_matches}";
 
   it("come from a skipped push when their node has gone, also after a restart (N-048)", async () => {
-    const a = await run.beam("a"); // It has run longest, so it serves first (S-205).
+    const a = await run.beam("a"); // The node that has run longest serves first (S-205).
     const [b, c, d] = await beams("b", "c", "d");
     const settings = `${API}\npush: {snapshot_file: ${run.dir}/pushes}`;
     await start(settings, { wait: true });

@@ -30,7 +30,7 @@ function among(release) {
       await svc.run("TestPubSub.start(2)");
       text = `${config().replace("    channels:\n", '    channels:\n      - {topic: "news:*", broadcasts: true}\n')}
 pubsub: {names: [MyApp.PubSub]}\n`;
-      gateway = await run.gateway(text, { defaults: null }); // It calls by erpc; the later ones use batches.
+      gateway = await run.gateway(text, { defaults: null }); // Calls go by erpc; later gateways use batches.
     });
     after(() => run?.stop());
     const isMember = async (group) => (await svc.run(`TestPubSub.members(${group})`)).includes("beamgate");

@@ -45,7 +45,7 @@ const LINKS = {
   async "not on Linux"(run) {
     const [svc, text] = await LINKS.plain(run);
     await svc.run(PLAY_MACOS);
-    return [svc, text.replace("node: {", "$&take_over_name: true, ")]; // It owns its name only after 30 s (D-2901).
+    return [svc, text.replace("node: {", "$&take_over_name: true, ")]; // A name is owned only after 30 s (D-2901).
   },
 };
 

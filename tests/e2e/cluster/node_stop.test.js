@@ -583,7 +583,7 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     await enlisted(app, 2);
     app.process.kill("SIGTERM");
     await app.waitLine(code ? STOPPING : /closing clients/);
-    await other.waitLine(STOPPING); // Its time runs during the drain (E-2255).
+    await other.waitLine(STOPPING); // The other gateway's time runs during the drain (E-2255).
     await app.run(`Process.sleep(500); ${RELEASE}`);
     if (!code) assert.doesNotMatch(app.log(), STOPPING);
     assert.equal((await lastAnswer(otherConn)).result, "old@127.0.0.1");

@@ -173,7 +173,7 @@ it("exceptions do not queue at the code server of a node that lacks Plug.Excepti
     :erlang.suspend_process(:erlang.whereis(:code_server))
     :timer.sleep(30_000)
   end))`);
-  const calls = Array.from({ length: 20 }, () => sleep(200).then(post)); // One waits for each missing library.
+  const calls = Array.from({ length: 20 }, () => sleep(200).then(post)); // A call waits for each missing library.
   await Promise.race(calls);
   const queue = await a.run(
     ":erlang.element(2, :erlang.process_info(:erlang.whereis(:code_server), :message_queue_len))");

@@ -1,5 +1,5 @@
 // Each of many starts under `beamgate run` has the log and the settings of the application alone (N-2102).
-// It uses the newest Elixir that can be had, or that of ELIXIR_BIN. STARTS=3 makes it short.
+// The test uses the newest Elixir that can be had, or that of ELIXIR_BIN. STARTS=3 makes it short.
 // @slow starts sixty VMs
 "use strict";
 const assert = require("node:assert/strict");

@@ -26,7 +26,7 @@ const KINDS = {
   dynamic: { ok: own },
   slow: { ok: own, args: (r) => ({ ms: r.below(300) }) },
   slow_async: { type: "async", ok: own, args: (r) => ({ ms: r.below(300) }) },
-  deployed: { ok: own, args: (r) => ({ ms: r.below(800) }), never: /^Internal|^Call/ }, // Its nodes only stop in order.
+  deployed: { ok: own, args: (r) => ({ ms: r.below(800) }), never: /^Internal|^Call/ }, // The nodes only stop in order.
   late: { error: /^Call timed out$/, args: () => ({ ms: 3000 }) },
   fails: { error: /^Internal Server Error$/ },
   fails_async: { type: "async", error: /^Internal Server Error$/ },

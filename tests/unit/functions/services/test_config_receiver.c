@@ -1080,7 +1080,7 @@ static void the_earlier_pushes_outlive_a_restart(void **state)
         restart(f);
         connect_node(f, "b@h", "b@h");
         if (round == 0)
-            assert_serves(f, "c@h", "\"1.1.0\""); /* Its node may be about to connect. */
+            assert_serves(f, "c@h", "\"1.1.0\""); /* The push's node may be about to connect. */
         wait_s(f, round == 0 ? 6 : 0);
         assert_serves(f, "b@h", "\"1.0.0\"");
     }
