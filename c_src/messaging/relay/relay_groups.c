@@ -130,7 +130,9 @@ static void on_settled(void *ctx, struct relay_member *m)
     for (; c; c = next) {
         next = c->next;
         if (m->own == 0 && c->of_topic && m->said.status != RELAY_GONE)
-            relay_losses_deleted(rg, c->holder->channel);
+            relay_losses_tell(rg, c->holder->channel, RELAY_LOSS_GROUP);
+        else if (m->own > 0 && c->place.of && !relay_receives(m)) /* pending again, by another gateway's record */
+            relay_losses_tell(rg, c->holder->channel, RELAY_LOSS_MESSAGES);
         if (m->own == 0)
             connection_free(rg, c);
         else

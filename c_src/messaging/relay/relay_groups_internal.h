@@ -71,7 +71,7 @@ struct relay_groups {
     uint64_t started_us;
     /* relay_losses.c */
     struct list missed; /* struct relay_run */
-    struct buf orphans; /* handles of channels whose group was deleted */
+    struct buf orphans; /* struct orphan: channels that have left their audience and are to be told */
     struct list kept;   /* struct relay_holder, the oldest first */
     struct timer kept_timeout;
 };
@@ -103,8 +103,9 @@ void relay_losses_start(struct relay_groups *rg);
 void relay_losses_end(struct relay_groups *rg);
 /* A message of that time may not have reached the group's channels here. run may be NULL. Ends no channel before it returns. */
 void relay_losses_missed(struct relay_groups *rg, struct relay_run *run, uint64_t sent_us);
-/* The group of the channel's topic was deleted. Ends no channel before it returns. */
-void relay_losses_deleted(struct relay_groups *rg, handle_t channel);
+enum relay_loss { RELAY_LOSS_MESSAGES, RELAY_LOSS_GROUP };
+/* Ends one channel for that loss, in a later turn of the loop. Does nothing for HANDLE_NONE. */
+void relay_losses_tell(struct relay_groups *rg, handle_t channel, enum relay_loss loss);
 /* The holder's channel is being ended, and its connections wait for the user. It must not be kept already. */
 void relay_losses_keep(struct relay_groups *rg, struct relay_holder *h);
 /* Ends at most max channels. False: none is left to end. */

@@ -36,8 +36,9 @@ void relay_losses_keep(struct relay_groups *rg, struct relay_holder *h)
         (void)timer_arm(rg->o.timers, &rg->kept_timeout, h->kept_until_us);
 }
 
-static void end_channel(struct relay_groups *rg, handle_t channel, struct slice reason)
+static void end_channel(struct relay_groups *rg, handle_t channel, enum relay_loss loss)
 {
+    struct slice reason = slice_str(loss == RELAY_LOSS_GROUP ? "w\23relay_group_deleted" : "w\25relay_messages_missed");
     struct process_table *pt = rg->o.processes;
     struct relay_holder *h = map_get(&rg->holders, slice_make(&channel, sizeof(channel)));
     if (!relay_groups_is_channel(rg, channel))
@@ -60,9 +61,14 @@ void relay_losses_missed(struct relay_groups *rg, struct relay_run *run, uint64_
     relay_groups_wake(rg);
 }
 
-void relay_losses_deleted(struct relay_groups *rg, handle_t channel)
+struct orphan {
+    handle_t channel;
+    enum relay_loss loss;
+};
+
+void relay_losses_tell(struct relay_groups *rg, handle_t channel, enum relay_loss loss)
 {
-    buf_add(&rg->orphans, &channel, sizeof(channel));
+    buf_add(&rg->orphans, &(struct orphan){channel, loss}, sizeof(struct orphan));
     relay_groups_wake(rg);
 }
 
@@ -79,17 +85,17 @@ static void tell_next_missed(struct relay_groups *rg)
     handle_t channel = c->holder->channel;
     audience_catch_up(&c->place);
     audience_leave(&c->place);
-    end_channel(rg, channel, SLICE_LIT("w\25relay_messages_missed"));
+    end_channel(rg, channel, RELAY_LOSS_MESSAGES);
 }
 
 static void tell_next_orphan(struct relay_groups *rg)
 {
-    handle_t channel;
-    rg->orphans.len -= sizeof(channel);
-    memcpy(&channel, rg->orphans.data + rg->orphans.len, sizeof(channel));
+    struct orphan orphan;
+    rg->orphans.len -= sizeof(orphan);
+    memcpy(&orphan, rg->orphans.data + rg->orphans.len, sizeof(orphan));
     if (rg->orphans.len == 0)
         buf_fini(&rg->orphans);
-    end_channel(rg, channel, SLICE_LIT("w\23relay_group_deleted"));
+    end_channel(rg, orphan.channel, orphan.loss);
 }
 
 bool relay_losses_work(struct relay_groups *rg, uint32_t max)
