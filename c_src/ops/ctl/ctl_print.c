@@ -431,7 +431,7 @@ void ctl_print_health(json_t *value, bool all, struct buf *out)
         buf_putc(out, '\n');
     }
     json_object_foreach (json_object_get(value, "checks"), name, check) {
-        if (count && is_well(check))
+        if (is_well(check) && (count || strcmp(name, "phoenix_gen_api") == 0)) /* That check cannot fail. */
             continue;
         put_check(name, check, 1, out);
         json_object_foreach (json_object_get(check, "checks"), part, inner)

@@ -65,7 +65,7 @@ describe("beamgate run", () => {
     assert.equal(await connects(app.port, "::1"), await connects(run.epmdPort, "::1"));
     assert.equal(await app.rpc("IO.write(node())"), node);
     assert.match(await app.ctl("config"), /defaults\W+0\.4/);
-    assert.doesNotMatch(await app.ctl("health", "--strict"), /warning/);
+    assert.doesNotMatch(await app.ctl("health", "--strict"), /warning|phoenix_gen_api/);
 
     const from = app.lines.length;
     await app.rpc("System.restart()").catch(() => {});
