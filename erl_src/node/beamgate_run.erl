@@ -32,7 +32,8 @@ boot() ->
     Run = settings(Words),
     Agent = spawn(fun() -> agent(list_to_integer(Fd), Run) end),
     register(beamgate_run, Agent),
-    ok = sys:install(application_controller, {fun(_, Event, _) -> before_start(Event, Run) end, none}),
+    Debug = fun(_, Event, _) -> _ = await_name(Event), before_start(Event, Run) end,
+    ok = sys:install(application_controller, {Debug, none}, infinity),
     [Agent ! {tell, Message} || not is_alive(), Command =:= false, Message <- name_node(map_get(public, Run))],
     spawn(fun() -> watch(Agent, Run, wait) end).
 
@@ -45,7 +46,8 @@ settings([Port, Reserved, Links, Scheme, Address, Sigterm | Named]) ->
           end,
     Wish = case Named of [] -> {ports, Own, Public}; _ -> {named, list_to_atom(lists:append(Named))} end,
     #{public => Public, own => Own, wish => Wish, links => Links, scheme => Scheme, address => Address,
-      forwards => Sigterm =:= "forward", reserved => list_to_integer(Reserved), has_siblings => false}.
+      forwards => Sigterm =:= "forward", reserved => list_to_integer(Reserved), has_siblings => false,
+      doubt => none}.
 
 %%% Stopping
 
@@ -159,7 +161,8 @@ rank(_, #{wish := {named, _}}) -> certain;
 rank(#{port := Port}, #{reserved := Port}) -> certain;
 rank(E, _) -> case is_private(E) of true -> private; false -> other end.
 
-%% A node may take another name, and a script may start the endpoint for PORT after its boot.
+%% A node may take another name, and a script may start the endpoint for PORT after its boot. What would have
+%% prevented a guess does not stop a site that serves (N-2173).
 follow(Agent, #{wish := Wish} = Run, #{name := Name, port := Port} = E, Variables) ->
     receive after ?LOOK_AGAIN_MS -> ok end,
     IsLinked = nodes(hidden) =/= [],
@@ -168,6 +171,9 @@ follow(Agent, #{wish := Wish} = Run, #{name := Name, port := Port} = E, Variable
         {serves, #{name := Now} = Next, Changed} when Now =/= Name; not IsLinked, Changed =/= Variables ->
             report(Agent, Run, Next, Changed),
             follow(Agent, Run, Next, Changed);
+        {error, Text} when not IsCertain, Text =/= map_get(doubt, Run) ->
+            Agent ! {tell, {warning, Text}},
+            follow(Agent, Run#{doubt := Text}, E, Variables);
         _ ->
             follow(Agent, Run, E, Variables)
     end.
@@ -177,9 +183,15 @@ report(Agent, #{address := Address} = Run, #{name := Name, ip := Ip} = E, Variab
     Notice = io_lib:format("its endpoint listens only on ~0tp, but the gateway on all addresses: give --address, or "
                            "--defaults 0.6", [Ip]),
     [Agent ! {tell, {notice, text(Notice)}} || IsOpened],
-    [Agent ! {tell, Warning} || Warning <- port_warnings(E, Run)],
+    Warnings = case port_warnings(E, Run) of [] -> guess_warnings(E, Run); OfPorts -> OfPorts end,
+    [Agent ! {tell, Warning} || Warning <- Warnings],
     Agent ! {endpoint, Name},
     Agent ! {tell, {serves, {rank(E, Run), [{text(["BEAMGATE_", Key]), text(Value)} || {Key, Value} <- Variables]}}}.
+
+guess_warnings(#{port := Port, config := Config} = E, #{wish := Wish}) ->
+    [{notice, text([names([E]), " is not on PORT, and is served as the only endpoint so far: name the site with "
+                    "--endpoint"])}
+     || {ports, Own, _} <- [Wish], Port =/= Own, tls_port(Config) =/= Own].
 
 look(#{wish := Wish} = Run) ->
     HasBooted = has_booted(),

@@ -1,7 +1,5 @@
 %% The part of `beamgate run`'s agent that gives a VM without distribution a name on loopback (N-2102).
 
--define(HOLD_MS, 4000). % Below the five seconds for which application:set_env/3 waits.
-
 %% Returns messages for the supervisor. The front does the work, so that a Node.start/2 beside it waits for its turn.
 name_node(Port) ->
     {Boot, Kernel} = {self(), whereis(kernel_sup)},
@@ -20,14 +18,35 @@ first_name(Kernel, Port) ->
     become_kernel_sup(),
     _ = os:cmd("\"$BINDIR/epmd\" -daemon"),
     Stable = stable_name(Port),
-    {Stable, take_name(Kernel, Stable)}.
+    {Ours, Messages} = take_name(Kernel, Stable),
+    Late = <<"the command may have begun before its node had a name, and seen nonode@nohost: give iex --sname">>,
+    {Stable, {Ours, Messages ++ [{notice, Late} || Ours =/= none, has_command_begun()]}}.
+
+%% Mix starts itself before it reads the project, and no line of a script runs before Elixir has translated it (N-2172).
+has_command_begun() ->
+    case lists:dropwhile(fun(Word) -> Word =/= "-S" end, init:get_plain_arguments()) of
+        ["-S", "mix" | _] -> ets:member(ac_tab, {application_master, mix});
+        _ -> erlang:module_loaded(elixir_erl_pass)
+    end.
 
 %% Under IEx, the command runs beside the agent. Applications keep the node name that they see, so none may start
 %% meanwhile, and nobody may change the kernel's environment.
 holding_applications(Work) ->
-    ok = sys:suspend(application_controller, infinity),
-    Holder = spawn(fun() -> receive done -> ok after ?HOLD_MS -> ok end, sys:resume(application_controller) end),
-    try Work() after Holder ! done end.
+    Holder = spawn(fun() -> receive done -> ok end end),
+    register(beamgate_run_naming, Holder),
+    try Work() after unregister(beamgate_run_naming), Holder ! done end.
+
+%% Runs in the controller. Other requests pass, since Elixir's own start makes some that time out.
+await_name(Event) ->
+    [receive {'DOWN', Monitor, _, _, _} -> ok end
+     || needs_name(Event), Monitor <- [monitor(process, beamgate_run_naming)]].
+
+needs_name({in, {'$gen_call', _, {start_application, _, _}}}) -> true;
+needs_name({in, {'$gen_cast', {application_started, _, _}}}) -> true;
+needs_name({in, {'$gen_call', _, {set_env, kernel, _, _, _}}}) -> true;
+needs_name({in, {'$gen_call', _, {unset_env, kernel, _, _}}}) -> true;
+needs_name({in, {'$gen_call', _, {set_env, Config, _}}}) -> lists:keymember(kernel, 1, Config);
+needs_name(_) -> false.
 
 %% With one scheduler and the highest priority, no other process runs while the name is free.
 become_kernel_sup() ->
