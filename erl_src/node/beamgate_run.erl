@@ -38,7 +38,7 @@ boot() ->
     spawn(fun() -> watch(Agent, Run, wait) end).
 
 %% A start script may have set PORT again.
-settings([Port, Reserved, Links, Scheme, Address, Sigterm | Named]) ->
+settings([Port, Reserved, Links, Scheme, Address, Sigterm, DelayMs | Named]) ->
     Public = list_to_integer(Port),
     Own = case to_port(os:getenv("PORT", "")) of
               Other when Other =:= none; Other =:= Public -> list_to_integer(Reserved);
@@ -47,17 +47,17 @@ settings([Port, Reserved, Links, Scheme, Address, Sigterm | Named]) ->
     Wish = case Named of [] -> {ports, Own, Public}; _ -> {named, list_to_atom(lists:append(Named))} end,
     #{public => Public, own => Own, wish => Wish, links => Links, scheme => Scheme, address => Address,
       forwards => Sigterm =:= "forward", reserved => list_to_integer(Reserved), has_siblings => false,
-      doubt => none}.
+      doubt => none, delay_ms => list_to_integer(DelayMs)}.
 
 %%% Stopping
 
-agent(Fd, #{forwards := Forwards}) ->
+agent(Fd, #{forwards := Forwards, delay_ms := DelayMs}) ->
     Channel = open_port({fd, Fd, Fd}, [binary, eof]),
     Agent = self(),
     ok = sys:install(erl_signal_server, {fun(_, Event, _) -> on_signal_event(Event, Agent, Forwards) end, none}),
     tell(Channel, {started, list_to_integer(os:getpid())}),
     _ = Forwards andalso ask_for_handlers(Agent),
-    serve(Channel, #{own_handler => false, endpoint => none, has_heard => false}).
+    serve(Channel, #{own_handler => false, endpoint => none, has_heard => false, delay_ms => DelayMs}).
 
 serve(Channel, #{own_handler := HasOwn, endpoint := Endpoint} = State) ->
     receive
@@ -76,18 +76,21 @@ serve(Channel, #{own_handler := HasOwn, endpoint := Endpoint} = State) ->
             serve(Channel, State#{has_heard := true});
         {sigterm, _} ->
             tell(Channel, sigterm),
-            announce_stop(),
+            announce_stop(State),
             receive {Channel, eof} -> ok end;
         {Channel, {data, _}} ->
-            announce_stop(),
+            announce_stop(State),
             serve(Channel, State);
         {Channel, eof} ->
             map_get(has_heard, State) orelse gen_event:notify(erl_signal_server, sigterm)
     end.
 
 %% The time of other gateways must run during the drain, not after it. The key is beamgate_drain's (E-2255).
-announce_stop() ->
-    [spawn(Module, announce, []) || {ok, Module} <- [application:get_env(beamgate_drain_14329b06, announcer)]].
+announce_stop(#{delay_ms := DelayMs}) ->
+    spawn(fun() ->
+        timer:sleep(DelayMs),
+        [Module:announce() || {ok, Module} <- [application:get_env(beamgate_drain_14329b06, announcer)]]
+    end).
 
 %% A debug function runs before the handlers, whichever the application has installed. Calls with a tuple change them.
 on_signal_event({in, {notify, sigterm}}, Agent, _) ->

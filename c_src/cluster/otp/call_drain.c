@@ -251,8 +251,11 @@ void call_drain_look(struct callee *callee, const struct dist_link *l)
         callee->drain.look = LOOK_ASKED;
 }
 
+/* The endpoint finishes its pages after the wait, so a late one would add its whole time to the node's stop. */
 bool remote_calls_node_waits(const struct remote_calls *rc, handle_t link)
 {
     const struct callee *callee = peer_get(&rc->callees, link);
-    return callee && rc->timers->now_us < callee->drain.waits_until_us;
+    return callee && rc->timers->now_us < callee->drain.waits_until_us &&
+           (callee->drain.phase < DRAIN_CLOSE ||
+            (rc->timers->now_us - callee->drain.since_us) / 1000 < rc->watcher.drain_streams_ms);
 }

@@ -89,7 +89,7 @@ struct node_watcher {
 /* From now on each node that is called through begin() or ask() is asked twice a second whether it is stopping (N-049).
  * The watcher is copied. */
 void remote_calls_watch(struct remote_calls *rc, const struct node_watcher *watcher);
-/* Whether the node has begun to stop, but keeps its applications running while it waits for calls (E-2210). */
+/* Whether the node has begun to stop, but waits for calls and has time left for new pages (E-2251). */
 bool remote_calls_node_waits(const struct remote_calls *rc, handle_t link);
 
 /* The operations the rules use, over one way. */

@@ -493,16 +493,33 @@ it("the only node gets no call or hook after its wait, however long it takes to 
   assert.equal(await old.run(":persistent_term.get(:hooked, false)"), "false");
 });
 
+async function startWithPages(t, drain) {
+  const old = await pagesRig.startNode(run, "old");
+  t.after(() => old.kill());
+  await old.run(CODE);
+  const application = `applications: [{nodes: ["${old.node}"], pages: true, endpoint: Pages.Endpoint, wait_ms: 0}]\n`;
+  const text = forLedger(config()).replace("path: /socket", "path: /calls") + application + drain;
+  const gateway = await run.gateway(text, { name: "pages" });
+  t.after(() => gateway.stop());
+  await eventually(async () => (await gateway.get("/nothing")).status === 404, "pages are served");
+  return { old, gateway };
+}
+
+// The call of a patient gateway keeps the node in its wait.
+it("the only node gets no pages late in its wait, since they would prolong its stop (E-2251)", async (t) => {
+  const { old, gateway } = await startWithPages(t, "");
+  const conn = await ask(await startGateway(t, "patient", LONG), "async", "long");
+  await waiting(old, 1);
+  await enlisted(old, 2);
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await gateway.get("/nothing")).status === 503, "pages are refused");
+  await old.run(RELEASE);
+  assert.equal((await lastAnswer(conn)).result, old.node);
+});
+
 for (const how of ["SIGTERM", "System.stop()"])
   it(`the only node serves pages and sockets while it waits after ${how} (E-2251)`, async (t) => {
-    const old = await pagesRig.startNode(run, "old");
-    t.after(() => old.kill());
-    await old.run(CODE);
-    const application = `applications: [{nodes: ["${old.node}"], pages: true, endpoint: Pages.Endpoint}]\n`;
-    const text = forLedger(config()).replace("path: /socket", "path: /calls") + application + LONG;
-    const gateway = await run.gateway(text, { name: "pages" });
-    t.after(() => gateway.stop());
-    await eventually(async () => (await gateway.get("/nothing")).status === 404, "pages are served");
+    const { old, gateway } = await startWithPages(t, LONG);
     const conn = await ask(gateway, "async", "long", { path: "/calls/websocket" });
     await waiting(old, 1);
     await enlisted(old, 1);
@@ -571,8 +588,8 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     const main = `${application}; TestNode.main()`;
     const command = ["elixir", "--name", "old@127.0.0.1", "-pa", path.join(ROOT, "build/erl"), "-e", main];
     const options = { env: { ...run.env, PORT: `${port}`, PHX_SERVER: "true" }, cwd: run.dir };
-    const args = ["run", "--defaults=0.6", "--drain-timeout-ms", "600000", "--config", file, "--", ...command];
-    const app = run.add(new BeamNode("run", BINARY, args, options));
+    const args = ["run", "--defaults=0.6", "--drain-timeout-ms", "600000", `--drain-delay-ms=${code ? 0 : 1000}`];
+    const app = run.add(new BeamNode("run", BINARY, [...args, "--config", file, "--", ...command], options));
     t.after(() => app.kill());
     await app.waitLine(/=> ready/);
     await app.waitLine(/the port is open/);
@@ -581,9 +598,11 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     const otherConn = await ask(other, "async", "other");
     await waiting(app, 2);
     await enlisted(app, 2);
+    const signalledAt = performance.now();
     app.process.kill("SIGTERM");
+    await other.waitLine(STOPPING); // The other gateway's time runs during the drain, but not its delay (E-2255).
+    if (!code) assert.ok(performance.now() - signalledAt >= 990, "the node serves other gateways during the delay");
     await app.waitLine(code ? STOPPING : /closing clients/);
-    await other.waitLine(STOPPING); // The other gateway's time runs during the drain (E-2255).
     await app.run(`Process.sleep(500); ${RELEASE}`);
     if (!code) assert.doesNotMatch(app.log(), STOPPING);
     assert.equal((await lastAnswer(otherConn)).result, "old@127.0.0.1");
