@@ -11,6 +11,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/heap.h"
@@ -160,8 +161,9 @@ static bool gives_cookie(const char *word, const char *next)
 {
     size_t len = strcspn(word, "=");
     struct slice name = slice_make(word, len);
+    struct stat st;
     if (len >= strlen("--coo") && strncmp(word, "--cookie", len) == 0)
-        return access(word[len] ? word + len + 1 : next, F_OK) != 0;
+        return stat(word[len] ? word + len + 1 : next, &st) != 0 || S_ISDIR(st.st_mode);
     return slice_is(name, "-cookie") || slice_is(name, "--setcookie") || slice_is(name, "-setcookie");
 }
 

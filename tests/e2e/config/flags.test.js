@@ -114,6 +114,7 @@ describe("the cookie", () => {
       const { status, stderr } = once(["--check", "--application", "a@127.0.0.1", ...words]);
       assert.equal(status, 0, stderr);
     }
+    assert.equal(once(["--check", "--application", "a@127.0.0.1", "--cookie", run.dir]).status, 2);
   });
 
   it("of the home folder is named in the log, and the other ways when it is missing", async () => {
