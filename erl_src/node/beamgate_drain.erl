@@ -88,11 +88,15 @@ on_signal_event(_, _, _) ->
 %% Runs from the beginning of the drain of `beamgate run`. To all gateways but its own, `soon` is `finish` (E-2255).
 -spec announce() -> ok.
 announce() ->
+    _ = take_name(),
+    repeat_soon().
+
+repeat_soon() ->
     _ = [erlang:send(Pid, {Tag, {soon, self(), make_ref()}}, [noconnect, nosuspend]) || {Pid, Tag, _, _} <- gateways()],
     receive after ?PAUSE_MS -> drop_answers() end,
     case init:get_status() of
         {stopping, _} -> ok;
-        _ -> announce()
+        _ -> repeat_soon()
     end.
 
 drop_answers() -> receive _ -> drop_answers() after 0 -> ok end.
@@ -122,7 +126,9 @@ wait() ->
     end.
 
 %% The name tells beamgate_host_endpoint that the endpoint still serves, and a new gateway that it is too late.
-take_name() -> try register(beamgate_awaits_calls, self()) catch error:badarg -> false end.
+take_name() ->
+    _ = try unregister(beamgate_awaits_calls) catch error:badarg -> false end, % The wait follows announce/0.
+    try register(beamgate_awaits_calls, self()) catch error:badarg -> false end.
 
 %% Each gateway keeps to its own timeout, so the deadline is only a safeguard.
 -spec drain() -> ok.

@@ -603,6 +603,8 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     await other.waitLine(STOPPING); // The other gateway's time runs during the drain, but not its delay (E-2255).
     if (!code) assert.ok(performance.now() - signalledAt >= 990, "the node serves other gateways during the delay");
     await app.waitLine(code ? STOPPING : /closing clients/);
+    const late = await startGateway(t, "late", ONLY_CALLS);
+    assert.equal((await lastAnswer(await ask(late, "slow", "late"))).can_retry, true); // E-2253
     await app.run(`Process.sleep(500); ${RELEASE}`);
     if (!code) assert.doesNotMatch(app.log(), STOPPING);
     assert.equal((await lastAnswer(otherConn)).result, "old@127.0.0.1");
