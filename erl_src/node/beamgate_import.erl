@@ -388,9 +388,10 @@ changes(Service, Held, Taken, {ok, Offered}, Allowlist) when is_list(Offered) ->
     Ours = maps:from_list([{Key(C), C} || C <- Held]),
     Refused = fun(C) -> not (is_list(Taken) andalso lists:member(map_get(request_type, C), Taken) andalso was_taken(C))
               end,
-    Evicted = fun(#{request_type := Type}) ->
-                      Count = length([T || {T, _} <- maps:keys(Ours), T =:= Type]),
-                      Count > 0 andalso env([max_configs_per_service]) =:= [Count]
+    Evicted = fun(#{request_type := Type} = C) ->
+                      Kept = [V || {T, V} <- maps:keys(Ours), T =:= Type, V =/= nil],
+                      Kept =/= [] andalso env([max_configs_per_service]) =:= [length(Kept)]
+                          andalso lists:all(fun(V) -> is_below(version(C), V) end, Kept)
               end,
     Compare = fun(C, error) -> [why_absent(C, Allowlist) || not Refused(C), not Evicted(C)];
                  (C, {ok, Own}) ->
@@ -405,6 +406,9 @@ changes(Service, Held, Taken, {ok, Offered}, Allowlist) when is_list(Offered) ->
 changes(Service, Held, _, _, _) ->
     [{guard, ["The service ", quoted(Service), " does not answer, so changes on the gateway cannot be found."]}
      || Held =/= []].
+
+-spec is_below(binary() | nil, binary()) -> boolean().
+is_below(Version, Other) -> try 'Elixir.Version':compare(Version, Other) =:= lt catch error:_ -> false end.
 
 -spec version(map()) -> binary() | nil.
 version(#{version := Version}) when is_binary(Version), Version =/= <<>>, Version =/= <<"0.0.0">> -> Version;

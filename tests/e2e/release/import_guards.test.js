@@ -131,6 +131,9 @@ it("tells a deleted version from one that the library has evicted", async (t) =>
     await old.run(`Application.put_env(:phoenix_gen_api, :max_configs_per_service, ${most})`);
     assert.equal(/was deleted/.test((await importOld()).err), most === 3);
   }
+  await svc.run('Application.put_env(:bank, :versions, ["2.0.0", "3.0.0", "10.0.0"])');
+  await old.run("Application.put_env(:phoenix_gen_api, :max_configs_per_service, 2)");
+  assert.match((await importOld()).err, /was deleted/, "only the lowest versions are evicted");
 });
 
 it("finds a deleted function whose version the library has corrected", { skip: NEEDS_REAL }, async (t) => {
