@@ -1,5 +1,7 @@
 %% The part of `beamgate run`'s agent that gives a VM without distribution a name on loopback (N-2102).
 
+-define(HOLD_MS, 4000). % Below the five seconds for which application:set_env/3 waits.
+
 %% Returns messages for the supervisor. The front does the work, so that a Node.start/2 beside it waits for its turn.
 name_node(Port) ->
     {Boot, Kernel} = {self(), whereis(kernel_sup)},
@@ -30,16 +32,21 @@ has_command_begun() ->
     end.
 
 %% Under IEx, the command runs beside the agent. Applications keep the node name that they see, so none may start
-%% meanwhile, and nobody may change the kernel's environment.
+%% meanwhile, and nobody may change the kernel's environment. The timeout ends a deadlock: the distribution's own start
+%% may need the controller, as when it loads crypto.
 holding_applications(Work) ->
-    Holder = spawn(fun() -> receive done -> ok end end),
+    Holder = spawn(fun() -> receive after ?HOLD_MS -> ok end end),
+    Monitor = monitor(process, Holder),
     register(beamgate_run_naming, Holder),
-    try Work() after unregister(beamgate_run_naming), Holder ! done end.
+    try Work() after exit(Holder, kill), receive {'DOWN', Monitor, _, _, _} -> ok end end.
 
-%% Runs in the controller. Other requests pass, since Elixir's own start makes some that time out.
+%% Runs in the controller.
 await_name(Event) ->
     [receive {'DOWN', Monitor, _, _, _} -> ok end
-     || needs_name(Event), Monitor <- [monitor(process, beamgate_run_naming)]].
+     || needs_name(Event), not is_of_distribution(Event), Monitor <- [monitor(process, beamgate_run_naming)]].
+
+is_of_distribution({in, {'$gen_call', {Caller, _}, _}}) -> Caller =:= whereis(net_kernel);
+is_of_distribution(_) -> false.
 
 needs_name({in, {'$gen_call', _, {start_application, _, _}}}) -> true;
 needs_name({in, {'$gen_cast', {application_started, _, _}}}) -> true;

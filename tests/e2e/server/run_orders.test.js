@@ -39,13 +39,22 @@ const agentAfter = (name) => ({
   ERL_AFLAGS: `-eval 'fun W(_) -> is_pid(whereis(list_to_atom("${name}"))) orelse W(timer:sleep(20)) end(ok)'`,
 });
 
-// The process beside the agent does what IEx does. The delay outlasts the five seconds of set_env/3.
-it("starts no application before the name, however long that takes (N-2102)", async () => {
+// The process beside the agent does what IEx does.
+it("starts no application before the name (N-2102)", async () => {
   const beside = "application:set_env(elixir, a, 1), application:start(crypto), erlang:display({started_on, node()})";
-  const delay = `fun(_, _, _) -> spawn(fun() -> ${beside} end), timer:sleep(5500), done end`;
+  const delay = `fun(_, _, _) -> spawn(fun() -> ${beside} end), timer:sleep(500), done end`;
   const app = await start("Mix", { ERL_AFLAGS: `-eval 'sys:install(kernel_sup, {${delay}, none})'` });
   await app.waitLine(/the port is open/);
   assert.match(app.log(), /started_on,'umbrella-/);
+  assert.doesNotMatch(app.log(), /level=warning/);
+  await app.end();
+});
+
+// A module for -proto_dist or -epmd_module may do so.
+it("starts although the distribution's own start needs the application controller (N-2102)", async () => {
+  const need = "fun(_, _, _) -> application:start(crypto), done end";
+  const app = await start("Mix", { ERL_AFLAGS: `-eval 'sys:install(kernel_sup, {${need}, none})'` });
+  await app.waitLine(/the port is open/);
   assert.doesNotMatch(app.log(), /level=warning/);
   await app.end();
 });
