@@ -488,6 +488,7 @@ void load_answer(struct sim *s, struct sim_call *call)
     if (s->way != WAY_OWN) /* what nodes do not say */
         outcome = outcome == CALL_TIMEOUT ? CALL_NODEDOWN : outcome == CALL_UNREAD ? CALL_BADRPC : outcome;
     call->serial = 0; /* An answer that was drawn before the call had reached its runner was never sent. */
+    call->new_type = -1;
     struct slice term = answer_term(s, call, a);
     call->ok = a->ok;
     call->changes = a->term && strncmp(a->term, A_RESPONSE, sizeof(A_RESPONSE) - 1) == 0;
