@@ -499,23 +499,24 @@ static void *walk(const struct slots *s, struct relay_walk *w)
     return object;
 }
 
-/* No gateway can still have an older record that would come back. */
-static bool is_old(const struct relay *r, uint32_t absent_s)
+/* No gateway can still have an older record that would come back. One that we have yet to meet may have missed
+ * what was sent (R-114). */
+static bool is_old(const struct relay *r, uint32_t absent_s, bool has_sent)
 {
-    return !r->tells || seconds(r) - absent_s >= RELAY_FORGET_S;
+    return (!r->tells && !has_sent) || seconds(r) - absent_s >= RELAY_FORGET_S;
 }
 
 static void look_at_member(struct relay *r, struct relay_member *m)
 {
     if (relay_settle(r, m))
         relay_tell_member(r, m);
-    if (is_gone(m) && is_old(r, m->absent_s))
+    if (is_gone(m) && is_old(r, m->absent_s, false))
         member_free(r, m);
 }
 
 static void look_at_group(struct relay *r, struct relay_group *g)
 {
-    if (!g->there && g->users.count == 0 && !list_linked(&g->ending) && is_old(r, g->absent_s))
+    if (!g->there && g->users.count == 0 && !list_linked(&g->ending) && is_old(r, g->absent_s, g->sent_us != 0))
         group_free(r, g);
 }
 

@@ -283,6 +283,28 @@ static void what_has_gone_takes_no_memory(void **state)
     world_fini(&w, 1);
 }
 
+/* a gateway that has met no other yet may be cut off from members of the group. */
+static void a_lone_gateway_remembers_its_last_message(void **state)
+{
+    struct world w;
+    struct relay *r = &w.node[0].relay;
+    char text[64];
+    (void)state;
+    world_init(&w, &(struct relay_options){.delete_empty = true}, 1);
+    assert_string_equal(run(r, "create g a public", text, sizeof(text)), "ok");
+    relay_group(r, SLICE_LIT("g"))->sent_us = w.timers.now_us;
+    assert_string_equal(run(r, "dies g a", text, sizeof(text)), "ok");
+    for (unsigned s = 0; s <= RELAY_FORGET_S; s += 60) {
+        relay_look(r);
+        while (relay_work(r, 100))
+            ;
+        assert_int_equal(r->members.count, 0);
+        assert_int_equal(r->groups.count, s < RELAY_FORGET_S);
+        timers_run(&w.timers, w.timers.now_us + 60000000, 0);
+    }
+    world_fini(&w, 1);
+}
+
 /* Other gateways have to hear who has gone, but rooms that clients open and leave keep nobody out. */
 static void what_has_gone_makes_room(void **state)
 {
@@ -676,6 +698,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_librarys_cases),
         cmocka_unit_test(what_has_gone_takes_no_memory),
+        cmocka_unit_test(a_lone_gateway_remembers_its_last_message),
         cmocka_unit_test(what_has_gone_makes_room),
         cmocka_unit_test(a_member_of_a_deleted_group_joins_as_anybody),
         cmocka_unit_test(a_client_has_a_share_of_the_groups),
