@@ -185,7 +185,8 @@ pubsub: {names: [MyApp.PubSub]}\n`;
     });
 
     it("answers in batches as it does by erpc (E-188)", async () => {
-      const batching = await run.gateway(config().replace("node:\n", "node:\n  call_way: batch\n"), { name: "batching" });
+      const inBatches = config().replace("node:\n", "node:\n  call_way: batch\n");
+      const batching = await run.gateway(inBatches, { name: "batching", defaults: null });
       const record = release >= 29 ? ":records.create(__MODULE__, :point, [x: 1], %{is_exported: true})" : ":é";
       await svc.run(`defmodule Newest, do: def(term, do: {:ok, ${record}})`);
       const pushed = 'TestPusher.config("newest", "1", [TestPusher.fun("newest", "term", :term, [], mfa: {Newest, :term, []})])';
