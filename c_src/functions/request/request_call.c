@@ -203,8 +203,7 @@ static bool may_have_run(const struct request *r, enum call_outcome outcome, str
     return outcome != CALL_BUSY && (outcome != CALL_EXIT || !is_unknown_there(r, reason));
 }
 
-/* E-188: the function goes on without its runner, and erpc would have had its answer. */
-static bool still_runs(enum call_outcome outcome, struct slice reason)
+bool call_lost_runner(enum call_outcome outcome, struct slice reason)
 {
     return outcome == CALL_BADRPC && term_is_atom(reason, "call_runner_ended");
 }
@@ -216,7 +215,7 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
     f.node = call_node_now(r);
     if (outcome == CALL_EXIT && may_have_run(r, outcome, value))
         exception_report(r, value);
-    if (outcome == CALL_UNREAD || still_runs(outcome, value)) /* For the former, another node would answer the same. */
+    if (outcome == CALL_UNREAD || call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
         finish_detailed(r, &f, value, DETAIL_CALL);
     else if (!may_have_run(r, outcome, value) || is_on(r->gw->o.set.fallback_on_exit))
         call_next(r, &f);

@@ -12,6 +12,7 @@
 #include "functions/rules/permission.h"
 #include "cluster/discovery/node_exports.h"
 #include "hook_view.h"
+#include "request_call.h"
 #include "request_choice.h"
 #include "request_code.h"
 #include "request_link.h"
@@ -128,9 +129,10 @@ static bool may_ask_others(struct request *r, enum call_outcome outcome, struct 
 /* -- before_execute ----------------------------------------------------------------------------- */
 
 /* Nobody has said no: to ask again can help. */
-static bool is_undecided(enum call_outcome outcome)
+static bool is_undecided(enum call_outcome outcome, struct slice value)
 {
-    return outcome == CALL_TIMEOUT || outcome == CALL_NODEDOWN || outcome == CALL_BUSY || outcome == CALL_ABSENT;
+    return outcome == CALL_TIMEOUT || outcome == CALL_NODEDOWN || outcome == CALL_BUSY || outcome == CALL_ABSENT ||
+           call_lost_runner(outcome, value);
 }
 
 /* {undef, [{Module, Function, Arguments, _} | _]}: a hook that is not there, in Elixir's words. */
@@ -222,7 +224,7 @@ static struct failure hook_failure(const struct request *r, enum call_outcome ou
         buf_puts(text, "\"hook could not be run\"");
     else if (!put_thrown(value, text))
         put_raised(value, text);
-    bool may_retry = is_undecided(outcome) && !lacks_for_good(r, &r->fc->before_lacked_since_us, outcome);
+    bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->before_lacked_since_us, outcome);
     return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_HOOK_CRASHED, .ending = ENDING_MORE,
                             .text = buf_slice(text), .what = "before_execute failed", .reason = value,
                             .words = hook_words(outcome), .hook = &r->fc->before_execute};
@@ -411,7 +413,7 @@ static bool ask_permission(struct request *r, const struct asked *a, enum call_o
 
 static struct failure callback_failure(const struct request *r, const char *what, enum call_outcome outcome, struct slice value)
 {
-    bool may_retry = is_undecided(outcome) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
+    bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
     return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_CALLBACK_CRASHED, .ending = ENDING_DENIED,
                             .what = what, .reason = value, .words = hook_words(outcome),
                             .hook = &r->fc->permission_callback};
