@@ -247,7 +247,9 @@ $(BUILD)/bench/fan_out: tests/bench/fan_out.c $(BUILD)/libbeamgate.a
 bench-codec: $(BUILD)/bench/micro ## time the codec steps of a request, beside jansson
 	$(Q)$<
 
-bench: erl_src $(BUILD)/beamgate $(addprefix $(BUILD)/bench/,loadgen lws_echo rex_call fan_out micro) ## measure (QUICK=1: two minutes; SECONDS=3; REPEAT=1; ROUNDS=5; ONLY="echo idle")
+.PHONY: bench-build
+bench-build: $(addprefix $(BUILD)/bench/,loadgen lws_echo rex_call fan_out micro)
+bench: erl_src $(BUILD)/beamgate bench-build ## measure (QUICK=1: two minutes; SECONDS=3; REPEAT=1; ROUNDS=5; ONLY="echo idle")
 	$(Q)QUICK="$(QUICK)" WINDOW="$(SECONDS)" ONLY="$(ONLY)" REPEAT="$(or $(REPEAT),1)" ROUNDS="$(ROUNDS)" KEEP="$(KEEP)" \
 		sh tests/bench/run.sh $(BUILD)
 

@@ -50,6 +50,7 @@ const TEST = [
 const CHECK = [
   BUILD,
   BUILD_SAN,
+  { name: "build-bench", what: "build the benchmarks", run: "make bench-build" },
   [
     { name: "lint-new", what: "linters on new files", run: "make lint-new", read: linters },
     { name: "lint", what: "cppcheck and clang-tidy", run: "make lint", minutes: 60 },
