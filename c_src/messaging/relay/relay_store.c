@@ -103,14 +103,23 @@ static bool is_gone(const struct relay_member *m)
     return !m->there && !m->places;
 }
 
+enum { LOOK_AT = 256 };
+
+/* Lasting records lie side by side, so the search leaps until it has made room. Returns NULL at the table's end. */
+static void *next_to_forget(const struct slots *s, uint32_t *pos, int tries)
+{
+    if (tries > 0 && s->count >= s->limit)
+        *pos += s->cap / LOOK_AT;
+    return slots_next(s, pos, NULL);
+}
+
 /* The tables are full: what has gone makes room before its time, or rooms that clients open and leave would keep others out. If
  * another gateway has an older record yet, it may come back. */
 static void forget_members(struct relay *r)
 {
-    enum { LOOK_AT = 256 };
     struct relay_member *m;
     for (int i = 0; i < LOOK_AT; i++)
-        if ((m = slots_next(&r->members, &r->spare_member, NULL)) == NULL)
+        if ((m = next_to_forget(&r->members, &r->spare_member, i)) == NULL)
             r->spare_member = 0;
         else if (is_gone(m))
             member_free(r, m);
@@ -133,10 +142,9 @@ static void forget_group(struct relay *r, struct relay_group *g)
 
 static void forget_groups(struct relay *r)
 {
-    enum { LOOK_AT = 256 };
     struct relay_group *g;
     for (int i = 0; i < LOOK_AT; i++)
-        if ((g = slots_next(&r->groups, &r->spare_group, NULL)) == NULL)
+        if ((g = next_to_forget(&r->groups, &r->spare_group, i)) == NULL)
             r->spare_group = 0;
         else
             forget_group(r, g);
@@ -501,9 +509,9 @@ static void *walk(const struct slots *s, struct relay_walk *w)
 
 /* No gateway can still have an older record that would come back. One that we have yet to meet may have missed
  * what was sent (R-114). */
-static bool is_old(const struct relay *r, uint32_t absent_s, bool has_sent)
+static bool is_old(const struct relay *r, uint32_t absent_s, bool remembers)
 {
-    return (!r->tells && !has_sent) || seconds(r) - absent_s >= RELAY_FORGET_S;
+    return (!r->tells && !remembers) || seconds(r) - absent_s >= RELAY_FORGET_S;
 }
 
 static void look_at_member(struct relay *r, struct relay_member *m)
@@ -516,7 +524,8 @@ static void look_at_member(struct relay *r, struct relay_member *m)
 
 static void look_at_group(struct relay *r, struct relay_group *g)
 {
-    if (!g->there && g->users.count == 0 && !list_linked(&g->ending) && is_old(r, g->absent_s, g->sent_us != 0))
+    bool remembers = g->sent_us != 0 && r->groups.count <= r->count + RECORDS_SPARE;
+    if (!g->there && g->users.count == 0 && !list_linked(&g->ending) && is_old(r, g->absent_s, remembers))
         group_free(r, g);
 }
 

@@ -305,6 +305,51 @@ static void a_lone_gateway_remembers_its_last_message(void **state)
     world_fini(&w, 1);
 }
 
+/* */
+static void a_lone_gateway_remembers_few_groups(void **state)
+{
+    struct world w;
+    struct relay *r = &w.node[0].relay;
+    char text[64], line[64];
+    (void)state;
+    world_init(&w, &(struct relay_options){.delete_empty = true, .max_groups = 10000, .max_members = 10000}, 1);
+    for (unsigned i = 0; i < 5000; i++) {
+        snprintf(line, sizeof(line), "create g%u a public", i);
+        assert_string_equal(run(r, line, text, sizeof(text)), "ok");
+        snprintf(line, sizeof(line), "g%u", i);
+        relay_group(r, slice_str(line))->sent_us = w.timers.now_us;
+        snprintf(line, sizeof(line), "dies g%u a", i);
+        assert_string_equal(run(r, line, text, sizeof(text)), "ok");
+    }
+    relay_look(r);
+    while (relay_work(r, 100))
+        ;
+    assert_int_equal(r->groups.count, 1024);
+    world_fini(&w, 1);
+}
+
+/* Lasting groups and their members lie side by side in the tables. Either table may be the one that fills. */
+static void room_is_found_behind_lasting_groups(void **state)
+{
+    static const struct relay_options limits[] = {{.delete_empty = true, .max_groups = 2000, .max_members = 20000},
+                                                  {.delete_empty = true, .max_groups = 20000, .max_members = 2000}};
+    struct world w;
+    char text[64], line[64];
+    (void)state;
+    for (unsigned k = 0; k < 2; k++) {
+        world_init(&w, &limits[k], 2);
+        w.node[0].relay.tells = true;
+        for (unsigned i = 0; i < 12000; i++) {
+            snprintf(line, sizeof(line), "create g%u u%u public", i, i);
+            assert_string_equal(run(&w.node[0].relay, line, text, sizeof(text)), "ok");
+            snprintf(line, sizeof(line), "dies g%u u%u", i, i);
+            if (i >= 1900)
+                assert_string_equal(run(&w.node[0].relay, line, text, sizeof(text)), "ok");
+        }
+        world_fini(&w, 2);
+    }
+}
+
 /* Other gateways have to hear who has gone, but rooms that clients open and leave keep nobody out. */
 static void what_has_gone_makes_room(void **state)
 {
@@ -699,6 +744,8 @@ int main(void)
         cmocka_unit_test(the_librarys_cases),
         cmocka_unit_test(what_has_gone_takes_no_memory),
         cmocka_unit_test(a_lone_gateway_remembers_its_last_message),
+        cmocka_unit_test(a_lone_gateway_remembers_few_groups),
+        cmocka_unit_test(room_is_found_behind_lasting_groups),
         cmocka_unit_test(what_has_gone_makes_room),
         cmocka_unit_test(a_member_of_a_deleted_group_joins_as_anybody),
         cmocka_unit_test(a_client_has_a_share_of_the_groups),
