@@ -85,7 +85,7 @@ on_signal_event(_, {in, {_, _, Call}}, _) when is_tuple(Call) ->
 on_signal_event(_, _, _) ->
     none.
 
-%% Runs from the beginning of the drain of `beamgate run`. To all gateways but its own, `soon` is `finish` (E-2255).
+%% Runs from the beginning of the drain of `beamgate run`. Other gateways may take `soon` for `finish` (E-2255).
 -spec announce() -> ok.
 announce() ->
     _ = take_name(),

@@ -192,9 +192,10 @@ bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct sl
     if (!term_read_tuple_of(&r, 3) || term_read_atom(&r, &word) != BG_OK || term_peek(&r) != TERM_PID ||
         term_skip(&r, &pid) != BG_OK || term_read_last(&r, &ref) != BG_OK)
         return term_is_atom(message, "ok");
-    const char *own = callee->code.calls->watcher.own_node;
-    if (slice_is(word, "soon") && own && slice_is(dist_link_node(l), own))
-        return true;
+    const struct node_watcher *w = &callee->code.calls->watcher;
+    bool is_own = w->own_node && slice_is(dist_link_node(l), w->own_node);
+    if (slice_is(word, "soon") && (is_own || w->drain_streams_ms >= w->drain_ms))
+        return true; /* Older defaults keep calling the node during run's drain (E-2255). */
     enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
     begin_phase(callee, phase);
     callee->drain.waits_until_us = callee->code.calls->timers->now_us + NEXT_QUESTION_US;

@@ -596,8 +596,11 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     const conn = await ask({ port }, "sync", "run", { path: "/calls/websocket" });
     const other = await startGateway(t, "other", ONLY_CALLS);
     const otherConn = await ask(other, "async", "other");
-    await waiting(app, 2);
-    await enlisted(app, 2);
+    const older = await run.gateway(forLedger(config()), { name: "older", defaults: "0.5" });
+    t.after(() => older.stop());
+    await ask(older, "async", "older");
+    await waiting(app, 3);
+    await enlisted(app, 3);
     const signalledAt = performance.now();
     app.process.kill("SIGTERM");
     await other.waitLine(STOPPING); // The other gateway's time runs during the drain, but not its delay (E-2255).
@@ -605,12 +608,13 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     await app.waitLine(code ? STOPPING : /closing clients/);
     const late = await startGateway(t, "late", ONLY_CALLS);
     assert.equal((await lastAnswer(await ask(late, "slow", "late"))).can_retry, true); // E-2253
+    if (!code) assert.doesNotMatch(older.log(), STOPPING);
     await app.run(`Process.sleep(500); ${RELEASE}`);
     if (!code) assert.doesNotMatch(app.log(), STOPPING);
     assert.equal((await lastAnswer(otherConn)).result, "old@127.0.0.1");
     assert.equal((await lastAnswer(conn)).result, "old@127.0.0.1");
     await promptly(() => app.exit, "the application stops");
-    assert.deepEqual([app.exit.code, ledger()], [0, ["after run", "other", "run"]]);
+    assert.deepEqual([app.exit.code, ledger()], [0, ["after run", "older", "other", "run"]]);
   });
 
 it("a cordoned or silent node is the last choice for calls (E-2216)", async (t) => {
