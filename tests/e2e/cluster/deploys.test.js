@@ -112,7 +112,8 @@ describe("pulled functions", () => {
   });
 
   it("wait for a slow replacement and do not fail", async () => {
-    const [a, b] = await beams("a", "b");
+    const a = await run.beam("a"); // The node that has run longest serves first (S-205).
+    const b = await run.beam("b");
     await b.run("defmodule Slow do def get, do: (Process.sleep(300); DeployService.get_config()) end; :ok");
     await a.run("defmodule Slow do def get, do: DeployService.get_config() end; :ok");
     await start(`${API}\nservices: [{service: pulled, nodes: ["*@*"], module: Slow, function: get}]`);
@@ -120,7 +121,7 @@ describe("pulled functions", () => {
     await logged("functions pulled", "b");
     await connect(a);
     const call = await caller("pulled");
-    await eventually(async () => (await call("own")) === a.node, "the newest node serves");
+    await eventually(async () => (await call("own")) === a.node, "the older node serves");
     await kill(a);
     assert.equal(await call("own"), b.node);
   });
