@@ -268,6 +268,10 @@ static enum step choose_among_offers(struct request *r, const struct asked *a, c
         else
             r->candidate_count = order_nodes(r, a, &(struct chooser){.r = r});
     }
+    if (r->candidate_count == 0 && nodes_await_answer(r)) { /* The old list may lack the function's only node. */
+        forget_nodes(r);
+        return STEP_AGAIN;
+    }
     if (r->payload.len == 0)
         r->payload = request_keep(r, a->payload);
     r->is_mixed = true;

@@ -350,6 +350,14 @@ static enum step ask_nodes(struct request *r, struct failure *f)
     return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, nobody);
 }
 
+bool nodes_await_answer(struct request *r)
+{
+    struct nodes_question *q = r->fc->nodes_kind == NODES_MFA ? find_question(r->gw, r->fc) : NULL;
+    if (q)
+        list_append(&q->waiting, &r->waits);
+    return q != NULL;
+}
+
 static bool is_own_list(const struct fun_config *fc)
 {
     return fc->nodes_kind == NODES_LOCAL || fun_config_names_connected(fc);
