@@ -93,16 +93,6 @@ void gateway_node_leaves(struct gateway *gw)
         l->unusable_until_us = 0;
 }
 
-void gateway_offers_changed(struct gateway *gw, struct slice service)
-{
-    struct node_list *l;
-    uint64_t hash = hash_bytes(service.ptr, service.len);
-    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
-        l->expires_us = l->service == hash ? 0 : l->expires_us;
-    if (!list_empty(&gw->for_link))
-        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
-}
-
 bool nodes_keep(struct request *r)
 {
     if (!r->nodes && (r->nodes = malloc(sizeof(*r->nodes))) != NULL)
@@ -190,6 +180,7 @@ struct nodes_question {
     struct buf key;
     handle_t call;
     uint32_t asked;      /* nodes that have been asked */
+    bool is_outdated;    /* a change of the service's offers since the question was sent */
     struct list waiting; /* requests, by waits */
 };
 
@@ -219,6 +210,19 @@ void node_questions_forget(struct gateway *gw)
         question_free(q);
     }
     map_fini(&gw->node_questions);
+}
+
+void gateway_offers_changed(struct gateway *gw, struct slice service)
+{
+    struct node_list *l;
+    struct nodes_question *q;
+    uint64_t hash = hash_bytes(service.ptr, service.len);
+    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
+        l->expires_us = l->service == hash ? 0 : l->expires_us;
+    for (size_t pos = 0; (q = map_next(&gw->node_questions, &pos, NULL)) != NULL;)
+        q->is_outdated = q->is_outdated || slice_eq(q->fc->service, service);
+    if (!list_empty(&gw->for_link))
+        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
 }
 
 /* Node i of those that can answer for the function; empty: one that has been asked before. False: there are no more. */
@@ -255,6 +259,7 @@ static bool ask_next(struct nodes_question *q, bool *coming)
 {
     struct slice node;
     q->call = HANDLE_NONE;
+    q->is_outdated = false;
     while (q->call == HANDLE_NONE && node_to_ask(q, q->asked, &node)) {
         q->asked++;
         if (node.len > 0)
@@ -322,7 +327,9 @@ static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, 
         l->refs++; /* those who go on may make the cache forget it */
     list_init(&all);
     list_append_all(&all, &q->waiting);
-    question_free(q);
+    q->asked = 0;
+    if (!l || !q->is_outdated || !ask_next(q, &coming)) /* An outdated answer serves only until the next one. */
+        question_free(q);
     while ((it = list_pop(&all)))
         go_on(container_of(it, struct request, waits), l, outcome, value);
     node_list_unref(l);
