@@ -259,6 +259,26 @@ static bool awaits_offer(const struct request *r, const struct offer_service *s)
     return is_away && s->is_storing;
 }
 
+/* E-160: returns whether none of the request's nodes suits it, and another node with an offer would do better. */
+static bool lacks_better_node(const struct request *r, const struct asked *a, const struct offer_service *s)
+{
+    struct chooser ch = {r, s, a->f.args, .is_latest = r->is_latest, .best = COST_BARRED};
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        unsigned cost = cost_of(&ch, nodes[i]);
+        if (cost < COST_AWAITED)
+            return false;
+        ch.best = cost < ch.best ? cost : ch.best;
+    }
+    list_each (n, struct offer_node, link, &s->nodes) {
+        const struct offer *offer = offer_of(s, n);
+        if (offer && offer->counts && cost_of(&ch, n->name) < ch.best)
+            return true;
+    }
+    return false;
+}
+
 static enum step choose_among_offers(struct request *r, const struct asked *a, const struct offer_service *s)
 {
     struct chooser ch = {r, s, a->f.args, .is_latest = r->is_latest};
@@ -267,10 +287,6 @@ static enum step choose_among_offers(struct request *r, const struct asked *a, c
             choose_spread(r, a, &ch);
         else
             r->candidate_count = order_nodes(r, a, &(struct chooser){.r = r});
-    }
-    if (r->candidate_count == 0 && nodes_await_answer(r)) { /* The old list may lack the function's only node. */
-        forget_nodes(r);
-        return STEP_AGAIN;
     }
     if (r->payload.len == 0)
         r->payload = request_keep(r, a->payload);
@@ -288,7 +304,11 @@ static enum step choose(struct request *r, const struct asked *a, struct failure
         return STEP_NEXT;
     enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
     const struct offer_service *s = may_be_mixed ? map_get(&r->gw->o.offers->services, r->fc->service) : NULL;
-    if (step == STEP_NEXT && s && s->is_mixed)
+    bool is_mixed = s && s->is_mixed;
+    if (step == STEP_NEXT && is_mixed && s->store->per_node && r->fc->nodes_kind == NODES_MFA &&
+        lacks_better_node(r, a, s))
+        step = nodes_refresh(r, f);
+    if (step == STEP_NEXT && is_mixed)
         return choose_among_offers(r, a, s);
     if (step == STEP_NEXT)
         r->candidate_count = order_nodes(r, a, &(struct chooser){.r = r});

@@ -74,6 +74,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->stage = 0;
     r->is_mixed = false;
     r->restarts = 0;
+    r->nodes_waits = 0;
     r->traced = 0;
     r->told = false;
     r->dispatched = r->failed = false;

@@ -17,6 +17,7 @@
 #include "request_link.h"
 
 enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000, UNUSABLE_US = 100000 };
+enum { WAITS_MAX = 2 }; /* one for a question that is older than the request, and one for the next */
 
 /* The answer to one question. Counted: requests that chose from it hold it. */
 struct node_list {
@@ -91,6 +92,16 @@ void gateway_node_leaves(struct gateway *gw)
     struct node_list *l;
     for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
         l->unusable_until_us = 0;
+}
+
+void gateway_offers_changed(struct gateway *gw, struct slice service)
+{
+    struct node_list *l;
+    uint64_t hash = hash_bytes(service.ptr, service.len);
+    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
+        l->expires_us = l->service == hash ? 0 : l->expires_us;
+    if (!list_empty(&gw->for_link))
+        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
 }
 
 bool nodes_keep(struct request *r)
@@ -180,7 +191,6 @@ struct nodes_question {
     struct buf key;
     handle_t call;
     uint32_t asked;      /* nodes that have been asked */
-    bool is_outdated;    /* a change of the service's offers since the question was sent */
     struct list waiting; /* requests, by waits */
 };
 
@@ -210,19 +220,6 @@ void node_questions_forget(struct gateway *gw)
         question_free(q);
     }
     map_fini(&gw->node_questions);
-}
-
-void gateway_offers_changed(struct gateway *gw, struct slice service)
-{
-    struct node_list *l;
-    struct nodes_question *q;
-    uint64_t hash = hash_bytes(service.ptr, service.len);
-    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
-        l->expires_us = l->service == hash ? 0 : l->expires_us;
-    for (size_t pos = 0; (q = map_next(&gw->node_questions, &pos, NULL)) != NULL;)
-        q->is_outdated = q->is_outdated || slice_eq(q->fc->service, service);
-    if (!list_empty(&gw->for_link))
-        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
 }
 
 /* Node i of those that can answer for the function; empty: one that has been asked before. False: there are no more. */
@@ -259,7 +256,6 @@ static bool ask_next(struct nodes_question *q, bool *coming)
 {
     struct slice node;
     q->call = HANDLE_NONE;
-    q->is_outdated = false;
     while (q->call == HANDLE_NONE && node_to_ask(q, q->asked, &node)) {
         q->asked++;
         if (node.len > 0)
@@ -307,6 +303,8 @@ static void go_on(struct request *r, struct node_list *l, enum call_outcome outc
 {
     if (l)
         use_list(r, l);
+    else
+        r->nodes_waits = WAITS_MAX;
     const struct failure f = {.ending = outcome == CALL_RETURN ? ENDING_OPAQUE : ENDING_REFUSED,
                               .what = "the function that names the nodes gave no list of nodes",
                               .reason = value};
@@ -327,9 +325,7 @@ static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, 
         l->refs++; /* those who go on may make the cache forget it */
     list_init(&all);
     list_append_all(&all, &q->waiting);
-    q->asked = 0;
-    if (!l || !q->is_outdated || !ask_next(q, &coming)) /* An outdated answer serves only until the next one. */
-        question_free(q);
+    question_free(q);
     while ((it = list_pop(&all)))
         go_on(container_of(it, struct request, waits), l, outcome, value);
     node_list_unref(l);
@@ -343,6 +339,7 @@ static enum step ask_nodes(struct request *r, struct failure *f)
     struct gateway *gw = r->gw;
     bool coming = false;
     struct nodes_question *q = find_question(gw, r->fc);
+    r->nodes_waits = q && r->nodes_waits == 0 ? 1 : WAITS_MAX;
     if (!q)
         q = question_new(gw, r->fc, &coming);
     if (q) {
@@ -355,14 +352,6 @@ static enum step ask_nodes(struct request *r, struct failure *f)
     if (use_last_list(r))
         return STEP_NEXT;
     return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, nobody);
-}
-
-bool nodes_await_answer(struct request *r)
-{
-    struct nodes_question *q = r->fc->nodes_kind == NODES_MFA ? find_question(r->gw, r->fc) : NULL;
-    if (q)
-        list_append(&q->waiting, &r->waits);
-    return q != NULL;
 }
 
 static bool is_own_list(const struct fun_config *fc)
@@ -436,6 +425,15 @@ enum step nodes_resolve(struct request *r, struct failure *f)
         return is_local ? STEP_NEXT : ask_nodes(r, f);
     use_list(r, l);
     return STEP_NEXT;
+}
+
+enum step nodes_refresh(struct request *r, struct failure *f)
+{
+    if (r->nodes_waits == WAITS_MAX || is_own_list(r->fc))
+        return STEP_NEXT;
+    node_list_unref(r->nodes);
+    r->nodes = NULL;
+    return ask_nodes(r, f);
 }
 
 const struct slice *request_nodes(const struct request *r, uint32_t *count)

@@ -6,8 +6,8 @@
 
 /* E-160: finds out the nodes of a config that gives them as {M, F, A}. */
 enum step nodes_resolve(struct request *r, struct failure *f);
-/* If the request's nodes function is being asked, lets the request wait for the answer and returns true. */
-bool nodes_await_answer(struct request *r) MUST_CHECK;
+/* Like nodes_resolve(), but past the cache, unless the request has already had an answer that is newer than itself. */
+enum step nodes_refresh(struct request *r, struct failure *f);
 /* Lets the request keep its nodes when it gets another FunConfig. Returns false without memory, like the next. */
 bool nodes_keep(struct request *r) MUST_CHECK;
 /* Gives a request that has the list of its FunConfig this one node instead. */

@@ -160,6 +160,7 @@ struct request {
     bool is_latest : 1;       /* no version of the client's */
     bool is_mixed : 1;        /* nodes that were chosen among different offers */
     unsigned restarts : 2;    /* times that it has begun again with another FunConfig */
+    unsigned nodes_waits : 2; /* waits for a nodes function (E-160) */
     bool sent;                /* the function has been called on some node... */
     bool ran;                 /* ...and may have run there, although the call failed */
     bool failed;              /* answered with an error */

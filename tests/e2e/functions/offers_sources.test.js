@@ -5,7 +5,6 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
-const { Conn } = require("../client");
 const { Run, ctl, eventually, freePort } = require("../harness");
 const rig = require("../support/two_releases");
 
@@ -267,25 +266,4 @@ it("has each node push that verifies first, with the newest defaults", async () 
   assert.equal(await verify(shops[0], gateways.told), "{:ok, :matched}");
   assert.equal(await verify(shops[1], gateways.older), "{:ok, :matched}");
   assert.equal(await verify(shops[1], gateways.told), "{:error, :not_found}");
-});
-
-it("holds the calls of a canary's new function while the nodes function is asked anew (E-160)", async (t) => {
-  const gateway = await run.gateway(rig.settings(run, "asker", []), { name: "asker" });
-  const [service, conn] = ["canary_asked", await (await Conn.open(gateway, "user_id=ann&vsn=2.0.0")).join()];
-  t.after(() => conn.terminate());
-  for (const shop of shops) await rig.pushTo([gateway], shop, [service]);
-  assert.ok((await conn.call("old", { id: "bob" }, { service })).push.success);
-  const canary = await rig.startShop(run, "shop9", 2);
-  t.after(() => canary.kill());
-  await rig.pushTo([gateway], canary, [service]);
-  await canary.freeze();
-  for (const id of ["a", "b", "c"])
-    conn.send(["1", id, "api:lobby", "api", { service, request_type: "new", request_id: id, args: { id } }]);
-  assert.deepEqual(await conn.fence().finally(() => canary.thaw()), []);
-  const results = [];
-  while (results.length < 3) {
-    const [, , , event, { result, error }] = await conn.recvJson();
-    if (event === "api") results.push(error ?? `${result.node} ${result.value}`);
-  }
-  assert.deepEqual(results.sort(), ["shop9 a", "shop9 b", "shop9 c"]);
 });

@@ -144,29 +144,6 @@ static void an_answer_that_has_run_out_is_asked_for_once(void **state)
     fake_answer(w, w->calls - 1, CALL_RETURN, "1");
 }
 
-/* E-160: the node may have answered before a deploy's new node came. */
-static void an_answer_that_new_offers_overtake_is_asked_for_again(void **state)
-{
-    struct fake_world *w = *state;
-    w->up[1] = "svc@localhost";
-    fake_function(w, "f", ", nodes: {N, :nodes_of, []}");
-    fake_request(w, "1", ASK("f"));
-    gateway_offers_changed(w->gw, SLICE_LIT("svc"));
-    fake_answer(w, 0, CALL_RETURN, "[:up@h]");
-    assert_int_equal(w->calls, 3);
-    assert_string_equal(w->call[1].function, "Elixir.N:nodes_of");
-    assert_string_equal(w->call[2].node, "up@h");
-    fake_answer(w, 2, CALL_RETURN, "1");
-
-    gateway_offers_changed(w->gw, SLICE_LIT("other"));
-    fake_answer(w, 1, CALL_RETURN, "[:svc@localhost]");
-    fake_request(w, "1", ASK("f"));
-    assert_int_equal(w->calls, 4);
-    assert_string_equal(w->call[3].function, "Elixir.M:f");
-    assert_string_equal(w->call[3].node, "svc@localhost");
-    fake_answer(w, 3, CALL_RETURN, "1");
-}
-
 /* E-160: at a cold start there is no old answer: one asks, the others wait for it, whoever leaves meanwhile */
 static void the_first_answer_is_asked_for_once(void **state)
 {
@@ -249,7 +226,6 @@ int main(void)
         T(the_wait_is_short),
         T(a_client_that_leaves_waits_no_more),
         T(an_answer_that_has_run_out_is_asked_for_once),
-        T(an_answer_that_new_offers_overtake_is_asked_for_again),
         T(the_first_answer_is_asked_for_once),
         T(the_nodes_that_we_see_are_asked_of_nobody),
         T(a_node_that_we_come_to_see_is_soon_called),

@@ -1,0 +1,98 @@
+// E-160: a canary beside a cached answer of the nodes function that does not name it yet.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { Run, eventually } = require("../harness");
+const rig = require("../support/two_releases");
+
+// Each call waits until the test gives its answer.
+const HELD = `defmodule Held do
+  def nodes(name), do: (Process.register(self(), name); receive do: (nodes -> Process.unregister(name); nodes))
+  def answer(name, nodes), do: (pid = Process.whereis(name)) != nil and (
+    ref = Process.monitor(pid); send(pid, nodes); receive do: ({:DOWN, ^ref, _, _, _} -> true))
+  def push(gateway, service) do
+    {:ok, all} = TwoReleases.get_config(service)
+    all = Enum.map(all, &%{&1 | nodes: {Held, :nodes, [:"#{service}"]}})
+    alias PhoenixGenApi.ConfigPusher
+    config = ConfigPusher.from_service_config(service, [node()], all, config_version: TwoReleases.version())
+    {:ok, _} = ConfigPusher.push(gateway, config)
+  end
+end`.replace(/\n/g, ";");
+const UNAVAILABLE = "Service temporarily unavailable";
+let run, gateway, old, canary;
+
+before(async () => {
+  run = await Run.start();
+  gateway = await run.gateway(rig.settings(run, "gw", []), { name: "gw" });
+  [old, canary] = [await rig.startShop(run, "shop1", 1), await rig.startShop(run, "shop2", 2)];
+  for (const shop of [old, canary]) await shop.run(`${HELD}; :ok`);
+});
+after(() => run?.stop());
+
+async function startService(t, name) {
+  const service = `${name}_asked`;
+  const conn = await (await Conn.open(gateway, "user_id=ann&vsn=2.0.0")).join();
+  t.after(() => conn.terminate());
+  const push = (shop) => shop.run(`Held.push(:"${gateway.node}", "${service}")`);
+  await push(old);
+  return {
+    push,
+    // Fails if a call is answered before the nodes function is.
+    async send(request_type, ids, more = {}) {
+      for (const id of ids)
+        conn.send(["1", id, "api:lobby", "api", { service, request_type, request_id: id, args: { id, ...more } }]);
+      assert.deepEqual(await conn.fence(), []);
+    },
+    answerNodes(...names) {
+      const code = `Held.answer(:${service}, ${JSON.stringify(names.map((node) => `${node}@127.0.0.1`))})`;
+      const isAsked = async () => (await old.run(code)) === "true" || (await canary.run(code)) === "true";
+      return eventually(isAsked, "the nodes function is called");
+    },
+    async results(count) {
+      const results = [];
+      for (let frames = 0; frames < 2 * count; frames++) {
+        const [, , , event, { result, error }] = await conn.recvJson();
+        if (event === "api") results.push(error ?? `${result.node} ${result.value}`);
+      }
+      return results.sort();
+    },
+  };
+}
+
+for (const [name, what, cached, type, more] of [
+  ["function", "a new function", ["shop1"], "new"],
+  ["argument", "a new argument", ["shop1"], "list", { page: 2 }],
+  ["gone", "a new function, if the cached list has a node that is down", ["shop1", "gone"], "new"],
+])
+  it(`asks for the nodes again for ${what}`, async (t) => {
+    const service = await startService(t, name);
+    await service.push(canary);
+    await service.send("old", ["first"]);
+    await service.answerNodes(...cached);
+    assert.deepEqual(await service.results(1), ["shop1 first"]);
+    await service.send(type, ["a", "b", "c"], more);
+    await service.answerNodes(...cached, "shop2");
+    assert.deepEqual(await service.results(3), ["shop2 a", "shop2 b", "shop2 c"]);
+  });
+
+it("asks again if the canary has come while the nodes function ran", async (t) => {
+  const service = await startService(t, "overtaken");
+  await service.send("old", ["first"]);
+  await service.push(canary);
+  await service.send("new", ["a"]);
+  await service.answerNodes("shop1");
+  await service.answerNodes("shop1", "shop2");
+  assert.deepEqual(await service.results(2), ["shop1 first", "shop2 a"]);
+});
+
+it("refuses a call once a function that began after it has left out the canary", async (t) => {
+  const service = await startService(t, "excluded");
+  await service.push(canary);
+  await service.send("new", ["a", "b", "c"]);
+  await service.answerNodes("shop1");
+  assert.deepEqual(await service.results(1), [UNAVAILABLE]);
+  await service.answerNodes("shop1");
+  assert.deepEqual(await service.results(2), [UNAVAILABLE, UNAVAILABLE]);
+});
