@@ -88,7 +88,7 @@ on_signal_event(_, _, _) ->
 %% Runs from the beginning of the drain of `beamgate run`. Other gateways may take `soon` for `finish` (E-2255).
 -spec announce() -> ok.
 announce() ->
-    _ = take_name(),
+    _ = take_name(beamgate_stops_soon),
     repeat_soon().
 
 repeat_soon() ->
@@ -120,15 +120,13 @@ has_waited() -> application:get_env(?SHARED, has_waited, false).
 %% A process of its own keeps late answers out of the caller's mailbox.
 -spec wait() -> ok.
 wait() ->
-    try spawn_monitor(fun() -> take_name(), drain() end) of
+    try spawn_monitor(fun() -> take_name(beamgate_awaits_calls), drain() end) of
         {_, Monitor} -> receive {'DOWN', Monitor, _, _, _} -> ok end
     catch error:system_limit -> drain()
     end.
 
-%% The name tells beamgate_host_endpoint that the endpoint still serves, and a new gateway that it is too late.
-take_name() ->
-    _ = try unregister(beamgate_awaits_calls) catch error:badarg -> false end, % The wait follows announce/0.
-    try register(beamgate_awaits_calls, self()) catch error:badarg -> false end.
+%% Both names tell a new gateway that it is late. The wait's tells beamgate_host_endpoint that the endpoint serves.
+take_name(Name) -> try register(Name, self()) catch error:badarg -> false end.
 
 %% Each gateway keeps to its own timeout, so the deadline is only a safeguard.
 -spec drain() -> ok.

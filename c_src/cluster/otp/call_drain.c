@@ -185,6 +185,13 @@ static bool is_busy(struct callee *callee, struct slice node, enum drain_phase a
     return false;
 }
 
+/* The gateway of run, and those with older defaults, keep calling a node during run's drain (E-2255). */
+static bool heeds_soon(const struct callee *callee, const struct dist_link *l)
+{
+    const struct node_watcher *w = &callee->code.calls->watcher;
+    return w->drain_streams_ms < w->drain_ms && !(w->own_node && slice_is(dist_link_node(l), w->own_node));
+}
+
 bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct slice message)
 {
     struct term_reader r = term_reader(message);
@@ -192,10 +199,8 @@ bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct sl
     if (!term_read_tuple_of(&r, 3) || term_read_atom(&r, &word) != BG_OK || term_peek(&r) != TERM_PID ||
         term_skip(&r, &pid) != BG_OK || term_read_last(&r, &ref) != BG_OK)
         return term_is_atom(message, "ok");
-    const struct node_watcher *w = &callee->code.calls->watcher;
-    bool is_own = w->own_node && slice_is(dist_link_node(l), w->own_node);
-    if (slice_is(word, "soon") && (is_own || w->drain_streams_ms >= w->drain_ms))
-        return true; /* Older defaults keep calling the node during run's drain (E-2255). */
+    if (slice_is(word, "soon") && !heeds_soon(callee, l))
+        return true;
     enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
     begin_phase(callee, phase);
     callee->drain.waits_until_us = callee->code.calls->timers->now_us + NEXT_QUESTION_US;
@@ -218,15 +223,15 @@ void call_drain_on_stop(struct callee *callee)
         begin_phase(callee, DRAIN_CLOSE);
 }
 
-static void on_waiter(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+static void on_waiter(void *owner, uint64_t is_soon, enum call_outcome outcome, struct slice value)
 {
     struct callee *callee = owner;
     const struct remote_calls *rc = callee->code.calls;
     const struct dist_link *l = cluster_link_by_handle(rc->cluster, callee->link);
     struct term_reader r = term_reader(value);
-    bool is_first = callee->drain.look == LOOK_ASKED;
-    (void)tag;
-    callee->drain.look = LOOK_DONE;
+    bool is_first = !is_soon && callee->drain.look == LOOK_ASKED;
+    if (!is_soon)
+        callee->drain.look = LOOK_DONE;
     if (l && outcome == CALL_RETURN && term_peek(&r) == TERM_PID) {
         begin_phase(callee, DRAIN_CLOSE);
         callee->drain.waits_until_us = rc->timers->now_us + NEXT_QUESTION_US;
@@ -236,19 +241,26 @@ static void on_waiter(void *owner, uint64_t tag, enum call_outcome outcome, stru
         rc->watcher.settled(rc->watcher.ctx, dist_link_node(l));
 }
 
-void call_drain_look(struct callee *callee, const struct dist_link *l)
+static bool ask_for_waiter(struct callee *callee, const struct dist_link *l, bool is_soon)
 {
     struct remote_calls *rc = callee->code.calls;
     enum call_outcome why;
-    if (rc->watcher.drain_ms == 0 || callee->drain.enlist_after_us != 0 || dist_link_is_gateway(l))
-        return;
     struct buf *args =
         remote_call_begin(rc, dist_link_node(l), CALL_REX, SLICE_LIT("erlang"), SLICE_LIT("whereis"), 1, &why);
     if (!args)
-        return;
+        return false;
     rc->open->uncounted = true;
-    term_put_atom(args, "beamgate_awaits_calls");
-    if (remote_call_commit(rc, LOOK_US, on_waiter, callee, 0) != HANDLE_NONE && callee->drain.look == LOOK_NONE)
+    term_put_atom(args, is_soon ? "beamgate_stops_soon" : "beamgate_awaits_calls");
+    return remote_call_commit(rc, LOOK_US, on_waiter, callee, is_soon) != HANDLE_NONE;
+}
+
+void call_drain_look(struct callee *callee, const struct dist_link *l)
+{
+    if (callee->code.calls->watcher.drain_ms == 0 || callee->drain.enlist_after_us != 0 || dist_link_is_gateway(l))
+        return;
+    if (heeds_soon(callee, l))
+        (void)ask_for_waiter(callee, l, true);
+    if (ask_for_waiter(callee, l, false) && callee->drain.look == LOOK_NONE)
         callee->drain.look = LOOK_ASKED;
 }
 

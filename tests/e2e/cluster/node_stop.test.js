@@ -608,13 +608,21 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     await app.waitLine(code ? STOPPING : /closing clients/);
     const late = await startGateway(t, "late", ONLY_CALLS);
     assert.equal((await lastAnswer(await ask(late, "slow", "late"))).can_retry, true); // E-2253
-    if (!code) assert.doesNotMatch(older.log(), STOPPING);
+    if (!code) {
+      const lateOlder = await run.gateway(forLedger(config()), { name: "lateolder", defaults: "0.5" });
+      t.after(() => lateOlder.stop());
+      await ask(lateOlder, "async", "served");
+      await waiting(app, 4);
+      await enlisted(app, 4);
+      assert.doesNotMatch(older.log(), STOPPING);
+    }
     await app.run(`Process.sleep(500); ${RELEASE}`);
     if (!code) assert.doesNotMatch(app.log(), STOPPING);
     assert.equal((await lastAnswer(otherConn)).result, "old@127.0.0.1");
     assert.equal((await lastAnswer(conn)).result, "old@127.0.0.1");
     await promptly(() => app.exit, "the application stops");
-    assert.deepEqual([app.exit.code, ledger()], [0, ["after run", "older", "other", "run"]]);
+    const written = ["after run", "older", "other", "run", ...(code ? [] : ["served"])];
+    assert.deepEqual([app.exit.code, ledger()], [0, written]);
   });
 
 it("a cordoned or silent node is the last choice for calls (E-2216)", async (t) => {
