@@ -94,16 +94,6 @@ void gateway_node_leaves(struct gateway *gw)
         l->unusable_until_us = 0;
 }
 
-void gateway_offers_changed(struct gateway *gw, struct slice service)
-{
-    struct node_list *l;
-    uint64_t hash = hash_bytes(service.ptr, service.len);
-    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
-        l->expires_us = l->service == hash ? 0 : l->expires_us;
-    if (!list_empty(&gw->for_link))
-        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
-}
-
 bool nodes_keep(struct request *r)
 {
     if (!r->nodes && (r->nodes = malloc(sizeof(*r->nodes))) != NULL)
@@ -191,6 +181,7 @@ struct nodes_question {
     struct buf key;
     handle_t call;
     uint32_t asked;      /* nodes that have been asked */
+    bool is_outdated;    /* a change of the service's offers since the question began */
     struct list waiting; /* requests, by waits */
 };
 
@@ -220,6 +211,19 @@ void node_questions_forget(struct gateway *gw)
         question_free(q);
     }
     map_fini(&gw->node_questions);
+}
+
+void gateway_offers_changed(struct gateway *gw, struct slice service)
+{
+    struct node_list *l;
+    struct nodes_question *q;
+    uint64_t hash = hash_bytes(service.ptr, service.len);
+    for (size_t pos = 0; (l = map_next(&gw->node_lists, &pos, NULL)) != NULL;)
+        l->expires_us = l->service == hash ? 0 : l->expires_us;
+    for (size_t pos = 0; (q = map_next(&gw->node_questions, &pos, NULL)) != NULL;)
+        q->is_outdated = q->is_outdated || slice_eq(q->fc->service, service);
+    if (!list_empty(&gw->for_link))
+        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
 }
 
 /* Node i of those that can answer for the function; empty: one that has been asked before. False: there are no more. */
@@ -293,7 +297,8 @@ static bool use_last_list(struct request *r)
     struct node_list *l = last_list(r->gw, r->fc);
     if (!l)
         return false;
-    l->expires_us = r->gw->o.timers->now_us + ASK_AGAIN_US;
+    if (l->expires_us <= r->gw->o.timers->now_us)
+        l->expires_us = r->gw->o.timers->now_us + ASK_AGAIN_US;
     l->unusable_until_us = r->gw->o.timers->now_us + UNUSABLE_US;
     use_list(r, l);
     return true;
@@ -321,6 +326,8 @@ static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, 
     struct node_list *l = outcome == CALL_RETURN ? keep_list(q->gw, q->fc, value) : NULL;
     if (!l && outcome != CALL_TIMEOUT && ask_next(q, &coming))
         return;
+    if (l && q->is_outdated)
+        l->expires_us = 0;
     if (l)
         l->refs++; /* those who go on may make the cache forget it */
     list_init(&all);
@@ -344,7 +351,7 @@ static enum step ask_nodes(struct request *r, struct failure *f)
         q = question_new(gw, r->fc, &coming);
     if (q) {
         struct node_list *old = last_list(gw, r->fc);
-        if (old) /* one waits for the new answer, the others use the old one meanwhile */
+        if (old && old->expires_us <= gw->o.timers->now_us) /* One request waits, and the others use the old answer. */
             old->expires_us = gw->o.timers->now_us + ASK_AGAIN_US;
         list_append(&q->waiting, &r->waits);
         return STEP_AGAIN;

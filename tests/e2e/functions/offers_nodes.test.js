@@ -2,13 +2,15 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
 const { Run, eventually } = require("../harness");
 const rig = require("../support/two_releases");
 
-// Each call waits until the test gives its answer.
+// Each call waits until the test gives its answer, except those of one service, which are counted.
 const HELD = `defmodule Held do
+  def nodes(:excluded_asked), do: (File.write!("calls", "x", [:append]); [:"shop1@127.0.0.1"])
   def nodes(name), do: (Process.register(self(), name); receive do: (nodes -> Process.unregister(name); nodes))
   def answer(name, nodes), do: (pid = Process.whereis(name)) != nil and (
     ref = Process.monitor(pid); send(pid, nodes); receive do: ({:DOWN, ^ref, _, _, _} -> true))
@@ -20,7 +22,6 @@ const HELD = `defmodule Held do
     {:ok, _} = ConfigPusher.push(gateway, config)
   end
 end`.replace(/\n/g, ";");
-const UNAVAILABLE = "Service temporarily unavailable";
 let run, gateway, old, canary;
 
 before(async () => {
@@ -87,12 +88,15 @@ it("asks again if the canary has come while the nodes function ran", async (t) =
   assert.deepEqual(await service.results(2), ["shop1 first", "shop2 a"]);
 });
 
-it("refuses a call once a function that began after it has left out the canary", async (t) => {
-  const service = await startService(t, "excluded");
-  await service.push(canary);
-  await service.send("new", ["a", "b", "c"]);
-  await service.answerNodes("shop1");
-  assert.deepEqual(await service.results(1), [UNAVAILABLE]);
-  await service.answerNodes("shop1");
-  assert.deepEqual(await service.results(2), [UNAVAILABLE, UNAVAILABLE]);
+it("refuses a call after one question if the nodes function leaves out the canary", async (t) => {
+  await (await startService(t, "excluded")).push(canary);
+  const call = await rig.byChannel(gateway);
+  t.after(call.end);
+  // While the gateway still learns the nodes' states, answers expire early.
+  await eventually(async () => {
+    fs.writeFileSync(`${run.dir}/calls`, "");
+    for (let i = 0; i < 3; i++) assert.match((await call("excluded_asked", "new")).value, /unavailable/);
+    assert.equal(fs.readFileSync(`${run.dir}/calls`, "utf8"), "xxx");
+    return true;
+  }, "each call asks once");
 });

@@ -144,6 +144,47 @@ static void an_answer_that_has_run_out_is_asked_for_once(void **state)
     fake_answer(w, w->calls - 1, CALL_RETURN, "1");
 }
 
+/* E-160: the node may have answered before a deploy's new node came. */
+static void an_answer_that_new_offers_overtake_is_not_cached(void **state)
+{
+    struct fake_world *w = *state;
+    w->up[1] = "svc@localhost";
+    fake_function(w, "f", ", nodes: {N, :nodes_of, []}");
+    for (uint32_t i = 0; i < 4; i += 2) {
+        fake_request(w, "1", ASK("f"));
+        assert_string_equal(w->call[i].function, "Elixir.N:nodes_of");
+        gateway_offers_changed(w->gw, slice_str(i == 0 ? "svc" : "other"));
+        fake_answer(w, i, CALL_RETURN, "[:up@h]");
+        fake_answer(w, i + 1, CALL_RETURN, "1");
+    }
+    fake_request(w, "1", ASK("f"));
+    assert_string_equal(w->call[4].function, "Elixir.M:f");
+    fake_answer(w, 4, CALL_RETURN, "1");
+}
+
+/* E-160: a question for one request's sake must neither shorten nor prolong the answer that the others use. */
+static void an_early_question_that_fails_leaves_the_expiry_alone(void **state)
+{
+    struct fake_world *w = *state;
+    w->up[1] = "svc@localhost";
+    w->coming = NULL;
+    fake_function(w, "f", ", nodes: {N, :nodes_of, []}");
+    fake_request(w, "1", ASK("f"));
+    fake_answer(w, 0, CALL_RETURN, "[:up@h]");
+    fake_answer(w, 1, CALL_RETURN, "1");
+    w->up[0] = "other@h";
+    w->timers.now_us += 6900000;
+    fake_request(w, "1", ASK("f"));
+    w->up[0] = "up@h";
+    fake_answer(w, 2, CALL_TIMEOUT, NULL);
+    fake_answer(w, 3, CALL_RETURN, "1");
+    w->timers.now_us += 100000;
+    fake_request(w, "1", ASK("f"));
+    assert_string_equal(w->call[4].function, "Elixir.N:nodes_of");
+    fake_answer(w, 4, CALL_RETURN, "[:up@h]");
+    fake_answer(w, 5, CALL_RETURN, "1");
+}
+
 /* E-160: at a cold start there is no old answer: one asks, the others wait for it, whoever leaves meanwhile */
 static void the_first_answer_is_asked_for_once(void **state)
 {
@@ -226,6 +267,8 @@ int main(void)
         T(the_wait_is_short),
         T(a_client_that_leaves_waits_no_more),
         T(an_answer_that_has_run_out_is_asked_for_once),
+        T(an_answer_that_new_offers_overtake_is_not_cached),
+        T(an_early_question_that_fails_leaves_the_expiry_alone),
         T(the_first_answer_is_asked_for_once),
         T(the_nodes_that_we_see_are_asked_of_nobody),
         T(a_node_that_we_come_to_see_is_soon_called),
