@@ -87,8 +87,9 @@ void pull_modules_check(struct export_waiter *waiter)
             pull_fail(p, "", CALL_NODEDOWN, SLICE_NONE);
             return;
         }
-        m->loaded = state == EXPORT_PRESENT;
-        if (state == EXPORT_UNKNOWN)
+        /* After a refusal, a node that has only stalled would be called by another release's FunConfig. */
+        m->loaded = state == EXPORT_PRESENT || (state == EXPORT_UNKNOWN && p->s->o->store->per_node);
+        if (!m->loaded && state == EXPORT_UNKNOWN)
             cannot_verify(p, m, q.outcome, q.reason);
         else if (!m->loaded)
             refuse_module(p, m, NULL);

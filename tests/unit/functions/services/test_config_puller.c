@@ -545,6 +545,22 @@ static void another_node_stands_in_for_the_one_that_delivered(void **state)
     expect_no_call(f);
 }
 
+/* S-057 */
+static void a_node_that_stalls_keeps_its_own_configs(void **state)
+{
+    struct fixture *f = *state;
+    f->store.per_node = true;
+    f->up = "svc@127.0.0.1";
+    add_service(f, "user", true, "svc@127.0.0.1", NULL);
+    run_ms(f, 0);
+    answer(f, "svc@127.0.0.1", VERSION, "1");
+    answer(f, "svc@127.0.0.1", CONFIGS, offer("a/MyApp.Gone b/MyApp.Slow"));
+    answer(f, "svc@127.0.0.1", LOADED, NO);
+    end_call(f, "svc@127.0.0.1", LOADED, CALL_TIMEOUT, NULL);
+    assert_false(known(f, "user", "a"));
+    assert_true(known(f, "user", "b"));
+}
+
 /* S-057: texts; S-090: recorded; the rest is stored (partial success). */
 static void modules_that_are_not_loaded_are_refused(void **state)
 {
@@ -925,6 +941,7 @@ int main(void)
         TEST(what_another_node_still_offers_stays),
         TEST(what_nobody_offers_goes_after_a_second_look),
         TEST(another_node_stands_in_for_the_one_that_delivered),
+        TEST(a_node_that_stalls_keeps_its_own_configs),
         TEST(modules_that_are_not_loaded_are_refused),
         TEST(invalid_config_does_not_remove_its_last_good_one),
         TEST(dangerous_functions_are_refused),
