@@ -1,4 +1,4 @@
-# beamgate: every task is a target; `make help` lists them.
+# Builds and installs beamgate. tests/tests.mk and rel/release.mk have the other targets; `make help` lists all.
 #
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
@@ -44,40 +44,16 @@ LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functio
           functions/request functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
           hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run \
           server server/workers server/fleet server/health
-# Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
-PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/offers functions/request fleet,c_src/$(l)/*.c)) \
-        c_src/cluster/discovery/node_exports.c \
-        $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
-        $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
 PORTABLE_SRC := c_src/net/libcurl_on_demand.c
 PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
 SRC := $(filter-out $(PORTABLE_SRC),$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c))))
-LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(BUILD)/node_code.o
-UNIT := $(patsubst tests/unit/%.c,%,$(sort $(shell find tests/unit -name 'test_*.c' 2>/dev/null)))
-TEST_CFLAGS := -I. -Itests/support
 
-# Kept, so that a change of the program only links the tests anew.
-.SECONDARY: $(UNIT:%=$(BUILD)/unit/%.o)
-.PHONY: deploys phoenix release record-release systemd install uninstall deb all bench-codec clean help unit unit-build fuzz-build layers fuzz fuzz-run sim sim-run bench demo test e2e fuzz-e2e deps erl_src cli soak observer \
-        observer-clicks observer-load observer-soak torture torture-run lint lint-new format
+.PHONY: all released install uninstall clean help
 all: $(BUILD)/beamgate ## build the gateway
 
 $(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
-
-# The portable program has the same objects. These libraries are inside it, each as ARCHIVE:PACKAGE of Debian. It is
-# linked each time, since an updated archive may have an old date.
-INSIDE := websockets:libwebsockets-dev cap:libcap-dev uv_a:libuv1-dev jansson:libjansson-dev yaml:libyaml-dev \
-          nghttp2:libnghttp2-dev
-inside = $(foreach pair,$(INSIDE),$(word $(1),$(subst :, ,$(pair))))
-.PHONY: portable package
-portable: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o $(PORTABLE_OBJ) ## the program that needs only glibc, OpenSSL and zlib, in build/gcc/portable (Debian 12)
-	@echo "  LINK  $(BUILD)/portable/beamgate"
-	$(Q)rm -rf $(BUILD)/portable && mkdir $(BUILD)/portable
-	$(Q)$(CC) $(LDFLAGS_ALL) -s -Wl,--wrap=_lws_log -o $(BUILD)/portable/beamgate $^ $(EI_LIBS) \
-		-Wl,-Bstatic $(addprefix -l,$(call inside,1)) -Wl,-Bdynamic -lssl -lcrypto -lz -lm
-	$(Q)SYSROOT="$(SYSROOT)" sh rel/portable.sh $(VERSION) $(BUILD)/portable/beamgate $(ERL_INTERFACE) $(call inside,2)
 
 # This file describes the compiler, the flags and the libraries. It changes when they do, and all is then built again.
 # `sudo make install` has another environment, and installs what was built.
@@ -108,268 +84,12 @@ $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Mak
 $(BUILD)/ops/ctl/ctl_types.o: c_src/ops/ctl/typed_client.ts
 $(BUILD)/edge/console_assets.o: $(wildcard $(addprefix c_src/edge/console*.,html js css))
 
-$(BUILD)/libbeamgate.a: $(LIB_OBJ)
-	$(Q)rm -f $@ && ar rcs $@ $^
-
-# The tests' own code is not optimised, which halves the time to compile it.
-$(BUILD)/unit/%.o: tests/unit/%.c $(BUILD)/toolchain
-	@mkdir -p $(@D)
-	@echo "  CC    $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -O0 -U_FORTIFY_SOURCE -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
-
-# A hundred programs are linked here, by LLVM's linker in a fifth of the time.
-UNIT_LD := $(if $(shell command -v ld.lld),-fuse-ld=lld)
-
-$(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
-	$(Q)$(CC) $(LDFLAGS_ALL) $(UNIT_LD) -o $@ $< $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
-
-# These tests count calls, or lead the clock.
-$(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
-$(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=epoll_ctl
-$(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
-$(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
-
-unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
-
-UNIT_CHOSEN := $(if $(T),$(foreach t,$(T),$(filter %/$(t) $(t)/%,$(UNIT))),$(UNIT))
-
-unit: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN)) ## unit tests (T=test_json for one, T=codec for a folder)
-	$(if $(UNIT_CHOSEN),,$(error tests/unit has no test or folder $(T)))
-	$(Q)bad=0; for t in $(UNIT_CHOSEN); do echo "== $$t"; \
-		timeout --foreground -k 10 $(if $(TEST_WRAP),1800,600) $(TEST_WRAP) $(BUILD)/unit/$$t || { echo "== failed"; bad=1; }; done; exit $$bad
-
-.PHONY: valgrind
-valgrind: ## the unit tests under valgrind (T as for unit)
-	+$(Q)UNDER_VALGRIND=1 $(MAKE) --no-print-directory unit TEST_WRAP="valgrind -q --error-exitcode=99 --leak-check=full"
-
-# Fuzzers link the library built with the same sanitizers; seeds are copied, so the tree stays as it is.
-FUZZ := $(patsubst tests/fuzz/%.c,%,$(sort $(wildcard tests/fuzz/fuzz_*.c)))
-FUZZ_SECONDS ?= 10
-
-$(BUILD)/fuzz/%: tests/fuzz/%.c $(BUILD)/libbeamgate.a
-	@mkdir -p $(@D)
-	@echo "  FUZZ  $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -fsanitize=fuzzer $(TEST_CFLAGS) -MMD -MP -o $@ $< $(LDFLAGS_ALL) $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
-
-FUZZ_MAKE := $(MAKE) --no-print-directory CC=clang BUILD=build/fuzz SANITIZE=fuzzer-no-link,address,undefined
-
-fuzz: ## run each fuzzer for FUZZ_SECONDS=10 (T=fuzz_json for one)
-	+$(Q)$(FUZZ_MAKE) fuzz-run
-
-# Also the program: this is what `make test-more` builds with clang.
-fuzz-build:
-	+$(Q)$(FUZZ_MAKE) all $(FUZZ:%=build/fuzz/fuzz/%)
-
-fuzz-run: $(addprefix $(BUILD)/fuzz/,$(or $(T),$(FUZZ)))
-	$(Q)for t in $(or $(T),$(FUZZ)); do echo "== $$t"; mkdir -p $(BUILD)/corpus/$$t; \
-		$(BUILD)/fuzz/$$t -max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=1024 -timeout=10 -print_final_stats=1 \
-			-artifact_prefix=$(BUILD)/$$t- $(BUILD)/corpus/$$t tests/data/fuzz/$${t#fuzz_} >$(BUILD)/$$t.log 2>&1 \
-			|| { tail -n 40 $(BUILD)/$$t.log; exit 1; }; grep number_of_executed $(BUILD)/$$t.log; done
-
-$(BUILD)/seeds/%: tests/fuzz/%.c tests/fuzz/replay.c $(BUILD)/libbeamgate.a
-	@mkdir -p $(@D)
-	@echo "  FUZZ  $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -O0 -U_FORTIFY_SOURCE $(TEST_CFLAGS) -MMD -MP -o $@ tests/fuzz/replay.c $< \
-		$(LDFLAGS_ALL) $(UNIT_LD) $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
-
-.PHONY: fuzz-seeds seeds-build seeds-run
-fuzz-seeds: ## give each fuzzer its seeds once, under ASan and UBSan (T as for fuzz)
-	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined seeds-run
-
-seeds-build: $(addprefix $(BUILD)/seeds/,$(or $(T),$(FUZZ)))
-seeds-run: seeds-build
-	$(Q)for t in $(or $(T),$(FUZZ)); do echo "== $$t"; $(BUILD)/seeds/$$t tests/data/fuzz/$${t#fuzz_}/* || exit 1; done
-
-# The simulator links the library with calls of random_u64(), random_bytes() and clock_now_us() led to its own, which follow the seed.
-SIM_OBJ := $(patsubst tests/sim/%.c,$(BUILD)/sim/%.o,$(wildcard tests/sim/*.c))
-SEEDS ?= 5000
-
-$(BUILD)/sim/%.o: tests/sim/%.c $(BUILD)/toolchain
-	@mkdir -p $(@D)
-	@echo "  CC    $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -D_GNU_SOURCE $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
-
-$(BUILD)/sim/sim: $(SIM_OBJ) $(BUILD)/libbeamgate.a
-	@echo "  LINK  $@"
-	$(Q)$(CC) $(LDFLAGS_ALL) -Wl,--wrap=random_u64,--wrap=random_bytes,--wrap=clock_now_us,--wrap=clock_wall_us,--wrap=clock_wall_ms -o $@ $^ $(LIBS) -lcmocka
-
-sim: ## simulate requests, groups and hosted applications, SEEDS=5000 runs under ASan and UBSan (SEED=7: one, with its events)
-	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined sim-run
-
-sim-run: $(BUILD)/sim/sim
-	$(Q)$< $(if $(SEED),-s $(SEED),$(SEEDS) $(FIRST_SEED))
-
-# The lower layers with their allocations led to the test's own: it fails them one by one.
-TORTURE_OBJ := $(PURE:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
-
-$(BUILD)/torture/layers.a: $(TORTURE_OBJ)
-	@mkdir -p $(@D)
-	$(Q)rm -f $@ && ar rcs $@ $^ && objcopy $(foreach f,malloc calloc realloc free,--redefine-sym $(f)=torture_$(f)) $@
-
-$(BUILD)/torture/torture: tests/torture/torture.c $(BUILD)/torture/layers.a
-	@echo "  TEST  $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -o $@ $< $(LDFLAGS_ALL) $(BUILD)/torture/layers.a $(LIBS) -lcmocka
-
-torture: ## fail each allocation of the lower layers in turn, under ASan and UBSan
-	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined torture-run
-
-torture-run: $(BUILD)/torture/torture
-	$(Q)$<
-
-$(BUILD)/short_memory.so: tests/torture/short_memory.c
-	@mkdir -p $(@D)
-	$(Q)$(CC) -std=gnu11 -O1 $(WARN) -Wno-missing-prototypes -shared -fPIC -o $@ $<
-
-BENCH_OBJ := $(patsubst tests/bench/%.c,$(BUILD)/bench/%.o,$(wildcard tests/bench/lg_*.c) tests/bench/loadgen.c)
-
-$(BUILD)/bench/%.o: tests/bench/%.c $(BUILD)/toolchain
-	@mkdir -p $(@D)
-	@echo "  CC    $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
-
-$(BUILD)/bench/loadgen: $(BENCH_OBJ)
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ -lssl -lcrypto -lm
-
-$(BUILD)/bench/lws_echo: $(BUILD)/bench/lws_echo.o
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(shell pkg-config --libs libwebsockets libuv)
-
-$(BUILD)/bench/rex_call: $(BUILD)/bench/rex_call.o $(BUILD)/libbeamgate.a
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
-
-$(BUILD)/bench/micro: $(addprefix $(BUILD)/bench/,micro.o micro_jansson.o micro_rate.o micro_limit.o micro_token.o micro_pipeline.o micro_rpc.o) $(BUILD)/libbeamgate.a
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
-
-# The edge with the fakes of its unit tests.
-$(BUILD)/bench/fan_out: tests/bench/fan_out.c $(BUILD)/libbeamgate.a
-	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes $(TEST_CFLAGS) $(LDFLAGS_ALL) -o $@ $^ $(LIBS) -lcmocka
-
-bench-codec: $(BUILD)/bench/micro ## time the codec steps of a request, beside jansson
-	$(Q)$<
-
-.PHONY: bench-build
-bench-build: $(addprefix $(BUILD)/bench/,loadgen lws_echo rex_call fan_out micro)
-bench: erl_src $(BUILD)/beamgate bench-build ## measure (QUICK=1: two minutes; SECONDS=3; REPEAT=1; ROUNDS=5; ONLY="echo idle")
-	$(Q)QUICK="$(QUICK)" WINDOW="$(SECONDS)" ONLY="$(ONLY)" REPEAT="$(or $(REPEAT),1)" ROUNDS="$(ROUNDS)" KEEP="$(KEEP)" \
-		sh tests/bench/run.sh $(BUILD)
-
-demo: ## install what is missing, build, start a demo cluster and make some calls (ONCE=1: then end)
-	$(Q)sh tests/setup.sh run
-	$(Q)$(MAKE) -s all erl_src
-	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node rel/demo/demo.js
-
-.PHONY: screenshots
-screenshots: ## install what is missing, run the demo under traffic for TRAFFIC_S=180 seconds, and write docs/images/console.png
-	$(Q)sh tests/setup.sh check
-	$(Q)$(MAKE) -s all erl_src
-	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/screenshots.js
-
-test: ## install what is missing, then the unit and end-to-end tests (ONLY="unit e2e" for some steps)
-	$(Q)sh tests/setup.sh test
-	$(Q)node tests/run_all.js
-
-.PHONY: check test-more released
-check: ## the rest of the gate: linters, recorded releases, longer end-to-end tests, ASan and UBSan
-	$(Q)sh tests/setup.sh test
-	$(Q)node tests/run_all.js check
-
-test-more: ## the check of a release: slow and timed tests, valgrind, fuzzers, soak, other releases and machines, systemd
-	$(Q)sh tests/setup.sh test
-	$(Q)node tests/run_all.js more
-
 # The earlier releases, from the history of this clone, for the tests of upgrades and of calls that they answered.
 RELEASED := f8d4e60 8d92644 db14daa fbce4b81 c27ffc74 76be770b
 released: $(RELEASED:%=build/released/%/beamgate)
 build/released/%/beamgate:
 	$(Q)mkdir -p $(@D) && git archive $* | tar -x -C $(@D)
 	$(Q)$(MAKE) -s -C $(@D) BUILD=out CFLAGS="-O0 -U_FORTIFY_SOURCE" SANITIZE= WERROR= >/dev/null && cp $(@D)/out/beamgate $@
-
-e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=calls for a file, T=functions for a folder; CASE=text for some cases; TIMED=1)
-	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js $(T)
-
-# Phoenix 1.8 needs Elixir 1.15 or later. DEPS_DIR: a folder with each package in a folder of its name, in place of hex.
-# ELIXIR_BIN: the folder of another Elixir and OTP for the real libraries; the gateway is built with the usual one.
-PHOENIX ?= 1.8
-PEER_PATH = $(if $(ELIXIR_BIN),export PATH="$(ELIXIR_BIN):$$PATH";)
-GET_DEPS = $(if $(DEPS_DIR),mix deps.compile,mix local.hex --force --if-missing && mix local.rebar --force --if-missing && mix deps.get)
-.PHONY: phoenix-app
-phoenix-app bench: export PHOENIX := $(PHOENIX)
-phoenix-app bench: export MIX_ENV := prod
-phoenix-app bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
-phoenix-app bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
-phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
-	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api)
-phoenix-app: all erl_src
-	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual phoenix_guide
-
-# PhoenixGenApi needs Elixir 1.18 or later.
-.PHONY: phoenix-gen-api phoenix-record
-phoenix-gen-api phoenix-record: export MIX_ENV := prod
-phoenix-gen-api phoenix-record: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-gen-api/app
-phoenix-gen-api phoenix-record: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-gen-api/deps
-phoenix-gen-api: export PHOENIX_GEN_API := compare
-phoenix-record: export PHOENIX_GEN_API := record
-phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the real PhoenixGenApi gateway
-phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
-phoenix-gen-api phoenix-record: all
-	$(Q)$(PEER_PATH) cd tests/gen_api && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards
-
-# One case of these runs may take longer than the five minutes that a test otherwise has.
-fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400
-
-fuzz-e2e: ## hostile clients by seed against a sanitized gateway (SEED=1 ROUNDS=100)
-	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined all erl_src
-	$(Q)BEAMGATE=build/$(CC)-san/beamgate E2E_SLOW=3 SEED=$(or $(SEED),1) ROUNDS=$(or $(ROUNDS),100) node tests/e2e/run.js fuzz
-
-soak: ## everything at once against sanitized gateways, SOAK_SECONDS=600 (SEED=1 repeats the choices)
-	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined all erl_src
-	$(Q)BEAMGATE=build/$(CC)-san/beamgate E2E_SLOW=3 SOAK_SECONDS=$(or $(SOAK_SECONDS),600) node tests/e2e/run.js soak
-
-deploys: all erl_src ## deploy each example by its platform's timing, then replace 200 nodes (needs network namespaces)
-	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js rollouts
-	$(Q)DEPLOYS=3 REPLACED=200 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js discovery
-
-.PHONY: page-ports
-page-ports: all erl_src ## pages and short streams at full speed between two network namespaces, for PORTS_SECONDS=120
-	$(Q)PORTS_SECONDS=$(or $(PORTS_SECONDS),120) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js pages_ports
-
-.PHONY: workers bench-scale
-bench-scale: all erl_src ## hold CLIENTS=200000 idle clients on workers, and a tenth of them; compare what each costs
-	$(Q)CLIENTS="$(CLIENTS)" BEAMGATE=$(BUILD)/beamgate node tests/bench/scale.js
-
-workers: all erl_src ## 20 upgrades and 12 lost workers under 1,000 clients, then other end-to-end tests with three workers
-	$(Q)WORKERS_FULL=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js workers workers_upgrade
-	$(Q)E2E_WORKERS=3 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js calls limits rate_limiter push pubsub long_poll
-	$(Q)E2E_WORKERS=2 SOAK_SECONDS=$(or $(SOAK_SECONDS),60) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js soak
-
-interop: all erl_src ## the gateway among nodes of OTP 26 to 29, whose links break ROUNDS=100 times (OTP=28 for one)
-	$(Q)ROUNDS=$(or $(ROUNDS),100) OTP="$(OTP)" BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js interop
-
-observer: all erl_src ## the real Observer on a gateway, OTP 25 and 27; pictures in build/observer (root)
-	$(Q)sh tests/interop/debian13.sh observer
-	$(Q)OBSERVER_PICTURES=build/observer BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js observer_gui
-
-observer-clicks: all erl_src ## clicks through the real Observer for MINUTES=10, on OTP 25 and 27 (root)
-	$(Q)sh tests/interop/debian13.sh observer
-	$(Q)MINUTES=$(or $(MINUTES),10) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js observer_clicks
-
-observer-soak: all erl_src ## WATCHERS=20 Observers for MINUTES=60 must leave nothing behind
-	$(Q)BEAMGATE=$(BUILD)/beamgate MINUTES=$(MINUTES) WATCHERS=$(WATCHERS) node tests/bench/observer_soak.js
-
-observer-load: $(BUILD)/beamgate $(BUILD)/bench/loadgen erl_src ## what Observer costs a gateway with CLIENTS=10000
-	$(Q)BEAMGATE=$(BUILD)/beamgate CLIENTS=$(CLIENTS) node tests/bench/observer_load.js
-
-deps: ## install from Debian and npm what building and all tests need
-	$(Q)sh tests/setup.sh more
-
-erl_src: build/erl/.made ## compile the Elixir nodes of the demo and the tests
-build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex)
-	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -o $(@D) $^ && touch $@
-
-cli: $(BUILD)/beamgate ## the command line, exit codes, start and stop
-	$(Q)sh tests/cli.sh $(BUILD)/beamgate
 
 # DESTDIR is for packages. The configuration is installed as an example: the one in use is the operator's.
 BINDIR ?= $(PREFIX)/bin
@@ -388,6 +108,7 @@ install: $(BUILD)/beamgate ## install program, manual, completion, unit and exam
 	install -D -m 644 -t $(DOCDIR) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md $(addprefix rel/,$(EXAMPLES))
 	for d in $$(find docs -type d); do find $$d -maxdepth 1 -type f -exec install -D -m 644 -t $(DOCDIR)/$$d {} +; done
 	sed -i 's|](\.\./rel/|](../|g' $(DOCDIR)/docs/*.md
+	sed -i 's|\[\([^]]*\)](tests/[^)]*)|\1|g' $(DOCDIR)/CONTRIBUTING.md
 
 uninstall: ## remove what install has put there
 	rm -f $(DESTDIR)$(BINDIR)/beamgate $(DESTDIR)$(MANDIR)/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate-ctl.1 \
@@ -396,58 +117,9 @@ uninstall: ## remove what install has put there
 		$(addprefix $(DOCDIR)/,README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md $(EXAMPLES))
 	rm -rf $(DOCDIR)/docs
 
-# A package fits the release that built it, so its version names that: 0.5.0+debian12.
-DEB_VERSION = $(VERSION)+$(shell . /etc/os-release && echo "$$ID$${VERSION_ID:-}" | tr -cd a-z0-9.)
-DEB = build/beamgate_$(DEB_VERSION)_$(shell dpkg --print-architecture).deb
-deb: $(BUILD)/beamgate ## a Debian package for this machine's release and architecture, in build/
-	+$(Q)sh rel/debian/build.sh $(DEB_VERSION) build
-
-package: portable ## the files of the Hex package, with the portable programs for amd64 and arm64, in build/package
-	+$(Q)sh rel/arm64.sh portable
-	$(Q)sh rel/package.sh build/package $(BUILD)/portable build/arm64/portable
-
-release: ## Hex package, portable programs, Debian package, sources and checksums, in build/release (Debian 12, Hex)
-	+$(Q)sh rel/release.sh $(VERSION) $(DEB)
-
-record-release: all erl_src ## record what this version offers, for the compatibility test (NAME= TREE= for another build)
-	$(Q)node tests/compat/record.js $(or $(NAME),$(VERSION)) $(or $(TREE),.) $(or $(TREE),.)/$(BUILD)/beamgate
-
-systemd: deb erl_src ## the Debian package in a booted systemd, from installation to purge (root)
-	$(Q)sh tests/systemd/run.sh $(DEB)
-
-.PHONY: arm64 musl
-arm64: erl_src ## cross-build the portable program for arm64; run the unit tests and one end-to-end file under qemu-user (T as for unit)
-	+$(Q)sh tests/machines/arm64.sh $(T)
-
-musl: ## check that the sources compile against musl's headers
-	$(Q)sh tests/machines/musl.sh $(BASE_CFLAGS) $(WARN) -- $(SRC)
-
-.PHONY: debian13
-debian13: ## build, package and test the last commit in a Debian 13 tree (root; ONLY="unit e2e", or T=auth for e2e files)
-	$(Q)T="$(T)" sh tests/interop/debian13_test.sh $(VERSION)
-
-layers: all $(PORTABLE_OBJ) ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
-	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
-
-citations: ## check that numbers, metrics and the tests of promises are where the documents say
-	$(Q)sh tests/citations.sh
-
-tidy: all $(PORTABLE_OBJ) ## find functions that nobody calls, headers that nobody includes, lines that are too long
-	$(Q)sh tests/tidy.sh $(BUILD)
-
-cppcheck: ## cppcheck over the sources
-	$(Q)cppcheck --std=c11 --enable=warning,performance,portability -q -DCPPCHECK -Iinclude --library=tests/cppcheck.cfg \
-		--suppressions-list=tests/cppcheck.suppress --suppress=missingIncludeSystem --error-exitcode=1 c_src
-
-lint: cppcheck ## cppcheck over the program, and clang-tidy over the sources that lint-new skips
-	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(filter $(file <tests/lint/skipped.txt),$(SRC)) -- $(BASE_CFLAGS)
-
-lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= $(TEST_CFLAGS)
-lint-new: ## the linter of each language on the files that tests/lint/skipped.txt does not name (FILES="a.c b.js")
-	$(Q)bash tests/lint/lint.sh check $(FILES)
-
-format: ## format the files that lint-new checks
-	$(Q)bash tests/lint/lint.sh format $(FILES)
+include rel/release.mk
+# The Hex package has no tests, and a build by Mix does not see them.
+include $(wildcard tests/tests.mk)
 
 clean: ## remove what was built
 	rm -rf build
@@ -464,11 +136,11 @@ endef
 
 help: export HELP := $(HELP_GROUPS)
 help: ## this list
-	@awk -F':.*## ' 'function show(t) { printf "  %-16s %s\n", t, text[t]; delete text[t] } \
+	@awk -F':.*## ' 'function show(t) { if (t in text) printf "  %-16s %s\n", t, text[t]; delete text[t] } \
 		/^[a-z0-9_-]+:.*## / { text[$$1] = $$2 } \
 		END { n = split(ENVIRON["HELP"], group, "\n"); \
 			for (g = 1; g <= n; g++) { split(group[g], part, ": "); print part[1]; m = split(part[2], name, " "); \
 				for (i = 1; i <= m; i++) show(name[i]); print "" } \
-			print "Others"; for (t in text) show(t) }' Makefile
+			print "Others"; for (t in text) show(t) }' $(filter-out %.d,$(MAKEFILE_LIST))
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

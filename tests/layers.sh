@@ -2,7 +2,7 @@
 # Checks the layers. Every folder of c_src/ and include/ is a layer, and a file includes only headers of its own layer and
 # of lower ones. Its object refers to no symbol of a higher layer, wherever that is declared. A pure source reaches neither
 # libuv nor libwebsockets, also not through other headers.
-# Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; the Makefile has both lists)
+# Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; `make layers` gives both)
 cd "$(dirname "$0")/.." || exit 1
 find c_src include -name '*.[ch]' -print0 | xargs -0 awk -v layers="$1" -v pure="$2" '
 function bad(text) { print text; failed = 1 }

@@ -18,7 +18,7 @@ function cmockaFailures(program, text, target) {
   });
 }
 
-// The Makefile prints "== FOLDER/PROGRAM" before each program, and "== failed" after one that has failed. A test that
+// make prints "== FOLDER/PROGRAM" before each program, and "== failed" after one that has failed. A test that
 // skips itself under valgrind or a sanitizer runs in the plain build, so only that one reports skips.
 const cmocka = (command) => (text) => {
   const result = emptyResult();
@@ -36,7 +36,7 @@ const cmocka = (command) => (text) => {
   return { ...result, failed: result.failures.length };
 };
 
-// Each fuzzer is one test. The Makefile prints "== fuzz_x", and stops at the first that fails.
+// Each fuzzer is one test. make prints "== fuzz_x", and stops at the first that fails.
 const fuzzers = (command) => (text, ok) => {
   const names = text.match(/(?<=^== )fuzz_\w+/gm) ?? [];
   if (ok || !names.length) return { ...emptyResult(), passed: names.length };

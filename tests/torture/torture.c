@@ -2,7 +2,7 @@
  * torture.c: what happens when memory runs out, at every single allocation. Each script is run again and again, with
  * the first allocation failing, then the second, and so on until the script needs no more; once with that one alone
  * failing, once with all that follow. The layers base, codec and gateway are linked with their allocations led here
- * (see the Makefile); the tests' own are not.
+ * (see tests.mk); the tests' own are not.
  *
  * What must hold each time: no crash (build with sanitizers), nothing leaks, what is reported as done is right, and
  * each request has exactly one terminal answer, unless the frame itself found no memory: then its client is closed.
